@@ -3,13 +3,17 @@ package bench
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/ops"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 	"github.com/rubato-faas/rubato/nodeagent"
@@ -17,10 +21,11 @@ import (
 
 // LightNodes are nodes that run nothing. Their core and their messages are real.
 type LightNodes struct {
-	URL, Zone string // of the NATS server
-	Nodes     int
-	Objects   int // in each cache
-	Log       *slog.Logger
+	URL          string // of the NATS server
+	Nodes, Zones int
+	Objects      int       // in each cache
+	Out          io.Writer // is told when the nodes begin to connect
+	Log          *slog.Logger
 }
 
 const (
@@ -30,52 +35,73 @@ const (
 	lightRun = 10 * time.Millisecond
 	// perConnection is how many share a connection to NATS.
 	perConnection = 500
-	lightBeat     = 500 * time.Millisecond
+	// lightBeat is the time between two reports of a node. The nodes report in lightTurns groups, one after another.
+	lightBeat  = 500 * time.Millisecond
+	lightTurns = 100
+	lightBegin = "the nodes connect"
 )
 
+var lightVersion = ops.CurrentBuild().Short()
+
 // Run serves until ctx ends.
-func (l *LightNodes) Run(ctx context.Context) error {
-	var work sync.WaitGroup
-	defer work.Wait()
-	var bus *natsbus.Bus
-	for i := range l.Nodes {
-		if i%perConnection == 0 {
-			cfg := natsbus.DefaultConfig()
-			cfg.URLs, cfg.Name = []string{l.URL}, fmt.Sprintf("swarm-%d", i)
-			var err error
-			if bus, err = natsbus.Connect(cfg, l.Log); err != nil {
-				return err
-			}
-			defer bus.Close()
+func (l *LightNodes) Run(ctx context.Context) (err error) {
+	nodes := make([]*lightNode, l.Nodes)
+	for i := range nodes {
+		if nodes[i], err = l.newNode(i); err != nil {
+			return err
 		}
-		n, err := l.start(bus, i)
+	}
+	fmt.Fprintln(l.Out, lightBegin)
+	for group := range slices.Chunk(nodes, perConnection) {
+		cfg := natsbus.DefaultConfig()
+		cfg.URLs, cfg.Name = []string{l.URL}, group[0].name
+		bus, err := natsbus.Connect(cfg, l.Log)
 		if err != nil {
 			return err
 		}
-		work.Go(func() { n.beat(ctx, time.Duration(i)*lightBeat/time.Duration(l.Nodes)) })
+		defer bus.Close()
+		for _, n := range group {
+			if err := n.subscribe(bus); err != nil {
+				return err
+			}
+		}
 	}
-	<-ctx.Done()
-	return nil
+	t := time.NewTicker(lightBeat / lightTurns)
+	defer t.Stop()
+	for turn := 0; ; turn = (turn + 1) % lightTurns {
+		for _, n := range nodes[turn*len(nodes)/lightTurns : (turn+1)*len(nodes)/lightTurns] {
+			n.step(&nodeagent.Event{Kind: nodeagent.EvTick})
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }
 
 // lightNode is the shell of one of them.
 type lightNode struct {
-	mu   sync.Mutex
-	core *nodeagent.Node
-	bus  messaging.Bus
-	zone string
+	mu         sync.Mutex
+	core       *nodeagent.Node
+	bus        messaging.Bus
+	zone, name string
 }
 
-func (l *LightNodes) start(bus messaging.Bus, i int) (*lightNode, error) {
+func (l *LightNodes) newNode(i int) (*lightNode, error) {
 	cfg := nodeagent.DefaultConfig()
-	cfg.Zone, cfg.Name, cfg.Slots, cfg.CacheBytes, cfg.ByUse = l.Zone, fmt.Sprintf("light-%05d", i), lightSlots, 1<<40, true
-	cfg.Arch = "amd64"
+	cfg.Zone, cfg.Name = swarmZone(i%l.Zones), fmt.Sprintf("light-%05d", i)
+	cfg.Slots, cfg.CacheBytes, cfg.ByUse, cfg.Arch = lightSlots, 1<<40, true, runtime.GOARCH
 	core, err := nodeagent.New(cfg, uint64(time.Now().UnixNano()), api.Epoch{})
 	if err != nil {
 		return nil, err
 	}
-	n := &lightNode{core: core, zone: l.Zone}
+	n := &lightNode{core: core, zone: cfg.Zone, name: cfg.Name}
 	n.fill(l.Objects)
+	return n, nil
+}
+
+func (n *lightNode) subscribe(bus messaging.Bus) error {
 	n.bus = bus
 	handlers := map[string]func(*messaging.Msg){
 		"run": on(func(m *wire.Run) { n.step(&nodeagent.Event{Kind: nodeagent.EvRun, Run: m}) }),
@@ -94,17 +120,17 @@ func (l *LightNodes) start(bus messaging.Bus, i int) (*lightNode, error) {
 		},
 	}
 	handlers["prewarm"] = handlers["run"]
-	for _, pattern := range []string{wire.SubjectNode(l.Zone, cfg.Name, "*"), wire.SubjectAllNodes(l.Zone, "*")} {
+	for _, pattern := range []string{wire.SubjectNode(n.zone, n.name, "*"), wire.SubjectAllNodes(n.zone, "*")} {
 		_, err := bus.Subscribe(pattern, "", func(m *messaging.Msg) {
 			if h := handlers[m.Subject[strings.LastIndex(m.Subject, ".")+1:]]; h != nil {
 				h(m)
 			}
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return n, nil
+	return nil
 }
 
 // on decodes a message for f.
@@ -130,21 +156,6 @@ func (n *lightNode) fill(objects int) {
 		}
 		n.step(&nodeagent.Event{Kind: nodeagent.EvRun, Run: m})
 		n.step(&nodeagent.Event{Kind: nodeagent.EvAck, IDs: []string{m.Call.ID}})
-	}
-}
-
-// beat reports to the zone. Nodes begin one after another.
-func (n *lightNode) beat(ctx context.Context, after time.Duration) {
-	t := time.NewTimer(after)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			n.step(&nodeagent.Event{Kind: nodeagent.EvTick})
-			t.Reset(lightBeat)
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 
@@ -179,7 +190,9 @@ func (n *lightNode) stepLocked(ev *nodeagent.Event) {
 		case nodeagent.ActComplete:
 			n.send(wire.SubjectDone(n.zone), a.Completion)
 		case nodeagent.ActReport:
-			n.send(wire.SubjectHeartbeat(n.zone), n.core.Heartbeat(time.Now()))
+			hb := n.core.Heartbeat(time.Now())
+			hb.Isolation, hb.Checkup = "process,wasm", &wire.Checkup{Version: lightVersion, UnixMs: time.Now().UnixMilli()}
+			n.send(wire.SubjectHeartbeat(n.zone), hb)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package bench
 import (
 	"fmt"
 	"io"
+	"math"
 	"text/tabwriter"
 )
 
@@ -32,10 +33,18 @@ func (r *Report) WriteText(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(tw, "bench %s\tvalue\tunit\n", r.Bench)
 	for _, x := range r.Results {
-		fmt.Fprintf(tw, "%s\t%.4g\t%s\n", x.Name, x.Value, x.Unit)
+		fmt.Fprintf(tw, "%s\t%s\t%s\n", x.Name, rounded(x.Value), x.Unit)
 	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(tw, "%s\n", n)
 	}
 	return tw.Flush()
+}
+
+// rounded prints four digits, and large numbers in full.
+func rounded(v float64) string {
+	if math.Abs(v) >= 1000 {
+		return fmt.Sprintf("%.0f", v)
+	}
+	return fmt.Sprintf("%.4g", v)
 }

@@ -2,64 +2,53 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/cluster"
 )
 
 // SwarmOptions are the size of the swarm benchmark.
 type SwarmOptions struct {
-	Nodes   int
-	Objects int           // in the cache of each node
-	Rate    float64       // calls a second
-	For     time.Duration // of each part
-	Log     *slog.Logger
+	Nodes    int // in all zones together
+	Zones    int
+	Objects  int           // in the cache of each node
+	Rate     float64       // calls a second, in all zones together
+	For      time.Duration // of each part
+	Log      *slog.Logger
+	Progress func(done, total int, doing string)
 }
 
 // DefaultSwarmOptions returns options for a run of about a minute.
 func DefaultSwarmOptions() SwarmOptions {
-	return SwarmOptions{Nodes: 5000, Rate: 100, For: 10 * time.Second, Log: slog.New(slog.DiscardHandler)}
-}
-
-// Validate reports all errors at once.
-func (o *SwarmOptions) Validate() error {
-	var errs []error
-	if o.Nodes < 1 || o.Nodes > 50_000 {
-		errs = append(errs, fmt.Errorf("%w: %d nodes: want 1-50000", api.ErrInvalid, o.Nodes))
-	}
-	if o.Objects < 0 || o.Objects > 20_000 {
-		errs = append(errs, fmt.Errorf("%w: %d objects: want 0-20000", api.ErrInvalid, o.Objects))
-	}
-	if o.Rate <= 0 || o.Rate > 10_000 || o.For < time.Second {
-		errs = append(errs, fmt.Errorf("%w: want 1-10000 calls a second, for at least a second", api.ErrInvalid))
-	}
-	return errors.Join(errs...)
+	return SwarmOptions{Nodes: 5000, Zones: 1, Rate: 100, For: 10 * time.Second, Log: slog.New(slog.DiscardHandler)}
 }
 
 // swarm is one run.
 type swarm struct {
-	o       SwarmOptions
-	cl      *cluster.Cluster
-	hc      *http.Client
-	standby *cluster.Zone // has the gateway of the calls
-	gateway string
+	*processes
+	o           SwarmOptions
+	report      *Report
+	coordinator *child
+	leaders     []*child // by zone
+	standby     *child   // of the first zone
+	nodes       *child
+	load        *Load
+	limited     []string // parts in which the machine had no time left
 }
 
-// Swarm measures a zone with many light nodes. They are in a process of their own: join starts it, for a NATS server
-// and a zone. The daemons share this one.
-func Swarm(ctx context.Context, o SwarmOptions, join func(url, zone string) *exec.Cmd) (r *Report, err error) {
+// swarmZone names the i-th zone.
+func swarmZone(i int) string { return fmt.Sprintf("z%03d", i) }
+
+// Swarm measures zones with many light nodes. The program that calls it must be rubato: it runs itself for each daemon,
+// and with the flag --join for the nodes.
+func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
@@ -68,148 +57,194 @@ func Swarm(ctx context.Context, o SwarmOptions, join func(url, zone string) *exe
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	opts := cluster.DefaultOptions(filepath.Join(dir, "cluster"), o.Log)
-	opts.Zones, opts.Nodes, opts.Schedulers, opts.Coordinators = opts.Zones[1:], 0, 2, 1
-	opts.Zone.Gateway.Auth = "off"
-	opts.Zone.Zone.Sched.NodeTimeout = cluster.DefaultZoneConfig().Zone.Sched.NodeTimeout
-	s := &swarm{o: o, hc: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}}
-	defer s.hc.CloseIdleConnections()
-	if s.cl, err = cluster.Up(ctx, opts); err != nil {
+	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
+	defer hc.CloseIdleConnections()
+	s := &swarm{o: o, report: &Report{Bench: "swarm", Env: Environment()}}
+	if s.processes, err = newProcesses(ctx, dir, hc, o.Log); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, s.cl.Down()) }()
-	for _, z := range s.cl.Zones {
-		if _, _, leads := z.Daemon.Leader(); !leads {
-			s.standby, s.gateway = z, "http://"+z.Addr
+	defer s.stop()
+	s.report.Add("nodes", float64(o.Nodes), "")
+	s.report.Add("zones", float64(o.Zones), "")
+	parts := []struct {
+		name     string
+		run      func(context.Context) error
+		measures bool
+	}{
+		{"daemons start", s.startDaemons, false}, {"nodes start", s.startNodes, false}, {"nodes settle", s.settle, false},
+		{"no calls", s.idle, true}, {"calls", s.calls, true}, {"views", s.views, true},
+		{"the leader is killed", s.failover, true},
+	}
+	for i, part := range parts {
+		if o.Progress != nil {
+			o.Progress(i, len(parts), part.name)
+		}
+		before, _ := ReadCPU()
+		if err := part.run(ctx); err != nil {
+			return nil, fmt.Errorf("bench swarm (%s): %w", part.name, err)
+		}
+		if after, _ := ReadCPU(); part.measures && BusyShare(before, after) > machineFull {
+			s.limited = append(s.limited, fmt.Sprintf("%s (%.0f %%)", part.name, 100*BusyShare(before, after)))
 		}
 	}
-	nodes := join(s.cl.Servers.NATSURL, "core")
-	if err := nodes.Start(); err != nil {
-		return nil, err
-	}
-	defer func() {
-		err = errors.Join(err, nodes.Process.Kill())
-		_ = nodes.Wait() // killed
-	}()
-	return s.measure(ctx)
+	s.notes()
+	return s.report, nil
 }
 
-func (s *swarm) measure(ctx context.Context) (*Report, error) {
-	r := &Report{Bench: "swarm", Env: Environment()}
-	r.Add("nodes", float64(s.o.Nodes), "")
+// machineFull is the share of all cores above which processes mostly wait for each other.
+const machineFull = .85
+
+func (s *swarm) notes() {
+	r := s.report
+	r.Notes = append(r.Notes, fmt.Sprintf("a call runs for %v; servers: NATS and etcd, with the callers", lightRun))
+	if s.o.Zones > 1 {
+		r.Notes = append(r.Notes, "leader: that of the first zone, which alone has a standby; other_leaders: the mean")
+	}
+	for _, part := range s.limited {
+		r.Notes = append(r.Notes, "the machine was the limit, all cores were busy: "+part)
+	}
+}
+
+func (s *swarm) startDaemons(ctx context.Context) (err error) {
+	if s.coordinator, err = s.processes.coordinator(ctx); err != nil {
+		return err
+	}
+	for i := range s.o.Zones {
+		leader, err := s.scheduler(ctx, swarmZone(i), swarmZone(i)+"-s1")
+		if err != nil {
+			return err
+		}
+		s.leaders = append(s.leaders, leader)
+	}
+	if s.standby, err = s.scheduler(ctx, swarmZone(0), swarmZone(0)+"-s2"); err != nil {
+		return err
+	}
+	s.load = &Load{Function: "noop", Example: "upper", Tenant: "default", MemoryMB: 32}
+	return DeployAll(ctx, s.hc, s.gateways(), nil, []*Load{s.load}, nil, "")
+}
+
+// survivors has one scheduler of each zone: those that are not killed.
+func (s *swarm) survivors() []*child { return append([]*child{s.standby}, s.leaders[1:]...) }
+
+func (s *swarm) gateways() (urls []string) {
+	for _, x := range s.survivors() {
+		urls = append(urls, x.url)
+	}
+	return urls
+}
+
+// startNodes lets all nodes connect at once, when their caches are filled.
+func (s *swarm) startNodes(ctx context.Context) (err error) {
+	s.nodes, err = s.start("nodes", "bench", "swarm", "--join", s.servers.NATSURL, "--nodes", strconv.Itoa(s.o.Nodes),
+		"--zones", strconv.Itoa(s.o.Zones), "--objects", strconv.Itoa(s.o.Objects))
+	if err != nil {
+		return err
+	}
+	if err := s.nodes.await(ctx, 10*time.Minute, func() error { return s.nodes.says(lightBegin) }); err != nil {
+		return err
+	}
 	began := time.Now()
-	for {
-		z, err := s.zone(ctx)
-		if err == nil && z.Load.Slots >= s.o.Nodes*lightSlots {
-			break
+	for i, leader := range s.leaders {
+		want := float64((s.o.Nodes + s.o.Zones - 1 - i) / s.o.Zones)
+		schedulers := []*child{leader}
+		if i == 0 {
+			schedulers = append(schedulers, s.standby) // it may have replaced the leader
 		}
-		if time.Since(began) > 2*time.Minute {
-			return nil, fmt.Errorf("bench swarm: after two minutes, %d of %d nodes are known (%v)",
-				z.Load.Slots/lightSlots, s.o.Nodes, err)
-		}
-		if err := pauseFor(ctx, 100*time.Millisecond); err != nil {
-			return nil, err
-		}
-	}
-	r.Add("known_after_s", time.Since(began).Seconds(), "s")
-	l := &Load{Function: "noop", Example: "upper", Tenant: "default", MemoryMB: 32}
-	if err := DeployAll(ctx, s.hc, []string{s.gateway}, nil, []*Load{l}, nil, ""); err != nil {
-		return nil, err
-	}
-	if err := pauseFor(ctx, s.o.For/2); err != nil { // until lists are exchanged
-		return nil, err
-	}
-
-	before, cpu := s.traffic(), cpuTime()
-	if err := pauseFor(ctx, s.o.For); err != nil {
-		return nil, err
-	}
-	after, seconds := s.traffic(), s.o.For.Seconds()
-	r.Add("idle.cores", (cpuTime()-cpu).Seconds()/seconds, "")
-	r.Add("idle.messages_per_s", float64(after.messages-before.messages)/seconds, "1/s")
-	r.Add("idle.kb_per_s", float64(after.bytes-before.bytes)/seconds/1e3, "KB/s")
-	r.Add("idle.bytes_per_report", float64(after.bytes-before.bytes)/max(float64(after.messages-before.messages), 1), "B")
-
-	times, failed := s.call(ctx, l, s.o.For, nil)
-	r.Add("calls.p50_ms", Quantile(times, .5), "ms")
-	r.Add("calls.p99_ms", Quantile(times, .99), "ms")
-	r.Add("calls.failed", float64(failed), "")
-	times, _ = s.call(ctx, l, s.o.For/2, func() { _ = get(ctx, s.hc, s.gateway+"/v1/nodes") })
-	r.Add("with_views.p99_ms", Quantile(times, .99), "ms")
-	times, failed = s.call(ctx, l, s.o.For, sync.OnceFunc(s.killLeader))
-	r.Add("leader_killed.max_ms", Quantile(times, 1), "ms")
-	r.Add("leader_killed.failed", float64(failed), "")
-	z, err := s.zone(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r.Add("nodes_lost", float64(z.Counters.NodesLost), "")
-	r.Add("memory_mb", float64(residentMB()), "MB")
-	r.Notes = append(r.Notes,
-		"cores and memory are those of all daemons, NATS and etcd together; the nodes are in another process")
-	return r, nil
-}
-
-// zone asks the leader for its load and its counters.
-func (s *swarm) zone(ctx context.Context) (z struct {
-	Load     struct{ Slots int }
-	Counters struct{ NodesLost uint64 }
-}, err error) {
-	raw, err := s.standby.Daemon.Query(ctx, "zone", "")
-	if err != nil {
-		return z, err
-	}
-	return z, json.Unmarshal(raw, &z)
-}
-
-type traffic struct{ messages, bytes int64 }
-
-func (s *swarm) traffic() traffic {
-	v, err := s.cl.Servers.NATS.Varz(nil)
-	if err != nil {
-		return traffic{}
-	}
-	return traffic{v.InMsgs, v.InBytes}
-}
-
-// call makes calls at the rate of the benchmark. During the second half, it runs beside again and again, which does not
-// delay them.
-func (s *swarm) call(ctx context.Context, l *Load, for_ time.Duration, beside func()) (times []float64, failed int) {
-	var mu sync.Mutex
-	var calls sync.WaitGroup
-	free := make(chan struct{}, 1) // beside is not running
-	free <- struct{}{}
-	began := time.Now()
-	t := time.NewTicker(time.Duration(float64(time.Second) / s.o.Rate))
-	defer t.Stop()
-	for range int(for_.Seconds() * s.o.Rate) {
-		if beside != nil && time.Since(began) > for_/2 {
-			select {
-			case <-free:
-				calls.Go(func() { beside(); free <- struct{}{} })
-			default:
+		if err := s.nodes.await(ctx, 2*time.Minute, func() error {
+			slots, err := s.metric(ctx, "rubato_zone_slots", schedulers...)
+			if err == nil && slots < want*lightSlots {
+				err = fmt.Errorf("zone %s knows %.0f of %.0f", swarmZone(i), slots/lightSlots, want)
 			}
+			return err
+		}); err != nil {
+			return err
 		}
-		<-t.C
-		calls.Go(func() {
-			c := Send(ctx, s.hc, s.gateway, "", &Arrival{Load: l}, time.Now())
-			mu.Lock()
-			defer mu.Unlock()
-			if times = append(times, c.E2EMs); !c.OK {
-				failed++
-			}
-		})
 	}
-	calls.Wait()
+	s.report.Add("known_after_s", time.Since(began).Seconds(), "s")
+	return nil
+}
+
+// settle gives the nodes time to list their caches, and the standby to be sure that it knows all nodes.
+func (s *swarm) settle(ctx context.Context) error { return pauseFor(ctx, s.o.For/2) }
+
+func (s *swarm) idle(ctx context.Context) error {
+	return s.cost(ctx, "idle", func() error { return pauseFor(ctx, s.o.For) })
+}
+
+func (s *swarm) calls(ctx context.Context) error {
+	return s.cost(ctx, "calls", func() error {
+		times, failed := s.call(ctx, s.o.For)
+		s.report.Add("calls.p50_ms", Quantile(times, .5), "ms")
+		s.report.Add("calls.p99_ms", Quantile(times, .99), "ms")
+		s.report.Add("calls.failed", float64(failed), "")
+		return ctx.Err()
+	})
+}
+
+// viewEvery is the pause between two looks at the cluster, as a dashboard has it.
+const viewEvery = time.Second
+
+// views makes calls while an operator looks at all nodes of the first zone again and again.
+func (s *swarm) views(ctx context.Context) error {
+	var took []float64
+	var failure error
+	calling, stop := context.WithCancel(ctx)
+	var looking sync.WaitGroup
+	looking.Go(func() {
+		for more := true; more && failure == nil; more = pauseFor(calling, viewEvery) == nil {
+			began := time.Now()
+			failure = get(ctx, s.hc, s.standby.url+"/v1/nodes")
+			took = append(took, msSince(began))
+			failure = errors.Join(failure, get(ctx, s.hc, s.leaders[0].url+"/v1/doctor"))
+		}
+	})
+	times, _ := s.call(ctx, s.o.For)
+	stop()
+	looking.Wait()
+	s.report.Add("with_views.p50_ms", Quantile(times, .5), "ms")
+	s.report.Add("with_views.p99_ms", Quantile(times, .99), "ms")
+	s.report.Add("with_views.all_nodes_ms", Median(took), "ms")
+	return failure
+}
+
+// failover counts what has gone wrong so far, and then kills the leader of the first zone in the middle of calls.
+func (s *swarm) failover(ctx context.Context) error {
+	replaced, err := s.metric(ctx, "rubato_zone_leaders_replaced_total", s.standby)
+	if err != nil {
+		return err
+	}
+	leading, err := s.metric(ctx, "rubato_zone_leader", s.standby) // also if the leader's lease has ended
+	if err != nil {
+		return err
+	}
+	s.report.Add("healthy_leaders_replaced", max(replaced, leading), "")
+	lost, err := s.metric(ctx, "rubato_zone_nodes_lost_total", s.leaders[0])
+	if err != nil {
+		return err
+	}
+	killing := time.AfterFunc(s.o.For/2, func() { _ = s.leaders[0].cmd.Process.Signal(syscall.SIGKILL) })
+	defer killing.Stop()
+	times, failed := s.call(ctx, s.o.For)
+	s.report.Add("leader_killed.max_ms", slices.Max(times), "ms")
+	s.report.Add("leader_killed.failed", float64(failed), "")
+	more, err := s.metric(ctx, "rubato_zone_nodes_lost_total", s.survivors()...)
+	s.report.Add("nodes_lost", lost+more, "")
+	return err
+}
+
+// call makes calls at the rate of the benchmark, at the zones in turn. A call's time counts from when it was due.
+func (s *swarm) call(ctx context.Context, length time.Duration) (times []float64, failed int) {
+	arrivals := make([]Arrival, int(length.Seconds()*s.o.Rate))
+	for i := range arrivals {
+		at := time.Duration(float64(i) / s.o.Rate * float64(time.Second))
+		arrivals[i] = Arrival{Load: s.load, At: at, zone: i % s.o.Zones}
+	}
+	for _, c := range Drive(ctx, s.hc, s.gateways(), nil, arrivals, func(int) {}) {
+		if times = append(times, c.E2EMs); !c.OK {
+			failed++
+		}
+	}
 	return times, failed
-}
-
-func (s *swarm) killLeader() {
-	for _, z := range s.cl.Zones {
-		if z != s.standby {
-			z.Daemon.Kill()
-		}
-	}
 }
 
 func pauseFor(ctx context.Context, d time.Duration) error {
@@ -221,31 +256,4 @@ func pauseFor(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// cpuTime is what this process has used.
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-// residentMB is the memory of this process.
-func residentMB() int {
-	b, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
-		return 0
-	}
-	var total, resident int
-	if _, err := fmt.Sscan(string(b), &total, &resident); err != nil {
-		return 0
-	}
-	return resident * os.Getpagesize() >> 20
-}
-
-// Args are the arguments of the command that joins light nodes, besides its name.
-func (o *SwarmOptions) Args(url, zone string) []string {
-	return []string{"--join", url, "--zone", zone, "--nodes", strconv.Itoa(o.Nodes), "--objects", strconv.Itoa(o.Objects)}
 }

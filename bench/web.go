@@ -103,6 +103,11 @@ func serveDirectly(ctx context.Context) (url string, stop func() error, err erro
 }
 
 func get(ctx context.Context, hc *http.Client, url string) error {
+	return fetch(ctx, hc, url, io.Discard)
+}
+
+// fetch writes the answer to a GET request to w.
+func fetch(ctx context.Context, hc *http.Client, url string, w io.Writer) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -112,9 +117,10 @@ func get(ctx context.Context, hc *http.Client, url string) error {
 		return err
 	}
 	defer a.Body.Close()
-	body, err := io.ReadAll(a.Body)
-	if a.StatusCode != http.StatusOK && err == nil {
-		err = fmt.Errorf("%s answered %s: %s", url, a.Status, body)
+	if a.StatusCode != http.StatusOK {
+		body, err := io.ReadAll(a.Body)
+		return errors.Join(fmt.Errorf("%s answered %s: %s", url, a.Status, clip(string(body))), err)
 	}
+	_, err = io.Copy(w, a.Body)
 	return err
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
-	"os/exec"
 
 	"github.com/spf13/cobra"
 
@@ -110,50 +108,40 @@ sandboxes in a GiB is that of idle ones, as nodes count their memory.`,
 
 func newBenchSwarm() *cobra.Command {
 	o := bench.DefaultSwarmOptions()
-	var output, url, zone string
+	var output, url string
 	cmd := &cobra.Command{
-		Use: "swarm", Short: "Measure a zone with thousands of nodes",
-		Long: `swarm starts a cluster, and many light nodes in a process of their own. They run nothing, but speak as real ones
-do. It prints how soon the zone knows all, what they cost, and how quickly calls are answered: with idle nodes, while
-all nodes are listed, and when the zone's leader is killed.`,
-		Example: "  rubato bench swarm --nodes 1000\n  rubato bench swarm --nodes 2000 --objects 2000 -o json",
-		Args:    cobra.NoArgs,
+		Use: "swarm", Short: "Measure zones with thousands of nodes",
+		Long: `swarm starts a cluster whose daemons have a process each and their default settings, and then many light nodes
+at once. These run nothing, but send what real nodes send. It prints how soon all nodes are known, the CPU and memory
+of each daemon, the traffic, and how quickly calls are answered: in a quiet cluster, while an operator lists all
+nodes, and when a zone's leader is killed. It says so if the machine itself was the limit.`,
+		Example: "  rubato bench swarm --nodes 1000\n  rubato bench swarm --nodes 2000 --objects 2000 -o json\n" +
+			"  rubato bench swarm --nodes 1000 --zones 100",
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if url != "" {
-				l := bench.LightNodes{URL: url, Zone: zone, Nodes: o.Nodes, Objects: o.Objects, Log: o.Log}
-				return l.Run(cmd.Context())
-			}
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			if err := o.Validate(); err != nil {
 				return usage("%v", err)
 			}
-			own, err := os.Executable()
-			if err != nil {
-				return err
+			if url != "" {
+				l := bench.LightNodes{
+					URL: url, Nodes: o.Nodes, Zones: o.Zones, Objects: o.Objects, Out: cmd.OutOrStdout(), Log: o.Log,
+				}
+				return l.Run(cmd.Context())
 			}
-			r, err := bench.Swarm(cmd.Context(), o, func(url, zone string) *exec.Cmd {
-				return exec.CommandContext(cmd.Context(), own, append([]string{"bench", "swarm"}, o.Args(url, zone)...)...)
-			})
-			if err != nil {
-				return err
-			}
-			return writeReport(cmd, r, output)
+			return measure(cmd, output, &o.Progress,
+				func(ctx context.Context) (*bench.Report, error) { return bench.Swarm(ctx, o) })
 		},
 	}
 	addOutput(cmd, &output)
 	f := cmd.Flags()
-	f.IntVar(&o.Nodes, "nodes", o.Nodes, "nodes in the zone")
+	f.IntVar(&o.Nodes, "nodes", o.Nodes, "nodes in all zones together")
+	f.IntVar(&o.Zones, "zones", o.Zones, "zones, each with a scheduler; the first one also has a standby")
 	f.IntVar(&o.Objects, "objects", o.Objects, "objects in the cache of each node")
-	f.Float64Var(&o.Rate, "rate", o.Rate, "calls a second")
+	f.Float64Var(&o.Rate, "rate", o.Rate, "calls a second, in all zones together")
 	f.DurationVar(&o.For, "for", o.For, "length of each part")
-	f.StringVar(&url, "join", "", "NATS server that the nodes join")
-	f.StringVar(&zone, "zone", "", "their zone")
-	for _, name := range []string{"join", "zone"} {
-		if err := f.MarkHidden(name); err != nil {
-			panic(err) // the flag exists
-		}
+	f.StringVar(&url, "join", "", "run the nodes, with this NATS server")
+	if err := f.MarkHidden("join"); err != nil {
+		panic(err) // the flag exists
 	}
 	return cmd
 }
