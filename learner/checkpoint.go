@@ -74,7 +74,8 @@ func (l *Learner) write(w *writer) {
 	w.pack(l.rts[:])
 	w.pack([]cell{l.fetch})
 	writeTable(w, &l.fns)
-	writeTable(w, &l.nodes)
+	stored := l.nodes.resized(storedNodes)
+	writeTable(w, &stored)
 	writeTable(w, &l.pairs)
 	for k := range kinds {
 		l.zoneBound[k].write(w)
@@ -109,7 +110,9 @@ func (l *Learner) read(r *reader) {
 	readArray(r, fetch)
 	l.fetch = fetch[0]
 	readTable(r, &l.fns)
-	readTable(r, &l.nodes)
+	stored := newTable[nodeStat](storedNodes)
+	readTable(r, &stored)
+	l.nodes = stored.resized(maxNodes)
 	readTable(r, &l.pairs)
 	for k := range kinds {
 		l.zoneBound[k].read(r)

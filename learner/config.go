@@ -17,8 +17,10 @@ const (
 	// maxFunctions, maxNodes and maxPairs limit the tables of statistics. In a full table, a new entry replaces the
 	// oldest of eight neighbours.
 	maxFunctions = 4096
-	maxNodes     = 4096
+	maxNodes     = 32768
 	maxPairs     = 8192
+	// storedNodes is the size of the table of nodes in a checkpoint. It has those that ran calls last.
+	storedNodes = 4096
 	// maxHot limits the functions that have a bound of their own. The others use the zone's.
 	maxHot = 512
 	// scoreRows is the number of recent rows by which the zone judges trees.

@@ -1,6 +1,9 @@
 package learner
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/rubato-faas/rubato/internal/assert"
 )
 
@@ -115,6 +118,29 @@ func (t *table[V]) each(f func(key uint64, v *V)) {
 			}
 		}
 	}
+}
+
+// resized returns a table of another size with the same entries, or with those that were written last.
+func (t *table[V]) resized(slots int) table[V] {
+	type entry struct {
+		key, seq uint64
+		val      V
+	}
+	var all []entry
+	for _, ch := range t.chunks {
+		for i := 0; ch != nil && i < chunkSlots; i++ {
+			if ch.keys[i] != 0 {
+				all = append(all, entry{ch.keys[i], ch.seqs[i], ch.vals[i]})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b entry) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.key, b.key)) })
+	to := newTable[V](slots)
+	for _, e := range all {
+		v, _ := to.edit(e.key, e.seq)
+		*v = e.val
+	}
+	return to
 }
 
 // hash is FNV-1a with a seed and a finaliser. It is equal on every replica. Without the seed, nobody can choose names
