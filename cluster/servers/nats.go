@@ -13,6 +13,10 @@ import (
 // tlsSeconds limits a TLS handshake. The server's default of 2 s is short for a small machine that is just starting.
 const tlsSeconds = 10
 
+// maxStore limits the sum of the limits of all streams. It reserves no disk. Each zone adds 8 GiB by default, and
+// api.MaxZones of them must fit.
+const maxStore = 16 << 40
+
 func (s *Servers) startNATS(cfg Config) error {
 	opts, err := natsOptions(cfg)
 	if err == nil {
@@ -45,7 +49,10 @@ func natsOptions(cfg Config) (*server.Options, error) {
 	o.JetStream, o.StoreDir = true, filepath.Join(cfg.Dir, "nats")
 	// A 202 promises that the call is on disk. By default, the server syncs only every two minutes.
 	o.SyncAlways = true
-	o.NoSigs, o.NoLog, o.JetStreamMaxMemory, o.JetStreamMaxStore = true, true, 1<<30, 256<<30
+	// Each new subscription with a wildcard searches the server's cache of subjects, while no message is routed. When
+	// thousands of nodes connect at once, that takes so long that healthy nodes and leaders count as lost.
+	o.NoSublistCache = true
+	o.NoSigs, o.NoLog, o.JetStreamMaxMemory, o.JetStreamMaxStore = true, true, 1<<30, maxStore
 	if cfg.TLS.Enabled() {
 		files := cfg.TLS
 		files.CA = "" // users prove who they are by their credentials
