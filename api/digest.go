@@ -75,6 +75,8 @@ type Digest struct {
 	Distrusted bool   `msgpack:"ft,omitempty" json:"distrusted,omitempty"`
 	// Link is the load of the link between the zone's site and the hub. It is nil at the hub, and where it is not known.
 	Link *LinkLoad `msgpack:"lk,omitempty" json:"link,omitempty"`
+	// PullsShares: the leader gets its shares with the catalogue, too. It needs no table in announcements.
+	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
 	// FallbackDecides is sent only by schedulers of earlier releases.
 	FallbackDecides bool `msgpack:"fd,omitempty" json:"fallback_decides,omitempty"`
 }

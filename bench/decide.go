@@ -324,7 +324,7 @@ func (w *decideWorld) build(n int) error {
 		hb := &wire.Heartbeat{Zone: "bench", Node: d.name, Boot: 1, Epoch: api.Epoch{Generation: 1, Revision: 1},
 			Slots: w.slots, MemMB: 64 << 10, LinkMbps: 1000, Class: uint8(1 + i%3)}
 		if w.o.Dense {
-			hb.ByUse = wire.ByUseNow
+			hb.ByUse = true
 		}
 		for range w.warm {
 			if key := w.fns[w.zipf.Uint64()].Key(); d.idle[key] == 0 {

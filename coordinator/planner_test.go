@@ -251,6 +251,25 @@ func TestSharesFollowTheCommonLoad(t *testing.T) {
 	}
 }
 
+// Standing shares are divided among the zones of the best tier, by their size. So edge zones keep their way to a data
+// centre, however many they are.
+func TestStandingSharesAreDivided(t *testing.T) {
+	zones := []*zone{
+		{name: "a", digest: api.Digest{Tier: api.TierCore, Slots: 40}},
+		{name: "b", digest: api.Digest{Tier: api.TierCore, Slots: 20}},
+	}
+	for i := range 28 {
+		zones = append(zones, &zone{name: fmt.Sprintf("e%02d", i), digest: api.Digest{Tier: api.TierEdge, Slots: 16}})
+	}
+	got := map[string]int{}
+	for _, s := range plan(zones) {
+		got[s.To]++
+	}
+	if len(got) != 2 || got["a"] != 20 || got["b"] != 10 {
+		t.Errorf("shares by receiver: %v, want 20 to a and 10 to b", got)
+	}
+}
+
 // Edge sites have no link to each other. So they share work with the hub, although other sites have more room. The hub
 // sends each site the calls for its inputs, at least.
 func TestSitesShareWithTheHub(t *testing.T) {

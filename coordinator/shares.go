@@ -134,8 +134,7 @@ func (z *zone) reaches(o *zone) bool {
 //   - A zone above the limit gets shares for the part above it, towards zones with room, in proportion to their room.
 //     All senders together fill at most the room of a receiver: if each planned alone, all would flood the emptiest
 //     zone. If there is less room than excess, all senders get the same part of what they need.
-//   - Every other zone gets a small standing share for sudden load, towards the largest other zone with room. If none
-//     has room, it goes to the largest of all: that zone's grants tell when it has room again.
+//   - Every other zone gets a small standing share for sudden load, see partners.
 //   - If a zone cannot reach some kind of node, it gets a standing share to a zone that has it.
 //   - A zone of the hub gets a standing share to each site, for calls with inputs there.
 func plan(zones []*zone) []api.Share {
@@ -153,15 +152,6 @@ func plan(zones []*zone) []api.Share {
 		}
 	}
 	var table []api.Share
-	var partners []*zone // for standing shares, the best first
-	sized := bySize(zones)
-	for _, full := range []bool{false, true} {
-		for _, z := range sized {
-			if z.digest.Slots > 0 && room(&z.digest, most) < 0 == full {
-				partners = append(partners, z)
-			}
-		}
-	}
 	targets := min(MaxTargets, max(1, api.MaxShares/max(senders, 1)))
 	sends := make([]bool, len(zones)) // zones that have shares by their excess
 	for i, z := range zones {
@@ -176,10 +166,13 @@ func plan(zones []*zone) []api.Share {
 		rows := spread(z, want, with, targets)
 		table, sends[i] = append(table, rows...), len(rows) > 0
 	}
+	partners := newPartners(zones, most)
 	for i, z := range zones {
-		to := slices.IndexFunc(partners, z.reaches)
-		if !sends[i] && to >= 0 && len(table) < api.MaxShares {
-			table = append(table, api.Share{Class: api.AllClasses, From: z.name, To: partners[to].name, Permille: standing})
+		if sends[i] || len(table) == api.MaxShares {
+			continue
+		}
+		if to := partners.take(z); to != nil {
+			table = append(table, api.Share{Class: api.AllClasses, From: z.name, To: to.name, Permille: standing})
 		}
 	}
 	for _, s := range missing(table, zones) {
@@ -190,6 +183,49 @@ func plan(zones []*zone) []api.Share {
 	}
 	slices.SortFunc(table, compareRows)
 	return table
+}
+
+// partners are the zones that standing shares can go to: those with room first, and then the largest first. The grants
+// of a full one tell when it has room again.
+type partners []partner
+
+type partner struct {
+	*zone
+	full    bool
+	senders int64 // standing shares so far
+}
+
+func newPartners(zones []*zone, limit int64) (all partners) {
+	sized := bySize(zones)
+	for _, full := range []bool{false, true} {
+		for _, z := range sized {
+			if z.digest.Slots > 0 && room(&z.digest, limit) < 0 == full {
+				all = append(all, partner{zone: z, full: full})
+			}
+		}
+	}
+	return all
+}
+
+// take returns the zone for the standing share of from, or nil. It is the first one that from reaches, or another one of
+// that tier with more slots for each of its senders. If all shares went to one zone, each would get little of its room.
+func (all partners) take(from *zone) *zone {
+	var best *partner
+	for i := range all {
+		if p := &all[i]; from.reaches(p.zone) && (best == nil || p.relieves(best)) {
+			best = p
+		}
+	}
+	if best == nil {
+		return nil
+	}
+	best.senders++
+	return best.zone
+}
+
+func (p *partner) relieves(o *partner) bool {
+	return p.full == o.full && p.digest.Tier == o.digest.Tier &&
+		int64(p.digest.Slots)*(o.senders+1) > int64(o.digest.Slots)*(p.senders+1)
 }
 
 // bySize returns the zones, largest first.

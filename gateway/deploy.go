@@ -284,7 +284,7 @@ func (g *Gateway) placeable(ctx context.Context, f *api.Function) error {
 			Labels api.Labels `json:"labels"`
 			MemMB  int        `json:"mem_mb"`
 		}
-		raw, err := g.deps.Zone.QueryZone(ctx, zone, "nodes", "")
+		raw, err := g.deps.Zone.QueryZone(ctx, zone, "nodes", "largest")
 		if err != nil || json.Unmarshal(raw, &all) != nil {
 			return true // not known
 		}

@@ -103,6 +103,8 @@ type Node struct {
 	boot  uint64
 	began time.Time // time of the first step
 	epoch api.Epoch // the highest so far; the shell has saved it on disk
+	// greeted is the epoch of the last leader whose hello has come.
+	greeted api.Epoch
 
 	runs    map[string]*run
 	order   []*run // running calls, in order of acceptance
@@ -214,12 +216,17 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 	return out
 }
 
-// hello handles the message of a leader. Its epoch is saved on disk before the node answers.
+// hello handles the message of a leader, or the question of a standby. The epoch is saved on disk before the node
+// answers. A leader repeats its hello for nodes that missed it. The others do not answer again: in a large zone, all
+// their reports at once would hold up calls.
 func (n *Node) hello(now time.Time, ev *Event, out []Action) []Action {
-	if !ev.Check && ev.Epoch.Compare(n.epoch) >= 0 {
-		out, n.sums = n.countByUse(n.cfg.ByUse && ev.ByUse, out), ev.Sums
+	if !ev.Check {
+		if ev.Epoch.Compare(n.epoch) < 0 || ev.Epoch == n.greeted {
+			return out
+		}
+		out, n.sums, n.greeted = n.countByUse(n.cfg.ByUse && ev.ByUse, out), ev.Sums, ev.Epoch
 	}
-	if ev.Epoch == n.epoch { // the leader repeats it for nodes that missed it
+	if ev.Epoch == n.epoch {
 		return n.report(out)
 	}
 	return n.raise(now, ev.Epoch, out)
@@ -282,7 +289,8 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		PricePerHour: n.cfg.PricePerHour, EnergyClass: n.cfg.EnergyClass, Draining: n.draining || n.out,
 		Labels: n.labels, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
-		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.counting(),
+		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.byUse,
+		WantsHello: n.greeted != n.epoch || n.epoch.IsZero(),
 	}
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{

@@ -328,3 +328,27 @@ func TestFlushEmptiesWhatIsIdle(t *testing.T) {
 		t.Fatalf("after the flush: %+v", hb)
 	}
 }
+
+// In a large zone, a hello that all nodes answer holds up calls. So a node answers each leader once, and standbys always.
+func TestNodeAnswersEachHelloOnce(t *testing.T) {
+	b := newBed(t, nil) // it has the epoch from its disk
+	wants := func() bool { return b.n.Heartbeat(b.now).WantsHello }
+	answers := func(ev Event) bool {
+		ev.Kind = EvHello
+		b.step(ev)
+		return b.find(ActReport) != nil
+	}
+	first, next := b.n.Epoch(), api.Epoch{Generation: 1, Revision: 9}
+	if !answers(Event{Epoch: first, Check: true}) || !wants() {
+		t.Error("a standby's question counts as the leader's hello")
+	}
+	if !answers(Event{Epoch: first, Sums: true}) || wants() || !b.n.Heartbeat(b.now).Summed {
+		t.Error("the first hello after a restart does not count")
+	}
+	if answers(Event{Epoch: first, Sums: true}) || !answers(Event{Epoch: first, Check: true}) {
+		t.Error("want an answer to the standby, and none to the repeated hello")
+	}
+	if b.step(Event{Kind: EvAck, Epoch: next}); !wants() || !answers(Event{Epoch: next}) || wants() {
+		t.Error("the node does not ask for the hello of a leader that it knows from another message")
+	}
+}

@@ -30,17 +30,6 @@ func (n *Node) measured(ev *Event, out []Action) []Action {
 	return n.makeRoom(nil, nil, 0, out)
 }
 
-// counting says how the node counts.
-func (n *Node) counting() wire.ByUse {
-	switch {
-	case n.byUse:
-		return wire.ByUseNow
-	case n.cfg.ByUse:
-		return wire.ByUseWaits
-	}
-	return wire.ByUseNever
-}
-
 // countByUse changes how the node counts. A leader that does not understand the other way thinks that declared memory
 // always fits. So idle sandboxes end until it does.
 func (n *Node) countByUse(on bool, out []Action) []Action {

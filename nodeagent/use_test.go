@@ -36,11 +36,11 @@ func light(m *wire.Run) { m.PeakMB, m.Share = 30, 50 }
 // know of.
 func TestNodeCountsAsItsLeaderUnderstands(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.ByUse = true })
-	if got := b.n.Heartbeat(b.now).ByUse; got != wire.ByUseWaits {
-		t.Errorf("counts by %v before a leader has said that it understands", got)
+	if b.n.Heartbeat(b.now).ByUse {
+		t.Error("counts by use before a leader has said that it understands")
 	}
 	b = byUse(t, 6)
-	if used, got := b.n.MemUsedMB(), b.n.Heartbeat(b.now); used != 120 || got.ByUse != wire.ByUseNow ||
+	if used, got := b.n.MemUsedMB(), b.n.Heartbeat(b.now); used != 120 || !got.ByUse ||
 		got.Sandboxes[0].HeldMB != 20 {
 		t.Errorf("%d MB used, want 120; %+v", used, got)
 	}

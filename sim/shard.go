@@ -35,6 +35,7 @@ type shard struct {
 	serials   uint64 // last serial number of a run
 	ticks     uint64
 	digests   uint64
+	grants    int // sent so far
 
 	calls    []caller
 	free     []int32
@@ -523,12 +524,17 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 	case zonesched.ActAck:
 		s.toNode(nodeOf(a.Node), evAck, a.ID)
 	case zonesched.ActHello:
+		if a.Node != "" {
+			s.toNode(nodeOf(a.Node), evHello, s.core.Epoch())
+			break
+		}
 		for i := range s.nodes {
 			s.toNode(int32(i), evHello, s.core.Epoch())
 		}
 	case zonesched.ActForward:
 		s.post(s.w.zoneAt[a.To], evForward, &forward{a.Call, s.at0, a.GrantID, a.Epoch})
 	case zonesched.ActGrant:
+		s.grants++
 		s.post(s.w.zoneAt[a.To], evGrant, a.Grant)
 	}
 }

@@ -626,6 +626,8 @@ type coord struct {
 	planner *coordinator.Planner
 	gen     uint32
 	shelf   poolShelf
+	tables  int // committed so far
+	rows    int // of all these tables
 }
 
 func newCoord(w *World) (*coord, error) {
@@ -674,6 +676,7 @@ func (c *coord) step(ev *coordinator.Event) {
 	for _, a := range c.planner.Step(c.clock(), ev, nil) {
 		switch a.Kind {
 		case coordinator.ProposeShares: // the simulated log commits at once
+			c.tables, c.rows = c.tables+1, c.rows+len(a.Shares)
 			for i := range c.w.shards {
 				c.outbox = append(c.outbox, letter{
 					at: c.now + int64(c.w.cfg.Between), to: int32(i), kind: evShares, body: a.Shares,

@@ -315,7 +315,7 @@ func (z *Zone) add(
 ) {
 	affine := z.fleet.affine.of(c.affinity) == n.index
 	free := startMs == 0
-	linkMs := z.fleet.linkMs.v + n.distance.awayMs
+	linkMs := z.fleet.linkMs.v + n.awayMs()
 	if missing > 0 || sb == api.SandboxNone {
 		linkMs += math.Max(n.backlogMs(now)-startMs, 0) // it would share the link with what is being fetched
 	}

@@ -148,7 +148,7 @@ func (z *Zone) finish(now time.Time, c *call, n *node, m *wire.Completion, out [
 	// A failed call says nothing about the link: the node does not report the time of the part that failed.
 	if m.Outcome == api.OutcomeOK && !c.resent {
 		z.fleet.linkP99.add(net)
-		z.fleet.linkMs.add(math.Max(net-n.distance.awayMs, 0))
+		z.fleet.linkMs.add(math.Max(net-n.awayMs(), 0))
 		n.distance.add(net)
 	}
 	if m.Outcome == api.OutcomeInternal {

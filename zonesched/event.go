@@ -161,7 +161,7 @@ const (
 	ActForward
 	// ActGrant: send Grant to zone To.
 	ActGrant
-	// ActHello: tell all nodes the new epoch, and ask them for a report.
+	// ActHello: tell Node the epoch, or all nodes if Node is empty. Those that did not know it report.
 	ActHello
 	// ActNodeLost: Node counts as failed; for logs and metrics.
 	ActNodeLost

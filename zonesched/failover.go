@@ -15,10 +15,7 @@ import (
 // lead makes this scheduler the leader. after: another scheduler has led just before, or this one under a lower epoch.
 // Running calls stay where they are. Nodes count dispatches from 0 under each epoch.
 func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []Action {
-	// Before the first calls: the sandboxes of a node that failed long ago still look free.
-	for _, n := range z.fleet.nodes {
-		out = z.expire(now, n, out)
-	}
+	out = z.expire(now, out) // before the first calls: the sandboxes of a node that failed long ago still look free
 	z.term.Begin(now, epoch, after)
 	z.felt = Felt{}
 	for _, n := range z.fleet.nodes {

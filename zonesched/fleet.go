@@ -3,6 +3,8 @@ package zonesched
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -21,6 +23,7 @@ type fleet struct {
 	// lost lists each lost node once, the oldest loss first. Some have come back since.
 	lost     []*node
 	byName   map[string]*node
+	sorted   []*node             // all nodes, in order of name
 	holdings map[string]*holding // by function version
 	objects  map[uint64][]*node  // by hash of the object's key
 	profiles []*profile          // by id; the first one has no labels
@@ -31,6 +34,8 @@ type fleet struct {
 	comeback ewma                    // share of evicted objects that are soon fetched again
 	usual    [math.MaxUint8 + 1]ewma // pace.mean of nodes that are not slow, by hardware class
 	evicting evicting
+	// nearestMs is the least distance.leastMs at the last tick.
+	nearestMs float64
 }
 
 func newFleet(cfg *Config, rng *rand.Rand) fleet {
@@ -38,24 +43,34 @@ func newFleet(cfg *Config, rng *rand.Rand) fleet {
 		cfg: cfg, rng: rng, fns: map[string]*function{}, byName: map[string]*node{}, holdings: map[string]*holding{},
 		objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, comeback: ewma{w: .1, v: .5, n: 2},
+		nearestMs: math.Inf(1),
 	}
 }
 
 // enter makes an entry for a new node; nil if the zone knows too many.
 func (fl *fleet) enter(now time.Time, name string) *node {
-	if n := fl.vacant(now, name); n != nil || len(fl.nodes) >= maxNodes {
-		return n
+	n := fl.vacant(now)
+	if n == nil {
+		if len(fl.nodes) >= maxNodes {
+			return nil
+		}
+		n = &node{
+			index: int32(len(fl.nodes)), fleet: fl, objects: map[uint64]int64{},
+			boxReservations: make([]boxReservation, 0, 4), openAt: -1,
+		}
+		fl.nodes = append(fl.nodes, n)
 	}
-	return fl.newNode(name)
+	n.name, fl.byName[name] = name, n
+	fl.sorted = slices.Insert(fl.sorted, fl.place(name), n)
+	return n
 }
 
-func (fl *fleet) newNode(name string) *node {
-	n := &node{
-		name: name, index: int32(len(fl.nodes)), fleet: fl, objects: map[uint64]int64{},
-		boxReservations: make([]boxReservation, 0, 4), openAt: -1,
-	}
-	fl.nodes, fl.byName[name] = append(fl.nodes, n), n
-	return n
+// place is the index in sorted of the first node that is not before name.
+func (fl *fleet) place(name string) int {
+	i, _ := slices.BinarySearchFunc(fl.sorted, name, func(n *node, name string) int {
+		return strings.Compare(n.name, name)
+	})
+	return i
 }
 
 // maxNodes is how many nodes a zone remembers.
@@ -65,9 +80,9 @@ const maxNodes = 65536
 // more and more of the random candidates would be lost nodes.
 const forgetNode = 15 * time.Minute
 
-// vacant gives a new node the place of the node that was lost first, if that was more than forgetNode ago; nil if
-// there is none.
-func (fl *fleet) vacant(now time.Time, name string) *node {
+// vacant forgets the node that was lost first, if that was more than forgetNode ago, and returns its entry; nil if there
+// is none.
+func (fl *fleet) vacant(now time.Time) *node {
 	for len(fl.lost) > 0 {
 		n := fl.lost[0]
 		if !n.live && now.Sub(n.lastSeen) < forgetNode {
@@ -79,13 +94,14 @@ func (fl *fleet) vacant(now time.Time, name string) *node {
 			continue
 		}
 		delete(fl.byName, n.name)
+		at := fl.place(n.name)
+		fl.sorted = slices.Delete(fl.sorted, at, at+1)
 		// expire has removed its calls, reservations, sandboxes and objects.
 		fl.affine.forget(n.index)
-		n.name, n.boot, n.sentSeq, n.sentAt, n.ghosts = name, 0, 0, time.Time{}, ghosts{}
+		n.boot, n.sentSeq, n.sentAt, n.ghosts = 0, 0, time.Time{}, ghosts{}
 		n.told, n.lastFull, n.distance, n.clock, n.pace = 0, 0, distance{}, clock{}, pace{}
 		n.columns, n.columnsOf = api.NodeColumns{}, 0
 		n.failures, n.quarantined, n.avoidUntil, n.fetching, n.memUsed = 0, false, time.Time{}, time.Time{}, 0
-		fl.byName[name] = n
 		return n
 	}
 	return nil
@@ -212,7 +228,6 @@ func (fl *fleet) slots() int {
 type distance struct {
 	leastMs float64 // about the smallest dispatch overhead of its calls; a single late answer must not count
 	calls   int
-	awayMs  float64 // how much more than the nearest node's, in whole milliseconds
 }
 
 const (
@@ -235,21 +250,26 @@ func (d *distance) add(netMs float64) {
 	d.leastMs += distanceRise * math.Min(netMs-d.leastMs, 1)
 }
 
-// measure compares the nodes' distances, in whole milliseconds. With finer differences, one of several near nodes
-// would always look the nearest, and get all calls.
-func (fl *fleet) measure(now time.Time) {
-	nearest := math.Inf(1)
-	for _, n := range fl.nodes {
-		if now.Sub(n.sentAt) > distanceFor {
-			n.distance = distance{}
-		}
-		if n.distance.calls >= distanceCalls {
-			nearest = math.Min(nearest, n.distance.leastMs)
-		}
+// awayMs is how much longer messages to n take than to the nearest node, in whole milliseconds. With finer differences,
+// one of several near nodes would always look the nearest, and get all calls.
+func (n *node) awayMs() float64 {
+	if n.distance.calls < distanceCalls {
+		return 0
 	}
+	return math.Floor(max(n.distance.leastMs-n.fleet.nearestMs, 0))
+}
+
+// measure forgets old distances, and finds the nearest node.
+func (fl *fleet) measure(now time.Time) {
+	old := now.Add(-distanceFor)
+	fl.nearestMs = math.Inf(1)
 	for _, n := range fl.nodes {
-		if n.distance.calls >= distanceCalls {
-			n.distance.awayMs = math.Floor(n.distance.leastMs - nearest)
+		switch d := &n.distance; {
+		case d.calls == 0:
+		case n.sentAt.Before(old):
+			*d = distance{}
+		case d.calls >= distanceCalls:
+			fl.nearestMs = min(fl.nearestMs, d.leastMs)
 		}
 	}
 }

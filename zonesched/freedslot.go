@@ -84,6 +84,20 @@ func (z *Zone) offerAgain(now time.Time, n *node, out []Action) []Action {
 	return z.slotFreed(now, n, out)
 }
 
+// offerAll begins a new round of offerAgain, where the last one has stopped.
+func (z *Zone) offerAll(now time.Time, out []Action) []Action {
+	nodes, from := z.fleet.nodes, z.offerFrom
+	z.offered, z.offerFrom = 0, 0
+	for i := 0; i < len(nodes) && len(z.queue.waiting) > 0; i++ {
+		at := (from + i) % len(nodes)
+		if z.offered == maxOffered && z.offerFrom == 0 {
+			z.offerFrom = at
+		}
+		out = z.offerAgain(now, nodes[at], out)
+	}
+	return out
+}
+
 // maxOffered is how many nodes offerAgain serves between two ticks.
 const maxOffered = 32
 

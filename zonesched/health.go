@@ -56,12 +56,22 @@ func (z *Zone) readLate(now time.Time, n *node, hb *wire.Heartbeat) {
 	z.behind = n.late
 }
 
-// expire declares a node lost if it has been silent for too long. Its next report may wait to be read for as long as
-// the last one that was read, whichever node sent that.
-func (z *Zone) expire(now time.Time, n *node, out []Action) []Action {
-	if !n.live || now.Sub(n.lastSeen) <= z.cfg.NodeTimeout+z.behind {
-		return out
+// expire ends quarantines, and declares the nodes lost that have been silent for too long. The next report of one may
+// wait to be read for as long as the last one that was read, whichever node sent that.
+func (z *Zone) expire(now time.Time, out []Action) []Action {
+	since := now.Add(-z.cfg.NodeTimeout - z.behind)
+	for _, n := range z.fleet.nodes {
+		if n.live && n.lastSeen.Before(since) {
+			out = z.lose(now, n, out)
+		}
+		if n.quarantined && n.live && !now.Before(n.avoidUntil) {
+			n.quarantined, n.failures = false, 0
+		}
 	}
+	return out
+}
+
+func (z *Zone) lose(now time.Time, n *node, out []Action) []Action {
 	n.live = false
 	if n.listed { // it was lost before and came back: list it by its last loss
 		i := slices.Index(z.fleet.lost, n)

@@ -47,3 +47,25 @@ func TestNodesAreAskedForObjectsThatTheZoneDoesNotKnow(t *testing.T) {
 	}
 	b.step(&Event{Kind: EvObjects, ID: "n1"}) // no answer
 }
+
+// A node that joins must not make all others report. Only nodes of older releases need the hello to all.
+func TestNodeThatJoinsIsGreetedAlone(t *testing.T) {
+	b := newBed(t, nil)
+	greeted := func(epoch api.Epoch, wants bool) *Action {
+		b.after(2 * time.Second)
+		hb := b.report("n1", 1, 0)
+		hb.Epoch, hb.WantsHello = epoch, wants
+		return find(b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb}), ActHello, "")
+	}
+	for _, epoch := range []api.Epoch{{}, b.z.Epoch()} { // a new node, and one that has restarted
+		if a := greeted(epoch, true); a == nil || a.Node != "n1" {
+			t.Errorf("under epoch %v: %v, want a hello to n1", epoch, a)
+		}
+	}
+	if a := greeted(api.Epoch{}, false); a == nil || a.Node != "" {
+		t.Errorf("a node of an older release: %v, want a hello to all", a)
+	}
+	if a := greeted(b.z.Epoch(), false); a != nil {
+		t.Errorf("a node that needs no hello: %v", a)
+	}
+}

@@ -886,7 +886,7 @@ func TestNoNodeIsLostWhileItsReportsWait(t *testing.T) {
 		t.Errorf("the call ended, or a delay of 10 s counts as %v", b.z.behind)
 	}
 	for name, want := range map[string]int64{"a": 0, "b": 0, "c": time.Hour.Milliseconds()} {
-		if got := b.z.Checkup(name).AheadMs; got < want-100 || got > want+100 {
+		if got := b.z.Node(b.now, name).Checkup.AheadMs; got < want-100 || got > want+100 {
 			t.Errorf("the clock of %s is said to be %d ms ahead, want %d", name, got, want)
 		}
 	}
@@ -919,7 +919,7 @@ func TestLateReportsHideNoLossForLong(t *testing.T) {
 		b.after(clockFor)
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: said(b, "a", b.now.Add(-time.Hour))})
 	}
-	if c := b.z.Checkup("a"); b.z.behind != 0 || c.AheadMs != -time.Hour.Milliseconds() {
+	if c := b.z.Node(b.now, "a").Checkup; b.z.behind != 0 || c.AheadMs != -time.Hour.Milliseconds() {
 		t.Errorf("a clock that was set back long ago: %v late, %d ms ahead", b.z.behind, c.AheadMs)
 	}
 }

@@ -131,7 +131,7 @@ func (n *node) restart(now time.Time) (lost []*running) {
 func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	fl.setLabels(n, &hb.Labels)
 	n.live, n.lastSeen, n.boot, n.draining, n.deaf = true, now, hb.Boot, hb.Draining, false
-	n.byUse = hb.ByUse == wire.ByUseNow
+	n.byUse = hb.ByUse
 	fl.setHardware(n, hb)
 }
 
@@ -161,17 +161,19 @@ func (fl *fleet) setHardware(n *node, hb *wire.Heartbeat) {
 	}
 }
 
-// compareEpoch sends a hello if the node does not know this leader's epoch yet, or waits for one to count by use. If
-// the node knows a higher one, another scheduler leads.
+// compareEpoch sends a hello if the node has not had this leader's: to this node alone if it can take that, and
+// otherwise to all. If the node knows a higher epoch, another scheduler leads.
 func (z *Zone) compareEpoch(now time.Time, hb *wire.Heartbeat, out []Action) []Action {
 	if !z.term.Leads() {
 		return out
 	}
 	switch order := hb.Epoch.Compare(z.term.Epoch()); {
-	case (order < 0 || order == 0 && hb.ByUse == wire.ByUseWaits) && z.term.HelloDue(now):
-		return append(out, Action{Kind: ActHello})
 	case order > 0:
 		return append(out, Action{Kind: ActFenced, Epoch: hb.Epoch})
+	case hb.WantsHello:
+		return append(out, Action{Kind: ActHello, Node: hb.Node})
+	case order < 0 && z.term.HelloDue(now):
+		return append(out, Action{Kind: ActHello})
 	}
 	return out
 }

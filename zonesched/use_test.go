@@ -13,7 +13,7 @@ import (
 // by is a report of a node that counts by use. Its function f was measured.
 func (b *bed) byUse(slots, warm, heldMB, peakMB, share int) *wire.Heartbeat {
 	hb := b.report("n1", slots, 0)
-	hb.ByUse, hb.MemUsedMB = wire.ByUseNow, warm*heldMB
+	hb.ByUse, hb.MemUsedMB = true, warm*heldMB
 	hb.Sandboxes = []wire.SandboxReport{{
 		Function: "t/f@1", State: api.SandboxPrepared, Idle: warm, MemoryMB: 100, HeldMB: heldMB, PeakMB: peakMB,
 		Share: share,
@@ -51,7 +51,7 @@ func TestLightCallsShareSlots(t *testing.T) {
 			}
 			hb := b.byUse(2, 10, 20, 25, c.share)
 			if !c.byUse {
-				hb.ByUse = wire.ByUseNever
+				hb.ByUse = false
 				b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 			}
 			ran := 0
@@ -100,20 +100,6 @@ func TestIdleSandboxesCountWithWhatTheyHold(t *testing.T) {
 	}
 }
 
-// A leader greets a node that waits for it to count by use.
-func TestLeaderGreetsNodesThatWaitToCountByUse(t *testing.T) {
-	b := newBed(t, nil)
-	hb := b.report("n1", 1, 0)
-	if find(b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb}), ActHello, "") != nil {
-		t.Error("greets a node that needs no greeting")
-	}
-	hb.ByUse = wire.ByUseWaits
-	b.after(2 * time.Second)
-	if find(b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb}), ActHello, "") == nil {
-		t.Error("does not greet it")
-	}
-}
-
 // A decision about a node with very many sandboxes and calls allocates nothing.
 func BenchmarkDenseNodes(b *testing.B) {
 	for _, sandboxes := range []int{12, 128} {
@@ -129,7 +115,7 @@ func BenchmarkDenseNodes(b *testing.B) {
 			bed.step(&Event{Kind: EvFunctions, Functions: fns})
 			for k := range 16 {
 				hb := bed.report(fmt.Sprint("n", k), 8, 0)
-				hb.ByUse, hb.MemMB, hb.MemUsedMB = wire.ByUseNow, 100*sandboxes, 100*sandboxes-1
+				hb.ByUse, hb.MemMB, hb.MemUsedMB = true, 100*sandboxes, 100*sandboxes-1
 				for i := range fns {
 					hb.Running = append(hb.Running, wire.RunningReport{
 						ID: fmt.Sprint(k, "-", i), Function: fns[i].Key(), Elapsed: 10, PeakMB: 20, Share: 10,

@@ -1,153 +1,13 @@
 package zonesched
 
 import (
-	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
-
-// NodeView is what `rubato nodes` shows about a node.
-type NodeView struct {
-	Name        string               `json:"name"`
-	Zone        string               `json:"zone"`
-	State       string               `json:"state"` // one of the states below
-	Live        bool                 `json:"live"`
-	Draining    bool                 `json:"draining"`
-	Quarantined bool                 `json:"quarantined"`
-	KeptFor     string               `json:"kept_for,omitempty"` // the large call for which it is kept free
-	Slots       int                  `json:"slots"`
-	Offered     int                  `json:"offered"` // the same as Slots
-	Labels      api.Labels           `json:"labels,omitzero"`
-	Running     int                  `json:"running"`
-	SlotsTaken  float64              `json:"slots_taken"` // by running calls, of which each takes what it computes
-	ByUse       bool                 `json:"by_use"`      // memory and slots count by use; otherwise as declared
-	MemMB       int                  `json:"mem_mb"`
-	MemUsedMB   int                  `json:"mem_used_mb"`
-	PromisedMB  int                  `json:"promised_mb"` // memory that the functions of running calls declare
-	LinkMbps    float64              `json:"link_mbps"`
-	Class       string               `json:"class,omitempty"`
-	PricePerH   float64              `json:"price_per_hour,omitempty"`
-	EnergyClass uint8                `json:"energy_class,omitempty"`
-	Objects     int                  `json:"objects"`
-	ObjectBytes int64                `json:"object_bytes"`
-	CacheMax    int64                `json:"cache_max_bytes,omitempty"` // 0: not reported by older nodes
-	SeenMsAgo   float64              `json:"seen_ms_ago"`
-	Slower      float64              `json:"slower,omitempty"`      // how many times as long calls take as on equal nodes
-	SlowForMs   float64              `json:"slow_for_ms,omitempty"` // as far as the leader knows; 0: it is not slow
-	Sandboxes   []wire.SandboxReport `json:"sandboxes"`
-	// Pace is the time of its calls divided by the time that the same functions take in the whole zone (0: too few
-	// calls). SlowSince is set while they take clearly longer.
-	Pace      float64   `json:"pace,omitempty"`
-	SlowSince time.Time `json:"slow_since,omitzero"`
-}
-
-// States of a node.
-const (
-	NodeLive        = "live"
-	NodeKept        = "kept"        // kept free for a call that needs much memory
-	NodeQuarantined = "quarantined" // no calls for a while, after several failures in a row
-	NodeDraining    = "draining"    // it finishes its calls and takes no new ones
-	NodeDrained     = "drained"     // it finished its calls; then it stopped, or (Live) goes on without calls
-	NodeLost        = "lost"        // it fell silent without draining
-)
-
-func (n *node) state() string {
-	switch {
-	case !n.live && n.left:
-		return NodeDrained
-	case !n.live:
-		return NodeLost
-	case n.draining && len(n.running) == 0:
-		return NodeDrained
-	case n.draining:
-		return NodeDraining
-	case n.quarantined:
-		return NodeQuarantined
-	case n.cleared:
-		return NodeKept
-	}
-	return NodeLive
-}
-
-// Nodes returns the nodes in order of name. Drained ones are left out after forgetNode.
-func (z *Zone) Nodes(now time.Time) []NodeView { return z.NodesNamed(now, sortedKeys(z.fleet.byName)) }
-
-// NodeNames returns the names of all nodes, in any order.
-func (z *Zone) NodeNames() []string {
-	names := make([]string, 0, len(z.fleet.nodes))
-	for _, n := range z.fleet.nodes {
-		names = append(names, n.name)
-	}
-	return names
-}
-
-// Printers returns the names of live nodes that can have output of the function "tenant/name": those that have code of
-// it in any version, or all if they are no more than most.
-func (z *Zone) Printers(id string, most int) []string {
-	names := map[string]bool{}
-	if len(z.fleet.nodes) <= most {
-		for _, n := range z.fleet.nodes {
-			names[n.name] = n.live
-		}
-		maps.DeleteFunc(names, func(_ string, live bool) bool { return !live })
-		return sortedKeys(names)
-	}
-	for key, h := range z.fleet.holdings {
-		if strings.HasPrefix(key, id+"@") {
-			for _, n := range h.nodes {
-				if n.live {
-					names[n.name] = true
-				}
-			}
-		}
-	}
-	return sortedKeys(names)
-}
-
-// NodesNamed returns these nodes, as Nodes does.
-func (z *Zone) NodesNamed(now time.Time, names []string) []NodeView {
-	out := make([]NodeView, 0, len(names))
-	for _, name := range names {
-		n := z.fleet.byName[name]
-		if n == nil || n.state() == NodeDrained && now.Sub(n.lastSeen) >= forgetNode {
-			continue
-		}
-		v := NodeView{
-			Name: n.name, Zone: z.cfg.Zone, State: n.state(), Live: n.live, Draining: n.draining,
-			Quarantined: n.quarantined,
-			Slots:       n.slots, Offered: n.slots, Labels: n.labels,
-			Running: len(n.running), SlotsTaken: float64(n.taken) / api.WholeSlot, ByUse: n.byUse,
-			MemMB: n.memMB, MemUsedMB: n.memUsed, PromisedMB: n.busyMB, LinkMbps: n.linkMbps, Class: n.hardwareName,
-			PricePerH: n.price, EnergyClass: n.energy, Objects: len(n.objects), ObjectBytes: n.cached,
-			CacheMax:  n.cacheMax,
-			SeenMsAgo: ms(now.Sub(n.lastSeen)),
-		}
-		if times, since := n.slower(); times > 0 && n.live {
-			v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))
-		}
-		if n.cleared {
-			v.KeptFor = z.queue.clearing.c.inv.ID
-		}
-		for i := range n.holdings {
-			s, places := n.holdings[i].box(), 1
-			if s.h.fn != nil {
-				places = s.h.fn.spec.Together()
-			}
-			v.Sandboxes = append(v.Sandboxes, wire.SandboxReport{
-				Function: s.h.key, State: s.state, Idle: s.idle / places, MemoryMB: places * s.memMB,
-				Busy: api.ShareOf(s.idle+s.busy, places) - s.idle/places,
-			})
-		}
-		out = append(out, v)
-	}
-	return out
-}
 
 // KnowsNodes reports whether this scheduler has listened for so long that it has heard of all nodes.
 func (z *Zone) KnowsNodes(now time.Time) bool {
@@ -167,14 +27,6 @@ func (z *Zone) Heard(alive, asked time.Time) (heard, known int) {
 		}
 	}
 	return heard, known
-}
-
-// Checkup returns what a node last said about itself. It is nil for nodes of older releases.
-func (z *Zone) Checkup(node string) *wire.Checkup {
-	if n := z.fleet.byName[node]; n != nil {
-		return n.checkup
-	}
-	return nil
 }
 
 // Load is the zone's load, as it reports it to the coordinator.

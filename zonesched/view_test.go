@@ -101,7 +101,7 @@ func TestViewOfWhatCallsUse(t *testing.T) {
 	}
 	report := func(heldMB, peakMB int, seen uint64) {
 		hb := b.report("n", 4, 2)
-		hb.ByUse, hb.Sandboxes, hb.MemUsedMB, hb.SeenSeq = wire.ByUseNow, measured(heldMB, peakMB), 2*heldMB, seen
+		hb.ByUse, hb.Sandboxes, hb.MemUsedMB, hb.SeenSeq = true, measured(heldMB, peakMB), 2*heldMB, seen
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 	}
 	report(10, 30, 0)

@@ -147,26 +147,11 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.fleet.measure(now)
 	z.forgivePause(now)
-	from := z.offerFrom
-	z.offered, z.offerFrom = 0, 0
-	for i := range z.fleet.nodes {
-		at := (from + i) % len(z.fleet.nodes)
-		n := z.fleet.nodes[at]
-		out = z.expire(now, n, out)
-		if !z.term.Leads() {
-			continue
-		}
-		if n.live && n.quarantined && !now.Before(n.avoidUntil) {
-			n.quarantined, n.failures = false, 0
-		}
-		if z.offered == maxOffered && z.offerFrom == 0 {
-			z.offerFrom = at
-		}
-		out = z.offerAgain(now, n, out)
-	}
+	out = z.expire(now, out)
 	if !z.term.Leads() {
 		return out
 	}
+	out = z.offerAll(now, out)
 	z.queue.tenants.forgetTenants(now)
 	z.term.Forget(now)
 	z.queue.clearNode(now)

@@ -190,21 +190,12 @@ type Heartbeat struct {
 	Flushed uint64 `msgpack:"fl" json:"flushed"`
 	// Checkup is nil from older nodes.
 	Checkup *Checkup `msgpack:"ck,omitempty" json:"checkup,omitempty"`
-	// ByUse says how the node counts memory and slots.
-	ByUse ByUse `msgpack:"bu,omitempty" json:"by_use,omitempty"`
+	// ByUse: idle sandboxes count with what they hold, and calls with Run.PeakMB and Run.Share. Otherwise all count with
+	// what their functions declare.
+	ByUse bool `msgpack:"by,omitempty" json:"by_use,omitempty"`
+	// WantsHello: since it started, the node has had no Hello of the leader of Epoch. It takes one on its own subject.
+	WantsHello bool `msgpack:"wh,omitempty" json:"-"`
 }
-
-// ByUse says whether a node counts by what functions use, or by what they declare.
-type ByUse uint8
-
-const (
-	// ByUseNever: by what they declare, as older nodes do.
-	ByUseNever ByUse = iota
-	// ByUseWaits: the same, until a leader's Hello says that it understands the other way.
-	ByUseWaits
-	// ByUseNow: idle sandboxes count with what they hold, and calls with Run.PeakMB and Run.Share.
-	ByUseNow
-)
 
 // Runs reports whether the call runs on the node.
 func (h *Heartbeat) Runs(id string) bool {
@@ -222,8 +213,8 @@ func (h *Heartbeat) Known() (ids []string) {
 	return ids
 }
 
-// Hello announces a leader and its epoch. Nodes store the epoch on disk and then send a heartbeat. The zone's other
-// schedulers learn from it who leads, even if they cannot reach etcd.
+// Hello announces a leader and its epoch. Nodes store the epoch on disk and then send a heartbeat, unless they have had
+// this Hello before. The zone's other schedulers learn from it who leads, even if they cannot reach etcd.
 type Hello struct {
 	Epoch  api.Epoch `msgpack:"e"`
 	Leader string    `msgpack:"l"`
@@ -376,6 +367,9 @@ type Announce struct {
 	PoolDigest     string      `msgpack:"pd"`
 	Shares         []api.Share `msgpack:"sh"`
 	CoordinatorSeq uint64      `msgpack:"s"`
+	// PullShares: the table is too large to send it to all, so Shares is empty. Each zone has got its own rows with the
+	// changes of the catalogue.
+	PullShares bool `msgpack:"ps,omitempty"`
 	// Ask names a coordinator that should answer with its Checkup. Zones ignore it.
 	Ask string `msgpack:"as,omitempty"`
 }
@@ -434,6 +428,10 @@ type CatalogChanges struct {
 	// Policy has the policy settings of all zones if they changed after Since. PolicyRev is 0 if they did not.
 	Policy    map[string]string `msgpack:"p,omitempty"`
 	PolicyRev uint64            `msgpack:"pr,omitempty"`
+	// Shares are the rows of the table that name the zone that asks, if the table changed after Since. SharesRev is 0 if
+	// it did not.
+	Shares    []api.Share `msgpack:"sh,omitempty"`
+	SharesRev uint64      `msgpack:"sr,omitempty"`
 }
 
 // Query asks a zone's leader about its state or for a Checkpoint, or the coordinators for their status. QueryReply

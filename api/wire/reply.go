@@ -56,8 +56,11 @@ func (r *QueryReply) JSON() ([]byte, error) {
 
 func zip(b []byte) ([]byte, error) {
 	var out bytes.Buffer
-	z := gzip.NewWriter(&out)
-	_, err := z.Write(b)
+	z, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
+	if err != nil {
+		return nil, err
+	}
+	_, err = z.Write(b)
 	if cerr := z.Close(); err == nil {
 		err = cerr
 	}

@@ -56,6 +56,9 @@ func Decode(b []byte, v any) (err error) {
 	if b[0] < MinVersion || b[0] > Version {
 		return fmt.Errorf("%w %d: this program reads %d-%d", ErrVersion, b[0], MinVersion, Version)
 	}
+	if h, ok := v.(*Heartbeat); ok && h.read(b[1:]) {
+		return nil
+	}
 	if err := Bounded(b[1:]); err != nil {
 		return err
 	}

@@ -392,8 +392,15 @@ func (d *Daemon) announcement() (wire.Announce, error) {
 			a.PoolVersion, a.PoolDigest = p.Version, p.Digest
 		}
 	})
+	if len(a.Shares) > announcedShares && d.core.AllPullShares() {
+		a.Shares, a.PullShares = nil, true
+	}
 	return a, err
 }
+
+// announcedShares is the largest table that all zones get, in rows. The table grows with the number of zones, so the
+// bytes to all of them would grow with its square.
+const announcedShares = 16
 
 func (d *Daemon) send(subject string, v any) {
 	b, err := wire.Encode(v)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -143,7 +144,7 @@ func firstErr(errs ...error) error {
 	return nil
 }
 
-// onCatalog tells a zone which functions and policy settings changed since its revision.
+// onCatalog tells a zone which functions, policy settings and shares of its own changed since its revision.
 // Announcements carry the rest.
 func (d *Daemon) onCatalog(m *messaging.Msg) {
 	p, ok := decode[wire.CatalogPull](d, m)
@@ -159,6 +160,10 @@ func (d *Daemon) onCatalog(m *messaging.Msg) {
 			for _, e := range entries {
 				if e.Kind == catalog.PolicyEntry {
 					ch.Policy, ch.PolicyRev = e.Policy, e.Rev
+				}
+				if e.Kind == catalog.SharesEntry {
+					others := func(s api.Share) bool { return s.From != p.Zone && s.To != p.Zone }
+					ch.Shares, ch.SharesRev = slices.DeleteFunc(slices.Clone(e.Shares), others), e.Rev
 				}
 				if e.Kind != catalog.FunctionEntry {
 					continue

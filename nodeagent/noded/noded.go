@@ -369,7 +369,7 @@ func (d *Daemon) subscribe() (subs []messaging.Subscription, err error) {
 	handlers := map[string]messaging.Handler{}
 	for kind, h := range map[string]messaging.Handler{
 		"run": d.onRun, "prewarm": d.onRun, "cancel": d.onCancel, "ack": d.onAck, "flush": d.onFlush, "retire": d.onRetire,
-		"drain": d.onDrain, "logs": d.onLogs, "pull": d.onPull, "objects": d.onObjects,
+		"drain": d.onDrain, "logs": d.onLogs, "pull": d.onPull, "objects": d.onObjects, "hello": d.onHello,
 	} {
 		handlers[wire.SubjectNode(d.cfg.Zone, d.cfg.Name, kind)] = h
 	}

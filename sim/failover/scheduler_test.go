@@ -249,7 +249,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 	case zonesched.ActAskHeld:
 		s.askHeld(a.To)
 	case zonesched.ActHello:
-		s.hello(&wire.Hello{Epoch: s.core.Epoch(), Leader: s.name})
+		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name})
 	case zonesched.ActFenced:
 		s.elector.news(membership.Leadership{Epoch: a.Epoch})
 	case zonesched.ActRename:
@@ -259,10 +259,16 @@ func (s *scheduler) act(a *zonesched.Action) {
 	}
 }
 
-func (s *scheduler) hello(h *wire.Hello) {
+// hello greets a node, or all nodes and schedulers if node is empty.
+func (s *scheduler) hello(node string, h *wire.Hello) {
 	for _, n := range s.zone.nodes {
-		ev := &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: h.Epoch}
-		s.send(&n.process, "hello", func() { n.step(ev) })
+		if node == "" || node == n.name {
+			ev := &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check}
+			s.send(&n.process, "hello", func() { n.step(ev) })
+		}
+	}
+	if node != "" {
+		return
 	}
 	for _, o := range s.zone.schedulers {
 		s.send(&o.process, "hello", func() { o.onHello(h) })

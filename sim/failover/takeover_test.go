@@ -27,7 +27,7 @@ func (s *scheduler) watch(ev takeover.Event) {
 				l.send(&s.process, "reply", func() { s.watch(answer) })
 			}, func() { s.watch(takeover.Event{Kind: nobody, Leader: answer.Leader}) })
 		case takeover.ActAsk:
-			s.hello(&wire.Hello{Epoch: s.seats[s.zone].Epoch, Leader: s.seats[s.zone].Leader, Check: true})
+			s.hello("", &wire.Hello{Epoch: s.seats[s.zone].Epoch, Leader: s.seats[s.zone].Leader, Check: true})
 		case takeover.ActCount:
 			ev := takeover.Event{Kind: takeover.EvNodes}
 			if ev.Heard, ev.Known = s.core.Heard(a.Alive, a.Asked); s.bug == actsDeaf {

@@ -47,8 +47,7 @@ func (d *Daemon) carryOut(now time.Time, a *zonesched.Action) {
 	case zonesched.ActGrant:
 		d.send(wire.SubjectGrants(a.To), a.Grant)
 	case zonesched.ActHello:
-		d.send(wire.SubjectAllNodes(d.cfg.Zone, "hello"),
-			&wire.Hello{Epoch: d.core.Epoch(), Leader: d.cfg.Name, ByUse: true, Sums: true})
+		d.greet(a.Node)
 	case zonesched.ActAskObjects:
 		d.askObjects(a.Node)
 	case zonesched.ActFenced:
@@ -63,6 +62,15 @@ func (d *Daemon) carryOut(now time.Time, a *zonesched.Action) {
 	case zonesched.ActNodeLost:
 		d.deps.Log.Warn("node failed or unreachable", "zone", d.cfg.Zone, "node", a.Node)
 	}
+}
+
+// greet sends a hello to a node, or to all if node is empty.
+func (d *Daemon) greet(node string) {
+	subject := wire.SubjectAllNodes(d.cfg.Zone, "hello")
+	if node != "" {
+		subject = wire.SubjectNode(d.cfg.Zone, node, "hello")
+	}
+	d.send(subject, &wire.Hello{Epoch: d.core.Epoch(), Leader: d.cfg.Name, ByUse: true, Sums: true})
 }
 
 func (d *Daemon) send(subject string, v any) {
@@ -186,7 +194,7 @@ func (d *Daemon) sendDigest() {
 		Epoch: d.core.Epoch(), Seq: d.digest,
 		Slots: l.Slots, Busy: l.Busy, Queued: l.Queued, Delayed: l.Delayed, Kinds: d.core.Kinds(api.MaxNodeKinds),
 		Policy: d.core.PolicyName(), Mode: d.core.Mode().String(), Guarded: d.core.WaitingBreaker().Stopped,
-		Distrusted: d.core.ForestBreaker().Lost,
+		Distrusted: d.core.ForestBreaker().Lost, PullsShares: true,
 	}
 	for _, f := range d.core.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		g.Classes = append(g.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})

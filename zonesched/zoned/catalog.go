@@ -145,10 +145,7 @@ func (c *catalogCopy) onAnnounce(m *messaging.Msg) {
 		default:
 		}
 	}
-	c.d.call(func() {
-		c.d.shares = a.Shares
-		c.d.step(&zonesched.Event{Kind: zonesched.EvShares, Shares: a.Shares})
-	})
+	c.d.call(func() { c.d.announced(a) })
 	c.d.learn.heed(a.PoolVersion, a.PoolDigest)
 }
 
@@ -254,6 +251,9 @@ func (c *catalogCopy) pull() (more bool, err error) {
 	c.reached.Store(c.rev)
 	if ch.PolicyRev > 0 {
 		c.settle(ch.Policy, ch.PolicyRev)
+	}
+	if ch.SharesRev > 0 {
+		c.d.call(func() { c.d.pulled(ch.Shares) })
 	}
 	if !ch.More {
 		c.stale()

@@ -262,7 +262,7 @@ func TestUnchangedCatalogueIsNotFetched(t *testing.T) {
 			CatalogRev: s.catalog.reached.Load(), Shares: []api.Share{{Class: "*", From: "a", To: "b", Permille: i + 1}},
 		})
 		b.until("the announcement is there", func() (there bool) {
-			b.must(s.view(b.ctx, func() { there = len(s.shares) > 0 && s.shares[0].Permille == i+1 }))
+			b.must(s.view(b.ctx, func() { there = len(s.shares.table) > 0 && s.shares.table[0].Permille == i+1 }))
 			return there
 		})
 	}

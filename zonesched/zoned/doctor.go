@@ -3,7 +3,6 @@ package zoned
 import (
 	"context"
 	"encoding/json"
-	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
 )
@@ -21,15 +20,13 @@ type NodeCheckup struct {
 
 // Nodes returns what this scheduler has heard from the zone's nodes, also if it is a standby.
 func (d *Daemon) Nodes(ctx context.Context) ([]NodeCheckup, error) {
+	all, _, err := d.nodesFrom(ctx, "", 0)
+	if err != nil {
+		return nil, err
+	}
 	var nodes []NodeCheckup
-	if err := d.view(ctx, func() {
-		for _, n := range d.core.Nodes(time.Now()) {
-			nodes = append(nodes, NodeCheckup{
-				n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, d.core.Checkup(n.Name),
-			})
-		}
-	}); err != nil {
-		return nil, err // and not nodes, which the loop may still write
+	for _, n := range all {
+		nodes = append(nodes, NodeCheckup{n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, n.Checkup})
 	}
 	return nodes, nil
 }

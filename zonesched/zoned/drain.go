@@ -47,14 +47,12 @@ func (d *Daemon) drain(ctx context.Context, name string, undo bool) (*zonesched.
 const drainLook = 10 * time.Millisecond
 
 func (d *Daemon) node(ctx context.Context, name string) (*zonesched.NodeView, error) {
-	var nodes []zonesched.NodeView
-	if err := d.view(ctx, func() { nodes = d.core.Nodes(time.Now()) }); err != nil {
+	var n *zonesched.NodeView
+	if err := d.view(ctx, func() { n = d.core.Node(time.Now(), name) }); err != nil {
 		return nil, err
 	}
-	for i := range nodes {
-		if nodes[i].Name == name {
-			return &nodes[i], nil
-		}
+	if n != nil {
+		return n, nil
 	}
 	return nil, fmt.Errorf("%w: no node %q in zone %s (rubato nodes lists them)", api.ErrNotFound, name, d.cfg.Zone)
 }

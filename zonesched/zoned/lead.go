@@ -240,7 +240,7 @@ func (d *Daemon) lead(epoch api.Epoch, after bool) {
 	d.leadEnd = cancel
 	d.tend(&callers.Event{Kind: callers.EvLead, Epoch: epoch})
 	d.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch, Resumed: after})
-	d.step(&zonesched.Event{Kind: zonesched.EvShares, Shares: d.shares})
+	d.useShares()
 	if d.deps.Async != nil {
 		taking, cancel := context.WithCancel(ctx)
 		d.takeNoMore = cancel

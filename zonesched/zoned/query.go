@@ -119,7 +119,8 @@ func (d *Daemon) settings() zonesched.Config {
 }
 
 // Query sends a question about the zone to its leader. Kinds, with their arguments:
-//   - nodes, zone, modes, flush, tenants
+//   - nodes (see Daemon.nodes)
+//   - zone, modes, flush, tenants
 //   - drain (node), undrain (node)
 //   - refused (a wire.Refusals)
 //   - printers (tenant/function): the nodes to ask for its output
@@ -139,11 +140,21 @@ func (d *Daemon) QueryZone(ctx context.Context, zone, kind, arg string) (json.Ra
 	if err := api.CheckName("zone", zone); err != nil { // the name becomes part of a subject
 		return nil, err
 	}
+	switch {
+	case zone == d.cfg.Zone && (d.role.Load().Mine || kind == "model" && arg == "here"):
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		return d.queryHere(ctx, kind, arg)
+	case kind == "nodes" && arg == "":
+		return d.nodesOf(ctx, zone)
+	}
+	return d.askLeader(ctx, zone, kind, arg)
+}
+
+// askLeader sends a question over the bus.
+func (d *Daemon) askLeader(ctx context.Context, zone, kind, arg string) (json.RawMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if zone == d.cfg.Zone && (d.role.Load().Mine || kind == "model" && arg == "here") {
-		return d.queryHere(ctx, kind, arg)
-	}
 	b, err := wire.Encode(&wire.Query{Kind: kind, Arg: arg, TakesZip: true})
 	if err != nil {
 		return nil, err
@@ -175,9 +186,9 @@ func (d *Daemon) queryHere(ctx context.Context, kind, arg string) (json.RawMessa
 	look := func(f func()) { err = d.view(ctx, f) }
 	switch kind {
 	case "nodes":
-		v, err = d.nodes(ctx)
+		v, err = d.nodes(ctx, arg)
 	case "printers":
-		look(func() { v = d.core.Printers(arg, logsFromAll) })
+		v, err = d.printers(ctx, arg)
 	case "use":
 		look(func() { v = d.core.FunctionUse(arg) })
 	case "hour":
@@ -268,17 +279,22 @@ func (d *Daemon) queryHere(ctx context.Context, kind, arg string) (json.RawMessa
 func (d *Daemon) zoneView(ctx context.Context) (*ZoneView, error) {
 	z := &ZoneView{}
 	var settings zonesched.Config
+	var partial bool
 	if err := d.view(ctx, func() {
 		*z = ZoneView{
 			Ruling: d.ruling(), Tier: d.cfg.Tier, Region: d.cfg.Region, Leader: d.cfg.Name, Epoch: d.core.Epoch(),
 			Leaders: d.leaders(),
 			Guard:   d.core.WaitingBreaker(), Trust: d.core.ForestBreaker(), Resort: json.RawMessage(formerView),
-			Load: d.core.Load(), Used: d.core.Used(), Shares: d.shares,
+			Load: d.core.Load(), Used: d.core.Used(), Shares: d.shares.inUse(),
 		}
+		partial = d.shares.partial
 		z.Counters.Counters = d.core.Counters()
 		settings = d.settings()
 	}); err != nil {
 		return nil, err
+	}
+	if partial {
+		z.Shares = d.wholeTable(ctx, z.Shares)
 	}
 	if d.deps.Async != nil {
 		if n, err := d.deps.Async.Pending(ctx); err == nil {

@@ -38,6 +38,7 @@ type bed struct {
 	restore func() // the catalogue is what it was at first
 	lose    func() // it knows of no function
 	publish func(api.Published)
+	share   func(own []api.Share) // the zone's rows of the table
 }
 
 func newBed(t *testing.T) *bed { return newBedOn(t, membus.DefaultConfig()) }
@@ -65,6 +66,7 @@ func newBedOn(t *testing.T, bus membus.Config) *bed {
 	var mu sync.Mutex
 	lost, published := false, map[string]api.Published{}
 	cat, rev, more := catalog.New(), uint64(1), []api.Function(nil)
+	var own []api.Share
 	subscribe := func(subject string, h messaging.Handler) func() {
 		sub, err := b.bus.Subscribe(subject, "", h)
 		if err != nil {
@@ -94,7 +96,7 @@ func newBedOn(t *testing.T, bus membus.Config) *bed {
 		mu.Lock()
 		defer mu.Unlock()
 		ch := wire.CatalogChanges{Rev: rev, Latest: rev, Functions: append([]api.Function{b.fn}, more...)}
-		ch.Published = published
+		ch.Published, ch.Shares, ch.SharesRev = published, own, rev
 		if lost {
 			ch.Functions = nil
 		}
@@ -115,6 +117,12 @@ func newBedOn(t *testing.T, bus membus.Config) *bed {
 		defer mu.Unlock()
 		rev++
 		published = map[string]api.Published{"t/f": p}
+	}
+	b.share = func(rows []api.Share) {
+		mu.Lock()
+		defer mu.Unlock()
+		rev++
+		own = rows
 	}
 	b.restore = func() {
 		mu.Lock()

@@ -213,7 +213,7 @@ type Daemon struct {
 	// takeNoMore stops fetching asynchronous calls. Those that run go on.
 	takeNoMore context.CancelFunc
 	digest     uint64
-	shares     []api.Share
+	shares     shares
 	// Settings of the operator. committed is what the catalogue had at revision settled.
 	// ahead, by key, has those that are used already, but are not yet in the catalogue.
 	committed settings

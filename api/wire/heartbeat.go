@@ -1,0 +1,237 @@
+package wire
+
+import "github.com/rubato-faas/rubato/api"
+
+// read decodes a heartbeat several times as fast as the msgpack library. Each scheduler of a zone reads two a second
+// from each node, which is most of its work in a large zone. It returns false, and leaves h as it is, for a field that
+// it does not know and for whatever else Encode would not write. Then the library decides.
+func (h *Heartbeat) read(b []byte) bool {
+	r, read := reader{rest: b}, Heartbeat{}
+	if r.heartbeat(&read); !r.stuck {
+		*h = read
+	}
+	return !r.stuck
+}
+
+func (r *reader) heartbeat(to *Heartbeat) {
+	for key := range r.keys {
+		switch string(key) {
+		case "z":
+			r.text(&to.Zone)
+		case "n":
+			r.text(&to.Node)
+		case "b":
+			whole(r, &to.Boot)
+		case "e":
+			r.epoch(&to.Epoch)
+		case "s":
+			whole(r, &to.SeenSeq)
+		case "td":
+			whole(r, &to.Told)
+		case "sl":
+			whole(r, &to.Slots)
+		case "m":
+			whole(r, &to.MemMB)
+		case "co":
+			r.float(&to.Cores)
+		case "mu":
+			whole(r, &to.MemUsedMB)
+		case "l":
+			r.float(&to.LinkMbps)
+		case "c":
+			whole(r, &to.Class)
+		case "cn":
+			r.text(&to.ClassName)
+		case "ph":
+			r.float(&to.PricePerHour)
+		case "ec":
+			whole(r, &to.EnergyClass)
+		case "lb":
+			r.labels(&to.Labels)
+		case "up":
+			whole(r, &to.UptimeMs)
+		case "is":
+			r.text(&to.Isolation)
+		case "d":
+			r.flag(&to.Draining)
+		case "u":
+			whole(r, &to.Unacked)
+		case "r":
+			list(r, &to.Running, (*reader).running)
+		case "ed":
+			list(r, &to.Ended, (*reader).ended)
+		case "sb":
+			list(r, &to.Sandboxes, (*reader).sandbox)
+		case "o":
+			list(r, &to.Objects, (*reader).object)
+		case "sm":
+			r.flag(&to.Summed)
+		case "os":
+			whole(r, &to.ObjectSum)
+		case "cb":
+			whole(r, &to.CacheBytes)
+		case "cx":
+			whole(r, &to.CacheMax)
+		case "fb":
+			whole(r, &to.FetchedBytes)
+		case "cs":
+			whole(r, &to.ColdStarts)
+		case "ca":
+			whole(r, &to.Calls)
+		case "fl":
+			whole(r, &to.Flushed)
+		case "ck":
+			r.checkup(&to.Checkup)
+		case "by":
+			r.flag(&to.ByUse)
+		case "wh":
+			r.flag(&to.WantsHello)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) epoch(to *api.Epoch) {
+	for key := range r.keys {
+		switch string(key) {
+		case "g":
+			whole(r, &to.Generation)
+		case "r":
+			whole(r, &to.Revision)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) labels(to *api.Labels) {
+	for key := range r.keys {
+		switch string(key) {
+		case "a":
+			r.text(&to.Arch)
+		case "x":
+			r.text(&to.Accelerator)
+		case "t":
+			list(r, &to.Tags, (*reader).text)
+		case "rn":
+			list(r, &to.Runs, (*reader).text)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) running(to *RunningReport) {
+	for key := range r.keys {
+		switch string(key) {
+		case "i":
+			r.text(&to.ID)
+		case "f":
+			r.text(&to.Function)
+		case "e":
+			whole(r, &to.Elapsed)
+		case "a":
+			whole(r, &to.Attempt)
+		case "k":
+			r.text(&to.Key)
+		case "pm":
+			whole(r, &to.PeakMB)
+		case "sh":
+			whole(r, &to.Share)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) ended(to *EndedReport) {
+	for key := range r.keys {
+		switch string(key) {
+		case "i":
+			r.text(&to.ID)
+		case "a":
+			whole(r, &to.Attempt)
+		case "k":
+			r.text(&to.Key)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) sandbox(to *SandboxReport) {
+	for key := range r.keys {
+		switch string(key) {
+		case "f":
+			r.text(&to.Function)
+		case "s":
+			whole(r, &to.State)
+		case "i":
+			whole(r, &to.Idle)
+		case "b":
+			whole(r, &to.Busy)
+		case "m":
+			whole(r, &to.MemoryMB)
+		case "im":
+			whole(r, &to.IdleMs)
+		case "h":
+			whole(r, &to.HeldMB)
+		case "p":
+			whole(r, &to.PeakMB)
+		case "c":
+			whole(r, &to.Share)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) object(to *api.Object) {
+	for key := range r.keys {
+		switch string(key) {
+		case "k":
+			r.text(&to.Key)
+		case "b":
+			whole(r, &to.Bytes)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) checkup(to **Checkup) {
+	if *to == nil {
+		*to = new(Checkup)
+	}
+	c := *to
+	for key := range r.keys {
+		switch string(key) {
+		case "v":
+			r.text(&c.Version)
+		case "t":
+			whole(r, &c.UnixMs)
+		case "r":
+			list(r, &c.Remarks, (*reader).remark)
+		case "lv":
+			whole(r, &c.LogVersion)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) remark(to *Remark) {
+	for key := range r.keys {
+		switch string(key) {
+		case "u":
+			r.flag(&to.Urgent)
+		case "p":
+			r.text(&to.Problem)
+		case "f":
+			r.text(&to.Fix)
+		default:
+			r.giveUp()
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package globald
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+// A large table goes to all zones only while one of them has a leader of the last release.
+func TestLargeTableIsNotAnnounced(t *testing.T) {
+	const zones = announcedShares + 4
+	b := newBed(t, 1, func(c *Config) { c.Planner.PlanEvery = 100 * time.Millisecond }, nil)
+	var last atomic.Pointer[wire.Announce]
+	last.Store(&wire.Announce{})
+	if _, err := b.bus.Subscribe(wire.SubjectAnnounce, "", func(m *messaging.Msg) {
+		if a := new(wire.Announce); wire.Decode(m.Data, a) == nil {
+			last.Store(a)
+		}
+	}); err != nil {
+		t.Fatal(err)
+	}
+	seq := uint64(0)
+	report := func(older int) *wire.Announce {
+		seq++
+		for z := range zones {
+			raw, err := wire.Encode(&api.Digest{Zone: fmt.Sprint("z", z), Seq: seq, Slots: 4, PullsShares: z >= older})
+			if err == nil {
+				err = b.bus.Publish(wire.SubjectDigest, raw)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		return last.Load()
+	}
+	b.until("the table is announced", func() bool { a := report(1); return len(a.Shares) == zones && !a.PullShares })
+	b.until("it is left out", func() bool { a := report(0); return len(a.Shares) == 0 && a.PullShares })
+	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z7"})
+	if len(ch.Shares) != 2 || ch.SharesRev == 0 {
+		t.Errorf("z7 gets %v at revision %d, want one row from it and one to it", ch.Shares, ch.SharesRev)
+	}
+	b.until("it is announced again", func() bool { return len(report(1).Shares) == zones })
+}

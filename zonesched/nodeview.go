@@ -1,0 +1,179 @@
+package zonesched
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// NodeView is what `rubato nodes` shows about a node.
+type NodeView struct {
+	Name        string               `json:"name"`
+	Zone        string               `json:"zone"`
+	State       string               `json:"state"` // one of the states below
+	Live        bool                 `json:"live"`
+	Draining    bool                 `json:"draining"`
+	Quarantined bool                 `json:"quarantined"`
+	KeptFor     string               `json:"kept_for,omitempty"` // the large call for which it is kept free
+	Slots       int                  `json:"slots"`
+	Offered     int                  `json:"offered"` // the same as Slots
+	Labels      api.Labels           `json:"labels,omitzero"`
+	Running     int                  `json:"running"`
+	SlotsTaken  float64              `json:"slots_taken"` // by running calls, of which each takes what it computes
+	ByUse       bool                 `json:"by_use"`      // memory and slots count by use; otherwise as declared
+	MemMB       int                  `json:"mem_mb"`
+	MemUsedMB   int                  `json:"mem_used_mb"`
+	PromisedMB  int                  `json:"promised_mb"` // memory that the functions of running calls declare
+	LinkMbps    float64              `json:"link_mbps"`
+	Class       string               `json:"class,omitempty"`
+	PricePerH   float64              `json:"price_per_hour,omitempty"`
+	EnergyClass uint8                `json:"energy_class,omitempty"`
+	Objects     int                  `json:"objects"`
+	ObjectBytes int64                `json:"object_bytes"`
+	CacheMax    int64                `json:"cache_max_bytes,omitempty"` // 0: not reported by older nodes
+	SeenMsAgo   float64              `json:"seen_ms_ago"`
+	Slower      float64              `json:"slower,omitempty"`      // how many times as long calls take as on equal nodes
+	SlowForMs   float64              `json:"slow_for_ms,omitempty"` // as far as the leader knows; 0: it is not slow
+	Sandboxes   []wire.SandboxReport `json:"sandboxes"`
+	// Pace is the time of its calls divided by the time that the same functions take in the whole zone (0: too few
+	// calls). SlowSince is set while they take clearly longer.
+	Pace      float64   `json:"pace,omitempty"`
+	SlowSince time.Time `json:"slow_since,omitzero"`
+	// Checkup is what the node last said about itself. It is nil for nodes of older releases.
+	Checkup *wire.Checkup `json:"-"`
+}
+
+// States of a node.
+const (
+	NodeLive        = "live"
+	NodeKept        = "kept"        // kept free for a call that needs much memory
+	NodeQuarantined = "quarantined" // no calls for a while, after several failures in a row
+	NodeDraining    = "draining"    // it finishes its calls and takes no new ones
+	NodeDrained     = "drained"     // it finished its calls; then it stopped, or (Live) goes on without calls
+	NodeLost        = "lost"        // it fell silent without draining
+)
+
+func (n *node) state() string {
+	switch {
+	case !n.live && n.left:
+		return NodeDrained
+	case !n.live:
+		return NodeLost
+	case n.draining && len(n.running) == 0:
+		return NodeDrained
+	case n.draining:
+		return NodeDraining
+	case n.quarantined:
+		return NodeQuarantined
+	case n.cleared:
+		return NodeKept
+	}
+	return NodeLive
+}
+
+// NodePage returns nodes in order of name, beginning with the name from. next is where the next page begins, and empty
+// after the last one. A page has about size entries: each node is one, and so is each function that it has. Drained
+// nodes are left out after forgetNode.
+func (z *Zone) NodePage(now time.Time, from string, size int) (page []NodeView, next string) {
+	for _, n := range z.fleet.sorted[z.fleet.place(from):] {
+		if size <= 0 {
+			return page, n.name
+		}
+		if size -= 1 + len(n.holdings); !n.forgotten(now) {
+			page = append(page, z.nodeView(now, n))
+		}
+	}
+	return page, ""
+}
+
+func (n *node) forgotten(now time.Time) bool {
+	return n.state() == NodeDrained && now.Sub(n.lastSeen) >= forgetNode
+}
+
+// Nodes returns all nodes in order of name. In a large zone that takes long: daemons use NodePage.
+func (z *Zone) Nodes(now time.Time) []NodeView {
+	all, _ := z.NodePage(now, "", math.MaxInt)
+	return all
+}
+
+// Node returns one node, or nil.
+func (z *Zone) Node(now time.Time, name string) *NodeView {
+	n := z.fleet.byName[name]
+	if n == nil || n.forgotten(now) {
+		return nil
+	}
+	v := z.nodeView(now, n)
+	return &v
+}
+
+// Largest returns the node with the most memory for each set of labels. Lost and drained ones count.
+func (z *Zone) Largest(now time.Time) []NodeView {
+	out := []NodeView{}
+	for _, p := range z.fleet.profiles {
+		var largest *node
+		for _, n := range p.nodes {
+			if (largest == nil || n.memMB > largest.memMB) && !n.forgotten(now) {
+				largest = n
+			}
+		}
+		if largest != nil {
+			out = append(out, z.nodeView(now, largest))
+		}
+	}
+	return out
+}
+
+func (z *Zone) nodeView(now time.Time, n *node) NodeView {
+	v := NodeView{
+		Name: n.name, Zone: z.cfg.Zone, State: n.state(), Live: n.live, Draining: n.draining, Quarantined: n.quarantined,
+		Slots: n.slots, Offered: n.slots, Labels: n.labels,
+		Running: len(n.running), SlotsTaken: float64(n.taken) / api.WholeSlot, ByUse: n.byUse,
+		MemMB: n.memMB, MemUsedMB: n.memUsed, PromisedMB: n.busyMB, LinkMbps: n.linkMbps, Class: n.hardwareName,
+		PricePerH: n.price, EnergyClass: n.energy, Objects: len(n.objects), ObjectBytes: n.cached, CacheMax: n.cacheMax,
+		SeenMsAgo: ms(now.Sub(n.lastSeen)), Checkup: n.checkup,
+	}
+	if times, since := n.slower(); times > 0 && n.live {
+		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))
+	}
+	if n.cleared {
+		v.KeptFor = z.queue.clearing.c.inv.ID
+	}
+	for i := range n.holdings {
+		s, places := n.holdings[i].box(), 1
+		if s.h.fn != nil {
+			places = s.h.fn.spec.Together()
+		}
+		v.Sandboxes = append(v.Sandboxes, wire.SandboxReport{
+			Function: s.h.key, State: s.state, Idle: s.idle / places, MemoryMB: places * s.memMB,
+			Busy: api.ShareOf(s.idle+s.busy, places) - s.idle/places,
+		})
+	}
+	return v
+}
+
+// Printers returns the names of live nodes that can have output of the function "tenant/name": those that have code of
+// it, once for each version, or all if they are no more than most.
+func (z *Zone) Printers(id string, most int) (names []string) {
+	add := func(nodes []*node) {
+		names = slices.Grow(names, len(nodes))
+		for _, n := range nodes {
+			if n.live {
+				names = append(names, n.name)
+			}
+		}
+	}
+	if len(z.fleet.nodes) <= most {
+		add(z.fleet.nodes)
+		return names
+	}
+	for key, h := range z.fleet.holdings {
+		if strings.HasPrefix(key, id+"@") {
+			add(h.nodes)
+		}
+	}
+	return names
+}
