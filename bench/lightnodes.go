@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -23,7 +24,8 @@ import (
 type LightNodes struct {
 	URL          string // of the NATS server
 	Nodes, Zones int
-	Objects      int       // in each cache
+	Objects      int // in each cache
+	Heartbeat    time.Duration
 	Out          io.Writer // is told when the nodes begin to connect
 	Log          *slog.Logger
 }
@@ -35,9 +37,8 @@ const (
 	lightRun = 10 * time.Millisecond
 	// perConnection is how many share a connection to NATS.
 	perConnection = 500
-	// lightBeat is the time between two reports of a node. The nodes report in lightTurns groups, one after another.
-	lightBeat  = 500 * time.Millisecond
-	lightTurns = 100
+	// lightTurn is the time between two groups of reports.
+	lightTurn  = 5 * time.Millisecond
 	lightBegin = "the nodes connect"
 )
 
@@ -51,6 +52,7 @@ func (l *LightNodes) Run(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	debug.SetGCPercent(400) // the process has nothing else, and should leave the cores to the daemons
 	fmt.Fprintln(l.Out, lightBegin)
 	for group := range slices.Chunk(nodes, perConnection) {
 		cfg := natsbus.DefaultConfig()
@@ -66,17 +68,26 @@ func (l *LightNodes) Run(ctx context.Context) (err error) {
 			}
 		}
 	}
-	t := time.NewTicker(lightBeat / lightTurns)
+	l.beat(ctx, nodes)
+	return nil
+}
+
+// beat lets the nodes report one after another. If it is late, it catches up, but by one round at most.
+func (l *LightNodes) beat(ctx context.Context, nodes []*lightNode) {
+	t := time.NewTicker(lightTurn)
 	defer t.Stop()
-	for turn := 0; ; turn = (turn + 1) % lightTurns {
-		for _, n := range nodes[turn*len(nodes)/lightTurns : (turn+1)*len(nodes)/lightTurns] {
-			n.step(&nodeagent.Event{Kind: nodeagent.EvTick})
-		}
+	began := time.Now()
+	for sent := 0; ; {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			return nil
+			return
 		}
+		due := int(float64(len(nodes)) * time.Since(began).Seconds() / l.Heartbeat.Seconds())
+		for end := min(due, sent+len(nodes)); sent < end; sent++ {
+			nodes[sent%len(nodes)].step(&nodeagent.Event{Kind: nodeagent.EvTick})
+		}
+		sent += (due - sent) / len(nodes) * len(nodes)
 	}
 }
 
@@ -143,19 +154,24 @@ func on[T any](f func(*T)) func(*messaging.Msg) {
 	}
 }
 
-// fill puts objects into the cache, as calls before would have done.
+// fill puts objects into the cache, as calls of an earlier leader would have done.
 func (n *lightNode) fill(objects int) {
+	earlier := api.Epoch{Revision: 1}
+	if objects > 0 {
+		n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: earlier, ByUse: true, Sums: true})
+	}
 	for i := 0; i < objects; i += api.MaxInputs {
 		m := &wire.Run{
-			TimeoutMs: 1000, Call: api.Invocation{ID: fmt.Sprintf("fill-%d", i), Tenant: "t", Function: "fill"},
-			Fn: api.Function{Tenant: "t", Name: "fill", Version: 1, Artifact: strings.Repeat("f", 64), MemoryMB: 1},
+			Epoch: earlier, TimeoutMs: 1000,
+			Call: api.Invocation{ID: fmt.Sprintf("fill-%d", i), Tenant: "t", Function: "fill"},
+			Fn:   api.Function{Tenant: "t", Name: "fill", Version: 1, Artifact: strings.Repeat("f", 64), MemoryMB: 1},
 		}
 		for k := i; k < min(i+api.MaxInputs, objects); k++ {
 			key := fmt.Sprintf("t/data/part-%05d.bin@0123456789abcdef", k)
 			m.Call.Inputs = append(m.Call.Inputs, api.Object{Key: key, Bytes: 1 << 20})
 		}
 		n.step(&nodeagent.Event{Kind: nodeagent.EvRun, Run: m})
-		n.step(&nodeagent.Event{Kind: nodeagent.EvAck, IDs: []string{m.Call.ID}})
+		n.step(&nodeagent.Event{Kind: nodeagent.EvAck, Epoch: earlier, IDs: []string{m.Call.ID}})
 	}
 }
 

@@ -77,6 +77,7 @@ func (o *SwarmOptions) Validate() error {
 	f.Want(o.Nodes >= 1 && o.Nodes <= 50_000, "%d nodes: want 1-50000", o.Nodes)
 	f.Want(o.Zones >= 1 && o.Zones <= min(o.Nodes, 200), "%d zones: want 1-200, and a node for each", o.Zones)
 	f.Want(o.Objects >= 0 && o.Objects <= 20_000, "%d objects: want 0-20000", o.Objects)
+	f.Want(o.Heartbeat >= 10*time.Millisecond && o.Heartbeat <= time.Minute, "heartbeat %v: want 10ms-1m", o.Heartbeat)
 	f.Want(o.Rate >= 1 && o.Rate <= 10_000, "%v calls a second: want 1-10000", o.Rate)
 	f.Want(o.For >= time.Second && o.For <= longest, "parts of %v: want 1s-%v", o.For, longest)
 	return f.Err()

@@ -12,22 +12,29 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // SwarmOptions are the size of the swarm benchmark.
 type SwarmOptions struct {
-	Nodes    int // in all zones together
-	Zones    int
-	Objects  int           // in the cache of each node
-	Rate     float64       // calls a second, in all zones together
-	For      time.Duration // of each part
-	Log      *slog.Logger
-	Progress func(done, total int, doing string)
+	Nodes     int // in all zones together
+	Zones     int
+	Objects   int           // in the cache of each node
+	Heartbeat time.Duration // time between two reports of a node
+	Rate      float64       // calls a second, in all zones together
+	For       time.Duration // of each part
+	Log       *slog.Logger
+	Progress  func(done, total int, doing string)
 }
 
 // DefaultSwarmOptions returns options for a run of about a minute.
 func DefaultSwarmOptions() SwarmOptions {
-	return SwarmOptions{Nodes: 5000, Zones: 1, Rate: 100, For: 10 * time.Second, Log: slog.New(slog.DiscardHandler)}
+	return SwarmOptions{
+		Nodes: 5000, Zones: 1, Heartbeat: cluster.DefaultNodeConfig().Node.Heartbeat, Rate: 100, For: 10 * time.Second,
+		Log: slog.New(slog.DiscardHandler),
+	}
 }
 
 // swarm is one run.
@@ -40,7 +47,7 @@ type swarm struct {
 	standby     *child   // of the first zone
 	nodes       *child
 	load        *Load
-	limited     []string // parts in which the machine had no time left
+	limited     []string // parts in which the machine had no time left, and how that showed
 }
 
 // swarmZone names the i-th zone.
@@ -72,7 +79,7 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 		measures bool
 	}{
 		{"daemons start", s.startDaemons, false}, {"nodes start", s.startNodes, false}, {"nodes settle", s.settle, false},
-		{"no calls", s.idle, true}, {"calls", s.calls, true}, {"views", s.views, true},
+		{"idle", s.idle, true}, {"calls", s.calls, true}, {"views", s.views, true},
 		{"the leader is killed", s.failover, true},
 	}
 	for i, part := range parts {
@@ -84,7 +91,8 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 			return nil, fmt.Errorf("bench swarm (%s): %w", part.name, err)
 		}
 		if after, _ := ReadCPU(); part.measures && BusyShare(before, after) > machineFull {
-			s.limited = append(s.limited, fmt.Sprintf("%s (%.0f %%)", part.name, 100*BusyShare(before, after)))
+			s.limited = append(s.limited, fmt.Sprintf("%s: its cores were %.0f %% busy", part.name,
+				100*BusyShare(before, after)))
 		}
 	}
 	s.notes()
@@ -101,7 +109,7 @@ func (s *swarm) notes() {
 		r.Notes = append(r.Notes, "leader: that of the first zone, which alone has a standby; other_leaders: the mean")
 	}
 	for _, part := range s.limited {
-		r.Notes = append(r.Notes, "the machine was the limit, all cores were busy: "+part)
+		r.Notes = append(r.Notes, "the machine was the limit in the part "+part)
 	}
 }
 
@@ -136,7 +144,7 @@ func (s *swarm) gateways() (urls []string) {
 // startNodes lets all nodes connect at once, when their caches are filled.
 func (s *swarm) startNodes(ctx context.Context) (err error) {
 	s.nodes, err = s.start("nodes", "bench", "swarm", "--join", s.servers.NATSURL, "--nodes", strconv.Itoa(s.o.Nodes),
-		"--zones", strconv.Itoa(s.o.Zones), "--objects", strconv.Itoa(s.o.Objects))
+		"--zones", strconv.Itoa(s.o.Zones), "--objects", strconv.Itoa(s.o.Objects), "--heartbeat", s.o.Heartbeat.String())
 	if err != nil {
 		return err
 	}
@@ -164,8 +172,30 @@ func (s *swarm) startNodes(ctx context.Context) (err error) {
 	return nil
 }
 
-// settle gives the nodes time to list their caches, and the standby to be sure that it knows all nodes.
-func (s *swarm) settle(ctx context.Context) error { return pauseFor(ctx, s.o.For/2) }
+// settle waits until the first leader knows all caches, and gives the standby time to be sure that it knows all nodes.
+func (s *swarm) settle(ctx context.Context) error {
+	if s.o.Objects > 0 {
+		began := time.Now()
+		if err := s.nodes.await(ctx, 2*time.Minute, func() error { return s.cachesKnown(ctx) }); err != nil {
+			return err
+		}
+		s.report.Add("caches_known_after_s", time.Since(began).Seconds(), "s")
+	}
+	return pauseFor(ctx, s.o.For/2)
+}
+
+func (s *swarm) cachesKnown(ctx context.Context) error {
+	var nodes []zonesched.NodeView
+	if err := Request(ctx, s.hc, http.MethodGet, s.leaders[0].url+"/v1/nodes", "", nil, &nodes); err != nil {
+		return err
+	}
+	for i := range nodes {
+		if n := &nodes[i]; n.Objects != s.o.Objects {
+			return fmt.Errorf("the leader knows %d of the %d objects of %s", n.Objects, s.o.Objects, n.Name)
+		}
+	}
+	return nil
+}
 
 func (s *swarm) idle(ctx context.Context) error {
 	return s.cost(ctx, "idle", func() error { return pauseFor(ctx, s.o.For) })

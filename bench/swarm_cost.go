@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"sync/atomic"
 	"time"
@@ -81,6 +82,9 @@ func (s *swarm) cost(ctx context.Context, part string, run func() error) (err er
 	}
 	messages, bytes := after.messages-before.messages, after.bytes-before.bytes
 	add("messages_per_s", messages/seconds, "1/s")
+	if due := float64(s.o.Nodes) * seconds / s.o.Heartbeat.Seconds(); messages < .9*due {
+		s.limited = append(s.limited, fmt.Sprintf("%s: the nodes sent only %.0f %% of their reports", part, 100*messages/due))
+	}
 	add("kb_per_s", bytes/seconds/1e3, "KB/s")
 	add("bytes_per_message", bytes/max(messages, 1), "B")
 	for _, t := range taps {

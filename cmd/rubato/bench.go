@@ -124,7 +124,8 @@ nodes, and when a zone's leader is killed. It says so if the machine itself was 
 			}
 			if url != "" {
 				l := bench.LightNodes{
-					URL: url, Nodes: o.Nodes, Zones: o.Zones, Objects: o.Objects, Out: cmd.OutOrStdout(), Log: o.Log,
+					URL: url, Nodes: o.Nodes, Zones: o.Zones, Objects: o.Objects, Heartbeat: o.Heartbeat,
+					Out: cmd.OutOrStdout(), Log: o.Log,
 				}
 				return l.Run(cmd.Context())
 			}
@@ -137,6 +138,7 @@ nodes, and when a zone's leader is killed. It says so if the machine itself was 
 	f.IntVar(&o.Nodes, "nodes", o.Nodes, "nodes in all zones together")
 	f.IntVar(&o.Zones, "zones", o.Zones, "zones, each with a scheduler; the first one also has a standby")
 	f.IntVar(&o.Objects, "objects", o.Objects, "objects in the cache of each node")
+	f.DurationVar(&o.Heartbeat, "heartbeat", o.Heartbeat, "time between two reports of a node, as node.heartbeat")
 	f.Float64Var(&o.Rate, "rate", o.Rate, "calls a second, in all zones together")
 	f.DurationVar(&o.For, "for", o.For, "length of each part")
 	f.StringVar(&url, "join", "", "run the nodes, with this NATS server")
