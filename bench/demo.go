@@ -275,23 +275,9 @@ func DeployAll(ctx context.Context, hc *http.Client, gateways []string, tokens m
 		if err != nil {
 			return err
 		}
-		art = append(art, l.Suffix...)
-		sum := sha256.Sum256(art)
-		digest := hex.EncodeToString(sum[:])
-		if err := Request(ctx, hc, http.MethodPut, gateways[0]+"/v1/artifacts/"+
-			digest, tokens[l.Tenant], art, nil); err != nil {
-			return err
-		}
-		// The first call may wait long until its module is compiled. So only the caller's time limit counts.
-		spec, err := json.Marshal(map[string]any{
-			"runtime": rt, "artifact": digest, "memory_mb": l.MemoryMB, "timeout_ms": callTimeout.Milliseconds(),
-			"objective_deadline_ms": l.Deadline.Milliseconds(), "env": l.Env,
-		})
-		if err != nil {
-			return err
-		}
-		if err := Request(ctx, hc, http.MethodPut, gateways[0]+"/v1/functions/"+l.Function, tokens[l.Tenant], spec,
-			nil); err != nil {
+		if err := deploy(ctx, hc, gateways[0], tokens[l.Tenant], l.Function, append(art, l.Suffix...), map[string]any{
+			"runtime": rt, "memory_mb": l.MemoryMB, "objective_deadline_ms": l.Deadline.Milliseconds(), "env": l.Env,
+		}); err != nil {
 			return err
 		}
 		for _, ob := range l.Objects {
@@ -423,4 +409,21 @@ func modelOf(ctx context.Context, hc *http.Client, gateways []string, tokens map
 	}
 	res.Explain = e.Words
 	return nil
+}
+
+// deploy uploads an artifact, and deploys a function of it with these settings.
+func deploy(ctx context.Context, hc *http.Client, gateway, token, name string, artifact []byte,
+	settings map[string]any) error {
+	sum := sha256.Sum256(artifact)
+	digest := hex.EncodeToString(sum[:])
+	if err := Request(ctx, hc, http.MethodPut, gateway+"/v1/artifacts/"+digest, token, artifact, nil); err != nil {
+		return err
+	}
+	// The first call may wait long until its module is compiled. So only the caller's time limit counts.
+	settings["artifact"], settings["timeout_ms"] = digest, callTimeout.Milliseconds()
+	spec, err := json.Marshal(settings)
+	if err != nil {
+		return err
+	}
+	return Request(ctx, hc, http.MethodPut, gateway+"/v1/functions/"+name, token, spec, nil)
 }

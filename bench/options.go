@@ -3,6 +3,7 @@ package bench
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -48,6 +49,12 @@ func (o *InvokeOptions) Validate() error {
 	f.Want(
 		o.Saturate > 0 && o.Saturate <= longest, "saturation for %v: want more than 0, at most %v", o.Saturate, longest,
 	)
+	if o.Server != "" {
+		u, err := url.Parse(o.Server)
+		f.Want(err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && !strings.Contains(o.Server, ","),
+			"server %.80q: want the URL of one gateway, like http://127.0.0.1:7070", o.Server)
+		f.Want(!o.Web, "the web server is this program, which the nodes of another cluster do not have")
+	}
 	return f.Err()
 }
 

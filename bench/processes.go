@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,12 +22,12 @@ import (
 	"github.com/rubato-faas/rubato/internal/freeport"
 )
 
-// processes is a cluster whose daemons have a process each, as in production. NATS and etcd run in this process.
+// processes are commands of this program that a benchmark has started, such as the daemons of a cluster.
 type processes struct {
 	program string // rubato
 	dir     string
 	hc      *http.Client
-	servers *servers.Servers
+	servers *servers.Servers // NATS and etcd for daemons; they run in this process
 	all     []*child
 }
 
@@ -37,32 +38,31 @@ type child struct {
 	log   string // file with its output
 	cmd   *exec.Cmd
 	ended chan struct{}
+	// gentle: it gets time to stop, since it has sandboxes to remove.
+	gentle bool
 }
 
 // startWithin limits the start of one daemon.
 const startWithin = time.Minute
 
-// newProcesses starts the servers. Call stop in the end.
-func newProcesses(ctx context.Context, dir string, hc *http.Client, log *slog.Logger) (p *processes, err error) {
-	p = &processes{dir: dir, hc: hc}
-	if p.program, err = os.Executable(); err != nil {
-		return nil, err
-	}
-	if p.servers, err = servers.Start(ctx, servers.Loopback(dir), log); err != nil {
-		return nil, err
-	}
-	return p, nil
+// newProcesses starts nothing yet. Call stop in the end.
+func newProcesses(dir string, hc *http.Client) (*processes, error) {
+	program, err := os.Executable()
+	return &processes{program: program, dir: dir, hc: hc}, err
 }
 
 func (p *processes) stop() {
+	p.hc.CloseIdleConnections()
 	for _, x := range p.all {
-		x.kill()
+		x.stop()
 	}
-	p.servers.Stop()
+	if p.servers != nil {
+		p.servers.Stop()
+	}
 }
 
-// start runs the program. It is killed if this process dies.
-func (p *processes) start(name string, args ...string) (*child, error) {
+// start runs the program, with further variables. It is killed if this process dies.
+func (p *processes) start(name string, env []string, args ...string) (*child, error) {
 	x := &child{name: name, log: filepath.Join(p.dir, name+".log"), ended: make(chan struct{})}
 	out, err := os.Create(x.log)
 	if err != nil {
@@ -70,6 +70,7 @@ func (p *processes) start(name string, args ...string) (*child, error) {
 	}
 	defer out.Close()
 	x.cmd = exec.Command(p.program, args...)
+	x.cmd.Env = append(slices.DeleteFunc(os.Environ(), isSetting), env...)
 	x.cmd.Stdout, x.cmd.Stderr, x.cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := x.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
@@ -81,6 +82,9 @@ func (p *processes) start(name string, args ...string) (*child, error) {
 	p.all = append(p.all, x)
 	return x, nil
 }
+
+// isSetting reports whether a variable could change the defaults of a daemon, or name the servers of another cluster.
+func isSetting(variable string) bool { return strings.HasPrefix(variable, "RUBATO_") }
 
 // daemon starts "rubato zone" or "rubato global" with these settings and otherwise the defaults. It returns when the
 // daemon is ready.
@@ -94,7 +98,7 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
 		return nil, err
 	}
-	x, err := p.start(name, kind, "--config", file)
+	x, err := p.start(name, nil, kind, "--config", file)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +151,16 @@ func (x *child) says(text string) error {
 	return err
 }
 
-func (x *child) kill() {
+// stopWithin is how long a gentle child may take to stop.
+const stopWithin = 30 * time.Second
+
+func (x *child) stop() {
+	if x.gentle && x.cmd.Process.Signal(syscall.SIGTERM) == nil {
+		select {
+		case <-x.ended:
+		case <-time.After(stopWithin):
+		}
+	}
 	_ = x.cmd.Process.Kill() // it may have ended
 	<-x.ended
 }
@@ -185,4 +198,27 @@ func usageOf(pid int) (usage, error) {
 	}
 	status, err := p.NewStatus()
 	return usage{stat.CPUTime(), float64(status.RssAnon) / (1 << 20)}, err
+}
+
+func get(ctx context.Context, hc *http.Client, url string) error {
+	return fetch(ctx, hc, url, io.Discard)
+}
+
+// fetch writes the answer to a GET request to w.
+func fetch(ctx context.Context, hc *http.Client, url string, w io.Writer) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	a, err := hc.Do(r)
+	if err != nil {
+		return err
+	}
+	defer a.Body.Close()
+	if a.StatusCode != http.StatusOK {
+		body, err := io.ReadAll(a.Body)
+		return errors.Join(fmt.Errorf("%s answered %s: %s", url, a.Status, clip(string(body))), err)
+	}
+	_, err = io.Copy(w, a.Body)
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
@@ -65,9 +66,8 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
-	defer hc.CloseIdleConnections()
 	s := &swarm{o: o, report: &Report{Bench: "swarm", Env: Environment()}}
-	if s.processes, err = newProcesses(ctx, dir, hc, o.Log); err != nil {
+	if s.processes, err = newProcesses(dir, hc); err != nil {
 		return nil, err
 	}
 	defer s.stop()
@@ -114,6 +114,9 @@ func (s *swarm) notes() {
 }
 
 func (s *swarm) startDaemons(ctx context.Context) (err error) {
+	if s.servers, err = servers.Start(ctx, servers.Loopback(s.dir), s.o.Log); err != nil {
+		return err
+	}
 	if s.coordinator, err = s.processes.coordinator(ctx); err != nil {
 		return err
 	}
@@ -143,8 +146,9 @@ func (s *swarm) gateways() (urls []string) {
 
 // startNodes lets all nodes connect at once, when their caches are filled.
 func (s *swarm) startNodes(ctx context.Context) (err error) {
-	s.nodes, err = s.start("nodes", "bench", "swarm", "--join", s.servers.NATSURL, "--nodes", strconv.Itoa(s.o.Nodes),
-		"--zones", strconv.Itoa(s.o.Zones), "--objects", strconv.Itoa(s.o.Objects), "--heartbeat", s.o.Heartbeat.String())
+	s.nodes, err = s.start("nodes", nil, "bench", "swarm", "--join", s.servers.NATSURL,
+		"--nodes", strconv.Itoa(s.o.Nodes), "--zones", strconv.Itoa(s.o.Zones),
+		"--objects", strconv.Itoa(s.o.Objects), "--heartbeat", s.o.Heartbeat.String())
 	if err != nil {
 		return err
 	}

@@ -1,52 +1,61 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/bench"
 )
 
-func newBench() *cobra.Command {
+func newBench(getenv func(string) string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Measure Rubato on this machine",
 		Long:    "bench runs one benchmark and prints a table, or with -o json one document: {bench, results, env}.",
 		Example: "  rubato bench invoke -o json",
 	}
-	cmd.AddCommand(newBenchBasics(), newBenchInvoke(), newBenchDecide(), newBenchSandbox(), newBenchSwarm())
+	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchSandbox(), newBenchSwarm())
 	return cmd
 }
 
-func newBenchInvoke() *cobra.Command {
+func newBenchInvoke(getenv func(string) string) *cobra.Command {
 	o := bench.DefaultInvokeOptions()
 	var output string
+	var g globals
 	cmd := &cobra.Command{
 		Use: "invoke", Short: "Measure the latency that Rubato adds to a call, and the most calls per second",
-		Long: `invoke calls a function that does nothing (WASM) through the HTTP gateway on loopback: first one call at a
-time, then with many callers at once. It compares this with direct calls of the WASM runtime. The callers and the
-cluster share the machine.`,
-		Example: "  rubato bench invoke\n  rubato bench invoke -o json",
+		Long: `invoke starts "rubato up", and calls functions that do nothing, in WASM and Python: first one call at a time,
+then with more callers than there are slots. It compares them with a web server that only answers.
+
+With --server it measures a cluster that exists, and loads it fully for some seconds. It deploys its functions there
+under new names that begin with "bench-", and deletes them in the end.`,
+		Example: "  rubato bench invoke\n  rubato bench invoke --server http://127.0.0.1:7070 --callers 16 -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
 			if err := o.Validate(); err != nil {
 				return usage("%v", err)
 			}
-			r, err := bench.Invoke(cmd.Context(), o)
-			if err != nil {
-				return err
+			if o.Server != "" {
+				roots, err := g.roots()
+				if err != nil {
+					return err
+				}
+				o.Token, o.TLS = cmp.Or(g.token, getenv("RUBATO_TOKEN")), &tls.Config{RootCAs: roots}
 			}
-			return writeReport(cmd, r, output)
+			return measure(cmd, output, &o.Progress,
+				func(ctx context.Context) (*bench.Report, error) { return bench.Invoke(ctx, o) })
 		},
 	}
 	addOutput(cmd, &output)
 	f := cmd.Flags()
 	f.StringVar(&o.Functions, "functions", builtFunctions(),
 		"folder with the built example functions; without one, a small module of this program is used")
-	f.BoolVar(&o.Web, "web", false, "measure what a call adds to a request to a web server, and nothing else")
+	f.BoolVar(&o.Web, "web", false, "measure a web server as a function, too")
+	f.StringVar(&o.Server, "server", "", "URL of a gateway of the cluster to measure (default: a new one on this machine)")
+	f.StringVar(&g.token, "token", "", "bearer token for --server (default: RUBATO_TOKEN)")
+	f.StringVar(&g.ca, "ca", getenv("RUBATO_CA"), "PEM file of that gateway's certificate authority (RUBATO_CA)")
 	f.IntVar(&o.Calls, "calls", o.Calls, "calls to make one after another")
 	f.IntVar(&o.Callers, "callers", o.Callers, "concurrent callers of the saturation run")
 	f.DurationVar(&o.Saturate, "saturate", o.Saturate, "length of the saturation run")

@@ -73,7 +73,7 @@ failed.`,
 		SilenceUsage: true, SilenceErrors: true,
 	}
 	root.SetHelpFunc(help)
-	root.AddCommand(newDemo(), newBench(), newSim(), newUp(), newVersion())
+	root.AddCommand(newDemo(), newBench(getenv), newSim(), newUp(), newVersion())
 	root.AddCommand(newInit(), newBackup(), newRestore())
 	addDaemons(root)
 	addClientCommands(root, getenv)

@@ -1,0 +1,120 @@
+package bench
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// caller makes one request again and again, on a connection of its own. It shares the cores with what it measures, and
+// needs half the CPU time of an http.Client.
+type caller struct {
+	conn    net.Conn
+	answers *bufio.Reader
+	request []byte
+	stop    func() bool
+}
+
+// newCaller connects for r, which has no body. The connection ends with ctx.
+func newCaller(ctx context.Context, r *http.Request, secure *tls.Config) (*caller, error) {
+	var request bytes.Buffer
+	if err := r.Write(&request); err != nil {
+		return nil, err
+	}
+	plain := &net.Dialer{Timeout: 10 * time.Second}
+	dial, port := plain.DialContext, "80"
+	if r.URL.Scheme == "https" {
+		dial, port = (&tls.Dialer{NetDialer: plain, Config: secure}).DialContext, "443"
+	}
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(r.URL.Hostname(), cmp.Or(r.URL.Port(), port)))
+	if err != nil {
+		return nil, err
+	}
+	c := &caller{conn: conn, answers: bufio.NewReader(conn), request: request.Bytes()}
+	c.stop = context.AfterFunc(ctx, func() { _ = conn.Close() }) // a call in progress fails
+	return c, nil
+}
+
+func (c *caller) close() {
+	c.stop()
+	_ = c.conn.Close() // all answers were read
+}
+
+// tally is what callers have seen.
+type tally struct {
+	times         []float64 // of the calls that ran
+	refused, cold int
+	seconds       float64
+}
+
+func (t *tally) add(o *tally) {
+	t.times, t.seconds = append(t.times, o.times...), t.seconds+o.seconds
+	t.refused, t.cold = t.refused+o.refused, t.cold+o.cold
+}
+
+// call makes one call and counts it. A refusal because of load is no error.
+func (c *caller) call(t *tally) error {
+	began := time.Now()
+	if err := c.conn.SetDeadline(began.Add(callTimeout)); err != nil {
+		return err
+	}
+	if _, err := c.conn.Write(c.request); err != nil {
+		return err
+	}
+	a, err := http.ReadResponse(c.answers, nil)
+	if err != nil {
+		return err
+	}
+	body, err := io.ReadAll(a.Body)
+	switch {
+	case err != nil:
+		return err
+	case a.StatusCode == http.StatusTooManyRequests:
+		t.refused++
+	case a.StatusCode != http.StatusOK:
+		return fmt.Errorf("a call was answered with %s: %s", a.Status, clip(string(body)))
+	default:
+		t.times = append(t.times, msSince(began))
+		if start := a.Header.Get("X-Start-Type"); start != "" && start != "warm" {
+			t.cold++
+		}
+	}
+	return nil
+}
+
+// together lets several callers call as long as more says so. It is told how many calls that caller has made.
+func together(ctx context.Context, r *http.Request, secure *tls.Config, callers int,
+	more func(made int) bool) (all tally, err error) {
+	connected := make([]*caller, callers)
+	for i := range connected {
+		if connected[i], err = newCaller(ctx, r, secure); err != nil {
+			return all, err
+		}
+		defer connected[i].close()
+	}
+	tallies, errs := make([]tally, callers), make([]error, callers)
+	var calling sync.WaitGroup
+	began := time.Now()
+	for i, c := range connected {
+		calling.Go(func() {
+			for made := 0; errs[i] == nil && more(made); made++ {
+				errs[i] = c.call(&tallies[i])
+			}
+		})
+	}
+	calling.Wait()
+	all.seconds = time.Since(began).Seconds()
+	for i := range tallies {
+		all.add(&tallies[i])
+	}
+	return all, errors.Join(ctx.Err(), cmp.Or(errs...))
+}
