@@ -14,8 +14,9 @@ import (
 	"github.com/rubato-faas/rubato/messaging/membus"
 )
 
-// direct are the ends of the subjects that are handed over: a call to its node, its end, and the acknowledgement.
-var direct = []string{".run", ".done", ".ack"}
+// direct are the ends of the subjects that are handed over: a call to its node, its end, the acknowledgement, and its
+// sample.
+var direct = []string{".run", ".done", ".ack", ".samples"}
 
 func isDirect(subject string) bool {
 	for _, end := range direct {

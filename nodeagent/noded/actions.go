@@ -256,7 +256,7 @@ func (d *Daemon) prepare(fn *api.Function) {
 
 // start starts a sandbox in the background. The box exists at once, so that the sandbox can be closed meanwhile.
 func (d *Daemon) start(id uint64, fn *api.Function) {
-	b := &box{}
+	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name)}
 	d.boxes[id] = b
 	d.task(func() {
 		rt, err := d.runtime(fn)
@@ -427,7 +427,7 @@ func (d *Daemon) invoke(ctx context.Context, m *wire.Run, b *box, until time.Tim
 	ev.Kind = nodeagent.EvExecuted
 	call := sandbox.Call{
 		ID: m.Call.ID, Payload: m.Call.Payload, Deadline: until,
-		Trace: m.Call.Trace, ARN: sandbox.ARN(m.Fn.Tenant, m.Fn.Name), Context: m.Call.Context,
+		Trace: m.Call.Trace, ARN: b.arn, Context: m.Call.Context,
 		Streams: m.Call.Streams,
 	}
 	if q := m.Call.Qualifier; q != "" { // functions find their alias there

@@ -154,8 +154,10 @@ func (g *learning) learn(b *wire.Batch) {
 	for i := range b.Records {
 		if s := b.Records[i].Sample; s != nil {
 			g.hour.Add(now, s)
-			g.learnSample(s)
 		}
+	}
+	for _, s := range thinned(b.Records) {
+		g.learnSample(s)
 	}
 	g.at.Store(b.First + uint64(len(b.Records)))
 }

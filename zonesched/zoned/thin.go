@@ -1,0 +1,47 @@
+package zoned
+
+import (
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// usualInBatch is how many usual samples of one function on one node are learned of a batch: 80 a second or more. Further
+// ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they would soon push
+// the samples of all other functions out of the learner's window.
+const usualInBatch = 4
+
+// usual reports whether a call was expected to find all that it needs, and did not wait for that. How it ended must not
+// count, or the samples that are left would be biased.
+func usual(e *api.Echo) bool {
+	return e.Sandbox == api.SandboxWarm && e.MissingBytes == 0 && e.Kind != api.DecisionDelayed
+}
+
+// thinned returns the samples of a batch that are worth learning. The usual ones are spread evenly over the batch: after
+// a burst, the first calls to end are the short ones.
+func thinned(records []wire.Record) (keep []*api.Sample) {
+	type pair struct{ function, node string }
+	type count struct{ all, seen int }
+	counts := map[pair]count{}
+	for _, r := range records {
+		if s := r.Sample; s != nil && usual(&s.Echo) {
+			p := pair{s.Echo.Function, s.Echo.Node}
+			counts[p] = count{all: counts[p].all + 1}
+		}
+	}
+	for _, r := range records {
+		s := r.Sample
+		if s == nil {
+			continue
+		}
+		if usual(&s.Echo) {
+			p := pair{s.Echo.Function, s.Echo.Node}
+			c := counts[p]
+			counts[p] = count{c.all, c.seen + 1}
+			if (c.seen*usualInBatch+c.all/2)%c.all+usualInBatch < c.all {
+				continue
+			}
+		}
+		keep = append(keep, s)
+	}
+	return keep
+}

@@ -1,0 +1,41 @@
+package zoned
+
+import (
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// A flood of equal calls is thinned evenly. What is rare is learned, all of it.
+func TestOnlyFloodsAreThinned(t *testing.T) {
+	flood := api.Echo{Function: "t/f", Node: "n", Sandbox: api.SandboxWarm}
+	rare := []func(*api.Echo){
+		func(e *api.Echo) { e.Function = "t/g" }, func(e *api.Echo) { e.Node = "m" },
+		func(e *api.Echo) { e.Sandbox = api.SandboxPrepared }, func(e *api.Echo) { e.MissingBytes = 1 },
+		func(e *api.Echo) { e.Kind = api.DecisionDelayed },
+	}
+	for n := 1; n <= 120; n++ {
+		records := []wire.Record{{}} // a leader of the last release has records without a sample
+		for i := range n {
+			records = append(records, wire.Record{Sample: &api.Sample{Echo: flood, RunMs: float64(i)}})
+		}
+		for _, change := range rare {
+			s := &api.Sample{Echo: flood, RunMs: -1}
+			change(&s.Echo)
+			records = append(records, wire.Record{Sample: s})
+		}
+		others, usual, mean := 0, 0, 0.0
+		for _, s := range thinned(records) {
+			if s.RunMs < 0 {
+				others++
+			} else {
+				usual, mean = usual+1, mean+s.RunMs/float64(min(n, usualInBatch))
+			}
+		}
+		if middle := float64(n-1) / 2; others != len(rare) || usual != min(n, usualInBatch) || mean < middle-1 ||
+			mean > middle+1 {
+			t.Errorf("of %d equal samples, %d are left, around number %.1f, and %d of the others", n, usual, mean, others)
+		}
+	}
+}
