@@ -3,7 +3,6 @@ package process
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -20,54 +19,58 @@ func newInvocation(c *sandbox.Call, fn *api.Function, inputsDir string) (*invoca
 	if len(inv.payload) == 0 {
 		inv.payload = []byte("{}")
 	}
-	inv.header = http.Header{
-		"Content-Type":                  {"application/json"},
-		"Content-Length":                {strconv.Itoa(len(inv.payload))},
-		"Lambda-Runtime-Aws-Request-Id": {c.ID},
-	}
 	deadline := c.Deadline
 	if deadline.IsZero() {
 		deadline = time.Now().Add(fn.Timeout)
 	}
-	inv.header.Set("Lambda-Runtime-Deadline-Ms", strconv.FormatInt(deadline.UnixMilli(), 10))
 	arn := c.ARN
 	if strings.Count(arn, ":") < 6 {
 		arn = sandbox.ARN(fn.Tenant, fn.Name)
 	}
-	inv.header.Set("Lambda-Runtime-Invoked-Function-Arn", arn)
+	doc, err := clientContext(c, inputsDir)
+	if err != nil {
+		return nil, fmt.Errorf("client context: %w", err)
+	}
+	inv.header = http.Header{
+		"Content-Type":                        {"application/json"},
+		"Content-Length":                      {strconv.Itoa(len(inv.payload))},
+		"Date":                                nil, // no function needs it, and each would have to read it
+		"Lambda-Runtime-Aws-Request-Id":       {c.ID},
+		"Lambda-Runtime-Deadline-Ms":          {strconv.FormatInt(deadline.UnixMilli(), 10)},
+		"Lambda-Runtime-Invoked-Function-Arn": {arn},
+		"Lambda-Runtime-Client-Context":       {doc},
+	}
 	if t := xray(c.Trace); t != "" {
 		inv.header.Set("Lambda-Runtime-Trace-Id", t)
 	}
+	return inv, nil
+}
+
+// clientContext returns the caller's JSON object. It adds entries to "custom", where the libraries of AWS look for them.
+func clientContext(c *sandbox.Call, inputsDir string) (string, error) {
 	names := make([]string, len(c.Inputs))
 	for i, in := range c.Inputs {
 		names[i] = in.Name
 	}
-	own := map[string]any{"rubato_inputs": inputsDir, "rubato_input_names": strings.Join(names, ",")}
-	if c.Trace != "" {
-		own["traceparent"] = c.Trace
+	own := struct {
+		Names string `json:"rubato_input_names"`
+		Dir   string `json:"rubato_inputs"`
+		Trace string `json:"traceparent,omitempty"`
+	}{strings.Join(names, ","), inputsDir, c.Trace}
+	entries, err := json.Marshal(&own)
+	if c.Context == "" || err != nil {
+		return `{"custom":` + string(entries) + "}", err
 	}
-	doc, err := clientContext(c.Context, own)
-	if err != nil {
-		return nil, fmt.Errorf("client context: %w", err)
+	all := map[string]any{}
+	d := json.NewDecoder(strings.NewReader(c.Context))
+	d.UseNumber() // large numbers stay as they are
+	if err := d.Decode(&all); err != nil {
+		return "", err
 	}
-	inv.header.Set("Lambda-Runtime-Client-Context", doc)
-	return inv, nil
-}
-
-// clientContext adds entries to "custom" of the caller's JSON object, where the libraries of AWS look for them.
-func clientContext(callers string, own map[string]any) (string, error) {
-	all, custom := map[string]any{}, map[string]any{}
-	if callers != "" {
-		d := json.NewDecoder(strings.NewReader(callers))
-		d.UseNumber() // large numbers stay as they are
-		if err := d.Decode(&all); err != nil {
-			return "", err
-		}
+	custom, _ := all["custom"].(map[string]any)
+	if err := json.Unmarshal(entries, &custom); err != nil { // adds to what is there
+		return "", err
 	}
-	if c, ok := all["custom"].(map[string]any); ok {
-		custom = c
-	}
-	maps.Copy(custom, own)
 	all["custom"] = custom
 	doc, err := json.Marshal(all)
 	return string(doc), err

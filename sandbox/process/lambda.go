@@ -318,10 +318,18 @@ func (l *lambda) initError(w http.ResponseWriter, r *http.Request) {
 	accepted(w)
 }
 
+// thenNext is a header of Rubato's own runtimes. With it, an answer is also the request for the next call: that saves
+// one of the two requests of each call, in the function and here.
+const thenNext = "Rubato-Then-Next"
+
 // accept passes the answer on, if the process still works on that call.
 func (l *lambda) accept(w http.ResponseWriter, r *http.Request, a answer) {
 	if !l.finish(r.PathValue("id"), a) {
 		refuse(w, http.StatusBadRequest, "InvalidRequestID", "no such invocation")
+		return
+	}
+	if r.Header.Get(thenNext) != "" {
+		l.next(w, r)
 		return
 	}
 	accepted(w)

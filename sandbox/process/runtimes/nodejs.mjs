@@ -22,9 +22,10 @@ let arrived = 0; // their bytes
 let needed = 0; // bytes until it makes sense to look at them
 let expected = null; // gets the answer
 
-function ask(method, name, body = "", kind = "") {
-  const type = kind && `Lambda-Runtime-Function-Error-Type: ${kind}\r\n`;
-  socket.ref().write(`${method} /2018-06-01/runtime/${name} HTTP/1.1\r\nHost: ${address}\r\n${type}` +
+// With thenNext, the node takes the answer to a call, and then sends the next call.
+function ask(method, name, body = "", kind = "", thenNext = false) {
+  const more = (kind && `Lambda-Runtime-Function-Error-Type: ${kind}\r\n`) + (thenNext ? "Rubato-Then-Next: 1\r\n" : "");
+  socket.ref().write(`${method} /2018-06-01/runtime/${name} HTTP/1.1\r\nHost: ${address}\r\n${more}` +
     `Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`);
   return new Promise((resolve) => { expected = resolve; });
 }
@@ -271,8 +272,8 @@ async function main() {
     await ask("POST", "init/error", ...describe(error));
     process.exit(1);
   }
-  for (;;) {
-    const next = await ask("GET", "invocation/next");
+  for (let next = null; ;) {
+    if (next?.status !== 200) next = await ask("GET", "invocation/next"); // the last answer has brought no call
     if (next.status !== 200) process.exit(0); // the sandbox is closed
     callId = next.fields["lambda-runtime-aws-request-id"];
     env._X_AMZN_TRACE_ID = next.fields["lambda-runtime-trace-id"] ?? "";
@@ -285,8 +286,8 @@ async function main() {
     whenIdle = null;
     const id = callId;
     callId = "";
-    if (answer[1] === undefined) continue; // it was streamed
-    await ask("POST", `invocation/${id}/${answer[0]}`, ...answer.slice(1));
+    const [route, doc, kind = ""] = answer;
+    next = doc === undefined ? null : await ask("POST", `invocation/${id}/${route}`, doc, kind, true); // or streamed
   }
 }
 

@@ -25,45 +25,55 @@ class Connection:
         self.address = address
         self.socket = socket.create_connection((host, int(port)))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.reader = self.socket.makefile("rb")
 
     def ask(self, method: str, path: str, body: bytes = b"", kind: str = "") -> "tuple[dict[str, str], bytes]":
-        """Returns the headers, with names in lower case, and the body. The node always sends a Content-Length."""
+        """Returns the headers and the body. The node always sends a Content-Length, and spells names as HTTP does. After
+        the answer to a call, it sends the next call."""
         head = (f"{method} /2018-06-01/runtime/{path} HTTP/1.1\r\nHost: {self.address}\r\n"
-                f"Content-Length: {len(body)}\r\n")
+                f"Content-Length: {len(body)}\r\nRubato-Then-Next: 1\r\n")
         if kind:
             head += f"Lambda-Runtime-Function-Error-Type: {kind}\r\n"
         self.socket.sendall(head.encode() + b"\r\n" + body)
-        status = self.reader.readline().split()
-        if len(status) < 2 or status[1] == b"503":
+        received = self.receive()
+        while b"\r\n\r\n" not in received:
+            received += self.receive()
+        lines, _, body = received.partition(b"\r\n\r\n")
+        status, *rest = lines.decode(errors="replace").split("\r\n")
+        if " 503 " in status:
             sys.exit(0)  # the sandbox is closed
-        fields = {}
-        for line in iter(self.reader.readline, b"\r\n"):
-            name, _, value = line.decode(errors="replace").partition(":")
-            fields[name.lower()] = value.strip()
-        return fields, self.reader.read(int(fields["content-length"]))
+        fields = dict([line.split(": ", 1) for line in rest])
+        parts, missing = [body], int(fields["Content-Length"]) - len(body)
+        while missing > 0:
+            parts.append(self.receive())
+            missing -= len(parts[-1])
+        return fields, b"".join(parts)
+
+    def receive(self) -> bytes:
+        return self.socket.recv(65536) or sys.exit(0)  # nothing: the sandbox is closed
 
 
 class Context:
     """What a handler gets as its second argument."""
 
-    def __init__(self, fields: "dict[str, str]") -> None:
-        self.aws_request_id = fields["lambda-runtime-aws-request-id"]
-        self.invoked_function_arn = fields["lambda-runtime-invoked-function-arn"]
-        self.function_name = os.environ["AWS_LAMBDA_FUNCTION_NAME"]
-        self.function_version = os.environ["AWS_LAMBDA_FUNCTION_VERSION"]
-        self.memory_limit_in_mb = os.environ["AWS_LAMBDA_FUNCTION_MEMORY_SIZE"]
-        self.log_group_name = os.environ.get("AWS_LAMBDA_LOG_GROUP_NAME")
-        self.log_stream_name = os.environ.get("AWS_LAMBDA_LOG_STREAM_NAME")
+    def __init__(self, lasting: "dict[str, object]", fields: "dict[str, str]") -> None:
+        self.__dict__.update(lasting)
+        self.aws_request_id = fields["Lambda-Runtime-Aws-Request-Id"]
+        self.invoked_function_arn = fields["Lambda-Runtime-Invoked-Function-Arn"]
         self.identity = types.SimpleNamespace(cognito_identity_id=None, cognito_identity_pool_id=None)
-        self.tenant_id = fields.get("lambda-runtime-aws-tenant-id")
-        self.client_context = None
-        if fields.get("lambda-runtime-client-context"):
-            doc = json.loads(fields["lambda-runtime-client-context"])
-            client = doc.get("client")
-            self.client_context = types.SimpleNamespace(
-                custom=doc.get("custom"), env=doc.get("env"), client=client and types.SimpleNamespace(**client))
-        self._deadline_ms = int(fields["lambda-runtime-deadline-ms"])
+        self.tenant_id = fields.get("Lambda-Runtime-Aws-Tenant-Id")
+        doc = decoder.raw_decode(fields["Lambda-Runtime-Client-Context"])[0]
+        client = doc.get("client")
+        self.client_context = types.SimpleNamespace(
+            custom=doc.get("custom"), env=doc.get("env"), client=client and types.SimpleNamespace(**client))
+        self._deadline_ms = int(fields["Lambda-Runtime-Deadline-Ms"])
+
+    @staticmethod
+    def lasting() -> "dict[str, object]":
+        """Returns the attributes that are the same in each call."""
+        return {attribute: os.environ.get("AWS_LAMBDA_" + variable) for attribute, variable in (
+            ("function_name", "FUNCTION_NAME"), ("function_version", "FUNCTION_VERSION"),
+            ("memory_limit_in_mb", "FUNCTION_MEMORY_SIZE"), ("log_group_name", "LOG_GROUP_NAME"),
+            ("log_stream_name", "LOG_STREAM_NAME"))}
 
     def get_remaining_time_in_millis(self) -> int:
         return max(int(self._deadline_ms - time.time() * 1000), 0)
@@ -185,17 +195,20 @@ def number(value: object) -> "int | float":
     raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
 
 
-def run(handler: "Callable[[object, Context], object]", fields: "dict[str, str]", body: bytes) -> bytes:
+decoder, encoder = json.JSONDecoder(), json.JSONEncoder(default=number, ensure_ascii=False)
+
+
+def run(handler: "Callable[[object, Context], object]", context: Context, body: bytes) -> bytes:
     try:
         event = json.loads(body)
     except ValueError as e:
         raise Failure("Runtime.UnmarshalError", f"the payload is not JSON: {e}") from None
-    result = handler(event, Context(fields))
+    result = handler(event, context)
     if isinstance(result, bytes):
         return result
     try:
         # What is not Unicode, like the names of some files, becomes an escape of JSON.
-        return json.dumps(result, default=number, ensure_ascii=False).encode(errors="backslashreplace")
+        return encoder.encode(result).encode(errors="backslashreplace")
     except (TypeError, ValueError) as e:
         raise Failure("Runtime.MarshalError", f"the handler's result does not fit into JSON: {e}") from None
 
@@ -244,15 +257,18 @@ def main() -> None:
         kind, doc = describe(e)
         api.ask("POST", "init/error", doc, kind)
         sys.exit(1)
+    lasting = Context.lasting()
+    fields: "dict[str, str]" = {}
     while True:
-        fields, body = api.ask("GET", "invocation/next")
-        call_id = fields["lambda-runtime-aws-request-id"]
-        os.environ["_X_AMZN_TRACE_ID"] = fields.get("lambda-runtime-trace-id", "")
+        if "Lambda-Runtime-Aws-Request-Id" not in fields:  # at first, and if the node has refused an answer
+            fields, body = api.ask("GET", "invocation/next")
+        call_id = fields["Lambda-Runtime-Aws-Request-Id"]
+        os.environ["_X_AMZN_TRACE_ID"] = fields.get("Lambda-Runtime-Trace-Id", "")
         try:
-            answer, kind, doc = "response", "", run(handler, fields, body)
+            answer, kind, doc = "response", "", run(handler, Context(lasting, fields), body)
         except Exception as e:
             answer, (kind, doc) = "error", describe(e)
-        api.ask("POST", f"invocation/{call_id}/{answer}", doc, kind)
+        fields, body = api.ask("POST", f"invocation/{call_id}/{answer}", doc, kind)
 
 
 call_id = ""
