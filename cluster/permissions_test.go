@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -124,6 +125,13 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 	must(t, c.Undrain(ctx, "", "edge-n1", &back))
 	if !drained.Draining || back.Draining {
 		t.Errorf("the node was drained: %t, and afterwards: %t", drained.Draining, back.Draining)
+	}
+	for _, daemon := range []string{"node=edge-n1", "coordinator=g1"} {
+		a, err := c.Do(ctx, http.MethodGet, "/v1/profile/goroutine?"+daemon, nil, nil)
+		if err != nil {
+			t.Fatalf("a profile of %s: %v", daemon, err)
+		}
+		must(t, a.Body.Close())
 	}
 	const more = 20 // than are read one by one
 	for i := range more {

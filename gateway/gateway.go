@@ -54,6 +54,8 @@ type Zone interface {
 	Delete(ctx context.Context, tenant, name, requestID string) error
 	Publisher
 	Logs(ctx context.Context, fn string, last int) ([]wire.LogLine, error)
+	// Profile returns a profile of a daemon, for "go tool pprof".
+	Profile(ctx context.Context, p *wire.ProfilePull) ([]byte, error)
 	// Zones returns the coordinator's list of zones.
 	Zones(ctx context.Context) (json.RawMessage, error)
 	// Tenants returns what tenants use in all zones, beginning with those that use most: at most limit of them.

@@ -202,6 +202,10 @@ func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
 	return z.PutAlias(context.Background(), tenant, name, api.Alias{}, "")
 }
 
+func (z *zone) Profile(_ context.Context, p *wire.ProfilePull) ([]byte, error) {
+	return fmt.Appendf(nil, "%+v", *p), nil
+}
+
 func (z *zone) Logs(context.Context, string, int) ([]wire.LogLine, error) { return nil, nil }
 func (z *zone) Zones(context.Context) (json.RawMessage, error)            { return json.RawMessage(`{}`), nil }
 func (z *zone) Tenants(_ context.Context, limit int) (json.RawMessage, error) {

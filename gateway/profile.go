@@ -1,43 +1,29 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
-	"runtime/pprof"
 	"strconv"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/profile"
 )
 
-// maxProfile limits a profile of processor time.
-const maxProfile = 5 * time.Minute
-
-// profile serves GET /v1/profile/{kind}, a profile of this process for "go tool pprof".
+// profile serves GET /v1/profile/{kind}: a profile of this process, or of the node or coordinator that the query names.
 func (g *Gateway) profile(w http.ResponseWriter, r *http.Request, _ caller) error {
-	kind := r.PathValue("kind")
-	if kind != "cpu" {
-		p := pprof.Lookup(kind)
-		if p == nil {
-			return fmt.Errorf("%w: profile %.80q: want cpu, heap, allocs, goroutine, block or mutex", api.ErrInvalid, kind)
-		}
-		w.Header().Set("Content-Type", "application/octet-stream")
-		return p.WriteTo(w, 0)
+	q := r.URL.Query()
+	seconds, err := strconv.Atoi(cmp.Or(q.Get("seconds"), "10"))
+	if err != nil {
+		return fmt.Errorf("%w: seconds %.80q: want 1-%d", api.ErrInvalid, q.Get("seconds"), profile.MaxSeconds)
 	}
-	seconds, err := strconv.Atoi(r.URL.Query().Get("seconds"))
-	if err != nil || seconds < 1 || seconds > int(maxProfile.Seconds()) {
-		return fmt.Errorf("%w: seconds %.80q: want 1-%.0f", api.ErrInvalid, r.URL.Query().Get("seconds"), maxProfile.Seconds())
+	p := &wire.ProfilePull{Kind: r.PathValue("kind"), Seconds: seconds, Node: q.Get("node"), Replica: q.Get("coordinator")}
+	b, err := g.deps.Zone.Profile(r.Context(), p)
+	if err != nil {
+		return err
 	}
-	w.Header().Set("Content-Type", "application/octet-stream")
-	if err := pprof.StartCPUProfile(w); err != nil {
-		return fmt.Errorf("%w: another profile is being made", api.ErrExists)
-	}
-	defer pprof.StopCPUProfile()
-	t := time.NewTimer(time.Duration(seconds) * time.Second)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-r.Context().Done():
-	}
+	resultHeaders(w.Header(), int64(len(b)), false)
+	_, _ = w.Write(b) // fails only if the caller has left
 	return nil
 }

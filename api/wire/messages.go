@@ -372,6 +372,17 @@ type Announce struct {
 	PullShares bool `msgpack:"ps,omitempty"`
 	// Ask names a coordinator that should answer with its Checkup. Zones ignore it.
 	Ask string `msgpack:"as,omitempty"`
+	// Profile: that coordinator should answer with this instead.
+	Profile *ProfilePull `msgpack:"pf,omitempty"`
+}
+
+// ProfilePull asks a daemon for a profile of its process. The Data of a QueryReply is the answer.
+type ProfilePull struct {
+	Kind    string `msgpack:"k"` // as in package profile
+	Seconds int    `msgpack:"s"`
+	// Node or Replica names the node or the coordinator.
+	Node    string `msgpack:"n,omitempty"`
+	Replica string `msgpack:"r,omitempty"`
 }
 
 // Grant allows a zone to forward calls to another one. The receiving zone gives it.
@@ -443,6 +454,8 @@ type Query struct {
 	TakesZip bool `msgpack:"z,omitempty"`
 	// Reads is as in CatalogPull, if the question is for functions.
 	Reads int `msgpack:"rd,omitempty"`
+	// Profile is the argument of the kind "profile".
+	Profile *ProfilePull `msgpack:"pf,omitempty"`
 }
 
 // QueryReply is an answer for people, in JSON. Its fields may differ between releases: skip unknown ones.

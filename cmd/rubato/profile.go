@@ -1,40 +1,50 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/profile"
 )
 
 func newProfile(g *globals) *cobra.Command {
-	seconds, file := 10, ""
+	var seconds int
+	var file, node, coordinator string
 	cmd := &cobra.Command{
-		Use: "profile [cpu | heap | allocs | goroutine | block | mutex]", Args: cobra.MaximumNArgs(1),
-		Short: "Save a profile of a running daemon, for go tool pprof",
-		Long: `profile asks the process of a gateway what it spends time and memory on. With
-rubato up and rubato site, this is the process of all daemons of the machine. It
+		Use: "profile [" + strings.Join(profile.Kinds(), " | ") + "]", Args: cobra.MaximumNArgs(1),
+		ValidArgs: profile.Kinds(),
+		Short:     "Save a profile of a running daemon, for go tool pprof",
+		Long: `profile asks a daemon what it spends time and memory on: the scheduler whose gateway is --server, a node of its
+zone, or a coordinator. With rubato up and rubato site, all daemons of a machine share a process, and so a profile. It
 takes an operator's token.`,
-		Example: "  rubato profile\n  rubato profile heap --file heap.pprof",
+		Example: "  rubato profile\n  rubato profile heap --node edge-n1 --file heap.pprof\n" +
+			"  rubato profile goroutine --coordinator g1",
 		RunE: func(cmd *cobra.Command, a []string) error {
-			kind := "cpu"
-			if len(a) > 0 {
-				kind = a[0]
+			kind := append(a, "cpu")[0]
+			if err := profile.Check(kind, seconds); err != nil {
+				return usage("%v", err)
 			}
-			if file == "" {
-				file = kind + ".pprof"
+			file = cmp.Or(file, kind+".pprof")
+			if profile.Recorded(kind) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "recording for %d s\n", seconds)
+				if g.timeout > 0 {
+					g.timeout += time.Duration(seconds) * time.Second
+				}
 			}
-			if kind == "cpu" && g.timeout > 0 {
-				g.timeout += time.Duration(seconds) * time.Second
-			}
+			query := url.Values{"seconds": {strconv.Itoa(seconds)}, "node": {node}, "coordinator": {coordinator}}
 			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				r, err := c.Do(ctx, http.MethodGet, fmt.Sprintf("/v1/profile/%s?seconds=%d", kind, seconds), nil, nil)
+				r, err := c.Do(ctx, http.MethodGet, "/v1/profile/"+kind+"?"+query.Encode(), nil, nil)
 				if err != nil {
 					return err
 				}
@@ -52,7 +62,9 @@ takes an operator's token.`,
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&seconds, "seconds", seconds, "length of a profile of processor time")
+	f.IntVar(&seconds, "seconds", 10, "length of a recording, for cpu, block and mutex")
 	f.StringVar(&file, "file", "", "file to write (default: KIND.pprof)")
+	f.StringVar(&node, "node", "", "name of a node of the gateway's zone")
+	f.StringVar(&coordinator, "coordinator", "", "name of a coordinator (raft.id)")
 	return cmd
 }

@@ -47,27 +47,36 @@ func (d *Daemon) replicas(a wire.Announce) []Replica {
 
 func (d *Daemon) ask(ctx context.Context, name string, a wire.Announce) *wire.Checkup {
 	a.Ask = name
-	b, err := wire.Encode(&a)
-	if err == nil {
-		b, err = d.deps.Bus.Request(ctx, wire.SubjectAnnounce, b)
-	}
 	var c wire.Checkup
-	if err == nil {
-		err = wire.Decode(b, &c)
-	}
-	if err != nil {
+	if err := d.request(ctx, &a, &c); err != nil {
 		d.deps.Log.Debug("no checkup of a replica", "replica", name, "err", err)
 		return nil
 	}
 	return c.Received(time.Now())
 }
 
-// onAnnounce answers the leader's question for this replica's checkup.
+// request sends an announcement that asks another replica, and reads its answer into reply.
+func (d *Daemon) request(ctx context.Context, a *wire.Announce, reply any) error {
+	b, err := wire.Encode(a)
+	if err == nil {
+		b, err = d.deps.Bus.Request(ctx, wire.SubjectAnnounce, b)
+	}
+	if err != nil {
+		return err
+	}
+	return wire.Decode(b, reply)
+}
+
+// onAnnounce answers the leader's question for this replica's checkup or profile.
 func (d *Daemon) onAnnounce(m *messaging.Msg) {
 	if m.Reply == "" {
 		return
 	}
-	if a, ok := decode[wire.Announce](d, m); ok && a.Ask == d.cfg.Raft.ID {
+	switch a, ok := decode[wire.Announce](d, m); {
+	case !ok || a.Ask != d.cfg.Raft.ID:
+	case a.Profile != nil:
+		d.call(func() { d.task(func() { d.sendProfile(m.Reply, a.Profile) }) }) // no task begins after the loop's end
+	default:
 		d.send(m.Reply, d.checkup())
 	}
 }

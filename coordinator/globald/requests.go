@@ -241,6 +241,10 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 		d.task(func() { d.send(reply, d.versions(&q)) })
 		return
 	}
+	if q.Kind == "profile" && q.Profile != nil {
+		d.call(func() { d.onProfile(reply, q.Profile) })
+		return
+	}
 	d.call(func() {
 		s := Status{Leader: d.cfg.Raft.ID, Zones: d.core.Status(time.Now()), Merges: d.merges}
 		err := d.log.ReadStale(func(c *catalog.Catalog) {

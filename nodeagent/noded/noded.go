@@ -21,6 +21,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/profile"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -371,6 +372,7 @@ func (d *Daemon) subscribe() (subs []messaging.Subscription, err error) {
 	for kind, h := range map[string]messaging.Handler{
 		"run": d.onRun, "prewarm": d.onRun, "cancel": d.onCancel, "ack": d.onAck, "flush": d.onFlush, "retire": d.onRetire,
 		"drain": d.onDrain, "logs": d.onLogs, "pull": d.onPull, "objects": d.onObjects, "hello": d.onHello,
+		"profile": d.onProfile,
 	} {
 		handlers[wire.SubjectNode(d.cfg.Zone, d.cfg.Name, kind)] = h
 	}
@@ -448,6 +450,20 @@ func (d *Daemon) onObjects(m *messaging.Msg) {
 	if d.View(func(n *nodeagent.Node) { l = n.Objects() }) {
 		d.send(m.Reply, &l)
 	}
+}
+
+// onProfile sends a profile of this process, for an operator.
+func (d *Daemon) onProfile(m *messaging.Msg) {
+	p, ok := decode[wire.ProfilePull](d, m)
+	if !ok || m.Reply == "" {
+		return
+	}
+	d.View(func(*nodeagent.Node) { // no task begins after the loop's end
+		d.task(func() {
+			b, err := profile.Take(d.ctx, p.Kind, p.Seconds)
+			d.send(m.Reply, wire.NewQueryReply(&wire.Query{}, b, err))
+		})
+	})
 }
 
 func (d *Daemon) onLogs(m *messaging.Msg) {

@@ -291,6 +291,30 @@ func TestClientContextsAreUTF8(t *testing.T) {
 	}
 }
 
+// These runtimes ask for their next call with their answer. If the node refuses that answer and ends the connection, the
+// next call must not go there.
+func TestCallAfterAnAnswerThatIsTooLarge(t *testing.T) {
+	for interpreter, of := range map[string]map[string]string{
+		"python3": {"app.py": "def handler(n, context):\n    if n: raise ValueError('x' * n)\n    return 'ok'\n"},
+		"nodejs":  {"app.js": "exports.handler = async (n) => { if (n) throw new Error('x'.repeat(n)); return 'ok'; };"},
+	} {
+		t.Run(interpreter, func(t *testing.T) {
+			fn, file := source(t, interpreter, "app.handler", of)
+			s := started(t, newRuntime(t, nil), fn, file)
+			for _, size := range []string{"10", "270000"} {
+				if res, err := do(t, s, size); err != nil || res.FunctionError == nil {
+					t.Fatalf("an error of %s bytes: %v", size, err)
+				}
+				res, err := do(t, s, "0")
+				if lost := errors.Is(err, sandbox.ErrUntaken); err != nil && (!lost || size == "10") ||
+					err == nil && string(res.Payload) != `"ok"` {
+					t.Errorf("after an error of %s bytes: %+v, %v", size, res, err)
+				}
+			}
+		})
+	}
+}
+
 func BenchmarkWarmCall(b *testing.B) {
 	b.Run("binary", func(b *testing.B) {
 		s := started(b, newRuntime(b, nil), sandboxtest.Function(b, api.RuntimeProcess, built.guest), built.guest)

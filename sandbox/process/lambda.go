@@ -301,7 +301,8 @@ func (l *lambda) response(w http.ResponseWriter, r *http.Request) {
 func (l *lambda) invocationError(w http.ResponseWriter, r *http.Request) {
 	body, err := readBody(w, r, maxErrorBytes)
 	if err != nil {
-		body = nil // the function has failed in any case, and a header has the error's type
+		body = nil             // the function has failed in any case, and a header has the error's type
+		r.Header.Del(thenNext) // this connection ends, so it must not get a call
 	}
 	l.accept(w, r, answer{doc: errorDocument(body, r.Header.Get("Lambda-Runtime-Function-Error-Type"))})
 }
