@@ -99,17 +99,18 @@ func (o *InvokeOptions) measure(ctx context.Context, w *route, first bool) error
 	if !first {
 		w.alone.add(&alone)
 	}
-	// Calls start sandboxes as load grows, so it takes several turns until all are there.
-	for began := time.Now(); err == nil && !w.quiet; {
-		end := time.Now().Add(o.Saturate / invokeRounds)
-		var crowd tally
-		crowd, err = together(ctx, w.request, o.TLS, o.Callers, func(int) bool { return time.Now().Before(end) })
-		if !first {
-			w.crowd.add(&crowd)
-		}
-		if !first || crowd.cold == 0 || time.Since(began) > 3*o.Saturate {
-			break
-		}
+	if err != nil || w.quiet {
+		return err
+	}
+	length := o.Saturate / invokeRounds
+	if first && w.name != "bare_server" { // as load grows, sandboxes start one after another
+		length = 2 * o.Saturate
+	}
+	end := time.Now().Add(length)
+	more := func(made int) bool { return made == 0 || time.Now().Before(end) }
+	crowd, err := together(ctx, w.request, o.TLS, o.Callers, more)
+	if !first {
+		w.crowd.add(&crowd)
 	}
 	return err
 }
@@ -140,6 +141,9 @@ func (o *InvokeOptions) report(t *target, direct []float64) (*Report, error) {
 			r.Add(w.name+"_p50_ms", p50[w.name], "ms")
 			r.Add(w.name+"_per_s", perS, "1/s")
 			r.Add(w.name+"_saturated_p99_ms", Quantile(w.crowd.times, .99), "ms")
+		}
+		if cold := w.alone.cold + w.crowd.cold; cold > 0 {
+			r.Notes = append(r.Notes, fmt.Sprintf("%s: %d of the calls had a cold start", w.name, cold))
 		}
 		if refused := w.alone.refused + w.crowd.refused; refused > 0 {
 			r.Notes = append(r.Notes, fmt.Sprintf("%s: %d calls were refused with 429, and do not count", w.name, refused))

@@ -31,7 +31,8 @@ type target struct {
 }
 
 func newTarget(o *InvokeOptions, dir string) (t *target, err error) {
-	t = &target{o: o, gateway: strings.TrimSuffix(o.Server, "/"), prefix: "bench-" + strings.ToLower(rand.Text()[:6]) + "-"}
+	t = &target{o: o, gateway: strings.TrimSuffix(o.Server, "/")}
+	t.prefix = "bench-" + strings.ToLower(rand.Text()[:6]) + "-"
 	t.processes, err = newProcesses(dir, &http.Client{Transport: &http.Transport{TLSClientConfig: o.TLS}})
 	return t, err
 }
