@@ -207,8 +207,9 @@ func newPartners(zones []*zone, limit int64) (all partners) {
 	return all
 }
 
-// take returns the zone for the standing share of from, or nil. It is the first one that from reaches, or another one of
-// that tier with more slots for each of its senders. If all shares went to one zone, each would get little of its room.
+// take returns the zone for the standing share of from, or nil. It is the first one that from reaches, or another one
+// of that tier with more slots for each of its senders. If all shares went to one zone, each would get little of its
+// room.
 func (all partners) take(from *zone) *zone {
 	var best *partner
 	for i := range all {

@@ -9,8 +9,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/soaktest"
 )
 
-// errorAmong trains a learner on calls that go to random nodes, and returns its mean absolute error in ln ms. Equal nodes
-// differ in speed by about a fifth, which only their own statistics can tell.
+// errorAmong trains a learner on calls that go to random nodes, and returns its mean absolute error in ln ms. Equal
+// nodes differ in speed by about a fifth, which only their own statistics can tell.
 func errorAmong(t *testing.T, nodes, calls int) (mean float64) {
 	l, w := testLearner(t, "z"), newWorld(1, 8)
 	pace := make([]float64, nodes)
@@ -34,8 +34,8 @@ func errorAmong(t *testing.T, nodes, calls int) (mean float64) {
 	return mean
 }
 
-// A zone with very many nodes knows which of them are slow, nearly as well as a small one. The test prints the figures of
-// docs/measurements.md.
+// A zone with very many nodes knows which of them are slow, nearly as well as a small one. The test prints the figures
+// of docs/measurements.md.
 func TestManyNodesAreToldApart(t *testing.T) {
 	statistical(t)
 	nodes := soaktest.Pick(12_000, 20_000)

@@ -329,7 +329,8 @@ func TestFlushEmptiesWhatIsIdle(t *testing.T) {
 	}
 }
 
-// In a large zone, a hello that all nodes answer holds up calls. So a node answers each leader once, and standbys always.
+// In a large zone, a hello that all nodes answer holds up calls. So a node answers each leader once, and standbys
+// always.
 func TestNodeAnswersEachHelloOnce(t *testing.T) {
 	b := newBed(t, nil) // it has the epoch from its disk
 	wants := func() bool { return b.n.Heartbeat(b.now).WantsHello }

@@ -80,8 +80,8 @@ const maxNodes = 65536
 // more and more of the random candidates would be lost nodes.
 const forgetNode = 15 * time.Minute
 
-// vacant forgets the node that was lost first, if that was more than forgetNode ago, and returns its entry; nil if there
-// is none.
+// vacant forgets the node that was lost first, if that was more than forgetNode ago, and returns its entry; nil if
+// there is none.
 func (fl *fleet) vacant(now time.Time) *node {
 	for len(fl.lost) > 0 {
 		n := fl.lost[0]

@@ -10,8 +10,8 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
-// use is what calls of a function version need, as nodes have measured it. Nodes that count by use (Heartbeat.ByUse) take
-// more calls and sandboxes than by what functions declare.
+// use is what calls of a function version need, as nodes have measured it. Nodes that count by use (Heartbeat.ByUse)
+// take more calls and sandboxes than by what functions declare.
 type use struct {
 	peakMB float64 // the highest lately
 	share  ewma    // of a core, in thousandths

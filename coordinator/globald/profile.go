@@ -13,8 +13,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/profile"
 )
 
-// onProfile answers an operator's request for a profile. Only the leader gets it, and passes it on to another replica as
-// it asks for checkups. Call it on the loop.
+// onProfile answers an operator's request for a profile. Only the leader gets it, and passes it on to another replica
+// as it asks for checkups. Call it on the loop.
 func (d *Daemon) onProfile(reply string, p *wire.ProfilePull) {
 	if p.Replica == d.cfg.Raft.ID {
 		d.task(func() { d.sendProfile(reply, p) })

@@ -291,8 +291,8 @@ func TestClientContextsAreUTF8(t *testing.T) {
 	}
 }
 
-// These runtimes ask for their next call with their answer. If the node refuses that answer and ends the connection, the
-// next call must not go there.
+// These runtimes ask for their next call with their answer. If the node refuses that answer and ends the connection,
+// the next call must not go there.
 func TestCallAfterAnAnswerThatIsTooLarge(t *testing.T) {
 	for interpreter, of := range map[string]map[string]string{
 		"python3": {"app.py": "def handler(n, context):\n    if n: raise ValueError('x' * n)\n    return 'ok'\n"},

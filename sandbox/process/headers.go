@@ -46,7 +46,8 @@ func newInvocation(c *sandbox.Call, fn *api.Function, inputsDir string) (*invoca
 	return inv, nil
 }
 
-// clientContext returns the caller's JSON object. It adds entries to "custom", where the libraries of AWS look for them.
+// clientContext returns the caller's JSON object. It adds entries to "custom", where the libraries of AWS look for
+// them.
 func clientContext(c *sandbox.Call, inputsDir string) (string, error) {
 	names := make([]string, len(c.Inputs))
 	for i, in := range c.Inputs {

@@ -5,9 +5,9 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// usualInBatch is how many usual samples of one function on one node are learned of a batch: 80 a second or more. Further
-// ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they would soon push
-// the samples of all other functions out of the learner's window.
+// usualInBatch is how many usual samples of one function on one node are learned of a batch: 80 a second or more.
+// Further ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they would
+// soon push the samples of all other functions out of the learner's window.
 const usualInBatch = 4
 
 // usual reports whether a call was expected to find all that it needs, and did not wait for that. How it ended must not
@@ -16,8 +16,8 @@ func usual(e *api.Echo) bool {
 	return e.Sandbox == api.SandboxWarm && e.MissingBytes == 0 && e.Kind != api.DecisionDelayed
 }
 
-// thinned returns the samples of a batch that are worth learning. The usual ones are spread evenly over the batch: after
-// a burst, the first calls to end are the short ones.
+// thinned returns the samples of a batch that are worth learning. The usual ones are spread evenly over the batch:
+// after a burst, the first calls to end are the short ones.
 func thinned(records []wire.Record) (keep []*api.Sample) {
 	type pair struct{ function, node string }
 	type count struct{ all, seen int }

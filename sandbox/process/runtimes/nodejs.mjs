@@ -24,7 +24,8 @@ let expected = null; // gets the answer
 
 // With thenNext, the node takes the answer to a call, and then sends the next call.
 function ask(method, name, body = "", kind = "", thenNext = false) {
-  const more = (kind && `Lambda-Runtime-Function-Error-Type: ${kind}\r\n`) + (thenNext ? "Rubato-Then-Next: 1\r\n" : "");
+  let more = thenNext ? "Rubato-Then-Next: 1\r\n" : "";
+  if (kind) more += `Lambda-Runtime-Function-Error-Type: ${kind}\r\n`;
   socket.ref().write(`${method} /2018-06-01/runtime/${name} HTTP/1.1\r\nHost: ${address}\r\n${more}` +
     `Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`);
   return new Promise((resolve) => { expected = resolve; });

@@ -27,8 +27,8 @@ class Connection:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def ask(self, method: str, path: str, body: bytes = b"", kind: str = "") -> "tuple[dict[str, str], bytes]":
-        """Returns the headers and the body. The node always sends a Content-Length, and spells names as HTTP does. After
-        the answer to a call, it sends the next call."""
+        """Returns the headers and the body. The node always sends a Content-Length, and spells names as HTTP does.
+        After the answer to a call, it sends the next call."""
         head = (f"{method} /2018-06-01/runtime/{path} HTTP/1.1\r\nHost: {self.address}\r\n"
                 f"Content-Length: {len(body)}\r\nRubato-Then-Next: 1\r\n")
         if kind:
