@@ -156,7 +156,7 @@ func (g *learning) learn(b *wire.Batch) {
 			g.hour.Add(now, s)
 		}
 	}
-	for _, s := range thinned(b.Records) {
+	for _, s := range thinned(b.Records, g.l.Seq()) {
 		g.learnSample(s)
 	}
 	g.at.Store(b.First + uint64(len(b.Records)))

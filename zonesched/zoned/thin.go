@@ -10,15 +10,18 @@ import (
 // soon push the samples of all other functions out of the learner's window.
 const usualInBatch = 4
 
+// thinAfter is how many samples a model learns before any is left out. A young one needs all.
+const thinAfter = 1024
+
 // usual reports whether a call was expected to find all that it needs, and did not wait for that. How it ended must not
 // count, or the samples that are left would be biased.
 func usual(e *api.Echo) bool {
 	return e.Sandbox == api.SandboxWarm && e.MissingBytes == 0 && e.Kind != api.DecisionDelayed
 }
 
-// thinned returns the samples of a batch that are worth learning. The usual ones are spread evenly over the batch:
-// after a burst, the first calls to end are the short ones.
-func thinned(records []wire.Record) (keep []*api.Sample) {
+// thinned returns the samples of a batch that are worth learning, for a model that has learned so many. The usual ones
+// are spread evenly over the batch: after a burst, the first calls to end are the short ones.
+func thinned(records []wire.Record, learned uint64) (keep []*api.Sample) {
 	type pair struct{ function, node string }
 	type count struct{ all, seen int }
 	counts := map[pair]count{}
@@ -33,7 +36,7 @@ func thinned(records []wire.Record) (keep []*api.Sample) {
 		if s == nil {
 			continue
 		}
-		if usual(&s.Echo) {
+		if learned >= thinAfter && usual(&s.Echo) {
 			p := pair{s.Echo.Function, s.Echo.Node}
 			c := counts[p]
 			counts[p] = count{c.all, c.seen + 1}

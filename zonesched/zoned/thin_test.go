@@ -25,8 +25,11 @@ func TestOnlyFloodsAreThinned(t *testing.T) {
 			change(&s.Echo)
 			records = append(records, wire.Record{Sample: s})
 		}
+		if all := thinned(records, thinAfter-1); len(all) != n+len(rare) {
+			t.Errorf("a young model gets %d of %d samples", len(all), n+len(rare))
+		}
 		others, usual, mean := 0, 0, 0.0
-		for _, s := range thinned(records) {
+		for _, s := range thinned(records, thinAfter) {
 			if s.RunMs < 0 {
 				others++
 			} else {
