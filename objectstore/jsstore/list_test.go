@@ -96,6 +96,10 @@ func TestPagesAfterAllElseChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	page(t, s, "", 2, "k000999 false")
+	// After its last stream, the server removes the folder of all streams in the background, also under a new one.
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "other"}); err != nil {
+		t.Fatal(err)
+	}
 	if err := js.DeleteStream(t.Context(), "OBJ_rubato"); err != nil {
 		t.Fatal(err)
 	}
