@@ -18,13 +18,14 @@ import (
 // caller makes one request again and again, on a connection of its own. It shares the cores with what it measures, and
 // needs half the CPU time of an http.Client.
 type caller struct {
+	request []byte
+	connect func() error // sets the other fields
 	conn    net.Conn
 	answers *bufio.Reader
-	request []byte
 	stop    func() bool
 }
 
-// newCaller connects for r, which has no body. The connection ends with ctx.
+// newCaller connects for r, which has no body. Call close in the end.
 func newCaller(ctx context.Context, r *http.Request, secure *tls.Config) (*caller, error) {
 	var request bytes.Buffer
 	if err := r.Write(&request); err != nil {
@@ -35,13 +36,16 @@ func newCaller(ctx context.Context, r *http.Request, secure *tls.Config) (*calle
 	if r.URL.Scheme == "https" {
 		dial, port = (&tls.Dialer{NetDialer: plain, Config: secure}).DialContext, "443"
 	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(r.URL.Hostname(), cmp.Or(r.URL.Port(), port)))
-	if err != nil {
-		return nil, err
+	c := &caller{request: request.Bytes()}
+	c.connect = func() error {
+		conn, err := dial(ctx, "tcp", net.JoinHostPort(r.URL.Hostname(), cmp.Or(r.URL.Port(), port)))
+		if err == nil {
+			c.conn, c.answers = conn, bufio.NewReader(conn)
+			c.stop = context.AfterFunc(ctx, func() { _ = conn.Close() }) // a call in progress fails
+		}
+		return err
 	}
-	c := &caller{conn: conn, answers: bufio.NewReader(conn), request: request.Bytes()}
-	c.stop = context.AfterFunc(ctx, func() { _ = conn.Close() }) // a call in progress fails
-	return c, nil
+	return c, c.connect()
 }
 
 func (c *caller) close() {
@@ -87,6 +91,10 @@ func (c *caller) call(t *tally) error {
 		if start := a.Header.Get("X-Start-Type"); start != "" && start != "warm" {
 			t.cold++
 		}
+	}
+	if a.Close { // as load balancers do after some requests
+		c.close()
+		return c.connect()
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
 // SwarmOptions are the size of the swarm benchmark.
@@ -176,7 +177,8 @@ func (s *swarm) startNodes(ctx context.Context) (err error) {
 	return nil
 }
 
-// settle waits until the first leader knows all caches, and gives the standby time to be sure that it knows all nodes.
+// settle waits until the first leader knows all caches, and until a failover loses no call: for that, the standby must
+// have heard the nodes for a while, and the leaders of other zones must be able to say which calls they have had.
 func (s *swarm) settle(ctx context.Context) error {
 	if s.o.Objects > 0 {
 		began := time.Now()
@@ -185,7 +187,11 @@ func (s *swarm) settle(ctx context.Context) error {
 		}
 		s.report.Add("caches_known_after_s", time.Since(began).Seconds(), "s")
 	}
-	return pauseFor(ctx, s.o.For/2)
+	wait := cluster.DefaultZoneConfig().Zone.Sched.NodeTimeout
+	if s.o.Zones > 1 {
+		wait = term.InheritFor
+	}
+	return pauseFor(ctx, max(wait-3*s.o.For, s.o.For/2)) // three parts come before the failover
 }
 
 func (s *swarm) cachesKnown(ctx context.Context) error {
