@@ -52,6 +52,7 @@ GORACE ?= atexit_sleep_ms=50
 test: export RAPID_SEED ?= 1
 test: functions ## every test, once: with the race detector where there are goroutines
 	$(GO) test $(TEST_FLAGS) $(PURE)
+	$(GO) test $(TEST_FLAGS) -run none -bench LargeZone -benchtime 1x ./zonesched
 	@$(if $(RACE),,echo "The race detector needs cgo and a C compiler, which are not here: all tests run without it.")
 	GORACE='$(GORACE)' $(GO) test $(TEST_FLAGS) $(RACE) $(ALONE)
 	GORACE='$(GORACE)' $(GO) test $(TEST_FLAGS) $(RACE) $(WAITING) -timeout 20m \

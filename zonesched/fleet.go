@@ -96,7 +96,7 @@ func (fl *fleet) vacant(now time.Time) *node {
 		delete(fl.byName, n.name)
 		at := fl.place(n.name)
 		fl.sorted = slices.Delete(fl.sorted, at, at+1)
-		// expire has removed its calls, reservations, sandboxes and objects.
+		// lose has removed its calls, reservations, sandboxes and objects.
 		fl.affine.forget(n.index)
 		n.boot, n.sentSeq, n.sentAt, n.ghosts = 0, 0, time.Time{}, ghosts{}
 		n.told, n.lastFull, n.distance, n.clock, n.pace = 0, 0, distance{}, clock{}, pace{}

@@ -71,6 +71,7 @@ func (z *Zone) expire(now time.Time, out []Action) []Action {
 	return out
 }
 
+// lose declares n lost: its calls end, and the zone forgets what it had.
 func (z *Zone) lose(now time.Time, n *node, out []Action) []Action {
 	n.live = false
 	if n.listed { // it was lost before and came back: list it by its last loss
