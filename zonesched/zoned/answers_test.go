@@ -180,6 +180,7 @@ func TestKeysOutliveTheLeader(t *testing.T) {
 	b.until("both run", func() bool { return len(w.ran()) == 3 })
 	lead.Kill()
 	b.until("the standby leads", follow.leads)
+	b.must(follow.view(b.ctx, func() {})) // it listens, too: this node does not repeat a completion
 	w.finish("ends")
 	got := b.ask(b.ctx, follow, invocation("repeated", keyed("2")))
 	b.until("the node gets it again", func() bool { return len(w.ran()) == 4 })
