@@ -40,6 +40,7 @@ func thinned(records []wire.Record, learned uint64) (keep []*api.Sample) {
 			p := pair{s.Echo.Function, s.Echo.Node}
 			c := counts[p]
 			counts[p] = count{c.all, c.seen + 1}
+			// Divide the pair's samples into usualInBatch equal parts, and keep the one in the middle of each.
 			if (c.seen*usualInBatch+c.all/2)%c.all+usualInBatch < c.all {
 				continue
 			}
