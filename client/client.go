@@ -169,14 +169,14 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	if left := time.Until(r.deadline); left > 0 {
 		most = min(most, left)
 	}
-	var last error // the gateway's error, without the text that backoff adds
+	var before, last error // of the last two tries, without the text that backoff adds
 	gateway, tries := int(c.gateway.Load())-1, 0
 	pause := &rounds{BackOff: backoff.NewExponentialBackOff()}
 	resp, err := backoff.Retry(ctx, func() (*http.Response, error) {
 		tries++
 		gateway++ // a gateway that has refused may be stopping, so try the next one
 		resp, err := c.once(ctx, r, gateway)
-		last = err
+		before, last = last, err
 		var e *Error
 		// An overloaded gateway speaks for its zone.
 		pause.next = tries%len(c.base) != 0 && !(errors.As(err, &e) && e.Status == http.StatusTooManyRequests)
@@ -201,7 +201,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	case err == nil:
 		return resp, nil
 	case ctx.Err() != nil:
-		return nil, ended(ctx, last)
+		return nil, ended(ctx, before, last)
 	}
 	return nil, last
 }
@@ -219,16 +219,20 @@ func (r *rounds) NextBackOff() time.Duration {
 	return r.BackOff.NextBackOff()
 }
 
-// ended returns the error for a context that has ended, together with the last error before that.
-func ended(ctx context.Context, last error) error {
+// ended returns the error for a context that has ended, together with the last error before that. It gets the errors
+// of the last two tries.
+func ended(ctx context.Context, before, last error) error {
 	kind := api.ErrCanceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		kind = api.ErrDeadline
 	}
-	if errors.Is(last, ctx.Err()) {
-		return fmt.Errorf("%w: the gateway had not answered: %w", kind, ctx.Err())
+	switch {
+	case !errors.Is(last, ctx.Err()):
+		return fmt.Errorf("%w: %w; last error: %w", kind, ctx.Err(), last)
+	case before != nil: // as text only: it may say that nothing has started, but the last try may have
+		return fmt.Errorf("%w: %w; last error: %s", kind, ctx.Err(), before.Error())
 	}
-	return fmt.Errorf("%w: %w; last error: %w", kind, ctx.Err(), last)
+	return fmt.Errorf("%w: the gateway had not answered: %w", kind, ctx.Err())
 }
 
 // once tries the gateways in order, beginning with index first, until one takes the request.

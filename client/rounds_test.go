@@ -1,8 +1,10 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -10,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 )
 
@@ -116,6 +119,48 @@ func TestGatewaysThatHangGetNoCalls(t *testing.T) {
 					t.Errorf("%d and %d calls, want %d and %d", a, b, c.toA, c.toB)
 				}
 			})
+		})
+	}
+}
+
+// failsOnce answers the first request, and no later one.
+type failsOnce struct {
+	first func() (*http.Response, error)
+	asked bool
+}
+
+func (f *failsOnce) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !f.asked {
+		f.asked = true
+		return f.first()
+	}
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+// If the time is up in the middle of a try, the error still says why the try before it failed. It does not wrap that
+// error, which may say that nothing has started: the last try may have.
+func TestTimeOutsNameTheFailureBeforeThem(t *testing.T) {
+	for want, first := range map[string]func() (*http.Response, error){
+		"no gateway answers": func() (*http.Response, error) {
+			return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+		},
+		"503": answers(http.StatusServiceUnavailable),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, err := client.New([]string{"http://a"}, client.WithHTTPClient(&http.Client{
+				Transport: &failsOnce{first: first},
+			}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, err = c.Functions(ctx)
+			if !errors.Is(err, api.ErrDeadline) || !strings.Contains(err.Error(), want) ||
+				errors.Is(err, api.ErrUnavailable) || errors.As(err, new(*client.Error)) {
+				t.Errorf("want a time-out that names %q: %v", want, err)
+			}
 		})
 	}
 }
