@@ -36,7 +36,7 @@ drained.`,
 				if i < 0 {
 					return fmt.Errorf("%w: no node %q in this zone (rubato nodes lists them)", api.ErrNotFound, a[0])
 				}
-				out, change, done := cmd.OutOrStdout(), c.Drain, "Drained. To undo it: rubato drain "+a[0]+" --undo"
+				out, change, done := cmd.OutOrStdout(), c.Drain, "Drained."
 				if g.output == "json" {
 					out = io.Discard
 				}
@@ -54,6 +54,12 @@ drained.`,
 				}
 				if g.output == "json" {
 					return writeJSON(cmd.OutOrStdout(), now)
+				}
+				if now.State == zonesched.NodeDraining {
+					done = `Calls still run there: wait until "rubato nodes" shows it as drained.`
+				}
+				if !undo {
+					done += " To undo it: rubato drain " + a[0] + " --undo"
 				}
 				fmt.Fprintln(out, done)
 				return nil
