@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // siteUp starts `rubato up` with a zone at the hub and one at a site, each with a single slot.
@@ -95,6 +96,14 @@ func TestFullSiteForwards(t *testing.T) {
 			_, _ = here.Invoke(busy, client.Invocation{Function: "guest", Payload: []byte(`"sleep:1m"`)})
 		}
 	}()
+	// A call that took the slot first would send the long one to the hub, and the site would stay empty.
+	until(t, "full", func() error {
+		var nodes []zonesched.NodeView
+		if err := here.Look(ctx, "nodes", &nodes); err != nil || len(nodes) != 1 || nodes[0].Running == 0 {
+			return fmt.Errorf("the site's nodes are %+v: %v", nodes, err)
+		}
+		return nil
+	})
 	until(t, "running at the hub", func() error { return call(read, "edge") })
 	free()
 	<-ended
