@@ -58,7 +58,7 @@ func (s suite) run() (code int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if function, err = buildEcho(dir); err != nil {
+	if function, err = buildFunction(dir, "echo"); err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
@@ -79,12 +79,13 @@ func (s suite) run() (code int, err error) {
 	return s.m.Run(), nil
 }
 
-func buildEcho(dir string) (string, error) {
-	file := filepath.Join(dir, "echo")
-	build := exec.Command("go", "build", "-trimpath", "-o", file, "./testdata/echo") // as examples/functions/build.sh does
+// buildFunction builds as examples/functions/build.sh does, so both use the same compiled packages.
+func buildFunction(dir, name string) (string, error) {
+	file := filepath.Join(dir, name)
+	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, "./testdata/"+name)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build echo: %w: %s", err, out)
+		return "", fmt.Errorf("build %s: %w: %s", name, err, out)
 	}
 	return file, nil
 }
@@ -114,22 +115,45 @@ func zonesKnown(ctx context.Context, gateway string, n int) error {
 
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	scripts(t, "testdata/script")
+	scripts(t, scriptsIn(t, "testdata/script")...)
 }
 
-// These scripts change the whole cluster, so no other test runs at the same time.
-func TestScriptsThatNeedTheClusterAlone(t *testing.T) { scripts(t, "testdata/script/alone") }
+// These scripts change or load the whole cluster, so no other test runs at the same time, not even another of them.
+func TestScriptsThatNeedTheClusterAlone(t *testing.T) { oneByOne(t, "testdata/script/alone") }
+
+// These scripts start clusters of their own, and measure them.
+func TestScriptsThatMeasure(t *testing.T) {
+	racetest.SkipTimed(t)
+	oneByOne(t, "testdata/script/timed")
+}
 
 func TestScriptsOfTheSimulator(t *testing.T) {
 	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats of sim/scenario")
 	t.Parallel()
-	scripts(t, "testdata/script/sim")
+	scripts(t, scriptsIn(t, "testdata/script/sim")...)
 }
 
-func scripts(t *testing.T, dir string) {
+func oneByOne(t *testing.T, dir string) {
+	t.Helper()
+	for _, file := range scriptsIn(t, dir) {
+		t.Run(filepath.Base(file), func(t *testing.T) { scripts(t, file) })
+	}
+}
+
+func scriptsIn(t *testing.T, dir string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*.txt*"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no scripts in %s: %v", dir, err)
+	}
+	return files
+}
+
+// scripts runs scripts at the same time. They end after t's function has returned.
+func scripts(t *testing.T, files ...string) {
 	t.Helper()
 	testscript.Run(t, testscript.Params{
-		Dir: dir, RequireExplicitExec: true, RequireUniqueNames: true,
+		Files: files, RequireExplicitExec: true, RequireUniqueNames: true,
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("RUBATO_SERVER", gateway)
 			e.Setenv("RUBATO_TENANT", filepath.Base(e.WorkDir)) // script-NAME

@@ -61,11 +61,9 @@ func TestDocsDeployWhatPeopleHave(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	server := filepath.Join(dir, "server")
-	build := exec.Command("go", "build", "-o", server, "./testdata/server")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	server, err := buildFunction(dir, "server")
+	if err != nil {
+		t.Fatal(err)
 	}
 	program, err := os.ReadFile(server)
 	if err != nil {
