@@ -32,8 +32,8 @@ const Guest = "github.com/rubato-faas/rubato/sandbox/sandboxtest/guest"
 // Go's build cache makes all builds after the first one fast.
 func Build(dir, pkg string, mode Mode) (string, error) {
 	out := filepath.Join(dir, filepath.Base(pkg)+"-"+string(mode))
-	args := []string{"build", "-trimpath", "-ldflags=-s -w", "-o", out}
-	env := append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
+	args := []string{"build", "-trimpath", "-ldflags=-s -w", "-race=false", "-cover=false", "-o", out} // despite GOFLAGS
+	env := append(os.Environ(), "CGO_ENABLED=0")
 	if mode != Process {
 		env = append(env, "GOOS=wasip1", "GOARCH=wasm")
 	}

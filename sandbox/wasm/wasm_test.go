@@ -282,6 +282,7 @@ func TestGuestThatCannotStopIsLeftBehind(t *testing.T) {
 
 // Each call of a command has an environment of its own, so the trace of the call can be there.
 func TestCommandGetsTrace(t *testing.T) {
+	racetest.SkipSingle(t)
 	r := newRuntime(t, built.codeDir)
 	defer closeRuntime(t, r)
 	s := start(t, r, built.command)
