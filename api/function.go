@@ -169,7 +169,7 @@ func (f *Function) Validate() error {
 	if len(f.Env) > 64 {
 		errs = append(errs, fmt.Errorf("%w: %d environment variables: want at most 64", ErrInvalid, len(f.Env)))
 	}
-	errs = append(errs, f.Extras.validate(f.Runtime))
+	errs = append(errs, f.validate(f.Runtime))
 	return errors.Join(errs...)
 }
 

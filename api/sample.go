@@ -141,11 +141,11 @@ type NodeColumns struct {
 type Source uint8
 
 const (
-	// SourceNone: nothing is known. The median is only a placeholder.
+	// SourceNone means that nothing is known. The median is only a placeholder.
 	SourceNone Source = iota
-	// SourceAverages: averages for each function, state of the sandbox and state of the data.
+	// SourceAverages are averages for each function, state of the sandbox and state of the data.
 	SourceAverages
-	// SourceForest: the random forest.
+	// SourceForest is the random forest.
 	SourceForest
 )
 

@@ -40,7 +40,7 @@ func calibrate(ctx context.Context, o DemoOptions, loads []*Load) (c calibration
 		return c, err
 	}
 	c.rate = 1
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	for _, l := range loads {
 		if len(l.Objects) == 0 {
 			continue

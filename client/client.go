@@ -179,7 +179,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		before, last = last, err
 		var e *Error
 		// An overloaded gateway speaks for its zone.
-		pause.next = tries%len(c.base) != 0 && !(errors.As(err, &e) && e.Status == http.StatusTooManyRequests)
+		pause.next = tries%len(c.base) != 0 && (!errors.As(err, &e) || e.Status != http.StatusTooManyRequests)
 		switch {
 		case err == nil:
 			return resp, nil

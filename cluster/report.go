@@ -156,7 +156,7 @@ func (z *Zone) streams() []StreamReport {
 const offlineAfter = 5 * time.Second
 
 func (z *Zone) askStream(ctx context.Context, r *StreamReport) {
-	s, err := z.conn.js.JetStream.Stream(ctx, r.Name)
+	s, err := z.conn.js.Stream(ctx, r.Name)
 	if err != nil {
 		r.Error = err.Error()
 		return

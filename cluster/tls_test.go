@@ -255,7 +255,7 @@ func TestZoneWithoutTheRightFilesDoesNotStart(t *testing.T) {
 		c.change(&cfg)
 		z, err := NewZone(s.ctx, cfg, quiet, Hooks{})
 		if err == nil {
-			z.ln.Close()
+			_ = z.ln.Close()
 			z.close()
 		}
 		if err == nil || !strings.Contains(err.Error(), c.part) {

@@ -63,7 +63,7 @@ func view(f *api.Function) functionView {
 			PriceWeight: f.Objective.PriceWeight, MissWeight: f.Objective.MissWeight,
 			DelayOff: f.DelayOff, Idempotent: f.Idempotent, Env: f.Env,
 			Arch: f.Needs.Arch, Accelerator: f.Needs.Accelerator, Tags: f.Needs.Tags, MinWarm: f.MinWarm,
-			Extras: f.Extras, OwnerTags: f.Extras.Tags,
+			Extras: f.Extras, OwnerTags: f.Tags,
 		},
 	}
 }

@@ -64,12 +64,12 @@ func TestDeploySettingsOfFunctions(t *testing.T) {
 		"hold_memory":true,"http":{"origins":["*"]},"tags":["ssd"],"owner_tags":{"team":"a"}}`), 200, `"version":1`)
 	first := d.z.deployed["default/Shop"]
 	if first.Layers[0].Bytes != int64(len("a layer")) || !first.HoldMemory || first.Handler != "app.handler" ||
-		fmt.Sprint(first.Needs.Tags, first.Extras.Tags) != "[ssd] map[team:a]" {
+		fmt.Sprint(first.Needs.Tags, first.Tags) != "[ssd] map[team:a]" {
 		t.Errorf("deployed %+v", first)
 	}
 	d.want(d.do("PUT", "/v1/functions/Shop?keep=true", "",
 		`{"artifact":"`+one+`","owner_tags":{"cost":"b"},"http":{"origins":["https://a.org"]}}`), 200, `"version":2`)
-	if first.HTTP.Origins[0] != "*" || len(first.Extras.Tags) != 1 {
+	if first.HTTP.Origins[0] != "*" || len(first.Tags) != 1 {
 		t.Errorf("the version before was changed: %+v", first)
 	}
 	d.want(d.do("GET", "/v1/functions/Shop", "", ""), 200,

@@ -181,7 +181,7 @@ func (r *runner) write(name string, page func(io.Writer) error) error {
 		return err
 	}
 	if err := page(f); err != nil {
-		f.Close()
+		_ = f.Close()
 		return err
 	}
 	return f.Close()

@@ -11,10 +11,10 @@ import (
 	"errors"
 )
 
-// ErrNoResponders: nobody subscribes to the subject, so the request was not delivered.
+// ErrNoResponders means that nobody subscribes to the subject, so the request was not delivered.
 var ErrNoResponders = errors.New("no responders")
 
-// ErrClosed: the bus was closed.
+// ErrClosed means that the bus was closed.
 var ErrClosed = errors.New("bus closed")
 
 // Msg is one message. Data belongs to the handler.

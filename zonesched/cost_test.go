@@ -81,10 +81,7 @@ func TestMoreWeightNeverChoosesAMoreExpensiveNode(t *testing.T) {
 				b.priced(fmt.Sprintf("n%d", i), 1, p)
 			}
 			b.weighted(api.Objective{PriceWeight: w})
-			a := find(b.invoke("i", "w"), ActRun, "i")
-			if a == nil {
-				t.Fatalf("not run: %s", text(b.acts))
-			}
+			a := needed(t, b.invoke("i", "w"), ActRun, "i", "not run")
 			price := a.Run.Echo.PricePerHour
 			if price > last {
 				t.Fatalf("weight %v takes a node at %v, a smaller one a node at %v", w, price, last)

@@ -29,10 +29,7 @@ func TestForwardingDoesNotResetTheWait(t *testing.T) {
 		arrived := b.now
 		b.invoke("i2", "f", func(i *api.Invocation) { i.WaitedMs = ms(before) })
 		for find(b.acts, ActRun, "i2") == nil {
-			w := find(b.acts, ActWake, "i2")
-			if w == nil {
-				rt.Fatalf("it neither runs nor is there a wake: %v", text(b.acts))
-			}
+			w := needed(rt, b.acts, ActWake, "i2", "it neither runs nor is there a wake")
 			b.now = w.At
 			b.node("cold", 1, 0)
 			b.node("warm", 1, 1)
@@ -53,10 +50,7 @@ func TestForwardingDoesNotResetTheWait(t *testing.T) {
 				MeanMs: 10,
 			},
 		})
-		a := find(b.acts, ActForward, "i3")
-		if a == nil {
-			rt.Fatalf("not forwarded: %v", text(b.acts))
-		}
+		a := needed(rt, b.acts, ActForward, "i3", "not forwarded")
 		if want := ms(before + b.now.Sub(from)); a.Call.WaitedMs != want {
 			rt.Fatalf("it left with %v ms waited, want %v", a.Call.WaitedMs, want)
 		}
@@ -87,10 +81,7 @@ func TestAgeIsBoundedInAFullZone(t *testing.T) {
 			b.after(time.Duration(rapid.IntRange(20, 1500).Draw(rt, "run_ms")) * time.Millisecond)
 			old := b.now.Sub(arrived) > 4*policy.DefaultConfig().DelayMax && b.z.queue.waiting[0].inv.ID == "g"
 			b.done(at, "a")
-			a := find(b.acts, ActRun, "")
-			if a == nil {
-				rt.Fatalf("a freed slot stays empty: %v", text(b.acts))
-			}
+			a := needed(rt, b.acts, ActRun, "", "a freed slot stays empty")
 			if at = a.ID; at == "g" {
 				return
 			}
@@ -151,10 +142,7 @@ func TestClassesAndTenantsGetTheirShare(t *testing.T) {
 				m.Sandboxes = []wire.SandboxReport{{Function: of + "/f@1", State: api.SandboxPrepared, Idle: 1,
 					MemoryMB: 100}}
 			})
-			a := find(b.acts, ActRun, "")
-			if a == nil {
-				rt.Fatalf("a freed slot stays empty: %v", text(b.acts))
-			}
+			a := needed(rt, b.acts, ActRun, "", "a freed slot stays empty")
 			got, inClass, inTenant := waiting[a.ID], map[class]bool{}, map[string]bool{}
 			for _, inv := range waiting {
 				inClass[classOf(inv.Priority)], inTenant[inv.Tenant] = true, true
@@ -573,4 +561,14 @@ func TestCostOfAnEviction(t *testing.T) {
 	if got := (&holding{key: "deleted@1"}).evictMs(b.now, 0); got != 0 {
 		t.Errorf("of a function that is gone: %v", got)
 	}
+}
+
+// needed is like find, but ends the test with the message fault if there is no such action.
+func needed(t rapid.TB, acts []Action, kind ActionKind, id, fault string) *Action {
+	t.Helper()
+	if a := find(acts, kind, id); a != nil {
+		return a
+	}
+	t.Fatalf("%s: %v", fault, text(acts))
+	return nil
 }

@@ -216,8 +216,9 @@ func (z *Zone) Ended(since uint64, limit int) (out []record.Decision, next, lost
 	return z.records.Ended(since, limit)
 }
 
-// Decision and Candidate are those of package record.
 type (
-	Decision  = record.Decision
+	// Decision is the record of one decision.
+	Decision = record.Decision
+	// Candidate is a node in such a record.
 	Candidate = record.Candidate
 )

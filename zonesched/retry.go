@@ -150,10 +150,10 @@ func (z *Zone) mayRetry() bool {
 
 // dispatchFailed handles the failure of one of two attempts while the other continues.
 func (z *Zone) dispatchFailed(now time.Time, n *node, m *wire.Completion, out []Action) []Action {
-	switch {
-	case m.Outcome == api.OutcomeInternal:
+	switch m.Outcome {
+	case api.OutcomeInternal:
 		z.quarantine(now, n)
-	case m.Outcome == api.OutcomeRefused:
+	case api.OutcomeRefused:
 		n.pause(now)
 		if m.Code == api.CodeFenced && m.Epoch.Compare(z.term.Epoch()) > 0 {
 			z.counters.FencedCompletions++

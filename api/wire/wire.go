@@ -23,9 +23,9 @@ const (
 const MaxMessageBytes = 1 << 20
 
 var (
-	// ErrVersion: this program cannot read the message's version.
+	// ErrVersion means that this program cannot read the message's version.
 	ErrVersion = errors.New("wire: unknown version")
-	// ErrMalformed: the bytes are not a valid message of the expected type.
+	// ErrMalformed means that the bytes are not a valid message of the expected type.
 	ErrMalformed = errors.New("wire: malformed message")
 )
 

@@ -146,7 +146,7 @@ func exists(ctx context.Context, peers []string, t *tls.Config, log *slog.Logger
 			var dial *net.OpError
 			var late net.Error
 			is, forms = is || err == nil, forms || errors.Is(err, errForms)
-			slow = slow || errors.As(err, &late) && late.Timeout() && !(errors.As(err, &dial) && dial.Op == "dial")
+			slow = slow || errors.As(err, &late) && late.Timeout() && (!errors.As(err, &dial) || dial.Op != "dial")
 		}
 		switch {
 		case ctx.Err() != nil:

@@ -51,7 +51,7 @@ empty cluster and an untrained model. The demo needs no root, no network and no 
 behind.`,
 		Example: "  rubato demo\n  rubato demo -o json > demo.json\n  rubato demo --short",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (failure error) {
 			if check != "" {
 				return checkDemo(cmd.OutOrStdout(), check)
 			}
@@ -73,7 +73,7 @@ behind.`,
 				if err != nil {
 					return err
 				}
-				defer f.Close()
+				defer func() { failure = errors.Join(failure, f.Close()) }()
 				o.Calls = f
 			}
 			done := showProgress(&o.Progress, cmd.ErrOrStderr())

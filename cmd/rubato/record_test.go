@@ -47,7 +47,7 @@ func TestARecordedRunIsReplayed(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	said, says := io.Pipe()
 	ended := make(chan string)
-	go func() { ended <- rubato(ctx, says, "record", "--out", file, "--zone", "edge"); says.Close() }()
+	go func() { ended <- rubato(ctx, says, "record", "--out", file, "--zone", "edge"); _ = says.Close() }()
 	lines := bufio.NewScanner(said)
 	if !lines.Scan() || lines.Text() != "recording 1 zones" {
 		t.Fatalf("record began with %q, %v", lines.Text(), lines.Err())

@@ -24,7 +24,7 @@ func TestPayloadFromStandardInput(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { f.Close() })
+		t.Cleanup(func() { _ = f.Close() })
 		return f
 	}
 	file := filepath.Join(t.TempDir(), "payload")
@@ -36,7 +36,7 @@ func TestPayloadFromStandardInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	gone := open(file)
-	gone.Close()
+	_ = gone.Close()
 	pipe := func(text string) *os.File {
 		t.Helper()
 		r, w, err := os.Pipe()
@@ -46,7 +46,7 @@ func TestPayloadFromStandardInput(t *testing.T) {
 		if _, err := w.WriteString(text); err != nil {
 			t.Fatal(err)
 		}
-		w.Close()
+		_ = w.Close()
 		return r
 	}
 	for name, c := range map[string]struct {
@@ -91,7 +91,7 @@ func TestInputOfTheCallingLoop(t *testing.T) {
 	if pid := loop.Process.Pid; !readBy(pid, shared) || readBy(pid, own) {
 		t.Errorf("shared pipe: %v, another one: %v", readBy(pid, shared), readBy(pid, own))
 	}
-	w.Close()
+	_ = w.Close()
 	if err := loop.Wait(); err != nil {
 		t.Error(err)
 	}

@@ -62,7 +62,7 @@ func heartbeat(t *testing.T, wrap bool) (fast bool) {
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte("leader")}, Term: 2,
 	}
 	//lint:ignore SA1019 part of what makes it a heartbeat
-	req.Leader = req.Addr
+	req.Leader = req.Addr //nolint:staticcheck // golangci-lint does not read the line above
 	var resp raft.AppendEntriesResponse
 	if err := from.AppendEntries("to", to.LocalAddr(), &req, &resp); err != nil {
 		t.Fatal(err)

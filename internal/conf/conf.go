@@ -35,7 +35,7 @@ const MaxFileBytes = 1 << 20
 // Redacted is printed in place of a secret. Load refuses it as a value, because such a file has lost its secrets.
 const Redacted = "REDACTED"
 
-// ErrUnknown: the file or the environment has a setting that does not exist.
+// ErrUnknown means that the file or the environment has a setting that does not exist.
 var ErrUnknown = errors.New("unknown setting")
 
 // Options name the sources of settings. Empty fields are not used.

@@ -14,7 +14,7 @@ func Write(path string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // only after an error: otherwise the file has its new name
+	defer func() { _ = os.Remove(f.Name()) }() // only after an error: otherwise the file has its new name
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err

@@ -176,7 +176,7 @@ func TestServeTellsOfABrokenListener(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln.Close()
+	_ = ln.Close()
 	if err := ops.Serve(t.Context(), ln, http.NotFoundHandler(), ops.DefaultLimits()); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("end: %v, want ErrClosed", err)
 	}
@@ -326,7 +326,7 @@ func TestMutualTLS(t *testing.T) {
 	if shown := conn.ConnectionState().PeerCertificates[0]; !shown.Equal(renewed) {
 		t.Error("a certificate that was renewed is not shown")
 	}
-	conn.Close()
+	_ = conn.Close()
 	cancel()
 	if err := receive(t, ended, "end"); err != nil {
 		t.Error(err)

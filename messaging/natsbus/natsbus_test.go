@@ -108,7 +108,7 @@ func TestCredentials(t *testing.T) {
 				t.Error(err)
 			}
 			if b, err := natsbus.Connect(config(s, nil), quiet); err == nil {
-				b.Close()
+				_ = b.Close()
 				t.Error("connected without credentials")
 			}
 		})
@@ -249,7 +249,7 @@ func TestCloseGivesUpOnAHandlerThatHangs(t *testing.T) {
 
 func TestCloseLeavesNothingRunning(t *testing.T) {
 	s := natstest.Start(t)
-	connect(t, s, nil).Close() // what the server starts once
+	_ = connect(t, s, nil).Close() // what the server starts once
 	ignore := goleak.IgnoreCurrent()
 	b := connect(t, s, nil)
 	for i := range 5 {

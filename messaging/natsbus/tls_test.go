@@ -81,7 +81,7 @@ func TestTLSWithCredentials(t *testing.T) {
 			b, err := natsbus.Connect(cfg, quiet)
 			if c.part != "" {
 				if err == nil {
-					b.Close()
+					_ = b.Close()
 				}
 				if !errors.Is(err, api.ErrUnavailable) || !strings.Contains(err.Error(), c.part) ||
 					strings.Contains(err.Error(), "right") {

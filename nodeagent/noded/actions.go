@@ -208,7 +208,7 @@ func (d *Daemon) download(from objectstore.Store, key, digest, path string, mode
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // does nothing after the rename
+	defer func() { _ = os.Remove(f.Name()) }() // does nothing after the rename
 	_, err = io.Copy(f, &limited{ctx: ctx, r: r, link: d.link})
 	if err = errors.Join(err, f.Chmod(mode), f.Close()); err != nil {
 		return err

@@ -116,13 +116,13 @@ type Daemon struct {
 
 // box is a sandbox, as the shell sees it.
 type box struct {
-	sb     sandbox.Sandbox // set once, before the first call
-	arn    string          // of its function
-	closed bool            // closed before it had started
-	called atomic.Int64    // when its last call began, in ns since 1970
-	rest   *rest           // after its last answer; nil if there was none, or if the sandbox cannot tell
-	meter  meter
-	resting
+	sb      sandbox.Sandbox // set once, before the first call
+	arn     string          // of its function
+	closed  bool            // closed before it had started
+	called  atomic.Int64    // when its last call began, in ns since 1970
+	rest    *rest           // after its last answer; nil if there was none, or if the sandbox cannot tell
+	meter   meter
+	resting resting
 }
 
 // rest tells when a function is ready for its next call after an answer.

@@ -210,7 +210,7 @@ const lookups = 16
 func (s *Store) lookUp(
 	ctx context.Context, objects []objectstore.Info, n int, mayGiveUp bool,
 ) (page []objectstore.Info, missed int, err error) {
-	for len(objects) > 0 && len(page) < n && !(mayGiveUp && missed > pageMissed) {
+	for len(objects) > 0 && len(page) < n && (!mayGiveUp || missed <= pageMissed) {
 		some := objects[:min(max(n-len(page), lookups), len(objects))]
 		found := make([]objectstore.Info, len(some))
 		all, ctx := errgroup.WithContext(ctx)

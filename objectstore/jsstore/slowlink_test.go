@@ -20,7 +20,7 @@ func slowly(t testing.TB, to string, delay time.Duration) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { ln.Close() })
+	t.Cleanup(func() { _ = ln.Close() })
 	go func() {
 		for {
 			in, err := ln.Accept()
@@ -29,7 +29,7 @@ func slowly(t testing.TB, to string, delay time.Duration) string {
 			}
 			out, err := net.Dial("tcp", to)
 			if err != nil {
-				in.Close()
+				_ = in.Close()
 				return
 			}
 			go late(in, out, delay)

@@ -26,11 +26,11 @@ type Times struct {
 type Act uint8
 
 const (
-	// Answer: the call ends with the result of Config.Answer.
+	// Answer means that the call ends with the result of Config.Answer.
 	Answer Act = iota
-	// Crash: the sandbox dies.
+	// Crash means that the sandbox dies.
 	Crash
-	// Hang: the call never ends by itself.
+	// Hang means that the call never ends by itself.
 	Hang
 )
 

@@ -82,7 +82,7 @@ func (i *isolation) try(user int, n *prepare.Network, change ...func(*prepare.Sp
 		if s.Root, err = os.MkdirTemp("", "rubato-probe-"); err != nil {
 			return err
 		}
-		defer os.Remove(s.Root) // it is empty: what was mounted there was seen only by the sandbox
+		defer func() { _ = os.Remove(s.Root) }() // it is empty: what was mounted there was seen only by the sandbox
 		s.Path = "/probe"
 	}
 	for _, c := range change {

@@ -18,7 +18,7 @@ func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.close()
+	defer func() { _ = l.close() }()
 	c := http.Client{Timeout: 20 * time.Second} // a page that is not refused waits for a call
 	defer c.CloseIdleConnections()
 	const runtime, extension = "/2018-06-01/runtime/", "/2020-01-01/extension/"

@@ -87,7 +87,7 @@ func TestPopulationBecomesFunctions(t *testing.T) {
 	if math.Abs(sum-50) > 1e-9 {
 		t.Errorf("%v calls per second, want 50", sum)
 	}
-	if a, b := time.Duration(*s.Functions[1].Start), time.Duration(*counted.Functions[1].Start); !(b < a/10 && b > a/14) {
+	if a, b := time.Duration(*s.Functions[1].Start), time.Duration(*counted.Functions[1].Start); b >= a/10 || b <= a/14 {
 		t.Errorf("a cold start takes %v in region 2, %v in region 3: want a twelfth, like the regions' medians", a, b)
 	}
 	r, err := Compare(t.Context(), s, []Policy{p}, []uint64{1}, nil)

@@ -125,7 +125,7 @@ func TestShippedScenarios(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, err := Read(f)
-		f.Close()
+		_ = f.Close()
 		if err != nil {
 			t.Errorf("%s: %v", file, err)
 			continue

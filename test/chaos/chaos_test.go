@@ -44,7 +44,7 @@ func begin(m *testing.M) (code int, err error) {
 	if bin, err = os.MkdirTemp("", "rubato-chaos-bin-*"); err != nil {
 		return 0, err
 	}
-	defer os.RemoveAll(bin)
+	defer func() { _ = os.RemoveAll(bin) }()
 	if err := build(".", bin, "../../cmd/rubato", "./testdata/ledger"); err != nil {
 		return 0, err
 	}

@@ -70,9 +70,9 @@ func start(t *testing.T, change func(*cluster.Options)) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	served, stop := make(chan error, 1), func() {}
-	ctx, stop = context.WithCancel(context.WithoutCancel(t.Context()))
-	go func() { served <- d.Serve(ctx) }()
+	served := make(chan error, 1)
+	serving, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	go func() { served <- d.Serve(serving) }()
 	t.Cleanup(func() {
 		stop()
 		<-served // requests that were cut off are no fault

@@ -11,13 +11,14 @@ import (
 type Fate uint8
 
 const (
-	// FateRecord: the answer is its final record.
+	// FateRecord means that the answer is the call's final record.
 	FateRecord Fate = iota
-	// FateReturn: it goes back to the queue, and runs later.
+	// FateReturn means that the call goes back to the queue, and runs later.
 	FateReturn
-	// FateLost: the same, but it may have run to no end. A call to which this happens again and again is given up.
+	// FateLost is like FateReturn, but the call may have run to no end. A call to which this happens again and again is
+	// given up.
 	FateLost
-	// FateNone: this delivery does not count, since an earlier one is in progress.
+	// FateNone means that this delivery does not count, since an earlier one is in progress.
 	FateNone
 )
 

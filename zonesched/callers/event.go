@@ -12,28 +12,28 @@ import (
 type EventKind uint8
 
 const (
-	// EvLead: this scheduler leads under Epoch.
+	// EvLead means that this scheduler leads under Epoch.
 	EvLead EventKind = iota
-	// EvDepose: it does not lead any more.
+	// EvDepose means that this scheduler does not lead any more.
 	EvDepose
-	// EvArrive: a call came. Arrival.
+	// EvArrive means that the call of Arrival came.
 	EvArrive
-	// EvAnswer: the zone has answered the call ID. Answer.
+	// EvAnswer means that the zone has given Answer to the call ID.
 	EvAnswer
-	// EvRename: the zone knows the call ID as To, since it repeats a call that an earlier leader has started.
+	// EvRename means that the zone knows the call ID as To, since it repeats a call that an earlier leader has started.
 	EvRename
-	// EvLeave: the caller ID went away.
+	// EvLeave means that the caller ID went away.
 	EvLeave
-	// EvSettled: the asynchronous call ID has its final record, or is back in the queue. Until then, another delivery of it
-	// does not run.
+	// EvSettled means that the asynchronous call ID has its final record, or is back in the queue. Until then, another
+	// delivery of it does not run.
 	EvSettled
-	// EvWake: the time of ActWake has come. ID.
+	// EvWake means that the time of the ActWake for ID has come.
 	EvWake
-	// EvEnded: a node reports how the call of Keyed has ended, which it got under Epoch. Answer.
+	// EvEnded means that a node reports the Answer to the call of Keyed, which it got under Epoch.
 	EvEnded
-	// EvRemember: another scheduler has sent the Answer to the call of Keyed.
+	// EvRemember means that another scheduler has sent the Answer to the call of Keyed.
 	EvRemember
-	// EvStop: this scheduler stops. Everybody who still waits hears so, and goes on at the next leader.
+	// EvStop means that this scheduler stops. Everybody who still waits hears so, and goes on at the next leader.
 	EvStop
 )
 
@@ -70,16 +70,16 @@ type Arrival struct {
 type ActionKind uint8
 
 const (
-	// ActBegin: the call of Arrival is new. Give it to the zone.
+	// ActBegin gives the call of Arrival, which is new, to the zone.
 	ActBegin ActionKind = iota
-	// ActTell: give Answer to a caller, by Tell.
+	// ActTell gives Answer to a caller, by Tell.
 	ActTell
-	// ActCancel: nobody waits for the call ID any more. Cancel it in the zone.
+	// ActCancel cancels the call ID in the zone, since nobody waits for it any more.
 	ActCancel
-	// ActWake: send EvWake with ID at the time At. A zero At removes the wake.
+	// ActWake sends EvWake with ID at the time At. A zero At removes the wake.
 	ActWake
-	// ActSpread: send the Answer to the call of Keyed to the zone's other schedulers, and to zone To unless it is empty.
-	// They must have it before the caller does, and before its node forgets the call.
+	// ActSpread sends the Answer to the call of Keyed to the zone's other schedulers, and to zone To unless it is
+	// empty. They must have it before the caller does, and before its node forgets the call.
 	ActSpread
 )
 

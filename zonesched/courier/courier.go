@@ -75,7 +75,7 @@ func (c *Courier) Step(now time.Time, ev *Event, out []Action) []Action {
 	if c.began.IsZero() {
 		c.began, c.cuts = now, ev.Cuts
 	}
-	if ev.Try != 0 && !(c.sent && ev.Try == c.try) {
+	if ev.Try != 0 && (!c.sent || ev.Try != c.try) {
 		return out
 	}
 	switch ev.Kind {

@@ -12,19 +12,20 @@ import (
 type EventKind uint8
 
 const (
-	// EvLook: the time of the last ActWake has come, or another seat is known. Also the first event of all.
+	// EvLook means that the time of the last ActWake has come, or another seat is known. Also the first event of all.
 	EvLook EventKind = iota
-	// EvAnswer: the leader has answered. Answer; Behind if it does not know a function that this scheduler knows.
+	// EvAnswer means that the leader has given Answer. Behind is set if it does not know a function that this scheduler
+	// knows.
 	EvAnswer
-	// EvNobody: nobody received the call.
+	// EvNobody means that nobody received the call.
 	EvNobody
 	// EvKnown answers ActAsk. Known tells whether the leader has the call.
 	EvKnown
-	// EvSilent: nobody received the question of ActAsk.
+	// EvSilent means that nobody received the question of ActAsk.
 	EvSilent
-	// EvLeave: nobody waits for the call any more.
+	// EvLeave means that nobody waits for the call any more.
 	EvLeave
-	// EvStop: this scheduler stops.
+	// EvStop means that this scheduler stops.
 	EvStop
 )
 
@@ -45,16 +46,16 @@ type Event struct {
 type ActionKind uint8
 
 const (
-	// ActSend: send Call to the leader. Resumed: an earlier leader had it, and may have started it. Answers are events
+	// ActSend sends Call to the leader. Resumed: an earlier leader had it, and may have started it. Answers are events
 	// with the number Try; those to earlier tries are not needed any more.
 	ActSend ActionKind = iota
-	// ActAsk: ask the leader whether it has the call.
+	// ActAsk asks the leader whether it has the call.
 	ActAsk
-	// ActCancel: tell the leader that nobody waits for the call any more.
+	// ActCancel tells the leader that nobody waits for the call any more.
 	ActCancel
-	// ActWake: send EvLook at the time At. It replaces the earlier ActWake.
+	// ActWake sends EvLook at the time At. It replaces the earlier ActWake.
 	ActWake
-	// ActEnd: Answer is the end of the call. It is the last action.
+	// ActEnd ends the call with Answer. It is the last action.
 	ActEnd
 )
 

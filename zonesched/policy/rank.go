@@ -16,11 +16,11 @@ type Tier uint8
 const (
 	// TierOrder is for calls without a reason to come before others.
 	TierOrder Tier = iota
-	// TierPart: the node has a part of what the call needs, see Candidate.AtLevel.
+	// TierPart means that the node has a part of what the call needs, see Candidate.AtLevel.
 	TierPart
-	// TierMatch: the call finds there what others would have to fetch or start.
+	// TierMatch means that the call finds there what others would have to fetch or start.
 	TierMatch
-	// TierDue: the call has waited for longer than others, see Rubato.due.
+	// TierDue means that the call has waited for longer than others, see Rubato.due.
 	TierDue
 )
 

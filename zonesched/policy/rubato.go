@@ -28,9 +28,10 @@ const (
 	secondStartShare = .1
 	// missGain is by how much a wait must lower the probability of a miss to be worth it for that reason.
 	missGain = .02
-	// A delayed call decides again after wakeFactor times the predicted wait, and not before MinWakeMs.
+	// A delayed call decides again after wakeFactor times the predicted wait.
 	wakeFactor = 1.5
-	MinWakeMs  = 1
+	// MinWakeMs is the shortest time after which it does so.
+	MinWakeMs = 1
 	// One in spareSlots slots must be free for a prewarm.
 	spareSlots = 10
 	// exploreFactor: a node that is tried may cost at most so many times as much as the best candidate.

@@ -8,20 +8,22 @@ import (
 type EventKind uint8
 
 const (
-	// EvLeader: another scheduler leads, or the same one under another epoch. Leader is empty if there is none, or if it
-	// is this scheduler.
+	// EvLeader means that another scheduler leads, or the same one under another epoch. Leader is empty if there is
+	// none, or if it is this scheduler.
 	EvLeader EventKind = iota
-	// EvWake: the time of the last ActWake has come.
+	// EvWake means that the time of the last ActWake has come.
 	EvWake
-	// EvCut: instead of EvWake, if this scheduler is not connected to the bus. Also before any other event, if this
-	// scheduler was paused: it may be connected to a server that has lost its routes to the others meanwhile.
+	// EvCut comes instead of EvWake, if this scheduler is not connected to the bus. It also comes before any other
+	// event, if this scheduler was paused: it may be connected to a server that has lost its routes to the others
+	// meanwhile.
 	EvCut
-	// EvAnswer: a probe was answered. EvNobody: nobody received it. Leader is the one that was probed.
+	// EvAnswer means that a probe was answered. Leader is the one that was probed.
 	EvAnswer
+	// EvNobody means that nobody received the probe of Leader.
 	EvNobody
 	// EvNodes answers ActCount: Heard of Known nodes have reported.
 	EvNodes
-	// EvRevoked: ActRevoke has ended, with or without success.
+	// EvRevoked means that ActRevoke has ended, with or without success.
 	EvRevoked
 )
 
@@ -36,19 +38,20 @@ type Event struct {
 type ActionKind uint8
 
 const (
-	// ActProbe: ask the leader for a sign of life. The result is EvAnswer or EvNobody, or nothing if no answer comes.
+	// ActProbe asks the leader for a sign of life. The result is EvAnswer or EvNobody, or nothing if no answer comes.
 	ActProbe ActionKind = iota
-	// ActWake: send EvWake at the time At. It replaces the earlier ActWake.
+	// ActWake sends EvWake at the time At. It replaces the earlier ActWake.
 	ActWake
-	// ActAsk: ask all nodes to report.
+	// ActAsk asks all nodes to report.
 	ActAsk
-	// ActCount: of the nodes that were live at the time Alive, count those that have reported since Asked.
+	// ActCount counts the nodes that were live at the time Alive and have reported since Asked.
 	ActCount
-	// ActRevoke: revoke the leader's lease. Silent tells why: it does not answer. Otherwise its process has ended.
+	// ActRevoke revokes the leader's lease. Silent tells why: it does not answer. Otherwise its process has ended.
 	ActRevoke
-	// ActCutOff: log that the leader does not answer, but few nodes do either, so that this scheduler does not act.
+	// ActCutOff logs that the leader does not answer, but few nodes do either, so that this scheduler does not act.
 	ActCutOff
-	// ActLost: the zone has no leader, and nobody could replace it. This holds until the next EvAnswer or EvLeader.
+	// ActLost says that the zone has no leader, and nobody could replace it. This holds until the next EvAnswer or
+	// EvLeader.
 	ActLost
 )
 

@@ -31,16 +31,16 @@ type Node struct {
 type Next uint8
 
 const (
-	// Anew: it runs as a new call.
+	// Anew means that the call runs as a new one.
 	Anew Next = iota
-	// AtNode: it is sent to its node once more. The node does not start it a second time, and repeats its completion if it
-	// has ended.
+	// AtNode means that the call is sent to its node once more. The node does not start it a second time, and repeats
+	// its completion if it has ended.
 	AtNode
-	// AtZone: it is sent to the zone that has it.
+	// AtZone means that the call is sent to the zone that has it.
 	AtZone
-	// Answered: Call.Ended is its answer.
+	// Answered means that Call.Ended is its answer.
 	Answered
-	// InDoubt: it may have run, must not run twice, and nobody can tell.
+	// InDoubt means that the call may have run, must not run twice, and nobody can tell.
 	InDoubt
 )
 

@@ -310,7 +310,7 @@ func (d *Daemon) explain(ctx context.Context, id string) (*Explanation, error) {
 	e, found := &Explanation{}, false
 	if err := d.view(ctx, func() {
 		if e.Decision, found = d.core.Decision(id); found {
-			e.Words = e.Decision.Explain()
+			e.Words = e.Explain()
 		}
 	}); err != nil {
 		return nil, err

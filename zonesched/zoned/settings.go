@@ -48,12 +48,12 @@ func (s settings) event(cfg *zonesched.Config) zonesched.Event {
 	for _, value := range s {
 		w := strings.Fields(value)
 		last := w[len(w)-1]
-		switch {
-		case w[0] == "policy":
+		switch w[0] {
+		case "policy":
 			if name, c, err := readPolicy(last, cfg.PolicyConfig); err == nil {
 				ev.PolicyName, ev.PolicyConfig = name, c
 			}
-		case w[0] == "mode":
+		case "mode":
 			m, err := zonesched.ParseMode(last)
 			switch {
 			case err != nil:

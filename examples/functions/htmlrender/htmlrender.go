@@ -18,22 +18,23 @@ func Handle(payload io.Reader, result io.Writer) error {
 	in := bufio.NewScanner(payload)
 	in.Buffer(nil, maxLine)
 	w := bufio.NewWriter(result)
+	write := func(s string) { _, _ = w.WriteString(s) } // Flush returns the first error
 	title := ""
 	if in.Scan() {
 		title = html.EscapeString(in.Text())
 	}
-	w.WriteString("<!doctype html>\n<html><head><meta charset=\"utf-8\"><title>" + title +
+	write("<!doctype html>\n<html><head><meta charset=\"utf-8\"><title>" + title +
 		"</title></head>\n<body><h1>" + title + "</h1><table>\n")
 	for in.Scan() {
-		w.WriteString("<tr>")
+		write("<tr>")
 		for cell := range strings.SplitSeq(in.Text(), "\t") {
-			w.WriteString("<td>" + html.EscapeString(cell) + "</td>")
+			write("<td>" + html.EscapeString(cell) + "</td>")
 		}
-		w.WriteString("</tr>\n")
+		write("</tr>\n")
 	}
 	if err := in.Err(); err != nil {
 		return err
 	}
-	w.WriteString("</table></body></html>\n")
+	write("</table></body></html>\n")
 	return w.Flush()
 }

@@ -107,7 +107,7 @@ func clones(dir string) error {
 	if err != nil {
 		return fmt.Errorf("cannot make a group: %w", err)
 	}
-	defer os.Remove(probe)
+	defer func() { _ = os.Remove(probe) }()
 	f, err := os.Open(probe)
 	if err != nil {
 		return err
