@@ -163,16 +163,17 @@ func (c *Courier) send(now time.Time, ev *Event, out []Action) []Action {
 	c.try++
 	c.sent, c.denied, c.silent = true, false, false
 	call := c.present(now)
-	out = append(out, Action{Kind: ActSend, Try: c.try, Call: call, Resumed: c.resumed})
+	send := Action{Kind: ActSend, Try: c.try, Call: call, Resumed: c.resumed}
 	if ev.Seat.Mine {
-		return out
+		return append(out, send)
 	}
 	most := 2 * api.MaxTimeout // the longest wait and the longest run
 	if call.BudgetMs > 0 {
 		most = time.Duration(call.BudgetMs) * time.Millisecond
 	}
 	c.until = now.Add(most + c.cfg.Grace)
-	return c.look(now, ev, out)
+	send.At = c.until
+	return c.look(now, ev, append(out, send))
 }
 
 // present returns the call as it is after some time on the way.

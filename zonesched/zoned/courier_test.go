@@ -132,19 +132,7 @@ func TestAnswersThatWillNotComeAreNotWaitedFor(t *testing.T) {
 // sent meanwhile is lost. With the settings that everybody has, the caller hears of it soon after.
 func TestCallBehindACutLinkEndsSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub, err := membus.NewHub(membus.DefaultConfig())
-		if err != nil {
-			t.Fatal(err)
-		}
-		bus := hub.Connect()
-		defer bus.Close()
-		cfg := DefaultConfig()
-		cfg.Zone, cfg.Name, cfg.Dir = "z", "a", t.TempDir()
-		d, err := New(cfg, Deps{Bus: bus, Log: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.stop()
+		d, bus := unstarted(t)
 		const healthy, unnoticed = time.Minute, 5 * time.Second
 		began := time.Now()
 		for subject, h := range map[string]messaging.Handler{
@@ -161,13 +149,52 @@ func TestCallBehindACutLinkEndsSoon(t *testing.T) {
 			}
 			time.AfterFunc(healthy+unnoticed, func() { _ = sub.Stop() })
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*healthy)
-		defer cancel()
-		a := d.carry(ctx, d.leaderOf("far"), invocation("i1"), false)
+		a := d.carry(t.Context(), d.leaderOf("far"), invocation("i1"), false)
 		noticed := time.Since(began) - healthy - unnoticed
 		if a.Code != api.CodeUnavailable || a.Refused || a.Moved || !strings.Contains(a.Message, "link") ||
-			noticed < 0 || noticed > cfg.AskAfter {
+			noticed < 0 || noticed > d.cfg.AskAfter {
 			t.Errorf("%+v, %v after the cut was noticed", a, noticed)
 		}
 	})
+}
+
+// The bus has a time limit for requests whose context has none. It must not end calls that take longer.
+func TestCallsOutlastTheLimitOfRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, bus := unstarted(t)
+		for subject, h := range map[string]messaging.Handler{
+			wire.SubjectForward("far"): func(m *messaging.Msg) {
+				time.AfterFunc(api.MaxTimeout, func() { d.send(m.Reply, &wire.Answer{ID: "i1"}) })
+			},
+			wire.SubjectLeader("far", "query"): func(m *messaging.Msg) {
+				d.send(m.Reply, wire.NewQueryReply(&wire.Query{}, []byte("true"), nil))
+			},
+		} {
+			if _, err := bus.Subscribe(subject, "", h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if a := d.carry(t.Context(), d.leaderOf("far"), invocation("i1"), false); a.Code != api.CodeOK {
+			t.Errorf("%+v", a)
+		}
+	})
+}
+
+// unstarted returns a scheduler with the default settings that does not run, and its bus.
+func unstarted(t *testing.T) (*Daemon, messaging.Bus) {
+	t.Helper()
+	hub, err := membus.NewHub(membus.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	bus := hub.Connect()
+	t.Cleanup(func() { _ = bus.Close() })
+	cfg := DefaultConfig()
+	cfg.Zone, cfg.Name, cfg.Dir = "z", "a", t.TempDir()
+	d, err := New(cfg, Deps{Bus: bus, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(d.stop)
+	return d, bus
 }
