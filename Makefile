@@ -32,8 +32,8 @@ demo-short: build ## the demo in a short form, its JSON checked
 	$(BIN)/rubato demo --check $(BIN)/demo.json
 
 # These have no goroutines of their own: internal/lint sees to that for the cores among them.
-PURE = ./api/... ./coordinator ./coordinator/catalog ./internal/lint ./lab/disasters ./learner ./nodeagent ./sim/failover \
-	./zonesched ./zonesched/baseline ./zonesched/breaker ./zonesched/policy ./zonesched/record
+PURE = ./api/... ./coordinator ./coordinator/catalog ./internal/lint ./lab/disasters ./lab/experiments ./learner \
+	./nodeagent ./sim/failover ./zonesched ./zonesched/baseline ./zonesched/breaker ./zonesched/policy ./zonesched/record
 # The race detector needs cgo and a C compiler.
 RACE = $(shell $(GO) build -race ./internal/racetest 2>/dev/null && echo -race)
 # Files with tests that leave the race detector out.

@@ -95,6 +95,7 @@ func TestWaitingCallsLeaveSlotsToComputingOnes(t *testing.T) {
 
 // While sandboxes start, the calls that wait for them are no long backlog: no policy refuses new calls.
 func TestSlowStartsRefuseNobody(t *testing.T) {
+	racetest.SkipSingle(t)
 	slow := program("slow", "sleep", "", 20*ms, 0)
 	slow.start = 2 * time.Second
 	s := grow("more-than-slots", &basicCluster{nodes: 4, slots: 4, memoryMB: 2048}, slow, 24)

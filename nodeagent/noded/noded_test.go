@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/logtest"
+	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/nodeagent"
@@ -1045,6 +1046,7 @@ func TestLogsAreBoundedTogether(t *testing.T) {
 
 // A tenant that prints a lot, or in many functions, pushes out its own output only.
 func TestLogsOfOtherTenantsStay(t *testing.T) {
+	racetest.SkipSingle(t)
 	for name, text := range map[string]string{"functions": "x", "bytes": strings.Repeat("x", api.MaxLogBytes)} {
 		l := newLogbook()
 		l.add("quiet/f", time.Time{}, wire.LogLine{Text: "here"})
