@@ -9,11 +9,5 @@ linters:
       rules:
         - name: exported
         - name: package-comments
-  exclusions:
-    rules:
-      # "(io.Closer).Close" above covers only calls through that interface. Code that must know whether a file was
-      # written calls Close without defer.
-      - linters: [errcheck]
-        source: '^\s*defer .*\.Close\(\w*\)'
 formatters:
   enable: [gofmt]

@@ -104,7 +104,7 @@ func secondsPerByte(ctx context.Context, dir, artifact string, l *Load, o DemoOp
 	if err != nil {
 		return 0, err
 	}
-	defer rt.Close()
+	defer func() { _ = rt.Close() }()
 	fn := &api.Function{Tenant: "demo", Name: l.Function, Version: 1, Runtime: api.RuntimeProcess,
 		Artifact: strings.Repeat("0", 64), MemoryMB: l.MemoryMB, Timeout: time.Minute}
 	if err := rt.Prepare(ctx, fn, artifact); err != nil {
@@ -114,7 +114,7 @@ func secondsPerByte(ctx context.Context, dir, artifact string, l *Load, o DemoOp
 	if err != nil {
 		return 0, err
 	}
-	defer sb.Close()
+	defer func() { _ = sb.Close() }()
 	data := l.Objects[len(l.Objects)/2].Data()
 	path := filepath.Join(dir, "input")
 	if err := os.WriteFile(path, data, 0o400); err != nil {

@@ -163,7 +163,7 @@ func directNoop(ctx context.Context, dir string, o InvokeOptions) ([]float64, er
 	if err != nil {
 		return nil, err
 	}
-	defer rt.Close()
+	defer func() { _ = rt.Close() }()
 	fn := &api.Function{Tenant: "default", Name: "noop", Version: 1, Runtime: api.RuntimeWasm,
 		Artifact: strings.Repeat("0", 64), MemoryMB: 32, Timeout: time.Minute}
 	path := filepath.Join(dir, "noop.wasm")
@@ -177,7 +177,7 @@ func directNoop(ctx context.Context, dir string, o InvokeOptions) ([]float64, er
 	if err != nil {
 		return nil, err
 	}
-	defer sb.Close()
+	defer func() { _ = sb.Close() }()
 	ctx, cancel := context.WithCancel(ctx) // cancellable, as on a node
 	defer cancel()
 	var out []float64

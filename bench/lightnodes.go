@@ -61,7 +61,7 @@ func (l *LightNodes) Run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		defer bus.Close()
+		defer func() { _ = bus.Close() }()
 		for _, n := range group {
 			if err := n.subscribe(bus); err != nil {
 				return err

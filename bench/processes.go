@@ -68,7 +68,7 @@ func (p *processes) start(name string, env []string, args ...string) (*child, er
 	if err != nil {
 		return nil, err
 	}
-	defer out.Close()
+	defer func() { _ = out.Close() }()
 	x.cmd = exec.Command(p.program, args...)
 	x.cmd.Env = append(slices.DeleteFunc(os.Environ(), isSetting), env...)
 	x.cmd.Stdout, x.cmd.Stderr, x.cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

@@ -52,7 +52,7 @@ func TestHandshakeIsLimited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer hangs.Close()
+	defer func() { _ = hangs.Close() }()
 	c, err := client.New([]string{"https://" + hangs.Addr().String()})
 	if err != nil {
 		t.Fatal(err)

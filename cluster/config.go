@@ -529,7 +529,7 @@ func handshake(ctx context.Context, c clientv3.Config) error {
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
+	defer func() { _ = cl.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, c.DialTimeout)
 	defer cancel()
 	// The client's own Status method repeats a failed call until the deadline, and then does not tell the cause.

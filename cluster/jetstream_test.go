@@ -60,7 +60,7 @@ func TestFirstStartOnThreeServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer z.close()
-	defer z.ln.Close()
+	defer func() { _ = z.ln.Close() }()
 	for _, s := range []*jsstore.Store{z.conn.objects, z.conn.results, z.conn.models} {
 		if lacks := s.Lacks(); lacks != "" {
 			t.Error(lacks)

@@ -190,7 +190,7 @@ func checkZip(b []byte, interpreter string) (arch string, err error) {
 	if err != nil {
 		return "", badZip("want a program or script with the name bootstrap at its root")
 	}
-	defer program.Close()
+	defer func() { _ = program.Close() }()
 	h := make([]byte, elfHeader)
 	if _, err := io.ReadFull(program, h); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && err != io.EOF {
 		return "", badZip("bootstrap: %w", err)

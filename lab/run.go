@@ -35,7 +35,7 @@ Results are cached by inputs and program, so an interrupted run goes on where it
 			if err != nil {
 				return err
 			}
-			defer f.Close()
+			defer func() { _ = f.Close() }()
 			if r.plan, err = experiments.ReadPlan(f); err != nil {
 				return fmt.Errorf("%s: %w", a[0], err)
 			}
@@ -213,7 +213,7 @@ func fileHash(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	h := sha256.New()
 	if _, err := io.Copy(h, f); err != nil {
 		return "", err
@@ -226,7 +226,7 @@ func readScenario(file string) (*scenario.Scenario, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	s, err := scenario.Read(f)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)

@@ -50,7 +50,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	defer lock.Close()
+	defer func() { _ = lock.Close() }()
 	broken := make(<-chan struct{})
 	if cfg.Serves() {
 		tls := cfg.TLS()

@@ -110,7 +110,7 @@ func serverAt(ctx context.Context, host string, cfg Config) string {
 	if err != nil {
 		return ""
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if conn.SetDeadline(time.Now().Add(existsTimeout/2)) != nil {
 		return ""
 	}

@@ -56,7 +56,7 @@ func rejoin(ctx context.Context, cfg Config, c *embed.Config, log *slog.Logger) 
 	if err != nil {
 		return false, err
 	}
-	defer cl.Close()
+	defer func() { _ = cl.Close() }()
 	var is *clientv3.MemberListResponse
 	if err := insist(ctx, log, func(ctx context.Context) (err error) {
 		is, err = cl.MemberList(ctx)

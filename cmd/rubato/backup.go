@@ -220,7 +220,7 @@ func (o *backupOptions) restore(cmd *cobra.Command, file string) error {
 	if err != nil {
 		return fmt.Errorf("read backup: %w", err)
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	ix, err := checkArchive(ctx, f, say)
 	if err != nil {
 		return fmt.Errorf("%s: %w: nothing was written", file, err)

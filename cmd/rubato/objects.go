@@ -93,7 +93,7 @@ func regular(stdin io.Reader, name string) (file string, cleanup func(), err err
 		if err != nil {
 			return "", nil, fmt.Errorf("read file: %w", err)
 		}
-		defer f.Close()
+		defer func() { _ = f.Close() }()
 		if st, err := f.Stat(); err != nil || st.Mode().IsRegular() {
 			return name, func() {}, err
 		} else if st.IsDir() {

@@ -72,7 +72,7 @@ func TestARecordedRunIsReplayed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	rec, err := scenario.ReadRecord(f, 0)
 	if err != nil {
 		t.Fatal(err)

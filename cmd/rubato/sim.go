@@ -82,7 +82,7 @@ func (t *traceFlags) apply(s *scenario.Scenario) (*scenario.Scenario, error) {
 		if f, err = os.Open(name); err != nil {
 			return
 		}
-		defer f.Close()
+		defer func() { _ = f.Close() }()
 		if trace, err = read(f); err != nil {
 			err = fmt.Errorf("%s: %w", name, err)
 		}
@@ -249,7 +249,7 @@ func open[T any](name string, read func(io.Reader) (T, error)) (T, error) {
 	if err != nil {
 		return zero, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	v, err := read(f)
 	if err != nil {
 		return zero, fmt.Errorf("%s: %w", name, err)

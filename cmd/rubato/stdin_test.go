@@ -76,13 +76,13 @@ func TestInputOfTheCallingLoop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer shared.Close()
+	defer func() { _ = shared.Close() }()
 	own, v, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer own.Close()
-	defer v.Close()
+	defer func() { _ = own.Close() }()
+	defer func() { _ = v.Close() }()
 	loop := exec.CommandContext(t.Context(), "cat")
 	loop.Stdin = shared
 	if err := loop.Start(); err != nil {
@@ -103,8 +103,8 @@ func TestSilentStandardInput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Close()
-	defer w.Close()
+	defer func() { _ = r.Close() }()
+	defer func() { _ = w.Close() }()
 	var told strings.Builder
 	if some, err := piped(t.Context(), r, time.Millisecond, &told); some || err != nil ||
 		!strings.Contains(told.String(), "without a payload") {
@@ -120,8 +120,8 @@ func TestSilentStandardInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	far, near := os.NewFile(uintptr(pair[0]), "far"), os.NewFile(uintptr(pair[1]), "near")
-	defer far.Close()
-	defer near.Close()
+	defer func() { _ = far.Close() }()
+	defer func() { _ = near.Close() }()
 	if some, err := piped(t.Context(), near, time.Millisecond, io.Discard); some || err != nil {
 		t.Errorf("a silent socket: %v, %v, want no payload", some, err)
 	}

@@ -51,7 +51,7 @@ func TestTheLeaderKnowsWhichReplicasAnswer(t *testing.T) {
 func TestOldReplicasAreNamed(t *testing.T) {
 	b := newBed(t, 1, nil, nil)
 	bus := b.hub.Connect()
-	defer bus.Close()
+	defer func() { _ = bus.Close() }()
 	answers := map[string]wire.Checkup{"new": {LogVersion: 2}, "old": {Version: "v1"}}
 	if _, err := bus.Subscribe(wire.SubjectAnnounce, "", func(m *messaging.Msg) {
 		var a wire.Announce

@@ -75,7 +75,7 @@ func TestCrashBetweenTheWritesOfAVote(t *testing.T) {
 
 func TestVoteStore(t *testing.T) {
 	bolt := boltAt(t, filepath.Join(t.TempDir(), "raft.db"))
-	defer bolt.Close()
+	defer func() { _ = bolt.Close() }()
 	s := &voteStore{StableStore: bolt}
 	if _, err := s.GetUint64([]byte(voteTermKey)); err == nil || err.Error() != "not found" {
 		t.Fatalf("no vote: %v, want the text that raft knows", err)

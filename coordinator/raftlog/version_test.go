@@ -23,7 +23,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer files.Close()
+	defer func() { _ = files.Close() }()
 	cfg := DefaultConfig()
 	cfg.ID, cfg.Dir = "a", t.TempDir()
 	if err := os.CopyFS(cfg.Dir, files); err != nil {

@@ -43,7 +43,7 @@ func TestBlocksDiffer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer other.mark.Close()
+		defer func() { _ = other.mark.Close() }()
 		if seen[other.first] {
 			t.Errorf("the block at %d has two owners", other.first)
 		}
@@ -79,7 +79,7 @@ func TestTakenPortsArePassedOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ln.Close()
+	defer func() { _ = ln.Close() }()
 	if got := b.drawn.Load() - from; got < 4 {
 		t.Errorf("given the %d. port, of which three were taken", got)
 	}

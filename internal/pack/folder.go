@@ -102,7 +102,7 @@ func add(z *zip.Writer, file, name string, kind fs.FileMode, limit int64) (int64
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	st, err := f.Stat()
 	if err != nil {
 		return 0, err

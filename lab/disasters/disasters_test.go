@@ -89,7 +89,7 @@ func scenarioOf(t *testing.T, d *Disaster) *scenario.Scenario {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	s, err := scenario.Read(f)
 	if err != nil {
 		t.Fatal(err)

@@ -169,7 +169,7 @@ func TestShippedPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	p, err := ReadPlan(f)
 	if err != nil {
 		t.Fatal(err)

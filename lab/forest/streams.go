@@ -115,14 +115,14 @@ func readStream(path string, most int) (*stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	r := io.Reader(f)
 	if strings.HasSuffix(path, ".gz") {
 		z, err := gzip.NewReader(f)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", path, err)
 		}
-		defer z.Close()
+		defer func() { _ = z.Close() }()
 		r = z
 	}
 	base := strings.TrimSuffix(strings.TrimSuffix(path, ".gz"), ".csv")

@@ -34,7 +34,7 @@ func newMachine(t *testing.T, server string) *machine {
 	ctx, end := context.WithCancel(context.Background())
 	var all sync.WaitGroup
 	forward := func(to, from net.Conn) {
-		defer to.Close()
+		defer func() { _ = to.Close() }()
 		buf := make([]byte, 32<<10)
 		for {
 			n, err := from.Read(buf)

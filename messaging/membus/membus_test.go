@@ -179,7 +179,7 @@ func TestStopDiscardsWhatIsDelayed(t *testing.T) {
 
 func BenchmarkRequest(b *testing.B) {
 	bus := hub(b, nil).Connect()
-	defer bus.Close()
+	defer func() { _ = bus.Close() }()
 	if _, err := bus.Subscribe("x", "", func(m *messaging.Msg) { _ = bus.Publish(m.Reply, m.Data) }); err != nil {
 		b.Fatal(err)
 	}

@@ -122,7 +122,7 @@ func TestMissingPermissionsAreRemembered(t *testing.T) {
 		}}}
 	})
 	b := connect(t, s, func(c *natsbus.Config) { c.User, c.Password = "u", "p" })
-	defer b.Close()
+	defer func() { _ = b.Close() }()
 	for _, subject := range []string{"good", "bad", "bad"} {
 		if err := errors.Join(b.Publish(subject, nil), b.Flush(t.Context())); err != nil {
 			t.Fatal(err)
@@ -145,7 +145,7 @@ func TestMissingPermissionsAreRemembered(t *testing.T) {
 func TestSlowHandlerDropsCounted(t *testing.T) {
 	s := natstest.Start(t)
 	b := connect(t, s, func(c *natsbus.Config) { c.PendingMsgs = 4 })
-	defer b.Close()
+	defer func() { _ = b.Close() }()
 	started, release := make(chan struct{}, 64), make(chan struct{})
 	sub, err := b.Subscribe("slow", "g", func(*messaging.Msg) { started <- struct{}{}; <-release })
 	if err != nil {
@@ -190,7 +190,7 @@ func TestReconnects(t *testing.T) {
 	b := connect(
 		t, s, func(c *natsbus.Config) { c.ReconnectWait, c.ReconnectJitter = time.Millisecond, time.Millisecond },
 	)
-	defer b.Close()
+	defer func() { _ = b.Close() }()
 	heard := make(chan string, 64)
 	if _, err := b.Subscribe("x", "", func(m *messaging.Msg) { heard <- string(m.Data) }); err != nil {
 		t.Fatal(err)
@@ -271,7 +271,7 @@ func both(b *testing.B, run func(b *testing.B, bus *natsbus.Bus)) {
 	}{{"tcp", nil}, {"inprocess", func(c *natsbus.Config) { c.InProcess = s }}} {
 		b.Run(c.name, func(b *testing.B) {
 			bus := connect(b, s, c.change)
-			defer bus.Close()
+			defer func() { _ = bus.Close() }()
 			b.ReportAllocs()
 			run(b, bus)
 		})

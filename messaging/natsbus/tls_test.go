@@ -92,7 +92,7 @@ func TestTLSWithCredentials(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer b.Close()
+			defer func() { _ = b.Close() }()
 			if _, err := b.Subscribe("echo", "", func(m *messaging.Msg) { _ = b.Publish(m.Reply, m.Data) }); err != nil {
 				t.Fatal(err)
 			}

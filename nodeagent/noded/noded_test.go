@@ -321,7 +321,7 @@ func TestEpochFileOfAnotherVersion(t *testing.T) {
 func TestEpochThatCannotBeKeptStopsTheNode(t *testing.T) {
 	b := newBed(t, nil)
 	bus := b.hub.Connect()
-	defer bus.Close()
+	defer func() { _ = bus.Close() }()
 	d, err := New(b.cfg, Deps{
 		Bus: bus, Store: b.store, Results: b.results, Runtimes: map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: b.rt},
 		Log: slog.New(slog.DiscardHandler),
@@ -955,7 +955,7 @@ func TestANameIsOfOneNode(t *testing.T) {
 	other := b.cfg
 	other.Dir = t.TempDir()
 	bus := b.hub.Connect()
-	defer bus.Close()
+	defer func() { _ = bus.Close() }()
 	second := func(within time.Duration) error {
 		d, err := New(other, Deps{Bus: bus, Store: b.store, Results: b.results, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
@@ -980,7 +980,7 @@ func TestANameIsOfOneNode(t *testing.T) {
 func TestNodesOfNoZoneSaySo(t *testing.T) {
 	b := newBed(t, nil)
 	bus := b.hub.Connect()
-	defer bus.Close()
+	defer func() { _ = bus.Close() }()
 	log, said := logtest.New()
 	d, err := New(b.cfg, Deps{Bus: bus, Store: b.store, Results: b.results, Log: log})
 	if err != nil {

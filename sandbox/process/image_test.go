@@ -38,7 +38,7 @@ func shell(t *testing.T) (files []layerFile) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	needs := map[string]string{"bin/sh": program}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {

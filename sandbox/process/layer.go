@@ -49,7 +49,7 @@ func unpackLayer(ctx context.Context, dir, file string, user int) (err error) {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	plain, err := decompressed(f)
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)

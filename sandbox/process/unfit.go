@@ -49,7 +49,7 @@ func unfit(file string) string {
 	if err != nil {
 		return "" // not the file's fault
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	head := make([]byte, 512)
 	n, err := io.ReadFull(f, head)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {

@@ -58,7 +58,7 @@ func (u *unpacker) add(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	defer z.Close()
+	defer func() { _ = z.Close() }()
 	u.links = u.links[:0]
 	for _, f := range z.File {
 		if err := sandbox.StopError(ctx); ctx.Err() != nil {

@@ -182,7 +182,7 @@ func list(folder string) []string {
 	if err != nil {
 		return nil
 	}
-	defer dir.Close()
+	defer func() { _ = dir.Close() }()
 	names, _ := dir.Readdirnames(-1) // it fails if the process has ended
 	return names
 }

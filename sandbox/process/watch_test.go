@@ -16,7 +16,7 @@ func TestWatcherCountsOwnMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }()
 	if _, err := file.Write(bytes.Repeat([]byte{1}, size)); err != nil {
 		t.Fatal(err)
 	}

@@ -695,7 +695,7 @@ func readDay(dir fs.FS, prefix string, must bool, need []string, each func(*tabl
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	t, err := newTable(names[0], f, need...)
 	if err != nil {
 		return err

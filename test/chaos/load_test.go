@@ -267,7 +267,7 @@ func readLedger(file string) ([]run, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	var runs []run
 	open := map[string]int{} // by key and process
 	for lines := bufio.NewScanner(f); lines.Scan(); {

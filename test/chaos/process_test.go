@@ -31,7 +31,7 @@ func (p *process) start() error {
 	if err != nil {
 		return err
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }()
 	p.cmd, p.done = exec.Command(p.program, p.args...), make(chan struct{})
 	if p.machine != nil { // nsenter becomes the program, with the same process id
 		p.cmd = exec.Command("nsenter", append(append(p.machine.enter(), p.program), p.args...)...)

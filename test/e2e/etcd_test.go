@@ -107,7 +107,7 @@ func forgotten(t *testing.T, url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	until(t, "forgotten by etcd", func() error {
 		r, err := c.Get(context.Background(), "/rubato/leaders/", clientv3.WithPrefix())
 		if err == nil && len(r.Kvs) > 0 {

@@ -53,7 +53,7 @@ func compress(path string, level int) (Size, error) {
 	if err != nil {
 		return Size{}, err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	var out counter
 	z, err := gzip.NewWriterLevel(&out, level)
 	if err != nil {

@@ -50,7 +50,7 @@ func tally(counts map[string]*int, path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer func() { _ = f.Close() }()
 	s := bufio.NewScanner(f)
 	s.Split(bufio.ScanWords)
 	for s.Scan() {

@@ -60,7 +60,7 @@ func Start(cmd *exec.Cmd, s *prepare.Spec, start func(*exec.Cmd) error) (*Inside
 		return nil, os.NewSyscallError("socketpair", err)
 	}
 	r, w := os.NewFile(uintptr(pair[0]), "sandbox"), os.NewFile(uintptr(pair[1]), "sandbox")
-	defer r.Close()
+	defer func() { _ = r.Close() }()
 	cmd.Path, cmd.Args, cmd.Dir, cmd.ExtraFiles = "/proc/self/exe", []string{prepare.Name, string(doc)}, "/", []*os.File{w}
 	if s.Root != "" {
 		isolate(cmd.SysProcAttr, s)
@@ -102,7 +102,7 @@ func told(r *os.File, n *prepare.Network) (inside *Inside, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if err := conn.SetReadDeadline(time.Now().Add(within)); err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func (e *Exit) ask(server string, question []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	defer context.AfterFunc(e.ctx, func() { _ = c.Close() })()
 	if err := c.SetDeadline(time.Now().Add(nameWait)); err != nil {
 		return nil, err

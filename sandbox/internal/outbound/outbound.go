@@ -77,7 +77,7 @@ func (e *Exit) accept() {
 
 // pass connects to where the function wanted to go, and copies both ways.
 func (e *Exit) pass(from net.Conn) {
-	defer from.Close()
+	defer func() { _ = from.Close() }()
 	to, err := target(from.(*net.TCPConn))
 	if err != nil || !e.closed.allow(to) {
 		reset(from)
@@ -89,7 +89,7 @@ func (e *Exit) pass(from net.Conn) {
 		reset(from)
 		return
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	defer context.AfterFunc(e.ctx, func() { _, _ = c.Close(), from.Close() })()
 	var answer sync.WaitGroup
 	answer.Go(func() { half(from, c) })

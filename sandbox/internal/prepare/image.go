@@ -20,7 +20,7 @@ func (s *Spec) buildImage() error {
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	if dir := inside(s.Dir); dir != "." {
 		if err := root.MkdirAll(dir, 0o755); err != nil {
 			return err
@@ -119,7 +119,7 @@ func at(root *os.Root, name string, dir bool, f func(place string) error) error 
 	if err != nil {
 		return err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }()
 	return f("/proc/self/fd/" + strconv.Itoa(int(file.Fd())))
 }
 

@@ -103,7 +103,7 @@ func tell(protocol int, messages []byte) error {
 	if err != nil {
 		return err
 	}
-	defer syscall.Close(s)
+	defer func() { _ = syscall.Close(s) }()
 	if err := syscall.Sendto(s, messages, 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}); err != nil {
 		return err
 	}
