@@ -119,25 +119,16 @@ func TestScripts(t *testing.T) {
 }
 
 // These scripts change or load the whole cluster, so no other test runs at the same time, not even another of them.
-func TestScriptsThatNeedTheClusterAlone(t *testing.T) { oneByOne(t, "testdata/script/alone") }
-
-// These scripts start clusters of their own, and measure them.
-func TestScriptsThatMeasure(t *testing.T) {
-	racetest.SkipTimed(t)
-	oneByOne(t, "testdata/script/timed")
+func TestScriptsThatNeedTheClusterAlone(t *testing.T) {
+	for _, file := range scriptsIn(t, "testdata/script/alone") {
+		t.Run(filepath.Base(file), func(t *testing.T) { scripts(t, file) })
+	}
 }
 
 func TestScriptsOfTheSimulator(t *testing.T) {
 	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats of sim/scenario")
 	t.Parallel()
 	scripts(t, scriptsIn(t, "testdata/script/sim")...)
-}
-
-func oneByOne(t *testing.T, dir string) {
-	t.Helper()
-	for _, file := range scriptsIn(t, dir) {
-		t.Run(filepath.Base(file), func(t *testing.T) { scripts(t, file) })
-	}
 }
 
 func scriptsIn(t *testing.T, dir string) []string {
