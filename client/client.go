@@ -219,8 +219,8 @@ func (r *rounds) NextBackOff() time.Duration {
 	return r.BackOff.NextBackOff()
 }
 
-// ended returns the error for a context that has ended, together with the last error before that. It gets the errors
-// of the last two tries.
+// ended returns the error for a context that has ended, and says why the tries had failed. before and last are the
+// errors of the last two tries.
 func ended(ctx context.Context, before, last error) error {
 	kind := api.ErrCanceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -36,12 +36,12 @@ drained.`,
 				if i < 0 {
 					return fmt.Errorf("%w: no node %q in this zone (rubato nodes lists them)", api.ErrNotFound, a[0])
 				}
-				out, change, done := cmd.OutOrStdout(), c.Drain, "Drained."
+				out, change := cmd.OutOrStdout(), c.Drain
 				if g.output == "json" {
 					out = io.Discard
 				}
 				if undo {
-					change, done = c.Undrain, "It takes calls again."
+					change = c.Undrain
 				}
 				fmt.Fprintf(out, "%s is %s: %d calls run there, its sandboxes are %s.\n",
 					a[0], nodeState(&nodes[i]), nodes[i].Running, sandboxes(nodes[i].Sandboxes))
@@ -55,13 +55,15 @@ drained.`,
 				if g.output == "json" {
 					return writeJSON(cmd.OutOrStdout(), now)
 				}
-				if now.State == zonesched.NodeDraining {
-					done = `Calls still run there: wait until "rubato nodes" shows it as drained.`
+				back := "To undo it: rubato drain " + a[0] + " --undo"
+				switch {
+				case undo:
+					fmt.Fprintln(out, "It takes calls again.")
+				case now.State == zonesched.NodeDraining:
+					fmt.Fprintln(out, `Calls still run there: wait until "rubato nodes" shows it as drained.`, back)
+				default:
+					fmt.Fprintln(out, "Drained.", back)
 				}
-				if !undo {
-					done += " To undo it: rubato drain " + a[0] + " --undo"
-				}
-				fmt.Fprintln(out, done)
 				return nil
 			})
 		},

@@ -46,9 +46,9 @@ type Event struct {
 type ActionKind uint8
 
 const (
-	// ActSend sends Call to the leader. Resumed: an earlier leader had it, and may have started it. Answers are events
-	// with the number Try; those to earlier tries are not needed any more. If another scheduler leads, the
-	// Courier waits for its answer until At.
+	// ActSend sends Call to the leader. Resumed is set if an earlier leader had it, and may have started it. Answers are
+	// events with the number Try; those to earlier tries are not needed any more. If another scheduler leads, its answer
+	// is overdue at the time At.
 	ActSend ActionKind = iota
 	// ActAsk asks the leader whether it has the call.
 	ActAsk

@@ -159,7 +159,7 @@ func (d *Daemon) try(ctx context.Context, to *recipient, r *role, a *courier.Act
 		}
 		return t
 	}
-	// The courier ends the try before this deadline. Without one, the bus would end it after a few seconds.
+	// The courier ends the try before this deadline. Without one, the bus would apply its request_timeout.
 	t.ctx, t.end = context.WithDeadline(ctx, a.At.Add(time.Minute))
 	m, subject := to.message, to.invoke
 	m.Call = *a.Call
