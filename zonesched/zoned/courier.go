@@ -159,8 +159,9 @@ func (d *Daemon) try(ctx context.Context, to *recipient, r *role, a *courier.Act
 		}
 		return t
 	}
-	// The courier ends the try before this deadline. Without one, the bus would apply its request_timeout.
-	t.ctx, t.end = context.WithDeadline(ctx, a.At.Add(time.Minute))
+	// Only the courier ends a try. If the caller's context did, the courier could take that error for an answer, and
+	// would not cancel the call. The deadline is never reached: without one, the bus would apply its request_timeout.
+	t.ctx, t.end = context.WithDeadline(context.WithoutCancel(ctx), a.At.Add(time.Minute))
 	m, subject := to.message, to.invoke
 	m.Call = *a.Call
 	if !to.Forwarded {

@@ -180,6 +180,39 @@ func TestCallsOutlastTheLimitOfRequests(t *testing.T) {
 	})
 }
 
+// slowContext delays whoever waits for it, as a busy machine does.
+type slowContext struct{ context.Context }
+
+func (c slowContext) Done() <-chan struct{} {
+	<-time.After(time.Millisecond)
+	return c.Context.Done()
+}
+
+// The leader hears that a caller has left, however late the courier learns it.
+func TestLeaderHearsOfEachCallerWhoLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, bus := unstarted(t)
+		var canceled atomic.Int32
+		for subject, h := range map[string]messaging.Handler{
+			wire.SubjectForward("far"):       func(*messaging.Msg) {},
+			wire.SubjectForwardCancel("far"): func(*messaging.Msg) { canceled.Add(1) },
+		} {
+			if _, err := bus.Subscribe(subject, "", h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		gone, leave := context.WithCancel(t.Context())
+		leave()
+		const calls = 32
+		for range calls {
+			d.carry(slowContext{gone}, d.leaderOf("far"), invocation("i1"), false)
+		}
+		if synctest.Wait(); canceled.Load() != calls {
+			t.Errorf("%d of %d calls were canceled", canceled.Load(), calls)
+		}
+	})
+}
+
 // unstarted returns a scheduler with the default settings that does not run, and its bus.
 func unstarted(t *testing.T) (*Daemon, messaging.Bus) {
 	t.Helper()
