@@ -223,7 +223,7 @@ type Hello struct {
 	// ByUse: the leader understands nodes that count by use. Otherwise they count by what functions declare.
 	ByUse bool `msgpack:"u,omitempty"`
 	// Sums: the leader understands reports with a checksum in place of all objects.
-	Sums bool `msgpack:"s,omitempty"`
+	Sums bool `msgpack:"sm,omitempty"`
 }
 
 // ObjectsPull asks a node for the objects in its cache. Objects is the answer: the hashes of their keys (api.Hash), and

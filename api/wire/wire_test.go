@@ -38,7 +38,8 @@ func messages() []any {
 			Running: []RunningReport{{ID: "i", Function: "k"}}, Sandboxes: []SandboxReport{{Function: "k"}},
 			Objects: []api.Object{{Key: "o"}},
 		},
-		&Hello{Epoch: epoch, Leader: "l"}, &Ack{Epoch: epoch, IDs: []string{"a"}}, &Cancel{Epoch: epoch, ID: "i"},
+		&Hello{Epoch: epoch, Leader: "l", Sums: true},
+		&Ack{Epoch: epoch, IDs: []string{"a"}}, &Cancel{Epoch: epoch, ID: "i"},
 		&Flush{Epoch: epoch}, &Retire{Epoch: epoch, Function: "t/f@1"},
 		&Invoke{
 			Call: call, GrantEpoch: epoch, GrantID: 1,
@@ -123,10 +124,11 @@ func TestRefusals(t *testing.T) {
 // A newer program of the same version adds fields, an older one lacks some: both are read.
 func TestFieldsThatComeAndGo(t *testing.T) {
 	type newer struct {
-		Hello
-		More []string `msgpack:"zz"`
+		Epoch  api.Epoch `msgpack:"e"`
+		Leader string    `msgpack:"l"`
+		More   []string  `msgpack:"zz"`
 	}
-	b, err := Encode(&newer{Hello{Leader: "l", Epoch: api.Epoch{Generation: 1, Revision: 2}}, []string{"x"}})
+	b, err := Encode(&newer{api.Epoch{Generation: 1, Revision: 2}, "l", []string{"x"}})
 	if err != nil {
 		t.Fatal(err)
 	}
