@@ -1,0 +1,174 @@
+package releases
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/progtest"
+	"github.com/rubato-faas/rubato/learner"
+	"github.com/rubato-faas/rubato/sim/scenario"
+)
+
+func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Replicas of a release and of this version may share a log, so both must write the same entries and reach the same
+// state.
+func TestLogAndSnapshot(t *testing.T) {
+	eachRelease(t, func(t *testing.T, dir string) {
+		applied := catalog.New()
+		for i, s := range samples(t, dir, "log.txt") {
+			result, err := applied.ApplyEncoded(uint64(i+1), s.data)
+			check(t, err)
+			check(t, result.Err())
+			cmd, err := catalog.DecodeCommand(s.data)
+			check(t, err)
+			if again, err := catalog.EncodeCommand(cmd); err != nil || !bytes.Equal(again, s.data) {
+				t.Errorf("%s is encoded as %x, %v; want %x", s.name, again, err, s.data)
+			}
+		}
+		want := read(t, dir, "snapshot")
+		restored, err := catalog.Restore(bytes.NewReader(want))
+		check(t, err)
+		for how, c := range map[string]*catalog.Catalog{"applied": applied, "restored": restored} {
+			var got bytes.Buffer
+			if _, err := c.Snapshot().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
+				t.Errorf("the snapshot of the %s catalogue differs from the release's: %v", how, err)
+			}
+		}
+	})
+}
+
+func TestModel(t *testing.T) {
+	eachRelease(t, func(t *testing.T, dir string) {
+		tree, err := learner.DecodeTree(read(t, dir, "tree"))
+		check(t, err)
+		manifest, err := learner.DecodeManifest(read(t, dir, "manifest"))
+		check(t, err)
+		if len(manifest.Entries) != 1 || manifest.Entries[0].Digest != tree.Info().Digest {
+			t.Errorf("the manifest has %+v, want the tree %s", manifest.Entries, tree.Info().Digest)
+		}
+		card, err := learner.DecodeScorecard(read(t, dir, "scorecard"))
+		if err != nil || len(card.Scores) != 1 {
+			t.Errorf("the scorecard has %v, %v; want one score", card.Scores, err)
+		}
+
+		// The release learned that calls take 20 ms with 1 KiB of input, and 110 ms with 512 KiB.
+		l, err := learner.Restore(learner.DefaultConfig(), read(t, dir, "checkpoint"))
+		check(t, err)
+		for input, want := range map[int64]float64{1 << 10: 20, 512 << 10: 110} {
+			req := api.Request{Function: "acme/thumb", Runtime: api.RuntimeProcess, InputBytes: input, Alpha: 0.05}
+			var out [1]api.Estimate
+			l.Snapshot().Estimate(&req, []api.Candidate{{Node: "n1", Sandbox: api.SandboxWarm, Slots: 4}}, out[:])
+			if got := out[0].MedianMs(); got < want/1.5 || got > want*1.5 {
+				t.Errorf("%d bytes of input: predicted %.0f ms, want about %.0f", input, got, want)
+			}
+		}
+	})
+}
+
+func TestRecordedCalls(t *testing.T) {
+	eachRelease(t, func(t *testing.T, dir string) {
+		r, err := scenario.ReadRecord(bytes.NewReader(read(t, dir, "calls.jsonl")), 0)
+		check(t, err)
+		if len(r.Calls) != 3 || len(r.Nodes) != 1 || r.End == nil {
+			t.Errorf("got %+v, want three calls on one node", r)
+		}
+	})
+}
+
+// The data directory has raft's log, etcd, JetStream with its objects, and the files of a scheduler and a node.
+func TestDataDirectory(t *testing.T) {
+	eachRelease(t, func(t *testing.T, dir string) {
+		tmp := t.TempDir()
+		run(t, "tar", "-xzf", filepath.Join(dir, "data.tar.gz"), "-C", tmp)
+		checkContent(t, up(t, filepath.Join(tmp, "data")), dir)
+	})
+}
+
+func TestBackup(t *testing.T) {
+	t.Parallel()
+	files, err := filepath.Glob("testdata/*/backup.tar")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no backups: %v", err)
+	}
+	rubato := progtest.Rubato(t)
+	for _, file := range files {
+		c := up(t, t.TempDir())
+		run(t, rubato, "restore", file, "--nats", c.Servers.NATSURL)
+		checkContent(t, c, filepath.Dir(file))
+	}
+}
+
+func run(t *testing.T, name string, args ...string) {
+	t.Helper()
+	if out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, out)
+	}
+}
+
+// up starts a cluster like that of record.sh.
+func up(t *testing.T, dir string) *cluster.Cluster {
+	t.Helper()
+	o := cluster.DefaultOptions(dir, slog.New(slog.NewTextHandler(t.Output(), nil)))
+	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	c, err := cluster.Up(ctx, o)
+	check(t, err)
+	t.Cleanup(func() { check(t, c.Down()) })
+	return c
+}
+
+// checkContent checks that the cluster has what record.sh stored, and that its function runs.
+func checkContent(t *testing.T, cl *cluster.Cluster, dir string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	c, err := client.New(cl.Doors())
+	check(t, err)
+
+	body, _, err := c.Get(ctx, "notes.txt")
+	check(t, err)
+	defer func() { _ = body.Close() }()
+	if text, err := io.ReadAll(body); err != nil || string(text) != "stored by an earlier release\n" {
+		t.Errorf("notes.txt has %q, %v", text, err)
+	}
+	var versions []client.Function
+	for tick := time.Tick(20 * time.Millisecond); ; <-tick { // the coordinators may still be electing a leader
+		if versions, err = c.Versions(ctx, "noop"); err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	check(t, err)
+	if len(versions) != 2 || !slices.ContainsFunc(versions, func(f client.Function) bool { return f.Env["A"] == "b" }) {
+		t.Errorf("noop has the versions %+v, want two", versions)
+	}
+	names := []string{"noop"}
+	if filepath.Base(dir) != "9486494" { // it had neither aliases nor capitals in names
+		names = append(names, "noop:live", "Capital")
+	}
+	for _, name := range names {
+		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
