@@ -54,23 +54,37 @@ func races(dir string) error {
 // Rubato returns the path of the program rubato.
 func Rubato(t testing.TB) string {
 	t.Helper()
-	return Build(t, "cmd/rubato")
+	return Program(t, "cmd/rubato")
 }
 
-// Build returns the path of the program in dir, which is relative to the module's root. Call it from a test, not from
+// Program returns the path of the program in dir, which is relative to the module's root. Call it from a test, not from
 // TestMain: only then does "go test" see that its cached result depends on the program's source files.
-func Build(t testing.TB, dir string) string {
+func Program(t testing.TB, dir string) string {
 	t.Helper()
-	return once(t, dir, func(root string) (string, error) {
+	if raceEnabled() {
+		return build(t, dir, filepath.Join("race", filepath.Base(dir)), "go", "build", "-race")
+	}
+	return build(t, dir, filepath.Base(dir), "go", "build")
+}
+
+// Function is like Program for a process function. It is static and never has the race detector, like those of
+// examples/functions/build.sh, with which it shares the build cache.
+func Function(t testing.TB, dir string) string {
+	t.Helper()
+	return build(t, dir, filepath.Join("functions", filepath.Base(dir)), "env", "CGO_ENABLED=0", "go", "build", "-trimpath")
+}
+
+// build builds dir into the file name below bin/test.
+func build(t testing.TB, dir, name string, command ...string) string {
+	t.Helper()
+	return once(t, name, func(root string) (string, error) {
 		if err := watchSources(root, dir); err != nil {
 			return "", err
 		}
-		out, args := filepath.Join(root, "bin", "test", filepath.Base(dir)), []string{"build", "-ldflags=-s -w"}
-		if raceEnabled() {
-			out, args = filepath.Join(root, "bin", "test", "race", filepath.Base(dir)), append(args, "-race")
-		}
+		out := filepath.Join(root, "bin", "test", name)
 		return out, locked(out, func() error {
-			_, err := run(root, "go", append(args, "-o", out, "./"+dir)...) // does nothing if out is up to date
+			// This does nothing if out is up to date.
+			_, err := run(root, command[0], append(command[1:], "-ldflags=-s -w", "-o", out, "./"+dir)...)
 			return err
 		})
 	})

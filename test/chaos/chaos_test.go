@@ -1,12 +1,17 @@
+//go:build integration
+
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
 // Environment variables of make chaos: the file for the table, which also turns on the long form, and the name of the
@@ -15,12 +20,6 @@ const (
 	tableOf = "RUBATO_CHAOS"
 	onlyOf  = "RUBATO_CHAOS_FAULT"
 )
-
-// released is the commit of the last release.
-const released = "c1c5be32"
-
-// bin is the folder with what TestMain has built: rubato, the function, and for the long form the last release.
-var bin = os.Getenv(insideOf)
 
 func TestMain(m *testing.M) {
 	code, err := begin(m)
@@ -39,54 +38,16 @@ func begin(m *testing.M) (code int, err error) {
 		if err := furnish(); err != nil {
 			return 0, err
 		}
-		return m.Run(), nil
-	}
-	if bin, err = os.MkdirTemp("", "rubato-chaos-bin-*"); err != nil {
-		return 0, err
-	}
-	defer func() { _ = os.RemoveAll(bin) }()
-	if err := build(".", bin, "../../cmd/rubato", "./testdata/ledger"); err != nil {
-		return 0, err
-	}
-	if os.Getenv(tableOf) == "" {
-		return m.Run(), nil
-	}
-	if only := os.Getenv(onlyOf); only == "" || only == "upgrade" {
-		if err := buildReleased(); err != nil {
-			return 0, err
+	} else if os.Getenv(tableOf) != "" {
+		if code, err = enter(); !os.IsPermission(err) {
+			return code, err
 		}
 	}
-	if code, err = enter(); os.IsPermission(err) {
-		return m.Run(), nil
-	}
-	return code, err
-}
-
-func build(from, to string, packages ...string) error {
-	cmd := exec.Command("go", append([]string{"build", "-ldflags=-s -w", "-o", to + "/"}, packages...)...)
-	cmd.Dir = from
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", packages, err, out)
-	}
-	return nil
-}
-
-// buildReleased builds the last release from the history of this repository.
-func buildReleased() error {
-	source := filepath.Join(bin, "source")
-	cmd := exec.Command("sh", "-c", `mkdir "$1" && git archive "$2" | tar -x -C "$1"`, "sh", source, released)
-	cmd.Dir = "../.." // git archive takes the folder that it is in
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("the last release, commit %s, from a clone with the whole history: %w\n%s", released, err, out)
-	}
-	return build(source, filepath.Join(bin, "released"), "./cmd/rubato")
+	return progtest.Main(m), nil
 }
 
 // The leaders of both zones are killed again and again under load. Nothing is lost, and nothing runs twice.
-func TestLeadersKilled(t *testing.T) {
-	if os.Getenv(tableOf) != "" {
-		t.Skip("TestFaults does more")
-	}
+func TestIntegrationLeadersKilled(t *testing.T) {
 	c := newCluster(t, options{nodesLive: true})
 	// A slow machine can take long to answer, but an answer must come.
 	l := startLoad(c, 40*time.Millisecond, time.Minute)
@@ -102,14 +63,14 @@ func TestLeadersKilled(t *testing.T) {
 }
 
 // Injects all faults, one after another, each into a cluster of its own. It writes the table of what callers saw.
-func TestFaults(t *testing.T) {
+func TestIntegrationFaults(t *testing.T) {
 	file := os.Getenv(tableOf)
 	if file == "" {
-		t.Skip("runs under make chaos: TestLeadersKilled kills leaders in every run")
+		t.Skip("runs under make chaos")
 	}
 	var rows []row
-	for _, f := range faults {
-		if only := os.Getenv(onlyOf); only != "" && only != f.name {
+	for _, f := range slices.Concat(faults, upgrades()) {
+		if only := os.Getenv(onlyOf); only != "" && only != f.name && !strings.HasPrefix(f.name, only+"/") {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {
@@ -119,14 +80,14 @@ func TestFaults(t *testing.T) {
 			c := newCluster(t, f.options)
 			l := startLoad(c, 25*time.Millisecond, time.Minute)
 			pause(5 * time.Second) // until all sandboxes are warm
-			l.deadline.Store(int64(2 * time.Second))
+			l.deadline.Store(int64(cmp.Or(f.deadline, 2*time.Second)))
 			if err := f.inject(c, l); err != nil {
 				t.Error(err)
 			}
 			v := finish(t, l)
 			rows = append(rows, row{f.title, v})
 			if most := f.late * float64(v.keyed); float64(v.late) > most {
-				t.Errorf("%d of %d calls with a key failed within 2 s, want at most %.0f", v.late, v.keyed, most)
+				t.Errorf("%d of %d calls with a key failed, want at most %.0f", v.late, v.keyed, most)
 			}
 			if f.none && v.failed > 0 {
 				t.Errorf("%d of %d other calls failed, want none", v.failed, v.other)
@@ -138,6 +99,9 @@ func TestFaults(t *testing.T) {
 				t.Errorf("%d of %d calls in the other zone failed", v.harmed, v.away)
 			}
 		})
+	}
+	if len(rows) == 0 {
+		t.Fatalf("no fault was injected; is FAULT=%s a name in faults_test.go or upgrade_test.go?", os.Getenv(onlyOf))
 	}
 	text := table(rows)
 	t.Logf("\n%s", text)

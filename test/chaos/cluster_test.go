@@ -1,40 +1,54 @@
+//go:build integration
+
 package chaos
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/progtest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // cluster has two zones, each with two schedulers and two nodes, a coordinator, and the servers that they need. Each
-// is a process of its own.
+// is a process of its own. With the option site, it has three machines instead.
 type cluster struct {
 	options
-	dir     string
-	servers *process
-	nats    string // URL
-	etcd    string // URL
-	global  *process
-	zones   []*zone
+	dir      string
+	rubato   string // the program with which the cluster starts
+	current  string // the program of this version
+	function string
+	servers  *process
+	nats     string // URL
+	natsAuth []nats.Option
+	etcd     string // URL
+	global   *process
+	zones    []*zone
 }
 
 type options struct {
-	old   bool // the daemons are those of the last release
-	apart bool // each scheduler of the first zone is on a machine of its own
-	small bool // the disk of NATS is small
-	full  bool // the first zone has more calls than slots, so it forwards some to the second one
+	release string // the commit with which the cluster starts; empty for this version
+	site    bool   // one zone on three machines that run "rubato site"
+	apart   bool   // each scheduler of the first zone is on a machine of its own
+	small   bool   // the disk of NATS is small
+	full    bool   // the first zone has more calls than slots, so it forwards some to the second one
 	// nodesLive: no node fails in this test. So schedulers wait longer for one: on a busy machine, a node could be silent for
 	// so long that its calls run again elsewhere.
 	nodesLive bool
@@ -46,6 +60,26 @@ type zone struct {
 	gateways   []string   // URLs, of the schedulers in order
 	machines   []*machine // of the schedulers, if they are apart
 	nodes      []*process
+	token      string
+	http       *http.Client
+}
+
+// at returns a client that begins with the given gateway, and fails over to the next n-1.
+func (z *zone) at(first, n int) *client.Client {
+	var urls []string
+	for i := range n {
+		urls = append(urls, z.gateways[(first+i)%len(z.gateways)])
+	}
+	c, err := client.New(urls, client.WithHTTPClient(z.http), client.WithToken(z.token))
+	if err != nil {
+		panic(err) // the URLs are made here
+	}
+	return c
+}
+
+func newZone(name string, config *tls.Config) *zone {
+	transport := &http.Transport{MaxIdleConnsPerHost: 64, TLSClientConfig: config}
+	return &zone{name: name, http: &http.Client{Transport: transport}}
 }
 
 // slots of each node. Calls mostly sleep, so there can be more than cores.
@@ -68,7 +102,21 @@ func newCluster(t *testing.T, o options) *cluster {
 			t.Error(err)
 		}
 	})
-	if err := c.start(); err != nil {
+	c.current, c.function = progtest.Rubato(t), progtest.Function(t, "test/chaos/testdata/ledger")
+	if c.rubato = c.current; o.release != "" {
+		c.rubato = progtest.Release(t, o.release)
+	}
+	start := c.startDaemons
+	if o.site {
+		start = c.startMachines
+	}
+	if err := start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := all(c.processes(), (*process).up); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.deploy(); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -126,7 +174,7 @@ func (c *cluster) address(m *machine) (string, error) {
 	return net.JoinHostPort(c.host(), port), err
 }
 
-func (c *cluster) start() error {
+func (c *cluster) startDaemons() error {
 	if err := c.serve(); err != nil {
 		return err
 	}
@@ -140,7 +188,7 @@ func (c *cluster) start() error {
 		return err
 	}
 	for _, name := range []string{"edge", "core"} {
-		z := &zone{name: name}
+		z := newZone(name, nil)
 		c.zones = append(c.zones, z)
 		for i := range 2 {
 			id := fmt.Sprintf("%s-s%d", name, i+1)
@@ -175,10 +223,7 @@ func (c *cluster) start() error {
 			z.nodes = append(z.nodes, p)
 		}
 	}
-	if err := all(c.processes(), (*process).up); err != nil {
-		return err
-	}
-	return c.deploy()
+	return nil
 }
 
 // daemon writes a daemon's configuration and starts it.
@@ -193,18 +238,10 @@ func (c *cluster) daemon(kind, name string, m *machine, yaml string) (p *process
 		return nil, "", err
 	}
 	p = &process{
-		name: name, program: c.rubato(), args: []string{kind, "--config", file}, machine: m,
+		name: name, program: c.rubato, args: []string{kind, "--config", file}, machine: m,
 		log: filepath.Join(c.dir, name+".log"), ready: "http://" + listen + "/readyz",
 	}
 	return p, "http://" + listen, p.start()
-}
-
-// rubato is the program with which the cluster starts.
-func (c *cluster) rubato() string {
-	if c.old {
-		return filepath.Join(bin, "released", "rubato")
-	}
-	return filepath.Join(bin, "rubato")
 }
 
 // ledger is the file in which the function writes down its executions.
@@ -212,34 +249,44 @@ func (c *cluster) ledger() string { return filepath.Join(c.dir, "ledger") }
 
 // deploy deploys the function and calls it at every gateway.
 func (c *cluster) deploy() error {
-	cmd := exec.Command(c.rubato(), "deploy", "ledger", filepath.Join(bin, "ledger"), "--memory", "64",
-		"--env", "LEDGER="+c.ledger())
-	if !c.old { // the function writes to a file of the test, and the last release isolates nothing
+	cmd := exec.Command(c.rubato, "deploy", "ledger", c.function, "--memory", "64", "--env", "LEDGER="+c.ledger())
+	if c.release != "c1c5be32" { // the function writes to a file of the test, and that release isolates nothing
 		cmd.Args = append(cmd.Args, "--isolation", "process")
 	}
 	cmd.Env = append(os.Environ(), "RUBATO_SERVER="+c.zones[0].gateways[0])
+	if c.site {
+		cmd.Env = append(cmd.Env, "RUBATO_TOKEN="+c.zones[0].token, "RUBATO_CA="+c.admin("ca.pem"))
+	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("deploy: %w\n%s", err, out)
 	}
 	for _, z := range c.zones {
-		for _, url := range z.gateways {
-			if err := until(time.Minute, "serving at "+url, func() error {
-				at, err := client.New([]string{url})
-				if err != nil {
-					return err
-				}
-				var nodes []zonesched.NodeView
-				if err := at.Look(context.Background(), "nodes", &nodes); err != nil {
-					return err
-				}
-				if len(nodes) < len(z.nodes) {
-					return fmt.Errorf("%d nodes", len(nodes))
-				}
-				_, err = at.Invoke(context.Background(), client.Invocation{Function: "ledger", Payload: []byte(`{"key":"warm"}`)})
-				return err
-			}); err != nil {
+		if err := z.serving(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serving waits until all nodes are live, and every gateway has served a call.
+func (z *zone) serving() error {
+	for i, url := range z.gateways {
+		if err := until(time.Minute, "serving at "+url, func() error {
+			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			defer cancel()
+			var nodes []zonesched.NodeView
+			if err := z.at(i, 1).Look(ctx, "nodes", &nodes); err != nil {
 				return err
 			}
+			// The machines of a site have a node each.
+			if want := cmp.Or(len(z.nodes), len(z.schedulers)); len(nodes) < want ||
+				slices.ContainsFunc(nodes, func(n zonesched.NodeView) bool { return !n.Live || n.Draining }) {
+				return fmt.Errorf("nodes %+v", nodes)
+			}
+			_, err := z.at(i, 1).Invoke(ctx, client.Invocation{Function: "ledger", Payload: []byte(`{"key":"warm"}`)})
+			return err
+		}); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -250,18 +297,14 @@ func (z *zone) leader() (int, error) {
 	lead := -1
 	err := until(time.Minute, "led: "+z.name, func() error {
 		var errs []error
-		for i, url := range z.gateways {
+		for i := range z.gateways {
 			if z.schedulers[i].ended() {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			defer cancel()
 			var v zoned.ZoneView
-			at, err := client.New([]string{url})
-			if err == nil {
-				err = at.Look(ctx, "zone", &v)
-			}
-			if err != nil {
+			if err := z.at(i, 1).Look(ctx, "zone", &v); err != nil {
 				errs = append(errs, err)
 				continue
 			}

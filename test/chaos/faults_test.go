@@ -1,3 +1,5 @@
+//go:build integration
+
 package chaos
 
 import (
@@ -16,6 +18,8 @@ type fault struct {
 	// late is the largest share of calls with an idempotency key that may fail. none: no other call may fail either.
 	late float64
 	none bool
+	// deadline is that of calls with a key; 0 means 2 s.
+	deadline time.Duration
 	options
 }
 
@@ -114,26 +118,6 @@ var faults = []fault{
 	{
 		name: "rolling-restart", title: "all schedulers restart, one after another", none: true,
 		inject: func(c *cluster, l *load) error { return restartAll(c, l) },
-	},
-	{
-		name: "upgrade", title: "all daemons are upgraded from the last release", late: .01,
-		options: options{old: true},
-		inject: func(c *cluster, l *load) error {
-			for _, p := range c.processes() {
-				p.program = filepath.Join(bin, "rubato") // from its next start on
-			}
-			if err := restart(l, nil, c.global); err != nil {
-				return err
-			}
-			for _, z := range c.zones {
-				for _, n := range z.nodes {
-					if err := restart(l, z, n); err != nil {
-						return err
-					}
-				}
-			}
-			return restartAll(c, l)
-		},
 	},
 }
 

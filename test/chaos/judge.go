@@ -1,6 +1,6 @@
 // Package chaos kills, pauses, cuts off and restarts the processes of a cluster under load, and compares what callers
-// saw with what really ran. `make test` runs a short form. `make chaos` injects all faults and writes a table. The
-// package is in the highest layer, so nothing imports it.
+// saw with what really ran. `make integration` runs a short form. `make chaos` injects all faults and writes a table.
+// The package is in the highest layer, so nothing imports it.
 package chaos
 
 import (

@@ -1,3 +1,5 @@
+//go:build integration
+
 package chaos
 
 import (
@@ -6,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"strings"
 	"sync"
@@ -24,7 +25,6 @@ type load struct {
 	c        *cluster
 	every    time.Duration // between two calls of a zone
 	deadline atomic.Int64  // of new calls with a key, in ns
-	http     *http.Client
 
 	mu     sync.Mutex
 	calls  []call
@@ -41,9 +41,7 @@ const patience = 500 * time.Millisecond
 
 func startLoad(c *cluster, every, deadline time.Duration) *load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{c: c, every: every, stop: cancel, http: &http.Client{
-		Transport: &http.Transport{MaxIdleConnsPerHost: 64},
-	}}
+	l := &load{c: c, every: every, stop: cancel}
 	l.deadline.Store(int64(deadline))
 	for _, z := range c.zones {
 		l.wg.Go(func() { l.zone(ctx, z) })
@@ -92,19 +90,6 @@ func (l *load) zone(ctx context.Context, z *zone) {
 	}
 }
 
-// at returns a client that begins with the given gateway of the zone, and goes on with the next one.
-func (l *load) at(z *zone, first int) *client.Client {
-	var urls []string
-	for i := range z.gateways {
-		urls = append(urls, z.gateways[(first+i)%len(z.gateways)])
-	}
-	c, err := client.New(urls, client.WithHTTPClient(l.http))
-	if err != nil {
-		panic(err) // the URLs are made here
-	}
-	return c
-}
-
 func (l *load) call(z *zone, c *call, n int) {
 	inv := client.Invocation{
 		Function: "ledger", Payload: fmt.Appendf(nil, `{"key":%q,"ms":%d}`, c.key, c.work.Milliseconds()),
@@ -121,14 +106,14 @@ func (l *load) call(z *zone, c *call, n int) {
 		defer cancel()
 		inv.Deadline = 30 * time.Second
 		var res *client.Result
-		if res, c.err = l.at(z, n).Invoke(ctx, inv); c.err == nil {
+		if res, c.err = z.at(n, len(z.gateways)).Invoke(ctx, inv); c.err == nil {
 			body = res.Body
 		}
 	case async:
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		inv.Deadline = 0
-		c.result, c.err = l.at(z, n).InvokeAsync(ctx, inv) // the id, until the result is known
+		c.result, c.err = z.at(n, len(z.gateways)).InvokeAsync(ctx, inv) // the id, until the result is known
 		c.accepted = c.err == nil
 	}
 	c.took = time.Since(c.began)
@@ -159,7 +144,7 @@ func (l *load) insist(z *zone, n int, inv client.Invocation) ([]byte, error) {
 	ask := func(first int) {
 		i := inv
 		i.Deadline -= time.Since(began)
-		res, err := l.at(z, first).Invoke(ctx, i)
+		res, err := z.at(first, len(z.gateways)).Invoke(ctx, i)
 		if err != nil {
 			answers <- answer{err: err}
 			return
@@ -205,7 +190,7 @@ func (l *load) end() (*verdict, error) {
 	}
 	v := judge(l.calls, runs, l.events)
 	for _, z := range l.c.zones {
-		again, err := rewritten(l.c.nats, z.name)
+		again, err := l.c.rewritten(z.name)
 		if err != nil {
 			return nil, err
 		}
@@ -217,8 +202,8 @@ func (l *load) end() (*verdict, error) {
 }
 
 // rewritten returns how many final records of a zone have replaced others. The stream keeps the last one for each call.
-func rewritten(url, zone string) (uint64, error) {
-	nc, err := nats.Connect(url)
+func (c *cluster) rewritten(zone string) (uint64, error) {
+	nc, err := nats.Connect(c.nats, c.natsAuth...)
 	if err != nil {
 		return 0, err
 	}
@@ -245,7 +230,7 @@ func (l *load) result(c *call) {
 			continue
 		}
 		c.err = until(time.Minute, "ended", func() error {
-			st, err := l.at(z, 0).Result(context.Background(), id)
+			st, err := z.at(0, len(z.gateways)).Result(context.Background(), id)
 			switch {
 			case err != nil:
 				return err

@@ -1,3 +1,5 @@
+//go:build integration
+
 package chaos
 
 import (
@@ -43,7 +45,7 @@ func enter() (code int, err error) {
 		return 0, err
 	}
 	cmd := exec.Command(self, os.Args[1:]...)
-	cmd.Env = append(os.Environ(), insideOf+"="+bin, outsideOf+"="+net+" "+mnt)
+	cmd.Env = append(os.Environ(), insideOf+"=1", outsideOf+"="+net+" "+mnt)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Pdeathsig: syscall.SIGKILL, Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
@@ -66,7 +68,7 @@ func entered(outside, net, mnt string) bool {
 }
 
 // Networks and disks are made only in new namespaces, never in those of the machine.
-func TestOnlyNewNamespacesAreFurnished(t *testing.T) {
+func TestIntegrationOnlyNewNamespacesAreFurnished(t *testing.T) {
 	for outside, want := range map[string]bool{
 		"": false, "net:[1]": false, "net:[1] mnt:[1]": false, "net:[2] mnt:[1]": false, "net:[1] mnt:[2]": false,
 		"net:[2] mnt:[2]": true,

@@ -1,7 +1,10 @@
+//go:build integration
+
 package chaos
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -19,9 +22,10 @@ type process struct {
 	program string
 	args    []string
 	env     []string
-	machine *machine // nil: that of the tests
-	ready   string   // URL that answers 200 when the daemon can do its work; "" if it has none
-	log     string   // file
+	machine *machine    // nil: that of the tests
+	ready   string      // URL that answers 200 when the daemon can do its work; "" if it has none
+	tls     *tls.Config // for ready
+	log     string      // file
 	cmd     *exec.Cmd
 	done    chan struct{}
 }
@@ -80,11 +84,14 @@ func (p *process) up() error {
 	if p.ready == "" {
 		return nil
 	}
+	probe := &http.Client{
+		Timeout: 2 * time.Second, Transport: &http.Transport{TLSClientConfig: p.tls, DisableKeepAlives: true},
+	}
 	return until(time.Minute, p.name+" ready", func() error {
 		if p.ended() {
 			return errEnded
 		}
-		resp, err := quick.Get(p.ready)
+		resp, err := probe.Get(p.ready)
 		if err != nil {
 			return err
 		}
@@ -112,8 +119,6 @@ func (p *process) tail() string {
 
 // errEnded ends a wait, because a process that has ended does not become ready.
 var errEnded = errors.New("the process has ended")
-
-var quick = &http.Client{Timeout: 2 * time.Second}
 
 // until polls until ok returns nil, or the time is over.
 func until(d time.Duration, what string, ok func() error) error {

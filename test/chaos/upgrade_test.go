@@ -1,0 +1,102 @@
+//go:build integration
+
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+// releases are the commits whose clusters can be upgraded to this version while they run, the oldest first.
+var releases = []string{"c1c5be32", "1a12ec2b"}
+
+// Three machines are upgraded from the last release under load. No call with a key fails, and no call runs twice.
+func TestIntegrationRollingUpgrade(t *testing.T) {
+	for name, order := range map[string][]int{"leader first": {0, 1, 2}, "leader last": {1, 2, 0}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, options{release: releases[len(releases)-1], site: true})
+			l := startLoad(c, 40*time.Millisecond, time.Minute)
+			if err := upgradeMachines(c, l, order); err != nil {
+				t.Error(err)
+			}
+			if v := finish(t, l); v.keyed == 0 || v.late > 0 {
+				t.Errorf("%d of %d calls with a key failed", v.late, v.keyed)
+			}
+		})
+	}
+}
+
+// upgrades returns the rolling upgrades of make chaos: from each release, of separate daemons, and of three machines in
+// each order.
+func upgrades() (all []fault) {
+	for _, release := range releases {
+		all = append(all, fault{
+			name: "upgrade/" + release + "/daemons", title: "all daemons are upgraded from " + release,
+			options: options{release: release}, inject: upgradeDaemons,
+		})
+		for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {2, 0, 1}, {1, 2, 0}, {2, 1, 0}} {
+			digits := fmt.Sprintf("%d%d%d", order[0], order[1], order[2])
+			all = append(all, fault{
+				name:    "upgrade/" + release + "/" + digits,
+				title:   fmt.Sprintf("three machines are upgraded from %s in the order %s (0 leads)", release, digits),
+				options: options{release: release, site: true},
+				inject:  func(c *cluster, l *load) error { return upgradeMachines(c, l, order) },
+			})
+		}
+	}
+	return all
+}
+
+// upgradeDaemons follows docs/operations.md: the coordinator, the nodes, then the schedulers.
+func upgradeDaemons(c *cluster, l *load) error {
+	for _, p := range c.processes() {
+		p.program = c.current // from its next start on
+	}
+	if err := restart(l, nil, c.global); err != nil {
+		return err
+	}
+	for _, z := range c.zones {
+		for _, n := range z.nodes {
+			if err := restart(l, z, n); err != nil {
+				return err
+			}
+		}
+	}
+	return restartAll(c, l)
+}
+
+// upgradeMachines upgrades one machine after another. In order, 0 is the machine that leads the zone at the start.
+func upgradeMachines(c *cluster, l *load, order []int) error {
+	z := c.zones[0]
+	lead, err := z.leader()
+	if err != nil {
+		return err
+	}
+	machines := slices.Concat(z.schedulers[lead:], z.schedulers[:lead])
+	roll := func(p *process, program string) error {
+		p.program = program
+		if err := restart(l, z, p); err != nil {
+			return err
+		}
+		if err := z.serving(); err != nil {
+			return err
+		}
+		pause(time.Second) // load for this mix of versions
+		return nil
+	}
+	for i, m := range order {
+		// The scheduler that has run longest leads, so the upgrade alone never puts an old machine under a new leader.
+		if i == len(order)-1 && m != 0 {
+			if err := roll(machines[m], c.rubato); err != nil {
+				return err
+			}
+		}
+		if err := roll(machines[m], c.current); err != nil {
+			return err
+		}
+	}
+	return nil
+}
