@@ -50,7 +50,7 @@ func (i *inner) network(exit bool) (*prepare.Network, error) {
 }
 
 // open takes over what the process has sent.
-func (i *inner) open(in *launch.Inside, closed outbound.Closed) (err error) {
+func (i *inner) open(in *launch.Inside, deny *outbound.DenyList) (err error) {
 	i.once.Do(func() {
 		defer close(i.ready)
 		i.Listener, err = net.FileListener(in.Listener)
@@ -67,7 +67,7 @@ func (i *inner) open(in *launch.Inside, closed outbound.Closed) (err error) {
 		}
 		var udp net.PacketConn
 		if udp, err = net.FilePacketConn(in.UDP); err == nil {
-			i.exit = outbound.Open(tcp, udp, closed)
+			i.exit = outbound.Open(tcp, udp, deny)
 		}
 		err = errors.Join(err, in.TCP.Close(), in.UDP.Close())
 	})

@@ -73,8 +73,12 @@ func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
 	isolated(t) // or it skips the test
 	host := address(t)
 	open, local, closed := server(t, "open", host), server(t, "local", "127.0.0.1"), server(t, "closed", host)
+	unresolved := server(t, "unresolved", host)
 	r := newRuntime(t, func(c *process.Config) {
-		c.Closed = []string{net.JoinHostPort("127.0.0.1", strconv.Itoa(closed))} // as nodes know a server on their machine
+		c.Closed = []string{
+			net.JoinHostPort("127.0.0.1", strconv.Itoa(closed)),         // as nodes know a server on their machine
+			net.JoinHostPort("etcd..invalid", strconv.Itoa(unresolved)), // malformed, so no DNS query is sent
+		}
 	})
 	if !slices.Contains(r.Abilities(), api.NetworkOutbound) {
 		t.Skip("this machine does not allow it")
@@ -82,7 +86,7 @@ func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
 	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": reaches})
 	t.Cleanup(func() { r.Forget(fn.Artifact) }) // an ordinary user cannot remove the folder otherwise
 	event, err := json.Marshal([][]any{
-		{host, open, "tcp"}, {"127.0.0.1", local, "tcp"}, {host, closed, "tcp"}, {"169.254.169.254", 80, "tcp"},
+		{host, open, "tcp"}, {"127.0.0.1", local, "tcp"}, {host, closed, "tcp"}, {host, unresolved, "tcp"},
 		{host, open, "udp"},
 	})
 	if err != nil {
@@ -91,12 +95,9 @@ func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
 	for _, c := range []struct{ network, want string }{
 		{"", `["open", "ConnectionRefusedError", "ConnectionResetError", "ConnectionResetError", "PermissionError"]`},
 		{api.NetworkNone, `["OSError", "ConnectionRefusedError", "OSError", "OSError", "OSError"]`},
-		{api.NetworkHost, `["open", "local", "closed", `},
+		{api.NetworkHost, `["open", "local", "closed", "unresolved", `},
 	} {
 		fn.Network = c.network
-		if c.network == api.NetworkHost {
-			event = []byte(strings.Replace(string(event), `,["169.254.169.254",80,"tcp"]`, "", 1))
-		}
 		res, err := do(t, started(t, r, fn, file), string(event))
 		if err != nil || !strings.HasPrefix(string(res.Payload), c.want) {
 			t.Errorf("network %q: %s, %s, %v; want %s", c.network, res.Payload, res.FunctionError, err, c.want)

@@ -39,6 +39,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/internal/cgroup"
+	"github.com/rubato-faas/rubato/sandbox/internal/outbound"
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 	"github.com/rubato-faas/rubato/sandbox/process/runtimes"
 )
@@ -98,6 +99,7 @@ type Runtime struct {
 	spares  spares
 
 	isolation *isolation
+	deny      *outbound.DenyList
 }
 
 var (
@@ -116,7 +118,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, fmt.Errorf("process new: %w", err)
 	}
 	cfg.Dir = abs
-	r := &Runtime{cfg: cfg}
+	r := &Runtime{cfg: cfg, deny: outbound.NewDenyList(cfg.Closed, cfg.Log)}
 	r.spares.ctx, r.spares.end = context.WithCancel(context.Background())
 	err = errors.Join(
 		endLeftovers(r.runDir()), stage.Remove(r.runDir()), stage.Remove(r.cacheDir("")), os.RemoveAll(r.executable("")),

@@ -201,7 +201,7 @@ func (b *box) launch(cmd *exec.Cmd) error {
 	}
 	inside, err := launch.Start(cmd, s, b.quota.start)
 	if err == nil && alone {
-		err = listener.open(inside, b.rt.cfg.Closed)
+		err = listener.open(inside, b.rt.deny)
 	}
 	return err
 }

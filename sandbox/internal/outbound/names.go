@@ -16,10 +16,11 @@ const namePort = 53
 func (e *Exit) names() {
 	room := make(chan struct{}, maxNames)
 	b := make([]byte, nameBytes)
-	for {
+	for e.ctx.Err() == nil {
 		n, from, err := e.udp.ReadFrom(b)
 		if err != nil {
-			return // closed
+			e.pause()
+			continue
 		}
 		select {
 		case room <- struct{}{}:
@@ -29,7 +30,7 @@ func (e *Exit) names() {
 		question := bytes.Clone(b[:n])
 		e.work.Go(func() {
 			defer func() { <-room }()
-			for _, server := range servers() {
+			for _, server := range e.resolvers() {
 				if answer, err := e.ask(server, question); err == nil {
 					_, _ = e.udp.WriteTo(answer, from) // an error means that the sandbox has ended
 					return
@@ -40,7 +41,7 @@ func (e *Exit) names() {
 }
 
 func (e *Exit) ask(server string, question []byte) ([]byte, error) {
-	c, err := new(net.Dialer).DialContext(e.ctx, "udp", net.JoinHostPort(server, "53"))
+	c, err := new(net.Dialer).DialContext(e.ctx, "udp", server)
 	if err != nil {
 		return nil, err
 	}
@@ -57,16 +58,16 @@ func (e *Exit) ask(server string, question []byte) ([]byte, error) {
 	return answer[:n], err
 }
 
-// servers returns the node's name servers.
-func servers() (found []string) {
+// systemResolvers returns HOST:PORT of the node's name servers.
+func systemResolvers() (found []string) {
 	text, _ := os.ReadFile("/etc/resolv.conf") // as without the file
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
-			found = append(found, f[1])
+			found = append(found, net.JoinHostPort(f[1], "53"))
 		}
 	}
 	if found == nil {
-		return []string{"127.0.0.1"}
+		return []string{"127.0.0.1:53"}
 	}
 	return found
 }

@@ -27,11 +27,16 @@ const (
 	nameBytes = 65535
 )
 
+// retryInterval is the pause after a failed accept or read, for example while the node is out of file descriptors.
+// Connections and queries wait in the kernel meanwhile.
+const retryInterval = 50 * time.Millisecond
+
 // Exit passes on what one sandbox sends. Create it with Open, and call Close at the end.
 type Exit struct {
-	tcp    net.Listener
-	udp    net.PacketConn
-	closed Closed
+	tcp       net.Listener
+	udp       net.PacketConn
+	deny      *DenyList
+	resolvers func() []string // HOST:PORT of the node's name servers
 
 	ctx  context.Context // ends all connections
 	end  context.CancelFunc
@@ -39,8 +44,12 @@ type Exit struct {
 }
 
 // Open starts to accept connections and questions.
-func Open(tcp net.Listener, udp net.PacketConn, closed Closed) *Exit {
-	e := &Exit{tcp: tcp, udp: udp, closed: closed}
+func Open(tcp net.Listener, udp net.PacketConn, deny *DenyList) *Exit {
+	return open(tcp, udp, deny, systemResolvers)
+}
+
+func open(tcp net.Listener, udp net.PacketConn, deny *DenyList, resolvers func() []string) *Exit {
+	e := &Exit{tcp: tcp, udp: udp, deny: deny, resolvers: resolvers}
 	e.ctx, e.end = context.WithCancel(context.Background())
 	e.work.Go(e.accept)
 	e.work.Go(e.names)
@@ -55,12 +64,21 @@ func (e *Exit) Close() error {
 	return err
 }
 
+// pause waits for retryInterval, or until Close.
+func (e *Exit) pause() {
+	select {
+	case <-time.After(retryInterval):
+	case <-e.ctx.Done():
+	}
+}
+
 func (e *Exit) accept() {
 	room := make(chan struct{}, maxConns)
-	for {
+	for e.ctx.Err() == nil {
 		c, err := e.tcp.Accept()
 		if err != nil {
-			return // closed
+			e.pause()
+			continue
 		}
 		select {
 		case room <- struct{}{}:
@@ -79,7 +97,7 @@ func (e *Exit) accept() {
 func (e *Exit) pass(from net.Conn) {
 	defer func() { _ = from.Close() }()
 	to, err := target(from.(*net.TCPConn))
-	if err != nil || !e.closed.allow(to) {
+	if err != nil || !e.deny.allows(e.ctx, to) {
 		reset(from)
 		return
 	}
