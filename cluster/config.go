@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -39,6 +40,7 @@ import (
 	"github.com/rubato-faas/rubato/messaging/nearbus"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
+	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
@@ -260,6 +262,8 @@ type NodeConfig struct {
 	CompileWorkers int `koanf:"compile_workers" doc:"threads that compile one WASM module"`
 	// Closed are servers of the cluster, for isolated functions. Those of NATS.URLs are closed to them in any case.
 	Closed []string `koanf:"closed" doc:"HOST:PORT that isolated functions do not reach, besides the NATS servers"`
+	// AcceleratorDevices is process.Config.AcceleratorDevices. Narrow it to run one node per GPU on a machine.
+	AcceleratorDevices []string `koanf:"accelerator_devices" doc:"devices for functions that ask for an accelerator"`
 }
 
 // DefaultNodeConfig has defaults for everything except the names of the zone and the node.
@@ -267,6 +271,7 @@ func DefaultNodeConfig() NodeConfig {
 	return NodeConfig{
 		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Store: DefaultStores(),
 		HTTP: defaultHTTP("127.0.0.1:7090"), Node: noded.DefaultConfig(), CompileWorkers: wasm.DefaultConfig().CompileWorkers,
+		AcceleratorDevices: process.DefaultConfig().AcceleratorDevices,
 	}
 }
 
@@ -274,7 +279,7 @@ func DefaultNodeConfig() NodeConfig {
 func (c *NodeConfig) Validate() error {
 	errs := []error{
 		checkSite(c.Site), c.Log.validate(), c.NATS.Validate(), checkFiles(&c.NATS), c.Store.validate(),
-		c.HTTP.validate(), c.HTTP.noLinger(), c.Node.Validate(),
+		c.HTTP.validate(), c.HTTP.noLinger(), c.Node.Validate(), process.CheckDevices(c.AcceleratorDevices),
 	}
 	if c.CompileWorkers < 1 {
 		errs = append(errs, fmt.Errorf("%w: compile_workers %d: want at least 1", api.ErrInvalid, c.CompileWorkers))
@@ -285,6 +290,14 @@ func (c *NodeConfig) Validate() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// process returns the configuration of the node's process runtime.
+func (c *NodeConfig) process(log *slog.Logger) process.Config {
+	p := process.DefaultConfig()
+	p.Dir, p.Log = filepath.Join(c.Node.Dir, "process"), log
+	p.Closed, p.AcceleratorDevices = c.closed(), c.AcceleratorDevices
+	return p
 }
 
 // closed returns what isolated functions do not reach.

@@ -272,9 +272,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	}
 	n.conn.register(n.reg)
 	n.conn.exam = newExam(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
-	pc := process.DefaultConfig()
-	pc.Dir, pc.Log, pc.Closed = filepath.Join(cfg.Node.Dir, "process"), log, cfg.closed()
-	p, err := process.New(pc)
+	p, err := process.New(cfg.process(log))
 	if err != nil {
 		return nil, err
 	}

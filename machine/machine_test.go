@@ -270,3 +270,19 @@ func TestSettingsOfTheNode(t *testing.T) {
 		}
 	}
 }
+
+// The setting replaces the default list; it is not merged with it.
+func TestAcceleratorDevicesOfTheNode(t *testing.T) {
+	for yaml, want := range map[string]string{
+		"": "[/dev/dri /dev/kfd /dev/nvidia*]",
+		"node: {accelerator_devices: [/dev/nvidia1]}": "[/dev/nvidia1]",
+		"node: {accelerator_devices: []}":             "[]",
+	} {
+		file := filepath.Join(t.TempDir(), "site.yaml")
+		must(t, os.WriteFile(file, []byte("name: a\n"+yaml), 0o600))
+		cfg, _ := load(file, nil) // its other files are missing
+		if got := fmt.Sprint(cfg.Node.AcceleratorDevices); got != want {
+			t.Errorf("%q: got %s, want %s", yaml, got, want)
+		}
+	}
+}

@@ -14,6 +14,8 @@ store:
   models: {replicas: 1}
 http:             # metrics and health
   listen: 127.0.0.1:7090
+# Devices for functions that ask for an accelerator (default: all GPUs).
+# accelerator_devices: [/dev/nvidia1, /dev/nvidiactl, /dev/nvidia-uvm*]
 node:
   zone: edge
   name: edge-n1   # unique in the zone

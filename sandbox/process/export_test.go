@@ -1,6 +1,21 @@
 package process
 
-import "github.com/rubato-faas/rubato/api"
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// Lacks returns why this machine does not have a capability, or nil if it has.
+func Lacks(capability string) error {
+	i := findIsolation()
+	if slices.Contains(i.abilities(), capability) {
+		return nil
+	}
+	return fmt.Errorf("no %s: %w", capability, errors.Join(i.why, i.noExit, i.noImage))
+}
 
 // AwaitSpare waits until the interpreter that is being started waits for a function.
 func (r *Runtime) AwaitSpare() { r.spares.starts.Wait() }

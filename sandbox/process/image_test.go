@@ -11,14 +11,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/sandbox"
 )
 
 // layerFile is a file of a layer. Without a mode, it is a link to its content.
@@ -128,10 +125,8 @@ func container(t *testing.T, script string, layers ...[]layerFile) (*api.Functio
 }
 
 func TestIsolatedFunctionsCanBeImages(t *testing.T) {
-	r := isolated(t)
-	if !slices.Contains(r.Abilities(), api.RunsImage) {
-		t.Skip("this machine does not allow it")
-	}
+	needs(t, api.RunsImage)
+	r := newRuntime(t, nil)
 	outside := filepath.Join(t.TempDir(), "outside")
 	fn, file := container(t, `echo $COLOUR $PWD
 		read x </etc/motd; echo $x
@@ -147,18 +142,9 @@ func TestIsolatedFunctionsCanBeImages(t *testing.T) {
 		})
 	t.Cleanup(func() { r.Forget(fn.Artifact) })
 	for range 2 { // the second sandbox sees no changes of the first
-		var mu sync.Mutex
-		var out strings.Builder
-		_, err := r.Start(t.Context(), fn, file, func(text []byte) {
-			mu.Lock()
-			defer mu.Unlock()
-			out.Write(text)
-		})
-		mu.Lock()
-		if got := out.String(); got != "blue /work\nnew\nnew\nchanged\nusual\n" || !errors.Is(err, sandbox.ErrCrashed) {
-			t.Errorf("%s, %v", got, err)
+		if got := output(t, r, fn, file); got != "blue /work\nnew\nnew\nchanged\nusual\n" {
+			t.Errorf("got %s", got)
 		}
-		mu.Unlock()
 	}
 	if exists(outside) {
 		t.Error("the image's link led to the machine's files")

@@ -3,7 +3,6 @@ package process_test
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,15 +20,27 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 )
 
+// needs skips the test if this machine lacks a capability: namespaces, outbound networks or images.
+func needs(t *testing.T, capability string) {
+	t.Helper()
+	if err := process.Lacks(capability); err != nil {
+		t.Skip("this machine does not let the node isolate functions: ", err)
+	}
+}
+
 // isolated returns a runtime that can isolate functions. It skips the test if this machine does not allow that.
 func isolated(t *testing.T) *process.Runtime {
 	t.Helper()
-	var log strings.Builder
-	r := newRuntime(t, func(c *process.Config) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) })
-	if !slices.Contains(r.Abilities(), api.IsolationNamespaces) {
-		t.Skip("this machine does not let the node isolate functions: " + log.String())
+	needs(t, api.IsolationNamespaces)
+	return newRuntime(t, nil)
+}
+
+// landlockOnly takes namespaces away from r. It skips the test if the kernel has no Landlock.
+func landlockOnly(t *testing.T, r *process.Runtime) {
+	t.Helper()
+	if err := r.LandlockOnly(); err != nil {
+		t.Skip("this kernel has no Landlock: ", err)
 	}
-	return r
 }
 
 // prints runs a shell script in place of a function, and returns what it prints.
@@ -44,6 +55,12 @@ func prints(t *testing.T, r *process.Runtime, body string, change ...func(*api.F
 	for _, c := range change {
 		c(fn)
 	}
+	return output(t, r, fn, file)
+}
+
+// output starts a function that exits without asking for a call, and returns what it prints.
+func output(t *testing.T, r *process.Runtime, fn *api.Function, file string) string {
+	t.Helper()
 	var mu sync.Mutex
 	var out strings.Builder
 	_, err := r.Start(t.Context(), fn, file, func(text []byte) {
@@ -51,7 +68,7 @@ func prints(t *testing.T, r *process.Runtime, body string, change ...func(*api.F
 		defer mu.Unlock()
 		out.Write(text)
 	})
-	if !errors.Is(err, sandbox.ErrCrashed) { // it never asks for a call
+	if !errors.Is(err, sandbox.ErrCrashed) {
 		t.Fatal(err)
 	}
 	mu.Lock()
@@ -112,19 +129,13 @@ func TestIsolatedFunctionsHaveNoPowerOverOthers(t *testing.T) {
 // Where a node cannot make namespaces, functions see what is there, but may not use it.
 func TestFunctionsWithoutNamespacesAreHeldToTheirFiles(t *testing.T) {
 	r := newRuntime(t, nil)
-	if err := r.LandlockOnly(); err != nil {
-		t.Skip("this kernel has no Landlock: ", err)
-	}
-	secret := filepath.Join(t.TempDir(), "secret") // below /tmp, which all may use
-	if err := os.WriteFile("/var/tmp/rubato-test-secret", []byte("key"), 0o644); err != nil {
+	landlockOnly(t, r)
+	shared := filepath.Join(t.TempDir(), "shared") // below /tmp, which all may use
+	secret := filepath.Join(privateDir(t), "secret")
+	if err := os.WriteFile(secret, []byte("key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := os.Remove("/var/tmp/rubato-test-secret"); err != nil {
-			t.Error(err)
-		}
-	})
-	out := prints(t, r, `cat /var/tmp/rubato-test-secret; echo x >$TMPDIR/x && cat $TMPDIR/x; echo x >`+secret+` && echo shared
+	out := prints(t, r, `cat `+secret+`; echo x >$TMPDIR/x && cat $TMPDIR/x; echo x >`+shared+` && echo shared
 		touch /usr/x /etc/x && echo written; grep -c processor /proc/cpuinfo >/dev/null && echo proc`)
 	if strings.Contains(out, "key") || strings.Contains(out, "written") || !strings.Contains(out, "x\nshared\n") ||
 		!strings.HasSuffix(out, "proc\n") {
@@ -273,9 +284,7 @@ func TestWhatPythonCompilesServesTheNextSandbox(t *testing.T) {
 	})
 	dir := t.TempDir()
 	r := newRuntime(t, func(c *process.Config) { c.Dir = dir })
-	if r.Unprotected() != nil {
-		t.Skip(r.Unprotected())
-	}
+	needs(t, api.IsolationNamespaces)
 	var compiled [2]time.Time
 	for i := range compiled {
 		if res, err := do(t, started(t, r, fn, file), ""); err != nil || string(res.Payload) != `"Loader"` {

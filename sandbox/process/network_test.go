@@ -3,7 +3,6 @@ package process_test
 import (
 	"encoding/json"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -70,7 +69,7 @@ func server(t *testing.T, name, host string) int {
 }
 
 func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
-	isolated(t) // or it skips the test
+	needs(t, api.NetworkOutbound)
 	host := address(t)
 	open, local, closed := server(t, "open", host), server(t, "local", "127.0.0.1"), server(t, "closed", host)
 	unresolved := server(t, "unresolved", host)
@@ -80,9 +79,6 @@ func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
 			net.JoinHostPort("etcd..invalid", strconv.Itoa(unresolved)), // malformed, so no DNS query is sent
 		}
 	})
-	if !slices.Contains(r.Abilities(), api.NetworkOutbound) {
-		t.Skip("this machine does not allow it")
-	}
 	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": reaches})
 	t.Cleanup(func() { r.Forget(fn.Artifact) }) // an ordinary user cannot remove the folder otherwise
 	event, err := json.Marshal([][]any{

@@ -62,18 +62,24 @@ type Config struct {
 	KillWait time.Duration
 	// Closed are addresses that functions with a network of their own do not reach: HOST:PORT of the cluster's servers.
 	Closed []string
+	// AcceleratorDevices are the device files and directories that an isolated function gets, writable, if it asks for an
+	// accelerator: absolute paths or patterns (default: all GPUs). Those that do not exist are ignored.
+	AcceleratorDevices []string
 	// Watch makes the node look at processes to hold them to their memory, even if it could use control groups.
 	Watch bool
 }
 
 // DefaultConfig returns the values for production. Dir and Log have no default.
 func DefaultConfig() Config {
-	return Config{MaxResponseBytes: api.MaxPayloadBytes, StopGrace: time.Second, KillWait: 150 * time.Millisecond}
+	return Config{
+		MaxResponseBytes: api.MaxPayloadBytes, StopGrace: time.Second, KillWait: 150 * time.Millisecond,
+		AcceleratorDevices: []string{"/dev/dri", "/dev/kfd", "/dev/nvidia*"},
+	}
 }
 
 // Validate reports all faults.
 func (c Config) Validate() error {
-	var errs []error
+	errs := []error{CheckDevices(c.AcceleratorDevices)}
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))

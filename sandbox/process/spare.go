@@ -45,6 +45,9 @@ var early = []string{"LD_", "MALLOC_", "NODE_EXTRA_", "NODE_OPTIONS", "NODE_PATH
 
 // suits reports whether fn can start in a spare.
 func (r *Runtime) suits(fn *api.Function) bool {
+	if fn.Needs.Accelerator != "" { // a spare's mounts are fixed, and have no GPUs
+		return false
+	}
 	for name := range fn.Env {
 		if slices.ContainsFunc(early, func(e string) bool { return strings.HasPrefix(name, e) }) {
 			return false

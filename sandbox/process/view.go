@@ -29,7 +29,6 @@ const (
 )
 
 // shared are the files of the machine that every isolated function sees, if they exist. Nothing secret is among them.
-// Devices of accelerators are patterns.
 var shared = []string{
 	"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32", "/nix/store", "/sys",
 	"/etc/alternatives", "/etc/ca-certificates", "/etc/ca-certificates.conf", "/etc/fonts", "/etc/gai.conf", "/etc/group",
@@ -39,9 +38,8 @@ var shared = []string{
 	"/etc/ssl/openssl.cnf", "/etc/timezone",
 }
 
-var devices = []string{
-	"/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero", "/dev/dri", "/dev/kfd", "/dev/nvidia*",
-}
+// devices are those that every isolated function can use. For GPUs see acceleratorMounts.
+var devices = []string{"/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"}
 
 // sharedMounts returns the mounts for shared and devices.
 func sharedMounts() []prepare.Mount {
@@ -60,7 +58,12 @@ func sharedMounts() []prepare.Mount {
 			mounts = append(mounts, prepare.Mount{From: file, To: file})
 		}
 	}
-	for _, pattern := range devices {
+	return append(mounts, writableMounts(devices...)...)
+}
+
+// writableMounts returns mounts for the files that match the patterns.
+func writableMounts(patterns ...string) (mounts []prepare.Mount) {
+	for _, pattern := range patterns {
 		found, _ := filepath.Glob(pattern) // the patterns are valid
 		for _, file := range found {
 			mounts = append(mounts, prepare.Mount{From: file, To: file, Write: true})
@@ -172,6 +175,7 @@ func (b *box) launch(cmd *exec.Cmd) error {
 			s.Image = append(s.Image, filepath.Base(dir))
 		}
 	}
+	s.Mounts = append(s.Mounts, b.acceleratorMounts()...)
 	for _, a := range cmd.Args {
 		s.Args = append(s.Args, b.seen(a))
 	}
@@ -210,10 +214,11 @@ func (b *box) launch(cmd *exec.Cmd) error {
 func (b *box) restrict(cmd *exec.Cmd) error {
 	p := b.prog
 	s := &prepare.Spec{Path: cmd.Path, Args: cmd.Args, Dir: cmd.Dir, Filter: b.rt.isolation.filter}
-	s.Mounts = append(slices.Concat(b.rt.isolation.shared, b.programMounts()),
-		prepare.Mount{From: b.dir, Write: true}, prepare.Mount{From: tmpDir, Write: true},
-		prepare.Mount{From: "/dev", Write: true}, prepare.Mount{From: "/proc"}, prepare.Mount{From: b.rt.runtimesDir()},
-		prepare.Mount{From: p.path})
+	s.Mounts = slices.Concat(b.rt.isolation.shared, b.programMounts(), b.acceleratorMounts(),
+		writableMounts("/dev/ptmx", "/dev/pts", "/dev/shm"), []prepare.Mount{
+			{From: b.dir, Write: true}, {From: tmpDir, Write: true}, {From: "/proc"}, {From: b.rt.runtimesDir()},
+			{From: p.path},
+		})
 	for _, dir := range []string{p.root, p.opt} {
 		if dir != "" {
 			s.Mounts = append(s.Mounts, prepare.Mount{From: dir})

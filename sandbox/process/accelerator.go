@@ -1,0 +1,31 @@
+package process
+
+import (
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/sandbox/internal/prepare"
+)
+
+// CheckDevices validates a value of Config.AcceleratorDevices.
+func CheckDevices(patterns []string) error {
+	var errs []error
+	for _, p := range patterns {
+		if _, err := path.Match(p, ""); err != nil || !path.IsAbs(p) {
+			errs = append(errs, fmt.Errorf("%w: accelerator_devices %q: want an absolute path or pattern, like /dev/nvidia*",
+				api.ErrInvalid, p))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// acceleratorMounts returns the node's accelerator devices if the function asks for an accelerator. It looks for them
+// at each start, since drivers create some on first use.
+func (b *box) acceleratorMounts() []prepare.Mount {
+	if b.fn.Needs.Accelerator == "" {
+		return nil
+	}
+	return writableMounts(b.rt.cfg.AcceleratorDevices...)
+}
