@@ -118,7 +118,7 @@ func (n *lightNode) subscribe(bus messaging.Bus) error {
 		"run": on(func(m *wire.Run) { n.step(&nodeagent.Event{Kind: nodeagent.EvRun, Run: m}) }),
 		"ack": on(func(m *wire.Ack) { n.step(&nodeagent.Event{Kind: nodeagent.EvAck, IDs: m.IDs, Epoch: m.Epoch}) }),
 		"retire": on(func(m *wire.Retire) {
-			n.step(&nodeagent.Event{Kind: nodeagent.EvRetire, Key: m.Function, Epoch: m.Epoch})
+			n.step(&nodeagent.Event{Kind: nodeagent.EvRetire, Key: m.Function, Epoch: m.Epoch, Deleted: m.Deleted})
 		}),
 		"hello": on(func(m *wire.Hello) {
 			n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: m.Epoch, ByUse: m.ByUse, Check: m.Check, Sums: m.Sums})

@@ -302,6 +302,25 @@ func (n *Node) trimArtifacts(out []Action) []Action {
 	return out
 }
 
+// purge drops the artifacts of a deleted function's version, except those that other versions or functions share. It
+// does nothing while they are in use: the zone repeats its message.
+func (n *Node) purge(fnKey string, out []Action) []Action {
+	if slices.ContainsFunc(n.sbs, func(s *sandboxState) bool { return s.fnKey == fnKey }) {
+		return out
+	}
+	for _, a := range slices.Clone(n.artsOf[fnKey]) {
+		switch {
+		case len(a.fnKeys) > 1:
+			a.fnKeys = slices.DeleteFunc(a.fnKeys, func(k string) bool { return k == fnKey })
+			n.unlist(a, fnKey)
+			n.touched[fnKey] = true
+		case a.underWay == 0 && !n.artifactBusy(a.digest):
+			out = n.dropArtifact(a, out)
+		}
+	}
+	return out
+}
+
 func (n *Node) artifactBusy(digest string) bool {
 	for _, s := range n.sbs {
 		if s.digest == digest && !s.idle() {

@@ -42,7 +42,7 @@ const (
 	EvAck
 	// EvFlush: empty all caches.
 	EvFlush
-	// EvRetire: a function version was replaced or deleted. Key (Function.Key), Epoch.
+	// EvRetire: a function version was replaced or deleted. Key (Function.Key), Epoch, Deleted.
 	EvRetire
 	// EvDrain: accept no more calls, since the node stops.
 	EvDrain
@@ -86,6 +86,8 @@ type Event struct {
 	Sums bool
 	// Out: accept no more calls.
 	Out bool
+	// Deleted: the whole function no longer exists.
+	Deleted bool
 	// HeldMB is the memory that a sandbox holds, PeakMB the most that it has held. Share is the part of a core that its
 	// calls use, in thousandths; 0 if it is not known.
 	HeldMB, PeakMB, Share int

@@ -200,7 +200,9 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.flush(out)
 	case EvRetire:
 		if ev.Epoch.Compare(n.epoch) >= 0 {
-			out = n.dropIdle(ev.Key, out)
+			if out = n.dropIdle(ev.Key, out); ev.Deleted {
+				out = n.purge(ev.Key, out)
+			}
 		}
 	case EvDrain:
 		n.draining = true

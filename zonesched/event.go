@@ -167,7 +167,8 @@ const (
 	ActNodeLost
 	// ActFenced: a node knows Epoch, which is higher than this scheduler's. Another scheduler leads.
 	ActFenced
-	// ActRetire: tell Node that the function version ID (Function.Key) was replaced or deleted.
+	// ActRetire: tell Node that the function version ID (Function.Key) was replaced, or with Deleted that its
+	// function was deleted.
 	ActRetire
 	// ActRename: the call ID repeats the idempotency key of the call To, which an earlier leader has started. From now
 	// on it has the id To.
@@ -200,6 +201,7 @@ type Action struct {
 	GrantID uint64
 	Epoch   api.Epoch
 	Resumed bool
+	Deleted bool
 }
 
 func (a *Action) String() string {

@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"math"
+	"strings"
 	"time"
 )
 
@@ -33,18 +34,33 @@ const (
 )
 
 // retire tells n to end idle sandboxes of versions that were replaced or deleted. Busy ones follow with a later
-// report.
+// report. The node also removes the files of deleted functions. Those of replaced versions stay in its cache, since the
+// new version may have the same artifact, or be rolled back.
 func (z *Zone) retire(now time.Time, n *node, out []Action) []Action {
 	if n == nil || !z.term.Leads() {
 		return out
 	}
+	purge := now.Sub(n.purgedAt) >= purgeInterval
 	for i := range n.holdings {
-		if s := n.holdings[i].box(); s.idle > 0 && z.outdated(now, s.h) {
-			out = append(out, Action{Kind: ActRetire, ID: s.h.key, Node: n.name})
+		s := n.holdings[i].box()
+		if s.idle == 0 && !purge || !z.outdated(now, s.h) {
+			continue
 		}
+		id, _, _ := strings.Cut(s.h.key, "@")
+		deleted := z.fleet.fns[id] == nil
+		if s.idle > 0 || deleted {
+			out = append(out, Action{Kind: ActRetire, ID: s.h.key, Node: n.name, Deleted: deleted})
+		}
+	}
+	if purge {
+		n.purgedAt = now
 	}
 	return out
 }
+
+// purgeInterval is how often a node is told of deleted functions of which it has only files. Nodes of earlier releases
+// keep these files, and would otherwise get a message for each version after every report.
+const purgeInterval = 10 * time.Second
 
 // outdated reports whether a version was replaced or deleted. An unknown version may be newer than this scheduler's
 // catalogue, so it is outdated only after catalogSettle.

@@ -89,6 +89,8 @@ type node struct {
 	clock   clock
 	pace    pace
 	late    time.Duration // how much later than usual its last report was read
+
+	purgedAt time.Time // when it was last told to remove files, see retire
 }
 
 // running is a call or prewarm that occupies a slot, as far as the zone knows.

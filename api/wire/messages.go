@@ -258,6 +258,9 @@ type Cancel struct {
 type Retire struct {
 	Epoch    api.Epoch `msgpack:"e"`
 	Function string    `msgpack:"f"` // Function.Key
+	// Deleted: the whole function no longer exists, so the node also removes the version's files. The leader repeats it
+	// while the node reports them.
+	Deleted bool `msgpack:"dl,omitempty"`
 }
 
 // Flush empties a node's caches and ends its idle sandboxes. Operators and benchmarks ask for it.

@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -55,6 +56,24 @@ func TestLayersComeAndGo(t *testing.T) {
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestFilesOfDeletedFunctionsAreRemoved(t *testing.T) {
+	b := newBed(t, nil)
+	layer := b.put(objectstore.ArtifactKey("t", digest("layer")), "layer").Digest
+	b.start()
+	b.run("i1", func(m *wire.Run) { m.Fn.Layers = []api.Layer{{Artifact: layer, Bytes: 1, Name: "libs"}} })
+	if c := b.completion("i1"); c.Outcome != api.OutcomeOK {
+		t.Fatalf("completion %+v", c)
+	}
+	b.send(wire.SubjectNode("z", "n", "retire"), &wire.Retire{Epoch: epoch, Function: "t/f@1", Deleted: true})
+	for hb := b.beat(); hb.SeenSeq < 1 || hb.MemUsedMB > 0; hb = b.beat() { // older reports may still be queued
+	}
+	for _, file := range []string{b.fn.Artifact, filepath.Join("layers", layer)} {
+		if _, err := os.Stat(filepath.Join(b.cfg.Dir, "artifacts", file)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s is left: %v", file, err)
+		}
 	}
 }
 

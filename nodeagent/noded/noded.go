@@ -435,7 +435,7 @@ func (d *Daemon) onHello(m *messaging.Msg) {
 
 func (d *Daemon) onRetire(m *messaging.Msg) {
 	if r, ok := decode[wire.Retire](d, m); ok && r.Function != "" {
-		d.post(nodeagent.Event{Kind: nodeagent.EvRetire, Key: r.Function, Epoch: r.Epoch})
+		d.post(nodeagent.Event{Kind: nodeagent.EvRetire, Key: r.Function, Epoch: r.Epoch, Deleted: r.Deleted})
 	}
 }
 

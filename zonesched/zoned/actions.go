@@ -53,7 +53,8 @@ func (d *Daemon) carryOut(now time.Time, a *zonesched.Action) {
 	case zonesched.ActFenced:
 		d.deps.Elector.Heard(membership.Leadership{Epoch: a.Epoch})
 	case zonesched.ActRetire:
-		d.send(wire.SubjectNode(d.cfg.Zone, a.Node, "retire"), &wire.Retire{Epoch: d.core.Epoch(), Function: a.ID})
+		d.send(wire.SubjectNode(d.cfg.Zone, a.Node, "retire"),
+			&wire.Retire{Epoch: d.core.Epoch(), Function: a.ID, Deleted: a.Deleted})
 	case zonesched.ActRename:
 		d.wakes.remove(a.ID)
 		d.tend(&callers.Event{Kind: callers.EvRename, ID: a.ID, To: a.To})
