@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -23,7 +24,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/logtest"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/nodeagent"
@@ -412,24 +412,26 @@ func TestTimeoutAndCancelStopTheCall(t *testing.T) {
 
 // A refusal of one attempt must not take the deadline of another, which runs.
 func TestRefusedRepetitionLeavesTheDeadline(t *testing.T) {
-	b := newBed(t, nil)
-	var err error
-	b.rt, err = fake.New(fake.Config{
-		Sleep: func(ctx context.Context, _ time.Duration) error { return ctx.Err() },
-		Act:   func(*api.Function, *sandbox.Call) fake.Act { return fake.Hang },
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t, nil)
+		var err error
+		b.rt, err = fake.New(fake.Config{
+			Sleep: func(ctx context.Context, _ time.Duration) error { return ctx.Err() },
+			Act:   func(*api.Function, *sandbox.Call) fake.Act { return fake.Hang },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.start()
+		b.run("i1", func(m *wire.Run) { m.TimeoutMs = 300 })
+		b.run("i1", func(m *wire.Run) { m.Epoch.Revision = 4 })
+		if c := b.completion("i1"); c.Outcome != api.OutcomeRefused {
+			t.Fatalf("first completion %+v", c)
+		}
+		if c := b.completion("i1"); c.Outcome != api.OutcomeTimeout {
+			t.Fatalf("second completion %+v", c)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.start()
-	b.run("i1", func(m *wire.Run) { m.TimeoutMs = 300 })
-	b.run("i1", func(m *wire.Run) { m.Epoch.Revision = 4 })
-	if c := b.completion("i1"); c.Outcome != api.OutcomeRefused {
-		t.Fatalf("first completion %+v", c)
-	}
-	if c := b.completion("i1"); c.Outcome != api.OutcomeTimeout {
-		t.Fatalf("second completion %+v", c)
-	}
 }
 
 func TestUnacknowledgedCompletionsAreSentAgain(t *testing.T) {
@@ -448,44 +450,48 @@ func TestUnacknowledgedCompletionsAreSentAgain(t *testing.T) {
 
 // A megabyte takes as long as its link says, but for the limiter's burst, which goes first.
 func TestLinkLimitSlowsAFetch(t *testing.T) {
-	content := strings.Repeat("x", 1<<20)
-	fetch := func(mbps float64) float64 {
-		b := newBed(t, nil)
-		b.cfg.Node.LinkMbps = mbps
-		info := b.put(objectstore.ObjectKey("t", "in"), content)
-		b.start()
-		b.run("i1", func(m *wire.Run) { m.Call.Inputs = []api.Object{api.ObjectOf("t", "in", info.Bytes, info.Digest)} })
-		c := b.completion("i1")
-		if c.Outcome != api.OutcomeOK || c.FetchedBytes < info.Bytes || len(c.Objects) != 1 {
-			t.Fatalf("completion %+v", c)
+	synctest.Test(t, func(t *testing.T) {
+		content := strings.Repeat("x", 1<<20)
+		fetch := func(mbps float64) float64 {
+			b := newBed(t, nil)
+			b.cfg.Node.LinkMbps = mbps
+			info := b.put(objectstore.ObjectKey("t", "in"), content)
+			b.start()
+			b.run("i1", func(m *wire.Run) { m.Call.Inputs = []api.Object{api.ObjectOf("t", "in", info.Bytes, info.Digest)} })
+			c := b.completion("i1")
+			if c.Outcome != api.OutcomeOK || c.FetchedBytes < info.Bytes || len(c.Objects) != 1 {
+				t.Fatalf("completion %+v", c)
+			}
+			return c.FetchMs
 		}
-		return c.FetchMs
-	}
-	if slow := fetch(40); slow < 150 { // 8.4 Mbit, and what the host takes on top
-		t.Fatalf("a megabyte took %.1f ms over 40 Mbit/s", slow)
-	}
+		if slow := fetch(40); slow < 150 { // 8.4 Mbit, and what the host takes on top
+			t.Fatalf("a megabyte took %.1f ms over 40 Mbit/s", slow)
+		}
+	})
 }
 
 // A payload by reference crosses the same link, and the node says for how long: zones learn from it what a MB takes
 // to each other one.
 func TestPayloadsByReferenceAreMeasured(t *testing.T) {
-	b := newBed(t, nil)
-	b.cfg.Node.LinkMbps = 40
-	b.start()
-	for id, store := range map[string]*memstore.Store{"async": b.store, "sync": b.results} {
-		ref := objectstore.BodyKey("t", id)
-		if _, err := store.Put(t.Context(), ref, strings.NewReader(strings.Repeat("x", 1<<20))); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t, nil)
+		b.cfg.Node.LinkMbps = 40
+		b.start()
+		for id, store := range map[string]*memstore.Store{"async": b.store, "sync": b.results} {
+			ref := objectstore.BodyKey("t", id)
+			if _, err := store.Put(t.Context(), ref, strings.NewReader(strings.Repeat("x", 1<<20))); err != nil {
+				t.Fatal(err)
+			}
+			b.run(id, func(m *wire.Run) { m.Call.PayRef, m.Call.Async = ref, id == "async" })
+			if c := b.completion(id); c.Outcome != api.OutcomeOK || c.BodyMs < 150 || c.RunMs < c.BodyMs ||
+				c.FetchMs > c.BodyMs {
+				t.Errorf(
+					"%s, %v: it ran for %v ms, %v of them until its payload was there, %v for inputs", id, c.Outcome, c.RunMs,
+					c.BodyMs, c.FetchMs,
+				)
+			}
 		}
-		b.run(id, func(m *wire.Run) { m.Call.PayRef, m.Call.Async = ref, id == "async" })
-		if c := b.completion(id); c.Outcome != api.OutcomeOK || c.BodyMs < 150 || c.RunMs < c.BodyMs ||
-			c.FetchMs > c.BodyMs {
-			t.Errorf(
-				"%s, %v: it ran for %v ms, %v of them until its payload was there, %v for inputs", id, c.Outcome, c.RunMs,
-				c.BodyMs, c.FetchMs,
-			)
-		}
-	}
+	})
 }
 
 // A cache goes by key and digest: what it holds of a key that was deleted and put again is another object.
@@ -516,43 +522,45 @@ func TestCachedInputOfAReusedKeyIsNotUsed(t *testing.T) {
 // However long a runtime takes, its sandbox is given up in time, and with it the memory; a function is told when
 // its call really ends.
 func TestStartsAreBounded(t *testing.T) {
-	told := make(chan time.Time, 1)
-	b := newBed(t, nil)
-	var slow atomic.Bool
-	rt, err := fake.New(fake.Config{
-		Times: func(*api.Function, *sandbox.Call) fake.Times { return fake.Times{Start: time.Second} },
-		Sleep: func(ctx context.Context, d time.Duration) error {
-			if d > 0 && slow.Load() {
-				<-ctx.Done()
-			}
-			return ctx.Err()
-		},
-		Answer: func(_ *api.Function, c *sandbox.Call) (*sandbox.Result, error) {
-			told <- c.Deadline
-			return &sandbox.Result{}, nil
-		},
+	synctest.Test(t, func(t *testing.T) {
+		told := make(chan time.Time, 1)
+		b := newBed(t, nil)
+		var slow atomic.Bool
+		rt, err := fake.New(fake.Config{
+			Times: func(*api.Function, *sandbox.Call) fake.Times { return fake.Times{Start: time.Second} },
+			Sleep: func(ctx context.Context, d time.Duration) error {
+				if d > 0 && slow.Load() {
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			},
+			Answer: func(_ *api.Function, c *sandbox.Call) (*sandbox.Result, error) {
+				told <- c.Deadline
+				return &sandbox.Result{}, nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		// the longer one counts
+		b.rt, b.cfg.StartTimeout, b.cfg.Node.MemoryMB, b.fn.Timeout = rt, 20*time.Millisecond, 100, 2*time.Second
+		b.start()
+		slow.Store(true)
+		b.run("i1")
+		if c := b.completion("i1"); c.Outcome != api.OutcomeTimeout ||
+			!strings.Contains(c.Message, "was not up within 2s") || c.MemUsedMB != 0 {
+			t.Fatalf("%+v", c)
+		}
+		slow.Store(false)
+		sent := time.Now()
+		b.run("i2", func(m *wire.Run) { m.Seq, m.TimeoutMs = 2, 30_000 })
+		if c := b.completion("i2"); c.Outcome != api.OutcomeOK {
+			t.Fatalf("%+v", c)
+		}
+		if at := (<-told).Sub(sent); at < 30*time.Second || at > 50*time.Second {
+			t.Errorf("told to end after %v", at)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	// the longer one counts
-	b.rt, b.cfg.StartTimeout, b.cfg.Node.MemoryMB, b.fn.Timeout = rt, 20*time.Millisecond, 100, 2*time.Second
-	b.start()
-	slow.Store(true)
-	b.run("i1")
-	if c := b.completion("i1"); c.Outcome != api.OutcomeTimeout ||
-		!strings.Contains(c.Message, "was not up within 2s") || c.MemUsedMB != 0 {
-		t.Fatalf("%+v", c)
-	}
-	slow.Store(false)
-	sent := time.Now()
-	b.run("i2", func(m *wire.Run) { m.Seq, m.TimeoutMs = 2, 30_000 })
-	if c := b.completion("i2"); c.Outcome != api.OutcomeOK {
-		t.Fatalf("%+v", c)
-	}
-	if at := (<-told).Sub(sent); at < 30*time.Second || at > 50*time.Second {
-		t.Errorf("told to end after %v", at)
-	}
 }
 
 // What is wrong with what a call brought along is no fault of the node: it would be taken out of service for it.
@@ -617,26 +625,28 @@ func (s *lagging) Get(ctx context.Context, key string) (io.ReadCloser, objectsto
 // A replica that lags does not know yet what was put a moment ago. What nobody has stays not found, and other
 // errors are told at once.
 func TestWhatIsNotFoundIsLookedForAgain(t *testing.T) {
-	for _, x := range []struct {
-		misses, asked int
-		err, want     error
-	}{
-		{0, 1, nil, nil}, {2, 3, api.ErrNotFound, nil}, {99, findTries, api.ErrNotFound, api.ErrNotFound},
-		{99, 1, api.ErrUnavailable, api.ErrUnavailable},
-	} {
-		s := &lagging{Store: memstore.New(1 << 10), misses: x.misses, err: x.err}
-		if _, err := s.Put(t.Context(), "k", strings.NewReader("content")); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, x := range []struct {
+			misses, asked int
+			err, want     error
+		}{
+			{0, 1, nil, nil}, {2, 3, api.ErrNotFound, nil}, {99, findTries, api.ErrNotFound, api.ErrNotFound},
+			{99, 1, api.ErrUnavailable, api.ErrUnavailable},
+		} {
+			s := &lagging{Store: memstore.New(1 << 10), misses: x.misses, err: x.err}
+			if _, err := s.Put(t.Context(), "k", strings.NewReader("content")); err != nil {
+				t.Fatal(err)
+			}
+			r, info, err := get(t.Context(), s, "k")
+			if !errors.Is(err, x.want) || s.asked != x.asked || (err == nil) != (x.want == nil) || err == nil &&
+				info.Bytes != 7 {
+				t.Errorf("%+v: %+v, %v after %d questions", x, info, err, s.asked)
+			}
+			if r != nil {
+				_ = r.Close()
+			}
 		}
-		r, info, err := get(t.Context(), s, "k")
-		if !errors.Is(err, x.want) || s.asked != x.asked || (err == nil) != (x.want == nil) || err == nil &&
-			info.Bytes != 7 {
-			t.Errorf("%+v: %+v, %v after %d questions", x, info, err, s.asked)
-		}
-		if r != nil {
-			_ = r.Close()
-		}
-	}
+	})
 }
 
 // A file system takes names of 255 bytes, an object's key may be longer.
@@ -914,14 +924,15 @@ func TestLogbookIsBounded(t *testing.T) {
 		lines[len(lines)-1].UnixMs != 2*logCallsPerFunction-1 {
 		t.Fatalf("%d lines, the last %+v", len(lines), lines[len(lines)-1])
 	}
+	long := strings.Repeat("y", logAnswerBytes/2)
 	for range 3 {
-		l.add("t/long", time.Time{}, wire.LogLine{Text: strings.Repeat("y", logAnswerBytes/2)})
+		l.add("t/long", time.Time{}, wire.LogLine{Text: long})
 	}
 	if n := len(l.last("t/long", 0)); n > 2 || n < 1 {
 		t.Fatalf("%d lines in an answer, half of one long each", n)
 	}
 	for i := range logFunctions + 1 {
-		l.add(strings.Repeat("x", i+1), time.Time{}, wire.LogLine{Text: strings.Repeat("y", logAnswerBytes/2)})
+		l.add(strings.Repeat("x", i+1), time.Time{}, wire.LogLine{Text: long})
 	}
 	if len(l.byFn) > logFunctions || l.last("t/f", 0) != nil && len(l.last("t/f", 0)) > 0 {
 		t.Fatalf("%d functions kept", len(l.byFn))
@@ -948,32 +959,34 @@ func TestConfigFaultsAreAllReported(t *testing.T) {
 // Two nodes of one name would both run what is sent to it: the second is told so, and one that follows the first is
 // not.
 func TestANameIsOfOneNode(t *testing.T) {
-	b := newBed(t, nil)
-	stop, _ := b.start()
-	b.run("i1")
-	b.completion("i1")
-	other := b.cfg
-	other.Dir = t.TempDir()
-	bus := b.hub.Connect()
-	defer func() { _ = bus.Close() }()
-	second := func(within time.Duration) error {
-		d, err := New(other, Deps{Bus: bus, Store: b.store, Results: b.results, Log: slog.New(slog.DiscardHandler)})
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t, nil)
+		stop, _ := b.start()
+		b.run("i1")
+		b.completion("i1")
+		other := b.cfg
+		other.Dir = t.TempDir()
+		bus := b.hub.Connect()
+		defer func() { _ = bus.Close() }()
+		second := func(within time.Duration) error {
+			d, err := New(other, Deps{Bus: bus, Store: b.store, Results: b.results, Log: slog.New(slog.DiscardHandler)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(b.ctx, within)
+			defer cancel()
+			return d.Run(ctx)
+		}
+		if err := second(time.Minute); !errors.Is(err, api.ErrExists) {
+			t.Errorf("beside the first: %v", err)
+		}
+		if err := stop(); err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(b.ctx, within)
-		defer cancel()
-		return d.Run(ctx)
-	}
-	if err := second(time.Minute); !errors.Is(err, api.ErrExists) {
-		t.Errorf("beside the first: %v", err)
-	}
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := second(4 * time.Second); err != nil {
-		t.Errorf("after it: %v", err)
-	}
+		if err := second(4 * time.Second); err != nil {
+			t.Errorf("after it: %v", err)
+		}
+	})
 }
 
 // A node whose zone nobody leads says so again and again, until somebody does.
@@ -1046,19 +1059,21 @@ func TestLogsAreBoundedTogether(t *testing.T) {
 
 // A tenant that prints a lot, or in many functions, pushes out its own output only.
 func TestLogsOfOtherTenantsStay(t *testing.T) {
-	racetest.SkipSingle(t)
-	for name, text := range map[string]string{"functions": "x", "bytes": strings.Repeat("x", api.MaxLogBytes)} {
-		l := newLogbook()
+	for name, c := range map[string]struct{ functions, calls, bytes int }{ // each twice its limit
+		"functions": {2 * logFunctions, 1, 1},
+		"bytes":     {2 * logBytes / (logCallsPerFunction * api.MaxLogBytes), logCallsPerFunction, api.MaxLogBytes},
+	} {
+		l, text := newLogbook(), strings.Repeat("x", c.bytes)
 		l.add("quiet/f", time.Time{}, wire.LogLine{Text: "here"})
-		for call := range logCallsPerFunction {
-			for fn := range 2 * logFunctions {
+		for fn := range c.functions {
+			for call := range c.calls {
 				l.add(fmt.Sprint("loud/f", fn), time.Time{}, wire.LogLine{ID: fmt.Sprint(call), Text: text})
 			}
 		}
 		if lines := l.last("quiet/f", 1); len(lines) != 1 || lines[0].Text != "here" {
 			t.Errorf("%s: the quiet tenant's output is %v", name, lines)
 		}
-		if last := l.last(fmt.Sprint("loud/f", 2*logFunctions-1), 1); len(last) != 1 {
+		if last := l.last(fmt.Sprint("loud/f", c.functions-1), 1); len(last) != 1 {
 			t.Errorf("%s: the loud tenant's last output is %v", name, last)
 		}
 		if len(l.order) > logFunctions || l.bytes > logBytes || len(l.byFn) != len(l.order) {
