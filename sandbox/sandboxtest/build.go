@@ -31,7 +31,22 @@ const Guest = "github.com/rubato-faas/rubato/sandbox/sandboxtest/guest"
 // Build compiles the package pkg into dir, and returns the artifact's path. TestMain calls it once for each artifact.
 // Go's build cache makes all builds after the first one fast.
 func Build(dir, pkg string, mode Mode) (string, error) {
-	out := filepath.Join(dir, filepath.Base(pkg)+"-"+string(mode))
+	files, err := BuildAll(dir, mode, pkg)
+	if err != nil {
+		return "", err
+	}
+	return files[0], nil
+}
+
+// BuildAll is Build for several packages, which it links in parallel. Their base names must differ.
+func BuildAll(dir string, mode Mode, pkgs ...string) (files []string, err error) {
+	out := filepath.Join(dir, string(mode)) + "/"
+	for _, pkg := range pkgs {
+		files = append(files, out+filepath.Base(pkg))
+	}
+	if len(pkgs) == 1 {
+		out = files[0] // in a directory, Go adds a suffix for some build modes
+	}
 	args := []string{"build", "-trimpath", "-ldflags=-s -w", "-race=false", "-cover=false", "-o", out} // despite GOFLAGS
 	env := append(os.Environ(), "CGO_ENABLED=0")
 	if mode != Process {
@@ -40,12 +55,12 @@ func Build(dir, pkg string, mode Mode) (string, error) {
 	if mode == Reactor {
 		args = append(args, "-buildmode=c-shared")
 	}
-	cmd := exec.Command("go", append(args, pkg)...)
+	cmd := exec.Command("go", append(args, pkgs...)...)
 	cmd.Env = env
 	if b, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("sandboxtest build %s: %w: %s", pkg, err, b)
+		return nil, fmt.Errorf("sandboxtest build %s: %w: %s", pkgs, err, b)
 	}
-	return out, nil
+	return files, nil
 }
 
 // Function returns the artifact file as a deployed function.

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,12 +28,15 @@ type Env struct {
 	Function *api.Function
 	// Artifact is the guest's file on the node.
 	Artifact string
-	// SkipForget skips the test of Forget, which prepares the guest again. Set it if that takes seconds,
-	// and the runtime's own tests test Forget with a smaller guest.
-	SkipForget bool
-	// SkipCores skips the test of sandbox.Use.Cores. Set it if the runtime cannot measure that.
-	SkipCores bool
 }
+
+// Tests that Run can omit.
+const (
+	// Forget prepares the guest again. Omit it if that takes seconds, and test Forget with a smaller guest.
+	Forget = "forget, then prepare again"
+	// Cores tests sandbox.Use.Cores. Omit it if the runtime cannot measure that.
+	Cores = "cores are measured"
+)
 
 // stopBudget is how long Invoke may take to return after its context has ended: the 200 ms of package sandbox,
 // and more time for machines that are busy with other tests. A guest that is not stopped runs longer than this.
@@ -41,8 +45,8 @@ const stopBudget = 10 * time.Second
 // callBudget limits every call that should succeed.
 const callBudget = 30 * time.Second
 
-// Run runs all tests. newRuntime makes a new runtime for each of them.
-func Run(t *testing.T, newRuntime func(t *testing.T) Env) {
+// Run runs all tests in parallel, except those named in omit. It calls newRuntime for each of them.
+func Run(t *testing.T, newRuntime func(t *testing.T) Env, omit ...string) {
 	t.Helper()
 	tests := []struct {
 		name string
@@ -63,14 +67,18 @@ func Run(t *testing.T, newRuntime func(t *testing.T) Env) {
 		{"logs are clipped", logsClipped},
 		{"close is idempotent", closeTwice},
 		{"prepare is idempotent", prepareTwice},
-		{"forget, then prepare again", forget},
+		{Forget, forget},
 		{"broken artifact", brokenArtifact},
 		{"side by side", sideBySide},
 		{"memory is measured", memoryMeasured},
-		{"cores are measured", coresMeasured},
+		{Cores, coresMeasured},
 	}
 	for _, tt := range tests {
+		if slices.Contains(omit, tt.name) {
+			continue
+		}
 		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
 			e := newRuntime(t)
 			t.Cleanup(func() {
 				if err := e.Runtime.Close(); err != nil {
@@ -318,9 +326,6 @@ func prepareTwice(t *testing.T, e Env) {
 }
 
 func forget(t *testing.T, e Env) {
-	if e.SkipForget {
-		t.Skip("tested by the runtime's own tests")
-	}
 	s := e.start(t)
 	e.Runtime.Forget(e.Function.Artifact)
 	if r := invoke(t, s, newCall(`"echo:still"`)); string(r.Payload) != `"echo:still"` {

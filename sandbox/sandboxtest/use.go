@@ -40,9 +40,6 @@ func memoryMeasured(t *testing.T, e Env) {
 // coresMeasured computes in more sandboxes than there are cores: each still needs a core. The one that sleeps does so
 // several times, since its few steps can wait for long on a busy machine.
 func coresMeasured(t *testing.T, e Env) {
-	if e.SkipCores {
-		t.Skip("not measured")
-	}
 	const d = 300 * time.Millisecond
 	boxes := make([]sandbox.Sandbox, min(runtime.NumCPU(), 4)+2)
 	before := make([]sandbox.Use, len(boxes))

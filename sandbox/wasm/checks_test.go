@@ -2,6 +2,7 @@ package wasm_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -15,6 +16,7 @@ import (
 // Each instruction has operands of its own form. If addChecks took one for another, it could change code, or miss a
 // loop. So each is tried with all forms, before a loop. Their bytes look like loops. wazero knows which forms exist.
 func TestChecksReadEveryInstruction(t *testing.T) {
+	t.Parallel()
 	var prefixes [][]byte
 	for op := range 256 {
 		prefixes = append(prefixes, []byte{byte(op)})
@@ -26,12 +28,12 @@ func TestChecksReadEveryInstruction(t *testing.T) {
 	forms := [][]byte{{}, {0}, {3}, {0, 0}, {0, 3}, {0, 3, 0}, {3, 3}, {3, 0}, {1, 0x7f}, {2, 0, 0, 0}, {0, 3, 1},
 		bytes.Repeat([]byte{3}, 4), bytes.Repeat([]byte{3}, 8), bytes.Repeat([]byte{3}, 16),
 		{0x83, 0x83, 3}, {0x70}, {1, 0x63, 0x70}}
-	found := 0
+	rt, found := interpreter(t), 0
 	for _, prefix := range prefixes {
 		for _, form := range forms {
 			code := slices.Concat(prefix, form)
 			module := withCode(code)
-			if !valid(t, module) {
+			if !valid(t, rt, module) {
 				continue
 			}
 			found++
@@ -41,8 +43,8 @@ func TestChecksReadEveryInstruction(t *testing.T) {
 			}) {
 				counts = 2
 			}
-			if n := bytes.Count(out, []byte(check)); !valid(t, out) || !bytes.Contains(out, code) || n != counts {
-				t.Errorf("% x: %d counts, want %d; valid: %t", code, n, counts, valid(t, out))
+			if n := bytes.Count(out, []byte(check)); !valid(t, rt, out) || !bytes.Contains(out, code) || n != counts {
+				t.Errorf("% x: %d counts, want %d; valid: %t", code, n, counts, valid(t, rt, out))
 			}
 		}
 	}
@@ -60,11 +62,15 @@ func withCode(code []byte) []byte {
 	return reactor(slices.Concat([]byte{0}, code, bytes.Repeat([]byte{1}, 16), forever(), []byte{0}), same)
 }
 
-func valid(t *testing.T, module []byte) bool {
-	t.Helper()
+func interpreter(t *testing.T) wazero.Runtime {
 	rt := wazero.NewRuntimeWithConfig(t.Context(), wazero.NewRuntimeConfigInterpreter())
+	t.Cleanup(func() { _ = rt.Close(context.Background()) }) // nothing has run in it
+	return rt
+}
+
+func valid(t *testing.T, rt wazero.Runtime, module []byte) bool {
 	_, err := rt.CompileModule(t.Context(), module)
-	return errors.Join(err, rt.Close(t.Context())) == nil
+	return err == nil
 }
 
 func checked(t *testing.T, module []byte) []byte {
@@ -78,6 +84,7 @@ func checked(t *testing.T, module []byte) []byte {
 
 // wazero accepts some code that is not valid in this version of WebAssembly. A loop must not hide there.
 func TestChecksFindHiddenLoops(t *testing.T) {
+	t.Parallel()
 	for name, module := range map[string][]byte{
 		// 2 is a type here. As an instruction, it has a type of its own: the loop.
 		"behind a variable": bytes.Replace(withCode(slices.Concat([]byte{1, 1}, forever())),
@@ -89,7 +96,7 @@ func TestChecksFindHiddenLoops(t *testing.T) {
 		if n := bytes.Count(checked(t, module), []byte(check)); n != loops || loops < 2 {
 			t.Errorf("%s: %d counts in %d loops", name, n, loops)
 		}
-		if !valid(t, module) {
+		if !valid(t, interpreter(t), module) {
 			t.Errorf("%s: wazero does not accept it any more, so this tests nothing", name)
 		}
 	}
@@ -97,6 +104,7 @@ func TestChecksFindHiddenLoops(t *testing.T) {
 
 // A module that set the variables of the checks could run for ever.
 func TestChecksCannotBeReached(t *testing.T) {
+	t.Parallel()
 	for global, want := range []error{3: nil, 4: api.ErrInvalid, 5: api.ErrInvalid, 6: api.ErrInvalid} {
 		if _, err := wasm.AddChecks(withCode([]byte{0x24, byte(global)})); !errors.Is(err, want) {
 			t.Errorf("setting variable %d: %v, want %v", global, err, want)

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
@@ -34,22 +33,20 @@ func newRuntime(t testing.TB, dir string) *wasm.Runtime {
 
 func TestConformanceReactor(t *testing.T) { conformance(t, built.reactor) }
 
-// A command differs from a reactor only within its own goroutine, and under the race detector wazero takes ten
-// times as long to compile it.
-func TestConformanceCommand(t *testing.T) {
-	racetest.SkipSingle(t)
-	conformance(t, built.command)
-}
+func TestConformanceCommand(t *testing.T) { conformance(t, built.command) }
 
+// keptOpen is a runtime that outlives a test.
+type keptOpen struct{ sandbox.Runtime }
+
+func (keptOpen) Close() error { return nil }
+
+// conformance omits Forget, which TestForgetSparesSandboxes covers with a small module.
 func conformance(t *testing.T, artifact string) {
-	sandboxtest.Run(t, func(t *testing.T) sandboxtest.Env {
-		return sandboxtest.Env{
-			Runtime:  newRuntime(t, built.codeDir),
-			Function: sandboxtest.Function(t, api.RuntimeWasm, artifact), Artifact: artifact,
-			SkipForget: true, // TestForgetSparesSandboxes
-			SkipCores:  true,
-		}
-	})
+	t.Parallel()
+	fn := sandboxtest.Function(t, api.RuntimeWasm, artifact)
+	sandboxtest.Run(t, func(*testing.T) sandboxtest.Env {
+		return sandboxtest.Env{Runtime: keptOpen{shared}, Function: fn, Artifact: artifact}
+	}, sandboxtest.Forget, sandboxtest.Cores)
 }
 
 // closeRuntime closes r now; nothing may be left running.
@@ -68,6 +65,7 @@ func prepare(t testing.TB, r *wasm.Runtime, fn *api.Function, artifact string) {
 }
 
 func TestNothingIsCompiledTwice(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	artifact := writeModule(t, fibReactor(1))
 	fn := sandboxtest.Function(t, api.RuntimeWasm, artifact)
@@ -108,6 +106,7 @@ func TestNothingIsCompiledTwice(t *testing.T) {
 }
 
 func TestForgetSparesSandboxes(t *testing.T) {
+	t.Parallel()
 	artifact := writeModule(t, fibReactor(1))
 	r := newRuntime(t, t.TempDir())
 	defer closeRuntime(t, r)
@@ -124,6 +123,7 @@ func TestForgetSparesSandboxes(t *testing.T) {
 }
 
 func TestIdleCodeLeavesMemoryNotDisk(t *testing.T) {
+	t.Parallel()
 	cfg := wasm.DefaultConfig()
 	cfg.Dir, cfg.Log, cfg.MaxIdle = t.TempDir(), slog.New(slog.DiscardHandler), 0
 	r, err := wasm.New(cfg)
@@ -143,6 +143,7 @@ func TestIdleCodeLeavesMemoryNotDisk(t *testing.T) {
 
 // A new version compiles again, and must not leave the old code on the disk.
 func TestOldCodeGoes(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	artifact := writeModule(t, fibReactor(1))
 	fn := sandboxtest.Function(t, api.RuntimeWasm, artifact)
@@ -159,6 +160,7 @@ func TestOldCodeGoes(t *testing.T) {
 }
 
 func TestDamagedCodeIsCompiledAgain(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	artifact := writeModule(t, fibReactor(1))
 	fn := sandboxtest.Function(t, api.RuntimeWasm, artifact)
@@ -181,6 +183,7 @@ func TestDamagedCodeIsCompiledAgain(t *testing.T) {
 }
 
 // A garbage collection stops all goroutines for a moment. If it had to wait for a module, so would the whole node.
+// It is not parallel, since it keeps the garbage collector running.
 func TestEndlessModulesStop(t *testing.T) {
 	for name, module := range map[string][]byte{
 		"loop": reactor(forever(), same), "loop that fills memory": reactor(forever(fill...), same),
@@ -221,6 +224,7 @@ func TestEndlessModulesStop(t *testing.T) {
 }
 
 func TestEndlessRecursionIsNamed(t *testing.T) {
+	t.Parallel()
 	r := newRuntime(t, t.TempDir())
 	defer closeRuntime(t, r)
 	deeper := slices.Concat(same, call, []byte{0x41, 1, 0x6a}) // helper(n) + 1
@@ -244,7 +248,8 @@ func waitForGuests(t *testing.T, r *wasm.Runtime) {
 }
 
 // A module that waits for the node's disk cannot be stopped. The caller must not wait for it, and what the guest uses
-// must not be freed before it ends. A pipe without a writer stands for such a disk.
+// must not be freed before it ends. A pipe without a writer stands for such a disk. It is not parallel, because
+// its runtime has the same directory as shared.
 func TestGuestThatCannotStopIsLeftBehind(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
@@ -282,10 +287,8 @@ func TestGuestThatCannotStopIsLeftBehind(t *testing.T) {
 
 // Each call of a command has an environment of its own, so the trace of the call can be there.
 func TestCommandGetsTrace(t *testing.T) {
-	racetest.SkipSingle(t)
-	r := newRuntime(t, built.codeDir)
-	defer closeRuntime(t, r)
-	s := start(t, r, built.command)
+	t.Parallel()
+	s := start(t, shared, built.command)
 	for _, trace := range []string{"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", ""} {
 		res, err := s.Invoke(t.Context(), &sandbox.Call{Payload: []byte(`"env:TRACEPARENT"`), Trace: trace})
 		if err != nil || string(res.Payload) != `"`+trace+`"` {
@@ -295,9 +298,8 @@ func TestCommandGetsTrace(t *testing.T) {
 }
 
 func TestInputsAreReadOnly(t *testing.T) {
-	r := newRuntime(t, built.codeDir)
-	defer closeRuntime(t, r)
-	s := start(t, r, built.reactor)
+	t.Parallel()
+	s := start(t, shared, built.reactor)
 	for _, name := range []string{"new", "a", "../up"} {
 		in := sandbox.Input{Name: "a", Path: writeModule(t, lonely())}
 		res, err := s.Invoke(t.Context(), &sandbox.Call{Payload: []byte(`"write:` + name + `"`), Inputs: []sandbox.Input{in}})
@@ -308,16 +310,15 @@ func TestInputsAreReadOnly(t *testing.T) {
 }
 
 func TestOutputOfTheStartIsHeard(t *testing.T) {
-	r := newRuntime(t, built.codeDir)
-	defer closeRuntime(t, r)
-	fn := sandboxtest.Function(t, api.RuntimeWasm, built.reactor)
+	t.Parallel()
+	r, fn := shared, sandboxtest.Function(t, api.RuntimeWasm, built.reactor)
 	prepare(t, r, fn, built.reactor)
 	const said = "to stderr\nto stdout\n"
 	for end, want := range map[string]error{"well": nil, "fail": sandbox.ErrCrashed, "hang": api.ErrDeadline} {
 		fn.Env = map[string]string{"GUEST_INIT": end}
 		budget := time.Minute
 		if end == "hang" {
-			budget = time.Second
+			budget = 100 * time.Millisecond
 		}
 		var heard string
 		var s sandbox.Sandbox
@@ -345,7 +346,8 @@ func TestOutputOfTheStartIsHeard(t *testing.T) {
 }
 
 func TestUnfitModules(t *testing.T) {
-	r := newRuntime(t, built.codeDir)
+	t.Parallel()
+	r := newRuntime(t, t.TempDir())
 	defer closeRuntime(t, r)
 	none := writeModule(t, lonely())
 	if err := r.Prepare(
@@ -359,15 +361,17 @@ func TestUnfitModules(t *testing.T) {
 	); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("a file that is no module: %v", err)
 	}
-	fn := sandboxtest.Function(t, api.RuntimeWasm, built.reactor)
+	large := writeModule(t, fibReactor(1)) // needs 64 MB
+	fn := sandboxtest.Function(t, api.RuntimeWasm, large)
 	fn.MemoryMB = 1
-	if err := r.Prepare(t.Context(), fn, built.reactor); !errors.Is(err, api.ErrInvalid) {
+	if err := r.Prepare(t.Context(), fn, large); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("a module that needs more memory than it may have: %v", err)
 	}
 }
 
 // A node that starts knows of no artifacts, so code of former functions would stay for ever.
 func TestCodeOfFormerFunctionsGoes(t *testing.T) {
+	t.Parallel()
 	cfg := wasm.DefaultConfig()
 	cfg.Dir, cfg.Log, cfg.MaxKept = t.TempDir(), slog.New(slog.DiscardHandler), 2
 	now := time.Now()
@@ -389,6 +393,7 @@ func TestCodeOfFormerFunctionsGoes(t *testing.T) {
 }
 
 func TestConfigNamesEveryFault(t *testing.T) {
+	t.Parallel()
 	err := wasm.Config{}.Validate()
 	for _, want := range []string{"folder", "logger", "memory cap", "response limit", "compile workers", "stop grace"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
