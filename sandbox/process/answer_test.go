@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
+	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 )
 
 // do makes a call whose payload is steps; see testdata/steps.
@@ -30,6 +32,7 @@ func takesNoMore(t *testing.T, s sandbox.Sandbox) {
 // aws-lambda-go reports a panic as an error and then exits: the report is the answer, and the next call is another
 // sandbox's.
 func TestErrorBeforeTheEndIsTheAnswer(t *testing.T) {
+	t.Parallel()
 	s := start(t, built.guest, nil)
 	res, err := do(t, s, `"panic:index out of range"`)
 	if err != nil || !strings.Contains(string(res.FunctionError), "index out of range") {
@@ -40,8 +43,10 @@ func TestErrorBeforeTheEndIsTheAnswer(t *testing.T) {
 
 // The process may be gone before its answer is read.
 func TestAnswerBeforeTheEndCounts(t *testing.T) {
+	t.Parallel()
+	r, fn := newRuntime(t, nil), sandboxtest.Function(t, api.RuntimeProcess, built.steps)
 	for i := range 30 {
-		s := start(t, built.steps, nil)
+		s := started(t, r, fn, built.steps)
 		res, err := do(t, s, fmt.Sprintf("fire:%d exit:0", i))
 		if err != nil || string(res.Payload) != fmt.Sprint(i) {
 			t.Fatalf("call %d: %+v, %v", i, res, err)
@@ -52,6 +57,7 @@ func TestAnswerBeforeTheEndCounts(t *testing.T) {
 
 // Half an answer is none, and how the process ended says why.
 func TestAnswerThatIsCutOff(t *testing.T) {
+	t.Parallel()
 	for range 5 {
 		s := start(t, built.steps, nil)
 		res, err := do(t, s, "tear:1 exit:3")
@@ -63,6 +69,7 @@ func TestAnswerThatIsCutOff(t *testing.T) {
 }
 
 func TestErrorInAStreamedResult(t *testing.T) {
+	t.Parallel()
 	s := start(t, built.steps, nil)
 	for arg, want := range map[string]string{
 		`{"errorMessage":"disk"}`: `{"errorMessage":"disk"}`,
@@ -77,6 +84,7 @@ func TestErrorInAStreamedResult(t *testing.T) {
 
 // A function may go on working after its answer, which does not wait for that.
 func TestRestedAfterTheNextPoll(t *testing.T) {
+	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -115,6 +123,7 @@ func TestRestedAfterTheNextPoll(t *testing.T) {
 }
 
 func TestCallWithoutPayloadIsAnEmptyDocument(t *testing.T) {
+	t.Parallel()
 	s := start(t, built.steps, nil)
 	if res, err := do(t, s, ""); err != nil || string(res.Payload) != "{}" {
 		t.Errorf("%q, %v", res.Payload, err)

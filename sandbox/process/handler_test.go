@@ -65,6 +65,7 @@ def handler(event, context):
 `
 
 func TestPython(t *testing.T) {
+	t.Parallel()
 	fn, file := source(t, "python3", "src/app.handler", map[string]string{
 		"src/app.py": pythonApp, "lib/helper.py": "def twice(x):\n    return 2 * x\n",
 	})
@@ -134,6 +135,7 @@ exports.callback = (event, context, callback) => {
 `
 
 func TestNode(t *testing.T) {
+	t.Parallel()
 	of := map[string]string{
 		"index.js": nodeApp, "node_modules/helper/index.js": "exports.twice = (x) => 2 * x;",
 		"modern.mjs": "import helper from 'helper';\nexport const handler = (event) => Promise.resolve(helper.twice(2));",
@@ -188,6 +190,7 @@ func TestNode(t *testing.T) {
 
 // Handlers of Node.js are where require would find them, as on AWS.
 func TestNodeFindsHandlersInFolders(t *testing.T) {
+	t.Parallel()
 	of := map[string]string{
 		"app/index.js":                   "exports.handler = async () => 'folder';",
 		"new/index.mjs":                  "export const handler = async () => 'module';",
@@ -207,6 +210,7 @@ func TestNodeFindsHandlersInFolders(t *testing.T) {
 
 // A handler that cannot be loaded says why.
 func TestHandlersThatAreMissing(t *testing.T) {
+	t.Parallel()
 	python := map[string]string{
 		"app.py": "import nosuch", "bad.py": "def f(:", "ok.py": "x = 1", "raises.py": "1 / 0",
 		// A native library for another Python, as three packages load theirs.
@@ -250,6 +254,7 @@ func TestHandlersThatAreMissing(t *testing.T) {
 }
 
 func TestLayers(t *testing.T) {
+	t.Parallel()
 	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": `
 import os, subprocess
 import common, late
@@ -276,6 +281,7 @@ def handler(event, context):
 
 // AWS' clients read client contexts as UTF-8.
 func TestClientContextsAreUTF8(t *testing.T) {
+	t.Parallel()
 	for interpreter, of := range map[string]map[string]string{
 		"python3": {"app.py": "def handler(event, context):\n    return context.client_context.custom['city']\n"},
 		"nodejs":  {"app.js": "exports.handler = async (event, context) => context.clientContext.custom.city;"},
@@ -294,6 +300,7 @@ func TestClientContextsAreUTF8(t *testing.T) {
 // These runtimes ask for their next call with their answer. If the node refuses that answer and ends the connection,
 // the next call must not go there.
 func TestCallAfterAnAnswerThatIsTooLarge(t *testing.T) {
+	t.Parallel()
 	for interpreter, of := range map[string]map[string]string{
 		"python3": {"app.py": "def handler(n, context):\n    if n: raise ValueError('x' * n)\n    return 'ok'\n"},
 		"nodejs":  {"app.js": "exports.handler = async (n) => { if (n) throw new Error('x'.repeat(n)); return 'ok'; };"},

@@ -9,6 +9,7 @@ import (
 )
 
 func TestTraceIsXRays(t *testing.T) {
+	t.Parallel()
 	const trace, root = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-", "Root=1-4bf92f35-77b34da6a3ce929d0e0e4736"
 	for trace, want := range map[string]string{
 		trace + "01":                  root + ";Parent=00f067aa0ba902b7;Sampled=1",
@@ -32,6 +33,7 @@ func TestTraceIsXRays(t *testing.T) {
 }
 
 func TestFunctionARN(t *testing.T) {
+	t.Parallel()
 	const aws = "arn:aws:lambda:eu-west-1:123456789012:function:f:prod"
 	made := sandbox.ARN("acme", "f")
 	for given, want := range map[string]string{aws: aws, "": made, "arn:rubato:function:acme:f": made} {
@@ -46,6 +48,7 @@ func TestFunctionARN(t *testing.T) {
 }
 
 func TestCallersContextIsKept(t *testing.T) {
+	t.Parallel()
 	call := &sandbox.Call{ID: "1", Context: `{"client":{"n":12345678901234567890},"custom":{"k":"v","rubato_inputs":"x"}}`}
 	inv, err := newInvocation(call, &api.Function{Tenant: "acme", Name: "f"}, "/in")
 	if err != nil {

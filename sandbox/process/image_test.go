@@ -87,7 +87,7 @@ func container(t *testing.T, script string, layers ...[]layerFile) (*api.Functio
 	}
 	for _, files := range layers {
 		var b bytes.Buffer
-		z := gzip.NewWriter(&b)
+		z, _ := gzip.NewWriterLevel(&b, gzip.NoCompression) // the level is valid
 		w := tar.NewWriter(z)
 		for _, f := range files {
 			h := &tar.Header{
@@ -125,6 +125,7 @@ func container(t *testing.T, script string, layers ...[]layerFile) (*api.Functio
 }
 
 func TestIsolatedFunctionsCanBeImages(t *testing.T) {
+	t.Parallel()
 	needs(t, api.RunsImage)
 	r := newRuntime(t, nil)
 	outside := filepath.Join(t.TempDir(), "outside")
@@ -152,6 +153,7 @@ func TestIsolatedFunctionsCanBeImages(t *testing.T) {
 }
 
 func TestImagesThatLeadOut(t *testing.T) {
+	t.Parallel()
 	r := isolated(t)
 	for _, files := range [][]layerFile{
 		{{"../../evil", "x", 0o644}}, {{"a", "/tmp", 0}, {"a/evil", "x", 0o644}}, {{"a", "..", 0}, {"a/evil", "x", 0o644}},

@@ -77,6 +77,7 @@ func output(t *testing.T, r *process.Runtime, fn *api.Function, file string) str
 }
 
 func TestIsolatedFunctionsSeeOnlyTheirOwnFiles(t *testing.T) {
+	t.Parallel()
 	r := isolated(t)
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("key"), 0o644); err != nil {
@@ -105,6 +106,7 @@ func TestIsolatedFunctionsSeeOnlyTheirOwnFiles(t *testing.T) {
 }
 
 func TestIsolatedFunctionsHaveNoPowerOverOthers(t *testing.T) {
+	t.Parallel()
 	r := isolated(t)
 	out := prints(t, r, `grep -E "^(Cap|NoNewPrivs|Uid|Seccomp:)" /proc/self/status; kill -0 `+strconv.Itoa(os.Getpid())+`
 		mount -t tmpfs x /tmp && echo mounted; unshare -U true && echo namespace
@@ -128,6 +130,7 @@ func TestIsolatedFunctionsHaveNoPowerOverOthers(t *testing.T) {
 
 // Where a node cannot make namespaces, functions see what is there, but may not use it.
 func TestFunctionsWithoutNamespacesAreHeldToTheirFiles(t *testing.T) {
+	t.Parallel()
 	r := newRuntime(t, nil)
 	landlockOnly(t, r)
 	shared := filepath.Join(t.TempDir(), "shared") // below /tmp, which all may use
@@ -149,7 +152,8 @@ func TestFunctionsWithoutNamespacesAreHeldToTheirFiles(t *testing.T) {
 	}
 }
 
-// What does not end by itself has an end, and other functions go on.
+// What does not end by itself has an end, and other functions go on. It is not parallel: its thousand processes
+// slow down every runtime that reads /proc.
 func TestIsolatedFunctionsCannotForkWithoutEnd(t *testing.T) {
 	r := isolated(t)
 	// The loop's own end protects the machine if nothing else does.
@@ -163,6 +167,7 @@ func TestIsolatedFunctionsCannotForkWithoutEnd(t *testing.T) {
 }
 
 func TestFunctionsCannotFillTheDisk(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
 		t.Skip("cannot make a small disk: ", err)
@@ -201,7 +206,8 @@ func running(t *testing.T, arg string) bool {
 }
 
 func TestIsolatedFunctionsLeaveNothingRunning(t *testing.T) {
-	const arg = "98765.4321"
+	t.Parallel()
+	arg := fmt.Sprint("98765.", os.Getpid()) // TestIsolationByAnOrdinaryUser runs this test at the same time
 	out := prints(t, isolated(t), "setsid sleep "+arg+" & while ! grep -q sleep /proc/$!/cmdline; do :; done; echo ready")
 	if out != "ready\n" || running(t, arg) {
 		t.Errorf("its child goes on: %s", out)
@@ -210,12 +216,13 @@ func TestIsolatedFunctionsLeaveNothingRunning(t *testing.T) {
 
 // TestIsolatedFunctionsEndWithTheirNode kills a node, which is this test once more.
 func TestIsolatedFunctionsEndWithTheirNode(t *testing.T) {
-	const arg = "98765.4322"
+	t.Parallel()
 	r := isolated(t)
 	if os.Getenv(unbuilt) == t.Name() {
-		prints(t, r, "sleep "+arg)
+		prints(t, r, fmt.Sprint("sleep 98766.", os.Getppid()))
 		return
 	}
+	arg := fmt.Sprint("98766.", os.Getpid())
 	node := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$")
 	node.Env = append(os.Environ(), unbuilt+"="+t.Name())
 	if err := node.Start(); err != nil {
@@ -232,7 +239,7 @@ func TestIsolatedFunctionsEndWithTheirNode(t *testing.T) {
 // A node can run as root, or as an ordinary user. These tests run as root in most places.
 func TestIsolationByAnOrdinaryUser(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("the other tests do it")
+		t.Skip("only root can have other users")
 	}
 	const user = 65534
 	dir, err := os.MkdirTemp("", "ordinary")
@@ -252,18 +259,22 @@ func TestIsolationByAnOrdinaryUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Parallel() // only now: a fork during the write would keep the program open, and exec would fail with ETXTBSY
 	tests := exec.CommandContext(t.Context(), program, "-test.v", "-test.run", "^TestIsolatedFunctions")
-	tests.Dir, tests.Env = dir, []string{"PATH=/usr/bin:/bin", "HOME=" + dir, "TMPDIR=" + dir, unbuilt + "=1"}
+	tests.Dir, tests.Env = dir, []string{
+		"PATH=/usr/bin:/bin", "HOME=" + dir, "TMPDIR=" + dir, unbuilt + "=1", "GORACE=" + os.Getenv("GORACE"),
+	}
 	tests.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
 	out, err := tests.CombinedOutput()
-	if err != nil {
-		t.Errorf("%v: %s", err, out)
+	if skipped := strings.Contains(string(out), "--- SKIP"); err != nil || skipped && os.Getenv("CI") == "true" {
+		t.Fatalf("failed or skipped: %v: %s", err, out) // CI does not see the skips of another process
 	}
 	t.Logf("%s", out)
 }
 
 // SIGTERM alone does not end the first process of a namespace, and an interpreter is that.
 func TestInterpretersStopAtOnce(t *testing.T) {
+	t.Parallel()
 	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": "def handler(event, context): pass\n"})
 	const grace = time.Minute
 	s, err := newRuntime(t, func(c *process.Config) { c.StopGrace = grace }).Start(t.Context(), fn, file, nil)
@@ -278,6 +289,7 @@ func TestInterpretersStopAtOnce(t *testing.T) {
 
 // Functions cannot write beside their code, and large packages take seconds to compile.
 func TestWhatPythonCompilesServesTheNextSandbox(t *testing.T) {
+	t.Parallel()
 	fn, file := source(t, "python3", "app.handler", map[string]string{
 		"app.py":      "import lib.part\ndef handler(event, context): return lib.part.__loader__.__class__.__name__\n",
 		"lib/part.py": "",
@@ -315,6 +327,7 @@ func exists(file string) bool {
 
 // The second function on a node starts in an interpreter that waits for it.
 func TestInterpretersWaitForFunctions(t *testing.T) {
+	t.Parallel()
 	r := isolated(t)
 	r.Await("python3")
 	r.AwaitSpare()

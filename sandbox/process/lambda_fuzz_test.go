@@ -21,11 +21,11 @@ func FuzzRuntimeAPI(f *testing.F) {
 	f.Add("GET", "/2018-06-01/nothing", "", []byte(nil))
 	f.Fuzz(func(t *testing.T, method, path, kind string, body []byte) {
 		if strings.HasSuffix(path, "/next") {
-			t.Skip("a long poll")
+			return // a long poll
 		}
 		r, err := http.NewRequest(method, "http://x"+path, strings.NewReader(string(body)))
 		if err != nil {
-			t.Skip("no client can send it")
+			return // no client can send it
 		}
 		r.Header.Set("Lambda-Runtime-Function-Error-Type", kind)
 		inv := &invocation{id: "i1", answers: make(chan answer, 1)}

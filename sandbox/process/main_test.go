@@ -24,6 +24,10 @@ const (
 const unbuilt = "RUBATO_TEST_UNBUILT"
 
 func TestMain(m *testing.M) {
+	// Sandboxes and some tests run this binary again. With the race detector, each copy would sleep for 1 s at its exit.
+	if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
+		panic(err)
+	}
 	dir, err := os.MkdirTemp("", "process-test")
 	if err != nil {
 		panic(err)
@@ -45,13 +49,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-func build(dir string) (err error) {
-	if built.guest, err = sandboxtest.Build(dir, sandboxtest.Guest, sandboxtest.Process); err != nil {
-		return err
+func build(dir string) error {
+	files, err := sandboxtest.BuildAll(dir, sandboxtest.Process, sandboxtest.Guest, steps, examples+"wordcount")
+	if err == nil {
+		built.guest, built.steps, built.wordcount = files[0], files[1], files[2]
 	}
-	if built.steps, err = sandboxtest.Build(dir, steps, sandboxtest.Process); err != nil {
-		return err
-	}
-	built.wordcount, err = sandboxtest.Build(dir, examples+"wordcount", sandboxtest.Process)
 	return err
 }

@@ -36,6 +36,7 @@ func held(t *testing.T, watch bool, start string) (sandbox.Sandbox, error) {
 
 // Both ways to hold a function to its memory: control groups, where the machine has them, and the node's own eyes.
 func TestMemoryIsALimit(t *testing.T) {
+	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "never") // functions wait here for their end
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
@@ -77,6 +78,7 @@ func TestMemoryIsALimit(t *testing.T) {
 
 // Files that a function reads and writes are not its memory, although the kernel keeps them there.
 func TestFilesAreNotMemory(t *testing.T) {
+	t.Parallel()
 	s, err := held(t, false, "")
 	if err != nil {
 		t.Fatal(err)
@@ -88,6 +90,7 @@ func TestFilesAreNotMemory(t *testing.T) {
 
 // Functions that were deployed when memory was no limit keep running, and are reported.
 func TestOldFunctionsAreReported(t *testing.T) {
+	t.Parallel()
 	for _, watch := range []bool{false, true} {
 		log := &lines{found: make(chan string, 1), want: "uses more memory than it declares"}
 		r := newRuntime(t, func(c *process.Config) { c.Watch, c.Log = watch, slog.New(slog.NewTextHandler(log, nil)) })

@@ -69,6 +69,7 @@ func server(t *testing.T, name, host string) int {
 }
 
 func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	needs(t, api.NetworkOutbound)
 	host := address(t)
 	open, local, closed := server(t, "open", host), server(t, "local", "127.0.0.1"), server(t, "closed", host)

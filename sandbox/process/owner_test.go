@@ -14,6 +14,7 @@ import (
 
 // Another function, or another user of the machine, could take a function's calls otherwise.
 func TestOnlyItsUserReachesARuntimeAPI(t *testing.T) {
+	t.Parallel()
 	const address = "RUBATO_TEST_ADDRESS"
 	dial := func(to string) error {
 		c, err := net.Dial("tcp", to)
@@ -53,7 +54,7 @@ func TestOnlyItsUserReachesARuntimeAPI(t *testing.T) {
 	}
 	for _, as := range []uint32{user, other} {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run", "^"+t.Name()+"$")
-		cmd.Env = []string{address + "=" + l.addr(), "RUBATO_TEST_UNBUILT=1"}
+		cmd.Env = []string{address + "=" + l.addr(), "RUBATO_TEST_UNBUILT=1", "GORACE=" + os.Getenv("GORACE")}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: as, Gid: as}}
 		if out, err := cmd.CombinedOutput(); (err == nil) != (as == user) {
 			t.Errorf("user %d: %v, %s", as, err, out)

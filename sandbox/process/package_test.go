@@ -33,6 +33,9 @@ func zipped(t testing.TB, dir string, entries ...entry) (digest string) {
 	z := zip.NewWriter(&b)
 	for _, e := range entries {
 		h := &zip.FileHeader{Name: e.name, Method: zip.Deflate}
+		if len(e.body) > 1<<20 { // compressing a binary takes seconds with the race detector
+			h.Method = zip.Store
+		}
 		if e.mode != 0 {
 			h.SetMode(e.mode)
 		}
@@ -102,6 +105,7 @@ func started(t testing.TB, r *process.Runtime, fn *api.Function, file string) sa
 }
 
 func TestPackageWithBootstrap(t *testing.T) {
+	t.Parallel()
 	guest, err := os.ReadFile(built.guest)
 	if err != nil {
 		t.Fatal(err)
@@ -124,6 +128,7 @@ func TestPackageWithBootstrap(t *testing.T) {
 
 // "pnpm deploy" makes links that lead out of the package, and that nobody needs.
 func TestSpareLinksAreLeftOut(t *testing.T) {
+	t.Parallel()
 	const spare = "node_modules/.pnpm/node_modules/"
 	fn, file := packed(t, entry{"bootstrap", "#!/bin/sh\n", 0o755}, entry{"d/x", "x", 0o644},
 		entry{spare + "me", "../../../..", fs.ModeSymlink}, entry{spare + "@my/lib", "/etc", fs.ModeSymlink},
@@ -143,6 +148,7 @@ func TestSpareLinksAreLeftOut(t *testing.T) {
 
 // What nobody needs any more is removed.
 func TestUnpackedFilesGo(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	r := newRuntime(t, func(c *process.Config) { c.Dir = dir })
 	fn, file := packed(t, entry{"bootstrap", "#!/bin/sh\n", 0o755}, entry{"lib/x", "x", 0o644})
@@ -174,6 +180,7 @@ func TestUnpackedFilesGo(t *testing.T) {
 }
 
 func TestBadPackages(t *testing.T) {
+	t.Parallel()
 	r := newRuntime(t, nil)
 	for name, c := range map[string]struct {
 		entries []entry

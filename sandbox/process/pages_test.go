@@ -14,6 +14,7 @@ import (
 
 // A page must neither take a call away nor answer it. Runtimes can do both, whatever they send besides.
 func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
+	t.Parallel()
 	l, err := newLambda(&api.Function{Name: "f", Version: 1}, 64, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/examples/inputs"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
@@ -50,13 +49,14 @@ func newRuntime(t testing.TB, change func(*process.Config)) *process.Runtime {
 func TestConformance(t *testing.T) { conform(t, false, "") }
 
 func TestConformanceWhenIsolated(t *testing.T) {
-	racetest.SkipCovered(t, "TestConformance")
-	isolated(t)
+	t.Parallel()
+	needs(t, api.IsolationNamespaces)
 	t.Run("with a network", func(t *testing.T) { conform(t, true, "") })
 	t.Run("without", func(t *testing.T) { conform(t, true, api.NetworkNone) })
 }
 
 func conform(t *testing.T, isolated bool, network string) {
+	t.Parallel()
 	sandboxtest.Run(t, func(t *testing.T) sandboxtest.Env {
 		fn := sandboxtest.Function(t, api.RuntimeProcess, built.guest)
 		fn.Isolated, fn.Network = isolated, network
@@ -71,10 +71,15 @@ func script(t *testing.T, body string, change func(*process.Config)) (*process.R
 	if err := os.WriteFile(file, []byte("#!/bin/sh\n"+body+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return newRuntime(t, change), sandboxtest.Function(t, api.RuntimeProcess, file), file
+	r, fn := newRuntime(t, change), sandboxtest.Function(t, api.RuntimeProcess, file)
+	if err := r.Prepare(t.Context(), fn, file); err != nil { // so that a short deadline cannot expire before the start
+		t.Fatal(err)
+	}
+	return r, fn, file
 }
 
 func TestStartThatDiesNamesTheReason(t *testing.T) {
+	t.Parallel()
 	r, fn, file := script(t, "echo no such library >&2; exit 7", nil)
 	_, err := r.Start(t.Context(), fn, file, nil)
 	if !errors.Is(err, sandbox.ErrCrashed) || !strings.Contains(err.Error(), "exit status 7") ||
@@ -84,6 +89,7 @@ func TestStartThatDiesNamesTheReason(t *testing.T) {
 }
 
 func TestStartThatReportsAnErrorNamesIt(t *testing.T) {
+	t.Parallel()
 	r := newRuntime(t, nil)
 	fn := sandboxtest.Function(t, api.RuntimeProcess, built.guest)
 	fn.Env = map[string]string{"GUEST_INIT": "fail"}
@@ -94,6 +100,7 @@ func TestStartThatReportsAnErrorNamesIt(t *testing.T) {
 }
 
 func TestStartThatHangsIsBounded(t *testing.T) {
+	t.Parallel()
 	r, fn, file := script(t, "sleep 1000", nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
@@ -103,7 +110,8 @@ func TestStartThatHangsIsBounded(t *testing.T) {
 }
 
 // TestChildrenDieWithTheSandbox: what a function leaves running would go on at the cost of the next. Nor does it
-// stay in the table of processes, where orphans come to this program, as they do in a container.
+// stay in the table of processes, where orphans come to this program, as they do in a container. That is a
+// setting of the whole process, so this test is not parallel.
 func TestChildrenDieWithTheSandbox(t *testing.T) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		t.Fatal(err)
@@ -138,6 +146,7 @@ func eventually(t *testing.T, so func() bool) {
 
 // A process that died while it was idle has not seen the next call: another sandbox can take it.
 func TestDeadSandboxTakesNoCall(t *testing.T) {
+	t.Parallel()
 	s := start(t, built.guest, map[string]string{"MARK": t.Name()})
 	files, err := filepath.Glob("/proc/[0-9]*/environ")
 	if err != nil {
@@ -166,6 +175,7 @@ func TestDeadSandboxTakesNoCall(t *testing.T) {
 
 // What a killed node's functions have left running ends when the next node begins, also if they gave it another HOME.
 func TestLeftoversEnd(t *testing.T) {
+	t.Parallel()
 	cfg := process.DefaultConfig()
 	cfg.Dir, cfg.Log = t.TempDir(), slog.New(slog.DiscardHandler)
 	r := newRuntime(t, func(c *process.Config) { c.Dir = cfg.Dir })
@@ -208,6 +218,7 @@ func TestEnvironmentIsTheFunctionsOwn(t *testing.T) {
 
 // Clients of AWS fail without a region. One variable gives it to those that read the other, too.
 func TestEveryFunctionHasARegion(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		env                 map[string]string
 		region, otherRegion string
@@ -228,6 +239,7 @@ func TestEveryFunctionHasARegion(t *testing.T) {
 
 // What a function can set in vain is refused when it is deployed, and nothing else is.
 func TestReservedEnvironmentIsRefused(t *testing.T) {
+	t.Parallel()
 	names := []string{
 		"PATH", "LANG", "PYTHONUNBUFFERED", "LD_LIBRARY_PATH", "HOME", "TMPDIR", "LAMBDA_TASK_ROOT", "_HANDLER",
 		"AWS_LAMBDA_RUNTIME_API", "AWS_LAMBDA_FUNCTION_NAME", "AWS_LAMBDA_FUNCTION_VERSION",
@@ -282,6 +294,7 @@ func textFile(t testing.TB, size int) string {
 
 // TestLambdaProgramRunsUnmodified runs an example that knows nothing of Rubato but two names in its client context.
 func TestLambdaProgramRunsUnmodified(t *testing.T) {
+	t.Parallel()
 	file := textFile(t, 100_000)
 	b, err := os.ReadFile(file)
 	if err != nil {

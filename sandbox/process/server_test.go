@@ -56,6 +56,7 @@ func request(method, path, more string) string {
 }
 
 func TestWebServersGetCallsAsRequests(t *testing.T) {
+	t.Parallel()
 	s := webServer(t)
 	for _, c := range []struct{ payload, want string }{
 		{request("PATCH", "/a%2Fb/c", `,"rawQueryString":"x=1&x=%202","headers":{"x-colour":"blue","content-type":"a/b"},
@@ -87,6 +88,7 @@ func TestWebServersGetCallsAsRequests(t *testing.T) {
 }
 
 func TestWebServersTakeSeveralCallsAtOnce(t *testing.T) {
+	t.Parallel()
 	s := webServer(t)
 	var calls sync.WaitGroup
 	for range 2 { // each waits for the other
@@ -101,6 +103,7 @@ func TestWebServersTakeSeveralCallsAtOnce(t *testing.T) {
 
 // Programs with aws-lambda-go ask for several calls, if the environment tells them to.
 func TestProgramsTakeSeveralCallsAtOnce(t *testing.T) {
+	t.Parallel()
 	fn := sandboxtest.Function(t, api.RuntimeProcess, built.guest)
 	fn.Concurrency = 2
 	s := started(t, newRuntime(t, nil), fn, built.guest)
@@ -127,6 +130,7 @@ func TestProgramsTakeSeveralCallsAtOnce(t *testing.T) {
 }
 
 func TestWebServersThatEnd(t *testing.T) {
+	t.Parallel()
 	s := webServer(t)
 	if _, err := do(t, s, request("GET", "/end", "")); err == nil || sandbox.IsUnharmed(err) ||
 		!strings.Contains(err.Error(), "exit status 3") {
@@ -135,13 +139,21 @@ func TestWebServersThatEnd(t *testing.T) {
 }
 
 func TestWebServersThatDoNotListen(t *testing.T) {
+	t.Parallel()
 	r := isolated(t)
-	for _, c := range []struct{ command, want string }{
-		{"echo no module; exit 1", "exit status 1"}, {"exec sleep 100", "does not listen on port 8080"},
+	for _, c := range []struct {
+		command, want string
+		timeout       time.Duration
+	}{
+		{"echo no module; exit 1", "exit status 1", time.Minute},
+		{"exec sleep 100", "does not listen on port 8080", 100 * time.Millisecond},
 	} {
 		fn, file := source(t, "python3", "server.none", map[string]string{"a.txt": ""})
 		fn.Isolated, fn.Web = true, &api.Web{Command: c.command}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		if err := r.Prepare(t.Context(), fn, file); err != nil { // not within the timeout
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 		_, err := r.Start(ctx, fn, file, nil)
 		cancel()
 		if err == nil || !strings.Contains(err.Error(), c.want) {

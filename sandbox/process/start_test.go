@@ -20,6 +20,7 @@ import (
 
 // What cannot be run is the function's fault, and its author can tell why.
 func TestUnfitFiles(t *testing.T) {
+	t.Parallel()
 	guest, err := os.ReadFile(built.guest)
 	if err != nil {
 		t.Fatal(err)
@@ -64,6 +65,7 @@ func TestUnfitFiles(t *testing.T) {
 
 // Programs that were not written as functions run, and never ask for work.
 func TestProgramThatNeverPolls(t *testing.T) {
+	t.Parallel()
 	r, fn, file := script(t, "echo hello", nil)
 	_, err := r.Start(t.Context(), fn, file, nil)
 	if !errors.Is(err, sandbox.ErrCrashed) || !strings.Contains(err.Error(), "AWS_LAMBDA_RUNTIME_API") {
@@ -100,6 +102,9 @@ func (h heard) until(t *testing.T, end string) string {
 	return all
 }
 
+// longGrace gives a function time to handle SIGTERM, even on a busy machine.
+func longGrace(c *process.Config) { c.StopGrace = time.Minute }
+
 // withSteps is a start of the function that does what it is told, with steps before its first poll.
 func withSteps(
 	t *testing.T, h heard, steps string, change func(*process.Config),
@@ -111,8 +116,9 @@ func withSteps(
 }
 
 func TestOutputOutsideOfCallsIsHeard(t *testing.T) {
+	t.Parallel()
 	h := listen()
-	s, err := withSteps(t, h, "term:bye print:loading print:loaded", nil)(t.Context())
+	s, err := withSteps(t, h, "term:bye print:loading print:loaded", longGrace)(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,6 +146,7 @@ func TestOutputOutsideOfCallsIsHeard(t *testing.T) {
 }
 
 func TestOutputOfFailedStartsIsHeard(t *testing.T) {
+	t.Parallel()
 	h := listen()
 	if _, err := withSteps(t, h, "print:cause exit:1", nil)(t.Context()); !errors.Is(err, sandbox.ErrCrashed) {
 		t.Errorf("start: %v", err)
@@ -151,7 +158,7 @@ func TestOutputOfFailedStartsIsHeard(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	begin, done := withSteps(t, h, "term:bye print:waits read:"+pipe, nil), make(chan error, 1)
+	begin, done := withSteps(t, h, "term:bye print:waits read:"+pipe, longGrace), make(chan error, 1)
 	go func() {
 		_, err := begin(ctx)
 		done <- err
@@ -166,6 +173,7 @@ func TestOutputOfFailedStartsIsHeard(t *testing.T) {
 
 // Who does not listen to SIGTERM is killed.
 func TestGraceIsBounded(t *testing.T) {
+	t.Parallel()
 	s, err := withSteps(t, listen(), "deaf", func(c *process.Config) { c.StopGrace = 10 * time.Millisecond })(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -184,11 +192,12 @@ func TestGraceIsBounded(t *testing.T) {
 
 // A shell ends at once when it is told to; the program that it runs has a grace, too.
 func TestChildrenHaveTheirGrace(t *testing.T) {
+	t.Parallel()
 	h := listen()
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	const child = `trap "echo bye; exit" TERM; echo up; while :; do sleep .01; done`
-	r, fn, file := script(t, "/bin/sh -c '"+child+"'; exit 0", nil)
+	r, fn, file := script(t, "/bin/sh -c '"+child+"'; exit 0", longGrace)
 	done := make(chan error, 1)
 	go func() {
 		_, err := r.Start(ctx, fn, file, h.out)
@@ -204,10 +213,11 @@ func TestChildrenHaveTheirGrace(t *testing.T) {
 
 // Libraries register an extension to be told of the end.
 func TestExtensionThatWantsToKnowOfTheEnd(t *testing.T) {
+	t.Parallel()
 	h := listen()
 	fn := sandboxtest.Function(t, api.RuntimeProcess, built.guest)
 	fn.Env = map[string]string{"GUEST_GOODBYE": "bye"}
-	s, err := newRuntime(t, nil).Start(t.Context(), fn, built.guest, h.out)
+	s, err := newRuntime(t, longGrace).Start(t.Context(), fn, built.guest, h.out)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,10 @@ package process_test
 import (
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,10 +15,10 @@ import (
 )
 
 // begin runs a call whose caller takes its answer in pieces.
-func begin(t *testing.T, s sandbox.Sandbox, payload string) *sandbox.Result {
+func begin(t *testing.T, s sandbox.Sandbox, payload string, inputs ...sandbox.Input) *sandbox.Result {
 	t.Helper()
 	res, err := s.Invoke(t.Context(), &sandbox.Call{
-		ID: "1", Payload: []byte(payload), Deadline: time.Now().Add(time.Minute), Streams: true,
+		ID: "1", Payload: []byte(payload), Deadline: time.Now().Add(time.Minute), Streams: true, Inputs: inputs,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -39,6 +42,7 @@ func rest(t *testing.T, s sandbox.Stream, done func(text string) bool) (text str
 func never(string) bool { return false }
 
 func TestAnswersOfServersAndHandlersStream(t *testing.T) {
+	t.Parallel()
 	r := isolated(t)
 	for _, c := range []struct{ name, interpreter, file, code string }{
 		{"a module with a fetch handler", "nodejs", "worker.js", `
@@ -98,23 +102,38 @@ def app(environ, start_response):
 }
 
 func TestLambdaHandlersStream(t *testing.T) {
+	t.Parallel()
 	r := newRuntime(t, nil)
 	fn, file := source(t, "nodejs", "app.handler", map[string]string{"app.js": `
 		exports.handler = awslambda.streamifyResponse(async (event, stream, context) => {
 			if (event.fail === "early") throw new RangeError("no");
 			const answer = awslambda.HttpResponseStream.from(stream, { statusCode: 201 });
 			answer.write("first");
-			await new Promise((resolve) => setTimeout(resolve, 100)); // longer than an answer is waited for
+			if (event.wait) await require("fs").promises.readFile(process.env.RUBATO_INPUTS + "/gate");
+			else await new Promise((resolve) => setTimeout(resolve, 100)); // longer than an answer is waited for
 			if (event.fail) throw new RangeError("late");
 			answer.end("second");
 		});`})
 	s := started(t, r, fn, file)
 	const head = `{"statusCode":201}` + api.StreamSeparator
-	for range 2 {
-		res := begin(t, s, "{}")
+	gate := filepath.Join(t.TempDir(), "gate")
+	if err := errors.Join(syscall.Mkfifo(gate, 0o644), os.Chmod(gate, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	// streamed returns the beginning of a response, and only then lets the handler continue.
+	streamed := func(payload string) *sandbox.Result {
+		t.Helper()
+		res := begin(t, s, payload, sandbox.Input{Name: "gate", Path: gate})
 		if !strings.HasPrefix(string(res.Payload), head) || res.Rest == nil {
 			t.Fatalf("%q, %v", res.Payload, res.Rest)
 		}
+		if err := os.WriteFile(gate, nil, 0); err != nil {
+			t.Fatal(err)
+		}
+		return res
+	}
+	for range 2 {
+		res := streamed(`{"wait":true}`)
 		if more, err := rest(t, res.Rest, never); !errors.Is(err, io.EOF) || string(res.Payload)+more != head+"firstsecond" {
 			t.Errorf("%q and %q, %v", res.Payload, more, err)
 		}
@@ -125,7 +144,7 @@ func TestLambdaHandlersStream(t *testing.T) {
 	if res, err := do(t, s, "{}"); err != nil || string(res.Payload) != head+"firstsecond" {
 		t.Errorf("a caller who wants it at once: %q, %v", res.Payload, err)
 	}
-	res := begin(t, s, `{"fail":"late"}`)
+	res := streamed(`{"wait":true,"fail":"late"}`)
 	if _, err := rest(t, res.Rest, never); err == nil || !strings.Contains(err.Error(), "RangeError: late") {
 		t.Errorf("an error in the middle: %v", err)
 	}

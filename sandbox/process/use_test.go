@@ -28,6 +28,7 @@ func after(t *testing.T, s sandbox.Sandbox, steps string) sandbox.Use {
 
 // With control groups and without: files are no memory, and what has ended counts.
 func TestUse(t *testing.T) {
+	t.Parallel()
 	for _, how := range []struct {
 		name  string
 		watch bool
@@ -58,6 +59,7 @@ func TestUse(t *testing.T) {
 
 // The kernel ends processes with a high oom_score_adj first.
 func TestIdleOnesEndFirst(t *testing.T) {
+	t.Parallel()
 	const file = "/proc/self/oom_score_adj"
 	usual, err := os.ReadFile(file)
 	if err != nil {
