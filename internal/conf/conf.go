@@ -11,6 +11,7 @@ package conf
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math"
 	"os"
@@ -20,11 +21,9 @@ import (
 	"time"
 
 	"github.com/go-viper/mapstructure/v2"
-	"github.com/knadh/koanf/parsers/yaml"
 	"github.com/knadh/koanf/providers/confmap"
 	"github.com/knadh/koanf/providers/env/v2"
 	"github.com/knadh/koanf/providers/posflag"
-	"github.com/knadh/koanf/providers/rawbytes"
 	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
 )
@@ -125,37 +124,75 @@ func loadValues(ko *koanf.Koanf, values map[string]any, leaves []leaf) error {
 }
 
 func loadFile(ko *koanf.Koanf, file string, leaves []leaf) error {
-	if st, err := os.Stat(file); err == nil && st.Size() > MaxFileBytes {
-		return fmt.Errorf("conf file %s: %d bytes, at most %d", file, st.Size(), MaxFileBytes)
-	}
-	text, err := os.ReadFile(file)
+	text, err := readFile(file)
 	if err != nil {
 		return fmt.Errorf("conf file: %w", err)
 	}
-	in := koanf.New(".")
-	if err := in.Load(rawbytes.Provider(text), yaml.Parser()); err != nil {
+	top, err := parseYAML(text)
+	if err != nil {
 		return fmt.Errorf("conf file %s: %w", file, err)
 	}
-	var errs []error
-	for _, key := range in.Keys() { // sorted
-		switch kind := classify(key, leaves); {
-		case kind == keyUnknown:
-			errs = append(errs, unknown(fmt.Sprintf("key %q", key), key, paths(leaves)))
-		case in.Get(key) == nil && kind == keySection:
-			in.Delete(key) // for example "nats:" with nothing below it
-		case in.Get(key) == nil:
-			errs = append(errs, fmt.Errorf("key %q has no value", key))
-		case kind == keySection && !emptyMap(in.Get(key)):
-			errs = append(errs, fmt.Errorf("key %q is a section and cannot have a value", key))
-		}
+	check := keyCheck{leaves: leaves}
+	check.section("", top)
+	if check.unlisted > 0 {
+		check.errs = append(check.errs, fmt.Errorf("and %d more", check.unlisted))
 	}
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("conf file %s: %w", file, err)
+	if err = errors.Join(check.errs...); err == nil {
+		err = ko.Load(confmap.Provider(top, ""), nil)
 	}
-	if err := ko.Merge(in); err != nil {
+	if err != nil {
 		return fmt.Errorf("conf file %s: %w", file, err)
 	}
 	return nil
+}
+
+// readFile applies MaxFileBytes, also to pipes and devices.
+func readFile(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	text, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
+	if len(text) > MaxFileBytes {
+		return nil, fmt.Errorf("%s has more than %d bytes", name, MaxFileBytes)
+	}
+	return text, err
+}
+
+// maxKeyErrors limits the invalid keys that an error lists. Further ones are only counted: each suggestion compares the
+// key with all settings.
+const maxKeyErrors = 20
+
+// keyCheck collects the invalid keys of a file.
+type keyCheck struct {
+	leaves   []leaf
+	errs     []error
+	unlisted int
+}
+
+// section checks all keys below prefix, and removes sections without a value, like "nats:" with nothing below it.
+func (c *keyCheck) section(prefix string, entries map[string]any) {
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		key, value := prefix+name, entries[name]
+		if below, ok := value.(map[string]any); ok && len(below) > 0 {
+			c.section(key+".", below)
+			continue
+		}
+		switch kind := classify(key, c.leaves); {
+		case kind == keySection && value == nil:
+			delete(entries, name)
+		case kind == keySection && emptyMap(value), kind == keyLeaf && value != nil:
+		case len(c.errs) == maxKeyErrors:
+			c.unlisted++
+		case kind == keyUnknown:
+			c.errs = append(c.errs, unknown(fmt.Sprintf("key %q", key), key, paths(c.leaves)))
+		case kind == keyLeaf:
+			c.errs = append(c.errs, fmt.Errorf("key %q has no value", key))
+		default:
+			c.errs = append(c.errs, fmt.Errorf("key %q is a section and cannot have a value", key))
+		}
+	}
 }
 
 func emptyMap(v any) bool {
@@ -173,11 +210,14 @@ const (
 
 // classify says whether a key of the file is a setting or a section. Keys below a map belong to the map.
 func classify(key string, leaves []leaf) keyKind {
+	below := func(path, section string) bool {
+		return len(path) > len(section) && path[len(section)] == '.' && strings.HasPrefix(path, section)
+	}
 	for _, l := range leaves {
 		switch {
-		case l.path == key, l.value.Kind() == reflect.Map && strings.HasPrefix(key, l.path+"."):
+		case l.path == key, l.value.Kind() == reflect.Map && below(key, l.path):
 			return keyLeaf
-		case strings.HasPrefix(l.path, key+"."):
+		case below(l.path, key):
 			return keySection
 		}
 	}

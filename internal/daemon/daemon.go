@@ -94,8 +94,13 @@ func Command[T any](spec Spec[T], path string) *cobra.Command {
 		if unbound != nil {
 			return unbound
 		}
-		cfg := spec.Default
-		err := conf.Load(&cfg, conf.Options{File: file, EnvPrefix: spec.Prefix, Flags: flags})
+		cfg, err := load(cmd.Context(), spec.Default, conf.Options{File: file, EnvPrefix: spec.Prefix, Flags: flags})
+		if errors.Is(err, errInterrupted) {
+			if print || validate {
+				return err
+			}
+			return nil // as after any shutdown on request
+		}
 		if print { // also if settings are not valid, because the output shows what can be set
 			var faults *conf.Faults
 			if err != nil && !errors.As(err, &faults) { // a setting could not be read
@@ -125,4 +130,19 @@ func Command[T any](spec Spec[T], path string) *cobra.Command {
 		return spec.Run(cmd.Context(), cfg, log)
 	}
 	return cmd
+}
+
+var errInterrupted = errors.New("interrupted while loading the configuration")
+
+// load returns errInterrupted as soon as ctx is done. Reading a pipe or a hung file system cannot be canceled, so the
+// goroutine may remain until the process exits.
+func load[T any](ctx context.Context, defaults T, opts conf.Options) (T, error) {
+	cfg, done := defaults, make(chan error, 1)
+	go func() { done <- conf.Load(&cfg, opts) }()
+	select {
+	case err := <-done:
+		return cfg, err
+	case <-ctx.Done():
+		return defaults, errInterrupted
+	}
 }

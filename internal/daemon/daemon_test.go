@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 type config struct {
@@ -64,5 +65,38 @@ func TestPrintAndValidate(t *testing.T) {
 				"%s: code %d, out %q, err %q; want %d, %q, %q", c.args, code, out.String(), errs.String(), c.code, c.out, c.errs,
 			)
 		}
+	}
+}
+
+// blocked is a configuration whose validation does not return before release is closed.
+type blocked struct {
+	Name             string `koanf:"name"`
+	started, release chan struct{}
+}
+
+func (b *blocked) Validate() error {
+	close(b.started)
+	<-b.release
+	return nil
+}
+
+// The first signal stops a command that is still loading its configuration. An interrupted check is not a success.
+func TestSignalInterruptsLoading(t *testing.T) {
+	for args, fails := range map[string]bool{"--validate": true, "--print-config": true, "--name=x": false} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := blocked{started: make(chan struct{}), release: make(chan struct{})}
+			defer close(cfg.release)
+			cmd := Command(Spec[blocked]{Name: "it", Default: cfg}, "it")
+			cmd.SilenceUsage, cmd.SilenceErrors = true, true
+			cmd.SetArgs([]string{args})
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() {
+				<-cfg.started
+				cancel()
+			}()
+			if err := cmd.ExecuteContext(ctx); (err != nil) != fails || errors.Is(err, ErrUsage) {
+				t.Errorf("%s: %v", args, err)
+			}
+		})
 	}
 }
