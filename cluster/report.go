@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,8 +40,43 @@ type Report struct {
 	// Coordinators is empty if they have no leader, or one of an older release. Zones are the coordinators' zones.
 	Coordinators []globald.Replica        `json:"coordinators"`
 	Zones        []coordinator.ZoneStatus `json:"zones"`
+	// Unisolated are the newest and the published versions that run without isolation although their owners did not ask
+	// for that. UnisolatedOnRequest are those with the isolation "process".
+	Unisolated          VersionList `json:"unisolated,omitzero"`
+	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
 	// Errors says what could not be asked, by the name of the field. "link" is that between a site and its hub.
 	Errors map[string]string `json:"errors,omitempty"`
+}
+
+// VersionList names versions of functions as TENANT/NAME:VERSION.
+type VersionList struct {
+	Names []string `json:"names"`
+	// More counts the versions beyond maxListed.
+	More int `json:"more,omitempty"`
+}
+
+const maxListed = 1000
+
+// addUnisolated adds a function's callable versions that run without isolation.
+func (r *Report) addUnisolated(newest *api.Function, published api.Published) {
+	versions := published.Versions
+	if !published.Has(newest.Version) {
+		versions = append(slices.Clone(versions), *newest)
+	}
+	for i := range versions {
+		f, list := &versions[i], &r.Unisolated
+		unisolated, requested := f.Unisolated(f.Runtime)
+		if requested {
+			list = &r.UnisolatedOnRequest
+		}
+		switch {
+		case !unisolated:
+		case len(list.Names) == maxListed:
+			list.More++
+		default:
+			list.Names = append(list.Names, fmt.Sprintf("%s:%d", f.ID(), f.Version))
+		}
+	}
 }
 
 // EtcdReport is an etcd server of the configuration.
@@ -78,6 +115,9 @@ func (z *Zone) report(ctx context.Context) any {
 		Streams: z.streams(), Errors: map[string]string{},
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
+	for _, f := range z.Daemon.Functions("") {
+		r.addUnisolated(&f, z.Daemon.Published(f.ID()))
+	}
 	for _, e := range z.cfg.Etcd.Endpoints {
 		r.Etcd = append(r.Etcd, EtcdReport{Endpoint: e})
 	}

@@ -292,6 +292,18 @@ func (r *restorePlan) String() string {
 	if len(r.others) > 0 {
 		fmt.Fprintf(&b, "the cluster also has, or has otherwise: %s\n", some(r.others))
 	}
+	var unisolated []string
+	for i := range r.functions {
+		for _, v := range r.functions[i].Versions {
+			if is, requested := v.Unisolated(v.Runtime); is && !requested {
+				unisolated = append(unisolated, fmt.Sprintf("%s:%d", v.ID(), v.Version))
+			}
+		}
+	}
+	if len(unisolated) > 0 {
+		fmt.Fprintf(&b, "warning: these versions ran without isolation, and are restored with --isolation process: %s. "+
+			"To isolate a function, deploy it again with --isolation \"\"\n", some(unisolated))
+	}
 	if len(r.skipped) > 0 {
 		fmt.Fprintf(&b, "left out: the objects of %s\n", strings.Join(r.skipped, ", "))
 	}

@@ -25,8 +25,8 @@ func newDoctor(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Look for faults in the cluster, and say what to do", Args: cobra.NoArgs,
 		Long: `doctor asks every gateway of --server about the cluster: which parts do not answer, whether releases and clocks
-fit, certificates, disks, permissions, and whether the data has room and replicas. It changes nothing. It needs an
-operator's token.
+fit, certificates, disks, permissions, whether the data has room and replicas, and which versions of functions run
+without isolation. It changes nothing. It needs an operator's token.
 
 A PROBLEM needs you now, a WARNING soon, a NOTE not at all. The exit code is 1 if there is a problem or a warning.`,
 		Example: "  rubato doctor\n  rubato doctor --nats http://10.0.0.1:8222 -o json",

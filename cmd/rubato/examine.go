@@ -64,6 +64,7 @@ func examine(gateways []gatewayAnswer, nats []natsAnswer, now time.Time) *diagno
 	}
 	for _, name := range slices.Sorted(maps.Keys(zones)) {
 		e.zone(zones[name])
+		e.isolation(zones[name].Report)
 	}
 	e.tokens()
 	e.shared(zones)
@@ -168,7 +169,8 @@ func (e *examination) remarks(where string, list []wire.Remark) {
 	}
 }
 
-const upgradeFix = "Finish the upgrade: first the coordinators, then the nodes, then the schedulers."
+const upgradeFix = "Finish the upgrade: first the coordinators, then the nodes, then the schedulers. " +
+	"With \"rubato site\", upgrade one machine at a time."
 
 func (e *examination) older(where string) {
 	e.upgrade = true

@@ -72,6 +72,13 @@ func TestFindings(t *testing.T) {
 			g[0].Report.Checkup.Remarks = remark
 			g[b].Report.Leader, g[0].Report.Leader, g[2].Report.Leader = "", "", ""
 		}, nil, []string{"PROBLEM  zone edge: has no leader", "WARNING"}, 2},
+		{"versions without isolation", func(g []gatewayAnswer) {
+			g[b].Report.Unisolated = cluster.VersionList{Names: []string{"t/f:1", "t/g:4"}, More: 3}
+			g[b].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}
+		}, nil, []string{
+			"WARNING  function t/f:1, t/g:4: runs without isolation", "SKIPPED  3 more versions without isolation",
+			"NOTE     function t/h:2: runs without isolation, as requested",
+		}, 1},
 		{"older node", func(g []gatewayAnswer) { g[b].Report.Nodes[0].Checkup = nil }, nil,
 			[]string{"WARNING  node edge/a: runs an older release"}, 1},
 		{"older gateway", func(g []gatewayAnswer) {

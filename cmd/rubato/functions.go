@@ -327,14 +327,26 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 	if f.Artifact, err = upload(ctx, cmd, c, f.Name, art); err != nil {
 		return err
 	}
-	if f.Version, err = c.Deploy(ctx, f, ""); err != nil {
+	if f, err = deployVersion(ctx, cmd, c, f); err != nil {
 		return err
-	}
-	if now, err := c.Function(ctx, f.Name); err == nil && now.Version == f.Version {
-		f = now // with the fields that the gateway sets
 	}
 	tellAddress(cmd, g, &f)
 	return showDeployed(cmd, g, f)
+}
+
+// deployVersion deploys f, and returns it with the fields that the gateway and the coordinators set.
+func deployVersion(
+	ctx context.Context, cmd *cobra.Command, c *client.Client, f client.Function,
+) (client.Function, error) {
+	var err error
+	if f.Version, err = c.Deploy(ctx, f, ""); err != nil {
+		return f, err
+	}
+	if stored, err := c.Function(ctx, f.Name); err == nil && stored.Version == f.Version {
+		warnUnisolated(cmd.ErrOrStderr(), &stored)
+		return stored, nil
+	}
+	return f, nil
 }
 
 func showDeployed(cmd *cobra.Command, g *globals, f client.Function) error {

@@ -28,8 +28,8 @@ func newFunctions(g *globals) *cobra.Command {
   NEEDS     labels that a node must have: see rubato nodes
   MODE      policy mode of the function, if it has one of its own
 
-With NAME, it also tells how much memory and CPU the calls of this function were measured to use, and whether less
-memory than it declares would do.`,
+With NAME, it also tells how much memory and CPU the calls of this function were measured to use, whether less
+memory than it declares would do, and which of its versions run without isolation.`,
 		Example:           "  rubato functions -o json\n  rubato functions --all\n  rubato functions wordcount",
 		ValidArgsFunction: g.functionNames,
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -85,8 +85,17 @@ func (g *globals) showFunction(
 	}
 	one := struct {
 		client.Function
-		Use *api.FunctionUse `json:"use,omitempty"`
+		Use        *api.FunctionUse    `json:"use,omitempty"`
+		Unisolated []unisolatedVersion `json:"unisolated,omitempty"`
 	}{Function: fns[i]}
+	versions, err := c.Versions(ctx, name)
+	if err != nil {
+		versions = fns[i : i+1]
+		if !errors.Is(err, api.ErrNotFound) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "only the newest version was checked for isolation: %v\n", err)
+		}
+	}
+	one.Unisolated = unisolatedVersions(versions)
 	var use api.FunctionUse
 	switch err := c.Look(ctx, "functions/"+url.PathEscape(name)+"/use", &use); {
 	case err == nil:
@@ -97,7 +106,11 @@ func (g *globals) showFunction(
 	if err := g.show(cmd, one, functionsHeading, func(row func(...any)) { row(functionRow(&fns[i])...) }); err != nil {
 		return err
 	}
-	if g.output == "json" || use.PeakMB == 0 { // nothing was measured
+	if g.output == "json" {
+		return nil
+	}
+	printUnisolated(cmd.OutOrStdout(), one.Unisolated)
+	if use.PeakMB == 0 { // nothing was measured
 		return nil
 	}
 	return printUse(cmd.OutOrStdout(), fns[i].MemoryMB, &use)

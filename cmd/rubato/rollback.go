@@ -27,9 +27,8 @@ finish with the version they started with. A second rollback undoes the first on
 				if len(known) < 2 {
 					return fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, a[0])
 				}
-				f := known[len(known)-2]
-				var err error
-				if f.Version, err = c.Deploy(ctx, f, ""); err != nil {
+				f, err := deployVersion(ctx, cmd, c, known[len(known)-2])
+				if err != nil {
 					return err
 				}
 				return showDeployed(cmd, g, f)

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/cluster"
+)
+
+// warnUnisolated warns if the coordinators stored a new version without isolation, although its owner did not ask for
+// that. They do so during an upgrade, so that deployments continue.
+func warnUnisolated(w io.Writer, f *client.Function) {
+	if unisolated, requested := f.Unisolated(f.Runtime); !unisolated || requested {
+		return
+	}
+	lacks := "isolation"
+	if !f.HoldMemory {
+		lacks += " and without a memory limit"
+	}
+	fmt.Fprintf(w, "warning: version %d of %s runs without %s, because a coordinator runs an older release or is down. "+
+		"This version stays that way. Upgrade or start all coordinators (rubato doctor lists them), then deploy %[2]s "+
+		"again.\n", f.Version, f.Name, lacks)
+}
+
+// unisolatedVersion is a callable version that runs without isolation.
+type unisolatedVersion struct {
+	Version   uint64 `json:"version"`
+	Requested bool   `json:"requested,omitempty"` // with --isolation process
+}
+
+// unisolatedVersions looks at the published versions and at the last one, which is the newest.
+func unisolatedVersions(versions []client.Function) (out []unisolatedVersion) {
+	for i := range versions {
+		f := &versions[i]
+		if unisolated, requested := f.Unisolated(f.Runtime); unisolated && (f.Published || i == len(versions)-1) {
+			out = append(out, unisolatedVersion{f.Version, requested})
+		}
+	}
+	return out
+}
+
+const unisolatedFix = "Once all coordinators are upgraded, deploy the function again; with --isolation process if it " +
+	"needs its node's files. Move aliases to the new version, and remove published ones with " +
+	"\"rubato publish NAME VERSION --undo\"."
+
+func printUnisolated(w io.Writer, versions []unisolatedVersion) {
+	numbers := map[bool][]string{} // by Requested
+	for _, v := range versions {
+		numbers[v.Requested] = append(numbers[v.Requested], fmt.Sprint(v.Version))
+	}
+	if list := numbers[false]; list != nil {
+		fmt.Fprintf(w, "\nVersions without isolation: %s. They were deployed before or during an upgrade.\n%s\n",
+			strings.Join(list, ", "), strings.Join(wrapped(unisolatedFix, helpWidth), "\n"))
+	}
+	if list := numbers[true]; list != nil {
+		fmt.Fprintf(w, "\nVersions without isolation, as requested with --isolation process: %s.\n",
+			strings.Join(list, ", "))
+	}
+}
+
+// isolation reports the versions that run without isolation in a zone.
+func (e *examination) isolation(r *cluster.Report) {
+	for _, name := range r.Unisolated.Names {
+		e.add(severeWarning, "function "+name,
+			"runs without isolation, because it was deployed before or during an upgrade", unisolatedFix)
+	}
+	for _, name := range r.UnisolatedOnRequest.Names {
+		e.add(severeNote, "function "+name, "runs without isolation, as requested with --isolation process",
+			"It can read and change all that its node's user can. To isolate it, deploy it with --isolation \"\".")
+	}
+	if more := r.Unisolated.More + r.UnisolatedOnRequest.More; more > 0 {
+		e.skipped("%d more versions without isolation. \"rubato functions NAME\" shows those of one function.", more)
+	}
+}
