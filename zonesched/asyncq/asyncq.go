@@ -177,7 +177,7 @@ func (q *Queue) subject(tenant, id string) string {
 }
 
 // Accept writes a call to disk. The same id is accepted once. It returns api.ErrOverloaded if the queue,
-// or the tenant's part of it, is full.
+// or the tenant's part of it, is full. After api.ErrUnavailable the call may still run.
 func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 	b, err := wire.Encode(&wire.Invoke{Call: *inv})
 	if err != nil {
@@ -186,7 +186,10 @@ func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 	if err := q.share(ctx, inv.Tenant, len(b)); err != nil {
 		return fmt.Errorf("asyncq accept: %w", err)
 	}
-	ack, err := q.publish(ctx, &nats.Msg{Subject: q.subject(inv.Tenant, inv.ID), Data: b}, inv.ID)
+	m := &nats.Msg{Subject: q.subject(inv.Tenant, inv.ID), Data: b}
+	ack, err := retryWrite(ctx, func(ctx context.Context) (*jetstream.PubAck, error) {
+		return q.js.PublishMsg(ctx, m, jetstream.WithMsgID(inv.ID))
+	})
 	if err != nil {
 		var no *jetstream.APIError
 		if errors.As(err, &no) &&
@@ -206,22 +209,6 @@ func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 func (q *Queue) Digest(ctx context.Context, inv *api.Invocation) (string, error) {
 	info, err := q.bodies.Stat(ctx, inv.PayRef)
 	return info.Digest, err
-}
-
-// publish sends a message, and again if no answer comes, for example while the server restarts.
-// The server stores one id only once.
-func (q *Queue) publish(ctx context.Context, m *nats.Msg, id string) (ack *jetstream.PubAck, err error) {
-	const tries, each = 3, 2 * time.Second
-	for range tries {
-		within, cancel := context.WithTimeout(ctx, each)
-		ack, err = q.js.PublishMsg(within, m, jetstream.WithMsgID(id))
-		cancel()
-		var refused *jetstream.APIError
-		if err == nil || errors.As(err, &refused) || ctx.Err() != nil {
-			break
-		}
-	}
-	return ack, err
 }
 
 // Item is one delivered call. One of these ends it: Done, Return, or Ended if it returns true.
@@ -374,8 +361,10 @@ func (q *Queue) end(ctx context.Context, tenant, id string, a *wire.Answer) (wri
 	if err != nil {
 		return false, fmt.Errorf("asyncq encode record: %w", err)
 	}
-	seq, err := q.records.Create(ctx, recordKey(tenant, id), b)
-	if errors.Is(err, jetstream.ErrKeyExists) {
+	seq, err := retryWrite(ctx, func(ctx context.Context) (uint64, error) {
+		return q.records.Create(ctx, recordKey(tenant, id), b)
+	})
+	if errors.Is(err, jetstream.ErrKeyExists) && !undecided(err) { // the library reports a write in flight like this, too
 		return false, nil
 	}
 	if err != nil {
