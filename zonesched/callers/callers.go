@@ -18,6 +18,8 @@ import (
 // maxJoined limits the callers that wait for one call.
 const maxJoined = 64
 
+const inProgress = "an invocation with this id is in progress"
+
 // Callers has the callers of one scheduler.
 type Callers struct {
 	epoch  api.Epoch // under which this scheduler leads, or has led last
@@ -30,6 +32,7 @@ type Callers struct {
 
 // call is a call in progress, with everybody who waits for it.
 type call struct {
+	id    string // under which it arrived; its key in Callers.calls differs between EvRename and EvAnswer
 	tell  []caller
 	keyed *api.Keyed // nil without an idempotency key
 	from  string     // the zone that has forwarded it
@@ -128,6 +131,12 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 		switch a, p := c.earlier(now, inv); {
 		case a != nil:
 			return tell(a)
+		case p != nil && slices.ContainsFunc(p.tell, func(w caller) bool { return w.id == inv.ID }):
+			if ar.Async {
+				return refuse(api.CodeExists, inProgress, 0)
+			}
+			p.tell = append(p.tell, caller{id: inv.ID, tell: ar.Tell}) // it was resent, and keeps its deadline
+			return out
 		case p != nil:
 			p.tell = append(p.tell, caller{id: inv.ID, tell: ar.Tell, timed: inv.BudgetMs > 0})
 			c.joined[inv.ID] = c.byKey[inv.Keyed.Key]
@@ -145,10 +154,10 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 		p.tell = append(p.tell, caller{id: inv.ID, tell: ar.Tell})
 		return out
 	case p != nil:
-		return refuse(api.CodeExists, "an invocation with this id is in progress", 0)
+		return refuse(api.CodeExists, inProgress, 0)
 	}
-	c.calls[inv.ID] = &call{tell: []caller{{id: inv.ID, tell: ar.Tell}}, keyed: inv.Keyed, from: inv.Forwarded,
-		async: ar.Async}
+	c.calls[inv.ID] = &call{id: inv.ID, tell: []caller{{id: inv.ID, tell: ar.Tell}}, keyed: inv.Keyed,
+		from: inv.Forwarded, async: ar.Async}
 	if inv.Keyed != nil {
 		c.byKey[inv.Keyed.Key] = inv.ID
 	}
@@ -180,8 +189,9 @@ func (c *Callers) answer(now time.Time, id string, a *wire.Answer, out []Action)
 	if p == nil || p.over {
 		return out
 	}
-	if p.over = p.async; !p.over {
-		delete(c.calls, id)
+	delete(c.calls, id)
+	if p.async { // the queue redelivers and settles it under the ID that it arrived with
+		p.over, c.calls[p.id] = true, p
 	}
 	if p.keyed != nil {
 		delete(c.byKey, p.keyed.Key)
@@ -230,7 +240,7 @@ func (c *Callers) leave(id string, out []Action) []Action {
 		call = joined
 	}
 	p := c.calls[call]
-	if p == nil || p.async && id == call {
+	if p == nil || p.async && id == p.id {
 		return out
 	}
 	p.tell = slices.DeleteFunc(p.tell, func(w caller) bool {
@@ -252,10 +262,14 @@ func (c *Callers) late(id string, out []Action) []Action {
 	if p == nil {
 		return out
 	}
-	i := slices.IndexFunc(p.tell, func(w caller) bool { return w.id == id })
-	tell := p.tell[i].tell
-	return append(c.leave(id, out), Action{Kind: ActTell, Tell: tell, Answer: &wire.Answer{ID: id, Code: api.CodeDeadline,
-		Message: "the deadline passed; this call had joined another one with the same idempotency key, which still runs"}})
+	a := &wire.Answer{ID: id, Code: api.CodeDeadline,
+		Message: "the deadline passed; this call had joined another one with the same idempotency key, which still runs"}
+	for _, w := range p.tell {
+		if w.id == id { // more than once if it was resent
+			out = append(out, Action{Kind: ActTell, Tell: w.tell, Answer: a})
+		}
+	}
+	return c.leave(id, out)
 }
 
 // remember stores the answer to a call with an idempotency key, if the next call with that key gets it, too.

@@ -149,3 +149,46 @@ func TestQueuedCallsAreInProgressUntilTheirRecord(t *testing.T) {
 		t.Errorf("a call that went back to the queue does not begin: %+v", d.told["i"])
 	}
 }
+
+// After a failover, a queued call can take over one with the same key. The queue still settles it under its own ID.
+func TestRenamedQueuedCallIsSettled(t *testing.T) {
+	d := newDesk(second)
+	queued := func(ar *Arrival) { ar.Async = true }
+	d.arrive("new", "k", queued)
+	d.step(Event{Kind: EvRename, ID: "new", To: "old"})
+	d.step(Event{Kind: EvAnswer, ID: "old", Answer: &wire.Answer{ID: "old", Code: api.CodeFunction}})
+	if did := d.arrive("new", "k", queued); did != "" || d.told["new"].Code != api.CodeExists {
+		t.Errorf("a redelivery before the record: does %q, answers %+v", did, d.told["new"])
+	}
+	d.step(Event{Kind: EvSettled, ID: "new"})
+	if d.Len() != 0 || len(d.joined) != 0 || len(d.byKey) != 0 {
+		t.Errorf("at the end: %+v", d.Callers)
+	}
+}
+
+// A caller that resends its call is the same caller, with the same deadline.
+func TestResentCallDoesNotJoinItself(t *testing.T) {
+	d := newDesk(first)
+	var told []api.Code
+	timed := func(ar *Arrival) {
+		ar.Call.BudgetMs, ar.Tell = 5, func(a *wire.Answer) { told = append(told, a.Code) }
+	}
+	var did []string
+	for _, id := range []string{"a", "a", "b", "b"} {
+		did = append(did, d.arrive(id, "k", timed))
+	}
+	if want := []string{"begin a", "", "wake b", ""}; !slices.Equal(did, want) {
+		t.Errorf("does %q, want %q", did, want)
+	}
+	d.step(Event{Kind: EvWake, ID: "b"})
+	d.step(Event{Kind: EvAnswer, ID: "a", Answer: &wire.Answer{ID: "a"}})
+	if want := []api.Code{api.CodeDeadline, api.CodeDeadline, api.CodeOK, api.CodeOK}; !slices.Equal(told, want) {
+		t.Errorf("answers %q, want %q", told, want)
+	}
+
+	queued := func(ar *Arrival) { ar.Async = true }
+	d.arrive("c", "other", queued)
+	if d.arrive("c", "other", queued); d.told["c"] == nil || d.told["c"].Code != api.CodeExists {
+		t.Errorf("a redelivery of a queued call: %+v", d.told["c"])
+	}
+}

@@ -29,9 +29,9 @@ func (d *Daemon) tend(ev *callers.Event) {
 			d.step(&zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Reason: "the caller went away"})
 		case callers.ActWake:
 			if a.At.IsZero() {
-				d.wakes.remove(a.ID)
+				d.deadlines.remove(a.ID)
 			} else {
-				d.wakes.set(a.ID, 0, a.At)
+				d.deadlines.set(a.ID, 0, a.At)
 			}
 		case callers.ActSpread:
 			k := &wire.Kept{Call: a.Keyed, Answer: a.Answer}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -195,5 +196,46 @@ func TestCallerWhoLeavesCancels(t *testing.T) {
 			t.Fatalf("%s: %+v", id, a)
 		}
 		b.until(id+" is stopped on its node", func() bool { return strings.Contains(strings.Join(w.canceled(), " "), id) })
+	}
+}
+
+// The deadline of a caller must not replace the core's timer for a call with the same ID. Here that timer ends a call
+// whose node never completes it.
+func TestCallersDeadlineLeavesTheCoresTimer(t *testing.T) {
+	for name, ids := range map[string][]string{
+		"resent under its own ID": {"i1", "i1"}, "resumed after a retry took its ID": {"retry", "i1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newBed(t)
+				b.fn.Timeout = time.Second
+				s := b.scheduler("a", soon)
+				w := b.worker("n1", 1, s)
+				w.holdAll()
+				got := make(chan *wire.Answer, 4)
+				arrive := func(id string) {
+					inv := invocation(id, func(i *api.Invocation) { i.IdemKey, i.Payload, i.BudgetMs = "k", nil, 3600_000 })
+					s.identify(b.ctx, inv)
+					s.call(func() { s.arrive(&callers.Arrival{Call: inv, Tell: func(a *wire.Answer) { got <- a }}) })
+				}
+				if ids[0] != ids[1] { // the node runs i1 for an earlier leader
+					b.ask(b.ctx, s, invocation("i1", func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }))
+					b.until("it runs", func() bool { return len(w.ran()) == 1 })
+					s.Kill()
+					s = b.scheduler("b", soon)
+					b.until("the next one leads", s.leads)
+				}
+				before := len(w.ran())
+				arrive(ids[0])
+				b.until("it is dispatched", func() bool { return len(w.ran()) > before })
+				arrive(ids[1])
+				b.joined(s, "i1", 2)
+				for range ids {
+					if a := b.answer(got); a.Code == api.CodeOK {
+						t.Errorf("%+v", a)
+					}
+				}
+			})
+		})
 	}
 }

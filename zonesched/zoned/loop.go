@@ -23,7 +23,8 @@ func (d *Daemon) loop(ctx context.Context) {
 	// in the mailbox. ahead is how many of them are left.
 	due, ahead := false, 0
 	for {
-		timer.Reset(d.wakes.wait(time.Now()))
+		now := time.Now()
+		timer.Reset(min(d.wakes.wait(now), d.deadlines.wait(now)))
 		select {
 		case m := <-d.mail:
 			d.awake()

@@ -8,9 +8,8 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/callers"
 )
 
-// wake is a time at which the core wants an event, or package callers: then gen is 0, and id is that of a caller who has
-// joined a call. A new wake for the same id replaces the old one, and an answer removes it. So there are never more wakes
-// than callers who wait.
+// wake is a timer of the core or of package callers. A new wake for the same id replaces the old one, and an answer
+// removes it. So there are never more wakes than callers who wait.
 type wake struct {
 	at  time.Time
 	id  string
@@ -70,15 +69,23 @@ func (w *wakes) wait(now time.Time) time.Duration {
 	return max(w.heap[0].at.Sub(now), 0)
 }
 
+// due removes and returns the first wake if it is due, or else nil.
+func (w *wakes) due(now time.Time) *wake {
+	if len(w.heap) == 0 || w.heap[0].at.After(now) {
+		return nil
+	}
+	k := w.heap[0]
+	w.remove(k.id)
+	return k
+}
+
 // fire carries out every wake that is due.
 func (d *Daemon) fire() {
-	for now := time.Now(); len(d.wakes.heap) > 0 && !d.wakes.heap[0].at.After(now); {
-		k := heap.Pop(&d.wakes).(*wake)
-		delete(d.wakes.byID, k.id)
-		if k.gen == 0 {
-			d.tend(&callers.Event{Kind: callers.EvWake, ID: k.id})
-		} else {
-			d.step(&zonesched.Event{Kind: zonesched.EvWake, ID: k.id, Gen: k.gen})
-		}
+	now := time.Now()
+	for k := d.deadlines.due(now); k != nil; k = d.deadlines.due(now) {
+		d.tend(&callers.Event{Kind: callers.EvWake, ID: k.id})
+	}
+	for k := d.wakes.due(now); k != nil; k = d.wakes.due(now) {
+		d.step(&zonesched.Event{Kind: zonesched.EvWake, ID: k.id, Gen: k.gen})
 	}
 }

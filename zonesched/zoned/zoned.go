@@ -196,6 +196,8 @@ type Daemon struct {
 	acts    []zonesched.Action
 	wakes   wakes
 	callers *callers.Callers
+	// deadlines are the timers of callers. They are separate from the core's, since a caller can have the ID of a call.
+	deadlines wakes
 	// forwards are the calls that another zone works on. Calling the entry ends the wait for the answer.
 	forwards map[string]context.CancelCauseFunc
 	// looked holds asynchronous calls whose record is being looked up, at most asyncq.Config.MaxRunning.
