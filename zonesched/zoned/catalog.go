@@ -156,9 +156,7 @@ func (c *catalogCopy) run() {
 	defer t.Stop()
 	late := time.After(warnAfter)
 	for {
-		if !c.has() && !c.copied {
-			c.borrow()
-		}
+		borrowed := !c.has() && !c.copied && c.borrow()
 		began := time.Now()
 		for more := true; more; {
 			var err error
@@ -173,6 +171,9 @@ func (c *catalogCopy) run() {
 			}
 		}
 		if !c.has() && c.copied {
+			if !borrowed {
+				c.borrow() // the file can be a minute older than the catalogue that the zone uses
+			}
 			close(c.there)
 		}
 		var soon <-chan time.Time

@@ -3,6 +3,7 @@ package zoned
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -129,6 +131,32 @@ func TestOldCopyOfTheCatalogue(t *testing.T) {
 		t.Error("it serves without the function")
 	}
 	b.must(sub.Stop())
+}
+
+// The coordinators are down, and a standby starts with a copy that was saved before the last deployments. It completes
+// the copy from the leader, and keeps what is newer in its own.
+func TestOldCopyIsCompletedByTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		g, h := b.fn, b.fn
+		g.Name, h.Name, h.Version = "g", "h", 2
+		b.deploy(g)
+		b.deploy(h)
+		b.scheduler("a", nil)
+		b.quiet()
+		g.Version, h.Version = 2, 1
+		saved, err := json.Marshal(catalogFile{Version: 1, Functions: []api.Function{g, h}})
+		b.must(err)
+		standby := b.start("b", func(c *Config, _ *Deps) {
+			b.must(os.WriteFile(filepath.Join(c.Dir, "catalog.json"), saved, 0o600))
+		})
+		b.until("the standby serves", func() bool { return standby.Ready() == nil })
+		for id, want := range map[string]uint64{"t/f": 1, "t/g": 2, "t/h": 2} {
+			if f, _ := standby.Function(id); f.Version != want {
+				t.Errorf("%s has version %d, want %d", id, f.Version, want)
+			}
+		}
+	})
 }
 
 // The coordinators fall silent in the middle of the first answer. What they had told by then is not taken for deleted

@@ -14,7 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/messaging"
 )
 
-// A scheduler with an empty folder loads the catalogue from another scheduler of its zone.
+// A scheduler that starts loads the catalogue from another scheduler of its zone, or completes its own copy from there.
 // So it can serve, and lead, while the coordinator is away. Nodes may not use this subject (deploy/config/nats.conf):
 // functions can have secrets in their environment, and a node only gets the functions that it runs.
 
@@ -95,9 +95,10 @@ func (c *catalogCopy) page(after string, reads int) *wire.CatalogChanges {
 	return ch
 }
 
-// borrow loads the catalogue from another scheduler of the zone. If none answers, the coordinator is asked.
-// That is so in a new cluster, and if the others run the previous release, which does not know this query.
-func (c *catalogCopy) borrow() {
+// borrow loads the catalogue from another scheduler of the zone, and reports whether one answered. None does in a new
+// cluster, or if the others run the first release. If there is a copy already, borrow only adds missing functions and
+// newer versions, since the other one's copy may be the older.
+func (c *catalogCopy) borrow() bool {
 	f := catalogFile{Published: map[string]api.Published{}}
 	for after, more := "", true; more; {
 		ch, err := c.ask(after)
@@ -105,7 +106,7 @@ func (c *catalogCopy) borrow() {
 			if !errors.Is(err, messaging.ErrNoResponders) && c.d.ctx.Err() == nil {
 				c.d.deps.Log.Warn("cannot load the catalogue from another scheduler", "zone", c.d.cfg.Zone, "err", err)
 			}
-			return
+			return false
 		}
 		f.Functions, f.Policy = append(f.Functions, ch.Functions...), ch.Policy
 		maps.Copy(f.Published, ch.Published)
@@ -113,9 +114,17 @@ func (c *catalogCopy) borrow() {
 			after = ch.Functions[len(ch.Functions)-1].ID()
 		}
 	}
+	if c.copied {
+		f.Policy = *c.policy.Load()
+		f.Functions = slices.DeleteFunc(f.Functions, func(other api.Function) bool {
+			own, ok := c.d.Function(other.ID())
+			return ok && own.Version >= other.Version
+		})
+	}
 	c.begin(f)
 	c.stale()
 	c.d.deps.Log.Info("catalogue loaded from another scheduler", "zone", c.d.cfg.Zone, "functions", len(f.Functions))
+	return true
 }
 
 func (c *catalogCopy) ask(after string) (*wire.CatalogChanges, error) {
