@@ -159,6 +159,7 @@ func (z *Zone) doubtful(now time.Time, c *call) bool {
 		return false
 	}
 	return c.answered || // a late report may still show it as running
+		z.term.LedFor(now) >= term.InheritFor || // its node may have forgotten it
 		!z.term.Knows(c.inv.ID) && (c.inv.MayHaveEnded || !z.term.Complete(now) || z.mayBeElsewhere(now, c.inv))
 }
 

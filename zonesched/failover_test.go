@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -139,7 +140,7 @@ func TestEndsOfAnEarlierLeadersCallsAreAnswers(t *testing.T) {
 	t.Run("not for ever", func(t *testing.T) {
 		b, before := afterFailover(t)
 		b.done("runs", "far", ended(before, api.OutcomeOK))
-		b.after(term.InheritFor)
+		b.after(term.RetainFor)
 		b.node("near", 2, 2)
 		b.step(&Event{Kind: EvTick})
 		if n := b.z.term.Inherited(); n != 0 {
@@ -148,4 +149,63 @@ func TestEndsOfAnEarlierLeadersCallsAreAnswers(t *testing.T) {
 		b.invoke("runs", "f", again)
 		b.ran("runs", "near")
 	})
+}
+
+// The queue can deliver a call long after a failover, for example if the new leader did not know its function while the
+// coordinators were down. The call does not run again.
+func TestLateRedeliveryRunsNothingTwice(t *testing.T) {
+	for _, ends := range []string{"at once", "later", "after the redelivery"} {
+		t.Run(ends, func(t *testing.T) {
+			b, before := afterFailover(t)
+			fn, runs := *b.z.fleet.fns["t/f"].spec, true
+			endIf := func(now string) {
+				if ends == now {
+					runs = false
+					b.done("runs", "far", func(c *wire.Completion) { c.Epoch, c.Attempt, c.Result = before, 2, []byte("r") })
+				}
+			}
+			wait := func() {
+				for range 2 * term.InheritFor / time.Second {
+					far := b.report("far", 2, 0)
+					if runs {
+						far.Running = []wire.RunningReport{{ID: "runs", Function: "t/f@1", Attempt: 2}}
+					}
+					b.step(&Event{Kind: EvHeartbeat, Heartbeat: far})
+					b.node("near", 2, 2)
+					b.silence(time.Second)
+				}
+			}
+			b.step(&Event{Kind: EvFunctions, Deleted: []string{"t/f"}})
+			b.invoke("runs", "f", again)
+			b.answered("runs", api.CodeNotFound) // it returns to the queue
+			endIf("at once")
+			wait()
+			endIf("later")
+			wait()
+			b.step(&Event{Kind: EvFunctions, Functions: []api.Function{fn}})
+			b.invoke("runs", "f", again)
+			if runs {
+				b.ran("runs", "far")
+				if run := find(b.acts, ActRun, "runs").Run; run.Call.Attempt != 2 {
+					t.Fatalf("it starts again, as attempt %d", run.Call.Attempt)
+				}
+			}
+			endIf("after the redelivery")
+			if a := b.answered("runs", api.CodeOK); string(a.Result) != "r" {
+				t.Errorf("answered %+v", a)
+			}
+		})
+	}
+}
+
+// Only calls that may run twice use what is retained after InheritFor: a node forgets a call that was acknowledged.
+func TestLateResumeIsInDoubt(t *testing.T) {
+	b, _ := afterFailover(t)
+	far := b.report("far", 2, 0)
+	far.Unacked, far.Ended = 1, []wire.EndedReport{{ID: "runs", Attempt: 2}}
+	b.step(&Event{Kind: EvHeartbeat, Heartbeat: far})
+	b.after(term.InheritFor)
+	b.node("far", 2, 0)
+	b.resume("runs")
+	b.answered("runs", api.CodeUnavailable)
 }

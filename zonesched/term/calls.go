@@ -1,6 +1,7 @@
 package term
 
 import (
+	"maps"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -75,9 +76,11 @@ type inheritance struct {
 // maxResults is how many bytes of results are remembered.
 const maxResults = 64 << 20
 
-// Inherit remembers a call of an earlier leader, while there is time and room. key is its api.Keyed.Key.
+// Inherit remembers a call of an earlier leader, while there is room. key is its api.Keyed.Key. After InheritFor it
+// only updates the calls that it knows.
 func (t *Term) Inherit(now time.Time, id, key string, c Call) {
-	if !t.Leads() || now.Sub(t.since) >= InheritFor {
+	late := now.Sub(t.since) >= InheritFor
+	if !t.Leads() || late && (!t.Knows(id) || c.Zone != "") {
 		return
 	}
 	if len(t.calls) >= t.cfg.MaxCalls {
@@ -98,7 +101,7 @@ func (t *Term) Inherit(now time.Time, id, key string, c Call) {
 	if t.calls == nil {
 		t.calls, t.keys = map[string]Call{}, map[string]string{}
 	}
-	if key != "" {
+	if key != "" && !late {
 		t.keys[key] = id
 	}
 	t.calls[id] = c
@@ -147,10 +150,14 @@ func (t *Term) Stopped(m *wire.Completion) {
 	}
 }
 
-// Forget forgets the calls of earlier leaders after InheritFor.
+// Forget forgets idempotency keys and the calls in other zones after InheritFor, and everything after RetainFor.
 func (t *Term) Forget(now time.Time) {
-	if t.calls != nil && now.Sub(t.since) >= InheritFor {
+	switch age := now.Sub(t.since); {
+	case age >= RetainFor:
 		t.inheritance = inheritance{}
+	case age >= InheritFor && t.keys != nil:
+		t.keys = nil
+		maps.DeleteFunc(t.calls, func(_ string, c Call) bool { return c.Zone != "" })
 	}
 }
 

@@ -16,10 +16,13 @@ import (
 )
 
 const (
-	// InheritFor is how long a new leader remembers the calls of earlier ones. Gateways resume their calls within seconds,
-	// but a gateway or this leader may be paused or cut off meanwhile. The queue sends calls again after
-	// asyncq.Config.AckWait (5 s).
+	// InheritFor is how long a new leader collects the calls of earlier ones, and lets gateways resume them. That takes
+	// seconds, but a gateway or this leader may be paused or cut off meanwhile.
 	InheritFor = 15 * time.Second
+	// RetainFor is how long it remembers those that its nodes had. The queue normally redelivers a call after
+	// asyncq.Config.AckWait (5 s), but much later if it is unavailable or busy, or if this leader has rejected the call,
+	// for example because it did not know the function. After RetainFor such a call runs again.
+	RetainFor = time.Hour
 	// ReportsWithin limits the wait for the witnesses. After it, calls run that may run twice. Others wait until the
 	// silent nodes count as lost.
 	ReportsWithin = 500 * time.Millisecond

@@ -168,11 +168,27 @@ func TestInheritedCalls(t *testing.T) {
 	if te.Forget(t0.Add(InheritFor)); te.Inherited() != 0 {
 		t.Error("not forgotten")
 	}
-	te.Inherit(t0.Add(InheritFor), "d", "", Call{Zone: "z"})
+	if te.Inherit(t0.Add(InheritFor), "d", "", Call{Node: "n"}); te.Knows("d") {
+		t.Error("it learns of a call too late")
+	}
 	te.End()
 	te.Inherit(t0, "e", "", Call{Zone: "z"})
 	if te.Inherited() != 0 || te.Leads() {
 		t.Error("it remembers calls too late, or without leading")
+	}
+}
+
+// Calls on the zone's own nodes are retained for the queue, but not their keys.
+func TestRetainedCalls(t *testing.T) {
+	te, late := led(time.Hour), t0.Add(RetainFor-1)
+	te.Inherit(t0, "a", "key", Call{Node: "n"})
+	te.Forget(late)
+	te.Inherit(late, "a", "key", Call{Node: "n", Ended: &wire.Completion{Result: []byte("r")}})
+	if te.calls["a"].Ended == nil || te.Keyed("key") != "" {
+		t.Errorf("it has %+v", te.inheritance)
+	}
+	if te.Forget(late.Add(1)); te.Inherited() != 0 || te.bytes != 0 {
+		t.Errorf("it still has %+v", te.inheritance)
 	}
 }
 
