@@ -50,7 +50,7 @@ func (d *Daemon) acceptAsync(ctx context.Context, it *asyncq.Item, tell func(*wi
 	ended, err := it.Ended(ctx)
 	if !ended && err == nil {
 		d.identify(ctx, it.Call)
-		return d.call(func() { d.lookedUp(it, tell) })
+		return d.call(func() { d.lookedUp(ctx, it, tell) })
 	}
 	d.call(func() { delete(d.looked, it) })
 	if err != nil {
@@ -62,9 +62,12 @@ func (d *Daemon) acceptAsync(ctx context.Context, it *asyncq.Item, tell func(*wi
 }
 
 // lookedUp gives the core a call that has no record yet, unless the call was canceled meanwhile. Call it on the loop.
-func (d *Daemon) lookedUp(it *asyncq.Item, tell func(*wire.Answer)) {
+func (d *Daemon) lookedUp(lead context.Context, it *asyncq.Item, tell func(*wire.Answer)) {
 	canceled := d.looked[it]
 	delete(d.looked, it)
+	if lead.Err() != nil { // runAsync does not wait for the answer, and would not settle the call
+		return
+	}
 	if canceled {
 		tell(&wire.Answer{ID: it.Call.ID, Code: api.CodeCanceled, Message: onRequest})
 		return

@@ -1,6 +1,7 @@
 package zoned
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -193,10 +194,26 @@ func TestCancelWhileTheRecordIsLookedUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := make(chan *wire.Answer, 1)
-	if err := s.view(b.ctx, func() { s.lookedUp(it, func(a *wire.Answer) { got <- a }) }); err != nil {
+	if err := s.view(b.ctx, func() { s.lookedUp(b.ctx, it, func(a *wire.Answer) { got <- a }) }); err != nil {
 		t.Fatal(err)
 	}
 	if a := b.answer(got); a.Code != api.CodeCanceled {
 		t.Fatalf("answered %+v", a)
 	}
+}
+
+// A scheduler steps down and leads again while it looks up a record. The first term's handler has returned, so nobody
+// would settle the call, and each redelivery would count as a duplicate.
+func TestDeliveryOfAnEarlierTermIsDropped(t *testing.T) {
+	b := newBed(t)
+	s := b.scheduler("a", nil)
+	b.worker("n1", 1, s)
+	term, end := context.WithCancel(b.ctx)
+	end()
+	b.must(s.view(b.ctx, func() {
+		s.lookedUp(term, &asyncq.Item{Call: invocation("i1")}, func(*wire.Answer) {})
+		if s.callers.Knows("i1") {
+			t.Error("the call has begun")
+		}
+	}))
 }
