@@ -54,7 +54,7 @@ func (d *Daemon) control(ctx context.Context, requestID string, cmd catalog.Comm
 	var r wire.Reply
 	for try := 0; try < controlTries; try++ {
 		if r, err = d.controlOnce(ctx, b); err == nil && r.Code != api.CodeUnavailable {
-			return r, r.Code.Err(r.Message)
+			return r, cmd.ReplyError(r.Code, r.Message)
 		}
 		if errors.Is(err, api.ErrCutOff) {
 			return r, err
