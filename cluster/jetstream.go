@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -82,6 +83,29 @@ func settle(ctx context.Context, log *slog.Logger, what string, f func(context.C
 		case <-ctx.Done():
 		}
 	}
+}
+
+// AwaitBucket opens a bucket for a command line tool, without creating it. A cluster that has just started may not have
+// the bucket yet: AwaitBucket then writes a line to progress, and waits as long as a daemon does.
+func AwaitBucket(
+	ctx context.Context, js jetstream.JetStream, cfg jsstore.Config, progress io.Writer,
+) (store *jsstore.Store, err error) {
+	announce := sync.OnceFunc(func() {
+		fmt.Fprintf(progress, "waiting up to %v for the stream OBJ_%s ...\n", openTimeout, cfg.Bucket)
+	})
+	missing := false
+	err = settle(ctx, slog.New(slog.DiscardHandler), "bucket "+cfg.Bucket, func(attempt context.Context) (err error) {
+		if store, err = jsstore.Open(attempt, js, cfg); unanswered(err) {
+			missing = missing || errors.Is(err, jetstream.ErrStreamNotFound)
+			announce()
+		}
+		return err
+	})
+	if err != nil && missing {
+		return nil, fmt.Errorf("%w: NATS has no stream OBJ_%s yet. The coordinators create it, or at an edge site its "+
+			"servers: start them, then try again", api.ErrUnavailable, cfg.Bucket)
+	}
+	return store, err
 }
 
 // bucket opens a bucket, or creates it if it is missing. After a failed try, again is true: that try may have created

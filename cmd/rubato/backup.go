@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/machine/setup"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
@@ -77,7 +78,7 @@ func newBackup() *cobra.Command {
 		Use: "backup FILE", Short: "Save a cluster's functions, objects and keys to a file", Args: cobra.ExactArgs(1),
 		Long: `backup saves a running cluster to FILE: functions with their code, versions and aliases, policy settings, input
 objects, also those of edge sites, the shared model, and the folder of "rubato init" with its keys. It leaves out
-asynchronous calls. "rubato restore" reads the file.
+asynchronous calls. "rubato restore" reads the file. If FILE is "-", backup writes to standard output.
 
 Run it where the folder of "rubato init" is. Keep FILE as private as that folder: who has it can do everything in the
 cluster.`,
@@ -87,7 +88,7 @@ cluster.`,
 			if err := checkOutput(o.output); err != nil {
 				return err
 			}
-			s, err := o.backup(cmd.Context(), a[0], cmd.ErrOrStderr())
+			s, err := o.backup(cmd, a[0])
 			if err != nil {
 				return err
 			}
@@ -99,15 +100,23 @@ cluster.`,
 }
 
 // backup writes the file under another name first, so that FILE is always a whole backup.
-func (o *backupOptions) backup(ctx context.Context, file string, progress io.Writer) (s *backupSummary, err error) {
-	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
+func (o *backupOptions) backup(cmd *cobra.Command, file string) (s *backupSummary, err error) {
+	ctx, progress := cmd.Context(), cmd.ErrOrStderr()
+	if file == stdio {
+		if isTerminal(cmd.OutOrStdout()) {
+			return nil, usage("standard output is a terminal, and a backup contains keys: redirect it, or name a file")
+		}
+	} else if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
 		return nil, usage("%s exists already: name a new file", file)
 	}
-	places, err := o.connect(ctx)
+	places, err := o.connect(ctx, progress)
 	if err != nil {
 		return nil, err
 	}
 	defer places.close()
+	if file == stdio {
+		return o.save(ctx, newArchive(takeStdout(cmd)), places, progress)
+	}
 	part := file + ".part"
 	f, err := os.OpenFile(part, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -193,7 +202,7 @@ func newRestore() *cobra.Command {
 		Use: "restore FILE", Short: "Bring a backup back into a running cluster", Args: cobra.ExactArgs(1),
 		Long: `restore reads a file of "rubato backup" into a running cluster. It first checks the whole file, and says what it
 will write. If the cluster has other functions, objects or settings, it changes nothing, unless you allow it with
---overwrite. Even then it deletes nothing that the backup does not have.
+--overwrite. Even then it deletes nothing that the backup does not have. If FILE is "-", it reads standard input.
 
 If the folder of "rubato init" is lost, restore first writes that folder. Then start the machines with its files, and
 give the same command again.
@@ -216,7 +225,12 @@ If etcd has lost its data, too, raise etcd.generation on all schedulers.`,
 
 func (o *backupOptions) restore(cmd *cobra.Command, file string) error {
 	ctx, say := cmd.Context(), cmd.ErrOrStderr()
-	f, err := os.Open(file)
+	seekable, cleanup, err := regular(cmd.InOrStdin(), file)
+	if err != nil {
+		return err
+	}
+	defer cleanup()
+	f, err := os.Open(seekable)
 	if err != nil {
 		return fmt.Errorf("read backup: %w", err)
 	}
@@ -229,7 +243,7 @@ func (o *backupOptions) restore(cmd *cobra.Command, file string) error {
 	if _, err := os.Stat(o.from); errors.Is(err, fs.ErrNotExist) && len(o.nats) == 0 {
 		return o.restoreFolder(f, ix, say)
 	}
-	places, err := o.connect(ctx)
+	places, err := o.connect(ctx, say)
 	if err != nil {
 		return err
 	}
@@ -278,12 +292,14 @@ func (o *backupOptions) restoreFolder(f io.ReadSeeker, ix *archiveIndex, say io.
 		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			return err
 		}
-		to, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+		text, err := io.ReadAll(r)
+		if err == nil && e.Key == setup.Client {
+			text, err = setup.RelocateClient(text, o.from)
+		}
 		if err != nil {
 			return err
 		}
-		_, err = io.Copy(to, r)
-		return errors.Join(err, to.Close())
+		return os.WriteFile(name, text, 0o600)
 	})
 	if err == nil {
 		err = os.Rename(part, o.from)

@@ -29,7 +29,6 @@ import (
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 	"github.com/rubato-faas/rubato/objectstore"
-	"github.com/rubato-faas/rubato/objectstore/jsstore"
 )
 
 // place is a connection to the servers of an edge site, or of the hub if site is empty. Its user may do everything.
@@ -60,7 +59,7 @@ func (all reached) close() {
 }
 
 // connect connects to the hub and to all edge sites.
-func (o *backupOptions) connect(ctx context.Context) (all reached, err error) {
+func (o *backupOptions) connect(ctx context.Context, progress io.Writer) (all reached, err error) {
 	defer func() {
 		if err != nil {
 			all.close()
@@ -69,7 +68,7 @@ func (o *backupOptions) connect(ctx context.Context) (all reached, err error) {
 	if len(o.nats) > 0 {
 		to := natsbus.DefaultConfig()
 		to.URLs, to.CredsFile, to.TLS.CA = o.nats, o.creds, o.ca
-		p, err := reach(ctx, "", to, cluster.DefaultStores())
+		p, err := reach(ctx, "", to, cluster.DefaultStores(), progress)
 		if err != nil {
 			return nil, err
 		}
@@ -96,7 +95,7 @@ func (o *backupOptions) connect(ctx context.Context) (all reached, err error) {
 		}
 		to := cfg.Scheduler.NATS
 		to.CredsFile, to.Inbox = filepath.Join(o.from, "admin", "admin.creds"), ""
-		p, err := reach(ctx, name, to, cfg.Store)
+		p, err := reach(ctx, name, to, cfg.Store, progress)
 		if err != nil && name != "" {
 			return all, fmt.Errorf("edge site %s (--without %[1]s leaves it out): %w", name, err)
 		} else if err != nil {
@@ -108,7 +107,9 @@ func (o *backupOptions) connect(ctx context.Context) (all reached, err error) {
 	return all, nil
 }
 
-func reach(ctx context.Context, name string, to natsbus.Config, stores cluster.StoreConfig) (*place, error) {
+func reach(
+	ctx context.Context, name string, to natsbus.Config, stores cluster.StoreConfig, progress io.Writer,
+) (*place, error) {
 	to.Name = "rubato-backup"
 	bus, err := natsbus.Connect(to, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -119,10 +120,10 @@ func reach(ctx context.Context, name string, to natsbus.Config, stores cluster.S
 	if err == nil && name != "" {
 		stores.Objects.Bucket += "_" + name
 	} else if err == nil {
-		p.models, err = jsstore.Open(ctx, js, stores.Models)
+		p.models, err = cluster.AwaitBucket(ctx, js, stores.Models, progress)
 	}
 	if err == nil {
-		p.objects, err = jsstore.Open(ctx, js, stores.Objects)
+		p.objects, err = cluster.AwaitBucket(ctx, js, stores.Objects, progress)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the cluster's objects: %w", err), bus.Close())
@@ -517,7 +518,7 @@ func (p *place) change(ctx context.Context, cmd catalog.Command) (uint64, error)
 	if err != nil {
 		return 0, err
 	}
-	return r.Version, r.Code.Err(r.Message)
+	return r.Version, cmd.ReplyError(r.Code, r.Message)
 }
 
 // deploy brings back the versions of a function. They keep their numbers, because callers name published versions by

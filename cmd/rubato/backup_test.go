@@ -7,18 +7,25 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/conf"
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/natstest"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/machine"
 	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/objectstore/jsstore"
 )
 
 // lost is a cluster with an edge site, as "rubato init" makes it, that a test runs and destroys.
@@ -96,7 +103,7 @@ func (l *lost) start(name string) (stop func()) {
 func (l *lost) hub(use func(*place) error) {
 	l.t.Helper()
 	o := &backupOptions{from: l.dir}
-	places, err := o.connect(l.t.Context())
+	places, err := o.connect(l.t.Context(), l.t.Output())
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -215,8 +222,25 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	file := filepath.Join(work, "backup.tar")
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
 	l.rubato(2, hub, "backup", file, "--cluster", l.dir) // it does not replace a file
+	var piped, summary bytes.Buffer
+	args := []string{"backup", "-", "--cluster", l.dir}
+	if code := run(t.Context(), args, os.Getenv, nil, &piped, &summary); code != 0 ||
+		!strings.Contains(summary.String(), "FUNCTIONS") {
+		t.Fatalf("backup to standard output: exit code %d: %s", code, &summary)
+	}
 	stopShop()
 	stopHub()
+	// The backup restores the directory at another path, as on another computer.
+	moved := filepath.Join(work, "it's moved")
+	args = []string{"restore", "-", "--cluster", moved}
+	if code := run(t.Context(), args, os.Getenv, &piped, &summary, &summary); code != 0 {
+		t.Fatalf("restore from standard input: exit code %d: %s", code, &summary)
+	}
+	script := `. "$0/client.env" && printf '%s %s' "$RUBATO_CA" "$RUBATO_SERVER"`
+	if env, err := exec.CommandContext(t.Context(), "sh", "-c", script, moved).Output(); err != nil ||
+		!strings.HasPrefix(string(env), filepath.Join(moved, "admin", "ca.pem")+" https://"+hub) {
+		t.Errorf("the restored client.env sets %q: %v", env, err)
+	}
 	key, err := os.ReadFile(filepath.Join(l.dir, "admin", "ca.key"))
 	if err != nil {
 		t.Fatal(err)
@@ -284,4 +308,48 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	if out := l.rubato(0, hub, "versions", "echo", "-o", "json"); strings.Contains(out, `"C"`) {
 		t.Errorf("--overwrite left the newer function: %s", out)
 	}
+}
+
+// onWrite calls a function with each text that is written.
+type onWrite func(text string)
+
+func (f onWrite) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
+// Just after the machines have started, NATS accepts connections but the coordinators have not created the streams yet.
+func TestRestoreWaitsForTheStreams(t *testing.T) {
+	t.Parallel()
+	server := natstest.Start(t)
+	o := &backupOptions{nats: []string{server.ClientURL()}}
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	if _, err := o.connect(ctx, onWrite(func(string) { giveUp() })); err == nil ||
+		!strings.Contains(err.Error(), "start them") || strings.Contains(err.Error(), "404") {
+		t.Errorf("without streams: %v", err)
+	}
+
+	nc, err := nats.Connect(server.ClientURL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	places, err := o.connect(t.Context(), onWrite(func(text string) {
+		for _, cfg := range []jsstore.Config{cluster.DefaultStores().Models, cluster.DefaultStores().Objects} {
+			if cfg.MaxBytes = 1 << 20; strings.Contains(text, cfg.Bucket) {
+				if _, err := jsstore.New(t.Context(), js, cfg); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	places.close()
 }

@@ -53,7 +53,7 @@ behind.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (failure error) {
 			if check != "" {
-				return checkDemo(cmd.OutOrStdout(), check)
+				return checkDemo(cmd.InOrStdin(), cmd.OutOrStdout(), check)
 			}
 			if err := checkOutput(output); err != nil {
 				return err
@@ -67,6 +67,9 @@ behind.`,
 			var err error
 			if o.Log, err = ops.NewLogger(cmd.ErrOrStderr(), level, "text"); err != nil {
 				return usage("--log: %v", err)
+			}
+			if calls == stdio {
+				return usage("--calls -: want a file, because the results go to standard output")
 			}
 			if calls != "" {
 				f, err := os.Create(calls)
@@ -147,8 +150,8 @@ func showProgress(hear *func(done, total int, doing string), w io.Writer) (done 
 }
 
 // checkDemo checks what must be true for every demo, also for a short one.
-func checkDemo(w io.Writer, path string) error {
-	b, err := os.ReadFile(path)
+func checkDemo(stdin io.Reader, w io.Writer, path string) error {
+	b, err := readFile(stdin, path)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"net/http/httptrace"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -89,7 +88,7 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 			"  rubato deploy infer bin/functions/infer --accelerator gpu --tag ssd\n" +
 			"  rubato deploy mail bin/mail --env-file secrets.env",
 		RunE: func(cmd *cobra.Command, a []string) error {
-			env, err := environment(o.envFiles, o.environ)
+			env, err := environment(cmd.InOrStdin(), o.envFiles, o.environ)
 			if err != nil {
 				return err
 			}
@@ -167,7 +166,7 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 	fl.StringArrayVar(&o.environ, "env", nil, "NAME=VALUE for the function's environment (repeatable)")
 	fl.StringArrayVar(&o.envFiles, "env-file", nil,
 		"file with one NAME=VALUE per line; use it for secrets, because others can read --env in the process list. "+
-			"A comment begins with # after a space (repeatable)")
+			"A comment begins with # after a space (repeatable; -: standard input)")
 	addressFlags(cmd, &o.address)
 	fl.BoolVar(&o.reset, "reset", false, "keep no settings of the previous version")
 	return cmd
@@ -236,10 +235,10 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 }
 
 // environment reads NAME=VALUE from files, then from arguments. A later value replaces an earlier one.
-func environment(files, args []string) (map[string]string, error) {
+func environment(stdin io.Reader, files, args []string) (map[string]string, error) {
 	env := map[string]string{}
 	for _, path := range files {
-		b, err := os.ReadFile(path)
+		b, err := readFile(stdin, path)
 		if err != nil {
 			return nil, fmt.Errorf("read --env-file: %w", err)
 		}

@@ -59,7 +59,7 @@ The exit code, also with -o json, is 3 if the function itself failed, and 1 if t
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&file, "file", "f", "", "file with the payload")
+	f.StringVarP(&file, "file", "f", "", "file with the payload (-: standard input)")
 	f.StringSliceVar(&i.Inputs, "input", nil, "keys of input objects for the call (repeatable, comma separated)")
 	f.BoolVar(&async, "async", false, "do not wait for the result; print the id of the call")
 	f.BoolVar(&wait, "wait", false, "with --async: wait for the result")
@@ -136,14 +136,14 @@ func payload(ctx context.Context, stdin io.Reader, stderr io.Writer, a []string,
 	switch {
 	case file != "" && len(a) > 0:
 		return nil, usage("both a payload argument and --file: want one of them")
+	case file == stdio, len(a) > 0 && a[0] == stdio: // without a time limit
+		return io.ReadAll(io.LimitReader(stdin, api.MaxPayloadBytes+1))
 	case file != "":
 		b, err := os.ReadFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("read payload: %w", err)
 		}
 		return b, nil
-	case len(a) > 0 && a[0] == "-": // without a time limit
-		return io.ReadAll(io.LimitReader(stdin, api.MaxPayloadBytes+1))
 	case len(a) > 0:
 		return []byte(a[0]), nil
 	}

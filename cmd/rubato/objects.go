@@ -88,7 +88,7 @@ second put with the same content succeeds, one with other content fails.`,
 // regular returns a file that has a known length and can be read again. It copies standard input and pipes to a
 // temporary file.
 func regular(stdin io.Reader, name string) (file string, cleanup func(), err error) {
-	if name != "-" {
+	if name != stdio {
 		f, err := os.Open(name)
 		if err != nil {
 			return "", nil, fmt.Errorf("read file: %w", err)
@@ -122,6 +122,7 @@ func spool(r io.Reader) (name string, err error) {
 func newGet(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "get KEY [FILE]", Short: "Write an object to a file or to standard output", Args: cobra.RangeArgs(1, 2),
+		Long:    `get writes the object KEY to FILE. Without FILE, or if FILE is "-", it writes to standard output.`,
 		Example: "  rubato get books/moby.txt > moby.txt",
 		RunE: func(cmd *cobra.Command, a []string) error {
 			return g.within(cmd, func(ctx context.Context, c *client.Client) (err error) {
@@ -131,7 +132,7 @@ func newGet(g *globals) *cobra.Command {
 				}
 				defer body.Close()
 				w := cmd.OutOrStdout()
-				if len(a) == 2 {
+				if len(a) == 2 && a[1] != stdio {
 					f, cerr := os.Create(a[1])
 					if cerr != nil {
 						return cerr

@@ -53,6 +53,10 @@ takes an operator's token.`,
 				if err != nil {
 					return err
 				}
+				if file == stdio {
+					_, err := cmd.OutOrStdout().Write(content)
+					return err
+				}
 				if err := os.WriteFile(file, content, 0o600); err != nil {
 					return err
 				}
@@ -63,7 +67,7 @@ takes an operator's token.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&seconds, "seconds", 10, "length of a recording, for cpu, block and mutex")
-	f.StringVar(&file, "file", "", "file to write (default: KIND.pprof)")
+	f.StringVar(&file, "file", "", "file to write (default: KIND.pprof; -: standard output)")
 	f.StringVar(&node, "node", "", "name of a node of the gateway's zone")
 	f.StringVar(&coordinator, "coordinator", "", "name of a coordinator (raft.id)")
 	return cmd

@@ -66,7 +66,8 @@ The names of tenants, functions, zones and nodes are recorded. You need an opera
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&out, "out", "", "new file for the recording (JSON lines); compressed if the name ends in .gz")
+	f.StringVar(&out, "out", "",
+		"new file for the recording (JSON lines); compressed if the name ends in .gz (-: standard output)")
 	f.DurationVar(&length, "for", 0, "how long to record (0: until interrupted)")
 	f.StringSliceVar(&zones, "zone", nil, "zones to record (default: all)")
 	_ = cmd.RegisterFlagCompletionFunc("zone", g.zoneNames) // the flag exists
@@ -101,12 +102,18 @@ type recordedZone struct {
 // record writes the file and returns its summary.
 func record(ctx context.Context, cmd *cobra.Command, c *client.Client, name string, length time.Duration,
 	zones []string) (end *scenario.RecordEnd, err error) {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("create the file (want a new file): %w", err)
+	var to io.Writer
+	if name == stdio {
+		to = takeStdout(cmd)
+	} else {
+		f, openErr := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if openErr != nil {
+			return nil, fmt.Errorf("create the file (want a new file): %w", openErr)
+		}
+		defer func() { err = errors.Join(err, f.Close()) }()
+		to = f
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	buf := bufio.NewWriter(f)
+	buf := bufio.NewWriter(to)
 	defer func() { err = errors.Join(err, buf.Flush()) }()
 	w := io.Writer(buf)
 	if strings.HasSuffix(name, ".gz") {

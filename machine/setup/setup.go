@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -311,18 +312,32 @@ func (c *Cluster) savePlan() error {
 
 // saveClient writes the settings of the command line. Without a token, the file keeps the one that it has.
 func (c *Cluster) saveClient(token string) error {
-	dir, err := filepath.Abs(c.Dir)
+	ca, err := exportCA(c.Dir)
 	if err != nil {
 		return err
 	}
 	if token == "" {
-		if _, err := os.Stat(filepath.Join(dir, Client)); err != nil {
+		if _, err := os.Stat(filepath.Join(c.Dir, Client)); err != nil {
 			return nil // somebody removed it
 		}
 		token = c.clientToken()
 	}
-	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-	env := fmt.Sprintf("export RUBATO_SERVER=%s\nexport RUBATO_TOKEN=%s\nexport RUBATO_CA=%s\n",
-		strings.Join(c.Plan.Gateways(""), ","), token, quote(filepath.Join(dir, admin, machine.FileCA)))
+	env := fmt.Sprintf("export RUBATO_SERVER=%s\nexport RUBATO_TOKEN=%s\n%s\n",
+		strings.Join(c.Plan.Gateways(""), ","), token, ca)
 	return c.write(".", map[string][]byte{Client: []byte(env)})
+}
+
+// exportCA returns the line of client.env with the absolute path of the CA certificate in dir.
+func exportCA(dir string) (string, error) {
+	path, err := filepath.Abs(filepath.Join(dir, admin, machine.FileCA))
+	return "export RUBATO_CA='" + strings.ReplaceAll(path, "'", `'\''`) + "'", err
+}
+
+var exportedCA = regexp.MustCompile(`(?m)^export RUBATO_CA='.*/` + regexp.QuoteMeta(admin+"/"+machine.FileCA) + `'$`)
+
+// RelocateClient returns the text of a client.env for a cluster directory that is now at dir. Lines that a user has
+// changed stay as they are.
+func RelocateClient(text []byte, dir string) ([]byte, error) {
+	ca, err := exportCA(dir)
+	return exportedCA.ReplaceAllLiteral(text, []byte(ca)), err
 }
