@@ -43,11 +43,11 @@ func newExam(dir string, files ...ops.TLSFiles) *exam {
 }
 
 // run examines until ctx ends. more returns further remarks.
-func (e *exam) run(ctx context.Context, more func() []wire.Remark) {
+func (e *exam) run(ctx context.Context, more func(context.Context) []wire.Remark) {
 	t := time.NewTicker(examEvery)
 	defer t.Stop()
 	for {
-		found := append(e.look(time.Now()), more()...)
+		found := append(e.look(time.Now()), more(ctx)...)
 		e.found.Store(&found)
 		select {
 		case <-t.C:

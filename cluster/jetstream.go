@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -161,7 +162,8 @@ func unanswered(err error) bool {
 // stores adds two things to JetStream:
 //
 // It notices streams that no longer store anything. After a disk error, a NATS server keeps a stream closed until the
-// server restarts. It does not report this: it only leaves messages that it should store unanswered.
+// server restarts. It does not report this: it only leaves messages that it should store unanswered. A slow server
+// causes timeouts, too, so these only make a stream a suspect: see confirm.
 //
 // It limits how many chunks of objects are in transit to the server. Each upload has one.
 type stores struct {
@@ -175,17 +177,22 @@ type stores struct {
 
 // silence counts the messages in a row that a stream did not acknowledge.
 type silence struct {
-	times int
-	conn  uint64 // number of reconnects at that time; after a restart of the server, the stream may work again
+	times  int
+	conn   uint64    // number of reconnects at that time; after a restart of the server, the stream may work again
+	since  time.Time // when the first of them was sent
+	closed bool      // set by confirm
 }
 
 // maxChunks limits the chunks of one bucket in transit to the server. Each bucket has its own limit, so that one that
 // does not answer does not block the others. jsstore has the same limit for reading.
 const maxChunks = 64
 
-// silentAfter is how many unacknowledged messages in a row mean that a stream is closed. One upload, or one
-// asynchronous call, sends that many.
-const silentAfter = 3
+// A stream is closed if silentAfter messages in a row were not acknowledged, and it has stored nothing for closedAfter
+// since the first one. One upload, or one asynchronous call, sends that many.
+const (
+	silentAfter = 3
+	closedAfter = 10 * time.Second
+)
 
 func newStores(js jetstream.JetStream) *stores {
 	return &stores{
@@ -279,11 +286,40 @@ func (s *stores) heard(subject string, took time.Duration, err error) {
 	case took >= patience && errors.Is(err, context.DeadlineExceeded) && s.nc.IsConnected():
 		now := s.nc.Stats().Reconnects
 		was := s.silent[stream]
-		if was.conn != now {
-			was = silence{conn: now}
+		if was.times == 0 || was.conn != now {
+			was = silence{conn: now, since: time.Now().Add(-took)}
 		}
 		was.times++
 		s.silent[stream] = was
+	}
+}
+
+// confirm asks the server about the streams that have been silent for minAge. A slow server does not reply, or has
+// stored the messages after their senders gave up. Only a stream that replies and has stored nothing is closed.
+func (s *stores) confirm(ctx context.Context, minAge time.Duration) {
+	s.mu.Lock()
+	suspects := maps.Clone(s.silent)
+	s.mu.Unlock()
+	for name, was := range suspects {
+		if was.times < silentAfter || time.Since(was.since) < minAge {
+			continue
+		}
+		stream, err := s.Stream(ctx, name) // has the client's default timeout
+		if err != nil {
+			continue
+		}
+		info := stream.CachedInfo()
+		idle := info.TimeStamp.Sub(info.State.LastTime) // both by the server's clock
+		s.mu.Lock()
+		switch is := s.silent[name]; {
+		case !is.since.Equal(was.since): // acknowledged meanwhile
+		case idle < time.Since(was.since):
+			delete(s.silent, name)
+		default:
+			is.closed = true
+			s.silent[name] = is
+		}
+		s.mu.Unlock()
 	}
 }
 
@@ -294,7 +330,7 @@ func (s *stores) closed() []string {
 	now := s.nc.Stats().Reconnects
 	var out []string
 	for name, is := range s.silent {
-		if is.times >= silentAfter && is.conn == now {
+		if is.closed && is.conn == now {
 			out = append(out, name)
 		}
 	}
@@ -332,7 +368,8 @@ func (c *connection) remark() string {
 }
 
 // remarks returns what "rubato doctor" should say about the connection.
-func (c *connection) remarks() (out []wire.Remark) {
+func (c *connection) remarks(ctx context.Context) (out []wire.Remark) {
+	c.js.confirm(ctx, closedAfter)
 	if closed := c.js.closed(); len(closed) > 0 {
 		out = append(out, wire.Remark{
 			Urgent: true, Problem: "NATS stores nothing in " + strings.Join(closed, ", "),

@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/etcdtest"
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/natstest"
+	"github.com/rubato-faas/rubato/messaging/natsbus"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 )
 
@@ -103,61 +104,98 @@ func TestServersThatAreTooOldAreRefused(t *testing.T) {
 	}
 }
 
-// A stream that has stopped to store, and does not say so, is found by what gets no answer, and is well again once
-// it stores.
-func TestStreamsThatStoreNothingAreTold(t *testing.T) {
+// timedOut returns a connection on which silentAfter writes to a stream have just timed out. put writes once more.
+// After resume, the stream stores messages again.
+func timedOut(t *testing.T) (c *connection, put func(timeout time.Duration) error, resume func()) {
 	nc, err := nats.Connect("", nats.InProcessServer(natstest.Start(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(natstest.StartTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &connection{js: newStores(js)}
-	put := func(within time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), within)
+	c = &connection{js: newStores(js), bus: &natsbus.Bus{}}
+	put = func(timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		_, err := c.js.PublishMsg(ctx, &nats.Msg{Subject: "rb.q.edge.0.t.id"})
 		return err
 	}
-	deaf, err := nc.SubscribeSync("rb.q.>") // as the server is after an error of its disk
-	if err != nil {
+	listen := func(subject string) {
+		cfg := jetstream.StreamConfig{Name: "rb_async_edge", Subjects: []string{subject}}
+		if _, err := js.CreateOrUpdateStream(t.Context(), cfg); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// As after a disk error: the stream exists, and writes get no reply.
+	listen("elsewhere")
+	if _, err := nc.SubscribeSync("rb.q.>"); err != nil {
 		t.Fatal(err)
 	}
 	var all sync.WaitGroup
 	for range silentAfter {
 		all.Go(func() {
-			if err := put(patience + 500*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+			if err := put(patience + 100*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("stored: %v", err)
 			}
-			_ = put(time.Millisecond) // of a caller without time nothing is to be learned
 		})
 	}
-	if c.remark() != "" {
+	all.Wait()
+	return c, put, func() { listen("rb.q.edge.>") }
+}
+
+// A stream that has stopped to store, and does not say so, is found by what gets no answer, and is well again once
+// it stores.
+func TestStreamsThatStoreNothingAreTold(t *testing.T) {
+	t.Parallel()
+	c, put, resume := timedOut(t)
+	if c.js.confirm(t.Context(), time.Hour); c.remark() != "" {
 		t.Errorf("too early: %s", c.remark())
 	}
-	all.Wait()
+	c.js.mu.Lock()
+	s := c.js.silent["rb_async_edge"]
+	s.since = s.since.Add(-closedAfter)
+	c.js.silent["rb_async_edge"] = s
+	c.js.mu.Unlock()
+	if got := c.remarks(t.Context()); len(got) != 1 || !strings.Contains(got[0].Problem, "rb_async_edge") {
+		t.Errorf("doctor gets %+v", got)
+	}
 	reg := prometheus.NewRegistry()
 	c.register(reg)
 	if got, err := reg.Gather(); err != nil || got[0].Metric[0].Gauge.GetValue() != 1 ||
 		!strings.Contains(c.remark(), "rb_async_edge: was its disk full?") {
 		t.Errorf("%v, %v, %q", got, err, c.remark())
 	}
-	if err := put(patience + 500*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) ||
+	if err := put(10 * time.Millisecond); !errors.Is(err, context.DeadlineExceeded) ||
 		!strings.Contains(text(err), "restart the NATS server") {
 		t.Errorf("a caller hears %v", err)
 	}
-	if err := deaf.Unsubscribe(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "rb_async_edge",
-		Subjects: []string{"rb.q.edge.>"}}); err != nil {
-		t.Fatal(err)
-	}
+	resume()
 	if err := put(natstest.StartTimeout); err != nil || c.remark() != "" {
 		t.Errorf("%v, %q", err, c.remark())
+	}
+}
+
+// A slow server stores a message after its sender has given up, or does not reply at all. Its disk is not full.
+func TestTimeoutsOfASlowServerAreNotAFullDisk(t *testing.T) {
+	t.Parallel()
+	c, put, resume := timedOut(t)
+	if err := put(10 * time.Millisecond); c.remark() != "" || strings.Contains(text(err), "disk") {
+		t.Errorf("after timeouts alone: %q, %v", c.remark(), err)
+	}
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if c.js.confirm(expired, 0); c.remark() != "" {
+		t.Errorf("without a reply: %q", c.remark())
+	}
+	resume()
+	if _, err := c.js.JetStream.Publish(t.Context(), "rb.q.edge.0.t.id", nil); err != nil { // c.js misses this ack
+		t.Fatal(err)
+	}
+	if c.js.confirm(t.Context(), 0); c.remark() != "" {
+		t.Errorf("after a late write: %q", c.remark())
 	}
 }
 
