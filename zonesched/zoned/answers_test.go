@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -12,64 +13,66 @@ import (
 
 // A key that comes again with something else is a caller's mistake: the answer of another call would pass for its own.
 func TestIdempotencyKeyOfAnotherCall(t *testing.T) {
-	b := newBed(t)
-	lead, follow := b.scheduler("a", func(_ *Config, d *Deps) { d.Results = b.store }), b.scheduler("b", nil)
-	w := b.worker("n1", 4, lead, follow)
-	digest := "0123456789abcdef"
-	objects := []api.Object{api.ObjectOf("t", "x", 1, digest), api.ObjectOf("t", "y", 1, digest)}
-	stored := func(id, body string) func(*api.Invocation) {
-		return func(i *api.Invocation) {
-			i.Payload, i.PayRef, i.PayBytes = nil, objectstore.BodyKey("t", id), int64(len(body))
-			if _, err := b.store.Put(b.ctx, i.PayRef, bytes.NewReader([]byte(body))); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	payload := func(s string, inputs ...api.Object) func(*api.Invocation) {
-		return func(i *api.Invocation) { i.Payload, i.Inputs = []byte(s), inputs }
-	}
-	asks := func(same, s string) func(*api.Invocation) {
-		return func(i *api.Invocation) { i.Same, i.Payload = same, []byte(s) }
-	}
-	n := 0
-	for _, c := range []struct {
-		name        string
-		first, next func(*api.Invocation)
-		code        api.Code
-	}{
-		{"the same", payload("p", objects...), payload("p", objects...), api.CodeOK},
-		{"another payload", payload("p"), payload("q"), api.CodeMismatch},
-		{"another input", payload("p", objects[0]), payload("p", objects[1]), api.CodeMismatch},
-		{"one input more", payload("p", objects[0]), payload("p", objects...), api.CodeMismatch},
-		{"the same by reference", stored("1", "body"), stored("2", "body"), api.CodeOK},
-		{"another one of that length by reference", stored("3", "body"), stored("4", "ydob"), api.CodeMismatch},
-		{"another length by reference", stored("5", "body"), stored("6", "b"), api.CodeMismatch},
-		{"the same, once by reference", payload("body"), stored("7", "body"), api.CodeOK},
-		{"the same at another time", asks("a", "at 1"), asks("a", "at 2"), api.CodeOK},
-		{"another one at the same time", asks("a", "at 1"), asks("b", "at 1"), api.CodeMismatch},
-	} {
-		for _, gateway := range []*scheduler{lead, follow} {
-			n++
-			key := func(i *api.Invocation) { i.IdemKey = fmt.Sprint("k", n) }
-			id := fmt.Sprint("i", n)
-			w.holdAll()
-			got := b.ask(b.ctx, gateway, invocation(id, c.first, key))
-			b.until("the first runs", func() bool { return len(w.ran()) == n })
-			if c.code != api.CodeOK {
-				if a := gateway.Invoke(b.ctx, invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Refused {
-					t.Errorf("%s, while the first runs: %+v", c.name, a)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead, follow := b.scheduler("a", func(_ *Config, d *Deps) { d.Results = b.store }), b.scheduler("b", nil)
+		w := b.worker("n1", 4, lead, follow)
+		digest := "0123456789abcdef"
+		objects := []api.Object{api.ObjectOf("t", "x", 1, digest), api.ObjectOf("t", "y", 1, digest)}
+		stored := func(id, body string) func(*api.Invocation) {
+			return func(i *api.Invocation) {
+				i.Payload, i.PayRef, i.PayBytes = nil, objectstore.BodyKey("t", id), int64(len(body))
+				if _, err := b.store.Put(b.ctx, i.PayRef, bytes.NewReader([]byte(body))); err != nil {
+					t.Fatal(err)
 				}
 			}
-			w.finish(id)
-			if a := b.answer(got); a.Code != api.CodeOK {
-				t.Errorf("%s, the first: %+v", c.name, a)
-			}
-			a := gateway.Invoke(b.ctx, invocation(id+"-after", c.next, key))
-			if a.Code != c.code || a.Code == api.CodeOK && a.ID != id {
-				t.Errorf("%s, after the first: %+v", c.name, a)
+		}
+		payload := func(s string, inputs ...api.Object) func(*api.Invocation) {
+			return func(i *api.Invocation) { i.Payload, i.Inputs = []byte(s), inputs }
+		}
+		asks := func(same, s string) func(*api.Invocation) {
+			return func(i *api.Invocation) { i.Same, i.Payload = same, []byte(s) }
+		}
+		n := 0
+		for _, c := range []struct {
+			name        string
+			first, next func(*api.Invocation)
+			code        api.Code
+		}{
+			{"the same", payload("p", objects...), payload("p", objects...), api.CodeOK},
+			{"another payload", payload("p"), payload("q"), api.CodeMismatch},
+			{"another input", payload("p", objects[0]), payload("p", objects[1]), api.CodeMismatch},
+			{"one input more", payload("p", objects[0]), payload("p", objects...), api.CodeMismatch},
+			{"the same by reference", stored("1", "body"), stored("2", "body"), api.CodeOK},
+			{"another one of that length by reference", stored("3", "body"), stored("4", "ydob"), api.CodeMismatch},
+			{"another length by reference", stored("5", "body"), stored("6", "b"), api.CodeMismatch},
+			{"the same, once by reference", payload("body"), stored("7", "body"), api.CodeOK},
+			{"the same at another time", asks("a", "at 1"), asks("a", "at 2"), api.CodeOK},
+			{"another one at the same time", asks("a", "at 1"), asks("b", "at 1"), api.CodeMismatch},
+		} {
+			for _, gateway := range []*scheduler{lead, follow} {
+				n++
+				key := func(i *api.Invocation) { i.IdemKey = fmt.Sprint("k", n) }
+				id := fmt.Sprint("i", n)
+				w.holdAll()
+				got := b.ask(b.ctx, gateway, invocation(id, c.first, key))
+				b.until("the first runs", func() bool { return len(w.ran()) == n })
+				if c.code != api.CodeOK {
+					if a := gateway.Invoke(b.ctx, invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Refused {
+						t.Errorf("%s, while the first runs: %+v", c.name, a)
+					}
+				}
+				w.finish(id)
+				if a := b.answer(got); a.Code != api.CodeOK {
+					t.Errorf("%s, the first: %+v", c.name, a)
+				}
+				a := gateway.Invoke(b.ctx, invocation(id+"-after", c.next, key))
+				if a.Code != c.code || a.Code == api.CodeOK && a.ID != id {
+					t.Errorf("%s, after the first: %+v", c.name, a)
+				}
 			}
 		}
-	}
+	})
 }
 
 // Where the store does not tell the digest of a payload, calls are not refused for what cannot be known.
@@ -100,7 +103,7 @@ func TestOnlyAnswersOfTheFunctionAreKeptForAKey(t *testing.T) {
 		{wire.Completion{Outcome: api.OutcomeInternal, Code: api.CodeInternal}, false, false},
 		{wire.Completion{Outcome: api.OutcomeFunctionError, Code: api.CodeNotFound}, false, false},
 	} {
-		t.Run(fmt.Sprint(c.end.Outcome, " ", c.end.Code, " ", c.kept), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint(c.end.Outcome, " ", c.end.Code, " ", c.kept), func(t *testing.T) {
 			b := newBed(t)
 			s := b.scheduler("a", nil)
 			w := b.worker("n1", 4, s)
@@ -133,6 +136,7 @@ func TestOnlyAnswersOfTheFunctionAreKeptForAKey(t *testing.T) {
 
 // An asynchronous call was accepted before anybody could compare it: its record says that its key was taken.
 func TestIdempotencyKeyOfAnotherAsynchronousCall(t *testing.T) {
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	q := b.queue(nil)
 	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Async = q })
@@ -161,65 +165,69 @@ func TestIdempotencyKeyOfAnotherAsynchronousCall(t *testing.T) {
 // Who repeats an idempotency key after the leader and its gateway have failed gets the answer of the first call: if it
 // had ended, if it runs, and if it ends while nobody waits.
 func TestKeysOutliveTheLeader(t *testing.T) {
-	b := newBed(t)
-	lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
-	w := b.worker("n1", 4, lead, follow)
-	keyed := func(k string) func(*api.Invocation) {
-		return func(i *api.Invocation) { i.IdemKey, i.Payload = k, []byte(k) }
-	}
-	if a := lead.Invoke(b.ctx, invocation("ended", keyed("1"))); a.Code != api.CodeOK {
-		t.Fatalf("%+v", a)
-	}
-	b.until("the standby has heard of it", func() (heard bool) {
-		b.must(follow.view(b.ctx, func() { heard = len(follow.callers.Remembered()) == 1 }))
-		return heard
-	})
-	w.holdAll()
-	b.ask(b.ctx, lead, invocation("runs", keyed("2")))
-	b.ask(b.ctx, lead, invocation("ends", keyed("3")))
-	b.until("both run", func() bool { return len(w.ran()) == 3 })
-	lead.Kill()
-	b.until("the standby leads", follow.leads)
-	b.must(follow.view(b.ctx, func() {})) // it listens, too: this node does not repeat a completion
-	w.finish("ends")
-	got := b.ask(b.ctx, follow, invocation("repeated", keyed("2")))
-	b.until("the node gets it again", func() bool { return len(w.ran()) == 4 })
-	w.finish("runs")
-	if a := b.answer(got); a.Code != api.CodeOK || a.ID != "runs" {
-		t.Errorf("the running call: %+v", a)
-	}
-	for key, id := range map[string]string{"1": "ended", "3": "ends", "2": "runs"} {
-		if a := follow.Invoke(b.ctx, invocation("again-"+key, keyed(key))); a.Code != api.CodeOK || a.ID != id {
-			t.Errorf("key %s: %+v, want the answer of %s", key, a, id)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
+		w := b.worker("n1", 4, lead, follow)
+		keyed := func(k string) func(*api.Invocation) {
+			return func(i *api.Invocation) { i.IdemKey, i.Payload = k, []byte(k) }
 		}
-	}
-	if a := follow.Invoke(b.ctx, invocation("other", keyed("1"), func(i *api.Invocation) {
-		i.Payload = []byte("x")
-	})); a.Code != api.CodeMismatch {
-		t.Errorf("another payload: %+v", a)
-	}
-	if ran := w.ran(); len(ran) != 4 {
-		t.Errorf("dispatches %v", ran)
-	}
+		if a := lead.Invoke(b.ctx, invocation("ended", keyed("1"))); a.Code != api.CodeOK {
+			t.Fatalf("%+v", a)
+		}
+		b.until("the standby has heard of it", func() (heard bool) {
+			b.must(follow.view(b.ctx, func() { heard = len(follow.callers.Remembered()) == 1 }))
+			return heard
+		})
+		w.holdAll()
+		b.ask(b.ctx, lead, invocation("runs", keyed("2")))
+		b.ask(b.ctx, lead, invocation("ends", keyed("3")))
+		b.until("both run", func() bool { return len(w.ran()) == 3 })
+		lead.Kill()
+		b.until("the standby leads", follow.leads)
+		b.must(follow.view(b.ctx, func() {})) // it listens, too: this node does not repeat a completion
+		w.finish("ends")
+		got := b.ask(b.ctx, follow, invocation("repeated", keyed("2")))
+		b.until("the node gets it again", func() bool { return len(w.ran()) == 4 })
+		w.finish("runs")
+		if a := b.answer(got); a.Code != api.CodeOK || a.ID != "runs" {
+			t.Errorf("the running call: %+v", a)
+		}
+		for key, id := range map[string]string{"1": "ended", "3": "ends", "2": "runs"} {
+			if a := follow.Invoke(b.ctx, invocation("again-"+key, keyed(key))); a.Code != api.CodeOK || a.ID != id {
+				t.Errorf("key %s: %+v, want the answer of %s", key, a, id)
+			}
+		}
+		if a := follow.Invoke(b.ctx, invocation("other", keyed("1"), func(i *api.Invocation) {
+			i.Payload = []byte("x")
+		})); a.Code != api.CodeMismatch {
+			t.Errorf("another payload: %+v", a)
+		}
+		if ran := w.ran(); len(ran) != 4 {
+			t.Errorf("dispatches %v", ran)
+		}
+	})
 }
 
 // A scheduler that starts later learns the answers, too. Otherwise a rolling restart would forget them.
 func TestLateStandbyLearnsKeptAnswers(t *testing.T) {
-	b := newBed(t)
-	lead := b.scheduler("a", nil)
-	b.worker("n1", 4, lead)
-	keyed := func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }
-	if a := lead.Invoke(b.ctx, invocation("first", keyed)); a.Code != api.CodeOK {
-		t.Fatalf("%+v", a)
-	}
-	late := b.scheduler("b", nil)
-	b.until("it has heard of the answer", func() (heard bool) {
-		b.must(late.view(b.ctx, func() { heard = len(late.callers.Remembered()) == 1 }))
-		return heard
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		b.worker("n1", 4, lead)
+		keyed := func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }
+		if a := lead.Invoke(b.ctx, invocation("first", keyed)); a.Code != api.CodeOK {
+			t.Fatalf("%+v", a)
+		}
+		late := b.scheduler("b", nil)
+		b.until("it has heard of the answer", func() (heard bool) {
+			b.must(late.view(b.ctx, func() { heard = len(late.callers.Remembered()) == 1 }))
+			return heard
+		})
+		lead.Kill()
+		b.until("it leads", late.leads)
+		if a := late.Invoke(b.ctx, invocation("again", keyed)); a.ID != "first" {
+			t.Errorf("%+v", a)
+		}
 	})
-	lead.Kill()
-	b.until("it leads", late.leads)
-	if a := late.Invoke(b.ctx, invocation("again", keyed)); a.ID != "first" {
-		t.Errorf("%+v", a)
-	}
 }

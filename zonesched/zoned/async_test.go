@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -16,7 +17,7 @@ import (
 // A leader that has not heard of a function yet keeps calls of it that were accepted, and ends them once it knows
 // that it is gone.
 func TestAcceptedCallsOutliveACatalogueThatLags(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	q := b.queue(nil)
 	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Async = q })
@@ -45,7 +46,7 @@ func TestAcceptedCallsOutliveACatalogueThatLags(t *testing.T) {
 
 // A call that never comes back, from no node, ends for all that.
 func TestAsynchronousCallIsGivenUp(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	q := b.queue(func(c *asyncq.Config) { c.AckWait = 500 * time.Millisecond })
 	s := b.scheduler(
@@ -64,7 +65,7 @@ func TestAsynchronousCallIsGivenUp(t *testing.T) {
 
 // The node that an asynchronous call was sent to never hears of it: the call is accepted, so it runs later.
 func TestAsynchronousCallOutlivesItsDispatch(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	b.fn.Timeout = 100 * time.Millisecond
 	q := b.queue(nil)
@@ -88,18 +89,21 @@ func TestAsynchronousCallOutlivesItsDispatch(t *testing.T) {
 }
 
 func TestAsynchronousCallsNeedAQueue(t *testing.T) {
-	b := newBed(t)
-	s := b.scheduler("a", nil)
-	if err := s.InvokeAsync(b.ctx, invocation("i1")); !errors.Is(err, api.ErrInvalid) {
-		t.Fatalf("without a queue: %v", err)
-	}
-	if _, _, err := s.Result(b.ctx, "t", "i1"); !errors.Is(err, api.ErrNotFound) {
-		t.Fatalf("without a queue: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		s := b.scheduler("a", nil)
+		if err := s.InvokeAsync(b.ctx, invocation("i1")); !errors.Is(err, api.ErrInvalid) {
+			t.Fatalf("without a queue: %v", err)
+		}
+		if _, _, err := s.Result(b.ctx, "t", "i1"); !errors.Is(err, api.ErrNotFound) {
+			t.Fatalf("without a queue: %v", err)
+		}
+	})
 }
 
 // A call whose caller's time ran out in the queue gets its record, and never runs.
 func TestLateAsynchronousCallNeverRuns(t *testing.T) {
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	q := b.queue(nil)
 	accepted := time.Now()
@@ -118,6 +122,7 @@ func TestLateAsynchronousCallNeverRuns(t *testing.T) {
 // A call that was accepted stays accepted while the only node that is large enough is away, though a smaller one is
 // there.
 func TestAsynchronousCallWaitsForALargeEnoughNode(t *testing.T) {
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	q := b.queue(nil)
 	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Async = q })
@@ -138,6 +143,7 @@ func TestAsynchronousCallWaitsForALargeEnoughNode(t *testing.T) {
 // A call that is canceled before the leader took it from the queue never starts, and one that runs is stopped; the
 // leader's gateway and a follower's do the same.
 func TestCancelAsynchronousCalls(t *testing.T) {
+	t.Parallel() // NATS needs real time
 	for _, gateway := range []string{"leader", "follower"} {
 		t.Run(gateway, func(t *testing.T) {
 			b := newBed(t)
@@ -184,36 +190,40 @@ func TestCancelAsynchronousCalls(t *testing.T) {
 
 // A cancellation may come while the leader looks up whether the call it was handed has ended.
 func TestCancelWhileTheRecordIsLookedUp(t *testing.T) {
-	b := newBed(t)
-	s := b.scheduler("a", nil)
-	it := &asyncq.Item{Call: invocation("i1")}
-	if err := s.view(b.ctx, func() { s.looked[it] = false }); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Cancel(b.ctx, "t", "i1"); err != nil {
-		t.Fatal(err)
-	}
-	got := make(chan *wire.Answer, 1)
-	if err := s.view(b.ctx, func() { s.lookedUp(b.ctx, it, func(a *wire.Answer) { got <- a }) }); err != nil {
-		t.Fatal(err)
-	}
-	if a := b.answer(got); a.Code != api.CodeCanceled {
-		t.Fatalf("answered %+v", a)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		s := b.scheduler("a", nil)
+		it := &asyncq.Item{Call: invocation("i1")}
+		if err := s.view(b.ctx, func() { s.looked[it] = false }); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Cancel(b.ctx, "t", "i1"); err != nil {
+			t.Fatal(err)
+		}
+		got := make(chan *wire.Answer, 1)
+		if err := s.view(b.ctx, func() { s.lookedUp(b.ctx, it, func(a *wire.Answer) { got <- a }) }); err != nil {
+			t.Fatal(err)
+		}
+		if a := b.answer(got); a.Code != api.CodeCanceled {
+			t.Fatalf("answered %+v", a)
+		}
+	})
 }
 
 // A scheduler steps down and leads again while it looks up a record. The first term's handler has returned, so nobody
 // would settle the call, and each redelivery would count as a duplicate.
 func TestDeliveryOfAnEarlierTermIsDropped(t *testing.T) {
-	b := newBed(t)
-	s := b.scheduler("a", nil)
-	b.worker("n1", 1, s)
-	term, end := context.WithCancel(b.ctx)
-	end()
-	b.must(s.view(b.ctx, func() {
-		s.lookedUp(term, &asyncq.Item{Call: invocation("i1")}, func(*wire.Answer) {})
-		if s.callers.Knows("i1") {
-			t.Error("the call has begun")
-		}
-	}))
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		s := b.scheduler("a", nil)
+		b.worker("n1", 1, s)
+		term, end := context.WithCancel(b.ctx)
+		end()
+		b.must(s.view(b.ctx, func() {
+			s.lookedUp(term, &asyncq.Item{Call: invocation("i1")}, func(*wire.Answer) {})
+			if s.callers.Knows("i1") {
+				t.Error("the call has begun")
+			}
+		}))
+	})
 }

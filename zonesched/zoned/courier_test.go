@@ -21,43 +21,46 @@ import (
 
 // The leader's catalogue may be behind a follower's, whose caller has just deployed.
 func TestGatewayWaitsForALeaderWhoseCatalogueLags(t *testing.T) {
-	b := newBed(t)
-	slow := func(c *Config, _ *Deps) { c.CatalogEvery = time.Hour }
-	lead, follow := b.scheduler("a", slow), b.scheduler("b", nil)
-	b.worker("n1", 1, lead, follow)
-	g := b.fn
-	g.Name = "g"
-	b.deploy(g)
-	b.until("the follower knows it", func() bool { _, known := follow.Function("t/g"); return known })
-	got := b.ask(b.ctx, follow, invocation("i1", func(i *api.Invocation) { i.Function = "g" }))
-	b.until("the leader refused it", func() (refused bool) {
-		b.must(lead.view(b.ctx, func() { refused = lead.core.Counters().Refused > 0 }))
-		return refused
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		slow := func(c *Config, _ *Deps) { c.CatalogEvery = time.Hour }
+		lead, follow := b.scheduler("a", slow), b.scheduler("b", nil)
+		b.worker("n1", 1, lead, follow)
+		g := b.fn
+		g.Name = "g"
+		b.deploy(g)
+		b.until("the follower knows it", func() bool { _, known := follow.Function("t/g"); return known })
+		got := b.ask(b.ctx, follow, invocation("i1", func(i *api.Invocation) { i.Function = "g" }))
+		b.until("the leader refused it", func() (refused bool) {
+			b.must(lead.view(b.ctx, func() { refused = lead.core.Counters().Refused > 0 }))
+			return refused
+		})
+		refused := time.Now()
+		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{})
+		if a := b.answer(got); a.Code != api.CodeOK {
+			t.Errorf("%+v", a)
+		}
+		var d record.Decision
+		b.must(lead.view(b.ctx, func() { d, _ = lead.core.Decision("i1") }))
+		// the gateway tells how long it has waited, not for how long it tells so
+		if d.Arrived.IsZero() || d.Arrived.After(refused.Add(50*time.Millisecond)) {
+			t.Errorf("it counts as arrived at %v, and was refused for the first time before %v", d.Arrived, refused)
+		}
 	})
-	refused := time.Now()
-	b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{})
-	if a := b.answer(got); a.Code != api.CodeOK {
-		t.Errorf("%+v", a)
-	}
-	var d record.Decision
-	b.must(lead.view(b.ctx, func() { d, _ = lead.core.Decision("i1") }))
-	// the gateway tells how long it has waited, not for how long it tells so
-	if d.Arrived.IsZero() || d.Arrived.After(refused.Add(50*time.Millisecond)) {
-		t.Errorf("it counts as arrived at %v, and was refused for the first time before %v", d.Arrived, refused)
-	}
 }
 
 // While the election's store is away nobody tells of a leader's end: the others find out.
 func TestAloneWithoutTheElectionsStore(t *testing.T) {
-	t.Parallel() // it mostly waits
-	b := newBed(t)
-	// Time enough to be ready first.
-	s := b.scheduler("b", func(c *Config, d *Deps) { c.AskAfter, d.Elector = time.Second, silent{} })
-	b.until("it is not ready", func() bool { return s.Ready() != nil })
-	if a := s.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable ||
-		!strings.Contains(a.Message, "zone z has no leader") {
-		t.Errorf("%+v", a)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		// Time enough to be ready first.
+		s := b.scheduler("b", func(c *Config, d *Deps) { c.AskAfter, d.Elector = time.Second, silent{} })
+		b.until("it is not ready", func() bool { return s.Ready() != nil })
+		if a := s.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable ||
+			!strings.Contains(a.Message, "zone z has no leader") {
+			t.Errorf("%+v", a)
+		}
+	})
 }
 
 // silent is an election's store that told of a leader once.
@@ -80,52 +83,54 @@ func (silent) Depose(context.Context, membership.Leadership) (bool, error) {
 // Another zone's leader takes a call and dies, or its answer comes while the bus is away: whoever waits learns so
 // soon after, and not when all patience is over. While the leader has the call it is waited for.
 func TestAnswersThatWillNotComeAreNotWaitedFor(t *testing.T) {
-	b := newBed(t)
-	s := b.scheduler("a", func(c *Config, _ *Deps) { c.AskAfter = 5 * time.Millisecond })
-	far := b.hub.Connect()
-	defer func() { b.must(far.Close()) }()
-	listen := func(subject string, h messaging.Handler) {
-		if _, err := far.Subscribe(subject, "", h); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		s := b.scheduler("a", func(c *Config, _ *Deps) { c.AskAfter = 5 * time.Millisecond })
+		far := b.hub.Connect()
+		defer func() { b.must(far.Close()) }()
+		listen := func(subject string, h messaging.Handler) {
+			if _, err := far.Subscribe(subject, "", h); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	var asked atomic.Int32
-	listen(wire.SubjectForward("far"), func(*messaging.Msg) {})
-	listen(wire.SubjectForwardResume("far"), func(m *messaging.Msg) { b.send(far, m.Reply, &wire.Answer{ID: "i1"}) })
-	listen(wire.SubjectLeader("far", "query"), func(m *messaging.Msg) {
-		q := &wire.Query{}
-		if err := wire.Decode(m.Data, q); err != nil || q.Kind != "known" || q.Arg != "i1" {
-			t.Errorf("asked %+v, %v", q, err)
+		var asked atomic.Int32
+		listen(wire.SubjectForward("far"), func(*messaging.Msg) {})
+		listen(wire.SubjectForwardResume("far"), func(m *messaging.Msg) { b.send(far, m.Reply, &wire.Answer{ID: "i1"}) })
+		listen(wire.SubjectLeader("far", "query"), func(m *messaging.Msg) {
+			q := &wire.Query{}
+			if err := wire.Decode(m.Data, q); err != nil || q.Kind != "known" || q.Arg != "i1" {
+				t.Errorf("asked %+v, %v", q, err)
+			}
+			b.send(far, m.Reply, wire.NewQueryReply(q, []byte(strconv.FormatBool(asked.Add(1) <= 3)), nil))
+		})
+		for _, key := range []string{"", "k"} {
+			asked.Store(0)
+			call := invocation("i1", func(i *api.Invocation) { i.IdemKey = key })
+			a := s.carry(b.ctx, s.leaderOf("far"), call, false)
+			want := api.CodeUnavailable
+			if key != "" {
+				want = api.CodeOK // it may run twice, so it is resumed
+			}
+			if a.Code != want || a.Moved || a.Refused || asked.Load() < 5 {
+				t.Errorf("key %q: %+v after %d questions: want %s after at least 5", key, a, asked.Load(), want)
+			}
 		}
-		b.send(far, m.Reply, wire.NewQueryReply(q, []byte(strconv.FormatBool(asked.Add(1) <= 3)), nil))
-	})
-	for _, key := range []string{"", "k"} {
-		asked.Store(0)
-		call := invocation("i1", func(i *api.Invocation) { i.IdemKey = key })
-		a := s.carry(b.ctx, s.leaderOf("far"), call, false)
-		want := api.CodeUnavailable
-		if key != "" {
-			want = api.CodeOK // it may run twice, so it is resumed
-		}
-		if a.Code != want || a.Moved || a.Refused || asked.Load() < 5 {
-			t.Errorf("key %q: %+v after %d questions: want %s after at least 5", key, a, asked.Load(), want)
-		}
-	}
 
-	follow := b.scheduler("b", func(c *Config, _ *Deps) { c.AskAfter = time.Second })
-	w := b.worker("n1", 1, s)
-	w.holdAll()
-	answer := b.ask(b.ctx, follow, invocation("i2"))
-	known := func() string {
-		raw, err := follow.Query(b.ctx, "known", "i2")
-		b.must(err)
-		return string(raw)
-	}
-	b.until("the leader has the call", func() bool { return known() == "true" })
-	w.finish("i2")
-	if a := b.answer(answer); a.Code != api.CodeOK || known() != "false" {
-		t.Errorf("%+v, known afterwards: %s", a, known())
-	}
+		follow := b.scheduler("b", func(c *Config, _ *Deps) { c.AskAfter = time.Second })
+		w := b.worker("n1", 1, s)
+		w.holdAll()
+		answer := b.ask(b.ctx, follow, invocation("i2"))
+		known := func() string {
+			raw, err := follow.Query(b.ctx, "known", "i2")
+			b.must(err)
+			return string(raw)
+		}
+		b.until("the leader has the call", func() bool { return known() == "true" })
+		w.finish("i2")
+		if a := b.answer(answer); a.Code != api.CodeOK || known() != "false" {
+			t.Errorf("%+v, known afterwards: %s", a, known())
+		}
+	})
 }
 
 // The link to another zone is cut while that zone has a call. Nobody notices for five seconds, and everything that is

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -15,37 +16,38 @@ import (
 // A node is drained through any gateway of the zone, and the leader knows it when the answer comes. Nodes that cannot
 // do it are named with the reason.
 func TestDrainAndUndo(t *testing.T) {
-	t.Parallel()
-	b := newBed(t)
-	lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
-	w := b.worker("n1", 2, lead)
-	b.worker("older", 2, lead) // does not know the message
-	w.on(wire.SubjectNode("z", "n1", "drain"), func(m *messaging.Msg) {
-		o := &wire.Drain{}
-		b.must(wire.Decode(m.Data, o))
-		b.send(w.bus, m.Reply, &wire.Reply{})
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.drained = !o.Undo
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
+		w := b.worker("n1", 2, lead)
+		b.worker("older", 2, lead) // does not know the message
+		w.on(wire.SubjectNode("z", "n1", "drain"), func(m *messaging.Msg) {
+			o := &wire.Drain{}
+			b.must(wire.Decode(m.Data, o))
+			b.send(w.bus, m.Reply, &wire.Reply{})
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.drained = !o.Undo
+		})
+		for _, c := range []struct{ kind, state string }{
+			{"drain", zonesched.NodeDrained}, {"drain", zonesched.NodeDrained}, {"undrain", zonesched.NodeLive},
+		} {
+			raw, err := follow.Query(b.ctx, c.kind, "n1")
+			var n zonesched.NodeView
+			if err := errors.Join(err, json.Unmarshal(raw, &n)); err != nil || n.State != c.state {
+				t.Errorf("%s: %v, node %+v", c.kind, err, n)
+			}
+		}
+		for node, want := range map[string]struct {
+			err  error
+			text string
+		}{
+			"older": {api.ErrInvalid, "older release"}, "none": {api.ErrNotFound, "rubato nodes"}, "*": {api.ErrNotFound, `"*"`},
+		} {
+			_, err := follow.Query(b.ctx, "drain", node)
+			if !errors.Is(err, want.err) || !strings.Contains(err.Error(), want.text) {
+				t.Errorf("drain %s: %v", node, err)
+			}
+		}
 	})
-	for _, c := range []struct{ kind, state string }{
-		{"drain", zonesched.NodeDrained}, {"drain", zonesched.NodeDrained}, {"undrain", zonesched.NodeLive},
-	} {
-		raw, err := follow.Query(b.ctx, c.kind, "n1")
-		var n zonesched.NodeView
-		if err := errors.Join(err, json.Unmarshal(raw, &n)); err != nil || n.State != c.state {
-			t.Errorf("%s: %v, node %+v", c.kind, err, n)
-		}
-	}
-	for node, want := range map[string]struct {
-		err  error
-		text string
-	}{
-		"older": {api.ErrInvalid, "older release"}, "none": {api.ErrNotFound, "rubato nodes"}, "*": {api.ErrNotFound, `"*"`},
-	} {
-		_, err := follow.Query(b.ctx, "drain", node)
-		if !errors.Is(err, want.err) || !strings.Contains(err.Error(), want.text) {
-			t.Errorf("drain %s: %v", node, err)
-		}
-	}
 }

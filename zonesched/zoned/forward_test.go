@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -79,36 +80,40 @@ func (f *far) take(lead *scheduler) (sent wire.Invoke, got chan *wire.Answer) {
 // The link to the other zone is cut while it has a call. Nobody can tell whether the call has run, so it is not
 // repeated.
 func TestForwardedCallIsInDoubtWithoutALink(t *testing.T) {
-	b := newBed(t)
-	lead := b.scheduler("a", func(c *Config, _ *Deps) { c.AskAfter = 50 * time.Millisecond })
-	f := newFar(b)
-	_, got := f.take(lead)
-	f.vanish()
-	if a := b.answer(got); a.Code != api.CodeUnavailable || a.Refused || !strings.Contains(a.Message, "may or may not") {
-		t.Errorf("%+v", a)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", func(c *Config, _ *Deps) { c.AskAfter = 50 * time.Millisecond })
+		f := newFar(b)
+		_, got := f.take(lead)
+		f.vanish()
+		if a := b.answer(got); a.Code != api.CodeUnavailable || a.Refused || !strings.Contains(a.Message, "may or may not") {
+			t.Errorf("%+v", a)
+		}
+	})
 }
 
 // A zone fails over while it has a call of this one. The call goes on at its next leader, under the same id. This zone
 // was disconnected meanwhile, and says so: perhaps the call has ended.
 func TestForwardedCallGoesOnAtTheNextLeaderThere(t *testing.T) {
-	b := newBed(t)
-	var cuts atomic.Uint64
-	lead := b.scheduler("a", func(_ *Config, d *Deps) { d.Cuts = cuts.Load })
-	f := newFar(b)
-	sent, got := f.take(lead)
-	cuts.Add(1)
-	f.revision++
-	f.grant(0)
-	select {
-	case again := <-f.resumed:
-		if again.Call.ID != sent.Call.ID || !again.Call.MayHaveEnded {
-			t.Errorf("it is %+v now, was %+v", again.Call, sent.Call)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		var cuts atomic.Uint64
+		lead := b.scheduler("a", func(_ *Config, d *Deps) { d.Cuts = cuts.Load })
+		f := newFar(b)
+		sent, got := f.take(lead)
+		cuts.Add(1)
+		f.revision++
+		f.grant(0)
+		select {
+		case again := <-f.resumed:
+			if again.Call.ID != sent.Call.ID || !again.Call.MayHaveEnded {
+				t.Errorf("it is %+v now, was %+v", again.Call, sent.Call)
+			}
+		case <-b.ctx.Done():
+			t.Fatal("the call is lost")
 		}
-	case <-b.ctx.Done():
-		t.Fatal("the call is lost")
-	}
-	if a := b.answer(got); a.Code != api.CodeOK || string(a.Result) != "far" {
-		t.Errorf("%+v", a)
-	}
+		if a := b.answer(got); a.Code != api.CodeOK || string(a.Result) != "far" {
+			t.Errorf("%+v", a)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package zoned
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -11,84 +12,89 @@ import (
 
 // A leader that stops lets a standby lead at once. Calls go on there, whichever gateway they came through.
 func TestStoppingLeaderHandsOver(t *testing.T) {
-	b := newBed(t)
-	quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
-	lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
-	w := b.worker("n1", 4, lead, follow)
-	b.until("the standby knows all nodes", func() bool { return lead.askStandby(b.ctx) == takeover.Yes })
-	w.holdAll()
-	calls := map[string]chan *wire.Answer{"here": b.ask(b.ctx, lead, invocation("here")),
-		"there": b.ask(b.ctx, follow, invocation("there"))}
-	b.until("both run", func() bool { return len(w.ran()) == 2 })
-	lead.stop()
-	b.until("the standby leads", follow.leads)
-	b.until("both are with their node again", func() bool { return len(w.ran()) == 4 })
-	calls["new"] = b.ask(b.ctx, follow, invocation("new"))
-	for id, got := range calls {
-		w.finish(id)
-		if a := b.answer(got); a.Code != api.CodeOK {
-			t.Errorf("%s: %+v", id, a)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
+		lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
+		w := b.worker("n1", 4, lead, follow)
+		b.until("the standby knows all nodes", func() bool { return lead.askStandby(b.ctx) == takeover.Yes })
+		w.holdAll()
+		calls := map[string]chan *wire.Answer{"here": b.ask(b.ctx, lead, invocation("here")),
+			"there": b.ask(b.ctx, follow, invocation("there"))}
+		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		lead.stop()
+		b.until("the standby leads", follow.leads)
+		b.until("both are with their node again", func() bool { return len(w.ran()) == 4 })
+		calls["new"] = b.ask(b.ctx, follow, invocation("new"))
+		for id, got := range calls {
+			w.finish(id)
+			if a := b.answer(got); a.Code != api.CodeOK {
+				t.Errorf("%s: %+v", id, a)
+			}
 		}
-	}
-	lead.wait()
-	if n := len(w.ran()); n != 5 {
-		t.Errorf("%d dispatches, want 5", n)
-	}
+		lead.wait()
+		if n := len(w.ran()); n != 5 {
+			t.Errorf("%d dispatches, want 5", n)
+		}
+	})
 }
 
 // A leader without a standby finishes its calls before it stops, and takes no new ones.
 func TestStoppingLeaderWithoutAStandby(t *testing.T) {
-	b := newBed(t)
-	lead := b.scheduler("a", nil)
-	w := b.worker("n1", 1, lead)
-	w.holdAll()
-	runs := b.ask(b.ctx, lead, invocation("runs"))
-	b.until("one runs", func() bool { return len(w.ran()) == 1 })
-	waits := b.ask(b.ctx, lead, invocation("waits"))
-	b.until("one waits", func() (both bool) {
-		b.must(lead.view(b.ctx, func() { both = lead.callers.Len() == 2 }))
-		return both
-	})
-	lead.stop()
-	b.until("it stops", lead.draining.Load)
-	if a := lead.Invoke(b.ctx, invocation("new")); a.Code != api.CodeUnavailable || !a.Refused {
-		t.Errorf("a new call: %+v", a)
-	}
-	w.finish("runs")
-	w.finish("waits")
-	for _, got := range []chan *wire.Answer{runs, waits} {
-		if a := b.answer(got); a.Code != api.CodeOK {
-			t.Errorf("%+v", a)
-		}
-	}
-	lead.wait()
-}
-
-// If all schedulers of a zone stop together, one of them finishes the calls.
-func TestAllSchedulersStopTogether(t *testing.T) {
-	t.Parallel() // it mostly waits
-	quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
-	for range 3 {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
-		lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
-		w := b.worker("n1", 4, lead, follow)
-		b.until("the standby knows all nodes", func() bool { return lead.askStandby(b.ctx) == takeover.Yes })
-		b.until("it has forgotten its promise", func() bool { return !follow.standsBy() })
+		lead := b.scheduler("a", nil)
+		w := b.worker("n1", 1, lead)
 		w.holdAll()
-		calls := []chan *wire.Answer{b.ask(b.ctx, lead, invocation("here")), b.ask(b.ctx, follow, invocation("there"))}
-		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		runs := b.ask(b.ctx, lead, invocation("runs"))
+		b.until("one runs", func() bool { return len(w.ran()) == 1 })
+		waits := b.ask(b.ctx, lead, invocation("waits"))
+		b.until("one waits", func() (both bool) {
+			b.must(lead.view(b.ctx, func() { both = lead.callers.Len() == 2 }))
+			return both
+		})
 		lead.stop()
-		follow.stop()
-		began := time.Now()
-		b.until("the leader has decided", func() bool { return time.Since(began) > takeover.StandsIn })
-		w.finish("here")
-		w.finish("there")
-		for _, got := range calls {
+		b.until("it stops", lead.draining.Load)
+		if a := lead.Invoke(b.ctx, invocation("new")); a.Code != api.CodeUnavailable || !a.Refused {
+			t.Errorf("a new call: %+v", a)
+		}
+		w.finish("runs")
+		w.finish("waits")
+		for _, got := range []chan *wire.Answer{runs, waits} {
 			if a := b.answer(got); a.Code != api.CodeOK {
 				t.Errorf("%+v", a)
 			}
 		}
 		lead.wait()
-		follow.wait()
-	}
+	})
+}
+
+// If all schedulers of a zone stop together, one of them finishes the calls.
+func TestAllSchedulersStopTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
+		for range 3 {
+			b := newBed(t)
+			lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
+			w := b.worker("n1", 4, lead, follow)
+			b.until("the standby knows all nodes", func() bool { return lead.askStandby(b.ctx) == takeover.Yes })
+			b.until("it has forgotten its promise", func() bool { return !follow.standsBy() })
+			w.holdAll()
+			calls := []chan *wire.Answer{b.ask(b.ctx, lead, invocation("here")), b.ask(b.ctx, follow, invocation("there"))}
+			b.until("both run", func() bool { return len(w.ran()) == 2 })
+			lead.stop()
+			follow.stop()
+			began := time.Now()
+			b.until("the leader has decided", func() bool { return time.Since(began) > takeover.StandsIn })
+			w.finish("here")
+			w.finish("there")
+			for _, got := range calls {
+				if a := b.answer(got); a.Code != api.CodeOK {
+					t.Errorf("%+v", a)
+				}
+			}
+			lead.wait()
+			follow.wait()
+		}
+	})
 }

@@ -4,32 +4,35 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
 // The next leader knows the calls of the failed one.
 func TestHourOutlivesTheLeader(t *testing.T) {
-	b := newBed(t)
-	lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
-	b.worker("n1", 2, lead, follow)
-	b.mustRun(lead, "i1")
-	b.mustRun(follow, "i2")
-	b.until("the standby has heard of both calls", func() bool { return follow.Model().Stats.Usable == 2 })
-	lead.Kill()
-	var v HourView
-	b.until("the standby leads", func() bool {
-		raw, err := follow.Query(b.ctx, "hour", "t/f")
-		if err != nil && !errors.Is(err, api.ErrUnavailable) {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
+		b.worker("n1", 2, lead, follow)
+		b.mustRun(lead, "i1")
+		b.mustRun(follow, "i2")
+		b.until("the standby has heard of both calls", func() bool { return follow.Model().Stats.Usable == 2 })
+		lead.Kill()
+		var v HourView
+		b.until("the standby leads", func() bool {
+			raw, err := follow.Query(b.ctx, "hour", "t/f")
+			if err != nil && !errors.Is(err, api.ErrUnavailable) {
+				t.Fatal(err)
+			}
+			return err == nil && json.Unmarshal(raw, &v) == nil
+		})
+		calls := uint32(0)
+		for i := range v.Minutes { // two if the clock has just begun another one
+			calls += v.Minutes[i].Calls
 		}
-		return err == nil && json.Unmarshal(raw, &v) == nil
+		if calls != 2 || v.Zone != "z" || v.Since.IsZero() || v.Minutes[0].P50Ms <= 0 {
+			t.Errorf("%+v", v)
+		}
 	})
-	calls := uint32(0)
-	for i := range v.Minutes { // two if the clock has just begun another one
-		calls += v.Minutes[i].Calls
-	}
-	if calls != 2 || v.Zone != "z" || v.Since.IsZero() || v.Minutes[0].P50Ms <= 0 {
-		t.Errorf("%+v", v)
-	}
 }

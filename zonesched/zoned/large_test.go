@@ -1,11 +1,13 @@
 package zoned
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -16,82 +18,90 @@ import (
 
 // A standby lists all nodes, although they do not fit into one message even if it is compressed.
 func TestStandbyListsMoreNodesThanFitIntoAMessage(t *testing.T) {
-	const nodes, functions = 1000, 80
-	b := newBed(t)
-	leader := b.scheduler("a", func(c *Config, _ *Deps) { c.Sched.NodeTimeout = time.Hour })
-	standby := b.scheduler("b", nil)
-	rng := rand.New(rand.NewPCG(1, 2))
-	for _, i := range rng.Perm(nodes) {
-		hb := &wire.Heartbeat{Zone: "z", Node: fmt.Sprintf("n%04d", i), Boot: 1, Slots: 1}
-		for range functions {
-			name := fmt.Sprintf("t/f%x%x@1", rng.Uint64(), rng.Uint64())
-			hb.Sandboxes = append(hb.Sandboxes, wire.SandboxReport{Function: name, State: api.SandboxFetched})
+	synctest.Test(t, func(t *testing.T) {
+		const nodes, functions = 1000, 6
+		b := newBed(t)
+		leader := b.scheduler("a", func(c *Config, _ *Deps) { c.Sched.NodeTimeout = time.Hour })
+		standby := b.scheduler("b", nil)
+		random := rand.NewChaCha8([32]byte{})
+		for _, i := range rand.New(random).Perm(nodes) {
+			hb := &wire.Heartbeat{Zone: "z", Node: fmt.Sprintf("n%04d", i), Boot: 1, Slots: 1}
+			for range functions {
+				noise := make([]byte, 200) // long names do not compress, so few of them are enough
+				_, _ = random.Read(noise)
+				name := "t/f" + base64.RawURLEncoding.EncodeToString(noise) + "@1"
+				hb.Sandboxes = append(hb.Sandboxes, wire.SandboxReport{Function: name, State: api.SandboxFetched})
+			}
+			leader.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
 		}
-		leader.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
-	}
-	b.must(leader.view(b.ctx, func() {}))
-	raw, err := standby.Query(b.ctx, "nodes", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if wire.NewQueryReply(&wire.Query{TakesZip: true}, raw, nil).Code != api.CodeTooLarge {
-		t.Error("the nodes fit into one message")
-	}
-	var all []zonesched.NodeView
-	if b.must(json.Unmarshal(raw, &all)); len(all) != nodes {
-		t.Fatalf("%d nodes, want %d", len(all), nodes)
-	}
-	for i := range all {
-		if all[i].Name != fmt.Sprintf("n%04d", i) || len(all[i].Sandboxes) != functions {
-			t.Fatalf("node %d is %s, with %d functions", i, all[i].Name, len(all[i].Sandboxes))
+		b.must(leader.view(b.ctx, func() {}))
+		raw, err := standby.Query(b.ctx, "nodes", "")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		if wire.NewQueryReply(&wire.Query{TakesZip: true}, raw, nil).Code != api.CodeTooLarge {
+			t.Error("the nodes fit into one message")
+		}
+		var all []zonesched.NodeView
+		if b.must(json.Unmarshal(raw, &all)); len(all) != nodes {
+			t.Fatalf("%d nodes, want %d", len(all), nodes)
+		}
+		for i := range all {
+			if all[i].Name != fmt.Sprintf("n%04d", i) || len(all[i].Sandboxes) != functions {
+				t.Fatalf("node %d is %s, with %d functions", i, all[i].Name, len(all[i].Sandboxes))
+			}
+		}
+	})
 }
 
 // A leader of the last release knows no pages.
 func TestNodesOfAnOlderLeader(t *testing.T) {
-	const list = `[{"name":"n1"}]`
-	b := newBed(t)
-	s := b.scheduler("a", nil)
-	_, err := b.bus.Subscribe(wire.SubjectLeader("old", "query"), "", func(m *messaging.Msg) {
-		b.send(b.bus, m.Reply, &wire.QueryReply{Data: []byte(list)})
+	synctest.Test(t, func(t *testing.T) {
+		const list = `[{"name":"n1"}]`
+		b := newBed(t)
+		s := b.scheduler("a", nil)
+		_, err := b.bus.Subscribe(wire.SubjectLeader("old", "query"), "", func(m *messaging.Msg) {
+			b.send(b.bus, m.Reply, &wire.QueryReply{Data: []byte(list)})
+		})
+		b.must(err)
+		if raw, err := s.QueryZone(b.ctx, "old", "nodes", ""); err != nil || string(raw) != list {
+			t.Errorf("got %s, %v", raw, err)
+		}
 	})
-	b.must(err)
-	if raw, err := s.QueryZone(b.ctx, "old", "nodes", ""); err != nil || string(raw) != list {
-		t.Errorf("got %s, %v", raw, err)
-	}
 }
 
 // If the table is not announced, the zone grants room by its own rows, and views still show all rows.
 func TestSharesComeWithTheCatalogue(t *testing.T) {
-	b := newBed(t)
-	table := []api.Share{
-		{Class: api.AllClasses, From: "x", To: "y", Permille: 10}, {Class: api.AllClasses, From: "y", To: "z", Permille: 10},
-	}
-	granted := make(chan struct{}, 1)
-	_, err := b.bus.Subscribe(wire.SubjectGrants("y"), "", func(*messaging.Msg) {
-		select {
-		case granted <- struct{}{}:
-		default:
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		table := []api.Share{
+			{Class: api.AllClasses, From: "x", To: "y", Permille: 10}, {Class: api.AllClasses, From: "y", To: "z", Permille: 10},
 		}
-	})
-	b.must(err)
-	s := b.scheduler("a", nil)
-	b.share(table[1:])
-	b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{PullShares: true})
-	b.until("the zone grants room", func() bool { return len(granted) > 0 })
-	shown := func() []api.Share {
-		z, err := s.zoneView(b.ctx)
+		granted := make(chan struct{}, 1)
+		_, err := b.bus.Subscribe(wire.SubjectGrants("y"), "", func(*messaging.Msg) {
+			select {
+			case granted <- struct{}{}:
+			default:
+			}
+		})
 		b.must(err)
-		return z.Shares
-	}
-	if got := shown(); !slices.Equal(got, table[1:]) {
-		t.Errorf("without a coordinator, the view has %v", got)
-	}
-	_, err = b.bus.Subscribe(wire.SubjectStatus, "", func(m *messaging.Msg) {
-		status, err := json.Marshal(map[string]any{"shares": table})
-		b.send(b.bus, m.Reply, wire.NewQueryReply(&wire.Query{}, status, err))
+		s := b.scheduler("a", nil)
+		b.share(table[1:])
+		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{PullShares: true})
+		b.until("the zone grants room", func() bool { return len(granted) > 0 })
+		shown := func() []api.Share {
+			z, err := s.zoneView(b.ctx)
+			b.must(err)
+			return z.Shares
+		}
+		if got := shown(); !slices.Equal(got, table[1:]) {
+			t.Errorf("without a coordinator, the view has %v", got)
+		}
+		_, err = b.bus.Subscribe(wire.SubjectStatus, "", func(m *messaging.Msg) {
+			status, err := json.Marshal(map[string]any{"shares": table})
+			b.send(b.bus, m.Reply, wire.NewQueryReply(&wire.Query{}, status, err))
+		})
+		b.must(err)
+		b.until("the view has the whole table", func() bool { return slices.Equal(shown(), table) })
 	})
-	b.must(err)
-	b.until("the view has the whole table", func() bool { return slices.Equal(shown(), table) })
 }

@@ -65,43 +65,45 @@ func (b *bed) standby(lead *scheduler, other *script) (*scheduler, api.Epoch) {
 // The election forgot the leader, which begins anew. Calls in flight, at its own gateway and at a standby's, go on
 // under the new epoch.
 func TestLeaderGoesOnUnderANewEpoch(t *testing.T) {
-	b := newBed(t)
-	lead := b.scheduler("a", nil)
-	var other script
-	follow, first := b.standby(lead, &other)
-	w := b.worker("n1", 8, lead, follow)
-	w.holdAll()
-	calls := map[string]chan *wire.Answer{
-		"here": b.ask(b.ctx, lead, invocation("here")), "there": b.ask(b.ctx, follow, invocation("there")),
-	}
-	b.until("both run", func() bool { return len(w.ran()) == 2 })
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		var other script
+		follow, first := b.standby(lead, &other)
+		w := b.worker("n1", 8, lead, follow)
+		w.holdAll()
+		calls := map[string]chan *wire.Answer{
+			"here": b.ask(b.ctx, lead, invocation("here")), "there": b.ask(b.ctx, follow, invocation("there")),
+		}
+		b.until("both run", func() bool { return len(w.ran()) == 2 })
 
-	b.reg.Kill("z", "a")
-	var second api.Epoch
-	b.until("a new epoch", func() bool {
-		var mine bool
-		_, second, mine = lead.Leader()
-		return mine && second != first
-	})
-	for l := range other.heard { // the standby hears of it on the bus
-		if l.Epoch == second && l.Leader == "a" {
-			other.say <- l
-			break
-		}
-	}
-	b.until("the standby knows", func() bool { _, e, _ := follow.Leader(); return e == second })
-	calls["next"] = b.ask(b.ctx, follow, invocation("next"))
-	for id, got := range calls {
-		b.until(id+" runs under the new epoch", func() bool {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			return w.running[id] != nil && w.running[id].Epoch == second
+		b.reg.Kill("z", "a")
+		var second api.Epoch
+		b.until("a new epoch", func() bool {
+			var mine bool
+			_, second, mine = lead.Leader()
+			return mine && second != first
 		})
-		w.finish(id)
-		if a := b.answer(got); a.Code != api.CodeOK {
-			t.Fatalf("%s: %+v", id, a)
+		for l := range other.heard { // the standby hears of it on the bus
+			if l.Epoch == second && l.Leader == "a" {
+				other.say <- l
+				break
+			}
 		}
-	}
+		b.until("the standby knows", func() bool { _, e, _ := follow.Leader(); return e == second })
+		calls["next"] = b.ask(b.ctx, follow, invocation("next"))
+		for id, got := range calls {
+			b.until(id+" runs under the new epoch", func() bool {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				return w.running[id] != nil && w.running[id].Epoch == second
+			})
+			w.finish(id)
+			if a := b.answer(got); a.Code != api.CodeOK {
+				t.Fatalf("%s: %+v", id, a)
+			}
+		}
+	})
 }
 
 // A leader that the election does not reach hears from the zone itself that it was replaced, and stops at once.
@@ -124,7 +126,7 @@ func TestLeaderHearsThatItWasReplaced(t *testing.T) {
 			b.send(b.bus, wire.SubjectSamples("z"), &wire.Batch{Zone: "z", Epoch: higher})
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			b := newBed(t)
 			s := b.scheduler("a", nil)
 			w := b.worker("n1", 4, s)
@@ -150,40 +152,43 @@ func TestLeaderHearsThatItWasReplaced(t *testing.T) {
 
 // A scheduler that starts while the election is out of reach serves by the leader that the zone speaks of.
 func TestServesWithoutTheElection(t *testing.T) {
-	b := newBed(t)
-	lead := b.scheduler("a", nil)
-	w := b.worker("n1", 4, lead)
-	var other script
-	change := b.script(&other)
-	ctx, stop := context.WithCancel(b.ctx)
-	var beside sync.WaitGroup
-	beside.Go(func() { // what the elector makes of what it hears
-		select {
-		case l := <-other.heard:
-			other.say <- l
-		case <-ctx.Done():
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		w := b.worker("n1", 4, lead)
+		var other script
+		change := b.script(&other)
+		ctx, stop := context.WithCancel(b.ctx)
+		var beside sync.WaitGroup
+		beside.Go(func() { // what the elector makes of what it hears
+			select {
+			case l := <-other.heard:
+				other.say <- l
+			case <-ctx.Done():
+			}
+		})
+		beside.Go(func() { // calls make the leader speak of itself
+			for i := 0; ctx.Err() == nil; i++ {
+				lead.Invoke(ctx, invocation(fmt.Sprint("i", i)))
+				<-time.After(time.Millisecond) // virtual time only passes while all goroutines wait
+			}
+		})
+		follow := b.scheduler("b", change) // waits until it is ready
+		stop()
+		beside.Wait()
+		if name, _, _ := follow.Leader(); name != "" {
+			t.Fatalf("knows the name %q, which no message had", name)
+		}
+		b.mustRun(follow, "through-b")
+		if n := len(w.ran()); n < 2 {
+			t.Fatalf("%d runs", n)
 		}
 	})
-	beside.Go(func() { // calls make the leader speak of itself
-		for i := 0; ctx.Err() == nil; i++ {
-			lead.Invoke(ctx, invocation(fmt.Sprint("i", i)))
-		}
-	})
-	follow := b.scheduler("b", change) // waits until it is ready
-	stop()
-	beside.Wait()
-	if name, _, _ := follow.Leader(); name != "" {
-		t.Fatalf("knows the name %q, which no message had", name)
-	}
-	b.mustRun(follow, "through-b")
-	if n := len(w.ran()); n < 2 {
-		t.Fatalf("%d runs", n)
-	}
 }
 
 // What nodes run, or have ended, for a leader that dies is not run a second time for the next one.
 func TestTakeOverRunsNothingTwice(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel() // NATS needs real time
 	b := newBed(t)
 	q := b.queue(func(c *asyncq.Config) { c.AckWait = time.Second })
 	with := func(_ *Config, d *Deps) { d.Async = q }
@@ -247,81 +252,86 @@ func TestTakeOverRunsNothingTwice(t *testing.T) {
 
 // The election names another leader, but that one never says that it accepts calls. The old one still answers.
 func TestReplacedLeaderStillAnswers(t *testing.T) {
-	t.Parallel() // it mostly waits
-	b := newBed(t)
-	lead := b.scheduler("a", nil)
-	var other script
-	follow, first := b.standby(lead, &other)
-	w := b.worker("n1", 1, lead, follow)
-	w.holdAll()
-	got := b.ask(b.ctx, follow, invocation("i1"))
-	b.until("it runs", func() bool { return len(w.ran()) == 1 })
-	next := first
-	next.Revision++
-	other.say <- membership.Leadership{Leader: "dead", Epoch: next}
-	b.until("the next leader is known", func() bool { return follow.role.Load().Leader == "dead" })
-	named := time.Now()
-	b.until("the next leader should accept calls", func() bool { return time.Since(named) > time.Second })
-	w.finish("i1")
-	if a := b.answer(got); a.Code != api.CodeOK {
-		t.Errorf("%+v", a)
-	}
-	follow.roleChanged(membership.Leadership{Leader: "a", Epoch: first}) // late news
-	if l, _, _ := follow.Leader(); l != "dead" {
-		t.Errorf("it follows %q again", l)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		var other script
+		follow, first := b.standby(lead, &other)
+		w := b.worker("n1", 1, lead, follow)
+		w.holdAll()
+		got := b.ask(b.ctx, follow, invocation("i1"))
+		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		next := first
+		next.Revision++
+		other.say <- membership.Leadership{Leader: "dead", Epoch: next}
+		b.until("the next leader is known", func() bool { return follow.role.Load().Leader == "dead" })
+		named := time.Now()
+		b.until("the next leader should accept calls", func() bool { return time.Since(named) > time.Second })
+		w.finish("i1")
+		if a := b.answer(got); a.Code != api.CodeOK {
+			t.Errorf("%+v", a)
+		}
+		follow.roleChanged(membership.Leadership{Leader: "a", Epoch: first}) // late news
+		if l, _, _ := follow.Leader(); l != "dead" {
+			t.Errorf("it follows %q again", l)
+		}
+	})
 }
 
 // The gateway was disconnected while the leader had two calls, and then the leader fails. One call still runs. No node
 // knows the other one: perhaps its answer was lost.
 func TestAnswerMayBeLostWithTheConnection(t *testing.T) {
-	b := newBed(t)
-	var cuts atomic.Uint64
-	lead := b.scheduler("a", nil)
-	follow := b.scheduler("b", func(_ *Config, d *Deps) { d.Cuts = cuts.Load })
-	w := b.worker("n1", 2, lead, follow)
-	w.holdAll()
-	runs, ended := b.ask(b.ctx, follow, invocation("runs")), b.ask(b.ctx, follow, invocation("ended"))
-	b.until("both run", func() bool { return len(w.ran()) == 2 })
-	w.mu.Lock()
-	delete(w.running, "ended")
-	w.mu.Unlock()
-	cuts.Add(1)
-	lead.Kill()
-	if a := b.answer(ended); a.Code != api.CodeUnavailable || a.Refused {
-		t.Errorf("the lost one: %+v", a)
-	}
-	b.until("the next leader takes the other one over", func() bool { return len(w.ran()) == 3 })
-	w.finish("runs")
-	if a := b.answer(runs); a.Code != api.CodeOK {
-		t.Errorf("the other one: %+v", a)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		var cuts atomic.Uint64
+		lead := b.scheduler("a", nil)
+		follow := b.scheduler("b", func(_ *Config, d *Deps) { d.Cuts = cuts.Load })
+		w := b.worker("n1", 2, lead, follow)
+		w.holdAll()
+		runs, ended := b.ask(b.ctx, follow, invocation("runs")), b.ask(b.ctx, follow, invocation("ended"))
+		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		w.mu.Lock()
+		delete(w.running, "ended")
+		w.mu.Unlock()
+		cuts.Add(1)
+		lead.Kill()
+		if a := b.answer(ended); a.Code != api.CodeUnavailable || a.Refused {
+			t.Errorf("the lost one: %+v", a)
+		}
+		b.until("the next leader takes the other one over", func() bool { return len(w.ran()) == 3 })
+		w.finish("runs")
+		if a := b.answer(runs); a.Code != api.CodeOK {
+			t.Errorf("the other one: %+v", a)
+		}
+	})
 }
 
 // A leader that was paused finds calls in its mailbox that the next leader has, too. It asks the registry before it
 // works on them.
 func TestPausedLeaderAsksFirst(t *testing.T) {
-	b := newBed(t)
-	lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
-	w := b.worker("n1", 4, lead, follow)
-	paused, wake := make(chan struct{}), make(chan struct{})
-	lead.call(func() { close(paused); <-wake })
-	<-paused
-	got := make(chan *wire.Answer, 1)
-	lead.call(func() {
-		lead.arrive(&callers.Arrival{Call: invocation("i1"), Tell: func(a *wire.Answer) { got <- a }})
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
+		w := b.worker("n1", 4, lead, follow)
+		paused, wake := make(chan struct{}), make(chan struct{})
+		lead.call(func() { close(paused); <-wake })
+		<-paused
+		got := make(chan *wire.Answer, 1)
+		lead.call(func() {
+			lead.arrive(&callers.Arrival{Call: invocation("i1"), Tell: func(a *wire.Answer) { got <- a }})
+		})
+		b.reg.Kill("z", "a")
+		b.until("the standby leads", follow.leads)
+		began := time.Now()
+		b.until("the pause is long enough", func() bool { return time.Since(began) > pausedFor })
+		close(wake)
+		if a := b.answer(got); !a.Refused {
+			t.Errorf("the old call: %+v", a)
+		}
+		if ran := w.ran(); len(ran) != 0 {
+			t.Errorf("%v ran", ran)
+		}
 	})
-	b.reg.Kill("z", "a")
-	b.until("the standby leads", follow.leads)
-	began := time.Now()
-	b.until("the pause is long enough", func() bool { return time.Since(began) > pausedFor })
-	close(wake)
-	if a := b.answer(got); !a.Refused {
-		t.Errorf("the old call: %+v", a)
-	}
-	if ran := w.ran(); len(ran) != 0 {
-		t.Errorf("%v ran", ran)
-	}
 }
 
 // A leader that is short of CPU reads its nodes' reports late. They wait in its mailbox behind other work, so the nodes
@@ -349,40 +359,43 @@ func TestReportsInTheMailboxCount(t *testing.T) {
 
 // A leader that stops soon after its only standby has started goes on until that one knows all nodes.
 func TestNewStandbyIsWaitedFor(t *testing.T) {
-	t.Parallel() // it mostly waits
-	b := newBed(t)
-	lead := b.scheduler("a", nil)
-	timeout := 500 * time.Millisecond
-	follow := b.scheduler("b", func(c *Config, _ *Deps) { c.Sched.NodeTimeout = timeout })
-	b.worker("n1", 1, lead, follow)
-	if answer := lead.askStandby(b.ctx); answer != takeover.Soon {
-		t.Fatalf("the new standby says %q", answer)
-	}
-	lead.HandOver(b.ctx)
-	b.until("the standby leads", follow.leads)
-	var knew bool
-	b.must(follow.view(b.ctx, func() { knew = follow.core.KnowsNodes(time.Now()) }))
-	if !knew {
-		t.Error("it leads, but does not know all nodes")
-	}
-	lead.stop()
-	lead.wait()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		timeout := 500 * time.Millisecond
+		follow := b.scheduler("b", func(c *Config, _ *Deps) { c.Sched.NodeTimeout = timeout })
+		b.worker("n1", 1, lead, follow)
+		if answer := lead.askStandby(b.ctx); answer != takeover.Soon {
+			t.Fatalf("the new standby says %q", answer)
+		}
+		lead.HandOver(b.ctx)
+		b.until("the standby leads", follow.leads)
+		var knew bool
+		b.must(follow.view(b.ctx, func() { knew = follow.core.KnowsNodes(time.Now()) }))
+		if !knew {
+			t.Error("it leads, but does not know all nodes")
+		}
+		lead.stop()
+		lead.wait()
+	})
 }
 
 // A leader that lost the bus but not the election's store resigns, and takes part again once the bus is back.
 func TestLeaderWithoutItsBusLetsAnotherLead(t *testing.T) {
-	b := newBed(t)
-	var cut atomic.Bool
-	lead := b.scheduler("a", func(c *Config, d *Deps) {
-		c.Sched.NodeTimeout, d.Connected = 500*time.Millisecond, func() bool { return !cut.Load() }
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		var cut atomic.Bool
+		lead := b.scheduler("a", func(c *Config, d *Deps) {
+			c.Sched.NodeTimeout, d.Connected = 500*time.Millisecond, func() bool { return !cut.Load() }
+		})
+		follow := b.scheduler("b", nil)
+		b.worker("n1", 1, lead, follow)
+		cut.Store(true)
+		b.until("the other leads", func() bool { return follow.leads() && !lead.leads() })
+		cut.Store(false)
+		b.until("the first follows", func() bool { l, _, _ := lead.Leader(); return l == "b" })
+		follow.Kill()
+		b.until("the first leads again", lead.leads)
+		b.mustRun(lead, "i1")
 	})
-	follow := b.scheduler("b", nil)
-	b.worker("n1", 1, lead, follow)
-	cut.Store(true)
-	b.until("the other leads", func() bool { return follow.leads() && !lead.leads() })
-	cut.Store(false)
-	b.until("the first follows", func() bool { l, _, _ := lead.Leader(); return l == "b" })
-	follow.Kill()
-	b.until("the first leads again", lead.leads)
-	b.mustRun(lead, "i1")
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -54,24 +55,26 @@ func (b *bed) pool(version uint64, parent string) string {
 
 // A pool that takes long to fetch is overtaken by the next one: the zone does not go back to it.
 func TestOvertakenPoolIsNotAdopted(t *testing.T) {
-	b := newBed(t)
-	one := b.pool(1, "")
-	two := b.pool(2, one)
-	slow := &slowStore{
-		Store: b.store, key: objectstore.ModelKey(one), asked: make(chan struct{}), letGo: make(chan struct{}),
-	}
-	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Store = slow })
-	late := make(chan struct{})
-	s.learn.adopting.Store(1)
-	go func() { defer close(late); s.learn.adopt(1, one) }()
-	<-slow.asked
-	s.learn.heed(2, two)
-	b.until("the second pool is in use", func() bool { return s.Model().Stats.Version == 2 })
-	close(slow.letGo)
-	<-late
-	if v := s.Model().Stats.Version; v != 2 {
-		t.Fatalf("back to version %d", v)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		one := b.pool(1, "")
+		two := b.pool(2, one)
+		slow := &slowStore{
+			Store: b.store, key: objectstore.ModelKey(one), asked: make(chan struct{}), letGo: make(chan struct{}),
+		}
+		s := b.scheduler("a", func(_ *Config, d *Deps) { d.Store = slow })
+		late := make(chan struct{})
+		s.learn.adopting.Store(1)
+		go func() { defer close(late); s.learn.adopt(1, one) }()
+		<-slow.asked
+		s.learn.heed(2, two)
+		b.until("the second pool is in use", func() bool { return s.Model().Stats.Version == 2 })
+		close(slow.letGo)
+		<-late
+		if v := s.Model().Stats.Version; v != 2 {
+			t.Fatalf("back to version %d", v)
+		}
+	})
 }
 
 // learned runs calls until the scheduler has learned from them.
@@ -84,16 +87,18 @@ func (b *bed) learned(s *scheduler, calls int) {
 }
 
 func TestModelOutlivesAllSchedulers(t *testing.T) {
-	b := newBed(t)
-	a := b.scheduler("a", nil)
-	b.worker("n1", 4, a)
-	b.learned(a, 20)
-	b.must(a.learn.save(new(uint64)))
-	a.Kill()
-	a.wait()
-	next := b.scheduler("b", nil)
-	b.until("it has the model", func() bool { return next.Model().Stats.Usable == 20 })
-	b.until("it predicts with it", func() bool { return next.Forest() != nil })
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		a := b.scheduler("a", nil)
+		b.worker("n1", 4, a)
+		b.learned(a, 20)
+		b.must(a.learn.save(new(uint64)))
+		a.Kill()
+		a.wait()
+		next := b.scheduler("b", nil)
+		b.until("it has the model", func() bool { return next.Model().Stats.Usable == 20 })
+		b.until("it predicts with it", func() bool { return next.Forest() != nil })
+	})
 }
 
 // silentStore does not answer at first.
@@ -113,21 +118,23 @@ func (s silentStore) Get(ctx context.Context, key string) (io.ReadCloser, object
 
 // A scheduler does not wait for its model.
 func TestModelThatComesLate(t *testing.T) {
-	b := newBed(t)
-	a := b.scheduler("a", nil)
-	w := b.worker("n1", 4, a)
-	b.learned(a, 20)
-	b.must(a.learn.save(new(uint64)))
-	a.Kill()
-	a.wait()
-	store := silentStore{b.store, make(chan struct{})}
-	next := b.scheduler("b", func(_ *Config, d *Deps) { d.Objects = store })
-	b.mustRun(next, "early")
-	if n := len(w.ran()); n != 21 {
-		t.Errorf("%d runs", n)
-	}
-	close(store.answers)
-	b.until("it has the model", func() bool { return next.Model().Stats.Usable >= 20 })
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		a := b.scheduler("a", nil)
+		w := b.worker("n1", 4, a)
+		b.learned(a, 20)
+		b.must(a.learn.save(new(uint64)))
+		a.Kill()
+		a.wait()
+		store := silentStore{b.store, make(chan struct{})}
+		next := b.scheduler("b", func(_ *Config, d *Deps) { d.Objects = store })
+		b.mustRun(next, "early")
+		if n := len(w.ran()); n != 21 {
+			t.Errorf("%d runs", n)
+		}
+		close(store.answers)
+		b.until("it has the model", func() bool { return next.Model().Stats.Usable >= 20 })
+	})
 }
 
 // A stored model that cannot be used is said in the log, and replaced by what the scheduler learns itself.
@@ -153,7 +160,7 @@ func TestUnusableModel(t *testing.T) {
 		"empty": {}, "damaged": good[:len(good)/2], "of another seed": model(other), "newer": newer,
 		"too large": make([]byte, modelObjectMax+1),
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			b := newBed(t)
 			key := objectstore.ZoneModelKey("z")
 			if _, err := b.store.Put(b.ctx, key, bytes.NewReader(stored)); err != nil {
@@ -195,49 +202,51 @@ func (l *lines) String() string {
 // Schedulers of the last release count the sample stream, and load the leader's model when they have missed a part. That
 // model must continue where the stream does, whatever the leader has loaded or adopted itself.
 func TestModelForTheLastRelease(t *testing.T) {
-	b := newBed(t)
-	var mu sync.Mutex
-	var next uint64
-	if _, err := b.bus.Subscribe(wire.SubjectSamples("z"), "", func(m *messaging.Msg) {
-		var batch wire.Batch
-		if err := wire.Decode(m.Data, &batch); err != nil {
-			t.Error(err)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if batch.First != next {
-			t.Errorf("a batch from %d on follows one that ends before %d", batch.First, next)
-		}
-		next = batch.First + uint64(len(batch.Records))
-	}); err != nil {
-		t.Fatal(err)
-	}
-	lead := b.scheduler("a", nil)
-	follow := b.scheduler("b", func(_ *Config, d *Deps) { d.Objects = memstore.New(1) })
-	b.worker("n1", 4, lead, follow)
-	b.learned(lead, 5)
-	lead.learn.adopting.Store(1)
-	lead.learn.adopt(1, b.pool(1, ""))
-	same := func(s *scheduler) {
-		t.Helper()
-		b.until("the checkpoint continues the stream", func() bool {
-			raw, err := follow.learn.leaders(b.ctx)
-			if err != nil {
-				t.Fatal(err)
-			}
-			l, err := learner.Restore(s.cfg.learner(), raw)
-			if err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		var mu sync.Mutex
+		var next uint64
+		if _, err := b.bus.Subscribe(wire.SubjectSamples("z"), "", func(m *messaging.Msg) {
+			var batch wire.Batch
+			if err := wire.Decode(m.Data, &batch); err != nil {
+				t.Error(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			return l.Seq() == next && next > 0
-		})
-	}
-	same(lead)
-	lead.Kill()
-	b.until("the standby leads", follow.leads)
-	b.learned(follow, 5)
-	b.until("the stream goes on", func() bool { mu.Lock(); defer mu.Unlock(); return next == 10 })
-	same(follow)
+			if batch.First != next {
+				t.Errorf("a batch from %d on follows one that ends before %d", batch.First, next)
+			}
+			next = batch.First + uint64(len(batch.Records))
+		}); err != nil {
+			t.Fatal(err)
+		}
+		lead := b.scheduler("a", nil)
+		follow := b.scheduler("b", func(_ *Config, d *Deps) { d.Objects = memstore.New(1) })
+		b.worker("n1", 4, lead, follow)
+		b.learned(lead, 5)
+		lead.learn.adopting.Store(1)
+		lead.learn.adopt(1, b.pool(1, ""))
+		same := func(s *scheduler) {
+			t.Helper()
+			b.until("the checkpoint continues the stream", func() bool {
+				raw, err := follow.learn.leaders(b.ctx)
+				if err != nil {
+					t.Fatal(err)
+				}
+				l, err := learner.Restore(s.cfg.learner(), raw)
+				if err != nil {
+					t.Fatal(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				return l.Seq() == next && next > 0
+			})
+		}
+		same(lead)
+		lead.Kill()
+		b.until("the standby leads", follow.leads)
+		b.learned(follow, 5)
+		b.until("the stream goes on", func() bool { mu.Lock(); defer mu.Unlock(); return next == 10 })
+		same(follow)
+	})
 }

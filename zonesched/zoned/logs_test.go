@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -27,37 +28,39 @@ func TestNewestLines(t *testing.T) {
 // Logs are large: a scheduler collects those of a few requests at a time. A tenant that asks all the time is refused
 // further ones, and others wait for their turn.
 func TestFewRequestsForLogsAtATime(t *testing.T) {
-	b := newBed(t)
-	s := b.scheduler("a", nil)
-	var ends []func()
-	for range logRequests {
-		done, err := s.logging.begin(b.ctx, "loud")
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		s := b.scheduler("a", nil)
+		var ends []func()
+		for range logRequests {
+			done, err := s.logging.begin(b.ctx, "loud")
+			if err != nil {
+				t.Fatal(err)
+			}
+			ends = append(ends, done)
 		}
-		ends = append(ends, done)
-	}
-	if _, err := s.Logs(b.ctx, "loud/f", 5); !errors.Is(err, api.ErrOverloaded) {
-		t.Errorf("one too many: %v", err)
-	}
-	answered := make(chan error)
-	go func() {
-		_, err := s.Logs(b.ctx, "quiet/f", 5)
-		answered <- err
-	}()
-	b.until("the other tenant waits", func() bool {
-		s.logging.mu.Lock()
-		defer s.logging.mu.Unlock()
-		return s.logging.of["quiet"] == 1
+		if _, err := s.Logs(b.ctx, "loud/f", 5); !errors.Is(err, api.ErrOverloaded) {
+			t.Errorf("one too many: %v", err)
+		}
+		answered := make(chan error)
+		go func() {
+			_, err := s.Logs(b.ctx, "quiet/f", 5)
+			answered <- err
+		}()
+		b.until("the other tenant waits", func() bool {
+			s.logging.mu.Lock()
+			defer s.logging.mu.Unlock()
+			return s.logging.of["quiet"] == 1
+		})
+		ends[0]()
+		if err := <-answered; err != nil {
+			t.Errorf("the other tenant: %v", err)
+		}
+		for _, done := range ends[1:] {
+			done()
+		}
+		if len(s.logging.of) != 0 || len(s.logging.running) != 0 {
+			t.Errorf("in progress at the end: %v, %d", s.logging.of, len(s.logging.running))
+		}
 	})
-	ends[0]()
-	if err := <-answered; err != nil {
-		t.Errorf("the other tenant: %v", err)
-	}
-	for _, done := range ends[1:] {
-		done()
-	}
-	if len(s.logging.of) != 0 || len(s.logging.running) != 0 {
-		t.Errorf("in progress at the end: %v, %d", s.logging.of, len(s.logging.running))
-	}
 }

@@ -42,20 +42,21 @@ func (b *bed) outlived(_ *Config, d *Deps) { d.Elector = outliving{d.Elector, b}
 
 // The election still names leaders that were killed. The standbys replace them, one after another.
 func TestKilledLeadersAreReplaced(t *testing.T) {
-	t.Parallel() // it mostly waits
-	b := newBed(t)
-	first, second := b.scheduler("a", b.outlived), b.scheduler("b", b.outlived)
-	third := b.scheduler("c", nil)
-	b.worker("n1", 4, first, second, third)
-	first.Kill()
-	b.until("the oldest standby leads", second.leads)
-	b.mustRun(third, "i1")
-	second.Kill()
-	b.until("the last one leads", third.leads)
-	b.mustRun(third, "i2")
-	if gone, silent := third.Replaced(); gone == 0 || silent != 0 {
-		t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		first, second := b.scheduler("a", b.outlived), b.scheduler("b", b.outlived)
+		third := b.scheduler("c", nil)
+		b.worker("n1", 4, first, second, third)
+		first.Kill()
+		b.until("the oldest standby leads", second.leads)
+		b.mustRun(third, "i1")
+		second.Kill()
+		b.until("the last one leads", third.leads)
+		b.mustRun(third, "i2")
+		if gone, silent := third.Replaced(); gone == 0 || silent != 0 {
+			t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
+		}
+	})
 }
 
 // probes is a bus that counts the probes of a standby that were answered. Silence counts only after the first one.
@@ -83,23 +84,24 @@ func (b *bed) hang(lead *scheduler, standby *probes) (goOn chan struct{}) {
 
 // A leader that hangs is replaced, and follows when it goes on.
 func TestSilentLeaderIsReplaced(t *testing.T) {
-	t.Parallel()
-	b, bus := newBed(t), &probes{}
-	lead := b.scheduler("a", func(c *Config, _ *Deps) { c.LeaderTimeout = 300 * time.Millisecond })
-	follow := b.scheduler("b", func(c *Config, d *Deps) {
-		c.LeaderTimeout = 300 * time.Millisecond
-		bus.Bus, d.Bus = d.Bus, bus
+	synctest.Test(t, func(t *testing.T) {
+		b, bus := newBed(t), &probes{}
+		lead := b.scheduler("a", func(c *Config, _ *Deps) { c.LeaderTimeout = 300 * time.Millisecond })
+		follow := b.scheduler("b", func(c *Config, d *Deps) {
+			c.LeaderTimeout = 300 * time.Millisecond
+			bus.Bus, d.Bus = d.Bus, bus
+		})
+		b.worker("n1", 4, lead, follow)
+		goOn := b.hang(lead, bus)
+		b.until("the standby leads", follow.leads)
+		b.mustRun(follow, "i1")
+		close(goOn)
+		b.until("the first one follows", func() bool { name, _, _ := lead.Leader(); return name == "b" })
+		b.mustRun(lead, "i2")
+		if gone, silent := follow.Replaced(); gone != 0 || silent != 1 {
+			t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
+		}
 	})
-	b.worker("n1", 4, lead, follow)
-	goOn := b.hang(lead, bus)
-	b.until("the standby leads", follow.leads)
-	b.mustRun(follow, "i1")
-	close(goOn)
-	b.until("the first one follows", func() bool { name, _, _ := lead.Leader(); return name == "b" })
-	b.mustRun(lead, "i2")
-	if gone, silent := follow.Replaced(); gone != 0 || silent != 1 {
-		t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
-	}
 }
 
 // asked is an elector that tells when it reads the election.
@@ -116,17 +118,18 @@ func (a *asked) Latest(ctx context.Context) (api.Epoch, error) {
 // While the leader is silent, a standby reads the election, even if it hears no node and so replaces nobody. The
 // registry's server that would tell of a new leader may be on the same dead machine.
 func TestStandbyOfASilentLeaderReadsTheElection(t *testing.T) {
-	t.Parallel()
-	b, bus := newBed(t), &probes{}
-	lead, elector := b.scheduler("a", nil), &asked{}
-	b.scheduler("b", func(c *Config, d *Deps) {
-		c.LeaderTimeout = 300 * time.Millisecond
-		elector.Elector, d.Elector = d.Elector, elector
-		bus.Bus, d.Bus = d.Bus, bus
+	synctest.Test(t, func(t *testing.T) {
+		b, bus := newBed(t), &probes{}
+		lead, elector := b.scheduler("a", nil), &asked{}
+		b.scheduler("b", func(c *Config, d *Deps) {
+			c.LeaderTimeout = 300 * time.Millisecond
+			elector.Elector, d.Elector = d.Elector, elector
+			bus.Bus, d.Bus = d.Bus, bus
+		})
+		goOn := b.hang(lead, bus)
+		b.until("the standby reads the election", func() bool { return elector.reads.Load() > 0 })
+		close(goOn)
 	})
-	goOn := b.hang(lead, bus)
-	b.until("the standby reads the election", func() bool { return elector.reads.Load() > 0 })
-	close(goOn)
 }
 
 // routes is a bus whose server has no routes to the others at times. Its clients stay connected to it.
@@ -177,30 +180,31 @@ func TestStandbyThatWakesReplacesNobody(t *testing.T) {
 
 // A standby that hears neither the leader nor the nodes replaces nobody.
 func TestIsolatedStandbyDoesNotAct(t *testing.T) {
-	t.Parallel()
-	var cut atomic.Bool
-	cfg := membus.DefaultConfig()
-	cfg.Drop = func(subject string) bool {
-		return cut.Load() && (subject == wire.SubjectHeartbeat("z") || subject == wire.SubjectLeader("z", "query"))
-	}
-	b := newBedOn(t, cfg)
-	lead := b.scheduler("a", nil)
-	log, lines := logtest.New()
-	follow := b.scheduler("b", func(c *Config, d *Deps) { c.LeaderTimeout, d.Log = 300*time.Millisecond, log })
-	b.worker("n1", 4, lead, follow)
-	_, epoch, _ := lead.Leader()
-	cut.Store(true)
-	b.until("it says so", func() bool {
-		select {
-		case line := <-lines:
-			return strings.Contains(line, "cut off")
-		default:
-			return false
+	synctest.Test(t, func(t *testing.T) {
+		var cut atomic.Bool
+		cfg := membus.DefaultConfig()
+		cfg.Drop = func(subject string) bool {
+			return cut.Load() && (subject == wire.SubjectHeartbeat("z") || subject == wire.SubjectLeader("z", "query"))
+		}
+		b := newBedOn(t, cfg)
+		lead := b.scheduler("a", nil)
+		log, lines := logtest.New()
+		follow := b.scheduler("b", func(c *Config, d *Deps) { c.LeaderTimeout, d.Log = 300*time.Millisecond, log })
+		b.worker("n1", 4, lead, follow)
+		_, epoch, _ := lead.Leader()
+		cut.Store(true)
+		b.until("it says so", func() bool {
+			select {
+			case line := <-lines:
+				return strings.Contains(line, "cut off")
+			default:
+				return false
+			}
+		})
+		cut.Store(false)
+		b.mustRun(follow, "i1")
+		if _, now, mine := lead.Leader(); !mine || now != epoch {
+			t.Errorf("led under %v, now under %v (%v)", epoch, now, mine)
 		}
 	})
-	cut.Store(false)
-	b.mustRun(follow, "i1")
-	if _, now, mine := lead.Leader(); !mine || now != epoch {
-		t.Errorf("led under %v, now under %v (%v)", epoch, now, mine)
-	}
 }

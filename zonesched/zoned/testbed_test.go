@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -22,8 +23,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// runInBubble is t.Run in virtual time.
+func runInBubble(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
+
 // bed is a zone's surroundings: a bus, an election, a store, and the test as coordinator. Schedulers and nodes join
-// it.
+// it. Use it in a synctest bubble, unless the test needs the queue, which runs on a real NATS server.
 type bed struct {
 	t       *testing.T
 	ctx     context.Context
@@ -198,6 +204,9 @@ func (b *bed) start(name string, change func(*Config, *Deps)) *scheduler {
 	deps := Deps{Bus: bus, Store: b.store, Objects: b.store, Elector: elector, Log: slog.New(slog.DiscardHandler)}
 	if change != nil {
 		change(&cfg, &deps)
+	}
+	if deps.Async != nil { // in real time, a busy machine must not look like a failure
+		cfg.LeaderTimeout, cfg.Sched.NodeTimeout = time.Minute, time.Minute
 	}
 	d, err := New(cfg, deps)
 	if err != nil {
