@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -98,6 +99,7 @@ func (b *bed) next(items chan *Item) *Item {
 func (b *bed) result(id string) (*wire.Answer, bool, error) { return b.q.Result(b.ctx, "t", id) }
 
 func TestAcceptServeDone(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	if _, _, err := b.result("i1"); !errors.Is(err, api.ErrNotFound) {
 		t.Fatalf("an unknown call: %v", err)
@@ -107,9 +109,13 @@ func TestAcceptServeDone(t *testing.T) {
 	if a, pending, err := b.result("i1"); a != nil || !pending || err != nil {
 		t.Fatalf("before it ran: %v %v %v", a, pending, err)
 	}
-	if n, err := b.q.Pending(b.ctx); n != 1 || err != nil {
-		t.Fatalf("%d calls are pending (%v), want 1", n, err)
-	}
+	poll(t, "Pending replies within its short timeout", func() bool {
+		n, err := b.q.Pending(b.ctx)
+		if n != 1 && err == nil {
+			t.Fatalf("%d calls are pending, want 1", n)
+		}
+		return err == nil
+	})
 	items, stop := b.serve()
 	it := b.next(items)
 	if it.Call.ID != "i1" || !it.Call.Async || string(it.Call.Payload) != "p" {
@@ -129,6 +135,7 @@ func TestAcceptServeDone(t *testing.T) {
 }
 
 func TestFirstTerminalRecordWins(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	var ended []string
 	b.q.Ended = func(inv *api.Invocation, a *wire.Answer) { ended = append(ended, inv.ID+" "+string(a.Result)) }
@@ -150,6 +157,7 @@ func TestFirstTerminalRecordWins(t *testing.T) {
 }
 
 func TestLostWorkersCallIsHandedOutAgain(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.AckWait = 200 * time.Millisecond })
 	b.accept("i1")
 	items, stop := b.serve()
@@ -169,6 +177,7 @@ func TestLostWorkersCallIsHandedOutAgain(t *testing.T) {
 
 // Calls that were handed back, since no node can take them for now, leave room for the calls behind them.
 func TestCallsHandedBackLeaveRoom(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxRunning = 3 })
 	items, stop := b.serve()
 	defer stop()
@@ -184,6 +193,7 @@ func TestCallsHandedBackLeaveRoom(t *testing.T) {
 
 // No more calls than MaxRunning are worked on at once, and all are in the end.
 func TestServeWorksOnSoManyAtOnce(t *testing.T) {
+	t.Parallel()
 	const most, calls = 3, 20
 	b := newBed(t, func(c *Config) { c.MaxRunning = most })
 	for i := range calls {
@@ -222,6 +232,7 @@ func TestServeWorksOnSoManyAtOnce(t *testing.T) {
 
 // A tenant with more calls than are worked on at once, none of which ends, does not hold up another one's.
 func TestOneTenantsLongCallsLeaveRoom(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxRunning = 16 })
 	quiet := "t"
 	for i := 0; laneOf(quiet) == laneOf("greedy"); i++ {
@@ -294,6 +305,7 @@ func TestRoomIsShared(t *testing.T) {
 
 // A pull that fails neither ends the queue's service nor waits for the calls that are worked on.
 func TestServeOutlivesAPullThatFails(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	ctx, cancel := context.WithCancel(b.ctx)
 	started, goOn := make(chan *Item, 2), make(chan struct{})
@@ -320,6 +332,7 @@ func TestServeOutlivesAPullThatFails(t *testing.T) {
 
 // A queue is served again after its NATS server has restarted.
 func TestServeOutlivesARestartOfTheServer(t *testing.T) {
+	t.Parallel()
 	dir, port := t.TempDir(), 0
 	start := func() *server.Server {
 		return natstest.Start(t, func(o *server.Options) {
@@ -348,8 +361,7 @@ func TestServeOutlivesARestartOfTheServer(t *testing.T) {
 	s.Shutdown()
 	s.WaitForShutdown()
 	start()
-	for b.q.Accept(b.ctx, call("after")) != nil && b.ctx.Err() == nil {
-	}
+	poll(t, "a call is accepted", func() bool { return b.q.Accept(b.ctx, call("after")) == nil })
 	for b.next(items).Call.ID != "after" {
 	}
 }
@@ -371,6 +383,7 @@ func TestBackOff(t *testing.T) {
 
 // A call whose record was written, but whose acknowledgement was lost, does not run again.
 func TestEndedCallIsNotHandedOutAgain(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.AckWait = 200 * time.Millisecond })
 	b.accept("i1")
 	items, stop := b.serve()
@@ -394,18 +407,17 @@ func TestEndedCallIsNotHandedOutAgain(t *testing.T) {
 // empty waits until the queue has no call left.
 func (b *bed) empty() {
 	b.t.Helper()
-	for {
+	poll(b.t, "the queue is empty", func() bool {
 		info, err := b.q.stream.Info(b.ctx)
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		if info.State.Msgs == 0 {
-			return
-		}
-	}
+		return info.State.Msgs == 0
+	})
 }
 
 func TestCanceledCallDoesNotRun(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	canceled := &wire.Answer{ID: "i1", Code: api.CodeCanceled}
 	if err := b.q.Cancel(b.ctx, "t", "i1", canceled); !errors.Is(err, api.ErrNotFound) {
@@ -433,6 +445,7 @@ func TestCanceledCallDoesNotRun(t *testing.T) {
 }
 
 func TestCancelComesTooLate(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	b.accept("i1")
 	items, stop := b.serve()
@@ -452,24 +465,51 @@ func TestCancelComesTooLate(t *testing.T) {
 	}
 }
 
+// The server hears of progress for as long as a handler runs, so it does not redeliver the call.
 func TestACallIsKeptWhileItIsWorkedOn(t *testing.T) {
-	const ackWait = 3 * time.Second
-	b := newBed(t, func(c *Config) { c.AckWait = ackWait })
+	t.Parallel()
+	b := newBed(t, func(c *Config) { c.AckWait = 100 * time.Millisecond })
 	b.accept("i1")
 	ctx, cancel := context.WithCancel(b.ctx)
 	started, goOn := make(chan *Item, 8), make(chan struct{})
 	stop := b.serveWith(ctx, cancel, func(i *Item) { started <- i; <-goOn })
 	defer stop()
 	defer close(goOn)
-	b.next(started)
-	select {
-	case <-time.After(3 * ackWait / 2):
-	case <-started:
-		t.Fatal("a call that is being worked on was handed out again")
+	acks, err := b.q.js.Conn().SubscribeSync(b.next(started).msg.Reply())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 5 {
+		if m, err := acks.NextMsgWithContext(b.ctx); err != nil || string(m.Data) != "+WPI" {
+			t.Fatalf("want a report of progress: %v, %v", m, err)
+		}
 	}
 }
 
+// progress counts the reports of progress for a message.
+type progress struct {
+	jetstream.Msg
+	reports atomic.Int32
+}
+
+func (p *progress) InProgress() error { p.reports.Add(1); return nil }
+
+// Progress is reported so often that one report may be lost.
+func TestProgressIsReportedWithinAckWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, msg := &Queue{cfg: DefaultConfig()}, &progress{}
+		defer q.alive(msg)()
+		for range 3 {
+			<-time.After(q.cfg.AckWait - 1)
+			if n := msg.reports.Swap(0); n < 2 {
+				t.Fatalf("%d reports within ack_wait", n)
+			}
+		}
+	})
+}
+
 func TestFullQueueRefuses(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxPending = 3 })
 	for i := range 3 {
 		b.accept(fmt.Sprint("i", i))
@@ -481,6 +521,7 @@ func TestFullQueueRefuses(t *testing.T) {
 
 // Small payloads lie in the queue: it is bounded in bytes, too.
 func TestQueueOfLargeCallsRefuses(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxBytes = 1 << 20 })
 	n, err := 0, error(nil)
 	for ; n < 100 && err == nil; n++ {
@@ -499,6 +540,7 @@ func TestQueueOfLargeCallsRefuses(t *testing.T) {
 }
 
 func TestATenantLeavesRoomForOthers(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxPending = 80 })
 	fill := func(q *Queue, tenant string) (accepted int) {
 		for i := range 100 {
@@ -535,6 +577,7 @@ func TestATenantLeavesRoomForOthers(t *testing.T) {
 // While a gateway counts the calls again, a tenant that had its part is still refused. Otherwise some calls of a flood
 // would get in each time, until the queue is full.
 func TestAFloodStaysOutWhileCallsAreCounted(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxPending = 80 })
 	var err error
 	for i := 0; err == nil; i++ {
@@ -550,6 +593,7 @@ func TestAFloodStaysOutWhileCallsAreCounted(t *testing.T) {
 }
 
 func TestUnreadableCallIsDroppedAndTheNextServed(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	if _, err := b.q.js.Publish(b.ctx, b.q.subject("t", "bad"), []byte{wire.Version, 0xff}); err != nil {
 		t.Fatal(err)
@@ -564,6 +608,7 @@ func TestUnreadableCallIsDroppedAndTheNextServed(t *testing.T) {
 
 // While schedulers are upgraded, one that does not read a call's version leads: the call stays.
 func TestCallOfANewerVersionWaitsForWhoReadsIt(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.AckWait = 200 * time.Millisecond })
 	newer, err := wire.Encode(&wire.Invoke{Call: *call("new")})
 	if err != nil {
@@ -598,6 +643,7 @@ func TestCallOfANewerVersionWaitsForWhoReadsIt(t *testing.T) {
 // A large payload goes with the call's place in the queue, also when who took the call dies before it has left, and
 // when the call is canceled while it waits.
 func TestPayloadsGoWithTheirCalls(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.AckWait = 200 * time.Millisecond })
 	submit := func(id string) {
 		c := call(id)
@@ -640,6 +686,7 @@ func TestPayloadsGoWithTheirCalls(t *testing.T) {
 }
 
 func TestFullRecordsForgetTheOldest(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, func(c *Config) { c.MaxRecordBytes = 64 << 10 })
 	const n = 20
 	for i := range n {
@@ -680,6 +727,7 @@ func TestZoneMustBeNamed(t *testing.T) {
 
 // The schedulers of a new zone start together. Each can read records then.
 func TestOpenTogether(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	cfg := DefaultConfig()
 	cfg.MaxBytes, cfg.MaxRecordBytes = 1<<20, 1<<20 // since there are many zones
@@ -714,6 +762,7 @@ func TestOpenTogether(t *testing.T) {
 
 // Schedulers start while others use the queue: what is as it should be is not configured anew, what is not is.
 func TestOpenLeavesAloneWhatIsRight(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	sub, err := js.Conn().SubscribeSync("$JS.EVENT.ADVISORY.STREAM.UPDATED.>")
 	if err != nil {
@@ -753,6 +802,7 @@ func TestOpenLeavesAloneWhatIsRight(t *testing.T) {
 
 // A caller's time goes on while its call waits in the queue, and from one handing out to the next.
 func TestBudgetIsSpentInTheQueue(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, nil)
 	for id, budget := range map[string]int64{"short": 1, "long": 60_000, "none": 0} {
 		c := call(id)
