@@ -26,6 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type cluster struct {
 	t     *testing.T
 	ctx   context.Context
+	ids   []string
 	dir   string
 	peers map[string]string
 	tls   *tls.Config
@@ -39,17 +40,17 @@ func newCluster(t *testing.T, mod func(*cluster)) *cluster {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	c := &cluster{
 		t: t, ctx: ctx, dir: t.TempDir(), peers: map[string]string{}, keep: 10240, log: slog.New(slog.DiscardHandler),
-		logs: map[string]*Log{}, told: map[string]chan bool{},
+		logs: map[string]*Log{}, told: map[string]chan bool{}, ids: []string{"a", "b", "c"},
 	}
 	if mod != nil {
 		mod(c)
 	}
 	listeners := map[string]net.Listener{}
-	for _, id := range []string{"a", "b", "c"} {
+	for _, id := range c.ids {
 		listeners[id] = listen(t)
 		c.peers[id] = listeners[id].Addr().String()
 	}
-	for _, id := range []string{"a", "b", "c"} {
+	for _, id := range c.ids {
 		c.open(id, listeners[id])
 	}
 	t.Cleanup(func() {
@@ -62,6 +63,9 @@ func newCluster(t *testing.T, mod func(*cluster)) *cluster {
 	})
 	return c
 }
+
+// alone leaves one replica, which cannot lose its leadership on a busy machine.
+func alone(c *cluster) { c.ids = c.ids[:1] }
 
 func (c *cluster) open(id string, l net.Listener) {
 	c.t.Helper()
@@ -155,46 +159,48 @@ func (c *cluster) agree(key, value string) {
 }
 
 func TestCommitLeaderLossAndRestart(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil)
 	c.put("k", "1")
 	c.agree("k", "1")
-	first := c.leader()
-
-	for id, l := range c.logs {
-		if id == first {
-			continue
+	var first string
+	c.until("followers reject requests and name the leader", func() bool { // the leader can change on a busy machine
+		first = c.leader()
+		for id, l := range c.logs {
+			if id == first {
+				continue
+			}
+			_, applyErr := l.Apply(c.ctx, catalog.Command{Kind: catalog.PutTenant, Tenant: "t"})
+			read := false
+			for _, err := range []error{applyErr, l.Read(c.ctx, func(*catalog.Catalog) { read = true })} {
+				not, ok := errors.AsType[*NotLeaderError](err)
+				if !ok || not.Leader != first || !errors.Is(err, api.ErrUnavailable) || read {
+					return false
+				}
+			}
 		}
-		c.until("follower knows the leader", func() bool { leader, _ := l.Leader(); return leader == first })
-		_, err := l.Apply(c.ctx, catalog.Command{Kind: catalog.PutTenant, Tenant: "t"})
-		var not *NotLeaderError
-		if !errors.As(err, &not) || not.Leader != first || !errors.Is(err, api.ErrUnavailable) {
-			t.Fatalf("follower %s took a command or does not tell the leader: %v", id, err)
-		}
-		if err := l.Read(c.ctx, func(*catalog.Catalog) { t.Error("read on a follower") }); !errors.As(err, &not) {
-			t.Fatalf("read on follower: %v", err)
-		}
-	}
+		return true
+	})
 	if _, err := c.logs[first].Apply(c.ctx, catalog.Command{}); !errors.Is(err, api.ErrInvalid) {
 		t.Fatalf("nonsense: %v", err)
 	}
 
 	c.kill(first)
 	c.put("k", "2")
-	second := c.leader()
-	err := c.logs[second].Read(c.ctx, func(s *catalog.Catalog) {
-		if s.Policy()["k"] != "2" {
-			t.Errorf("read %v after the commit of 2", s.Policy())
-		}
+	c.until("a read", func() bool {
+		return c.logs[c.leader()].Read(c.ctx, func(s *catalog.Catalog) {
+			if s.Policy()["k"] != "2" {
+				t.Errorf("read %v after the commit of 2", s.Policy())
+			}
+		}) == nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	c.open(first, nil)
 	c.put("k", "3")
 	c.agree("k", "3")
 }
 
 func TestRestartFromDiskAlone(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil)
 	for i := range 20 {
 		c.put("k", fmt.Sprint(i))
@@ -219,6 +225,7 @@ func TestRestartFromDiskAlone(t *testing.T) {
 // A majority that comes back without its disks does not begin anew beside the one that has the log: it gets it from
 // there.
 func TestEmptyMajorityWaitsForTheLog(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil)
 	c.put("k", "kept")
 	c.agree("k", "kept")
@@ -258,6 +265,7 @@ func TestEmptyMajorityWaitsForTheLog(t *testing.T) {
 // TestSnapshot: a replica that restarts from a snapshot, and one that was away while the log was cut and must be
 // sent one, both end up the same as the others. Over TLS.
 func TestSnapshot(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(c *cluster) { c.tls, c.keep = selfSigned(c.t), 0 })
 	c.put("k", "0")
 	c.agree("k", "0")
@@ -290,6 +298,7 @@ func TestSnapshot(t *testing.T) {
 }
 
 func TestLeadershipIsTold(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil)
 	old := c.leader()
 	for mine := range c.told[old] {
@@ -318,7 +327,8 @@ func TestLeadershipIsTold(t *testing.T) {
 }
 
 func TestUnreadableEntryStopsTheReplica(t *testing.T) {
-	c := newCluster(t, nil)
+	t.Parallel()
+	c := newCluster(t, alone)
 	c.put("k", "1")
 	l := c.logs[c.leader()]
 	if err := l.raft.Apply([]byte{0xff, 1, 2}, time.Second).Error(); err != nil {
@@ -338,7 +348,8 @@ func TestUnreadableEntryStopsTheReplica(t *testing.T) {
 }
 
 func TestBounds(t *testing.T) {
-	c := newCluster(t, nil)
+	t.Parallel()
+	c := newCluster(t, alone)
 	l := c.logs[c.leader()]
 	for range MaxInFlight {
 		l.slots <- struct{}{}

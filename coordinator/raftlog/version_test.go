@@ -17,6 +17,7 @@ import (
 // TestUpgradeOfTheFirstRelease opens the folder of a replica that the first release wrote (commit 9486494): a snapshot
 // and entries after it. The replica goes on with it, and writes version 2 only when the others can read it.
 func TestUpgradeOfTheFirstRelease(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	files, err := zip.OpenReader("testdata/released.zip")
