@@ -3,8 +3,10 @@ package globald
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -12,6 +14,7 @@ import (
 )
 
 func TestTheLeaderKnowsWhichReplicasAnswer(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 3, nil, nil)
 	lead, dead := b.leader(), ""
 	for _, r := range b.replicas {
@@ -27,28 +30,23 @@ func TestTheLeaderKnowsWhichReplicasAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var raw []byte
-	b.until("an answer", func() bool { // a new leader subscribes a moment later
-		raw, err = b.bus.Request(b.ctx, wire.SubjectStatus, ask)
-		return !errors.Is(err, messaging.ErrNoResponders)
-	})
-	var r wire.QueryReply
 	var s Status
-	if err := errors.Join(err, wire.Decode(raw, &r), json.Unmarshal(r.Data, &s)); err != nil {
-		t.Fatal(err)
-	}
+	b.until("the leader reports the replicas that live", func() bool { // on a busy machine, one can reply too late
+		raw, err := b.bus.Request(b.ctx, wire.SubjectStatus, ask)
+		var r wire.QueryReply
+		s = Status{}
+		return errors.Join(err, wire.Decode(raw, &r), json.Unmarshal(r.Data, &s)) == nil &&
+			!slices.ContainsFunc(s.Replicas, func(is Replica) bool { return (is.Checkup == nil) != (is.Name == dead) })
+	})
 	if len(s.Replicas) != 3 || s.UnixMs == 0 {
 		t.Errorf("status %+v: want three replicas and a clock", s)
-	}
-	for _, is := range s.Replicas {
-		if (is.Checkup == nil) != (is.Name == dead) {
-			t.Errorf("replica %s, where %s is dead: %+v", is.Name, dead, is.Checkup)
-		}
 	}
 }
 
 // TestOldReplicasAreNamed: the leader asks the others before it writes a new version of the log.
-func TestOldReplicasAreNamed(t *testing.T) {
+func TestOldReplicasAreNamed(t *testing.T) { synctest.Test(t, oldReplicasAreNamed) }
+
+func oldReplicasAreNamed(t *testing.T) {
 	b := newBed(t, 1, nil, nil)
 	bus := b.hub.Connect()
 	defer func() { _ = bus.Close() }()

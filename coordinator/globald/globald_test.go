@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
@@ -77,7 +79,9 @@ func newBed(t *testing.T, replicas int, change func(*Config), merging func(strin
 	peers, listeners := map[string]string{}, map[string]net.Listener{}
 	ids := []string{"a", "b", "c"}[:replicas]
 	for _, id := range ids {
-		if listeners[id], err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		if replicas == 1 {
+			listeners[id] = &idleListener{closed: make(chan struct{})}
+		} else if listeners[id], err = freeport.Listen(); err != nil {
 			t.Fatal(err)
 		}
 		peers[id] = listeners[id].Addr().String()
@@ -94,6 +98,16 @@ func newBed(t *testing.T, replicas int, change func(*Config), merging func(strin
 	b.leader()
 	return b
 }
+
+// idleListener serves a replica without peers. Unlike a socket, it lets time pass in a synctest bubble.
+type idleListener struct {
+	once   sync.Once
+	closed chan struct{}
+}
+
+func (l *idleListener) Accept() (net.Conn, error) { <-l.closed; return nil, net.ErrClosed }
+func (l *idleListener) Close() error              { l.once.Do(func() { close(l.closed) }); return nil }
+func (l *idleListener) Addr() net.Addr            { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} }
 
 func (b *bed) start(cfg Config, l net.Listener) {
 	b.t.Helper()
@@ -373,6 +387,7 @@ func quick(c *Config) {
 }
 
 func TestDeployAndPull(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	b.artifact(function("f"))
 	first := b.control(catalog.Command{Kind: catalog.PutFunction, RequestID: "r1", Function: function("f")})
@@ -423,6 +438,7 @@ func TestDeployAndPull(t *testing.T) {
 }
 
 func TestOffersOfTwoZonesBecomeOnePool(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	b.offered("x", 1, false)
 	b.offered("y", 2, false)
@@ -472,6 +488,7 @@ func (b *bed) there(key string) bool {
 
 // What the pool does not name any more goes at the second sweep; all that it names stays.
 func TestTheModelStoreIsSwept(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, func(c *Config) { quick(c); c.KeepModels = 0 }, nil)
 	b.offered("z1", 1, false)
 	b.until("a pool with its trees", func() bool { _, zones := b.newest(); return zones["z1"] > 0 })
@@ -491,6 +508,7 @@ func TestTheModelStoreIsSwept(t *testing.T) {
 // An artifact that no version of a function names any more goes, those of others stay, and none is named once it is
 // gone.
 func TestArtifactsAreSwept(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, func(c *Config) { quick(c); c.KeepArtifacts = 0 }, nil)
 	others := []string{"t/t/o/inputs/a/b", objectstore.ZoneModelKey("z")} // the first is an input, whatever its name
 	for _, key := range others {
@@ -536,6 +554,7 @@ func TestArtifactsAreSwept(t *testing.T) {
 }
 
 func TestBadTreeIsLeftOut(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	b.offered("bad", 1, true)
 	b.offered("good", 2, false)
@@ -548,6 +567,7 @@ func TestBadTreeIsLeftOut(t *testing.T) {
 }
 
 func TestTreesOfAnotherZoneAreLeftOut(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	b.offered("x", 1, false)
 	u := b.update("x", 2)
@@ -563,6 +583,7 @@ func TestTreesOfAnotherZoneAreLeftOut(t *testing.T) {
 // The leader dies in the middle of a merge, before it committed: the offers are not lost with it.
 // Raft does not need the bus, zones do: a leader that does not reach it says so, and lets another one lead.
 func TestLeaderWithoutABusHandsOver(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 3, nil, nil)
 	old := b.leader()
 	if err := old.Ready(); err != nil {
@@ -576,6 +597,7 @@ func TestLeaderWithoutABusHandsOver(t *testing.T) {
 }
 
 func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
+	t.Parallel()
 	inMerge, release := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	b := newBed(t, 3, nil, func(string) {
@@ -621,12 +643,33 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 
 // A replica that is stopped hands leadership over: nobody waits for its heartbeats to be missed.
 func TestStoppedLeaderHandsOver(t *testing.T) {
-	const heartbeat = 2 * time.Second
-	b := newBed(t, 3, func(c *Config) { c.Raft.Heartbeat, c.Raft.Election = heartbeat, heartbeat }, nil)
+	t.Parallel()
+	const heartbeat = 10 * time.Second
+	b := newBed(t, 3, nil, nil)
+	// Restart the followers with this heartbeat. From the start, it would delay the first election, too.
+	first := b.leader()
+	for _, r := range slices.Clone(b.replicas) {
+		if r == first {
+			continue
+		}
+		b.until("the follower is a member", func() bool { leader, _ := r.Log().Leader(); return leader != "" })
+		if err := r.kill(); err != nil {
+			t.Fatal(err)
+		}
+		cfg := r.cfg
+		cfg.Raft.Bind, cfg.Raft.Heartbeat, cfg.Raft.Election = cfg.Raft.Peers[r.ID()], heartbeat, heartbeat
+		b.start(cfg, nil)
+	}
 	b.artifact(function("f"))
 	b.until("all set up", func() bool { // unless the leader has just lost its place
 		r := b.control(catalog.Command{Kind: catalog.PutFunction, RequestID: "r1", Function: function("f")})
 		return r.Code == api.CodeOK && r.Version == 1
+	})
+	b.until("all replicas have the function", func() bool {
+		return !slices.ContainsFunc(b.replicas, func(r *replica) (lacks bool) {
+			err := r.Log().ReadStale(func(c *catalog.Catalog) { lacks = c.Function("t", "f") == nil })
+			return !r.dead && (err != nil || lacks)
+		})
 	})
 	old := b.leader()
 	began := time.Now()
@@ -641,6 +684,9 @@ func TestStoppedLeaderHandsOver(t *testing.T) {
 		Kind: catalog.PutFunction, RequestID: "r2", Function: function("f"),
 	}); r.Version != 2 {
 		t.Fatalf("under the next leader: %+v", r)
+	}
+	if err := b.leader().kill(); err != nil { // first, or its reads would wait for a quorum until its lease expires
+		t.Error(err)
 	}
 }
 

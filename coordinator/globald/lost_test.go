@@ -23,6 +23,7 @@ func (r *replica) lookNow() {
 
 // A shared model that has lost parts is not announced again before it is whole. Zones would refuse it each time.
 func TestLostPartsLeaveTheSharedModel(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	b.offered("y", 1, false)
 	b.offered("z", 1, false)
@@ -49,6 +50,7 @@ func TestLostPartsLeaveTheSharedModel(t *testing.T) {
 }
 
 func TestFunctionsWithoutCodeAreTold(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	b.artifact(function("f"))
 	if r := b.control(catalog.Command{Kind: catalog.PutFunction, Function: function("f")}); r.Code != api.CodeOK {

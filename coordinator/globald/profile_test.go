@@ -9,6 +9,7 @@ import (
 )
 
 func TestEachReplicaGivesItsProfile(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 3, nil, nil)
 	of := func(replica string) wire.QueryReply {
 		p := &wire.ProfilePull{Kind: "goroutine", Seconds: 1, Replica: replica}

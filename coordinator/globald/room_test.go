@@ -18,6 +18,7 @@ func deployment(tenant, name string, env int) catalog.Command {
 // A tenant takes as much of the catalogue as it gets. Another one still gets what it needs, and the first one may still
 // do all that takes nothing more.
 func TestATenantCannotUseUpTheCatalogue(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name string
 		most catalog.Usage
@@ -98,6 +99,7 @@ func TestATenantCannotUseUpTheCatalogue(t *testing.T) {
 
 // Commands in progress count, too: many at once get no more than one after another.
 func TestCommandsInProgressTakeRoom(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	d := b.replicas[0]
 	d.room.most.Names = 40

@@ -13,6 +13,7 @@ import (
 
 // A large table goes to all zones only while one of them has a leader of the last release.
 func TestLargeTableIsNotAnnounced(t *testing.T) {
+	t.Parallel()
 	const zones = announcedShares + 4
 	b := newBed(t, 1, func(c *Config) { c.Planner.PlanEvery = 100 * time.Millisecond }, nil)
 	var last atomic.Pointer[wire.Announce]

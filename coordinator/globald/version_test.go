@@ -11,6 +11,7 @@ import (
 // Three coordinators of this release agree on version 2 of the log. Schedulers of the first release get only what they
 // can run: here the version before the one in a zip.
 func TestSchedulersGetWhatTheyRead(t *testing.T) {
+	t.Parallel()
 	b := newBed(t, 3, quick, nil)
 	plain, zip, capital := function("f"), function("f"), function("Thumb")
 	plain.Tags = map[string]string{"team": "a"} // does not matter
