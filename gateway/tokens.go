@@ -120,9 +120,17 @@ func parseTokens(path string, text []byte) ([]Token, error) {
 		Operator  bool   `yaml:"operator"`
 		AccessKey string `yaml:"access_key"`
 	}
-	d := yaml.NewDecoder(bytes.NewReader(text))
-	d.KnownFields(true)
-	if err := d.Decode(&list); err != nil {
+	var doc yaml.Node
+	err := yaml.Unmarshal(text, &doc)
+	if err == nil {
+		err = checkMappings(&doc)
+	}
+	if err == nil {
+		d := yaml.NewDecoder(bytes.NewReader(text))
+		d.KnownFields(true)
+		err = d.Decode(&list)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("gateway tokens %s: %w: want a list of {token, tenant, operator, access_key}: %w",
 			path, api.ErrInvalid, err)
 	}
@@ -131,4 +139,20 @@ func parseTokens(path string, text []byte) ([]Token, error) {
 		out = append(out, Token(t))
 	}
 	return out, nil
+}
+
+// maxTokenKeys limits the keys of one mapping in the tokens file; a token has four. Larger ones are rejected before
+// decoding, which takes time quadratic in their size.
+const maxTokenKeys = 16
+
+func checkMappings(n *yaml.Node) error {
+	if n.Kind == yaml.MappingNode && len(n.Content) > 2*maxTokenKeys {
+		return fmt.Errorf("line %d: a mapping with %d keys", n.Line, len(n.Content)/2)
+	}
+	for _, child := range n.Content {
+		if err := checkMappings(child); err != nil {
+			return err
+		}
+	}
+	return nil
 }
