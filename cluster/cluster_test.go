@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/examples/functions"
 )
 
 // up starts a cluster as small as they come on a folder and gives a client of its edge zone.
@@ -48,16 +48,13 @@ func down(t *testing.T, cl *cluster.Cluster) {
 	}
 }
 
-// wordcount builds the example and deploys it.
+// wordcount deploys the example. The test binary runs it: see TestMain.
 func wordcount(ctx context.Context, t *testing.T, c *client.Client) {
 	t.Helper()
+	example, err := functions.Find("wordcount")
+	must(t, err)
 	file := filepath.Join(t.TempDir(), "wordcount")
-	// as build.sh does
-	build := exec.Command("go", "build", "-trimpath", "-o", file, "../examples/functions/cmd/wordcount")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	must(t, os.WriteFile(file, example.Script(), 0o600))
 	if _, err := c.Deploy(ctx, client.Function{
 		Name: "wordcount", Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, c, file), MemoryMB: 256,
 	}, ""); err != nil {
@@ -162,6 +159,7 @@ func coordinators(t *testing.T, cl *cluster.Cluster) map[string]float64 {
 
 // What `rubato up --data` promises: functions, objects and results are there again after a restart.
 func TestRestartKeepsFunctionsObjectsAndResults(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
@@ -234,6 +232,7 @@ func TestRestartKeepsFunctionsObjectsAndResults(t *testing.T) {
 }
 
 func TestFolderServesOneClusterAtATime(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	dir := t.TempDir()

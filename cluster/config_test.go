@@ -45,6 +45,7 @@ func text(err error) string {
 
 // What counts is the bucket as somebody made it, not what this scheduler would have made.
 func TestBucketOfResultsThatForgetsEarlyIsRefused(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s := natstest.Start(t)
@@ -160,6 +161,7 @@ func TestShippedConfigurations(t *testing.T) {
 
 // A node is ready while it takes calls: not before it runs, not without NATS, not once it drains.
 func TestNodeSaysWhetherItIsReady(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s := natstest.Start(t)
@@ -208,6 +210,7 @@ func TestNodeSaysWhetherItIsReady(t *testing.T) {
 // A daemon whose connection the server closed for good would run on and hear nothing: it ends, for its supervisor
 // to start it again.
 func TestDaemonsEndWithTheirBus(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultNodeConfig()
 	cfg.NATS.InProcess, cfg.HTTP.Listen = natstest.Start(t), ""
 	cfg.Node.Zone, cfg.Node.Name, cfg.Node.Dir, cfg.Node.DrainTimeout = "z", "n", t.TempDir(), 0

@@ -22,6 +22,7 @@ import (
 // What docs/cluster.md says of TLS makes files with which a scheduler comes to lead, and serves whoever trusts the
 // authority.
 func TestTLSAsDocumented(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip("openssl is not installed")
 	}

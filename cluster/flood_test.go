@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/gateway"
 )
 
@@ -54,6 +55,7 @@ var floods = []struct {
 // A tenant uses up what all share. Another one, with a call at a time, notices nothing: each call is accepted and
 // answered, its output is there, and a call that runs all the time is found.
 func TestFloodsLeaveRoomForOthers(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	loud, quiet := neighbours(ctx, t)
@@ -176,6 +178,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == flooded {
 		lambda.Start(work)
 	}
+	functions.Serve(os.Args[1:])
 	os.Exit(m.Run())
 }
 

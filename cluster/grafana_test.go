@@ -139,6 +139,7 @@ func scraped(ctx context.Context, t *testing.T) string {
 
 // Prometheus can read the alerts, the queries of the board and the examples, and the alerts fire when they should.
 func TestPrometheusReadsTheRules(t *testing.T) {
+	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is not installed (Debian's package prometheus has it)")

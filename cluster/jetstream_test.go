@@ -51,6 +51,7 @@ func threeServers(t *testing.T) (urls []string) {
 
 // The first scheduler may start with its NATS servers, before any of them leads: it waits, and does not give up.
 func TestFirstStartOnThreeServers(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultZoneConfig()
 	cfg.NATS.URLs = threeServers(t)
 	cfg.Store.Objects.Replicas, cfg.Store.Results.Replicas, cfg.Store.Models.Replicas, cfg.Async.Replicas = 3, 3, 3, 3
@@ -71,6 +72,7 @@ func TestFirstStartOnThreeServers(t *testing.T) {
 
 // What JetStream refuses is no matter of time.
 func TestRefusalsAreNotRepeated(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err   error
 		tries int
@@ -202,6 +204,7 @@ func TestTimeoutsOfASlowServerAreNotAFullDisk(t *testing.T) {
 // However many read and write at once, no more than maxChunks of their chunks are on their way: with all of them
 // the server took the reader for a slow one, and cut it off.
 func TestChunksOnTheirWayAreBounded(t *testing.T) {
+	t.Parallel()
 	nc, err := nats.Connect("", nats.InProcessServer(natstest.Start(t,
 		func(o *server.Options) { o.MaxPending = maxChunks * 64 << 10 })))
 	if err != nil {

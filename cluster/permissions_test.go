@@ -3,12 +3,9 @@ package cluster_test
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -23,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/natstest"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
+	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 )
 
 // denied fails the test when a daemon logs that NATS refused a subject.
@@ -37,13 +35,15 @@ func (d denied) Write(b []byte) (int, error) {
 
 // Each daemon gets by with what deploy/config/nats.conf allows it.
 func TestDaemonsKeepToTheirPermissions(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	for _, name := range []string{"NATS_ADMIN", "NATS_EDGE_N1", "NATS_EDGE", "NATS_GLOBAL", "NATS_SITE_SHOP"} {
-		t.Setenv(name, "secret")
+	var passwords string // instead of environment variables, which parallel tests cannot set
+	for _, name := range []string{"NATS_ADMIN", "NATS_EDGE_N1", "NATS_EDGE", "NATS_GLOBAL"} {
+		passwords += name + ": secret\n"
 	}
-	conf, err := server.ProcessConfigFile("../deploy/config/nats.conf")
-	must(t, err)
+	conf := &server.Options{}
+	must(t, conf.ProcessConfigString(passwords+read(t, "../deploy/config/nats.conf")))
 	nats := natstest.Start(t, func(o *server.Options) { o.Users = conf.Users })
 	as := func(c *natsbus.Config, user string) {
 		c.URLs, c.User, c.Password = []string{nats.ClientURL()}, user, "secret"
@@ -95,12 +95,9 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 
 	c, err := client.New(doors[1:])
 	must(t, err)
-	file := filepath.Join(dir, "echo")
-	must(t, exec.Command("go", "build", "-o", file, "../cmd/rubato/testdata/echo").Run())
-	art, err := os.ReadFile(file)
+	file, err := sandboxtest.Build(dir, "../cmd/rubato/testdata/echo", sandboxtest.Process)
 	must(t, err)
-	digest := fmt.Sprintf("%x", sha256.Sum256(art))
-	must(t, c.PutArtifact(ctx, digest, int64(len(art)), reader(art)))
+	digest := artifact(ctx, t, c, file)
 	_, err = c.Deploy(ctx, client.Function{Name: "echo", Runtime: api.RuntimeProcess, Artifact: digest, MemoryMB: 64}, "")
 	must(t, err)
 	large := bytes.Repeat([]byte("x"), 2*api.InlineBytes) // goes by reference, there and back

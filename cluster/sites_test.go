@@ -39,6 +39,7 @@ func part(
 // A site goes on without its hub, also after a reboot. Functions come from the hub, and inputs stay where they were
 // put.
 func TestSiteStandsAlone(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	port, err := freeport.Port()

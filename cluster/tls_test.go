@@ -92,6 +92,7 @@ func (s *secured) get(url string, files ops.TLSFiles) (status int, body string, 
 // A scheduler comes to lead its zone and serves its door where NATS, etcd and the door demand certificates of both
 // sides.
 func TestZoneOverTLS(t *testing.T) {
+	t.Parallel()
 	s := newSecured(t)
 	if err := s.cfg.Validate(); err != nil {
 		t.Fatal(err)
@@ -123,6 +124,7 @@ func TestZoneOverTLS(t *testing.T) {
 
 // Told to stop, a door first says that it is not ready, and serves whoever has not noticed yet.
 func TestDoorLingersBeforeItCloses(t *testing.T) {
+	t.Parallel()
 	s := newSecured(t)
 	s.cfg.HTTP.Linger = 10 * time.Second
 	z, err := NewZone(s.ctx, s.cfg, quiet, Hooks{})
@@ -161,6 +163,7 @@ func TestDoorLingersBeforeItCloses(t *testing.T) {
 
 // What runs at a door that closes has zone.drain_timeout, no other time.
 func TestDoorWaitsAsLongAsItIsTold(t *testing.T) {
+	t.Parallel()
 	s := newSecured(t)
 	s.cfg.Zone.DrainTimeout = 50 * time.Millisecond
 	z, err := NewZone(s.ctx, s.cfg, quiet, Hooks{})
@@ -234,6 +237,7 @@ func (s *secured) refused(addr string) {
 
 // Whoever lacks what NATS or etcd demands hears of it when it starts, not by a zone without a leader.
 func TestZoneWithoutTheRightFilesDoesNotStart(t *testing.T) {
+	t.Parallel()
 	s := newSecured(t)
 	for _, c := range []struct {
 		name   string
@@ -281,6 +285,7 @@ func TestEtcdTLSNeedsHTTPSEndpoints(t *testing.T) {
 
 // etcd may be away when a scheduler starts: it waits for it, with TLS as without.
 func TestEtcdMayBeAwayAtTheStart(t *testing.T) {
+	t.Parallel()
 	ca := natstest.NewCA(t)
 	cfg := defaultEtcd()
 	cfg.Endpoints, cfg.TLS.CA = []string{"https://127.0.0.1:1"}, ca.File

@@ -151,6 +151,7 @@ func eventually(t *testing.T, what string, f func() error) {
 
 // Three machines form a cluster over TLS, go on without one of them, and take a replacement with an empty disk.
 func TestThreeMachinesSurviveTheLossOfOne(t *testing.T) {
+	t.Parallel()
 	dir, named, values := t.TempDir(), three(), ports(t)
 	create(t, dir, named)
 	file := func(name string) string { return filepath.Join(dir, name, "site.yaml") }
