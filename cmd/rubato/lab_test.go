@@ -1,17 +1,16 @@
 package main
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // Charts are also drawn for cached results: into a new folder, and over other files.
 func TestExperimentsAreDrawnFromTheCache(t *testing.T) {
-	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats of sim/scenario")
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(text string, path ...string) {
@@ -37,7 +36,7 @@ experiments:
 	write(`
 name: tiny
 about: one function on two nodes
-duration: 2s
+duration: 1s
 functions:
   - {name: f, memory_mb: 128, run: 10ms, spread: .2, calls: {per_s: 50}}
 zones:
@@ -99,6 +98,27 @@ func TestTheLaboratoryKeepsItsOldPaths(t *testing.T) {
 		}
 		if strings.Contains(rubato(group+" --help"), "\n  "+name+" ") {
 			t.Errorf("rubato %s --help lists %s", group, name)
+		}
+	}
+}
+
+// The smallest federation: three zones that learn, and one that joins later. The 16 generated zones would take over a
+// minute with the race detector.
+func TestFederateComparesModels(t *testing.T) {
+	t.Parallel()
+	dir, zones := t.TempDir(), map[string]string{}
+	for zone, rows := range []int{2600, 2600, 2600, 2500} {
+		var csv strings.Builder
+		for i := range rows {
+			fmt.Fprintf(&csv, "%d,%d\n", i%7, i%7*(zone+1)+i%3)
+		}
+		zones[fmt.Sprint(zone, ".csv")] = csv.String()
+	}
+	writeSources(t, dir, zones)
+	out, _ := runAt(t, "", "bench federate --rows 100 -o json --data "+dir)
+	for _, name := range []string{"pool.rmse", "poisoned.rmse", "new_zone.rmse"} {
+		if !json.Valid([]byte(out)) || !strings.Contains(out, `"name": "`+name+`"`) {
+			t.Fatalf("no %s in %s", name, out)
 		}
 	}
 }

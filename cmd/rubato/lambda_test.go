@@ -8,13 +8,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // Runs the first commands of docs/functions.md as they are written, in the folder of a function that somebody has.
 func TestLambdaFunctionsRunAsDocumented(t *testing.T) {
-	racetest.SkipCovered(t, "TestScripts")
+	t.Parallel()
 	page, err := os.ReadFile("../../docs/functions.md")
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +44,9 @@ func TestLambdaFunctionsRunAsDocumented(t *testing.T) {
 			}
 			cmd := exec.CommandContext(t.Context(), "bash", "-euxc", f[2])
 			cmd.Dir = dir
-			cmd.Env = append(os.Environ(), "RUBATO_SERVER="+gateway, "RUBATO_TENANT=docs-"+lang.folder, "GOFLAGS=-mod=mod")
+			// With these flags, the build reuses the packages that buildFunction has compiled, and needs no network.
+			cmd.Env = append(os.Environ(), "RUBATO_SERVER="+gateway, "RUBATO_TENANT=docs-"+lang.folder,
+				"GOFLAGS=-trimpath -ldflags=-s", "GOPROXY=off")
 			out, err := cmd.CombinedOutput()
 			if err != nil || !strings.Contains(string(out), `"hello you"`) {
 				t.Fatalf("%v\n%s", err, out)

@@ -11,6 +11,7 @@ import (
 
 // Runs the README's second quick start line by line, on the cluster of these tests instead of one from `rubato up`.
 func TestReadmeQuickStart(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)

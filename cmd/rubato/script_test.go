@@ -27,7 +27,6 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // TestMain puts this test binary into PATH as rubato, for tests that need a separate process. Most script lines run the
@@ -118,6 +117,12 @@ func TestScripts(t *testing.T) {
 	scripts(t, scriptsIn(t, "testdata/script")...)
 }
 
+// These scripts start clusters of their own. They take longest, and mostly wait.
+func TestScriptsOfBenchmarks(t *testing.T) {
+	t.Parallel()
+	scripts(t, scriptsIn(t, "testdata/script/bench")...)
+}
+
 // These scripts change or load the whole cluster, so no other test runs at the same time, not even another of them.
 func TestScriptsThatNeedTheClusterAlone(t *testing.T) {
 	for _, file := range scriptsIn(t, "testdata/script/alone") {
@@ -126,7 +131,6 @@ func TestScriptsThatNeedTheClusterAlone(t *testing.T) {
 }
 
 func TestScriptsOfTheSimulator(t *testing.T) {
-	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats of sim/scenario")
 	t.Parallel()
 	scripts(t, scriptsIn(t, "testdata/script/sim")...)
 }

@@ -3,11 +3,11 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"io"
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,44 +23,21 @@ import (
 
 // sources are what the rows of the first table in docs/functions.md deploy, by folder or file.
 var sources = map[string]string{
-	"hello/app.py": "def handler(event, context):\n    return {'statusCode': 200, 'body': 'hello'}\n",
-	"blog/server.js": `
-const app = require("express")();
-app.get("/*any", (request, answer) => answer.send("hello"));
-app.listen(process.env.PORT);
-`,
-	"blog/package.json": "{}",
-	"shop/Procfile":     "web: ./server\n",
-	"api/app.py": `
-from flask import Flask
-app = Flask(__name__)
-@app.get("/<name>")
-def hello(name): return "hello"
-`,
-	"worker.js": "export default { fetch: async (request) => new Response('hello') };\n",
-	"f/f.py":    "def f(event):\n    return 'hello'\n",
+	"hello/app.py":  "def handler(event, context):\n    return {'statusCode': 200, 'body': 'hello'}\n",
+	"shop/Procfile": "web: python3 -m http.server $PORT\n",
+	"shop/you":      "hello",
+	"worker.js":     "export default { fetch: async (request) => new Response('hello') };\n",
+	"f/f.py":        "def f(event):\n    return 'hello'\n",
 }
+
+// frameworkRows are the rows that need packages from outside, by their directories. The integration tests run them.
+var frameworkRows = []string{"./blog", "./api"}
 
 // TestDocsDeployWhatPeopleHave runs each row of the table as it stands there.
 func TestDocsDeployWhatPeopleHave(t *testing.T) {
-	text, err := os.ReadFile("../../docs/functions.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := regexp.MustCompile("(?m)^\\|(.*)\\| `rubato (deploy .*?)` \\|$").FindAllStringSubmatch(string(text), -1)
-	if len(rows) < 8 {
-		t.Fatalf("only %d rows", len(rows))
-	}
+	t.Parallel()
 	dir := t.TempDir()
-	for file, content := range sources {
-		file = filepath.Join(dir, file)
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	writeSources(t, dir, sources)
 	server, err := buildFunction(dir, "server")
 	if err != nil {
 		t.Fatal(err)
@@ -69,65 +46,84 @@ func TestDocsDeployWhatPeopleHave(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "shop/server"), program, 0o755); err != nil {
-		t.Fatal(err)
-	}
 	writeImage(t, filepath.Join(dir, "shop.tar"), program)
-	t.Chdir(dir)
-
-	env := func(name string) string {
-		return map[string]string{"RUBATO_SERVER": gateway, "RUBATO_TENANT": "servers"}[name]
-	}
-	for _, row := range rows {
-		t.Run(strings.TrimSpace(row[1]), func(t *testing.T) {
-			install(t, row[2])
-			var args []string
-			for _, word := range regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(row[2], -1) {
-				args = append(args, strings.Trim(word, `"`))
-			}
-			var out, errs bytes.Buffer
-			if code := run(t.Context(), args, env, strings.NewReader(""), &out, &errs); code != 0 {
-				if strings.Contains(errs.String(), "a network for each function") {
-					t.Skip("this machine does not let nodes isolate functions")
-				}
-				t.Fatalf("exit code %d\n%s%s", code, out.String(), errs.String())
-			}
-			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, gateway+"/function/"+args[1]+"/you", nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			r.Header.Set("X-Tenant", "servers")
-			a, err := http.DefaultClient.Do(r)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer a.Body.Close()
-			body, err := io.ReadAll(a.Body)
-			if err != nil || a.StatusCode != http.StatusOK || !bytes.Contains(body, []byte("hello")) {
-				t.Errorf("%s %s, %v", a.Status, body, err)
-			}
-		})
+	for _, row := range deployRows(t) {
+		if !slices.Contains(frameworkRows, row.args[2]) {
+			t.Run(row.name, func(t *testing.T) { row.deployAndCall(t, dir) })
+		}
 	}
 }
 
-// install brings the frameworks of a row, or skips it.
-func install(t *testing.T, command string) {
+func writeSources(t *testing.T, dir string, files map[string]string) {
 	t.Helper()
-	switch {
-	case strings.Contains(command, "./blog"):
-		npm := exec.CommandContext(t.Context(), "npm", "install", "--prefix", "blog", "express")
-		if out, err := npm.CombinedOutput(); err != nil {
-			t.Skipf("Express cannot be installed: %v: %s", err, out)
-		}
-	case strings.Contains(command, "./api"):
-		for _, name := range []string{"flask", "werkzeug", "jinja2", "markupsafe", "itsdangerous", "click"} {
-			if err := os.CopyFS("api/"+name, os.DirFS("/usr/lib/python3/dist-packages/"+name)); err != nil {
-				t.Skip("Flask is not installed (python3-flask of Debian): ", err)
-			}
-		}
-		if err := os.Remove("api/werkzeug/debug/shared/jquery.js"); err != nil { // a link to another package of Debian
+	for file, content := range files {
+		file = filepath.Join(dir, file)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)
 		}
+		if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// deployRow is a row of the first table in docs/functions.md. args begin with "deploy" and the function's name.
+type deployRow struct {
+	name string
+	args []string
+}
+
+func deployRows(t *testing.T) (rows []deployRow) {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/functions.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pattern := regexp.MustCompile("(?m)^\\|(.*)\\| `rubato (deploy .*?)` \\|$")
+	for _, found := range pattern.FindAllStringSubmatch(string(text), -1) {
+		row := deployRow{name: strings.TrimSpace(found[1])}
+		for _, word := range regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(found[2], -1) {
+			row.args = append(row.args, strings.Trim(word, `"`))
+		}
+		rows = append(rows, row)
+	}
+	if len(rows) < 8 {
+		t.Fatalf("only %d rows", len(rows))
+	}
+	return rows
+}
+
+// deployAndCall runs the row's command on the files in dir, and expects "hello" from the function URL.
+func (row deployRow) deployAndCall(t *testing.T, dir string) {
+	args := slices.Clone(row.args)
+	for i := 2; i < len(args); i++ { // parallel tests cannot change the working directory
+		if _, err := os.Stat(filepath.Join(dir, args[i])); err == nil {
+			args[i] = filepath.Join(dir, args[i])
+		}
+	}
+	env := func(name string) string {
+		return map[string]string{"RUBATO_SERVER": gateway, "RUBATO_TENANT": "servers"}[name]
+	}
+	var out, errs bytes.Buffer
+	if code := run(t.Context(), args, env, strings.NewReader(""), &out, &errs); code != 0 {
+		if strings.Contains(errs.String(), "a network for each function") {
+			t.Skip("this machine does not let nodes isolate functions")
+		}
+		t.Fatalf("exit code %d\n%s%s", code, out.String(), errs.String())
+	}
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, gateway+"/function/"+args[1]+"/you", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("X-Tenant", "servers")
+	a, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Body.Close()
+	body, err := io.ReadAll(a.Body)
+	if err != nil || a.StatusCode != http.StatusOK || !bytes.Contains(body, []byte("hello")) {
+		t.Errorf("%s %s, %v", a.Status, body, err)
 	}
 }
 
@@ -152,7 +148,7 @@ func writeImage(t *testing.T, file string, program []byte) {
 		}
 		l, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 			return io.NopCloser(bytes.NewReader(b.Bytes())), nil
-		})
+		}, tarball.WithCompressionLevel(gzip.NoCompression)) // compressing takes seconds with the race detector
 		if err == nil {
 			image, err = mutate.AppendLayers(image, l)
 		}
@@ -177,6 +173,7 @@ func writeImage(t *testing.T, file string, program []byte) {
 
 // An event arrives while the function still works on the answer, and a long answer passes whole.
 func TestAnswersArriveWhileFunctionsWork(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "worker.js")
 	if err := os.WriteFile(file, []byte(`
 export default { fetch(request, env) {

@@ -4,14 +4,13 @@ import (
 	"context"
 	"testing"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/sim/scenario"
 )
 
 // A seed gives the same run, whether it is the first seed of a command or a later one. This includes functions that
 // vary within a group.
 func TestASeedIsOneRun(t *testing.T) {
-	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats of sim/scenario")
+	t.Parallel()
 	policy, err := scenario.ParsePolicy("rubato")
 	if err != nil {
 		t.Fatal(err)
