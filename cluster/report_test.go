@@ -20,7 +20,8 @@ func TestReportListsVersionsWithoutIsolation(t *testing.T) {
 		var r Report
 		f := version(newest, api.Extras{HoldMemory: true})
 		r.addUnisolated(&f, published)
-		if !reflect.DeepEqual(r.Unisolated.Names, want) || !reflect.DeepEqual(r.UnisolatedOnRequest.Names, []string{"t/f:2"}) {
+		if !reflect.DeepEqual(r.Unisolated.Names, want) ||
+			!reflect.DeepEqual(r.UnisolatedOnRequest.Names, []string{"t/f:2"}) {
 			t.Errorf("newest version %d: %+v, on request %+v", newest, r.Unisolated, r.UnisolatedOnRequest)
 		}
 	}

@@ -13,8 +13,8 @@ const (
 	maxValues   = MaxFileBytes // after aliases are expanded
 )
 
-// parseYAML returns the top-level mapping of a document. It takes linear time, unlike yaml.Unmarshal, which compares all
-// pairs of keys in a mapping to find duplicates.
+// parseYAML returns the top-level mapping of a document. It takes linear time, unlike yaml.Unmarshal, which compares
+// all pairs of keys in a mapping to find duplicates.
 func parseYAML(text []byte) (map[string]any, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil || len(doc.Content) == 0 {
