@@ -13,6 +13,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -290,10 +291,16 @@ func (r *recording) zone(ctx context.Context, z *recordedZone) error {
 			r.end.Gaps++
 			continue
 		}
+		// Before z.next advances: if this request fails, the next attempt gets the same calls.
+		if slices.ContainsFunc(p.Calls, func(d zonesched.Decision) bool { return !r.known[d.Function] }) {
+			if err := r.functions(ctx); err != nil {
+				return err
+			}
+		}
 		z.next, z.underWay = p.Next, p.UnderWay
 		r.end.Lost += p.Lost
 		for i := range p.Calls {
-			if err := r.call(ctx, z, &p.Calls[i]); err != nil {
+			if err := r.call(z, &p.Calls[i]); err != nil {
 				return err
 			}
 		}
@@ -304,19 +311,14 @@ func (r *recording) zone(ctx context.Context, z *recordedZone) error {
 }
 
 // call writes one call, if it arrived during the recording.
-func (r *recording) call(ctx context.Context, z *recordedZone, d *zonesched.Decision) error {
+func (r *recording) call(z *recordedZone, d *zonesched.Decision) error {
 	at := float64(d.Arrived.Sub(z.from)) / 1e6
 	if at < 0 || r.end.DurationMs > 0 && at > r.end.DurationMs {
 		return nil
 	}
-	if !r.known[d.Function] {
-		if err := r.functions(ctx); err != nil {
-			return err
-		}
-		if !r.known[d.Function] { // deployed and deleted since the last request
-			r.end.Lost++
-			return nil
-		}
+	if !r.known[d.Function] { // deployed and deleted since the last request
+		r.end.Lost++
+		return nil
 	}
 	t := &d.Timing
 	l := scenario.RecordCall{

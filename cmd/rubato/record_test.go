@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +15,8 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/sim/scenario"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // A recording of a live cluster is replayed in the simulator with the same calls, functions and inputs.
@@ -105,5 +109,39 @@ func TestARecordedRunIsReplayed(t *testing.T) {
 	if !strings.Contains(out, fmt.Sprintf("\nleast-loaded,replay,recorded/echo,1,%d,%d,0,0,", calls, calls)) &&
 		!strings.Contains(out, fmt.Sprintf("\nleast-loaded,replay,all,1,%d,%d,0,0,", calls, calls)) {
 		t.Errorf("replayed:\n%s", out)
+	}
+}
+
+// An interrupt while record looks up a new function must not lose the calls that it has already fetched.
+func TestInterruptedRecordingKeepsItsLastCalls(t *testing.T) {
+	t.Parallel()
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/functions" {
+			if ctx.Err() == nil {
+				interrupt()
+				<-r.Context().Done()
+			}
+			_, _ = io.WriteString(w, `[{"tenant": "t", "name": "new"}]`)
+			return
+		}
+		page := zoned.Calls{Next: 2}
+		if r.URL.Query().Get("since") == "1" {
+			page.Calls = []zonesched.Decision{{Function: "t/new"}}
+		}
+		_ = writeJSON(w, page)
+	}))
+	defer server.Close()
+	c, err := client.New([]string{server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &recording{c: c, began: time.Now(), known: map[string]bool{}, zones: []*recordedZone{{name: "z", next: 1}}}
+	if r.w, err = scenario.NewRecorder(io.Discard, r.began); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.follow(ctx, io.Discard, 0); err != nil || r.end.Calls != 1 {
+		t.Errorf("recorded %+v, %v; want one call", r.end, err)
 	}
 }
