@@ -17,9 +17,10 @@ import (
 
 // between opens a store whose requests pass through a function, and the answers to each request through another one.
 // That one returns whether an answer arrives.
-func between(t *testing.T, pass func(request *nats.Msg) (arrives func(answer *nats.Msg) bool)) *jsstore.Store {
+func between(
+	t *testing.T, nc *nats.Conn, pass func(request *nats.Msg) (arrives func(answer *nats.Msg) bool),
+) *jsstore.Store {
 	t.Helper()
-	nc := dial(t, natstest.Start(t).ClientURL()).Conn()
 	_, err := nc.Subscribe("between.>", func(m *nats.Msg) {
 		to, arrives := m.Reply, pass(m)
 		m.Subject, m.Reply = "$JS.API"+strings.TrimPrefix(m.Subject, "between"), nc.NewInbox()
@@ -43,6 +44,7 @@ func between(t *testing.T, pass func(request *nats.Msg) (arrives func(answer *na
 }
 
 func TestReadersGetSeveralChunksAtOnce(t *testing.T) {
+	t.Parallel()
 	want := storetest.Bytes(1, 100<<10)
 	all := func(*nats.Msg) bool { return true }
 	lost := func(which int) func(*nats.Msg) func(*nats.Msg) bool {
@@ -66,7 +68,7 @@ func TestReadersGetSeveralChunksAtOnce(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var requests atomic.Int64
-			s := between(t, func(m *nats.Msg) func(*nats.Msg) bool {
+			s := between(t, dial(t, natstest.Start(t).ClientURL()).Conn(), func(m *nats.Msg) func(*nats.Msg) bool {
 				if !strings.Contains(m.Subject, ".DIRECT.GET.") {
 					return all
 				}

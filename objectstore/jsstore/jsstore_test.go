@@ -48,6 +48,7 @@ func open(t testing.TB, js jetstream.JetStream, change func(*jsstore.Config)) *j
 	return s
 }
 
+// It is not parallel, because it looks for leaked goroutines.
 func TestConformance(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) objectstore.Store { return open(t, natstest.JetStream(t), nil) })
 }
@@ -65,6 +66,7 @@ func TestConfigFaultsAllAtOnce(t *testing.T) {
 }
 
 func TestTwoPartiesOpenOneBucket(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	a := open(t, js, nil)
 	b := open(t, js, func(c *jsstore.Config) { c.MaxBytes = 1 << 20 }) // taken as it is
@@ -82,6 +84,7 @@ func TestTwoPartiesOpenOneBucket(t *testing.T) {
 }
 
 func TestTTLIsTheBucketsNotTheConfigured(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	for _, ttl := range []time.Duration{time.Hour, 2 * time.Hour} {
 		if s := open(t, js, func(c *jsstore.Config) { c.TTL = ttl }); s.TTL() != time.Hour {
@@ -92,6 +95,7 @@ func TestTTLIsTheBucketsNotTheConfigured(t *testing.T) {
 
 // What a bucket drops by age is gone whole: nobody has to know of it.
 func TestObjectsGoWithTheirAge(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	s := open(t, js, func(c *jsstore.Config) { c.TTL = 200 * time.Millisecond })
 	if _, err := s.Put(t.Context(), "t/a/b/1/result", bytes.NewReader(storetest.Bytes(1, 1<<20))); err != nil {
@@ -123,6 +127,7 @@ func TestObjectsGoWithTheirAge(t *testing.T) {
 }
 
 func TestFullBucketIsOverloaded(t *testing.T) {
+	t.Parallel()
 	s := open(t, natstest.JetStream(t), func(c *jsstore.Config) { c.MaxBytes = 1 << 20 })
 	_, err := s.Put(t.Context(), "big", bytes.NewReader(storetest.Bytes(1, 2<<20)))
 	if !errors.Is(err, api.ErrOverloaded) {
@@ -135,6 +140,7 @@ func TestFullBucketIsOverloaded(t *testing.T) {
 
 // The library's own Get waits for its deadline here.
 func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
+	t.Parallel()
 	timeout := time.Minute // nobody waits as long as that
 	s := open(t, natstest.JetStream(t), func(c *jsstore.Config) { c.OpTimeout = timeout })
 	for _, change := range []struct {
@@ -172,6 +178,7 @@ func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 
 // Bodies come and go under ever new keys: the bucket must be as small afterwards as before.
 func TestDeletedKeysLeaveNoMarkers(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	s := open(t, js, nil)
 	for i := range 20 {
@@ -193,6 +200,7 @@ func TestDeletedKeysLeaveNoMarkers(t *testing.T) {
 }
 
 func TestDamagedObjectIsAnError(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	s := open(t, js, nil)
 	for _, k := range []string{"good", "bad"} {
@@ -284,6 +292,7 @@ func cpu(b *testing.B) time.Duration {
 
 // A full bucket is emptied by deleting, and one that drops the oldest takes what is new.
 func TestFullBuckets(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	fill := func(s *jsstore.Store) (n int, err error) {
 		for ; n < 200 && err == nil; n++ {
@@ -333,6 +342,7 @@ func TestFullBuckets(t *testing.T) {
 // A server whose users were set up before records were read at the leader: the store works as it did, and says what
 // to add.
 func TestUserWhoMayNotAskTheLeader(t *testing.T) {
+	t.Parallel()
 	const request = "$JS.API.STREAM.MSG.GET.OBJ_rubato"
 	srv := natstest.Start(t, func(o *server.Options) {
 		o.Users = []*server.User{

@@ -34,6 +34,7 @@ func (i *interrupted) Read(p []byte) (int, error) {
 
 // Chunks that come while nobody leads the stream are stored afterwards, as they were and in their order.
 func TestUploadWhileTheStreamHasNoLeader(t *testing.T) {
+	t.Parallel()
 	srv := natstest.Start(t)
 	js := dial(t, "", nats.InProcessServer(srv))
 	s := open(t, js, func(c *jsstore.Config) { c.ChunkBytes = 1 << 10 })

@@ -66,6 +66,7 @@ func page(t testing.TB, s *jsstore.Store, after string, limit int, want string) 
 
 // What a page costs follows what it shows and what is new: a client that sees all records each time is the fault.
 func TestAPageDoesNotReadTheBucket(t *testing.T) {
+	t.Parallel()
 	srv := natstest.Start(t)
 	js := dial(t, srv.ClientURL())
 	s := open(t, js, nil)
@@ -84,6 +85,7 @@ func TestAPageDoesNotReadTheBucket(t *testing.T) {
 
 // The index of keys stays right when most objects go, and when another stream has the bucket's name.
 func TestPagesAfterAllElseChanged(t *testing.T) {
+	t.Parallel()
 	js := natstest.JetStream(t)
 	s := open(t, js, nil)
 	fill(t, js, s, 0, 1000)

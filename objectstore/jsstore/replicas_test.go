@@ -7,15 +7,18 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/natstest"
+	"github.com/rubato-faas/rubato/internal/soaktest"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/objectstore/storetest"
@@ -35,7 +38,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// threeServers is a NATS cluster of three, with a client at each.
+// threeServers is a NATS cluster of three, with a client at each, and a bucket with three replicas.
 func threeServers(t *testing.T) ([]*server.Server, []jetstream.JetStream) {
 	t.Helper()
 	var routes []*url.URL
@@ -67,11 +70,18 @@ func threeServers(t *testing.T) ([]*server.Server, []jetstream.JetStream) {
 		}
 		return false
 	})
+	eventually(t, "the bucket", func() bool { // a new stream loses requests, and the default timeout is long
+		cfg := jsstore.DefaultConfig()
+		cfg.Replicas, cfg.OpTimeout = 3, 2*time.Second
+		s, err := jsstore.New(t.Context(), clients[0], cfg)
+		return err == nil && s.Lacks() == ""
+	})
 	return servers, clients
 }
 
 // While the bucket has no leader, artifacts can still be read, so that functions start.
 func TestArtifactsWithoutALeader(t *testing.T) {
+	t.Parallel()
 	servers, clients := threeServers(t)
 	s := open(t, clients[0], func(c *jsstore.Config) { c.Replicas = 3 })
 	key, want := objectstore.ArtifactKey("t", "abc"), storetest.Bytes(1, 1000)
@@ -105,12 +115,13 @@ func TestArtifactsWithoutALeader(t *testing.T) {
 
 // Whatever server each client is at: what was put by one is there for another at once, and what was deleted is gone.
 func TestReplicasThatLagBehindAreNotBelieved(t *testing.T) {
+	t.Parallel()
 	var stores []*jsstore.Store
 	_, clients := threeServers(t)
 	for _, js := range clients {
 		stores = append(stores, open(t, js, func(c *jsstore.Config) { c.Replicas = 3 }))
 	}
-	const rounds = 200
+	rounds := soaktest.Pick(24, 200) // TestReadsIgnoreAStaleReplica does not depend on chance
 	missing, undead, listed := 0, 0, 0
 	for i := range rounds {
 		key, data := fmt.Sprint("k", i), storetest.Bytes(uint64(i), 1000)
@@ -148,5 +159,49 @@ func TestReplicasThatLagBehindAreNotBelieved(t *testing.T) {
 	if missing+undead+listed > 0 {
 		t.Errorf("of %d objects %d were missing after they were put and %d still there after they were deleted; "+
 			"%d lists were wrong", rounds, missing, undead, listed)
+	}
+}
+
+// All direct gets go to a replica that is stale: it has no objects, or it has missed a deletion, as a mirror does.
+func TestReadsIgnoreAStaleReplica(t *testing.T) {
+	t.Parallel()
+	for name, stale := range map[string]jetstream.StreamConfig{
+		"without the object": {}, "without the deletion": {Mirror: &jetstream.StreamSource{Name: "OBJ_rubato"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			js := dial(t, natstest.Start(t).ClientURL())
+			s := between(t, js.Conn(), func(m *nats.Msg) func(*nats.Msg) bool {
+				m.Subject = strings.Replace(m.Subject, "DIRECT.GET.OBJ_rubato", "DIRECT.GET.stale", 1)
+				return func(*nats.Msg) bool { return true }
+			})
+			stale.Name, stale.AllowDirect = "stale", true
+			replica, err := js.CreateStream(t.Context(), stale)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := s.Put(t.Context(), "k", strings.NewReader("v")); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, "the chunk and the record in the mirror", func() bool {
+				info, err := replica.Info(t.Context())
+				return stale.Mirror == nil || err == nil && info.State.Msgs >= 2
+			})
+			r, _, err := s.Get(t.Context(), "k")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
+			if got, err := io.ReadAll(r); err != nil || string(got) != "v" {
+				t.Errorf("read %q, %v", got, err)
+			}
+			page(t, s, "", 10, "k false")
+			if err := s.Delete(t.Context(), "k"); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := s.Stat(t.Context(), "k"); !errors.Is(err, api.ErrNotFound) {
+				t.Errorf("after the deletion: %v", err)
+			}
+			page(t, s, "", 10, " false")
+		})
 	}
 }
