@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/conf"
 	"github.com/rubato-faas/rubato/internal/etcdtest"
 	"github.com/rubato-faas/rubato/internal/natstest"
+	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/internal/ops"
 )
 
@@ -23,9 +24,7 @@ import (
 // authority.
 func TestTLSAsDocumented(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
-	}
+	needtest.Programs(t, "openssl")
 	page, err := os.ReadFile("../docs/cluster.md")
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 const (
@@ -142,7 +143,7 @@ func TestPrometheusReadsTheRules(t *testing.T) {
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
-		t.Skip("promtool is not installed (Debian's package prometheus has it)")
+		needtest.Lacks(t, "promtool is not installed (Debian's package prometheus has it)")
 	}
 	dir := t.TempDir()
 	run := func(text string, args ...string) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/racetest"
+	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/internal/storytest"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -117,9 +117,8 @@ func (s *shard) failover(t *testing.T) {
 // -update.
 func TestDecisionsStayAsTheyWere(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
-		t.Skip("other processors round differently")
+		needtest.Lacks(t, "the expected hashes are those of amd64; other processors round differently")
 	}
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	var out strings.Builder
 	for seed := uint64(1); seed <= 2; seed++ {
 		cfg := everything(seed)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // The rows of the first table in docs/functions.md that TestDocsDeployWhatPeopleHave leaves out.
@@ -37,7 +39,7 @@ app.listen(process.env.PORT);
 `})
 	npm := exec.CommandContext(t.Context(), "npm", "install", "--no-audit", "--no-fund", "--prefix", dir, "express")
 	if out, err := npm.CombinedOutput(); err != nil {
-		t.Skipf("Express cannot be installed: %v: %s", err, out)
+		needtest.Lacks(t, "Express cannot be installed: ", err, ": ", string(out))
 	}
 }
 
@@ -50,7 +52,7 @@ def hello(name): return "hello"
 `})
 	for _, name := range []string{"flask", "werkzeug", "jinja2", "markupsafe", "itsdangerous", "click"} {
 		if err := os.CopyFS(filepath.Join(dir, name), os.DirFS("/usr/lib/python3/dist-packages/"+name)); err != nil {
-			t.Skip("Flask is not installed (python3-flask of Debian): ", err)
+			needtest.Lacks(t, "Flask is not installed (python3-flask of Debian): ", err)
 		}
 	}
 	// A link to another package of Debian.

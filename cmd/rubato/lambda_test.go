@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // Runs the first commands of docs/functions.md as they are written, in the folder of a function that somebody has.
@@ -29,9 +31,7 @@ func TestLambdaFunctionsRunAsDocumented(t *testing.T) {
 			lang := map[string]struct{ folder, command string }{
 				"Go": {"go", "go"}, "Python": {"python", "python3"}, "Node.js": {"node", "node"},
 			}[f[1]]
-			if _, err := exec.LookPath(lang.command); err != nil {
-				t.Skip(err)
-			}
+			needtest.Programs(t, lang.command)
 			if n := strings.Count(f[2], "\n"); n != 3 {
 				t.Errorf("%d commands, want 3", n)
 			}

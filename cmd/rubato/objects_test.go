@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // A pipe can be read only once, but an upload may have to start again. So put keeps a copy.
@@ -48,7 +50,7 @@ func terminal(t *testing.T) (tty, end *os.File) {
 	t.Helper()
 	end, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
-		t.Skipf("no pseudo-terminals here: %v", err)
+		needtest.Lacks(t, "no pseudo-terminals here: ", err)
 	}
 	t.Cleanup(func() { _ = end.Close() })
 	fd := int(end.Fd())

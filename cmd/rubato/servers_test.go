@@ -19,6 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // sources are what the rows of the first table in docs/functions.md deploy, by folder or file.
@@ -107,7 +109,7 @@ func (row deployRow) deployAndCall(t *testing.T, dir string) {
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), args, env, strings.NewReader(""), &out, &errs); code != 0 {
 		if strings.Contains(errs.String(), "a network for each function") {
-			t.Skip("this machine does not let nodes isolate functions")
+			needtest.Lacks(t, "this machine does not let nodes isolate functions")
 		}
 		t.Fatalf("exit code %d\n%s%s", code, out.String(), errs.String())
 	}
@@ -196,7 +198,7 @@ export default { fetch(request, env) {
 		return ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast()
 	})
 	if i < 0 {
-		t.Skip("this machine has no network that functions reach")
+		needtest.Lacks(t, "this machine has no network that functions reach")
 	}
 	ln, err := net.Listen("tcp", net.JoinHostPort(own[i].(*net.IPNet).IP.String(), "0"))
 	if err != nil {
@@ -212,7 +214,7 @@ export default { fetch(request, env) {
 	var out, errs bytes.Buffer
 	args := []string{"deploy", "news", file, "--env", "WAIT=http://" + ln.Addr().String()}
 	if code := run(t.Context(), args, env, strings.NewReader(""), &out, &errs); code != 0 {
-		t.Skip("this machine does not let nodes isolate functions: ", errs.String())
+		needtest.Lacks(t, "this machine does not let nodes isolate functions: ", errs.String())
 	}
 	get := func(path string) io.ReadCloser {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, gateway+"/function/news"+path, nil)

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // patience is how long an answer of the browser may take. Scripts that wait for something do so with until.
@@ -70,11 +72,11 @@ func Main(m *testing.M, flags ...string) int {
 }
 
 // Start returns the Chromium of Main, or else starts one with these flags, which ends with the test. Without Chromium it
-// skips the test.
+// ends the test, see package needtest.
 func Start(t testing.TB, flags ...string) *Browser {
 	t.Helper()
 	if find() == "" {
-		t.Skip("needs Chromium")
+		needtest.Lacks(t, "Chromium is not installed")
 	}
 	if shared == nil || len(flags) > 0 {
 		p, err := launch(t.TempDir(), flags)

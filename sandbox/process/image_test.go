@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // layerFile is a file of a layer. Without a mode, it is a link to its content.
@@ -54,7 +55,7 @@ func shell(t *testing.T) (files []layerFile) {
 	for _, l := range libraries {
 		found, err := filepath.Glob("/lib/*/" + l)
 		if err != nil || len(found) == 0 {
-			t.Skip("cannot find ", l)
+			needtest.Lacks(t, "cannot find ", l)
 		}
 		needs["lib/"+l] = found[0]
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
@@ -24,7 +25,7 @@ import (
 func needs(t *testing.T, capability string) {
 	t.Helper()
 	if err := process.Lacks(capability); err != nil {
-		t.Skip("this machine does not let the node isolate functions: ", err)
+		needtest.Lacks(t, "this machine does not let the node isolate functions: ", err)
 	}
 }
 
@@ -39,7 +40,7 @@ func isolated(t *testing.T) *process.Runtime {
 func landlockOnly(t *testing.T, r *process.Runtime) {
 	t.Helper()
 	if err := r.LandlockOnly(); err != nil {
-		t.Skip("this kernel has no Landlock: ", err)
+		needtest.Lacks(t, "this kernel has no Landlock: ", err)
 	}
 }
 
@@ -170,7 +171,7 @@ func TestFunctionsCannotFillTheDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skip("cannot make a small disk: ", err)
+		needtest.Lacks(t, "cannot make a small disk: ", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
@@ -239,7 +240,7 @@ func TestIsolatedFunctionsEndWithTheirNode(t *testing.T) {
 // A node can run as root, or as an ordinary user. These tests run as root in most places.
 func TestIsolationByAnOrdinaryUser(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("only root can have other users")
+		needtest.Lacks(t, "only root can have other users")
 	}
 	const user = 65534
 	dir, err := os.MkdirTemp("", "ordinary")
@@ -263,11 +264,12 @@ func TestIsolationByAnOrdinaryUser(t *testing.T) {
 	tests := exec.CommandContext(t.Context(), program, "-test.v", "-test.run", "^TestIsolatedFunctions")
 	tests.Dir, tests.Env = dir, []string{
 		"PATH=/usr/bin:/bin", "HOME=" + dir, "TMPDIR=" + dir, unbuilt + "=1", "GORACE=" + os.Getenv("GORACE"),
+		"CI=" + os.Getenv("CI"),
 	}
 	tests.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
 	out, err := tests.CombinedOutput()
-	if skipped := strings.Contains(string(out), "--- SKIP"); err != nil || skipped && os.Getenv("CI") == "true" {
-		t.Fatalf("failed or skipped: %v: %s", err, out) // CI does not see the skips of another process
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	t.Logf("%s", out)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/sandbox/process"
 )
 
@@ -40,7 +41,7 @@ func address(t *testing.T) string {
 			return n.IP.String()
 		}
 	}
-	t.Skip("this machine has no network")
+	needtest.Lacks(t, "this machine has no network")
 	return ""
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // Another function, or another user of the machine, could take a function's calls otherwise.
@@ -37,7 +38,7 @@ func TestOnlyItsUserReachesARuntimeAPI(t *testing.T) {
 		return
 	}
 	if os.Getuid() != 0 {
-		t.Skip("only root can have other users")
+		needtest.Lacks(t, "only root can have other users")
 	}
 	const user, other = 65533, 65534
 	l, err := newLambda(&api.Function{Name: "f", Version: 1}, 64, user)

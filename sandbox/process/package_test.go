@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/process/runtimes"
@@ -80,7 +81,7 @@ func packed(t testing.TB, entries ...entry) (*api.Function, string) {
 func source(t testing.TB, interpreter, handler string, of map[string]string) (*api.Function, string) {
 	t.Helper()
 	if runtimes.Found()[interpreter] == "" {
-		t.Skip("no " + interpreter)
+		needtest.Lacks(t, "no "+interpreter)
 	}
 	fn, file := packed(t, files(of)...)
 	fn.Interpreter, fn.Handler = interpreter, handler

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 // taker is the variable that makes this test binary a program that takes so many bytes of memory and ends.
@@ -42,7 +44,7 @@ func open(t *testing.T) *Parent {
 	t.Helper()
 	p, err := Open("test" + strconv.Itoa(os.Getpid()))
 	if errors.Is(err, ErrUnavailable) {
-		t.Skip(err)
+		needtest.Lacks(t, err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -169,7 +171,7 @@ func TestThreadsReturn(t *testing.T) {
 func BenchmarkStart(b *testing.B) {
 	p, err := Open("bench")
 	if err != nil {
-		b.Skip(err)
+		needtest.Lacks(b, err)
 	}
 	for b.Loop() {
 		g, err := p.New(Limits{Memory: 64 << 20, Tasks: 100, Weight: 100})

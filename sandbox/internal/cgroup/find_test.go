@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
 func TestFolders(t *testing.T) {
@@ -49,13 +51,13 @@ func version2(t *testing.T) *Parent {
 	t.Helper()
 	dir, err := ownUnified()
 	if err == nil && dir == "" {
-		t.Skip("version 2 is not mounted")
+		needtest.Lacks(t, "version 2 is not mounted")
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := clones(dir); err != nil {
-		t.Skip(err)
+		needtest.Lacks(t, err)
 	}
 	return &Parent{prefix: "rubato-test2-", place: place{unified: true, memory: dir}}
 }
@@ -151,7 +153,7 @@ func TestProgramMovesOutOfTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := delegate(p.place.memory, controller); err != nil {
-		t.Skip(err)
+		needtest.Lacks(t, err)
 	}
 	if !slices.Contains(strings.Fields(string(before)), controller) {
 		t.Cleanup(func() {
