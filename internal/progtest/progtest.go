@@ -64,6 +64,12 @@ func Program(t testing.TB, dir string) string {
 	if raceEnabled() {
 		return build(t, dir, filepath.Join("race", filepath.Base(dir)), "go", "build", "-race")
 	}
+	return WithoutRace(t, dir)
+}
+
+// WithoutRace is like Program, for a program that would be too slow with the race detector.
+func WithoutRace(t testing.TB, dir string) string {
+	t.Helper()
 	return build(t, dir, filepath.Base(dir), "go", "build")
 }
 

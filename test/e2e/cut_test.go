@@ -17,8 +17,8 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/progtest"
 	"github.com/rubato-faas/rubato/internal/relay"
-	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 )
 
 // places are a hub and an edge site, each with one machine of `rubato site`, and the link between them.
@@ -60,7 +60,7 @@ func newPlaces(t *testing.T) *places {
 func (p *places) start(name string, flags ...string) *proc {
 	p.t.Helper()
 	args := append([]string{"site", "-c", filepath.Join(p.dir, name, "site.yaml")}, p.flags...)
-	m := spawn(p.t, name, exec.Command(filepath.Join(bin, "rubato"), append(args, flags...)...))
+	m := spawn(p.t, name, exec.Command(progtest.Rubato(p.t), append(args, flags...)...))
 	p.t.Cleanup(func() {
 		if m.stop(); p.t.Failed() {
 			p.t.Logf("== log of %s\n%s", name, tail(m.log.String(), 4000))
@@ -99,7 +99,7 @@ func (p *places) token() string {
 
 // deploy deploys a program as the function guest.
 func (p *places) deploy(program string) error {
-	cmd := exec.Command(filepath.Join(bin, "rubato"), "deploy", "guest", program, "--memory", "64")
+	cmd := exec.Command(progtest.Rubato(p.t), "deploy", "guest", program, "--memory", "64")
 	cmd.Env = append(os.Environ(), "RUBATO_SERVER="+p.url("127.0.0.1"), "RUBATO_TOKEN="+p.token(),
 		"RUBATO_CA="+filepath.Join(p.dir, "admin", "ca.pem"))
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -128,13 +128,9 @@ func TestEdgeSiteLosesItsLink(t *testing.T) {
 	p.start("m", "--ports.sites", p.sites)
 	till := p.start("till", "--hub", p.link.Addr())
 	here, there := p.connect("127.0.0.2"), p.connect("127.0.0.1")
-	guest, err := sandboxtest.Build(t.TempDir(), sandboxtest.Guest, sandboxtest.Process)
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	until(t, "deployed", func() error { return p.deploy(guest) })
+	until(t, "deployed", func() error { return p.deploy(guest(t)) })
 	put := func(key string) {
 		t.Helper()
 		if _, err := here.Put(ctx, key, int64(len(key)), func() (io.Reader, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
@@ -40,7 +41,12 @@ func nodesUp(t *testing.T, c *client.Client, n int) {
 // Runs the daemons as processes, connected by NATS and etcd, and uses them through the command line.
 func TestProcessesServeCalls(t *testing.T) {
 	t.Parallel()
+	upper, err := sandboxtest.Build(t.TempDir(), "../../examples/functions/cmd/upper", sandboxtest.Command)
+	if err != nil {
+		t.Fatal(err)
+	}
 	s := newSystem(t)
+	s.compilesGo = true
 	s.globals(3)
 	gateway := s.zone("edge", "edge", "edge-s1")
 	s.node("edge", "edge-n1", 2)
@@ -52,8 +58,8 @@ func TestProcessesServeCalls(t *testing.T) {
 	if err := os.WriteFile(text, []byte(strings.Repeat("to be or not to be\n", 50_000)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	rubato(t, gateway, "deploy", "wordcount", filepath.Join(bin, "functions", "wordcount"), "--memory", "256")
-	rubato(t, gateway, "deploy", "upper", filepath.Join(bin, "functions", "upper.wasm"))
+	rubato(t, gateway, "deploy", "wordcount", example(t, "wordcount"), "--memory", "256")
+	rubato(t, gateway, "deploy", "upper", upper)
 	rubato(t, gateway, "put", "books/hamlet.txt", text)
 	out := rubato(t, gateway, "invoke", "wordcount", "--input", "books/hamlet.txt")
 	if !strings.Contains(out, `"total":300000`) {
@@ -110,7 +116,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 	b := s.zone("edge", "edge", "edge-s2")
 	cb := connect(t, "default", b)
 	nodesUp(t, cb, 2)
-	rubato(t, a, "deploy", "noop", filepath.Join(bin, "functions", "noop.wasm"), "--memory", "32")
+	deployNoop(t, a)
 	until(t, "known at the standby", func() error {
 		_, err := cb.Invoke(context.Background(), client.Invocation{Function: "noop"})
 		return err
@@ -227,7 +233,7 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 	ce, cc := connect(t, "default", edge), connect(t, "default", core)
 	nodesUp(t, ce, 1)
 	nodesUp(t, cc, 1)
-	rubato(t, edge, "deploy", "matmul", filepath.Join(bin, "functions", "matmul"), "--memory", "128")
+	rubato(t, edge, "deploy", "matmul", example(t, "matmul"), "--memory", "128")
 	call := client.Invocation{Function: "matmul", Payload: []byte(`{"n":300}`)}
 	until(t, "known in core", func() error {
 		_, err := cc.Invoke(context.Background(), call)
@@ -362,7 +368,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		gateways[z] = connect(t, "default", addr)
 		nodesUp(t, gateways[z], 1)
 		if z == "edge" {
-			rubato(t, addr, "deploy", "noop", filepath.Join(bin, "functions", "noop.wasm"), "--memory", "32")
+			deployNoop(t, addr)
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())

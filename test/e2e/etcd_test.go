@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,7 +32,7 @@ func TestZoneGoesOnWithoutEtcd(t *testing.T) {
 	b := s.zone("edge", "edge", "edge-s2")
 	cb := connect(t, "default", b)
 	nodesUp(t, cb, 1)
-	rubato(t, a, "deploy", "noop", filepath.Join(bin, "functions", "noop.wasm"), "--memory", "32")
+	deployNoop(t, a)
 	gateways := map[string]*client.Client{"leader": ca, "standby": cb}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

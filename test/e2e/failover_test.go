@@ -8,7 +8,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
@@ -25,11 +24,7 @@ func TestLeaderKilledOverLongCalls(t *testing.T) {
 	nodesUp(t, ca, 2)
 	cb := connect(t, "default", s.zone("edge", "edge", "edge-s2"))
 	nodesUp(t, cb, 2)
-	guest, err := sandboxtest.Build(t.TempDir(), sandboxtest.Guest, sandboxtest.Process)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rubato(t, a, "deploy", "sleeper", guest, "--memory", "64")
+	rubato(t, a, "deploy", "sleeper", guest(t), "--memory", "64")
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	until(t, "known at the standby", func() error {

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"path/filepath"
-
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -19,24 +17,21 @@ import (
 // Functions that crash, panic, loop or hang give their callers typed errors within their timeout, in both runtimes. The
 // node survives, and calls of other functions succeed at the same time.
 func TestFunctionsThatFailHarmNobody(t *testing.T) {
+	t.Parallel()
 	s := newSystem(t)
+	s.compilesGo = true
 	s.globals(1)
 	gateway := s.zone("edge", "edge", "edge-s1")
 	s.node("edge", "edge-n1", 4)
 	c := connect(t, "default", gateway)
 	nodesUp(t, c, 1)
-	dir := t.TempDir()
-	process, err := sandboxtest.Build(dir, sandboxtest.Guest, sandboxtest.Process)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wasm, err := sandboxtest.Build(dir, sandboxtest.Guest, sandboxtest.Command)
+	wasm, err := sandboxtest.Build(t.TempDir(), sandboxtest.Guest, sandboxtest.Command)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const timeout = 1500 * time.Millisecond
-	rubato(t, gateway, "deploy", "noop", filepath.Join(bin, "functions", "noop.wasm"), "--memory", "32")
-	rubato(t, gateway, "deploy", "bad-process", process, "--memory", "64", "--run-timeout", timeout.String())
+	deployNoop(t, gateway)
+	rubato(t, gateway, "deploy", "bad-process", guest(t), "--memory", "64", "--run-timeout", timeout.String())
 	rubato(t, gateway, "deploy", "bad-wasm", wasm, "--memory", "64", "--run-timeout", timeout.String())
 	for _, f := range []string{"noop", "bad-process", "bad-wasm"} {
 		until(t, f+" runs", func() error {

@@ -1,6 +1,5 @@
-// Package e2e tests the whole system with real faults. It builds the binaries and example functions once, starts the
-// daemons as processes on loopback with real NATS and etcd, and uses their gateways. It is the highest layer, so
-// nothing imports it.
+// Package e2e tests the whole system with real faults. It starts the daemons as processes on loopback with real NATS
+// and etcd, and uses their gateways. It is the highest layer, so nothing imports it.
 package e2e
 
 import (
@@ -20,34 +19,38 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
-// bin is the folder with everything that TestMain has built.
-var bin string
+func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
+// example returns the program of an example function.
+func example(t *testing.T, name string) string {
+	t.Helper()
+	return progtest.Function(t, "examples/functions/cmd/"+name)
+}
 
-func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "rubato-e2e-*")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+// guest returns the program of a function that does what its payload says, see package sandboxtest.
+func guest(t *testing.T) string {
+	t.Helper()
+	return progtest.Function(t, "sandbox/sandboxtest/guest")
+}
+
+// deployNoop deploys the function noop: a WASM reactor whose export "handle" returns 0. Nodes compile it at once, while
+// a module of Go takes seconds.
+func deployNoop(t *testing.T, gateway string) {
+	t.Helper()
+	const module = "\x00asm\x01\x00\x00\x00" +
+		"\x01\x08\x02\x60\x00\x01\x7f\x60\x00\x00" + // types
+		"\x03\x03\x02\x00\x01" + // functions
+		"\x05\x03\x01\x00\x01" + // memory
+		"\x07\x21\x03\x06handle\x00\x00\x0b_initialize\x00\x01\x06memory\x02\x00" + // exports
+		"\x0a\x09\x02\x04\x00\x41\x00\x0b\x02\x00\x0b" // code
+	file := filepath.Join(t.TempDir(), "noop.wasm")
+	if err := os.WriteFile(file, []byte(module), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	bin = dir
-	for _, c := range [][]string{
-		{
-			"go", "build", "-ldflags=-s -w", "-o", dir + "/", "../../cmd/zone", "../../cmd/node", "../../cmd/global",
-			"../../cmd/rubato",
-		},
-		{"sh", "../../examples/functions/build.sh", filepath.Join(dir, "functions")},
-	} {
-		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "%v: %v\n%s", c, err, out)
-			return 1
-		}
-	}
-	return m.Run()
+	rubato(t, gateway, "deploy", "noop", file, "--memory", "32")
 }
 
 // proc is a process of one daemon.
@@ -82,6 +85,8 @@ type system struct {
 	sub   *servers.Servers
 	etcd  string // URL of the zones' etcd
 	procs map[string]*proc
+	// compilesGo: nodes compile WASM modules of Go. With the race detector, each would take half a minute.
+	compilesGo bool
 }
 
 func newSystem(t *testing.T) *system {
@@ -120,13 +125,13 @@ func tail(s string, n int) string {
 }
 
 // start writes a daemon's configuration and starts the daemon.
-func (s *system) start(name, binary, yaml string) *proc {
+func (s *system) start(name, program, yaml string) *proc {
 	s.t.Helper()
 	file := filepath.Join(s.dir, name+".yaml")
 	if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
-	p := spawn(s.t, name, exec.Command(filepath.Join(bin, binary), "--config", file))
+	p := spawn(s.t, name, exec.Command(program, "--config", file))
 	s.procs[name] = p
 	return p
 }
@@ -175,7 +180,7 @@ func (s *system) globals(n int) {
 	}
 	for i := range n {
 		name := fmt.Sprintf("g%d", i+1)
-		s.start(name, "global",
+		s.start(name, progtest.Program(s.t, "cmd/global"),
 			fmt.Sprintf("nats:\n  urls: [%q]\nhttp:\n  listen: 127.0.0.1:0\nmerge_every: 500ms\n"+
 				"raft:\n  id: %s\n  bind: %s\n  dir: %s\n  peers:\n%s",
 				s.sub.NATSURL, name, addrs[i], filepath.Join(s.dir, name), peers))
@@ -185,7 +190,7 @@ func (s *system) globals(n int) {
 // zone starts a scheduler and returns the address of its gateway.
 func (s *system) zone(zone, tier, name string) string {
 	addr := freePort(s.t)
-	s.start(name, "zone",
+	s.start(name, progtest.Program(s.t, "cmd/zone"),
 		fmt.Sprintf("nats:\n  urls: [%q]\netcd:\n  endpoints: [%q]\nhttp:\n  listen: %s\ngateway:\n  auth: \"off\"\n"+
 			"zone:\n  zone: %s\n  tier: %s\n  region: r1\n  name: %s\n  dir: %s\n  model_every: 1s\n",
 			s.sub.NATSURL, s.etcd, addr, zone, tier, name, filepath.Join(s.dir, name)))
@@ -193,7 +198,11 @@ func (s *system) zone(zone, tier, name string) string {
 }
 
 func (s *system) node(zone, name string, slots int) {
-	s.start(name, "node",
+	build := progtest.Program
+	if s.compilesGo {
+		build = progtest.WithoutRace
+	}
+	s.start(name, build(s.t, "cmd/node"),
 		fmt.Sprintf("nats:\n  urls: [%q]\nhttp:\n  listen: 127.0.0.1:0\n"+
 			"node:\n  zone: %s\n  name: %s\n  dir: %s\n  node:\n    slots: %d\n",
 			s.sub.NATSURL, zone, name, filepath.Join(s.dir, name), slots))
@@ -234,9 +243,10 @@ func until(t *testing.T, what string, ok func() error) {
 // rubato runs the command line with a gateway.
 func rubato(t *testing.T, addr string, args ...string) string {
 	t.Helper()
+	program := progtest.Rubato(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(bin, "rubato"), args...)
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "RUBATO_SERVER=http://"+addr)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

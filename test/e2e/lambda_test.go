@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +16,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/lambda"
 	"github.com/aws/aws-sdk-go-v2/service/lambda/types"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
 // pack returns a zip as the tools of AWS make it. Files are executable.
@@ -46,13 +47,7 @@ func pack(t *testing.T, files map[string]string) []byte {
 // are.
 func TestLambdaFunctionMovesHere(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "bootstrap")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", file, "./testdata/lambda")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	program, err := os.ReadFile(file)
+	program, err := os.ReadFile(progtest.Function(t, "test/e2e/testdata/lambda"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,10 +148,10 @@ func TestLambdaFunctionMovesHere(t *testing.T) {
 	if _, err := c.Invoke(ctx, &lambda.InvokeInput{FunctionName: name}); !errors.As(err, &gone) {
 		t.Fatalf("after its deletion: %v", err)
 	}
-	handlersWithLayers(t, c)
+	t.Run("handlers with layers", func(t *testing.T) { handlersWithLayers(t, c) })
 }
 
-// handlersWithLayers deploys source code that uses a layer, in each language that this machine has.
+// handlersWithLayers deploys source code that uses a layer, in Python and for Node.js.
 func handlersWithLayers(t *testing.T, c *lambda.Client) {
 	for _, h := range []struct{ program, runtime, handler, file, code, layer, library string }{
 		{"python3", "python3.13", "app.handler", "app.py", "import lib\ndef handler(event, context):\n  return lib.text",
@@ -164,10 +159,7 @@ func handlersWithLayers(t *testing.T, c *lambda.Client) {
 		{"node", "nodejs22.x", "index.handler", "index.js", "exports.handler = async () => require('lib').text",
 			"nodejs/node_modules/lib/index.js", "exports.text = 'from the layer'"},
 	} {
-		if _, err := exec.LookPath(h.program); err != nil {
-			t.Logf("without %s: %v", h.runtime, err)
-			continue
-		}
+		needtest.Programs(t, h.program)
 		layer, err := c.PublishLayerVersion(t.Context(), &lambda.PublishLayerVersionInput{
 			LayerName: &h.program,
 			Content:   &types.LayerVersionContentInput{ZipFile: pack(t, map[string]string{h.layer: h.library})},

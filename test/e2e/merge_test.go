@@ -9,7 +9,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -217,7 +216,7 @@ func (m *mergers) load() {
 		c := connect(m.t, "default", addr)
 		if i == 0 {
 			// Do not use a WASM module: with the race detector, compiling it in this process takes half a minute.
-			rubato(m.t, addr, "deploy", "matmul", filepath.Join(bin, "functions", "matmul"), "--memory", "128")
+			rubato(m.t, addr, "deploy", "matmul", example(m.t, "matmul"), "--memory", "128")
 		}
 		until(m.t, "known in "+zone, func() error {
 			_, err := c.Invoke(context.Background(), call)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/freeport"
-	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
@@ -32,7 +32,7 @@ func siteUp(t *testing.T) (hub, site string) {
 	}
 	at := func(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 	out := &buffer{}
-	cmd := exec.Command(filepath.Join(bin, "rubato"), "up", "--sites", "1", "--zones", "1", "--nodes", "1", "--slots", "1",
+	cmd := exec.Command(progtest.Rubato(t), "up", "--sites", "1", "--zones", "1", "--nodes", "1", "--slots", "1",
 		"--schedulers", "1", "--listen", at(port), "--data", t.TempDir())
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Start(); err != nil {
@@ -59,11 +59,7 @@ func TestFullSiteForwards(t *testing.T) {
 	t.Parallel()
 	hub, site := siteUp(t)
 	here := connect(t, "default", site)
-	guest, err := sandboxtest.Build(t.TempDir(), sandboxtest.Guest, sandboxtest.Process)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rubato(t, hub, "deploy", "guest", guest, "--memory", "64")
+	rubato(t, hub, "deploy", "guest", guest(t), "--memory", "64")
 	input := filepath.Join(t.TempDir(), "input")
 	if err := os.WriteFile(input, bytes.Repeat([]byte("z"), 300_000), 0o600); err != nil {
 		t.Fatal(err)
