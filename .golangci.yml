@@ -1,4 +1,6 @@
 version: "2"
+run:
+  build-tags: [integration, compat]
 linters:
   default: none
   enable: [govet, errcheck, staticcheck, ineffassign, unused, misspell, revive]

@@ -3,14 +3,15 @@ SHELL := /bin/sh
 GO ?= go
 BIN := bin
 DEMO_FLAGS ?=
+# With -trimpath, tests, programs, releases and other clones all share Go's build cache.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # The commit, which Go itself stamps neither in a git worktree nor where -buildvcs=false is set; empty without git.
 COMMIT = $(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && \
 	TZ=UTC git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%H,%cd && { test -z "$$(git status --porcelain)" || echo ,modified; })
-TRIMPATH = -trimpath
-BUILD = $(GO) build $(TRIMPATH) -ldflags "-X 'github.com/rubato-faas/rubato/internal/ops.commit=$(COMMIT)'"
+BUILD = $(GO) build -ldflags "-X 'github.com/rubato-faas/rubato/internal/ops.commit=$(COMMIT)'"
 
 .DEFAULT_GOAL := help
-.PHONY: help build functions demo test race soak lint law fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package clean FORCE
+.PHONY: help build functions demo test race integration compat soak tools lint law fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package clean FORCE
 
 help: ## print the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-21s %s\n", $$1, $$2}'
@@ -31,37 +32,46 @@ demo-short: build ## the demo in a short form, its JSON checked
 	$(BIN)/rubato demo --short -o json > $(BIN)/demo.json
 	$(BIN)/rubato demo --check $(BIN)/demo.json
 
-# These have no goroutines of their own: internal/lint sees to that for the cores among them.
-PURE = ./api/... ./coordinator ./coordinator/catalog ./internal/lint ./lab/disasters ./lab/experiments ./learner \
-	./nodeagent ./sim/failover ./zonesched ./zonesched/baseline ./zonesched/breaker ./zonesched/policy ./zonesched/record
-# The race detector needs cgo and a C compiler.
-RACE = $(shell $(GO) build -race ./internal/racetest 2>/dev/null && echo -race)
-# Files with tests that leave the race detector out.
-UNRACED = $(shell grep -rl --include='*_test.go' 'racetest\.Skip' .)
+# RACE=-race turns on the race detector, as CI does. It needs a C compiler.
+RACE ?=
+# These compute much and have hardly any goroutines. They never run under the race detector, which would make them ten
+# times slower. The scripts of cmd/rubato run the goroutines of sim and bench under it.
+COMPUTING = ./sim/... ./lab/disasters ./bench ./learner ./zonesched ./lab/experiments ./nodeagent ./api/... \
+	./coordinator ./coordinator/catalog ./internal/lint ./zonesched/baseline ./zonesched/breaker ./zonesched/policy
+# These take longest, so they start first.
+SLOW = ./test/e2e ./cmd/rubato ./cluster/... ./machine ./sandbox/...
+# Most other tests wait for processes and timers, so twice as many packages run at once as there are cores.
+JOBS = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 TEST_FLAGS ?=
-# Tests with goroutines mostly wait, for processes and timers. So more of them run at once than there are cores, and the
-# longest packages begin first.
-WAITING = -p 4
-SLOW = ./test/... ./cmd/rubato ./machine ./zonesched/zoned ./objectstore/jsstore ./sandbox/... ./sim/... ./gateway
-# After a failover, nodes have half a second to report what runs. Beside other tests, some may take longer.
-ALONE = ./test/chaos
-# By default, each program with the race detector sleeps for a second before it ends.
-GORACE ?= atexit_sleep_ms=50
+TEST = $(GO) test -p $(JOBS) -parallel 6 -timeout 20m $(TEST_FLAGS)
+# The packages that have tests with a build tag.
+tagged = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build $(1)' .)))
+# By default, a program with the race detector sleeps for a second before it exits.
+export GORACE ?= atexit_sleep_ms=50
 
 # Property tests try the same cases in each run, here and in CI. make soak tries new ones.
-test: export RAPID_SEED ?= 1
-test: functions ## every test, once: with the race detector where there are goroutines
-	$(GO) test $(TEST_FLAGS) $(PURE)
-	$(GO) test $(TEST_FLAGS) -run none -bench LargeZone -benchtime 1x ./zonesched
-	@$(if $(RACE),,echo "The race detector needs cgo and a C compiler, which are not here: all tests run without it.")
-	GORACE='$(GORACE)' $(GO) test $(TEST_FLAGS) $(RACE) $(ALONE)
-	GORACE='$(GORACE)' $(GO) test $(TEST_FLAGS) $(RACE) $(WAITING) -timeout 20m \
-		$$($(GO) list $(SLOW) ./... | grep -vxF "$$($(GO) list $(PURE) $(ALONE))")
-	$(if $(RACE),$(GO) test $(TEST_FLAGS) -timeout 20m -run "^($$(awk -f internal/racetest/unraced.awk $(UNRACED) | paste -sd '|' -))$$" $(sort $(dir $(UNRACED))))
+test integration: export RAPID_SEED ?= 1
+test: ## the tests that need only Go, with real NATS, etcd, raft and functions (3 minutes)
+ifeq ($(RACE),)
+	$(TEST) $(SLOW) $(COMPUTING) ./...
+else
+	$(TEST) $(COMPUTING)
+	$(TEST) $(RACE) $$($(GO) list $(SLOW) ./... | grep -vxF "$$($(GO) list $(COMPUTING))")
+endif
 
-race: test
+race: ## make test with the race detector
+	$(MAKE) test RACE=-race
 
-soak: functions ## the long forms of tests: many seeds, long simulations, measurements of live clusters
+# Chaos tests run alone: after a failover, nodes have only half a second to report their calls.
+integration: tools ## the other tests: chaos, upgrades, packages, Terraform, browser, npm (as root; see CONTRIBUTING.md)
+	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/chaos
+	$(TEST) $(RACE) -tags integration -run '^TestIntegration' $(filter-out ./test/chaos/,$(call tagged,integration))
+	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
+
+compat: ## tests with large outside software, which they install; not in CI (needs micromamba and root)
+	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' $(call tagged,compat)
+
+soak: ## the long forms of tests: many seeds, long simulations, measurements of live clusters
 	RUBATO_SOAK=1 RAPID_CHECKS=1000 $(GO) test -count=1 -timeout 3h $$(grep -rlE --include='*_test.go' 'internal/soaktest|pgregory.net/rapid' . | xargs -n1 dirname | sort -u)
 
 law: ## the checks of the code: layers, pure cores, direct imports
@@ -71,13 +81,19 @@ fmt: ## fail on files that gofmt would change
 	@bad=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$bad" ]; then echo "not gofmt'ed:"; echo "$$bad"; exit 1; fi
 
 vet: ## go vet
-	$(GO) vet ./...
+	$(GO) vet -tags integration,compat ./...
 
-lint: fmt vet law ## formatting, vet, staticcheck and the checks of the code; golangci-lint too where it is installed
-	GOGC=400 GOMEMLIMIT=4GiB $(GO) tool staticcheck ./...
-	@s=$$($(GO) tool -n staticcheck) && for module in deploy/package deploy/terraform/aws-schema; do \
-		(cd $$module && $(GO) vet ./... && $$s ./...) || exit 1; done
-	@if command -v golangci-lint >/dev/null 2>&1; then golangci-lint run; else echo "golangci-lint is not installed: its checks (.golangci.yml) were left out"; fi
+TOOLS := $(CURDIR)/.cache/tools
+tools: $(TOOLS)/installed ## install the pinned linters into .cache/tools (needs micromamba and npm)
+$(TOOLS)/installed: .ci/install-tools
+	sh $< $(TOOLS)
+	touch $@
+
+lint: tools law ## golangci-lint, the checks of the code, and the checks of Python and JavaScript
+	GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run
+	for module in deploy/package deploy/terraform/aws-schema; do \
+		(cd $$module && GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run) || exit 1; done
+	sh .ci/lint-scripts $(TOOLS)
 
 fuzz: ## every fuzz target for ten seconds
 	@for p in $$($(GO) list ./...); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
@@ -100,7 +116,7 @@ sim-vs-live: build ## how far the simulator is from a live cluster on this host 
 
 # Results are kept by a hash of the program: without what Go stamps into it of the checkout, which the first page changes.
 $(BIN)/rubato-experiments: FORCE
-	$(GO) build $(TRIMPATH) -buildvcs=false -o $@ ./cmd/rubato
+	$(GO) build -buildvcs=false -o $@ ./cmd/rubato
 FORCE:
 
 experiments: $(BIN)/rubato-experiments ## write docs/experiments anew (less than an hour; goes on where it stopped)
@@ -109,23 +125,21 @@ experiments: $(BIN)/rubato-experiments ## write docs/experiments anew (less than
 experiments-short: $(BIN)/rubato-experiments ## the same in a short form, pages under bin/experiments
 	$< lab experiments lab/plan.yaml --short --out $(BIN)/experiments --cache $(BIN)/experiments/cache
 
-e2e: functions ## the whole-system tests only: real processes, real faults
-	$(GO) test -count=1 ./test/...
+e2e: ## the whole-system tests only: real processes, real faults
+	$(TEST) $(RACE) ./test/e2e
 
 screenshots: ## take the pictures of docs/dashboard.md anew, of a cluster at work (needs Chromium; wants a quiet host)
 	@mkdir -p docs/pictures
-	RUBATO_PICTURES=$(abspath docs/pictures) $(GO) test -count=1 -v -run TestPictures ./test/dashboard
+	RUBATO_PICTURES=$(abspath docs/pictures) $(GO) test -count=1 -v -tags integration -run Pictures ./test/dashboard
 
-# The FAULT names are in test/chaos/faults_test.go.
-chaos: ## kill, pause and cut off daemons under load, write bin/chaos.md (25 minutes; one fault: FAULT=kill-leader)
+# The FAULT names are in test/chaos/faults_test.go and upgrade_test.go.
+chaos: ## kill, pause, cut off and upgrade daemons under load, write bin/chaos.md (30 minutes; one fault: FAULT=kill-leader)
 	@mkdir -p $(BIN)
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
-		$(GO) test -count=1 -v -timeout 2h -run TestFaults ./test/chaos
+		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-# On a clean checkout, compiling takes half of the time: here, programs share what the tests have compiled. vet has run.
-ci: TRIMPATH =
-ci: TEST_FLAGS = -shuffle=on -vet=off
-ci: lint test demo-short experiments-short ## what CI runs
+ci: ## what CI runs
+	$(MAKE) lint test integration demo-short experiments-short RACE=-race TEST_FLAGS='-shuffle=on -vet=off'
 
 package: ## .deb, .rpm, .tar.gz and container images into bin/package/, for example VERSION=1.2.3 ARCHES=amd64
 	@GO='$(GO)' COMMIT='$(COMMIT)' sh deploy/package/build.sh $(BIN)/package

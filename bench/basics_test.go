@@ -7,14 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/internal/soaktest"
 )
 
 // Where the best node is obvious, rubato is as good as the best of the simplest policies. If one zone is full, it uses
 // both zones.
 func TestRubatoIsNotBehindInBasics(t *testing.T) {
-	racetest.SkipSingle(t)
 	o := DefaultBasicsOptions()
 	o.Live, o.Simulated, o.Seeds, o.Policies = 0, []int{4, 50}, 1, []string{"rubato", "fixed-delay", "openwhisk"}
 	r, err := Basics(t.Context(), o)
@@ -45,7 +43,6 @@ func TestRubatoIsNotBehindInBasics(t *testing.T) {
 // Where functions use far less than they declare, nodes that count by use start no sandbox twice, and answer ten times
 // as many waiting calls. Computing calls hardly notice those.
 func TestCountingByUsePays(t *testing.T) {
-	racetest.SkipSingle(t)
 	o := DefaultBasicsOptions()
 	o.Live, o.Simulated, o.Seeds, o.Policies = 0, []int{4}, 1, []string{"rubato"}
 	for _, s := range lean() {
@@ -75,7 +72,6 @@ func TestCountingByUsePays(t *testing.T) {
 
 // The same if there is a computing call for each slot.
 func TestWaitingCallsLeaveSlotsToComputingOnes(t *testing.T) {
-	racetest.SkipSingle(t)
 	means := map[string]float64{}
 	for _, s := range lean() {
 		if !strings.HasPrefix(s.name, "computing") {
@@ -95,7 +91,6 @@ func TestWaitingCallsLeaveSlotsToComputingOnes(t *testing.T) {
 
 // While sandboxes start, the calls that wait for them are no long backlog: no policy refuses new calls.
 func TestSlowStartsRefuseNobody(t *testing.T) {
-	racetest.SkipSingle(t)
 	slow := program("slow", "sleep", "", 20*ms, 0)
 	slow.start = 2 * time.Second
 	s := grow("more-than-slots", &basicCluster{nodes: 4, slots: 4, memoryMB: 2048}, slow, 24)
@@ -128,10 +123,6 @@ func TestBasicsFindsWhatIsBehind(t *testing.T) {
 
 // The same on a live cluster, for results that do not depend on the host.
 func TestBasicsOnALiveCluster(t *testing.T) {
-	racetest.SkipTimed(t)
-	if testing.Short() {
-		t.Skip("starts clusters")
-	}
 	dir := filepath.Join(t.TempDir(), "functions")
 	if out, err := exec.Command("sh", "../examples/functions/build.sh", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

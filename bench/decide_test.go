@@ -3,15 +3,9 @@ package bench
 import (
 	"strings"
 	"testing"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 func TestDecisionAllocatesNothing(t *testing.T) {
-	racetest.SkipSingle(t)
-	if testing.Short() {
-		t.Skip("learns a full forest")
-	}
 	o := DefaultDecideOptions()
 	o.Nodes, o.Decisions = []int{100}, 200
 	r, err := Decide(t.Context(), o)

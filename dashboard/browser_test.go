@@ -1,17 +1,16 @@
+//go:build integration
+
 package dashboard
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/browsertest"
 	"github.com/rubato-faas/rubato/internal/pagetest"
 )
@@ -22,29 +21,6 @@ func TestMain(m *testing.M) {
 
 // evil is text of a function or caller that wants to be markup.
 const evil = `<img src=x onerror="document.title='owned'">`
-
-// serve starts a dashboard in front of a cluster that answers /v1/... as h does.
-func serve(t *testing.T, h http.Handler) *Dashboard {
-	t.Helper()
-	cluster := httptest.NewServer(h)
-	t.Cleanup(cluster.Close)
-	c, err := client.New([]string{cluster.URL}, client.WithToken("secret"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := Listen(t.Context(), "127.0.0.1:0", c, []string{cluster.URL}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error, 1)
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context())) // the test's pages are closed first
-	go func() { served <- d.Serve(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		<-served // requests that were cut off are no fault
-	})
-	return d
-}
 
 // visit opens a view ("nodes", "call?id=a") in Chromium, and returns what the script returns there: see
 // browsertest.Page.Run. The test fails if the page reports faults.
@@ -65,7 +41,7 @@ func visit(t *testing.T, cluster http.Handler, view, script string) string {
 	return got
 }
 
-func TestTextOfTheClusterIsNoMarkup(t *testing.T) {
+func TestIntegrationTextOfTheClusterIsNoMarkup(t *testing.T) {
 	t.Parallel()
 	got := visit(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, "[%q]", evil)
@@ -83,7 +59,7 @@ func TestTextOfTheClusterIsNoMarkup(t *testing.T) {
 }
 
 // The second page knows the key, which no page can read.
-func TestForeignPagesGetNothing(t *testing.T) {
+func TestIntegrationForeignPagesGetNothing(t *testing.T) {
 	t.Parallel()
 	asked := make(chan string, 10)
 	d := serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { asked <- r.URL.Path }))
@@ -123,7 +99,7 @@ func TestForeignPagesGetNothing(t *testing.T) {
 }
 
 // The address loses the key, but a reload and a new tab still work. A stranger's tab without the key says what is missing.
-func TestTheKeyStaysInThePage(t *testing.T) {
+func TestIntegrationTheKeyStaysInThePage(t *testing.T) {
 	t.Parallel()
 	d := serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `"data"`) }))
 	base, _, _ := strings.Cut(d.URL(), "#")

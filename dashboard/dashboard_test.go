@@ -1,15 +1,42 @@
 package dashboard
 
 import (
+	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/pagetest"
 )
+
+// serve starts a dashboard in front of a cluster that answers /v1/... as h does.
+func serve(t *testing.T, h http.Handler) *Dashboard {
+	t.Helper()
+	cluster := httptest.NewServer(h)
+	t.Cleanup(cluster.Close)
+	c, err := client.New([]string{cluster.URL}, client.WithToken("secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := Listen(t.Context(), "127.0.0.1:0", c, []string{cluster.URL}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context())) // the test's pages are closed first
+	go func() { served <- d.Serve(ctx) }()
+	t.Cleanup(func() {
+		stop()
+		<-served // requests that were cut off are no fault
+	})
+	return d
+}
 
 func TestRequestsArePassedOn(t *testing.T) {
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build integration
+
 package dashboard
 
 import (
@@ -85,7 +87,7 @@ func (z *zone) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-func TestTimelineShowsWhyACallWaited(t *testing.T) {
+func TestIntegrationTimelineShowsWhyACallWaited(t *testing.T) {
 	t.Parallel()
 	got := visit(t, &zone{}, "timeline", `
 		const {color} = await import("./lib.js");
@@ -124,7 +126,7 @@ Go on`
 }
 
 // A page that is open all day must cost little. Its clock is six minutes ahead, as if nobody had used it meanwhile.
-func TestTimelineMovesOnlyWhileItIsWatched(t *testing.T) {
+func TestIntegrationTimelineMovesOnlyWhileItIsWatched(t *testing.T) {
 	t.Parallel()
 	visit(t, &zone{}, "timeline", `
 		const moves = () => document.querySelector(".line canvas")?.getAnimations().length;
@@ -137,7 +139,7 @@ func TestTimelineMovesOnlyWhileItIsWatched(t *testing.T) {
 }
 
 // If something is missing, the page says so and goes on.
-func TestTimelineWithLess(t *testing.T) {
+func TestIntegrationTimelineWithLess(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name, part, want string
@@ -156,7 +158,7 @@ func TestTimelineWithLess(t *testing.T) {
 }
 
 // What the time line computes from answers: the script returns what differs from what it should be.
-func TestTimelineComputes(t *testing.T) {
+func TestIntegrationTimelineComputes(t *testing.T) {
 	t.Parallel()
 	got := visit(t, &zone{}, "timeline", `
 		const {merge, newZone, takeNodes, keepMs} = await import("./timeline-data.js");

@@ -1,3 +1,5 @@
+//go:build integration
+
 package dashboard
 
 import (
@@ -38,7 +40,7 @@ func text(words ...string) string {
 }
 
 // A zone without a leader, and one whose leader is of an older release, do not hide the others.
-func TestNowShowsEachZone(t *testing.T) {
+func TestIntegrationNowShowsEachZone(t *testing.T) {
 	t.Parallel()
 	at := func(ago time.Duration) string { return time.Now().Add(-ago).UTC().Format(time.RFC3339Nano) }
 	view := `{"zone":"edge","leader":"edge-s1","policy":"rubato","mode":"on","epoch":{"generation":1,"revision":2},
@@ -71,7 +73,7 @@ func TestNowShowsEachZone(t *testing.T) {
 	}
 }
 
-func TestTenantsSeeTheirCalls(t *testing.T) {
+func TestIntegrationTenantsSeeTheirCalls(t *testing.T) {
 	t.Parallel()
 	denied := `403 {"code":"denied","message":"this route is for operators"}`
 	got := visit(t, cluster(map[string]string{
@@ -94,7 +96,7 @@ func TestTenantsSeeTheirCalls(t *testing.T) {
 }
 
 // Unusual nodes come first. A node is drained after a question that says what will happen.
-func TestNodesAreDrained(t *testing.T) {
+func TestIntegrationNodesAreDrained(t *testing.T) {
 	t.Parallel()
 	node := func(name, more string) string {
 		return fmt.Sprintf(`{"name":%q,"zone":"edge","state":"live","live":true,"slots":4,"mem_mb":2048%s}`, name, more)
@@ -126,7 +128,7 @@ func TestNodesAreDrained(t *testing.T) {
 }
 
 // What a function writes and answers stays text.
-func TestFunctionIsCalledAndRolledBack(t *testing.T) {
+func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 	t.Parallel()
 	f := func(version int) string {
 		return fmt.Sprintf(`{"name":"f","tenant":"acme","version":%d,"runtime":"process","artifact":"abcdefabcdefabcdef",
@@ -168,7 +170,7 @@ func TestFunctionIsCalledAndRolledBack(t *testing.T) {
 }
 
 // A link from a function's output names no zone. The page of a failed call has its error and its output.
-func TestCallIsFoundInAnyZone(t *testing.T) {
+func TestIntegrationCallIsFoundInAnyZone(t *testing.T) {
 	t.Parallel()
 	got := visit(t, cluster(map[string]string{
 		"/zones": `{"zones":[{"Name":"edge","State":"live"},{"Name":"core","State":"live"}]}`,
@@ -183,7 +185,7 @@ func TestCallIsFoundInAnyZone(t *testing.T) {
 }
 
 // Who leads, and what callers felt when the leader changed. An older leader does not tell.
-func TestChangesOfLeaderAreShown(t *testing.T) {
+func TestIntegrationChangesOfLeaderAreShown(t *testing.T) {
 	t.Parallel()
 	at := func(ago time.Duration) string { return time.Now().Add(-ago).UTC().Format(time.RFC3339Nano) }
 	got := visit(t, cluster(map[string]string{
@@ -208,7 +210,7 @@ func TestChangesOfLeaderAreShown(t *testing.T) {
 }
 
 // A mode is changed after a question that says what each one does.
-func TestModeIsChanged(t *testing.T) {
+func TestIntegrationModeIsChanged(t *testing.T) {
 	t.Parallel()
 	changes := make(chan string, 1)
 	got := visit(t, cluster(map[string]string{

@@ -1,3 +1,5 @@
+//go:build integration
+
 package gateway
 
 import (
@@ -28,7 +30,7 @@ Promise.all([
 </script>`
 
 // Whether a page may call a function is up to browsers, so a real one must agree.
-func TestBrowserCallsFunctions(t *testing.T) {
+func TestIntegrationBrowserCallsFunctions(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t, "on")
 	gateway := httptest.NewServer(d.h)
@@ -70,7 +72,7 @@ Promise.allSettled(["/2015-03-31/functions", "/v1/flush", "/function/f"].map(pat
 </script>`
 
 // The first page is on another port of this machine, the second one has a name that points at the gateway.
-func TestBrowserRunsNothingWithoutTokens(t *testing.T) {
+func TestIntegrationBrowserRunsNothingWithoutTokens(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t, "off")
 	d.loopback = true

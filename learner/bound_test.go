@@ -10,7 +10,6 @@ import (
 
 // TestBoundKeepsItsPromiseUnderDrift counts calls past the bound over two abrupt drifts, delayed and immediate.
 func TestBoundKeepsItsPromiseUnderDrift(t *testing.T) {
-	statistical(t)
 	for _, delayed := range []bool{false, true} {
 		for _, alpha := range alphas {
 			if delayed == (alpha == .05) {
@@ -106,7 +105,6 @@ func TestFailuresCountAsMisses(t *testing.T) {
 
 // TestYoungFunctionsKeepTheirOwnPromise: functions with few samples are bounded by what such functions did before.
 func TestYoungFunctionsKeepTheirOwnPromise(t *testing.T) {
-	statistical(t)
 	w, l := newWorld(5, 600), testLearner(t, "a")
 	calls, misses := 0, 0
 	w.run(l, 6000, func(e *api.Estimate, s *api.Sample) {

@@ -80,7 +80,6 @@ func TestEstimateMatchesLearner(t *testing.T) {
 }
 
 func TestForeignTreesDoNotHurtAZoneWithFewSamples(t *testing.T) {
-	statistical(t)
 	pool := poolFrom(t, "rich", 21, 1500, 8)
 	var alone, helped float64
 	users := 0

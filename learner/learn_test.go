@@ -8,7 +8,6 @@ import (
 )
 
 func TestForestBeatsAveragesWithLittleData(t *testing.T) {
-	statistical(t)
 	for _, n := range []int{150, 300, 500, 1500} {
 		const seeds = 5
 		var forest, avg float64
@@ -46,7 +45,6 @@ func TestStatsCompareForestAndAverages(t *testing.T) {
 // TestGuardFallsBackToAverages feeds rows that say nothing, or rather the wrong thing: times depend on what only the
 // averages know.
 func TestGuardFallsBackToAverages(t *testing.T) {
-	statistical(t)
 	w, l := newWorld(1, 6), testLearner(t, "a")
 	var guarded bool
 	for range 600 {
@@ -70,7 +68,6 @@ func TestGuardFallsBackToAverages(t *testing.T) {
 }
 
 func TestForestFollowsDrift(t *testing.T) {
-	statistical(t)
 	w, l := newWorld(2, 6), testLearner(t, "a")
 	w.run(l, 2500, nil)
 	before, _ := w.errors(l, 300)

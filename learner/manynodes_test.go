@@ -37,7 +37,6 @@ func errorAmong(t *testing.T, nodes, calls int) (mean float64) {
 // A zone with very many nodes knows which of them are slow, nearly as well as a small one. The test prints the figures
 // of docs/measurements.md.
 func TestManyNodesAreToldApart(t *testing.T) {
-	statistical(t)
 	nodes := soaktest.Pick(12_000, 20_000)
 	few, many := errorAmong(t, 100, 10_000), errorAmong(t, nodes, 5*nodes)
 	if t.Logf("error with 100 nodes: %.3f, with %d: %.3f", few, nodes, many); many > 1.3*few {

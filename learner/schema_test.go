@@ -60,7 +60,6 @@ func TestGridFollowsTheRows(t *testing.T) {
 }
 
 func TestGridRollsInWithoutAGap(t *testing.T) {
-	statistical(t)
 	w, l := newWorld(3, 6), testLearner(t, "a")
 	w.run(l, 3000, nil)
 	before, _ := w.errors(l, 1000)
@@ -103,7 +102,6 @@ func TestGridRollsInWithoutAGap(t *testing.T) {
 
 // On a grid that follows the rows the forest is as good as on the first one, where that was fine enough.
 func TestAnotherGridCostsNothing(t *testing.T) {
-	statistical(t)
 	var moved, stayed float64
 	for seed := uint64(3); seed < 6; seed++ {
 		for _, move := range []bool{false, true} {

@@ -141,12 +141,3 @@ func testLearner(t testing.TB, zone string) *Learner {
 	}
 	return l
 }
-
-// statistical marks tests that learn from thousands of samples on one goroutine: the race detector has nothing to
-// find in them and makes them ten times slower.
-func statistical(t *testing.T) {
-	t.Helper()
-	if raceOn {
-		t.Skip("single-goroutine arithmetic: run without -race")
-	}
-}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // believer is a model that never learns. It predicts fastMs on nodes of the given class, and slowMs on all others.
@@ -31,7 +30,6 @@ func (p believer) Estimate(_ *api.Request, cands []api.Candidate, out []api.Esti
 // ones are idle. The circuit breaker stops delays. When the speeds are as before, its test calls show it, and delays
 // return.
 func TestWaitingThatLosesIsStoppedAndReturns(t *testing.T) {
-	racetest.SkipSingle(t)
 	fast, slow := nodesOf(6, 1), nodesOf(12, 1)
 	fast.Core.Class, slow.Core.Class = "fast", "slow"
 	slow.Speed = [kernels]float64{.4, .4, .4}

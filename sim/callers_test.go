@@ -8,7 +8,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // regulars is a world of one node whose only function has callers who wait for their answers. A call takes 100 ms, and
@@ -60,7 +59,6 @@ func TestCallersWaitForTheirAnswers(t *testing.T) {
 // The number of calls follows from the time of a call and its caller's pause (Little's law), or from the slots if there
 // are more callers than slots.
 func TestCallersMakeAsManyCallsAsTheyCan(t *testing.T) {
-	racetest.SkipSingle(t)
 	for _, c := range []struct {
 		callers int
 		think   time.Duration
@@ -164,7 +162,6 @@ func waiting(seed uint64) Config {
 
 // A seed always gives the same trace, at any GOMAXPROCS, and in one or several calls of Run.
 func TestCallersRepeatExactly(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	before := runtime.GOMAXPROCS(0)
 	defer runtime.GOMAXPROCS(before)
 	hashes := map[uint64]bool{}

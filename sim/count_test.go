@@ -3,8 +3,6 @@ package sim
 import (
 	"testing"
 	"time"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // total returns the sums over all functions.
@@ -20,7 +18,6 @@ func total(w *World) Stats {
 // the number of calls in between, nor on how many decisions are kept. Here, hundreds of calls wait for fast nodes at
 // once.
 func TestSafeWaitsAreCountedWhateverIsKept(t *testing.T) {
-	racetest.SkipSingle(t)
 	var hashes []uint64
 	var stats []Stats
 	for _, records := range []int{1, 64, 1 << 16} {

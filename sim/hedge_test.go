@@ -8,14 +8,12 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // Property: with hedges, crashes, cancelled calls and lost messages, every call is answered once, every execution gives
 // at most one sample, and hedges stay within their budget.
 func TestSecondDispatchesAnswerOnce(t *testing.T) {
-	racetest.SkipSingle(t)
 	hedged := uint64(0)
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")

@@ -4,14 +4,11 @@ import (
 	"strconv"
 	"testing"
 	"time"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // There are fast and slow nodes. During the run they swap speeds, and the scheduler is not told. By learning from
 // completions, it moves calls to the fast nodes, and later away from them.
 func TestAChangeOfSpeedsIsLearned(t *testing.T) {
-	racetest.SkipSingle(t)
 	fast, slow := nodesOf(4, 4), nodesOf(4, 4)
 	fast.Core.Class, slow.Core.Class = "fast", "slow"
 	slow.Speed = [kernels]float64{.3, .3, .3}

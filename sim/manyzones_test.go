@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/internal/soaktest"
 )
 
@@ -46,7 +45,6 @@ func shareAmong(t *testing.T, zones int, length time.Duration) (s sharing) {
 // What one zone sends and gets does not grow with the number of zones, and more zones share no worse. The test prints
 // the figures of docs/measurements.md.
 func TestSharingAmongManyZones(t *testing.T) {
-	racetest.SkipSingle(t)
 	length := soaktest.Pick(20*time.Second, 2*time.Minute)
 	few, many := shareAmong(t, 10, 4*length), shareAmong(t, 100, length)
 	if many.grants > 2*few.grants || many.mostGrants > 2*few.mostGrants || many.rows > 2*few.rows {

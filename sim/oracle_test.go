@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // alone returns a world in which calls never overlap. Nodes differ and have no drift. Calls have noise and different
@@ -66,7 +65,6 @@ func errorsOf(t *testing.T, cfg Config) (errs []float64, cold, hung int) {
 // Without contention and drift, the oracle predicts each execution exactly. Without the noise, it knows only
 // distributions.
 func TestTheOracleKnowsWhatWillHappen(t *testing.T) {
-	racetest.SkipSingle(t)
 	errs, cold, hung := errorsOf(t, alone(true))
 	for i, e := range errs {
 		if e > .002 { // a hanging call is stopped a millisecond after its timeout

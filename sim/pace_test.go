@@ -3,14 +3,11 @@ package sim
 import (
 	"testing"
 	"time"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // One of twelve equal nodes runs calls at 0.6 of the others' speed. The zone names it, and no other, although its model
 // learns that and sends few calls there.
 func TestASlowNodeIsNamed(t *testing.T) {
-	racetest.SkipSingle(t)
 	usual, slow := nodesOf(11, 2), nodesOf(1, 2)
 	slow.Speed = [kernels]float64{.6, .6, .6}
 	cfg := several(1)

@@ -8,13 +8,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // Property: sandboxes that are kept warm never cause a call to wait. There is a slot for every running call, and twice
 // as many slots as warm sandboxes. So each call runs at once, however many sandboxes start and stop.
 func TestKeptWarmSandboxesRefuseNobody(t *testing.T) {
-	racetest.SkipSingle(t)
 	rapid.Check(t, func(t *rapid.T) {
 		slots := rapid.IntRange(2, 8).Draw(t, "slots")
 		g := nodesOf(rapid.IntRange(1, 3).Draw(t, "nodes"), slots)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
@@ -115,7 +114,6 @@ func drive(w *World, seed uint64, dur time.Duration) map[string]float64 {
 // It is also faster than fixed-delay with the better of two waits for each function. For other functions it is within 2
 // ms or 10 %.
 func TestWaitingPays(t *testing.T) {
-	racetest.SkipSingle(t)
 	const seeds = 40 // with ten seeds, the means of equal policies differ by more than the limits below
 	type contender struct {
 		name string
@@ -155,7 +153,6 @@ func TestWaitingPays(t *testing.T) {
 // A policy may limit, before any prediction, how good a claim on a freed slot can be. That saves predictions and must
 // not change decisions.
 func TestRanksChangeNoDecision(t *testing.T) {
-	racetest.SkipSingle(t)
 	for _, name := range []string{"rubato", "averages", "cidre", "metronome", "fixed-delay", "fixed-delay-matched"} {
 		var hashes []uint64
 		for _, ranks := range []bool{false, true} {

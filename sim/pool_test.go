@@ -4,14 +4,11 @@ import (
 	"runtime"
 	"testing"
 	"time"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // Zones share trees through the coordinator: a zone with few calls uses trees of a zone with many. The result does not
 // depend on the number of threads.
 func TestZonesShareTrees(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	f := functionOf(0, 30*time.Millisecond)
 	f.Spread = .1
 	slow := nodesOf(2, 4)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -30,7 +29,6 @@ func retrained() Config {
 // The zone's predictor changes only when a forest is trained: whenever the samples have doubled, until the window is
 // full, and every five seconds.
 func TestPredictorsChangeAtTrainingsOnly(t *testing.T) {
-	racetest.SkipSingle(t)
 	w := advance(t, retrained(), 60*time.Second)
 	samples, last := 0, time.Duration(-1)
 	var doublings, timed int

@@ -10,7 +10,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
@@ -87,7 +86,6 @@ func arrivals(w *World, rng *rand.Rand, n int, over time.Duration) (calls []*api
 // once on all nodes together. Other calls start at most as often as they may be tried. A successful call has started at
 // least once. No function is idempotent here, so there are no hedges.
 func TestEveryCallIsAnsweredOnce(t *testing.T) {
-	racetest.SkipSingle(t)
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
 		cfg := config(t, seed)
@@ -133,7 +131,6 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 
 // Property: a new core that gets a zone's recorded events returns the same actions.
 func TestReplayGivesTheSameActions(t *testing.T) {
-	racetest.SkipSingle(t)
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := config(t, rapid.Uint64().Draw(t, "seed"))
 		w, err := New(cfg)
@@ -168,7 +165,6 @@ func TestReplayGivesTheSameActions(t *testing.T) {
 
 // Without faults, every call succeeds under every policy.
 func TestCalmWorldSucceeds(t *testing.T) {
-	racetest.SkipSingle(t)
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := config(t, rapid.Uint64().Draw(t, "seed"))
 		cfg.Loss, cfg.Zones[0].Core.MaxWaiting = 0, 1000
@@ -197,7 +193,6 @@ func TestCalmWorldSucceeds(t *testing.T) {
 // off is never delayed. This holds if predictions make waiting attractive, and with lost messages, refusals and
 // crashes.
 func TestHoldingBackIsBounded(t *testing.T) {
-	racetest.SkipSingle(t)
 	held := 0
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := config(t, rapid.Uint64().Draw(t, "seed"))

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -125,7 +124,6 @@ func TestALinkFills(t *testing.T) {
 
 // The same seed gives the same trace also if links have different latencies. The lowest latency determines the window.
 func TestLinksKeepOneTrace(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	before := runtime.GOMAXPROCS(0)
 	defer runtime.GOMAXPROCS(before)
 	hashes := map[uint64]bool{}
@@ -164,7 +162,6 @@ func TestLinksKeepOneTrace(t *testing.T) {
 
 // A seed always gives the same trace, at any GOMAXPROCS, and in one or several calls of Run.
 func TestOneSeedGivesOneTrace(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	before := runtime.GOMAXPROCS(0)
 	defer runtime.GOMAXPROCS(before)
 	hashes := map[uint64]bool{}
@@ -214,7 +211,6 @@ func TestSeveralZonesAnswerEveryCallOnce(t *testing.T) {
 
 // The same holds if nodes count by use. Functions use little of what they declare, and some compute.
 func TestNodesThatCountByUseAnswerEveryCallOnce(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	for seed := range uint64(3) {
 		cfg := everything(seed)
 		for z := range cfg.Zones {
@@ -264,7 +260,6 @@ func answersOnce(t *testing.T, cfg Config) {
 
 // Every policy gets the same calls, with ids that give the same noise.
 func TestArrivalsAreThoseOfTheSeed(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	var calls [2]map[string]string
 	for k, policy := range []string{"rubato", "round-robin"} {
 		cfg := several(5)
@@ -422,7 +417,6 @@ func TestTheLinkIsShared(t *testing.T) {
 
 // Streams have the configured mean rate, with and without bursts.
 func TestStreamsKeepTheirRate(t *testing.T) {
-	racetest.SkipSingle(t)
 	cfg := single(64, 0)
 	cfg.Functions[0].Run = time.Millisecond
 	for _, burst := range []float64{0, 10} {
@@ -449,7 +443,6 @@ func TestVeryRareCallsDoNotComeAtOnce(t *testing.T) {
 
 // Rates change at the configured times, with and without bursts. Several changes multiply.
 func TestRatesChange(t *testing.T) {
-	racetest.SkipSingle(t)
 	for _, burst := range []float64{0, 4} {
 		cfg := single(64, 0)
 		cfg.Functions[0].Run = time.Millisecond

@@ -10,7 +10,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 )
@@ -53,7 +52,6 @@ func zones(t *rapid.T, seed uint64) Config {
 // forwarded call is not forwarded again. No zone gets more calls under a grant than it granted, nor any after the grant
 // has expired.
 func TestZonesShareWithoutLoss(t *testing.T) {
-	racetest.SkipSingle(t)
 	forwarded := 0
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64Range(1, 1<<40).Draw(t, "seed")
@@ -146,7 +144,6 @@ func hops(t *rapid.T, zone int, ttl time.Duration, steps []Step) (taken int) {
 // Half of the nodes crash, so that the others are overloaded, and start again with empty caches. Within thirty seconds,
 // nearly all calls meet their deadlines again, with the policy and with the fallback.
 func TestGoodputComesBack(t *testing.T) {
-	racetest.SkipSingle(t)
 	for _, name := range []string{"rubato", "least-loaded"} {
 		cfg := Config{
 			Seed: 7, Latency: time.Millisecond, Heartbeat: 500 * time.Millisecond,
@@ -189,7 +186,6 @@ func TestGoodputComesBack(t *testing.T) {
 // For half a minute, a zone gets ten times the calls that it can run. It refuses most of them. The others wait for
 // seconds, not for a minute. Long calls in the same time still run.
 func TestAFloodIsShed(t *testing.T) {
-	racetest.SkipSingle(t)
 	cfg := Config{Seed: 7, Latency: time.Millisecond, Heartbeat: 500 * time.Millisecond,
 		Learn: Learning{Every: 1, Publish: 100 * time.Millisecond}}
 	cfg.Functions = []Function{functionOf(0, 100*time.Millisecond), functionOf(1, 6*time.Second)}
@@ -215,7 +211,6 @@ func TestAFloodIsShed(t *testing.T) {
 // After a short peak, a small and overloaded zone clears its backlog and forwards what it cannot run, while another
 // zone is idle.
 func TestAnIdleZoneTakesTheBacklog(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	cfg := Config{
 		Seed: 7, Latency: time.Millisecond, Between: 10 * time.Millisecond, Heartbeat: 500 * time.Millisecond,
 		Learn: Learning{Every: 1, Publish: 100 * time.Millisecond},
@@ -241,7 +236,6 @@ func TestAnIdleZoneTakesTheBacklog(t *testing.T) {
 // The link of an edge zone to an idle zone can carry four of its calls per second. So the edge zone forwards no more of
 // them, although it has a peak to clear. It still forwards calls with little data.
 func TestANarrowLinkIsNotFlooded(t *testing.T) {
-	racetest.SkipCovered(t, "TestSeveralZonesAnswerEveryCallOnce")
 	cfg := Config{
 		Seed: 7, Latency: time.Millisecond, Between: 10 * time.Millisecond, Heartbeat: 500 * time.Millisecond,
 		Learn: Learning{Every: 1, Publish: 100 * time.Millisecond},

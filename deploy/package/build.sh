@@ -5,7 +5,6 @@
 #   ARCHES   architectures, as Go names them
 #   KINDS    of packages
 #   COMMIT   what "rubato version" shows
-#   TRIMPATH Go's flag -trimpath; tests leave it out to share what they have compiled
 set -eu
 out=${1:?usage: build.sh OUTDIR}
 mkdir -p "$out"
@@ -40,10 +39,9 @@ tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 trap 'exit 1' INT TERM
 
-TRIMPATH=${TRIMPATH--trimpath}
 ops=github.com/rubato-faas/rubato/internal/ops
 program() { # ARCH: builds the program, once
-	[ -e "$tmp/$1/rubato" ] || GOOS=linux GOARCH=$1 "$go" -C ../.. build $TRIMPATH \
+	[ -e "$tmp/$1/rubato" ] || GOOS=linux GOARCH=$1 "$go" -C ../.. build -trimpath \
 		-ldflags "-s -w -X '$ops.commit=$COMMIT' -X '$ops.version=$VERSION'" \
 		-o "$tmp/$1/rubato" ./cmd/rubato
 }

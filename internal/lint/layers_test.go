@@ -142,7 +142,7 @@ var technology = []struct {
 		"bench", "internal/natstest", "cmd/*", "test/*",
 	}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},
-	{"github.com/vmihailenco/msgpack/v5", []string{"api/wire", "learner", "coordinator/catalog"}},
+	{"github.com/vmihailenco/msgpack/v5", []string{"api/wire", "learner", "coordinator/catalog", "test/releases"}},
 }
 
 // layerOf returns the layer of a package, or noLayer if the table does not have it.

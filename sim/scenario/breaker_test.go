@@ -6,14 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/internal/soaktest"
 	"github.com/rubato-faas/rubato/sim"
 )
 
 // The circuit breaker does not stop delays where they pay.
 func TestWaitingIsNotStoppedInHealthyScenarios(t *testing.T) {
-	racetest.SkipSingle(t)
 	for _, name := range soaktest.Pick([]string{"data-heavy"}, []string{"data-heavy", "init-heavy"}) {
 		f, err := os.Open("../../scenarios/" + name + ".yaml")
 		if err != nil {
@@ -51,7 +49,6 @@ func TestWaitingIsNotStoppedInHealthyScenarios(t *testing.T) {
 // A run reports what its circuit breakers did. Here, predictions are wrong by large factors that differ between nodes,
 // so delays lose time.
 func TestRunsReportTheCircuitBreaker(t *testing.T) {
-	racetest.SkipSingle(t)
 	s, err := Read(strings.NewReader(`
 name: wrong
 duration: 30s

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/sim"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -26,7 +25,6 @@ zones: [{name: z, nodes: [{count: 2, slots: 2}]}]
 
 // ran runs a scenario until its last arrival.
 func ran(t *testing.T, text string) (*sim.World, []sim.Stats) {
-	racetest.SkipSingle(t)
 	t.Helper()
 	s := read(t, text)
 	cfg, err := s.Config(policies(t, s.Policy)[0], 1)
@@ -114,7 +112,6 @@ func TestBudgetsAct(t *testing.T) {
 }
 
 func TestFallbackActs(t *testing.T) {
-	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats")
 	text := changed(t, overloaded, "{max_waiting: 400}", "{max_waiting: 400, mode: off}")
 	a, b := read(t, text), read(t, changed(t, text, "mode: off", "mode: off, fallback: round-robin"))
 	r1, err := Compare(t.Context(), a, policies(t, "rubato"), []uint64{1}, nil)

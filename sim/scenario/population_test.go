@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/sim"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -236,7 +235,6 @@ func cv(at []float64) float64 {
 
 // Bursts give intervals the published variation. A timer has equal intervals.
 func TestIntervalsVaryAsPublished(t *testing.T) {
-	racetest.SkipSingle(t)
 	for _, want := range []float64{.5, 1.5, 3, 5} {
 		f := Function{Name: "f", Run: Duration(100 * time.Microsecond), Kernel: "io", Calls: Calls{PerS: 150}}
 		f.Calls.bursts(want)

@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/racetest"
 	"github.com/rubato-faas/rubato/sim"
 )
 
@@ -114,7 +113,6 @@ func (zeros) Read(p []byte) (int, error) {
 
 // Every shipped scenario can be read and run, and all expected kinds exist.
 func TestShippedScenarios(t *testing.T) {
-	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats")
 	files, err := filepath.Glob("../../scenarios/*.yaml")
 	if err != nil || len(files) < 7 {
 		t.Fatalf("%d scenarios, %v", len(files), err)
@@ -275,7 +273,6 @@ func TestCompareIsPairedAndRepeats(t *testing.T) {
 
 // Plots are written in every requested format. Unknown formats are refused.
 func TestPlotFormats(t *testing.T) {
-	racetest.SkipCovered(t, "TestCompareIsPairedAndRepeats")
 	r, err := Compare(t.Context(), read(t, tiny), policies(t, "rubato", "least-loaded"), []uint64{1, 2}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -3,14 +3,11 @@ package scenario
 import (
 	"strings"
 	"testing"
-
-	"github.com/rubato-faas/rubato/internal/racetest"
 )
 
 // compared runs a scenario under Rubato's rule, with two seeds. It returns the row of one function, or of all.
 func compared(t *testing.T, function, text string) Row {
 	t.Helper()
-	racetest.SkipSingle(t)
 	s, err := Read(strings.NewReader(text))
 	if err != nil {
 		t.Fatal(err)

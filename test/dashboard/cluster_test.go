@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package dashboard tests the page that shows the cluster: in a real browser, on a real cluster that runs functions. It
 // also takes the pictures of the documentation.
 package dashboard

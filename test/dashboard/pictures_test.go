@@ -1,3 +1,5 @@
+//go:build integration
+
 package dashboard
 
 import (
@@ -40,10 +42,10 @@ var pictures = []struct{ name, script string }{
 		await until(() => document.querySelector(".call-cards"));`},
 }
 
-func TestPictures(t *testing.T) {
+func TestIntegrationPictures(t *testing.T) {
 	dir := os.Getenv(picturesTo)
 	if dir == "" {
-		t.Skip("make screenshots runs it; TestEachView covers the views")
+		t.Skip("make screenshots runs it; TestIntegrationEachView covers the views")
 	}
 	w := start(t, func(o *cluster.Options) {
 		o.Zones, o.Nodes, o.Node.Node.Node.Slots = o.Zones[:1], 4, 1

@@ -1,3 +1,5 @@
+//go:build integration
+
 package dashboard
 
 import (
@@ -10,7 +12,7 @@ import (
 )
 
 // Goes through the views as a reader does, while functions run and a leader dies.
-func TestEachView(t *testing.T) {
+func TestIntegrationEachView(t *testing.T) {
 	t.Parallel()
 	w := start(t, func(o *cluster.Options) {
 		o.Zones, o.Nodes, o.Coordinators = o.Zones[:1], 2, 1

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package install tests installation as users meet it. The commands of docs/install.md and docs/cluster.md run as they
 // stand there. dpkg installs, upgrades and removes the .deb package, and the service runs as its unit says. All of that
 // happens in a copy-on-write view of this machine, with a network of its own, so it changes nothing here. Nothing
@@ -12,31 +14,32 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
-func TestDebianPackage(t *testing.T) {
+func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
+
+func TestIntegrationDebianPackage(t *testing.T) {
 	t.Parallel()
-	for _, tool := range []string{"dpkg-deb", "unshare", "ip", "start-stop-daemon", "curl"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("needs the tools of Debian: %v", err)
-		}
-	}
+	needtest.Programs(t, "dpkg-deb", "unshare", "ip", "start-stop-daemon", "curl")
 	dir := t.TempDir()
 	if out, err := view(dir, "true").CombinedOutput(); err != nil {
-		t.Skipf("needs root and overlay mounts: %v\n%s", err, out)
+		needtest.Lacks(t, "needs root and overlay mounts: ", err, "\n", string(out))
 	}
 
 	// "go test" repeats a result until a file changes that the test has looked at. The package has all of them.
 	if err := filepath.WalkDir("../..", func(string, fs.DirEntry, error) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	// A release is built without cgo and with -trimpath. With Go's defaults, this build shares its cache with other tests.
+	// A release is built without cgo. With Go's default, this build shares its cache with other tests.
 	cgo, err := exec.Command("go", "env", "CGO_ENABLED").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	build := exec.Command("sh", "../../deploy/package/build.sh", dir)
-	build.Env = append(os.Environ(), "CGO_ENABLED="+strings.TrimSpace(string(cgo)), "TRIMPATH=",
+	build.Env = append(os.Environ(), "CGO_ENABLED="+strings.TrimSpace(string(cgo)),
 		"VERSION=1.0.0-rc1", "ARCHES="+runtime.GOARCH, "KINDS=deb")
 	run(t, build)
 

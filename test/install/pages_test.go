@@ -1,3 +1,5 @@
+//go:build integration
+
 package install
 
 import (
@@ -9,6 +11,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
 // blocks returns the bash blocks of a page by section, like "try-it-1" for the first one below "## Try it". Those
@@ -38,10 +43,15 @@ func blocks(t *testing.T, page string) map[string]string {
 
 // docs/cluster.md builds the servers, starts a cluster of eleven daemons, uses it, restarts each daemon and stops all.
 // Its ports are free in a network namespace of its own.
-func TestSeparateDaemonsAsDocumented(t *testing.T) {
+func TestIntegrationSeparateDaemonsAsDocumented(t *testing.T) {
+	separateDaemons(t, blocks(t, "../../docs/cluster.md")["top-1"])
+}
+
+// separateDaemons follows docs/cluster.md. The script install puts nats-server and etcd into PATH.
+func separateDaemons(t *testing.T, install string) {
 	own := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"} // also ends all daemons if a command fails
 	if err := exec.Command("unshare", append(own, "true")...).Run(); err != nil {
-		t.Skipf("no network namespace of its own: %v (are you root?)", err)
+		needtest.Lacks(t, "only root may create a network namespace: ", err)
 	}
 	t.Parallel()
 	dir := t.TempDir()
@@ -49,9 +59,9 @@ func TestSeparateDaemonsAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, script := blocks(t, "../../docs/cluster.md"), ""
+	page, script := blocks(t, "../../docs/cluster.md"), install
 	for _, name := range []string{
-		"top-1", "configure-1", "start-1", "use-1", "restart-one-daemon-after-another-1",
+		"configure-1", "start-1", "use-1", "restart-one-daemon-after-another-1",
 		"add-a-node,-a-scheduler-or-a-zone-1", "stop-1",
 	} {
 		if page[name] == "" {
@@ -60,17 +70,16 @@ func TestSeparateDaemonsAsDocumented(t *testing.T) {
 		script += page[name]
 	}
 	script = strings.Replace(script, "RB=/tmp/rb", "RB="+dir, 1) + "stop edge-n3\n"
-	script = strings.ReplaceAll(script, " -trimpath", "") // shares what other tests have compiled
 	// The page is for a checkout after `make build`. Here, a folder with links stands for it.
 	script = `set -e
 ip link set lo up
 mkdir $RUN/bin; ln -s $ROOT/* $RUN 2>/dev/null || true; cd $RUN
-(cd $ROOT; go build -o $RUN/bin/rubato ./cmd/rubato)
+ln -s $RUBATO bin/rubato
 ` + script
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // it may have to compile, too
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", append(own, "bash", "-xc", script)...)
-	cmd.Env = append(os.Environ(), "ROOT="+root, "RUN="+t.TempDir())
+	cmd.Env = append(os.Environ(), "ROOT="+root, "RUN="+t.TempDir(), "RUBATO="+progtest.Rubato(t))
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), `{"total":`) {
 		t.Errorf("%v\n%s", err, out)
@@ -78,23 +87,19 @@ mkdir $RUN/bin; ln -s $ROOT/* $RUN 2>/dev/null || true; cd $RUN
 }
 
 // docs/edge.md cuts a site off and calls a function there.
-func TestEdgeSiteAsDocumented(t *testing.T) {
+func TestIntegrationEdgeSiteAsDocumented(t *testing.T) {
 	own := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if err := exec.Command("unshare", append(own, "true")...).Run(); err != nil {
-		t.Skipf("no network namespace of its own: %v (are you root?)", err)
+		needtest.Lacks(t, "only root may create a network namespace: ", err)
 	}
 	t.Parallel()
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
 	script := blocks(t, "../../docs/edge.md")["try-it-1"]
 	if script == "" {
 		t.Fatal("docs/edge.md has no commands to try")
 	}
 	script = `set -e
 ip link set lo up
-(cd $ROOT; go build -o $RUN/rubato ./cmd/rubato)
+ln -s $RUBATO $RUN/rubato
 PATH=$RUN:$PATH; cd $RUN
 rubato up --sites 1 --zones 1 --nodes 1 --schedulers 1 > up.log 2>&1 &
 timeout 180 sh -c 'until grep -q "site site1" up.log; do sleep .1; done' || cat up.log
@@ -102,7 +107,7 @@ timeout 180 sh -c 'until grep -q "site site1" up.log; do sleep .1; done' || cat 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // it may have to compile, too
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", append(own, "bash", "-xc", script)...)
-	cmd.Env = append(os.Environ(), "ROOT="+root, "RUN="+t.TempDir())
+	cmd.Env = append(os.Environ(), "RUN="+t.TempDir(), "RUBATO="+progtest.Rubato(t))
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), `{"total":`) {
 		t.Errorf("%v\n%s", err, out)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package terraform
 
 import (
@@ -9,14 +11,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
-func TestWithProgram(t *testing.T) {
+func TestIntegrationWithProgram(t *testing.T) {
+	t.Parallel()
 	w := open(t, "")
-	rubato := filepath.Join(w.dir, "rubato")
-	if out, err := exec.Command("go", "build", "-o", rubato, "../../cmd/rubato").CombinedOutput(); err != nil {
-		t.Fatalf("build rubato: %v\n%s", err, out)
-	}
+	rubato := progtest.Rubato(t)
 	t.Run("settings", func(t *testing.T) { settingsAreValid(t, w.in(t), rubato) })
 	t.Run("local", func(t *testing.T) { localExample(t, w.in(t), rubato) })
 }
@@ -88,9 +91,7 @@ func call(t *testing.T, program string, args ...string) string {
 
 // Starts the cluster of examples/local, calls a function in it, and ends it.
 func localExample(t *testing.T, w *workspace, rubato string) {
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not installed")
-	}
+	needtest.Programs(t, "curl")
 	// Addresses of its own keep the usual ports free for clusters of other tests and users.
 	net := fmt.Sprintf("127.%d.%d", 100+os.Getpid()%100, os.Getpid()/100%250)
 	addresses := fmt.Sprintf("[%q, %q, %q]", net+".1", net+".2", net+".3")

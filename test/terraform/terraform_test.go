@@ -1,5 +1,7 @@
+//go:build integration
+
 // Package terraform tests deploy/terraform: the format and the tests of its modules, and the example that starts a
-// cluster on this machine. It needs the program terraform, and skips its tests without it. It has no code to call.
+// cluster on this machine. It needs the program terraform, and has no code to call.
 package terraform
 
 import (
@@ -10,7 +12,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
+
+func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
 const source = "../../deploy/terraform"
 
@@ -24,9 +31,7 @@ type workspace struct {
 // open copies deploy/terraform. aws is the folder of a stand-in for the AWS provider, or empty.
 func open(t *testing.T, aws string) *workspace {
 	t.Helper()
-	if _, err := exec.LookPath("terraform"); err != nil {
-		t.Skip("terraform is not installed")
-	}
+	needtest.Programs(t, "terraform")
 	w := &workspace{t: t, dir: t.TempDir()}
 	if err := copySource(w.dir); err != nil {
 		t.Fatal(err)
@@ -84,12 +89,13 @@ func (w *workspace) run(dir string, args ...string) string {
 	return string(out)
 }
 
-func TestFilesAreFormatted(t *testing.T) {
+func TestIntegrationFilesAreFormatted(t *testing.T) {
 	open(t, "").run("", "fmt", "-check", "-diff", "-recursive", "-no-color")
 }
 
 // Runs the tests of each module, with a stand-in for the AWS provider.
-func TestModules(t *testing.T) {
+func TestIntegrationModules(t *testing.T) {
+	t.Parallel()
 	aws := t.TempDir()
 	w := open(t, aws)
 	build := exec.Command("go", "build", "-o", aws, "./cmd/...")
