@@ -1,0 +1,144 @@
+package lint
+
+import (
+	"fmt"
+	"go/ast"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// maySkip lists the only files that may call Skip, and so the only tests that CI does not run, each with its reason.
+var maySkip = map[string]string{
+	"internal/needtest/needtest.go":        "it fails instead with CI=true",
+	"internal/soaktest/soaktest.go":        "long forms run in make soak",
+	"test/chaos/chaos_test.go":             "the long form runs in make chaos",
+	"test/dashboard/pictures_test.go":      "make screenshots takes the pictures",
+	"sandbox/internal/cgroup/find_test.go": "a machine has its controllers in cgroup v1 or in v2, never in both",
+}
+
+func TestNoTestIsSkippedInCI(t *testing.T) { check(t, skips) }
+func TestEveryTestHasATarget(t *testing.T) { check(t, testNames) }
+
+// skips finds calls of Skip that CI would not notice. Fuzz targets may skip inputs.
+func skips(files []*file) (problems []string) {
+	for _, f := range files {
+		if maySkip[f.path] != "" || !f.test && !isHelper(f.pkg) {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			if fn, ok := n.(*ast.FuncDecl); ok && strings.HasPrefix(fn.Name.Name, "Fuzz") {
+				return false
+			}
+			if sel, ok := n.(*ast.SelectorExpr); ok && slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, sel.Sel.Name) {
+				problems = append(problems, f.at(sel.Pos())+": use package needtest, because a skip must fail in CI")
+			}
+			return true
+		})
+	}
+	return problems
+}
+
+// tests returns the names of a file's tests.
+func (f *file) tests() (names []string) {
+	for _, d := range f.ast.Decls {
+		fn, ok := d.(*ast.FuncDecl)
+		if ok && f.test && fn.Recv == nil && strings.HasPrefix(fn.Name.Name, "Test") && fn.Name.Name != "TestMain" {
+			names = append(names, fn.Name.Name)
+		}
+	}
+	return names
+}
+
+// tagged reports whether a file is built only with this tag.
+func (f *file) tagged(tag string) bool {
+	return len(f.ast.Comments) > 0 && f.ast.Comments[0].List[0].Text == "//go:build "+tag
+}
+
+// testNames checks that the name of a test matches the build tag of its file. The Makefile selects tests by both.
+func testNames(files []*file) (problems []string) {
+	for _, f := range files {
+		for _, name := range f.tests() {
+			for _, kind := range []struct{ tag, prefix string }{{"integration", "TestIntegration"}, {"compat", "TestCompat"}} {
+				if f.tagged(kind.tag) != strings.HasPrefix(name, kind.prefix) {
+					problems = append(problems, fmt.Sprintf("%s: %s: a test needs both the build tag and the prefix %s, or "+
+						"neither, because make %s selects it by both", f.path, name, kind.prefix, kind.tag))
+				}
+			}
+		}
+	}
+	return problems
+}
+
+func TestTrackRecordNamesTests(t *testing.T) {
+	text, err := os.ReadFile("../../test/TRACKRECORD.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	check(t, func(files []*file) []string { return trackRecord(files, string(text)) })
+}
+
+var (
+	codeSpan    = regexp.MustCompile("`[^`]+`")
+	testCommand = regexp.MustCompile("^`go test (-tags integration )?\\./(\\S+) -run (\\w+)`$")
+)
+
+// trackRecord checks that the last column of each row has commands, and that each runs a test.
+func trackRecord(files []*file, text string) (problems []string) {
+	_, rows, _ := strings.Cut(text, "---|\n")
+	for _, row := range strings.Split(strings.TrimSpace(rows), "\n") {
+		row = strings.TrimSuffix(row, "|")
+		commands := codeSpan.FindAllString(row[strings.LastIndex(row, "|")+1:], -1)
+		if len(commands) == 0 {
+			problems = append(problems, "no command in the row "+row)
+		}
+		for _, command := range commands {
+			m := testCommand.FindStringSubmatch(command)
+			if m == nil {
+				problems = append(problems, command+": want the form `go test [-tags integration] ./PACKAGE -run WORD`")
+				continue
+			}
+			if !slices.ContainsFunc(files, func(f *file) bool {
+				return f.pkg == m[2] && !f.tagged("compat") && (m[1] != "" || !f.tagged("integration")) &&
+					slices.ContainsFunc(f.tests(), func(name string) bool { return strings.Contains(name, m[3]) })
+			}) {
+				problems = append(problems, command+" matches no test")
+			}
+		}
+	}
+	return problems
+}
+
+func TestTheChecksOfTestsCanFail(t *testing.T) {
+	record := func(cell string) func([]*file) []string {
+		return func(files []*file) []string { return trackRecord(files, "|---|---|\n| symptom | "+cell+" |\n") }
+	}
+	const plain, tagged = "package a\n", "//go:build integration\n\npackage a\n"
+	for _, c := range []struct {
+		check        func([]*file) []string
+		source, want string // want is a part of the only problem; empty for none
+	}{
+		{skips, plain + "func TestA(t *testing.T) { t.Skip() }", "needtest"},
+		{skips, plain + "func FuzzA(f *testing.F) { f.Fuzz(func(t *testing.T) { t.Skip() }) }", ""},
+		{testNames, tagged + "func TestIntegrationA() {}\nfunc TestMain() {}", ""},
+		{testNames, tagged + "func TestA() {}", "make integration"},
+		{testNames, plain + "func TestCompatA() {}", "make compat"},
+		{record("`go test ./a -run One`"), plain + "func TestOne() {}", ""},
+		{record("`go test ./a -run Two`"), plain + "func TestOne() {}", "matches no test"},
+		{record("`go test ./b -run One`"), plain + "func TestOne() {}", "matches no test"},
+		{record("`go test ./a -run One`"), tagged + "func TestIntegrationOne() {}", "matches no test"},
+		{record("`make test`"), plain, "want the form"},
+		{record("none"), plain, "no command"},
+	} {
+		f, err := parse("a/a_test.go", c.source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := c.check([]*file{f})
+		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.Contains(got[0], c.want)) {
+			t.Errorf("%s\nsays %q, want %q", c.source, got, c.want)
+		}
+	}
+}
