@@ -281,8 +281,8 @@ func (p *Planner) Status(now time.Time) []ZoneStatus {
 // Dropped counts ignored digests and updates: invalid ones, and those of zones that are not in the catalogue.
 func (p *Planner) Dropped() uint64 { return p.dropped }
 
-// AllPullShares reports whether the leaders of all zones get their shares with the catalogue. Those of the last release
-// do not. A zone that was not heard yet gets the table soon after its first digest.
+// AllPullShares reports whether the leaders of all zones get their shares with the catalogue. Those of the second
+// release do not. A zone that was not heard yet gets the table soon after its first digest.
 func (p *Planner) AllPullShares() bool {
 	return !slices.ContainsFunc(p.zones, func(z *zone) bool { return !z.heard.IsZero() && !z.digest.PullsShares })
 }

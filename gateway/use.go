@@ -32,7 +32,7 @@ func (g *Gateway) use(w http.ResponseWriter, r *http.Request, c caller) error {
 	for i, zone := range zones {
 		all.Go(func() {
 			raw, err := g.deps.Zone.QueryZone(ctx, zone, "use", f.ID())
-			if err != nil || json.Unmarshal(raw, &found[i]) != nil { // leaders of the last release do not know it
+			if err != nil || json.Unmarshal(raw, &found[i]) != nil { // leaders of the second release do not know it
 				found[i] = api.FunctionUse{Silent: []string{zone}}
 			}
 		})

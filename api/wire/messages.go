@@ -332,13 +332,13 @@ type Timing struct {
 	Missed       bool             `msgpack:"mi" json:"missed"`
 }
 
-// Record is one entry of a zone's sample stream. Leaders of the last release also put changes of the model there.
+// Record is one entry of a zone's sample stream. Leaders of the second release also put changes of the model there.
 type Record struct {
 	Sample *api.Sample `msgpack:"s,omitempty"`
 }
 
-// Batch is a part of a zone's sample stream. First is the number of its first record: standbys of the last release need
-// to know when they have missed one.
+// Batch is a part of a zone's sample stream. First is the number of its first record: standbys of the second release
+// need to know when they have missed one.
 type Batch struct {
 	Zone    string    `msgpack:"z"`
 	Epoch   api.Epoch `msgpack:"e"`

@@ -100,7 +100,7 @@ func (g *globals) showFunction(
 	switch err := c.Look(ctx, "functions/"+url.PathEscape(name)+"/use", &use); {
 	case err == nil:
 		one.Use = &use
-	case !errors.Is(err, api.ErrNotFound): // gateways of the last release do not know it
+	case !errors.Is(err, api.ErrNotFound): // gateways of the second release do not know it
 		fmt.Fprintf(cmd.ErrOrStderr(), "what its calls use is not known now: %v\n", err)
 	}
 	if err := g.show(cmd, one, functionsHeading, func(row func(...any)) { row(functionRow(&fns[i])...) }); err != nil {

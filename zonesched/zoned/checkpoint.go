@@ -94,7 +94,7 @@ func (g *learning) save(saved *uint64) error {
 	return err
 }
 
-// leaders returns the model of the zone's leader. Leaders of the last release store none.
+// leaders returns the model of the zone's leader. Leaders of the second release store none.
 func (g *learning) leaders(ctx context.Context) ([]byte, error) {
 	var cp wire.Checkpoint
 	leader := wire.SubjectLeader(g.d.cfg.Zone, "checkpoint")
@@ -107,7 +107,7 @@ func (g *learning) leaders(ctx context.Context) ([]byte, error) {
 	return g.get(ctx, cp.Digest)
 }
 
-// onCheckpoint serves a standby when no model is stored yet, and those of the last release when they have missed a
+// onCheckpoint serves a standby when no model is stored yet, and those of the second release when they have missed a
 // batch.
 func (g *learning) onCheckpoint(m *messaging.Msg) {
 	if m.Reply == "" {

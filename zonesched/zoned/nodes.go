@@ -40,7 +40,7 @@ func (d *Daemon) nodesFrom(ctx context.Context, from string, entries int) ([]zon
 	}
 }
 
-// nodes answers the query of that kind. Leaders of the last release ignore arg, and answer with all nodes.
+// nodes answers the query of that kind. Leaders of the second release ignore arg, and answer with all nodes.
 //   - "": all nodes, in order of name
 //   - "largest": the node with the most memory for each set of labels
 //   - "from NAME": a nodePage
@@ -65,7 +65,7 @@ func (d *Daemon) nodesOf(ctx context.Context, zone string) (json.RawMessage, err
 	var parts [][]byte
 	for from := ""; ; {
 		raw, err := d.askLeader(ctx, zone, "nodes", "from "+from)
-		if err != nil || !bytes.HasPrefix(raw, []byte("{")) { // a list: the leader is of the last release
+		if err != nil || !bytes.HasPrefix(raw, []byte("{")) { // a list: the leader is of the second release
 			return raw, err
 		}
 		var p nodePage[json.RawMessage]

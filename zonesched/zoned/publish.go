@@ -96,7 +96,7 @@ func (d *Daemon) choose(inv *api.Invocation) (*api.Invocation, error) {
 	return &chosen, nil
 }
 
-// incoming takes the version out of the name, where the last release writes it.
+// incoming takes the version out of the name, where the second release writes it.
 func incoming(inv *api.Invocation) {
 	if inv.Qualifier != "" {
 		inv.Function, _, _ = strings.Cut(inv.Function, "@")

@@ -26,7 +26,7 @@ func (s *shares) inUse() []api.Share {
 
 func (d *Daemon) announced(a *wire.Announce) {
 	if d.shares.table, d.shares.partial = a.Shares, a.PullShares; !a.PullShares {
-		d.shares.own = a.Shares // a coordinator of the last release gives no rows with the catalogue
+		d.shares.own = a.Shares // a coordinator of the second release gives no rows with the catalogue
 	}
 	d.useShares()
 }
