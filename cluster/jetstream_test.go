@@ -193,7 +193,7 @@ func TestTimeoutsOfASlowServerAreNotAFullDisk(t *testing.T) {
 		t.Errorf("without a reply: %q", c.remark())
 	}
 	resume()
-	if _, err := c.js.JetStream.Publish(t.Context(), "rb.q.edge.0.t.id", nil); err != nil { // c.js misses this ack
+	if _, err := c.js.Publish(t.Context(), "rb.q.edge.0.t.id", nil); err != nil { // stores does not watch Publish
 		t.Fatal(err)
 	}
 	if c.js.confirm(t.Context(), 0); c.remark() != "" {
