@@ -153,6 +153,32 @@ func TestFunctionsWithoutNamespacesAreHeldToTheirFiles(t *testing.T) {
 	}
 }
 
+// Built-in examples run the node's own program, wherever it is installed.
+func TestFunctionsWithoutNamespacesCanRunTheNodesProgram(t *testing.T) {
+	r := newRuntime(t, nil)
+	landlockOnly(t, r)
+	own, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const moved = "RUBATO_TEST_MOVED"
+	if os.Getenv(moved) != "" {
+		if out := prints(t, r, unbuilt+`=1 `+own+` -test.list NodesProgram`); out != t.Name()+"\n" {
+			t.Errorf("the program did not run: %s", out)
+		}
+		return
+	}
+	program := filepath.Join(privateDir(t), "test") // not below /tmp, which all functions may use
+	if out, err := exec.Command("cp", own, program).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	again := exec.CommandContext(t.Context(), program, "-test.run", t.Name())
+	again.Env = append(os.Environ(), moved+"=1", unbuilt+"=1")
+	if out, err := again.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
 // What does not end by itself has an end, and other functions go on. It is not parallel: its thousand processes
 // slow down every runtime that reads /proc.
 func TestIsolatedFunctionsCannotForkWithoutEnd(t *testing.T) {

@@ -217,7 +217,7 @@ func (b *box) restrict(cmd *exec.Cmd) error {
 	s.Mounts = slices.Concat(b.rt.isolation.shared, b.programMounts(), b.acceleratorMounts(),
 		writableMounts("/dev/ptmx", "/dev/pts", "/dev/shm"), []prepare.Mount{
 			{From: b.dir, Write: true}, {From: tmpDir, Write: true}, {From: "/proc"}, {From: b.rt.runtimesDir()},
-			{From: p.path},
+			{From: p.path}, {From: "/proc/self/exe"}, // the built-in examples are in the node's program
 		})
 	for _, dir := range []string{p.root, p.opt} {
 		if dir != "" {
