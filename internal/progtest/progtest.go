@@ -5,6 +5,7 @@ package progtest
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -21,32 +22,28 @@ import (
 // Main runs the tests of a package and returns the exit code. It fails them if a process that they started has reported
 // a data race, which is otherwise lost when the process is killed.
 func Main(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "rubato-races-*")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
+	// The directory of the reports must exist in a sandbox, too. Otherwise a node's probe fails, and it isolates less.
+	reports := "/dev/shm/rubato-race-" + rand.Text()
 	// By default, a program with the race detector sleeps for a second before it exits.
-	if err := os.Setenv("GORACE", "atexit_sleep_ms=0 log_path="+filepath.Join(dir, "race")); err != nil {
+	if err := os.Setenv("GORACE", "atexit_sleep_ms=0 log_path="+reports); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	code := m.Run()
-	if err := races(dir); err != nil {
+	if err := races(reports); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return code
 }
 
-// races returns the race reports in dir as an error.
-func races(dir string) error {
-	reports, err := os.ReadDir(dir)
+// races removes the race reports with this prefix, and returns them as an error.
+func races(prefix string) error {
+	files, err := filepath.Glob(prefix + ".*")
 	errs := []error{err}
-	for _, r := range reports {
-		text, err := os.ReadFile(filepath.Join(dir, r.Name()))
-		errs = append(errs, fmt.Errorf("a process of these tests has a data race:\n%s", text), err)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		errs = append(errs, fmt.Errorf("a process of these tests has a data race:\n%s", text), err, os.Remove(file))
 	}
 	return errors.Join(errs...)
 }
