@@ -40,10 +40,11 @@ COMPUTING = ./sim/... ./lab/disasters ./bench ./learner ./zonesched ./lab/experi
 	./coordinator ./coordinator/catalog ./internal/lint ./zonesched/baseline ./zonesched/breaker ./zonesched/policy
 # These take longest, so they start first.
 SLOW = ./test/e2e ./cmd/rubato ./cluster/... ./machine ./sandbox/...
-# Most other tests wait for processes and timers, so twice as many packages run at once as there are cores.
-JOBS = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+# Most other tests wait for processes and timers, so more of them run at once than there are cores. Under the race
+# detector they compute, and too many clusters at once would miss their heartbeats.
+CORES = $(shell getconf _NPROCESSORS_ONLN)
 TEST_FLAGS ?=
-TEST = $(GO) test -p $(JOBS) -parallel 6 -timeout 20m $(TEST_FLAGS)
+TEST = $(GO) test $(if $(RACE),-p $(CORES) -parallel 3,-p $$((2 * $(CORES))) -parallel 6) -timeout 20m $(TEST_FLAGS)
 # The packages that have tests with a build tag.
 tagged = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build $(1)' .)))
 # By default, a program with the race detector sleeps for a second before it exits.

@@ -382,6 +382,7 @@ func function(name string) *api.Function {
 	}
 }
 
+// quick is for a single replica. Several would lose their leader on a busy machine.
 func quick(c *Config) {
 	c.Raft.Heartbeat, c.Raft.Election = 50*time.Millisecond, 50*time.Millisecond
 }

@@ -12,7 +12,7 @@ import (
 // can run: here the version before the one in a zip.
 func TestSchedulersGetWhatTheyRead(t *testing.T) {
 	t.Parallel()
-	b := newBed(t, 3, quick, nil)
+	b := newBed(t, 3, nil, nil)
 	plain, zip, capital := function("f"), function("f"), function("Thumb")
 	plain.Tags = map[string]string{"team": "a"} // does not matter
 	zip.Runtime, zip.Package = api.RuntimeProcess, api.PackageZip
