@@ -134,13 +134,18 @@ screenshots: ## take the pictures of docs/dashboard.md anew, of a cluster at wor
 	RUBATO_PICTURES=$(abspath docs/pictures) $(GO) test -count=1 -v -tags integration -run Pictures ./test/dashboard
 
 # The FAULT names are in test/chaos/faults_test.go and upgrade_test.go.
-chaos: ## kill, pause, cut off and upgrade daemons under load, write bin/chaos.md (30 minutes; one fault: FAULT=kill-leader)
+chaos: ## inject faults and upgrade under load, write bin/chaos.md (30 minutes; one fault: FAULT=kill-leader)
 	@mkdir -p $(BIN)
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-ci: ## what CI runs
-	$(MAKE) lint test integration demo-short experiments-short RACE=-race TEST_FLAGS='-shuffle=on -vet=off'
+# Linters and experiments only compute, so they get the CPU time that the tests leave while they wait.
+ci: tools ## what CI runs
+	$(GO) build ./...
+	@mkdir -p $(BIN)
+	nice -n 19 $(MAKE) lint experiments-short >$(BIN)/background.log 2>&1 & \
+	$(MAKE) test integration demo-short RACE=-race TEST_FLAGS='-shuffle=on -vet=off'; tests=$$?; \
+	wait $$!; background=$$?; cat $(BIN)/background.log; [ $$tests = 0 ] && [ $$background = 0 ]
 
 package: ## .deb, .rpm, .tar.gz and container images into bin/package/, for example VERSION=1.2.3 ARCHES=amd64
 	@GO='$(GO)' COMMIT='$(COMMIT)' sh deploy/package/build.sh $(BIN)/package

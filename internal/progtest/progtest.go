@@ -74,7 +74,8 @@ func WithoutRace(t testing.TB, dir string) string {
 // examples/functions/build.sh, with which it shares the build cache.
 func Function(t testing.TB, dir string) string {
 	t.Helper()
-	return build(t, dir, filepath.Join("functions", filepath.Base(dir)), "env", "CGO_ENABLED=0", "go", "build", "-trimpath")
+	name := filepath.Join("functions", filepath.Base(dir))
+	return build(t, dir, name, "env", "CGO_ENABLED=0", "go", "build", "-trimpath")
 }
 
 // build builds dir into the file name below bin/test.

@@ -36,7 +36,7 @@ var retired = map[string][]string{
 	"wire.Record": {"ad", "av", "rg"},
 }
 
-// renamed turns the names of structs and fields in the samples into today's. Add a pair only if the meaning is the same.
+// renamed turns the names of structs and fields in the samples into today's. Add a pair only if it means the same.
 var renamed = strings.NewReplacer(
 	"wire.Invoke s Since", "wire.Invoke s Leader",
 )

@@ -193,7 +193,7 @@ func (c slowContext) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// The leader hears that a caller has left, however late the courier learns it.
+// The leader receives a cancellation for each caller who leaves, however late the courier notices.
 func TestLeaderHearsOfEachCallerWhoLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, bus := unstarted(t)
