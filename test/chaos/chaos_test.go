@@ -3,7 +3,6 @@
 package chaos
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -80,14 +79,14 @@ func TestIntegrationFaults(t *testing.T) {
 			c := newCluster(t, f.options)
 			l := startLoad(c, 25*time.Millisecond, time.Minute)
 			pause(5 * time.Second) // until all sandboxes are warm
-			l.deadline.Store(int64(cmp.Or(f.deadline, 2*time.Second)))
+			l.deadline.Store(int64(2 * time.Second))
 			if err := f.inject(c, l); err != nil {
 				t.Error(err)
 			}
 			v := finish(t, l)
 			rows = append(rows, row{f.title, v})
 			if most := f.late * float64(v.keyed); float64(v.late) > most {
-				t.Errorf("%d of %d calls with a key failed, want at most %.0f", v.late, v.keyed, most)
+				t.Errorf("%d of %d calls with a key failed within 2 s, want at most %.0f", v.late, v.keyed, most)
 			}
 			if f.none && v.failed > 0 {
 				t.Errorf("%d of %d other calls failed, want none", v.failed, v.other)

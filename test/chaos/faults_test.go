@@ -18,8 +18,6 @@ type fault struct {
 	// late is the largest share of calls with an idempotency key that may fail. none: no other call may fail either.
 	late float64
 	none bool
-	// deadline is that of calls with a key; 0 means 2 s.
-	deadline time.Duration
 	options
 }
 
