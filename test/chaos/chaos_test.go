@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
@@ -121,6 +122,11 @@ func finish(t *testing.T, l *load) *verdict {
 		"the other zone's %v near a fault, %v otherwise (p99)",
 		v.late, v.keyed, v.failed, v.other, v.async, v.lost, v.twice, v.forwarded, quantile(v.pause, .5),
 		quantile(v.pause, .99), len(v.pause), quantile(v.near, .99), quantile(v.quiet, .99))
+	for _, p := range l.c.processes() {
+		if line := p.logged(wire.ErrMalformed.Error()); line != "" {
+			t.Errorf("%s could not decode a message: %s", p.name, line)
+		}
+	}
 	const most = 20
 	for _, e := range v.errors[:min(len(v.errors), most)] {
 		t.Log(e)

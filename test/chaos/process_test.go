@@ -103,6 +103,20 @@ func (p *process) up() error {
 	})
 }
 
+// logged returns the first line of the process's log that contains text, or "".
+func (p *process) logged(text string) string {
+	b, err := os.ReadFile(p.log)
+	if err != nil {
+		return err.Error()
+	}
+	for line := range bytes.Lines(b) {
+		if bytes.Contains(line, []byte(text)) {
+			return string(line)
+		}
+	}
+	return ""
+}
+
 // tail returns the end of the process's log.
 func (p *process) tail() string {
 	const most = 4000
