@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/machine/setup"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // A machine of an edge site, as `rubato init` makes it, serves calls with its hub, without it, and after a restart
@@ -91,6 +92,14 @@ func TestEdgeSiteGoesOnWithoutItsHub(t *testing.T) {
 			_, _ = here.Invoke(full, client.Invocation{Function: "guest", Payload: []byte(`"sleep:1m"`)})
 		}
 	}()
+	// A call that took the slot first would send the long one to the hub, and the site would stay empty.
+	eventually(t, "fill the site", func() error {
+		var nodes []zonesched.NodeView
+		if err := here.Look(t.Context(), "nodes", &nodes); err != nil || len(nodes) != 1 || nodes[0].Running == 0 {
+			return fmt.Errorf("the site's nodes are %+v: %v", nodes, err)
+		}
+		return nil
+	})
 	eventually(t, "call at the full site", read(here, "core", "big", big))
 	free()
 	eventually(t, "call at the site when it has room again", call)
