@@ -52,7 +52,7 @@ export GORACE ?= atexit_sleep_ms=50
 
 # Property tests try the same cases in each run, here and in CI. make soak tries new ones.
 test integration: export RAPID_SEED ?= 1
-test: ## the tests that need only Go, with real NATS, etcd, raft and functions (3 minutes)
+test: ## the tests that need only Go, with real NATS, etcd, raft and functions (5 minutes on two cores)
 ifeq ($(RACE),)
 	$(TEST) $(SLOW) $(COMPUTING) ./...
 else
