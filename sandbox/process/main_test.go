@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 	} else if err := build(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	} else if code = m.Run(); code == 0 {
-		if err := goleak.Find(); err != nil {
+		// After it has rejected a large body, net/http keeps the connection for 500 ms. Nobody can wait for that.
+		if err := goleak.Find(goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait")); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
 		}
