@@ -13,6 +13,8 @@ type said []api.Estimate
 
 func (said) Version() uint64 { return 1 }
 
+func (said) RunMs(*api.Request, []float64) bool { return false }
+
 func (p said) Estimate(_ *api.Request, _ []api.Candidate, out []api.Estimate) { copy(out, p) }
 
 // From its start time on, FaultSign mirrors the forest's estimate and its bound around the averages. Estimates by

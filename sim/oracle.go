@@ -52,6 +52,9 @@ func (o *oracle) Estimate(req *api.Request, cands []api.Candidate, out []api.Est
 	}
 }
 
+// RunMs implements zonesched.Predictor.
+func (*oracle) RunMs(*api.Request, []float64) bool { return false }
+
 // find returns the function, and the unanswered call, or -1 if the request does not name one.
 func (o *oracle) find(req *api.Request) (fn, call int32) {
 	s := o.s

@@ -26,6 +26,7 @@ func (z *Zone) describe(d *record.Decision, c *call) {
 	d.Function, d.Version, d.Policy, d.Arrived = c.fn.name, c.fn.spec.Version, z.policies.configured.Name(), c.arrived
 	d.From, d.PayloadBytes, d.BudgetMs, d.Priority, d.Affinity, d.Async = c.inv.Forwarded, c.inv.PayBytes,
 		c.inv.BudgetMs, c.inv.Priority, c.affinity, c.inv.Async
+	d.Sketch = c.inv.Sketch
 	if d.BudgetMs > 0 {
 		d.BudgetMs += int64(c.inv.WaitedMs) // the budget at arrival
 	}

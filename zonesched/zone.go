@@ -24,6 +24,9 @@ import (
 type Predictor interface {
 	// Estimate fills out[i] for cands[i]. It renews the Columns of candidates that are Stale. It allocates nothing.
 	Estimate(req *api.Request, cands []api.Candidate, out []api.Estimate)
+	// RunMs fills out[rank] with the call's run time in a warm sandbox where its key has this rank, on no node in
+	// particular. It returns false if it knows nothing about the call beyond its function's mean. It allocates nothing.
+	RunMs(req *api.Request, out []float64) bool
 	// Version is that of the model in use; 0 before the first one.
 	Version() uint64
 }

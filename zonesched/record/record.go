@@ -75,6 +75,9 @@ type Decision struct {
 	Priority     uint8     `json:"priority,omitempty"`
 	Affinity     uint64    `json:"affinity,string,omitempty"`
 	Async        bool      `json:"async,omitempty"`
+	// Sketch is what the call asked for. KeyRank is the rank of its affinity key in the sandbox that ran it.
+	Sketch  *api.Sketch `json:"sketch,omitempty"`
+	KeyRank api.KeyRank `json:"key_rank,omitempty"`
 
 	At     time.Time `json:"at"`
 	Kind   string    `json:"kind"`
