@@ -58,10 +58,8 @@ func (d *Decision) explainChoice(t *text) {
 		t.say("Nothing was decided about it, or the decision is no longer kept.")
 	case late:
 		t.say("It was given to another zone: no node here was expected to answer before its deadline.")
-	case d.Kind == api.DecisionForwarded.String() && now != nil:
-		t.say("Another zone was expected to answer sooner.")
 	case d.Kind == api.DecisionForwarded.String():
-		t.say("No slot was free in the zone, and another zone was expected to answer sooner.")
+		d.explainWhyForwarded(t, now != nil)
 	case d.Kind == api.DecisionDelayed.String() && d.Clause == policy.ClauseMemory.String() && now != nil:
 		t.say("It waited: memory is short, and a new sandbox on %s evicts others, at a cost of %.1f ms.", now,
 			now.EvictMs)
@@ -169,21 +167,7 @@ func (d *Decision) explainLater(t *text) {
 		t.say("After %.1f ms its data was copied here from site %s: %.2f MB in %.1f ms (expected: %.1f ms).",
 			ms(c.At.Sub(d.Arrived)), c.From, c.MB, c.TookMs, c.ExpectedMs)
 	}
-	if f := d.Forward; f.Zone != "" {
-		here, back := "", ""
-		if f.HereMs >= 0 {
-			here = fmt.Sprintf(", here in %.1f ms", f.HereMs)
-		}
-		if f.Back {
-			back = "; that zone gave it back"
-		}
-		data := ""
-		if f.MB >= .01 {
-			data = fmt.Sprintf(" with %.2f MB to move", f.MB)
-		}
-		t.say("After %.1f ms it was given to zone %s. An answer was expected there in %.1f ms%s%s%s.",
-			ms(f.At.Sub(d.Arrived)), f.Zone, f.ExpectedMs, data, here, back)
-	}
+	d.explainForward(t)
 	if f := d.Freed; f.By != "" {
 		index := ""
 		if f.Index > 0 {
