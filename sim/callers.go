@@ -132,7 +132,7 @@ func (s *shard) stepCallers(i int32) {
 // planCall schedules a caller's next call.
 func (s *shard) planCall(by origin, at int64) {
 	st := &s.streams[by.stream]
-	if st.Until > 0 && at > int64(st.Until) {
+	if at = max(at, int64(st.From)); st.Until > 0 && at > int64(st.Until) {
 		return
 	}
 	r := &st.crowd.all[by.caller]

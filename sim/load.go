@@ -11,9 +11,9 @@ import (
 const loadDraws = 4096
 
 // Load returns the work of all streams after their ramps, as a share of what the slots can do. Work is the mean time of
-// calls that find a warm sandbox and cached inputs. Above 1 no policy can keep up. Cold starts and fetches are extra
-// work. Of a closed stream, it is the work that the highest number of callers would give if no call had to wait.
-// Recorded calls are not counted.
+// calls that find a warm sandbox and cached inputs. Above 1 no policy can keep up. Cold starts, fetches and loads of
+// state are extra work. Of a closed stream, it is the work that the highest number of callers would give if no call had
+// to wait. Recorded calls are not counted.
 func (c *Config) Load() float64 {
 	slots, work := 0., 0.
 	for z := range c.Zones {
@@ -46,7 +46,7 @@ func (c *Config) Load() float64 {
 			if s.PayloadBytes > 0 {
 				bytes += int64(float64(s.PayloadBytes) * min(math.Exp(s.PayloadSpread*rng.NormFloat64()), 100))
 			}
-			sum += l.medianMs(bytes)
+			sum += l.medianMs(drawRequest(l.routes, rng), bytes)
 		}
 		mean := sum / loadDraws * math.Exp(l.spread*l.spread/2)
 		slowness, perS := c.Zones[s.Zone].slowness(l.kernel), s.PerS

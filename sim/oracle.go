@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/rubato-faas/rubato/api"
@@ -22,16 +23,12 @@ const sure = .01
 // Estimate implements zonesched.Predictor.
 func (o *oracle) Estimate(req *api.Request, cands []api.Candidate, out []api.Estimate) {
 	s := o.s
-	fn, call := o.find(req)
+	fn, q := o.find(req)
 	l := &s.truths[fn]
-	run, prepare, begin, hangs := l.medianMs(req.InputBytes+req.PayloadBytes), l.prepareMs, l.startMs, false
-	sigma := max(l.spread, sure)
+	run, load := o.runMs(req, l, q)
+	prepare, begin, sigma, hangs := l.prepareMs, l.startMs, max(l.spread, sure), false
 	if s.cfg.Learn.KnowsNoise && req.Call != "" {
-		z, u := noise(s.cfg.Seed, noiseKey(req.Call), req.Attempt)
-		run *= math.Exp(l.spread * z)
-		if call >= 0 && s.calls[call].knownMs > 0 {
-			run = s.calls[call].knownMs
-		}
+		_, u := noise(s.cfg.Seed, noiseKey(req.Call), req.Attempt)
 		prepare = s.coldOf(req.Call, req.Attempt, doPrepare, prepare, l.coldSpread)
 		begin = s.coldOf(req.Call, req.Attempt, doStart, begin, l.coldSpread)
 		sigma, hangs = sure, u < l.hang
@@ -41,7 +38,7 @@ func (o *oracle) Estimate(req *api.Request, cands []api.Candidate, out []api.Est
 		beyond = 2.326
 	}
 	for i := range cands {
-		exec := o.execMs(&cands[i], l, run, prepare, begin)
+		exec := o.execMs(&cands[i], l, run+load*l.state.missShare(cands[i].KeyRank), prepare, begin)
 		if hangs { // only the timeout ends the run
 			exec = ms(int64(s.cfg.Functions[fn].Spec.Timeout))
 		}
@@ -52,25 +49,45 @@ func (o *oracle) Estimate(req *api.Request, cands []api.Candidate, out []api.Est
 	}
 }
 
-// RunMs implements zonesched.Predictor.
-func (*oracle) RunMs(*api.Request, []float64) bool { return false }
+// RunMs implements zonesched.Predictor. Like a forest, it says nothing about calls without a sketch and a key.
+func (o *oracle) RunMs(req *api.Request, out []float64) bool {
+	if req.Sketch == nil && !req.Keyed {
+		return false
+	}
+	fn, q := o.find(req)
+	l := &o.s.truths[fn]
+	run, load := o.runMs(req, l, q)
+	for rank := range out {
+		out[rank] = run + load*l.state.missShare(api.KeyRank(rank)) //nolint:gosec // below api.KeyRanks
+	}
+	return true
+}
 
-// find returns the function, and the unanswered call, or -1 if the request does not name one.
-func (o *oracle) find(req *api.Request) (fn, call int32) {
+// runMs returns the call's run time on a core of speed 1, and what a load of its key's state would add.
+func (o *oracle) runMs(req *api.Request, l *truth, q request) (run, load float64) {
+	run, load = l.medianMs(q, req.InputBytes+req.PayloadBytes), ms(int64(l.state.Load))
+	if !o.s.cfg.Learn.KnowsNoise || req.Call == "" {
+		return run, load
+	}
+	z, _ := noise(o.s.cfg.Seed, noiseKey(req.Call), req.Attempt)
+	factor := math.Exp(l.spread * z)
+	return cmp.Or(q.recordedMs, run*factor), load * factor
+}
+
+// find returns the function, and the ground truth of the call if the request names an unanswered one.
+func (o *oracle) find(req *api.Request) (fn int32, q request) {
 	s := o.s
-	if call = -1; s.cfg.Learn.KnowsNoise && req.Call != "" {
-		if call = s.callerOf(req.Call); call >= 0 {
-			return s.calls[call].fn, call
-		}
+	if call := s.callerOf(req.Call); call >= 0 {
+		return s.calls[call].fn, s.calls[call].request
 	}
 	for i := range s.cfg.Functions { // compare without building strings; there are few functions
 		f := &s.cfg.Functions[i].Spec
 		if len(req.Function) == len(f.Tenant)+1+len(f.Name) && req.Function[:len(f.Tenant)] == f.Tenant &&
 			req.Function[len(f.Tenant)+1:] == f.Name {
-			return int32(i), call
+			return int32(i), q
 		}
 	}
-	return 0, call
+	return 0, q
 }
 
 // execMs returns the execution time on c without contention. run, prepare and begin are the times of the steps on a

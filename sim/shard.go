@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -46,7 +45,7 @@ type shard struct {
 	streams  []stream
 	trace    []Recorded
 	traced   int
-	stats    []Stats
+	stats    [][]Stats // by function and request.route
 	onAnswer func(id string)
 	answers  map[string]int
 	leaves   []int64        // by zone: when the link is free for the next forwarded call
@@ -77,9 +76,9 @@ type caller struct {
 	serial  uint32 // number of the call in this slot; events for earlier calls are void
 	wake    uint32 // gen of the scheduled wake-up
 	fn      int32
-	home    int32   // zone that forwarded the call; -1: it began here
-	by      origin  // who calls again after the answer
-	knownMs float64 // recorded run time, if any
+	home    int32  // zone that forwarded the call; -1: it began here
+	by      origin // who calls again after the answer
+	request request
 	waking  bool
 	live    bool
 	counted bool
@@ -94,7 +93,7 @@ func newShard(w *World, at int32, specs []api.Function) (*shard, error) {
 		w: w, cfg: &w.cfg, at0: at, name: z.Core.Zone, rng: rand.New(
 			rand.NewPCG(seed, 0xda3e39cb94b95bdb),
 		), named: map[string]int32{}, hostShare: 1,
-		stats: make([]Stats, len(specs)), repeated: make([]uint64, len(specs)), leaves: make([]int64, len(w.cfg.Zones)),
+		repeated: make([]uint64, len(specs)), leaves: make([]int64, len(w.cfg.Zones)),
 	}
 	s.hash = foldBasis
 	if w.cfg.Keep {
@@ -113,6 +112,7 @@ func newShard(w *World, at int32, specs []api.Function) (*shard, error) {
 	}
 	for i := range w.cfg.Functions {
 		s.truths = append(s.truths, truthOf(&w.cfg.Functions[i]))
+		s.stats = append(s.stats, make([]Stats, 1+len(w.cfg.Functions[i].Routes)))
 	}
 	switch {
 	case w.cfg.Learn.Oracle:
@@ -372,13 +372,15 @@ func (s *shard) invoke(inv *api.Invocation) {
 
 func (s *shard) accept(i int32, inv *api.Invocation) {
 	c := &s.calls[i]
-	c.knownMs, _ = recordedMs(inv.Payload)
+	c.request = requestOf(inv.Payload)
 	c.due = inv.BudgetMs > 0 || s.cfg.Functions[c.fn].Spec.Objective.Deadline > 0
 	if c.counted = s.now >= int64(s.cfg.Warmup); c.counted {
-		st := &s.stats[c.fn]
+		st := &s.stats[c.fn][c.request.route]
 		st.Calls++
+		st.Open++
 		if c.due {
 			st.Deadlines++
+			st.OpenDue++
 		}
 	}
 	s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: inv})
@@ -395,7 +397,7 @@ type forward struct {
 func (s *shard) forwardedIn(f *forward) {
 	i := s.newCaller(s.w.fnAt[fnName{f.inv.Tenant, f.inv.Function}], f.home)
 	s.calls[i].id = f.inv.ID
-	s.calls[i].knownMs, _ = recordedMs(f.inv.Payload)
+	s.calls[i].request = requestOf(f.inv.Payload)
 	s.named[f.inv.ID] = i
 	s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: f.inv, GrantID: f.grant, GrantEpoch: f.epoch})
 }
@@ -435,7 +437,11 @@ func (s *shard) answered(a *wire.Answer) {
 }
 
 func (s *shard) count(c *caller, a *wire.Answer) {
-	st, t := &s.stats[c.fn], &a.Timing
+	st, t := &s.stats[c.fn][c.request.route], &a.Timing
+	st.Open--
+	if c.due {
+		st.OpenDue--
+	}
 	// End when the node has finished. The delay of its report is the same under all policies, and would hide
 	// differences.
 	total := ms(s.now - c.arrived - int64(s.cfg.Late))
@@ -579,6 +585,7 @@ func (s *shard) change(c *Change) {
 		}
 		if c.Run > 0 {
 			s.truths[i].runMs *= c.Run
+			s.truths[i].routeFactor *= c.Run
 		}
 		if c.PerMB > 0 {
 			s.truths[i].perMBMs *= c.PerMB
@@ -637,13 +644,4 @@ func nodeOf(name string) int32 {
 		panic(err) // impossible: the simulator chose the name
 	}
 	return int32(i)
-}
-
-// recordedMs returns the run time of a recorded call. The payload carries it to the simulated node; nothing else reads
-// it.
-func recordedMs(payload []byte) (float64, bool) {
-	if len(payload) != 8 {
-		return 0, false
-	}
-	return math.Float64frombits(binary.LittleEndian.Uint64(payload)), true
 }

@@ -303,6 +303,7 @@ type World struct {
 	zoneAt   map[string]int32
 	fnAt     map[fnName]int32
 	sets     []objects
+	keys     map[keySet]popularity
 	links    map[[2]int32]Link // by sending and receiving zone
 	shortest int64             // lowest latency of all links, in ns
 	now      int64
@@ -332,6 +333,10 @@ func New(cfg Config) (*World, error) {
 	for i := range cfg.Objects {
 		w.sets = append(w.sets, makeObjects(&cfg.Objects[i], mix(cfg.Seed+uint64(i)*0x9e3779b97f4a7c15)))
 	}
+	var err error
+	if w.keys, err = keySets(cfg.Streams); err != nil {
+		return nil, fmt.Errorf("sim: %w", err)
+	}
 	w.makeLinks()
 	for i := range cfg.Zones {
 		name := cfg.Zones[i].Core.Zone
@@ -348,7 +353,6 @@ func New(cfg Config) (*World, error) {
 		w.shards = append(w.shards, s)
 	}
 	if len(cfg.Zones) > 1 {
-		var err error
 		if w.coord, err = newCoord(w); err != nil {
 			return nil, fmt.Errorf("sim: %w", err)
 		}
@@ -556,17 +560,21 @@ func (w *World) OnAnswer(zone int, f func(id string)) { w.shards[zone].onAnswer 
 // FunctionStats returns what callers saw of each function in all zones, in the order of Config.Functions.
 func (w *World) FunctionStats() []Stats {
 	out := make([]Stats, len(w.cfg.Functions))
-	for _, s := range w.shards {
-		for i := range s.stats {
-			out[i].Add(&s.stats[i])
+	for fn := range out {
+		for _, s := range w.RouteStats(fn) {
+			out[fn].Add(&s)
 		}
-		for i := range s.calls {
-			if c := &s.calls[i]; c.live && c.counted {
-				out[c.fn].Open++
-				if c.due {
-					out[c.fn].OpenDue++
-				}
-			}
+	}
+	return out
+}
+
+// RouteStats returns what callers saw of a function in all zones: first of the calls without a route, then of each of
+// its Routes.
+func (w *World) RouteStats(fn int) []Stats {
+	out := make([]Stats, 1+len(w.cfg.Functions[fn].Routes))
+	for _, s := range w.shards {
+		for i := range out {
+			out[i].Add(&s.stats[fn][i])
 		}
 	}
 	return out

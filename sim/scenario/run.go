@@ -38,6 +38,34 @@ type Run struct {
 	WaitsJudged uint64 `json:"waits_judged"`
 
 	stats []sim.Stats // by function
+	parts []part      // the rows below "all"
+}
+
+// part is what callers saw of a function, or of one of its routes.
+type part struct {
+	name  string
+	stats sim.Stats
+}
+
+// partsOf returns the functions if there are several, and the routes of functions that have several. Routes are named
+// function/route. At most maxRows functions are shown, and the routes of the first functions until there are as many.
+func partsOf(w *sim.World, cfg *sim.Config, names []string, stats []sim.Stats) (parts []part) {
+	if len(names) > maxRows {
+		return nil
+	}
+	shown := 0
+	for fn, name := range names {
+		if len(names) > 1 {
+			parts = append(parts, part{name, stats[fn]})
+		}
+		if routes := cfg.Functions[fn].Routes; len(routes) > 1 && shown < maxRows {
+			shown += len(routes)
+			for i, s := range w.RouteStats(fn)[1:] {
+				parts = append(parts, part{name + "/" + routes[i].Name, s})
+			}
+		}
+	}
+	return parts
 }
 
 // All returns what callers saw of all functions together.
@@ -86,6 +114,7 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, tell func(par
 	}
 	r := &Run{Policy: p.Name, Seed: seed, Hash: fmt.Sprintf("%016x", w.Hash()), Events: w.Events(),
 		LearnEvery: cfg.Learn.Every, stats: w.FunctionStats()}
+	r.parts = partsOf(w, &cfg, s.FunctionNames(), r.stats)
 	if len(r.stats) > maxRows { // only their sum is shown, and histograms for all of them would need much memory
 		r.stats = []sim.Stats{r.All()}
 	}
@@ -98,9 +127,9 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, tell func(par
 	return r, nil
 }
 
-// Row has what callers saw of one function, or of "all", under one policy. Counts are sums over seeds. Times are in ms,
-// as means over the results of each seed. Fields that end in CI are half-widths of 95 % confidence intervals (Student's
-// t), or 0 for one seed. For a count, that is the interval of the sum.
+// Row has what callers saw of one function, of one route, or of "all", under one policy. Counts are sums over seeds.
+// Times are in ms, as means over the results of each seed. Fields that end in CI are half-widths of 95 % confidence
+// intervals (Student's t), or 0 for one seed. For a count, that is the interval of the sum.
 type Row struct {
 	Policy   string `json:"policy"`
 	Workload string `json:"workload"`
@@ -230,24 +259,22 @@ func (s *Scenario) result(policies []Policy, seeds []uint64, runs []*Run) *Resul
 	r := &Result{Scenario: s.Name, DurationS: time.Duration(s.Duration).Seconds(),
 		WarmupS: time.Duration(s.Warmup).Seconds()}
 	names := s.FunctionNames()
-	firsts := make([][]float64, len(names)+1)
+	parts := runs[0].parts
+	firsts := make([][]float64, len(parts)+1)
 	for p := range policies {
 		mine := runs[p*len(seeds) : (p+1)*len(seeds)]
-		for f := -1; f < len(names); f++ {
-			if f >= 0 && (len(names) == 1 || len(names) > maxRows) {
-				continue
-			}
+		for f := -1; f < len(parts); f++ {
 			row := Row{Policy: policies[p].Name, Workload: s.Workload(), Function: "all", Seeds: len(seeds)}
 			stats := make([]sim.Stats, len(mine))
 			for i, run := range mine {
-				for k := range run.stats {
-					if f < 0 || f == k {
-						stats[i].Add(&run.stats[k])
-					}
+				if f < 0 {
+					stats[i] = run.All()
+				} else {
+					stats[i] = run.parts[f].stats
 				}
 			}
 			if f >= 0 {
-				row.Function = names[f]
+				row.Function = parts[f].name
 			} else {
 				var times sim.Hist
 				for i := range stats {

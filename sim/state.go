@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// MaxKeep limits State.Keep.
+const MaxKeep = 4096
+
+// State is what a function keeps in memory for each affinity key. The zero value means nothing.
+type State struct {
+	// Keep is how many keys a sandbox holds. It evicts the least recently used one.
+	Keep int
+	// Load is added to the run time if the sandbox lacks the call's key. It has the call's noise.
+	Load time.Duration
+}
+
+func (s State) validate() error {
+	if s != (State{}) && (s.Keep < 1 || s.Keep > MaxKeep || s.Load <= 0 || s.Load > api.MaxTimeout) {
+		return fmt.Errorf("%w: state: keep %d, load %v: want 1-%d keys, and a load time above 0 and at most %v",
+			api.ErrInvalid, s.Keep, s.Load, MaxKeep, api.MaxTimeout)
+	}
+	return nil
+}
+
+// missShare returns the probability that a sandbox lacks a key of this rank. Old keys share a rank, so it may be
+// between 0 and 1.
+func (s State) missShare(rank api.KeyRank) float64 {
+	switch {
+	case rank == api.NoKey || s.Keep == 0 || rank == api.KeyOlder && s.Keep > api.KeyDepth:
+		return 0
+	case rank >= api.KeyOlder:
+		return 1
+	}
+	newer, last := (rank - 1).Keys(), rank.Keys()
+	return float64(last-min(max(s.Keep, newer), last)) / float64(last-newer)
+}
+
+// sandbox is a sandbox that runs or starts.
+type sandbox struct {
+	id   uint64
+	keys []heldKey // the most recent one last
+}
+
+// heldKey is a key whose state a sandbox has, or is loading until ready.
+type heldKey struct {
+	key   string
+	ready int64
+}
+
+// use returns how long a call waits for the state of its key, if loading it takes load ns. Concurrent calls of one key
+// share one load.
+func (b *sandbox) use(key string, keep int, now, load int64) int64 {
+	held := heldKey{key, now + load}
+	if i := slices.IndexFunc(b.keys, func(h heldKey) bool { return h.key == key }); i >= 0 {
+		held = b.keys[i]
+		b.keys = slices.Delete(b.keys, i, i+1)
+	} else if len(b.keys) == keep {
+		b.keys = slices.Delete(b.keys, 0, 1)
+	}
+	b.keys = append(b.keys, held)
+	return max(held.ready-now, 0)
+}
