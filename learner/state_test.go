@@ -126,14 +126,7 @@ func TestRestoredLearnerGoesOnIdentically(t *testing.T) {
 				a.Adopt(3, pool)
 			}
 		}
-		b, err := a.Checkpoint()
-		if err != nil {
-			t.Fatal(err)
-		}
-		r, err := Restore(a.cfg, b)
-		if err != nil {
-			t.Fatalf("after %d: %v", cut, err)
-		}
+		r := restored(t, a)
 		if a.Digest() != r.Digest() {
 			t.Fatalf("after %d: the restored learner has another digest", cut)
 		}

@@ -71,3 +71,6 @@ func ModelKey(digest string) string { return "m/" + digest }
 
 // ZoneModelKey is the key of a zone's own model, among the objects of its site. No sweep deletes keys that begin with z.
 func ZoneModelKey(zone string) string { return "z/" + zone + "/model" }
+
+// ZoneTablesKey is the key of the statistics that are stored beside a zone's model.
+func ZoneTablesKey(zone string) string { return "z/" + zone + "/tables" }

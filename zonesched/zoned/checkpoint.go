@@ -50,7 +50,7 @@ func (g *learning) load() (done bool) {
 	log := g.d.deps.Log.With("zone", g.d.cfg.Zone)
 	b, err := read(ctx, g.d.deps.Objects, objectstore.ZoneModelKey(g.d.cfg.Zone))
 	switch {
-	case ctx.Err() != nil, errors.Is(err, api.ErrUnavailable), errors.Is(err, api.ErrDeadline):
+	case unreachable(ctx, err):
 		return false
 	case errors.Is(err, api.ErrNotFound):
 		if b, err = g.leaders(ctx); err != nil {
@@ -66,6 +66,14 @@ func (g *learning) load() (done bool) {
 		log.Warn("the stored model cannot be used: this scheduler starts untrained", "err", err)
 		return true
 	}
+	if b, err = read(ctx, g.d.deps.Objects, objectstore.ZoneTablesKey(g.d.cfg.Zone)); err == nil {
+		err = l.RestoreTables(b)
+	} else if unreachable(ctx, err) {
+		return false
+	}
+	if err != nil && !errors.Is(err, api.ErrNotFound) { // earlier releases store no tables
+		log.Warn("the model's tables cannot be used: routes, keys and hardware speeds are learned again", "err", err)
+	}
 	g.do(func() {
 		if has := l.Stats(); has.Usable > g.l.Stats().Usable { // otherwise the store answered late
 			g.l = l
@@ -76,21 +84,32 @@ func (g *learning) load() (done bool) {
 	return true
 }
 
-// save stores the model, if it has learned something since saved.
+// unreachable reports whether a read failed because the store did not respond.
+func unreachable(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrDeadline)
+}
+
+// save stores the checkpoint and the tables, if the model has learned something since saved.
 func (g *learning) save(saved *uint64) error {
-	var b []byte
+	var checkpoint, tables []byte
 	var err error
 	if !g.ask(func(l *learner.Learner) {
-		if l.Seq() != *saved {
-			*saved = l.Seq()
-			b, err = l.Checkpoint()
+		if l.Seq() == *saved {
+			return
 		}
-	}) || b == nil || err != nil {
+		*saved = l.Seq()
+		if checkpoint, err = l.Checkpoint(); err == nil {
+			tables, err = l.Tables()
+		}
+	}) || checkpoint == nil || err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(g.d.ctx, modelOpTimeout)
 	defer cancel()
-	_, err = g.d.deps.Objects.Put(ctx, objectstore.ZoneModelKey(g.d.cfg.Zone), bytes.NewReader(b))
+	objects, zone := g.d.deps.Objects, g.d.cfg.Zone
+	if _, err = objects.Put(ctx, objectstore.ZoneModelKey(zone), bytes.NewReader(checkpoint)); err == nil {
+		_, err = objects.Put(ctx, objectstore.ZoneTablesKey(zone), bytes.NewReader(tables))
+	}
 	return err
 }
 
