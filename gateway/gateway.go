@@ -178,6 +178,7 @@ type Gateway struct {
 	stats     *statCache
 	metrics   *metrics
 	functions *functionMetrics
+	sketchers sketchers
 	inFlight  atomic.Int64
 	taking    atomic.Int64 // bytes of payloads being received
 	mux       *http.ServeMux
@@ -201,6 +202,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		cfg: cfg, deps: deps, auth: newAuthority(cfg, file), stats: newStatCache(),
 		metrics:   newMetrics(deps.Registry, deps.Zone.Zone()),
 		functions: newFunctionMetrics(deps.Zone.Zone()),
+		sketchers: sketchers{by: map[functionName]*sketcher{}},
 		unchecked: unchecked{most: cfg.uncheckedBytes(), keys: map[string]*uncheckedKey{}},
 	}
 	g.mux = http.NewServeMux()

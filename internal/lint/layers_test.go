@@ -80,6 +80,7 @@ var beside = [][3]string{
 	{"api/wire", "api", "it encodes the types of api"},
 	{"internal/daemon", "internal/conf", "all commands share its flags and configuration"},
 	{"internal/daemon", "internal/ops", "all commands share its logging and signals"},
+	{"internal/sketch", "api", "it makes an api.Sketch"},
 	{"internal/profile", "api", "its errors are answers of daemons"},
 	{"internal/etcdtest", "internal/freeport", "an etcd that restarts needs the same port again"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},
