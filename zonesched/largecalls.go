@@ -141,7 +141,7 @@ func (z *Zone) clearedRoom(now time.Time, n *node, out []Action) (still bool, _ 
 
 // stopClearing releases the node. The longer it was cleared, the longer is the pause before the next one.
 func (qu *queue) stopClearing(now time.Time) {
-	took := now.Sub(qu.clearing.since) + duration(math.Max(qu.clearing.c.fn.runMs.v, 0))
+	took := now.Sub(qu.clearing.since) + duration(math.Max(qu.clearing.c.takesMs(), 0))
 	qu.clearing.n.cleared = false
 	qu.clearing = clearing{next: now.Add((policy.StartPart - 1) * took)}
 }
