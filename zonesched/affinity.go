@@ -1,16 +1,31 @@
 package zonesched
 
-import "github.com/rubato-faas/rubato/api"
+import (
+	"slices"
+	"time"
 
-// affinities remembers which node last ran a call with an affinity key. With this key callers say that their calls
-// run faster on one node, for reasons that only they know, such as what a function keeps in memory (Abdi et al.,
-// "Palette Load Balancing", EuroSys 2023). That node counts as a little cheaper. So the key decides between nodes
-// that cost about the same.
+	"github.com/rubato-faas/rubato/api"
+)
+
+// affinities remembers where calls with an affinity key last ran. With this key, callers say that their calls run faster
+// where the same key ran before (Abdi et al., "Palette Load Balancing", EuroSys 2023). This index finds the nodes to
+// look at; keys.go knows the sandboxes.
 type affinities struct {
-	node map[uint64]int32
-	keys []uint64 // a ring; a new key replaces the oldest one
-	next int
+	byKey map[uint64]affinity
+	keys  []uint64 // a ring; a new key replaces the oldest one
+	next  int
 }
+
+// affinity is where one key ran.
+type affinity struct {
+	// nodes are the indices of the last nodes, the most recent first; -1 for none. A busy key is on several.
+	nodes [4]int32
+	tag   uint32 // of the sandbox on the first one; 0 if that node names none
+	at    int64  // ns since 1970
+}
+
+// nowhere is the affinity of a key that has not run.
+var nowhere = affinity{nodes: [...]int32{-1, -1, -1, -1}}
 
 // maxAffinities is how many keys are remembered.
 const maxAffinities = 1 << 16
@@ -23,41 +38,47 @@ func affinityOf(key string, f *function) uint64 {
 	return api.Hash(key) ^ f.hash
 }
 
-// of is the node that last ran a call with this key, -1 for none.
-func (a *affinities) of(key uint64) int32 {
+// of returns where a key last ran.
+func (a *affinities) of(key uint64) affinity {
 	if key == 0 {
-		return -1
+		return nowhere
 	}
-	if n, ok := a.node[key]; ok {
-		return n
+	if x, ok := a.byKey[key]; ok {
+		return x
 	}
-	return -1
+	return nowhere
 }
 
 // forget removes a node from all keys, since its index will belong to another node.
 func (a *affinities) forget(node int32) {
-	for key, n := range a.node {
-		if n == node {
-			a.node[key] = -1 // the key stays in the ring
+	for key, x := range a.byKey {
+		if i := slices.Index(x.nodes[:], node); i >= 0 {
+			x.nodes[i] = -1 // the key stays in the ring
+			a.byKey[key] = x
 		}
 	}
 }
 
-func (a *affinities) ran(key uint64, node int32) {
-	if key == 0 {
-		return
+// ran notes that a key runs in the tagged sandbox of a node.
+func (a *affinities) ran(now time.Time, key uint64, node int32, tag uint32) {
+	if a.byKey == nil {
+		a.byKey = map[uint64]affinity{}
 	}
-	if a.node == nil {
-		a.node = map[uint64]int32{}
+	x, known := a.byKey[key]
+	switch {
+	case known:
+	case len(a.keys) < maxAffinities:
+		x, a.keys = nowhere, append(a.keys, key)
+	default:
+		delete(a.byKey, a.keys[a.next])
+		x, a.keys[a.next] = nowhere, key
+		a.next = (a.next + 1) % maxAffinities
 	}
-	if _, known := a.node[key]; !known {
-		if len(a.keys) < maxAffinities {
-			a.keys = append(a.keys, key)
-		} else {
-			delete(a.node, a.keys[a.next])
-			a.keys[a.next] = key
-			a.next = (a.next + 1) % maxAffinities
-		}
+	i := slices.Index(x.nodes[:], node)
+	if i < 0 {
+		i = len(x.nodes) - 1
 	}
-	a.node[key] = node
+	copy(x.nodes[1:i+1], x.nodes[:i])
+	x.nodes[0], x.tag, x.at = node, tag, now.UnixNano()
+	a.byKey[key] = x
 }

@@ -113,6 +113,15 @@ func (ps *policies) acting(c *call) policy.Policy {
 	return ps.fallback
 }
 
+// predicts reports whether Rubato's rule decides about c, with the forest or with averages.
+func (ps *policies) predicts(c *call) bool {
+	switch ps.acting(c).(type) {
+	case *policy.Rubato, *baseline.Averages:
+		return true
+	}
+	return false
+}
+
 // modeOf is the mode for a function: its own, then the operator's for the zone, then the configured one. If the whole
 // zone is off, that counts before a function's own mode.
 func (ps *policies) modeOf(f *function) Mode {

@@ -90,7 +90,7 @@ func (f *function) boxes(limit int) int {
 // warm starts up to count sandboxes of f, as far as there is room, and returns how many.
 func (z *Zone) warm(now time.Time, f *function, count int, out []Action) ([]Action, int) {
 	for begun := range count {
-		n := z.warmPlace(now, f)
+		n := z.warmPlace(now, f, true)
 		if n == nil {
 			return out, begun
 		}
@@ -101,8 +101,8 @@ func (z *Zone) warm(now time.Time, f *function, count int, out []Action) ([]Acti
 
 // warmPlace finds a node for a prewarm: the one with the fewest sandboxes of f, and of those the one with the most
 // free slots. Calls come first: among nodes with the same labels, prewarms take at most half of the free slots. They
-// evict no sandbox that a function asks for.
-func (z *Zone) warmPlace(now time.Time, f *function) *node {
+// evict no sandbox that a function asks for, and none at all without mayEvict.
+func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 	var best *node
 	boxes := 0
 	look := func(n *node) {
@@ -111,7 +111,7 @@ func (z *Zone) warmPlace(now time.Time, f *function) *node {
 		}
 		peakMB, _ := n.expect(f, true)
 		if out, _, enough := z.fleet.victims(now, n, peakMB, nil); !enough || !n.mayPromise(f) ||
-			anyAtMinWarm(out) {
+			anyAtMinWarm(out) || len(out) > 0 && !mayEvict {
 			return
 		}
 		has := 0

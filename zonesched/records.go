@@ -26,7 +26,7 @@ func (z *Zone) describe(d *record.Decision, c *call) {
 	d.Function, d.Version, d.Policy, d.Arrived = c.fn.name, c.fn.spec.Version, z.policies.configured.Name(), c.arrived
 	d.From, d.PayloadBytes, d.BudgetMs, d.Priority, d.Affinity, d.Async = c.inv.Forwarded, c.inv.PayBytes,
 		c.inv.BudgetMs, c.inv.Priority, c.affinity, c.inv.Async
-	d.Sketch = c.inv.Sketch
+	d.Sketch, d.RunMs, d.KeySavesMs = c.inv.Sketch, c.runMs, c.key.savesMs
 	if d.BudgetMs > 0 {
 		d.BudgetMs += int64(c.inv.WaitedMs) // the budget at arrival
 	}
@@ -44,7 +44,7 @@ func (z *Zone) recordEnd(now time.Time, c *call, a *wire.Answer) {
 		d = z.record(c)
 		d.At, d.Kind = now, c.kind.String()
 	}
-	d.Forward, d.Copied = c.sent, c.copied
+	d.Forward, d.Copied, d.KeyRank = c.sent, c.copied, c.rank
 	if a.Code == api.CodeDeadline {
 		node, since := int32(-1), now
 		if c.run.node != nil {

@@ -228,6 +228,7 @@ func (n *node) setSandbox(now time.Time, r *wire.SandboxReport) {
 	s := n.sandboxFor(n.fleet.holdingOf(r.Function), r.MemoryMB)
 	s.setIdle(r.Idle)
 	s.state, s.busy, s.memMB, s.heldMB = r.State, r.Busy, r.MemoryMB, n.heldMB(r)
+	s.setTags(r.Tags)
 	s.h.use.measured(r)
 	s.idleFrom = now.Add(-time.Duration(r.IdleMs) * time.Millisecond)
 }

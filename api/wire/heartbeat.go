@@ -181,6 +181,8 @@ func (r *reader) sandbox(to *SandboxReport) {
 			whole(r, &to.PeakMB)
 		case "c":
 			whole(r, &to.Share)
+		case "tg":
+			list(r, &to.Tags, whole)
 		default:
 			r.giveUp()
 		}

@@ -39,7 +39,7 @@ func fill(t testing.TB, rng *rand.Rand, v reflect.Value) {
 		v.SetFloat(rng.NormFloat64())
 	case reflect.Int, reflect.Int64:
 		v.SetInt(rng.Int64()>>rng.IntN(64) | 1)
-	case reflect.Uint8, reflect.Uint64:
+	case reflect.Uint8, reflect.Uint32, reflect.Uint64:
 		v.SetUint(rng.Uint64()>>rng.IntN(64) | 1)
 	default:
 		t.Fatalf("no value for a %v", v.Type())

@@ -44,7 +44,7 @@ func (r *reader) number(width uint64) (n uint64) {
 }
 
 // whole reads an integer that is not negative.
-func whole[T ~int | ~int64 | ~uint8 | ~uint64](r *reader, to *T) {
+func whole[T ~int | ~int64 | ~uint8 | ~uint32 | ~uint64](r *reader, to *T) {
 	var n uint64
 	switch c := r.code(); {
 	case c <= 0x7f:

@@ -10,7 +10,7 @@ type Cost struct {
 	AffinityMs float64 `json:"affinity_ms,omitempty"` // gain on the node of the caller's affinity key; below 0
 	// The rest is what the choice costs other calls, or what the function's owner weighs.
 	EvictMs    float64 `json:"evict_ms"`            // the sandboxes that a new one evicts
-	PushMs     float64 `json:"push_ms,omitempty"`   // the objects that a fetch evicts
+	PushMs     float64 `json:"push_ms,omitempty"`   // the objects or the key's state that it displaces
 	FragmentMs float64 `json:"strand_ms,omitempty"` // the slots that are left without memory meanwhile
 	PriceMs    float64 `json:"price_ms,omitempty"`  // the owner's weight of the node's price
 	MissMs     float64 `json:"miss_ms,omitempty"`   // the owner's weight of a missed deadline

@@ -250,7 +250,7 @@ func (p *Rubato) explore(c *Call, cands []Candidate, ch *Choice, rng *rand.Rand)
 		k := &cands[i]
 		return k.Free && !math.IsInf(k.Est.UpperMs, 1) && k.LinkMs+k.Est.UpperMs <= c.DeadlineMs &&
 			p.costs[i] <= most &&
-			k.MissingBytes <= taken.MissingBytes && k.Sandbox >= taken.Sandbox
+			k.MissingBytes <= taken.MissingBytes && k.Sandbox >= taken.Sandbox && (!k.LacksKey || taken.LacksKey)
 	}
 	for i := range cands {
 		if !isSafe(i) {

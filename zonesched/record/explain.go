@@ -25,6 +25,7 @@ func (d *Decision) Explain() string {
 		d.ModelVersion)
 	d.explainChoice(t)
 	d.explainOthers(t)
+	d.explainRequest(t)
 	d.explainMode(t)
 	if d.DeadlineMs >= 0 {
 		t.say("Its deadline was %.0f ms away.", d.DeadlineMs)
@@ -141,6 +142,24 @@ func (d *Decision) explainOthers(t *text) {
 	}
 }
 
+// explainRequest says what the call's route, arguments and key contributed.
+func (d *Decision) explainRequest(t *text) {
+	if d.Sketch != nil && d.RunMs > 0 && d.KeySavesMs == 0 {
+		t.say("Calls with this route and these arguments run for about %.1f ms.", d.RunMs)
+	}
+	k := d.at(d.Best)
+	if d.Freed.By != "" {
+		k = &d.Freed.Slot
+	}
+	switch {
+	case d.KeySavesMs == 0 || k == nil:
+	case k.LacksKey:
+		t.say("The sandbox on %s does not have the key's state. Loading it takes %.0f ms.", k.Node, d.KeySavesMs)
+	default:
+		t.say("The sandbox on %s has the key's state, which saves %.0f ms.", k.Node, d.KeySavesMs)
+	}
+}
+
 // modeOn is the mode in which the policy decides alone.
 const modeOn = "on"
 
@@ -206,6 +225,9 @@ func (d *Decision) explainEnd(t *text) {
 // String describes a candidate.
 func (k *Candidate) String() string {
 	s := fmt.Sprintf("%s (sandbox %s", k.Node, k.Sandbox)
+	if k.LacksKey {
+		s += ", without the key's state"
+	}
 	if k.Missing > 0 {
 		s += fmt.Sprintf(", %.1f MB to fetch", float64(k.Missing)/1e6)
 	}

@@ -15,6 +15,8 @@ type Execution struct {
 	Node           int32
 	Sandbox        api.SandboxState
 	Missing, Input int64
+	LacksKey       bool
+	RunMs          float64 // as predicted from what the call asked for; 0 if it was not
 	ExecMs         float64
 	At             time.Time
 }
@@ -42,12 +44,12 @@ func (h *History) Add(e Execution) {
 }
 
 // like finds the latest execution under the same conditions as on the candidate; false for none.
-func (h *History) like(now time.Time, k *Candidate, input int64) (execMs float64, ok bool) {
+func (h *History) like(now time.Time, k *Candidate, input int64, runMs float64) (execMs float64, ok bool) {
 	var at time.Time
 	for i := range h.seen {
 		s := &h.seen[i]
 		if s.Node == k.node && s.Sandbox == k.sandbox && alike(s.Missing, k.Missing) && alike(s.Input, input) &&
-			now.Sub(s.At) <= seenFor && !s.At.Before(at) {
+			alike(s.RunMs, runMs) && s.LacksKey == k.LacksKey && now.Sub(s.At) <= seenFor && !s.At.Before(at) {
 			execMs, at, ok = s.ExecMs, s.At, true
 		}
 	}
@@ -55,7 +57,7 @@ func (h *History) like(now time.Time, k *Candidate, input int64) (execMs float64
 }
 
 // alike reports whether the smaller number is at least four fifths of the larger one.
-func alike(a, b int64) bool {
+func alike[T int64 | float64](a, b T) bool {
 	return 5*min(a, b) >= 4*max(a, b)
 }
 
@@ -108,7 +110,7 @@ func (d *Decision) LookBack(now time.Time, seen *History, e Ended) {
 			late := e.WaitedMs - k.StartMs
 			k.HindsightMs, low, high = k.HindsightMs+late, low+late, high+late
 		}
-		if exec, ok := seen.like(now, k, e.Input); ok {
+		if exec, ok := seen.like(now, k, e.Input, d.RunMs); ok {
 			k.HindsightMs += exec - k.ExecMs
 			k.Hindsight = HindsightMeasured
 			low, high = k.HindsightMs, k.HindsightMs

@@ -31,7 +31,7 @@ func TestHistoryIsBounded(t *testing.T) {
 	for i := range 3*maxSeen + 5 {
 		h.Add(Execution{Node: 1, ExecMs: float64(i), At: t0.Add(time.Duration(i) * time.Millisecond)})
 	}
-	if got, ok := h.like(t0.Add(time.Second), &Candidate{node: 1}, 0); !ok || got != 3*maxSeen+4 ||
+	if got, ok := h.like(t0.Add(time.Second), &Candidate{node: 1}, 0, 0); !ok || got != 3*maxSeen+4 ||
 		len(h.seen) != maxSeen {
 		t.Errorf("found %v %v of %d", got, ok, len(h.seen))
 	}

@@ -21,6 +21,7 @@ type Candidate struct {
 	UpperMs  float64 `json:"upper_ms"` // of the execution; -1: unbounded
 	Sandbox  string  `json:"sandbox"`
 	Missing  int64   `json:"missing_bytes"`
+	LacksKey bool    `json:"lacks_key,omitempty"` // see policy.Candidate
 	Estimate string  `json:"estimate"`
 	// ExpectedMs is the predicted time to the answer. In 8 of 10 cases the real time is from LowMs to HighMs.
 	// HindsightMs is the time as it is known after the end of the call, and Hindsight says from where.
@@ -38,7 +39,7 @@ type Candidate struct {
 func CandidateOf(node string, k *policy.Candidate, costMs float64) Candidate {
 	c := Candidate{
 		Node: node, Free: k.Free, Cost: k.Cost(), CostMs: costMs, UpperMs: Finite(k.Est.UpperMs),
-		Sandbox: k.Sandbox.String(), Missing: k.MissingBytes, Estimate: k.Est.Source.String(),
+		Sandbox: k.Sandbox.String(), Missing: k.MissingBytes, LacksKey: k.LacksKey, Estimate: k.Est.Source.String(),
 		node: k.Node, sandbox: k.Sandbox,
 	}
 	before, times := k.StartMs+k.LinkMs, math.Exp(interval*math.Min(k.Est.Sigma, mostSpread))
@@ -78,6 +79,9 @@ type Decision struct {
 	// Sketch is what the call asked for. KeyRank is the rank of its affinity key in the sandbox that ran it.
 	Sketch  *api.Sketch `json:"sketch,omitempty"`
 	KeyRank api.KeyRank `json:"key_rank,omitempty"`
+	// RunMs is the run time that was predicted from them, and KeySavesMs what the key's state saves; 0 if not known.
+	RunMs      float64 `json:"predicted_run_ms,omitempty"`
+	KeySavesMs float64 `json:"key_saves_ms,omitempty"`
 
 	At     time.Time `json:"at"`
 	Kind   string    `json:"kind"`
