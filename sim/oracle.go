@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"math"
 
 	"github.com/rubato-faas/rubato/api"
@@ -65,13 +64,12 @@ func (o *oracle) RunMs(req *api.Request, out []float64) bool {
 
 // runMs returns the call's run time on a core of speed 1, and what a load of its key's state would add.
 func (o *oracle) runMs(req *api.Request, l *truth, q request) (run, load float64) {
-	run, load = l.medianMs(q, req.InputBytes+req.PayloadBytes), ms(int64(l.state.Load))
+	bytes := req.InputBytes + req.PayloadBytes
 	if !o.s.cfg.Learn.KnowsNoise || req.Call == "" {
-		return run, load
+		return l.medianMs(q, bytes), ms(int64(l.state.Load))
 	}
 	z, _ := noise(o.s.cfg.Seed, noiseKey(req.Call), req.Attempt)
-	factor := math.Exp(l.spread * z)
-	return cmp.Or(q.recordedMs, run*factor), load * factor
+	return l.timesMs(q, bytes, z)
 }
 
 // find returns the function, and the ground truth of the call if the request names an unanswered one.

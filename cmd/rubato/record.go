@@ -206,6 +206,7 @@ func (r *recording) functions(ctx context.Context) error {
 			DelayOff:      f.DelayOff,
 			Needs:         api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}, MinWarm: f.MinWarm,
 			Idempotent: f.Idempotent, PriceWeight: f.PriceWeight, MissWeight: f.MissWeight,
+			Concurrency: (&api.Function{Extras: f.Extras}).Together(),
 		}
 		if err := r.w.Write(scenario.RecordLine{Function: &l}); err != nil {
 			return err
@@ -324,6 +325,7 @@ func (r *recording) call(z *recordedZone, d *zonesched.Decision) error {
 	l := scenario.RecordCall{
 		ID: r.hash([]byte(d.ID)), AtMs: at, Zone: z.name, From: d.From, Function: d.Function, Version: d.Version,
 		PayloadBytes: d.PayloadBytes, BudgetMs: d.BudgetMs, Priority: d.Priority, Async: d.Async,
+		Sketch: d.Sketch, KeyRank: d.KeyRank,
 		Code: d.Code, Decision: d.Kind, Node: t.Node, Start: d.Start, DelayMs: t.DelayMs, QueueMs: t.QueueMs,
 		FetchMs: t.FetchMs, InitMs: t.InitMs, RunMs: t.RunMs, NetMs: t.NetMs,
 		TotalMs: d.TotalMs, FetchedBytes: t.FetchedBytes,

@@ -92,6 +92,7 @@ type RecordFunction struct {
 	Idempotent  bool       `json:"idempotent,omitempty"`
 	PriceWeight float64    `json:"price_weight,omitempty"`
 	MissWeight  float64    `json:"miss_weight,omitempty"`
+	Concurrency int        `json:"concurrency,omitempty"` // calls that a sandbox takes at once; 0 means 1
 }
 
 // ID returns "tenant/name".
@@ -118,6 +119,10 @@ type RecordCall struct {
 	Priority     uint8         `json:"priority,omitempty"`
 	Affinity     string        `json:"affinity,omitempty"` // a hash
 	Async        bool          `json:"async,omitempty"`
+	// Sketch is what the call asked for. KeyRank is the rank of its affinity key in the sandbox that ran it. Older
+	// recordings have neither.
+	Sketch  *api.Sketch `json:"sketch,omitempty"`
+	KeyRank api.KeyRank `json:"key_rank,omitempty"`
 
 	Code         api.Code `json:"code,omitempty"`
 	Decision     string   `json:"decision"`
@@ -374,7 +379,7 @@ func (f *RecordFunction) spec(artifact int) api.Function {
 			Deadline: time.Duration(min(f.DeadlineMs, 1e12)) * time.Millisecond, Share: f.DeadlineShare,
 			PriceWeight: f.PriceWeight, MissWeight: f.MissWeight,
 		},
-		Needs: f.Needs.Clone(), MinWarm: f.MinWarm,
+		Needs: f.Needs.Clone(), MinWarm: f.MinWarm, Extras: api.Extras{Concurrency: f.Concurrency},
 	}
 }
 
@@ -399,6 +404,9 @@ func (r *Record) call(c *RecordCall, known *recordNames) error {
 				"at most %d inputs with keys",
 			fn, c.AtMs, api.MaxTimeout, api.MaxInputs,
 		)
+	}
+	if c.KeyRank > api.KeyMissing {
+		return fmt.Errorf("call of %s at %v ms: key rank %d: want 0-%d", fn, c.AtMs, c.KeyRank, api.KeyMissing)
 	}
 	if c.AtMs -= r.fromMs; c.AtMs < 0 {
 		r.early++

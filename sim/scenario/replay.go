@@ -147,7 +147,7 @@ func (r *Record) speeds(class map[string]string) (speeds map[string]float64, unk
 	lns := map[pair][]float64{}
 	for i := range r.Calls {
 		if c := &r.Calls[i]; c.ran() && c.Node != "" {
-			k := pair{c.Function, class[c.place()]}
+			k := pair{c.work(), class[c.place()]}
 			lns[k] = append(lns[k], math.Log(c.RunMs))
 		}
 	}
@@ -303,21 +303,30 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 		if artifacts[f.Artifact] == 0 || f.Artifact == "" {
 			artifacts[f.Artifact] = i + 1
 		}
+		ran := slices.DeleteFunc(slices.Clone(calls), func(c *RecordCall) bool { return !c.ran() })
+		times := timesOf(ran, func(c *RecordCall) float64 { return c.RunMs * speedOf(c) })
 		var runs []float64
-		for _, c := range calls {
-			if c.ran() {
-				runs = append(runs, math.Log(c.RunMs*speedOf(c)))
-			}
+		for _, c := range ran {
+			runs = append(runs, math.Log(times.withoutLoad(c)))
 		}
 		at := len(rep.functions)
 		fn := sim.Function{Spec: f.spec(artifacts[f.Artifact]),
 			Run: max(time.Duration(math.Exp(median(runs))*1e6), time.Microsecond), Spread: min(deviation(runs), 4)}
-		fn.Run = min(fn.Run, api.MaxTimeout)
+		fn.Run, fn.State = min(fn.Run, api.MaxTimeout), times.state()
+		if fn.State.Keep > 0 {
+			s.note("function %s has state: a sandbox keeps %d keys or more, and loads another one in %.0f ms", f.ID(),
+				fn.State.Keep, times.loadMs)
+		}
 		law := coldOf(calls, coldMs)
 		fn.Prepare, fn.Start, fn.ColdSpread = law.fill(cold[f.Runtime]).durations()
 		rep.functions, rep.ids = append(rep.functions, fn), append(rep.ids, f.ID())
+		typical := medianByRoute(ran, func(c *RecordCall) (float64, bool) { return times.withoutLoad(c), c.route() != 0 })
 		for _, c := range calls {
-			rep.calls = append(rep.calls, replayed{c.Zone, c.again(at, speedOf(c))})
+			runMs := typical[c.route()]
+			if c.ran() {
+				runMs = times.withoutLoad(c)
+			}
+			rep.calls = append(rep.calls, replayed{c.Zone, c.again(at, runMs)})
 		}
 	}
 	if len(rep.calls) == 0 {
@@ -330,15 +339,15 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 	return rep, nil
 }
 
-// again returns the call for the replay. It scales its run time to speed 1. For a call that did not finish, the run
-// time is drawn from the function's distribution.
-func (c *RecordCall) again(fn int, speed float64) sim.Recorded {
+// again returns the call for the replay. runMs is its run time at speed 1. If that is 0, the run time is drawn from
+// the function's distribution.
+func (c *RecordCall) again(fn int, runMs float64) sim.Recorded {
 	out := sim.Recorded{At: time.Duration(c.AtMs * 1e6), Function: fn}
-	if c.ran() {
-		out.ExecMs = min(max(c.RunMs*speed, .001), maxMs)
+	if runMs > 0 {
+		out.ExecMs = min(max(runMs, .001), maxMs)
 	}
 	inv := &api.Invocation{PayBytes: c.PayloadBytes, BudgetMs: c.BudgetMs, Priority: c.Priority, Affinity: c.Affinity,
-		Async: c.Async}
+		Async: c.Async, Sketch: c.Sketch}
 	for _, o := range c.Inputs {
 		inv.Inputs = append(inv.Inputs, api.Object{Key: "record/" + o.Object, Bytes: o.Bytes})
 	}
