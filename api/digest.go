@@ -12,6 +12,8 @@ const (
 	MaxDigestClasses = 64
 	// MaxNodeKinds limits the kinds of nodes of a digest.
 	MaxNodeKinds = 32
+	// MaxDigestZones limits each list of other zones in a digest.
+	MaxDigestZones = 64
 	// MaxZones limits the zones of one coordinator.
 	MaxZones = 1024
 	// MaxShares limits the rows of the shares table, so that it fits into one entry of the raft log.
@@ -36,6 +38,14 @@ type ClassLoad struct {
 	Class    string  `msgpack:"c" json:"class"`
 	RatePerS float64 `msgpack:"r" json:"rate_per_s"`
 	MeanMs   float64 `msgpack:"m" json:"mean_ms"`
+}
+
+// ZoneSpeed is what a zone has measured of another one.
+type ZoneSpeed struct {
+	Zone string `msgpack:"z" json:"zone"`
+	// GainPermille is the part of their time that calls save there, after the round trip, for the function that saves
+	// most. It is 0 for a zone that is not faster.
+	GainPermille int `msgpack:"g" json:"gain_permille"`
 }
 
 // NodeKind describes nodes with equal labels. MemoryMB is that of the largest one.
@@ -75,6 +85,11 @@ type Digest struct {
 	Distrusted bool   `msgpack:"ft,omitempty" json:"distrusted,omitempty"`
 	// Link is the load of the link between the zone's site and the hub. It is nil at the hub, and where it is not known.
 	Link *LinkLoad `msgpack:"lk,omitempty" json:"link,omitempty"`
+	// Pins are the other zones that functions are pinned to, the most recently needed first. Speeds are the zones that
+	// this one has measured, the fastest first. Probing means that it has calls that are long enough to measure others.
+	Pins    []string    `msgpack:"pi,omitempty" json:"pins,omitempty"`
+	Speeds  []ZoneSpeed `msgpack:"sp,omitempty" json:"speeds,omitempty"`
+	Probing bool        `msgpack:"pb,omitempty" json:"probing,omitempty"`
 	// PullsShares: the leader gets its shares with the catalogue, too. It needs no table in announcements.
 	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
 	// FallbackDecides is sent only by schedulers of earlier releases.
@@ -119,6 +134,7 @@ func (d *Digest) Validate() error {
 	if l := d.Link; l != nil && (!finite(l.InBytesPerS) || !finite(l.OutBytesPerS)) {
 		errs = append(errs, fmt.Errorf("%w: load of the link %v: want finite numbers of at least 0", ErrInvalid, *l))
 	}
+	errs = append(errs, d.validateZones())
 	if len(d.Classes) > MaxDigestClasses {
 		return errors.Join(append(errs, fmt.Errorf("%w: %d classes: want at most %d",
 			ErrInvalid, len(d.Classes), MaxDigestClasses))...)
@@ -144,6 +160,25 @@ func (d *Digest) Validate() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (d *Digest) validateZones() error {
+	if len(d.Pins) > MaxDigestZones || len(d.Speeds) > MaxDigestZones {
+		return fmt.Errorf("%w: %d pins and %d speeds: want at most %d of each",
+			ErrInvalid, len(d.Pins), len(d.Speeds), MaxDigestZones)
+	}
+	for _, zone := range d.Pins {
+		if len(zone) > MaxNameLen {
+			return fmt.Errorf("%w: pin %q: want at most %d bytes", ErrInvalid, clip(zone), MaxNameLen)
+		}
+	}
+	for _, s := range d.Speeds {
+		if len(s.Zone) > MaxNameLen || s.GainPermille < 0 || s.GainPermille > MaxPermille {
+			return fmt.Errorf("%w: speed of zone %q: want a short name and a gain of 0-%d",
+				ErrInvalid, clip(s.Zone), MaxPermille)
+		}
+	}
+	return nil
 }
 
 func finite(x float64) bool { return x >= 0 && !math.IsInf(x, 0) && !math.IsNaN(x) }

@@ -99,6 +99,7 @@ type Planner struct {
 	shares  []api.Share // the present table, as the catalogue has it
 	planned []string    // zones in the last proposal
 
+	ledSince  time.Time
 	nextPlan  time.Time
 	heard     bool // a digest arrived since the last plan
 	nextMerge time.Time
@@ -157,6 +158,7 @@ func (p *Planner) lead(now time.Time, leading bool) {
 		p.putBack()
 	}
 	if leading {
+		p.ledSince = now
 		p.nextPlan, p.nextMerge, p.woken, p.planned = now.Add(p.cfg.PlanEvery), now, time.Time{}, nil
 	}
 }
@@ -180,10 +182,13 @@ func (p *Planner) setZones(now time.Time, names []string) {
 	p.zones = next
 }
 
-func (p *Planner) zone(name string) *zone {
-	i := sort.Search(len(p.zones), func(i int) bool { return p.zones[i].name >= name })
-	if i < len(p.zones) && p.zones[i].name == name {
-		return p.zones[i]
+func (p *Planner) zone(name string) *zone { return find(p.zones, name) }
+
+// find returns the named zone, or nil. zones are in order of name.
+func find(zones []*zone, name string) *zone {
+	i := sort.Search(len(zones), func(i int) bool { return zones[i].name >= name })
+	if i < len(zones) && zones[i].name == name {
+		return zones[i]
 	}
 	return nil
 }

@@ -132,6 +132,12 @@ func TestPlanProperties(t *testing.T) {
 					k.Labels.Accelerator = rapid.SampledFrom([]string{"", "gpu", "gpu-a", "tpu"}).Draw(t, "accelerator")
 					ev.Digest.Kinds = append(ev.Digest.Kinds, k)
 				}
+				ev.Digest.Pins = rapid.SliceOfN(rapid.SampledFrom(names), 0, 2).Draw(t, "pins")
+				ev.Digest.Probing = rapid.Bool().Draw(t, "probing")
+				for _, to := range rapid.SliceOfN(rapid.SampledFrom(names), 0, 4).Draw(t, "speeds") {
+					gain := rapid.IntRange(0, api.MaxPermille).Draw(t, "gain")
+					ev.Digest.Speeds = append(ev.Digest.Speeds, api.ZoneSpeed{Zone: to, GainPermille: gain})
+				}
 				heard[z], last[z] = now, ev.Digest
 			case ModelOffered:
 				ev.Update = ModelUpdate{
@@ -223,8 +229,11 @@ func checkShares(t *rapid.T, now time.Time, rows []api.Share, heard map[string]t
 			}
 		}
 		from := last[s.From]
-		if s.Permille > standing { // which is not planned for
-			inflow[s.To] += float64(min(load(&from), int64(from.Slots))) * float64(s.Permille) / 1000
+		if planned := s.Permille; planned > standing { // which is not planned for
+			if slices.ContainsFunc(from.Speeds, func(o api.ZoneSpeed) bool { return o.Zone == s.To }) {
+				planned -= standing // a share for speed comes on top of it
+			}
+			inflow[s.To] += float64(min(load(&from), int64(from.Slots))) * float64(planned) / 1000
 		}
 	}
 	for z, in := range inflow {

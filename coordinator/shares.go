@@ -54,8 +54,9 @@ func (p *Planner) planIfDue(now time.Time, out []Action) []Action {
 			fresh, names = append(fresh, z), append(names, z.name)
 		}
 	}
-	table := plan(fresh)
-	mends := len(missing(p.shares, fresh)) > len(missing(table, fresh))
+	requests := requested(fresh, int(now.Sub(p.ledSince)/probeTurn))
+	table := plan(fresh, requests...)
+	mends := len(missing(p.shares, fresh)) > len(missing(table, fresh)) || opens(p.shares, table, requests)
 	if slices.Equal(table, p.shares) || !p.worthwhile(table, names) && !mends {
 		return out
 	}
@@ -135,9 +136,10 @@ func (z *zone) reaches(o *zone) bool {
 //     All senders together fill at most the room of a receiver: if each planned alone, all would flood the emptiest
 //     zone. If there is less room than excess, all senders get the same part of what they need.
 //   - Every other zone gets a small standing share for sudden load, see partners.
+//   - Zones get the shares that they request, see requested.
 //   - If a zone cannot reach some kind of node, it gets a standing share to a zone that has it.
 //   - A zone of the hub gets a standing share to each site, for calls with inputs there.
-func plan(zones []*zone) []api.Share {
+func plan(zones []*zone, requests ...api.Share) []api.Share {
 	most := limit(zones)
 	var with []flow
 	var spare, excess int64
@@ -175,6 +177,7 @@ func plan(zones []*zone) []api.Share {
 			table = append(table, api.Share{Class: api.AllClasses, From: z.name, To: to.name, Permille: standing})
 		}
 	}
+	table = grantRequests(table, requests, zones, with)
 	for _, s := range missing(table, zones) {
 		if len(table) < api.MaxShares {
 			table = append(table, s)
