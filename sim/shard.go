@@ -256,6 +256,7 @@ func (s *shard) tick() {
 		for _, f := range s.core.FunctionLoads(s.clock(), api.MaxDigestClasses) {
 			d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
 		}
+		s.core.RequestShares(s.clock(), d)
 		s.post(-1, evDigest, d)
 	}
 	s.at(s.now+int64(zonesched.TickEvery), event{kind: evTick})

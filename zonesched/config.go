@@ -72,6 +72,9 @@ type Config struct {
 	GrantTTL time.Duration `koanf:"grant_ttl" doc:"how long another zone may use a grant"`
 	// ForwardRTT is the round trip to another zone that is assumed until one is measured.
 	ForwardRTT time.Duration `koanf:"forward_rtt" doc:"round trip to another zone, until one is measured"`
+	// ForwardForSpeed lets calls that could start here go to a zone that runs them faster, and a few calls measure
+	// other zones (see faster.go). Without it, only calls that would wait or cannot run here are forwarded.
+	ForwardForSpeed bool `koanf:"forward_for_speed" doc:"forward calls to zones that run them faster"`
 	// Records is how many decisions are kept.
 	Records int `koanf:"records" doc:"decisions kept for explain"`
 }
@@ -88,6 +91,7 @@ func DefaultConfig() Config {
 		WhenLate: LateRun, MaxCalls: 65536, NodeTimeout: 3 * time.Second, DispatchGrace: 2 * time.Second,
 		MaxAttempts: 3, RetryBudget: .1, HedgeBudget: .02, Scout: .1, Candidates: 32,
 		SlowStart: 10 * time.Second, GrantTTL: time.Second, ForwardRTT: 10 * time.Millisecond, Records: 4096,
+		ForwardForSpeed: true,
 	}
 }
 

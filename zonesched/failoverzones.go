@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -117,5 +116,5 @@ func (g *grantIn) mayHave(now time.Time, inv *api.Invocation) bool {
 func (z *Zone) resumeAt(now time.Time, c *call, zone string) Action {
 	g := *z.peers.grants[zone] // a copy, since this call was counted when it was forwarded first
 	g.resumed = true
-	return z.send(now, c, &g, z.remoteMs(now, c, &g), math.Inf(1))
+	return z.sendElsewhere(now, c, &g)
 }

@@ -26,6 +26,9 @@ type peers struct {
 	ended []endedHere
 	// copies are those at this site.
 	copies copies
+	// longCallAt is when a call last ran long enough to serve as a probe.
+	longCallAt time.Time
+	buffers    forecastBuffers
 }
 
 // grantIn is how many calls another zone accepts from this one.
@@ -39,6 +42,8 @@ type grantIn struct {
 	// inputsOnly: only calls with inputs at that site may go there. forAll is until when all calls could.
 	inputsOnly bool
 	forAll     time.Time
+	price      float64 // of a slot per hour, if priced
+	priced     bool
 	link       link
 	copies     copies // those at that site
 	resumed    bool   // the zone has the call already
@@ -80,14 +85,21 @@ func (z *Zone) grantReceived(now time.Time, g *wire.Grant) {
 		})
 		z.peers.byName = slices.Insert(z.peers.byName, i, in)
 	}
-	if g.Epoch.Compare(in.epoch) < 0 || g.Epoch == in.epoch && g.ID <= in.id {
+	if g.Epoch.Compare(in.epoch) < 0 {
+		return
+	}
+	expires := now.Add(time.Duration(g.TTLMs) * time.Millisecond)
+	if !g.InputsOnly { // also by a grant of nothing: calls of pinned functions need no room
+		in.forAll = expires
+	}
+	if g.Epoch == in.epoch && g.ID <= in.id {
 		return
 	}
 	in.link.fade(now, z.cfg.ForwardRTT)
 	in.id, in.epoch, in.left, in.site = g.ID, g.Epoch, g.Slots, g.Site
-	in.expires = now.Add(time.Duration(g.TTLMs) * time.Millisecond)
-	if in.inputsOnly = g.InputsOnly; !g.InputsOnly {
-		in.forAll = in.expires
+	in.expires, in.inputsOnly, in.price = expires, g.InputsOnly, 0
+	if in.priced = g.Price != nil && *g.Price >= 0 && *g.Price <= api.MaxPrice; in.priced {
+		in.price = *g.Price
 	}
 	z.queue.offerAbroad(in.left)
 }
@@ -114,11 +126,9 @@ const maxZones = 1024
 func (z *Zone) grant(now time.Time, c *call) *grantIn {
 	var near, far pair
 	for _, g := range z.peers.byName {
-		hasInputs := cmp.Or(g.site, api.HubName) == c.lacks.from
 		switch {
-		case g.inputsOnly && !hasInputs, g.left <= 0, !now.Before(g.expires), slices.Contains(c.asked, g.from),
-			!z.reachable(g, c.inv):
-		case hasInputs:
+		case !z.hasRoom(now, c, g):
+		case g.hasInputs(c):
 			near.draw(z.rng, g)
 		default:
 			far.draw(z.rng, g)
@@ -128,11 +138,32 @@ func (z *Zone) grant(now time.Time, c *call) *grantIn {
 	if near.a != nil {
 		a, b = near.a, cmp.Or(far.a, near.b)
 	}
-	if b != nil && z.remoteMs(now, c, b) < z.remoteMs(now, c, a) {
+	return z.better(now, c, a, b)
+}
+
+// better returns the zone where the call costs less. b may be nil, and then a too.
+func (z *Zone) better(now time.Time, c *call, a, b *grantIn) *grantIn {
+	if b == nil {
+		return a
+	}
+	p := z.forecast(now, c)
+	if qa, qb := z.quote(now, c, a, &p), z.quote(now, c, b, &p); qb.costMs() < qa.costMs() {
 		return b
 	}
 	return a
 }
+
+// hasRoom reports whether the call may go to a zone under its present grant.
+func (z *Zone) hasRoom(now time.Time, c *call, g *grantIn) bool {
+	return g.left > 0 && now.Before(g.expires) && (!g.inputsOnly || g.hasInputs(c)) && z.mayGo(c, g)
+}
+
+// mayGo reports whether a zone could run the call, and has not rejected it.
+func (z *Zone) mayGo(c *call, g *grantIn) bool {
+	return mayRunIn(c.fn.spec, g.from) && !slices.Contains(c.asked, g.from) && z.reachable(g, c.inv)
+}
+
+func (g *grantIn) hasInputs(c *call) bool { return cmp.Or(g.site, api.HubName) == c.lacks.from }
 
 // pair keeps two random ones of the zones that it is offered (reservoir sampling).
 type pair struct {
@@ -192,7 +223,7 @@ func (z *Zone) issueGrants(now time.Time, out []Action) []Action {
 		g.To, g.InputsOnly = s.From, s.Class == api.InputsClass
 		g.Slots = max(min((offer.Slots*s.Permille+asked-1)/asked, spare-after), min(spare, 1))
 		spare -= g.Slots
-		if g.Slots == 0 || z.give(now, &g) {
+		if z.give(now, &g) {
 			out = append(out, Action{Kind: ActGrant, To: s.From, Grant: &g})
 		}
 	}
@@ -204,18 +235,20 @@ func (z *Zone) issueGrants(now time.Time, out []Action) []Action {
 func (z *Zone) allRoom(now time.Time) wire.Grant {
 	began := z.peers.began
 	z.peers.began = 0
-	free, busy := 0, 0
+	free, busy, price := 0, 0, 0.0
 	for _, n := range z.fleet.nodes { // not fleet.totals, which counts nodes that are paused
 		if n.usable(now) {
 			free += max(n.free(), 0)
 			busy += n.inUse()
+			price += n.price * float64(max(n.free(), 0)+n.inUse())
 		}
 	}
+	price /= float64(max(busy+free, 1))
 	meanMs := z.fleet.meanMs()
 	return wire.Grant{
 		From: z.cfg.Zone, Site: z.cfg.Site, Epoch: z.term.Epoch(), TTLMs: z.cfg.GrantTTL.Milliseconds(),
 		Slots: max(free+int(float64(free+busy)*callsPerSlot(meanMs))-z.queue.waitingFor()-began, 0),
-		Load:  float64(busy) / float64(max(busy+free, 1)), MeanMs: meanMs,
+		Load:  float64(busy) / float64(max(busy+free, 1)), MeanMs: meanMs, Price: &price,
 	}
 }
 
@@ -229,6 +262,9 @@ func (z *Zone) give(now time.Time, grant *wire.Grant) bool {
 		}
 		g = &grantOut{used: now}
 		z.peers.given[grant.To] = g
+	}
+	if grant.Slots == 0 {
+		return true
 	}
 	if g.left == grant.Slots && now.Sub(g.used) > grantRest && g.expires.Sub(now) > z.cfg.GrantTTL*2/3 {
 		return false

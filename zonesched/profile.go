@@ -102,12 +102,14 @@ func (fl *fleet) profileOf(l *api.Labels) *profile {
 	return p
 }
 
+func (f *function) suits(p *profile) bool { return !f.excluded && p.labels.Meet(&f.needs) }
+
 // meet checks whether f fits a new profile.
 func (f *function) meet(all []*profile, p *profile) {
 	if p.id == len(f.fits) {
 		f.fits = append(f.fits, false)
 	}
-	f.fits[p.id] = p.labels.Meet(&f.needs)
+	f.fits[p.id] = f.suits(p)
 	f.on = f.on[:0]
 	for i, ok := range f.fits {
 		if ok {
@@ -122,7 +124,7 @@ func (fl *fleet) meetAll(f *function) {
 	f.want(-waiting)
 	f.fits, f.on = make([]bool, len(fl.profiles)), f.on[:0]
 	for i, p := range fl.profiles {
-		if f.fits[i] = p.labels.Meet(&f.needs); f.fits[i] {
+		if f.fits[i] = f.suits(p); f.fits[i] {
 			f.on = append(f.on, p)
 		}
 	}
@@ -241,6 +243,9 @@ func (p *profile) largestIn() int {
 // the caller may try again, since such a node may come back. If memory is missing, it is no use: a node's memory does
 // not grow.
 func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
+	if f.excluded {
+		return api.CodeUnavailable, f.whyPinned(fl.cfg.Zone)
+	}
 	fits := false
 	for _, p := range f.on {
 		if p.totals.slots > 0 {

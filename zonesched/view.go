@@ -47,6 +47,13 @@ func (z *Zone) Load() Load {
 	return l
 }
 
+// RequestShares adds to a digest which zones this one wants to reach whatever its load: see api.Digest.Pins.
+func (z *Zone) RequestShares(now time.Time, d *api.Digest) {
+	if d.Pins = z.pinnedZones(); z.cfg.ForwardForSpeed && now.Sub(z.peers.longCallAt) < probingFor {
+		d.Speeds, d.Probing = z.speeds(now), true
+	}
+}
+
 // Used is what calls and sandboxes take of the live nodes, as in NodeView.
 type Used struct {
 	Running    int     `json:"running"`

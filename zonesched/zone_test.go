@@ -447,13 +447,14 @@ func TestDelayedCallsGoToOtherZones(t *testing.T) {
 	}
 	c0 := b.z.calls["c0"] // as if it had run there
 	b.z.queue.leave(b.now, c0, callForwarded)
-	c0.run.at = b.now.Add(-20 * time.Millisecond)
+	c0.run.at, c0.sent.Zone, c0.trial.version = b.now.Add(-20*time.Millisecond), "core", 1
+	c0.fn.enterRemote("core")
 	b.step(&Event{Kind: EvForwardDone, ID: "c0", Answer: &wire.Answer{ID: "c0", Timing: wire.Timing{Zone: "core"}}})
 	b.invoke("goes", "f")
 	if find(b.acts, ActForward, "goes") == nil {
 		t.Fatalf("not forwarded: %v", text(b.acts))
 	}
-	b.z.fleet.fns["t/f"].away = nil
+	b.z.fleet.fns["t/f"].abroad = abroad{}
 	for i := range 40 {
 		b.invoke(fmt.Sprint("many", i), "f")
 	}

@@ -51,6 +51,7 @@ zone:
     max_backlog: 2m     # predicted time in which all slots together finish the waiting calls
     max_wait_runs: 10   # longest expected wait, in run times of the function; at least 5s
     when_late: run      # calls that will miss their deadline on every node: run, forward or refuse
+    forward_for_speed: true # forward calls to zones that run them faster; see docs/edge.md
     node_timeout: 3s    # a node without heartbeats for this time counts as failed
   drain_timeout: 20s    # longest wait for running calls when the scheduler stops
   # If tenants may be hostile, set a secret number, equal on all schedulers of the zone. See

@@ -55,6 +55,8 @@ func (d *Decision) explainChoice(t *text) {
 		t.say("It was refused at once: no node was expected to answer before its deadline.")
 	case d.Kind == api.DecisionRefused.String():
 		t.say("The zone did not take it.")
+	case d.Forward.Reason == ForwardPinned:
+		d.explainWhyForwarded(t, false)
 	case d.Clause == "":
 		t.say("Nothing was decided about it, or the decision is no longer kept.")
 	case late:

@@ -140,7 +140,20 @@ type Forward struct {
 	HereMs     float64   `json:"here_ms"`
 	MB         float64   `json:"mb"` // data that had to move there
 	Back       bool      `json:"back,omitempty"`
+	// Reason is one of the constants below. It is empty if the call would have waited, or if no node could run it.
+	Reason string `json:"reason,omitempty"`
+	// Speedup is how many times faster that zone runs the function; 0 if no difference was measured. PriceMs is how much
+	// more the price weighs there than here.
+	Speedup float64 `json:"speedup,omitempty"`
+	PriceMs float64 `json:"price_ms,omitempty"`
 }
+
+// Values of Forward.Reason.
+const (
+	ForwardFaster = "faster" // the other zone runs the function faster
+	ForwardProbe  = "probe"  // the call measures the other zone
+	ForwardPinned = "pinned" // the function may not run in this zone
+)
 
 // Copied says how long a call waited for data of another site, if the data had to come first.
 type Copied struct {

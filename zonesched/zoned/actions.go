@@ -200,6 +200,7 @@ func (d *Daemon) sendDigest() {
 	for _, f := range d.core.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		g.Classes = append(g.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
 	}
+	d.core.RequestShares(time.Now(), &g)
 	if d.deps.LinkLoad != nil {
 		g.Link = d.deps.LinkLoad()
 	}

@@ -1,0 +1,256 @@
+package zonesched
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/policy"
+	"github.com/rubato-faas/rubato/zonesched/record"
+)
+
+// byPayload predicts 1 ms for each byte of payload, and 100 ms for a start. It knows no route.
+type byPayload struct{}
+
+func (byPayload) Version() uint64 { return 1 }
+
+func (byPayload) RunMs(*api.Request, []float64) bool { return false }
+
+func (byPayload) Estimate(req *api.Request, cands []api.Candidate, out []api.Estimate) {
+	for i := range cands {
+		ms := float64(req.PayloadBytes)
+		if cands[i].Sandbox != api.SandboxWarm {
+			ms += 100
+		}
+		mu := math.Log(ms)
+		out[i] = api.Estimate{Mu: mu, AveragesMu: mu, Sigma: .1, UpperMs: 2 * ms, Source: api.SourceAverages}
+	}
+}
+
+// twoZones is a zone with one node, and a model of the zone core, 40 ms away.
+type twoZones struct {
+	*bed
+	here, there float64 // real run time in proportion to the prediction
+	queueMs     float64
+	code        api.Code
+	price       *float64
+	spread      float64 // of ln run time
+	rng         *rand.Rand
+	seq         uint64
+}
+
+func newTwoZones(t *testing.T, there float64, change func(*Config)) *twoZones {
+	w := &twoZones{bed: newBed(t, change), here: 1, there: there, spread: .1, rng: rand.New(rand.NewPCG(1, 2))}
+	w.step(&Event{Kind: EvModel, Predictor: byPayload{}})
+	return w
+}
+
+func (w *twoZones) refresh() {
+	w.seq++
+	w.node("a", 2, 1)
+	w.step(&Event{Kind: EvGrant, Grant: &wire.Grant{
+		ID: w.seq, From: "core", To: "z", Epoch: api.Epoch{Generation: 1}, Slots: 10, TTLMs: 1000, Price: w.price,
+	}})
+}
+
+// call runs one call that is predicted to take predictedMs here, and returns its record.
+func (w *twoZones) call(predictedMs int64, change ...func(*api.Invocation)) record.Decision {
+	w.refresh()
+	id := fmt.Sprint("i", w.seq)
+	w.invoke(id, "f", append(change, func(inv *api.Invocation) { inv.PayBytes = predictedMs })...)
+	runMs := float64(predictedMs) * math.Exp(w.spread*w.rng.NormFloat64())
+	if find(w.acts, ActForward, id) != nil {
+		w.after(duration(40 + w.queueMs + runMs*w.there))
+		w.step(&Event{Kind: EvForwardDone, ID: id, Answer: &wire.Answer{
+			ID: id, Code: w.code, Timing: wire.Timing{Zone: "core", RunMs: runMs * w.there, QueueMs: w.queueMs},
+		}})
+	} else {
+		w.after(duration(runMs * w.here))
+		w.done(id, "a", func(c *wire.Completion) { c.RunMs = runMs * w.here })
+	}
+	d, _ := w.z.Decision(id)
+	if !d.Ended {
+		w.t.Fatalf("call %s has not ended: %v", id, text(w.acts))
+	}
+	return d
+}
+
+// calls runs n calls, and counts those that left for speed and as probes.
+func (w *twoZones) calls(n int, predictedMs int64, change ...func(*api.Invocation)) (faster, probes int) {
+	for range n {
+		switch d := w.call(predictedMs, change...); d.Forward.Reason {
+		case record.ForwardFaster:
+			faster++
+		case record.ForwardProbe:
+			probes++
+		}
+	}
+	return faster, probes
+}
+
+// learned is a zone that has found that the core is three times faster.
+func learned(t *testing.T) *twoZones {
+	t.Helper()
+	w := newTwoZones(t, 1./3, nil)
+	if faster, probes := w.calls(100, 600); faster < 60 || probes < 3 {
+		t.Fatalf("of 100 long calls, %d left for speed and %d as probes", faster, probes)
+	}
+	return w
+}
+
+func TestLongCallsGoToAFasterZone(t *testing.T) {
+	w := learned(t)
+	d := w.call(600)
+	if said := d.Explain(); math.Abs(d.Forward.Speedup-3) > .2 || !strings.Contains(said, "could have started here") ||
+		!strings.Contains(said, fmt.Sprintf("Zone core runs this function %.1f times faster", d.Forward.Speedup)) {
+		t.Errorf("explanation:\n%s", said)
+	}
+	var digest api.Digest
+	w.z.RequestShares(w.now, &digest)
+	if s := digest.Speeds; !digest.Probing || len(s) != 1 || s[0].Zone != "core" ||
+		math.Abs(float64(s[0].GainPermille-600)) > 30 {
+		t.Errorf("digest %+v, want a gain of 600 in the core", digest)
+	}
+	if faster, probes := w.calls(20, 50); faster+probes > 0 {
+		t.Errorf("%d calls of 50 ms left over a link of 40 ms", faster+probes)
+	}
+	for name, change := range map[string]func(*api.Invocation){
+		"with an affinity key": func(inv *api.Invocation) { inv.Affinity = "k" },
+		"of an unknown route":  func(inv *api.Invocation) { inv.Sketch = &api.Sketch{Route: 1} },
+	} {
+		if faster, probes := w.calls(20, 600, change); faster+probes > 0 {
+			t.Errorf("%d calls %s left", faster+probes, name)
+		}
+	}
+}
+
+func TestOnlyProbesGoToAZoneThatIsNotFaster(t *testing.T) {
+	for name, change := range map[string]func(*twoZones){
+		"equal":       func(w *twoZones) { w.there = 1 },
+		"equal, wide": func(w *twoZones) { w.there, w.spread = 1, .7 },
+		"slower":      func(w *twoZones) { w.there = 2 },
+		"failing":     func(w *twoZones) { w.code = api.CodeUnavailable },
+	} {
+		w := newTwoZones(t, 1./3, nil)
+		change(w)
+		if faster, probes := w.calls(1000, 600); faster > 0 || probes < 5 || probes > 25 {
+			t.Errorf("%s: of 1000 calls, %d left for speed and %d as probes", name, faster, probes)
+		}
+	}
+}
+
+func TestForwardingForSpeedCanBeOff(t *testing.T) {
+	for name, change := range map[string]func(*Config){
+		"by setting": func(c *Config) { c.ForwardForSpeed = false },
+		"by policy":  func(c *Config) { c.Policy = "least-loaded" },
+		"by mode":    func(c *Config) { c.Mode = ModeShadow },
+	} {
+		w := newTwoZones(t, 1./3, change)
+		var digest api.Digest
+		faster, probes := w.calls(100, 600)
+		if w.z.RequestShares(w.now, &digest); faster+probes > 0 || digest.Probing {
+			t.Errorf("%s: %d calls left; digest %+v", name, faster+probes, digest)
+		}
+	}
+}
+
+func TestAFasterZoneLosesItsCallsAndWinsThemBack(t *testing.T) {
+	for name, change := range map[string]func(*twoZones){
+		"it queues":       func(w *twoZones) { w.queueMs = 2000 },
+		"it becomes slow": func(w *twoZones) { w.there = 1.5 },
+		"it fails":        func(w *twoZones) { w.code = api.CodeUnavailable },
+	} {
+		w := learned(t)
+		change(w)
+		w.calls(40, 600)
+		if faster, _ := w.calls(100, 600); faster > 15 {
+			t.Errorf("%s: it still gets %d of 100 calls", name, faster)
+		}
+		w.queueMs, w.there, w.code = 0, 1./3, api.CodeOK
+		w.calls(600, 600)
+		if faster, _ := w.calls(100, 600); faster < 95 {
+			t.Errorf("%s: it gets only %d of 100 calls after its recovery", name, faster)
+		}
+	}
+}
+
+// If the function gets faster everywhere, the other zone only seems faster: the prediction here is out of date.
+func TestChecksKeepCallsWhileThePredictionIsWrong(t *testing.T) {
+	w := learned(t)
+	w.here = w.there
+	w.calls(150, 600)
+	if faster, _ := w.calls(50, 600); faster > 0 {
+		t.Errorf("%d calls left although they run as fast here", faster)
+	}
+}
+
+func TestANewVersionIsMeasuredAgain(t *testing.T) {
+	w := learned(t)
+	f, _ := w.z.Function("t/f")
+	f.Version++
+	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}})
+	if r := w.z.fleet.fns["t/f"].remoteIn("core"); r != nil {
+		t.Errorf("the new version knows %+v", r)
+	}
+}
+
+func TestThePriceOfAnotherZoneCounts(t *testing.T) {
+	cheap, dear, invalid := .1, 10., math.NaN()
+	for _, s := range []struct {
+		price *float64
+		goes  bool
+	}{{&cheap, true}, {&dear, false}, {nil, true}, {&invalid, true}} {
+		w := learned(t)
+		w.z.fleet.fns["t/f"].spec.Objective.PriceWeight, w.price = msPerHour, s.price
+		if faster, _ := w.calls(10, 600); faster > 0 != s.goes {
+			t.Errorf("price %v: %d of 10 calls left", w.z.peers.grants["core"].price, faster)
+		}
+	}
+}
+
+func TestGrantsHaveTheMeanPriceOfSlots(t *testing.T) {
+	b := newBed(t, nil)
+	for name, slots := range map[string]int{"a": 1, "b": 3} {
+		hb := b.report(name, slots, 0)
+		hb.PricePerHour = float64(slots)
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+	}
+	b.step(&Event{Kind: EvShares, Shares: []api.Share{{From: "y", To: "z", Permille: 10}}})
+	b.step(&Event{Kind: EvTick})
+	if p := find(b.acts, ActGrant, "").Grant.Price; p == nil || *p != 2.5 {
+		t.Errorf("price %v, want 2.5", p)
+	}
+}
+
+func TestRemotesAreLimited(t *testing.T) {
+	var f function
+	for i := range 3 * maxRemotes {
+		f.enterRemote(fmt.Sprint("z", i)).sentAt = t0.Add(time.Duration(i) * time.Second)
+		f.enterRemote("busy").sentAt = t0.Add(time.Hour)
+	}
+	if len(f.abroad.zones) != maxRemotes || f.remoteIn("z0") != nil || f.remoteIn("busy") == nil {
+		t.Errorf("remembered: %+v", f.abroad.zones)
+	}
+}
+
+func TestComparingZonesAllocatesNothing(t *testing.T) {
+	w := learned(t)
+	w.refresh()
+	c := &call{inv: &api.Invocation{ID: "x", PayBytes: 60}, fn: w.z.fleet.fns["t/f"]}
+	o := &options{cands: []policy.Candidate{{Est: api.Estimate{Mu: math.Log(60)}}}}
+	if n := testing.AllocsPerRun(10, func() {
+		_, faster := w.z.forwardFaster(w.now, c, &o.cands[0])
+		c.inv.PayBytes = 90
+		_, sooner := w.z.forward(w.now, c, o, &policy.Choice{})
+		if c.inv.PayBytes = 60; faster || sooner {
+			t.Fatal("the call left")
+		}
+	}); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}

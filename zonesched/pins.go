@@ -1,0 +1,93 @@
+package zonesched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/record"
+)
+
+// A function is pinned if api.Extras.Sites names the zones where it may run. In all other zones it fits no node, so
+// nothing runs or prewarms it there. Its calls have no other place to go, so they need no room in a grant: the zone that
+// receives them admits or rejects them like its own.
+
+func (f *function) pinned() bool { return len(f.spec.Sites) > 0 }
+
+func mayRunIn(spec *api.Function, zone string) bool {
+	return len(spec.Sites) == 0 || slices.Contains(spec.Sites, zone)
+}
+
+// whyPinned is the error of a call that cannot get to any zone of its function.
+func (f *function) whyPinned(here string) string {
+	return fmt.Sprintf("function %s is pinned to %s: zone %s cannot run it, and cannot forward the call there now",
+		f.spec.Name, strings.Join(f.spec.Sites, ", "), here)
+}
+
+// elsewhere chooses a zone for a call that no node here can run, or returns nil.
+func (z *Zone) elsewhere(now time.Time, c *call) *grantIn {
+	if c.inv.Forwarded != "" {
+		return nil
+	}
+	g := z.grant(now, c)
+	if !c.fn.pinned() {
+		return g
+	}
+	c.fn.abroad.calledAt = now
+	if g != nil {
+		return g
+	}
+	var full pair
+	for _, zone := range c.fn.spec.Sites {
+		if g := z.peers.grants[zone]; g != nil && now.Before(g.forAll) && z.mayGo(c, g) {
+			full.draw(z.rng, g)
+		}
+	}
+	return z.better(now, c, full.a, full.b)
+}
+
+// sendElsewhere forwards a waiting call that no node here can run.
+func (z *Zone) sendElsewhere(now time.Time, c *call, g *grantIn) Action {
+	p, reason := z.forecast(now, c), ""
+	if c.fn.excluded {
+		reason = record.ForwardPinned
+	}
+	q := z.quote(now, c, g, &p)
+	return z.send(now, c, &q, nil, reason)
+}
+
+// leave forwards a waiting call that no node here can run, or rejects it with r.
+func (z *Zone) leave(now time.Time, c *call, r *refusal, out []Action) []Action {
+	if g := z.elsewhere(now, c); g != nil {
+		return append(out, z.sendElsewhere(now, c, g))
+	}
+	return z.answer(now, c, &wire.Answer{
+		ID: c.inv.ID, Code: r.code, Message: r.why, RetryMs: r.retryMs, Refused: c.losses == 0 && !c.resumed,
+	}, out)
+}
+
+// leavePinned handles a waiting call of a function that is pinned to other zones: it was parked, or has arrived before
+// the pin.
+func (z *Zone) leavePinned(now time.Time, c *call, out []Action) []Action {
+	c.account(now)
+	return z.leave(now, c, &refusal{api.CodeUnavailable, retryUnplaceableMs, c.fn.whyPinned(z.cfg.Zone)}, out)
+}
+
+// pinnedZones returns the other zones that functions are pinned to, those with the most recent calls first.
+func (z *Zone) pinnedZones() []string {
+	called := map[string]time.Time{}
+	for _, f := range z.fleet.fns {
+		for _, zone := range f.spec.Sites {
+			if at, seen := called[zone]; zone != z.cfg.Zone && len(zone) <= api.MaxNameLen &&
+				(!seen || f.abroad.calledAt.After(at)) {
+				called[zone] = f.abroad.calledAt
+			}
+		}
+	}
+	zones := sortedKeys(called)
+	slices.SortStableFunc(zones, func(a, b string) int { return called[b].Compare(called[a]) })
+	return zones[:min(len(zones), api.MaxDigestZones)]
+}

@@ -1,0 +1,170 @@
+package zonesched
+
+import (
+	"math"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// remote is what calls of one function version have measured in another zone.
+type remote struct {
+	zone string
+	// lnRatio is ln(run time there / run time predicted here), and lnSquare its square. Each call is compared with its
+	// own prediction, so it does not matter that mostly long calls go there.
+	lnRatio, lnSquare ewma
+	predictedMs       ewma // run time here of the calls that went there
+	waitMs            ewma // queueing and unexpected cold starts there, as of answeredAt
+	answeredAt        time.Time
+	ranAt             time.Time // when a call last succeeded there
+	sentAt            time.Time
+	probes            int // since the last call that went there for speed
+}
+
+const (
+	// maxRemotes limits the zones that are remembered for each function. The least recently used one is replaced.
+	maxRemotes = 16
+	// remoteWarm is how long another zone is expected to have a warm sandbox after it has run a call.
+	remoteWarm = 30 * time.Second
+	// speedTTL is how long a speed is used without a new sample.
+	speedTTL = time.Hour
+	// waitHalfLife lets a measured wait decay, since a zone with long waits gets no calls that could correct it.
+	waitHalfLife = 5 * time.Second
+	// speedMemory is the effective number of samples in a speed.
+	speedMemory = 39
+	// leastLnRatio is the smallest difference in speed that counts, and maxLnRatio limits a single sample.
+	leastLnRatio, maxLnRatio = .1, 3
+	// priorVariance, divided by the number of samples, is added to their variance: a few may agree by chance.
+	priorVariance = .25
+)
+
+// remoteIn returns what is known of f in a zone, or nil.
+func (f *function) remoteIn(zone string) *remote {
+	for i := range f.abroad.zones {
+		if r := &f.abroad.zones[i]; r.zone == zone {
+			return r
+		}
+	}
+	return nil
+}
+
+// enterRemote is like remoteIn, but adds a missing entry.
+func (f *function) enterRemote(zone string) *remote {
+	if r := f.remoteIn(zone); r != nil {
+		return r
+	}
+	if len(f.abroad.zones) < maxRemotes {
+		f.abroad.zones = append(f.abroad.zones, remote{})
+	}
+	oldest := &f.abroad.zones[len(f.abroad.zones)-1]
+	for i := range f.abroad.zones {
+		if r := &f.abroad.zones[i]; r.sentAt.Before(oldest.sentAt) {
+			oldest = r
+		}
+	}
+	mean := ewma{w: 2. / (speedMemory + 1)}
+	*oldest = remote{zone: zone, lnRatio: mean, lnSquare: mean, predictedMs: mean, waitMs: ewma{w: .2}}
+	return oldest
+}
+
+// ratio is the run time there divided by that here. It is exactly 1 unless the zones differ by two standard errors
+// more than leastLnRatio. r may be nil.
+func (r *remote) ratio(now time.Time) float64 {
+	if r == nil || r.lnRatio.n < 3 || math.Abs(r.lnRatio.v) < leastLnRatio || now.Sub(r.ranAt) > speedTTL {
+		return 1
+	}
+	n := float64(min(r.lnRatio.n, speedMemory))
+	variance := math.Max(r.lnSquare.v-r.lnRatio.v*r.lnRatio.v, 0)*n/(n-1) + priorVariance/n
+	if math.Abs(r.lnRatio.v) < leastLnRatio+2*math.Sqrt(variance/n) {
+		return 1
+	}
+	return math.Exp(r.lnRatio.v)
+}
+
+// warm reports whether the zone probably has a warm sandbox. r may be nil.
+func (r *remote) warm(now time.Time) bool { return r != nil && now.Sub(r.ranAt) < remoteWarm }
+
+// expectedWaitMs is how long a call will wait there before it runs. r may be nil.
+func (r *remote) expectedWaitMs(now time.Time) float64 {
+	if r == nil || r.waitMs.v == 0 {
+		return 0
+	}
+	return r.waitMs.v * math.Exp2(-ms(now.Sub(r.answeredAt))/ms(waitHalfLife))
+}
+
+// answered learns from the answer to a forwarded call.
+func (r *remote) answered(now time.Time, c *call, a *wire.Answer) {
+	t := &a.Timing
+	if now.Sub(r.ranAt) > speedTTL {
+		r.lnRatio.n, r.lnSquare.n = 0, 0
+	}
+	wait, lnRatio := t.QueueMs+t.DelayMs, 0.0 // a zone that fails calls is not faster
+	switch {
+	case a.Refused:
+		wait = ms(now.Sub(c.run.at))
+	case a.Code == api.CodeOK:
+		if c.trial.warm {
+			wait += t.InitMs
+		}
+		lnRatio, r.ranAt = api.LnMs(t.RunMs)-api.LnMs(c.trial.runMs), now
+	}
+	r.waitMs.v, r.answeredAt = r.expectedWaitMs(now), now
+	r.waitMs.add(wait)
+	if c.trial.runMs > 0 && !a.Refused {
+		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
+		r.lnRatio.add(lnRatio)
+		r.lnSquare.add(lnRatio * lnRatio)
+		r.predictedMs.add(c.trial.runMs)
+	}
+}
+
+// trial is what was predicted for a call whose run time will be compared between zones.
+type trial struct {
+	version uint64  // of the function
+	runMs   float64 // here; 0 if the prediction is too poor to compare with
+	warm    bool    // the other zone was expected to have a warm sandbox
+	// checkMs is set if the call stays here only to check runMs. A run time below it refutes the prediction.
+	checkMs float64
+}
+
+// forecast is the prediction for a call in this zone, on no node in particular.
+type forecast struct {
+	warmMs, startMs float64 // execution in a warm sandbox, and what a cold start adds
+	// runMs is warmMs by averages, which do not depend on the load of nodes. Speeds of other zones are relative to it.
+	runMs float64
+	// reliable: the function and the call's route have run here often enough, and no state of a key affects the time.
+	reliable bool
+}
+
+// reliableCalls is how many calls of a function must have run here before other zones are compared with this one.
+const reliableCalls = 10
+
+// forecastBuffers keeps forecast free of allocations.
+type forecastBuffers struct {
+	req   api.Request
+	cands [2]api.Candidate
+	ests  [2]api.Estimate
+}
+
+func (z *Zone) forecast(now time.Time, c *call) forecast {
+	if z.pred == nil {
+		return forecast{warmMs: unknown.MedianMs(), runMs: unknown.MedianMs()}
+	}
+	b := &z.peers.buffers
+	b.req = c.request(now)
+	b.cands = [2]api.Candidate{{Sandbox: api.SandboxWarm, Slots: 1}, {Sandbox: api.SandboxPrepared, Slots: 1}}
+	z.pred.Estimate(&b.req, b.cands[:], b.ests[:])
+	var execMs [2]float64
+	for i := range execMs {
+		e := &b.ests[i]
+		if execMs[i] = e.MedianMs(); e.Source == api.SourceForest && z.forestDropped() { // as for candidates here
+			execMs[i] = math.Exp(e.AveragesMu)
+		}
+	}
+	return forecast{
+		warmMs: execMs[0], startMs: math.Max(execMs[1]-execMs[0], 0), runMs: math.Exp(b.ests[0].AveragesMu),
+		reliable: c.fn.runMs.n >= reliableCalls && c.affinity == 0 && b.ests[0].Source != api.SourceNone &&
+			(c.inv.Sketch == nil || z.pred.RunMs(&b.req, nil)),
+	}
+}
