@@ -43,7 +43,9 @@ func (h *holding) lossOf(now time.Time, others int) float64 {
 			lossMs = math.Min(lossMs, h.fn.runMs.v*math.Pow(u, math.Sqrt(2*(m+1))-1)/(m*(1-u)))
 		}
 	}
-	return rate * lossMs
+	// Its share of the calls also misses its keys, once for each.
+	w := &h.fn.keys
+	return rate*lossMs + min(w.stateMs()/evictFor.Seconds(), w.savesMs*rate/float64(others+1))
 }
 
 // victims chooses the idle sandboxes that n evicts to make room for memMB, one entry each, and the sum of their

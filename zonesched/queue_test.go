@@ -713,7 +713,7 @@ func TestAffinityDecidesAmongEquals(t *testing.T) {
 	for k := range uint64(maxAffinities + 5) {
 		a.ran(t0, k+1, 1, 0)
 	}
-	if len(a.byKey) != maxAffinities || a.of(1) != nowhere || a.of(maxAffinities+5).nodes[0] != 1 || a.of(0) != nowhere {
+	if len(a.byKey) != maxAffinities || a.of(1) != nowhere || a.of(maxAffinities + 5).nodes[0] != 1 || a.of(0) != nowhere {
 		t.Errorf("%d keys remembered, limit %d", len(a.byKey), maxAffinities)
 	}
 }
