@@ -5,7 +5,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// usualInBatch is how many usual samples of one function on one node are learned of a batch: 80 a second or more.
+// usualInBatch is how many usual samples of one route of a function on one node are learned of a batch: 80 a second or more.
 // Further ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they would
 // soon push the samples of all other functions out of the learner's window.
 const usualInBatch = 4
@@ -19,15 +19,29 @@ func usual(e *api.Echo) bool {
 	return e.Sandbox == api.SandboxWarm && e.MissingBytes == 0 && e.Kind != api.DecisionDelayed
 }
 
+// group is what samples must have in common to count as equal.
+type group struct {
+	function, node string
+	route          uint32
+	rank           api.KeyRank
+}
+
+func groupOf(s *api.Sample) group {
+	g := group{function: s.Echo.Function, node: s.Echo.Node, rank: s.KeyRank}
+	if s.Sketch != nil {
+		g.route = s.Sketch.Route
+	}
+	return g
+}
+
 // thinned returns the samples of a batch that are worth learning, for a model that has learned so many. The usual ones
 // are spread evenly over the batch: after a burst, the first calls to end are the short ones.
 func thinned(records []wire.Record, learned uint64) (keep []*api.Sample) {
-	type pair struct{ function, node string }
 	type count struct{ all, seen int }
-	counts := map[pair]count{}
+	counts := map[group]count{}
 	for _, r := range records {
 		if s := r.Sample; s != nil && usual(&s.Echo) {
-			p := pair{s.Echo.Function, s.Echo.Node}
+			p := groupOf(s)
 			counts[p] = count{all: counts[p].all + 1}
 		}
 	}
@@ -37,10 +51,10 @@ func thinned(records []wire.Record, learned uint64) (keep []*api.Sample) {
 			continue
 		}
 		if learned >= thinAfter && usual(&s.Echo) {
-			p := pair{s.Echo.Function, s.Echo.Node}
+			p := groupOf(s)
 			c := counts[p]
 			counts[p] = count{c.all, c.seen + 1}
-			// Divide the pair's samples into usualInBatch equal parts, and keep the one in the middle of each.
+			// Divide the group's samples into usualInBatch equal parts, and keep the one in the middle of each.
 			if (c.seen*usualInBatch+c.all/2)%c.all+usualInBatch < c.all {
 				continue
 			}

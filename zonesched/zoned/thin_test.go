@@ -10,10 +10,11 @@ import (
 // A flood of equal calls is thinned evenly. What is rare is learned, all of it.
 func TestOnlyFloodsAreThinned(t *testing.T) {
 	flood := api.Echo{Function: "t/f", Node: "n", Sandbox: api.SandboxWarm}
-	rare := []func(*api.Echo){
-		func(e *api.Echo) { e.Function = "t/g" }, func(e *api.Echo) { e.Node = "m" },
-		func(e *api.Echo) { e.Sandbox = api.SandboxPrepared }, func(e *api.Echo) { e.MissingBytes = 1 },
-		func(e *api.Echo) { e.Kind = api.DecisionDelayed },
+	rare := []func(*api.Sample){
+		func(s *api.Sample) { s.Echo.Function = "t/g" }, func(s *api.Sample) { s.Echo.Node = "m" },
+		func(s *api.Sample) { s.Echo.Sandbox = api.SandboxPrepared }, func(s *api.Sample) { s.Echo.MissingBytes = 1 },
+		func(s *api.Sample) { s.Echo.Kind = api.DecisionDelayed },
+		func(s *api.Sample) { s.Sketch = &api.Sketch{Route: 1} }, func(s *api.Sample) { s.KeyRank = api.KeyMissing },
 	}
 	for n := 1; n <= 120; n++ {
 		records := []wire.Record{{}} // a leader of the last release has records without a sample
@@ -22,7 +23,7 @@ func TestOnlyFloodsAreThinned(t *testing.T) {
 		}
 		for _, change := range rare {
 			s := &api.Sample{Echo: flood, RunMs: -1}
-			change(&s.Echo)
+			change(s)
 			records = append(records, wire.Record{Sample: s})
 		}
 		if all := thinned(records, thinAfter-1); len(all) != n+len(rare) {
