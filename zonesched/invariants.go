@@ -3,6 +3,8 @@ package zonesched
 import (
 	"fmt"
 	"slices"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // Check recomputes all indices and reports the first difference. It is for tests, since it looks at all nodes.
@@ -130,6 +132,25 @@ func (z *Zone) checkNode(n *node, found *found) error {
 	if warming != n.warming || busyMB != n.busyMB || taken != n.taken {
 		return fmt.Errorf("node %s runs %d prewarms and needs %d MB and %d/1000 slots for its calls, counted %d, %d, %d",
 			n.name, warming, busyMB, taken, n.warming, n.busyMB, n.taken)
+	}
+	return n.checkTags()
+}
+
+// checkTags checks the calls that are counted in n's tagged sandboxes.
+func (n *node) checkTags() error {
+	for _, x := range n.holdings {
+		for _, b := range x.box().tagged {
+			calls := 0
+			for _, r := range n.running {
+				if r.tagged == b {
+					calls++
+				}
+			}
+			if calls != b.calls || b.reserved < 0 || len(b.keys) > api.KeyDepth {
+				return fmt.Errorf("sandbox %x of node %s runs %d calls, counted %d; %d reservations, %d keys", b.tag, n.name,
+					calls, b.calls, b.reserved, len(b.keys))
+			}
+		}
 	}
 	return nil
 }

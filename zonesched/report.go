@@ -131,7 +131,7 @@ func (n *node) restart(now time.Time) (lost []*running) {
 func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	fl.setLabels(n, &hb.Labels)
 	n.live, n.lastSeen, n.boot, n.draining, n.deaf = true, now, hb.Boot, hb.Draining, false
-	n.byUse = hb.ByUse
+	n.byUse, n.joins = hb.ByUse, hb.Joins
 	fl.setHardware(n, hb)
 }
 

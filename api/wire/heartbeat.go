@@ -84,6 +84,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.checkup(&to.Checkup)
 		case "by":
 			r.flag(&to.ByUse)
+		case "jo":
+			r.flag(&to.Joins)
 		case "wh":
 			r.flag(&to.WantsHello)
 		default:
