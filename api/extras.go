@@ -11,7 +11,8 @@ import (
 )
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
-// the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency.
+// the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
+// AffinityFrom and NoSketch need version 4.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -37,8 +38,12 @@ type Extras struct {
 	// releases do not have it. Isolation demands more or less: see IsolationProcess.
 	Isolated  bool   `msgpack:"iso,omitempty" json:"isolated,omitempty"`
 	Isolation string `msgpack:"is,omitempty" json:"isolation,omitempty"`
-	// Sites are the places where the function may run; empty means all.
+	// Sites are the zones where the function may run; empty means all. Other zones forward its calls.
 	Sites []string `msgpack:"si,omitempty" json:"sites,omitempty"`
+	// AffinityFrom says where a request has its affinity key, unless the caller sets X-Affinity-Key.
+	AffinityFrom AffinitySource `msgpack:"afr,omitempty" json:"affinity_from,omitempty"`
+	// NoSketch keeps gateways from deriving a Sketch and a route from the function's requests.
+	NoSketch bool `msgpack:"nsk,omitempty" json:"no_sketch,omitempty"`
 	// Description, Role and Tags are the owner's. Rubato stores them and does not use them.
 	Description string            `msgpack:"de,omitempty" json:"description,omitempty"`
 	Role        string            `msgpack:"ro,omitempty" json:"role,omitempty"`
@@ -214,6 +219,10 @@ func (e *Extras) validate(rt Runtime) error {
 		bad(slices.Contains(Isolations, e.Isolation), "isolation %q: want one of %s",
 			clip(e.Isolation), strings.Join(Isolations, ", "))
 	}
+	for _, zone := range e.Sites[:min(len(e.Sites), maxOrigins)] {
+		errs = append(errs, CheckName("zone", zone))
+	}
+	errs = append(errs, e.AffinityFrom.Validate())
 	bad(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)
 	kept := e.KeptBytes()
 	bad(kept <= maxKept, "aws_settings with %d bytes: want at most %d", kept, maxKept)

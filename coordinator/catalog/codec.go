@@ -15,9 +15,12 @@ import (
 // be upgraded one by one. Propose a new version only when every replica can read it.
 const (
 	// LogVersion is the newest version. Version 2 added api.Extras, capitals in names of functions, published versions
-	// and aliases. Version 3 added Kept, CallerHeaders, Isolated, Web and Concurrency to the extras.
-	LogVersion    = 3
+	// and aliases. Version 3 added Kept, CallerHeaders, Isolated, Web and Concurrency to the extras. Version 4
+	// added AffinityFrom and NoSketch, and is the first one in which Sites takes effect.
+	LogVersion    = 4
 	oldestCommand = 1
+	// pinsFrom is the oldest version whose schedulers obey Sites.
+	pinsFrom = 4
 )
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
@@ -44,6 +47,8 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
+	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch:
+		return 4
 	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
 		e.Package == api.PackageImage:
 		return 3
@@ -58,8 +63,12 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // RunsFrom returns the oldest version whose schedulers run a function as its owner wants. They may ignore what is only
 // for people and for the function's own address, except CallerHeaders: without these, a caller could get the answer for
 // another one, and a demanded isolation. Without HoldMemory and Isolated they run it as they run all functions.
-// Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise.
+// Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
+// AffinityFrom a function is only slower, and they make no sketches.
 func RunsFrom(f *api.Function) int {
+	if len(f.Sites) > 0 {
+		return pinsFrom
+	}
 	demands := f.Isolation != "" && f.Isolation != api.IsolationProcess
 	if demands || f.Network == api.NetworkNone || f.Network == api.NetworkOutbound || f.Web != nil ||
 		f.Package == api.PackageImage || namesCallers(&f.Extras) {
@@ -67,7 +76,7 @@ func RunsFrom(f *api.Function) int {
 	}
 	e := f.Extras
 	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
-	e.Kept, e.Isolated, e.Isolation, e.Network = nil, false, "", ""
+	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch = nil, false, "", "", "", false
 	if e.Used() {
 		return 2
 	}

@@ -314,7 +314,7 @@ func functionBytes(f *api.Function) int {
 // extraBytes is 0 for functions that version 1 has.
 func extraBytes(e *api.Extras) int {
 	n := len(e.Package) + len(e.Interpreter) + len(e.Handler) + len(e.Network) + len(e.Isolation) +
-		len(e.Description) + len(e.Role) + len(e.RuntimeName) + e.KeptBytes()
+		len(e.Description) + len(e.Role) + len(e.RuntimeName) + len(e.AffinityFrom) + e.KeptBytes()
 	if e.Web != nil {
 		n += len(e.Web.Command) + 16
 	}

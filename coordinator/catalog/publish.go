@@ -122,11 +122,15 @@ func (f *FunctionVersions) alias(name string) (at int, ok bool) {
 }
 
 // ForReader returns the newest version that a scheduler runs rightly if it reads this version of the log; nil if there
-// is none. So zones with older schedulers keep what they can run.
+// is none. So zones with older schedulers keep what they can run. But they get no version from before a pin: it would
+// run in a zone that the owner has excluded.
 func (f *FunctionVersions) ForReader(reads int) *api.Function {
 	for i := len(f.Versions) - 1; i >= 0; i-- {
 		if RunsFrom(&f.Versions[i]) <= max(reads, 1) {
 			return &f.Versions[i]
+		}
+		if len(f.Versions[i].Sites) > 0 {
+			break
 		}
 	}
 	return nil

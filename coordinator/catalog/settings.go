@@ -10,6 +10,11 @@ import (
 // singleKey is the key of the shared model, the shares and the policy settings: each of them is one entry.
 const singleKey = "*"
 
+// SketchSecret is the key of the secret from which gateways derive the tenants' salts. It is stored among the policy
+// settings, because daemons of all releases already replicate, copy and back these up, and no API lists them. Its value
+// is one word, so no scheduler takes it for a setting of its zone.
+const SketchSecret = "sketch-secret"
+
 func (c *Catalog) putZone(index uint64, z Zone) Result {
 	id := entryID{ZoneEntry, z.Name}
 	old := c.entries[id]

@@ -29,7 +29,8 @@ func (d *Daemon) hold(ctx context.Context, cmd catalog.Command,
 		f.HoldMemory, f.Isolated = c.held, c.isolated
 		held.Function = &f
 		r, err := apply(ctx, held)
-		if old := new(oldReplicasError); !errors.As(err, old) {
+		// Both settings are in version 3. If the function needs that anyway, dropping them does not help.
+		if old := new(oldReplicasError); !errors.As(err, old) || cmd.Version() >= 3 {
 			return r, err
 		}
 		d.deps.Log.Warn("a function is deployed without "+c.without, "function", f.ID(), "reason", err)

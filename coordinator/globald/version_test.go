@@ -37,3 +37,27 @@ func TestSchedulersGetWhatTheyRead(t *testing.T) {
 		t.Errorf("a new scheduler gets %+v", now)
 	}
 }
+
+// A scheduler that ignores Sites gets neither a pinned version nor an earlier one. It runs the other new settings well.
+func TestOldSchedulersGetNoPinnedFunction(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 1, nil, nil)
+	plain, pinned, keyed := function("f"), function("f"), function("g")
+	pinned.Sites, keyed.AffinityFrom, keyed.NoSketch = []string{"core"}, "path:1", true
+	b.artifact(plain)
+	for i, f := range []*api.Function{plain, pinned, keyed} {
+		if r := b.control(catalog.Command{Kind: catalog.PutFunction, Function: f}); r.Code != api.CodeOK {
+			t.Fatalf("function %d: %+v", i, r)
+		}
+	}
+	for reads := 1; reads <= 3; reads++ {
+		old := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: reads})
+		if len(old.Functions) != 1 || old.Functions[0].Name != "g" || len(old.Deleted) != 1 {
+			t.Errorf("a scheduler that reads %d gets %+v", reads, old)
+		}
+	}
+	now := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 4})
+	if len(now.Functions) != 2 || len(now.Functions[0].Sites) != 1 {
+		t.Errorf("a new scheduler gets %+v", now)
+	}
+}
