@@ -152,7 +152,7 @@ func (o *backupOptions) save(
 		return nil, err
 	}
 	to.index.Functions, to.index.Policy = saved.Functions, saved.Policy
-	s.Functions, s.Settings = len(saved.Functions), len(saved.Policy)
+	s.Functions, s.Settings = len(saved.Functions), countSettings(saved.Policy)
 	var all []archived
 	var bytes int64
 	for _, p := range places {

@@ -200,6 +200,14 @@ type savedCatalog struct {
 	Policy    map[string]string
 }
 
+// countSettings counts the policy settings that operators have made.
+func countSettings(policy map[string]string) int {
+	if _, has := policy[catalog.SketchSecret]; has {
+		return len(policy) - 1
+	}
+	return len(policy)
+}
+
 // functions reads the coordinators' state.
 func (p *place) functions(ctx context.Context) (*savedCatalog, error) {
 	out := &savedCatalog{Functions: []savedFunction{}, Policy: map[string]string{}}
@@ -289,7 +297,7 @@ type restorePlan struct {
 func (r *restorePlan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "to write: functions %d, objects and model parts %d (%s), policy settings %d; there already: %d\n",
-		len(r.functions), len(r.objects), size(r.bytes), len(r.policy), r.same)
+		len(r.functions), len(r.objects), size(r.bytes), countSettings(r.policy), r.same)
 	if len(r.others) > 0 {
 		fmt.Fprintf(&b, "the cluster also has, or has otherwise: %s\n", some(r.others))
 	}
@@ -386,7 +394,7 @@ func (r *restorePlan) compareFunctions(ctx context.Context, hub *place, ix *arch
 		r.others = append(r.others, "function "+id)
 	}
 	for _, k := range slices.Sorted(maps.Keys(now.Policy)) {
-		if now.Policy[k] != ix.Policy[k] {
+		if now.Policy[k] != ix.Policy[k] && k != catalog.SketchSecret {
 			r.others = append(r.others, "policy setting "+k)
 		}
 	}
@@ -425,7 +433,7 @@ const deploysAtOnce = 16
 func (all reached) write(
 	ctx context.Context, f io.ReadSeeker, ix *archiveIndex, plan *restorePlan, progress io.Writer,
 ) (*backupSummary, error) {
-	s := &backupSummary{Functions: len(plan.functions), Settings: len(plan.policy), Sites: []string{}}
+	s := &backupSummary{Functions: len(plan.functions), Settings: countSettings(plan.policy), Sites: []string{}}
 	for _, p := range all[1:] {
 		s.Sites = append(s.Sites, p.site)
 	}

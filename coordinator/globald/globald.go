@@ -118,6 +118,7 @@ type Daemon struct {
 
 	models, artifacts tidy.Shelf
 	room              room
+	secret            sync.Mutex // held during ensureSecret
 }
 
 // New opens the log; Run starts the replica.
@@ -297,6 +298,7 @@ func (d *Daemon) lead(mine bool) {
 			d.deps.Log.Error("coordinator leader cannot subscribe", "err", err)
 		}
 		d.leadSubs = subs
+		d.upgradeSecret()
 	}
 	d.catalogChanged()
 	d.step(&coordinator.Event{Kind: coordinator.LeaderChanged, Leading: mine})

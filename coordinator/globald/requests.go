@@ -127,6 +127,7 @@ func (d *Daemon) control(cmd catalog.Command) (wire.Reply, error) {
 				return wire.Reply{}, err
 			}
 		}
+		d.ensureSecret(ctx)
 	}
 	r, err := d.hold(ctx, cmd, d.log.Apply)
 	if err != nil {

@@ -340,6 +340,9 @@ func (d *Daemon) Function(id string) (api.Function, bool) {
 	return *f.(*api.Function), true
 }
 
+// SketchSecret returns the cluster's secret for the salts of sketches, or "" if the catalogue has none yet.
+func (d *Daemon) SketchSecret() string { return (*d.catalog.policy.Load())[catalog.SketchSecret] }
+
 // Functions returns a tenant's functions, sorted by id. With tenant "" it returns all functions.
 func (d *Daemon) Functions(tenant string) []api.Function {
 	out := []api.Function{}

@@ -1,0 +1,52 @@
+package globald
+
+import (
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+)
+
+func (b *bed) secret() string {
+	return request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z"}).Policy[catalog.SketchSecret]
+}
+
+func (b *bed) restartLeader() {
+	r := b.leader()
+	if err := r.stop(); err != nil {
+		b.t.Fatal(err)
+	}
+	cfg := r.cfg
+	cfg.Raft.Bind = cfg.Raft.Peers[r.ID()]
+	b.start(cfg, nil)
+}
+
+func TestSecretIsMadeOnce(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, 1, nil, nil)
+	deploy := func() {
+		if r := b.control(catalog.Command{Kind: catalog.PutFunction, Function: function("f")}); r.Code != api.CodeOK {
+			t.Fatalf("deploy: %+v", r)
+		}
+	}
+	if b.secret() != "" {
+		t.Error("an empty catalogue has a secret")
+	}
+	b.artifact(function("f"))
+	deploy()
+	first := b.secret()
+	b.restartLeader()
+	deploy()
+	if now := b.secret(); len(first) < 26 || now != first {
+		t.Errorf("secret %q, and %q after a restart", first, now)
+	}
+
+	// The catalogue of an earlier release has functions and no secret.
+	b.control(catalog.Command{Kind: catalog.PutPolicy, Policy: map[string]string{catalog.SketchSecret: ""}})
+	b.restartLeader()
+	b.until("the new leader has made a secret", func() bool { return b.secret() != "" })
+	if b.secret() == first {
+		t.Error("the secret is not random")
+	}
+}
