@@ -125,6 +125,7 @@ func (d *Daemon) settings() zonesched.Config {
 //   - refused (a wire.Refusals)
 //   - printers (tenant/function): the nodes to ask for its output
 //   - use (tenant/function): what its calls were measured to use
+//   - routes (tenant/function): its routes, with calls and predicted times
 //   - hour (tenant/function): how long its calls took
 //   - model ("here": of this scheduler, even if it is a standby)
 //   - explain (id), known (id: is this call in progress?)
@@ -191,6 +192,8 @@ func (d *Daemon) queryHere(ctx context.Context, kind, arg string) (json.RawMessa
 		v, err = d.printers(ctx, arg)
 	case "use":
 		look(func() { v = d.core.FunctionUse(arg) })
+	case "routes":
+		look(func() { v = d.core.Routes(arg) })
 	case "hour":
 		v, err = d.learn.hourOf(arg)
 	case "zone":

@@ -1,0 +1,83 @@
+package zonesched
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// maxListedRoutes limits the routes that the zone counts for one function. One more replaces the route with the fewest
+// calls, so invented paths replace each other.
+const maxListedRoutes = 64
+
+// routeList counts the calls of each route, for people; no decision depends on it. The templates are text from callers,
+// and exist nowhere else in the zone.
+type routeList struct {
+	version uint64 // of the function
+	routes  []listedRoute
+}
+
+type listedRoute struct {
+	api.ZoneRoute
+	keyed bool // its last call had an affinity key
+}
+
+// count notes an accepted call of a function's version.
+func (l *routeList) count(inv *api.Invocation, version uint64) {
+	if inv.Sketch == nil || inv.Sketch.Route == 0 {
+		return
+	}
+	if l.version != version {
+		*l = routeList{version: version}
+	}
+	r := l.find(inv.Sketch.Route)
+	r.Template, r.keyed = cmp.Or(r.Template, inv.Route), inv.Affinity != ""
+	if inv.Forwarded == "" {
+		r.Calls++
+	} else {
+		r.Forwarded++
+	}
+}
+
+// find returns the route with this hash. It adds a missing one.
+func (l *routeList) find(hash uint32) *listedRoute {
+	rarest := 0
+	for i := range l.routes {
+		r := &l.routes[i]
+		if r.Hash == hash {
+			return r
+		}
+		if least := &l.routes[rarest]; r.Calls+r.Forwarded < least.Calls+least.Forwarded {
+			rarest = i
+		}
+	}
+	if len(l.routes) == maxListedRoutes {
+		l.routes = slices.Delete(l.routes, rarest, rarest+1)
+	}
+	l.routes = append(l.routes, listedRoute{ZoneRoute: api.ZoneRoute{Hash: hash}})
+	return &l.routes[len(l.routes)-1]
+}
+
+// Routes returns the routes of the newest version of "tenant/name", with their predicted run times. Show them only to
+// this tenant.
+func (z *Zone) Routes(id string) []api.ZoneRoute {
+	f := z.fleet.fns[id]
+	if f == nil || f.routes.version != f.spec.Version {
+		return nil
+	}
+	out := make([]api.ZoneRoute, len(f.routes.routes))
+	for i, r := range f.routes.routes {
+		out[i] = r.ZoneRoute
+		var byRank [api.KeyRanks]float64
+		req := api.Request{Function: f.name, Sketch: &api.Sketch{Route: r.Hash}, Keyed: r.keyed}
+		switch {
+		case z.pred == nil || !z.pred.RunMs(&req, byRank[:]):
+		case r.keyed:
+			out[i].RunMs, out[i].KeyMissMs = byRank[api.KeyRankAt(1)], byRank[api.KeyMissing]
+		default:
+			out[i].RunMs = byRank[api.NoKey]
+		}
+	}
+	return out
+}
