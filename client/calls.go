@@ -184,6 +184,14 @@ func (c *Client) HasArtifact(ctx context.Context, digest string) (bool, error) {
 // Deploy makes a new version of a function. Its artifact must be stored already. With an idempotency key, Deploy
 // repeats the request if the connection fails.
 func (c *Client) Deploy(ctx context.Context, f Function, idempotencyKey string) (version uint64, err error) {
+	version, _, err = c.DeployWithWarnings(ctx, f, idempotencyKey)
+	return version, err
+}
+
+// DeployWithWarnings is Deploy, and also returns the gateway's warnings, for example about an unknown zone in Sites.
+func (c *Client) DeployWithWarnings(
+	ctx context.Context, f Function, idempotencyKey string,
+) (version uint64, warnings []string, err error) {
 	body := f
 	body.Name, body.Tenant, body.Version, body.ArtifactBytes, body.Mode, body.Published = "", "", 0, 0, "", false
 	b, err := json.Marshal(struct {
@@ -191,20 +199,21 @@ func (c *Client) Deploy(ctx context.Context, f Function, idempotencyKey string) 
 		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway refuses here
 	}{Function: body})
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	h := http.Header{}
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
 	}
 	var out struct {
-		Version uint64 `json:"version"`
+		Version  uint64   `json:"version"`
+		Warnings []string `json:"warnings"`
 	}
 	err = c.json(ctx, request{
 		method: http.MethodPut, path: "/v1/functions/" + url.PathEscape(f.Name), header: h, body: bytesBody(b),
 		again: idempotencyKey != "",
 	}, &out)
-	return out.Version, err
+	return out.Version, out.Warnings, err
 }
 
 // Functions lists the tenant's functions.
@@ -219,6 +228,14 @@ func (c *Client) Function(ctx context.Context, name string) (Function, error) {
 	var f Function
 	err := c.get(ctx, "/v1/functions/"+url.PathEscape(name), &f)
 	return f, err
+}
+
+// Routes returns the routes of a function, with their calls and predicted run times. Gateways of earlier releases
+// respond with api.ErrNotFound.
+func (c *Client) Routes(ctx context.Context, name string) (api.FunctionRoutes, error) {
+	var routes api.FunctionRoutes
+	err := c.get(ctx, "/v1/functions/"+url.PathEscape(name)+"/routes", &routes)
+	return routes, err
 }
 
 // Delete removes a function.

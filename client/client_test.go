@@ -53,6 +53,7 @@ func (z *zone) Refused(string, api.Code, string) {}
 func (z *zone) Tenants(context.Context, int) (json.RawMessage, error) {
 	return json.RawMessage(`{}`), nil
 }
+func (z *zone) SketchSecret() string                           { return "" }
 func (z *zone) Catalogued() error                              { return nil }
 func (z *zone) Zones(context.Context) (json.RawMessage, error) { return json.RawMessage(`{}`), nil }
 

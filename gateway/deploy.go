@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -124,7 +125,7 @@ func (g *Gateway) deploy(w http.ResponseWriter, r *http.Request, c caller) error
 		return err
 	}
 	needs, had := f.Requires(), before.Requires()
-	if !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB {
+	if !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB || !slices.Equal(f.Sites, before.Sites) {
 		if err := g.placeable(r.Context(), &f); err != nil {
 			return err
 		}
@@ -137,7 +138,11 @@ func (g *Gateway) deploy(w http.ResponseWriter, r *http.Request, c caller) error
 	if err != nil {
 		return err
 	}
-	return g.writeJSON(w, http.StatusOK, map[string]any{"name": f.Name, "version": version})
+	out := map[string]any{"name": f.Name, "version": version}
+	if warnings := g.unknownZones(r.Context(), f.Sites); warnings != nil {
+		out["warnings"] = warnings
+	}
+	return g.writeJSON(w, http.StatusOK, out)
 }
 
 // setArch sets the architecture of a process function to that of its artifact ("" if the artifact does not say). It
@@ -272,7 +277,7 @@ func (g *Gateway) endsAsZip(ctx context.Context, key string) (bool, error) {
 // placeTimeout limits how long a deployment waits for the zones' lists of nodes.
 const placeTimeout = 2 * time.Second
 
-// placeable refuses a function that no node of any zone can run. Lost and drained nodes count, too, because they
+// placeable refuses a function that no node of its zones can run. Lost and drained nodes count, too, because they
 // may come back. If a zone does not answer, or if there are no nodes yet, nothing is refused: calls report what is
 // missing.
 func (g *Gateway) placeable(ctx context.Context, f *api.Function) error {
@@ -280,6 +285,9 @@ func (g *Gateway) placeable(ctx context.Context, f *api.Function) error {
 	defer cancel()
 	nodes, largest, required := 0, 0, f.Requires()
 	fits := func(zone string) bool {
+		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
+			return false
+		}
 		var all []struct {
 			Labels api.Labels `json:"labels"`
 			MemMB  int        `json:"mem_mb"`
@@ -303,7 +311,10 @@ func (g *Gateway) placeable(ctx context.Context, f *api.Function) error {
 	if err != nil || slices.ContainsFunc(others, fits) {
 		return nil
 	}
-	needs := required.String()
+	needs, where := required.String(), "any zone"
+	if len(f.Sites) > 0 {
+		where = "zone " + strings.Join(f.Sites, " or ")
+	}
 	switch {
 	case nodes == 0:
 		return nil
@@ -312,10 +323,13 @@ func (g *Gateway) placeable(ctx context.Context, f *api.Function) error {
 		if f.Web != nil && f.Network == "" {
 			hint = " (with the network host, a web server shares that of its node, where others can reach it)"
 		}
-		return fmt.Errorf("%w: function %s needs %s: no node of any zone offers that, so it was not deployed%s",
-			api.ErrInvalid, f.Name, needs, hint)
+		return fmt.Errorf("%w: function %s needs %s: no node of %s offers that, so it was not deployed%s",
+			api.ErrInvalid, f.Name, needs, where, hint)
 	case needs != "":
 		needs = " with " + needs
+	}
+	if len(f.Sites) > 0 {
+		needs += " in " + where
 	}
 	return fmt.Errorf("%w: function %s needs %d MB: the largest node%s has %d MB, so it was not deployed",
 		api.ErrInvalid, f.Name, f.MemoryMB, needs, largest)

@@ -78,8 +78,8 @@ func TestDeploySettingsOfFunctions(t *testing.T) {
 		strings.Repeat("0", 64)+`"}]}`), 400, "put it under /v1/artifacts/")
 	d.want(d.do("PUT", "/v1/functions/f2", "", `{"runtime":"process","artifact":"`+one+`","network":"some"}`), 400,
 		"want none, outbound or host")
-	d.want(d.do("PUT", "/v1/functions/f2", "", `{"runtime":"process","artifact":"`+one+`","sites":["shop"]}`), 400,
-		"sites: this release does not support")
+	d.want(d.do("PUT", "/v1/functions/f2", "", `{"runtime":"process","artifact":"`+one+`","at_most_once":true}`), 400,
+		"at_most_once: this release does not support")
 }
 
 func TestArchIsTheArtifacts(t *testing.T) {

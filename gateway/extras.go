@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -34,15 +36,31 @@ func (g *Gateway) findLayers(ctx context.Context, tenant string, layers []api.La
 
 // unsupported refuses settings that the catalogue can store, but that no part carries out. An owner would rely on them.
 func unsupported(f *api.Function) error {
-	for _, s := range [...]struct {
-		name string
-		set  bool
-	}{
-		{"at_most_once", f.AtMostOnce}, {"sites", len(f.Sites) > 0},
-	} {
-		if s.set {
-			return fmt.Errorf("%w: %s: this release does not support the setting", api.ErrInvalid, s.name)
-		}
+	if f.AtMostOnce {
+		return fmt.Errorf("%w: at_most_once: this release does not support the setting", api.ErrInvalid)
 	}
 	return nil
+}
+
+// unknownZones returns a warning for each of the names that the coordinators do not list. That is no error: a zone may
+// be added later, and the coordinators forget one that is silent for long.
+func (g *Gateway) unknownZones(ctx context.Context, names []string) (warnings []string) {
+	if len(names) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	known, err := g.otherZones(ctx)
+	if err != nil {
+		return nil
+	}
+	known = append(known, g.deps.Zone.Zone())
+	slices.Sort(known)
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			warnings = append(warnings, fmt.Sprintf("there is no zone %s now; the zones are %s", name,
+				strings.Join(known, ", ")))
+		}
+	}
+	return warnings
 }

@@ -43,6 +43,8 @@ type Zone interface {
 	Functions(tenant string) []api.Function
 	// Catalogued fails while the scheduler, after its start, does not know the deployed functions yet.
 	Catalogued() error
+	// SketchSecret is the same on all gateways of a cluster, or "" while it is not known. Never show it.
+	SketchSecret() string
 	// Versions returns the versions of a function that are still stored, oldest first.
 	Versions(ctx context.Context, id string) ([]api.Function, error)
 	// Query reads the state of the zone's leader. The scheduler defines the kinds.
@@ -227,6 +229,7 @@ func (g *Gateway) routes() {
 	tenant("DELETE /v1/functions/{name}", g.deleteFunction)
 	tenant("GET /v1/functions/{name}/logs", g.logs)
 	tenant("GET /v1/functions/{name}/use", g.use)
+	tenant("GET /v1/functions/{name}/routes", g.functionRoutes)
 	tenant("GET /v1/functions/{name}/hour", g.hour)
 	tenant("POST /v1/functions/{name}/prewarm", g.prewarm)
 	tenant("GET /v1/invocations/{id}", g.result)

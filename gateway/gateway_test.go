@@ -39,6 +39,7 @@ type zone struct {
 
 	rest         []wire.Piece // of answers that stream
 	uncatalogued error
+	secret       string
 	refusals     []string
 }
 
@@ -224,6 +225,8 @@ func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Piec
 	}
 	return &z.rest[p.N], nil
 }
+
+func (z *zone) SketchSecret() string { return z.secret }
 
 func (z *zone) Catalogued() error { return z.uncatalogued }
 func (z *zone) Ready() error      { return nil }

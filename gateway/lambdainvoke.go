@@ -100,7 +100,7 @@ func (g *Gateway) lambdaCall(w http.ResponseWriter, r *http.Request, c caller) (
 	if err := g.inputs(r.Context(), inv, strings.Join(r.Header.Values("X-Input"), ",")); err != nil || kind == "DryRun" {
 		return nil, err
 	}
-	g.describe(inv, &request{body: body})
+	g.describe(inv, r, "", body)
 	return inv, g.attach(r.Context(), inv, body)
 }
 

@@ -1,6 +1,9 @@
 package gateway
 
 import (
+	"net/http"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/rubato-faas/rubato/api"
@@ -11,9 +14,11 @@ import (
 // routes again.
 const maxSketchers = 4096
 
-// sketcher is what a gateway keeps to describe the calls of one function.
+// sketcher is what a gateway keeps to describe the calls of one function. It is replaced when the function is deployed,
+// since its routes may have changed, and when the secret arrives or is restored from a backup.
 type sketcher struct {
-	version uint64 // the function's newest; routes may change with a deployment, so it gets a new sketcher
+	version uint64
+	secret  string
 	salt    *sketch.Salt
 	routes  sketch.Routes
 }
@@ -23,12 +28,12 @@ type sketchers struct {
 	by map[functionName]*sketcher
 }
 
-func (s *sketchers) of(fn *api.Function) *sketcher {
+func (s *sketchers) of(fn *api.Function, secret string) *sketcher {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	name := functionName{fn.Tenant, fn.Name}
 	k := s.by[name]
-	if k != nil && k.version == fn.Version {
+	if k != nil && k.version == fn.Version && k.secret == secret {
 		return k
 	}
 	if k == nil && len(s.by) == maxSketchers {
@@ -37,29 +42,70 @@ func (s *sketchers) of(fn *api.Function) *sketcher {
 			break
 		}
 	}
-	k = &sketcher{version: fn.Version, salt: sketch.NewSalt(nil, fn.Tenant)}
+	k = &sketcher{version: fn.Version, secret: secret, salt: sketch.NewSalt([]byte(secret), fn.Tenant)}
 	s.by[name] = k
 	return k
 }
 
-// request is what a caller asks of a function. Calls that do not use the function URL have only a body.
-type request struct {
-	method, path, query string
-	body                []byte
-}
-
-// describe gives a call its sketch and its route.
-func (g *Gateway) describe(inv *api.Invocation, req *request) {
-	fn, exists := g.deps.Zone.Function(inv.FunctionID())
+// describe gives a call its affinity key, its sketch and its route. path is what follows the function URL, and empty for
+// the other ways of calling: their method and query are not for the function.
+func (g *Gateway) describe(inv *api.Invocation, r *http.Request, path string, body []byte) {
+	id := inv.FunctionID()
+	fn, exists := g.deps.Zone.Function(id)
 	if !exists {
 		return
 	}
-	k, route := g.sketchers.of(&fn), ""
-	if req.path != "" {
-		route = k.routes.Template(req.method, req.path)
+	k := g.sketchers.of(&fn, g.deps.Zone.SketchSecret())
+	if inv.Qualifier != "" {
+		fn, _ = g.version(id, inv.Qualifier) // the zone rejects a call of an unknown version
 	}
-	inv.Sketch = k.salt.Of(route, req.query, req.body)
+	if inv.Affinity == "" {
+		if key := affinityKey(fn.AffinityFrom, r, path, body); key != "" {
+			inv.Affinity = k.salt.Key(key) // even without the secret: it may be long, or a credential
+		}
+	} else if k.secret != "" {
+		inv.Affinity = k.salt.Key(inv.Affinity)
+	}
+	if fn.NoSketch || k.secret == "" {
+		return
+	}
+	var route, query string
+	if path != "" {
+		route, query = k.routes.Template(r.Method, path), r.URL.RawQuery
+	}
+	inv.Sketch = k.salt.Of(route, query, body)
 	if !inv.Async { // its queue would store the text
 		inv.Route = route
 	}
+}
+
+// affinityKey returns the key that a request has at the source, or "".
+func affinityKey(source api.AffinitySource, r *http.Request, path string, body []byte) string {
+	switch kind, name := source.Split(); kind {
+	case api.FromHeader:
+		if strings.EqualFold(name, "Host") { // net/http removes it from the headers
+			return r.Host
+		}
+		return r.Header.Get(name)
+	case api.FromCookie: // Request.Cookie would skip values that browsers send, like JSON
+		for pair := range strings.SplitSeq(strings.Join(r.Header["Cookie"], ";"), ";") {
+			if k, v, _ := strings.Cut(pair, "="); strings.TrimSpace(k) == name {
+				return strings.Trim(v, `" `)
+			}
+		}
+	case api.FromQuery:
+		for pair := range strings.SplitSeq(strings.ReplaceAll(r.URL.RawQuery, "+", " "), "&") {
+			if k, v, _ := strings.Cut(pair, "="); unescaped(k) == name {
+				return unescaped(v)
+			}
+		}
+	case api.FromPath:
+		n, _ := strconv.Atoi(name) // validated at deployment
+		if segments := strings.SplitN(path, "/", n+2); n < len(segments) {
+			return unescaped(segments[n])
+		}
+	case api.FromJSON:
+		return sketch.Field(body, name)
+	}
+	return ""
 }

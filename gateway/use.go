@@ -20,30 +20,47 @@ func (g *Gateway) use(w http.ResponseWriter, r *http.Request, c caller) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), useWithin)
-	defer cancel()
-	zones, err := g.otherZones(ctx)
+	found, silent, err := queryAll[api.FunctionUse](r.Context(), g, "use", f.ID())
 	if err != nil {
 		return err
 	}
-	zones = append(zones, g.deps.Zone.Zone())
-	found := make([]api.FunctionUse, len(zones))
-	var all sync.WaitGroup
-	for i, zone := range zones {
-		all.Go(func() {
-			raw, err := g.deps.Zone.QueryZone(ctx, zone, "use", f.ID())
-			if err != nil || json.Unmarshal(raw, &found[i]) != nil { // leaders of the second release do not know it
-				found[i] = api.FunctionUse{Silent: []string{zone}}
-			}
-		})
-	}
-	all.Wait()
-	var sum api.FunctionUse
+	sum := api.FunctionUse{Silent: silent}
 	for i := range found {
 		sum.Add(&found[i])
 	}
 	sum.AdvisedMB = sum.Advice(f.MemoryMB)
 	return g.writeJSON(w, http.StatusOK, &sum)
+}
+
+// queryAll asks the leaders of all zones, and returns their replies. silent are the zones that do not reply in time, or
+// whose release does not know the query.
+func queryAll[T any](ctx context.Context, g *Gateway, kind, arg string) (replies []T, silent []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, useWithin)
+	defer cancel()
+	zones, err := g.otherZones(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	zones = append(zones, g.deps.Zone.Zone())
+	found := make([]*T, len(zones))
+	var all sync.WaitGroup
+	for i, zone := range zones {
+		all.Go(func() {
+			reply := new(T)
+			if raw, err := g.deps.Zone.QueryZone(ctx, zone, kind, arg); err == nil && json.Unmarshal(raw, reply) == nil {
+				found[i] = reply
+			}
+		})
+	}
+	all.Wait()
+	for i, reply := range found {
+		if reply == nil {
+			silent = append(silent, zones[i])
+		} else {
+			replies = append(replies, *reply)
+		}
+	}
+	return replies, silent, nil
 }
 
 // otherZones returns the names of all zones that the coordinator lists, without this one.

@@ -85,6 +85,7 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 			"  rubato deploy resize ./resize --handler app.run --layer pillow.zip\n" +
 			"  rubato deploy render bin/functions/htmlrender.wasm --min-warm 2\n" +
 			"  rubato deploy shop ./shop --public --cors-origin https://www.example.org\n" +
+			"  rubato deploy crm ./crm --affinity-from header:X-Customer --only-zone core\n" +
 			"  rubato deploy infer bin/functions/infer --accelerator gpu --tag ssd\n" +
 			"  rubato deploy mail bin/mail --env-file secrets.env",
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -92,7 +93,10 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 			if err != nil {
 				return err
 			}
-			o.named.Runtime, o.named.Env = api.Runtime(o.runtime), env
+			if err := o.named.AffinityFrom.Validate(); err != nil { // before the upload
+				return err
+			}
+			o.named.Runtime, o.named.Env, o.named.Sites = api.Runtime(o.runtime), env, filled(o.named.Sites)
 			o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
 			art, err := o.artifact(cmd, a)
 			if err != nil {
@@ -147,6 +151,11 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 	fl.StringVar(&f.Accelerator, "accelerator", "",
 		"accelerator that the function needs: a class like gpu-a100, or a family like gpu")
 	fl.StringArrayVar(&f.Tags, "tag", nil, "tag that a node must have to run the function (repeatable)")
+	fl.StringArrayVar(&f.Sites, "only-zone", nil,
+		"zone that may run the function; other zones forward its calls (repeatable; \"\": all zones)")
+	fl.StringVar((*string)(&f.AffinityFrom), "affinity-from", "",
+		"where a request has its affinity key: header:NAME, cookie:NAME, query:NAME, path:N or json:FIELD (\"\": nowhere)")
+	fl.BoolVar(&f.NoSketch, "no-sketch", false, "do not predict run times from the routes and arguments of requests")
 	fl.IntVar(
 		&f.MinWarm, "min-warm", 0,
 		"sandboxes that each zone keeps warm, also without calls (0-100), if another slot stays free",
@@ -190,21 +199,24 @@ type deployOptions struct {
 
 // settings copies the value of each flag to a function.
 var settings = map[string]func(to, named *client.Function){
-	"memory":       func(to, named *client.Function) { to.MemoryMB = named.MemoryMB },
-	"run-timeout":  func(to, named *client.Function) { to.TimeoutMs = named.TimeoutMs },
-	"deadline":     func(to, named *client.Function) { to.ObjectiveDeadlineMs = named.ObjectiveDeadlineMs },
-	"share":        func(to, named *client.Function) { to.ObjectiveShare = named.ObjectiveShare },
-	"price-weight": func(to, named *client.Function) { to.PriceWeight = named.PriceWeight },
-	"miss-weight":  func(to, named *client.Function) { to.MissWeight = named.MissWeight },
-	"no-delay":     func(to, named *client.Function) { to.DelayOff = named.DelayOff },
-	"arch":         func(to, named *client.Function) { to.Arch = named.Arch },
-	"accelerator":  func(to, named *client.Function) { to.Accelerator = named.Accelerator },
-	"tag":          func(to, named *client.Function) { to.Tags = named.Tags },
-	"min-warm":     func(to, named *client.Function) { to.MinWarm = named.MinWarm },
-	"idempotent":   func(to, named *client.Function) { to.Idempotent = named.Idempotent },
-	"network":      func(to, named *client.Function) { to.Network = named.Network },
-	"isolation":    func(to, named *client.Function) { to.Isolation = named.Isolation },
-	"concurrency":  func(to, named *client.Function) { to.Concurrency = named.Concurrency },
+	"memory":        func(to, named *client.Function) { to.MemoryMB = named.MemoryMB },
+	"run-timeout":   func(to, named *client.Function) { to.TimeoutMs = named.TimeoutMs },
+	"deadline":      func(to, named *client.Function) { to.ObjectiveDeadlineMs = named.ObjectiveDeadlineMs },
+	"share":         func(to, named *client.Function) { to.ObjectiveShare = named.ObjectiveShare },
+	"price-weight":  func(to, named *client.Function) { to.PriceWeight = named.PriceWeight },
+	"miss-weight":   func(to, named *client.Function) { to.MissWeight = named.MissWeight },
+	"no-delay":      func(to, named *client.Function) { to.DelayOff = named.DelayOff },
+	"arch":          func(to, named *client.Function) { to.Arch = named.Arch },
+	"accelerator":   func(to, named *client.Function) { to.Accelerator = named.Accelerator },
+	"tag":           func(to, named *client.Function) { to.Tags = named.Tags },
+	"only-zone":     func(to, named *client.Function) { to.Sites = named.Sites },
+	"affinity-from": func(to, named *client.Function) { to.AffinityFrom = named.AffinityFrom },
+	"no-sketch":     func(to, named *client.Function) { to.NoSketch = named.NoSketch },
+	"min-warm":      func(to, named *client.Function) { to.MinWarm = named.MinWarm },
+	"idempotent":    func(to, named *client.Function) { to.Idempotent = named.Idempotent },
+	"network":       func(to, named *client.Function) { to.Network = named.Network },
+	"isolation":     func(to, named *client.Function) { to.Isolation = named.Isolation },
+	"concurrency":   func(to, named *client.Function) { to.Concurrency = named.Concurrency },
 }
 
 // updated returns the previous version with the flags that were set.
@@ -337,9 +349,13 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 func deployVersion(
 	ctx context.Context, cmd *cobra.Command, c *client.Client, f client.Function,
 ) (client.Function, error) {
-	var err error
-	if f.Version, err = c.Deploy(ctx, f, ""); err != nil {
+	version, warnings, err := c.DeployWithWarnings(ctx, f, "")
+	if err != nil {
 		return f, err
+	}
+	f.Version = version
+	for _, w := range warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 	}
 	if stored, err := c.Function(ctx, f.Name); err == nil && stored.Version == f.Version {
 		warnUnisolated(cmd.ErrOrStderr(), &stored)

@@ -29,7 +29,8 @@ func newFunctions(g *globals) *cobra.Command {
   MODE      policy mode of the function, if it has one of its own
 
 With NAME, it also tells how much memory and CPU the calls of this function were measured to use, whether less
-memory than it declares would do, and which of its versions run without isolation.`,
+memory than it declares would do, and which of its versions run without isolation. It lists the routes of calls to the
+function URL, with the predicted run time of each in a warm sandbox.`,
 		Example:           "  rubato functions -o json\n  rubato functions --all\n  rubato functions wordcount",
 		ValidArgsFunction: g.functionNames,
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -85,7 +86,8 @@ func (g *globals) showFunction(
 	}
 	one := struct {
 		client.Function
-		Use        *api.FunctionUse    `json:"use,omitempty"`
+		Use *api.FunctionUse `json:"use,omitempty"`
+		api.FunctionRoutes
 		Unisolated []unisolatedVersion `json:"unisolated,omitempty"`
 	}{Function: fns[i]}
 	versions, err := c.Versions(ctx, name)
@@ -103,13 +105,20 @@ func (g *globals) showFunction(
 	case !errors.Is(err, api.ErrNotFound): // gateways of the second release do not know it
 		fmt.Fprintf(cmd.ErrOrStderr(), "what its calls use is not known now: %v\n", err)
 	}
+	if one.FunctionRoutes, err = c.Routes(ctx, name); err != nil && !errors.Is(err, api.ErrNotFound) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "its routes are not known now: %v\n", err)
+	}
 	if err := g.show(cmd, one, functionsHeading, func(row func(...any)) { row(functionRow(&fns[i])...) }); err != nil {
 		return err
 	}
 	if g.output == "json" {
 		return nil
 	}
+	printScheduling(cmd.OutOrStdout(), &fns[i])
 	printUnisolated(cmd.OutOrStdout(), one.Unisolated)
+	if err := printRoutes(cmd.OutOrStdout(), &one.FunctionRoutes); err != nil {
+		return err
+	}
 	if use.PeakMB == 0 { // nothing was measured
 		return nil
 	}

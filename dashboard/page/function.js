@@ -1,9 +1,11 @@
-// One function: its last hour, what it uses, its versions and output, and a form that calls it. Without a name, a list.
+// One function: its last hour, what it uses, its routes, versions and output, and a form that calls it. Without a name,
+// a list.
 import {api, el, every, link, ms} from "./lib.js";
 import {badge, change, confirmed, count, denied, functionLink, memory, short, swatch} from "./parts.js";
 import {callForm} from "./callform.js";
 import {hours} from "./hour.js";
 import {patch} from "./patch.js";
+import {routes} from "./routes.js";
 import {table} from "./table.js";
 
 export const title = "Functions";
@@ -90,6 +92,7 @@ async function one(root, id, stops) {
       el("div", {class: "cards"},
         callForm(path, headers, close.signal),
         part("Memory and CPU", later, () => use(path, headers, f.memory_mb))),
+      part("Routes", later, () => routes(path, headers)),
       part("Versions", later, again => versions(path, headers, again)),
       part("Output of the last calls", soon, () => logs(path, headers)));
   }));
@@ -107,7 +110,8 @@ async function one(root, id, stops) {
 function facts(f) {
   return el("p", {class: "quiet"}, [`Version ${f.version}`, kind(f), `${memory(f.memory_mb)} of memory`,
     `time limit ${ms(f.timeout_ms)}`, f.objective_deadline_ms > 0 && `deadline ${ms(f.objective_deadline_ms)}`,
-    f.description].filter(Boolean).join(" · "));
+    f.sites && `only in ${f.sites.join(", ")}`, f.affinity_from && `affinity key from ${f.affinity_from}`,
+    f.no_sketch && "request sketches off", f.description].filter(Boolean).join(" · "));
 }
 
 async function use(path, headers, declared) {
