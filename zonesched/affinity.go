@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -21,7 +22,9 @@ type affinity struct {
 	// nodes are the indices of the last nodes, the most recent first; -1 for none. A busy key is on several.
 	nodes [4]int32
 	tag   uint32 // of the sandbox on the first one; 0 if that node names none
-	at    int64  // ns since 1970
+	// delayMs is how long its recent calls have waited for it, all together, since its last miss.
+	delayMs float32
+	at      int64 // ns since 1970
 }
 
 // nowhere is the affinity of a key that has not run.
@@ -59,8 +62,16 @@ func (a *affinities) forget(node int32) {
 	}
 }
 
-// ran notes that a key runs in the tagged sandbox of a node.
-func (a *affinities) ran(now time.Time, key uint64, node int32, tag uint32) {
+// delayAt is delayMs at a later time. Waits count less the older they are.
+func (x *affinity) delayAt(now time.Time) float64 {
+	if x.delayMs == 0 {
+		return 0
+	}
+	return float64(x.delayMs) * math.Exp(float64(x.at-now.UnixNano())/float64(evictFor))
+}
+
+// ran notes that a key runs in the tagged sandbox of a node, and sets its delayMs.
+func (a *affinities) ran(now time.Time, key uint64, node int32, tag uint32, delayMs float64) {
 	if a.byKey == nil {
 		a.byKey = map[uint64]affinity{}
 	}
@@ -79,6 +90,6 @@ func (a *affinities) ran(now time.Time, key uint64, node int32, tag uint32) {
 		i = len(x.nodes) - 1
 	}
 	copy(x.nodes[1:i+1], x.nodes[:i])
-	x.nodes[0], x.tag, x.at = node, tag, now.UnixNano()
+	x.nodes[0], x.tag, x.at, x.delayMs = node, tag, now.UnixNano(), float32(delayMs)
 	a.byKey[key] = x
 }

@@ -191,6 +191,23 @@ func TestACallWaitsForTheSandboxWithItsKey(t *testing.T) {
 	}
 }
 
+func TestAKeyThatIsWaitedForGetsASecondSandbox(t *testing.T) {
+	w := newWired(t, 1, 2, nil)
+	home, _ := w.begin("first", "hot"), w.begin("other", "cold")
+	w.end("first")
+	w.end("other")
+	w.begin("0", "hot")
+	waits := 0
+	for ; waits < 100 && w.begin(fmt.Sprint(waits+1), "hot") == ""; waits++ {
+		w.after(100 * time.Millisecond)
+		w.end(fmt.Sprint(waits))
+	}
+	// Two misses are worth 16 waits of 100 ms; the older ones count less.
+	if waits < 16 || waits > 24 || w.in[fmt.Sprint(waits+1)] == home {
+		t.Errorf("after %d waits: %v", waits, w.in)
+	}
+}
+
 func TestSamplesHaveTheRankOfTheKey(t *testing.T) {
 	w := newWired(t, 1, 1, nil)
 	for i, step := range []struct {

@@ -711,7 +711,7 @@ func TestAffinityDecidesAmongEquals(t *testing.T) {
 	}
 	var a affinities
 	for k := range uint64(maxAffinities + 5) {
-		a.ran(t0, k+1, 1, 0)
+		a.ran(t0, k+1, 1, 0, 0)
 	}
 	if len(a.byKey) != maxAffinities || a.of(1) != nowhere || a.of(maxAffinities + 5).nodes[0] != 1 || a.of(0) != nowhere {
 		t.Errorf("%d keys remembered, limit %d", len(a.byKey), maxAffinities)

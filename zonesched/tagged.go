@@ -103,7 +103,11 @@ func (z *Zone) assign(now time.Time, c *call, n *node, r *running) uint32 {
 	}
 	if c.affinity != 0 {
 		r.tagged.serve(now, c.affinity)
-		z.fleet.affine.ran(now, c.affinity, n.index, r.tagged.tag)
+		delayMs := 0.0
+		if r.rank <= c.key.holds {
+			delayMs = last.delayAt(now) + c.delayMs
+		}
+		z.fleet.affine.ran(now, c.affinity, n.index, r.tagged.tag, delayMs)
 	}
 	return r.tagged.tag
 }
@@ -135,6 +139,6 @@ func (z *Zone) servedRank(now time.Time, c *call, n *node, m *wire.Completion) a
 	} else if cold {
 		rank = api.KeyMissing
 	}
-	z.fleet.affine.ran(now, c.affinity, n.index, m.Tag)
+	z.fleet.affine.ran(now, c.affinity, n.index, m.Tag, 0)
 	return rank
 }
