@@ -229,11 +229,9 @@ func checkShares(t *rapid.T, now time.Time, rows []api.Share, heard map[string]t
 			}
 		}
 		from := last[s.From]
-		if planned := s.Permille; planned > standing { // which is not planned for
-			if slices.ContainsFunc(from.Speeds, func(o api.ZoneSpeed) bool { return o.Zone == s.To }) {
-				planned -= standing // a share for speed comes on top of it
-			}
-			inflow[s.To] += float64(min(load(&from), int64(from.Slots))) * float64(planned) / 1000
+		forSpeed := slices.ContainsFunc(from.Speeds, func(o api.ZoneSpeed) bool { return o.Zone == s.To })
+		if s.Permille > standing && (!forSpeed || s.Permille > fasterShare) { // which are not planned for
+			inflow[s.To] += float64(min(load(&from), int64(from.Slots))) * float64(s.Permille) / 1000
 		}
 	}
 	for z, in := range inflow {

@@ -10,6 +10,9 @@ import (
 const (
 	// fasterTargets limits the faster zones that one zone gets shares to.
 	fasterTargets = 3
+	// fasterShare is the share towards such a zone. Senders divide a zone's room by their shares, so a large one would
+	// leave little for the sudden overload of others.
+	fasterShare = 2 * standing
 	// leastGain is the gain, in thousandths, from which a zone counts as faster.
 	leastGain = 100
 	// probeTurn is how long a zone may probe one unmeasured zone before the next one has its turn.
@@ -41,7 +44,7 @@ func requested(zones []*zone, turn int) []api.Share {
 	for _, z := range zones {
 		targets := 0
 		for _, s := range z.digest.Speeds {
-			if targets < fasterTargets && s.GainPermille >= leastGain && add(z, s.Zone, s.GainPermille) {
+			if targets < fasterTargets && s.GainPermille >= leastGain && add(z, s.Zone, fasterShare) {
 				targets++
 			}
 		}
@@ -60,49 +63,27 @@ func (z *zone) hasMeasured(o *zone) bool {
 	return slices.ContainsFunc(z.digest.Speeds, func(s api.ZoneSpeed) bool { return s.Zone == o.name })
 }
 
-// grantRequests adds requested shares to a table. A share above the standing one takes only the room that overloaded
-// zones have left.
-func grantRequests(table, requests []api.Share, zones []*zone, with []flow) []api.Share {
-	rooms := make(map[string]*flow, len(with))
-	for i := range with {
-		rooms[with[i].name] = &with[i]
-	}
+// addRequests adds requested shares to a table, or raises the rows that it has.
+func addRequests(table, requests []api.Share) []api.Share {
 	for _, s := range requests {
-		at := slices.IndexFunc(table, func(o api.Share) bool { return compareRows(o, s) == 0 })
-		if at < 0 {
-			if len(table) == api.MaxShares {
-				continue
-			}
-			at, table = len(table), append(table, s)
-			table[at].Permille = min(s.Permille, standing)
-			fit(table, s.From)
-		}
-		to, more := rooms[s.To], min(s.Permille-table[at].Permille, api.MaxPermille-sumFrom(table, s.From))
-		if to == nil || more <= 0 {
+		switch at := slices.IndexFunc(table, func(o api.Share) bool { return compareRows(o, s) == 0 }); {
+		case at >= 0:
+			table[at].Permille = max(table[at].Permille, s.Permille)
+		case len(table) < api.MaxShares:
+			table = append(table, s)
+		default:
 			continue
 		}
-		total := pressureDen * int64(max(find(zones, s.From).digest.Slots, 1))
-		part := min(mulDiv(total, int64(more), api.MaxPermille), to.left)
-		to.left -= part
-		table[at].Permille += int(mulDiv(part, api.MaxPermille, total))
+		fit(table, s.From)
 	}
 	return table
 }
 
-func sumFrom(table []api.Share, from string) (permille int) {
-	for _, s := range table {
-		if s.From == from && s.Class == api.AllClasses {
-			permille += s.Permille
-		}
-	}
-	return permille
-}
-
-// opens reports whether the sorted table next has a requested share that the present one lacks.
+// opens reports whether the sorted table next fulfills a request that the present one does not.
 func opens(present, next, requests []api.Share) bool {
-	return slices.ContainsFunc(requests, func(s api.Share) bool {
-		_, had := slices.BinarySearchFunc(present, s, compareRows)
-		_, has := slices.BinarySearchFunc(next, s, compareRows)
-		return has && !had
-	})
+	fulfills := func(table []api.Share, s api.Share) bool {
+		at, found := slices.BinarySearchFunc(table, s, compareRows)
+		return found && table[at].Permille >= s.Permille
+	}
+	return slices.ContainsFunc(requests, func(s api.Share) bool { return fulfills(next, s) && !fulfills(present, s) })
 }

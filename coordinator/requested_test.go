@@ -20,10 +20,9 @@ func TestSharesTowardsFasterZones(t *testing.T) {
 		fastBusy, bigBusy int
 		want              string
 	}{
-		"all have room":                {0, 0, "[*:edge->big=10 *:edge->fast=600]"},
-		"the faster one has little":    {12, 0, "[*:edge->big=10 *:edge->fast=210]"},
-		"the faster one is full":       {20, 0, "[*:edge->big=10 *:edge->fast=10]"},
-		"an overloaded one goes first": {0, 500, "[*:edge->fast=10]"},
+		"all have room":             {0, 0, "[*:edge->big=10 *:edge->fast=20]"},
+		"the faster one is full":    {20, 0, "[*:edge->big=10 *:edge->fast=20]"},
+		"the largest is overloaded": {0, 500, "[*:edge->fast=20]"},
 	} {
 		zones := []*zone{
 			{name: "big", digest: api.Digest{Slots: 100, Busy: c.bigBusy}},

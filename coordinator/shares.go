@@ -177,7 +177,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 			table = append(table, api.Share{Class: api.AllClasses, From: z.name, To: to.name, Permille: standing})
 		}
 	}
-	table = grantRequests(table, requests, zones, with)
+	table = addRequests(table, requests)
 	for _, s := range missing(table, zones) {
 		if len(table) < api.MaxShares {
 			table = append(table, s)
