@@ -9,9 +9,9 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// prewarms are starts of sandboxes without a call. There are three reasons: a function always wants some warm
-// sandboxes (fillMinWarm), an operator asks for some now (prewarmAsked), or the policy finds that one more is worth it
-// (prewarmFor).
+// prewarms are starts of sandboxes without a call. There are four reasons: a function always wants some warm
+// sandboxes (fillMinWarm), an operator asks for some now (prewarmAsked), its keys need more room (growForKeys), or the
+// policy finds that one more is worth it (prewarmFor).
 type prewarms struct {
 	underWay map[string]prewarming
 	seq      uint64
