@@ -14,8 +14,7 @@ import (
 // names are all policies that New makes, Rubato's first.
 var names = []string{
 	"rubato", "round-robin", "least-loaded", "fixed-delay", "fixed-delay-matched", "random", "power-of-two", "ch-rlu",
-	"openwhisk",
-	"hiku", "hermod", "cidre", "metronome", "averages",
+	"ch-bl", "openwhisk", "hiku", "hermod", "cidre", "metronome", "averages",
 }
 
 // workConserving are the policies that never let a call wait while a slot is free.
@@ -30,7 +29,7 @@ func WorkConserving(name string) bool { return slices.Contains(workConserving, n
 // byOrder are the policies whose Admit uses no estimates. All work-conserving ones are among them.
 var byOrder = []string{
 	"round-robin", "least-loaded", "fixed-delay", "fixed-delay-matched", "random", "power-of-two", "ch-rlu",
-	"openwhisk", "hiku", "hermod",
+	"ch-bl", "openwhisk", "hiku", "hermod",
 }
 
 // ByOrder reports whether the named policy gives freed slots by waiting time and locality alone. Then the claims of
@@ -64,6 +63,8 @@ func New(name string, cfg policy.Config) (policy.Policy, error) {
 		return policy.PowerOfTwo{}, nil
 	case "ch-rlu":
 		return &CHRLU{}, nil
+	case "ch-bl":
+		return CHBL{}, nil
 	case "openwhisk":
 		return &OpenWhisk{}, nil
 	case "hiku":

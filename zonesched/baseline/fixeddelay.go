@@ -9,10 +9,10 @@ import (
 )
 
 // FixedDelay is delay scheduling (Zaharia et al., EuroSys 2010) for functions, with levels of locality as in Spark.
-// First comes a node with a warm sandbox and all inputs. Second comes one with all inputs or, for calls without
-// inputs, with a prepared sandbox. Third comes the least loaded node. A call waits up to WaitMs for each of the first
-// two levels, but only if a busy node of that level exists. The policy knows neither how much a wait gains nor what
-// the deadline allows.
+// First comes a node with all inputs and a warm sandbox that has the state of the call's key. Second comes one with all
+// inputs or, for calls without inputs, with a prepared sandbox. Third comes the least loaded node. A call waits up to
+// WaitMs for each of the first two levels, but only if a busy node of that level exists. The policy knows neither how
+// much a wait gains nor what the deadline allows.
 type FixedDelay struct{ WaitMs float64 }
 
 var _ policy.Policy = FixedDelay{}

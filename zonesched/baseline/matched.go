@@ -14,5 +14,8 @@ func (FixedDelayMatched) Name() string { return "fixed-delay-matched" }
 
 // Admit implements Policy: the best match comes first, and of equal ones the oldest.
 func (FixedDelayMatched) Admit(c *policy.Call, cand *policy.Candidate, _, _ float64) (bool, policy.Rank) {
+	if cand.LacksKey && c.WaitedMs < c.LevelMs[0] { // a prepared sandbox is no match for one that waits for its key
+		return false, policy.ByMatch(c, cand)
+	}
 	return cand.AtLevel(2) || c.WaitedMs >= c.LevelMs[1], policy.ByMatch(c, cand)
 }
