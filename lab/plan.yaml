@@ -10,10 +10,10 @@ short: # for CI
   first_seed: 1
   seeds: 2
   policies: [rubato, least-loaded, fixed-delay=100ms, averages, oracle]
-  experiments: [data-heavy, mixed, light]
+  experiments: [data-heavy, mixed, light, keys]
 experiments:
-  # Each workload also has a fixed delay that was among the best for it on seeds 1-3; the last two
-  # were not tuned.
+  # Each workload also has a fixed delay that was among the best for it on seeds 1-3; those of light
+  # and shared-cores were not tuned.
   - name: data-heavy
     title: large inputs
     question: Most of a call is moving its input. Does it pay to wait for the node that has it?
@@ -77,3 +77,27 @@ experiments:
     scenario: shared-cores.yaml
     loads: [.25]
     policies: [fixed-delay=25ms]
+  - name: keys
+    title: state per key
+    question: Loading a customer's state takes 40 times as long as a call. Does it pay to know which sandbox has it?
+    scenario: keys.yaml
+    loads: [.0025, .015, .06] # 2, 12 and 48 calls a second; loads of state come on top
+    policies: [ch-bl, fixed-delay=400ms, fixed-delay=2s, fixed-delay-matched=100ms]
+  - name: routes
+    title: fast and slow routes
+    question: One function has routes of 3 ms and 600 ms. Do fast calls wait behind slow ones, also in overload?
+    scenario: routes.yaml
+    loads: [.8, 2]
+    policies: [fixed-delay=10ms]
+  - name: arguments
+    title: a number sets the run time
+    question: Half of the nodes are three times slower. Does it pay to predict each call from its payload?
+    scenario: arguments.yaml
+    loads: [.6, .9]
+    policies: [fixed-delay=400ms]
+  - name: slow-edge
+    title: a slow edge zone
+    question: All calls arrive at a slow edge zone, whose own load is five times that of both zones. Which calls should go to the core?
+    scenario: slow-edge.yaml
+    loads: [.06, .12]
+    policies: [fixed-delay=400ms, fixed-delay=2s]

@@ -32,7 +32,8 @@ about: one function on two nodes
 duration: 4s
 warmup: 1s
 functions:
-  - {name: f, memory_mb: 128, run: 10ms, spread: .2, deadline: 1s, calls: {per_s: 50}}
+  - {name: f, memory_mb: 128, run: 10ms, spread: .2, deadline: 1s, calls: {per_s: 50},
+     routes: [{name: a}, {name: b, run: 1ms}]}
 zones:
   - {name: z, nodes: [{class: a, count: 2, slots: 2, cores: 2, memory_mb: 1024, cache: 10MB}]}
 `
@@ -79,7 +80,8 @@ func TestPagesAndFigures(t *testing.T) {
 	}
 	for _, want := range []string{"# Small calls\n\nDoes it run?", "seeds 1001-1002",
 		"| policy | load 0.3 | load 0.6 | cold starts at 0.6 | missed deadlines at 0.6 |\n|---|---|---|---|---|\n",
-		"\n| **rubato** | ", "\n| fixed-delay=20ms | ", "(`oracle`)", "](tiny.svg)",
+		"\n| **rubato** | ", "\n| fixed-delay=20ms | ", "(`oracle`)", "\n| 0.3 | f/b | rubato | ",
+		"](tiny.svg)",
 		"**Answer.** At a load of 0.6 a call takes"} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q:\n%s", want, &page)
@@ -174,8 +176,8 @@ func TestShippedPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(p.Experiments) > 10 {
-		t.Errorf("%d experiments: the table of the summary has at most ten rows", len(p.Experiments))
+	if len(p.Experiments) > 14 {
+		t.Errorf("%d experiments: the table of the summary has at most 14 rows", len(p.Experiments))
 	}
 	for i := range p.Experiments {
 		e := &p.Experiments[i]

@@ -40,6 +40,7 @@ func WritePage(w io.Writer, p *Plan, r *Ran) error {
 	}
 	fmt.Fprintf(&b, "%s\n\nMean time of a call / p99 (one call in a hundred takes longer), in ms:\n\n", fill(setup))
 	writeTable(&b, r)
+	writeRoutes(&b, r)
 	fmt.Fprintf(&b, "\n![Time of a call under each policy](%s.svg)\n\n%s\n", r.Name, fill("**Answer.** "+r.answer()))
 	_, err = io.WriteString(w, b.String())
 	return err
@@ -79,18 +80,41 @@ func writeTable(b *strings.Builder, r *Ran) {
 		x := &rows[i]
 		fmt.Fprintf(b, "| %s |", cmp.Or(names[x.Policy], x.Policy))
 		for k := range r.Cells {
-			c := r.Cells[k].row(x.Policy)
-			fmt.Fprintf(b, " %s / %s", ms(c.MeanMs), ms(c.P99Ms))
-			if lost := unanswered(c); lost > maxUnanswered {
-				fmt.Fprintf(b, ", %.0f %% refused", 100*lost)
-			}
-			b.WriteString(" |")
+			fmt.Fprintf(b, " %s |", times(r.Cells[k].row(x.Policy)))
 		}
 		fmt.Fprintf(b, " %d |", x.ColdStarts)
 		if deadlines {
 			fmt.Fprintf(b, " %s %% |", ms(100*x.MissShare))
 		}
 		b.WriteString("\n")
+	}
+}
+
+// times returns a row's mean and p99, and its share of calls without a result if that matters.
+func times(x *scenario.Row) string {
+	text := ms(x.MeanMs) + " / " + ms(x.P99Ms)
+	if lost := unanswered(x); lost > maxUnanswered {
+		text += fmt.Sprintf(", %.0f %% refused", 100*lost)
+	}
+	return text
+}
+
+// writeRoutes writes the times of each route under Rubato's policy and the best alternative, if there are routes.
+func writeRoutes(b *strings.Builder, r *Ran) {
+	var lines []string
+	for i := range r.Cells {
+		c := &r.Cells[i]
+		for _, policy := range []string{c.rows()[0].Policy, c.best().Policy} {
+			for k := range c.Result.Rows {
+				if x := &c.Result.Rows[k]; x.Policy == policy && strings.Contains(x.Function, "/") {
+					lines = append(lines, fmt.Sprintf("| %g | %s | %s | %s |\n", c.Load, x.Function, policy, times(x)))
+				}
+			}
+		}
+	}
+	if len(lines) > 0 {
+		fmt.Fprintf(b, "\nBy route, under Rubato's policy and the best alternative at each load:\n\n"+
+			"| load | route | policy | mean / p99 |\n|---|---|---|---|\n%s", strings.Join(lines, ""))
 	}
 }
 
