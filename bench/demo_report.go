@@ -55,7 +55,8 @@ func summarise(res *DemoResult, runs []*run, loads []*Load, cal calibration) {
 		"rubato starts untrained, and its results include the calls that it learns from",
 		"fixed-delay was run with three waits; the table shows the best",
 		"under all policies, both zones may forward calls to each other",
-		"half the functions have deadlines",
+		"three of the functions have deadlines",
+		"all policies know the affinity keys of search: fixed-delay waits for the sandbox that has the key",
 	}
 }
 

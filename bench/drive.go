@@ -74,6 +74,9 @@ func Drive(ctx context.Context, hc *http.Client, gateways []string, tokens map[s
 
 // Send makes one call. Its time counts from at, the planned arrival.
 func Send(ctx context.Context, hc *http.Client, gateway, token string, a *Arrival, at time.Time) Call {
+	if a.Path != "" {
+		return post(ctx, hc, gateway+"/function/"+a.Load.Function+a.Path, token, a, at)
+	}
 	return post(ctx, hc, gateway+"/v1/functions/"+a.Load.Function+"/invoke", token, a, at)
 }
 
@@ -82,7 +85,11 @@ func post(ctx context.Context, hc *http.Client, address, token string, a *Arriva
 	c := Call{Arrival: a}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(a.Payload))
+	method := http.MethodPost
+	if a.Path != "" {
+		method = http.MethodGet
+	}
+	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(a.Payload))
 	if err != nil {
 		c.Body = err.Error()
 		return c
@@ -90,6 +97,9 @@ func post(ctx context.Context, hc *http.Client, address, token string, a *Arriva
 	req.Header.Set("Authorization", "Bearer "+token)
 	if a.Input != "" {
 		req.Header.Set("X-Input", a.Input)
+	}
+	if a.Key != "" {
+		req.Header.Set("X-Affinity-Key", a.Key)
 	}
 	resp, err := hc.Do(req)
 	if err != nil {

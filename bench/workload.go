@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/rubato-faas/rubato/examples/functions/orders"
 	"github.com/rubato-faas/rubato/examples/inputs"
 )
 
@@ -14,9 +15,11 @@ import (
 type role string
 
 const (
-	roleData  role = "data-heavy"
-	roleInit  role = "init-heavy"
-	roleLight role = "light"
+	roleData   role = "data-heavy"
+	roleInit   role = "init-heavy"
+	roleLight  role = "light"
+	roleState  role = "state per key"
+	roleRoutes role = "mixed routes"
 )
 
 // Load is one function of the demo's workload.
@@ -34,6 +37,8 @@ type Load struct {
 	Suffix  string
 	Objects []objectSpec
 	Payload func(rng *rand.Rand) string
+	// Request, if set, draws what a call asks for beyond its payload.
+	Request func(rng *rand.Rand, a *Arrival)
 }
 
 type objectSpec struct {
@@ -49,10 +54,13 @@ type Arrival struct {
 	Load    *Load
 	Payload string
 	Input   string
+	// Key is the affinity key. If Path is set, the call is a GET of this path below the function URL.
+	Key, Path string
 }
 
-// DemoLoads returns the workload: functions of three tenants. Half of them have deadlines. Two are heavy on data, one
-// is expensive to start, and three are light. Small calls are the most frequent, as on real platforms.
+// DemoLoads returns the workload: functions of three tenants. Three of them have deadlines. Two are heavy on data, one
+// is expensive to start, three are light, one has state per key and one has mixed routes. Small calls are the most
+// frequent, as on real platforms.
 func DemoLoads() []*Load {
 	return []*Load{
 		{
@@ -82,6 +90,27 @@ func DemoLoads() []*Load {
 			MemoryMB: 128,
 			Payload:  func(rng *rand.Rand) string { return fmt.Sprintf(`{"n":%d}`, 20+rng.IntN(60)) },
 		},
+		{
+			Function: "search", Example: "search", Tenant: "archive", role: roleState, RatePerS: 6, MemoryMB: 128,
+			Request: searchRequest,
+		},
+		{
+			Function: "orders", Example: "orders", Tenant: "shop", role: roleRoutes, RatePerS: 8, MemoryMB: 64,
+			Request: ordersRequest,
+		},
+	}
+}
+
+// searchRequest draws one of eight customers by Zipf's law.
+func searchRequest(rng *rand.Rand, a *Arrival) {
+	a.Key = fmt.Sprintf("customer-%d", rand.NewZipf(rng, 1.1, 1, 7).Uint64())
+	a.Payload = fmt.Sprintf(`{"customer":%q,"word":"the"}`, a.Key)
+}
+
+// ordersRequest asks for the report in one call of eight, and otherwise for an order.
+func ordersRequest(rng *rand.Rand, a *Arrival) {
+	if a.Path = "/report"; rng.IntN(8) > 0 {
+		a.Path = fmt.Sprintf("/orders/%d", rng.IntN(orders.Count))
 	}
 }
 
@@ -151,6 +180,9 @@ func Arrivals(loads []*Load, zones int, dur time.Duration, seed uint64) []Arriva
 			a := Arrival{At: time.Duration(t * float64(time.Second)), zone: rng.IntN(zones), Load: l}
 			if l.Payload != nil {
 				a.Payload = l.Payload(rng)
+			}
+			if l.Request != nil {
+				l.Request(rng, &a)
 			}
 			if len(weights) > 0 {
 				x := rng.Float64() * sum

@@ -38,6 +38,7 @@ func TestExamplesCanBeCalledAsListed(t *testing.T) {
 	want := map[string]string{
 		"wordcount": `"total":`, "gzip": `"compressed_bytes":`, "thumbnail": `{"width":60,"height":40,`,
 		"matmul": `{"n":200,"checksum":`, "jsonround": `{"any":"JSON"}`, "htmlrender": "<h1>Title</h1>", "upper": "HELLO",
+		"search": `"cached":false`, "orders": `"statusCode":200`,
 	}
 	for _, s := range specs {
 		rubato("deploy", "--example", s.Name)

@@ -6,7 +6,7 @@ mkdir -p "$out"
 out=$(cd "$out" && pwd)
 cd "$(dirname "$0")"
 export CGO_ENABLED=0
-for name in wordcount gzip thumbnail matmul sleep; do
+for name in wordcount gzip thumbnail matmul sleep search orders; do
 	go build -trimpath -ldflags="-s -w" -o "$out/$name" "./cmd/$name"
 done
 for name in jsonround htmlrender noop; do

@@ -15,6 +15,8 @@ import (
 	"github.com/rubato-faas/rubato/examples/functions/htmlrender"
 	"github.com/rubato-faas/rubato/examples/functions/jsonround"
 	"github.com/rubato-faas/rubato/examples/functions/matmul"
+	"github.com/rubato-faas/rubato/examples/functions/orders"
+	"github.com/rubato-faas/rubato/examples/functions/search"
 	"github.com/rubato-faas/rubato/examples/functions/sleep"
 	"github.com/rubato-faas/rubato/examples/functions/thumbnail"
 	"github.com/rubato-faas/rubato/examples/functions/upper"
@@ -32,6 +34,8 @@ var handlers = map[string]any{
 	"thumbnail":  thumbnail.Handle,
 	"matmul":     matmul.Handle,
 	"sleep":      sleep.Handle,
+	"search":     search.Handle,
+	"orders":     orders.Handle,
 	"jsonround":  stream(jsonround.Handle),
 	"htmlrender": stream(htmlrender.Handle),
 	"upper":      stream(upper.Handle),

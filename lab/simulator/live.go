@@ -308,9 +308,10 @@ const steadyHost = .25
 type hostUse struct{ host, others float64 }
 
 // simLiveLoads is the demo's workload with payloads of one size for each function: the model knows the size of an
-// input, not its content.
+// input, not its content. It leaves out the functions with keys and routes, whose times the calibration does not
+// measure.
 func simLiveLoads() []*bench.Load {
-	loads := bench.DemoLoads()
+	loads := slices.DeleteFunc(bench.DemoLoads(), func(l *bench.Load) bool { return l.Request != nil })
 	for _, l := range loads {
 		switch l.Function {
 		case "matmul":
