@@ -125,6 +125,24 @@ Go on`
 	}
 }
 
+func TestIntegrationACallSaysWhatItsKeyAndTheOtherZoneSaved(t *testing.T) {
+	t.Parallel()
+	got := visit(t, &zone{}, "timeline", `
+		const {sentence} = await import("./call-data.js"), ms = x => x + " ms";
+		const d = {kind: "run", best: 0, now: 0, timing: {}, candidates: [{node: "n1", expected_ms: 20}]};
+		return [
+			{...d, key_saves_ms: 780},
+			{...d, key_saves_ms: 780, freed: {by: "order", slot: {lacks_key: true}}},
+			{...d, forward: {zone: "core", expected_ms: 240, here_ms: 600, speedup: 3}},
+		].map(d => sentence(d, ms)).join("\n");`)
+	want := `It ran at once on n1, expected to answer in 20 ms. Its sandbox has the key's state, which saves 780 ms.
+It ran at once on n1, expected to answer in 20 ms. Its sandbox had to load the key's state, which takes 780 ms.
+It went to zone core, where an answer was expected in 240 ms instead of 600 ms here. That zone runs it 3.0 times faster.`
+	if got != want {
+		t.Errorf("the page says\n%s\nwant\n%s", got, want)
+	}
+}
+
 // A page that is open all day must cost little. Its clock is six minutes ahead, as if nobody had used it meanwhile.
 func TestIntegrationTimelineMovesOnlyWhileItIsWatched(t *testing.T) {
 	t.Parallel()

@@ -13,12 +13,14 @@ const bestOf = d => d.candidates?.[d.best], freeOf = d => d.candidates?.[d.now];
 export function sentence(d, ms) {
   const best = bestOf(d), free = freeOf(d), t = d.timing;
   const waited = t.queue_ms + t.delay_ms;
-  const came = !d.ended ? "" : d.code ? ` It failed after ${ms(d.total_ms)}.` : ` It took ${ms(d.total_ms)}.`;
+  const took = !d.ended ? "" : d.code ? ` It failed after ${ms(d.total_ms)}.` : ` It took ${ms(d.total_ms)}.`;
+  const came = keyState(d, ms) + took;
   const moved = best && t.node && t.node !== best.node ? ` In the end, ${t.node} had a slot first.` : "";
   if (d.forward?.zone && !d.forward.back) {
     const here = d.forward.here_ms >= 0 ? ` instead of ${ms(d.forward.here_ms)} here` : "";
     const there = ms(d.forward.expected_ms);
-    return `It went to zone ${d.forward.zone}, where an answer was expected in ${there}${here}.${came}`;
+    const faster = d.forward.speedup > 1 ? ` That zone runs it ${d.forward.speedup.toFixed(1)} times faster.` : "";
+    return `It went to zone ${d.forward.zone}, where an answer was expected in ${there}${here}.${faster}${took}`;
   }
   if (d.kind === "refused") return "It was refused: no node could take it in time.";
   if (!best) return `No node could take it at once, so it waited ${ms(waited)}.${came}`;
@@ -70,7 +72,7 @@ export function bars(d) {
     const chosen = i === d.best;
     return {
       node: k.node, chosen, passed: i === d.now && !chosen && d.kind === "delayed", free: k.free,
-      sandbox: k.sandbox === "none" ? "cold" : k.sandbox, missing: k.missing_bytes,
+      sandbox: k.sandbox === "none" ? "cold" : k.sandbox, missing: k.missing_bytes, lacksKey: k.lacks_key,
       wait: Math.min(k.start_ms, k.expected_ms), expected: k.expected_ms, low: k.low_ms, high: k.high_ms,
     };
   });
@@ -82,4 +84,12 @@ export function bars(d) {
   // A wide range of one candidate must not press all others to the left edge.
   const likely = Math.max(1, came ?? 0, ...all.map(k => k.expected));
   return {bars: all, came, most: Math.min(Math.max(likely, ...all.map(k => k.high)), 2 * likely) * 1.02};
+}
+
+/** What the state of the call's affinity key meant for the chosen sandbox; empty if it is not known to matter. */
+function keyState(d, ms) {
+  const chosen = d.freed?.by ? d.freed.slot : bestOf(d);
+  if (!d.key_saves_ms || !chosen) return "";
+  return chosen.lacks_key ? ` Its sandbox had to load the key's state, which takes ${ms(d.key_saves_ms)}.` :
+    ` Its sandbox has the key's state, which saves ${ms(d.key_saves_ms)}.`;
 }

@@ -87,7 +87,7 @@ function showCandidates(d) {
       came !== undefined ? piece(k.ran ? "call-came here" : "call-came", came, came, most) : "");
     if (k.chosen) bar.style.setProperty("--tone", color(d.function));
     const facts = [k.free ? "free" : `free in ${ms(k.wait)}`, k.sandbox,
-      k.missing > 0 && `${bytes(k.missing)} to fetch`];
+      k.missing > 0 && `${bytes(k.missing)} to fetch`, k.lacksKey && "without the key's state"];
     return el("li", {class: k.chosen ? "chosen" : ""},
       el("span", {}, el("strong", {}, k.node), " ",
         k.chosen && el("span", {class: "badge info"}, "chosen"), k.passed && el("span", {class: "badge"}, "let pass"),
