@@ -3,6 +3,7 @@ package scenario
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -48,16 +49,22 @@ func timesOf(calls []*RecordCall, runMs func(*RecordCall) float64) callTimes {
 	if len(hits) < minRanked || len(misses) < minRanked {
 		return t
 	}
-	load, noise := median(misses), deviation(misses)
-	standardError := math.Sqrt(noise*noise/float64(len(misses)) + math.Pow(deviation(hits), 2)/float64(len(hits)))
+	load, hitVariance := median(misses), variance(hits)
+	standardError := math.Sqrt(variance(misses)/float64(len(misses)) + hitVariance/float64(len(hits)))
 	if load <= max(4*standardError, median(hitTimes)/10) {
 		return t
 	}
-	t.loadMs, t.lastHit, t.own = load, lastHit(&excess, load), 1
-	if noise > 0 {
-		t.own = min(math.Pow(deviation(hits)/noise, 2), 1)
+	t.lastHit = lastHit(&excess, load)
+	misses = slices.Concat(excess[t.lastHit+1:]...) // evicted keys are often most of them
+	if t.loadMs, t.own = max(median(misses), load/2), 1; variance(misses) > hitVariance {
+		t.own = hitVariance / variance(misses)
 	}
 	return t
+}
+
+func variance(xs []float64) float64 {
+	d := deviation(xs)
+	return d * d
 }
 
 // lastHit returns the rank that best separates fast calls from those that took half a load longer or more. Of equally
