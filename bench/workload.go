@@ -104,7 +104,7 @@ func DemoLoads() []*Load {
 // searchRequest draws one of eight customers by Zipf's law.
 func searchRequest(rng *rand.Rand, a *Arrival) {
 	a.Key = fmt.Sprintf("customer-%d", rand.NewZipf(rng, 1.1, 1, 7).Uint64())
-	a.Payload = fmt.Sprintf(`{"customer":%q,"word":"the"}`, a.Key)
+	a.Payload = fmt.Sprintf(`{"customer":%q,"word":"to"}`, a.Key)
 }
 
 // ordersRequest asks for the report in one call of eight, and otherwise for an order.

@@ -49,7 +49,7 @@ var indexes []index
 // Handle answers one call.
 func Handle(_ context.Context, req Request) (*Result, error) {
 	if req.Customer == "" {
-		return nil, errors.New(`search: want a payload like {"customer": "acme", "word": "the"}`)
+		return nil, errors.New(`search: want a payload like {"customer": "acme", "word": "to"}`)
 	}
 	var ix index
 	at := slices.IndexFunc(indexes, func(ix index) bool { return ix.customer == req.Customer })

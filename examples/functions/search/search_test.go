@@ -4,16 +4,12 @@ import "testing"
 
 func TestKeepsTheLastIndexes(t *testing.T) {
 	indexes = nil
-	word := ""
-	for word = range build("a").words {
-		break
-	}
 	for i, c := range []struct {
 		customer string
 		cached   bool
 	}{{"a", false}, {"b", false}, {"a", true}, {"c", false}, {"a", true}, {"b", false}} {
-		res, err := Handle(t.Context(), Request{c.customer, word})
-		if err != nil || res.Cached != c.cached || c.customer == "a" && res.Documents == 0 {
+		res, err := Handle(t.Context(), Request{c.customer, "to"})
+		if err != nil || res.Cached != c.cached || res.Documents == 0 {
 			t.Errorf("call %d: %+v, %v", i, res, err)
 		}
 	}
