@@ -16,6 +16,8 @@ type FunctionRoutes struct {
 	Routes []Route `json:"routes,omitzero"`
 	// OtherCalls are those of routes that are too rare to be listed, or have had only asynchronous calls.
 	OtherCalls uint64 `json:"other_calls,omitempty"`
+	// Off says why the gateway makes no sketches, although the function allows them.
+	Off string `json:"routes_off,omitempty"`
 	// Silent are zones that have not responded.
 	Silent []string `json:"silent_zones,omitempty"`
 }

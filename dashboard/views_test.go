@@ -139,6 +139,7 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 		"/functions?all=1": "[" + f(2) + "]", "/functions/f": f(2), "/functions/f/versions": "[" + f(1) + "," + f(2) + "]",
 		"/functions/f/use":          `{"calls":2000,"held_mb":20,"peak_mb":90,"core_permille":40,"advised_mb":192}`,
 		"/functions/f/logs?last=20": fmt.Sprintf(`[{"id":"a","node":"n1","unix_ms":1,"text":%q}]`, evil),
+		"/functions/f/routes":       fmt.Sprintf(`{"routes":[{"route":%q,"calls":9,"run_ms":20,"key_miss_ms":800}]}`, evil),
 		"/zones":                    `{"zones":[{"Name":"edge","State":"live"},{"Name":"old","State":"live"}]}`,
 		"/functions/f/hour?zone=edge": fmt.Sprintf(`{"zone":"edge","minutes":[{"at":%q,"calls":12,"cold":1,"mean_ms":9,"p50_ms":8,
 			"p99_ms":20,"predicted_ms":9.5}]}`, time.Now().UTC().Format(time.RFC3339)),
@@ -148,7 +149,7 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 		const view = document.getElementById("view"), button = name => [...document.querySelectorAll("button")]
 			.find(b => b.textContent === name);
 		await until(() => button("Roll back to version 1") && view.querySelector("pre") && view.querySelector(".plot") &&
-			view.innerText.includes("192 MB would do"));
+			view.innerText.includes("192 MB would do") && view.innerText.includes("800 ms"));
 		view.querySelector("textarea").value = "hello";
 		button("Call").click();
 		await until(() => view.querySelector(".notice.error"));
@@ -156,7 +157,7 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 		await until(() => button("Roll back")).then(b => b.click());
 		const failed = await until(() => document.getElementById("notices").innerText);
 		return [document.querySelectorAll("img").length, document.title, view.innerText, failed].join("\n");`)
-	if !strings.HasPrefix(got, "0\nFunctions") || strings.Count(got, evil) != 3 ||
+	if !strings.HasPrefix(got, "0\nFunctions") || strings.Count(got, evil) != 4 ||
 		!strings.Contains(got, "in zone old: not found") || !strings.Contains(got, "not rolled back: no coordinator") {
 		t.Errorf("the page has\n%s", got)
 	}

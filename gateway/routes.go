@@ -25,6 +25,9 @@ func (g *Gateway) functionRoutes(w http.ResponseWriter, r *http.Request, c calle
 	}
 	out := mergeRoutes(slices.Concat(zones...))
 	out.Silent = silent
+	if g.deps.Zone.SketchSecret() == "" && !f.NoSketch {
+		out.Off = "the coordinators have not made the secret for sketches yet; their leader may run an older release"
+	}
 	return g.writeJSON(w, http.StatusOK, &out)
 }
 

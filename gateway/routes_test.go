@@ -26,6 +26,8 @@ func TestMergeRoutes(t *testing.T) {
 
 func TestRoutesAreOnlyForTheTenant(t *testing.T) {
 	d := newDoor(t, "on")
+	d.want(d.do("GET", "/v1/functions/f/routes", acmeToken, ""), 200, `"routes_off":"the coordinators have not`)
+	d.z.secret = "secret"
 	// This leader's reply is no list of routes.
 	d.want(d.do("GET", "/v1/functions/f/routes", acmeToken, ""), 200, `{"routes":[],"silent_zones":["test"]}`)
 	d.want(d.do("GET", "/v1/functions/f/routes", otherToken, ""), 404, "no function")

@@ -47,8 +47,8 @@ func (s *sketchers) of(fn *api.Function, secret string) *sketcher {
 	return k
 }
 
-// describe gives a call its affinity key, its sketch and its route. path is what follows the function URL, and empty for
-// the other ways of calling: their method and query are not for the function.
+// describe gives a call its affinity key, its sketch and its route. path is what follows the function URL, and empty
+// for the other ways of calling: their method and query are not for the function.
 func (g *Gateway) describe(inv *api.Invocation, r *http.Request, path string, body []byte) {
 	id := inv.FunctionID()
 	fn, exists := g.deps.Zone.Function(id)

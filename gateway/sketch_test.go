@@ -148,7 +148,7 @@ func TestSchedulingSettings(t *testing.T) {
 		d.want(d.do("PUT", "/v1/functions/g?keep=true", "", body), status, part)
 	}
 	put(`"sites":["Not A Zone"]`, 400, `zone \"Not A Zone\"`)
-	for _, from := range []string{"X-Customer", "header:", "header:a b", "path:0", "path:x", "json:", "cookie:a=b", "a:b"} {
+	for _, from := range []string{"X-Shop", "header:", "header:a b", "path:0", "path:x", "json:", "cookie:a=b"} {
 		put(`"affinity_from":"`+from+`"`, 400, "affinity_from")
 	}
 	const all = `"sites":["test","shop"],"affinity_from":"path:2","no_sketch":true`

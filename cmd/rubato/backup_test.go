@@ -169,6 +169,19 @@ func (l *lost) model() (is string) {
 	return is
 }
 
+// secret returns the secret for the salts of sketches.
+func (l *lost) secret() (is string) {
+	l.t.Helper()
+	l.hub(func(p *place) error {
+		saved, err := p.functions(l.t.Context())
+		if err == nil {
+			is = saved.Policy[catalog.SketchSecret]
+		}
+		return err
+	})
+	return is
+}
+
 // A cluster that has lost everything, also the folder of "rubato init", comes back from a backup: functions with their
 // version numbers and aliases, objects of the hub and of a site, and keys. Nothing newer is overwritten unasked.
 func TestLostClusterComesBackFromItsBackup(t *testing.T) {
@@ -217,7 +230,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.rubato(0, hub, "alias", "echo", "stable", "1")
 	before := l.rubato(0, hub, "versions", "echo", "-o", "json")
 	l.learn()
-	model := l.model()
+	model, secret := l.model(), l.secret()
 
 	file := filepath.Join(work, "backup.tar")
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
@@ -286,6 +299,9 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)
+	}
+	if again := l.secret(); again != secret || secret == "" {
+		t.Errorf("the secret for sketches was %q, and is now %q", secret, again)
 	}
 	for host, key := range map[string]string{hub: "at-hub", shop: "at-shop"} {
 		if out := l.rubato(0, host, "get", key); out != "some text" {

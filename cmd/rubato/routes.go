@@ -28,6 +28,9 @@ func printScheduling(w io.Writer, f *client.Function) {
 }
 
 func printRoutes(w io.Writer, all *api.FunctionRoutes) error {
+	if all.Off != "" {
+		fmt.Fprintf(w, "\nRequest sketches are off: %s.\n", all.Off)
+	}
 	if len(all.Routes) == 0 {
 		return nil
 	}

@@ -10,11 +10,12 @@ import {api, el, ms} from "./lib.js";
  * @param {object} headers
  */
 export async function routes(path, headers) {
-  /** @type {{routes: Route[], other_calls?: number, silent_zones?: string[]}} */
+  /** @type {{routes: Route[], other_calls?: number, routes_off?: string, silent_zones?: string[]}} */
   const got = await api(`${path}/routes`, {headers});
   const silent = got.silent_zones && el("p", {class: "quiet"}, `No response from ${got.silent_zones.join(", ")}.`);
   if (!got.routes.length) {
-    return [el("p", {class: "quiet"}, "No routes are known. They come from calls to the function URL."), silent];
+    const why = got.routes_off ?? "they come from calls to the function URL";
+    return [el("p", {class: "quiet"}, `No routes are known: ${why}.`), silent];
   }
   const keyed = got.routes.some(r => r.key_miss_ms);
   const headings = ["Calls", "Predicted run time", ...(keyed ? ["After a key miss"] : [])];

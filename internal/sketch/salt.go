@@ -15,8 +15,8 @@ type Salt struct {
 	cipher cipher.Block
 }
 
-// NewSalt derives a tenant's salt from the cluster's secret. Stored models depend on its hashes, so they must not change
-// between releases.
+// NewSalt derives a tenant's salt from the cluster's secret. Stored models depend on its hashes, so they must not
+// change between releases.
 func NewSalt(secret []byte, tenant string) *Salt {
 	mac := hmac.New(sha256.New, secret)
 	mac.Write([]byte(tenant))

@@ -6,8 +6,8 @@ type text interface{ string | []byte }
 const (
 	// maxWord is the length of the longest word, and maxID that of the longest id. A longer string is a text.
 	maxWord, maxID = 32, 64
-	// A word has at most maxDigits digits in a row, and at most maxChanges changes between letters and digits or from lower
-	// to upper case. "1024x768" and "createdAtDesc" are words; "user-10293" and "a3f9c2" are ids.
+	// A word has at most maxDigits digits in a row, and at most maxChanges changes between letters and digits or from
+	// lower to upper case. "1024x768" and "createdAtDesc" are words; "user-10293" and "a3f9c2" are ids.
 	maxDigits, maxChanges = 4, 3
 )
 
