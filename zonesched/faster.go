@@ -29,6 +29,9 @@ type abroad struct {
 const (
 	// probeBudget limits the time that probes may lose, as a share of the function's run time.
 	probeBudget = .02
+	// maxRemoteLoad is the share of busy slots above which a zone gets no calls that could start here. Its grants also
+	// count slots that it only expects to become free.
+	maxRemoteLoad = .9
 	// probeLinks is how many round trips a call must run to serve as a probe.
 	probeLinks = 3
 	// The interval between probes of a zone doubles with every second probe, from minProbeInterval to maxProbeInterval.
@@ -91,7 +94,7 @@ func (z *Zone) fastest(now time.Time, c *call, k *policy.Candidate, hereMs float
 			continue
 		}
 		g := z.peers.grants[r.zone]
-		if g.link.rtt.v >= hereMs || !z.hasRoom(now, c, g) {
+		if g.link.rtt.v >= hereMs || g.load > maxRemoteLoad || !z.hasRoom(now, c, g) {
 			continue
 		}
 		if !p.reliable {
@@ -122,7 +125,7 @@ func (z *Zone) dueProbe(now time.Time, c *call, k *policy.Candidate, hereMs floa
 			at = r.sentAt.Add(min(minProbeInterval<<min(r.probes/2, 8), maxProbeInterval))
 		}
 		if !now.Before(at) && (due == nil || at.Before(dueAt)) && hereMs >= probeLinks*g.link.rtt.v &&
-			z.hasRoom(now, c, g) {
+			g.load <= maxRemoteLoad && z.hasRoom(now, c, g) {
 			due, dueAt = g, at
 		}
 	}

@@ -35,13 +35,13 @@ func (byPayload) Estimate(req *api.Request, cands []api.Candidate, out []api.Est
 // twoZones is a zone with one node, and a model of the zone core, 40 ms away.
 type twoZones struct {
 	*bed
-	here, there float64 // real run time in proportion to the prediction
-	queueMs     float64
-	code        api.Code
-	price       *float64
-	spread      float64 // of ln run time
-	rng         *rand.Rand
-	seq         uint64
+	here, there   float64 // real run time in proportion to the prediction
+	queueMs, load float64
+	code          api.Code
+	price         *float64
+	spread        float64 // of ln run time
+	rng           *rand.Rand
+	seq           uint64
 }
 
 func newTwoZones(t *testing.T, there float64, change func(*Config)) *twoZones {
@@ -55,6 +55,7 @@ func (w *twoZones) refresh() {
 	w.node("a", 2, 1)
 	w.step(&Event{Kind: EvGrant, Grant: &wire.Grant{
 		ID: w.seq, From: "core", To: "z", Epoch: api.Epoch{Generation: 1}, Slots: 10, TTLMs: 1000, Price: w.price,
+		Load: w.load,
 	}})
 }
 
@@ -162,6 +163,7 @@ func TestForwardingForSpeedCanBeOff(t *testing.T) {
 func TestAFasterZoneLosesItsCallsAndWinsThemBack(t *testing.T) {
 	for name, change := range map[string]func(*twoZones){
 		"it queues":       func(w *twoZones) { w.queueMs = 2000 },
+		"it is full":      func(w *twoZones) { w.load = 1 },
 		"it becomes slow": func(w *twoZones) { w.there = 1.5 },
 		"it fails":        func(w *twoZones) { w.code = api.CodeUnavailable },
 	} {
@@ -171,7 +173,7 @@ func TestAFasterZoneLosesItsCallsAndWinsThemBack(t *testing.T) {
 		if faster, _ := w.calls(100, 600); faster > 15 {
 			t.Errorf("%s: it still gets %d of 100 calls", name, faster)
 		}
-		w.queueMs, w.there, w.code = 0, 1./3, api.CodeOK
+		w.queueMs, w.load, w.there, w.code = 0, 0, 1./3, api.CodeOK
 		w.calls(600, 600)
 		if faster, _ := w.calls(100, 600); faster < 95 {
 			t.Errorf("%s: it gets only %d of 100 calls after its recovery", name, faster)

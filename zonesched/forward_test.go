@@ -270,3 +270,29 @@ func sentOver(w *link, now time.Time, mb float64) transfer {
 	_, t := w.sent(now, mb)
 	return t
 }
+
+// Beside a large share, a small one gets more room while its zone uses it, but at most half of an equal part.
+func TestGrantsFollowUse(t *testing.T) {
+	b := newBed(t, nil)
+	b.step(&Event{Kind: EvShares, Shares: []api.Share{
+		{From: "big", To: "z", Permille: 900}, {From: "y", To: "z", Permille: 10},
+	}})
+	room := func(ticks int, use bool) (slots int) {
+		for range ticks {
+			b.after(TickEvery)
+			b.node("a", 8, 0)
+			for _, a := range b.step(&Event{Kind: EvTick}) {
+				if a.Kind == ActGrant && a.To == "y" {
+					slots = a.Grant.Slots
+				}
+			}
+			for more := use; more; {
+				more = b.z.useGrant(b.now, "y", 0, b.z.Epoch())
+			}
+		}
+		return slots
+	}
+	if idle, busy, later := room(4, false), room(8, true), room(40, false); idle != 1 || busy != 28/4 || later != 1 {
+		t.Errorf("of 28 calls, y may send %d at first, %d while it sends all it may, and %d later", idle, busy, later)
+	}
+}

@@ -44,6 +44,7 @@ type grantIn struct {
 	forAll     time.Time
 	price      float64 // of a slot per hour, if priced
 	priced     bool
+	load       float64 // share of its slots that are busy
 	link       link
 	copies     copies // those at that site
 	resumed    bool   // the zone has the call already
@@ -58,6 +59,8 @@ type grantOut struct {
 	left    int
 	expires time.Time
 	used    time.Time // when the last call came
+	calls   int       // since the last tick
+	demand  float64   // the recent peak of calls
 	leader  api.Epoch // the newest leader of that zone that has asked for its calls
 }
 
@@ -92,6 +95,7 @@ func (z *Zone) grantReceived(now time.Time, g *wire.Grant) {
 	if !g.InputsOnly { // also by a grant of nothing: calls of pinned functions need no room
 		in.forAll = expires
 	}
+	in.load = g.Load
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return
 	}
@@ -214,14 +218,20 @@ func (z *Zone) issueGrants(now time.Time, out []Action) []Action {
 	}
 	offer := z.allRoom(now)
 	spare := offer.Slots
-	// Each zone gets at least one call if there are enough. Zones that got nothing come first the next time: their
-	// calls may have no other place to go.
+	// Each zone gets its minimum if there is enough. Zones that got nothing come first the next time: their calls may
+	// have no other place to go.
+	most, after := offer.Slots/(2*len(senders)), 0
+	for i := range senders {
+		after += z.peers.given[senders[i].From].minimum(most)
+	}
 	first := int(z.peers.seq % uint64(len(senders)))
 	for i := range senders {
-		s, after := &senders[(first+i)%len(senders)], len(senders)-i-1
+		s := &senders[(first+i)%len(senders)]
+		least := z.peers.given[s.From].minimum(most)
+		after -= least
 		g := offer
 		g.To, g.InputsOnly = s.From, s.Class == api.InputsClass
-		g.Slots = max(min((offer.Slots*s.Permille+asked-1)/asked, spare-after), min(spare, 1))
+		g.Slots = max(min((offer.Slots*s.Permille+asked-1)/asked, spare-after), min(spare, least))
 		spare -= g.Slots
 		if z.give(now, &g) {
 			out = append(out, Action{Kind: ActGrant, To: s.From, Grant: &g})
@@ -229,6 +239,18 @@ func (z *Zone) issueGrants(now time.Time, out []Action) []Action {
 	}
 	return out
 }
+
+// minimum is the room that a zone gets whatever its share: 1 plus twice its recent use, up to most. Otherwise a
+// zone that forwards for speed would get almost nothing beside an overloaded one. g may be nil.
+func (g *grantOut) minimum(most int) int {
+	if g == nil {
+		return 1
+	}
+	return max(min(1+int(math.Round(2*g.demand)), most), 1)
+}
+
+// demandDecay is the factor by which grantOut.demand falls in each tick.
+const demandDecay = .9
 
 // allRoom returns a grant of all room: as many calls as this zone can start until the next grants, less the waiting
 // calls and as many own calls as began since the last grants.
@@ -263,6 +285,7 @@ func (z *Zone) give(now time.Time, grant *wire.Grant) bool {
 		g = &grantOut{used: now}
 		z.peers.given[grant.To] = g
 	}
+	g.demand, g.calls = math.Max(demandDecay*g.demand, float64(g.calls)), 0
 	if grant.Slots == 0 {
 		return true
 	}
@@ -288,6 +311,7 @@ func (z *Zone) useGrant(now time.Time, zone string, id uint64, epoch api.Epoch) 
 		return false
 	}
 	g.left--
+	g.calls++
 	g.used = now
 	return true
 }
