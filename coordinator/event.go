@@ -64,8 +64,8 @@ func (e *Event) String() string {
 	return fmt.Sprintf("event(%d)", e.Kind)
 }
 
-// ModelUpdate is a zone's offer: digests of trees that it exported, and of the scorecard that judges them.
-// The planner does not read either.
+// ModelUpdate is a zone's offer: digests of trees that it exported, of the scorecard that judges them, and of its
+// averages. The planner does not read them.
 type ModelUpdate struct {
 	Zone string
 	// Epoch and Seq give the order of a zone's updates.
@@ -73,6 +73,7 @@ type ModelUpdate struct {
 	Seq       uint64
 	Trees     []string
 	Scorecard string
+	Averages  string // empty if the zone offers none
 }
 
 func (u ModelUpdate) String() string {
@@ -87,7 +88,7 @@ func (u *ModelUpdate) newer(o *ModelUpdate) bool {
 }
 
 func (u *ModelUpdate) valid() bool {
-	if len(u.Trees) == 0 || len(u.Trees) > MaxUpdateTrees || len(u.Scorecard) > maxDigestLen {
+	if len(u.Trees) == 0 || len(u.Trees) > MaxUpdateTrees || max(len(u.Scorecard), len(u.Averages)) > maxDigestLen {
 		return false
 	}
 	for _, d := range u.Trees {

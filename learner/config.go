@@ -74,6 +74,8 @@ const (
 	PartWarmUp
 	// PartGuard is the circuit breaker: averages replace the forest while its errors are larger than theirs.
 	PartGuard
+	// PartBorrow starts functions and hardware classes from the averages of other zones.
+	PartBorrow
 )
 
 // Ablations are the sets that are worth measuring: each part alone, and the first three together. Without those three,
@@ -85,7 +87,7 @@ var Ablations = []Parts{
 
 func (p Parts) String() string {
 	var names []string
-	for i, name := range []string{"residual", "online_leaves", "horizons", "drift", "warm_up", "guard"} {
+	for i, name := range []string{"residual", "online_leaves", "horizons", "drift", "warm_up", "guard", "borrow"} {
 		if p>>i&1 == 1 {
 			names = append(names, name)
 		}

@@ -217,6 +217,7 @@ func TestCheckpointOfVersion2(t *testing.T) {
 			t.Errorf("%s: does not survive version %d: %v", name, checkpointVersion, err)
 		}
 		w, installed := newWorld(13, 3), 0
+		w.crowding = 0
 		for i, want := range g.Estimates {
 			c := w.call()
 			got := w.estimate(l, &c)
@@ -227,6 +228,7 @@ func TestCheckpointOfVersion2(t *testing.T) {
 			}
 			installed += bit(l.JobsDue())
 			l.Learn(w.sample(&c, &want))
+			forgetSpeeds(l) // that program had none
 		}
 		if installed < 2 {
 			t.Errorf("%s: %d trees were installed: want some, or it shows little", name, installed)

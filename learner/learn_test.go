@@ -114,13 +114,13 @@ func TestAveragesInParts(t *testing.T) {
 	}
 	st.learn(&parts{run: math.Log(100), init: math.NaN(), sandbox: api.SandboxWarm, inputLog: log2p(1 << 20)})
 	a := say(1 << 20)
-	near("warm", a.of(api.SandboxWarm, 0, 1000), 100)
-	near("cold, seen of the runtime only", a.of(api.SandboxNone, 0, 1000), 500)
-	near("1 MB over 1 Gbit/s, twice as slow as ideal", a.of(api.SandboxWarm, 1e6, 1000), 116)
+	near("warm", a.of(1, api.SandboxWarm, 0, 1000), 100)
+	near("cold, seen of the runtime only", a.of(1, api.SandboxNone, 0, 1000), 500)
+	near("1 MB over 1 Gbit/s, twice as slow as ideal", a.of(1, api.SandboxWarm, 1e6, 1000), 116)
 	st.learn(&parts{run: math.Log(100), init: math.Log(800), sandbox: api.SandboxNone, inputLog: log2p(1 << 20)})
 	a = say(1 << 20)
-	near("cold, seen", a.of(api.SandboxNone, 0, 1000), 900)
-	near("prepared: moved by the runtime's gap", a.of(api.SandboxPrepared, 0, 1000), 180)
+	near("cold, seen", a.of(1, api.SandboxNone, 0, 1000), 900)
+	near("prepared: moved by the runtime's gap", a.of(1, api.SandboxPrepared, 0, 1000), 180)
 	for range 50 {
 		st.learn(&parts{run: math.Log(100), init: math.NaN(), sandbox: api.SandboxWarm, inputLog: 20})
 		st.learn(&parts{run: math.Log(800), init: math.NaN(), sandbox: api.SandboxWarm, inputLog: 23})

@@ -36,17 +36,6 @@ func ask(l *Learner, w *world, fn string, outcome api.Outcome) (api.Estimate, *a
 	return out[0], s
 }
 
-func restorable(t *testing.T, l *Learner) {
-	t.Helper()
-	b, err := l.Checkpoint()
-	if err == nil {
-		_, err = Restore(l.cfg, b)
-	}
-	if err != nil {
-		t.Errorf("a checkpoint that no standby can read: %v", err)
-	}
-}
-
 // A tenant whose calls crash or run out of time takes no bound from others, whether their functions are new or known.
 func TestFailuresAreTheirFunctionsAffair(t *testing.T) {
 	for _, outcome := range []api.Outcome{api.OutcomeCrash, api.OutcomeTimeout} {
@@ -70,7 +59,7 @@ func TestFailuresAreTheirFunctionsAffair(t *testing.T) {
 		if bounded < 90 {
 			t.Errorf("after 400 failures (%v) of one function %d of 100 calls of others have a bound", outcome, bounded)
 		}
-		restorable(t, l)
+		restored(t, l)
 	}
 }
 
@@ -93,7 +82,7 @@ func TestCountersFillUp(t *testing.T) {
 			t.Fatalf("of %q: %+v", fn, e)
 		}
 	}
-	restorable(t, l)
+	restored(t, l)
 }
 
 func TestEchoWithoutANumber(t *testing.T) {
@@ -101,7 +90,7 @@ func TestEchoWithoutANumber(t *testing.T) {
 	_, s := ask(l, w, "", api.OutcomeOK)
 	s.Echo.Mu = math.NaN()
 	l.Learn(s)
-	restorable(t, l)
+	restored(t, l)
 }
 
 // Where one tenant is left in the window, nothing of it is shown to other zones.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"math/bits"
 	"slices"
 	"strings"
@@ -28,6 +29,11 @@ const (
 	// Below the age graceAge, a tree counts as if it had at least graceVotes votes, since no zone has judged it yet.
 	graceAge, graceVotes = 2, 2
 	manifestVersion      = 2
+	// maxPoolAverages is how many zones' averages the pool keeps: of those that offered last. averagesAge is the number of
+	// versions after which they leave it, unless their zone has replaced them.
+	maxPoolAverages, averagesAge = 7, 256
+	// averagesMark is PoolEntry.Grown of averages.
+	averagesMark = math.MaxUint64
 )
 
 // Update is what one zone sends for a merge. Card.Seq gives the order of a zone's updates.
@@ -35,9 +41,12 @@ type Update struct {
 	Zone  string
 	Trees []TreeInfo
 	Card  Scorecard
+	// Averages is the digest of the zone's Averages, or empty.
+	Averages string
 }
 
-// PoolEntry is one tree of the pool.
+// PoolEntry is one tree of the pool, or the averages of one zone. Since these are entries like trees, coordinators of
+// earlier releases keep, back up and delete them, and zones of earlier releases skip them.
 type PoolEntry struct {
 	Digest string
 	Zone   string
@@ -49,6 +58,9 @@ type PoolEntry struct {
 	Votes uint32
 }
 
+// IsAverages reports whether the entry has Averages, and not a tree.
+func (p *PoolEntry) IsAverages() bool { return p.Grown == averagesMark }
+
 // Ballot is the last vote of one zone: the trees that it ranks among its best 32.
 type Ballot struct {
 	Zone  uint64 // hash of the zone's name
@@ -58,7 +70,7 @@ type Ballot struct {
 }
 
 // Manifest lists the trees of the pool at one version. Raft stores it. Entries are ordered by utility,
-// so that a new zone can use the first ones.
+// so that a new zone can use the first ones. Averages come last.
 type Manifest struct {
 	Version uint64
 	// Parent is the digest of the manifest that this one was merged from.
@@ -80,15 +92,18 @@ type Manifest struct {
 //   - then young trees, in a quarter of the places;
 //   - then the others, by votes, which are halved every 16 versions.
 //
+// Averages stay besides, as far as MaxPool allows. A zone's new ones replace its earlier ones.
+//
 // All arithmetic is in integers, so that replicas on different processors agree.
 func MergePool(prev Manifest, updates []Update, limit int) Manifest {
 	fresh := freshest(prev, updates)
 	if len(fresh) == 0 {
 		return prev
 	}
-	limit = min(max(limit, 1), MaxPool)
 	next := Manifest{Version: prev.Version + 1, Parent: prev.Digest()}
 	all := candidates(prev, fresh, next.Version)
+	averages := newestAverages(prev, fresh, next.Version, all)
+	limit = min(max(limit, 1), MaxPool-len(averages))
 	votes := ballots(prev, fresh, next.Version)
 	for i := range all {
 		all[i].Votes = votes.count(all[i].Digest)
@@ -97,10 +112,32 @@ func MergePool(prev Manifest, updates []Update, limit int) Manifest {
 		return cmp.Or(cmp.Compare(b.utility(next.Version), a.utility(next.Version)),
 			strings.Compare(a.Digest, b.Digest))
 	})
-	next.Entries = keep(all, limit, next.Version)
+	next.Entries = append(keep(all, limit, next.Version), averages...)
 	next.Ballots = votes.bind(next.Entries)
 	next.schema(prev, fresh)
 	return next
+}
+
+// newestAverages returns the entries of averages for the next version, newest first. If more zones offer than there are
+// places, a hash decides, so that they take turns. No digest is repeated, or is that of one of the trees.
+func newestAverages(prev Manifest, fresh []Update, version uint64, trees []PoolEntry) []PoolEntry {
+	var all, out []PoolEntry
+	for _, u := range fresh {
+		if isDigest(u.Averages) {
+			all = append(all, PoolEntry{Digest: u.Averages, Zone: u.Zone, Grown: averagesMark, Since: version})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b PoolEntry) int {
+		return cmp.Compare(hash(version, a.Zone), hash(version, b.Zone))
+	})
+	for _, e := range append(all, prev.Entries...) {
+		repeats := func(o PoolEntry) bool { return o.Digest == e.Digest || o.IsAverages() && o.Zone == e.Zone }
+		if e.IsAverages() && version-e.Since < averagesAge && len(out) < maxPoolAverages &&
+			!slices.ContainsFunc(out, repeats) && !slices.ContainsFunc(trees, repeats) {
+			out = append(out, e)
+		}
+	}
+	return out
 }
 
 // schema copies the grid, and adds up how many rows fall into its bins. If a bin is too full, it makes a new grid.
@@ -127,14 +164,14 @@ func (p *PoolEntry) utility(version uint64) uint64 {
 	return (1 + votes) << 10 >> min(age/halfLife, 63)
 }
 
-// freshest combines the updates of each zone, in order of names: the card with the highest Seq, and all trees.
-// It leaves out invalid names, and zones whose highest Seq was merged before. A zone that lost its state starts from
-// a lower Seq, and is accepted.
+// freshest combines the updates of each zone, in order of names: the card and averages with the highest Seq, and all
+// trees. It leaves out invalid names, and zones whose highest Seq was merged before. A zone that lost its state starts
+// from a lower Seq, and is accepted.
 func freshest(prev Manifest, updates []Update) []Update {
 	sorted := slices.Clone(updates)
 	slices.SortFunc(sorted, func(a, b Update) int {
 		return cmp.Or(strings.Compare(a.Zone, b.Zone), cmp.Compare(b.Card.Seq, a.Card.Seq),
-			compareCards(a.Card, b.Card))
+			compareCards(a.Card, b.Card), strings.Compare(b.Averages, a.Averages))
 	})
 	var out []Update
 	for _, u := range sorted {
@@ -166,10 +203,10 @@ func (m *Manifest) ballot(zone uint64) (int, bool) {
 	return slices.BinarySearchFunc(m.Ballots, zone, func(b Ballot, z uint64) int { return cmp.Compare(b.Zone, z) })
 }
 
-// candidates returns the entries of prev, and at most maxExport new trees of each zone, newest first.
+// candidates returns the trees of prev, and at most maxExport new trees of each zone, newest first.
 // Their origin is the zone that sent them, whatever the trees say.
 func candidates(prev Manifest, fresh []Update, version uint64) []PoolEntry {
-	all := slices.Clone(prev.Entries)
+	all := slices.DeleteFunc(slices.Clone(prev.Entries), func(e PoolEntry) bool { return e.IsAverages() })
 	known := make(map[string]bool, len(all))
 	for i := range all {
 		known[all[i].Digest] = true
@@ -181,7 +218,7 @@ func candidates(prev Manifest, fresh []Update, version uint64) []PoolEntry {
 		})
 		taken := 0
 		for _, t := range trees {
-			if taken == maxExport || !isDigest(t.Digest) || known[t.Digest] {
+			if taken == maxExport || !isDigest(t.Digest) || known[t.Digest] || t.Born == averagesMark {
 				continue
 			}
 			known[t.Digest] = true

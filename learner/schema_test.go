@@ -87,14 +87,7 @@ func TestGridRollsInWithoutAGap(t *testing.T) {
 	if after, _ := w.errors(l, 1000); after > 1.1*before {
 		t.Errorf("error %.4f, was %.4f: the forest did not survive the move", after, before)
 	}
-	b, err := l.Checkpoint()
-	if err != nil {
-		t.Fatal(err)
-	}
-	back, err := Restore(l.cfg, b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	back := restored(t, l)
 	if back.Digest() != l.Digest() || back.Stats().Grid != 1 {
 		t.Errorf("restored on grid %d, digests equal: %v", back.Stats().Grid, back.Digest() == l.Digest())
 	}
@@ -174,13 +167,7 @@ func TestSetRegrowIsARecord(t *testing.T) {
 		b.Learn(s)
 	}
 	b.SetRegrow(16)
-	raw, err := b.Checkpoint()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if b, err = Restore(b.cfg, raw); err != nil {
-		t.Fatal(err)
-	}
+	b = restored(t, b)
 	for _, s := range samples[200:] {
 		b.Learn(s)
 	}
@@ -202,15 +189,7 @@ func TestCheckpointRightAfterAdoption(t *testing.T) {
 			a.Learn(s)
 		}
 		a.Adopt(1, pool)
-		raw, err := a.Checkpoint()
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := Restore(a.cfg, raw)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if a.Digest() != b.Digest() {
+		if a.Digest() != restored(t, a).Digest() {
 			t.Errorf("after %d samples: digests differ", rows)
 		}
 	}

@@ -9,8 +9,9 @@ import (
 // tablesVersion is the version of the encoding of Tables.
 const tablesVersion = 1
 
-// Tables encodes the statistics that a checkpoint of version 3 has no place for: routes, words and key ranks. They are
-// stored beside the checkpoint, so that schedulers of earlier releases can still load that. At most MaxCheckpointBytes.
+// Tables encodes the statistics that a checkpoint of version 3 has no place for: routes, words, key ranks, speeds of
+// hardware classes and shared averages. They are stored beside the checkpoint, so that schedulers of earlier releases can
+// still load that. At most MaxCheckpointBytes.
 func (l *Learner) Tables() ([]byte, error) {
 	w := newWriter(tablesVersion)
 	l.writeTables(w)
@@ -24,6 +25,14 @@ func (l *Learner) writeTables(w *writer) {
 	w.u64(l.cfg.Seed)
 	writeTable(w, &l.routes.stats)
 	writeTable(w, &l.routes.words)
+	writeTable(w, &l.speeds)
+	w.pack(l.classes[:])
+	w.pack([]overlap{l.overlap})
+	w.u64(l.borrowed)
+	w.u64(uint64(len(l.shared.from)))
+	for _, a := range l.shared.from {
+		w.bytes(a.raw)
+	}
 }
 
 // RestoreTables replaces the statistics that Tables encodes. They need not be from the same moment as the checkpoint.
@@ -32,17 +41,44 @@ func (l *Learner) RestoreTables(b []byte) error {
 	if len(b) > MaxCheckpointBytes {
 		return fmt.Errorf("learner tables: %w: %d bytes, limit %d", api.ErrTooLarge, len(b), MaxCheckpointBytes)
 	}
-	r, routes := newReader(b, tablesVersion, tablesVersion), newRoutes()
-	r.check(r.u64() == l.cfg.Seed, "seed of the tables")
-	readTable(r, &routes.stats)
-	readTable(r, &routes.words)
+	r, next := newReader(b, tablesVersion, tablesVersion), *l
+	next.readTables(r)
 	if err := r.end(); err != nil {
 		return fmt.Errorf("learner tables: %w", err)
 	}
-	routes.stats.notAfter(l.seq)
-	routes.words.notAfter(l.seq)
-	l.routes, l.last = routes, nil
+	next.routes.stats.notAfter(l.seq)
+	next.routes.words.notAfter(l.seq)
+	next.speeds.notAfter(l.seq)
+	next.last = nil
+	*l = next
 	return nil
+}
+
+func (l *Learner) readTables(r *reader) {
+	l.routes, l.speeds = newRoutes(), newTable[fnSpeeds](maxFunctions)
+	r.check(r.u64() == l.cfg.Seed, "seed of the tables")
+	readTable(r, &l.routes.stats)
+	readTable(r, &l.routes.words)
+	readTable(r, &l.speeds)
+	l.speeds.each(func(_ uint64, s *fnSpeeds) { r.check(s.valid(), "speeds of a function") })
+	readArray(r, l.classes[:])
+	for _, o := range l.classes {
+		r.check(o.valid(), "speed of a class")
+	}
+	var o [1]overlap
+	readArray(r, o[:])
+	r.check(max(o[0].Product.N, o[0].Square.N) < 1<<62, "overlap")
+	l.overlap, l.borrowed = o[0], r.u64()
+	var from []*Averages
+	for range r.count(maxPoolAverages) {
+		a, err := DecodeAverages(r.bytes(MaxTreeBytes))
+		if err != nil {
+			r.fail("%v", err)
+			return
+		}
+		from = append(from, a)
+	}
+	l.shared = combine(from)
 }
 
 // notAfter limits the entries' sequence numbers to seq. Entries with higher ones would outlive those written next.

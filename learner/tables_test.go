@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -54,6 +55,7 @@ func (w *world) runRouted(l *Learner, n int) {
 
 func TestTablesCompleteTheCheckpoint(t *testing.T) {
 	l := testLearner(t, "a")
+	l.Borrow([]*Averages{claim(t, "b", "t0/f0", 2, 3)})
 	newWorld(1, 3).runRouted(l, 60)
 	r := restored(t, l)
 	for _, x := range []*Learner{l, r} {
@@ -85,7 +87,9 @@ func TestFullTablesFit(t *testing.T) {
 	for i := range uint64(8 * maxWords) {
 		l.routes.stats.edit(mix(i), i+1)
 		l.routes.words.edit(mix(i), i+1)
+		l.speeds.edit(mix(i), i+1)
 	}
+	l.Borrow(slices.Repeat([]*Averages{largestAverages(t)}, maxPoolAverages+1))
 	if err := l.RestoreTables(tablesOf(t, l)); err != nil {
 		t.Error(err)
 	}
@@ -93,6 +97,7 @@ func TestFullTablesFit(t *testing.T) {
 
 func FuzzRestoreTables(f *testing.F) {
 	l := testLearner(f, "a")
+	l.Borrow([]*Averages{claim(f, "b", "t0/f0", 10, 20)})
 	newWorld(1, 2).runRouted(l, 15)
 	b := tablesOf(f, l)
 	f.Add(b)

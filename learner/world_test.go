@@ -18,6 +18,8 @@ type world struct {
 	tenants   int
 	noise     float64
 	slow      float64 // drift: factor on everything
+	crowding  float64 // how much longer a call runs on a full node; only the forest can learn that
+	classGap  float64 // how much longer a call runs on the second class
 	delayed   bool
 	alpha     float64
 }
@@ -28,7 +30,7 @@ type function struct {
 }
 
 func newWorld(seed uint64, n int) *world {
-	w := &world{rnd: rand.New(rand.NewPCG(seed, 7)), tenants: 3, noise: .1, slow: 1, alpha: .05}
+	w := &world{rnd: rand.New(rand.NewPCG(seed, 7)), tenants: 3, noise: .1, slow: 1, classGap: .5, crowding: 1.5, alpha: .05}
 	for i := range n {
 		w.functions = append(w.functions, function{
 			runMs: math.Pow(10, float64(i%4)) * (1 + w.rnd.Float64()), initMs: 1200 * (.8 +
@@ -72,7 +74,8 @@ func (w *world) mean(c *call) (fetch, init, run float64) {
 	case api.SandboxPrepared:
 		init = 80
 	}
-	run = c.fn.runMs * math.Pow(float64(c.req.InputBytes)/(64<<10), c.fn.exponent) * (1 + .5*float64(c.cand.Class-1))
+	run = c.fn.runMs * math.Pow(float64(c.req.InputBytes)/(64<<10), c.fn.exponent) * (1 + w.classGap*float64(c.cand.Class-1))
+	run *= 1 + w.crowding*float64(c.cand.Running)/float64(c.cand.Slots)
 	return fetch * w.slow, init * w.slow, run * w.slow
 }
 

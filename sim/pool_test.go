@@ -27,6 +27,9 @@ func TestZonesShareTrees(t *testing.T) {
 			t.Errorf("zone %d: pool version %d, %d foreign trees of %d", z, l.Version, l.Foreign, l.Own+l.Foreign)
 		}
 	}
+	if n := w.Learned(1).SharedAverages; n != 1 {
+		t.Errorf("shared averages of %d functions, want 1", n)
+	}
 	old := runtime.GOMAXPROCS(1)
 	one := advance(t, cfg, 50*time.Second)
 	runtime.GOMAXPROCS(old)

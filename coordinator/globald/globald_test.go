@@ -186,10 +186,15 @@ func (b *bed) pool(digest string) (map[string]int, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tree: %w", err)
 		}
-		if _, err := learner.DecodeTree(raw); err != nil {
+		if e.IsAverages() {
+			_, err = learner.DecodeAverages(raw)
+		} else {
+			_, err = learner.DecodeTree(raw)
+			byZone[e.Zone]++
+		}
+		if err != nil {
 			return nil, err
 		}
-		byZone[e.Zone]++
 	}
 	return byZone, nil
 }
@@ -371,7 +376,7 @@ func (b *bed) update(zone string, seq uint64) *wire.ModelUpdate {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	u.Card = b.put(card)
+	u.Card, u.Averages = b.put(card), b.put(learner.EncodeAverages(l.ExportAverages()))
 	return u
 }
 

@@ -22,7 +22,7 @@ import (
 // minute from a store in another region.
 const fetchesAtOnce = 16
 
-// maxModelObject limits the size of a tree or scorecard from a zone, in bytes.
+// maxModelObject limits the size of a tree, a scorecard or averages from a zone, in bytes.
 const maxModelObject = 256 << 10
 
 // merge combines the present shared model with the zones' updates, and commits the new manifest.
@@ -58,6 +58,9 @@ func (d *Daemon) merge(offers []coordinator.ModelUpdate) error {
 				// Bad or missing objects of one zone must not stop the others.
 				d.deps.Log.Warn("trees of a zone left out of the merge", "zone", o.Zone, "err", err)
 				return nil
+			}
+			if u.Averages, err = d.fetchAverages(ctx, o); err != nil {
+				d.deps.Log.Warn("averages of a zone left out of the merge", "zone", o.Zone, "err", err)
 			}
 			updates[i] = u
 			return nil
@@ -121,6 +124,25 @@ func (d *Daemon) fetch(ctx context.Context, o coordinator.ModelUpdate) (learner.
 	return u, nil
 }
 
+// fetchAverages checks one zone's averages, and returns their digest. It is empty if the zone offers none.
+func (d *Daemon) fetchAverages(ctx context.Context, o coordinator.ModelUpdate) (string, error) {
+	if o.Averages == "" {
+		return "", nil
+	}
+	raw, err := d.object(ctx, o.Averages)
+	if err != nil {
+		return "", err
+	}
+	a, err := learner.DecodeAverages(raw)
+	if err != nil {
+		return "", err
+	}
+	if a.Zone() != o.Zone {
+		return "", fmt.Errorf("%w: averages of zone %s offered by %s", api.ErrInvalid, a.Zone(), o.Zone)
+	}
+	return a.Digest(), nil
+}
+
 func (d *Daemon) object(ctx context.Context, digest string) ([]byte, error) {
 	r, info, err := d.deps.Models.Get(ctx, objectstore.ModelKey(digest))
 	if err != nil {
@@ -148,7 +170,9 @@ func poolStatus(p *catalog.Pool) PoolStatus {
 	s.Version, s.Digest = p.Version, p.Digest
 	if m, err := learner.DecodeManifest(p.Manifest); err == nil {
 		for _, e := range m.Entries {
-			s.Trees[e.Zone]++
+			if !e.IsAverages() {
+				s.Trees[e.Zone]++
+			}
 		}
 	}
 	return s

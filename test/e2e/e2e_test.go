@@ -329,6 +329,9 @@ func usesForeignTrees(t *testing.T, zone, origin string, c *client.Client) {
 				m.Stats.Foreign,
 			)
 		}
+		if m.Stats.SharedAverages == 0 {
+			return fmt.Errorf("%s has no averages of %s", zone, origin)
+		}
 		return nil
 	}
 	until(t, "predicting with trees of "+origin, foreign)

@@ -305,10 +305,15 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, e := range man.Entries {
-			if _, err := learner.DecodeTree(m.object(e.Digest)); err != nil {
-				t.Errorf("tree %s: %v", e.Digest, err)
+			if e.IsAverages() {
+				_, err = learner.DecodeAverages(m.object(e.Digest))
+			} else {
+				_, err = learner.DecodeTree(m.object(e.Digest))
+				zones[e.Zone]++
 			}
-			zones[e.Zone]++
+			if err != nil {
+				t.Errorf("entry %s: %v", e.Digest, err)
+			}
 		}
 	}
 	if zones["edge"] == 0 || zones["core"] == 0 {

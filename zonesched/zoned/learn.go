@@ -34,7 +34,7 @@ type learning struct {
 	building  atomic.Int64   // nanoseconds spent on growing trees
 	epoch     api.Epoch
 	published uint64
-	trees     shelf         // of the shared model that was fetched last
+	parts     shelf         // of the shared model that was fetched last
 	adopting  atomic.Uint64 // latest version of the shared model that was adopted, or is being fetched
 	at        atomic.Uint64 // number of the next record of the sample stream; see Batch in api/wire
 }
@@ -70,7 +70,7 @@ func newLearning(d *Daemon) (*learning, error) {
 	}
 	return &learning{
 		d: d, in: make(chan learnMail, learnMailbox), l: l,
-		since: time.Now().UTC().Truncate(time.Second), hour: hour.New(), trees: shelf{by: map[string]*learner.Tree{}},
+		since: time.Now().UTC().Truncate(time.Second), hour: hour.New(), parts: shelf{by: map[string]part{}},
 	}, nil
 }
 

@@ -16,74 +16,102 @@ import (
 	"github.com/rubato-faas/rubato/learner"
 )
 
-// fetchPool loads a manifest of the shared model, and those of its trees that are missing here.
-// All bytes are checked before use. One bad tree refuses the whole manifest, and the old model stays.
-// Trees that arrived are kept if others fail: from a distant store, 128 trees can take more than one try.
-func (g *learning) fetchPool(ctx context.Context, digest string) (learner.Manifest, []*learner.Tree, error) {
+// pool is a version of the shared model.
+type pool struct {
+	grid     *learner.Grid
+	trees    []*learner.Tree
+	averages []*learner.Averages
+}
+
+// part is an entry of the shared model: a tree or averages. It is empty if this program cannot read its format.
+type part struct {
+	tree     *learner.Tree
+	averages *learner.Averages
+}
+
+// fetchPool loads a manifest of the shared model, and those of its parts that are missing here.
+// All bytes are checked before use. One bad part rejects the whole manifest, and the old model stays.
+// Parts that arrived are kept if others fail: from a distant store, 128 of them can take more than one attempt.
+func (g *learning) fetchPool(ctx context.Context, digest string) (pool, error) {
 	b, err := g.get(ctx, digest)
 	if err != nil {
-		return learner.Manifest{}, nil, fmt.Errorf("zoned fetch manifest: %w", err)
+		return pool{}, fmt.Errorf("zoned fetch manifest: %w", err)
 	}
 	m, err := learner.DecodeManifest(b)
 	if err != nil {
-		return learner.Manifest{}, nil, err
+		return pool{}, err
 	}
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(fetchesAtOnce)
-	g.trees.retain(m.Entries)
-	trees := make([]*learner.Tree, len(m.Entries))
+	g.parts.retain(m.Entries)
+	parts := make([]part, len(m.Entries))
 	for i, e := range m.Entries {
-		if trees[i] = g.trees.get(e.Digest); trees[i] != nil {
+		var ok bool
+		if parts[i], ok = g.parts.get(e.Digest); ok {
 			continue
 		}
-		all.Go(func() error {
-			b, err := g.get(ctx, e.Digest)
-			if err != nil {
-				return fmt.Errorf("zoned fetch tree: %w", err)
+		all.Go(func() (err error) {
+			if parts[i], err = g.fetchPart(ctx, e.Digest); err != nil {
+				return fmt.Errorf("zoned part %s of zone %s: %w", e.Digest, e.Zone, err)
 			}
-			t, err := learner.DecodeTree(b)
-			if errors.Is(err, learner.ErrSchema) {
-				return nil // written by another version of Rubato
-			} else if err != nil {
-				return fmt.Errorf("zoned tree %s of zone %s: %w", e.Digest, e.Zone, err)
-			}
-			g.trees.put(e.Digest, t)
-			trees[i] = t
+			g.parts.put(e.Digest, parts[i])
 			return nil
 		})
 	}
 	if err := all.Wait(); err != nil {
-		return m, nil, err
+		return pool{}, err
 	}
-	return m, slices.DeleteFunc(trees, func(t *learner.Tree) bool { return t == nil }), nil
+	p := pool{grid: m.Grid}
+	for _, x := range parts {
+		if x.tree != nil {
+			p.trees = append(p.trees, x.tree)
+		} else if x.averages != nil {
+			p.averages = append(p.averages, x.averages)
+		}
+	}
+	return p, nil
 }
 
-// fetchesAtOnce limits how many trees are fetched in parallel.
+func (g *learning) fetchPart(ctx context.Context, digest string) (p part, err error) {
+	b, err := g.get(ctx, digest)
+	if err != nil {
+		return p, err
+	}
+	if learner.IsAverages(b) {
+		p.averages, err = learner.DecodeAverages(b)
+	} else if p.tree, err = learner.DecodeTree(b); errors.Is(err, learner.ErrSchema) {
+		return part{}, nil // written by another version of Rubato
+	}
+	return p, err
+}
+
+// fetchesAtOnce limits how many parts are fetched in parallel.
 const fetchesAtOnce = 16
 
-// shelf has trees by digest. It is safe for concurrent use.
+// shelf has parts by digest. It is safe for concurrent use.
 type shelf struct {
 	mu sync.Mutex
-	by map[string]*learner.Tree
+	by map[string]part
 }
 
-func (s *shelf) get(digest string) *learner.Tree {
+func (s *shelf) get(digest string) (part, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.by[digest]
+	p, ok := s.by[digest]
+	return p, ok
 }
 
-func (s *shelf) put(digest string, t *learner.Tree) {
+func (s *shelf) put(digest string, p part) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.by[digest] = t
+	s.by[digest] = p
 }
 
-// retain drops all trees except those that a manifest names.
+// retain drops all parts except those that a manifest names.
 func (s *shelf) retain(named []learner.PoolEntry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.by, func(digest string, _ *learner.Tree) bool {
+	maps.DeleteFunc(s.by, func(digest string, _ part) bool {
 		return !slices.ContainsFunc(named, func(e learner.PoolEntry) bool { return e.Digest == digest })
 	})
 }
@@ -100,7 +128,7 @@ func (g *learning) heed(version uint64, digest string) {
 func (g *learning) adopt(version uint64, digest string) {
 	ctx, cancel := context.WithTimeout(g.d.ctx, modelOpTimeout)
 	defer cancel()
-	m, trees, err := g.fetchPool(ctx, digest)
+	p, err := g.fetchPool(ctx, digest)
 	if err != nil {
 		g.adopting.CompareAndSwap(version, version-1) // the next announcement tries again
 		g.d.deps.Log.Warn("shared model refused", "zone", g.d.cfg.Zone, "version", version, "err", err)
@@ -110,13 +138,14 @@ func (g *learning) adopt(version uint64, digest string) {
 		if g.adopting.Load() > version {
 			return // a newer version was faster, and the model must not go back
 		}
-		l.AdoptGrid(m.Grid)
-		l.Adopt(version, trees)
+		l.AdoptGrid(p.grid)
+		l.Adopt(version, p.trees)
+		l.Borrow(p.averages)
 		g.grow()
 	})
 }
 
-// offer regularly sends new trees and a scorecard to the coordinator, while this scheduler leads.
+// offer regularly sends new trees, a scorecard and averages to the coordinator, while this scheduler leads.
 func (g *learning) offer(ctx context.Context) {
 	t := time.NewTicker(g.d.cfg.ModelEvery)
 	defer t.Stop()
@@ -136,10 +165,11 @@ func (g *learning) offer(ctx context.Context) {
 func (g *learning) offerOnce(ctx context.Context, last *uint64) error {
 	var trees []*learner.Tree
 	var card learner.Scorecard
+	var averages *learner.Averages
 	var seq uint64
 	if !g.ask(func(l *learner.Learner) {
 		if seq = l.Seq(); seq != *last {
-			trees, card = l.Export(exportTrees), l.Scorecard()
+			trees, card, averages = l.Export(exportTrees), l.Scorecard(), l.ExportAverages()
 		}
 	}) || len(trees) == 0 {
 		return nil
@@ -158,6 +188,11 @@ func (g *learning) offerOnce(ctx context.Context, last *uint64) error {
 	}
 	if u.Card, err = g.store(b); err != nil {
 		return err
+	}
+	if averages != nil {
+		if u.Averages, err = g.store(learner.EncodeAverages(averages)); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, modelOpTimeout)
 	defer cancel()
