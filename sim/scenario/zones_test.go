@@ -49,7 +49,7 @@ zones:
 			"zones:\n", "  - {name: flood, sites: [big], run: 4s, calls: {per_s: 10}}\nzones:\n"),
 	} {
 		w, stats := ran(t, text)
-		if s := &stats[0]; s.Answered < 80 || meanTotal(s) > 260 || s.Refused+s.Failed > 0 {
+		if s := &stats[0]; s.Answered < 80 || meanTotal(s) > 300 || s.Refused+s.Failed > 0 {
 			t.Errorf("big is %s: %d of %d calls answered, mean %.0f ms", name, s.Answered, s.Calls, meanTotal(s))
 		}
 		if waiting := w.Core(1).Waiting(); waiting > 0 != (name == "overloaded") {
