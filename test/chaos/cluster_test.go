@@ -202,8 +202,15 @@ func (c *cluster) startDaemons() error {
 			yaml := fmt.Sprintf("etcd:\n  endpoints: [%q]\ngateway:\n  auth: \"off\"\n"+
 				"zone:\n  zone: %s\n  tier: %[2]s\n  region: r1\n  name: %s\n  dir: %s\n",
 				c.etcd, name, id, filepath.Join(c.dir, id))
+			scheduler := ""
 			if c.nodesLive {
-				yaml += "  scheduler:\n    node_timeout: 15s\n"
+				scheduler += "    node_timeout: 15s\n"
+			}
+			if name == "core" && c.release == "" { // a probe could fail with the first zone, and no call of this one may
+				scheduler += "    forward_for_speed: false\n"
+			}
+			if scheduler != "" {
+				yaml += "  scheduler:\n" + scheduler
 			}
 			p, url, err := c.daemon("zone", id, m, yaml)
 			if err != nil {

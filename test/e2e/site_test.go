@@ -105,3 +105,39 @@ func TestFullSiteForwards(t *testing.T) {
 	<-ended
 	until(t, "running at the site again", func() error { return call(read, "site1") })
 }
+
+// A function that is pinned to a site runs only there. If its zone is out of reach, the error says so.
+func TestPinnedFunctionRunsOnlyInItsZone(t *testing.T) {
+	t.Parallel()
+	hub, site := siteUp(t)
+	here := connect(t, "default", site)
+	rubato(t, hub, "deploy", "guest", guest(t), "--memory", "64", "--only-zone", "site1")
+	ctx, there := t.Context(), connect(t, "default", hub)
+	call := client.Invocation{Function: "guest", Payload: []byte(`"sleep:1ms"`), Affinity: "customer"}
+	for _, c := range []*client.Client{here, there} {
+		until(t, "called", func() error {
+			res, err := c.Invoke(ctx, call)
+			if err == nil && res.Header.Get("X-Zone") != "site1" {
+				t.Fatalf("it ran in zone %s", res.Header.Get("X-Zone"))
+			}
+			return err
+		})
+	}
+	id, err := there.InvokeAsync(ctx, call)
+	if err != nil {
+		t.Fatal(err)
+	}
+	until(t, "run asynchronously", func() error {
+		if s, err := there.Result(ctx, id); err != nil || s.Code != "" || s.Timing == nil || s.Timing.Zone != "site1" {
+			return fmt.Errorf("%+v: %v", s, err)
+		}
+		return nil
+	})
+	rubato(t, hub, "deploy", "guest", guest(t), "--only-zone", "nowhere")
+	until(t, "rejected", func() error {
+		if _, err := there.Invoke(ctx, call); err == nil || !strings.Contains(err.Error(), "is pinned to nowhere") {
+			return fmt.Errorf("got %v", err)
+		}
+		return nil
+	})
+}
