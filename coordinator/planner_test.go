@@ -302,20 +302,24 @@ func TestSitesShareWithTheHub(t *testing.T) {
 	}
 }
 
+// stepAndCommit commits the tables that the planner proposes for an event, and returns them.
+func stepAndCommit(p *Planner, now time.Time, ev *Event) (tables [][]api.Share) {
+	for _, a := range p.Step(now, ev, nil) {
+		if a.Kind == ProposeShares {
+			tables = append(tables, a.Shares)
+			p.Step(now, &Event{Kind: SharesChanged, Shares: a.Shares}, nil)
+		}
+	}
+	return tables
+}
+
 // The first node with a GPU anywhere opens a way to it, though next to no work is planned to go there, and only once.
 func TestSharesTowardsNodesThatOthersLack(t *testing.T) {
 	p := newPlanner(t)
 	names := []string{"core", "edge", "gpu"}
 	p.Step(t0, &Event{Kind: ZonesChanged, Zones: names}, nil)
 	now, rounds := t0, [][]api.Share{}
-	step := func(ev *Event) {
-		for _, a := range p.Step(now, ev, nil) {
-			if a.Kind == ProposeShares {
-				rounds = append(rounds, a.Shares)
-				p.Step(now, &Event{Kind: SharesChanged, Shares: a.Shares}, nil)
-			}
-		}
-	}
+	step := func(ev *Event) { rounds = append(rounds, stepAndCommit(p, now, ev)...) }
 	step(&Event{Kind: LeaderChanged, Leading: true})
 	for round := range 4 {
 		now = now.Add(time.Second)

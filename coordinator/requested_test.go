@@ -62,14 +62,7 @@ func TestSharesTowardsPins(t *testing.T) {
 	p := newPlanner(t)
 	names := []string{"core", "edge", "vault"}
 	now, tables := t0, [][]api.Share{}
-	step := func(ev *Event) {
-		for _, a := range p.Step(now, ev, nil) {
-			if a.Kind == ProposeShares {
-				tables = append(tables, a.Shares)
-				p.Step(now, &Event{Kind: SharesChanged, Shares: a.Shares}, nil)
-			}
-		}
-	}
+	step := func(ev *Event) { tables = append(tables, stepAndCommit(p, now, ev)...) }
 	step(&Event{Kind: ZonesChanged, Zones: names})
 	step(&Event{Kind: LeaderChanged, Leading: true})
 	for round := range uint64(5) {

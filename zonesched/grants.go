@@ -240,8 +240,8 @@ func (z *Zone) issueGrants(now time.Time, out []Action) []Action {
 	return out
 }
 
-// minimum is the room that a zone gets whatever its share: 1 plus twice its recent use, up to most. Otherwise a
-// zone that forwards for speed would get almost nothing beside an overloaded one. g may be nil.
+// minimum is the room that a zone gets whatever its share: 1 plus twice its recent use, up to most. Otherwise
+// a zone that forwards for speed would get almost nothing beside an overloaded one. g may be nil.
 func (g *grantOut) minimum(most int) int {
 	if g == nil {
 		return 1

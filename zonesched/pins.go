@@ -12,8 +12,8 @@ import (
 )
 
 // A function is pinned if api.Extras.Sites names the zones where it may run. In all other zones it fits no node, so
-// nothing runs or prewarms it there. Its calls have no other place to go, so they need no room in a grant: the zone that
-// receives them admits or rejects them like its own.
+// nothing runs or prewarms it there. Its calls have no other place to go, so they need no room in a grant: the zone
+// that receives them admits or rejects them like its own.
 
 func (f *function) pinned() bool { return len(f.spec.Sites) > 0 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// In slow-edge.yaml, with separate routes for short and long calls: short calls stay at the edge, long ones go to the core.
+// In slow-edge.yaml, with a route for each, short calls stay at the edge and long ones go to the core.
 func TestShortCallsStayAtASlowEdge(t *testing.T) {
 	file, err := os.ReadFile("../../scenarios/slow-edge.yaml")
 	if err != nil {
