@@ -6,6 +6,7 @@ seeds: 6
 tuned_on: seeds below 40000
 policies: [rubato, least-loaded, hermod, hiku, cidre, metronome, metronome=200ms, averages, oracle]
 disasters: disasters
+federation: federation
 short: # for CI
   first_seed: 1
   seeds: 2

@@ -116,6 +116,9 @@ func (r *runner) run(ctx context.Context) error {
 	if err := experiments.PlotSummary(all, create); err != nil {
 		return err
 	}
+	if err := r.federation(ctx); err != nil {
+		return err
+	}
 	if r.plan.Disasters == "" {
 		return nil
 	}

@@ -30,7 +30,7 @@ type shared struct {
 func (l *Learner) Borrow(all []*Averages) {
 	l.seq++
 	l.last = nil
-	if l.cfg.Without.has(PartBorrow) {
+	if l.cfg.Without.has(PartSharedAverages) {
 		return
 	}
 	l.shared = combine(all[:min(len(all), maxPoolAverages)])

@@ -74,8 +74,10 @@ const (
 	PartWarmUp
 	// PartGuard is the circuit breaker: averages replace the forest while its errors are larger than theirs.
 	PartGuard
-	// PartBorrow starts functions and hardware classes from the averages of other zones.
-	PartBorrow
+	// PartSharedAverages starts functions and hardware classes from the averages of other zones.
+	PartSharedAverages
+	// PartSharedTrees predicts with the trees of other zones.
+	PartSharedTrees
 )
 
 // Ablations are the sets that are worth measuring: each part alone, and the first three together. Without those three,
@@ -87,7 +89,9 @@ var Ablations = []Parts{
 
 func (p Parts) String() string {
 	var names []string
-	for i, name := range []string{"residual", "online_leaves", "horizons", "drift", "warm_up", "guard", "borrow"} {
+	for i, name := range []string{
+		"residual", "online_leaves", "horizons", "drift", "warm_up", "guard", "shared_averages", "shared_trees",
+	} {
 		if p>>i&1 == 1 {
 			names = append(names, name)
 		}

@@ -202,6 +202,9 @@ func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 			"workloads are compared at the load nearest to 0.6."))
 	writeWhere(&b, all)
 	writeForest(&b, all)
+	if p.Federation != "" {
+		b.WriteString("\n## Federation\n\n[Federation](federation.md) shows what a new zone gains from the models of others.\n")
+	}
 	if p.Disasters != "" {
 		fmt.Fprintf(&b, "\n## Disasters\n\n%s\n", fill("Delay scheduling can also fail as a whole, for example in a "+
 			"spiral of cold starts. [Disasters](disasters.md) shows what Rubato does in such cases."))

@@ -29,7 +29,9 @@ type Plan struct {
 	Experiments []Experiment `yaml:"experiments"`
 	// Disasters is the folder of their scenarios, below that of all scenarios; empty: they are left out.
 	Disasters string `yaml:"disasters"`
-	Short     Short  `yaml:"short"`
+	// Federation is the same for the scenarios in which a zone opens late.
+	Federation string `yaml:"federation"`
+	Short      Short  `yaml:"short"`
 }
 
 // Short is what a quick run takes instead.
@@ -108,8 +110,10 @@ func (p *Plan) validate() error {
 	}
 	want(p.Disasters == "" || api.CheckName("folder", p.Disasters) == nil, "disasters %.60q: want the name of a folder",
 		p.Disasters)
+	want(p.Federation == "" || api.CheckName("folder", p.Federation) == nil,
+		"federation %.60q: want the name of a directory", p.Federation)
 	want(len(p.Experiments) > 0, "no experiments")
-	names := map[string]bool{"readme": true, "disasters": true} // pages of their own
+	names := map[string]bool{"readme": true, "disasters": true, "federation": true} // pages of their own
 	for i := range p.Experiments {
 		e := &p.Experiments[i]
 		want(api.CheckName("experiment", e.Name) == nil && !names[e.Name],
@@ -135,6 +139,7 @@ func (p *Plan) validate() error {
 // Brief is the plan in its short form.
 func (p *Plan) Brief() *Plan {
 	b := *p
+	b.Federation = ""
 	b.FirstSeed, b.Seeds, b.Policies, b.Disasters, b.Experiments = p.Short.FirstSeed, p.Short.Seeds, p.Short.Policies, "",
 		nil
 	for _, e := range p.Experiments {

@@ -1,0 +1,194 @@
+package experiments
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/learner"
+	"github.com/rubato-faas/rubato/sim"
+	"github.com/rubato-faas/rubato/sim/scenario"
+)
+
+// What the zone that opens knows. These are the columns of the page on federation.
+const (
+	noExchange = iota
+	treesOnly
+	averagesOnly
+	treesAndAverages
+	trueTimes
+	experienced
+	variants
+)
+
+var variantNames = [variants]string{
+	"no exchange", "trees only", "averages only", "**trees and averages**", "all times known", "experienced zone",
+}
+
+// federationWindows are the periods after the zone opens over which calls are measured.
+var federationWindows = [...]time.Duration{10 * time.Second, time.Minute}
+
+// Federation is the result of one scenario in which a zone opens late.
+type Federation struct {
+	// File is the scenario, relative to the directory of scenarios.
+	File, About string
+	// MeanMs has the mean time of a call, by window, variant and seed.
+	MeanMs [len(federationWindows)][variants][]float64
+}
+
+// RunFederation measures the zone of s that opens when the warm-up ends. It must be the last zone.
+func RunFederation(ctx context.Context, file string, s *scenario.Scenario, seeds []uint64) (Federation, error) {
+	f := Federation{File: file, About: s.About}
+	if len(s.Zones) < 2 || s.Zones[len(s.Zones)-1].Opens != s.Warmup || s.Warmup == 0 {
+		return f, fmt.Errorf("%w: %s: want several zones, the last of which opens when the warm-up ends", api.ErrInvalid, file)
+	}
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(runtime.GOMAXPROCS(0))
+	for w, window := range federationWindows {
+		for v := range variants {
+			f.MeanMs[w][v] = make([]float64, len(seeds))
+			for i, seed := range seeds {
+				all.Go(func() (err error) {
+					if err = ctx.Err(); err == nil {
+						f.MeanMs[w][v][i], err = openZone(*s, v, window, seed)
+					}
+					return err
+				})
+			}
+		}
+	}
+	err := all.Wait()
+	return f, err
+}
+
+// openZone returns the mean time of the calls that arrive within window after the last zone opens.
+func openZone(s scenario.Scenario, variant int, window time.Duration, seed uint64) (float64, error) {
+	s.Duration = s.Warmup + scenario.Duration(window)
+	if s.Zones = slices.Clone(s.Zones); variant == experienced {
+		s.Zones[len(s.Zones)-1].Opens = 0
+	}
+	name := "rubato"
+	if variant == trueTimes {
+		name = allKnown
+	}
+	policy, err := scenario.ParsePolicy(name)
+	if err != nil {
+		return 0, err
+	}
+	cfg, err := s.Config(policy, seed)
+	if err != nil {
+		return 0, err
+	}
+	switch variant {
+	case noExchange:
+		cfg.Learn.Exchange = 0
+	case treesOnly:
+		cfg.Learn.Config.Without = learner.PartSharedAverages
+	case averagesOnly:
+		cfg.Learn.Config.Without = learner.PartSharedTrees
+	}
+	w, err := sim.New(cfg)
+	if err != nil {
+		return 0, err
+	}
+	end := time.Duration(s.Duration)
+	for w.Run(end); w.Open() > 0 && w.Now() < end+time.Minute; {
+		w.Run(w.Now() + time.Second)
+	}
+	var sum sim.Stats
+	for _, stats := range w.FunctionStats() {
+		sum.Add(&stats)
+	}
+	if v := w.Violation(); v != "" || sum.Answered == 0 || unansweredOf(&sum) > maxUnanswered {
+		return 0, fmt.Errorf("%s, %s, seed %d: %d of %d calls succeeded; broken invariant: %q",
+			s.Name, variantNames[variant], seed, sum.Answered, sum.Calls, v)
+	}
+	return sum.TotalMs / float64(sum.Answered), nil
+}
+
+func unansweredOf(s *sim.Stats) float64 { return 1 - float64(s.Answered)/float64(s.Calls) }
+
+// WriteFederation writes the page on what the exchange between zones is worth.
+func WriteFederation(w io.Writer, p *Plan, all []Federation) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "# What is federation worth?\n\n%s\n\n%s\n",
+		fill("Zones exchange trees and the averages of their functions, including the speed on each hardware class. "+
+			"Does that make calls faster in a zone that has not run any yet?"),
+		fill(fmt.Sprintf("**Setup.** One zone runs the functions and offers its model. Then its calls stop, and a second "+
+			"zone gets its first calls; only these are measured. Its sandboxes are cold and its caches empty, so no model "+
+			"can reach the experienced zone, which has had calls from the beginning. \"All times known\" (`oracle`) shows "+
+			"what a perfect model would do in the new zone. `make experiments` repeats it, with %s.", p.seeds())))
+	for i, window := range federationWindows {
+		fmt.Fprintf(&b, "\nMean time of a call in the first %g s, in ms:\n\n| workload | %s |\n|---|%s\n",
+			window.Seconds(), strings.Join(variantNames[:], " | "), strings.Repeat("---|", variants))
+		for _, f := range all {
+			fmt.Fprintf(&b, "| [%s](../../scenarios/%s) |", f.About, f.File)
+			for _, times := range f.MeanMs[i] {
+				mean, _ := scenario.MeanCI(times)
+				fmt.Fprintf(&b, " %s |", ms(mean))
+			}
+			b.WriteString("\n")
+		}
+	}
+	fmt.Fprintf(&b, "\n## What each part adds\n\n%s\n\n| workload | averages | trees | trees on top of averages |\n"+
+		"|---|---|---|---|\n", fill(fmt.Sprintf("Change of the mean time in the first %g s, paired by seed, with its 95 %% "+
+		"confidence interval. Negative is faster.", federationWindows[0].Seconds())))
+	for _, f := range all {
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", f.About, f.effect(averagesOnly, noExchange),
+			f.effect(treesOnly, noExchange), f.effect(treesAndAverages, averagesOnly))
+	}
+	fmt.Fprintf(&b, "\n%s\n\n%s\n", fill("**Answer.** Shared averages "+verdict(all, averagesOnly, noExchange)+
+		". Shared trees alone "+verdict(all, treesOnly, noExchange)+". On top of averages, they "+
+		verdict(all, treesAndAverages, averagesOnly)+"."),
+		fill("Trees only correct a function's averages, and predict for it only after 20 of its calls in the zone. By "+
+			"then, the calls that choose where its sandboxes start have been placed."))
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// paired is a relative change of time, with the half-width of its 95 % confidence interval.
+type paired struct{ mean, half float64 }
+
+func (p paired) String() string { return fmt.Sprintf("%s ± %.0f", change(1+p.mean, 1), 100*p.half) }
+
+// effect compares two variants in the first window.
+func (f *Federation) effect(with, without int) (p paired) {
+	var changes []float64
+	for i, base := range f.MeanMs[0][without] {
+		changes = append(changes, f.MeanMs[0][with][i]/base-1)
+	}
+	p.mean, p.half = scenario.MeanCI(changes)
+	return p
+}
+
+// worthNaming is the change of time from which the answer names a workload.
+const worthNaming = .05
+
+// verdict names the workloads in which a variant is faster or slower than another.
+func verdict(all []Federation, with, without int) string {
+	var faster, slower, parts []string
+	for i := range all {
+		p := all[i].effect(with, without)
+		name := fmt.Sprintf("%s (%s)", all[i].About, change(1+p.mean, 1))
+		if p.mean <= -worthNaming {
+			faster = append(faster, name)
+		} else if p.mean >= worthNaming {
+			slower = append(slower, name)
+		}
+	}
+	if len(faster) > 0 {
+		parts = append(parts, "save time with "+list(faster))
+	}
+	if len(slower) > 0 {
+		parts = append(parts, "cost time with "+list(slower))
+	}
+	return cmp.Or(strings.Join(parts, ", and "), fmt.Sprintf("change no workload by %.0f %%", 100*worthNaming))
+}
