@@ -19,9 +19,8 @@ const (
 	averagesFormat = 64
 	// maxExportFunctions keeps Averages below MaxTreeBytes. A zone with more functions exports those that ran last.
 	maxExportFunctions = 360
-	// exportSamples is how many calls of a function a zone must have run before it exports its averages, and
-	// exportClassSamples how many of them on a class before it exports the run time there.
-	exportSamples, exportClassSamples = 10, 2
+	// exportSamples is how many calls of a function a zone must have run before it exports its averages.
+	exportSamples = 10
 )
 
 // Averages are the averages of a zone's functions, as zones exchange them (docs/forest-format.md). They are immutable,
@@ -152,7 +151,7 @@ func exportFn(st *fnStat, sp *fnSpeeds, zone *classSpeeds) sharedFn {
 	}
 	var runs []sharedRun
 	for _, on := range sp.On[:sp.Len] {
-		if on.Runs >= exportClassSamples {
+		if on.Ran {
 			runs = append(runs, sharedRun{on.Class, toFixed(float64(st.SizeY)+sp.of(zone, on.Class), 0, maxSharedLnMs)})
 		}
 	}

@@ -24,7 +24,7 @@ const (
 	// classMemory and cellMemory limit the weight behind the offsets of classes and of functions.
 	classMemory = 200
 	// halfWeightSigma is the spread of run times at which a function's calls count half.
-	halfWeightSigma = .3
+	halfWeightSigma = .5
 	// An offset with less than firmWeight behind it fades with each call. Otherwise a class that looks slow after one
 	// unlucky call, or by another zone's error, would never be tried again.
 	firmWeight, fade = 2, 1. / 256
@@ -55,7 +55,7 @@ type fnSpeeds struct {
 // onClass is a function on one class.
 type onClass struct {
 	Class uint8
-	Runs  uint8   // calls in this zone, up to 255
+	Ran   bool    // in this zone; otherwise Own is borrowed
 	Share float32 // of the function's recent calls
 	Own   offset
 }
@@ -103,7 +103,7 @@ func (s *fnSpeeds) count(zone *classSpeeds, class uint8) int {
 		s.Len++
 	}
 	s.Runs = min(s.Runs, cellMemory-1) + 1
-	s.On[at].Runs = min(s.On[at].Runs, math.MaxUint8-1) + 1
+	s.On[at].Ran = true
 	for i := range s.On[:s.Len] {
 		on := &s.On[i]
 		if on.Share += (float32(bit(i == at)) - on.Share) / float32(s.Runs); on.Share < 1e-6 {
