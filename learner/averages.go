@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// averagesFormat is the first byte of encoded Averages. Earlier releases take them for a tree of a newer format, and
-	// skip them if they have at most MaxTreeBytes.
+	// averagesFormat is the first byte of encoded Averages. Earlier releases take them for a tree of a newer format,
+	// and skip them if they have at most MaxTreeBytes.
 	averagesFormat = 64
 	// maxExportFunctions keeps Averages below MaxTreeBytes. A zone with more functions exports those that ran last.
 	maxExportFunctions = 360

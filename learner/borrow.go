@@ -92,7 +92,8 @@ func medianFn(zones []sharedFn) sharedFn {
 	for i := range zones {
 		for _, on := range zones[i].runs() {
 			if !slices.ContainsFunc(runs, func(r sharedRun) bool { return r.Class == on.Class }) {
-				runs = append(runs, sharedRun{on.Class, median(func(f *sharedFn) fixed { return f.runAt(on.Class, m.Size) })})
+				run := median(func(f *sharedFn) fixed { return f.runAt(on.Class, m.Size) })
+				runs = append(runs, sharedRun{on.Class, run})
 			}
 		}
 	}

@@ -29,7 +29,8 @@ func largestAverages(t testing.TB) *Averages {
 	s := newSite(t, strings.Repeat("z", api.MaxNameLen), 1)
 	for i := range maxExportFunctions + 20 {
 		for range exportSamples {
-			s.Learn(&api.Sample{RunMs: 5, Echo: api.Echo{Function: fmt.Sprint("t/f", i), Bins: make([]byte, api.NumFeatures)}})
+			echo := api.Echo{Function: fmt.Sprint("t/f", i), Bins: make([]byte, api.NumFeatures)}
+			s.Learn(&api.Sample{RunMs: 5, Echo: echo})
 		}
 	}
 	return s.ExportAverages()

@@ -29,8 +29,8 @@ const (
 	// Below the age graceAge, a tree counts as if it had at least graceVotes votes, since no zone has judged it yet.
 	graceAge, graceVotes = 2, 2
 	manifestVersion      = 2
-	// maxPoolAverages is how many zones' averages the pool keeps: of those that offered last. averagesAge is the number of
-	// versions after which they leave it, unless their zone has replaced them.
+	// maxPoolAverages is how many zones' averages the pool keeps: of those that offered last. averagesAge is the
+	// number of versions after which they leave it, unless their zone has replaced them.
 	maxPoolAverages, averagesAge = 7, 256
 	// averagesMark is PoolEntry.Grown of averages.
 	averagesMark = math.MaxUint64

@@ -11,8 +11,8 @@ import (
 //	the function's mean + the offset of the class + the function's own offset on that class
 //
 // Offsets are learned only from differences between the classes that one function runs on. So a class does not look
-// slow because it gets the long functions, and all offsets stay 0 in a zone with one class. A class is identified by its
-// bin of api.NodeClass.
+// slow because it gets the long functions, and all offsets stay 0 in a zone with one class. A class is identified by
+// its bin of api.NodeClass.
 
 const (
 	// fnClasses limits the classes on which a function has its own offset. Another one replaces the least used.

@@ -10,8 +10,8 @@ import (
 const tablesVersion = 1
 
 // Tables encodes the statistics that a checkpoint of version 3 has no place for: routes, words, key ranks, speeds of
-// hardware classes and shared averages. They are stored beside the checkpoint, so that schedulers of earlier releases can
-// still load that. At most MaxCheckpointBytes.
+// hardware classes and shared averages. They are stored beside the checkpoint, so that schedulers of earlier releases
+// can still load that. At most MaxCheckpointBytes.
 func (l *Learner) Tables() ([]byte, error) {
 	w := newWriter(tablesVersion)
 	l.writeTables(w)

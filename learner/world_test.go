@@ -30,7 +30,9 @@ type function struct {
 }
 
 func newWorld(seed uint64, n int) *world {
-	w := &world{rnd: rand.New(rand.NewPCG(seed, 7)), tenants: 3, noise: .1, slow: 1, classGap: .5, crowding: 1.5, alpha: .05}
+	w := &world{
+		rnd: rand.New(rand.NewPCG(seed, 7)), tenants: 3, noise: .1, slow: 1, classGap: .5, crowding: 1.5, alpha: .05,
+	}
 	for i := range n {
 		w.functions = append(w.functions, function{
 			runMs: math.Pow(10, float64(i%4)) * (1 + w.rnd.Float64()), initMs: 1200 * (.8 +
@@ -74,7 +76,8 @@ func (w *world) mean(c *call) (fetch, init, run float64) {
 	case api.SandboxPrepared:
 		init = 80
 	}
-	run = c.fn.runMs * math.Pow(float64(c.req.InputBytes)/(64<<10), c.fn.exponent) * (1 + w.classGap*float64(c.cand.Class-1))
+	run = c.fn.runMs * math.Pow(float64(c.req.InputBytes)/(64<<10), c.fn.exponent)
+	run *= 1 + w.classGap*float64(c.cand.Class-1)
 	run *= 1 + w.crowding*float64(c.cand.Running)/float64(c.cand.Slots)
 	return fetch * w.slow, init * w.slow, run * w.slow
 }

@@ -48,7 +48,8 @@ type Federation struct {
 func RunFederation(ctx context.Context, file string, s *scenario.Scenario, seeds []uint64) (Federation, error) {
 	f := Federation{File: file, About: s.About}
 	if len(s.Zones) < 2 || s.Zones[len(s.Zones)-1].Opens != s.Warmup || s.Warmup == 0 {
-		return f, fmt.Errorf("%w: %s: want several zones, the last of which opens when the warm-up ends", api.ErrInvalid, file)
+		return f, fmt.Errorf("%w: %s: want several zones, the last of which opens when the warm-up ends",
+			api.ErrInvalid, file)
 	}
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(runtime.GOMAXPROCS(0))

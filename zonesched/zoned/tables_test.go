@@ -19,9 +19,8 @@ func TestTablesAreStoredBesideTheModel(t *testing.T) {
 			b := newBed(t)
 			a := b.scheduler("a", nil)
 			a.learn.ask(func(l *learner.Learner) {
-				l.Learn(&api.Sample{
-					Echo: api.Echo{Function: req.Function, Bins: make([]byte, api.NumFeatures)}, RunMs: 9, Sketch: req.Sketch,
-				})
+				echo := api.Echo{Function: req.Function, Bins: make([]byte, api.NumFeatures)}
+				l.Learn(&api.Sample{Echo: echo, RunMs: 9, Sketch: req.Sketch})
 			})
 			b.must(a.learn.save(new(uint64)))
 			a.Kill()
