@@ -58,7 +58,7 @@ type Config struct {
 }
 
 // Parts is a set of parts of the forest.
-type Parts uint8
+type Parts uint16
 
 // The parts that can be left out.
 const (
@@ -78,6 +78,8 @@ const (
 	PartSharedAverages
 	// PartSharedTrees predicts with the trees of other zones.
 	PartSharedTrees
+	// PartSpeeds gives the averages the speeds of hardware classes. Without it, only the trees know them.
+	PartSpeeds
 )
 
 // Ablations are the sets that are worth measuring: each part alone, and the first three together. Without those three,
@@ -90,7 +92,7 @@ var Ablations = []Parts{
 func (p Parts) String() string {
 	var names []string
 	for i, name := range []string{
-		"residual", "online_leaves", "horizons", "drift", "warm_up", "guard", "shared_averages", "shared_trees",
+		"residual", "online_leaves", "horizons", "drift", "warm_up", "guard", "shared_averages", "shared_trees", "speeds",
 	} {
 		if p>>i&1 == 1 {
 			names = append(names, name)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/lab/naive"
+	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/sim"
 	"github.com/rubato-faas/rubato/sim/scenario"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -161,6 +162,8 @@ func (d *Disaster) face(ctx context.Context, s *scenario.Scenario, who *contende
 	}
 	if d.sign > 0 {
 		cfg.Learn.Fault, cfg.Learn.FaultAt = sim.FaultSign, d.sign
+		// The fault reverses what the trees know. If the averages knew the slow nodes, it would do no harm.
+		cfg.Learn.Config.Without |= learner.PartSpeeds
 	}
 	// policies must recover by themselves, not by calls that the gateway refuses
 	cfg.Zones[0].Core.MaxWaitRuns = 0

@@ -126,7 +126,8 @@ func WriteFederation(w io.Writer, p *Plan, all []Federation) error {
 		fill(fmt.Sprintf("**Setup.** One zone runs the functions and offers its model. Then its calls stop, and a second "+
 			"zone gets its first calls; only these are measured. Its sandboxes are cold and its caches empty, so no model "+
 			"can reach the experienced zone, which has had calls from the beginning. \"All times known\" (`oracle`) shows "+
-			"what a perfect model would do in the new zone. `make experiments` repeats it, with %s.", p.seeds())))
+			"what a perfect model would do in the new zone. With swapped class names, the slow class of one zone is the "+
+			"fast class of the other, so the borrowed speeds are wrong. `make experiments` repeats it, with %s.", p.seeds())))
 	for i, window := range federationWindows {
 		fmt.Fprintf(&b, "\nMean time of a call in the first %g s, in ms:\n\n| workload | %s |\n|---|%s\n",
 			window.Seconds(), strings.Join(variantNames[:], " | "), strings.Repeat("---|", variants))
@@ -170,7 +171,7 @@ func (f *Federation) effect(with, without int) (p paired) {
 	return p
 }
 
-// worthNaming is the change of time from which the answer names a workload.
+// worthNaming is the change of time from which the answer names a workload, if its interval excludes 0.
 const worthNaming = .05
 
 // verdict names the workloads in which a variant is faster or slower than another.
@@ -179,9 +180,9 @@ func verdict(all []Federation, with, without int) string {
 	for i := range all {
 		p := all[i].effect(with, without)
 		name := fmt.Sprintf("%s (%s)", all[i].About, change(1+p.mean, 1))
-		if p.mean <= -worthNaming {
+		if least := max(worthNaming, p.half); p.mean <= -least {
 			faster = append(faster, name)
-		} else if p.mean >= worthNaming {
+		} else if p.mean >= least {
 			slower = append(slower, name)
 		}
 	}
@@ -191,5 +192,5 @@ func verdict(all []Federation, with, without int) string {
 	if len(slower) > 0 {
 		parts = append(parts, "cost time with "+list(slower))
 	}
-	return cmp.Or(strings.Join(parts, ", and "), fmt.Sprintf("change no workload by %.0f %%", 100*worthNaming))
+	return cmp.Or(strings.Join(parts, ", and "), "make no clear difference")
 }

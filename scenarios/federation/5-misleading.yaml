@@ -1,7 +1,7 @@
 # A zone opens after another has run the same functions for 44 s. The zones use the same names for
 # opposite hardware, so what the new zone borrows about classes is wrong.
 name: misleading
-about: class names that mean the opposite in the other zone
+about: swapped class names
 duration: 105s
 warmup: 45s
 learn: {publish: 100ms, exchange: 10s}
