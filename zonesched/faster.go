@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
@@ -75,14 +74,7 @@ func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Actio
 }
 
 func (z *Zone) mayForwardForSpeed(c *call) bool {
-	if !z.cfg.ForwardForSpeed || c.noFwd || c.affinity != 0 || c.fn.runMs.n < reliableCalls {
-		return false
-	}
-	switch z.policies.acting(c).(type) {
-	case *policy.Rubato, *baseline.Averages:
-		return true
-	}
-	return false
+	return z.cfg.ForwardForSpeed && !c.noFwd && c.affinity == 0 && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
 }
 
 // fastest returns the zone with the least cost among those that are measurably faster and clearly better than k.

@@ -154,6 +154,9 @@ func (z *Zone) forecast(now time.Time, c *call) forecast {
 	b := &z.peers.buffers
 	b.req = c.request(now)
 	b.cands = [2]api.Candidate{{Sandbox: api.SandboxWarm, Slots: 1}, {Sandbox: api.SandboxPrepared, Slots: 1}}
+	if c.affinity != 0 { // another zone cannot be expected to have the key's state
+		b.cands[0].KeyRank, b.cands[1].KeyRank = api.KeyMissing, api.KeyMissing
+	}
 	z.pred.Estimate(&b.req, b.cands[:], b.ests[:])
 	var execMs [2]float64
 	for i := range execMs {
