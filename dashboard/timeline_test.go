@@ -137,7 +137,8 @@ func TestIntegrationACallSaysWhatItsKeyAndTheOtherZoneSaved(t *testing.T) {
 		].map(d => sentence(d, ms)).join("\n");`)
 	want := `It ran at once on n1, expected to answer in 20 ms. Its sandbox has the key's state, which saves 780 ms.
 It ran at once on n1, expected to answer in 20 ms. Its sandbox had to load the key's state, which takes 780 ms.
-It went to zone core, where an answer was expected in 240 ms instead of 600 ms here. That zone runs it 3.0 times faster.`
+It went to zone core, where an answer was expected in 240 ms instead of 600 ms here. ` +
+		`That zone runs it 3.0 times faster.`
 	if got != want {
 		t.Errorf("the page says\n%s\nwant\n%s", got, want)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// affinities remembers where calls with an affinity key last ran. With this key, callers say that their calls run faster
-// where the same key ran before (Abdi et al., "Palette Load Balancing", EuroSys 2023). This index finds the nodes to
-// look at; keys.go knows the sandboxes.
+// affinities remembers where calls with an affinity key last ran. With this key, callers say that their calls run
+// faster where the same key ran before (Abdi et al., "Palette Load Balancing", EuroSys 2023). This index finds the
+// nodes to look at; keys.go knows the sandboxes.
 type affinities struct {
 	byKey map[uint64]affinity
 	keys  []uint64 // a ring; a new key replaces the oldest one

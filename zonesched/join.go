@@ -22,8 +22,8 @@ func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run)
 	}
 }
 
-// joinMs is how long a call that takes one of n's free places for f is expected to wait for a start there. It is 0 until
-// a start has been measured.
+// joinMs is how long a call that takes one of n's free places for f is expected to wait for a start there. It is 0
+// until a start has been measured.
 func (n *node) joinMs(now time.Time, f *function, free int) float64 {
 	if len(f.h.starting) == 0 || free == 0 || free >= n.places(f) {
 		return 0

@@ -274,7 +274,8 @@ func TestWebServersKeepTheirKeys(t *testing.T) {
 	w.toZone(&Event{Kind: EvPrewarm, ID: "t/f", Count: 2})
 	a, _ := w.call("a")
 	b, _ := w.call("b")
-	if a == b || w.begin("a3", "a") != a || w.begin("b2", "b") != b || w.begin("a4", "a") != a || w.begin("a5", "a") != "" {
+	if a == b || w.begin("a3", "a") != a || w.begin("b2", "b") != b ||
+		w.begin("a4", "a") != a || w.begin("a5", "a") != "" {
 		t.Fatalf("sandboxes: %v", w.in)
 	}
 	if w.end("a3"); w.in["a5"] != a {

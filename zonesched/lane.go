@@ -90,7 +90,8 @@ func (q *lane) mostUrgent(now time.Time) *call {
 }
 
 // nextOf returns f's waiting call of the highest class that has waited longest, or nil. If the zone's policy uses
-// predictions, the wait counts in proportion to the call's run time. Within a lane, a call whose key is on n comes first.
+// predictions, the wait counts in proportion to the call's run time. Within a lane, a call whose key is on n comes
+// first.
 func (z *Zone) nextOf(now time.Time, n *node, f *function) (next *call) {
 	most := 0.0
 	for _, q := range f.lanes {

@@ -40,8 +40,8 @@ func (b *tagged) serve(now time.Time, key uint64) {
 	b.keys[0] = servedKey{key, now.UnixNano()}
 }
 
-// rank says how recently b, a warm sandbox of n, has served a key that last ran at last. b is nil for a sandbox of which
-// nothing is known.
+// rank says how recently b, a warm sandbox of n, has served a key that last ran at last. b is nil for a sandbox of
+// which nothing is known.
 func (b *tagged) rank(n *node, key uint64, last *affinity) api.KeyRank {
 	here := last.nodes[0] == n.index
 	if b != nil {
@@ -112,8 +112,8 @@ func (z *Zone) assign(now time.Time, c *call, n *node, r *running) uint32 {
 	return r.tagged.tag
 }
 
-// servedRank returns the rank that c's key had in the sandbox that completed it, and corrects the zone's view if that was
-// not the sandbox that it asked for.
+// servedRank returns the rank that c's key had in the sandbox that completed it, and corrects the zone's view if that
+// was not the sandbox that it asked for.
 func (z *Zone) servedRank(now time.Time, c *call, n *node, m *wire.Completion) api.KeyRank {
 	i := slices.IndexFunc(n.running, func(r *running) bool { return r.id == m.ID })
 	if c.affinity == 0 || i < 0 || n.running[i].tagged == nil {

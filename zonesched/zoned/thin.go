@@ -5,9 +5,9 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// usualInBatch is how many usual samples of one route of a function on one node are learned of a batch: 80 a second or more.
-// Further ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they would
-// soon push the samples of all other functions out of the learner's window.
+// usualInBatch is how many usual samples of one route of a function on one node are learned of a batch: 80 a second or
+// more. Further ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they
+// would soon push the samples of all other functions out of the learner's window.
 const usualInBatch = 4
 
 // thinAfter is how many samples a model learns before any is left out. A young one needs all.
