@@ -598,7 +598,8 @@ func (w *World) At(zone int, t time.Duration, f func()) {
 // ZoneNow returns the zone's own time, for functions passed to At.
 func (w *World) ZoneNow(zone int) time.Duration { return time.Duration(w.shards[zone].now) }
 
-// Invoke gives a zone a call. Its id must differ from those of all unanswered calls.
+// Invoke gives a zone a call. Its id must differ from those of all unanswered calls. It must have no Payload: the
+// simulator uses that for the call's ground truth.
 func (w *World) Invoke(zone int, inv *api.Invocation) { w.shards[zone].invoke(inv) }
 
 // Cancel cancels a call, as its caller would.
