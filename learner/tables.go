@@ -2,6 +2,7 @@ package learner
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -59,6 +60,8 @@ func (l *Learner) readTables(r *reader) {
 	r.check(r.u64() == l.cfg.Seed, "seed of the tables")
 	readTable(r, &l.routes.stats)
 	readTable(r, &l.routes.words)
+	l.routes.stats.each(func(_ uint64, s *routeStat) { r.check(s.valid(), "statistics of a route") })
+	l.routes.words.each(func(_ uint64, c *cell) { r.check(moderate(c.Mean), "offset of a word") })
 	readTable(r, &l.speeds)
 	l.speeds.each(func(_ uint64, s *fnSpeeds) { r.check(s.valid(), "speeds of a function") })
 	readArray(r, l.classes[:])
@@ -79,6 +82,23 @@ func (l *Learner) readTables(r *reader) {
 		from = append(from, a)
 	}
 	l.shared = combine(from)
+}
+
+// moderate reports whether numbers are far from overflowing in a regression.
+func moderate(xs ...float32) bool {
+	return !slices.ContainsFunc(xs, func(x float32) bool { return x != clamp(x, 1e9) })
+}
+
+func (s *routeStat) valid() bool {
+	ok := moderate(s.Run.Mean, s.Dev.Mean, s.Recent) && moderate(s.X[:]...) && moderate(s.XY[:]...) &&
+		moderate(s.Slope[:]...)
+	for i := range s.XX {
+		ok = ok && moderate(s.XX[i][:]...) && s.XX[i][i] >= 0
+	}
+	for _, c := range s.ByRank {
+		ok = ok && moderate(c.Mean)
+	}
+	return ok
 }
 
 // notAfter limits the entries' sequence numbers to seq. Entries with higher ones would outlive those written next.
