@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/rubato-faas/rubato/api"
@@ -56,11 +57,15 @@ func (o *oracle) RunMs(req *api.Request, out []float64) bool {
 	fn, q := o.find(req)
 	l := &o.s.truths[fn]
 	run, load := o.runMs(req, l, q)
+	slowness := o.slowness(l.kernel)
 	for rank := range out {
-		out[rank] = run + load*l.state.missShare(api.KeyRank(rank)) //nolint:gosec // below api.KeyRanks
+		out[rank] = slowness * (run + load*l.state.missShare(api.KeyRank(rank))) //nolint:gosec // below api.KeyRanks
 	}
 	return true
 }
+
+// slowness returns the mean time for a unit of work in the oracle's zone; 1 if it has no nodes.
+func (o *oracle) slowness(k Kernel) float64 { return cmp.Or(o.s.cfg.Zones[o.s.at0].slowness(k), 1) }
 
 // runMs returns the call's run time on a core of speed 1, and what a load of its key's state would add.
 func (o *oracle) runMs(req *api.Request, l *truth, q request) (run, load float64) {
@@ -92,9 +97,11 @@ func (o *oracle) find(req *api.Request) (fn int32, q request) {
 // core of speed 1. Inputs and artifact are fetched one after another, each with its own round trip.
 func (o *oracle) execMs(c *api.Candidate, l *truth, run, prepare, begin float64) float64 {
 	s := o.s
-	speed, cpu := 1.0, 1.0 // preparing and starting always need a CPU, whatever the function's kernel
+	var speed, cpu float64 // preparing and starting always need a CPU, whatever the function's kernel
 	mbps, rtt, perMB := c.LinkMbps, 0.0, 0.0
-	if c.Node != "" {
+	if c.Node == "" { // a typical node of this zone, with which other zones are compared
+		speed, cpu = 1/o.slowness(l.kernel), 1/o.slowness(KernelCPU)
+	} else {
 		n := &s.nodes[nodeOf(c.Node)]
 		drift := 1.0
 		if d := n.group.Drift; d > 0 {

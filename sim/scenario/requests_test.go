@@ -94,3 +94,19 @@ func TestBadRoutesAndState(t *testing.T) {
 		}
 	}
 }
+
+// The oracle must compare other zones with the speed of its own, or it sees no gain in leaving a slow zone.
+func TestTheOracleLeavesASlowZone(t *testing.T) {
+	all := rowsOf(t, `
+name: t
+duration: 60s
+warmup: 40s
+functions: [{name: f, run: 200ms, calls: {per_s: 5}}]
+zones:
+  - {name: edge, tier: edge, nodes: [{count: 4, speed: {cpu: .25}}]}
+  - {name: core, share: 0, nodes: [{count: 4}]}
+`, "oracle")["all"]
+	if all.MeanMs > 400 {
+		t.Errorf("mean %v ms, want about the core's 200 ms", all.MeanMs)
+	}
+}
