@@ -124,6 +124,7 @@ var learned = []api.Feature{
 func refill(e *api.Echo, f *learner.Forest) {
 	req := api.Request{Function: e.Function, Runtime: e.Runtime, InputBytes: e.InputBytes, Alpha: e.Alpha}
 	cand := [1]api.Candidate{{Node: e.Node, Sandbox: e.Sandbox, MissingBytes: e.MissingBytes, LinkMbps: e.LinkMbps}}
+	cand[0].Class = max(e.Bins[api.NodeClass], 1) - 1 // bin 0 means no class
 	var est [1]api.Estimate
 	f.Estimate(&req, cand[:], est[:])
 	e.Bins = append([]byte(nil), e.Bins...) // do not change the sample's own slice

@@ -67,6 +67,7 @@ func newModel(g *globals) *cobra.Command {
 
   SAMPLES              calls that it has learned from
   TREES                of this zone, of other zones, and for what remains
+  BORROWED             functions that started from the averages of other zones, and those on offer
   ERROR OVER AVERAGES  below 1: better than averages; 0: not known yet
   FOREST OFF           true: it is worse, so the zone predicts by averages`,
 		Args: cobra.NoArgs, Example: "  rubato model\n  rubato model --zone edge",
@@ -76,11 +77,13 @@ func newModel(g *globals) *cobra.Command {
 				if err := c.Look(ctx, view("model", zone), &m); err != nil {
 					return err
 				}
-				const heading = "ZONE\tVERSION\tSAMPLES\tTREES own/foreign/residual\tERROR OVER AVERAGES\tFOREST OFF\tDIGEST"
+				const heading = "ZONE\tVERSION\tSAMPLES\tTREES own/foreign/residual\tBORROWED\t" +
+					"ERROR OVER AVERAGES\tFOREST OFF\tDIGEST"
 				return g.show(cmd, m, heading, func(row func(...any)) {
 					s := m.Stats
 					row(
 						m.Zone, s.Version, s.Usable, fmt.Sprintf("%d/%d/%d", s.Own, s.Foreign, s.Residual),
+						fmt.Sprintf("%d of %d", s.Borrowed, s.SharedAverages),
 						fmt.Sprintf("%.2f", s.ErrorOverAverages), s.Guarded, short(m.Digest),
 					)
 				})
