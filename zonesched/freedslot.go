@@ -105,6 +105,7 @@ const maxOffered = 32
 func (z *Zone) offer(now time.Time, n *node, w *call) *options {
 	o := &z.options
 	o.none()
+	o.lastRan = z.fleet.affine.of(w.affinity)
 	z.nodeCandidates(now, w, o, n, n.sandbox(w.fn.h), n.missing(w, 0))
 	if len(o.cands) == 0 || !o.cands[0].Free {
 		return nil
