@@ -71,12 +71,27 @@ func (g *Gateway) describe(inv *api.Invocation, r *http.Request, path string, bo
 	}
 	var route, query string
 	if path != "" {
-		route, query = k.routes.Template(r.Method, path), r.URL.RawQuery
+		route, query = k.routes.Template(r.Method, withoutKey(fn.AffinityFrom, path)), r.URL.RawQuery
 	}
 	inv.Sketch = k.salt.Of(route, query, body)
 	if !inv.Async { // its queue would store the text
 		inv.Route = route
 	}
+}
+
+// withoutKey masks the segment of a path that is the affinity key. Otherwise the first keys would each get a route, and
+// what a hit saves would be learned for each of them apart.
+func withoutKey(source api.AffinitySource, path string) string {
+	kind, name := source.Split()
+	if kind != api.FromPath {
+		return path
+	}
+	n, _ := strconv.Atoi(name) // validated at deployment
+	segments := strings.SplitN(path, "/", n+2)
+	if n < len(segments) && segments[n] != "" {
+		segments[n] = "0" // like any id
+	}
+	return strings.Join(segments, "/")
 }
 
 // affinityKey returns the key that a request has at the source, or "".

@@ -118,6 +118,15 @@ func TestAffinityFrom(t *testing.T) {
 	}
 }
 
+func TestAKeyInThePathMakesNoRoute(t *testing.T) {
+	d, _ := sketching(t, api.Extras{AffinityFrom: "path:2"})
+	for path, want := range map[string]string{"/shops/acme/items": "POST /shops/*/items", "/shops/": "POST /shops"} {
+		if got := d.invocation("POST", "/function/f.acme"+path, "", "", "A: b").Route; got != want {
+			t.Errorf("%s has the route %q, want %q", path, got, want)
+		}
+	}
+}
+
 func TestAffinityKeysWithoutTheSecret(t *testing.T) {
 	d, _ := sketching(t, api.Extras{AffinityFrom: "cookie:sid"})
 	d.z.secret = ""
