@@ -86,6 +86,21 @@ func TestRanksTellHowManyKeysFit(t *testing.T) {
 	}
 }
 
+func TestHitsDoNotChangeTheTimeOfAMiss(t *testing.T) {
+	b := newRouteBed(t)
+	for range 20 { // at first, calls of one key overlap while it is loaded
+		b.ran("t/f", nil, api.KeyMissing, 600)
+		b.ran("t/f", nil, 1, 600)
+	}
+	for range 300 {
+		b.ran("t/f", nil, 1, 12)
+		b.ran("t/f", nil, api.NoKey, 2)
+	}
+	for rank, ms := range map[api.KeyRank]float64{1: 12, api.KeyMissing: 600} {
+		b.expect(t, nil, rank, ms)
+	}
+}
+
 func TestARouteFollowsAChange(t *testing.T) {
 	b, s := newRouteBed(t), &api.Sketch{Route: 1}
 	for _, ms := range []float64{10, 100} {

@@ -283,6 +283,19 @@ func TestWebServersKeepTheirKeys(t *testing.T) {
 	}
 }
 
+func TestACallBesideTheLoadOfItsKeyIsNoHit(t *testing.T) {
+	w := newWired(t, 1, 1, func(f *api.Function) { f.Concurrency = 2 })
+	w.call("")
+	w.begin("loads", "a")
+	if _, rank := w.call("a"); rank != api.KeyMissing {
+		t.Errorf("rank %d during the load", rank)
+	}
+	w.end("loads")
+	if _, rank := w.call("a"); rank != 1 {
+		t.Errorf("rank %d after the load", rank)
+	}
+}
+
 func TestKeysKeepTheirNodeWhereSandboxesHaveNoTags(t *testing.T) {
 	w := newWired(t, 3, 1, nil)
 	w.old = true

@@ -95,7 +95,12 @@ func (z *Zone) assign(now time.Time, c *call, n *node, r *running) uint32 {
 	}
 	last := z.fleet.affine.of(c.affinity)
 	free, _ := n.sandboxesFor(c, s, &last)
-	r.tagged, r.rank = free.box, free.rank
+	r.tagged, r.key, r.rank = free.box, c.affinity, free.rank
+	for _, o := range n.running { // a call beside the one that loads its key's state is no hit
+		if o.tagged == r.tagged && o.tagged != nil && o.key == r.key && o.rank > c.key.holds {
+			r.rank = o.rank
+		}
+	}
 	if r.tagged == nil {
 		// The node numbers its sandboxes from 1, so tags with the highest bit are the zone's.
 		tag := uint32(api.Hash(r.id)>>32) ^ uint32(c.tries) | 1<<31
