@@ -112,14 +112,21 @@ type DemoResult struct {
 // longer.
 var fixedWaits = []time.Duration{25 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond}
 
-// The size of a node: two slots, memory for about six sandboxes, and a cache for some of the objects.
+// The size of a node: two slots, and a cache for some of the objects.
 const (
 	demoSlots   = 2
-	DemoMemory  = 1024
 	DemoCache   = 48 << 20
 	demoNodes   = 4
 	demoModelEv = 3 * time.Second
 )
+
+// DemoMemory returns the memory of a node in MB: enough for one sandbox of each function.
+func DemoMemory(loads []*Load) (mb int) {
+	for _, l := range loads {
+		mb += l.MemoryMB
+	}
+	return mb
+}
 
 // run is the run of one policy.
 type run struct {
@@ -217,7 +224,7 @@ func (o *DemoOptions) runPolicy(ctx context.Context, r *run, loads []*Load, data
 	}
 	opts.Nodes = demoNodes
 	n := &opts.Node.Node.Node
-	n.Slots, n.MemoryMB, n.CacheBytes, n.LinkMbps = demoSlots, DemoMemory, DemoCache, link
+	n.Slots, n.MemoryMB, n.CacheBytes, n.LinkMbps = demoSlots, DemoMemory(loads), DemoCache, link
 	s := &opts.Zone.Zone.Sched
 	s.Policy, s.Seed = r.policy, o.Seed
 	s.MaxWaitRuns = 0 // on a slow host, some policies would refuse calls, and their means would leave these out

@@ -91,11 +91,11 @@ func DemoLoads() []*Load {
 			Payload:  func(rng *rand.Rand) string { return fmt.Sprintf(`{"n":%d}`, 20+rng.IntN(60)) },
 		},
 		{
-			Function: "search", Example: "search", Tenant: "archive", role: roleState, RatePerS: 6, MemoryMB: 128,
+			Function: "search", Example: "search", Tenant: "archive", role: roleState, RatePerS: 4, MemoryMB: 128,
 			Request: searchRequest,
 		},
 		{
-			Function: "orders", Example: "orders", Tenant: "shop", role: roleRoutes, RatePerS: 8, MemoryMB: 64,
+			Function: "orders", Example: "orders", Tenant: "shop", role: roleRoutes, RatePerS: 6, MemoryMB: 64,
 			Request: ordersRequest,
 		},
 	}

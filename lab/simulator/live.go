@@ -369,8 +369,8 @@ func (o *LiveOptions) start(ctx context.Context, policy string, nodes, slots int
 		}
 	}
 	n := &opts.Node.Node.Node
-	opts.Nodes, n.Slots, n.MemoryMB, n.CacheBytes, n.LinkMbps = nodes, slots, bench.DemoMemory, bench.DemoCache,
-		simLiveLinkMbps
+	opts.Nodes, n.Slots, n.MemoryMB, n.CacheBytes, n.LinkMbps = nodes, slots, bench.DemoMemory(simLiveLoads()),
+		bench.DemoCache, simLiveLinkMbps
 	opts.Zone.Zone.Sched.Policy, opts.Zone.Zone.Sched.Seed = policy, o.Seed
 	if b.cl, err = cluster.Up(ctx, *opts); err != nil {
 		return nil, err
@@ -697,7 +697,8 @@ func (o *LiveOptions) simulate(ctx context.Context, policy string, loads []*benc
 	// Functions do not get the cores that the platform uses.
 	zone.HostCores = max(h.cores-callsPerS*h.platformMs/1000, .1)
 	nc := opts.Node.Node.Node
-	nc.Slots, nc.MemoryMB, nc.CacheBytes, nc.LinkMbps = simLiveSlots, bench.DemoMemory, bench.DemoCache, simLiveLinkMbps
+	nc.Slots, nc.MemoryMB, nc.CacheBytes, nc.LinkMbps = simLiveSlots, bench.DemoMemory(simLiveLoads()), bench.DemoCache,
+		simLiveLinkMbps
 	zone.Nodes = []sim.Nodes{{Count: simLiveNodes, Core: nc, StoreRTT: time.Duration(h.storeRTTMs * 1e6),
 		FetchPerMB: time.Duration(h.fetchMsPerMB * 1e6)}}
 	cfg := sim.Config{

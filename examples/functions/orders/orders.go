@@ -15,7 +15,7 @@ import (
 )
 
 // Count is the number of orders. Their ids begin at 0.
-const Count = 400_000
+const Count = 200_000
 
 // Request is the part of a function URL's event that the function reads.
 type Request struct {

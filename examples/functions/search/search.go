@@ -18,7 +18,7 @@ const (
 	// maxIndexes limits the indexes in memory. The least recently used one is evicted.
 	maxIndexes = 2
 	// documentBytes is the size of all documents of a customer. Each line is a document.
-	documentBytes = 4 << 20
+	documentBytes = 2 << 20
 	// maxResults limits Result.First.
 	maxResults = 10
 )
