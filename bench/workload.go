@@ -39,6 +39,9 @@ type Load struct {
 	Payload func(rng *rand.Rand) string
 	// Request, if set, draws what a call asks for beyond its payload.
 	Request func(rng *rand.Rand, a *Arrival)
+	// Late functions get no calls in the first quarter of a run. All nodes share the host's cores: if all functions start
+	// at once, each start slows the others, and the run measures the host.
+	Late bool
 }
 
 type objectSpec struct {
@@ -92,11 +95,11 @@ func DemoLoads() []*Load {
 		},
 		{
 			Function: "search", Example: "search", Tenant: "archive", role: roleState, RatePerS: 4, MemoryMB: 128,
-			Request: searchRequest,
+			Request: searchRequest, Late: true,
 		},
 		{
 			Function: "orders", Example: "orders", Tenant: "shop", role: roleRoutes, RatePerS: 6, MemoryMB: 64,
-			Request: ordersRequest,
+			Request: ordersRequest, Late: true,
 		},
 	}
 }
@@ -174,7 +177,7 @@ func Arrivals(loads []*Load, zones int, dur time.Duration, seed uint64) []Arriva
 		// Make popularity independent of size.
 		order := rng.Perm(len(l.Objects))
 		for t := rng.ExpFloat64() / l.RatePerS; t < dur.Seconds(); t += rng.ExpFloat64() / l.RatePerS {
-			if rng.Float64()*rampUp.Seconds() > t {
+			if rng.Float64()*rampUp.Seconds() > t || l.Late && t < dur.Seconds()/4 {
 				continue
 			}
 			a := Arrival{At: time.Duration(t * float64(time.Second)), zone: rng.IntN(zones), Load: l}
