@@ -59,7 +59,7 @@ func (o *oracle) RunMs(req *api.Request, out []float64) bool {
 	run, load := o.runMs(req, l, q)
 	slowness := o.slowness(l.kernel)
 	for rank := range out {
-		out[rank] = slowness * (run + load*l.state.missShare(api.KeyRank(rank))) //nolint:gosec // below api.KeyRanks
+		out[rank] = slowness * (run + load*l.state.missShare(api.KeyRank(rank)))
 	}
 	return true
 }

@@ -43,7 +43,7 @@ func newDemo() *cobra.Command {
 	var check, output, level, calls string
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Compare four policies on a live cluster with a real workload (3 minutes)",
+		Short: "Compare four policies on a live cluster with a real workload (4 minutes)",
 		Long: `demo starts a whole cluster in this process: NATS, etcd, three coordinators, and two zones (edge and core),
 each with a leader, a standby and four nodes. It deploys real functions of three tenants. Then it sends the same
 calls under round-robin, least-loaded, fixed-delay (with three different waits) and rubato. Each run starts with an

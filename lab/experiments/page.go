@@ -203,7 +203,8 @@ func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 	writeWhere(&b, all)
 	writeForest(&b, all)
 	if p.Federation != "" {
-		b.WriteString("\n## Federation\n\n[Federation](federation.md) shows what a new zone gains from the models of others.\n")
+		b.WriteString("\n## Federation\n\n" +
+			"[Federation](federation.md) shows what a new zone gains from the models of others.\n")
 	}
 	if p.Disasters != "" {
 		fmt.Fprintf(&b, "\n## Disasters\n\n%s\n", fill("Delay scheduling can also fail as a whole, for example in a "+
