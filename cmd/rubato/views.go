@@ -67,7 +67,7 @@ func newModel(g *globals) *cobra.Command {
 
   SAMPLES              calls that it has learned from
   TREES                of this zone, of other zones, and for what remains
-  BORROWED             functions that started from the averages of other zones, and those on offer
+  BORROWED             functions that began with shared averages, of all shared
   ERROR OVER AVERAGES  below 1: better than averages; 0: not known yet
   FOREST OFF           true: it is worse, so the zone predicts by averages`,
 		Args: cobra.NoArgs, Example: "  rubato model\n  rubato model --zone edge",
