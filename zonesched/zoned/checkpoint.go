@@ -49,13 +49,18 @@ func (g *learning) load() (done bool) {
 	defer cancel()
 	log := g.d.deps.Log.With("zone", g.d.cfg.Zone)
 	b, err := read(ctx, g.d.deps.Objects, objectstore.ZoneModelKey(g.d.cfg.Zone))
+	readTables := func() ([]byte, error) { return read(ctx, g.d.deps.Objects, objectstore.ZoneTablesKey(g.d.cfg.Zone)) }
 	switch {
 	case unreachable(ctx, err):
 		return false
 	case errors.Is(err, api.ErrNotFound):
-		if b, err = g.leaders(ctx); err != nil {
+		var tables string
+		if b, tables, err = g.leaders(ctx); err != nil {
 			log.Info("no stored model: this scheduler starts untrained", "leader", err)
 			return true
+		}
+		if tables != "" {
+			readTables = func() ([]byte, error) { return g.get(ctx, tables) }
 		}
 	}
 	var l *learner.Learner
@@ -66,7 +71,7 @@ func (g *learning) load() (done bool) {
 		log.Warn("the stored model cannot be used: this scheduler starts untrained", "err", err)
 		return true
 	}
-	if b, err = read(ctx, g.d.deps.Objects, objectstore.ZoneTablesKey(g.d.cfg.Zone)); err == nil {
+	if b, err = readTables(); err == nil {
 		err = l.RestoreTables(b)
 	} else if unreachable(ctx, err) {
 		return false
@@ -113,17 +118,19 @@ func (g *learning) save(saved *uint64) error {
 	return err
 }
 
-// leaders returns the model of the zone's leader. Leaders of the second release store none.
-func (g *learning) leaders(ctx context.Context) ([]byte, error) {
+// leaders returns the checkpoint of the zone's leader, and the digest of its tables if it has any. Leaders of the
+// second release store no model.
+func (g *learning) leaders(ctx context.Context) (checkpoint []byte, tables string, err error) {
 	var cp wire.Checkpoint
 	leader := wire.SubjectLeader(g.d.cfg.Zone, "checkpoint")
 	if err := g.d.request(ctx, leader, &wire.Query{Kind: "checkpoint"}, &cp); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if cp.Code != api.CodeOK {
-		return nil, cp.Code.Err("the leader cannot make a checkpoint")
+		return nil, "", cp.Code.Err("the leader cannot make a checkpoint")
 	}
-	return g.get(ctx, cp.Digest)
+	checkpoint, err = g.get(ctx, cp.Digest)
+	return checkpoint, cp.Tables, err
 }
 
 // onCheckpoint serves a standby when no model is stored yet, and those of the second release when they have missed a
@@ -135,13 +142,21 @@ func (g *learning) onCheckpoint(m *messaging.Msg) {
 	reply := m.Reply
 	g.d.task(func() {
 		var cp wire.Checkpoint
-		var b []byte
+		var checkpoint, tables []byte
 		var err error
-		if !g.ask(func(l *learner.Learner) { cp.Seq = g.at.Load(); b, err = l.CheckpointAt(cp.Seq) }) {
+		if !g.ask(func(l *learner.Learner) {
+			cp.Seq = g.at.Load()
+			if checkpoint, err = l.CheckpointAt(cp.Seq); err == nil {
+				tables, err = l.Tables()
+			}
+		}) {
 			return
 		}
 		if err == nil {
-			cp.Digest, err = g.store(b)
+			cp.Digest, err = g.store(checkpoint)
+		}
+		if err == nil {
+			cp.Tables, err = g.store(tables)
 		}
 		if err != nil {
 			cp.Code = api.CodeOf(err)

@@ -229,7 +229,7 @@ func TestModelForTheLastRelease(t *testing.T) {
 		same := func(s *scheduler) {
 			t.Helper()
 			b.until("the checkpoint continues the stream", func() bool {
-				raw, err := follow.learn.leaders(b.ctx)
+				raw, _, err := follow.learn.leaders(b.ctx)
 				if err != nil {
 					t.Fatal(err)
 				}
