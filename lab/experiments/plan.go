@@ -110,7 +110,7 @@ func (p *Plan) validate() error {
 	}
 	want(p.Disasters == "" || api.CheckName("folder", p.Disasters) == nil, "disasters %.60q: want the name of a folder",
 		p.Disasters)
-	want(p.Federation == "" || api.CheckName("folder", p.Federation) == nil,
+	want(p.Federation == "" || api.CheckName("directory", p.Federation) == nil,
 		"federation %.60q: want the name of a directory", p.Federation)
 	want(len(p.Experiments) > 0, "no experiments")
 	names := map[string]bool{"readme": true, "disasters": true, "federation": true} // pages of their own
