@@ -1,6 +1,6 @@
 // Package messaging defines the bus between schedulers, nodes and coordinators: publish, subscribe, and requests with
 // an answer. natsbus implements it with NATS, and membus in memory; messagingtest has the tests that both must pass.
-// The package has no durable queues.
+// Conn adds the encoding that daemons use. The package has no durable queues.
 //
 // A message is delivered at most once. Messages of one sender on one subject keep their order. What must not be
 // lost is acknowledged by the receiver, see docs/protocol.md.
@@ -23,15 +23,15 @@ type Msg struct {
 	// Reply is the subject for the answer. It is empty if the sender wants none.
 	Reply string
 	Data  []byte
-	// Value is what a Hander has handed over in place of Data. Others have it, too: copy it before you change it.
+	// Value is what a LocalBus delivers in place of Data. It is shared: copy it before you change it.
 	Value any
 }
 
-// Hander is a Bus that can hand messages over within this process, without encoding them.
-type Hander interface {
-	// Hand returns false if nobody here subscribes to subject. Then publish the message. v is a pointer to a message,
-	// which does not change any more.
-	Hand(subject string, v any) bool
+// LocalBus is a Bus that can deliver messages within this process, without encoding them.
+type LocalBus interface {
+	// PublishLocal returns false if nobody in this process subscribes to subject. Then publish the message. v is a
+	// pointer to a message that no longer changes.
+	PublishLocal(subject string, v any) bool
 }
 
 // Handler receives the messages of one subscription, in order and one at a time. It must be fast: when its buffer is

@@ -34,15 +34,15 @@ type Bus struct {
 }
 
 var (
-	_ messaging.Bus    = (*Bus)(nil)
-	_ messaging.Hander = (*Bus)(nil)
+	_ messaging.Bus      = (*Bus)(nil)
+	_ messaging.LocalBus = (*Bus)(nil)
 )
 
 // New connects a daemon to the others at hub.
 func New(far messaging.Bus, hub *membus.Hub) *Bus { return &Bus{far, hub.Connect()} }
 
-// Hand implements messaging.Hander.
-func (b *Bus) Hand(subject string, v any) bool {
+// PublishLocal implements messaging.LocalBus.
+func (b *Bus) PublishLocal(subject string, v any) bool {
 	if !isDirect(subject) {
 		return false
 	}

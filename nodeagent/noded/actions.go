@@ -93,7 +93,7 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 }
 
 func (d *Daemon) send(subject string, v any) {
-	if h, ok := d.deps.Bus.(messaging.Hander); ok && h.Hand(subject, v) { // to a scheduler of this process
+	if h, ok := d.deps.Bus.(messaging.LocalBus); ok && h.PublishLocal(subject, v) { // to a scheduler of this process
 		return
 	}
 	b, err := wire.Encode(v)

@@ -89,8 +89,8 @@ func (d *Daemon) send(subject string, v any) {
 
 // hand gives a message to a daemon of this process, if the bus can do that.
 func (d *Daemon) hand(subject string, v any) bool {
-	h, ok := d.deps.Bus.(messaging.Hander)
-	return ok && h.Hand(subject, v)
+	h, ok := d.deps.Bus.(messaging.LocalBus)
+	return ok && h.PublishLocal(subject, v)
 }
 
 // request sends a request, and reads the answer into reply.
