@@ -86,7 +86,7 @@ func Sandbox(ctx context.Context, o SandboxOptions) (r *Report, err error) {
 			}
 			continue
 		}
-		if fn.Interpreter != "" && !slices.Contains(p.Abilities(), fn.Interpreter) {
+		if fn.Interpreter != "" && !slices.Contains(p.Capabilities(), fn.Interpreter) {
 			r.Notes = append(r.Notes, "this machine has no "+s.name)
 			continue
 		}

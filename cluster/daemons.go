@@ -278,7 +278,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	}
 	n.runtimes = append(n.runtimes, p)
 	n.conn.exam.lasting = aboutIsolation(p.Unprotected())
-	p.Await("python3") // takes little memory, and the first call of many functions needs it
+	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
 	wc := wasm.DefaultConfig()
 	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), log
 	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cfg.Node.Node.Artifacts

@@ -25,13 +25,14 @@ const (
 	EvPrepared
 	// EvStarted: ActStart ended. Sandbox, Err, Outcome (Crash or Internal if Err is set).
 	EvStarted
-	// EvExecuted: ActExec ended. ID, Sandbox, Outcome, Code, Err (message), Result, Streams, Broken, Untaken, Took, Body.
+	// EvExecuted: ActExec ended. ID, Sandbox, Outcome, Code, Err (message), Result, Streams, Broken,
+	// NotDelivered, Took, Body.
 	EvExecuted
 	// EvWorking: the function answered a call some time ago, but still works. Sandbox, Run (that call).
-	// EvRested follows.
+	// EvReady follows.
 	EvWorking
-	// EvRested: the function has finished its work on a call. Sandbox, ID.
-	EvRested
+	// EvReady: the function has finished its work on a call. Sandbox, ID.
+	EvReady
 	// EvMeasured: what a sandbox uses. Sandbox, HeldMB, PeakMB, Share.
 	EvMeasured
 	// EvCancel: the zone stops a call. ID, Epoch.
@@ -53,7 +54,7 @@ const (
 )
 
 var eventNames = [...]string{
-	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "rested", "measured", "cancel",
+	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
 	"deadline", "ack", "flush", "retire", "drain", "service", "tick",
 }
 
@@ -75,9 +76,9 @@ type Event struct {
 	Ref     string
 	Streams bool // Result is only the beginning; EvWorking follows
 	Broken  bool
-	// Untaken: the function never received the call. Its sandbox had died before (Broken), or it still worked on the
-	// call before.
-	Untaken bool
+	// NotDelivered: the function never received the call. Its sandbox had died before (Broken), or it still worked on
+	// the previous call.
+	NotDelivered bool
 	// Took is how long the call ran. Body is the part of it that was spent on fetching the payload.
 	Took, Body time.Duration
 	// ByUse: the leader understands nodes that count by use (wire.Hello).
@@ -113,7 +114,7 @@ func (e *Event) String() string {
 		return fmt.Sprintf("%s %s %v", name, e.ID, e.Outcome)
 	case EvFetched:
 		return fmt.Sprintf("%s %s %s", name, e.Key, e.Err)
-	case EvWorking, EvRested:
+	case EvWorking, EvReady:
 		return fmt.Sprintf("%s #%d", name, e.Sandbox)
 	case EvMeasured:
 		return fmt.Sprintf("%s #%d %d MB, at most %d MB, %d", name, e.Sandbox, e.HeldMB, e.PeakMB, e.Share)

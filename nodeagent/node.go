@@ -179,8 +179,8 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.executed(now, ev, out)
 	case EvWorking:
 		n.working(now, ev)
-	case EvRested:
-		out = n.rested(now, ev, out)
+	case EvReady:
+		out = n.ready(now, ev, out)
 	case EvMeasured:
 		out = n.measured(ev, out)
 	case EvCancel:

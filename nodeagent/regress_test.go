@@ -216,7 +216,7 @@ func TestDeadWarmSandboxIsReplaced(t *testing.T) {
 	until := b.want(ActDeadline).At
 	died := Event{
 		Kind: EvExecuted, ID: "i2", Sandbox: dead, Outcome: api.OutcomeCrash, Code: api.CodeFunction, Err: "exit status 1",
-		Broken: true, Untaken: true,
+		Broken: true, NotDelivered: true,
 	}
 	b.step(died)
 	b.want(ActClose)
@@ -314,7 +314,7 @@ func TestWorkAfterAnAnswerTakesASlot(t *testing.T) {
 		t.Fatalf("the sandbox counts as busy at once: %v", b.acts)
 	}
 	b.step(Event{Kind: EvWorking, Sandbox: sb, Run: sent})
-	b.step(Event{Kind: EvExecuted, ID: "i2", Sandbox: sb, Outcome: api.OutcomeInternal, Untaken: true})
+	b.step(Event{Kind: EvExecuted, ID: "i2", Sandbox: sb, Outcome: api.OutcomeInternal, NotDelivered: true})
 	if c := b.want(ActComplete).Completion; c.Outcome != api.OutcomeRefused || c.Code != api.CodeOverloaded ||
 		b.n.InUse() != 1 {
 		t.Fatalf("the call that waits for it: %+v", c)
@@ -328,7 +328,7 @@ func TestWorkAfterAnAnswerTakesASlot(t *testing.T) {
 	if b.find(ActClose) != nil || b.find(ActDropArtifact) != nil {
 		t.Errorf("flushed while it works: %v", b.acts)
 	}
-	b.step(Event{Kind: EvRested, Sandbox: sb, ID: "i1"})
+	b.step(Event{Kind: EvReady, Sandbox: sb, ID: "i1"})
 	if b.want(ActReport); b.n.InUse() != 0 {
 		t.Errorf("%d slots taken after its rest", b.n.InUse())
 	}
@@ -346,7 +346,7 @@ func TestWorkAfterAnAnswerTakesASlot(t *testing.T) {
 	if b.step(Event{Kind: EvTick}); b.want(ActClose).Sandbox != sb || b.n.InUse() != 0 || b.n.MemUsedMB() != 0 {
 		t.Errorf("after its time: %v", b.acts)
 	}
-	if b.step(Event{Kind: EvRested, Sandbox: sb, ID: "i1"}); len(b.acts) != 0 {
+	if b.step(Event{Kind: EvReady, Sandbox: sb, ID: "i1"}); len(b.acts) != 0 {
 		t.Errorf("the end of its process: %v", b.acts)
 	}
 }

@@ -1,20 +1,48 @@
 package sandbox
 
-import "errors"
+import (
+	"context"
+	"errors"
+	"fmt"
 
-// ErrCrashed means that the function's process or module ended by itself during a call or its start.
-var ErrCrashed = errors.New("function crashed")
+	"github.com/rubato-faas/rubato/api"
+)
 
-// ErrUntaken means that the function had ended before it received the call. Another sandbox can run the call.
-// The error also wraps ErrCrashed.
-var ErrUntaken = errors.New("the function did not receive the call")
+var (
+	// ErrCrashed means that the function's process or module exited by itself during a call or its start.
+	ErrCrashed = errors.New("function crashed")
+	// ErrNotDelivered means that the function had exited before it received the call. Another sandbox can run the
+	// call. The error also wraps ErrCrashed.
+	ErrNotDelivered = errors.New("the function did not receive the call")
+	// ErrBroken is returned by a sandbox that was closed, or has returned an error that is not recoverable.
+	ErrBroken = fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+	// ErrClosed means that the sandbox was closed during the call.
+	ErrClosed = fmt.Errorf("%w: sandbox was closed", api.ErrCanceled)
+)
 
-// Unharmed marks the error of a call that leaves the sandbox as it was. After any other error, the sandbox is broken.
-func Unharmed(err error) error { return unharmed{err} }
+// Recoverable marks the error of a call that leaves the sandbox usable. After any other error, the sandbox is broken.
+func Recoverable(err error) error { return recoverable{err} }
 
-// IsUnharmed reports whether the sandbox goes on after this error of Sandbox.Invoke.
-func IsUnharmed(err error) bool { return errors.As(err, new(unharmed)) }
+// IsRecoverable reports whether the sandbox is still usable after this error of Sandbox.Invoke.
+func IsRecoverable(err error) bool { return errors.As(err, new(recoverable)) }
 
-type unharmed struct{ error }
+type recoverable struct{ error }
 
-func (u unharmed) Unwrap() error { return u.error }
+func (r recoverable) Unwrap() error { return r.error }
+
+// StopError returns the reason why ctx ended, as Sandbox.Invoke reports it: api.ErrDeadline if time ran out,
+// api.ErrCanceled otherwise. It returns nil while ctx has not ended.
+func StopError(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	cause := context.Cause(ctx)
+	switch {
+	case errors.Is(cause, api.ErrDeadline), errors.Is(cause, api.ErrCanceled):
+		return cause
+	case errors.Is(cause, context.DeadlineExceeded):
+		return fmt.Errorf("%w: %w", api.ErrDeadline, cause)
+	default:
+		return fmt.Errorf("%w: %w", api.ErrCanceled, cause)
+	}
+}

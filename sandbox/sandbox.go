@@ -1,7 +1,7 @@
 // Package sandbox defines how functions run on a node. There are three runtimes: process runs binaries that use the
 // AWS Lambda Runtime API, wasm runs WASI modules in wazero, and fake only waits for given times.
-// All of them pass the tests in sandboxtest. This package decides nothing: nodeagent decides, and noded carries it
-// out.
+// All of them pass the tests in sandboxtest. This package decides nothing: nodeagent decides, and noded
+// carries it out.
 package sandbox
 
 import (
@@ -13,8 +13,8 @@ import (
 
 // Runtime makes sandboxes of one kind on one node. It is safe for concurrent use.
 type Runtime interface {
-	// Prepare makes an artifact ready to start. It can be called again without harm. The function's layers are in the
-	// folder layers beside the artifact, named by their digests.
+	// Prepare makes an artifact ready to start. It is idempotent. The function's layers are in the directory
+	// "layers" beside the artifact, named by their digests.
 	// wasm compiles the module, and keeps the machine code on disk, so that no artifact is compiled twice.
 	// process checks the file and makes it executable.
 	Prepare(ctx context.Context, fn *api.Function, artifact string) error
@@ -29,15 +29,15 @@ type Runtime interface {
 	Close() error
 }
 
-// Abler is a Runtime that can do more on some nodes than on others.
-type Abler interface {
-	// Abilities returns what its node can report in api.Labels.Runs. The list never changes.
-	Abilities() []string
+// Capabilities is implemented by a Runtime that can do more on some nodes than on others.
+type Capabilities interface {
+	// Capabilities returns what its node can report in api.Labels.Runs. The list never changes.
+	Capabilities() []string
 }
 
 // Input is one input object of a call, as a file on the node.
 type Input struct {
-	// Name is the file's name in the function's inputs folder. It is unique and has no slash.
+	// Name is the file's name in the function's inputs directory. It is unique and has no slash.
 	Name string
 	// Path is the node's cached copy. It must not be modified.
 	Path string
@@ -55,12 +55,12 @@ type Call struct {
 	ARN   string // name of the function in the form of AWS, see ARN
 	// Context is a JSON object from the caller, or empty. wasm drops it.
 	Context string
-	// Streams: the caller takes an answer that begins before it is complete.
+	// Streams: the caller accepts a streamed result.
 	Streams bool
 }
 
-// Result is a function's answer. A function that returns an error has answered too, and its sandbox still works.
-// If the function ends after its answer, the next call fails with ErrUntaken.
+// Result is what a function returns. An error that it returns is a result too, and its sandbox still works.
+// If the function exits after its result, the next call fails with ErrNotDelivered.
 type Result struct {
 	Payload []byte
 	// FunctionError is the error document that the function returned ({"errorMessage","errorType"}). If Invoke fails
@@ -72,7 +72,7 @@ type Result struct {
 	Logs []byte
 }
 
-// Stream is an answer that goes on.
+// Stream is the remaining body of a streamed result.
 type Stream interface {
 	// Next returns the next bytes, at most about api.InlineBytes. It returns none if none came within wait. The error is
 	// io.EOF at the end, and comes without bytes.
@@ -80,23 +80,23 @@ type Stream interface {
 	Close() error
 }
 
-// Output receives what a function writes to stdout and stderr while it starts, between calls, and after an answer.
+// Output receives what a function writes to stdout and stderr while it starts, between calls, and after a result.
 // The text of a call itself is in its Result. Output is called by one goroutine at a time.
 // It may keep the text, and must not block. It can be nil.
 type Output func(text []byte)
 
-// Rester is a Sandbox that can tell when its function has finished a call. A function can still work after its
-// answer.
-type Rester interface {
-	// Rested returns a channel that is closed when the function asks for its next call, or has ended.
+// ReadyNotifier is a Sandbox that can tell when its function has finished a call. A function can still work
+// after its result.
+type ReadyNotifier interface {
+	// Ready returns a channel that is closed when the function asks for its next call, or has exited.
 	// Each call has a new channel.
-	Rested() <-chan struct{}
+	Ready() <-chan struct{}
 }
 
 // Metered is a Sandbox that can tell what it uses.
 type Metered interface {
-	// Use reads what the sandbox uses. It can take some 100 µs, so call it when an answer has left. It is safe for
-	// concurrent use with Invoke and Close. An error means that the sandbox has ended.
+	// Use reads what the sandbox uses. It can take some 100 µs, so call it after the result is sent. It is safe
+	// for concurrent use with Invoke and Close. An error means that the sandbox has exited.
 	Use() (Use, error)
 }
 
@@ -110,19 +110,19 @@ type Use struct {
 	Cores, Waited time.Duration
 }
 
-// Idler is a Sandbox that the kernel can end before others when memory is short.
-type Idler interface {
-	// Idle(true) puts the sandbox before all that are not idle, and Idle(false) back. Call it when the function has
-	// rested, and before its next call. It takes some 50 µs, and does nothing to a sandbox that has ended.
-	Idle(idle bool) error
+// OOMAdjuster is a Sandbox that the kernel's OOM killer can choose before others.
+type OOMAdjuster interface {
+	// SetIdle(true) puts the sandbox before all that are not idle, and SetIdle(false) back. Call it between calls.
+	// It takes some 50 µs, and does nothing to a sandbox that has exited.
+	SetIdle(idle bool) error
 }
 
-// Sandbox is one warm environment. Invoke is called by api.Function.Together goroutines at a time at most.
+// Sandbox is one warm environment. Concurrent calls of Invoke do not exceed the function's concurrency.
 type Sandbox interface {
 	// Invoke runs one call. If ctx ends first, Invoke stops the function, and returns an error within 200 ms that
 	// wraps api.ErrDeadline or api.ErrCanceled (from context.Cause). If the function dies,
-	// the error wraps ErrCrashed. After an error the sandbox is broken and must be closed, unless IsUnharmed.
+	// the error wraps ErrCrashed. After an error the sandbox is broken and must be closed, unless IsRecoverable.
 	Invoke(ctx context.Context, c *Call) (*Result, error)
-	// Close stops the sandbox and frees its resources. It can be called again without harm.
+	// Close stops the sandbox and frees its resources. It is idempotent.
 	Close() error
 }

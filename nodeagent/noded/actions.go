@@ -337,8 +337,8 @@ func (d *Daemon) exec(a *nodeagent.Action) {
 		}
 		ev.ID, ev.Sandbox = id, sbID
 		next := last
-		if r, ok := b.sb.(sandbox.Rester); ok && begun && !ev.Broken {
-			next = &rest{r.Rested(), make(chan struct{})}
+		if r, ok := b.sb.(sandbox.ReadyNotifier); ok && begun && !ev.Broken {
+			next = &rest{r.Ready(), make(chan struct{})}
 		}
 		var pulls chan pull
 		if more != nil {
@@ -374,7 +374,7 @@ func (d *Daemon) exec(a *nodeagent.Action) {
 
 // rested tells the core that a function has finished its work on m. Call it on the loop.
 func (d *Daemon) rested(id uint64, m *wire.Run) {
-	d.step(nodeagent.Event{Kind: nodeagent.EvRested, Sandbox: id, ID: m.Call.ID})
+	d.step(nodeagent.Event{Kind: nodeagent.EvReady, Sandbox: id, ID: m.Call.ID})
 }
 
 // over waits until the sandbox can accept a call, but not longer than restWithin after its last answer.
@@ -385,7 +385,7 @@ func (r *rest) over(ctx context.Context) (ev nodeagent.Event, ok bool) {
 	}
 	ev = nodeagent.Event{
 		Kind: nodeagent.EvExecuted, Outcome: api.OutcomeInternal, Code: api.CodeUnavailable,
-		Err: "the function still works on the call before", Untaken: true,
+		Err: "the function still works on the call before", NotDelivered: true,
 	}
 	select {
 	case <-r.done:
@@ -457,7 +457,7 @@ func (d *Daemon) invoke(ctx context.Context, m *wire.Run, b *box, until time.Tim
 	switch {
 	case err != nil:
 		ev.Outcome, ev.Code = classify(err)
-		ev.Err, ev.Broken, ev.Untaken = err.Error(), !sandbox.IsUnharmed(err), errors.Is(err, sandbox.ErrUntaken)
+		ev.Err, ev.Broken, ev.NotDelivered = err.Error(), !sandbox.IsRecoverable(err), errors.Is(err, sandbox.ErrNotDelivered)
 		if res != nil {
 			ev.Result = res.FunctionError
 		}

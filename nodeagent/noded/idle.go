@@ -23,7 +23,7 @@ func (b *box) begin(log func(error)) {
 	b.resting.tick = false
 	if b.resting.told {
 		b.resting.told = false
-		log(b.sb.(sandbox.Idler).Idle(false))
+		log(b.sb.(sandbox.OOMAdjuster).SetIdle(false))
 	}
 }
 
@@ -35,7 +35,7 @@ func (b *box) end() {
 
 // rests reports whether the kernel should hear that b is idle. Call it at each heartbeat.
 func (b *box) rests() bool {
-	if _, ok := b.sb.(sandbox.Idler); !ok || !b.resting.mu.TryLock() {
+	if _, ok := b.sb.(sandbox.OOMAdjuster); !ok || !b.resting.mu.TryLock() {
 		return false
 	}
 	defer b.resting.mu.Unlock()
@@ -51,7 +51,7 @@ func (b *box) offer(log func(error)) {
 	defer b.resting.mu.Unlock()
 	if r := &b.resting; r.calls == 0 && !r.told {
 		r.told = true
-		log(b.sb.(sandbox.Idler).Idle(true))
+		log(b.sb.(sandbox.OOMAdjuster).SetIdle(true))
 	}
 }
 

@@ -140,8 +140,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	cfg.Node.Zone, cfg.Node.Name = cfg.Zone, cfg.Name
 	cfg.Node.Runs = nil
 	for _, rt := range deps.Runtimes {
-		if a, ok := rt.(sandbox.Abler); ok {
-			cfg.Node.Runs = append(cfg.Node.Runs, a.Abilities()...)
+		if a, ok := rt.(sandbox.Capabilities); ok {
+			cfg.Node.Runs = append(cfg.Node.Runs, a.Capabilities()...)
 		}
 	}
 	if err := cfg.Validate(); err != nil {

@@ -842,10 +842,10 @@ func (r *busy) Start(ctx context.Context, fn *api.Function, artifact string,
 
 type busyBox struct {
 	sandbox.Sandbox
-	rested chan struct{}
+	ready chan struct{}
 }
 
-func (b *busyBox) Rested() <-chan struct{} { return b.rested }
+func (b *busyBox) Ready() <-chan struct{} { return b.ready }
 
 // A function that goes on after its answer keeps its slot and its sandbox: the next call goes to another one, or
 // back to the zone, and does not wait.

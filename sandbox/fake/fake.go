@@ -202,7 +202,7 @@ func (b *box) count(c *sandbox.Call) {
 // Use returns what Config.Use has said so far.
 func (b *box) Use() (sandbox.Use, error) {
 	if b.ctx.Err() != nil {
-		return sandbox.Use{}, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return sandbox.Use{}, sandbox.ErrBroken
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -224,7 +224,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 		return nil, fmt.Errorf("%w: payload of %d bytes", api.ErrTooLarge, len(c.Payload))
 	}
 	if b.ctx.Err() != nil {
-		return nil, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return nil, sandbox.ErrBroken
 	}
 	for _, in := range c.Inputs {
 		if err := stage.CheckInput(in.Name); err != nil {
@@ -246,7 +246,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 		case <-ctx.Done():
 			return nil, sandbox.StopError(ctx)
 		case <-b.ctx.Done():
-			return nil, fmt.Errorf("%w: sandbox was closed", api.ErrCanceled)
+			return nil, sandbox.ErrClosed
 		}
 	}
 	return b.answer(c)

@@ -101,12 +101,12 @@ func TestPrestartedInterpretersHaveNoGPUs(t *testing.T) {
 	t.Parallel()
 	needs(t, api.IsolationNamespaces)
 	r, dev := gpuNode(t)
-	r.Await("python3")
+	r.Prestart("python3")
 	fn, file := source(t, "python3", "app.handler", map[string]string{
 		"app.py": "import os\ndef handler(event, context): return os.access(event, os.W_OK)\n",
 	})
 	for _, c := range []struct{ accelerator, want string }{{"gpu", "true"}, {"", "false"}} {
-		r.AwaitSpare()
+		r.AwaitPrestart()
 		fn := fn.Clone()
 		fn.Needs.Accelerator = c.accelerator
 		res, err := do(t, started(t, r, &fn, file), `"`+dev+`/gpu1"`)

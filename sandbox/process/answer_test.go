@@ -24,8 +24,8 @@ func do(t *testing.T, s sandbox.Sandbox, steps string) (*sandbox.Result, error) 
 // takesNoMore checks that the sandbox has ended without having seen another call.
 func takesNoMore(t *testing.T, s sandbox.Sandbox) {
 	t.Helper()
-	if res, err := do(t, s, "answer:again"); !errors.Is(err, sandbox.ErrUntaken) || !errors.Is(err, sandbox.ErrCrashed) {
-		t.Errorf("the next call: %+v, %v; want it untaken", res, err)
+	if res, err := do(t, s, "answer:again"); !errors.Is(err, sandbox.ErrNotDelivered) || !errors.Is(err, sandbox.ErrCrashed) {
+		t.Errorf("the next call: %+v, %v; want it notDelivered", res, err)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestAnswerThatIsCutOff(t *testing.T) {
 	for range 5 {
 		s := start(t, built.steps, nil)
 		res, err := do(t, s, "tear:1 exit:3")
-		if !errors.Is(err, sandbox.ErrCrashed) || errors.Is(err, sandbox.ErrUntaken) ||
+		if !errors.Is(err, sandbox.ErrCrashed) || errors.Is(err, sandbox.ErrNotDelivered) ||
 			!strings.Contains(err.Error(), "exit status 3") {
 			t.Errorf("%+v, %v", res, err)
 		}
@@ -83,18 +83,18 @@ func TestErrorInAStreamedResult(t *testing.T) {
 }
 
 // A function may go on working after its answer, which does not wait for that.
-func TestRestedAfterTheNextPoll(t *testing.T) {
+func TestReadyAfterTheNextPoll(t *testing.T) {
 	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := start(t, built.steps, nil)
-	rester := s.(sandbox.Rester)
+	notifier := s.(sandbox.ReadyNotifier)
 	wait := func(what string) {
 		t.Helper()
 		select {
-		case <-rester.Rested():
+		case <-notifier.Ready():
 		case <-time.After(30 * time.Second):
 			t.Fatalf("not at rest %s", what)
 		}
@@ -105,7 +105,7 @@ func TestRestedAfterTheNextPoll(t *testing.T) {
 			t.Fatal(err)
 		}
 		select {
-		case <-rester.Rested():
+		case <-notifier.Ready():
 			t.Errorf("%s: at rest, and still at work", verb)
 		default:
 		}

@@ -48,10 +48,10 @@ type box struct {
 }
 
 var (
-	_ sandbox.Sandbox = (*box)(nil)
-	_ sandbox.Rester  = (*box)(nil)
-	_ sandbox.Metered = (*box)(nil)
-	_ sandbox.Idler   = (*box)(nil)
+	_ sandbox.Sandbox       = (*box)(nil)
+	_ sandbox.ReadyNotifier = (*box)(nil)
+	_ sandbox.Metered       = (*box)(nil)
+	_ sandbox.OOMAdjuster   = (*box)(nil)
 )
 
 func newBox(r *Runtime, fn *api.Function, p *program) (*box, error) {
@@ -272,14 +272,14 @@ func (b *box) environment() ([]string, error) {
 		"RUBATO_INPUTS="+b.seen(b.inputs.Dir())), nil
 }
 
-// Rested returns a channel that is closed when the process asks for its next call, or has ended.
-func (b *box) Rested() <-chan struct{} { return b.lambda.resting() }
+// Ready returns a channel that is closed when the process asks for its next call, or has ended.
+func (b *box) Ready() <-chan struct{} { return b.lambda.resting() }
 
 // Invoke gives the call to the process, and waits for its answer, its end, or the end of ctx.
 // If the call fails, the result still has its logs.
 func (b *box) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
 	if b.broken.Load() {
-		return nil, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return nil, sandbox.ErrBroken
 	}
 	res := &sandbox.Result{}
 	err := b.quota.blame(b.invoke(ctx, c, res), res)
@@ -305,7 +305,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call, res *sandbox.Result) 
 	}
 	if b.group.ended() { // its last request for a call can still look open
 		<-b.group.exited
-		return untaken(b.crashError())
+		return notDelivered(b.crashError())
 	}
 	if err := errors.Join(b.inputs.Clear(), b.inputs.Place(c.Inputs)); err != nil {
 		return err
@@ -319,7 +319,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call, res *sandbox.Result) 
 	select {
 	case b.lambda.work <- inv:
 	case <-b.group.exited:
-		return untaken(b.crashError())
+		return notDelivered(b.crashError())
 	case <-ctx.Done():
 		return b.abort(ctx)
 	}
@@ -363,10 +363,10 @@ func (a answer) result(res *sandbox.Result) error {
 	return a.err
 }
 
-// untaken marks the crash of a process that had not received the call.
-func untaken(err error) error {
+// notDelivered marks the crash of a process that had not received the call.
+func notDelivered(err error) error {
 	if errors.Is(err, sandbox.ErrCrashed) {
-		return fmt.Errorf("%w: %w", sandbox.ErrUntaken, err)
+		return fmt.Errorf("%w: %w", sandbox.ErrNotDelivered, err)
 	}
 	return err
 }
@@ -388,7 +388,7 @@ func (b *box) abort(ctx context.Context) error {
 // crashError describes how the process ended. Call it only after exited is closed.
 func (b *box) crashError() error {
 	if b.broken.Load() {
-		return fmt.Errorf("%w: sandbox was closed", api.ErrCanceled)
+		return sandbox.ErrClosed
 	}
 	return fmt.Errorf("%w: %w%s", sandbox.ErrCrashed, b.group.exitErr, b.out.lastWords())
 }

@@ -11,14 +11,14 @@ import (
 // Lacks returns why this machine does not have a capability, or nil if it has.
 func Lacks(capability string) error {
 	i := findIsolation()
-	if slices.Contains(i.abilities(), capability) {
+	if slices.Contains(i.capabilities(), capability) {
 		return nil
 	}
 	return fmt.Errorf("no %s: %w", capability, errors.Join(i.why, i.noExit, i.noImage))
 }
 
-// AwaitSpare waits until the interpreter that is being started waits for a function.
-func (r *Runtime) AwaitSpare() { r.spares.starts.Wait() }
+// AwaitPrestart waits until the interpreter that is being started waits for a function.
+func (r *Runtime) AwaitPrestart() { r.spares.starts.Wait() }
 
 // LandlockOnly makes the machine look like a container without privileges.
 func (r *Runtime) LandlockOnly() error {

@@ -313,7 +313,7 @@ func TestCallAfterAnAnswerThatIsTooLarge(t *testing.T) {
 					t.Fatalf("an error of %s bytes: %v", size, err)
 				}
 				res, err := do(t, s, "0")
-				if lost := errors.Is(err, sandbox.ErrUntaken); err != nil && (!lost || size == "10") ||
+				if lost := errors.Is(err, sandbox.ErrNotDelivered); err != nil && (!lost || size == "10") ||
 					err == nil && string(res.Payload) != `"ok"` {
 					t.Errorf("after an error of %s bytes: %+v, %v", size, res, err)
 				}

@@ -16,9 +16,9 @@ const endFirst = "1000"
 // usual is the value that sandboxes inherit from this program.
 var usual = sync.OnceValues(func() ([]byte, error) { return cgroup.ReadFile("/proc/self/oom_score_adj") })
 
-// Idle raises the value of all processes, or lowers it again. Neither takes privileges: a program may raise it for all
+// SetIdle raises the value of all processes, or lowers it again. Neither takes privileges: a program may raise it for all
 // processes of its user, and lower it to what a privileged one has set last.
-func (b *box) Idle(idle bool) error {
+func (b *box) SetIdle(idle bool) error {
 	value, err := usual()
 	if err != nil {
 		return err

@@ -133,7 +133,7 @@ func (i *isolation) newUser() int {
 
 // allows fails if fn demands more than the node can do. Placement respects that, so it happens only during a change.
 func (i *isolation) allows(fn *api.Function) error {
-	able := i.abilities()
+	able := i.capabilities()
 	for _, need := range fn.Requires().Runs {
 		if (slices.Contains(levels, need) || need == api.NetworkOutbound) && !slices.Contains(able, need) {
 			return fmt.Errorf("%w: this node has no isolation %s", api.ErrUnavailable, need)
@@ -145,8 +145,8 @@ func (i *isolation) allows(fn *api.Function) error {
 // levels are those that a function can demand, beginning with the least.
 var levels = []string{api.IsolationLandlock, api.IsolationNamespaces, api.IsolationUsers}
 
-// abilities returns the level and those below it, and what else functions can have: api.NetworkOutbound, api.RunsImage.
-func (i *isolation) abilities() []string {
+// capabilities returns the level and those below it, and what else functions can have: api.NetworkOutbound, api.RunsImage.
+func (i *isolation) capabilities() []string {
 	able := slices.Clone(levels[:slices.Index(levels, i.level)+1])
 	if i.noExit == nil {
 		able = append(able, api.NetworkOutbound)

@@ -357,8 +357,8 @@ func exists(file string) bool {
 func TestInterpretersWaitForFunctions(t *testing.T) {
 	t.Parallel()
 	r := isolated(t)
-	r.Await("python3")
-	r.AwaitSpare()
+	r.Prestart("python3")
+	r.AwaitPrestart()
 	for _, language := range []struct{ interpreter, file, source string }{
 		{"python3", "app.py", "import os, sys, time, lib.part\n" +
 			"def handler(event, context):\n" +
@@ -388,7 +388,7 @@ func TestInterpretersWaitForFunctions(t *testing.T) {
 				if got := strings.ReplaceAll(string(res.Payload), ", ", ","); err != nil || got != c.want {
 					t.Errorf("%s, %s, %v; want %s", got, res.FunctionError, err, c.want)
 				}
-				r.AwaitSpare()
+				r.AwaitPrestart()
 			}
 		})
 	}

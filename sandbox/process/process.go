@@ -109,8 +109,8 @@ type Runtime struct {
 }
 
 var (
-	_ sandbox.Runtime = (*Runtime)(nil)
-	_ sandbox.Abler   = (*Runtime)(nil)
+	_ sandbox.Runtime      = (*Runtime)(nil)
+	_ sandbox.Capabilities = (*Runtime)(nil)
 )
 
 // New returns a runtime that uses the folder cfg.Dir. It removes old executables, since a power failure can have
@@ -296,7 +296,7 @@ func (r *Runtime) Isolation() string {
 // Unprotected returns what functions on this node share, and the reason. It returns nil if the node can give them
 // namespaces and a network of their own.
 func (r *Runtime) Unprotected() error {
-	if !slices.Contains(r.isolation.abilities(), api.IsolationNamespaces) {
+	if !slices.Contains(r.isolation.capabilities(), api.IsolationNamespaces) {
 		return fmt.Errorf("functions are not isolated from each other: %w", r.isolation.why)
 	}
 	if r.isolation.noExit != nil {
@@ -305,10 +305,10 @@ func (r *Runtime) Unprotected() error {
 	return nil
 }
 
-// Abilities returns api.RunsZip, the interpreters that this node has, and how it can isolate functions.
-func (r *Runtime) Abilities() []string {
+// Capabilities returns api.RunsZip, the interpreters that this node has, and how it can isolate functions.
+func (r *Runtime) Capabilities() []string {
 	found := slices.Sorted(maps.Keys(runtimes.Found()))
-	return slices.Concat([]string{api.RunsZip, api.RunsWeb}, found, r.isolation.abilities())
+	return slices.Concat([]string{api.RunsZip, api.RunsWeb}, found, r.isolation.capabilities())
 }
 
 // Close ends what waits for functions, and waits until unpacked files that nobody needs are removed.

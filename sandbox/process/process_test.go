@@ -168,7 +168,7 @@ func TestDeadSandboxTakesNoCall(t *testing.T) {
 		eventually(t, func() bool { _, err := os.Stat(filepath.Dir(f)); return errors.Is(err, os.ErrNotExist) })
 	}
 	_, err = s.Invoke(t.Context(), &sandbox.Call{ID: "1", Payload: []byte(`"echo:1"`), Deadline: time.Now().Add(time.Minute)})
-	if killed != 1 || !errors.Is(err, sandbox.ErrUntaken) || !errors.Is(err, sandbox.ErrCrashed) {
+	if killed != 1 || !errors.Is(err, sandbox.ErrNotDelivered) || !errors.Is(err, sandbox.ErrCrashed) {
 		t.Errorf("%d processes killed; %v", killed, err)
 	}
 }

@@ -98,7 +98,7 @@ func (q *quota) killed() (used int64, own, ok bool) {
 // blame returns the error of a call or a start that failed with err, or with the document in res. If the reason was
 // memory, it says so, whatever the function made of it.
 func (q *quota) blame(err error, res *sandbox.Result) error {
-	if errors.Is(err, sandbox.ErrUntaken) || err == nil && res.FunctionError == nil {
+	if errors.Is(err, sandbox.ErrNotDelivered) || err == nil && res.FunctionError == nil {
 		return err
 	}
 	if n := q.disk.Load(); n > 0 {

@@ -29,8 +29,8 @@ type server struct {
 }
 
 var (
-	_ sandbox.Sandbox = (*server)(nil)
-	_ sandbox.Rester  = (*server)(nil)
+	_ sandbox.Sandbox       = (*server)(nil)
+	_ sandbox.ReadyNotifier = (*server)(nil)
 )
 
 // newServer makes a box a web server.
@@ -83,7 +83,7 @@ func (s *server) start(ctx context.Context, out sandbox.Output) error {
 // Invoke sends the call as a request. The server's output is not in the result, since it can belong to any call.
 func (s *server) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
 	if s.broken.Load() {
-		return nil, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return nil, sandbox.ErrBroken
 	}
 	// The end of ctx ends the request, unless its answer goes on after this call.
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -100,7 +100,7 @@ func (s *server) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, 
 	}
 	if err != nil {
 		end()
-		return nil, sandbox.Unharmed(err)
+		return nil, sandbox.Recoverable(err)
 	}
 	if dir != "" {
 		r.Header.Set("X-Rubato-Inputs", dir)

@@ -121,7 +121,7 @@ func TestProgramsTakeSeveralCallsAtOnce(t *testing.T) {
 	calls.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := s.Invoke(ctx, &sandbox.Call{ID: "3", Payload: []byte(`"sleep"`)}); !sandbox.IsUnharmed(err) {
+	if _, err := s.Invoke(ctx, &sandbox.Call{ID: "3", Payload: []byte(`"sleep"`)}); !sandbox.IsRecoverable(err) {
 		t.Errorf("a caller who leaves: %v", err)
 	}
 	if _, err := do(t, s, `"fail:no"`); err != nil {
@@ -132,7 +132,7 @@ func TestProgramsTakeSeveralCallsAtOnce(t *testing.T) {
 func TestWebServersThatEnd(t *testing.T) {
 	t.Parallel()
 	s := webServer(t)
-	if _, err := do(t, s, request("GET", "/end", "")); err == nil || sandbox.IsUnharmed(err) ||
+	if _, err := do(t, s, request("GET", "/end", "")); err == nil || sandbox.IsRecoverable(err) ||
 		!strings.Contains(err.Error(), "exit status 3") {
 		t.Errorf("%v", err)
 	}

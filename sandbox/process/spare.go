@@ -58,9 +58,9 @@ func (r *Runtime) suits(fn *api.Function) bool {
 		r.isolation.allows(fn) == nil
 }
 
-// Await starts an interpreter that waits for functions, before there is one. Others follow when a function has used the
+// Prestart starts an interpreter that waits for functions, before there is one. Others follow when a function has used the
 // language.
-func (r *Runtime) Await(interpreter string) { r.prepareSpare(spareFor(interpreter, 128)) }
+func (r *Runtime) Prestart(interpreter string) { r.prepareSpare(spareFor(interpreter, 128)) }
 
 // spareFor stands for the function that a spare does not have yet.
 func spareFor(interpreter string, memoryMB int) *api.Function {

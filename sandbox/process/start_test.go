@@ -130,7 +130,7 @@ func TestOutputOutsideOfCallsIsHeard(t *testing.T) {
 		if err != nil || !strings.HasPrefix(string(res.Logs), "during\n") {
 			t.Fatalf("call: %+v, %v", res, err)
 		}
-		<-s.(sandbox.Rester).Rested()
+		<-s.(sandbox.ReadyNotifier).Ready()
 		if string(res.Logs) == "during\n" { // else it was quicker than its answer
 			if got := h.until(t, "\n"); got != "after\n" {
 				t.Errorf("after the answer: %q", got)

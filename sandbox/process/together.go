@@ -22,8 +22,8 @@ type together struct {
 	serial   atomic.Uint64 // numbers the folders of calls with inputs
 }
 
-// Rested returns a closed channel: the sandbox takes the next call at any time.
-func (t *together) Rested() <-chan struct{} { return always }
+// Ready returns a closed channel: the sandbox takes the next call at any time.
+func (t *together) Ready() <-chan struct{} { return always }
 
 var always = func() <-chan struct{} {
 	c := make(chan struct{})
@@ -55,16 +55,16 @@ func (t *together) lost(ctx context.Context, err error, answered uint64) error {
 			t.broken.Store(true)
 			return err
 		}
-		return sandbox.Unharmed(err)
+		return sandbox.Recoverable(err)
 	}
 	if errors.Is(err, api.ErrTooLarge) {
-		return sandbox.Unharmed(err)
+		return sandbox.Recoverable(err)
 	}
 	select { // most likely the process has ended, and its exit tells more
 	case <-t.group.exited:
 		return t.crashError()
 	case <-time.After(t.rt.cfg.KillWait):
-		return sandbox.Unharmed(fmt.Errorf("%w: the function closed the connection: %w", api.ErrFunction, err))
+		return sandbox.Recoverable(fmt.Errorf("%w: the function closed the connection: %w", api.ErrFunction, err))
 	}
 }
 
@@ -73,14 +73,14 @@ func (t *together) lost(ctx context.Context, err error, answered uint64) error {
 type crowd struct{ together }
 
 var (
-	_ sandbox.Sandbox = (*crowd)(nil)
-	_ sandbox.Rester  = (*crowd)(nil)
+	_ sandbox.Sandbox       = (*crowd)(nil)
+	_ sandbox.ReadyNotifier = (*crowd)(nil)
 )
 
 // Invoke gives the call to the process, and waits for its answer.
 func (s *crowd) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
 	if s.broken.Load() {
-		return nil, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return nil, sandbox.ErrBroken
 	}
 	dir, clear, err := s.place(c.Inputs)
 	defer clear()
@@ -89,14 +89,14 @@ func (s *crowd) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, e
 		inv, err = newInvocation(c, s.fn, dir)
 	}
 	if err != nil {
-		return nil, sandbox.Unharmed(err)
+		return nil, sandbox.Recoverable(err)
 	}
 	inv.streams = false // the inputs go with this call
 	answered, res := s.answered.Load(), &sandbox.Result{}
 	select {
 	case s.lambda.work <- inv:
 	case <-s.group.exited:
-		return res, s.quota.blame(untaken(s.crashError()), res)
+		return res, s.quota.blame(notDelivered(s.crashError()), res)
 	case <-ctx.Done():
 		return res, s.lost(ctx, nil, answered)
 	}
@@ -104,7 +104,7 @@ func (s *crowd) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, e
 	case a := <-inv.answers:
 		s.answered.Add(1)
 		if err = a.result(res); err != nil && !errors.Is(err, sandbox.ErrCrashed) {
-			err = sandbox.Unharmed(err)
+			err = sandbox.Recoverable(err)
 		}
 	case <-s.group.exited:
 		err = s.crashError()

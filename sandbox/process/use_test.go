@@ -71,7 +71,7 @@ func TestIdleOnesEndFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, idle := range []bool{true, false} {
-			if err := s.(sandbox.Idler).Idle(idle); err != nil {
+			if err := s.(sandbox.OOMAdjuster).SetIdle(idle); err != nil {
 				t.Fatal(err)
 			}
 			want := string(bytes.TrimSpace(usual))
@@ -82,7 +82,7 @@ func TestIdleOnesEndFirst(t *testing.T) {
 				t.Errorf("watch %v, idle %v: %+v, %v; want %s", watch, idle, res, err, want)
 			}
 		}
-		if err := errors.Join(s.Close(), s.(sandbox.Idler).Idle(true)); err != nil {
+		if err := errors.Join(s.Close(), s.(sandbox.OOMAdjuster).SetIdle(true)); err != nil {
 			t.Errorf("after its end: %v", err)
 		}
 	}
@@ -105,7 +105,7 @@ func BenchmarkUse(b *testing.B) {
 		})
 		b.Run(name+" idle", func(b *testing.B) {
 			for b.Loop() {
-				if err := s.(sandbox.Idler).Idle(true); err != nil {
+				if err := s.(sandbox.OOMAdjuster).SetIdle(true); err != nil {
 					b.Fatal(err)
 				}
 			}

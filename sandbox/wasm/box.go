@@ -181,7 +181,7 @@ func (b *box) measure(m wasmapi.Module) {
 // of the node.
 func (b *box) Use() (sandbox.Use, error) {
 	if b.ctx.Err() != nil {
-		return sandbox.Use{}, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return sandbox.Use{}, sandbox.ErrBroken
 	}
 	n := b.memory.Load()
 	return sandbox.Use{Memory: n, Peak: n}, nil
@@ -275,7 +275,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 			api.ErrTooLarge, len(c.Payload), api.MaxPayloadBytes)
 	}
 	if b.ctx.Err() != nil {
-		return nil, fmt.Errorf("%w: sandbox is broken or closed", api.ErrUnavailable)
+		return nil, sandbox.ErrBroken
 	}
 	if err := b.inputs.Place(c.Inputs); err != nil {
 		return nil, err
@@ -291,7 +291,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 		b.stop()
 		return &sandbox.Result{Logs: b.logs.Bytes()}, sandbox.StopError(ctx)
 	case <-b.ctx.Done():
-		return &sandbox.Result{Logs: b.logs.Bytes()}, fmt.Errorf("%w: sandbox was closed", api.ErrCanceled)
+		return &sandbox.Result{Logs: b.logs.Bytes()}, sandbox.ErrClosed
 	}
 }
 
@@ -301,7 +301,7 @@ func (b *box) result(r reply) (*sandbox.Result, error) {
 	res := &sandbox.Result{Logs: b.logs.Bytes()}
 	switch {
 	case r.err != nil && b.ctx.Err() != nil:
-		return res, fmt.Errorf("%w: sandbox was closed", api.ErrCanceled)
+		return res, sandbox.ErrClosed
 	case r.err != nil:
 		return res, fmt.Errorf("%w%s", r.err, b.lastWords())
 	case b.out.over:
