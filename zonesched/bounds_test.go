@@ -57,7 +57,7 @@ func (b *crowdBed) event(ev *Event) {
 		b.seen[a.Kind]++
 		switch a.Kind {
 		case ActRun:
-			b.runs = append(b.runs, dispatched{a.ID, a.Node, a.Run.Call.Attempt, b.z.fleet.byName[a.Node].boot})
+			b.runs = append(b.runs, dispatched{a.ID, a.Node, a.Run.Call.Attempt, b.z.fleet.byName[a.Node].seq.boot})
 		case ActWake:
 			b.wakes = append(b.wakes, a)
 		case ActForward:
@@ -246,8 +246,8 @@ func TestNothingIsLeftWhenAllIsOver(t *testing.T) {
 			"backlog": int(b.z.queue.backlogMs),
 		}
 		for _, n := range b.z.fleet.nodes {
-			left["slots of "+n.name] = len(n.running) + n.reservations.from(0) + len(n.boxReservations) + n.fallbacks +
-				len(n.holdings) + len(n.objects) + n.busyMB + n.warming
+			left["slots of "+n.name] = len(n.running) + n.reserved.slots.from(0) + len(n.reserved.boxes) +
+				n.reserved.fallbacks + len(n.holdings) + len(n.cache.objects) + n.load.busyMB + n.load.prewarms
 		}
 		if maps.DeleteFunc(left, func(_ string, n int) bool { return n == 0 }); len(left) > 0 {
 			rt.Fatalf("left when all is over: %v", left)

@@ -5,48 +5,81 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// hold adds an object to n's cache, as the zone sees it.
-func (n *node) hold(key uint64, bytes int64) {
-	old, had := n.objects[key]
-	n.cached += bytes - old
-	if had {
-		n.objectSum -= api.ObjectMark(key, old)
+// cache is what the zone knows of the objects that a node has cached.
+type cache struct {
+	bytes    int64     // in objects
+	maxBytes int64     // as reported; 0: not known
+	unlisted int64     // bytes that are not reported by name: small objects
+	fetching time.Time // when the last fetch of calls that ran on the node ends
+
+	objects map[uint64]int64 // size by hash of the object's key; changed by add and remove only
+	ghosts  ghosts
+	filter  filter // of objects
+
+	// sum is the checksum of objects. The node reports its own: see compareObjects.
+	sum     uint64
+	differs int       // reports in a row with another checksum
+	askedAt time.Time // when the node was last asked for its list
+}
+
+// describe reads the cache's sizes from a report.
+func (ca *cache) describe(hb *wire.Heartbeat) {
+	ca.maxBytes, ca.unlisted = hb.CacheMax, hb.CacheBytes
+	if hb.Summed {
+		ca.unlisted = max(0, ca.unlisted-ca.bytes)
 	}
-	n.objectSum += api.ObjectMark(key, bytes)
-	n.objects[key] = bytes
-	n.filter.add(key)
-	if !had {
+	for i := range hb.Objects {
+		ca.unlisted -= hb.Objects[i].Bytes
+	}
+}
+
+// add adds an object or changes its size, and reports whether it is new.
+func (ca *cache) add(key uint64, bytes int64) bool {
+	old, had := ca.objects[key]
+	ca.bytes += bytes - old
+	if had {
+		ca.sum -= api.ObjectMark(key, old)
+	}
+	ca.sum += api.ObjectMark(key, bytes)
+	ca.objects[key] = bytes
+	ca.filter.add(key)
+	return !had
+}
+
+// remove removes an object and returns its size.
+func (ca *cache) remove(key uint64) (bytes int64, had bool) {
+	if bytes, had = ca.objects[key]; !had {
+		return 0, false
+	}
+	ca.bytes -= bytes
+	ca.sum -= api.ObjectMark(key, bytes)
+	delete(ca.objects, key)
+	if ca.filter.gone++; ca.filter.gone > filterGone && ca.filter.gone > len(ca.objects)/4 {
+		ca.filter = filter{}
+		for k := range ca.objects {
+			ca.filter.add(k)
+		}
+	}
+	return bytes, true
+}
+
+// hold adds an object to n's cache and to the fleet's index.
+func (n *node) hold(key uint64, bytes int64) {
+	if n.cache.add(key, bytes) {
 		n.fleet.objects[key] = append(n.fleet.objects[key], n)
 	}
 }
 
-// unhold removes an object and returns its size.
+// unhold removes an object from both, and returns its size.
 func (n *node) unhold(key uint64) int64 {
-	bytes, had := n.objects[key]
+	bytes, had := n.cache.remove(key)
 	if !had {
 		return 0
 	}
-	n.cached -= bytes
-	n.objectSum -= api.ObjectMark(key, bytes)
-	delete(n.objects, key)
-	if n.filter.gone++; n.filter.gone > filterGone && n.filter.gone > len(n.objects)/4 {
-		n.filter = filter{}
-		for k := range n.objects {
-			n.filter.add(k)
-		}
-	}
-	at := n.fleet.objects[key]
-	for i := range at {
-		if at[i] == n {
-			at[i] = at[len(at)-1]
-			at[len(at)-1] = nil
-			at = at[:len(at)-1]
-			break
-		}
-	}
-	if len(at) == 0 {
+	if at := removeUnordered(n.fleet.objects[key], n); len(at) == 0 {
 		delete(n.fleet.objects, key)
 	} else {
 		n.fleet.objects[key] = at
@@ -54,34 +87,38 @@ func (n *node) unhold(key uint64) int64 {
 	return bytes
 }
 
-// missing is how many bytes of the call's inputs n would have to fetch. holds is the number of an input that n is
-// known to have, counted from 1; 0 for none.
-func (n *node) missing(c *call, holds int) int64 {
+// holdOnly removes all objects but those in keys, which n must hold.
+func (n *node) holdOnly(keys map[uint64]bool) {
+	if len(keys) == len(n.cache.objects) {
+		return
+	}
+	for key := range n.cache.objects {
+		if !keys[key] {
+			n.unhold(key)
+		}
+	}
+}
+
+// missing is how many bytes of the call's inputs the node would have to fetch. holds is the number of an input that it
+// is known to have, counted from 1; 0 for none.
+func (ca *cache) missing(c *call, holds int) int64 {
 	var b int64
 	for i, o := range c.inputs {
 		if i+1 == holds {
 			continue
 		}
-		if n.filter.lacks(o.key) {
+		if ca.filter.lacks(o.key) {
 			b += o.bytes
-		} else if _, ok := n.objects[o.key]; !ok {
+		} else if _, ok := ca.objects[o.key]; !ok {
 			b += o.bytes
 		}
 	}
 	return b
 }
 
-// transferMs is how long bytes take over the node's link if nothing else uses it; 0 for a link without a limit.
-func (n *node) transferMs(bytes int64) float64 {
-	if n.linkMbps <= 0 {
-		return 0
-	}
-	return float64(bytes) * 8 / (n.linkMbps * 1000)
-}
-
 // backlogMs is how long the node's link is still busy with what running calls fetch.
 func (n *node) backlogMs(now time.Time) float64 {
-	if !now.Before(n.fetching) {
+	if !now.Before(n.cache.fetching) {
 		return 0 // the usual case, without a look at running calls
 	}
 	sum := 0.0
@@ -106,13 +143,6 @@ const filterGone = 16
 func (f *filter) add(key uint64) { f.bits[key>>6&7] |= 1 << (key & 63) }
 
 func (f *filter) lacks(key uint64) bool { return f.bits[key>>6&7]&(1<<(key&63)) == 0 }
-
-func (n *node) dropObjects() {
-	for key := range n.objects {
-		n.unhold(key)
-	}
-	n.cached = 0
-}
 
 // ghosts remembers the objects that a node's cache has evicted, until it has evicted as many bytes again (as ARC
 // does: Megiddo and Modha, FAST 2003). If an object is fetched again in that time, a cache of twice the size would

@@ -46,7 +46,7 @@ func TestCostOfEvictedObjects(t *testing.T) {
 			b.invoke("c", "f")
 			b.done("c", "a", func(m *wire.Completion) { m.Evicted = []string{"t/x"} })
 		}
-		all := n.transferMs(10 * mb)
+		all := n.spec.transferMs(10 * mb)
 		if ms := b.z.fleet.evictObjectsMs(n, 10*mb); (ms > 0) != c.priced || ms < 0 || ms > all {
 			t.Errorf("%s: evicting for 10 MB costs %v ms, want any %v, at most %v", name, ms, c.priced, all)
 		}

@@ -57,7 +57,7 @@ func (h *holding) lossOf(now time.Time, others int) float64 {
 func (fl *fleet) victims(now time.Time, n *node, memMB int, own *holding) (
 	out []*holding, priceMs float64, enough bool,
 ) {
-	short := memMB - (n.memMB - n.memUsed)
+	short := memMB - (n.spec.memMB - n.load.usedMB)
 	e := &fl.evicting
 	out, e.options = e.chosen[:0], e.options[:0]
 	if short <= 0 {
@@ -145,7 +145,7 @@ func (fl *fleet) makeRoom(now time.Time, n *node, memMB int, own *holding) []str
 		names[i] = h.key
 		s := n.sandbox(h)
 		s.setIdle(s.idle - 1)
-		n.memUsed -= s.heldMB
+		n.load.usedMB -= s.heldMB
 	}
 	return names
 }

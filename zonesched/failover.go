@@ -19,20 +19,23 @@ func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []
 	z.term.Begin(now, epoch, after)
 	z.felt = Felt{}
 	for _, n := range z.fleet.nodes {
-		n.sentSeq, n.seenSeq = 0, 0
-		if n.live {
-			n.silent = true
+		n.seq.sent, n.seq.seen = 0, 0
+		if n.health.live {
+			n.health.silent = true
 			z.term.Ask()
 		}
-		if !n.live && !n.left && now.Sub(n.lastSeen) < term.InheritFor || now.Sub(n.restarted) < term.InheritFor {
+		if !n.health.live && !n.health.left && now.Sub(n.contact.lastSeen) < term.InheritFor ||
+			now.Sub(n.previous.restarted) < term.InheritFor {
 			z.term.Miss() // it may have forgotten calls
 		}
-		for _, id := range n.last {
-			z.term.Inherit(now, id, "", term.Call{Node: n.name, Boot: n.boot})
+		for _, id := range n.previous.calls {
+			z.term.Inherit(now, id, "", term.Call{Node: n.name, Boot: n.seq.boot})
 		}
 		for _, r := range n.running {
 			r.seq = 0 // nodes have seen all dispatches of earlier epochs
-			z.term.Inherit(now, r.id, "", term.Call{Node: n.name, Boot: n.boot, Attempt: r.attempt, Unseen: r.unseen})
+			z.term.Inherit(now, r.id, "", term.Call{
+				Node: n.name, Boot: n.seq.boot, Attempt: r.attempt, Unseen: r.unseen,
+			})
 		}
 	}
 	return append(z.askZones(out), Action{Kind: ActHello})
@@ -49,9 +52,9 @@ func (z *Zone) depose(now time.Time, out []Action) []Action {
 		}, out)
 	}
 	for _, n := range z.fleet.nodes {
-		n.silent = false
+		n.health.silent = false
 		for _, r := range n.running {
-			r.adopted, r.run, r.unseen = true, nil, r.run != nil && r.seq > n.seenSeq
+			r.adopted, r.run, r.unseen = true, nil, r.run != nil && r.seq > n.seq.seen
 		}
 	}
 	for _, g := range z.peers.byName {
@@ -67,16 +70,16 @@ func (z *Zone) depose(now time.Time, out []Action) []Action {
 func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action) []Action {
 	for i := range hb.Running {
 		r := &hb.Running[i]
-		z.term.Inherit(now, r.ID, r.Key, term.Call{Node: n.name, Boot: n.boot, Attempt: r.Attempt})
+		z.term.Inherit(now, r.ID, r.Key, term.Call{Node: n.name, Boot: n.seq.boot, Attempt: r.Attempt})
 	}
 	for i := range hb.Ended {
 		e := &hb.Ended[i]
-		z.term.Inherit(now, e.ID, e.Key, term.Call{Node: n.name, Boot: n.boot, Attempt: e.Attempt, Over: true})
+		z.term.Inherit(now, e.ID, e.Key, term.Call{Node: n.name, Boot: n.seq.boot, Attempt: e.Attempt, Over: true})
 	}
 	if len(hb.Ended) < hb.Unacked { // an older node does not name them
 		z.term.Miss()
 	}
-	return z.heard(now, &n.silent, out)
+	return z.heard(now, &n.health.silent, out)
 }
 
 // heard ends the wait for a node or another zone, since it has said which calls it has, or is lost. silent is its mark.
@@ -179,7 +182,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 	n := z.fleet.byName[before.Node]
 	var at term.Node
 	if n != nil {
-		at = term.Node{Live: n.live, Boot: n.boot, Silent: n.silent, Runs: n.runsForEarlier(c.inv.ID)}
+		at = term.Node{Live: n.health.live, Boot: n.seq.boot, Silent: n.health.silent, Runs: n.runsForEarlier(c.inv.ID)}
 	}
 	switch before.Next(at, c.once(), c.inv.MayHaveEnded) {
 	case term.AtNode:
@@ -226,8 +229,26 @@ func (z *Zone) endedBefore(now time.Time, c *call, n *node, m *wire.Completion, 
 		z.term.Stopped(m)
 		return out
 	case c == nil:
-		z.term.Inherit(now, m.ID, m.Keyed.KeyOf(), term.Call{Node: n.name, Boot: n.boot, Attempt: m.Attempt, Ended: m})
+		z.term.Inherit(now, m.ID, m.Keyed.KeyOf(), term.Call{
+			Node: n.name, Boot: n.seq.boot, Attempt: m.Attempt, Ended: m,
+		})
 		return out
 	}
 	return z.answerOf(now, c, n, m, 0, z.withdraw(c, out))
+}
+
+// previous is what a new leader must know of calls that a node no longer runs.
+type previous struct {
+	restarted time.Time // when it has last forgotten its calls
+	// calls are those that it had when it began to drain, at drainedAt and shortly before: see term.Term.MayResume.
+	calls     []string
+	drainedAt time.Time
+}
+
+// drain notes the calls of a node that begins to drain.
+func (p *previous) drain(now time.Time, hb *wire.Heartbeat) {
+	if now.Sub(p.drainedAt) >= term.InheritFor {
+		p.calls = nil
+	}
+	p.calls, p.drainedAt = append(p.calls, hb.Known()...), now
 }

@@ -55,8 +55,8 @@ func (fl *fleet) enter(now time.Time, name string) *node {
 			return nil
 		}
 		n = &node{
-			index: int32(len(fl.nodes)), fleet: fl, objects: map[uint64]int64{},
-			boxReservations: make([]boxReservation, 0, 4), openAt: -1,
+			index: int32(len(fl.nodes)), fleet: fl, cache: cache{objects: map[uint64]int64{}},
+			reserved: reservations{boxes: make([]boxReservation, 0, 4)}, listing: listing{openAt: -1},
 		}
 		fl.nodes = append(fl.nodes, n)
 	}
@@ -85,12 +85,12 @@ const forgetNode = 15 * time.Minute
 func (fl *fleet) vacant(now time.Time) *node {
 	for len(fl.lost) > 0 {
 		n := fl.lost[0]
-		if !n.live && now.Sub(n.lastSeen) < forgetNode {
+		if !n.health.live && now.Sub(n.contact.lastSeen) < forgetNode {
 			return nil
 		}
 		fl.lost[0] = nil
-		fl.lost, n.listed = fl.lost[1:], false
-		if n.live { // it came back
+		fl.lost, n.listing.lost = fl.lost[1:], false
+		if n.health.live { // it came back
 			continue
 		}
 		delete(fl.byName, n.name)
@@ -98,10 +98,9 @@ func (fl *fleet) vacant(now time.Time) *node {
 		fl.sorted = slices.Delete(fl.sorted, at, at+1)
 		// lose has removed its calls, reservations, sandboxes and objects.
 		fl.affine.forget(n.index)
-		n.boot, n.sentSeq, n.sentAt, n.ghosts = 0, 0, time.Time{}, ghosts{}
-		n.told, n.lastFull, n.distance, n.clock, n.pace = 0, 0, distance{}, clock{}, pace{}
-		n.columns, n.columnsOf = api.NodeColumns{}, 0
-		n.failures, n.quarantined, n.avoidUntil, n.fetching, n.memUsed = 0, false, time.Time{}, time.Time{}, 0
+		n.seq, n.columns, n.distance, n.pace = sequence{seen: n.seq.seen}, columns{}, distance{}, pace{}
+		n.cache.ghosts, n.cache.fetching, n.contact.clock, n.load.usedMB = ghosts{}, time.Time{}, clock{}, 0
+		n.health.failures, n.health.quarantined, n.health.avoidUntil = 0, false, time.Time{}
 		return n
 	}
 	return nil
@@ -130,7 +129,7 @@ const elsewhereLook = 16
 // only.
 func (h *holding) onOtherNode(n *node) bool {
 	for i, o := range h.nodes[:min(len(h.nodes), elsewhereLook)] {
-		if s := &h.boxes[i]; o != n && o.serves() && (s.busy > 0 || s.started()) {
+		if s := &h.boxes[i]; o != n && o.health.serves() && (s.busy > 0 || s.started()) {
 			return true
 		}
 	}
@@ -176,13 +175,22 @@ func (s *totals) add(o *totals, times int) {
 	s.busyMB += times * o.busyMB
 }
 
+// listing is where a node appears in the fleet's indices and totals.
+type listing struct {
+	labels  api.Labels // as reported; they choose its profile
+	counted totals     // its part of the totals
+	memMB   int        // as the profile's largest counts it
+	openAt  int        // its index in its profile's open nodes; -1 if it is not open
+	lost    bool       // it is in fleet.lost
+}
+
 // counts is n's part of the totals.
 func (n *node) counts() (s totals) {
-	if n.live {
-		s.live, s.busy, s.calls, s.warming, s.busyMB = 1, n.inUse(), len(n.running), n.warming, n.busyMB
+	if n.health.live {
+		s.live, s.busy, s.calls, s.warming, s.busyMB = 1, n.load.slots(), len(n.running), n.load.prewarms, n.load.busyMB
 	}
-	if n.serves() {
-		s.slots, s.free = n.slots, max(n.free(), 0)
+	if n.health.serves() {
+		s.slots, s.free = n.spec.slots, max(n.free(), 0)
 	}
 	return s
 }
@@ -196,26 +204,26 @@ func (fl *fleet) discount(n *node) { fl.count(n, totals{}) }
 func (fl *fleet) count(n *node, now totals) {
 	p := n.profile
 	for _, s := range [...]*totals{&fl.totals, &p.totals} {
-		s.add(&n.counted, -1)
+		s.add(&n.listing.counted, -1)
 		s.add(&now, 1)
 	}
-	if (now.slots > 0) != (n.counted.slots > 0) || n.memMB != n.largest {
-		p.largest, n.largest = -1, n.memMB
+	if (now.slots > 0) != (n.listing.counted.slots > 0) || n.spec.memMB != n.listing.memMB {
+		p.largest, n.listing.memMB = -1, n.spec.memMB
 	}
-	n.counted = now
+	n.listing.counted = now
 	switch open := now.free > 0; {
-	case open && n.openAt < 0:
-		list := p.openOf(n.hardware)
-		n.openAt = len(list.nodes)
+	case open && n.listing.openAt < 0:
+		list := p.openOf(n.spec.class)
+		n.listing.openAt = len(list.nodes)
 		list.nodes = append(list.nodes, n)
-	case !open && n.openAt >= 0:
-		list := p.openOf(n.hardware)
+	case !open && n.listing.openAt >= 0:
+		list := p.openOf(n.spec.class)
 		end := len(list.nodes) - 1
 		last := list.nodes[end]
-		list.nodes[n.openAt], last.openAt = last, n.openAt
+		list.nodes[n.listing.openAt], last.listing.openAt = last, n.listing.openAt
 		list.nodes[end] = nil
 		list.nodes = list.nodes[:end]
-		n.openAt = -1
+		n.listing.openAt = -1
 	}
 }
 
@@ -266,7 +274,7 @@ func (fl *fleet) measure(now time.Time) {
 	for _, n := range fl.nodes {
 		switch d := &n.distance; {
 		case d.calls == 0:
-		case n.sentAt.Before(old):
+		case n.seq.sentAt.Before(old):
 			*d = distance{}
 		case d.calls >= distanceCalls:
 			fl.nearestMs = min(fl.nearestMs, d.leastMs)

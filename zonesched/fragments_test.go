@@ -118,7 +118,7 @@ func TestLargeCallWaitsForMemoryToo(t *testing.T) {
 	}
 	// 460 of 760 MB are free, so two calls have to end. Three slots are busy, with 100 MB each. The call needs one of
 	// the two free slots, and leaves 60 MB for the other.
-	n.memMB = 760
+	n.spec.memMB = 760
 	if k := later(); k.StartMs != times[1] || math.Abs(k.Fragments-.4) > 1e-9 {
 		t.Errorf("it starts in %v ms of %v and leaves %v slots without memory, want after the second and .4",
 			k.StartMs, times, k.Fragments)
@@ -127,7 +127,7 @@ func TestLargeCallWaitsForMemoryToo(t *testing.T) {
 		t.Errorf("%v allocations to find that out", allocs)
 	}
 	// The busy sandbox of its own function leaves all the memory that the call needs.
-	n.memMB = 1200
+	n.spec.memMB = 1200
 	for _, id := range []string{"f1", "f2", "f3"} {
 		b.done(id, "a")
 	}

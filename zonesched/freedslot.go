@@ -16,7 +16,7 @@ func (z *Zone) slotFreed(now time.Time, n *node, out []Action) []Action {
 	if cleared {
 		return out
 	}
-	for taken := false; n.usable(now) && n.free() > 0 && n.wanted(); taken = true {
+	for taken := false; n.health.usable(now) && n.free() > 0 && n.wanted(); taken = true {
 		first := z.admit(now, n)
 		if first.c == nil {
 			if !taken { // otherwise n has no more room than before: for the others, nothing has changed
@@ -42,7 +42,7 @@ func (qu *queue) slotLeft(n *node, binds bool) {
 			continue
 		}
 		left--
-		if binds && w.reserved != nil && w.reserved != n && w.reserved.serves() {
+		if binds && w.reserved != nil && w.reserved != n && w.reserved.health.serves() {
 			continue
 		}
 		// A call that defers an eviction was asked just now, and has a timer.
@@ -74,10 +74,10 @@ func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed
 // offerAgain offers n's free slots although no call has ended there: n may have been paused, or a waiting call would
 // now decide otherwise. A few nodes per tick are enough, since delayed calls have timers of their own.
 func (z *Zone) offerAgain(now time.Time, n *node, out []Action) []Action {
-	if n.cleared {
+	if n.health.cleared {
 		return z.slotFreed(now, n, out)
 	}
-	if z.offered >= maxOffered || !n.usable(now) || n.free() <= 0 || !n.wanted() {
+	if z.offered >= maxOffered || !n.health.usable(now) || n.free() <= 0 || !n.wanted() {
 		return out
 	}
 	z.offered++
@@ -106,7 +106,7 @@ func (z *Zone) offer(now time.Time, n *node, w *call) *options {
 	o := &z.options
 	o.none()
 	o.lastRan = z.fleet.affine.of(w.affinity)
-	z.nodeCandidates(now, w, o, n, n.sandbox(w.fn.h), n.missing(w, 0))
+	z.nodeCandidates(now, w, o, n, n.sandbox(w.fn.h), n.cache.missing(w, 0))
 	if len(o.cands) == 0 || !o.cands[0].Free {
 		return nil
 	}

@@ -48,10 +48,10 @@ func (n *node) freeTimes(now time.Time, h *holding, buf []float64) []float64 {
 func (n *node) roomAfter(now time.Time, memMB int) (ends, freedMB int) {
 	calls := len(n.running)
 	if calls > manyCalls { // each counts as the mean
-		short := max(memMB-(n.memMB-n.busyMB), 0)
-		over := max(n.taken-n.slots*api.WholeSlot+1, 0)
-		ends = max((short*calls+n.busyMB-1)/max(n.busyMB, 1), (over*calls+n.taken-1)/n.taken, 1)
-		return min(ends, calls), min(ends, calls) * n.busyMB / calls
+		short := max(memMB-(n.spec.memMB-n.load.busyMB), 0)
+		over := max(n.load.shares-n.spec.slots*api.WholeSlot+1, 0)
+		ends = max((short*calls+n.load.busyMB-1)/max(n.load.busyMB, 1), (over*calls+n.load.shares-1)/n.load.shares, 1)
+		return min(ends, calls), min(ends, calls) * n.load.busyMB / calls
 	}
 	type end struct {
 		at           float64
@@ -63,8 +63,8 @@ func (n *node) roomAfter(now time.Time, memMB int) (ends, freedMB int) {
 		due = append(due, end{n.fleet.restMs(now, r), r.memMB, r.share})
 	}
 	slices.SortStableFunc(due, func(a, b end) int { return cmp.Compare(a.at, b.at) })
-	taken := n.taken
-	for ends < len(due) && (n.memMB-n.busyMB+freedMB < memMB || taken >= n.slots*api.WholeSlot) {
+	taken := n.load.shares
+	for ends < len(due) && (n.spec.memMB-n.load.busyMB+freedMB < memMB || taken >= n.spec.slots*api.WholeSlot) {
 		freedMB += due[ends].memMB
 		taken -= due[ends].share
 		ends++

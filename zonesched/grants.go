@@ -259,10 +259,10 @@ func (z *Zone) allRoom(now time.Time) wire.Grant {
 	z.peers.began = 0
 	free, busy, price := 0, 0, 0.0
 	for _, n := range z.fleet.nodes { // not fleet.totals, which counts nodes that are paused
-		if n.usable(now) {
+		if n.health.usable(now) {
 			free += max(n.free(), 0)
-			busy += n.inUse()
-			price += n.price * float64(max(n.free(), 0)+n.inUse())
+			busy += n.load.slots()
+			price += n.spec.price * float64(max(n.free(), 0)+n.load.slots())
 		}
 	}
 	price /= float64(max(busy+free, 1))

@@ -7,6 +7,42 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
+// health says whether a node gets calls.
+type health struct {
+	live        bool
+	silent      bool // it has not reported under this leader's epoch yet
+	draining    bool
+	deaf        bool // it does not listen; it gets no calls until its next report
+	quarantined bool
+	cleared     bool      // nothing begins here until a large call fits, see clearing
+	left        bool      // it drained before it fell silent, so nothing was lost with it
+	failures    uint8     // failed calls in a row, up to quarantineAfter
+	avoidUntil  time.Time // no calls before this time: quarantine, or a pause after a rejection
+}
+
+// usable reports whether the node gets calls now.
+func (h *health) usable(now time.Time) bool {
+	return h.serves() && !h.silent && !now.Before(h.avoidUntil) && !h.cleared
+}
+
+// serves reports whether the node gets calls, now or later.
+func (h *health) serves() bool { return h.live && !h.draining && !h.deaf }
+
+// pause stops the use of the node for a moment. It does not shorten a quarantine.
+func (h *health) pause(now time.Time) {
+	if until := now.Add(refusalPause); until.After(h.avoidUntil) {
+		h.avoidUntil = until
+	}
+}
+
+// contact is when and how late a node's last report was read.
+type contact struct {
+	lastSeen time.Time
+	late     time.Duration // how much later than usual
+	clock    clock
+	checkup  *wire.Checkup
+}
+
 // clock compares a node's clock with this scheduler's. The difference between them is smallest for reports that are
 // read at once. How much larger it is for another one is the time for which that report has waited.
 type clock struct {
@@ -42,18 +78,18 @@ func (c *clock) lateMs(now time.Time, said *wire.Checkup) int64 {
 	return diff - min(c.least, c.before)
 }
 
-// readLate notes how late a report of n is read. This is mostly this scheduler's own delay: it has too little CPU, and
-// the reports of all nodes wait. So nodes are not blamed for it.
-func (z *Zone) readLate(now time.Time, n *node, hb *wire.Heartbeat) {
-	late := n.clock.lateMs(now, hb.Checkup)
-	if n.checkup = hb.Checkup.Received(now); n.checkup != nil {
-		n.checkup.AheadMs += late // otherwise the delay would look like a wrong clock
+// readLate notes and returns how late a report is read. This is mostly this scheduler's own delay: it has too little
+// CPU, and the reports of all nodes wait. So nodes are not blamed for it.
+func (c *contact) readLate(now time.Time, hb *wire.Heartbeat) time.Duration {
+	late := c.clock.lateMs(now, hb.Checkup)
+	if c.checkup = hb.Checkup.Received(now); c.checkup != nil {
+		c.checkup.AheadMs += late // otherwise the delay would look like a wrong clock
 	}
-	n.late = 0
+	c.late = 0
 	if late >= lateFrom.Milliseconds() {
-		n.late = time.Duration(min(late, lateMost.Milliseconds())) * time.Millisecond
+		c.late = time.Duration(min(late, lateMost.Milliseconds())) * time.Millisecond
 	}
-	z.behind = n.late
+	return c.late
 }
 
 // expire ends quarantines, and declares the nodes lost that have been silent for too long. The next report of one may
@@ -61,11 +97,11 @@ func (z *Zone) readLate(now time.Time, n *node, hb *wire.Heartbeat) {
 func (z *Zone) expire(now time.Time, out []Action) []Action {
 	since := now.Add(-z.cfg.NodeTimeout - z.behind)
 	for _, n := range z.fleet.nodes {
-		if n.live && n.lastSeen.Before(since) {
+		if n.health.live && n.contact.lastSeen.Before(since) {
 			out = z.lose(now, n, out)
 		}
-		if n.quarantined && n.live && !now.Before(n.avoidUntil) {
-			n.quarantined, n.failures = false, 0
+		if n.health.quarantined && n.health.live && !now.Before(n.health.avoidUntil) {
+			n.health.quarantined, n.health.failures = false, 0
 		}
 	}
 	return out
@@ -73,13 +109,13 @@ func (z *Zone) expire(now time.Time, out []Action) []Action {
 
 // lose declares n lost: its calls end, and the zone forgets what it had.
 func (z *Zone) lose(now time.Time, n *node, out []Action) []Action {
-	n.live = false
-	if n.listed { // it was lost before and came back: list it by its last loss
+	n.health.live = false
+	if n.listing.lost { // it was lost before and came back: list it by its last loss
 		i := slices.Index(z.fleet.lost, n)
 		z.fleet.lost = slices.Delete(z.fleet.lost, i, i+1)
 	}
-	n.listed, z.fleet.lost = true, append(z.fleet.lost, n)
-	if n.left = n.draining && len(n.running) == 0; !n.left {
+	n.listing.lost, z.fleet.lost = true, append(z.fleet.lost, n)
+	if n.health.left = n.health.draining && len(n.running) == 0; !n.health.left {
 		z.counters.NodesLost++
 		out = append(out, Action{Kind: ActNodeLost, Node: n.name})
 	}
@@ -88,11 +124,11 @@ func (z *Zone) lose(now time.Time, n *node, out []Action) []Action {
 	out = z.lostRunning(now, n, lost, "its node was lost", out)
 	z.queue.nodeGone(n)
 	n.dropSandboxes()
-	n.dropObjects()
-	if n.silent {
+	n.holdOnly(nil)
+	if n.health.silent {
 		z.term.Miss()
 	}
-	return z.heard(now, &n.silent, out)
+	return z.heard(now, &n.health.silent, out)
 }
 
 // stopUsing takes n out of service until its next report. why is the field of n that says so.
@@ -108,12 +144,12 @@ func (z *Zone) forgivePause(now time.Time) {
 	still := now.Sub(z.tickedAt) - max(z.cfg.NodeTimeout/3, 2*TickEvery)
 	if !z.tickedAt.IsZero() && still > 0 {
 		for _, n := range z.fleet.nodes {
-			n.sentAt = now
+			n.seq.sentAt = now
 			for _, r := range n.running {
 				r.sentAt = now
 			}
-			if n.lastSeen = n.lastSeen.Add(still); n.lastSeen.After(now) {
-				n.lastSeen = now
+			if n.contact.lastSeen = n.contact.lastSeen.Add(still); n.contact.lastSeen.After(now) {
+				n.contact.lastSeen = now
 			}
 		}
 	}
@@ -123,16 +159,16 @@ func (z *Zone) forgivePause(now time.Time) {
 // quarantine stops the use of a node for a while after several failures in a row. At most a third of the nodes in
 // service are in quarantine, and never the last one with its labels.
 func (z *Zone) quarantine(now time.Time, n *node) {
-	n.failures++
-	if n.failures < quarantineAfter || n.quarantined {
+	n.health.failures = min(n.health.failures+1, quarantineAfter)
+	if n.health.failures < quarantineAfter || n.health.quarantined {
 		return
 	}
 	serving, out, like := 0, 0, 0
 	for _, k := range z.fleet.nodes {
 		switch {
-		case !k.serves():
+		case !k.health.serves():
 			continue
-		case k.quarantined:
+		case k.health.quarantined:
 			out++
 		case k != n && k.profile == n.profile:
 			like++ // can run the calls of n instead
@@ -142,7 +178,7 @@ func (z *Zone) quarantine(now time.Time, n *node) {
 	if like == 0 || (out+1)*3 > serving {
 		return
 	}
-	n.quarantined, n.avoidUntil = true, now.Add(quarantineFor)
+	n.health.quarantined, n.health.avoidUntil = true, now.Add(quarantineFor)
 	z.queue.nodeGone(n)
 }
 
@@ -153,10 +189,3 @@ const (
 	// refusalPause is how long a node gets no calls after it has refused one.
 	refusalPause = 20 * time.Millisecond
 )
-
-// pause stops the use of n for a moment. It does not shorten a quarantine.
-func (n *node) pause(now time.Time) {
-	if until := now.Add(refusalPause); until.After(n.avoidUntil) {
-		n.avoidUntil = until
-	}
-}

@@ -66,7 +66,7 @@ func (z *Zone) checkCalls() error {
 		return fmt.Errorf("%d calls wait, %d are in the queue", waiting, len(z.queue.waiting))
 	}
 	for _, n := range z.fleet.nodes {
-		if n.silent {
+		if n.health.silent {
 			silent++
 		}
 	}
@@ -91,13 +91,14 @@ type found struct {
 
 // checkNode checks one node and adds what it has to found.
 func (z *Zone) checkNode(n *node, found *found) error {
-	if n.fallbacks != found.fallbacks[n] {
-		return fmt.Errorf("node %s is the fallback of %d calls, counted %d", n.name, found.fallbacks[n], n.fallbacks)
+	if n.reserved.fallbacks != found.fallbacks[n] {
+		return fmt.Errorf("node %s is the fallback of %d calls, counted %d",
+			n.name, found.fallbacks[n], n.reserved.fallbacks)
 	}
 	s := n.counts()
 	found.totals.add(&s, 1)
-	if (s.free > 0) != (n.openAt >= 0) || n.openAt >= 0 && n.profile.openOf(n.hardware).nodes[n.openAt] != n {
-		return fmt.Errorf("node %s has %d free slots and index %d among the open nodes", n.name, s.free, n.openAt)
+	if at := n.listing.openAt; (s.free > 0) != (at >= 0) || at >= 0 && n.profile.openOf(n.spec.class).nodes[at] != n {
+		return fmt.Errorf("node %s has %d free slots and index %d among the open nodes", n.name, s.free, at)
 	}
 	for _, x := range n.holdings {
 		found.idle[x.h] += x.box().idle
@@ -108,15 +109,15 @@ func (z *Zone) checkNode(n *node, found *found) error {
 		}
 	}
 	held := int64(0)
-	for key, bytes := range n.objects {
+	for key, bytes := range n.cache.objects {
 		found.objects[key]++
 		held += bytes
-		if n.filter.lacks(key) {
+		if n.cache.filter.lacks(key) {
 			return fmt.Errorf("node %s has object %x, but its filter says no", n.name, key)
 		}
 	}
-	if held != n.cached {
-		return fmt.Errorf("node %s has %d bytes of objects, counted %d", n.name, held, n.cached)
+	if held != n.cache.bytes {
+		return fmt.Errorf("node %s has %d bytes of objects, counted %d", n.name, held, n.cache.bytes)
 	}
 	warming, busyMB, taken := 0, 0, 0
 	for _, r := range n.running {
@@ -129,9 +130,9 @@ func (z *Zone) checkNode(n *node, found *found) error {
 			warming++
 		}
 	}
-	if warming != n.warming || busyMB != n.busyMB || taken != n.taken {
+	if warming != n.load.prewarms || busyMB != n.load.busyMB || taken != n.load.shares {
 		return fmt.Errorf("node %s runs %d prewarms and needs %d MB and %d/1000 slots for its calls, counted %d, %d, %d",
-			n.name, warming, busyMB, taken, n.warming, n.busyMB, n.taken)
+			n.name, warming, busyMB, taken, n.load.prewarms, n.load.busyMB, n.load.shares)
 	}
 	return n.checkTags()
 }
@@ -187,7 +188,7 @@ func (z *Zone) checkObjects(found *found) error {
 			return fmt.Errorf("object %x is on %d nodes, counted %d", key, found.objects[key], len(at))
 		}
 		for i, n := range at {
-			if _, has := n.objects[key]; !has || slices.Contains(at[:i], n) {
+			if _, has := n.cache.objects[key]; !has || slices.Contains(at[:i], n) {
 				return fmt.Errorf("node %s is listed for object %x: it has it: %v, or is listed twice", n.name, key, has)
 			}
 		}
@@ -211,10 +212,10 @@ func (z *Zone) checkProfiles() error {
 				open++
 			}
 			if s.slots > 0 {
-				largest = max(largest, n.memMB)
+				largest = max(largest, n.spec.memMB)
 			}
-			if n.profile != p || id > 0 && !n.labels.Meet(&p.labels) {
-				return fmt.Errorf("node %s with %s is in the profile of %s", n.name, &n.labels, &p.labels)
+			if n.profile != p || id > 0 && !n.listing.labels.Meet(&p.labels) {
+				return fmt.Errorf("node %s with %s is in the profile of %s", n.name, &n.listing.labels, &p.labels)
 			}
 		}
 		for _, q := range z.queue.lanes {
@@ -300,13 +301,13 @@ func (z *Zone) checkReservations() error {
 		}
 	}
 	for _, n := range z.fleet.nodes {
-		if n.reservations.from(0) != byNode[n] || len(n.boxReservations) != len(byFn[n]) {
+		if n.reserved.slots.from(0) != byNode[n] || len(n.reserved.boxes) != len(byFn[n]) {
 			return fmt.Errorf(
 				"%d calls wait for node %s, counted %d; for sandboxes of %d functions, counted %d", byNode[n], n.name,
-				n.reservations.from(0), len(byFn[n]), len(n.boxReservations),
+				n.reserved.slots.from(0), len(byFn[n]), len(n.reserved.boxes),
 			)
 		}
-		for _, r := range n.boxReservations {
+		for _, r := range n.reserved.boxes {
 			if r.calls != byFn[n][r.h] {
 				return fmt.Errorf(
 					"%d calls wait for a sandbox of %s on node %s, counted %d", byFn[n][r.h], r.h.key, n.name, r.calls,

@@ -12,20 +12,20 @@ import (
 
 // offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will.
 func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run) {
-	if f.spec.Together() == 1 || !n.joins {
+	if f.spec.Together() == 1 || !n.spec.joins {
 		return
 	}
-	_, run.WarmShare = n.expect(f, false)
+	_, run.WarmShare = n.spec.expect(f, false)
 	if r.cold {
 		s.memMB, s.heldMB = f.spec.ShareMB(), min(s.heldMB, f.spec.ShareMB())
-		s.setIdle(s.idle + n.places(f) - 1)
+		s.setIdle(s.idle + n.spec.places(f) - 1)
 	}
 }
 
 // joinMs is how long a call that takes one of n's free places for f is expected to wait for a start there. It is 0
 // until a start has been measured.
 func (n *node) joinMs(now time.Time, f *function, free int) float64 {
-	if len(f.h.starting) == 0 || free == 0 || free >= n.places(f) {
+	if len(f.h.starting) == 0 || free == 0 || free >= n.spec.places(f) {
 		return 0
 	}
 	for _, r := range n.running {

@@ -32,7 +32,7 @@ const (
 // one for the oldest call that needs it; higher classes come first.
 func (qu *queue) clearNode(now time.Time) {
 	if k := &qu.clearing; k.n != nil {
-		if !k.n.serves() || !k.n.fits(k.c.fn) || k.n.memMB < k.c.fn.spec.MemoryMB || now.After(k.until) {
+		if !k.n.health.serves() || !k.n.fits(k.c.fn) || k.n.spec.memMB < k.c.fn.spec.MemoryMB || now.After(k.until) {
 			qu.stopClearing(now)
 		}
 		return // each call that ends there offers the node to c again
@@ -55,7 +55,7 @@ func (qu *queue) clearNode(now time.Time) {
 			return
 		}
 		if n, ms := qu.nearestRoom(now, c, &left); n != nil {
-			n.cleared = true
+			n.health.cleared = true
 			qu.clearing = clearing{n: n, c: c, since: now, until: now.Add(roomLeast + duration(roomPatience*ms))}
 			qu.nodeGone(n) // the call itself decides again, too, and waits
 			return
@@ -87,7 +87,7 @@ func (qu *queue) nearestRoom(now time.Time, c *call, left *int) (best *node, ms 
 	}
 	bySlot := false // best has room as soon as one call ends there
 	look := func(n *node) (has bool) {
-		if !n.usable(now) || n.memMB < memMB {
+		if !n.health.usable(now) || n.spec.memMB < memMB {
 			return false
 		}
 		if n.fitsMemory(c.fn) {
@@ -121,14 +121,14 @@ func (qu *queue) nearestRoom(now time.Time, c *call, left *int) (best *node, ms 
 // clearedRoom starts the call for which n is cleared, if it fits now. It reports whether n is still cleared.
 func (z *Zone) clearedRoom(now time.Time, n *node, out []Action) (still bool, _ []Action) {
 	c := z.queue.clearing.c
-	if !n.cleared {
+	if !n.health.cleared {
 		return false, out
 	}
-	if !n.serves() || !n.fits(c.fn) {
+	if !n.health.serves() || !n.fits(c.fn) {
 		z.queue.stopClearing(now)
 		return false, out
 	}
-	if n.free() <= 0 || now.Before(n.avoidUntil) || !n.fitsMemory(c.fn) || !c.hard.IsZero() &&
+	if n.free() <= 0 || now.Before(n.health.avoidUntil) || !n.fitsMemory(c.fn) || !c.hard.IsZero() &&
 		!now.Before(c.hard) {
 		return true, out
 	}
@@ -142,6 +142,6 @@ func (z *Zone) clearedRoom(now time.Time, n *node, out []Action) (still bool, _ 
 // stopClearing releases the node. The longer it was cleared, the longer is the pause before the next one.
 func (qu *queue) stopClearing(now time.Time) {
 	took := now.Sub(qu.clearing.since) + duration(math.Max(qu.clearing.c.takesMs(), 0))
-	qu.clearing.n.cleared = false
+	qu.clearing.n.health.cleared = false
 	qu.clearing = clearing{next: now.Add((policy.StartPart - 1) * took)}
 }

@@ -58,5 +58,5 @@ func (n *node) layersMs(h *holding) float64 {
 			}
 		}
 	}
-	return n.transferMs(bytes) + layerMsPerMB*float64(bytes)/1e6
+	return n.spec.transferMs(bytes) + layerMsPerMB*float64(bytes)/1e6
 }

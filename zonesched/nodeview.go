@@ -59,17 +59,17 @@ const (
 
 func (n *node) state() string {
 	switch {
-	case !n.live && n.left:
+	case !n.health.live && n.health.left:
 		return NodeDrained
-	case !n.live:
+	case !n.health.live:
 		return NodeLost
-	case n.draining && len(n.running) == 0:
+	case n.health.draining && len(n.running) == 0:
 		return NodeDrained
-	case n.draining:
+	case n.health.draining:
 		return NodeDraining
-	case n.quarantined:
+	case n.health.quarantined:
 		return NodeQuarantined
-	case n.cleared:
+	case n.health.cleared:
 		return NodeKept
 	}
 	return NodeLive
@@ -91,7 +91,7 @@ func (z *Zone) NodePage(now time.Time, from string, size int) (page []NodeView, 
 }
 
 func (n *node) forgotten(now time.Time) bool {
-	return n.state() == NodeDrained && now.Sub(n.lastSeen) >= forgetNode
+	return n.state() == NodeDrained && now.Sub(n.contact.lastSeen) >= forgetNode
 }
 
 // Nodes returns all nodes in order of name. In a large zone that takes long: daemons use NodePage.
@@ -116,7 +116,7 @@ func (z *Zone) Largest(now time.Time) []NodeView {
 	for _, p := range z.fleet.profiles {
 		var largest *node
 		for _, n := range p.nodes {
-			if (largest == nil || n.memMB > largest.memMB) && !n.forgotten(now) {
+			if (largest == nil || n.spec.memMB > largest.spec.memMB) && !n.forgotten(now) {
 				largest = n
 			}
 		}
@@ -129,17 +129,18 @@ func (z *Zone) Largest(now time.Time) []NodeView {
 
 func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 	v := NodeView{
-		Name: n.name, Zone: z.cfg.Zone, State: n.state(), Live: n.live, Draining: n.draining, Quarantined: n.quarantined,
-		Slots: n.slots, Offered: n.slots, Labels: n.labels,
-		Running: len(n.running), SlotsTaken: float64(n.taken) / api.WholeSlot, ByUse: n.byUse,
-		MemMB: n.memMB, MemUsedMB: n.memUsed, PromisedMB: n.busyMB, LinkMbps: n.linkMbps, Class: n.hardwareName,
-		PricePerH: n.price, EnergyClass: n.energy, Objects: len(n.objects), ObjectBytes: n.cached, CacheMax: n.cacheMax,
-		SeenMsAgo: ms(now.Sub(n.lastSeen)), Checkup: n.checkup,
+		Name: n.name, Zone: z.cfg.Zone, State: n.state(), Labels: n.listing.labels, Running: len(n.running),
+		Live: n.health.live, Draining: n.health.draining, Quarantined: n.health.quarantined,
+		Slots: n.spec.slots, Offered: n.spec.slots, ByUse: n.spec.byUse, MemMB: n.spec.memMB, LinkMbps: n.spec.linkMbps,
+		Class: n.spec.className, PricePerH: n.spec.price, EnergyClass: n.spec.energy,
+		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.busyMB,
+		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
+		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), Checkup: n.contact.checkup,
 	}
-	if times, since := n.slower(); times > 0 && n.live {
+	if times, since := n.slower(); times > 0 && n.health.live {
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))
 	}
-	if n.cleared {
+	if n.health.cleared {
 		v.KeptFor = z.queue.clearing.c.inv.ID
 	}
 	for i := range n.holdings {
@@ -161,7 +162,7 @@ func (z *Zone) Printers(id string, most int) (names []string) {
 	add := func(nodes []*node) {
 		names = slices.Grow(names, len(nodes))
 		for _, n := range nodes {
-			if n.live {
+			if n.health.live {
 				names = append(names, n.name)
 			}
 		}

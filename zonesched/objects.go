@@ -22,19 +22,20 @@ const (
 
 // compareObjects asks n for its objects if the zone's list is wrong. anew: the zone knows nothing of the node yet.
 func (z *Zone) compareObjects(now time.Time, n *node, hb *wire.Heartbeat, anew bool, out []Action) []Action {
-	if !hb.Summed || hb.ObjectSum == n.objectSum || !z.term.Leads() { // a standby hears of no completions
-		n.differs = 0
+	ca := &n.cache
+	if !hb.Summed || hb.ObjectSum == ca.sum || !z.term.Leads() { // a standby hears of no completions
+		ca.differs = 0
 		return out
 	}
-	if n.differs++; !anew && n.differs < differsFor || now.Sub(n.askedAt) < askAgain && !n.askedAt.IsZero() {
+	if ca.differs++; !anew && ca.differs < differsFor || now.Sub(ca.askedAt) < askAgain && !ca.askedAt.IsZero() {
 		return out
 	}
 	z.asking = removeBefore(z.asking, now.Add(-askedFor))
 	if len(z.asking) >= askingAtOnce {
-		n.differs = differsFor // its next report is another chance
+		ca.differs = differsFor // its next report is another chance
 		return out
 	}
-	z.asking, n.askedAt = append(z.asking, now), now
+	z.asking, ca.askedAt = append(z.asking, now), now
 	return append(out, Action{Kind: ActAskObjects, Node: n.name})
 }
 
@@ -59,10 +60,6 @@ func (z *Zone) listed(name string, l *wire.Objects) {
 		said[key] = true
 		n.hold(key, l.Bytes[i])
 	}
-	for key := range n.objects {
-		if !said[key] {
-			n.unhold(key)
-		}
-	}
-	n.differs = 0
+	n.holdOnly(said)
+	n.cache.differs = 0
 }

@@ -28,8 +28,8 @@ func TestNodesAreAskedForObjectsThatTheZoneDoesNotKnow(t *testing.T) {
 		t.Fatal("only a node whose cache is unknown is to be asked")
 	}
 	b.step(&Event{Kind: EvObjects, ID: "n1", Objects: &wire.Objects{Keys: cached, Bytes: []int64{1 << 20, 2 << 20}}})
-	if n := b.z.fleet.byName["n1"]; len(n.objects) != 2 || n.cached != 3<<20 || asked("n1", sum) {
-		t.Errorf("the zone knows %v", n.objects)
+	if n := b.z.fleet.byName["n1"]; len(n.cache.objects) != 2 || n.cache.bytes != 3<<20 || asked("n1", sum) {
+		t.Errorf("the zone knows %v", n.cache.objects)
 	}
 	// What is being fetched makes the sums differ for a moment. What was lost stays.
 	times := 0

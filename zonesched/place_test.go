@@ -192,10 +192,10 @@ func (p *places) step(ev *Event) {
 			} else {
 				p.sent[a.ID] = to
 			}
-			if needs := a.Run.Fn.Requires(); !n.labels.Meet(&needs) {
-				p.t.Fatalf("%s: %s that needs %s went to a node with %s", ev, a.ID, &needs, &n.labels)
+			if needs := a.Run.Fn.Requires(); !n.listing.labels.Meet(&needs) {
+				p.t.Fatalf("%s: %s that needs %s went to a node with %s", ev, a.ID, &needs, &n.listing.labels)
 			}
-			if n.draining || !n.live {
+			if n.health.draining || !n.health.live {
 				p.t.Fatalf("%s: %s went to %s, which drains or is lost", ev, a.ID, a.Node)
 			}
 			if a.Run.Prewarm {
@@ -565,7 +565,7 @@ func TestNewNodesTakeThePlacesOfLostOnes(t *testing.T) {
 	b.node("b", 1, 0)
 	b.node("d", 2, 1)
 	if d := b.z.fleet.byName["d"]; len(b.z.fleet.nodes) != 3 || b.z.fleet.byName["a"] != nil || d == nil ||
-		d.index != 0 || d.sentSeq != 0 || d.reservations.from(0) != 0 {
+		d.index != 0 || d.seq.sent != 0 || d.reserved.slots.from(0) != 0 {
 		t.Fatalf("%d nodes, d: %+v", len(b.z.fleet.nodes), d)
 	}
 	if err := b.z.Check(); err != nil {
@@ -604,8 +604,8 @@ func (b *bed) ended(id string, seen uint64, idle, busy, memMB int) {
 func (b *bed) sees(idle, busy, memMB int) {
 	b.t.Helper()
 	n := b.z.fleet.byName["a"]
-	if s := n.sandbox(b.z.fleet.fns["t/f"].h); s.idle != idle || s.busy != busy || n.memUsed != memMB {
-		b.t.Errorf("%d idle, %d busy, %d MB: want %d, %d and %d", s.idle, s.busy, n.memUsed, idle, busy, memMB)
+	if s := n.sandbox(b.z.fleet.fns["t/f"].h); s.idle != idle || s.busy != busy || n.load.usedMB != memMB {
+		b.t.Errorf("%d idle, %d busy, %d MB: want %d, %d and %d", s.idle, s.busy, n.load.usedMB, idle, busy, memMB)
 	}
 	if err := b.z.Check(); err != nil {
 		b.t.Error(err)
@@ -662,7 +662,7 @@ func TestPredictedTimeOfAPrewarm(t *testing.T) {
 	}
 	b.step(&Event{Kind: EvPrewarm, ID: "t/f", Count: 1})
 	if r := b.z.fleet.byName["a"].running[0]; r.from != api.SandboxNone || math.Abs(math.Exp(r.mu)-4000) > 1 ||
-		r.fetchMs != b.z.fleet.byName["a"].transferMs(f.spec.ArtifactBytes) {
+		r.fetchMs != b.z.fleet.byName["a"].spec.transferMs(f.spec.ArtifactBytes) {
 		t.Errorf("expected to take %.0f ms after a fetch of %v ms: %+v", math.Exp(r.mu), r.fetchMs, r)
 	}
 }
@@ -688,13 +688,13 @@ func TestLostPrewarmFreesItsSlot(t *testing.T) {
 	n := b.z.fleet.byName["a"]
 	report := func() {
 		hb := b.report("a", 8, 0)
-		hb.SeenSeq = n.sentSeq
+		hb.SeenSeq = n.seq.sent
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 	}
 	if report(); len(n.running) != 1 {
 		t.Fatalf("%d slots taken: the report may be older than the prewarm", len(n.running))
 	}
-	b.after(seenWithin + 2*time.Millisecond) // longer than a report may be late
+	b.after(seenTimeout + 2*time.Millisecond) // longer than a report may be late
 	if report(); len(n.running) != 0 || len(b.z.prewarms.underWay) != 0 {
 		t.Errorf("%d slots taken, %d prewarms under way", len(n.running), len(b.z.prewarms.underWay))
 	}
@@ -730,7 +730,7 @@ func TestEveryClassIsAmongTheCandidates(t *testing.T) {
 		b.invoke("i", "f")
 		seen := map[uint8]bool{}
 		for i := range b.z.options.cands {
-			seen[b.z.fleet.nodes[b.z.options.cands[i].Node].hardware] = true
+			seen[b.z.fleet.nodes[b.z.options.cands[i].Node].spec.class] = true
 		}
 		if len(seen) != classes {
 			rt.Fatalf("candidates of %d classes, there are %d", len(seen), classes)
@@ -788,9 +788,9 @@ func TestZoneChoosesWhatToEvict(t *testing.T) {
 		}
 	}
 	n := b.z.fleet.byName["a"]
-	if n.memUsed != 500 || b.z.fleet.fns["t/twice"].h.idle != 1 || b.z.fleet.fns["t/asked"].h.idle != 1 {
+	if n.load.usedMB != 500 || b.z.fleet.fns["t/twice"].h.idle != 1 || b.z.fleet.fns["t/asked"].h.idle != 1 {
 		t.Errorf(
-			"%d MB in use, %d of twice, %d of asked", n.memUsed, b.z.fleet.fns["t/twice"].h.idle,
+			"%d MB in use, %d of twice, %d of asked", n.load.usedMB, b.z.fleet.fns["t/twice"].h.idle,
 			b.z.fleet.fns["t/asked"].h.idle,
 		)
 	}
@@ -884,7 +884,7 @@ func TestCostOfRepeatedStarts(t *testing.T) {
 		}
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 		hb = b.report("others", 5, 0)
-		if b.z.fleet.byName["a"].draining {
+		if b.z.fleet.byName["a"].health.draining {
 			hb.Slots = 6
 		}
 		for i := range c.busy {

@@ -99,7 +99,7 @@ func TestOffNeverWaitsWhileASlotIsFree(t *testing.T) {
 				return
 			}
 			for _, n := range b.z.fleet.nodes {
-				if len(b.z.queue.waiting) > 0 && n.usable(b.now) && n.free() > 0 {
+				if len(b.z.queue.waiting) > 0 && n.health.usable(b.now) && n.free() > 0 {
 					t.Fatalf("mode %s: %d calls wait, and %s has %d slots free", kind, len(b.z.queue.waiting), n.name,
 						n.free())
 				}

@@ -78,7 +78,7 @@ func (pw *prewarms) ask(id string, minWarm int) {
 func (f *function) boxes(limit int) int {
 	have := 0
 	for _, n := range f.h.nodes {
-		if s := n.sandbox(f.h); n.serves() && n.fits(f) {
+		if s := n.sandbox(f.h); n.health.serves() && n.fits(f) {
 			if have += s.idle + s.busy; have >= limit {
 				break
 			}
@@ -106,10 +106,10 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 	var best *node
 	boxes := 0
 	look := func(n *node) {
-		if !n.usable(now) || n.free() <= 0 || !n.profile.totals.spares() {
+		if !n.health.usable(now) || n.free() <= 0 || !n.profile.totals.spares() {
 			return
 		}
-		peakMB, _ := n.expect(f, true)
+		peakMB, _ := n.spec.expect(f, true)
 		if out, _, enough := z.fleet.victims(now, n, peakMB, nil); !enough || !n.mayPromise(f) ||
 			anyAtMinWarm(out) || len(out) > 0 && !mayEvict {
 			return

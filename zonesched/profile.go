@@ -48,10 +48,10 @@ func (n *node) fits(f *function) bool { return f.fits[n.profile.id] }
 // setLabels puts n into the profile of the labels that it reports.
 func (fl *fleet) setLabels(n *node, l *api.Labels) {
 	// a node that only counts as one without labels may have a profile of its own now
-	if n.profile != nil && n.labels.Equal(l) && (n.profile != fl.profiles[0] || l.IsZero()) {
+	if n.profile != nil && n.listing.labels.Equal(l) && (n.profile != fl.profiles[0] || l.IsZero()) {
 		return
 	}
-	n.labels = *l
+	n.listing.labels = *l
 	p := fl.profileOf(l)
 	if p == n.profile {
 		return
@@ -231,8 +231,8 @@ func (p *profile) largestIn() int {
 	if p.largest < 0 {
 		p.largest = 0
 		for _, n := range p.nodes {
-			if n.serves() {
-				p.largest = max(p.largest, n.memMB)
+			if n.health.serves() {
+				p.largest = max(p.largest, n.spec.memMB)
 			}
 		}
 	}

@@ -205,7 +205,7 @@ func TestQuarantineLeavesTwoThirds(t *testing.T) {
 			}
 			out := 0
 			for _, node := range b.z.fleet.nodes {
-				if node.quarantined {
+				if node.health.quarantined {
 					out++
 				}
 			}
@@ -244,9 +244,9 @@ func TestNoCallWaitsForANodeInQuarantine(t *testing.T) {
 // not end a quarantine.
 func TestQuarantineNeverTakesTheLast(t *testing.T) {
 	for name, alike := range map[string]func(n *node, i int){
-		"the others drain":             func(n *node, i int) { n.draining = i > 0 },
+		"the others drain":             func(n *node, i int) { n.health.draining = i > 0 },
 		"the others have other labels": func(n *node, i int) { n.profile = &profile{} },
-		"the others are quarantined":   func(n *node, i int) { n.quarantined = i > 0 },
+		"the others are quarantined":   func(n *node, i int) { n.health.quarantined = i > 0 },
 		"":                             func(*node, int) {},
 	} {
 		b := newBed(t, nil)
@@ -258,12 +258,12 @@ func TestQuarantineNeverTakesTheLast(t *testing.T) {
 		for range quarantineAfter {
 			b.z.quarantine(b.now, n)
 		}
-		if n.quarantined != (name == "") {
-			t.Errorf("%s: quarantined %v", name, n.quarantined)
+		if n.health.quarantined != (name == "") {
+			t.Errorf("%s: quarantined %v", name, n.health.quarantined)
 		}
-		until := n.avoidUntil
-		if n.pause(b.now); name == "" && n.avoidUntil != until {
-			t.Errorf("a pause ends the quarantine at %v instead of %v", n.avoidUntil, until)
+		until := n.health.avoidUntil
+		if n.health.pause(b.now); name == "" && n.health.avoidUntil != until {
+			t.Errorf("a pause ends the quarantine at %v instead of %v", n.health.avoidUntil, until)
 		}
 	}
 }
@@ -346,7 +346,7 @@ func TestGrantsAreLimitedByFreeSlots(t *testing.T) {
 			b.after(250 * time.Millisecond)
 			free, slots := 0, 0
 			for _, n := range b.z.fleet.nodes {
-				if n.usable(b.now) {
+				if n.health.usable(b.now) {
 					free += max(n.free(), 0)
 					slots += max(n.free(), 0) + len(n.running)
 				}
@@ -444,7 +444,7 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 			s := n.sandbox(b.z.fleet.holdings[f.Key()])
 			m := &wire.Completion{
 				Node: a.Node, Boot: 1, ID: a.ID, Epoch: b.z.Epoch(), Outcome: outcome, InitMs: 100,
-				MemUsedMB: n.memUsed,
+				MemUsedMB: n.load.usedMB,
 			}
 			box := wire.SandboxReport{
 				Function: f.Key(), State: api.SandboxPrepared, Idle: s.idle, Busy: s.busy - 1, MemoryMB: f.MemoryMB,
@@ -479,7 +479,7 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 				}
 			}
 			for k := range nodes {
-				b.z.fleet.byName[fmt.Sprint("n", k)].lastSeen = b.now
+				b.z.fleet.byName[fmt.Sprint("n", k)].contact.lastSeen = b.now
 			}
 		}
 		// From now on no prewarm fails.
@@ -489,12 +489,12 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 			}
 			b.after(warmRetryMax)
 			for k := range nodes {
-				b.z.fleet.byName[fmt.Sprint("n", k)].lastSeen = b.now
+				b.z.fleet.byName[fmt.Sprint("n", k)].contact.lastSeen = b.now
 			}
 			event(&Event{Kind: EvTick}, warmStep)
 		}
 		// of several nodes, one may have the slots and another the memory
-		if n := b.z.fleet.nodes[0]; nodes > 1 || b.z.fleet.totals.slots < 2 || n.memMB < askedMB+300 {
+		if n := b.z.fleet.nodes[0]; nodes > 1 || b.z.fleet.totals.slots < 2 || n.spec.memMB < askedMB+300 {
 			return
 		}
 		settled += min(asked, 1)

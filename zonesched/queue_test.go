@@ -297,7 +297,7 @@ func TestMissingBytesInALargeZone(t *testing.T) {
 			}
 			for _, k := range b.z.options.cands {
 				seen[k.MissingBytes] = true
-				if want := b.z.fleet.nodes[k.Node].missing(&b.z.considered, 0); k.MissingBytes != want {
+				if want := b.z.fleet.nodes[k.Node].cache.missing(&b.z.considered, 0); k.MissingBytes != want {
 					t.Errorf(
 						"inputs %v: node %s lacks %d bytes, taken for %d", inputs, b.z.fleet.nodes[k.Node].name, want,
 						k.MissingBytes,
@@ -985,7 +985,7 @@ func keepable(t *testing.T) (b *bed, tick func(time.Duration)) {
 	return b, func(d time.Duration) {
 		b.after(d)
 		for _, n := range b.z.fleet.nodes {
-			n.lastSeen = b.now
+			n.contact.lastSeen = b.now
 		}
 		b.step(&Event{Kind: EvTick})
 	}
@@ -1013,7 +1013,7 @@ func TestAKeptNodeThatDrains(t *testing.T) {
 	if waits.state != callWaiting || waits.reserved == b.z.queue.clearing.n {
 		t.Error("a call waits for a node that is kept for another one")
 	}
-	b.z.queue.clearing.n.draining = true
+	b.z.queue.clearing.n.health.draining = true
 	for k := range 2 {
 		b.done(fmt.Sprint("n2s", k), "n2", func(c *wire.Completion) { c.MemUsedMB, c.Sandboxes = 0, nil })
 		b.ran("big", "")
@@ -1050,13 +1050,13 @@ func TestAKeptNodeIsReleased(t *testing.T) {
 	b.ran("big", "")
 	tick := func(d time.Duration) {
 		b.after(d)
-		b.z.fleet.nodes[0].lastSeen = b.now
+		b.z.fleet.nodes[0].contact.lastSeen = b.now
 		b.step(&Event{Kind: EvTick})
 	}
 	if tick(roomLeast - time.Millisecond); b.z.queue.clearing.n != nil {
 		t.Fatalf("a node is kept for a call that has waited for less than %v", roomLeast)
 	}
-	b.z.fleet.nodes[0].avoidUntil = b.now.Add(2 * time.Second)
+	b.z.fleet.nodes[0].health.avoidUntil = b.now.Add(2 * time.Second)
 	if tick(1500 * time.Millisecond); b.z.queue.clearing.n != nil {
 		t.Fatal("a node that rests after failures is kept")
 	}

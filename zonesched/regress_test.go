@@ -39,8 +39,8 @@ func TestNewVersionWhileACallWaits(t *testing.T) {
 	b.invoke("i1", "f")
 	b.invoke("i2", "f") // it waits for a's sandbox
 	n := b.z.fleet.byName["a"]
-	if n.reserveBox(b.z.fleet.holdings["t/f@1"], 0) != 1 {
-		t.Fatalf("reservations %v", n.boxReservations)
+	if n.reserved.addBox(b.z.fleet.holdings["t/f@1"], 0) != 1 {
+		t.Fatalf("reservations %v", n.reserved.boxes)
 	}
 	next, _ := b.z.Function("t/f")
 	next.Version = 2
@@ -49,8 +49,8 @@ func TestNewVersionWhileACallWaits(t *testing.T) {
 	if a == nil || a.Run.Fn.Version != 2 || a.Run.Call.Version != 2 {
 		t.Fatalf("dispatch %+v", a)
 	}
-	if len(n.boxReservations) != 0 || n.reservations.from(0) != 0 {
-		t.Fatalf("reservations that nobody holds: %v, %d", n.boxReservations, n.reservations)
+	if len(n.reserved.boxes) != 0 || n.reserved.slots.from(0) != 0 {
+		t.Fatalf("reservations that nobody holds: %v, %d", n.reserved.boxes, n.reserved.slots)
 	}
 	b.done("i2", a.Node, func(c *wire.Completion) { c.Sandboxes = nil })
 	if ans := b.answered("i2", api.CodeOK); ans.Timing.Version != 2 {
@@ -162,7 +162,7 @@ func TestCallsOfALostNodeDecideAgain(t *testing.T) {
 	b.invoke("i2", "f")
 	b.ran("i2", "")
 	n := b.z.fleet.byName["warm"]
-	n.lastSeen = b.now.Add(-time.Minute)
+	n.contact.lastSeen = b.now.Add(-time.Minute)
 	b.step(&Event{Kind: EvTick})
 	b.ran("i2", "cold")
 }
@@ -250,8 +250,9 @@ func TestReportAndCompletionCross(t *testing.T) {
 			report.Running, report.Sandboxes, report.Told, report.MemUsedMB = nil, nil, 3, 0
 			b.step(&Event{Kind: EvHeartbeat, Heartbeat: report})
 			b.done("i1", "a", over)
-			if n := b.z.fleet.byName["a"]; n.free() != 2 || n.memUsed != 0 || n.sandbox(b.z.fleet.fns["t/f"].h) != nil {
-				t.Errorf("an old completion is believed: %d slots free, %d MB in use", n.free(), n.memUsed)
+			n := b.z.fleet.byName["a"]
+			if n.free() != 2 || n.load.usedMB != 0 || n.sandbox(b.z.fleet.fns["t/f"].h) != nil {
+				t.Errorf("an old completion is believed: %d slots free, %d MB in use", n.free(), n.load.usedMB)
 			}
 		} else {
 			b.done("i1", "a", over)
@@ -696,7 +697,7 @@ func TestANewLeaderKnowsLostNodes(t *testing.T) {
 		b.node("here", 4, 0)
 		if ticks {
 			b.step(&Event{Kind: EvTick})
-			if b.z.fleet.byName["gone"].live {
+			if b.z.fleet.byName["gone"].health.live {
 				t.Error("a standby takes a silent node for one that lives")
 			}
 			for _, a := range b.acts {
@@ -963,7 +964,7 @@ func TestLostDispatchesFreeTheirSlots(t *testing.T) {
 	b.step(&Event{Kind: EvWake, ID: "lost", Gen: wake.Gen})
 	b.answered("lost", api.CodeDeadline)
 	hb := b.report("a", 2, 0) // sent before i1 arrived there
-	hb.SeenSeq = a.sentSeq - 1
+	hb.SeenSeq = a.seq.sent - 1
 	b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 	if len(a.running) != 1 || a.running[0].id != "i1" {
 		t.Errorf("%d slots are taken, by %s first: want that of i1 only", len(a.running), a.running[0].id)
@@ -1097,7 +1098,7 @@ func TestNothingIsSentAgainAfterAPause(t *testing.T) {
 	b.step(&Event{Kind: EvTick})
 	b.invoke("i1", "f")
 	b.ran("i1", "a")
-	b.after(2 * seenWithin)
+	b.after(2 * seenTimeout)
 	b.step(&Event{Kind: EvTick})
 	b.step(&Event{Kind: EvHeartbeat, Heartbeat: b.report("a", 2, 2)})
 	if a := find(b.acts, ActRun, "i1"); a != nil {

@@ -14,7 +14,7 @@ import (
 // compareEpoch.
 func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Action {
 	n := z.fleet.byName[hb.Node]
-	if n != nil && n.live && hb.Boot < n.boot {
+	if n != nil && n.health.live && hb.Boot < n.seq.boot {
 		return out // a late report from before the node's last restart
 	}
 	if n == nil {
@@ -23,26 +23,26 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 			return out
 		}
 	}
-	fresh, free := !n.live || n.boot != hb.Boot, 0
+	fresh, free := !n.health.live || n.seq.boot != hb.Boot, 0
 	if !fresh {
 		free = n.free()
 	}
 	var lost []*running // calls that were lost when the node restarted; handled below, when its new state is known
-	if n.boot != 0 && n.boot != hb.Boot {
-		if !n.draining || len(n.running) > 0 {
-			n.restarted = now
+	if n.seq.boot != 0 && n.seq.boot != hb.Boot {
+		if !n.health.draining || len(n.running) > 0 {
+			n.previous.restarted = now
 			z.term.Miss()
 		}
 		lost = n.restart(now)
 	}
-	leaves := hb.Draining && n.serves()
+	leaves := hb.Draining && n.health.serves()
 	z.fleet.describe(now, n, hb)
-	z.readLate(now, n, hb)
+	z.behind = n.contact.readLate(now, hb)
 	out = z.compareEpoch(now, hb, out)
 	n.saw(hb, fresh, z.term.Epoch())
 	news := n.newsOf(now, hb, fresh, z.term.Epoch())
 	if news.state {
-		n.lastFull = hb.Told
+		n.seq.lastFull = hb.Told
 		n.apply(now, hb)
 		out = z.compareObjects(now, n, hb, fresh || news.first, out)
 	}
@@ -60,10 +60,7 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 	}
 	z.fleet.touch(n)
 	if leaves {
-		if now.Sub(n.lastAt) >= term.InheritFor {
-			n.last = nil
-		}
-		n.last, n.lastAt = append(n.last, hb.Known()...), now
+		n.previous.drain(now, hb)
 		z.queue.nodeGone(n)
 	}
 	out = z.lostRunning(now, n, lost, "its node restarted", out)
@@ -74,6 +71,23 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 		return z.slotFreed(now, n, out)
 	}
 	return z.offerAgain(now, n, out)
+}
+
+// sequence orders the messages to and from a node.
+type sequence struct {
+	boot     uint64    // identifies the node's process
+	sent     uint64    // number of the last dispatch
+	sentAt   time.Time // of the last dispatch
+	seen     uint64    // the highest number of a dispatch that the node has reported
+	told     uint64    // the highest wire.Completion.Told since the node started
+	lastFull uint64    // Told of the last report that was applied in full
+}
+
+// next numbers a dispatch. Reports from before it do not count, see newsOf.
+func (s *sequence) next(now time.Time) uint64 {
+	s.sent++
+	s.sentAt = now
+	return s.sent
 }
 
 // news says which parts of a report count. A report may be older than what the zone knows: the node had not seen our
@@ -91,14 +105,15 @@ type news struct {
 // leader's, or zero.
 func (n *node) newsOf(now time.Time, hb *wire.Heartbeat, fresh bool, epoch api.Epoch) (w news) {
 	w.ours = hb.Epoch == epoch
-	// current: the node has seen all our dispatches. A dispatch that it has not seen after seenWithin is lost, so its
+	// current: the node has seen all our dispatches. A dispatch that it has not seen after seenTimeout is lost, so its
 	// reports count again.
-	current := hb.SeenSeq >= n.sentSeq && (w.ours || epoch.IsZero()) || now.Sub(n.sentAt) > seenWithin+n.late
+	current := hb.SeenSeq >= n.seq.sent && (w.ours || epoch.IsZero()) ||
+		now.Sub(n.seq.sentAt) > seenTimeout+n.contact.late
 	// overtaken: a later completion has arrived before this report. The report shows a call as running that has
 	// ended.
-	overtaken := hb.Told != 0 && hb.Told < n.told
-	w.complete = hb.Told <= max(n.told, n.lastFull)
-	w.first = w.ours && (fresh || n.silent)
+	overtaken := hb.Told != 0 && hb.Told < n.seq.told
+	w.complete = hb.Told <= max(n.seq.told, n.seq.lastFull)
+	w.first = w.ours && (fresh || n.health.silent)
 	w.state = fresh || !overtaken && current
 	// What runs there counts in the first report, although this leader may have sent more calls since.
 	w.runs = w.state && !overtaken || !w.state && w.first
@@ -109,9 +124,9 @@ func (n *node) newsOf(now time.Time, hb *wire.Heartbeat, fresh bool, epoch api.E
 func (n *node) saw(hb *wire.Heartbeat, fresh bool, epoch api.Epoch) {
 	if hb.Epoch == epoch {
 		if fresh { // the zone may have forgotten the node while it was cut off
-			n.sentSeq = max(n.sentSeq, hb.SeenSeq)
+			n.seq.sent = max(n.seq.sent, hb.SeenSeq)
 		}
-		n.seenSeq = hb.SeenSeq
+		n.seq.seen = hb.SeenSeq
 	}
 	if epoch.IsZero() { // another leader may have heard of these calls
 		for _, r := range n.running {
@@ -123,42 +138,23 @@ func (n *node) saw(hb *wire.Heartbeat, fresh bool, epoch api.Epoch) {
 // restart forgets what n did before it restarted, and returns the calls that ran there.
 func (n *node) restart(now time.Time) (lost []*running) {
 	lost = n.endAll(now)
-	n.sentSeq, n.told, n.lastFull, n.pace = 0, 0, 0, pace{}
+	n.seq.sent, n.seq.told, n.seq.lastFull, n.pace = 0, 0, 0, pace{}
 	return lost
 }
 
 // describe updates what a node says of itself.
 func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	fl.setLabels(n, &hb.Labels)
-	n.live, n.lastSeen, n.boot, n.draining, n.deaf = true, now, hb.Boot, hb.Draining, false
-	n.byUse, n.joins = hb.ByUse, hb.Joins
-	fl.setHardware(n, hb)
-}
-
-// setHardware updates what a node says of itself: its slots, memory, cache, link and price.
-func (fl *fleet) setHardware(n *node, hb *wire.Heartbeat) {
-	n.slots = hb.Slots
-	if n.linkMbps != hb.LinkMbps || n.hardware != hb.Class {
-		n.columns, n.columnsOf = api.NodeColumns{}, 0
+	n.health.live, n.health.draining, n.health.deaf = true, hb.Draining, false
+	n.contact.lastSeen, n.seq.boot = now, hb.Boot
+	if n.spec.linkMbps != hb.LinkMbps || n.spec.class != hb.Class {
+		n.columns = columns{}
 	}
-	if n.hardware != hb.Class {
+	if n.spec.class != hb.Class {
 		fl.discount(n) // the next touch lists it under its new class
 	}
-	n.memMB, n.linkMbps, n.hardware, n.hardwareName, n.cacheMax = hb.MemMB, hb.LinkMbps, hb.Class, hb.ClassName, hb.CacheMax
-	if n.unlisted = hb.CacheBytes; hb.Summed {
-		n.unlisted = max(0, n.unlisted-n.cached)
-	}
-	for i := range hb.Objects {
-		n.unlisted -= hb.Objects[i].Bytes
-	}
-	n.cores = 0
-	if hb.Cores > 0 && !math.IsInf(hb.Cores, 1) {
-		n.cores = hb.Cores
-	}
-	n.price, n.energy = 0, min(hb.EnergyClass, api.MaxEnergyClass)
-	if hb.PricePerHour >= 0 && hb.PricePerHour <= api.MaxPrice {
-		n.price = hb.PricePerHour
-	}
+	n.spec = specOf(hb)
+	n.cache.describe(hb)
 }
 
 // compareEpoch sends a hello if the node has not had this leader's: to this node alone if it can take that, and
@@ -181,7 +177,7 @@ func (z *Zone) compareEpoch(now time.Time, hb *wire.Heartbeat, out []Action) []A
 // apply replaces what the zone knows of n's sandboxes, objects and memory by a report.
 func (n *node) apply(now time.Time, hb *wire.Heartbeat) {
 	n.setSandboxes(now, hb.Sandboxes)
-	if n.memUsed = hb.MemUsedMB; hb.Summed {
+	if n.load.usedMB = hb.MemUsedMB; hb.Summed {
 		return
 	}
 	said := make(map[uint64]bool, len(hb.Objects))
@@ -190,53 +186,13 @@ func (n *node) apply(now time.Time, hb *wire.Heartbeat) {
 		said[key] = true
 		n.hold(key, hb.Objects[i].Bytes)
 	}
-	if len(said) < len(n.objects) {
-		for key := range n.objects {
-			if !said[key] {
-				n.unhold(key)
-			}
-		}
-	}
-}
-
-// setSandboxes replaces the list of sandboxes.
-func (n *node) setSandboxes(now time.Time, boxes []wire.SandboxReport) {
-	for i := range boxes {
-		n.setSandbox(now, &boxes[i])
-	}
-	for i := len(n.holdings) - 1; i >= 0; i-- {
-		said := false
-		for k := range boxes {
-			said = said || boxes[k].Function == n.holdings[i].h.key
-		}
-		if !said {
-			n.dropSandbox(i)
-		}
-	}
-}
-
-func (n *node) setSandbox(now time.Time, r *wire.SandboxReport) {
-	if r.State == api.SandboxNone && r.Idle == 0 && r.Busy == 0 {
-		for i := range n.holdings {
-			if n.holdings[i].h.key == r.Function {
-				n.dropSandbox(i)
-				return
-			}
-		}
-		return
-	}
-	s := n.sandboxFor(n.fleet.holdingOf(r.Function), r.MemoryMB)
-	s.setIdle(r.Idle)
-	s.state, s.busy, s.memMB, s.heldMB = r.State, r.Busy, r.MemoryMB, n.heldMB(r)
-	s.setTags(r.Tags)
-	s.h.use.measured(r)
-	s.idleFrom = now.Add(-time.Duration(r.IdleMs) * time.Millisecond)
+	n.holdOnly(said)
 }
 
 // delta applies what a completion says about the node's sandboxes and cache, unless a later report has been applied
 // already.
 func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
-	if m.Told != 0 && m.Told <= n.lastFull {
+	if m.Told != 0 && m.Told <= n.seq.lastFull {
 		return
 	}
 	for i := range m.Sandboxes {
@@ -245,15 +201,15 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 	for i := range m.Objects {
 		key := api.Hash(m.Objects[i].Key)
 		n.hold(key, m.Objects[i].Bytes)
-		n.ghosts.fetched(key, &n.fleet.comeback)
+		n.cache.ghosts.fetched(key, &n.fleet.comeback)
 	}
 	for _, k := range m.Evicted {
 		key := api.Hash(k)
 		if bytes := n.unhold(key); bytes > 0 {
-			n.ghosts.evicted(key, bytes, n.cached, &n.fleet.comeback)
+			n.cache.ghosts.evicted(key, bytes, n.cache.bytes, &n.fleet.comeback)
 		}
 	}
-	n.memUsed = m.MemUsedMB
+	n.load.usedMB = m.MemUsedMB
 	if m.SeenSeq == 0 || m.Epoch != epoch {
 		return
 	}
@@ -267,28 +223,25 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 // reapply applies r's dispatch once more to the sandboxes and memory of n, since n had not seen it when it sent m.
 // Otherwise a sandbox that this call will use would count as idle.
 func (n *node) reapply(r *running, m *wire.Completion) {
-	told := func(key string) bool {
-		return slices.ContainsFunc(m.Sandboxes, func(b wire.SandboxReport) bool { return b.Function == key })
-	}
 	takesMB := r.takesMB
-	if told(r.h.key) {
+	if reported(m.Sandboxes, r.h.key) {
 		s := n.sandboxFor(r.h, r.memMB)
 		s.busy++
 		switch {
 		case s.idle > 0 && !r.prewarm: // the call will use it, whether or not one was idle when it was sent
 			s.setIdle(s.idle - 1)
-			n.memUsed += r.peakMB - s.heldMB
+			n.load.usedMB += r.peakMB - s.heldMB
 			return
 		case r.tookIdle: // the sandbox that was idle then has gone
 			takesMB = r.peakMB
 		}
 	}
 	for _, key := range r.evict {
-		if s := n.sandbox(n.fleet.holdings[key]); s != nil && s.idle > 0 && told(key) {
+		if s := n.sandbox(n.fleet.holdings[key]); s != nil && s.idle > 0 && reported(m.Sandboxes, key) {
 			s.setIdle(s.idle - 1)
 		}
 	}
-	n.memUsed += takesMB
+	n.load.usedMB += takesMB
 }
 
 // adopt gives slots to calls that an earlier leader has started, and frees the slots of those that have ended.
@@ -297,11 +250,7 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 	for i := range hb.Running {
 		r := &hb.Running[i]
 		seen[r.ID] = true
-		known := false
-		for _, k := range n.running {
-			known = known || k.id == r.ID
-		}
-		if !known {
+		if !slices.ContainsFunc(n.running, func(k *running) bool { return k.id == r.ID }) {
 			h, memMB := z.fleet.holdingOf(r.Function), 0
 			if s := n.sandbox(h); s != nil {
 				memMB = max(s.memMB, 0)
@@ -309,7 +258,7 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 				memMB = h.fn.spec.MemoryMB
 			}
 			peakMB, share := memMB, api.WholeSlot
-			if n.byUse && r.Share > 0 {
+			if n.spec.byUse && r.Share > 0 {
 				peakMB, share = min(r.PeakMB, memMB), min(r.Share, api.WholeSlot)
 			}
 			n.begin(&running{
@@ -318,7 +267,7 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 				),
 				mu: math.Log(math.Max(float64(r.Elapsed), 50)), sigma: 1, adopted: true, attempt: r.Attempt,
 			})
-			z.term.Inherit(now, r.ID, r.Key, term.Call{Node: n.name, Boot: n.boot, Attempt: r.Attempt})
+			z.term.Inherit(now, r.ID, r.Key, term.Call{Node: n.name, Boot: n.seq.boot, Attempt: r.Attempt})
 		}
 	}
 	for i := len(n.running) - 1; i >= 0; i-- {
@@ -328,7 +277,7 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 		}
 		// No call waits for a prewarm, so a lost one would only be noticed by its timer, minutes later. A late report
 		// does not know it yet.
-		if p, ok := z.prewarms.underWay[r.id]; ok && now.Sub(r.start) > seenWithin+n.late+duration(z.fleet.linkMs.v) {
+		if p, ok := z.prewarms.underWay[r.id]; ok && n.overdue(now, r.start) {
 			z.prewarmLost(now, r.id, p)
 		}
 		if r.adopted {
@@ -348,5 +297,10 @@ func (n *node) endLost(now time.Time, hb *wire.Heartbeat) {
 	}
 }
 
-// seenWithin is how long a node may take to see a dispatch. Until then, a report without it counts as older.
-const seenWithin = time.Second
+// seenTimeout is how long a node may take to see a dispatch. Until then, a report without it counts as older.
+const seenTimeout = time.Second
+
+// overdue reports whether n's reports must show a dispatch by now that was sent at sentAt.
+func (n *node) overdue(now, sentAt time.Time) bool {
+	return now.Sub(sentAt) > seenTimeout+n.contact.late+duration(n.fleet.linkMs.v)
+}

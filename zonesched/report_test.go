@@ -36,7 +36,7 @@ func TestNewsOfAReport(t *testing.T) {
 		"the node is new":                 {epoch: own, told: 2, fresh: true, want: first},
 		"new, and a completion overtakes": {epoch: own, told: 1, fresh: true, want: overtaken},
 	} {
-		n := &node{sentSeq: 2, sentAt: t0.Add(-c.sent), told: 2, silent: c.silent}
+		n := &node{seq: sequence{sent: 2, sentAt: t0.Add(-c.sent), told: 2}, health: health{silent: c.silent}}
 		hb := &wire.Heartbeat{Epoch: c.epoch, SeenSeq: c.seen, Told: c.told}
 		if got := n.newsOf(t0, hb, c.fresh, own); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

@@ -288,8 +288,8 @@ func TestDepose(t *testing.T) {
 		t.Errorf("it still works on calls: %v", err)
 	}
 	n := b.z.fleet.byName["n"]
-	if !n.live || n.free() != 0 {
-		t.Errorf("node live=%v with %d free slots, want its running call to count", n.live, n.free())
+	if !n.health.live || n.free() != 0 {
+		t.Errorf("node live=%v with %d free slots, want its running call to count", n.health.live, n.free())
 	}
 }
 

@@ -26,11 +26,11 @@ func (z *Zone) sendAgain(now time.Time, n *node, hb *wire.Heartbeat, out []Actio
 		if r.run != nil {
 			left = r.run.TimeoutMs - now.Sub(r.sentAt).Milliseconds()
 		}
-		if left <= 0 || r.adopted || now.Sub(r.sentAt) <= seenWithin+n.late+duration(z.fleet.linkMs.v) || r.arrived(hb) {
+		if left <= 0 || r.adopted || !n.overdue(now, r.sentAt) || r.arrived(hb) {
 			continue
 		}
 		run := *r.run // a copy, since the shell may still read the old one
-		run.Seq, run.TimeoutMs = n.nextSeq(now), left
+		run.Seq, run.TimeoutMs = n.seq.next(now), left
 		r.seq, r.run, r.sentAt, r.resent = run.Seq, &run, now, true
 		if c := z.calls[r.id]; c != nil {
 			c.resent = true
@@ -154,7 +154,7 @@ func (z *Zone) dispatchFailed(now time.Time, n *node, m *wire.Completion, out []
 	case api.OutcomeInternal:
 		z.quarantine(now, n)
 	case api.OutcomeRefused:
-		n.pause(now)
+		n.health.pause(now)
 		if m.Code == api.CodeFenced && m.Epoch.Compare(z.term.Epoch()) > 0 {
 			z.counters.FencedCompletions++
 			out = append(out, Action{Kind: ActFenced, Epoch: m.Epoch})

@@ -31,7 +31,7 @@ func (fl *fleet) judgePace(now time.Time, n *node, averagesMu, execMs float64) {
 		return
 	}
 	x = min(max(x, -paceMost), paceMost)
-	usual, p := &fl.usual[n.hardware], &n.pace
+	usual, p := &fl.usual[n.spec.class], &n.pace
 	// Both look back over the same time, so that a busy minute, in which all nodes are slower, changes both alike.
 	p.mean.w, usual.w = paceWeight, paceWeight/float64(len(fl.nodes))
 	p.mean.add(x)
@@ -52,5 +52,5 @@ func (n *node) slower() (times float64, since time.Time) {
 	if n.pace.slow.IsZero() {
 		return 0, time.Time{}
 	}
-	return math.Exp(n.pace.mean.v - n.fleet.usual[n.hardware].v), n.pace.slow
+	return math.Exp(n.pace.mean.v - n.fleet.usual[n.spec.class].v), n.pace.slow
 }

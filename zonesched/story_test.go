@@ -89,7 +89,7 @@ func (p *player) line(line string) {
 			})
 		}
 		if n := p.z.fleet.byName[w[1]]; n != nil {
-			hb.SeenSeq = n.sentSeq
+			hb.SeenSeq = n.seq.sent
 			for _, r := range n.running { // the call continues there
 				hb.Running = append(hb.Running, wire.RunningReport{ID: r.id, Function: r.h.key})
 			}

@@ -81,8 +81,8 @@ func TestDeclaredMemoryOfCallsFits(t *testing.T) {
 	for i := range 12 {
 		b.invoke(fmt.Sprint("i", i), "f")
 	}
-	if n := b.z.fleet.byName["n1"]; len(n.running) != 10 || n.busyMB != 1000 {
-		t.Errorf("%d calls run with %d MB, want 10 with 1000", len(n.running), n.busyMB)
+	if n := b.z.fleet.byName["n1"]; len(n.running) != 10 || n.load.busyMB != 1000 {
+		t.Errorf("%d calls run with %d MB, want 10 with 1000", len(n.running), n.load.busyMB)
 	}
 }
 

@@ -18,11 +18,11 @@ func (z *Zone) KnowsNodes(now time.Time) bool {
 // the time asked. Nodes that are about to stop do not count.
 func (z *Zone) Heard(alive, asked time.Time) (heard, known int) {
 	for _, n := range z.fleet.nodes {
-		if n.draining || alive.Sub(n.lastSeen) > z.cfg.NodeTimeout {
+		if n.health.draining || alive.Sub(n.contact.lastSeen) > z.cfg.NodeTimeout {
 			continue
 		}
 		known++
-		if !n.lastSeen.Add(-n.late).Before(asked) { // it was sent since then, not only read
+		if !n.contact.lastSeen.Add(-n.contact.late).Before(asked) { // it was sent since then, not only read
 			heard++
 		}
 	}
@@ -67,12 +67,12 @@ type Used struct {
 func (z *Zone) Used() (u Used) {
 	taken := 0
 	for _, n := range z.fleet.nodes {
-		if n.live {
+		if n.health.live {
 			u.Running += len(n.running)
-			u.MemMB += n.memMB
-			u.MemUsedMB += n.memUsed
-			u.PromisedMB += n.busyMB
-			taken += n.taken
+			u.MemMB += n.spec.memMB
+			u.MemUsedMB += n.load.usedMB
+			u.PromisedMB += n.load.busyMB
+			taken += n.load.shares
 		}
 	}
 	u.SlotsTaken = float64(taken) / api.WholeSlot

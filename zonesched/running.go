@@ -1,0 +1,146 @@
+package zonesched
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// load is what a node's calls and sandboxes take of its slots and memory. All but usedMB are sums over its running
+// calls, changed by begin and end only.
+type load struct {
+	shares   int // of slots, see api.WholeSlot
+	busyMB   int // declared memory of running calls
+	prewarms int
+	usedMB   int // of all sandboxes: as reported, plus what was dispatched since
+}
+
+// add counts r once more (sign 1) or once less (-1).
+func (l *load) add(r *running, sign int) {
+	l.shares += sign * r.share
+	l.busyMB += sign * r.memMB
+	if r.prewarm {
+		l.prewarms += sign
+	}
+}
+
+// slots is how many slots the running calls need.
+func (l *load) slots() int { return (l.shares + api.WholeSlot - 1) / api.WholeSlot }
+
+// running is a call or prewarm that occupies a slot, as far as the zone knows.
+type running struct {
+	start     time.Time // these first fields are read in each decision about the node
+	mu, sigma float64
+	perMs     float64 // how many such calls end in a ms, see freeTimes
+	fetchMs   float64 // time to fetch what was missing, at the full speed of the link
+	memMB     int     // of its sandbox, as declared
+	peakMB    int     // with which it counts
+	share     int     // of a slot
+	h         *holding
+	// cold: it started without a warm sandbox, from the state from.
+	cold bool
+	from api.SandboxState
+	// prewarm: it starts a sandbox without a call.
+	prewarm bool
+	// adopted: no call here waits for it. An earlier leader sent it, or this one has given it up. Its slot is freed
+	// by a completion, or by a report without it.
+	adopted bool
+	attempt uint8 // of an adopted call: its attempt number
+	// unseen: this leader was deposed before the node has reported the dispatch.
+	unseen bool
+	id     string
+	// seq is the number of the dispatch. evict names the sandboxes that it evicts, and takesMB is the memory that it
+	// adds in all. tookIdle: it took an idle sandbox. These are applied again when a node reports its state before it
+	// has seen the dispatch.
+	seq      uint64
+	evict    []string
+	takesMB  int
+	tookIdle bool
+	// tagged is the sandbox that the dispatch asked for, or nil. rank is that of the call's key there.
+	tagged *tagged
+	key    uint64
+	rank   api.KeyRank
+	// tenant is charged for the slot; nil for calls of an earlier leader.
+	tenant *usage
+	// run is the message that was sent last, at sentAt. resent: it was sent more than once.
+	run    *wire.Run
+	sentAt time.Time
+	resent bool
+}
+
+// begin puts a call into a slot of n.
+func (n *node) begin(r *running) {
+	n.running = append(n.running, r)
+	r.perMs = math.Exp(-r.mu)
+	n.load.add(r, 1)
+	r.h.refs++
+	if end := r.start.Add(duration(r.fetchMs) + 1); r.fetchMs > 0 && end.After(n.cache.fetching) {
+		n.cache.fetching = end
+	}
+	if r.tenant != nil {
+		r.tenant.running++
+		r.tenant.starts += r.start.UnixNano()
+	}
+	if r.cold {
+		r.h.starting = append(r.h.starting, r)
+	}
+	if r.tagged != nil {
+		r.tagged.calls++
+	}
+	n.fleet.touch(n)
+}
+
+// end frees the slot of the i-th running call, and charges its tenant for the slot.
+func (n *node) end(now time.Time, i int) {
+	r := n.running[i]
+	if r.tenant != nil {
+		r.tenant.fade(now)
+		r.tenant.used += math.Max(now.Sub(r.start).Seconds(), 0)
+		r.tenant.running--
+		r.tenant.starts -= r.start.UnixNano()
+	}
+	n.running = append(n.running[:i], n.running[i+1:]...)
+	n.load.add(r, -1)
+	if r.cold {
+		r.h.starting = removeUnordered(r.h.starting, r)
+	}
+	if r.tagged != nil {
+		r.tagged.calls--
+	}
+	r.h.refs--
+	n.fleet.release(r.h)
+	n.fleet.touch(n)
+}
+
+// endAll frees the slots of all running calls and returns these calls.
+func (n *node) endAll(now time.Time) []*running {
+	all := slices.Clone(n.running)
+	for len(n.running) > 0 {
+		n.end(now, len(n.running)-1)
+	}
+	return all
+}
+
+// drop frees the slot of a call, and reports whether the call had one.
+func (n *node) drop(now time.Time, id string) bool {
+	for i, r := range n.running {
+		if r.id == id {
+			n.end(now, i)
+			return true
+		}
+	}
+	return false
+}
+
+// removeUnordered removes x from s, and moves the last element to its place.
+func removeUnordered[T any](s []*T, x *T) []*T {
+	i, last := slices.Index(s, x), len(s)-1
+	if i < 0 {
+		return s
+	}
+	s[i], s[last] = s[last], nil
+	return s[:last]
+}

@@ -1,0 +1,137 @@
+package zonesched
+
+import (
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// sandboxes is what a node has of one function version.
+type sandboxes struct {
+	h        *holding
+	state    api.SandboxState // state of what is not warm
+	idle     int              // changed by setIdle only
+	busy     int
+	memMB    int       // of each, as declared
+	heldMB   int       // with which each idle one counts
+	idleFrom time.Time // since when the longest idle one is idle
+	tagged   []*tagged // each of them, if the function is called with affinity keys
+}
+
+// sandbox is what n has of h's function; nil for nothing.
+func (n *node) sandbox(h *holding) *sandboxes {
+	for i := range n.holdings {
+		if n.holdings[i].h == h {
+			return n.holdings[i].box()
+		}
+	}
+	return nil
+}
+
+// sandboxFor is like sandbox, but makes a missing entry.
+func (n *node) sandboxFor(h *holding, memMB int) *sandboxes {
+	if s := n.sandbox(h); s != nil {
+		return s
+	}
+	at := len(h.nodes)
+	n.holdings = append(n.holdings, holdingRef{h: h, at: at})
+	h.nodes, h.boxes = append(h.nodes, n), append(h.boxes, sandboxes{h: h, memMB: memMB, heldMB: memMB})
+	return &h.boxes[at]
+}
+
+// setIdle changes idle, and with it the sum over all nodes.
+func (s *sandboxes) setIdle(idle int) {
+	s.h.idle += idle - s.idle
+	s.idle = idle
+}
+
+// prepared is the best state of h's artifact on n that other functions or versions have brought about: an artifact is
+// fetched and unpacked once for all of them.
+func (n *node) prepared(h *holding) api.SandboxState {
+	at := api.SandboxNone
+	for i := range n.holdings {
+		if x := &n.holdings[i]; x.h.art == h.art && x.h != h && h.art != 0 {
+			at = max(at, x.box().reached())
+		}
+	}
+	return at
+}
+
+// reached is how far the artifact of these sandboxes has come. A busy one may still be fetching it.
+func (s *sandboxes) reached() api.SandboxState {
+	switch {
+	case s.idle > 0:
+		return api.SandboxPrepared
+	case s.busy > 0:
+		return max(s.state, api.SandboxFetched)
+	}
+	return s.state
+}
+
+// started reports whether a sandbox has started there and left something to use again.
+func (s *sandboxes) started() bool { return s.idle > 0 || s.state >= api.SandboxPrepared }
+
+// dropSandbox removes the i-th entry of n.holdings.
+func (n *node) dropSandbox(i int) {
+	s := n.holdings[i]
+	s.box().setIdle(0)
+	last := len(s.h.nodes) - 1
+	moved := s.h.nodes[last]
+	s.h.nodes[s.at], s.h.nodes[last] = moved, nil
+	s.h.boxes[s.at], s.h.boxes[last] = s.h.boxes[last], sandboxes{}
+	s.h.nodes, s.h.boxes = s.h.nodes[:last], s.h.boxes[:last]
+	for k := range moved.holdings {
+		if moved.holdings[k].h == s.h {
+			moved.holdings[k].at = s.at
+		}
+	}
+	n.holdings = append(n.holdings[:i], n.holdings[i+1:]...)
+	n.fleet.release(s.h)
+}
+
+func (n *node) dropSandboxes() {
+	for len(n.holdings) > 0 {
+		n.dropSandbox(len(n.holdings) - 1)
+	}
+}
+
+// setSandboxes replaces the list of sandboxes.
+func (n *node) setSandboxes(now time.Time, boxes []wire.SandboxReport) {
+	for i := range boxes {
+		n.setSandbox(now, &boxes[i])
+	}
+	for i := len(n.holdings) - 1; i >= 0; i-- {
+		if !reported(boxes, n.holdings[i].h.key) {
+			n.dropSandbox(i)
+		}
+	}
+}
+
+func (n *node) setSandbox(now time.Time, r *wire.SandboxReport) {
+	if r.State == api.SandboxNone && r.Idle == 0 && r.Busy == 0 {
+		for i := range n.holdings {
+			if n.holdings[i].h.key == r.Function {
+				n.dropSandbox(i)
+				return
+			}
+		}
+		return
+	}
+	s := n.sandboxFor(n.fleet.holdingOf(r.Function), r.MemoryMB)
+	s.setIdle(r.Idle)
+	s.state, s.busy, s.memMB, s.heldMB = r.State, r.Busy, r.MemoryMB, n.spec.heldMB(r)
+	s.setTags(r.Tags)
+	s.h.use.measured(r)
+	s.idleFrom = now.Add(-time.Duration(r.IdleMs) * time.Millisecond)
+}
+
+// reported reports whether boxes has an entry for a function version.
+func reported(boxes []wire.SandboxReport, key string) bool {
+	for i := range boxes {
+		if boxes[i].Function == key {
+			return true
+		}
+	}
+	return false
+}
