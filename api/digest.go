@@ -1,7 +1,6 @@
 package api
 
 import (
-	"errors"
 	"fmt"
 	"math"
 )
@@ -112,54 +111,42 @@ func (d *Digest) Newer(o *Digest) bool {
 
 // Validate reports all errors at once. The coordinator drops an invalid digest; the next one comes a second later.
 func (d *Digest) Validate() error {
-	errs := []error{CheckName("zone", d.Zone)}
-	if d.Tier > TierEdge {
-		errs = append(errs, fmt.Errorf("%w: tier %d", ErrInvalid, d.Tier))
-	}
-	if len(d.Region) > MaxNameLen {
-		errs = append(errs, fmt.Errorf("%w: region of %d bytes: want at most %d", ErrInvalid, len(d.Region), MaxNameLen))
-	}
-	if len(d.Site) > MaxNameLen {
-		errs = append(errs, fmt.Errorf("%w: site of %d bytes: want at most %d", ErrInvalid, len(d.Site), MaxNameLen))
-	}
-	if len(d.Policy) > MaxNameLen || len(d.Mode) > MaxNameLen {
-		errs = append(errs, fmt.Errorf("%w: policy and mode of %d and %d bytes: want at most %d",
-			ErrInvalid, len(d.Policy), len(d.Mode), MaxNameLen))
-	}
+	var v Validator
+	v.Add(CheckName("zone", d.Zone))
+	v.Require(d.Tier <= TierEdge, "tier %d", d.Tier)
+	v.Require(len(d.Region) <= MaxNameLen, "region of %d bytes: want at most %d", len(d.Region), MaxNameLen)
+	v.Require(len(d.Site) <= MaxNameLen, "site of %d bytes: want at most %d", len(d.Site), MaxNameLen)
+	v.Require(len(d.Policy) <= MaxNameLen && len(d.Mode) <= MaxNameLen,
+		"policy and mode of %d and %d bytes: want at most %d", len(d.Policy), len(d.Mode), MaxNameLen)
 	for _, n := range [...]int{d.Slots, d.Busy, d.Queued, d.Delayed} {
-		if n < 0 || n > maxDigestCount {
-			errs = append(errs, fmt.Errorf("%w: count %d: want 0-%d", ErrInvalid, n, maxDigestCount))
-		}
+		v.Require(n >= 0 && n <= maxDigestCount, "count %d: want 0-%d", n, maxDigestCount)
 	}
-	if l := d.Link; l != nil && (!finite(l.InBytesPerS) || !finite(l.OutBytesPerS)) {
-		errs = append(errs, fmt.Errorf("%w: load of the link %v: want finite numbers of at least 0", ErrInvalid, *l))
+	if l := d.Link; l != nil {
+		v.Require(finite(l.InBytesPerS) && finite(l.OutBytesPerS),
+			"load of the link %v: want finite numbers of at least 0", *l)
 	}
-	errs = append(errs, d.validateZones())
+	v.Add(d.validateZones())
 	if len(d.Classes) > MaxDigestClasses {
-		return errors.Join(append(errs, fmt.Errorf("%w: %d classes: want at most %d",
-			ErrInvalid, len(d.Classes), MaxDigestClasses))...)
+		v.Require(false, "%d classes: want at most %d", len(d.Classes), MaxDigestClasses)
+		return v.Err()
 	}
 	if len(d.Kinds) > MaxNodeKinds {
-		return errors.Join(append(errs, fmt.Errorf("%w: %d kinds of nodes: want at most %d",
-			ErrInvalid, len(d.Kinds), MaxNodeKinds))...)
+		v.Require(false, "%d kinds of nodes: want at most %d", len(d.Kinds), MaxNodeKinds)
+		return v.Err()
 	}
 	for i := range d.Kinds {
 		k := &d.Kinds[i]
 		if err := k.Labels.Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("kind of nodes: %w", err))
+			v.Add(fmt.Errorf("kind of nodes: %w", err))
 		}
-		if k.MemoryMB < 0 {
-			errs = append(errs, fmt.Errorf("%w: nodes of %d MB: want at least 0", ErrInvalid, k.MemoryMB))
-		}
+		v.Require(k.MemoryMB >= 0, "nodes of %d MB: want at least 0", k.MemoryMB)
 	}
 	for i := range d.Classes {
 		c := &d.Classes[i]
-		if len(c.Class) > 2*MaxNameLen+1 || !finite(c.RatePerS) || !finite(c.MeanMs) {
-			errs = append(errs, fmt.Errorf("%w: class %q: want a short name, and a finite rate and mean of at least 0",
-				ErrInvalid, clip(c.Class)))
-		}
+		v.Require(len(c.Class) <= 2*MaxNameLen+1 && finite(c.RatePerS) && finite(c.MeanMs),
+			"class %q: want a short name, and a finite rate and mean of at least 0", clip(c.Class))
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }
 
 func (d *Digest) validateZones() error {

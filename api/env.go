@@ -1,7 +1,6 @@
 package api
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -33,11 +32,10 @@ var reservedEnv = map[Runtime][]string{
 // CheckReservedEnv refuses variables that the runtime would overwrite. Only new deployments are checked: functions
 // that were deployed without this check continue to run.
 func CheckReservedEnv(r Runtime, env map[string]string) error {
-	var errs []error
+	var v Validator
 	for _, k := range reservedEnv[r] {
-		if _, ok := env[k]; ok {
-			errs = append(errs, fmt.Errorf("%w: environment variable %s: the runtime sets it itself", ErrInvalid, k))
-		}
+		_, set := env[k]
+		v.Require(!set, "environment variable %s: the runtime sets it itself", k)
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }

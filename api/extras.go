@@ -1,8 +1,6 @@
 package api
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"reflect"
 	"regexp"
@@ -164,81 +162,76 @@ func (e *Extras) KeptBytes() (n int) {
 }
 
 func (e *Extras) validate(rt Runtime) error {
-	var errs []error
-	bad := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{ErrInvalid}, args...)...))
-		}
-	}
-	bad(slices.Contains([]Package{PackageFile, PackageZip, PackageImage}, e.Package),
+	var v Validator
+	v.Require(slices.Contains([]Package{PackageFile, PackageZip, PackageImage}, e.Package),
 		"package %q: want zip, image or nothing", clip(string(e.Package)))
 	most, largest := MaxLayers, int64(MaxArtifactBytes)
 	if e.Package == PackageImage {
 		most, largest = MaxImageLayers, MaxLayerBytes
-		bad(len(e.Layers) > 0, "an image without layers")
-		bad(e.Isolation != IsolationProcess && e.Isolation != IsolationLandlock && e.Isolation != IsolationUsers,
+		v.Require(len(e.Layers) > 0, "an image without layers")
+		v.Require(e.Isolation != IsolationProcess && e.Isolation != IsolationLandlock && e.Isolation != IsolationUsers,
 			"isolation %s: images always have %s", e.Isolation, IsolationNamespaces)
 	}
-	bad(rt == RuntimeProcess || e.Package == PackageFile && len(e.Layers) == 0,
+	v.Require(rt == RuntimeProcess || e.Package == PackageFile && len(e.Layers) == 0,
 		"runtime %s takes no zip and no layers", rt)
 	if e.Interpreter != "" {
-		bad(slices.Contains(Interpreters, e.Interpreter), "interpreter %q: want one of %s",
+		v.Require(slices.Contains(Interpreters, e.Interpreter), "interpreter %q: want one of %s",
 			clip(e.Interpreter), strings.Join(Interpreters, ", "))
-		bad(e.Package == PackageZip, "interpreter %s: want a zip with the source code", clip(e.Interpreter))
-		bad(e.Web != nil || handlerRE.MatchString(e.Handler) && strings.Contains(e.Handler, "."),
+		v.Require(e.Package == PackageZip, "interpreter %s: want a zip with the source code", clip(e.Interpreter))
+		v.Require(e.Web != nil || handlerRE.MatchString(e.Handler) && strings.Contains(e.Handler, "."),
 			"handler %q: want FILE.FUNCTION, like app.handler", clip(e.Handler))
 	}
-	bad(len(e.Layers) <= most, "%d layers: want at most %d", len(e.Layers), most)
+	v.Require(len(e.Layers) <= most, "%d layers: want at most %d", len(e.Layers), most)
 	for _, l := range e.Layers {
-		bad(len(l.Artifact) == 64 && l.Bytes > 0 && l.Bytes <= largest, "layer %q of %d bytes: want the SHA-256 "+
-			"of a zip in hex, and 1-%d bytes", clip(l.Artifact), l.Bytes, largest)
+		v.Require(len(l.Artifact) == 64 && l.Bytes > 0 && l.Bytes <= largest,
+			"layer %q of %d bytes: want the SHA-256 of a zip in hex, and 1-%d bytes", clip(l.Artifact), l.Bytes, largest)
 	}
 	if w := e.Web; w != nil {
-		bad(rt == RuntimeProcess, "web: only for process functions")
-		bad(e.Package != PackageFile || w.Command == "", "web command: want a zip or an image with the files that it needs")
-		bad(len(w.Command) <= maxCommand && !strings.ContainsRune(w.Command, 0), "web command of %d bytes: want at most %d, "+
-			"and no NUL", len(w.Command), maxCommand)
-		bad(w.Port >= 0 && w.Port < 1<<16, "web port %d: want 1-65535, or 0 for the variable PORT", w.Port)
-		bad(e.Isolation != IsolationProcess || e.Network == NetworkHost,
+		v.Require(rt == RuntimeProcess, "web: only for process functions")
+		v.Require(e.Package != PackageFile || w.Command == "",
+			"web command: want a zip or an image with the files that it needs")
+		v.Require(len(w.Command) <= maxCommand && !strings.ContainsRune(w.Command, 0),
+			"web command of %d bytes: want at most %d, and no NUL", len(w.Command), maxCommand)
+		v.Require(w.Port >= 0 && w.Port < 1<<16, "web port %d: want 1-65535, or 0 for the variable PORT", w.Port)
+		v.Require(e.Isolation != IsolationProcess || e.Network == NetworkHost,
 			"a web server without isolation listens on the node's network: want network host")
 	}
-	bad(e.Concurrency >= 0 && e.Concurrency <= MaxConcurrency, "concurrency %d: want 1-%d", e.Concurrency, MaxConcurrency)
-	bad(e.Concurrency <= 1 || rt == RuntimeProcess && (e.Web != nil || e.Interpreter == ""),
+	v.Require(e.Concurrency >= 0 && e.Concurrency <= MaxConcurrency,
+		"concurrency %d: want 1-%d", e.Concurrency, MaxConcurrency)
+	v.Require(e.Concurrency <= 1 || rt == RuntimeProcess && (e.Web != nil || e.Interpreter == ""),
 		"concurrency %d: only web servers and programs take several calls at once", e.Concurrency)
-	switch e.Network {
-	case "", NetworkNone, NetworkOutbound, NetworkHost:
-	default:
-		bad(false, "network %q: want none, outbound or host", clip(e.Network))
-	}
 	if e.Network != "" {
-		bad(rt == RuntimeProcess, "network: only for process functions")
-		bad(e.Network == NetworkHost || e.Isolation != IsolationProcess, "network %s: it needs isolation", e.Network)
+		v.Require(e.Network == NetworkNone || e.Network == NetworkOutbound || e.Network == NetworkHost,
+			"network %q: want none, outbound or host", clip(e.Network))
+		v.Require(rt == RuntimeProcess, "network: only for process functions")
+		v.Require(e.Network == NetworkHost || e.Isolation != IsolationProcess,
+			"network %s: it needs isolation", e.Network)
 	}
 	if e.Isolation != "" {
-		bad(rt == RuntimeProcess, "isolation: only for process functions")
-		bad(slices.Contains(Isolations, e.Isolation), "isolation %q: want one of %s",
+		v.Require(rt == RuntimeProcess, "isolation: only for process functions")
+		v.Require(slices.Contains(Isolations, e.Isolation), "isolation %q: want one of %s",
 			clip(e.Isolation), strings.Join(Isolations, ", "))
 	}
 	for _, zone := range e.Sites[:min(len(e.Sites), maxOrigins)] {
-		errs = append(errs, CheckName("zone", zone))
+		v.Add(CheckName("zone", zone))
 	}
-	errs = append(errs, e.AffinityFrom.Validate())
-	bad(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)
+	v.Add(e.AffinityFrom.Validate())
+	v.Require(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)
 	kept := e.KeptBytes()
-	bad(kept <= maxKept, "aws_settings with %d bytes: want at most %d", kept, maxKept)
+	v.Require(kept <= maxKept, "aws_settings with %d bytes: want at most %d", kept, maxKept)
 	lists := [][]string{e.Sites, {e.Handler, e.Description, e.Role, e.RuntimeName}}
 	if h := e.HTTP; h != nil {
 		lists = append(lists, h.Origins, h.Methods, h.Headers, h.Exposed, h.CallerHeaders)
-		errs = append(errs, h.validate())
+		v.Add(h.validate())
 	}
 	for _, k := range slices.Sorted(maps.Keys(e.Tags)) {
 		lists = append(lists, []string{k, e.Tags[k]})
 	}
 	for _, l := range lists {
-		bad(len(l) <= maxOrigins, "a list with %d elements: want at most %d", len(l), maxOrigins)
+		v.Require(len(l) <= maxOrigins, "a list with %d elements: want at most %d", len(l), maxOrigins)
 		for _, s := range l {
-			bad(len(s) <= maxText, "%q has %d bytes: want at most %d", clip(s), len(s), maxText)
+			v.Require(len(s) <= maxText, "%q has %d bytes: want at most %d", clip(s), len(s), maxText)
 		}
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }

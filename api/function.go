@@ -1,9 +1,9 @@
 package api
 
 import (
-	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 )
@@ -140,56 +140,36 @@ func (f *Function) Requires() Labels {
 
 // Validate reports all errors at once.
 func (f *Function) Validate() error {
-	var errs []error
-	errs = append(errs, CheckName("tenant", f.Tenant), CheckFunction(f.Name))
-	if f.Runtime != RuntimeProcess && f.Runtime != RuntimeWasm {
-		errs = append(errs, fmt.Errorf("%w: runtime %q: want process or wasm", ErrInvalid, clip(string(f.Runtime))))
-	}
-	if len(f.Artifact) != 64 {
-		errs = append(errs, fmt.Errorf("%w: artifact %q: want the SHA-256 of the artifact in hex",
-			ErrInvalid, clip(f.Artifact)))
-	}
-	if f.ArtifactBytes <= 0 || f.ArtifactBytes > MaxArtifactBytes {
-		errs = append(errs, fmt.Errorf("%w: artifact of %d bytes: want 1-%d",
-			ErrInvalid, f.ArtifactBytes, int64(MaxArtifactBytes)))
-	}
-	if f.MemoryMB < 1 || f.MemoryMB > 1<<20 {
-		errs = append(errs, fmt.Errorf("%w: memory %d MB: want 1-1048576", ErrInvalid, f.MemoryMB))
-	}
-	if f.Timeout < time.Millisecond || f.Timeout > MaxTimeout {
-		errs = append(errs, fmt.Errorf("%w: timeout %v: want 1ms-%v", ErrInvalid, f.Timeout, MaxTimeout))
-	}
-	errs = append(errs, f.Objective.validate())
+	var v Validator
+	v.Add(CheckName("tenant", f.Tenant), CheckFunction(f.Name))
+	v.Require(f.Runtime == RuntimeProcess || f.Runtime == RuntimeWasm,
+		"runtime %q: want process or wasm", clip(string(f.Runtime)))
+	v.Require(len(f.Artifact) == 64, "artifact %q: want the SHA-256 of the artifact in hex", clip(f.Artifact))
+	v.Require(f.ArtifactBytes > 0 && f.ArtifactBytes <= MaxArtifactBytes,
+		"artifact of %d bytes: want 1-%d", f.ArtifactBytes, int64(MaxArtifactBytes))
+	v.Require(f.MemoryMB >= 1 && f.MemoryMB <= 1<<20, "memory %d MB: want 1-1048576", f.MemoryMB)
+	v.Require(f.Timeout >= time.Millisecond && f.Timeout <= MaxTimeout,
+		"timeout %v: want 1ms-%v", f.Timeout, MaxTimeout)
+	v.Add(f.Objective.validate())
 	if err := f.Needs.Validate(); err != nil {
-		errs = append(errs, fmt.Errorf("needs: %w", err))
+		v.Add(fmt.Errorf("needs: %w", err))
 	}
-	if f.MinWarm < 0 || f.MinWarm > MaxMinWarm {
-		errs = append(errs, fmt.Errorf("%w: min_warm %d: want 0-%d", ErrInvalid, f.MinWarm, MaxMinWarm))
-	}
-	if len(f.Env) > 64 {
-		errs = append(errs, fmt.Errorf("%w: %d environment variables: want at most 64", ErrInvalid, len(f.Env)))
-	}
-	errs = append(errs, f.validate(f.Runtime))
-	return errors.Join(errs...)
+	v.Require(f.MinWarm >= 0 && f.MinWarm <= MaxMinWarm, "min_warm %d: want 0-%d", f.MinWarm, MaxMinWarm)
+	v.Require(len(f.Env) <= 64, "%d environment variables: want at most 64", len(f.Env))
+	v.Add(f.validate(f.Runtime))
+	return v.Err()
 }
 
 func (o Objective) validate() error {
-	var errs []error
-	if o.Deadline < 0 || o.Deadline > MaxTimeout {
-		errs = append(errs, fmt.Errorf("%w: objective deadline %v: want 0 (none) to %v", ErrInvalid, o.Deadline, MaxTimeout))
-	}
-	if o.Share < 0 || o.Share >= 1 {
-		errs = append(errs, fmt.Errorf("%w: objective share %v: want at least 0 and below 1 (0 means the default .95)",
-			ErrInvalid, o.Share))
-	}
-	if w := o.PriceWeight; !(w >= 0 && w <= MaxPriceWeight) {
-		errs = append(errs, fmt.Errorf("%w: objective price weight %v: want 0-%v ms per unit of price",
-			ErrInvalid, w, MaxPriceWeight))
-	}
-	if w := o.MissWeight; !(w >= 0 && w <= MaxMissWeight) {
-		errs = append(errs, fmt.Errorf("%w: objective miss weight %v: want 0-%v ms", ErrInvalid, w, MaxMissWeight))
-	}
-	return errors.Join(errs...)
+	v := Validator{Prefix: "objective "}
+	v.Require(o.Deadline >= 0 && o.Deadline <= MaxTimeout, "deadline %v: want 0 (none) to %v", o.Deadline, MaxTimeout)
+	v.Require(o.Share >= 0 && o.Share < 1 || math.IsNaN(o.Share), // the catalogue rejects NaN
+		"share %v: want at least 0 and below 1 (0 means the default .95)", o.Share)
+	v.Require(o.PriceWeight >= 0 && o.PriceWeight <= MaxPriceWeight,
+		"price weight %v: want 0-%v ms per unit of price", o.PriceWeight, MaxPriceWeight)
+	v.Require(o.MissWeight >= 0 && o.MissWeight <= MaxMissWeight,
+		"miss weight %v: want 0-%v ms", o.MissWeight, MaxMissWeight)
+	return v.Err()
 }
 
 // Alpha returns the share of calls that may miss the deadline.

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,27 +16,23 @@ var (
 const maxAge = 86400
 
 func (h *HTTP) validate() error {
-	var errs []error
-	bad := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: http "+format, append([]any{ErrInvalid}, args...)...))
-		}
-	}
+	v := Validator{Prefix: "http "}
 	named := false
 	for _, o := range h.Origins {
-		bad(o == "*" || originRE.MatchString(o), "origin %q: want one like https://www.example.org, without a path, or *",
-			clip(o))
+		v.Require(o == "*" || originRE.MatchString(o),
+			"origin %q: want one like https://www.example.org, without a path, or *", clip(o))
 		named = named || o != "*"
 	}
-	bad(named || !h.Credentials, "credentials: want the names of the origins, because with * any page could use the "+
-		"cookies of its visitors")
+	v.Require(named || !h.Credentials, "credentials: want the names of the origins, because with * any page could "+
+		"use the cookies of its visitors")
 	for _, name := range slices.Concat(h.Methods, h.Headers, h.Exposed) {
-		bad(fieldRE.MatchString(name), "method or header %q: want a name or *", clip(name))
+		v.Require(fieldRE.MatchString(name), "method or header %q: want a name or *", clip(name))
 	}
 	for _, name := range h.CallerHeaders {
-		bad(fieldRE.MatchString(name) && name != "*" && !strings.EqualFold(name, "Host"),
+		v.Require(fieldRE.MatchString(name) && name != "*" && !strings.EqualFold(name, "Host"),
 			"caller header %q: want the name of a header other than Host", clip(name))
 	}
-	bad(h.MaxAgeSeconds >= 0 && h.MaxAgeSeconds <= maxAge, "max_age_seconds %d: want 0-%d", h.MaxAgeSeconds, maxAge)
-	return errors.Join(errs...)
+	v.Require(h.MaxAgeSeconds >= 0 && h.MaxAgeSeconds <= maxAge,
+		"max_age_seconds %d: want 0-%d", h.MaxAgeSeconds, maxAge)
+	return v.Err()
 }

@@ -11,7 +11,6 @@
 package coordinator
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"sort"
@@ -63,22 +62,17 @@ func DefaultConfig() Config {
 
 // Validate reports all faults.
 func (c *Config) Validate() error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
-		}
-	}
-	check(c.PlanEvery >= 100*time.Millisecond && c.PlanEvery <= time.Minute,
+	var v api.Validator
+	v.Require(c.PlanEvery >= 100*time.Millisecond && c.PlanEvery <= time.Minute,
 		"plan every %v: want 100ms-1m", c.PlanEvery)
-	check(c.StaleAfter > c.PlanEvery, "stale after %v: want more than plan every %v", c.StaleAfter, c.PlanEvery)
-	check(c.MergeEvery >= 10*time.Millisecond && c.MergeEvery <= time.Hour,
+	v.Require(c.StaleAfter > c.PlanEvery, "stale after %v: want more than plan every %v", c.StaleAfter, c.PlanEvery)
+	v.Require(c.MergeEvery >= 10*time.Millisecond && c.MergeEvery <= time.Hour,
 		"merge every %v: want 10ms-1h", c.MergeEvery)
-	check(c.MergeTimeout >= c.MergeEvery,
+	v.Require(c.MergeTimeout >= c.MergeEvery,
 		"merge timeout %v: want at least merge every %v", c.MergeTimeout, c.MergeEvery)
-	check(c.MinChange >= 1 && c.MinChange <= api.MaxPermille,
+	v.Require(c.MinChange >= 1 && c.MinChange <= api.MaxPermille,
 		"least change %d: want 1-%d permille", c.MinChange, api.MaxPermille)
-	return errors.Join(errs...)
+	return v.Err()
 }
 
 // zone is what the planner knows about one zone of the catalogue.

@@ -1,8 +1,6 @@
 package learner
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -116,17 +114,14 @@ func (c Config) maxRegrow() int { return max(c.Window*3/4, 1) }
 
 // Validate reports all faults.
 func (c Config) Validate() error {
-	errs := []error{api.CheckName("zone", c.Zone)}
-	within := func(name string, v, lo, hi int) {
-		if v < lo || v > hi {
-			errs = append(errs, fmt.Errorf("%w: %s %d: want %d-%d", api.ErrInvalid, name, v, lo, hi))
-		}
-	}
+	var v api.Validator
+	v.Add(api.CheckName("zone", c.Zone))
+	within := func(name string, n, lo, hi int) { v.Require(lo <= n && n <= hi, "%s %d: want %d-%d", name, n, lo, hi) }
 	within("window", c.Window, 64, MaxWindow)
 	within("trees", c.Trees, 1, MaxTrees)
 	within("residual trees", c.ResidualTrees, 0, MaxTrees)
 	within("pick", c.Pick, 1, MaxTrees)
 	within("regrow", c.Regrow, 1, c.maxRegrow())
 	within("min forest", c.MinForest, 1, 1000)
-	return errors.Join(errs...)
+	return v.Err()
 }

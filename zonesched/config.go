@@ -1,8 +1,6 @@
 package zonesched
 
 import (
-	"errors"
-	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -111,55 +109,33 @@ func (c *Config) Unused() (names []string) {
 
 // Validate reports all faults at once.
 func (c Config) Validate() error {
-	var errs []error
-	bad := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
-		}
-	}
+	var v api.Validator
 	_, err := baseline.New(c.Policy, c.PolicyConfig)
-	errs = append(errs, err, c.PolicyConfig.Validate())
-	errs = append(errs, c.validateMode()...)
-	bad(c.MaxWaiting > 0 && c.MaxWaiting <= 1<<20, "max_waiting %d: want 1-1048576", c.MaxWaiting)
-	bad(c.MaxBacklog >= 0, "max_backlog %v: want at least 0", c.MaxBacklog)
-	bad(c.MaxWaitRuns >= 0 && !math.IsInf(c.MaxWaitRuns, 1), "max_wait_runs %v: want at least 0", c.MaxWaitRuns)
-	bad(c.WhenLate == LateRun || c.WhenLate == LateForward ||
-		c.WhenLate == LateRefuse, "when_late %q: want run, forward or refuse", c.WhenLate)
-	bad(c.MaxCalls >= c.MaxWaiting, "max_calls %d: want at least max_waiting (%d)", c.MaxCalls, c.MaxWaiting)
-	bad(c.NodeTimeout >= 100*time.Millisecond, "node_timeout %v: want at least 100ms", c.NodeTimeout)
-	bad(c.DispatchGrace > 0, "dispatch_grace %v: want more than 0", c.DispatchGrace)
-	bad(c.MaxAttempts >= 1 && c.MaxAttempts <= 10, "max_attempts %d: want 1-10", c.MaxAttempts)
-	bad(c.RetryBudget >= 0 && c.RetryBudget <= 1, "retry_budget %v: want 0-1", c.RetryBudget)
-	bad(c.Scout >= 0 && c.Scout <= 1, "scout %v: want 0-1", c.Scout)
-	bad(c.Candidates >= 2 && c.Candidates <= maxScored, "candidates %d: want 2-%d", c.Candidates, maxScored)
-	bad(c.SlowStart >= 0 && c.SlowStart <= 10*time.Minute, "slow_start %v: want 0-10m", c.SlowStart)
-	bad(c.GrantTTL > 0, "grant_ttl %v: want more than 0", c.GrantTTL)
-	bad(c.Records >= 1 && c.Records <= 1<<20, "records %d: want 1-1048576", c.Records)
-	return errors.Join(errs...)
-}
-
-// validateMode checks the settings of modes, and the hedge budget.
-func (c *Config) validateMode() []error {
-	var errs []error
-	if m, err := ParseMode(c.Mode); err != nil || m.Share >= 0 {
-		errs = append(errs, fmt.Errorf("%w: mode %.40q: want on, canary, shadow or off", api.ErrInvalid, c.Mode))
-	}
-	if !(c.Canary >= 0 && c.Canary <= 1) {
-		errs = append(errs, fmt.Errorf("%w: canary %v: want 0-1", api.ErrInvalid, c.Canary))
-	}
-	if !baseline.WorkConserving(c.Fallback) {
-		errs = append(
-			errs,
-			fmt.Errorf(
-				"%w: fallback %.40q: want a policy that never waits while a slot is free: %s", api.ErrInvalid, c.Fallback,
-				strings.Join(baseline.WorkConservingNames(), ", "),
-			),
-		)
-	}
-	if !(c.HedgeBudget >= 0 && c.HedgeBudget <= maxHedgeBudget) || math.IsNaN(c.HedgeBudget) {
-		errs = append(errs, fmt.Errorf("%w: hedge_budget %v: want 0-%v", api.ErrInvalid, c.HedgeBudget, maxHedgeBudget))
-	}
-	return errs
+	v.Add(err, c.PolicyConfig.Validate())
+	mode, err := ParseMode(c.Mode)
+	v.Require(err == nil && mode.Share < 0, "mode %.40q: want on, canary, shadow or off", c.Mode)
+	v.Require(c.Canary >= 0 && c.Canary <= 1, "canary %v: want 0-1", c.Canary)
+	v.Require(baseline.WorkConserving(c.Fallback),
+		"fallback %.40q: want a policy that never waits while a slot is free: %s",
+		c.Fallback, strings.Join(baseline.WorkConservingNames(), ", "))
+	v.Require(c.HedgeBudget >= 0 && c.HedgeBudget <= maxHedgeBudget,
+		"hedge_budget %v: want 0-%v", c.HedgeBudget, maxHedgeBudget)
+	v.Require(c.MaxWaiting > 0 && c.MaxWaiting <= 1<<20, "max_waiting %d: want 1-1048576", c.MaxWaiting)
+	v.Require(c.MaxBacklog >= 0, "max_backlog %v: want at least 0", c.MaxBacklog)
+	v.Require(c.MaxWaitRuns >= 0 && !math.IsInf(c.MaxWaitRuns, 1), "max_wait_runs %v: want at least 0", c.MaxWaitRuns)
+	v.Require(c.WhenLate == LateRun || c.WhenLate == LateForward || c.WhenLate == LateRefuse,
+		"when_late %q: want run, forward or refuse", c.WhenLate)
+	v.Require(c.MaxCalls >= c.MaxWaiting, "max_calls %d: want at least max_waiting (%d)", c.MaxCalls, c.MaxWaiting)
+	v.Require(c.NodeTimeout >= 100*time.Millisecond, "node_timeout %v: want at least 100ms", c.NodeTimeout)
+	v.Require(c.DispatchGrace > 0, "dispatch_grace %v: want more than 0", c.DispatchGrace)
+	v.Require(c.MaxAttempts >= 1 && c.MaxAttempts <= 10, "max_attempts %d: want 1-10", c.MaxAttempts)
+	v.Require(c.RetryBudget >= 0 && c.RetryBudget <= 1, "retry_budget %v: want 0-1", c.RetryBudget)
+	v.Require(c.Scout >= 0 && c.Scout <= 1, "scout %v: want 0-1", c.Scout)
+	v.Require(c.Candidates >= 2 && c.Candidates <= maxScored, "candidates %d: want 2-%d", c.Candidates, maxScored)
+	v.Require(c.SlowStart >= 0 && c.SlowStart <= 10*time.Minute, "slow_start %v: want 0-10m", c.SlowStart)
+	v.Require(c.GrantTTL > 0, "grant_ttl %v: want more than 0", c.GrantTTL)
+	v.Require(c.Records >= 1 && c.Records <= 1<<20, "records %d: want 1-1048576", c.Records)
+	return v.Err()
 }
 
 // maxHedgeBudget is the largest Config.HedgeBudget.

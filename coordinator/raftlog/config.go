@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"time"
@@ -64,36 +62,23 @@ func DefaultConfig() Config {
 
 // Validate reports all faults.
 func (c *Config) Validate() error {
-	errs := []error{api.CheckName("replica id", c.ID)}
-	if len(c.Peers) < 1 || len(c.Peers) > MaxPeers {
-		errs = append(errs, fmt.Errorf("%w: %d peers: want 1-%d", api.ErrInvalid, len(c.Peers), MaxPeers))
-	}
-	if c.Peers[c.ID] == "" {
-		errs = append(errs, fmt.Errorf("%w: peers do not name %q itself", api.ErrInvalid, c.ID))
-	}
+	var v api.Validator
+	v.Add(api.CheckName("replica id", c.ID))
+	v.Require(len(c.Peers) >= 1 && len(c.Peers) <= MaxPeers, "%d peers: want 1-%d", len(c.Peers), MaxPeers)
+	v.Require(c.Peers[c.ID] != "", "peers do not name %q itself", c.ID)
 	for _, id := range c.peerIDs() {
-		errs = append(errs, api.CheckName("peer id", id))
-		if _, _, err := net.SplitHostPort(c.Peers[id]); err != nil {
-			errs = append(errs, fmt.Errorf("%w: peer %s: %w", api.ErrInvalid, id, err))
-		}
+		v.Add(api.CheckName("peer id", id))
+		_, _, err := net.SplitHostPort(c.Peers[id])
+		v.Require(err == nil, "peer %s: %w", id, err)
 	}
-	if c.Dir == "" {
-		errs = append(errs, fmt.Errorf("%w: no directory", api.ErrInvalid))
-	}
+	v.Require(c.Dir != "", "no directory")
 	for _, d := range [...]time.Duration{c.Heartbeat, c.Election} {
-		if d < 50*time.Millisecond || d > 10*time.Second {
-			errs = append(errs, fmt.Errorf("%w: timeout %v: want 50ms-10s", api.ErrInvalid, d))
-		}
+		v.Require(d >= 50*time.Millisecond && d <= 10*time.Second, "timeout %v: want 50ms-10s", d)
 	}
-	if c.Election < c.Heartbeat || c.Lease > c.Heartbeat || c.Lease != 0 && c.Lease < 10*time.Millisecond {
-		errs = append(errs, fmt.Errorf("%w: want 10ms <= lease %v <= heartbeat %v <= election %v",
-			api.ErrInvalid, c.Lease, c.Heartbeat, c.Election))
-	}
-	if c.SnapshotEvery < 1 {
-		errs = append(errs,
-			fmt.Errorf("%w: snapshot every %d entries: want at least 1", api.ErrInvalid, c.SnapshotEvery))
-	}
-	return errors.Join(errs...)
+	v.Require(c.Election >= c.Heartbeat && c.Lease <= c.Heartbeat && (c.Lease == 0 || c.Lease >= 10*time.Millisecond),
+		"want 10ms <= lease %v <= heartbeat %v <= election %v", c.Lease, c.Heartbeat, c.Election)
+	v.Require(c.SnapshotEvery >= 1, "snapshot every %d entries: want at least 1", c.SnapshotEvery)
+	return v.Err()
 }
 
 // Deps are what Open needs from its caller.

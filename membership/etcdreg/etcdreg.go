@@ -68,14 +68,13 @@ func DefaultConfig() Config { return Config{Prefix: "/rubato/leaders", TTL: 2 * 
 
 // Validate reports all errors at once.
 func (c *Config) Validate() error {
-	errs := []error{api.CheckName("zone", c.Zone), api.CheckName("candidate", c.Candidate)}
-	if c.Prefix == "" || strings.HasSuffix(c.Prefix, "/") {
-		errs = append(errs, fmt.Errorf("%w: prefix %q: want one without a slash at the end", api.ErrInvalid, c.Prefix))
-	}
-	if c.TTL < time.Second || c.TTL > time.Minute || c.TTL%time.Second != 0 {
-		errs = append(errs, fmt.Errorf("%w: TTL %v: want whole seconds, 1s-60s", api.ErrInvalid, c.TTL))
-	}
-	return errors.Join(errs...)
+	var v api.Validator
+	v.Add(api.CheckName("zone", c.Zone), api.CheckName("candidate", c.Candidate))
+	v.Require(c.Prefix != "" && !strings.HasSuffix(c.Prefix, "/"),
+		"prefix %q: want one without a slash at the end", c.Prefix)
+	v.Require(c.TTL >= time.Second && c.TTL <= time.Minute && c.TTL%time.Second == 0,
+		"TTL %v: want whole seconds, 1s-60s", c.TTL)
+	return v.Err()
 }
 
 // Registry is a candidate for the leadership of one zone. It does not close the client: do that after Run has

@@ -58,29 +58,14 @@ func DefaultConfig() Config {
 
 // Validate reports all errors at once.
 func (c *Config) Validate() error {
-	var errs []error
-	fault := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: object store: "+format, append([]any{api.ErrInvalid}, args...)...))
-	}
-	if c.Bucket == "" {
-		fault("bucket: want a name")
-	}
-	if c.Replicas < 1 || c.Replicas > 5 {
-		fault("replicas %d: want 1-5", c.Replicas)
-	}
-	if c.MaxBytes < 1 {
-		fault("max_bytes %d: want at least 1", c.MaxBytes)
-	}
-	if c.TTL < 0 {
-		fault("ttl %v: want at least 0", c.TTL)
-	}
-	if c.ChunkBytes < 1<<10 || c.ChunkBytes > 768<<10 {
-		fault("chunk_bytes %d: want 1024-%d", c.ChunkBytes, 768<<10)
-	}
-	if c.OpTimeout <= 0 {
-		fault("op_timeout %v: want more than 0", c.OpTimeout)
-	}
-	return errors.Join(errs...)
+	v := api.Validator{Prefix: "object store: "}
+	v.Require(c.Bucket != "", "bucket: want a name")
+	v.Require(c.Replicas >= 1 && c.Replicas <= 5, "replicas %d: want 1-5", c.Replicas)
+	v.Require(c.MaxBytes >= 1, "max_bytes %d: want at least 1", c.MaxBytes)
+	v.Require(c.TTL >= 0, "ttl %v: want at least 0", c.TTL)
+	v.Require(c.ChunkBytes >= 1<<10 && c.ChunkBytes <= 768<<10, "chunk_bytes %d: want 1024-%d", c.ChunkBytes, 768<<10)
+	v.Require(c.OpTimeout > 0, "op_timeout %v: want more than 0", c.OpTimeout)
+	return v.Err()
 }
 
 // Store is one bucket.

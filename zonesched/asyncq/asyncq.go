@@ -60,21 +60,16 @@ func DefaultConfig() Config {
 
 // Validate reports all faults except a missing zone, which is set when the queue is opened.
 func (c *Config) Validate() error {
-	var errs []error
-	for _, l := range []struct {
-		name string
-		ok   bool
-	}{
-		{"replicas", c.Replicas >= 1 && c.Replicas <= 5}, {"keep", c.Keep > 0},
-		{"max_bytes", c.MaxBytes > 0}, {"max_record_bytes", c.MaxRecordBytes > 0},
-		{"max_pending", c.MaxPending > 0}, {"max_running", c.MaxRunning > 0}, {"ack_wait", c.AckWait > 0},
-	} {
-		if !l.ok {
-			errs = append(errs,
-				fmt.Errorf("%w: async: %s: want more than 0 (and replicas up to 5)", api.ErrInvalid, l.name))
-		}
-	}
-	return errors.Join(errs...)
+	v := api.Validator{Prefix: "async: "}
+	const want = "%s: want more than 0 (and replicas up to 5)"
+	v.Require(c.Replicas >= 1 && c.Replicas <= 5, want, "replicas")
+	v.Require(c.Keep > 0, want, "keep")
+	v.Require(c.MaxBytes > 0, want, "max_bytes")
+	v.Require(c.MaxRecordBytes > 0, want, "max_record_bytes")
+	v.Require(c.MaxPending > 0, want, "max_pending")
+	v.Require(c.MaxRunning > 0, want, "max_running")
+	v.Require(c.AckWait > 0, want, "ack_wait")
+	return v.Err()
 }
 
 // Queue is the zone's queue. It is safe for concurrent use.
