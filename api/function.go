@@ -72,8 +72,8 @@ func (f *Function) Artifacts() []string {
 	return out
 }
 
-// Together is how many calls one sandbox takes at once.
-func (f *Function) Together() int {
+// CallsPerSandbox is how many calls one sandbox takes at once.
+func (f *Function) CallsPerSandbox() int {
 	if f.Concurrency == 0 && f.Web != nil {
 		return DefaultConcurrency
 	}
@@ -81,7 +81,7 @@ func (f *Function) Together() int {
 }
 
 // ShareMB is the part of a sandbox's declared memory that counts for one of the calls in it.
-func (f *Function) ShareMB() int { return ShareOf(f.MemoryMB, f.Together()) }
+func (f *Function) ShareMB() int { return ShareOf(f.MemoryMB, f.CallsPerSandbox()) }
 
 // ShareOf divides something that several calls share. Each has at least 1, unless there is nothing.
 func ShareOf(whole, calls int) int { return (whole + calls - 1) / calls }

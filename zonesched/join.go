@@ -12,7 +12,7 @@ import (
 
 // offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will.
 func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run) {
-	if f.spec.Together() == 1 || !n.spec.joins {
+	if f.spec.CallsPerSandbox() == 1 || !n.spec.joins {
 		return
 	}
 	_, run.WarmShare = n.spec.expect(f, false)

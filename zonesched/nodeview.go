@@ -146,7 +146,7 @@ func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 	for i := range n.holdings {
 		s, places := n.holdings[i].box(), 1
 		if s.h.fn != nil {
-			places = s.h.fn.spec.Together()
+			places = s.h.fn.spec.CallsPerSandbox()
 		}
 		v.Sandboxes = append(v.Sandboxes, wire.SandboxReport{
 			Function: s.h.key, State: s.state, Idle: s.idle / places, MemoryMB: places * s.memMB,

@@ -206,7 +206,7 @@ func (r *recording) functions(ctx context.Context) error {
 			DelayOff:      f.DelayOff,
 			Needs:         api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}, MinWarm: f.MinWarm,
 			Idempotent: f.Idempotent, PriceWeight: f.PriceWeight, MissWeight: f.MissWeight,
-			Concurrency: (&api.Function{Extras: f.Extras}).Together(),
+			Concurrency: (&api.Function{Extras: f.Extras}).CallsPerSandbox(),
 		}
 		if err := r.w.Write(scenario.RecordLine{Function: &l}); err != nil {
 			return err

@@ -84,7 +84,7 @@ func (b *box) connect() (err error) {
 	if b.rt.isolation.network(b.fn) != api.NetworkHost {
 		n := newInner(innerPort, 1)
 		if web != nil {
-			b.port, n = cmp.Or(web.Port, webPort), newInner(spareInnerPort, b.fn.Together())
+			b.port, n = cmp.Or(web.Port, webPort), newInner(spareInnerPort, b.fn.CallsPerSandbox())
 		}
 		b.lambda = serveLambda(b.fn, b.rt.cfg.MaxResponseBytes, n)
 		return nil
@@ -259,7 +259,7 @@ func (b *box) environment() ([]string, error) {
 	if b.fn.Web != nil {
 		return append(env, b.webEnvironment()...), nil
 	}
-	if calls := b.fn.Together(); calls > 1 {
+	if calls := b.fn.CallsPerSandbox(); calls > 1 {
 		env = append(env, "AWS_LAMBDA_MAX_CONCURRENCY="+strconv.Itoa(calls))
 	}
 	// Functions cannot replace these (api.CheckReservedEnv).

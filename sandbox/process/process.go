@@ -247,7 +247,7 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 		return nil, fmt.Errorf("the function did not start: %w", errors.Join(err, b.Close()))
 	}
 	r.prepareSpare(fn)
-	if fn.Together() > 1 {
+	if fn.CallsPerSandbox() > 1 {
 		return &crowd{together{box: b}}, nil
 	}
 	return b, nil

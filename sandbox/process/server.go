@@ -38,7 +38,7 @@ func newServer(b *box) *server {
 	s := &server{together: together{box: b}}
 	s.transport = &http.Transport{
 		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return s.dial(ctx) },
-		MaxIdleConnsPerHost: b.fn.Together(), MaxConnsPerHost: b.fn.Together(),
+		MaxIdleConnsPerHost: b.fn.CallsPerSandbox(), MaxConnsPerHost: b.fn.CallsPerSandbox(),
 		DisableCompression: true, // bodies pass as they are
 	}
 	return s
