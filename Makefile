@@ -39,7 +39,7 @@ RACE ?=
 COMPUTING = ./sim/... ./lab/disasters ./bench ./learner ./zonesched ./lab/experiments ./nodeagent ./api/... \
 	./coordinator ./coordinator/catalog ./internal/lint ./zonesched/baseline ./zonesched/breaker ./zonesched/policy
 # These take longest, so they start first.
-SLOW = ./test/e2e ./cmd/rubato ./cluster/... ./machine ./sandbox/...
+SLOW = ./test/e2e ./cmd/rubato ./backup ./cluster/... ./machine ./sandbox/...
 # Most other tests wait for processes and timers, so more of them run at once than there are cores. Under the race
 # detector they compute, and too many clusters at once would miss their heartbeats.
 CORES = $(shell getconf _NPROCESSORS_ONLN)

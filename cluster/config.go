@@ -20,15 +20,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/cluster/health"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/gateway"
@@ -404,7 +404,7 @@ type connection struct {
 	objects *jsstore.Store
 	results *jsstore.Store
 	models  *jsstore.Store
-	exam    *exam
+	health  *health.Checker
 }
 
 // messages returns the bus for a daemon's messages.
@@ -430,10 +430,10 @@ var errBusGone = fmt.Errorf("%w: the connection to NATS is closed for good", api
 // error, so that the service manager starts the daemon again: without NATS it would receive no message ever again.
 func (c *connection) serve(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var examining sync.WaitGroup
-	defer examining.Wait()
+	var checking sync.WaitGroup
+	defer checking.Wait()
 	defer cancel()
-	examining.Go(func() { c.exam.run(ctx, c.remarks) })
+	checking.Go(func() { c.health.Run(ctx, c.remarks) })
 	go func() {
 		select {
 		case <-c.bus.Done():

@@ -13,11 +13,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/cluster/health"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
 	"github.com/rubato-faas/rubato/gateway"
@@ -72,7 +72,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	}
 	remote := newSites(z.conn, cfg.Site, cfg.Store)
 	objects := remote.store(z.conn.objects, objectsOf)
-	z.conn.exam = newExam(cfg.Zone.Dir, cfg.HTTP.TLS, cfg.Etcd.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	z.conn.health = health.New(cfg.Zone.Dir, cfg.HTTP.TLS, cfg.Etcd.TLS, ops.TLSFiles(cfg.NATS.TLS))
 	if err = checkResults(z.conn.results.TTL(), cfg.Async.Keep); err != nil { // an existing bucket may have another TTL
 		return nil, err
 	}
@@ -271,13 +271,13 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	n.conn.register(n.reg)
-	n.conn.exam = newExam(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
 	p, err := process.New(cfg.process(log))
 	if err != nil {
 		return nil, err
 	}
 	n.runtimes = append(n.runtimes, p)
-	n.conn.exam.lasting = aboutIsolation(p.Unprotected())
+	n.conn.health.Static = health.AboutIsolation(p.Unprotected())
 	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
 	wc := wasm.DefaultConfig()
 	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), log
@@ -290,7 +290,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	n.Daemon, err = noded.New(cfg.Node, noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
 		Runtimes: map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w},
-		Checkup:  n.conn.exam.checkup,
+		Checkup:  n.conn.health.Result,
 	})
 	if err != nil {
 		return nil, err
@@ -367,7 +367,7 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 	if g.conn, err = connect(ctx, named(cfg.NATS, "global-"+cfg.Raft.ID), cfg.Store, log); err != nil {
 		return nil, err
 	}
-	g.conn.exam = newExam(cfg.Raft.Dir, cfg.HTTP.TLS, cfg.Raft.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	g.conn.health = health.New(cfg.Raft.Dir, cfg.HTTP.TLS, cfg.Raft.TLS, ops.TLSFiles(cfg.NATS.TLS))
 	dc := cfg.daemon()
 	if cfg.Raft.TLS.Enabled() {
 		if dc.Raft.TLS, err = cfg.Raft.TLS.Server(); err != nil {
@@ -381,7 +381,7 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 	}
 	deps := globald.Deps{
 		Bus: g.conn.bus, Models: g.conn.models, Artifacts: g.conn.objects, Log: log, Raft: raftlog.Deps{Listener: raftLn},
-		Connected: func() bool { return g.conn.connected() == nil }, Checkup: g.conn.exam.checkup,
+		Connected: func() bool { return g.conn.connected() == nil }, Checkup: g.conn.health.Result,
 	}
 	if hooks.Merging != nil {
 		id := cfg.Raft.ID

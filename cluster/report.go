@@ -150,7 +150,7 @@ func (z *Zone) report(ctx context.Context) any {
 	var unusable error
 	r.Tokens, unusable = z.cfg.Gateway.TokensHash()
 	now := time.Now()
-	r.UnixMs, r.Checkup = now.UnixMilli(), z.conn.exam.checkup().Received(now)
+	r.UnixMs, r.Checkup = now.UnixMilli(), z.conn.health.Result().Received(now)
 	if unusable != nil { // the error may have a part of a token
 		r.Checkup.Remarks = append(r.Checkup.Remarks, wire.Remark{
 			Urgent: true, Problem: "cannot use its changed tokens file, so the tokens of before stay valid",

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/pack"
 )
 
@@ -127,10 +128,10 @@ func uploadLayers(ctx context.Context, cmd *cobra.Command, c *client.Client, pat
 func upload(ctx context.Context, cmd *cobra.Command, c *client.Client, name string, content []byte) (string, error) {
 	sum := sha256.Sum256(content)
 	digest, size := hex.EncodeToString(sum[:]), int64(len(content))
-	bar := newTransfer(cmd.ErrOrStderr(), "uploading "+name, size)
-	defer bar.done()
+	bar := console.NewTransfer(cmd.ErrOrStderr(), "uploading "+name, size)
+	defer bar.Done()
 	return digest, c.PutArtifact(ctx, digest, size, func() (io.Reader, error) {
-		return bar.reader(bytes.NewReader(content)), nil
+		return bar.Reader(bytes.NewReader(content)), nil
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/backup"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/daemon"
@@ -26,11 +28,14 @@ type globals struct {
 	getenv                            func(string) string
 }
 
+// runFunc is the type of cobra.Command.RunE.
+type runFunc = func(cmd *cobra.Command, args []string) error
+
 // defaultServer is the first gateway of rubato up.
 const defaultServer = "http://127.0.0.1:7070"
 
 // errUsage marks wrong usage. The exit code is then 2.
-var errUsage = errors.New("usage")
+var errUsage = daemon.ErrUsage
 
 func usage(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{errUsage}, args...)...)
@@ -38,7 +43,7 @@ func usage(format string, args ...any) error {
 
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errUsage), errors.Is(err, daemon.ErrUsage):
+	case errors.Is(err, errUsage), errors.Is(err, backup.ErrUsage):
 		return 2
 	case errors.Is(err, api.ErrFunction):
 		return 3
@@ -124,8 +129,7 @@ func (g *globals) client() (*client.Client, error) {
 	if g.timeout < 0 {
 		return nil, usage("--timeout %v: want 0 or more", g.timeout)
 	}
-	token := cmp.Or(g.token, g.getenv("RUBATO_TOKEN")) // not the flag's default, because help would print the token
-	opts := []client.Option{client.WithToken(token), client.WithTenant(g.tenant)}
+	opts := []client.Option{client.WithToken(g.bearer()), client.WithTenant(g.tenant)}
 	roots, err := g.roots()
 	if err != nil {
 		return nil, err
@@ -138,6 +142,17 @@ func (g *globals) client() (*client.Client, error) {
 		return nil, usage("--server: %v", err)
 	}
 	return c, nil
+}
+
+// bearer returns the token. RUBATO_TOKEN is not the flag's default, because help would print it.
+func (g *globals) bearer() string { return cmp.Or(g.token, g.getenv("RUBATO_TOKEN")) }
+
+// withTimeout applies --timeout.
+func (g *globals) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if g.timeout == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, g.timeout)
 }
 
 // roots returns the authorities of --ca, or nil for the system's.
@@ -222,25 +237,24 @@ func (g *globals) asked(
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// show prints v as JSON or as a table, as -o says.
-func (g *globals) show(cmd *cobra.Command, v any, heading string, rows func(row func(cells ...any))) error {
-	if g.output == "json" {
+// show prints v as JSON or as a table, as the value of -o says.
+func show(cmd *cobra.Command, output string, v any, heading string, rows rowsFunc) error {
+	if output == "json" {
 		return writeJSON(cmd.OutOrStdout(), v)
 	}
 	return table(cmd.OutOrStdout(), heading, rows)
+}
+
+// showText is show for output that is no table.
+func showText(cmd *cobra.Command, output string, v any, text string) error {
+	if output == "json" {
+		return writeJSON(cmd.OutOrStdout(), v)
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), text)
+	return err
 }
 
 // short returns the first 12 characters of a digest. A scheduler that has not learned anything yet has no digest.
 func short(digest string) string { return digest[:min(12, len(digest))] }
 
 func ms(x float64) string { return fmt.Sprintf("%.1f", x) }
-
-func size(n int64) string {
-	switch {
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	case n >= 1<<10:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	}
-	return fmt.Sprintf("%d B", n)
-}

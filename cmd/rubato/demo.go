@@ -17,6 +17,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/rubato-faas/rubato/bench"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/ops"
 )
 
@@ -118,7 +119,7 @@ func writeJSON(w io.Writer, v any) error {
 
 // showProgress draws a progress bar on a terminal. Elsewhere it prints a line for each run.
 func showProgress(hear *func(done, total int, doing string), w io.Writer) (done func(ok bool)) {
-	if !isTerminal(w) {
+	if !console.IsTerminal(w) {
 		last := ""
 		*hear = func(n, total int, doing string) {
 			if doing != last {
@@ -128,7 +129,7 @@ func showProgress(hear *func(done, total int, doing string), w io.Writer) (done 
 		}
 		return func(bool) {}
 	}
-	p := mpb.New(mpb.WithOutput(terminalOf(w)), mpb.WithWidth(48))
+	p := mpb.New(mpb.WithOutput(console.Terminal(w)), mpb.WithWidth(48))
 	var doing atomic.Value // another goroutine draws the bar
 	doing.Store("starting")
 	bar := p.AddBar(0, mpb.BarRemoveOnComplete(),

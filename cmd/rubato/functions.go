@@ -18,6 +18,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/image"
 )
 
@@ -43,7 +44,7 @@ func (g *globals) within(cmd *cobra.Command, f func(ctx context.Context, c *clie
 // explainWait tells a user at a terminal why a command waits: no gateway accepts a connection, and the client tries it
 // again for some seconds.
 func explainWait(ctx context.Context, stderr io.Writer) context.Context {
-	if !isTerminal(stderr) {
+	if !console.IsTerminal(stderr) {
 		return ctx
 	}
 	var mu sync.Mutex
@@ -365,10 +366,9 @@ func deployVersion(
 }
 
 func showDeployed(cmd *cobra.Command, g *globals, f client.Function) error {
-	return g.show(cmd, f, "FUNCTION\tVERSION\tRUNTIME\tARTIFACT\tMEMORY\tNEEDS\tENVIRONMENT", func(row func(...any)) {
-		row(f.Name, f.Version, runtimeOf(&f), short(f.Artifact), fmt.Sprintf("%d MB", f.MemoryMB),
-			labels(api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}), masked(f.Env))
-	})
+	return show(cmd, g.output, f, "FUNCTION\tVERSION\tRUNTIME\tARTIFACT\tMEMORY\tNEEDS\tENVIRONMENT",
+		oneRow(f.Name, f.Version, runtimeOf(&f), short(f.Artifact), fmt.Sprintf("%d MB", f.MemoryMB),
+			labels(api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}), masked(f.Env)))
 }
 
 // runtimeOf says what runs a function: web, python3, nodejs, process or wasm.
@@ -413,8 +413,7 @@ all others. To keep some warm for good, use deploy --min-warm.`,
 				if err != nil {
 					return err
 				}
-				return g.show(
-					cmd, map[string]any{"name": a[0], "begun": n}, "FUNCTION\tSTARTING",
+				return show(cmd, g.output, map[string]any{"name": a[0], "begun": n}, "FUNCTION\tSTARTING",
 					func(row func(...any)) { row(a[0], n) },
 				)
 			})

@@ -4,39 +4,19 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
-)
 
-// helpWidth is the line width of help if the terminal's width is unknown. minWidth is the smallest width for wrapped
-// text.
-const (
-	helpWidth = 80
-	minWidth  = 40
+	"github.com/rubato-faas/rubato/internal/console"
 )
-
-// terminalWidth returns the width of the terminal behind w, or 0 if w is no terminal or its width is unknown.
-func terminalWidth(w io.Writer) int {
-	f := terminalOf(w)
-	if f == nil {
-		return 0
-	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil || size.Col == 0 {
-		return 0
-	}
-	return max(int(size.Col), minWidth)
-}
 
 // help prints a command's help within the terminal's width. Examples are not wrapped, so that they can be copied.
 func help(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
-	width := terminalWidth(w)
+	width := console.Width(w)
 	if width == 0 {
-		width = helpWidth
+		width = console.DefaultWidth
 	}
 	about := cmd.Long
 	if about == "" {
@@ -129,7 +109,7 @@ func columns(w io.Writer, rows [][2]string, width int) {
 	}
 	left += len("  ") + len("  ")
 	for _, r := range rows {
-		for i, line := range wrapped(r[1], max(width-left, minWidth/2)) {
+		for i, line := range console.Wrap(r[1], max(width-left, console.MinWidth/2)) {
 			if i > 0 {
 				r[0] = ""
 			}
@@ -143,7 +123,7 @@ func flow(text string, width int) string {
 	var out, words []string
 	end := func() {
 		if len(words) > 0 {
-			out, words = append(out, wrapped(strings.Join(words, " "), width)...), nil
+			out, words = append(out, console.Wrap(strings.Join(words, " "), width)...), nil
 		}
 	}
 	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
@@ -156,23 +136,4 @@ func flow(text string, width int) string {
 	}
 	end()
 	return strings.Join(out, "\n")
-}
-
-// wrapped breaks a text into lines between words. A word longer than the width gets a line of its own.
-func wrapped(text string, width int) []string {
-	lines, n := []string{""}, 0
-	for _, word := range strings.Fields(text) {
-		size := utf8.RuneCountInString(word)
-		last := &lines[len(lines)-1]
-		switch {
-		case *last == "":
-			*last, n = word, size
-		case n+1+size <= width:
-			*last += " " + word
-			n += 1 + size
-		default:
-			lines, n = append(lines, word), size
-		}
-	}
-	return lines
 }

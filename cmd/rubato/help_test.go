@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 func TestHelpFitsAnyTerminal(t *testing.T) {
@@ -21,7 +23,7 @@ func TestHelpFitsAnyTerminal(t *testing.T) {
 		cmd.InitDefaultHelpFlag()
 		help(cmd, nil)
 		for line := range strings.Lines(out.String()) {
-			if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > helpWidth {
+			if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > console.DefaultWidth {
 				t.Errorf("%s: %d columns: %s", cmd.CommandPath(), n, line)
 			}
 		}
@@ -29,7 +31,7 @@ func TestHelpFitsAnyTerminal(t *testing.T) {
 			t.Errorf("%s: boolean flags must be shown by name only: %s", cmd.CommandPath(), &out)
 		}
 	})
-	if n := terminalWidth(os.NewFile(^uintptr(0), "closed")); n != 0 {
+	if n := console.Width(os.NewFile(^uintptr(0), "closed")); n != 0 {
 		t.Errorf("a closed file has %d columns, want 0", n)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/image"
 )
 
@@ -41,15 +42,15 @@ func uploadImage(ctx context.Context, cmd *cobra.Command, c *client.Client, i *i
 			}
 			continue
 		}
-		bar := newTransfer(cmd.ErrOrStderr(), "uploading "+name, l.Bytes)
+		bar := console.NewTransfer(cmd.ErrOrStderr(), "uploading "+name, l.Bytes)
 		err := c.PutArtifact(ctx, l.Digest, l.Bytes, func() (io.Reader, error) {
 			r, err := l.Open()
 			if err != nil {
 				return nil, err
 			}
-			return bar.reader(r), nil
+			return bar.Reader(r), nil
 		})
-		bar.done()
+		bar.Done()
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

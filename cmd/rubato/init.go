@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/machine"
 	"github.com/rubato-faas/rubato/machine/setup"
 )
@@ -254,7 +255,7 @@ func parse(a []string) (out []setup.Named, err error) {
 func ask(cmd *cobra.Command) ([]string, error) {
 	alone := []string{"m1=127.0.0.1"}
 	in, ok := cmd.InOrStdin().(*os.File)
-	if !ok || !isTerminal(in) {
+	if !ok || !console.IsTerminal(in) {
 		return alone, nil
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "Machines of the cluster, like a=10.0.0.1 b=10.0.0.2 c=10.0.0.3\n"+

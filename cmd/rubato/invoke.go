@@ -17,6 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 func newInvoke(g *globals) *cobra.Command {
@@ -95,7 +96,7 @@ func invokeNow(
 		return writeJSON(cmd.OutOrStdout(), s)
 	}
 	w := cmd.OutOrStdout()
-	if _, err = w.Write(res.Body); err == nil && isTerminal(w) && len(res.Body) > 0 &&
+	if _, err = w.Write(res.Body); err == nil && console.IsTerminal(w) && len(res.Body) > 0 &&
 		!bytes.HasSuffix(res.Body, []byte("\n")) {
 		_, err = fmt.Fprintln(w) // otherwise the shell prompt follows on the same line
 	}

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/doctor"
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 // warnUnisolated warns if the coordinators stored a new version without isolation, although its owner did not ask for
@@ -41,10 +42,6 @@ func unisolatedVersions(versions []client.Function) (out []unisolatedVersion) {
 	return out
 }
 
-const unisolatedFix = "Once all coordinators are upgraded, deploy the function again; with --isolation process if it " +
-	"needs its node's files. Move aliases to the new version, and remove published ones with " +
-	"\"rubato publish NAME VERSION --undo\"."
-
 func printUnisolated(w io.Writer, versions []unisolatedVersion) {
 	numbers := map[bool][]string{} // by Requested
 	for _, v := range versions {
@@ -52,25 +49,10 @@ func printUnisolated(w io.Writer, versions []unisolatedVersion) {
 	}
 	if list := numbers[false]; list != nil {
 		fmt.Fprintf(w, "\nVersions without isolation: %s. They were deployed before or during an upgrade.\n%s\n",
-			strings.Join(list, ", "), strings.Join(wrapped(unisolatedFix, helpWidth), "\n"))
+			strings.Join(list, ", "), strings.Join(console.Wrap(doctor.UnisolatedFix, console.DefaultWidth), "\n"))
 	}
 	if list := numbers[true]; list != nil {
 		fmt.Fprintf(w, "\nVersions without isolation, as requested with --isolation process: %s.\n",
 			strings.Join(list, ", "))
-	}
-}
-
-// isolation reports the versions that run without isolation in a zone.
-func (e *examination) isolation(r *cluster.Report) {
-	for _, name := range r.Unisolated.Names {
-		e.add(severeWarning, "function "+name,
-			"runs without isolation, because it was deployed before or during an upgrade", unisolatedFix)
-	}
-	for _, name := range r.UnisolatedOnRequest.Names {
-		e.add(severeNote, "function "+name, "runs without isolation, as requested with --isolation process",
-			"It can read and change all that its node's user can. To isolate it, deploy it with --isolation \"\".")
-	}
-	if more := r.Unisolated.More + r.UnisolatedOnRequest.More; more > 0 {
-		e.skipped("%d more versions without isolation. \"rubato functions NAME\" shows those of one function.", more)
 	}
 }

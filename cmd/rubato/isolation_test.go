@@ -7,8 +7,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"github.com/rubato-faas/rubato/api"
 )
 
 // fixedFunction starts a gateway on which each deployment makes version 2 of f, with these JSON fields.
@@ -92,16 +90,4 @@ func runAt(t *testing.T, server, line string) (stdout, stderr string) {
 		t.Fatalf("rubato %s: exit code %d: %s%s", line, code, &out, &errs)
 	}
 	return out.String(), errs.String()
-}
-
-// After a restore, nothing tells these versions from those whose owners requested no isolation.
-func TestRestoreWarnsOfVersionsWithoutIsolation(t *testing.T) {
-	t.Parallel()
-	plan := restorePlan{functions: []savedFunction{{Versions: []api.Function{
-		{Tenant: "t", Name: "f", Version: 1, Runtime: api.RuntimeProcess},
-		{Tenant: "t", Name: "f", Version: 2, Runtime: api.RuntimeProcess, Extras: api.Extras{Isolated: true}},
-	}}}}
-	if text := plan.String(); !strings.Contains(text, "restored with --isolation process: t/f:1. ") {
-		t.Error(text)
-	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 func newFunctions(g *globals) *cobra.Command {
@@ -49,7 +50,7 @@ function URL, with the predicted run time of each in a warm sandbox.`,
 				if len(a) > 0 {
 					return g.showFunction(ctx, cmd, c, fns, a[0])
 				}
-				return g.show(cmd, fns, functionsHeading, func(row func(...any)) {
+				return show(cmd, g.output, fns, functionsHeading, func(row func(...any)) {
 					for i := range fns {
 						row(functionRow(&fns[i])...)
 					}
@@ -71,7 +72,7 @@ func functionRow(f *client.Function) []any {
 	return []any{
 		f.Tenant, f.Name, f.Version, runtimeOf(f), fmt.Sprintf("%d MB", f.MemoryMB),
 		time.Duration(f.TimeoutMs) * time.Millisecond, deadline,
-		labels(api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}), f.MinWarm, size(f.ArtifactBytes),
+		labels(api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}), f.MinWarm, console.Size(f.ArtifactBytes),
 		cmp.Or(f.Mode, "-"),
 	}
 }
@@ -108,7 +109,7 @@ func (g *globals) showFunction(
 	if one.FunctionRoutes, err = c.Routes(ctx, name); err != nil && !errors.Is(err, api.ErrNotFound) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "its routes are not known now: %v\n", err)
 	}
-	if err := g.show(cmd, one, functionsHeading, func(row func(...any)) { row(functionRow(&fns[i])...) }); err != nil {
+	if err := show(cmd, g.output, one, functionsHeading, oneRow(functionRow(&fns[i])...)); err != nil {
 		return err
 	}
 	if g.output == "json" {

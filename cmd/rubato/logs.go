@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 func newLogs(g *globals) *cobra.Command {
@@ -63,7 +64,7 @@ func printLog(w io.Writer, l *wire.LogLine) error {
 		of = "outside calls"
 	}
 	text := strings.TrimRight(l.Text, "\n")
-	if isTerminal(w) {
+	if console.IsTerminal(w) {
 		text = "  " + strings.ReplaceAll(text, "\n", "\n  ")
 	}
 	_, err := fmt.Fprintf(w, "== %s on %s at %s\n%s\n", of, l.Node, time.UnixMilli(l.UnixMs).Format(time.RFC3339), text)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/ops"
 )
 
@@ -29,9 +30,9 @@ func run(
 ) int {
 	soft, hard, stop := ops.SignalContext(ctx)
 	defer stop()
-	stdout, endOut := onScreen(stdout)
+	stdout, endOut := console.Escape(stdout)
 	defer endOut()
-	stderr, endErr := onScreen(stderr)
+	stderr, endErr := console.Escape(stderr)
 	defer endErr()
 	root := newRoot(getenv)
 	root.SetArgs(args)

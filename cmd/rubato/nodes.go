@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
@@ -47,7 +48,7 @@ On a terminal, a zone of more than %d nodes shows totals and the unusual nodes: 
 					return err
 				}
 				out := cmd.OutOrStdout()
-				if !all && len(nodes) > mostNodes && g.output == "table" && isTerminal(out) {
+				if !all && len(nodes) > mostNodes && g.output == "table" && console.IsTerminal(out) {
 					totals(out, nodes)
 					if nodes = slices.DeleteFunc(nodes, usual); len(nodes) == 0 {
 						return nil
@@ -72,15 +73,16 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zonesched.NodeView) erro
 	if slow {
 		heading += "\tSLOWER"
 	}
-	return g.show(cmd, nodes, heading, func(row func(...any)) {
+	return show(cmd, g.output, nodes, heading, func(row func(...any)) {
 		for i := range nodes {
 			n := &nodes[i]
 			cells := []any{
 				n.Name, n.Zone, nodeState(n), n.Running, slots(n), fmt.Sprintf("%d/%d MB", n.MemUsedMB, n.MemMB),
-				promised(n), labels(n.Labels), fmt.Sprintf("%d (%s)", n.Objects, size(n.ObjectBytes)), sandboxes(n.Sandboxes),
+				promised(n), labels(n.Labels), fmt.Sprintf("%d (%s)", n.Objects, console.Size(n.ObjectBytes)),
+				sandboxes(n.Sandboxes),
 			}
 			if slow {
-				cells = append(cells, slower(n.Slower, n.SlowForMs))
+				cells = append(cells, console.Slowdown(n.Slower, n.SlowForMs))
 			}
 			row(cells...)
 		}
@@ -115,15 +117,6 @@ func totals(w io.Writer, nodes []zonesched.NodeView) {
 	fmt.Fprintf(w, "Unusual nodes: %d (rubato nodes --all lists all)\n", odd)
 }
 
-// slower formats how slow a node is, like "1.9x for 12m".
-func slower(times, forMs float64) string {
-	if times == 0 {
-		return "-"
-	}
-	since := ago(time.Duration(forMs * float64(time.Millisecond)))
-	return fmt.Sprintf("%gx for %s", times, strings.TrimSuffix(since, " ago"))
-}
-
 // slots formats the slots that calls take, and all: "0.8/4". In a zone of the previous release, each call takes one.
 func slots(n *zonesched.NodeView) string {
 	taken := cmp.Or(n.SlotsTaken, float64(n.Running))
@@ -153,7 +146,7 @@ func nodeState(n *zonesched.NodeView) string {
 		if n.Live { // an operator has drained it, and it goes on
 			return n.State
 		}
-		return n.State + " " + ago(time.Duration(n.SeenMsAgo*float64(time.Millisecond)))
+		return n.State + " " + console.Age(time.Duration(n.SeenMsAgo*float64(time.Millisecond))) + " ago"
 	case zonesched.NodeKept:
 		return "kept for " + n.KeptFor
 	case "": // from a zone of the previous release

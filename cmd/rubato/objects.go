@@ -12,43 +12,11 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
-	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 )
-
-// transfer shows the progress of an upload or download on a terminal. Elsewhere it shows nothing.
-type transfer struct {
-	p   *mpb.Progress
-	bar *mpb.Bar
-}
-
-func newTransfer(w io.Writer, what string, size int64) *transfer {
-	if !isTerminal(w) || size <= 0 {
-		return &transfer{}
-	}
-	p := mpb.New(mpb.WithOutput(terminalOf(w)), mpb.WithWidth(40))
-	name, _ := visible([]byte(what+" "), false)
-	return &transfer{p, p.AddBar(size, mpb.BarRemoveOnComplete(), mpb.PrependDecorators(decor.Name(string(name))),
-		mpb.AppendDecorators(decor.CountersKibiByte("% .1f / % .1f")))}
-}
-
-func (t *transfer) reader(r io.Reader) io.Reader {
-	if t.bar == nil {
-		return r
-	}
-	t.bar.SetCurrent(0)
-	return t.bar.ProxyReader(r)
-}
-
-func (t *transfer) done() {
-	if t.bar != nil {
-		t.bar.Abort(true)
-		t.p.Wait()
-	}
-}
 
 func newPut(g *globals) *cobra.Command {
 	return &cobra.Command{
@@ -67,19 +35,19 @@ second put with the same content succeeds, one with other content fails.`,
 				return fmt.Errorf("read file: %w", err)
 			}
 			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				bar := newTransfer(cmd.ErrOrStderr(), "uploading "+a[0], st.Size())
+				bar := console.NewTransfer(cmd.ErrOrStderr(), "uploading "+a[0], st.Size())
 				o, err := c.Put(ctx, a[0], st.Size(), func() (io.Reader, error) {
 					f, err := os.Open(file)
 					if err != nil {
 						return nil, err
 					}
-					return bar.reader(f), nil
+					return bar.Reader(f), nil
 				})
-				bar.done() // first, because the bar clears the terminal below it
+				bar.Done() // first, because the bar clears the terminal below it
 				if err != nil {
 					return err
 				}
-				return g.show(cmd, o, "KEY\tSIZE\tDIGEST", func(row func(...any)) { row(o.Key, size(o.Bytes), short(o.Digest)) })
+				return show(cmd, g.output, o, "KEY\tSIZE\tDIGEST", oneRow(o.Key, console.Size(o.Bytes), short(o.Digest)))
 			})
 		},
 	}
@@ -141,12 +109,12 @@ func newGet(g *globals) *cobra.Command {
 					w = f
 				}
 				shown := n
-				if isTerminal(w) { // no bar, because it would clear the content
+				if console.IsTerminal(w) { // no bar, because it would clear the content
 					shown = 0
 				}
-				bar := newTransfer(cmd.ErrOrStderr(), "reading "+a[0], shown)
-				defer bar.done()
-				got, err := io.Copy(w, bar.reader(body))
+				bar := console.NewTransfer(cmd.ErrOrStderr(), "reading "+a[0], shown)
+				defer bar.Done()
+				got, err := io.Copy(w, bar.Reader(body))
 				if err == nil && n >= 0 && got != n {
 					err = fmt.Errorf("object %s: got only %d of %d bytes", a[0], got, n)
 				}
@@ -223,9 +191,9 @@ func newObjects(g *globals) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				err = g.show(cmd, objs, "KEY\tSIZE\tDIGEST", func(row func(...any)) {
+				err = show(cmd, g.output, objs, "KEY\tSIZE\tDIGEST", func(row func(...any)) {
 					for _, o := range objs {
-						row(o.Key, size(o.Bytes), short(o.Digest))
+						row(o.Key, console.Size(o.Bytes), short(o.Digest))
 					}
 				})
 				if err == nil && next != "" {

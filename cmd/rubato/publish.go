@@ -31,7 +31,7 @@ the newest: calls without a version or an alias run it.`,
 				if err != nil {
 					return err
 				}
-				return g.show(cmd, known, "VERSION\tPUBLISHED\tALIASES\tRUNTIME\tARTIFACT\tMEMORY", func(row func(...any)) {
+				return show(cmd, g.output, known, "VERSION\tPUBLISHED\tALIASES\tRUNTIME\tARTIFACT\tMEMORY", func(row func(...any)) {
 					for i, f := range known {
 						var names []string
 						for _, a := range aliases {
@@ -79,7 +79,7 @@ newest one. rubato invoke NAME:VERSION calls it. Of the other versions, only the
 				if err != nil {
 					return err
 				}
-				return g.show(cmd, map[string]any{"name": a[0], "version": n}, "FUNCTION\tPUBLISHED VERSION",
+				return show(cmd, g.output, map[string]any{"name": a[0], "version": n}, "FUNCTION\tPUBLISHED VERSION",
 					func(row func(...any)) { row(a[0], n) })
 			})
 		},
@@ -163,7 +163,7 @@ func parseAlias(name string, versions []string) (*api.Alias, error) {
 const latest = "latest"
 
 func showAliases(cmd *cobra.Command, g *globals, name string, all []api.Alias) error {
-	return g.show(cmd, all, "FUNCTION\tALIAS\tVERSION\tSECOND VERSION", func(row func(...any)) {
+	return show(cmd, g.output, all, "FUNCTION\tALIAS\tVERSION\tSECOND VERSION", func(row func(...any)) {
 		for _, a := range all {
 			second := "-"
 			if a.Other != 0 {

@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/sim/scenario"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
@@ -263,11 +264,11 @@ func (r *recording) follow(ctx context.Context, progress io.Writer, length time.
 				z.away = false
 			}
 		}
-		if tty := terminalOf(progress); tty != nil {
+		if tty := console.Terminal(progress); tty != nil {
 			fmt.Fprintf(tty, "\r%d calls, %d lost, %v ", r.end.Calls, r.end.Lost, time.Since(r.began).Round(time.Second))
 		}
 	}
-	if isTerminal(progress) {
+	if console.IsTerminal(progress) {
 		fmt.Fprintln(progress)
 	}
 	for _, z := range r.zones {

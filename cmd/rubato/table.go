@@ -5,11 +5,18 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/rubato-faas/rubato/internal/console"
 )
+
+// rowsFunc calls row for each row of a table. Cells beyond the heading's columns are dropped.
+type rowsFunc = func(row func(cells ...any))
+
+func oneRow(cells ...any) rowsFunc { return func(row func(...any)) { row(cells...) } }
 
 // table prints rows under a heading, one line for each row. If a terminal is too narrow for all columns, it prints the
 // remaining columns as further tables below.
-func table(w io.Writer, heading string, rows func(row func(cells ...any))) error {
+func table(w io.Writer, heading string, rows rowsFunc) error {
 	t := [][]string{strings.Split(heading, "\t")}
 	rows(func(cells ...any) {
 		r := make([]string, len(t[0]))
@@ -18,7 +25,7 @@ func table(w io.Writer, heading string, rows func(row func(cells ...any))) error
 		}
 		t = append(t, r)
 	})
-	_, err := io.WriteString(w, layOut(t, terminalWidth(w)))
+	_, err := io.WriteString(w, layOut(t, console.Width(w)))
 	return err
 }
 
@@ -54,7 +61,7 @@ func layOut(t [][]string, width int) string {
 			b.WriteByte('\n')
 		}
 		if to == from+1 { // a single column can be too wide for the terminal
-			widths[from] = min(widths[from], max(width-left, minWidth/2))
+			widths[from] = min(widths[from], max(width-left, console.MinWidth/2))
 		}
 		printColumns(&b, t, widths, keys, from, to)
 		from = to
@@ -97,7 +104,7 @@ func printColumns(b *strings.Builder, t [][]string, widths []int, keys, from, to
 			for at, i := range cols {
 				cell := []string{r[i]}
 				if utf8.RuneCountInString(r[i]) > widths[i] {
-					cell = wrapped(r[i], widths[i])
+					cell = console.Wrap(r[i], widths[i])
 				}
 				text := ""
 				if line < len(cell) {

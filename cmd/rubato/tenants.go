@@ -40,7 +40,7 @@ func newTenants(g *globals) *cobra.Command {
 					return err
 				}
 				const heading = "TENANT\tFUNCTIONS\tVERSIONS\tRUNNING\tWAITING\tSHARE\tREFUSED\tWHY"
-				err := g.show(cmd, v, heading, func(row func(...any)) {
+				err := show(cmd, g.output, v, heading, func(row func(...any)) {
 					for i := range v.Tenants {
 						t := &v.Tenants[i]
 						refused, why := refusals(t.Refused)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
@@ -30,17 +31,6 @@ func view(name, zone string, params ...string) string {
 		return name
 	}
 	return name + "?" + q.Encode()
-}
-
-// ago formats the time since an event, in seconds, minutes or hours.
-func ago(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%.0fs ago", d.Seconds())
-	case d < time.Hour:
-		return fmt.Sprintf("%.0fm ago", d.Minutes())
-	}
-	return fmt.Sprintf("%.0fh ago", d.Hours())
 }
 
 // bound formats the longest expected time of an execution. Without enough calls to learn from, there is none.
@@ -79,7 +69,7 @@ func newModel(g *globals) *cobra.Command {
 				}
 				const heading = "ZONE\tVERSION\tSAMPLES\tTREES own/foreign/residual\tBORROWED\t" +
 					"ERROR OVER AVERAGES\tFOREST OFF\tDIGEST"
-				return g.show(cmd, m, heading, func(row func(...any)) {
+				return show(cmd, g.output, m, heading, func(row func(...any)) {
 					s := m.Stats
 					row(
 						m.Zone, s.Version, s.Usable, fmt.Sprintf("%d/%d/%d", s.Own, s.Foreign, s.Residual),
@@ -135,7 +125,7 @@ an ID, it takes the latest call. To get the ID of a call, use invoke -v. The tab
 						if i == e.Best {
 							mark = " *"
 						}
-						row(k.Node+mark, k.Free, ms(k.StartMs), k.Sandbox, size(k.Missing), ms(k.ExecMs), bound(k.UpperMs),
+						row(k.Node+mark, k.Free, ms(k.StartMs), k.Sandbox, console.Size(k.Missing), ms(k.ExecMs), bound(k.UpperMs),
 							ms(k.EvictMs+k.PushMs+k.FragmentMs), ms(k.PriceMs+k.MissMs), ms(k.CostMs),
 							fmt.Sprintf("%s (%s-%s)", ms(k.ExpectedMs), ms(k.LowMs), ms(k.HighMs)), hindsight(&k))
 					}
@@ -194,7 +184,7 @@ stop delays everywhere, repeat the command for each zone of "rubato zones".`,
 				if err := c.SetPolicy(ctx, change, &r); err != nil {
 					return err
 				}
-				return g.show(cmd, r, "ZONE\tPOLICY\tMODE\tFALLBACK\tFUNCTIONS WITH A MODE OF THEIR OWN", func(row func(...any)) {
+				return show(cmd, g.output, r, "ZONE\tPOLICY\tMODE\tFALLBACK\tFUNCTIONS WITH A MODE OF THEIR OWN", func(row func(...any)) {
 					var own []string
 					for _, id := range slices.Sorted(maps.Keys(r.Modes)) {
 						own = append(own, id+" "+r.Modes[id])

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 // zoneState returns the state of a zone.
@@ -20,7 +21,7 @@ func zoneState(z *coordinator.ZoneStatus) string {
 	case !z.Heard:
 		return coordinator.ZoneUnheard
 	case z.Stale:
-		return "heard " + ago(z.Age)
+		return "heard " + console.Age(z.Age) + " ago"
 	}
 	return coordinator.ZoneLive
 }
@@ -40,7 +41,7 @@ func newZones(g *globals) *cobra.Command {
 				if sites {
 					heading += "\tLINK kB/s"
 				}
-				return g.show(cmd, s, heading, func(row func(...any)) {
+				return show(cmd, g.output, s, heading, func(row func(...any)) {
 					for i := range s.Zones {
 						cells := zoneCells(&s.Zones[i], s.Shares)
 						if sites {

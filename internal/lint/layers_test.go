@@ -45,7 +45,7 @@ var layers = []place{
 	{"lab", layerLaboratory}, {"lab/*", layerLaboratory},
 
 	{"cluster", layerSystems}, {"machine", layerSystems}, {"machine/*", layerSystems}, {"bench", layerSystems},
-	{"sim/scenario", layerSystems},
+	{"sim/scenario", layerSystems}, {"backup", layerSystems}, {"doctor", layerSystems},
 
 	{"zonesched/zoned", layerShells}, {"coordinator/globald", layerShells}, {"nodeagent/noded", layerShells},
 	{"sim", layerShells}, {"messaging/nearbus", layerShells},
@@ -57,6 +57,7 @@ var layers = []place{
 	{"objectstore/jsstore", layerAdapters},
 	{"objectstore/memstore", layerAdapters}, {"objectstore/sitestore", layerAdapters},
 	{"objectstore/tidy", layerAdapters},
+	{"cluster/health", layerAdapters},
 	{"coordinator/raftlog", layerAdapters}, {"zonesched/asyncq", layerAdapters},
 	{"cluster/servers", layerAdapters}, {"gateway", layerAdapters}, {"client", layerAdapters}, {"dashboard", layerAdapters},
 
@@ -95,6 +96,10 @@ var beside = [][3]string{
 	{"dashboard", "client", "its server asks the cluster as the command line does"},
 	{"bench", "cluster", "the suites measure whole clusters"},
 	{"machine", "cluster", "it runs the daemons of one machine"},
+	{"backup", "cluster", "it opens the cluster's buckets"},
+	{"backup", "machine", "it finds the servers in the configuration of machines"},
+	{"backup", "machine/setup", "it saves and restores the directory of rubato init"},
+	{"doctor", "cluster", "it reads the reports of schedulers"},
 	{"machine/setup", "machine", "it writes the configuration of machines"},
 	{"lab", "lab/*", "the laboratory's commands run its parts"},
 }
@@ -140,7 +145,7 @@ var technology = []struct {
 	},
 	{"github.com/nats-io/nats.go", []string{
 		"messaging/natsbus", "objectstore/jsstore", "zonesched/asyncq", "cluster", "cluster/servers", "machine/setup",
-		"bench", "internal/natstest", "cmd/*", "test/*",
+		"backup", "bench", "internal/natstest", "cmd/*", "test/*",
 	}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},
 	{"github.com/vmihailenco/msgpack/v5", []string{"api/wire", "learner", "coordinator/catalog", "test/releases"}},

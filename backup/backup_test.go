@@ -1,4 +1,4 @@
-package main
+package backup
 
 import (
 	"bytes"
@@ -22,11 +22,14 @@ import (
 	"github.com/rubato-faas/rubato/internal/conf"
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/natstest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/machine"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 )
+
+func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
 // lost is a cluster with an edge site, as "rubato init" makes it, that a test runs and destroys.
 type lost struct {
@@ -48,17 +51,22 @@ func (l *lost) rubato(code int, host string, args ...string) string {
 }
 
 func (l *lost) try(host string, args ...string) (int, string) {
+	cmd := l.command(host, args...)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		l.t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode(), string(out)
+}
+
+func (l *lost) command(host string, args ...string) *exec.Cmd {
 	env, _ := os.ReadFile(filepath.Join(l.dir, "client.env")) // not there before the first command
 	_, token, _ := strings.Cut(string(env), "RUBATO_TOKEN=")
 	token, _, _ = strings.Cut(token, "\n")
-	var out strings.Builder
-	code := run(l.t.Context(), args, func(name string) string {
-		return map[string]string{
-			"RUBATO_SERVER": "https://" + net.JoinHostPort(host, fmt.Sprint(l.ports["gateway"])),
-			"RUBATO_TOKEN":  token, "RUBATO_CA": filepath.Join(l.dir, "admin", "ca.pem"),
-		}[name]
-	}, strings.NewReader(""), &out, &out)
-	return code, out.String()
+	cmd := exec.CommandContext(l.t.Context(), progtest.Rubato(l.t), args...)
+	cmd.Env = append(os.Environ(), "RUBATO_SERVER=https://"+net.JoinHostPort(host, fmt.Sprint(l.ports["gateway"])),
+		"RUBATO_TOKEN="+token, "RUBATO_CA="+filepath.Join(l.dir, "admin", "ca.pem"), "RUBATO_TENANT=")
+	return cmd
 }
 
 // until repeats a command until it succeeds.
@@ -100,15 +108,15 @@ func (l *lost) start(name string) (stop func()) {
 	return stop
 }
 
-func (l *lost) hub(use func(*place) error) {
+func (l *lost) hub(use func(*site) error) {
 	l.t.Helper()
-	o := &backupOptions{from: l.dir}
-	places, err := o.connect(l.t.Context(), l.t.Output())
+	o := &Options{Dir: l.dir, Progress: l.t.Output()}
+	places, err := o.connect(l.t.Context())
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	defer places.close()
-	if err := use(places[0]); err != nil {
+	if err := use(places.hub()); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -143,26 +151,26 @@ func (l *lost) share(m learner.Manifest, trees ...[]byte) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.hub(func(p *place) error {
+	l.hub(func(s *site) error {
 		for _, part := range append(trees, manifest) {
 			key := objectstore.ModelKey(catalog.DigestOf(part))
-			if _, err := p.models.Put(l.t.Context(), key, bytes.NewReader(part)); err != nil {
+			if _, err := s.models.Put(l.t.Context(), key, bytes.NewReader(part)); err != nil {
 				return err
 			}
 		}
-		return p.share(l.t.Context(), catalog.DigestOf(manifest))
+		return s.share(l.t.Context(), catalog.DigestOf(manifest))
 	})
 }
 
 // model returns the digest of the shared model, and how many parts of it are stored.
 func (l *lost) model() (is string) {
 	l.t.Helper()
-	l.hub(func(p *place) error {
-		pool, err := p.pool(l.t.Context())
+	l.hub(func(s *site) error {
+		pool, err := s.pool(l.t.Context())
 		if err != nil {
 			return err
 		}
-		parts, err := p.parts(l.t.Context(), pool.Digest)
+		parts, err := s.parts(l.t.Context(), pool.Digest)
 		is = fmt.Sprintf("%s with %d parts", pool.Digest, len(parts))
 		return err
 	})
@@ -172,8 +180,8 @@ func (l *lost) model() (is string) {
 // secret returns the secret for the salts of sketches.
 func (l *lost) secret() (is string) {
 	l.t.Helper()
-	l.hub(func(p *place) error {
-		saved, err := p.functions(l.t.Context())
+	l.hub(func(s *site) error {
+		saved, err := s.functions(l.t.Context())
 		if err == nil {
 			is = saved.Policy[catalog.SketchSecret]
 		}
@@ -186,7 +194,7 @@ func (l *lost) secret() (is string) {
 // version numbers and aliases, objects of the hub and of a site, and keys. Nothing newer is overwritten unasked.
 func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	t.Parallel()
-	work := t.TempDir()
+	work, function := t.TempDir(), progtest.Function(t, "cmd/rubato/testdata/echo")
 	l := &lost{t: t, dir: filepath.Join(work, "rubato-cluster"), ports: map[string]int{}}
 	var ports []string
 	for _, name := range []string{
@@ -236,18 +244,19 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
 	l.rubato(2, hub, "backup", file, "--cluster", l.dir) // it does not replace a file
 	var piped, summary bytes.Buffer
-	args := []string{"backup", "-", "--cluster", l.dir}
-	if code := run(t.Context(), args, os.Getenv, nil, &piped, &summary); code != 0 ||
-		!strings.Contains(summary.String(), "FUNCTIONS") {
-		t.Fatalf("backup to standard output: exit code %d: %s", code, &summary)
+	cmd := l.command(hub, "backup", "-", "--cluster", l.dir)
+	cmd.Stdout, cmd.Stderr = &piped, &summary
+	if err := cmd.Run(); err != nil || !strings.Contains(summary.String(), "FUNCTIONS") {
+		t.Fatalf("backup to standard output: %v: %s", err, &summary)
 	}
 	stopShop()
 	stopHub()
 	// The backup restores the directory at another path, as on another computer.
 	moved := filepath.Join(work, "it's moved")
-	args = []string{"restore", "-", "--cluster", moved}
-	if code := run(t.Context(), args, os.Getenv, &piped, &summary, &summary); code != 0 {
-		t.Fatalf("restore from standard input: exit code %d: %s", code, &summary)
+	cmd = l.command(hub, "restore", "-", "--cluster", moved)
+	cmd.Stdin = &piped
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("restore from standard input: %v: %s", err, out)
 	}
 	script := `. "$0/client.env" && printf '%s %s' "$RUBATO_CA" "$RUBATO_SERVER"`
 	if env, err := exec.CommandContext(t.Context(), "sh", "-c", script, moved).Output(); err != nil ||
@@ -329,19 +338,19 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 // onWrite calls a function with each text that is written.
 type onWrite func(text string)
 
-func (f onWrite) Write(p []byte) (int, error) {
-	f(string(p))
-	return len(p), nil
+func (f onWrite) Write(s []byte) (int, error) {
+	f(string(s))
+	return len(s), nil
 }
 
 // Just after the machines have started, NATS accepts connections but the coordinators have not created the streams yet.
 func TestRestoreWaitsForTheStreams(t *testing.T) {
 	t.Parallel()
 	server := natstest.Start(t)
-	o := &backupOptions{nats: []string{server.ClientURL()}}
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
-	if _, err := o.connect(ctx, onWrite(func(string) { giveUp() })); err == nil ||
+	o := &Options{NATS: []string{server.ClientURL()}, Progress: onWrite(func(string) { giveUp() })}
+	if _, err := o.connect(ctx); err == nil ||
 		!strings.Contains(err.Error(), "start them") || strings.Contains(err.Error(), "404") {
 		t.Errorf("without streams: %v", err)
 	}
@@ -355,7 +364,7 @@ func TestRestoreWaitsForTheStreams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	places, err := o.connect(t.Context(), onWrite(func(text string) {
+	o.Progress = onWrite(func(text string) {
 		for _, cfg := range []jsstore.Config{cluster.DefaultStores().Models, cluster.DefaultStores().Objects} {
 			if cfg.MaxBytes = 1 << 20; strings.Contains(text, cfg.Bucket) {
 				if _, err := jsstore.New(t.Context(), js, cfg); err != nil {
@@ -363,7 +372,8 @@ func TestRestoreWaitsForTheStreams(t *testing.T) {
 				}
 			}
 		}
-	}))
+	})
+	places, err := o.connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package cluster
+package health
 
 import (
 	"os"
@@ -38,7 +38,7 @@ func TestRemarksAboutDisksAndCertificates(t *testing.T) {
 	}
 }
 
-func TestExamReadsCertificates(t *testing.T) {
+func TestCheckReadsCertificates(t *testing.T) {
 	ca := natstest.NewCA(t) // its certificates end soon
 	cert, key := ca.Issue()
 	bad := filepath.Join(t.TempDir(), "bad.pem")
@@ -46,8 +46,8 @@ func TestExamReadsCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	e := newExam("", ops.TLSFiles{CA: ca.File, Cert: cert, Key: key}, ops.TLSFiles{CA: bad, Cert: cert})
-	for _, r := range e.look(time.Now()) {
+	e := New("", ops.TLSFiles{CA: ca.File, Cert: cert, Key: key}, ops.TLSFiles{CA: bad, Cert: cert})
+	for _, r := range e.check(time.Now()) {
 		got = append(got, r.Problem)
 	}
 	if len(got) != 3 || !strings.Contains(got[0], cert+" ends within two days") ||

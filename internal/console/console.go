@@ -1,4 +1,6 @@
-package main
+// Package console has what the command line needs to write for people: safe output to terminals, progress bars, and
+// the formats of sizes and wrapped text. Files and pipes get neither escapes nor bars.
+package console
 
 import (
 	"bytes"
@@ -10,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mattn/go-isatty"
+	"golang.org/x/sys/unix"
 )
 
 // screen writes to a terminal. It shows control characters, like \x1b, because the terminal would obey them: a function
@@ -23,10 +26,10 @@ type screen struct {
 
 var _ io.Writer = (*screen)(nil)
 
-// onScreen returns a screen if w is a terminal, and otherwise w, so that files and pipes get every byte as it is.
-// Call end after the last write.
-func onScreen(w io.Writer) (out io.Writer, end func()) {
-	tty := terminalOf(w)
+// Escape returns a writer that escapes control characters if w is a terminal, and otherwise w, so that files and pipes
+// get every byte as it is. Call end after the last write.
+func Escape(w io.Writer) (out io.Writer, end func()) {
+	tty := Terminal(w)
 	if tty == nil {
 		return w, func() {}
 	}
@@ -75,8 +78,8 @@ func visible(b []byte, more bool) (text, rest []byte) {
 	return text, nil
 }
 
-// terminalOf returns the terminal that w writes to, or nil if it is none. Write only the program's own text to it.
-func terminalOf(w io.Writer) *os.File {
+// Terminal returns the terminal that w writes to, or nil if it is none. Write only the program's own text to it.
+func Terminal(w io.Writer) *os.File {
 	switch f := w.(type) {
 	case *screen:
 		return f.tty
@@ -88,4 +91,18 @@ func terminalOf(w io.Writer) *os.File {
 	return nil
 }
 
-func isTerminal(w io.Writer) bool { return terminalOf(w) != nil }
+// IsTerminal reports whether w writes to a terminal.
+func IsTerminal(w io.Writer) bool { return Terminal(w) != nil }
+
+// Width returns the width of the terminal behind w, or 0 if w is no terminal or its width is unknown.
+func Width(w io.Writer) int {
+	f := Terminal(w)
+	if f == nil {
+		return 0
+	}
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil || size.Col == 0 {
+		return 0
+	}
+	return max(int(size.Col), MinWidth)
+}

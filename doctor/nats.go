@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"fmt"
@@ -8,22 +8,22 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 )
 
-// servers examines the NATS servers, as the leaders of streams see them. One leader may notice a loss before another.
-func (e *examination) servers(streams []cluster.StreamReport) {
+// servers checks the NATS servers, as the leaders of streams see them. One leader may notice a loss before another.
+func (c *checker) servers(streams []cluster.StreamReport) {
 	offline := map[string]bool{}
 	for _, s := range streams {
 		for _, name := range s.Servers {
-			e.part("NATS server", name)
+			c.part("NATS server", name)
 		}
 		for _, name := range s.Offline {
 			offline[name] = true
-			e.add(severeProblem, e.part("NATS server", name), silentProblem, silentFix)
+			c.add(severityProblem, c.part("NATS server", name), silentProblem, silentFix)
 		}
 	}
 	for _, s := range streams {
 		for _, name := range s.Behind {
 			if !offline[name] {
-				e.add(severeWarning, e.part("NATS server", name), "has not caught up with the others",
+				c.add(severityWarning, c.part("NATS server", name), "has not caught up with the others",
 					"Wait some minutes after a restart. If this stays, look at its log and its disk.")
 			}
 		}
@@ -36,10 +36,10 @@ const (
 	streamFull   = 95
 )
 
-func (e *examination) stream(s *cluster.StreamReport) {
-	where := e.part("stream", s.Name)
+func (c *checker) stream(s *cluster.StreamReport) {
+	where := c.part("stream", s.Name)
 	if s.Error != "" {
-		e.add(severeProblem, where, "does not answer: "+s.Error,
+		c.add(severityProblem, where, "does not answer: "+s.Error,
 			"Wait some seconds if a NATS server was just lost. If this stays, check that most of them run and reach each other.")
 		return
 	}
@@ -50,48 +50,48 @@ func (e *examination) stream(s *cluster.StreamReport) {
 	if used >= streamFilled {
 		full := fmt.Sprintf("is %d %% full", used)
 		if s.DropsOldest {
-			e.add(severeNote, where, full+", and then drops the oldest results early",
+			c.add(severityNote, where, full+", and then drops the oldest results early",
 				"If callers miss results, raise its limit: nats stream edit STREAM --max-bytes=BYTES")
 		} else {
-			severity := severeWarning
+			severity := severityWarning
 			if used >= streamFull {
-				severity = severeProblem
+				severity = severityProblem
 			}
-			e.add(severity, where, full+", and then refuses new data",
+			c.add(severity, where, full+", and then refuses new data",
 				"Delete what nobody needs (rubato objects, rubato rm), or raise its limit: "+
 					"nats stream edit STREAM --max-bytes=BYTES")
 		}
 	}
 	if want := max(s.WantReplicas, 1); s.Replicas < want {
-		e.add(severeWarning, where, fmt.Sprintf("has %d of %d replicas", s.Replicas, want),
+		c.add(severityWarning, where, fmt.Sprintf("has %d of %d replicas", s.Replicas, want),
 			fmt.Sprintf("nats stream edit STREAM --replicas=%d", want))
 	} else if len(s.Servers) > 0 && s.Replicas == 1 {
-		e.add(severeWarning, where, "has one replica, so it stops when one NATS server fails",
+		c.add(severityWarning, where, "has one replica, so it stops when one NATS server fails",
 			"nats stream edit STREAM --replicas=3, and set store.*.replicas and async.replicas to 3 in all files.")
 	}
 	if s.MaxBytes > 0 && s.MaxBytes < s.WantMaxBytes {
-		e.add(severeNote, where, "is smaller than configured",
+		c.add(severityNote, where, "is smaller than configured",
 			"The configuration counts only for new streams: nats stream edit STREAM --max-bytes=BYTES")
 	}
 }
 
 // sync says whether NATS writes each message to disk before it acknowledges it.
-func (e *examination) sync(zones map[string]*gatewayAnswer, nats []natsAnswer) {
+func (c *checker) sync(zones map[string]*gatewayResponse, nats []natsResponse) {
 	for _, n := range nats {
-		where := e.part("NATS server", n.URL)
+		where := c.part("NATS server", n.URL)
 		if n.Err != nil {
-			e.add(severeWarning, where, "does not say whether it syncs each write: "+n.Err.Error(),
+			c.add(severityWarning, where, "does not say whether it syncs each write: "+n.Err.Error(),
 				"Correct the URL in --nats, or set http_port in nats.conf.")
 		} else if !n.SyncAlways {
-			e.add(severeProblem, where, "does not sync each write, so a power failure can lose accepted calls",
+			c.add(severityProblem, where, "does not sync each write, so a power failure can lose accepted calls",
 				"Set sync_interval: always in the section jetstream of nats.conf, and restart it.")
 		}
 	}
-	embedded := slices.ContainsFunc(slices.Collect(maps.Values(zones)), func(g *gatewayAnswer) bool {
+	embedded := slices.ContainsFunc(slices.Collect(maps.Values(zones)), func(g *gatewayResponse) bool {
 		return g.Report.Embedded
 	})
 	if len(nats) == 0 && len(zones) > 0 && !embedded {
-		e.skipped("whether NATS syncs each write. \"rubato site\" always does. For other servers, name their monitoring " +
+		c.skipped("whether NATS syncs each write. \"rubato site\" always does. For other servers, name their monitoring " +
 			"ports with --nats, or look for sync_interval: always in nats.conf.")
 	}
 }

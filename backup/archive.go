@@ -1,4 +1,4 @@
-package main
+package backup
 
 import (
 	"archive/tar"
@@ -12,14 +12,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
-	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/decor"
-
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
@@ -28,22 +25,22 @@ import (
 // the SHA-256 of the index. What the index does not name does not count: an object that changed while it was read.
 const (
 	archiveVersion = 1
-	archiveFolder  = "rubato-cluster/"
-	archiveIndexed = "index.json"
-	archiveSum     = "index.sha256"
+	dirPrefix      = "rubato-cluster/"
+	indexName      = "index.json"
+	checksumName   = "index.sha256"
 	// maxIndex limits the index, which is read into memory.
 	maxIndex = 4 << 30
 )
 
 // Kinds of entries.
 const (
-	archivedFile   = "file"
-	archivedObject = "object"
-	archivedModel  = "model"
+	kindFile   = "file"
+	kindObject = "object"
+	kindModel  = "model"
 )
 
-// archived is one entry. Name is its name in the tar file.
-type archived struct {
+// entry is one entry. Name is its name in the tar file.
+type entry struct {
 	Kind   string `json:"kind"`
 	Site   string `json:"site,omitempty"`
 	Key    string `json:"key"`
@@ -52,32 +49,27 @@ type archived struct {
 	Digest string `json:"sha256"`
 }
 
-type archiveIndex struct {
-	Version   int               `json:"version"`
-	Created   time.Time         `json:"created"`
-	Functions []savedFunction   `json:"functions"`
-	Policy    map[string]string `json:"policy"`
-	Pool      string            `json:"pool,omitempty"` // digest of the shared model's manifest
-	Entries   []archived        `json:"entries"`
-}
-
-func (ix *archiveIndex) has(kind string) bool {
-	return slices.ContainsFunc(ix.Entries, func(e archived) bool { return e.Kind == kind })
+type index struct {
+	Version int       `json:"version"`
+	Created time.Time `json:"created"`
+	savedCatalog
+	Pool    string  `json:"pool,omitempty"` // digest of the shared model's manifest
+	Entries []entry `json:"entries"`
 }
 
 // archive writes a backup.
 type archive struct {
 	tar   *tar.Writer
-	index archiveIndex
+	index index
 	n     int
 }
 
 func newArchive(w io.Writer) *archive {
 	now := time.Now().UTC().Truncate(time.Second)
-	return &archive{tar: tar.NewWriter(w), index: archiveIndex{Version: archiveVersion, Created: now}}
+	return &archive{tar: tar.NewWriter(w), index: index{Version: archiveVersion, Created: now}}
 }
 
-func (a *archive) add(e archived, content []byte) error {
+func (a *archive) add(e entry, content []byte) error {
 	sum := sha256.Sum256(content)
 	e.Bytes, e.Digest = int64(len(content)), hex.EncodeToString(sum[:])
 	if err := a.plain(e.Name, content); err != nil {
@@ -99,9 +91,9 @@ func (a *archive) header(name string, size int64) *tar.Header {
 	return &tar.Header{Name: name, Mode: 0o600, Size: size, ModTime: a.index.Created, Format: tar.FormatPAX}
 }
 
-// folder adds the files of "rubato init": those in its folder and one level below. Data of machines that run here is
+// addDir adds the files of "rubato init": those in its directory and one level below. Data of machines that run here is
 // deeper.
-func (a *archive) folder(dir string) error {
+func (a *archive) addDir(dir string) error {
 	for _, pattern := range []string{"*.env", "*/*"} {
 		names, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil {
@@ -120,7 +112,7 @@ func (a *archive) folder(dir string) error {
 				return err
 			}
 			key = filepath.ToSlash(key)
-			if err := a.add(archived{Kind: archivedFile, Key: key, Name: archiveFolder + key}, text); err != nil {
+			if err := a.add(entry{Kind: kindFile, Key: key, Name: dirPrefix + key}, text); err != nil {
 				return err
 			}
 		}
@@ -128,12 +120,12 @@ func (a *archive) folder(dir string) error {
 	return nil
 }
 
-// objectTries is how often an object is read that changes meanwhile.
-const objectTries = 3
+// objectAttempts is how often an object is read that changes meanwhile.
+const objectAttempts = 3
 
-// object adds an object of a store. One that was deleted since it was listed is left out.
-func (a *archive) object(ctx context.Context, from objectstore.Store, e archived, bar *transfer) (err error) {
-	for range objectTries {
+// addObject adds an object of a store. One that was deleted since it was listed is left out.
+func (a *archive) addObject(ctx context.Context, from objectstore.Store, e entry, bar *console.Bar) (err error) {
+	for range objectAttempts {
 		var r io.ReadCloser
 		var info objectstore.Info
 		if r, info, err = from.Get(ctx, e.Key); errors.Is(err, api.ErrNotFound) {
@@ -169,53 +161,29 @@ func (zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// end writes the index.
-func (a *archive) end() error {
+// close writes the index.
+func (a *archive) close() error {
 	text, err := json.Marshal(&a.index)
 	if err != nil {
 		return err
 	}
 	sum := sha256.Sum256(text)
 	return errors.Join(
-		a.plain(archiveIndexed, text), a.plain(archiveSum, []byte(hex.EncodeToString(sum[:]))), a.tar.Close(),
+		a.plain(indexName, text), a.plain(checksumName, []byte(hex.EncodeToString(sum[:]))), a.tar.Close(),
 	)
 }
 
-// Write counts bytes for the bar.
-func (t *transfer) Write(p []byte) (int, error) {
-	if t.bar != nil {
-		t.bar.IncrBy(len(p))
-	}
-	return len(p), nil
-}
-
-// newSteps is like newTransfer for what has no size.
-func newSteps(w io.Writer, what string, n int) *transfer {
-	if !isTerminal(w) || n == 0 {
-		return &transfer{}
-	}
-	p := mpb.New(mpb.WithOutput(w), mpb.WithWidth(40))
-	return &transfer{p, p.AddBar(int64(n), mpb.BarRemoveOnComplete(), mpb.PrependDecorators(decor.Name(what+" ")),
-		mpb.AppendDecorators(decor.CountersNoUnit("%d / %d")))}
-}
-
-func (t *transfer) step() {
-	if t.bar != nil {
-		t.bar.Increment()
-	}
-}
-
-// errBroken is the error for a file that is no whole backup.
+// errBroken is the error for a file that is no complete backup.
 var errBroken = fmt.Errorf("%w: this is no whole backup", api.ErrInvalid)
 
 // checkArchive reads a whole backup and compares it with its index.
-func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*archiveIndex, error) {
+func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*index, error) {
 	st, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
-	bar := newTransfer(progress, "checking", st.Size())
-	defer bar.done()
+	bar := console.NewTransfer(progress, "checking", st.Size())
+	defer bar.Done()
 	type content struct {
 		bytes  int64
 		digest string
@@ -234,9 +202,9 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*archive
 		hash := sha256.New()
 		to := io.Writer(hash)
 		switch {
-		case h.Name == archiveIndexed && h.Size <= maxIndex:
+		case h.Name == indexName && h.Size <= maxIndex:
 			to = io.MultiWriter(hash, &text)
-		case h.Name == archiveSum && h.Size == 2*sha256.Size:
+		case h.Name == checksumName && h.Size == 2*sha256.Size:
 			to = &sum
 		}
 		if _, err := io.Copy(to, in); err != nil {
@@ -247,10 +215,10 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*archive
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if text.Len() == 0 || found[archiveIndexed].digest != sum.String() {
+	if text.Len() == 0 || found[indexName].digest != sum.String() {
 		return nil, fmt.Errorf("%w: it has no index, or a damaged one", errBroken)
 	}
-	ix := &archiveIndex{}
+	ix := &index{}
 	if err := json.Unmarshal(text.Bytes(), ix); err != nil {
 		return nil, fmt.Errorf("%w: %w", errBroken, err)
 	}
@@ -262,7 +230,7 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*archive
 		if found[e.Name] != (content{e.Bytes, e.Digest}) {
 			return nil, fmt.Errorf("%w: %s %s is damaged", errBroken, e.Kind, e.Key)
 		}
-		if e.Kind == archivedFile && !filepath.IsLocal(e.Key) {
+		if e.Kind == kindFile && !filepath.IsLocal(e.Key) {
 			return nil, fmt.Errorf("%w: file %q is outside its folder", errBroken, e.Key)
 		}
 	}
@@ -270,11 +238,11 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*archive
 }
 
 // each visits all entries of the index in the order of the file.
-func (ix *archiveIndex) each(f io.ReadSeeker, visit func(*archived, io.Reader) error) error {
+func (ix *index) each(f io.ReadSeeker, visit func(*entry, io.Reader) error) error {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	byName := make(map[string]*archived, len(ix.Entries))
+	byName := make(map[string]*entry, len(ix.Entries))
 	for i := range ix.Entries {
 		byName[ix.Entries[i].Name] = &ix.Entries[i]
 	}

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/cluster/health"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -18,8 +19,8 @@ import (
 )
 
 // healthy returns the answers of a cluster of three machines without faults.
-func healthy() []gatewayAnswer {
-	var out []gatewayAnswer
+func healthy() []gatewayResponse {
+	var out []gatewayResponse
 	well := func() *wire.Checkup { return &wire.Checkup{Version: "v2"} }
 	for _, name := range []string{"a", "b", "c"} {
 		r := &cluster.Report{
@@ -35,7 +36,7 @@ func healthy() []gatewayAnswer {
 			r.Etcd = append(r.Etcd, cluster.EtcdReport{Endpoint: "https://" + m})
 			r.Coordinators = append(r.Coordinators, globald.Replica{Name: m, Checkup: well()})
 		}
-		out = append(out, gatewayAnswer{URL: "https://" + name, Report: r})
+		out = append(out, gatewayResponse{URL: "https://" + name, Report: r})
 	}
 	return out
 }
@@ -46,16 +47,16 @@ func TestFindings(t *testing.T) {
 	const b = 1 // the leader, whose answer counts
 	for _, c := range []struct {
 		name  string
-		fault func(g []gatewayAnswer)
-		nats  []natsAnswer
+		fault func(g []gatewayResponse)
+		nats  []natsResponse
 		want  []string // each is in the text, or is not after "! "; the first one is its beginning
 		toDo  int
 	}{
-		{"none", func([]gatewayAnswer) {}, nil, []string{
+		{"none", func([]gatewayResponse) {}, nil, []string{
 			"FINE     3 schedulers, 1 zone, 3 nodes, 3 etcd servers, 3 NATS servers, 1 stream, 3 coordinators\n",
 		}, 0},
-		{"machine lost", func(g []gatewayAnswer) {
-			g[2] = gatewayAnswer{URL: "https://c", Err: context.DeadlineExceeded}
+		{"machine lost", func(g []gatewayResponse) {
+			g[2] = gatewayResponse{URL: "https://c", Err: context.DeadlineExceeded}
 			r := g[b].Report
 			r.Candidates, r.Nodes[2].State, r.Etcd[2].Error = r.Candidates[:2], zonesched.NodeLost, "no answer"
 			r.Coordinators[2].Checkup, r.Streams[0].Offline = nil, []string{"c"}
@@ -65,34 +66,34 @@ func TestFindings(t *testing.T) {
 			"PROBLEM  NATS server c, coordinator c, etcd server https://c, gateway https://c, node edge/c: does not answer",
 			"2 schedulers", "2 of 3 nodes",
 		}, 1},
-		{"same fault twice", func(g []gatewayAnswer) {
+		{"same fault twice", func(g []gatewayResponse) {
 			g[b].Report.Nodes[0].Checkup.Remarks, g[0].Report.Checkup.Remarks = remark, remark
 		}, nil, []string{"WARNING  node edge/a, scheduler edge/a: the disk is full\n         make room\n"}, 1},
-		{"worst first", func(g []gatewayAnswer) {
+		{"worst first", func(g []gatewayResponse) {
 			g[0].Report.Checkup.Remarks = remark
 			g[b].Report.Leader, g[0].Report.Leader, g[2].Report.Leader = "", "", ""
 		}, nil, []string{"PROBLEM  zone edge: has no leader", "WARNING"}, 2},
-		{"versions without isolation", func(g []gatewayAnswer) {
+		{"versions without isolation", func(g []gatewayResponse) {
 			g[b].Report.Unisolated = cluster.VersionList{Names: []string{"t/f:1", "t/g:4"}, More: 3}
 			g[b].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}
 		}, nil, []string{
 			"WARNING  function t/f:1, t/g:4: runs without isolation", "SKIPPED  3 more versions without isolation",
 			"NOTE     function t/h:2: runs without isolation, as requested",
 		}, 1},
-		{"older node", func(g []gatewayAnswer) { g[b].Report.Nodes[0].Checkup = nil }, nil,
+		{"older node", func(g []gatewayResponse) { g[b].Report.Nodes[0].Checkup = nil }, nil,
 			[]string{"WARNING  node edge/a: runs an older release"}, 1},
-		{"older gateway", func(g []gatewayAnswer) {
-			g[0] = gatewayAnswer{URL: "https://a", Err: &statusError{http.StatusNotFound, "no route"}}
+		{"older gateway", func(g []gatewayResponse) {
+			g[0] = gatewayResponse{URL: "https://a", Err: &statusError{http.StatusNotFound, "no route"}}
 		}, nil, []string{"WARNING  gateway https://a: runs an older release"}, 1},
-		{"gateway not named", func(g []gatewayAnswer) { g[0] = g[2] }, nil,
+		{"gateway not named", func(g []gatewayResponse) { g[0] = g[2] }, nil,
 			[]string{"FINE", "SKIPPED  scheduler edge/a itself"}, 0},
-		{"in the middle of an upgrade", func(g []gatewayAnswer) {
+		{"in the middle of an upgrade", func(g []gatewayResponse) {
 			g[b].Report.Nodes[0].Checkup, g[b].Report.Coordinators[0].Checkup = nil, nil
 			g[0].Report.Coordinators[0].Checkup = nil
 		}, nil, []string{
 			"WARNING  node edge/a: runs an older release", "coordinator a: does not answer, or runs an older",
 		}, 2},
-		{"drained and slow nodes", func(g []gatewayAnswer) {
+		{"drained and slow nodes", func(g []gatewayResponse) {
 			n := g[b].Report.Nodes
 			n[0].State, n[0].Live, n[0].Checkup.Remarks = zonesched.NodeDrained, true, remark
 			n[1].Slower, n[1].SlowMs, n[2].State = 1.8, 12*60e3, zonesched.NodeDrained
@@ -100,85 +101,85 @@ func TestFindings(t *testing.T) {
 			"WARNING  node edge/a: the disk is full", "NOTE     node edge/a: is drained, so it takes no calls",
 			"NOTE     node edge/b: its calls take longer than on equal nodes: 1.8x for 12m", "1 of 2 nodes",
 		}, 1},
-		{"all drained", func(g []gatewayAnswer) {
+		{"all drained", func(g []gatewayResponse) {
 			for i := range g[b].Report.Nodes {
 				g[b].Report.Nodes[i].State, g[b].Report.Nodes[i].Live = zonesched.NodeDrained, true
 			}
 		}, nil, []string{
 			"PROBLEM  zone edge: has no nodes in service", "NOTE     node edge/a, edge/b, edge/c: is drained",
 		}, 1},
-		{"other release", func(g []gatewayAnswer) { g[b].Report.Coordinators[0].Checkup.Version = "v1" }, nil,
+		{"other release", func(g []gatewayResponse) { g[b].Report.Coordinators[0].Checkup.Version = "v1" }, nil,
 			[]string{"WARNING  coordinator a: runs release v1, most others run v2"}, 1},
-		{"other tokens", func(g []gatewayAnswer) {
+		{"other tokens", func(g []gatewayResponse) {
 			g[0].Report.Tokens, g[1].Report.Tokens, g[2].Report.Tokens = "x", "y", "x"
 		}, nil, []string{"PROBLEM  zone edge: its gateways accept different tokens: a and c, unlike b\n"}, 1},
-		{"other tokens in another zone", func(g []gatewayAnswer) {
+		{"other tokens in another zone", func(g []gatewayResponse) {
 			g[0].Report.Tokens, g[1].Report.Tokens = "x", "x" // c is of an older release
 			other := *g[0].Report
 			other.Zone, other.Tokens = "core", "y"
 			g[0].Report = &other
 		}, nil, []string{"FINE"}, 0},
-		{"clock", func(g []gatewayAnswer) {
+		{"clock", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Ahead = time.Hour // this computer's own clock is wrong, which is no fault of the cluster
 			}
 			g[b].Report.Nodes[0].Checkup.AheadMs = -90_000
 		}, nil, []string{"WARNING  node edge/a: its clock is 1m30s behind most others"}, 1},
-		{"certificate at a load balancer", func(g []gatewayAnswer) { g[0].CertEnds = now.Add(10 * 24 * time.Hour) }, nil,
+		{"certificate at a load balancer", func(g []gatewayResponse) { g[0].CertExpiry = now.Add(10 * 24 * time.Hour) }, nil,
 			[]string{"WARNING  scheduler edge/a: certificate of https://a ends in 10 days (2030-01-11)"}, 1},
-		{"certificate known to the scheduler", func(g []gatewayAnswer) {
-			g[0].CertEnds = now.Add(24 * time.Hour)
-			g[0].Report.Checkup.Remarks = cluster.AboutCertificate("cert.pem", g[0].CertEnds, now)
+		{"certificate known to the scheduler", func(g []gatewayResponse) {
+			g[0].CertExpiry = now.Add(24 * time.Hour)
+			g[0].Report.Checkup.Remarks = health.AboutCertificate("cert.pem", g[0].CertExpiry, now)
 		}, nil, []string{"PROBLEM  scheduler edge/a: certificate cert.pem ends within two days"}, 1},
-		{"full stream", func(g []gatewayAnswer) {
+		{"full stream", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.Streams[0].Bytes = 96
 			}
 		}, nil, []string{"PROBLEM  stream OBJ_rubato_objects: is 96 % full, and then refuses"}, 1},
-		{"full stream that drops", func(g []gatewayAnswer) {
+		{"full stream that drops", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.Streams[0].Bytes, g[i].Report.Streams[0].DropsOldest = 96, true
 			}
 		}, nil, []string{"NOTE     stream OBJ_rubato_objects: is 96 % full", "1 stream,"}, 0},
-		{"one replica", func(g []gatewayAnswer) {
+		{"one replica", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.Streams[0].Replicas = 1
 			}
 		}, nil, []string{"WARNING  stream OBJ_rubato_objects: has 1 of 3 replicas"}, 1},
-		{"no standby", func(g []gatewayAnswer) {
+		{"no standby", func(g []gatewayResponse) {
 			g[b].Report.Candidates = []string{"b"}
 		}, nil, []string{"WARNING  zone edge: has no standby"}, 1},
-		{"one server alone", func(g []gatewayAnswer) {
+		{"one server alone", func(g []gatewayResponse) {
 			for i := range g {
 				s := &g[i].Report.Streams[0]
 				s.Servers, s.Replicas, s.WantReplicas, g[i].Report.Candidates = nil, 1, 1, []string{"b"}
 			}
 		}, nil, []string{"NOTE     cluster: has a single NATS server"}, 0},
-		{"one server at a site", func(g []gatewayAnswer) {
+		{"one server at a site", func(g []gatewayResponse) {
 			for i := range g {
 				r := g[i].Report
 				s := &r.Streams[0]
 				r.Site, r.Candidates, s.Servers, s.Replicas, s.WantReplicas = "shop", []string{"b"}, nil, 1, 1
 			}
 		}, nil, []string{"FINE"}, 0},
-		{"coordinators away", func(g []gatewayAnswer) {
+		{"coordinators away", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.Coordinators, g[i].Report.Errors["coordinators"] = nil, "no leader"
 			}
 		}, nil, []string{"PROBLEM  coordinators: no leader answers: no leader"}, 1},
-		{"no link to the hub", func(g []gatewayAnswer) {
+		{"no link to the hub", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.Coordinators, g[i].Report.Errors["coordinators"] = nil, "no link"
 				g[i].Report.Errors["link"], g[i].Report.Site = "does not answer", "shop"
 			}
 		}, nil, []string{"PROBLEM  site shop: has no link to the hub"}, 1},
-		{"silent zone", func(g []gatewayAnswer) {
+		{"silent zone", func(g []gatewayResponse) {
 			g[b].Report.Zones = append(g[b].Report.Zones,
 				coordinator.ZoneStatus{Name: "core", State: coordinator.ZoneSilent},
 				coordinator.ZoneStatus{Name: "x", State: coordinator.ZoneLive})
 		}, nil, []string{"PROBLEM  zone core: is silent", "SKIPPED  zone x. Add one of its gateways"}, 1},
-		{"two of three machines lost", func(g []gatewayAnswer) {
-			g[0], g[2] = gatewayAnswer{URL: "https://a", Err: context.DeadlineExceeded}, gatewayAnswer{URL: "https://c",
+		{"two of three machines lost", func(g []gatewayResponse) {
+			g[0], g[2] = gatewayResponse{URL: "https://a", Err: context.DeadlineExceeded}, gatewayResponse{URL: "https://c",
 				Err: context.DeadlineExceeded}
 			r := g[b].Report
 			r.Streams[0] = cluster.StreamReport{Name: "OBJ_rubato_objects", Error: "no answer", WantReplicas: 3}
@@ -188,48 +189,48 @@ func TestFindings(t *testing.T) {
 			})
 		}, nil, []string{"PROBLEM  NATS server c, gateway https://a, https://c, node edge/a, edge/c: does not answer",
 			"check that most of them run", "! use three machines", "! is not heard"}, 3},
-		{"standbys lost", func(g []gatewayAnswer) {
+		{"standbys lost", func(g []gatewayResponse) {
 			g[0].Report, g[0].Err, g[b].Report.Candidates = nil, context.DeadlineExceeded, []string{"b"}
 		}, nil, []string{"PROBLEM  gateway https://a: does not answer", "Start the gateways that do not answer",
 			"! Start a second scheduler"}, 2},
-		{"site cut off", func(g []gatewayAnswer) {
+		{"site cut off", func(g []gatewayResponse) {
 			g[b].Report.Zones = append(g[b].Report.Zones, coordinator.ZoneStatus{
 				Name: "till", State: coordinator.ZoneSilent, Digest: api.Digest{Site: "shop"},
 			})
 		}, nil, []string{"PROBLEM  zone till: is silent: the coordinators do not hear from its site, shop",
 			"calls go on there", "! Start its schedulers"}, 1},
-		{"NATS server hangs", func(g []gatewayAnswer) {
+		{"NATS server hangs", func(g []gatewayResponse) {
 			r := g[b].Report
 			r.Streams[0].Offline, r.Nodes[2].State = []string{"c"}, zonesched.NodeLost
 			r.Nodes = append(r.Nodes, zoned.NodeCheckup{Name: "d", State: zonesched.NodeLost})
 		}, nil, []string{"PROBLEM  NATS server c: does not answer", "Start that server again",
 			"PROBLEM  node edge/c, edge/d: is not heard, perhaps because"}, 2},
-		{"sync not known", func(g []gatewayAnswer) {
+		{"sync not known", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.Embedded = false
 			}
 		}, nil, []string{"FINE", "SKIPPED  whether NATS syncs each write."}, 0},
-		{"no sync", func([]gatewayAnswer) {}, []natsAnswer{{URL: "http://n", SyncAlways: true}, {URL: "http://m"}},
+		{"no sync", func([]gatewayResponse) {}, []natsResponse{{URL: "http://n", SyncAlways: true}, {URL: "http://m"}},
 			[]string{"PROBLEM  NATS server http://m: does not sync each write"}, 1},
-		{"wrong token", func(g []gatewayAnswer) {
+		{"wrong token", func(g []gatewayResponse) {
 			for i := range g {
-				g[i] = gatewayAnswer{URL: g[i].URL, Err: &statusError{http.StatusForbidden, "only operators"}}
+				g[i] = gatewayResponse{URL: g[i].URL, Err: &statusError{http.StatusForbidden, "only operators"}}
 			}
 		}, nil, []string{"PROBLEM  gateway https://a, https://b, https://c: refuses the token",
 			"SKIPPED  everything else"}, 1},
-		{"no gateway", func(g []gatewayAnswer) {
+		{"no gateway", func(g []gatewayResponse) {
 			for i := range g {
-				g[i] = gatewayAnswer{URL: g[i].URL, Err: errors.New("HTTP response to HTTPS client")}
+				g[i] = gatewayResponse{URL: g[i].URL, Err: errors.New("HTTP response to HTTPS client")}
 			}
 		}, nil, []string{"PROBLEM  gateway https://a, https://b, https://c: gives no report"}, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := healthy()
 			c.fault(g)
-			d := examine(g, c.nats, now)
-			text := d.text(1000)
-			if !strings.HasPrefix(text, c.want[0]) || d.toDo() != c.toDo {
-				t.Errorf("%d to do, want %d and the beginning %q:\n%s", d.toDo(), c.toDo, c.want[0], text)
+			d := diagnose(g, c.nats, now)
+			text := d.Text(1000)
+			if !strings.HasPrefix(text, c.want[0]) || d.ToDo() != c.toDo {
+				t.Errorf("%d to do, want %d and the beginning %q:\n%s", d.ToDo(), c.toDo, c.want[0], text)
 			}
 			for _, w := range c.want {
 				if not, ok := strings.CutPrefix(w, "! "); ok && strings.Contains(text, not) {

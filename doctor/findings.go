@@ -1,20 +1,22 @@
-package main
+package doctor
 
 import (
 	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/rubato-faas/rubato/internal/console"
 )
 
 // Severities of findings, the worst first.
 const (
-	severeProblem = "problem" // something fails, or will within days
-	severeWarning = "warning" // the next failure would hurt
-	severeNote    = "note"    // good to know; nothing needs to be done
+	severityProblem = "problem" // something fails, or will within days
+	severityWarning = "warning" // the next failure would hurt
+	severityNote    = "note"    // good to know; nothing needs to be done
 )
 
-var severities = []string{severeProblem, severeWarning, severeNote}
+var severities = []string{severityProblem, severityWarning, severityNote}
 
 // finding is one fault, at one or more places.
 type finding struct {
@@ -24,17 +26,17 @@ type finding struct {
 	Fix      string   `json:"fix"`
 }
 
-// diagnosis is what "rubato doctor" prints.
-type diagnosis struct {
+// Diagnosis is what "rubato doctor" prints.
+type Diagnosis struct {
 	Findings []finding `json:"findings"`
-	// Examined are the parts of the cluster, by kind.
-	Examined []examined `json:"examined"`
+	// Checked are the parts of the cluster, by kind.
+	Checked []partCount `json:"examined"`
 	// Unchecked says what doctor could not look at, and how to do so.
 	Unchecked []string `json:"unchecked"`
 }
 
-// examined counts the parts of one kind, and those without problems and warnings.
-type examined struct {
+// partCount counts the parts of one kind, and those without problems and warnings.
+type partCount struct {
 	Kind  string `json:"kind"`
 	Count int    `json:"count"`
 	Fine  int    `json:"fine"`
@@ -42,7 +44,7 @@ type examined struct {
 }
 
 // add notes a fault. The same fault at several places is one finding.
-func (d *diagnosis) add(severity, where, problem, fix string) {
+func (d *Diagnosis) add(severity, where, problem, fix string) {
 	for i := range d.Findings {
 		f := &d.Findings[i]
 		if f.Severity == severity && f.Problem == problem && f.Fix == fix {
@@ -55,41 +57,41 @@ func (d *diagnosis) add(severity, where, problem, fix string) {
 	d.Findings = append(d.Findings, finding{severity, []string{where}, problem, fix})
 }
 
-// part notes that a part was examined, and returns its name for findings. Several gateways can report the same part.
-func (d *diagnosis) part(kind, name string) string {
+// part notes that a part was checked, and returns its name for findings. Several gateways can report the same part.
+func (d *Diagnosis) part(kind, name string) string {
 	name = kind + " " + name
-	for i := range d.Examined {
-		if e := &d.Examined[i]; e.Kind == kind {
+	for i := range d.Checked {
+		if e := &d.Checked[i]; e.Kind == kind {
 			if !slices.Contains(e.parts, name) {
 				e.parts = append(e.parts, name)
 			}
 			return name
 		}
 	}
-	d.Examined = append(d.Examined, examined{Kind: kind, parts: []string{name}})
+	d.Checked = append(d.Checked, partCount{Kind: kind, parts: []string{name}})
 	return name
 }
 
-func (d *diagnosis) skipped(format string, args ...any) {
+func (d *Diagnosis) skipped(format string, args ...any) {
 	if s := fmt.Sprintf(format, args...); !slices.Contains(d.Unchecked, s) {
 		d.Unchecked = append(d.Unchecked, s)
 	}
 }
 
 // finish sorts the findings and counts the parts that are fine.
-func (d *diagnosis) finish() {
+func (d *Diagnosis) finish() {
 	slices.SortStableFunc(d.Findings, func(a, b finding) int {
 		return cmp.Compare(slices.Index(severities, a.Severity), slices.Index(severities, b.Severity))
 	})
 	for i := range d.Findings {
 		slices.Sort(d.Findings[i].Where)
 	}
-	for i := range d.Examined {
-		e := &d.Examined[i]
+	for i := range d.Checked {
+		e := &d.Checked[i]
 		e.Count = len(e.parts)
 		for _, p := range e.parts {
 			if !slices.ContainsFunc(d.Findings, func(f finding) bool {
-				return f.Severity != severeNote && slices.Contains(f.Where, p)
+				return f.Severity != severityNote && slices.Contains(f.Where, p)
 			}) {
 				e.Fine++
 			}
@@ -97,10 +99,10 @@ func (d *diagnosis) finish() {
 	}
 }
 
-// toDo counts the findings that somebody should act on.
-func (d *diagnosis) toDo() (n int) {
+// ToDo counts the findings that somebody should act on.
+func (d *Diagnosis) ToDo() (n int) {
 	for i := range d.Findings {
-		if d.Findings[i].Severity != severeNote {
+		if d.Findings[i].Severity != severityNote {
 			n++
 		}
 	}
@@ -131,13 +133,13 @@ func places(where []string) string {
 	return b.String()
 }
 
-// text formats the diagnosis for a terminal of the given width; 0 means helpWidth.
-func (d *diagnosis) text(width int) string {
-	width = cmp.Or(width, helpWidth)
+// Text formats the diagnosis for a terminal of the given width; 0 means console.DefaultWidth.
+func (d *Diagnosis) Text(width int) string {
+	width = cmp.Or(width, console.DefaultWidth)
 	var b strings.Builder
 	block := func(head, text string) {
 		const left = 9
-		for i, line := range wrapped(text, max(width-left, minWidth)) {
+		for i, line := range console.Wrap(text, max(width-left, console.MinWidth)) {
 			if i > 0 {
 				head = ""
 			}
@@ -150,7 +152,7 @@ func (d *diagnosis) text(width int) string {
 		b.WriteByte('\n')
 	}
 	var fine []string
-	for _, e := range d.Examined {
+	for _, e := range d.Checked {
 		s := fmt.Sprintf("%d %s", e.Fine, e.Kind)
 		if e.Fine < e.Count {
 			s = fmt.Sprintf("%d of %d %s", e.Fine, e.Count, e.Kind)

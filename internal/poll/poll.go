@@ -1,0 +1,35 @@
+// Package poll has the waits of polling and retry loops, which end with their context. It is not for cores, which have
+// no clock.
+package poll
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+// Every yields at once and then after each interval, until ctx is done. Like a time.Ticker, it drops the ticks that a
+// slow loop body misses.
+func Every(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for now := time.Now(); yield(now); {
+			select {
+			case now = <-ticker.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// Sleep waits for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
