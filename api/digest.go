@@ -1,8 +1,10 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"strings"
 )
 
 // Limits of what zones report to the coordinator, and of its plan.
@@ -91,7 +93,7 @@ type Digest struct {
 	Probing bool        `msgpack:"pb,omitempty" json:"probing,omitempty"`
 	// PullsShares: the leader gets its shares with the catalogue, too. It needs no table in announcements.
 	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
-	// FallbackDecides is sent only by schedulers of earlier releases.
+	// FallbackDecides is sent only by schedulers of release 9486494.
 	FallbackDecides bool `msgpack:"fd,omitempty" json:"fallback_decides,omitempty"`
 }
 
@@ -180,3 +182,8 @@ type Share struct {
 }
 
 func (s Share) String() string { return fmt.Sprintf("%s:%s->%s=%d", s.Class, s.From, s.To, s.Permille) }
+
+// Compare gives the order of the table of shares: by class, sender and receiver.
+func (s Share) Compare(o Share) int {
+	return cmp.Or(strings.Compare(s.Class, o.Class), strings.Compare(s.From, o.From), strings.Compare(s.To, o.To))
+}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -94,4 +95,16 @@ func (c Code) Err(msg string) error {
 		}
 	}
 	return fmt.Errorf("internal: %s", msg)
+}
+
+// ContextErr returns ctx.Err() as an ErrDeadline or an ErrCanceled, or nil if ctx is not done.
+func ContextErr(ctx context.Context) error {
+	switch err := ctx.Err(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("%w: %w", ErrDeadline, err)
+	default:
+		return fmt.Errorf("%w: %w", ErrCanceled, err)
+	}
 }

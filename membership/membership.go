@@ -5,6 +5,7 @@ package membership
 
 import (
 	"context"
+	"sync"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -100,4 +101,38 @@ func (v *View) tell(l Leadership) {
 func (l Leadership) Newer(than Leadership) bool {
 	c := l.Epoch.Compare(than.Epoch)
 	return c > 0 || c == 0 && than.Leader == "" && l.Leader != ""
+}
+
+// Inbox passes what Elector.Heard receives to the goroutine of Run. It is safe for concurrent use.
+type Inbox struct {
+	mu      sync.Mutex
+	newest  Leadership
+	changed chan struct{}
+}
+
+// NewInbox returns an empty Inbox.
+func NewInbox() *Inbox { return &Inbox{changed: make(chan struct{}, 1)} }
+
+// Put keeps l if it is newer than all before. It never blocks.
+func (in *Inbox) Put(l Leadership) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !l.Newer(in.newest) {
+		return
+	}
+	in.newest = l
+	select {
+	case in.changed <- struct{}{}:
+	default: // an earlier signal is still pending
+	}
+}
+
+// Changed signals that Newest has changed.
+func (in *Inbox) Changed() <-chan struct{} { return in.changed }
+
+// Newest returns the newest value.
+func (in *Inbox) Newest() Leadership {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.newest
 }

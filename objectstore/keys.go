@@ -1,6 +1,22 @@
 package objectstore
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// maxKeyLen limits the length of a key.
+const maxKeyLen = 512
+
+// CheckKey returns api.ErrInvalid for a key that no store accepts.
+func CheckKey(key string) error {
+	if key == "" || len(key) > maxKeyLen {
+		return fmt.Errorf("%w: object key of %d bytes: want 1-%d", api.ErrInvalid, len(key), maxKeyLen)
+	}
+	return nil
+}
 
 // TenantPrefix is the beginning of all keys of a tenant.
 func TenantPrefix(tenant string) string { return "t/" + tenant + "/" }

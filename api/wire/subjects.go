@@ -56,6 +56,4 @@ const (
 	SubjectControl  = "rb.g.control"
 	SubjectCatalog  = "rb.g.catalog"
 	SubjectStatus   = "rb.g.status"
-	// SubjectGlobalAll matches all subjects of the coordinators.
-	SubjectGlobalAll = "rb.g.>"
 )

@@ -86,10 +86,8 @@ type Registry struct {
 	log    *slog.Logger
 	longer sync.Once // warns only once about a lease that is longer than asked for
 
-	mu    sync.Mutex
-	heard membership.Leadership // the highest epoch in messages
-	news  chan struct{}         // signals that heard has changed
-	again chan struct{}         // signals that the election must be read again
+	heard *membership.Inbox
+	again chan struct{} // signals that the election must be read again
 }
 
 var _ membership.Elector = (*Registry)(nil)
@@ -100,38 +98,34 @@ func New(client *clientv3.Client, cfg Config) (*Registry, error) {
 		return nil, fmt.Errorf("etcdreg new: %w", err)
 	}
 	return &Registry{
-		client: client, cfg: cfg, prefix: cfg.Prefix + "/" + cfg.Zone + "/", news: make(chan struct{}, 1),
+		client: client, cfg: cfg, prefix: cfg.Prefix + "/" + cfg.Zone + "/", heard: membership.NewInbox(),
 		again: make(chan struct{}, 1),
 		log:   cmp.Or(cfg.Log, slog.Default()).With("zone", cfg.Zone, "candidate", cfg.Candidate),
 	}, nil
 }
 
 // Heard implements membership.Elector.
-func (r *Registry) Heard(l membership.Leadership) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !l.Newer(r.heard) {
-		return
-	}
-	r.heard = l
-	select {
-	case r.news <- struct{}{}:
-	default: // an earlier signal is still waiting, and is enough
-	}
-}
+func (r *Registry) Heard(l membership.Leadership) { r.heard.Put(l) }
 
 // lookAgain lets the session read the election, although its watch has not told of a change.
-func (r *Registry) lookAgain() {
+func (r *Registry) lookAgain() { signal(r.again) }
+
+// signal sends on a channel of capacity 1, unless an earlier signal is still pending.
+func signal(c chan<- struct{}) {
 	select {
-	case r.again <- struct{}{}:
-	default: // an earlier signal is still waiting, and is enough
+	case c <- struct{}{}:
+	default:
 	}
 }
 
-func (r *Registry) lastHeard() membership.Leadership {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.heard
+// sleep waits for d. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // Run implements membership.Elector. It returns nil after ctx has ended. While etcd is unreachable it tries again.
@@ -146,8 +140,8 @@ func (r *Registry) Run(ctx context.Context, changed func(membership.Leadership))
 		select {
 		case f := <-c.asks:
 			f(v)
-		case <-r.news:
-			v.Heard(r.lastHeard())
+		case <-r.heard.Changed():
+			v.Heard(r.heard.Newest())
 			r.lookAgain() // the own key may now be too low
 		case <-ctx.Done():
 			v.Resign() // before the key is deleted, so that a resignation never makes two leaders
@@ -193,9 +187,7 @@ func (c *candidate) run(ctx context.Context) {
 		if time.Since(start) > maxPause {
 			pause = minPause
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)): // random, because all candidates lose etcd at the same time
-		case <-ctx.Done():
+		if !sleep(ctx, pause/2+rand.N(pause)) { // random, because all candidates lose etcd at the same time
 			return
 		}
 		pause = min(2*pause, maxPause)

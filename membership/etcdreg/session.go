@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -54,10 +53,7 @@ func (c *candidate) open(ctx context.Context, late bool) (*session, error) {
 		})
 	}
 	if late {
-		select {
-		case <-time.After(r.cfg.TTL / 2):
-		case <-ctx.Done():
-		}
+		sleep(ctx, r.cfg.TTL/2)
 	}
 	put, err := r.client.Txn(short).
 		If(clientv3.Compare(clientv3.CreateRevision(s.key), "=", 0)).
@@ -74,12 +70,6 @@ func (c *candidate) open(ctx context.Context, late bool) (*session, error) {
 	return s, nil
 }
 
-// nameIn returns the candidate's name in the value of a key. Older releases may write an epoch behind it.
-func nameIn(value []byte) string {
-	name, _, _ := strings.Cut(string(value), " ")
-	return name
-}
-
 // keep renews the lease until ctx ends or the lease has expired.
 func (s *session) keep(ctx context.Context) error {
 	for {
@@ -93,9 +83,7 @@ func (s *session) keep(ctx context.Context) error {
 		case err != nil:
 			next = retryPause
 		}
-		select {
-		case <-time.After(next):
-		case <-ctx.Done():
+		if !sleep(ctx, next) {
 			return ctx.Err()
 		}
 	}
@@ -139,15 +127,9 @@ func (s *session) watch(ctx context.Context, events chan<- struct{}) {
 		w := s.reg.client.Watch(clientv3.WithRequireLeader(ctx), s.reg.prefix,
 			clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		for range w {
-			select {
-			case events <- struct{}{}:
-			default: // an earlier signal is still waiting, and is enough
-			}
+			signal(events)
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
-		}
+		sleep(ctx, retryPause)
 	}
 }
 

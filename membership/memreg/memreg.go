@@ -5,6 +5,7 @@
 package memreg
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -44,12 +45,10 @@ func New(generation uint64) *Registry {
 
 // Elector makes a candidate for a zone. Its name must be unique in the zone.
 func (r *Registry) Elector(zone, candidate string) (membership.Elector, error) {
-	for _, err := range []error{api.CheckName("zone", zone), api.CheckName("candidate", candidate)} {
-		if err != nil {
-			return nil, fmt.Errorf("memreg elector: %w", err)
-		}
+	if err := cmp.Or(api.CheckName("zone", zone), api.CheckName("candidate", candidate)); err != nil {
+		return nil, fmt.Errorf("memreg elector: %w", err)
 	}
-	return &elector{reg: r, zone: zone, candidate: candidate, news: make(chan struct{}, 1)}, nil
+	return &elector{reg: r, zone: zone, candidate: candidate, heard: membership.NewInbox()}, nil
 }
 
 // Kill ends the session of a zone's candidate, as if its lease had expired. If its Run continues, it campaigns again,
@@ -128,10 +127,7 @@ func (e *election) notifyLocked() {
 type elector struct {
 	reg             *Registry
 	zone, candidate string
-
-	mu    sync.Mutex
-	heard membership.Leadership
-	news  chan struct{}
+	heard           *membership.Inbox
 }
 
 var _ membership.Elector = (*elector)(nil)
@@ -139,22 +135,9 @@ var _ membership.Elector = (*elector)(nil)
 // Heard implements membership.Elector. It ignores epochs of another generation, because this registry did not make
 // them.
 func (e *elector) Heard(l membership.Leadership) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if !l.Newer(e.heard) || l.Epoch.Generation != e.reg.generation {
-		return
+	if l.Epoch.Generation == e.reg.generation {
+		e.heard.Put(l)
 	}
-	e.heard = l
-	select {
-	case e.news <- struct{}{}:
-	default:
-	}
-}
-
-func (e *elector) lastHeard() membership.Leadership {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.heard
 }
 
 // Latest implements membership.Elector.
@@ -176,7 +159,7 @@ func (e *elector) Depose(_ context.Context, l membership.Leadership) (bool, erro
 func (e *elector) Run(ctx context.Context, changed func(membership.Leadership)) error {
 	v := membership.NewView(changed)
 	for ctx.Err() == nil {
-		rev, err := e.reg.enter(e.zone, e.candidate, e.lastHeard().Epoch)
+		rev, err := e.reg.enter(e.zone, e.candidate, e.heard.Newest().Epoch)
 		if err != nil {
 			return fmt.Errorf("memreg run %s: %w", e.candidate, err)
 		}
@@ -201,8 +184,8 @@ func (e *elector) hold(ctx context.Context, rev int64, v *membership.View) {
 		}
 		select {
 		case <-next:
-		case <-e.news:
-			v.Heard(e.lastHeard())
+		case <-e.heard.Changed():
+			v.Heard(e.heard.Newest())
 		case <-ctx.Done():
 			return
 		}

@@ -54,7 +54,7 @@ func (s *Store) Create(ctx context.Context, key string, r io.Reader) (_ objectst
 		return objectstore.Info{}, wrap("create", key, err)
 	}
 	old, err = s.claim(ctx, key, oi)
-	if old != nil || errors.As(err, new(*jetstream.APIError)) { // the final key was certainly not written
+	if old != nil || rejected(err) { // the final key was certainly not written
 		if derr := s.Delete(ctx, temporary); derr != nil {
 			return objectstore.Info{}, errors.Join(err, derr)
 		}
@@ -95,27 +95,16 @@ func (s *Store) claim(
 	if err != nil {
 		return nil, err
 	}
-	pause := chunkPause
 	for try := 1; ; try++ {
 		old, seq, err := s.holder(ctx, m.Subject)
 		if old != nil || err != nil {
 			return old, err
 		}
 		_, err = s.js.PublishMsg(ctx, m, jetstream.WithExpectLastSequencePerSubject(seq))
-		var apiErr *jetstream.APIError
-		lost := errors.As(err, &apiErr) && (apiErr.ErrorCode == wrongLast || apiErr.ErrorCode == wrongLastPending)
-		if !lost || try == chunkTries {
+		// The other record may still be on its way, or a replica that is behind has replied.
+		if !rejected(err, wrongLast, wrongLastPending) || try == chunkTries || !backOff(ctx, try) {
 			return nil, err
 		}
-		// The other record may still be on its way, or a replica that is behind has answered.
-		t := time.NewTimer(pause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-			return nil, err
-		}
-		pause *= 2
 	}
 }
 

@@ -45,7 +45,6 @@ func (r *reader) fetch() error {
 			<-r.store.reads
 		}
 	}()
-	pause := chunkPause
 	for try := 1; ; try++ {
 		ctx, cancel := context.WithTimeout(r.ctx, r.store.cfg.OpTimeout)
 		chunks, err := r.request(ctx, n)
@@ -67,14 +66,9 @@ func (r *reader) fetch() error {
 		if asked || try == chunkTries {
 			return fmt.Errorf("jsstore read %s: %w: replaced or deleted while it was read", r.info.Key, api.ErrNotFound)
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-t.C:
-		case <-r.ctx.Done():
-			t.Stop()
+		if !backOff(r.ctx, try) {
 			return wrap("read", r.info.Key, r.ctx.Err())
 		}
-		pause *= 2
 	}
 }
 

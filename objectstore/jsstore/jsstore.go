@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -183,7 +184,7 @@ func create(ctx context.Context, js jetstream.JetStream, cfg Config) error {
 // Put implements objectstore.Store. If two callers put the same key at the same time, both succeed, and the last
 // record wins. The chunks of the other object may stay until the bucket's TTL.
 func (s *Store) Put(ctx context.Context, key string, r io.Reader) (objectstore.Info, error) {
-	if err := checkKey(key); err != nil {
+	if err := objectstore.CheckKey(key); err != nil {
 		return objectstore.Info{}, fmt.Errorf("jsstore put: %w", err)
 	}
 	oi, err := s.put(ctx, key, r)
@@ -191,16 +192,6 @@ func (s *Store) Put(ctx context.Context, key string, r io.Reader) (objectstore.I
 		return objectstore.Info{}, wrap("put", key, err)
 	}
 	return info(oi)
-}
-
-// MaxKeyLen limits the length of a key.
-const MaxKeyLen = 512
-
-func checkKey(key string) error {
-	if key == "" || len(key) > MaxKeyLen {
-		return fmt.Errorf("%w: object key of %d bytes: want 1-%d", api.ErrInvalid, len(key), MaxKeyLen)
-	}
-	return nil
 }
 
 // fullReader fills each buffer, because every Read becomes a chunk, and a network connection returns small pieces. It
@@ -233,7 +224,7 @@ func (s *Store) Stat(ctx context.Context, key string) (objectstore.Info, error) 
 
 // meta returns the record of a key, or jetstream.ErrObjectNotFound if there is none.
 func (s *Store) meta(ctx context.Context, key string) (*jetstream.ObjectInfo, error) {
-	if err := checkKey(key); err != nil {
+	if err := objectstore.CheckKey(key); err != nil {
 		return nil, err
 	}
 	oi, _, err := s.last(ctx, s.metaSubject(key))
@@ -247,7 +238,7 @@ func (s *Store) meta(ctx context.Context, key string) (*jetstream.ObjectInfo, er
 // write a marker for the deleted key. Markers would add up, because each payload has a key of its own, and a full
 // bucket could not take a marker and so never be emptied.
 func (s *Store) Delete(ctx context.Context, key string) error {
-	if err := checkKey(key); err != nil {
+	if err := objectstore.CheckKey(key); err != nil {
 		return fmt.Errorf("jsstore delete: %w", err)
 	}
 	subject := s.metaSubject(key)
@@ -271,17 +262,33 @@ func (s *Store) Delete(ctx context.Context, key string) error {
 	return nil
 }
 
-// purge removes messages. It tries again if no answer comes, because a second purge does no harm.
+// purge removes messages. It retries if no reply comes, because a second purge does no harm.
 func (s *Store) purge(ctx context.Context, what ...jetstream.StreamPurgeOpt) (err error) {
 	for range publishTries {
 		within, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout)
 		err = s.stream.Purge(within, what...)
 		cancel()
-		if err == nil || errors.As(err, new(*jetstream.APIError)) || ctx.Err() != nil {
+		if err == nil || rejected(err) || ctx.Err() != nil {
 			return err
 		}
 	}
 	return err
+}
+
+// rejected reports whether err is the server's reply: with one of the codes, or with any if none is given.
+func rejected(err error, codes ...jetstream.ErrorCode) bool {
+	e, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && (len(codes) == 0 || slices.Contains(codes, e.ErrorCode))
+}
+
+// backOff waits after attempt number try, counted from 1. It returns false if ctx is done first.
+func backOff(ctx context.Context, try int) bool {
+	select {
+	case <-time.After(chunkPause << (try - 1)):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // metaPrefix returns the beginning of the subjects of all records.
@@ -306,7 +313,6 @@ const storeFull jetstream.ErrorCode = 10077
 // wrap adds one of this project's errors to an error of the client library.
 func wrap(verb, what string, err error) error {
 	kind := err
-	var apiErr *jetstream.APIError
 	switch {
 	case errors.Is(err, jetstream.ErrObjectNotFound), errors.Is(err, jetstream.ErrBucketNotFound):
 		kind = api.ErrNotFound
@@ -315,11 +321,10 @@ func wrap(verb, what string, err error) error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, nats.ErrTimeout):
 		kind = api.ErrDeadline
 	case errors.Is(err, nats.ErrConnectionClosed), errors.Is(err, nats.ErrNoResponders),
-		errors.Is(err, nats.ErrDisconnected),
-		errors.Is(err, jetstream.ErrNoStreamResponse), errors.Is(err, jetstream.ErrAsyncPublishTimeout),
-		errors.As(err, &apiErr) && apiErr.ErrorCode == noLeader:
+		errors.Is(err, nats.ErrDisconnected), errors.Is(err, jetstream.ErrNoStreamResponse),
+		errors.Is(err, jetstream.ErrAsyncPublishTimeout), rejected(err, noLeader):
 		kind = api.ErrUnavailable
-	case errors.As(err, &apiErr) && apiErr.ErrorCode == storeFull:
+	case rejected(err, storeFull):
 		kind = api.ErrOverloaded
 	}
 	if kind == err {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -27,43 +26,6 @@ func atLeader(ctx context.Context, js jetstream.JetStream, name string) (jetstre
 	}
 	s.CachedInfo().Config.AllowDirect = false
 	return s, nil
-}
-
-// refused checks whether the NATS user may read from the leader; older permissions lack this. If the request is
-// refused or nobody answers within the time limit, it returns the request's subject, otherwise "". A new stream has no
-// leader yet, and requests are lost until then. So it repeats the request.
-func refused(ctx context.Context, js jetstream.JetStream, name string, limit time.Duration) (string, error) {
-	within, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	nc, subject := js.Conn(), apiPrefix(js)+"STREAM.MSG.GET."+name
-	sub, err := nc.SubscribeSync(nc.NewInbox())
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = sub.Unsubscribe() }()
-	for {
-		if err := nc.PublishRequest(subject, sub.Subject, []byte(`{"seq":1}`)); err != nil {
-			return "", err
-		}
-		if err := nc.FlushWithContext(within); err != nil { // a refusal arrives before the answer to the flush
-			return "", err
-		}
-		err = nc.LastError()
-		if errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), `"`+subject+`"`) {
-			return subject, nil
-		}
-		try, stop := context.WithTimeout(within, limit/8)
-		_, err = sub.NextMsgWithContext(try)
-		stop()
-		switch {
-		case !errors.Is(err, context.DeadlineExceeded):
-			return "", err
-		case ctx.Err() != nil:
-			return "", ctx.Err()
-		case within.Err() != nil:
-			return subject, nil
-		}
-	}
 }
 
 func apiPrefix(js jetstream.JetStream) string {
@@ -96,8 +58,7 @@ func (s *Store) read(
 	for _, part := range readPatience {
 		within, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout/part)
 		m, err = get(within, s.leader)
-		var no *jetstream.APIError
-		leaderless := errors.As(err, &no) && no.ErrorCode == noLeader
+		leaderless := rejected(err, noLeader)
 		if leaderless {
 			<-within.Done()
 		}

@@ -85,7 +85,7 @@ func (s *Store) publish(ctx context.Context, m *nats.Msg, id string) error {
 		_, err := s.js.PublishMsg(within, m, jetstream.WithMsgID(id),
 			jetstream.WithRetryWait(leaderless), jetstream.WithRetryAttempts(int(s.cfg.OpTimeout/leaderless)))
 		cancel()
-		if err == nil || errors.As(err, new(*jetstream.APIError)) || ctx.Err() != nil {
+		if err == nil || rejected(err) || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (s *Store) put(ctx context.Context, key string, r io.Reader) (*jetstream.Ob
 	}
 	ctx = context.WithoutCancel(ctx) // finish, also if the caller has left: it must be clear what the key has
 	if err := s.publish(ctx, m, oi.NUID); err != nil {
-		if errors.As(err, new(*jetstream.APIError)) { // otherwise the record may exist, and then it needs its chunks
+		if rejected(err) { // otherwise the record may exist, and then it needs its chunks
 			s.drop(ctx, oi)
 		}
 		return nil, err

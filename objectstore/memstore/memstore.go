@@ -4,10 +4,8 @@ package memstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -17,9 +15,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/objectstore"
 )
-
-// MaxKeyLen limits the length of a key, as in jsstore.
-const MaxKeyLen = 512
 
 // Store has its objects in a map.
 type Store struct {
@@ -62,7 +57,7 @@ func (s *Store) Create(ctx context.Context, key string, r io.Reader) (objectstor
 }
 
 func (s *Store) store(ctx context.Context, key string, r io.Reader, fresh bool) (objectstore.Info, error) {
-	if err := check(ctx, key); err != nil {
+	if err := cmp.Or(objectstore.CheckKey(key), api.ContextErr(ctx)); err != nil {
 		return objectstore.Info{}, err
 	}
 	// one byte more than maxBytes shows that the object is too large
@@ -70,8 +65,7 @@ func (s *Store) store(ctx context.Context, key string, r io.Reader, fresh bool) 
 	if err != nil {
 		return objectstore.Info{}, err
 	}
-	sum := sha256.Sum256(data)
-	in := objectstore.Info{Key: key, Bytes: int64(len(data)), Digest: hex.EncodeToString(sum[:]), Stored: time.Now()}
+	in := objectstore.Info{Key: key, Bytes: int64(len(data)), Digest: api.SHA256(data), Stored: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old, taken := s.objects[key]; taken && fresh {
@@ -104,7 +98,7 @@ func (s *Store) Stat(ctx context.Context, key string) (objectstore.Info, error) 
 }
 
 func (s *Store) find(ctx context.Context, key string) (object, error) {
-	if err := check(ctx, key); err != nil {
+	if err := cmp.Or(objectstore.CheckKey(key), api.ContextErr(ctx)); err != nil {
 		return object{}, err
 	}
 	s.mu.RLock()
@@ -118,7 +112,7 @@ func (s *Store) find(ctx context.Context, key string) (object, error) {
 
 // Delete implements objectstore.Store.
 func (s *Store) Delete(ctx context.Context, key string) error {
-	if err := check(ctx, key); err != nil {
+	if err := cmp.Or(objectstore.CheckKey(key), api.ContextErr(ctx)); err != nil {
 		return fmt.Errorf("memstore delete %s: %w", key, err)
 	}
 	s.mu.Lock()
@@ -135,7 +129,7 @@ func (s *Store) Page(ctx context.Context, prefix, after string, limit int) ([]ob
 
 // Each implements objectstore.Store.
 func (s *Store) Each(ctx context.Context, prefix string, visit func(objectstore.Info)) error {
-	if err := ended(ctx); err != nil {
+	if err := api.ContextErr(ctx); err != nil {
 		return fmt.Errorf("memstore list %s: %w", prefix, err)
 	}
 	s.mu.RLock()
@@ -146,24 +140,6 @@ func (s *Store) Each(ctx context.Context, prefix string, visit func(objectstore.
 		}
 	}
 	return nil
-}
-
-func check(ctx context.Context, key string) error {
-	if key == "" || len(key) > MaxKeyLen {
-		return fmt.Errorf("%w: object key of %d bytes: want 1-%d", api.ErrInvalid, len(key), MaxKeyLen)
-	}
-	return ended(ctx)
-}
-
-func ended(ctx context.Context) error {
-	switch err := ctx.Err(); {
-	case err == nil:
-		return nil
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w: %w", api.ErrDeadline, err)
-	default:
-		return fmt.Errorf("%w: %w", api.ErrCanceled, err)
-	}
 }
 
 // reader fails when its context has ended, like a reader of jsstore.
@@ -177,7 +153,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	if r.closed {
 		return 0, fmt.Errorf("memstore read: %w: reader is closed", api.ErrCanceled)
 	}
-	if err := ended(r.ctx); err != nil {
+	if err := api.ContextErr(r.ctx); err != nil {
 		return 0, fmt.Errorf("memstore read: %w", err)
 	}
 	return r.r.Read(p)
