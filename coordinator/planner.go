@@ -11,9 +11,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -158,9 +158,7 @@ func (p *Planner) lead(now time.Time, leading bool) {
 }
 
 func (p *Planner) setZones(now time.Time, names []string) {
-	names = slices.Clone(names)
-	slices.Sort(names)
-	names = slices.Compact(names)
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	if len(names) > api.MaxZones {
 		p.dropped += uint64(len(names) - api.MaxZones)
 		names = names[:api.MaxZones]
@@ -180,8 +178,8 @@ func (p *Planner) zone(name string) *zone { return find(p.zones, name) }
 
 // find returns the named zone, or nil. zones are in order of name.
 func find(zones []*zone, name string) *zone {
-	i := sort.Search(len(zones), func(i int) bool { return zones[i].name >= name })
-	if i < len(zones) && zones[i].name == name {
+	i, ok := slices.BinarySearchFunc(zones, name, func(z *zone, name string) int { return cmp.Compare(z.name, name) })
+	if ok {
 		return zones[i]
 	}
 	return nil
@@ -224,18 +222,11 @@ func (p *Planner) wake(now time.Time, out []Action) []Action {
 // forget asks to remove zones that were silent for ForgetAfter. It repeats that until the catalogue has removed them.
 func (p *Planner) forget(now time.Time, out []Action) []Action {
 	for _, z := range p.zones {
-		if last := later(z.heard, z.known); now.Sub(last) > ForgetAfter {
+		if min(now.Sub(z.heard), now.Sub(z.known)) > ForgetAfter {
 			out = append(out, Action{Kind: ForgetZone, Zone: z.name})
 		}
 	}
 	return out
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // ZoneStatus is what this replica knows about a zone.
@@ -279,9 +270,3 @@ func (p *Planner) Status(now time.Time) []ZoneStatus {
 
 // Dropped counts ignored digests and updates: invalid ones, and those of zones that are not in the catalogue.
 func (p *Planner) Dropped() uint64 { return p.dropped }
-
-// AllPullShares reports whether the leaders of all zones get their shares with the catalogue. Those of the second
-// release do not. A zone that was not heard yet gets the table soon after its first digest.
-func (p *Planner) AllPullShares() bool {
-	return !slices.ContainsFunc(p.zones, func(z *zone) bool { return !z.heard.IsZero() && !z.digest.PullsShares })
-}

@@ -217,7 +217,7 @@ func checkShares(t *rapid.T, now time.Time, rows []api.Share, heard map[string]t
 		if s.From == s.To || s.Permille < 1 {
 			t.Fatalf("share %v", s)
 		}
-		if i > 0 && compareRows(rows[i-1], s) >= 0 {
+		if i > 0 && rows[i-1].Compare(s) >= 0 {
 			t.Fatalf("rows out of order at %v", s)
 		}
 		if sum[s.Class+s.From] += s.Permille; sum[s.Class+s.From] > api.MaxPermille {

@@ -66,7 +66,7 @@ func (z *zone) hasMeasured(o *zone) bool {
 // addRequests adds requested shares to a table, or raises the rows that it has.
 func addRequests(table, requests []api.Share) []api.Share {
 	for _, s := range requests {
-		switch at := slices.IndexFunc(table, func(o api.Share) bool { return compareRows(o, s) == 0 }); {
+		switch at := slices.IndexFunc(table, func(o api.Share) bool { return o.Compare(s) == 0 }); {
 		case at >= 0:
 			table[at].Permille = max(table[at].Permille, s.Permille)
 		case len(table) < api.MaxShares:
@@ -82,7 +82,7 @@ func addRequests(table, requests []api.Share) []api.Share {
 // opens reports whether the sorted table next fulfills a request that the present one does not.
 func opens(present, next, requests []api.Share) bool {
 	fulfills := func(table []api.Share, s api.Share) bool {
-		at, found := slices.BinarySearchFunc(table, s, compareRows)
+		at, found := slices.BinarySearchFunc(table, s, api.Share.Compare)
 		return found && table[at].Permille >= s.Permille
 	}
 	return slices.ContainsFunc(requests, func(s api.Share) bool { return fulfills(next, s) && !fulfills(present, s) })

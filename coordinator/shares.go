@@ -100,7 +100,7 @@ func largestChange(a, b []api.Share) int {
 		case len(b) == 0:
 			c = -1
 		default:
-			c = compareRows(a[0], b[0])
+			c = a[0].Compare(b[0])
 		}
 		change := 0
 		if c <= 0 {
@@ -114,10 +114,6 @@ func largestChange(a, b []api.Share) int {
 		largest = max(largest, change, -change)
 	}
 	return largest
-}
-
-func compareRows(a, b api.Share) int {
-	return cmp.Or(strings.Compare(a.Class, b.Class), strings.Compare(a.From, b.From), strings.Compare(a.To, b.To))
 }
 
 // flow is the room of one zone in a plan.
@@ -184,7 +180,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 			fit(table, s.From)
 		}
 	}
-	slices.SortFunc(table, compareRows)
+	slices.SortFunc(table, api.Share.Compare)
 	return table
 }
 
@@ -363,7 +359,7 @@ func spread(z *zone, want int64, with []flow, targets int) []api.Share {
 		to[i].left -= part
 		rows = append(rows, api.Share{Class: api.AllClasses, From: z.name, To: to[i].name, Permille: permille})
 	}
-	slices.SortFunc(rows, compareRows)
+	slices.SortFunc(rows, api.Share.Compare)
 	return rows
 }
 

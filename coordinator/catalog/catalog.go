@@ -201,9 +201,7 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 func link(prev Hash, index uint64, raw []byte) Hash {
 	h := sha256.New()
 	h.Write(prev[:])
-	var n [8]byte
-	binary.BigEndian.PutUint64(n[:], index)
-	h.Write(n[:])
+	h.Write(binary.BigEndian.AppendUint64(nil, index))
 	h.Write(raw)
 	return Hash(h.Sum(nil))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -88,18 +89,14 @@ func (c *Catalog) list(kind EntryKind) []*Entry {
 			out = append(out, e)
 		}
 	}
-	slices.SortFunc(out, func(a, b *Entry) int {
-		if a.Key < b.Key {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(out, func(a, b *Entry) int { return strings.Compare(a.Key, b.Key) })
 	return out
 }
 
 // set adds an entry, or replaces the one with the same id, and updates the sums.
 // Entries are replaced, never modified.
-func (c *Catalog) set(id entryID, e *Entry) {
+func (c *Catalog) set(e *Entry) {
+	id := e.id()
 	if old := c.entries[id]; old != nil {
 		c.count(old, -1)
 		c.stale++

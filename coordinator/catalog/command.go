@@ -1,13 +1,11 @@
 package catalog
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
-	"sort"
-	"strings"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -89,10 +87,7 @@ type Pool struct {
 }
 
 // DigestOf returns the digest of a manifest, as Pool.Digest has it.
-func DigestOf(manifest []byte) string {
-	sum := sha256.Sum256(manifest)
-	return hex.EncodeToString(sum[:])
-}
+func DigestOf(manifest []byte) string { return api.SHA256(manifest) }
 
 // Command is one entry of the log: a complete decision. Kind decides which fields are used.
 type Command struct {
@@ -146,7 +141,7 @@ func (c *Command) Validate() error {
 	switch c.Kind {
 	case PutFunction:
 		return c.validateFunction()
-	case DeleteFunction:
+	case DeleteFunction, PublishVersion:
 		return c.validateName()
 	case PutZone:
 		return c.validateZone()
@@ -165,21 +160,17 @@ func (c *Command) Validate() error {
 		return validateShares(c.Shares)
 	case PutPolicy:
 		return validatePolicy(c.Policy)
-	case PublishVersion:
-		return c.validateName()
 	case UnpublishVersion:
 		if c.Target == 0 {
 			return fmt.Errorf("%w: no version", api.ErrInvalid)
 		}
 		return c.validateName()
-	case PutAlias:
+	case PutAlias, DeleteAlias:
 		if c.Alias == nil {
 			return fmt.Errorf("%w: no alias", api.ErrInvalid)
 		}
-		return errors.Join(c.validateName(), c.Alias.Validate())
-	case DeleteAlias:
-		if c.Alias == nil {
-			return fmt.Errorf("%w: no alias", api.ErrInvalid)
+		if c.Kind == PutAlias {
+			return errors.Join(c.validateName(), c.Alias.Validate())
 		}
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
 	}
@@ -234,17 +225,6 @@ func (c *Command) validatePool() error {
 	return nil
 }
 
-// compareShares gives the order of the table: class, from, to.
-func compareShares(a, b api.Share) int {
-	if c := strings.Compare(a.Class, b.Class); c != 0 {
-		return c
-	}
-	if c := strings.Compare(a.From, b.From); c != 0 {
-		return c
-	}
-	return strings.Compare(a.To, b.To)
-}
-
 // validateShares requires sorted rows without repetition, so that a table has only one encoding.
 func validateShares(rows []api.Share) error {
 	if len(rows) > api.MaxShares {
@@ -258,7 +238,7 @@ func validateShares(rows []api.Share) error {
 			return fmt.Errorf("%w: share %d: want a class, two different zones and 1-%d permille",
 				api.ErrInvalid, i, api.MaxPermille)
 		}
-		if i > 0 && compareShares(rows[i-1], s) >= 0 {
+		if i > 0 && rows[i-1].Compare(s) >= 0 {
 			return fmt.Errorf("%w: share %d: rows out of order or repeated", api.ErrInvalid, i)
 		}
 		if i == 0 || rows[i-1].Class != s.Class || rows[i-1].From != s.From {
@@ -276,7 +256,7 @@ func validatePolicy(p map[string]string) error {
 	if len(p) == 0 || len(p) > MaxPolicyKeys {
 		return fmt.Errorf("%w: %d policy settings: want 1-%d", api.ErrInvalid, len(p), MaxPolicyKeys)
 	}
-	for _, k := range sortedKeys(p) {
+	for _, k := range slices.Sorted(maps.Keys(p)) {
 		if err := api.CheckName("policy", k); err != nil {
 			return err
 		}
@@ -288,21 +268,12 @@ func validatePolicy(p map[string]string) error {
 	return nil
 }
 
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
-}
-
 // functionBytes returns the size of a version for the limits. It adds lengths of fields.
 // The length of an encoding could differ between releases.
 func functionBytes(f *api.Function) int {
 	n := 128 + len(f.Tenant) + len(f.Name) + len(f.Runtime) + len(f.Artifact)
-	for _, k := range sortedKeys(f.Env) {
-		n += len(k) + len(f.Env[k]) + 4
+	for k, v := range f.Env { // a sum does not depend on the order
+		n += len(k) + len(v) + 4
 	}
 	n += len(f.Needs.Arch) + len(f.Needs.Accelerator)
 	for _, t := range f.Needs.Tags {

@@ -54,12 +54,17 @@ func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function versions, which is its limit", MaxVersions)
 	}
-	if n := c.bytes + next.size() - old.size(); n > MaxCatalogBytes {
+	return c.setFunction(index, id.key, old, next, next.Last)
+}
+
+// setFunction replaces old by next, if the catalogue has capacity for it. version is for the result.
+func (c *Catalog) setFunction(index uint64, key string, old, next *FunctionVersions, version uint64) Result {
+	if c.bytes+next.size()-old.size() > MaxCatalogBytes {
 		return refuse(api.CodeOverloaded,
 			"the catalogue has %d bytes of functions, its limit is %d", c.bytes, MaxCatalogBytes)
 	}
-	c.set(id, &Entry{Rev: index, Kind: FunctionEntry, Key: id.key, Function: next})
-	return Result{Rev: index, Version: next.Last}
+	c.set(&Entry{Rev: index, Kind: FunctionEntry, Key: key, Function: next})
+	return Result{Rev: index, Version: version}
 }
 
 // anyFunction returns a function, also after its deletion. It is empty if the name was never used.
@@ -88,7 +93,7 @@ func (c *Catalog) deleteFunction(index uint64, tenant, name string) Result {
 		return refuse(api.CodeNotFound, "function %s/%s", tenant, name)
 	}
 	gone := &FunctionVersions{Tenant: tenant, Name: name, Last: e.Function.Last}
-	c.set(e.id(), &Entry{Rev: index, Kind: FunctionEntry, Key: e.Key, Deleted: true, Function: gone})
+	c.set(&Entry{Rev: index, Kind: FunctionEntry, Key: e.Key, Deleted: true, Function: gone})
 	return Result{Rev: index}
 }
 

@@ -17,13 +17,7 @@ func (c *Catalog) changeFunction(index uint64, cmd *Command) Result {
 	if r.Code != api.CodeOK {
 		return r
 	}
-	if c.bytes+next.size()-e.Function.size() > MaxCatalogBytes {
-		return refuse(api.CodeOverloaded,
-			"the catalogue has %d bytes of functions, its limit is %d", c.bytes, MaxCatalogBytes)
-	}
-	c.set(e.id(), &Entry{Rev: index, Kind: FunctionEntry, Key: e.Key, Function: next})
-	r.Rev = index
-	return r
+	return c.setFunction(index, e.Key, e.Function, next, r.Version)
 }
 
 // changed returns the function as it is after a command of changeFunction.
@@ -33,24 +27,23 @@ func (f *FunctionVersions) changed(cmd *Command) (*FunctionVersions, Result) {
 	var r Result
 	switch cmd.Kind {
 	case PublishVersion:
-		r.Version = cmp.Or(cmd.Target, next.Current().Version)
-		if refused := next.publish(r.Version); refused.Code != api.CodeOK {
-			return nil, refused
+		version := cmp.Or(cmd.Target, next.Current().Version)
+		if r = next.publish(version); r.Code == api.CodeOK {
+			r.Version = version
 		}
 	case UnpublishVersion:
-		if refused := next.unpublish(cmd.Target); refused.Code != api.CodeOK {
-			return nil, refused
-		}
+		r = next.unpublish(cmd.Target)
 	case PutAlias:
-		if refused := next.putAlias(*cmd.Alias); refused.Code != api.CodeOK {
-			return nil, refused
-		}
+		r = next.putAlias(*cmd.Alias)
 	case DeleteAlias:
 		i, ok := next.alias(cmd.Alias.Name)
 		if !ok {
 			return nil, refuse(api.CodeNotFound, "alias %s of function %s", cmd.Alias.Name, cmd.Name)
 		}
 		next.Aliases = slices.Delete(next.Aliases, i, i+1)
+	}
+	if r.Code != api.CodeOK {
+		return nil, r
 	}
 	next.trim()
 	return &next, r
@@ -119,21 +112,6 @@ func (f *FunctionVersions) alias(name string) (at int, ok bool) {
 	return slices.BinarySearchFunc(f.Aliases, name, func(a api.Alias, name string) int {
 		return cmp.Compare(a.Name, name)
 	})
-}
-
-// ForReader returns the newest version that a scheduler runs rightly if it reads this version of the log; nil if there
-// is none. So zones with older schedulers keep what they can run. But they get no version from before a pin: it would
-// run in a zone that the owner has excluded.
-func (f *FunctionVersions) ForReader(reads int) *api.Function {
-	for i := len(f.Versions) - 1; i >= 0; i-- {
-		if RunsFrom(&f.Versions[i]) <= max(reads, 1) {
-			return &f.Versions[i]
-		}
-		if len(f.Versions[i].Sites) > 0 {
-			break
-		}
-	}
-	return nil
 }
 
 // Releases returns the published versions and the aliases.

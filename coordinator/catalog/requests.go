@@ -1,5 +1,7 @@
 package catalog
 
+import "slices"
+
 // request is the remembered answer to a command.
 type request struct {
 	Key    string `msgpack:"k"`
@@ -47,7 +49,5 @@ func (l *requestLog) add(r request) {
 
 // list returns the answers, oldest first.
 func (l *requestLog) list() []request {
-	out := make([]request, 0, len(l.ring))
-	out = append(out, l.ring[l.next:]...)
-	return append(out, l.ring[:l.next]...)
+	return slices.Concat(l.ring[l.next:], l.ring[:l.next])
 }

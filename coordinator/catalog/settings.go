@@ -16,8 +16,7 @@ const singleKey = "*"
 const SketchSecret = "sketch-secret"
 
 func (c *Catalog) putZone(index uint64, z Zone) Result {
-	id := entryID{ZoneEntry, z.Name}
-	old := c.entries[id]
+	old := c.entries[entryID{ZoneEntry, z.Name}]
 	switch {
 	case old == nil && c.names[ZoneEntry] >= MaxZoneNames:
 		return refuse(api.CodeOverloaded, "the catalogue has %d zone names, which is its limit", MaxZoneNames)
@@ -26,20 +25,19 @@ func (c *Catalog) putZone(index uint64, z Zone) Result {
 	case (old == nil || old.Deleted) && c.live[ZoneEntry] >= api.MaxZones:
 		return refuse(api.CodeOverloaded, "the catalogue has %d zones, which is its limit", api.MaxZones)
 	}
-	c.set(id, &Entry{Rev: index, Kind: ZoneEntry, Key: z.Name, Zone: &z})
+	c.set(&Entry{Rev: index, Kind: ZoneEntry, Key: z.Name, Zone: &z})
 	return Result{Rev: index}
 }
 
 func (c *Catalog) putTenant(index uint64, name string) Result {
-	id := entryID{TenantEntry, name}
-	old := c.entries[id]
+	old := c.entries[entryID{TenantEntry, name}]
 	if old != nil && !old.Deleted {
 		return Result{Rev: old.Rev}
 	}
 	if old == nil && c.names[TenantEntry] >= MaxTenants {
 		return refuse(api.CodeOverloaded, "the catalogue has %d tenants, which is its limit", MaxTenants)
 	}
-	c.set(id, &Entry{Rev: index, Kind: TenantEntry, Key: name, Tenant: &Tenant{Name: name}})
+	c.set(&Entry{Rev: index, Kind: TenantEntry, Key: name, Tenant: &Tenant{Name: name}})
 	return Result{Rev: index}
 }
 
@@ -48,7 +46,7 @@ func (c *Catalog) remove(index uint64, id entryID) Result {
 	if c.get(id.kind, id.key) == nil {
 		return refuse(api.CodeNotFound, "%v %s", id.kind, id.key)
 	}
-	c.set(id, &Entry{Rev: index, Kind: id.kind, Key: id.key, Deleted: true})
+	c.set(&Entry{Rev: index, Kind: id.kind, Key: id.key, Deleted: true})
 	return Result{Rev: index}
 }
 
@@ -63,7 +61,8 @@ func (c *Catalog) Pool() *Pool {
 	return c.pools[len(c.pools)-1]
 }
 
-func (c *Catalog) poolVersion() uint64 {
+// PoolVersion returns the version of the shared model in use, or 0 before the first one.
+func (c *Catalog) PoolVersion() uint64 {
 	if p := c.Pool(); p != nil {
 		return p.Version
 	}
@@ -73,7 +72,7 @@ func (c *Catalog) poolVersion() uint64 {
 // putPool replaces the shared model if its parent is the one in use. A leader that was replaced meanwhile has merged
 // from an older one. It is refused, and must merge again.
 func (c *Catalog) putPool(index uint64, p Pool) Result {
-	if now := c.poolVersion(); p.Parent != now {
+	if now := c.PoolVersion(); p.Parent != now {
 		return refuse(api.CodeExists, "pool parent %d, but version %d is in use", p.Parent, now)
 	}
 	p.Manifest = slices.Clone(p.Manifest)
@@ -81,7 +80,7 @@ func (c *Catalog) putPool(index uint64, p Pool) Result {
 }
 
 func (c *Catalog) rollbackPool(index, parent, target uint64) Result {
-	if now := c.poolVersion(); parent != now {
+	if now := c.PoolVersion(); parent != now {
 		return refuse(api.CodeExists, "pool parent %d, but version %d is in use", parent, now)
 	}
 	for _, p := range c.pools {
@@ -93,9 +92,9 @@ func (c *Catalog) rollbackPool(index, parent, target uint64) Result {
 }
 
 func (c *Catalog) forcePool(index uint64, p *Pool) Result {
-	p.Version = c.poolVersion() + 1
+	p.Version = c.PoolVersion() + 1
 	c.pools = append(slices.Clone(c.pools[max(0, len(c.pools)+1-KeepPools):]), p)
-	c.set(entryID{PoolEntry, singleKey}, &Entry{Rev: index, Kind: PoolEntry, Key: singleKey, Pool: p})
+	c.set(&Entry{Rev: index, Kind: PoolEntry, Key: singleKey, Pool: p})
 	return Result{Rev: index, Version: p.Version}
 }
 
@@ -105,15 +104,14 @@ func (c *Catalog) putShares(index uint64, rows []api.Share) Result {
 			return refuse(api.CodeInvalid, "share %v names a zone that is not in the catalogue", s)
 		}
 	}
-	id := entryID{SharesEntry, singleKey}
-	c.set(id, &Entry{Rev: index, Kind: SharesEntry, Key: singleKey, Shares: slices.Clone(rows)})
+	c.set(&Entry{Rev: index, Kind: SharesEntry, Key: singleKey, Shares: slices.Clone(rows)})
 	return Result{Rev: index}
 }
 
 func (c *Catalog) putPolicy(index uint64, set map[string]string) Result {
 	next := map[string]string{}
 	maps.Copy(next, c.Policy())
-	for _, k := range sortedKeys(set) {
+	for _, k := range slices.Sorted(maps.Keys(set)) {
 		if set[k] == "" {
 			delete(next, k)
 		} else {
@@ -123,7 +121,7 @@ func (c *Catalog) putPolicy(index uint64, set map[string]string) Result {
 	if len(next) > MaxPolicyKeys {
 		return refuse(api.CodeOverloaded, "%d policy settings: want at most %d", len(next), MaxPolicyKeys)
 	}
-	c.set(entryID{PolicyEntry, singleKey}, &Entry{Rev: index, Kind: PolicyEntry, Key: singleKey, Policy: next})
+	c.set(&Entry{Rev: index, Kind: PolicyEntry, Key: singleKey, Policy: next})
 	return Result{Rev: index}
 }
 

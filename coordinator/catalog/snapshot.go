@@ -3,6 +3,7 @@ package catalog
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -55,30 +56,6 @@ func (c *Catalog) Snapshot() *Snapshot {
 	return s
 }
 
-// version returns the oldest version that has everything in the snapshot.
-func (s *Snapshot) version() byte {
-	v := 1
-	for _, e := range s.entries {
-		v = max(v, e.version())
-	}
-	return byte(v)
-}
-
-// version returns the oldest version of snapshots that has everything in the entry.
-func (e *Entry) version() int {
-	if e.Function == nil {
-		return 1
-	}
-	v := nameVersion(e.Function.Name)
-	if len(e.Function.Published)+len(e.Function.Aliases) > 0 {
-		v = 2
-	}
-	for i := range e.Function.Versions {
-		v = max(v, versionOf(&e.Function.Versions[i]))
-	}
-	return v
-}
-
 // WriteTo writes the snapshot in the format that Restore reads.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	sum := sha256.New()
@@ -126,12 +103,7 @@ func (w *recordWriter) record(v any) {
 	if err == nil && len(b) > maxRecordBytes {
 		err = fmt.Errorf("%w: record of %d bytes: want at most %d", api.ErrTooLarge, len(b), maxRecordBytes)
 	}
-	if err != nil {
-		if w.err == nil {
-			w.err = err
-		}
-		return
-	}
+	w.err = cmp.Or(w.err, err)
 	w.write(binary.BigEndian.AppendUint32(nil, uint32(len(b))))
 	w.write(b)
 }
@@ -214,7 +186,7 @@ func (c *Catalog) admit(e *Entry) error {
 	case TenantEntry:
 		ok = ok && e.Deleted == (e.Tenant == nil)
 	case PoolEntry:
-		ok = ok && e.Pool != nil && c.Pool() != nil && e.Pool.Version == c.poolVersion()
+		ok = ok && e.Pool != nil && c.Pool() != nil && e.Pool.Version == c.PoolVersion()
 		if ok {
 			e.Pool = c.Pool()
 		}
@@ -227,7 +199,7 @@ func (c *Catalog) admit(e *Entry) error {
 		return fmt.Errorf("%w: entry %v %.80q at revision %d is malformed or out of order",
 			api.ErrInvalid, e.Kind, e.Key, e.Rev)
 	}
-	c.set(e.id(), e)
+	c.set(e)
 	return nil
 }
 

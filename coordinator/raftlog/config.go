@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -97,3 +99,5 @@ type Deps struct {
 }
 
 func (d Deps) log() *slog.Logger { return cmp.Or(d.Log, slog.Default()) }
+
+func (c *Config) peerIDs() []string { return slices.Sorted(maps.Keys(c.Peers)) }

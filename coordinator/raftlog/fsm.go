@@ -63,12 +63,11 @@ func (f *fsm) read(fn func(*catalog.Catalog)) error {
 
 // Snapshot returns the present state. It is written while further entries are applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	if f.fault != nil {
-		return nil, f.fault
+	var s frozen
+	if err := f.read(func(c *catalog.Catalog) { s.snap = c.Snapshot() }); err != nil {
+		return nil, err
 	}
-	return frozen{f.cat.Snapshot()}, nil
+	return s, nil
 }
 
 // Restore replaces the state by a snapshot: at start, or if this replica is far behind.

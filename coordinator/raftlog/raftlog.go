@@ -103,9 +103,8 @@ func Open(cfg Config, deps Deps) (*Log, error) {
 		return false
 	})
 	l.raft.RegisterObserver(l.observer)
-	l.waits.Add(2)
-	go l.watch()
-	go l.found()
+	l.waits.Go(l.watch)
+	l.waits.Go(l.found)
 	return l, nil
 }
 
@@ -157,14 +156,12 @@ func (l *Log) open(listener net.Listener) (err error) {
 // one. Such replicas wait, and get the log from the others. Several replicas may start the cluster at the same time:
 // they all write the same first entry.
 func (l *Log) found() {
-	defer l.waits.Done()
 	const told = 10 * time.Second    // between two warnings
 	next := time.Now().Add(told / 3) // the first one comes early, but not while a busy machine starts
-	for wait := time.NewTimer(0); ; wait.Reset(l.cfg.Heartbeat / 2) {
+	for wait := time.Duration(0); ; wait = l.cfg.Heartbeat / 2 {
 		select {
-		case <-wait.C:
+		case <-time.After(wait):
 		case <-l.stop:
-			wait.Stop()
 			return
 		}
 		if len(l.raft.GetConfiguration().Configuration().Servers) > 0 {
@@ -230,15 +227,6 @@ func (l *Log) raftConfig() *raft.Config {
 	conf.SnapshotThreshold, conf.TrailingLogs = l.cfg.SnapshotEvery, l.cfg.KeepEntries
 	conf.NoLegacyTelemetry = true
 	return conf
-}
-
-func (c *Config) peerIDs() []string {
-	ids := make([]string, 0, len(c.Peers))
-	for id := range c.Peers {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
 }
 
 func (c *Config) servers() raft.Configuration {
@@ -345,15 +333,6 @@ func (l *Log) TransferLeadership(ctx context.Context) error {
 	return nil
 }
 
-// Snapshot writes a snapshot now, for example before an upgrade. If nothing is new, that is no error.
-func (l *Log) Snapshot(ctx context.Context) error {
-	err := l.do(ctx, func() error { return l.raft.Snapshot().Error() })
-	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		return fmt.Errorf("raftlog snapshot: %w", err)
-	}
-	return nil
-}
-
 // do runs f, which waits for raft, and returns when f or ctx ends. Raft's waits have no context, but they end when
 // leadership is lost or raft stops. Close waits for those that are still running.
 func (l *Log) do(ctx context.Context, f func() error) error {
@@ -368,23 +347,17 @@ func (l *Log) do(ctx context.Context, f func() error) error {
 		<-l.slots
 		return l.errorOf(raft.ErrRaftShutdown)
 	}
-	l.waits.Add(1)
-	l.mu.Unlock()
-
 	result := make(chan error, 1)
-	go func() {
-		defer l.waits.Done()
+	l.waits.Go(func() {
 		defer func() { <-l.slots }()
 		result <- f()
-	}()
+	})
+	l.mu.Unlock()
 	select {
 	case err := <-result:
 		return l.errorOf(err)
 	case <-ctx.Done():
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return fmt.Errorf("%w: %w", api.ErrDeadline, ctx.Err())
-		}
-		return fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err())
+		return api.ContextErr(ctx)
 	}
 }
 
@@ -407,7 +380,6 @@ func (l *Log) errorOf(err error) error {
 // watch tells the owner who leads. At each signal it looks at the present state. So a dropped signal loses nothing:
 // it is only dropped if others are still in the channel.
 func (l *Log) watch() {
-	defer l.waits.Done()
 	var leader string
 	var mine bool
 	retry := time.NewTimer(0)
@@ -464,9 +436,8 @@ func (l *Log) shutdown() error {
 	close(l.stop)
 	l.waits.Wait()
 	l.raft.DeregisterObserver(l.observer)
-	errs := []error{l.raft.Shutdown().Error()} // this also closes the transport
-	errs = append(errs, l.store.Close())
-	if err := errors.Join(errs...); err != nil {
+	// Shutdown also closes the transport.
+	if err := errors.Join(l.raft.Shutdown().Error(), l.store.Close()); err != nil {
 		return fmt.Errorf("raftlog close: %w", err)
 	}
 	return nil

@@ -285,7 +285,7 @@ func TestSnapshot(t *testing.T) {
 			}
 			return ok
 		})
-		if err := l.Snapshot(c.ctx); err != nil {
+		if err := l.raft.Snapshot().Error(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -342,7 +342,7 @@ func TestUnreadableEntryStopsTheReplica(t *testing.T) {
 	if err := l.ReadStale(func(*catalog.Catalog) {}); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("read: %v", err)
 	}
-	if err := l.Snapshot(c.ctx); err == nil {
+	if err := l.raft.Snapshot().Error(); !strings.Contains(fmt.Sprint(err), "cannot go on") {
 		t.Fatal("made a snapshot of a state that skipped an entry")
 	}
 }

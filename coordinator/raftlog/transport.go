@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -118,10 +120,7 @@ func (s *streamLayer) Close() error {
 	err := s.listener.Close()
 	s.mu.Lock()
 	s.closed = true
-	open := make([]*trackedConn, 0, len(s.conns))
-	for c := range s.conns {
-		open = append(open, c)
-	}
+	open := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	for _, c := range open {
 		_ = c.Close() // the error helps nobody here

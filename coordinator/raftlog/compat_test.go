@@ -78,7 +78,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 	if asked != 2 {
 		t.Errorf("asked %d times, want 2", asked)
 	}
-	if err := l.Snapshot(ctx); err != nil {
+	if err := l.raft.Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Close(ctx); err != nil {

@@ -1,0 +1,144 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// Which version of the log a command, a snapshot or a function needs. Release 9486494 reads version 1, c1c5be32 reads
+// up to 2, and 1a12ec2b up to 3. Their daemons run beside newer ones during an upgrade.
+
+// pinsFrom is the oldest version whose schedulers obey Sites.
+const pinsFrom = 4
+
+// Version returns the oldest version that has everything in the command. So replicas of the release before read all
+// commands that do not need more.
+func (c *Command) Version() int {
+	v := 1
+	if c.Kind > PutPolicy || c.Alias != nil {
+		v = 2
+	}
+	if c.Function != nil {
+		v = max(v, extrasVersion(&c.Function.Extras))
+	}
+	switch {
+	case c.Kind == PutFunction && c.Function != nil:
+		v = max(v, nameVersion(c.Function.Name))
+	case c.Kind == DeleteFunction:
+		v = max(v, nameVersion(c.Name))
+	}
+	return v
+}
+
+// versionOf returns the oldest version that has all settings of a function.
+func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameVersion(f.Name)) }
+
+func extrasVersion(e *api.Extras) int {
+	switch {
+	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch:
+		return 4
+	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
+		e.Package == api.PackageImage:
+		return 3
+	case e.Used():
+		return 2
+	}
+	return 1
+}
+
+func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.CallerHeaders) > 0 }
+
+// RunsFrom returns the oldest version whose schedulers run a function as its owner wants. They may ignore what is only
+// for people and for the function's own address, except CallerHeaders: without these, a caller could get the answer for
+// another one, and a demanded isolation. Without HoldMemory and Isolated they run it as they run all functions.
+// Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
+// AffinityFrom a function is only slower, and they make no sketches.
+func RunsFrom(f *api.Function) int {
+	if len(f.Sites) > 0 {
+		return pinsFrom
+	}
+	demands := f.Isolation != "" && f.Isolation != api.IsolationProcess
+	if demands || f.Network == api.NetworkNone || f.Network == api.NetworkOutbound || f.Web != nil ||
+		f.Package == api.PackageImage || namesCallers(&f.Extras) {
+		return 3
+	}
+	e := f.Extras
+	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
+	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch = nil, false, "", "", "", false
+	if e.Used() {
+		return 2
+	}
+	return nameVersion(f.Name)
+}
+
+// Readable returns what a scheduler gets of the published versions and aliases, if it reads this version of the log:
+// the versions that it runs as their owner wants. Version 1 has neither.
+func Readable(p api.Published, reads int) api.Published {
+	if reads < 2 {
+		return api.Published{}
+	}
+	p.Versions = slices.DeleteFunc(slices.Clone(p.Versions), func(f api.Function) bool { return RunsFrom(&f) > reads })
+	return p
+}
+
+// nameVersion returns the oldest version that allows a function of this name.
+func nameVersion(name string) int {
+	if api.CheckName("function", name) != nil {
+		return 2
+	}
+	return 1
+}
+
+// version returns the oldest version that has everything in the snapshot.
+func (s *Snapshot) version() byte {
+	v := 1
+	for _, e := range s.entries {
+		v = max(v, e.version())
+	}
+	return byte(v)
+}
+
+// version returns the oldest version of snapshots that has everything in the entry.
+func (e *Entry) version() int {
+	if e.Function == nil {
+		return 1
+	}
+	v := nameVersion(e.Function.Name)
+	if len(e.Function.Published)+len(e.Function.Aliases) > 0 {
+		v = 2
+	}
+	for i := range e.Function.Versions {
+		v = max(v, versionOf(&e.Function.Versions[i]))
+	}
+	return v
+}
+
+// ForReader returns the newest version that a scheduler runs rightly if it reads this version of the log; nil if there
+// is none. So zones with older schedulers keep what they can run. But they get no version from before a pin: it would
+// run in a zone that the owner has excluded.
+func (f *FunctionVersions) ForReader(reads int) *api.Function {
+	for i := len(f.Versions) - 1; i >= 0; i-- {
+		if RunsFrom(&f.Versions[i]) <= max(reads, 1) {
+			return &f.Versions[i]
+		}
+		if len(f.Versions[i].Sites) > 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// ReplyError returns the error in the coordinators' reply to the command, or nil. A leader of an older release rejects
+// a newer version of the log with the text of DecodeCommand, which does not say which daemon is too old.
+func (c *Command) ReplyError(code api.Code, message string) error {
+	_, reads, tooOld := strings.Cut(message, fmt.Sprintf("version %d: this release reads ", c.Version()))
+	if code != api.CodeInvalid || !tooOld || !strings.HasPrefix(message, "catalog decode command") {
+		return code.Err(message)
+	}
+	return fmt.Errorf("%w: this needs version %d of the coordinators' log, but their leader runs an older "+
+		"release, which reads %s. Upgrade all coordinators (rubato doctor lists their releases), then try again",
+		api.ErrInvalid, c.Version(), reads)
+}
