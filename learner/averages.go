@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"slices"
@@ -190,8 +189,7 @@ func DecodeAverages(b []byte) (*Averages, error) {
 	if err != nil {
 		return nil, fmt.Errorf("learner decode averages: %w", err)
 	}
-	sum := sha256.Sum256(b)
-	a.digest = hex.EncodeToString(sum[:])
+	a.digest = api.SHA256(b)
 	return a, nil
 }
 

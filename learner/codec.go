@@ -2,6 +2,7 @@ package learner
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/vmihailenco/msgpack/v5"
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
 // writer encodes a sequence of msgpack values. Arrays of numbers become one binary value, in little-endian order.
@@ -28,10 +28,24 @@ func newWriter(version uint64) *writer {
 	return w
 }
 
-func (w *writer) keep(err error) {
-	if w.err == nil {
-		w.err = err
+func (w *writer) keep(err error) { w.err = cmp.Or(w.err, err) }
+
+// finish returns the encoding, or the first error. op names the operation in errors.
+func (w *writer) finish(op string, limit int) ([]byte, error) {
+	if w.err != nil {
+		return nil, fmt.Errorf("learner %s: %w", op, w.err)
 	}
+	if err := checkSize(op, w.buf.Bytes(), limit); err != nil {
+		return nil, err
+	}
+	return w.buf.Bytes(), nil
+}
+
+func checkSize(op string, b []byte, limit int) error {
+	if len(b) > limit {
+		return fmt.Errorf("learner %s: %w: %d bytes, limit %d", op, api.ErrTooLarge, len(b), limit)
+	}
+	return nil
 }
 
 func (w *writer) u64(v uint64)  { w.keep(w.enc.EncodeUint(v)) }
@@ -55,14 +69,15 @@ func (w *writer) pack(v any) {
 // memory. After the first error, all reads return zero values.
 type reader struct {
 	version uint64
-	src     *bytes.Reader
+	data    []byte
+	src     *bytes.Reader // of data
 	dec     *msgpack.Decoder
 	err     error
 }
 
 // newReader starts to read data of the versions oldest to version.
 func newReader(b []byte, oldest, version uint64) *reader {
-	r := &reader{src: bytes.NewReader(b)}
+	r := &reader{data: b, src: bytes.NewReader(b)}
 	r.dec = msgpack.NewDecoder(r.src)
 	if r.version = r.u64(); r.err == nil && (r.version < oldest || r.version > version) {
 		r.fail("version %d, want %d-%d", r.version, oldest, version)
@@ -117,25 +132,10 @@ func (r *reader) f64() float64 {
 	return v
 }
 
-func (r *reader) bytes(limit int) []byte {
-	if r.err != nil {
-		return nil
-	}
-	n, err := r.dec.DecodeBytesLen()
-	if err != nil || n < 0 || n > limit || n > r.src.Len() {
-		r.fail("%d bytes where at most %d are left or allowed: %v", n, min(limit, r.src.Len()), err)
-		return nil
-	}
-	b := make([]byte, n)
-	if err := r.dec.ReadFull(b); err != nil {
-		r.fail("%v", err)
-		return nil
-	}
-	return b
-}
+func (r *reader) bytes(limit int) []byte { return bytes.Clone(r.view(limit)) }
 
-// view reads bytes without copying them. It returns a slice of b, which must be the data of the reader.
-func (r *reader) view(b []byte, limit int) []byte {
+// view reads bytes without copying them.
+func (r *reader) view(limit int) []byte {
 	if r.err != nil {
 		return nil
 	}
@@ -144,23 +144,14 @@ func (r *reader) view(b []byte, limit int) []byte {
 		r.fail("%d bytes where at most %d are left or allowed: %v", n, min(limit, r.src.Len()), err)
 		return nil
 	}
-	from := len(b) - r.src.Len()
+	from := len(r.data) - r.src.Len()
 	if _, err := r.src.Seek(int64(n), io.SeekCurrent); err != nil {
 		r.fail("%v", err)
 	}
-	return b[from : from+n : from+n]
+	return r.data[from : from+n : from+n]
 }
 
-// binary reports whether the next value is binary.
-func (r *reader) binary() bool {
-	if r.err != nil {
-		return false
-	}
-	c, err := r.dec.PeekCode()
-	return err == nil && msgpcode.IsBin(c)
-}
-
-func (r *reader) str(limit int) string { return string(r.bytes(limit)) }
+func (r *reader) str(limit int) string { return string(r.view(limit)) }
 
 // end returns the first error. Bytes that are left are an error too.
 func (r *reader) end() error {
@@ -174,7 +165,7 @@ func (r *reader) end() error {
 func unpack[T any](r *reader, limit int) []T {
 	var zero T
 	size := binary.Size(zero)
-	b := r.bytes(limit * size)
+	b := r.view(limit * size)
 	if r.err != nil || len(b)%size != 0 {
 		r.check(len(b)%size == 0, "packed array")
 		return nil

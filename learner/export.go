@@ -127,10 +127,7 @@ func EncodeScorecard(c Scorecard) ([]byte, error) {
 		w.u64(uint64(s.Error))
 	}
 	c.Sketch.write(w)
-	if w.err != nil {
-		return nil, fmt.Errorf("learner encode scorecard: %w", w.err)
-	}
-	return w.buf.Bytes(), nil
+	return w.finish("encode scorecard", math.MaxInt)
 }
 
 // DecodeScorecard decodes and checks a scorecard from outside.

@@ -1,6 +1,7 @@
 package learner
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -163,7 +164,7 @@ func (b *grower) choose(g *growth, live []uint8, n growNode) choice {
 	}
 	slices.SortFunc(b.cand, func(x, y choice) int {
 		if x.gain != y.gain {
-			return -cmpFloat(x.gain, y.gain)
+			return cmp.Compare(y.gain, x.gain)
 		}
 		return int(x.feat) - int(y.feat)
 	})
@@ -325,14 +326,4 @@ func (b *grower) before(i, j int) bool {
 		return x.best.gain > y.best.gain
 	}
 	return b.heap[i] < b.heap[j]
-}
-
-func cmpFloat(a, b float64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }

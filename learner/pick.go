@@ -1,6 +1,7 @@
 package learner
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -182,7 +183,7 @@ func (e *ensemble) best(w *window, m int) []pick {
 			all = append(all, scored{pick{pool: true, i: i}, poolMargin * poolError(t, w, n)})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b scored) int { return cmpFloat(a.err, b.err) })
+	slices.SortStableFunc(all, func(a, b scored) int { return cmp.Compare(a.err, b.err) })
 	pool := 0
 	all = slices.DeleteFunc(all, func(s scored) bool {
 		pool += bit(s.pool)

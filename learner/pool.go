@@ -2,7 +2,6 @@ package learner
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"math"
@@ -375,10 +374,7 @@ func (m *Manifest) grid() *Grid {
 }
 
 // Digest returns the SHA-256 of the encoded manifest, in hex.
-func (m *Manifest) Digest() string {
-	sum := sha256.Sum256(m.write().buf.Bytes())
-	return hex.EncodeToString(sum[:])
-}
+func (m *Manifest) Digest() string { return api.SHA256(m.write().buf.Bytes()) }
 
 func (m *Manifest) write() *writer {
 	w := newWriter(manifestVersion)
@@ -403,22 +399,13 @@ func (m *Manifest) write() *writer {
 
 // EncodeManifest encodes m for raft.
 func EncodeManifest(m Manifest) ([]byte, error) {
-	w := m.write()
-	if w.err != nil {
-		return nil, fmt.Errorf("learner encode manifest: %w", w.err)
-	}
-	if w.buf.Len() > MaxManifestBytes {
-		return nil, fmt.Errorf("learner encode manifest: %w: %d bytes, limit %d",
-			api.ErrTooLarge, w.buf.Len(), MaxManifestBytes)
-	}
-	return w.buf.Bytes(), nil
+	return m.write().finish("encode manifest", MaxManifestBytes)
 }
 
 // DecodeManifest decodes and checks a manifest.
 func DecodeManifest(b []byte) (Manifest, error) {
-	if len(b) > MaxManifestBytes {
-		return Manifest{}, fmt.Errorf("learner decode manifest: %w: %d bytes, limit %d",
-			api.ErrTooLarge, len(b), MaxManifestBytes)
+	if err := checkSize("decode manifest", b, MaxManifestBytes); err != nil {
+		return Manifest{}, err
 	}
 	r := newReader(b, manifestVersion-1, manifestVersion)
 	m := Manifest{Version: r.u64(), Parent: r.str(digestLen)}

@@ -2,9 +2,8 @@ package learner
 
 import (
 	"fmt"
+	"math"
 	"slices"
-
-	"github.com/rubato-faas/rubato/api"
 )
 
 // tablesVersion is the version of the encoding of Tables.
@@ -16,10 +15,7 @@ const tablesVersion = 1
 func (l *Learner) Tables() ([]byte, error) {
 	w := newWriter(tablesVersion)
 	l.writeTables(w)
-	if w.err != nil {
-		return nil, fmt.Errorf("learner tables: %w", w.err)
-	}
-	return w.buf.Bytes(), nil
+	return w.finish("tables", math.MaxInt)
 }
 
 func (l *Learner) writeTables(w *writer) {
@@ -39,8 +35,8 @@ func (l *Learner) writeTables(w *writer) {
 // RestoreTables replaces the statistics that Tables encodes. They need not be from the same moment as the checkpoint.
 // After an error, the learner is unchanged.
 func (l *Learner) RestoreTables(b []byte) error {
-	if len(b) > MaxCheckpointBytes {
-		return fmt.Errorf("learner tables: %w: %d bytes, limit %d", api.ErrTooLarge, len(b), MaxCheckpointBytes)
+	if err := checkSize("tables", b, MaxCheckpointBytes); err != nil {
+		return err
 	}
 	r, next := newReader(b, tablesVersion, tablesVersion), *l
 	next.readTables(r)
@@ -68,10 +64,8 @@ func (l *Learner) readTables(r *reader) {
 	for _, o := range l.classes {
 		r.check(o.valid(), "speed of a class")
 	}
-	var o [1]overlap
-	readArray(r, o[:])
-	r.check(max(o[0].Product.N, o[0].Square.N) < 1<<62, "overlap")
-	l.overlap, l.borrowed = o[0], r.u64()
+	l.overlap, l.borrowed = readValue[overlap](r), r.u64()
+	r.check(max(l.overlap.Product.N, l.overlap.Square.N) < 1<<62, "overlap")
 	var from []*Averages
 	for range r.count(maxPoolAverages) {
 		a, err := DecodeAverages(r.bytes(MaxTreeBytes))

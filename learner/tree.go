@@ -2,9 +2,8 @@ package learner
 
 import (
 	"bytes"
-	"crypto/sha256"
+	"cmp"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"math/bits"
@@ -25,8 +24,7 @@ const (
 	treeVersion   = 2
 	oldestTree    = 1
 	maxTreeSplits = (MaxTreeNodes - 1) / 2
-	maxMean       = 30   // |ln ms|; e^30 ms are 340 years
-	maxVariance   = 1000 // of ln ms, in format 1; format 2 has maxSpread
+	maxMean       = 30 // |ln ms|; e^30 ms are 340 years
 )
 
 // ErrSchema means that a tree has another feature schema, or a format that this program cannot read.
@@ -54,7 +52,7 @@ type Tree struct {
 	means  []byte // uint16 for each leaf
 	spread []byte // one byte for each leaf: its variance on a logarithmic scale
 	counts []byte // one byte for each leaf: log2 of its samples
-	// Only in format 1:
+	// Only in format 1, see compat.go:
 	marks []byte // one byte for each node: its feature, or leafMark
 	right []byte // uint16 for each split: its right child
 	says  []byte // two float32 for each leaf: mean and variance
@@ -124,10 +122,7 @@ func (t *Tree) addSplits(g *Grid, shape []split) {
 }
 
 func compareEdges(a, b edge) int {
-	if a.feat != b.feat {
-		return int(a.feat) - int(b.feat)
-	}
-	return cmpFloat(float64(a.at), float64(b.at))
+	return cmp.Or(cmp.Compare(a.feat, b.feat), cmp.Compare(a.at, b.at))
 }
 
 func (t *Tree) addLeaves(leaves []leafStat) {
@@ -183,10 +178,7 @@ func EncodeTree(t *Tree) []byte { return t.raw }
 func (t *Tree) encode() ([]byte, error) {
 	w := newWriter(t.format)
 	t.write(w)
-	if w.err != nil {
-		return nil, fmt.Errorf("learner encode tree: %w", w.err)
-	}
-	return w.buf.Bytes(), nil
+	return w.finish("encode tree", math.MaxInt)
 }
 
 // write writes everything after the version.
@@ -212,8 +204,8 @@ func DecodeTree(b []byte) (*Tree, error) { return decodeTree(bytes.Clone(b), int
 
 // decodeTree is DecodeTree for rows with another number of features. It keeps b.
 func decodeTree(b []byte, width int) (*Tree, error) {
-	if len(b) > MaxTreeBytes {
-		return nil, fmt.Errorf("learner decode tree: %w: %d bytes, limit %d", api.ErrTooLarge, len(b), MaxTreeBytes)
+	if err := checkSize("decode tree", b, MaxTreeBytes); err != nil {
+		return nil, err
 	}
 	if len(b) > 0 && (b[0] < oldestTree || b[0] > treeVersion) && b[0] < 0x80 { // a small number in msgpack
 		return nil, fmt.Errorf("learner decode tree: %w: format %d, this program reads %d-%d",
@@ -226,7 +218,7 @@ func decodeTree(b []byte, width int) (*Tree, error) {
 	}
 	t := &Tree{format: r.version, zone: r.str(api.MaxNameLen), born: r.u64(), raw: b}
 	for _, part := range t.parts() {
-		*part = r.view(b, MaxTreeBytes)
+		*part = r.view(MaxTreeBytes)
 	}
 	err := r.end()
 	if err == nil && t.format == 1 {
@@ -241,8 +233,7 @@ func decodeTree(b []byte, width int) (*Tree, error) {
 	if err != nil {
 		return nil, fmt.Errorf("learner decode tree: %w", err)
 	}
-	sum := sha256.Sum256(b)
-	t.digest = hex.EncodeToString(sum[:])
+	t.digest = api.SHA256(b)
 	return t, nil
 }
 
@@ -298,30 +289,6 @@ func (t *Tree) check(width int) error {
 func badTree(what string) error { return fmt.Errorf("%w: tree: %s", api.ErrInvalid, what) }
 
 func isFinite(x float32) bool { return x == x && !math.IsInf(float64(x), 0) }
-
-// checkPlain checks the parts that only format 1 has.
-func (t *Tree) checkPlain(splits int) error {
-	if len(t.feats) != splits || len(t.right) != 2*splits || len(t.says) != 8*(splits+1) {
-		return badTree("the arrays' lengths do not fit")
-	}
-	k := 0
-	for _, s := range t.shape(nil) {
-		if s.feat == leafMark {
-			continue
-		}
-		if s.next != binary.LittleEndian.Uint16(t.right[2*k:]) {
-			return badTree("children must follow their parents in preorder")
-		}
-		k++
-	}
-	for i := range splits + 1 {
-		mean, variance := floatAt(t.says, 2*i), floatAt(t.says, 2*i+1)
-		if !(math.Abs(float64(mean)) <= maxMean && variance >= 0 && variance <= maxVariance) {
-			return badTree("leaf out of range")
-		}
-	}
-	return nil
-}
 
 // checkPacked checks the parts that only format 2 has.
 func (t *Tree) checkPacked(splits int) error {
@@ -383,22 +350,6 @@ func wholeTree(nodes []byte, n int) bool {
 		open[depth-1] = false
 	}
 	return false
-}
-
-// readMarks makes nodes and feats from the marks of format 1.
-func (t *Tree) readMarks() error {
-	if len(t.marks) > MaxTreeNodes {
-		return badTree("too many nodes")
-	}
-	t.nodes = make([]byte, (len(t.marks)+7)/8)
-	t.feats = make([]byte, 0, len(t.marks)/2)
-	for i, f := range t.marks {
-		if f != leafMark {
-			t.nodes[i/8] |= 1 << (i % 8)
-			t.feats = append(t.feats, f)
-		}
-	}
-	return nil
 }
 
 // whichOf returns the index of the k-th split into feats and edges.
