@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -31,15 +32,9 @@ func (z *Zone) Check() error {
 	if found.totals != z.fleet.totals {
 		return fmt.Errorf("totals are %+v, want %+v", z.fleet.totals, found.totals)
 	}
-	for _, check := range []func() error{
-		z.checkProfiles, func() error { return z.checkFunctions(&found) }, func() error { return z.checkObjects(&found) },
-		z.checkTenants, z.checkReservations,
-	} {
-		if err := check(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(
+		z.checkProfiles(), z.checkFunctions(&found), z.checkObjects(&found), z.checkTenants(), z.checkReservations(),
+	)
 }
 
 // checkCalls checks that the calls in the queue are those that wait, and that calls wait for as many nodes and zones
@@ -119,20 +114,15 @@ func (z *Zone) checkNode(n *node, found *found) error {
 	if held != n.cache.bytes {
 		return fmt.Errorf("node %s has %d bytes of objects, counted %d", n.name, held, n.cache.bytes)
 	}
-	warming, busyMB, taken := 0, 0, 0
+	want := load{usedMB: n.load.usedMB}
 	for _, r := range n.running {
-		busyMB += r.memMB
-		taken += r.share
+		want.add(r, 1)
 		if r.cold {
 			found.starting[r.h]++
 		}
-		if r.prewarm {
-			warming++
-		}
 	}
-	if warming != n.load.prewarms || busyMB != n.load.busyMB || taken != n.load.shares {
-		return fmt.Errorf("node %s runs %d prewarms and needs %d MB and %d/1000 slots for its calls, counted %d, %d, %d",
-			n.name, warming, busyMB, taken, n.load.prewarms, n.load.busyMB, n.load.shares)
+	if n.load != want {
+		return fmt.Errorf("the calls of node %s take %+v, counted %+v", n.name, want, n.load)
 	}
 	return n.checkTags()
 }

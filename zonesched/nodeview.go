@@ -39,10 +39,6 @@ type NodeView struct {
 	Slower      float64              `json:"slower,omitempty"`      // how many times as long calls take as on equal nodes
 	SlowForMs   float64              `json:"slow_for_ms,omitempty"` // as far as the leader knows; 0: it is not slow
 	Sandboxes   []wire.SandboxReport `json:"sandboxes"`
-	// Pace is the time of its calls divided by the time that the same functions take in the whole zone (0: too few
-	// calls). SlowSince is set while they take clearly longer.
-	Pace      float64   `json:"pace,omitempty"`
-	SlowSince time.Time `json:"slow_since,omitzero"`
 	// Checkup is what the node last said about itself. It is nil for nodes of older releases.
 	Checkup *wire.Checkup `json:"-"`
 }

@@ -209,10 +209,7 @@ func (f *function) openFor() (n, kinds int) {
 
 // drawAny returns a random node that fits f, in service or not; nil for none.
 func (fl *fleet) drawAny(f *function) *node {
-	count := 0
-	for _, p := range f.on {
-		count += len(p.nodes)
-	}
+	count := f.fitting(maxNodes)
 	if count == 0 {
 		return nil
 	}

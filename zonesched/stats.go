@@ -1,9 +1,9 @@
 package zonesched
 
 import (
+	"maps"
 	"math"
 	"slices"
-	"sort"
 	"time"
 )
 
@@ -84,11 +84,4 @@ func duration(ms float64) time.Duration {
 	return time.Duration(ms * float64(time.Millisecond))
 }
 
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
-}
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

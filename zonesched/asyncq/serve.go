@@ -61,11 +61,9 @@ func (q *Queue) serveLane(ctx context.Context, lane int, room *rooms, begin func
 			q.log.Warn("cannot read the asynchronous queue; trying again each second",
 				"zone", q.cfg.Zone, "lane", lane, "err", err)
 		})
-		t := time.NewTimer(time.Second)
 		select {
-		case <-t.C:
+		case <-time.After(time.Second):
 		case <-ctx.Done():
-			t.Stop()
 		}
 	}
 }
