@@ -1,9 +1,16 @@
 // Package globald is the shell of a coordinator replica. It opens the replicated log and runs the planner on one
-// goroutine. While its replica leads, it answers the zones' requests and carries out the planner's actions:
-// it commits the table of shares, merges the zones' trees, and commits the new manifest.
+// goroutine. While its replica leads, it replies to the zones' requests and carries out the planner's actions.
+//
+// Daemon wires components that have their own state:
+//   - planning feeds the planner, and commits its table of shares;
+//   - catalogService commits changes of the catalogue, and serves them to zones;
+//   - announcer tells the zones what is new;
+//   - models merges the zones' trees, and commits the manifest;
+//   - sweeper deletes unused objects, and auditor finds lost ones;
+//   - peers queries the other replicas.
 //
 // No call waits for it, and no message of a single call comes here. Run owns all goroutines and returns when they
-// have ended.
+// have exited.
 package globald
 
 import (
@@ -11,8 +18,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
-	"sync/atomic"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -32,10 +39,10 @@ type Config struct {
 	Planner coordinator.Config
 	// PoolLimit is the number of trees that the shared model keeps.
 	PoolLimit int
-	// AnnounceEvery is the interval at which the leader repeats its announcement, for zones that missed it.
-	AnnounceEvery time.Duration
-	// SweepEvery is the interval at which the leader looks for trees and artifacts that nothing uses.
-	SweepEvery time.Duration
+	// AnnounceInterval is how often the leader repeats its announcement, for zones that missed it.
+	AnnounceInterval time.Duration
+	// SweepInterval is how often the leader looks for trees and artifacts that nothing uses.
+	SweepInterval time.Duration
 	// KeepArtifacts is how long an unused artifact is kept. It gives time to notice that a catalogue was lost.
 	KeepArtifacts time.Duration
 	// KeepModels is the same for trees and manifests, since they may be on their way into a shared model.
@@ -46,24 +53,20 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Raft: raftlog.DefaultConfig(), Planner: coordinator.DefaultConfig(),
-		PoolLimit: 128, AnnounceEvery: 2 * time.Second,
-		SweepEvery: time.Hour, KeepArtifacts: 24 * time.Hour, KeepModels: 30 * time.Minute,
+		PoolLimit: 128, AnnounceInterval: 2 * time.Second,
+		SweepInterval: time.Hour, KeepArtifacts: 24 * time.Hour, KeepModels: 30 * time.Minute,
 	}
 }
 
-// Validate reports all faults.
+// Validate reports all errors.
 func (c *Config) Validate() error {
-	errs := []error{c.Raft.Validate(), c.Planner.Validate()}
-	if c.PoolLimit < 1 || c.PoolLimit > learner.MaxPool {
-		errs = append(errs, fmt.Errorf("%w: pool limit %d: want 1-%d", api.ErrInvalid, c.PoolLimit, learner.MaxPool))
-	}
-	if c.AnnounceEvery < 10*time.Millisecond {
-		errs = append(errs, fmt.Errorf("%w: announce every %v: want at least 10ms", api.ErrInvalid, c.AnnounceEvery))
-	}
-	if c.SweepEvery <= 0 {
-		errs = append(errs, fmt.Errorf("%w: sweep every %v: want more than 0", api.ErrInvalid, c.SweepEvery))
-	}
-	return errors.Join(errs...)
+	var v api.Validator
+	v.Add(c.Raft.Validate(), c.Planner.Validate())
+	v.Require(c.PoolLimit >= 1 && c.PoolLimit <= learner.MaxPool,
+		"pool limit %d: want 1-%d", c.PoolLimit, learner.MaxPool)
+	v.Require(c.AnnounceInterval >= 10*time.Millisecond, "announce every %v: want at least 10ms", c.AnnounceInterval)
+	v.Require(c.SweepInterval > 0, "sweep every %v: want more than 0", c.SweepInterval)
+	return v.Err()
 }
 
 // Deps are the services that a coordinator uses.
@@ -82,43 +85,23 @@ type Deps struct {
 	Merging func(digest string)
 }
 
-// Limits.
-const (
-	mailboxSize    = 1024
-	requestTimeout = 10 * time.Second
-	mergeTimeout   = 20 * time.Second
-)
-
 // Daemon runs one replica.
 type Daemon struct {
-	cfg   Config
-	deps  Deps
-	log   *raftlog.Log
-	core  *coordinator.Planner
-	mail  chan func()
-	ctx   context.Context
-	stop  context.CancelFunc
-	tasks sync.WaitGroup
+	cfg  Config
+	deps Deps
+	self *replica
+	stop context.CancelFunc
+
+	planning  *planning
+	catalog   *catalogService
+	announcer *announcer
+	sweeper   *sweeper
+	auditor   *auditor
+	peers     *peers
 
 	// Owned by the loop.
-	leads    bool
-	deaf     int // announcements in a row that were due while the bus was away
-	leadSubs []messaging.Subscription
-	known    map[string]bool // zones of the catalogue
-	adding   map[string]bool
-	acts     []coordinator.Action
-	wake     *time.Timer
-	seq      uint64
-	merges   uint64
-	swept    time.Time
-	sweeping bool
-	lost     lookout
-
-	codeless atomic.Pointer[[]string] // functions without code, as the last look found them
-
-	models, artifacts tidy.Shelf
-	room              room
-	secret            sync.Mutex // held during ensureSecret
+	offline int    // announcements in a row that were due while the bus was disconnected
+	resign  func() // ends the leader's subscriptions; nil if there are none
 }
 
 // New opens the log; Run starts the replica.
@@ -130,61 +113,78 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, stop := context.WithCancel(context.Background())
+	self := &replica{
+		id: cfg.Raft.ID, ctx: ctx, log: deps.Log, conn: messaging.NewConn(ctx, deps.Bus, deps.Log),
+		mail: make(chan func(), mailboxSize),
+	}
+	artifacts := artifactShelf(self, deps.Artifacts, cfg.KeepArtifacts)
+	models := &models{
+		self: self, shelf: modelShelf(self, deps.Models, cfg.KeepModels), limit: cfg.PoolLimit, merging: deps.Merging,
+	}
 	d := &Daemon{
-		cfg: cfg, deps: deps, core: core, mail: make(chan func(), mailboxSize), wake: time.NewTimer(time.Hour),
-		known: map[string]bool{}, adding: map[string]bool{}, room: newRoom(),
+		cfg: cfg, deps: deps, self: self, stop: stop,
+		planning:  newPlanning(self, core, models.merge),
+		catalog:   &catalogService{self: self, artifacts: artifacts, quota: newQuota()},
+		announcer: &announcer{self: self, zonesPull: core.AllPullShares},
+		sweeper:   &sweeper{self: self, shelves: []*tidy.Shelf{models.shelf, artifacts}, interval: cfg.SweepInterval},
 	}
-	d.models = tidy.Shelf{
-		Store: deps.Models, Prefix: objectstore.ModelKey(""), Named: d.named(modelsNamed), Keep: cfg.KeepModels,
+	d.auditor = &auditor{self: self, artifacts: deps.Artifacts, repair: models.repair, announcer: d.announcer}
+	d.peers = &peers{
+		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, checkup: d.checkup,
 	}
-	d.artifacts = tidy.Shelf{
-		Store: deps.Artifacts, Prefix: "t/", Ours: objectstore.IsArtifact, Named: d.named(artifactsNamed),
-		Keep: cfg.KeepArtifacts,
-	}
-	d.ctx, d.stop = context.WithCancel(context.Background())
-	deps.Raft.Log, deps.Raft.CheckReaders = deps.Log, d.checkReaders
-	deps.Raft.LeaderChanged = func(_ string, mine bool) { d.call(func() { d.lead(mine) }) }
-	if d.log, err = raftlog.Open(cfg.Raft, deps.Raft); err != nil {
-		d.stop()
+	deps.Raft.Log, deps.Raft.CheckReaders = deps.Log, d.peers.checkReaders
+	deps.Raft.LeaderChanged = func(_ string, mine bool) { self.post(func() { d.lead(mine) }) }
+	if self.raft, err = raftlog.Open(cfg.Raft, deps.Raft); err != nil {
+		stop()
 		return nil, err
 	}
 	return d, nil
 }
 
-// Run serves until ctx ends. Then it transfers leadership and closes the log.
+// Run serves until ctx is done. Then it transfers leadership and closes the log.
 func (d *Daemon) Run(ctx context.Context) error {
-	subs, err := d.open(map[string]messaging.Handler{
-		wire.SubjectDigest: d.onDigest, wire.SubjectUpdate: d.onUpdate, wire.SubjectAnnounce: d.onAnnounce,
-	})
+	conn := d.self.conn
+	unsubscribe, err := conn.Subscribe(
+		messaging.On(conn, wire.SubjectDigest, d.planning.onDigest),
+		messaging.Route{Pattern: wire.SubjectUpdate, Handler: d.planning.onUpdate},
+		messaging.OnRequest(conn, wire.SubjectAnnounce, d.peers.onAsk),
+	)
 	if err != nil {
-		return errors.Join(err, d.close())
+		return errors.Join(fmt.Errorf("globald %w", err), d.close())
 	}
-	announce := time.NewTicker(d.cfg.AnnounceEvery)
-	defer announce.Stop()
-	for running := true; running; {
+	d.loop(ctx)
+	unsubscribe()
+	if d.resign != nil {
+		d.resign()
+	}
+	err = d.close()
+	d.self.tasks.Wait()
+	return err
+}
+
+func (d *Daemon) loop(ctx context.Context) {
+	tick := time.NewTicker(d.cfg.AnnounceInterval)
+	defer tick.Stop()
+	for {
 		select {
-		case f := <-d.mail:
+		case f := <-d.self.mail:
 			f()
-		case <-d.wake.C:
-			d.step(&coordinator.Event{Kind: coordinator.Tick})
-		case <-d.log.Applied():
+		case <-d.planning.timer.C:
+			d.planning.step(&coordinator.Event{Kind: coordinator.Tick})
+		case <-d.self.raft.Applied():
 			d.catalogChanged()
-		case <-announce.C:
-			d.announce()
+		case <-tick.C:
+			d.announcer.announce()
 			d.handOver()
-			d.sweep()
-			d.look()
+			d.sweeper.startIfDue()
+			d.auditor.startIfDue()
 		case <-ctx.Done():
-			running = false
-		case <-d.ctx.Done():
-			running = false
+			return
+		case <-d.self.ctx.Done():
+			return
 		}
 	}
-	d.closeSubs(subs)
-	d.closeSubs(d.leadSubs)
-	err = d.close()
-	d.tasks.Wait()
-	return err
 }
 
 // Kill stops the replica at once, without transferring leadership. It is for chaos tests.
@@ -194,30 +194,30 @@ func (d *Daemon) Kill() { d.stop() }
 func (d *Daemon) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	if _, mine := d.log.Leader(); mine && d.ctx.Err() == nil {
-		if err := d.log.TransferLeadership(ctx); err != nil {
+	if _, mine := d.self.raft.Leader(); mine && d.self.ctx.Err() == nil {
+		if err := d.self.raft.TransferLeadership(ctx); err != nil {
 			d.deps.Log.Debug("leadership not transferred", "err", err)
 		}
 	}
 	d.stop()
-	return d.log.Close(ctx)
+	return d.self.raft.Close(ctx)
 }
 
 // Leads reports whether this replica leads, as far as it knows.
-func (d *Daemon) Leads() bool { _, mine := d.log.Leader(); return mine }
+func (d *Daemon) Leads() bool { _, mine := d.self.raft.Leader(); return mine }
 
 // ID returns the replica's name.
 func (d *Daemon) ID() string { return d.cfg.Raft.ID }
 
 // Log returns the replicated log, for tests and tools.
-func (d *Daemon) Log() *raftlog.Log { return d.log }
+func (d *Daemon) Log() *raftlog.Log { return d.self.raft }
 
 // Ready returns the reason why the replica cannot serve. It returns nil if the replica leads or follows a leader.
 func (d *Daemon) Ready() error {
 	if !d.connected() {
 		return fmt.Errorf("%w: the coordinator is not connected to the bus", api.ErrUnavailable)
 	}
-	if leader, _ := d.log.Leader(); leader == "" {
+	if leader, _ := d.self.raft.Leader(); leader == "" {
 		return fmt.Errorf("%w: the coordinator has no leader", api.ErrUnavailable)
 	}
 	return nil
@@ -225,191 +225,72 @@ func (d *Daemon) Ready() error {
 
 func (d *Daemon) connected() bool { return d.deps.Connected == nil || d.deps.Connected() }
 
-// maxDeaf is how many announcements a leader may miss before it transfers leadership.
-const maxDeaf = 3
+// checkup returns the replica's health check.
+func (d *Daemon) checkup() *wire.Checkup {
+	c := wire.Checkup{UnixMs: time.Now().UnixMilli()}
+	if d.deps.Checkup != nil {
+		c = *d.deps.Checkup()
+	}
+	if d.Leads() {
+		c.Remarks = append(d.auditor.remarks(), c.Remarks...)
+	}
+	c.LogVersion = catalog.LogVersion
+	return &c
+}
+
+// maxOffline is how many announcements a leader may miss before it transfers leadership.
+const maxOffline = 3
 
 // handOver transfers leadership if this replica has not reached the bus for a while. Raft does not need the bus,
-// but without it no zone hears this leader.
+// but without it no zone receives this leader's messages.
 func (d *Daemon) handOver() {
-	if !d.leads || d.connected() {
-		d.deaf = 0
+	if !d.self.leads || d.connected() {
+		d.offline = 0
 		return
 	}
-	if d.deaf++; d.deaf < maxDeaf {
+	if d.offline++; d.offline < maxOffline {
 		return
 	}
-	d.deaf = 0
-	d.task(func() {
-		ctx, cancel := context.WithTimeout(d.ctx, requestTimeout)
-		defer cancel()
+	d.offline = 0
+	d.self.spawn(requestTimeout, func(ctx context.Context) {
 		d.deps.Log.Warn("no connection to the bus: another replica should lead",
-			"replica", d.cfg.Raft.ID, "err", d.log.TransferLeadership(ctx))
+			"replica", d.self.id, "err", d.self.raft.TransferLeadership(ctx))
 	})
 }
 
-func (d *Daemon) call(f func()) bool {
-	select {
-	case d.mail <- f:
-		return true
-	case <-d.ctx.Done():
-		return false
-	}
-}
-
-func (d *Daemon) task(f func()) {
-	d.tasks.Add(1)
-	go func() { defer d.tasks.Done(); f() }()
-}
-
-func (d *Daemon) open(routes map[string]messaging.Handler) ([]messaging.Subscription, error) {
-	var subs []messaging.Subscription
-	for subject, h := range routes {
-		s, err := d.deps.Bus.Subscribe(subject, "", h)
-		if err != nil {
-			d.closeSubs(subs)
-			return nil, fmt.Errorf("globald subscribe %s: %w", subject, err)
-		}
-		subs = append(subs, s)
-	}
-	return subs, nil
-}
-
-func (d *Daemon) closeSubs(subs []messaging.Subscription) {
-	for _, s := range subs {
-		if err := s.Stop(); err != nil && !errors.Is(err, messaging.ErrClosed) {
-			d.deps.Log.Debug("stop subscription", "err", err)
-		}
-	}
-}
-
-// lead starts or stops answering the zones.
+// lead starts or stops serving the zones.
 func (d *Daemon) lead(mine bool) {
-	if mine == d.leads {
+	if mine == d.self.leads {
 		return
 	}
-	d.leads = mine
-	d.closeSubs(d.leadSubs)
-	d.leadSubs = nil
+	d.self.leads = mine
+	if d.resign != nil {
+		d.resign()
+		d.resign = nil
+	}
 	if mine {
-		subs, err := d.open(map[string]messaging.Handler{
-			wire.SubjectControl: d.onControl, wire.SubjectCatalog: d.onCatalog, wire.SubjectStatus: d.onStatus,
-		})
+		conn := d.self.conn
+		var err error
+		d.resign, err = conn.Subscribe(
+			messaging.OnRequest(conn, wire.SubjectControl, d.catalog.onControl),
+			messaging.OnRequest(conn, wire.SubjectCatalog, d.catalog.onPull),
+			messaging.Route{Pattern: wire.SubjectStatus, Handler: d.onStatus},
+		)
 		if err != nil {
 			d.deps.Log.Error("coordinator leader cannot subscribe", "err", err)
 		}
-		d.leadSubs = subs
-		d.upgradeSecret()
+		d.catalog.upgradeSecret()
 	}
 	d.catalogChanged()
-	d.step(&coordinator.Event{Kind: coordinator.LeaderChanged, Leading: mine})
-}
-
-func (d *Daemon) step(ev *coordinator.Event) {
-	d.acts = d.core.Step(time.Now(), ev, d.acts[:0])
-	for i := range d.acts {
-		d.carryOut(d.acts[i])
-	}
-	clear(d.acts)
-}
-
-func (d *Daemon) carryOut(a coordinator.Action) {
-	switch a.Kind {
-	case coordinator.Wake:
-		d.wake.Reset(a.After)
-	case coordinator.ProposeShares:
-		d.commit(catalog.Command{Kind: catalog.PutShares, Shares: a.Shares}, nil)
-	case coordinator.ForgetZone:
-		d.deps.Log.Info("silent zone removed from the catalogue", "zone", a.Zone, "for", coordinator.ForgetAfter)
-		d.commit(catalog.Command{Kind: catalog.DeleteZone, Name: a.Zone}, nil)
-	case coordinator.Merge:
-		d.task(func() {
-			err := d.merge(a.Updates)
-			if err != nil && d.ctx.Err() == nil {
-				d.deps.Log.Warn("cannot merge the zones' trees", "replica", d.cfg.Raft.ID, "err", err)
-			}
-			d.call(func() {
-				if err == nil {
-					d.merges++
-				}
-				d.step(&coordinator.Event{Kind: coordinator.MergeDone, MergeID: a.MergeID, OK: err == nil})
-			})
-		})
-	}
-}
-
-// commit proposes a command without blocking the loop. The loop learns of success by the change of the catalogue.
-// If then is given, it runs on the loop afterwards, also after a failure.
-func (d *Daemon) commit(cmd catalog.Command, then func()) {
-	d.task(func() {
-		ctx, cancel := context.WithTimeout(d.ctx, requestTimeout)
-		defer cancel()
-		if r, err := d.log.Apply(ctx, cmd); err != nil || r.Code != api.CodeOK {
-			d.deps.Log.Debug("not committed", "command", cmd.String(), "code", r.Code, "message", r.Message, "err", err)
-		}
-		if then != nil {
-			d.call(then)
-		}
-	})
+	d.planning.step(&coordinator.Event{Kind: coordinator.LeaderChanged, Leading: mine})
 }
 
 // catalogChanged tells the planner and the zones what the catalogue has now.
 func (d *Daemon) catalogChanged() {
-	var zones []string
-	var shares []api.Share
-	if err := d.log.ReadStale(func(c *catalog.Catalog) {
-		for _, z := range c.Zones() {
-			zones = append(zones, z.Name)
-		}
-		shares = c.Shares()
-	}); err != nil {
-		d.deps.Log.Error("cannot read the catalogue", "replica", d.cfg.Raft.ID, "err", err)
+	if err := d.planning.readCatalog(); err != nil {
+		d.deps.Log.Error("cannot read the catalogue", "replica", d.self.id, "err", err)
 		return
 	}
-	clear(d.known)
-	for _, z := range zones {
-		d.known[z] = true
-	}
-	d.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: zones})
-	d.step(&coordinator.Event{Kind: coordinator.SharesChanged, Shares: shares})
-	d.announce()
-	d.look()
-}
-
-// announce tells all zones the state of the catalogue. They fetch what they lack.
-func (d *Daemon) announce() {
-	if !d.leads {
-		return
-	}
-	if a, err := d.announcement(); err == nil {
-		d.send(wire.SubjectAnnounce, &a)
-	}
-}
-
-func (d *Daemon) announcement() (wire.Announce, error) {
-	d.seq++
-	a := wire.Announce{CoordinatorSeq: d.seq}
-	err := d.log.ReadStale(func(c *catalog.Catalog) {
-		a.CatalogRev, a.Shares = c.Revision(), c.Shares()
-		if p := c.Pool(); p != nil && p.Version == d.lost.whole {
-			a.PoolVersion, a.PoolDigest = p.Version, p.Digest
-		}
-	})
-	if len(a.Shares) > announcedShares && d.core.AllPullShares() {
-		a.Shares, a.PullShares = nil, true
-	}
-	return a, err
-}
-
-// announcedShares is the largest table that all zones get, in rows. The table grows with the number of zones, so the
-// bytes to all of them would grow with its square.
-const announcedShares = 16
-
-func (d *Daemon) send(subject string, v any) {
-	b, err := wire.Encode(v)
-	if err == nil {
-		err = d.deps.Bus.Publish(subject, b)
-	}
-	if err != nil && d.ctx.Err() == nil {
-		d.deps.Log.Warn("cannot send a message", "subject", subject, "err", err)
-	}
+	d.announcer.announce()
+	d.auditor.startIfDue()
 }

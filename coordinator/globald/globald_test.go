@@ -33,8 +33,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// replica is a daemon that runs.
-type replica struct {
+// member is a daemon that runs.
+type member struct {
 	*Daemon
 	stop func() error // as a signal would; waits
 	kill func() error
@@ -49,7 +49,7 @@ type bed struct {
 	hub      *membus.Hub
 	bus      *membus.Bus
 	store    *memstore.Store
-	replicas []*replica
+	replicas []*member
 	merging  func(string)
 	deaf     sync.Map // ids of replicas that do not reach the bus
 
@@ -89,7 +89,7 @@ func newBed(t *testing.T, replicas int, change func(*Config), merging func(strin
 	for _, id := range ids {
 		cfg := DefaultConfig()
 		cfg.Raft.ID, cfg.Raft.Peers, cfg.Raft.Dir = id, peers, t.TempDir()
-		cfg.Planner.MergeEvery, cfg.AnnounceEvery = 20*time.Millisecond, 20*time.Millisecond
+		cfg.Planner.MergeEvery, cfg.AnnounceInterval = 20*time.Millisecond, 20*time.Millisecond
 		if change != nil {
 			change(&cfg)
 		}
@@ -122,7 +122,7 @@ func (b *bed) start(cfg Config, l net.Listener) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- d.Run(ctx) }()
-	r := &replica{Daemon: d}
+	r := &member{Daemon: d}
 	wait := func() error {
 		r.dead = true
 		select {
@@ -255,7 +255,7 @@ func (b *bed) until(what string, ok func() bool) {
 	}
 }
 
-func (b *bed) leader() (lead *replica) {
+func (b *bed) leader() (lead *member) {
 	b.t.Helper()
 	b.until("a leader", func() bool {
 		for _, r := range b.replicas {
@@ -335,15 +335,15 @@ func (b *bed) offer(u *wire.ModelUpdate) {
 }
 
 // knows looks on the replica's loop.
-func (r *replica) knows(zone string) bool {
+func (r *member) knows(zone string) bool {
 	known := make(chan bool, 1)
-	if !r.call(func() { known <- r.known[zone] }) {
+	if !r.self.post(func() { known <- r.planning.known[zone] }) {
 		return false
 	}
 	select {
 	case k := <-known:
 		return k
-	case <-r.ctx.Done():
+	case <-r.self.ctx.Done():
 		return false
 	}
 }
@@ -471,10 +471,10 @@ func TestOffersOfTwoZonesBecomeOnePool(t *testing.T) {
 func (b *bed) sweep() {
 	b.t.Helper()
 	d, swept := b.replicas[0], false
-	d.call(func() { d.swept = time.Time{} })
+	d.self.post(func() { d.sweeper.last = time.Time{} })
 	b.until("a sweep", func() bool {
 		told := make(chan bool, 1)
-		d.call(func() { told <- !d.swept.IsZero() && !d.sweeping })
+		d.self.post(func() { told <- !d.sweeper.last.IsZero() && !d.sweeper.running })
 		select {
 		case swept = <-told:
 		case <-b.ctx.Done():
@@ -672,7 +672,7 @@ func TestStoppedLeaderHandsOver(t *testing.T) {
 		return r.Code == api.CodeOK && r.Version == 1
 	})
 	b.until("all replicas have the function", func() bool {
-		return !slices.ContainsFunc(b.replicas, func(r *replica) (lacks bool) {
+		return !slices.ContainsFunc(b.replicas, func(r *member) (lacks bool) {
 			err := r.Log().ReadStale(func(c *catalog.Catalog) { lacks = c.Function("t", "f") == nil })
 			return !r.dead && (err != nil || lacks)
 		})
@@ -698,7 +698,7 @@ func TestStoppedLeaderHandsOver(t *testing.T) {
 
 func TestConfigFaultsAreAllReported(t *testing.T) {
 	cfg := DefaultConfig()
-	cfg.PoolLimit, cfg.AnnounceEvery = 0, 0
+	cfg.PoolLimit, cfg.AnnounceInterval = 0, 0
 	err := cfg.Validate()
 	for _, want := range []string{"pool limit", "announce every", "replica id"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -12,46 +12,69 @@ import (
 	"github.com/rubato-faas/rubato/objectstore/tidy"
 )
 
-// sweepTimeout limits one sweep.
+// sweeper deletes the trees and artifacts that nothing uses. The loop owns it.
+type sweeper struct {
+	self     *replica
+	shelves  []*tidy.Shelf
+	interval time.Duration
+
+	last    time.Time // start of the last sweep
+	running bool
+}
+
+// sweepTimeout limits one sweep of a shelf.
 const sweepTimeout = time.Minute
 
-// sweep starts a sweep if one is due. Call it on the loop.
-func (d *Daemon) sweep() {
-	if !d.leads || d.sweeping || time.Since(d.swept) < d.cfg.SweepEvery {
+func (s *sweeper) startIfDue() {
+	if !s.self.leads || s.running || time.Since(s.last) < s.interval {
 		return
 	}
-	d.sweeping, d.swept = true, time.Now()
-	d.task(func() {
-		left := false
-		for _, s := range []*tidy.Shelf{&d.models, &d.artifacts} {
-			ctx, cancel := context.WithTimeout(d.ctx, sweepTimeout)
-			kept, deleted, err := s.Sweep(ctx)
-			cancel()
-			left = left || err != nil && deleted > 0 // slow, but it makes progress: continue soon
-			if err != nil && d.ctx.Err() == nil {
-				d.deps.Log.Warn("cannot delete all unused objects",
-					"replica", d.cfg.Raft.ID, "of", s.Prefix, "err", err)
-			} else if deleted > 0 {
-				d.deps.Log.Info("unused objects deleted",
-					"replica", d.cfg.Raft.ID, "of", s.Prefix, "deleted", deleted, "kept", kept)
-			}
+	s.running, s.last = true, time.Now()
+	s.self.tasks.Go(func() {
+		unfinished := false
+		for _, shelf := range s.shelves {
+			unfinished = s.sweep(shelf) || unfinished
 		}
-		d.call(func() {
-			if d.sweeping = false; left {
-				d.swept = time.Now().Add(-d.cfg.SweepEvery).Add(sweepTimeout)
+		s.self.post(func() {
+			if s.running = false; unfinished { // continue soon
+				s.last = time.Now().Add(sweepTimeout - s.interval)
 			}
 		})
 	})
 }
 
+// sweep sweeps one shelf. unfinished means that it made progress, but did not complete.
+func (s *sweeper) sweep(shelf *tidy.Shelf) (unfinished bool) {
+	ctx, cancel := context.WithTimeout(s.self.ctx, sweepTimeout)
+	defer cancel()
+	kept, deleted, err := shelf.Sweep(ctx)
+	if err != nil && s.self.ctx.Err() == nil {
+		s.self.warn("cannot delete all unused objects", "of", shelf.Prefix, "err", err)
+	} else if deleted > 0 {
+		s.self.log.Info("unused objects deleted",
+			"replica", s.self.id, "of", shelf.Prefix, "deleted", deleted, "kept", kept)
+	}
+	return err != nil && deleted > 0
+}
+
+func modelShelf(self *replica, store objectstore.Store, keep time.Duration) *tidy.Shelf {
+	return &tidy.Shelf{Store: store, Prefix: objectstore.ModelKey(""), Named: named(self, modelsNamed), Keep: keep}
+}
+
+func artifactShelf(self *replica, store objectstore.Store, keep time.Duration) *tidy.Shelf {
+	return &tidy.Shelf{
+		Store: store, Prefix: "t/", Ours: objectstore.IsArtifact, Named: named(self, artifactsNamed), Keep: keep,
+	}
+}
+
 // named returns a function that collects keys from the catalogue.
-func (d *Daemon) named(
-	add func(*catalog.Catalog, map[string]bool) error,
+func named(
+	self *replica, add func(*catalog.Catalog, map[string]bool) error,
 ) func(context.Context) (map[string]bool, error) {
 	return func(ctx context.Context) (map[string]bool, error) {
 		keys := map[string]bool{}
 		var err error
-		rerr := d.log.Read(ctx, func(c *catalog.Catalog) { err = add(c, keys) })
+		rerr := self.raft.Read(ctx, func(c *catalog.Catalog) { err = add(c, keys) })
 		return keys, errors.Join(rerr, err)
 	}
 }

@@ -43,16 +43,16 @@ func TestATenantCannotUseUpTheCatalogue(t *testing.T) {
 			t.Parallel()
 			b := newBed(t, 1, quick, nil)
 			d := b.replicas[0]
-			d.room.mu.Lock()
+			d.catalog.quota.mu.Lock()
 			for _, p := range []struct{ to, want *int }{
-				{&d.room.most.Names, &tt.most.Names}, {&d.room.most.Versions, &tt.most.Versions},
-				{&d.room.most.Bytes, &tt.most.Bytes},
+				{&d.catalog.quota.limit.Names, &tt.most.Names}, {&d.catalog.quota.limit.Versions, &tt.most.Versions},
+				{&d.catalog.quota.limit.Bytes, &tt.most.Bytes},
 			} {
 				if *p.want > 0 {
 					*p.to = *p.want
 				}
 			}
-			d.room.mu.Unlock()
+			d.catalog.quota.mu.Unlock()
 			for _, tenant := range []string{"greedy", "modest"} {
 				f := function("f")
 				f.Tenant = tenant
@@ -102,11 +102,11 @@ func TestCommandsInProgressTakeRoom(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, 1, quick, nil)
 	d := b.replicas[0]
-	d.room.most.Names = 40
+	d.catalog.quota.limit.Names = 40
 	var ends []func()
 	for i := range 36 {
 		cmd := deployment("t", fmt.Sprint("f", i), 0)
-		end, err := d.reserve(&cmd)
+		end, err := d.catalog.quota.reserve(d.Log(), &cmd)
 		if (err != nil) != (i == 35) {
 			t.Fatalf("command %d: %v", i, err)
 		}
@@ -117,7 +117,7 @@ func TestCommandsInProgressTakeRoom(t *testing.T) {
 	for _, end := range ends {
 		end()
 	}
-	if d.room.all != (catalog.Usage{}) || len(d.room.coming) != 0 {
-		t.Errorf("after all have ended: %+v, %v", d.room.all, d.room.coming)
+	if d.catalog.quota.all != (catalog.Usage{}) || len(d.catalog.quota.pending) != 0 {
+		t.Errorf("after all have ended: %+v, %v", d.catalog.quota.all, d.catalog.quota.pending)
 	}
 }

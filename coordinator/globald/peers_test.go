@@ -66,10 +66,10 @@ func oldReplicasAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	lead := b.leader()
-	if err := lead.checkReaders(b.ctx, 2, []string{lead.ID(), "new"}); err != nil {
+	if err := lead.peers.checkReaders(b.ctx, 2, []string{lead.ID(), "new"}); err != nil {
 		t.Errorf("with a new replica: %v", err)
 	}
-	err := lead.checkReaders(b.ctx, 2, []string{lead.ID(), "new", "old", "away"})
+	err := lead.peers.checkReaders(b.ctx, 2, []string{lead.ID(), "new", "old", "away"})
 	if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "Upgrade: old.") ||
 		!strings.Contains(err.Error(), "upgrade them: away.") {
 		t.Errorf("with an old one and one that is away: %v", err)

@@ -12,7 +12,7 @@ import (
 
 // New versions of functions have a memory limit and are isolated, unless a coordinator is too old to know it.
 func TestNewFunctionsAreHeldAndIsolated(t *testing.T) {
-	d := &Daemon{deps: Deps{Log: slog.New(slog.DiscardHandler)}}
+	log := slog.New(slog.DiscardHandler)
 	for _, tt := range []struct {
 		name           string
 		change         func(*api.Function)
@@ -33,7 +33,7 @@ func TestNewFunctionsAreHeldAndIsolated(t *testing.T) {
 			f.Runtime = api.RuntimeProcess
 			tt.change(f)
 			var stored *api.Function
-			_, err := d.hold(t.Context(), catalog.Command{Kind: catalog.PutFunction, Function: f},
+			_, err := deploy(t.Context(), log, catalog.Command{Kind: catalog.PutFunction, Function: f},
 				func(_ context.Context, cmd catalog.Command) (catalog.Result, error) {
 					if cmd.Version() > tt.reads {
 						return catalog.Result{}, oldReplicasError{api.ErrInvalid}

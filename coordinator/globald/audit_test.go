@@ -13,11 +13,11 @@ import (
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
-// lookNow lets a replica look for lost objects at once.
-func (r *replica) lookNow() {
-	r.call(func() {
-		r.lost.next = time.Time{}
-		r.look()
+// auditNow starts an audit at once.
+func (r *member) auditNow() {
+	r.self.post(func() {
+		r.auditor.next = time.Time{}
+		r.auditor.startIfDue()
 	})
 }
 
@@ -42,7 +42,7 @@ func TestLostPartsLeaveTheSharedModel(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	b.leader().lookNow()
+	b.leader().auditNow()
 	b.until("a model without the lost tree", func() bool {
 		v, zones := b.newest() // bed has checked that the store has all of it
 		return v > version && zones["z"] > 0
@@ -57,7 +57,7 @@ func TestFunctionsWithoutCodeAreTold(t *testing.T) {
 		t.Fatal(r)
 	}
 	told := func() string {
-		b.leader().lookNow()
+		b.leader().auditNow()
 		r := request[wire.QueryReply](b, wire.SubjectStatus, &wire.Query{Kind: "replicas"})
 		var s Status
 		if err := json.Unmarshal(r.Data, &s); err != nil {
@@ -68,7 +68,7 @@ func TestFunctionsWithoutCodeAreTold(t *testing.T) {
 		}
 		return ""
 	}
-	b.until("a look", func() bool { told(); return b.leader().codeless.Load() != nil })
+	b.until("a look", func() bool { told(); return b.leader().auditor.codeless.Load() != nil })
 	if got := told(); got != "" {
 		t.Errorf("with its code: %q", got)
 	}

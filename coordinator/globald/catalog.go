@@ -1,0 +1,170 @@
+package globald
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/objectstore/tidy"
+)
+
+// catalogService commits the changes that schedulers request, and serves the catalogue to them. It is safe for
+// concurrent use.
+type catalogService struct {
+	self      *replica
+	artifacts *tidy.Shelf
+	quota     *quota
+	secret    sync.Mutex // held during ensureSecret
+}
+
+// onControl commits a change.
+func (s *catalogService) onControl(c *wire.Control, replyTo string) {
+	s.self.spawn(requestTimeout, func(ctx context.Context) {
+		r, err := s.apply(ctx, c.Command)
+		if err != nil {
+			r = catalog.Result{Code: api.CodeOf(err), Message: err.Error()}
+		}
+		s.self.conn.Send(replyTo, &wire.Reply{Code: r.Code, Message: r.Message, Version: r.Version, Revision: r.Rev})
+	})
+}
+
+// apply commits an encoded command, if its tenant may have what the command adds.
+func (s *catalogService) apply(ctx context.Context, raw []byte) (catalog.Result, error) {
+	cmd, err := catalog.DecodeCommand(raw)
+	if err != nil {
+		return catalog.Result{}, err
+	}
+	release, err := s.quota.reserve(s.self.raft, &cmd)
+	if err != nil {
+		return catalog.Result{}, err
+	}
+	defer release()
+	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
+		return s.self.raft.Apply(ctx, cmd)
+	}
+	s.artifacts.Naming.RLock()
+	defer s.artifacts.Naming.RUnlock()
+	if err := s.checkArtifacts(ctx, cmd.Function); err != nil {
+		return catalog.Result{}, err
+	}
+	if err := s.ensureTenant(ctx, cmd.Function.Tenant); err != nil {
+		return catalog.Result{}, err
+	}
+	s.ensureSecret(ctx)
+	return deploy(ctx, s.self.log, cmd, s.self.raft.Apply)
+}
+
+// checkArtifacts fails if a sweep has deleted an artifact of f. The gateway saw them a moment ago.
+func (s *catalogService) checkArtifacts(ctx context.Context, f *api.Function) error {
+	for _, digest := range f.Artifacts() {
+		_, err := s.artifacts.Store.Stat(ctx, objectstore.ArtifactKey(f.Tenant, digest))
+		if errors.Is(err, api.ErrNotFound) {
+			return fmt.Errorf("%w: artifact %s was deleted, since no function used it: deploy again",
+				api.ErrUnavailable, digest)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ensureTenant adds a tenant before its first function.
+func (s *catalogService) ensureTenant(ctx context.Context, name string) error {
+	known := false
+	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {
+		known = slices.Contains(c.Tenants(), catalog.Tenant{Name: name})
+	})
+	if err == nil && !known {
+		_, err = s.self.commit(ctx, catalog.Command{Kind: catalog.PutTenant, Tenant: name})
+	}
+	return err
+}
+
+func hasSecret(c *catalog.Catalog) bool { return c.Policy()[catalog.SketchSecret] != "" }
+
+// ensureSecret commits a random catalog.SketchSecret unless there is one. A failure is only logged: without the secret,
+// calls run without sketches.
+func (s *catalogService) ensureSecret(ctx context.Context) {
+	s.secret.Lock()
+	defer s.secret.Unlock()
+	has := false
+	check := func(c *catalog.Catalog) { has = hasSecret(c) }
+	err := s.self.raft.ReadStale(check)
+	if err == nil && !has {
+		err = s.self.raft.Read(ctx, check) // a new secret would invalidate all that was learned about routes
+	}
+	if err == nil && !has {
+		_, err = s.self.commit(ctx, catalog.Command{
+			Kind: catalog.PutPolicy, Policy: map[string]string{catalog.SketchSecret: rand.Text()},
+		})
+	}
+	if err != nil {
+		s.self.warn("cannot store the secret for request sketches, so they stay off until the next deployment",
+			"err", err)
+	}
+}
+
+// onPull tells a zone which functions, policy settings and shares of its own changed since its revision.
+// Announcements carry the rest.
+func (s *catalogService) onPull(p *wire.CatalogPull, replyTo string) {
+	s.self.tasks.Go(func() {
+		var ch wire.CatalogChanges
+		if err := s.self.raft.ReadStale(func(c *catalog.Catalog) { ch = changesFor(c, p) }); err != nil {
+			ch.Code = api.CodeOf(err)
+		}
+		s.self.conn.Send(replyTo, &ch)
+	})
+}
+
+func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
+	entries, rev, more := c.Changes(p.Since, wire.MaxChanges)
+	ch := wire.CatalogChanges{Rev: rev, More: more, Latest: c.Revision()}
+	for _, e := range entries {
+		switch e.Kind {
+		case catalog.PolicyEntry:
+			ch.Policy, ch.PolicyRev = e.Policy, e.Rev
+		case catalog.SharesEntry:
+			others := func(s api.Share) bool { return s.From != p.Zone && s.To != p.Zone }
+			ch.Shares, ch.SharesRev = slices.DeleteFunc(slices.Clone(e.Shares), others), e.Rev
+		case catalog.FunctionEntry:
+			newest := e.Function.ForReader(p.Reads)
+			if newest == nil {
+				ch.Deleted = append(ch.Deleted, e.Key)
+				continue
+			}
+			ch.Functions = append(ch.Functions, *newest)
+			if r := catalog.Readable(e.Function.Releases(), p.Reads); !r.Empty() {
+				if ch.Published == nil {
+					ch.Published = map[string]api.Published{}
+				}
+				ch.Published[e.Key] = r
+			}
+		}
+	}
+	return ch
+}
+
+// versions replies with the versions of a function that the catalogue keeps, oldest first.
+// There are none after its deletion.
+func (s *catalogService) versions(q *wire.Query) *wire.QueryReply {
+	b := []byte("[]")
+	var jerr error
+	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {
+		tenant, name, _ := strings.Cut(q.Arg, "/")
+		if f := c.Function(tenant, name); f != nil {
+			b, jerr = json.Marshal(f.Versions)
+		}
+	})
+	return wire.NewQueryReply(q, b, cmp.Or(err, jerr))
+}

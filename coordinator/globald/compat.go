@@ -1,0 +1,118 @@
+package globald
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+)
+
+// oldReplicasError means that some replicas may not read an entry. It wraps the reason.
+type oldReplicasError struct{ error }
+
+func (e oldReplicasError) Unwrap() error { return e.error }
+
+// deploy applies a PutFunction. New versions of process functions get a memory limit (api.Extras.HoldMemory) and
+// isolation (Isolated). Replicas of c1c5be32 do not know isolation, and those of 9486494 know neither. While they are
+// upgraded, functions are deployed without these settings, so that deployments go on.
+func deploy(ctx context.Context, log *slog.Logger, cmd catalog.Command,
+	apply func(context.Context, catalog.Command) (catalog.Result, error)) (catalog.Result, error) {
+	if cmd.Function.Runtime != api.RuntimeProcess {
+		return apply(ctx, cmd)
+	}
+	for _, c := range []struct {
+		held, isolated bool
+		without        string
+	}{{true, true, "isolation"}, {true, false, "a memory limit"}} {
+		held, f := cmd, cmd.Function.Clone()
+		f.HoldMemory, f.Isolated = c.held, c.isolated
+		held.Function = &f
+		r, err := apply(ctx, held)
+		// Both settings are in version 3. If the function needs that anyway, dropping them does not help.
+		if old := new(oldReplicasError); !errors.As(err, old) || cmd.Version() >= 3 {
+			return r, err
+		}
+		log.Warn("a function is deployed without "+c.without, "function", f.ID(), "reason", err)
+	}
+	return apply(ctx, cmd)
+}
+
+// upgradeSecret gives a secret to a catalogue that has functions from releases up to 1a12ec2b. An empty catalogue gets
+// it with its first function, so that it is still empty for "rubato restore".
+func (s *catalogService) upgradeSecret() {
+	needed := false
+	err := s.self.raft.ReadStale(func(c *catalog.Catalog) { needed = !hasSecret(c) && len(c.Tenants()) > 0 })
+	if err == nil && needed { // catalogChanged logs the error
+		s.self.spawn(requestTimeout, s.ensureSecret)
+	}
+}
+
+// Limits of checkReaders. A request can be lost while a replica starts, so it is retried.
+const (
+	readersTimeout       = 3 * time.Second
+	readersRetryInterval = 500 * time.Millisecond
+)
+
+// checkReaders returns an error that names the replicas which do not say that they read a version of the log. Replicas
+// of 1a12ec2b read up to version 3, those of c1c5be32 up to 2, and those of 9486494 do not reply at all.
+func (p *peers) checkReaders(ctx context.Context, version int, replicas []string) error {
+	ctx, cancel := context.WithTimeout(ctx, readersTimeout)
+	defer cancel()
+	got := make(chan wire.Announce, 1)
+	p.self.post(func() {
+		if a, err := p.announcer.next(); err == nil {
+			got <- a
+		}
+	})
+	var a wire.Announce
+	select {
+	case a = <-got:
+	case <-ctx.Done():
+		return fmt.Errorf("%w: the coordinator is busy: %w", api.ErrUnavailable, ctx.Err())
+	case <-p.self.ctx.Done():
+		return fmt.Errorf("%w: the coordinator has stopped", api.ErrUnavailable)
+	}
+	old, silent := make([]string, len(replicas)), make([]string, len(replicas))
+	var asking sync.WaitGroup
+	for i, name := range replicas {
+		if name == p.self.id {
+			continue
+		}
+		asking.Go(func() {
+			var c *wire.Checkup
+			for c == nil && ctx.Err() == nil {
+				once, cancel := context.WithTimeout(ctx, readersRetryInterval)
+				c = p.ask(once, name, a)
+				cancel()
+			}
+			if c == nil {
+				silent[i] = name
+			} else if c.LogVersion < version {
+				old[i] = name
+			}
+		})
+	}
+	asking.Wait()
+	none := func(s string) bool { return s == "" }
+	old, silent = slices.DeleteFunc(old, none), slices.DeleteFunc(silent, none)
+	if len(old)+len(silent) == 0 {
+		return nil
+	}
+	why := fmt.Sprintf("this needs version %d of the coordinators' log, which not all of them are known to read. ",
+		version)
+	if len(old) > 0 {
+		why += "Upgrade: " + strings.Join(old, ", ") + ". "
+	}
+	if len(silent) > 0 {
+		why += "These do not answer, so start them, or upgrade them: " + strings.Join(silent, ", ") + ". "
+	}
+	return oldReplicasError{fmt.Errorf("%w: %sThen try again", api.ErrInvalid, why)}
+}

@@ -1,0 +1,139 @@
+package globald
+
+import (
+	"context"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+// planning feeds the planner with events and carries out its actions. The loop owns it.
+type planning struct {
+	self  *replica
+	core  *coordinator.Planner
+	merge func(context.Context, []coordinator.ModelUpdate) error
+
+	timer  *time.Timer     // for the planner's next tick
+	known  map[string]bool // zones of the catalogue
+	adding map[string]bool // zones whose registration is in progress
+	acts   []coordinator.Action
+	merges uint64 // successful ones
+}
+
+// mergeTimeout limits one merge of the zones' trees.
+const mergeTimeout = 20 * time.Second
+
+func newPlanning(
+	self *replica, core *coordinator.Planner, merge func(context.Context, []coordinator.ModelUpdate) error,
+) *planning {
+	return &planning{
+		self: self, core: core, merge: merge, timer: time.NewTimer(time.Hour),
+		known: map[string]bool{}, adding: map[string]bool{},
+	}
+}
+
+// onDigest handles a zone's load. A zone that is not in the catalogue is registered by its first digest.
+func (p *planning) onDigest(g *api.Digest) {
+	if err := g.Validate(); err != nil {
+		p.self.log.Warn("invalid digest ignored", "err", err)
+		return
+	}
+	p.self.post(func() {
+		if p.self.leads && !p.known[g.Zone] && !p.adding[g.Zone] && len(p.adding) < api.MaxZones {
+			p.adding[g.Zone] = true
+			zone := &catalog.Zone{Name: g.Zone, Tier: g.Tier, Region: g.Region}
+			p.propose(catalog.Command{Kind: catalog.PutZone, Zone: zone},
+				func() { delete(p.adding, g.Zone) }) // if this failed, the next digest retries
+		}
+		p.step(&coordinator.Event{Kind: coordinator.DigestArrived, Digest: *g})
+	})
+}
+
+// onUpdate handles a zone's offer of trees. Every replica keeps it, so that a new leader can merge it.
+// Only the leader replies.
+func (p *planning) onUpdate(m *messaging.Msg) {
+	u, ok := messaging.Decode[wire.ModelUpdate](p.self.conn, m)
+	if !ok || len(u.Trees) > wire.MaxTrees {
+		return
+	}
+	reply := m.Reply
+	p.self.post(func() {
+		p.step(&coordinator.Event{Kind: coordinator.ModelOffered, Update: coordinator.ModelUpdate{
+			Zone: u.Zone, Epoch: u.Epoch, Seq: u.Seq, Trees: u.Trees, Scorecard: u.Card, Averages: u.Averages,
+		}})
+		if p.self.leads && reply != "" {
+			r := &wire.Reply{}
+			if !p.known[u.Zone] { // its first digest is on its way, and the zone will offer again
+				r.Code, r.Message = api.CodeUnavailable, "zone "+u.Zone+" is not registered yet"
+			}
+			p.self.conn.Send(reply, r)
+		}
+	})
+}
+
+// readCatalog gives the planner the catalogue's zones and shares.
+func (p *planning) readCatalog() error {
+	var zones []catalog.Zone
+	var shares []api.Share
+	if err := p.self.raft.ReadStale(func(c *catalog.Catalog) { zones, shares = c.Zones(), c.Shares() }); err != nil {
+		return err
+	}
+	clear(p.known)
+	var names []string
+	for _, z := range zones {
+		names, p.known[z.Name] = append(names, z.Name), true
+	}
+	p.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: names})
+	p.step(&coordinator.Event{Kind: coordinator.SharesChanged, Shares: shares})
+	return nil
+}
+
+func (p *planning) step(ev *coordinator.Event) {
+	p.acts = p.core.Step(time.Now(), ev, p.acts[:0])
+	for _, a := range p.acts {
+		p.carryOut(a)
+	}
+	clear(p.acts)
+}
+
+func (p *planning) carryOut(a coordinator.Action) {
+	switch a.Kind {
+	case coordinator.Wake:
+		p.timer.Reset(a.After)
+	case coordinator.ProposeShares:
+		p.propose(catalog.Command{Kind: catalog.PutShares, Shares: a.Shares}, nil)
+	case coordinator.ForgetZone:
+		p.self.log.Info("silent zone removed from the catalogue", "zone", a.Zone, "for", coordinator.ForgetAfter)
+		p.propose(catalog.Command{Kind: catalog.DeleteZone, Name: a.Zone}, nil)
+	case coordinator.Merge:
+		p.self.spawn(mergeTimeout, func(ctx context.Context) {
+			err := p.merge(ctx, a.Updates)
+			if err != nil {
+				p.self.warn("cannot merge the zones' trees", "err", err)
+			}
+			p.self.post(func() {
+				if err == nil {
+					p.merges++
+				}
+				p.step(&coordinator.Event{Kind: coordinator.MergeDone, MergeID: a.MergeID, OK: err == nil})
+			})
+		})
+	}
+}
+
+// propose commits a command without blocking the loop. The loop learns of success by the change of the catalogue.
+// If then is given, it runs on the loop afterwards, also after a failure.
+func (p *planning) propose(cmd catalog.Command, then func()) {
+	p.self.spawn(requestTimeout, func(ctx context.Context) {
+		if r, err := p.self.raft.Apply(ctx, cmd); err != nil || r.Code != api.CodeOK {
+			p.self.log.Debug("not committed", "command", cmd.String(), "code", r.Code, "message", r.Message, "err", err)
+		}
+		if then != nil {
+			p.self.post(then)
+		}
+	})
+}

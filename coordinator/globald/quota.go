@@ -1,0 +1,72 @@
+package globald
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/fair"
+)
+
+// quota keeps a tenant from using up the catalogue (package fair). The limits are those of the replicated log, which
+// itself rejects commands only when nothing is left for anybody.
+type quota struct {
+	limit catalog.Usage
+
+	mu      sync.Mutex
+	pending map[string]catalog.Usage // what commands in progress add, by tenant
+	all     catalog.Usage            // the same for all tenants
+}
+
+func newQuota() *quota {
+	return &quota{
+		limit: catalog.Usage{
+			Names: catalog.MaxFunctions, Versions: catalog.MaxVersions, Bytes: catalog.MaxCatalogBytes,
+		},
+		pending: map[string]catalog.Usage{},
+	}
+}
+
+// reserve returns api.ErrOverloaded if a command adds something of which its tenant already has its part. The caller
+// runs release when the command has completed.
+func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func(), err error) {
+	q.mu.Lock() // until the reservation: a command that completes meanwhile counts twice, and never not at all
+	defer q.mu.Unlock()
+	var tenant string
+	var by, own, all catalog.Usage
+	if err := raft.ReadStale(func(c *catalog.Catalog) {
+		tenant, by = c.Growth(cmd)
+		own, all = c.Usage(tenant), c.Usage("")
+	}); err != nil {
+		return nil, err
+	}
+	own, all = own.Plus(q.pending[tenant]), all.Plus(q.all)
+	const remove = "delete functions, or published versions of them"
+	for _, part := range [...]struct {
+		adds, own, all, most int
+		what, todo           string
+	}{
+		{by.Names, own.Names, all.Names, q.limit.Names, "function names, with those of deleted functions",
+			"deploy under a name that was used before"},
+		{by.Versions, own.Versions, all.Versions, q.limit.Versions, "function versions", remove},
+		{by.Bytes, own.Bytes, all.Bytes, q.limit.Bytes, "bytes for the settings of functions", remove},
+	} {
+		if part.adds > 0 && fair.Over(int64(part.own), int64(part.all), int64(part.most)) {
+			return nil, fmt.Errorf(
+				"%w: tenant %s has %d of the cluster's %d %s, and only %d are free for all tenants: %s",
+				api.ErrOverloaded, tenant, part.own, part.most, part.what, max(part.most-part.all, 0), part.todo)
+		}
+	}
+	by = catalog.Usage{Names: by.Names, Versions: max(by.Versions, 0), Bytes: max(by.Bytes, 0)}
+	q.pending[tenant], q.all = q.pending[tenant].Plus(by), q.all.Plus(by)
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.all = q.all.Minus(by)
+		if q.pending[tenant] = q.pending[tenant].Minus(by); q.pending[tenant] == (catalog.Usage{}) {
+			delete(q.pending, tenant)
+		}
+	}, nil
+}

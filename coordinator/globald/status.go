@@ -1,0 +1,94 @@
+package globald
+
+import (
+	"cmp"
+	"encoding/json"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/learner"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+// Status is the coordinator's view of all zones, for `rubato zones`.
+type Status struct {
+	Leader   string                   `json:"leader"`
+	Zones    []coordinator.ZoneStatus `json:"zones"`
+	Shares   []api.Share              `json:"shares"`
+	Pool     PoolStatus               `json:"pool"`
+	Merges   uint64                   `json:"merges"`
+	Revision uint64                   `json:"revision"`
+	// Replicas are all coordinators, and UnixMs is the leader's clock. Only a query of the kind "replicas" gets them.
+	Replicas []Replica `json:"replicas,omitempty"`
+	UnixMs   int64     `json:"unix_ms,omitempty"`
+	// Tenants is what each tenant has in the catalogue. Only a query of the kind "tenants" gets it.
+	Tenants map[string]catalog.Usage `json:"tenants,omitzero"`
+}
+
+// PoolStatus describes the shared model in use.
+type PoolStatus struct {
+	Version uint64         `json:"version"`
+	Digest  string         `json:"digest"`
+	Trees   map[string]int `json:"trees"` // by zone of origin
+}
+
+func poolStatus(p *catalog.Pool) PoolStatus {
+	s := PoolStatus{Trees: map[string]int{}}
+	if p == nil {
+		return s
+	}
+	s.Version, s.Digest = p.Version, p.Digest
+	if m, err := learner.DecodeManifest(p.Manifest); err == nil {
+		for _, e := range m.Entries {
+			if !e.IsAverages() {
+				s.Trees[e.Zone]++
+			}
+		}
+	}
+	return s
+}
+
+// onStatus replies to the queries of operators and schedulers. An empty message counts as an empty query.
+func (d *Daemon) onStatus(m *messaging.Msg) {
+	q, ok, replyTo := &wire.Query{}, m.Reply != "", m.Reply
+	if ok && len(m.Data) > 0 {
+		q, ok = messaging.Decode[wire.Query](d.self.conn, m)
+	}
+	switch {
+	case !ok:
+	case q.Kind == "versions":
+		d.self.tasks.Go(func() { d.self.conn.Send(replyTo, d.catalog.versions(q)) })
+	case q.Kind == "profile" && q.Profile != nil:
+		d.self.post(func() { d.peers.profile(q.Profile, replyTo) })
+	default:
+		d.self.post(func() { d.sendStatus(q, replyTo) })
+	}
+}
+
+// sendStatus replies with a Status. Call it on the loop.
+func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
+	s := Status{Leader: d.self.id, Zones: d.planning.core.Status(time.Now()), Merges: d.planning.merges}
+	err := d.self.raft.ReadStale(func(c *catalog.Catalog) {
+		s.Shares, s.Revision, s.Pool = c.Shares(), c.Revision(), poolStatus(c.Pool())
+		if q.Kind == "tenants" {
+			s.Tenants = c.Usages()
+		}
+	})
+	var a wire.Announce
+	if q.Kind == "replicas" && err == nil {
+		a, err = d.announcer.next()
+	}
+	d.self.tasks.Go(func() { // not on the loop: the other replicas and compression take time
+		if q.Kind == "replicas" && err == nil {
+			s.Replicas, s.UnixMs = d.peers.checkups(a), time.Now().UnixMilli()
+		}
+		b, jerr := json.Marshal(s)
+		if err = cmp.Or(err, jerr); err != nil {
+			d.deps.Log.Warn("cannot report the coordinator's status", "err", err)
+		}
+		d.self.conn.Send(replyTo, wire.NewQueryReply(q, b, err))
+	})
+}
