@@ -6,7 +6,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,27 +16,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/cluster/health"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/internal/ops"
-	"github.com/rubato-faas/rubato/membership/etcdreg"
-	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
-	"github.com/rubato-faas/rubato/messaging/nearbus"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/sandbox/process"
@@ -53,10 +40,16 @@ type LogConfig struct {
 }
 
 func (c LogConfig) validate() error {
-	if _, err := ops.NewLogger(io.Discard, c.Level, c.Format); err != nil {
-		return fmt.Errorf("%w: log: %w", api.ErrInvalid, err)
+	_, err := ops.NewLogger(io.Discard, c.Level, c.Format)
+	return invalid("log", err)
+}
+
+// invalid blames err on a setting. It returns nil if err is nil.
+func invalid(setting string, err error) error {
+	if err == nil {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: %s: %w", api.ErrInvalid, setting, err)
 }
 
 // StoreConfig names the buckets: for objects and artifacts, for large payloads and results, and for models.
@@ -133,26 +126,15 @@ type EtcdConfig struct {
 }
 
 func (c *EtcdConfig) validate() error {
-	var errs []error
-	if len(c.Endpoints) == 0 {
-		errs = append(errs, fmt.Errorf("%w: etcd.endpoints: want at least one", api.ErrInvalid))
+	v := api.Validator{Prefix: "etcd."}
+	v.Require(len(c.Endpoints) > 0, "endpoints: want at least one")
+	for _, e := range c.Endpoints { // etcd's client would ignore the TLS settings without an error
+		v.Require(!c.TLS.Enabled() || !strings.HasPrefix(e, "http://"), "endpoints: %s with etcd.tls: want https://", e)
 	}
-	for _, e := range c.Endpoints {
-		// etcd's client would ignore the TLS settings without an error
-		if c.TLS.Enabled() && strings.HasPrefix(e, "http://") {
-			errs = append(errs, fmt.Errorf("%w: etcd.endpoints: %s with etcd.tls: want https://", api.ErrInvalid, e))
-		}
-	}
-	if c.TTL < time.Second || c.TTL%time.Second != 0 {
-		errs = append(errs, fmt.Errorf("%w: etcd.ttl %v: want whole seconds, at least one", api.ErrInvalid, c.TTL))
-	}
-	if c.Generation < 1 {
-		errs = append(errs, fmt.Errorf("%w: etcd.generation: want at least 1", api.ErrInvalid))
-	}
-	if err := c.TLS.Validate(false); err != nil {
-		errs = append(errs, fmt.Errorf("%w: etcd.tls: %w", api.ErrInvalid, err))
-	}
-	return errors.Join(errs...)
+	v.Require(c.TTL >= time.Second && c.TTL%time.Second == 0, "ttl %v: want whole seconds, at least one", c.TTL)
+	v.Require(c.Generation >= 1, "generation: want at least 1")
+	v.Add(invalid("etcd.tls", c.TLS.Validate(false)))
+	return v.Err()
 }
 
 // HTTPConfig sets how a daemon listens for HTTP.
@@ -168,22 +150,13 @@ type HTTPConfig struct {
 }
 
 func (c HTTPConfig) validate() error {
-	var errs []error
-	if c.Listen != "" {
-		if _, _, err := net.SplitHostPort(c.Listen); err != nil {
-			errs = append(errs, fmt.Errorf("%w: http.listen %q: want host:port", api.ErrInvalid, c.Listen))
-		}
-	}
-	if c.MaxConns < 1 {
-		errs = append(errs, fmt.Errorf("%w: http.max_conns %d: want at least 1", api.ErrInvalid, c.MaxConns))
-	}
-	if c.Linger < 0 || c.Linger > time.Hour {
-		errs = append(errs, fmt.Errorf("%w: http.linger %v: want 0-1h", api.ErrInvalid, c.Linger))
-	}
-	if err := c.TLS.Validate(true); err != nil {
-		errs = append(errs, fmt.Errorf("%w: http.tls: %w", api.ErrInvalid, err))
-	}
-	return errors.Join(errs...)
+	v := api.Validator{Prefix: "http."}
+	_, _, err := net.SplitHostPort(c.Listen)
+	v.Require(c.Listen == "" || err == nil, "listen %q: want host:port", c.Listen)
+	v.Require(c.MaxConns >= 1, "max_conns %d: want at least 1", c.MaxConns)
+	v.Require(c.Linger >= 0 && c.Linger <= time.Hour, "linger %v: want 0-1h", c.Linger)
+	v.Add(invalid("http.tls", c.TLS.Validate(true)))
+	return v.Err()
 }
 
 func (c HTTPConfig) noLinger() error {
@@ -191,17 +164,6 @@ func (c HTTPConfig) noLinger() error {
 		return fmt.Errorf("%w: http.linger %v: only schedulers have this setting", api.ErrInvalid, c.Linger)
 	}
 	return nil
-}
-
-// limits returns the limits of the HTTP server.
-func (c HTTPConfig) limits() (ops.Limits, error) {
-	l := ops.DefaultLimits()
-	l.MaxConns = c.MaxConns
-	var err error
-	if c.TLS.Enabled() {
-		l.TLS, err = c.TLS.Server()
-	}
-	return l, err
 }
 
 // ZoneConfig is the configuration of rubato-zone.
@@ -236,16 +198,13 @@ func defaultEtcd() EtcdConfig {
 
 // Validate reports all errors at once.
 func (c *ZoneConfig) Validate() error {
-	errs := []error{
-		checkSite(c.Site), c.Log.validate(), c.NATS.Validate(), checkFiles(&c.NATS), c.Store.validate(), c.Etcd.validate(),
-		c.HTTP.validate(),
-		c.Async.Validate(), c.Zone.Validate(), c.Gateway.Validate(), checkResults(c.Store.Results.TTL, c.Async.Keep),
-	}
-	if int64(c.HTTP.MaxConns) <= c.Gateway.MaxInFlight {
-		errs = append(errs, fmt.Errorf("%w: http.max_conns %d: want more than gateway.max_in_flight (%d), "+
-			"so that a full gateway can still answer", api.ErrInvalid, c.HTTP.MaxConns, c.Gateway.MaxInFlight))
-	}
-	return errors.Join(errs...)
+	var v api.Validator
+	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.Etcd.validate(),
+		c.HTTP.validate(), c.Async.Validate(), c.Zone.Validate(), c.Gateway.Validate(),
+		checkResults(c.Store.Results.TTL, c.Async.Keep))
+	v.Require(int64(c.HTTP.MaxConns) > c.Gateway.MaxInFlight, "http.max_conns %d: want more than gateway.max_in_flight "+
+		"(%d), so that a full gateway can still answer", c.HTTP.MaxConns, c.Gateway.MaxInFlight)
+	return v.Err()
 }
 
 // NodeConfig is the configuration of rubato-node.
@@ -277,19 +236,15 @@ func DefaultNodeConfig() NodeConfig {
 
 // Validate reports all errors at once.
 func (c *NodeConfig) Validate() error {
-	errs := []error{
-		checkSite(c.Site), c.Log.validate(), c.NATS.Validate(), checkFiles(&c.NATS), c.Store.validate(),
-		c.HTTP.validate(), c.HTTP.noLinger(), c.Node.Validate(), process.CheckDevices(c.AcceleratorDevices),
-	}
-	if c.CompileWorkers < 1 {
-		errs = append(errs, fmt.Errorf("%w: compile_workers %d: want at least 1", api.ErrInvalid, c.CompileWorkers))
-	}
+	var v api.Validator
+	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.HTTP.validate(),
+		c.HTTP.noLinger(), c.Node.Validate(), process.CheckDevices(c.AcceleratorDevices))
+	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
 	for _, addr := range c.Closed {
-		if _, port, err := net.SplitHostPort(addr); err != nil || port == "" {
-			errs = append(errs, fmt.Errorf("%w: closed %q: want HOST:PORT, like 10.0.0.1:2379", api.ErrInvalid, addr))
-		}
+		_, port, err := net.SplitHostPort(addr)
+		v.Require(err == nil && port != "", "closed %q: want HOST:PORT, like 10.0.0.1:2379", addr)
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }
 
 // process returns the configuration of the node's process runtime.
@@ -314,18 +269,16 @@ func (c *NodeConfig) closed() []string {
 	return all
 }
 
-// checkFiles reads the files for the connection to NATS. Without it, --validate would not find a missing file.
-func checkFiles(c *natsbus.Config) error {
-	var errs []error
+// checkNATS also reads the files for the connection. Otherwise --validate would not find a missing file.
+func checkNATS(c *natsbus.Config) error {
+	errs := []error{c.Validate()}
 	for _, f := range []struct{ key, path string }{
 		{"creds_file", c.CredsFile}, {"nkey_seed_file", c.NKeySeedFile},
 		{"tls.ca", c.TLS.CA}, {"tls.cert", c.TLS.Cert}, {"tls.key", c.TLS.Key},
 	} {
-		if f.path == "" {
-			continue
-		}
-		if _, err := os.ReadFile(f.path); err != nil {
-			errs = append(errs, fmt.Errorf("%w: nats.%s: %w", api.ErrInvalid, f.key, err))
+		if f.path != "" {
+			_, err := os.ReadFile(f.path)
+			errs = append(errs, invalid("nats."+f.key, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -382,180 +335,9 @@ func (c *GlobalConfig) daemon() globald.Config {
 // Validate reports all errors at once.
 func (c *GlobalConfig) Validate() error {
 	g := c.daemon()
-	errs := []error{
-		c.Log.validate(), c.NATS.Validate(), checkFiles(&c.NATS), c.Store.validate(),
-		c.HTTP.validate(), c.HTTP.noLinger(), g.Validate(),
-	}
-	if c.Raft.TLS.Enabled() { // coordinators are also clients of each other
-		if _, err := c.Raft.TLS.Client(); err != nil {
-			errs = append(errs, fmt.Errorf("%w: raft.tls: %w", api.ErrInvalid, err))
-		}
-	}
-	if err := c.Raft.TLS.Validate(true); err != nil {
-		errs = append(errs, fmt.Errorf("%w: raft.tls: %w", api.ErrInvalid, err))
-	}
-	return errors.Join(errs...)
-}
-
-// connection is a daemon's connection to NATS, with the stores that use it.
-type connection struct {
-	bus     *natsbus.Bus
-	js      *stores
-	objects *jsstore.Store
-	results *jsstore.Store
-	models  *jsstore.Store
-	health  *health.Checker
-}
-
-// messages returns the bus for a daemon's messages.
-func (c *connection) messages(near *membus.Hub) messaging.Bus {
-	if near == nil {
-		return c.bus
-	}
-	return nearbus.New(c.bus, near)
-}
-
-// connected fails while there is no connection to NATS.
-func (c *connection) connected() error {
-	if nc := c.bus.Conn(); !nc.IsConnected() {
-		return fmt.Errorf("%w: not connected to NATS (%s)", api.ErrUnavailable, nc.Status())
-	}
-	return nil
-}
-
-// errBusGone: the connection to NATS was closed for a reason that reconnecting does not remove.
-var errBusGone = fmt.Errorf("%w: the connection to NATS is closed for good", api.ErrUnavailable)
-
-// serve runs a daemon until ctx ends or the connection to NATS is closed for good. In the second case it returns an
-// error, so that the service manager starts the daemon again: without NATS it would receive no message ever again.
-func (c *connection) serve(ctx context.Context, run func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var checking sync.WaitGroup
-	defer checking.Wait()
-	defer cancel()
-	checking.Go(func() { c.health.Run(ctx, c.remarks) })
-	go func() {
-		select {
-		case <-c.bus.Done():
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	err := run(ctx)
-	select {
-	case <-c.bus.Done():
-		return errors.Join(errBusGone, err)
-	default:
-		return err
-	}
-}
-
-// openTimeout limits how long a daemon waits for JetStream when it opens or creates a stream.
-const openTimeout = 30 * time.Second
-
-func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *slog.Logger) (*connection, error) {
-	bus, err := natsbus.Connect(cfg, log)
-	if err != nil {
-		return nil, err
-	}
-	c := &connection{bus: bus}
-	if err := c.open(ctx, stores, log); err != nil {
-		return nil, errors.Join(err, bus.Close())
-	}
-	for _, s := range []*jsstore.Store{c.objects, c.results, c.models} {
-		if lacks := s.Lacks(); lacks != "" {
-			log.Warn("the object store has less than is configured", "fix", lacks)
-		}
-	}
-	return c, nil
-}
-
-// MakeBuckets makes the buckets of a site. At the hub, the coordinators do it. Nodes may not.
-func MakeBuckets(ctx context.Context, cfg ZoneConfig, log *slog.Logger) error {
-	c, err := connect(ctx, named(cfg.NATS, "buckets"), cfg.Store.at(cfg.Site), log)
-	if err != nil {
-		return err
-	}
-	return c.bus.Close()
-}
-
-func (c *connection) open(ctx context.Context, cfg StoreConfig, log *slog.Logger) error {
-	if err := checkVersion(c.bus.Conn().ConnectedServerVersion()); err != nil {
-		return err
-	}
-	js, err := jetstream.New(c.bus.Conn())
-	if err != nil {
-		return err
-	}
-	c.js = newStores(js)
-	for _, b := range []struct {
-		store **jsstore.Store
-		cfg   jsstore.Config
-	}{{&c.objects, cfg.Objects}, {&c.results, cfg.Results}, {&c.models, cfg.Models}} {
-		again := false
-		if err := settle(ctx, log, "bucket "+b.cfg.Bucket, func(ctx context.Context) (err error) {
-			if cfg.Wait {
-				*b.store, err = jsstore.Open(ctx, c.js, b.cfg)
-				return err
-			}
-			*b.store, err = bucket(ctx, c.js, b.cfg, again)
-			again = true
-			return err
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// etcdClient makes a client for etcd. etcd need not run yet. But if the TLS handshake fails, the files are wrong, and
-// the daemon should not start: later, the client would only report timeouts.
-func etcdClient(ctx context.Context, cfg EtcdConfig) (*clientv3.Client, error) {
-	c := clientv3.Config{
-		Endpoints: cfg.Endpoints, Username: cfg.User, Password: cfg.Password, DialTimeout: 5 * time.Second,
-		DialKeepAliveTime: 5 * time.Second, DialKeepAliveTimeout: 3 * time.Second, Logger: zap.NewNop(),
-		DialOptions: etcdreg.DialOptions(),
-	}
-	if cfg.TLS.Enabled() {
-		t, err := cfg.TLS.Client()
-		if err != nil {
-			return nil, err
-		}
-		c.TLS = t
-	}
-	if c.TLS != nil {
-		if err := handshake(ctx, c); err != nil {
-			return nil, fmt.Errorf("cluster etcd: %w: %w", api.ErrUnavailable, err)
-		}
-	}
-	cl, err := clientv3.New(c)
-	if err != nil {
-		return nil, fmt.Errorf("cluster etcd: %w", err)
-	}
-	return cl, nil
-}
-
-// handshake connects once. It uses no password, because the client would first wait for an answer about that.
-func handshake(ctx context.Context, c clientv3.Config) error {
-	c.Username, c.Password = "", ""
-	cl, err := clientv3.New(c)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = cl.Close() }()
-	ctx, cancel := context.WithTimeout(ctx, c.DialTimeout)
-	defer cancel()
-	// The client's own Status method repeats a failed call until the deadline, and then does not tell the cause.
-	_, err = etcdserverpb.NewMaintenanceClient(cl.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
-	// A server that refuses the client's certificate closes the connection, and its reason may or may not arrive. So any
-	// lost connection is an error, except one that could not be opened.
-	if status.Code(err) == codes.Unavailable && !strings.Contains(err.Error(), "while dialing") {
-		return fmt.Errorf("connect with etcd.tls (check ca, cert and key): %w", err)
-	}
-	return nil
-}
-
-func named(c natsbus.Config, name string) natsbus.Config {
-	c.Name = cmp.Or(c.Name, name)
-	return c
+	return errors.Join(
+		c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.HTTP.validate(), c.HTTP.noLinger(), g.Validate(),
+		// Coordinators are clients and servers of each other.
+		invalid("raft.tls", c.Raft.TLS.Validate(false)), invalid("raft.tls", c.Raft.TLS.Validate(true)),
+	)
 }

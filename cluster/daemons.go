@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -22,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/internal/ops"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/membership/etcdreg"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
 	"github.com/rubato-faas/rubato/sandbox"
@@ -33,21 +32,17 @@ import (
 
 // Zone is a scheduler with its gateway.
 type Zone struct {
+	host
 	Daemon *zoned.Daemon
 	// Addr is the address of the gateway.
 	Addr string
 
 	cfg     ZoneConfig
-	conn    *connection
 	etcd    *clientv3.Client
 	elector *etcdreg.Registry
-	lock    *os.File
-	ln      net.Listener
-	limits  ops.Limits
 	handler http.Handler
 	leaving atomic.Bool
 	traces  *traces
-	log     *slog.Logger
 }
 
 // Hooks let tests change daemons. They are empty in production.
@@ -59,7 +54,7 @@ type Hooks struct {
 
 // NewZone connects a scheduler and begins to listen for HTTP. Run serves.
 func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks) (*Zone, error) {
-	z := &Zone{cfg: cfg, log: log}
+	z := &Zone{host: newHost(log), cfg: cfg}
 	var err error
 	defer func() {
 		if err != nil {
@@ -67,7 +62,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		}
 	}()
 	name := "zone-" + cfg.Zone.Zone + "-" + cfg.Zone.Name
-	if z.conn, err = connect(ctx, named(cfg.NATS, name), cfg.Store.at(cfg.Site), log); err != nil {
+	if err = z.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
 	remote := newSites(z.conn, cfg.Site, cfg.Store)
@@ -95,16 +90,14 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if z.Daemon, err = zoned.New(cfg.Zone, deps); err != nil {
 		return nil, err
 	}
-	reg := ops.NewRegistry()
-	registerZone(reg, z)
-	z.conn.register(reg)
-	if z.ln, z.limits, err = listen(cfg.HTTP); err != nil {
+	register(z.reg, prometheus.Labels{"zone": cfg.Zone.Zone, "scheduler": cfg.Zone.Name}, z.collect)
+	if err = z.listen(cfg.HTTP); err != nil {
 		return nil, err
 	}
 	z.traces = newTraces(ctx, cfg.Zone.Name, log)
 	at, tcp := z.ln.Addr().(*net.TCPAddr)
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
-		Zone: z.Daemon, Objects: objects, Results: z.conn.results, Log: log, Registry: reg,
+		Zone: z.Daemon, Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
 	})
@@ -112,7 +105,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		return nil, errors.Join(err, z.ln.Close())
 	}
 	deps.Async.Ended = gw.AsyncEnded
-	z.handler = split(gw.Handler(), ops.Handler(reg, z.ready, z.conn.remark))
+	z.handler = split(gw.Handler(), ops.Handler(z.reg, z.ready, z.conn.remark))
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()
 	return z, nil
@@ -166,29 +159,16 @@ func split(api, state http.Handler) http.Handler {
 // ready fails without a connection to NATS, because the scheduler then reaches neither nodes nor a leader.
 func (z *Zone) ready() error { return errors.Join(z.conn.connected(), z.Daemon.Ready()) }
 
-func listen(cfg HTTPConfig) (net.Listener, ops.Limits, error) {
-	limits, err := cfg.limits()
-	if err != nil {
-		return nil, limits, err
-	}
-	ln, err := net.Listen("tcp", cfg.Listen)
-	if err != nil {
-		return nil, limits, fmt.Errorf("cluster listen: %w", err)
-	}
-	return ln, limits, nil
-}
-
 // Run serves until ctx ends, and then stops in these steps:
-//  1. /readyz answers 503, for http.linger. A leader resigns if there is a standby.
+//  1. /readyz returns 503, for http.linger. A leader resigns if there is a standby.
 //  2. The gateway closes and finishes its requests, for at most zone.drain_timeout.
 //  3. A leader without a standby finishes its calls, for at most as long again.
 func (z *Zone) Run(ctx context.Context) error {
-	err := z.conn.serve(ctx, z.run)
-	z.close()
-	return err
+	defer z.close()
+	return z.conn.serve(ctx, z.run)
 }
 
-// lingering returns the handler. While the scheduler lingers, it closes each connection after the answer. Otherwise a
+// lingering returns the handler. While the scheduler lingers, it closes each connection after the response. Otherwise a
 // caller could send its next request just when the gateway closes.
 func (z *Zone) lingering() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -215,9 +195,7 @@ func (z *Zone) run(ctx context.Context) error {
 		case <-ctx.Done():
 			z.leaving.Store(true)
 			z.Daemon.HandOver(gatewayCtx)
-			linger, stop := context.WithTimeout(gatewayCtx, z.cfg.HTTP.Linger)
-			defer stop()
-			<-linger.Done()
+			poll.Sleep(gatewayCtx, z.cfg.HTTP.Linger)
 		case <-gatewayCtx.Done():
 		}
 		closeGateway()
@@ -230,33 +208,21 @@ func (z *Zone) run(ctx context.Context) error {
 func (z *Zone) close() {
 	z.traces.stop()
 	if z.etcd != nil {
-		if err := z.etcd.Close(); err != nil && !errors.Is(err, context.Canceled) {
-			z.log.Debug("close etcd client", "err", err)
-		}
+		z.release("close etcd client", z.etcd)
 	}
-	if z.conn != nil {
-		if err := z.conn.bus.Close(); err != nil {
-			z.log.Debug("close bus", "err", err)
-		}
-	}
-	unlock(z.lock, z.log)
+	z.host.close()
 }
 
 // Node is the daemon of a worker machine.
 type Node struct {
+	host
 	Daemon   *noded.Daemon
 	runtimes []sandbox.Runtime
-	conn     *connection
-	lock     *os.File
-	ln       net.Listener
-	limits   ops.Limits
-	reg      *prometheus.Registry
-	log      *slog.Logger
 }
 
 // NewNode connects a node. Run serves.
 func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, error) {
-	n := &Node{log: log, reg: ops.NewRegistry()}
+	n := &Node{host: newHost(log)}
 	var err error
 	defer func() {
 		if err != nil {
@@ -267,10 +233,9 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	name := "node-" + cfg.Node.Zone + "-" + cfg.Node.Name
-	if n.conn, err = connect(ctx, named(cfg.NATS, name), cfg.Store.at(cfg.Site), log); err != nil {
+	if err = n.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
-	n.conn.register(n.reg)
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
 	p, err := process.New(cfg.process(log))
 	if err != nil {
@@ -296,7 +261,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	if cfg.HTTP.Listen != "" {
-		if n.ln, n.limits, err = listen(cfg.HTTP); err != nil {
+		if err = n.listen(cfg.HTTP); err != nil {
 			return nil, err
 		}
 	}
@@ -305,11 +270,8 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 
 // Run serves until ctx ends, and then finishes the running calls.
 func (n *Node) Run(ctx context.Context) error {
-	err := n.conn.serve(ctx, func(ctx context.Context) error {
-		return beside(ctx, n.ln, n.limits, ops.Handler(n.reg, n.ready, n.conn.remark), n.Daemon.Run)
-	})
-	n.close()
-	return err
+	defer n.close()
+	return n.serve(ctx, n.ready, n.Daemon.Run)
 }
 
 // ready fails without a connection to NATS, because the node then gets no calls and cannot send results.
@@ -317,54 +279,28 @@ func (n *Node) ready() error { return errors.Join(n.conn.connected(), n.Daemon.R
 
 func (n *Node) close() {
 	for _, rt := range n.runtimes {
-		if err := rt.Close(); err != nil {
-			n.log.Debug("close runtime", "err", err)
-		}
+		n.release("close runtime", rt)
 	}
-	if n.conn != nil {
-		if err := n.conn.bus.Close(); err != nil {
-			n.log.Debug("close bus", "err", err)
-		}
-	}
-	unlock(n.lock, n.log)
-}
-
-// beside runs a daemon, and serves h on ln until the daemon ends. Without ln it serves nothing.
-func beside(ctx context.Context, ln net.Listener, limits ops.Limits, h http.Handler,
-	run func(context.Context) error) error {
-	if ln == nil {
-		return run(ctx)
-	}
-	opsCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-	served := make(chan error, 1)
-	go func() { served <- ops.Serve(opsCtx, ln, h, limits) }()
-	err := run(ctx)
-	stop()
-	return errors.Join(err, <-served)
+	n.host.close()
 }
 
 // Global is a coordinator.
 type Global struct {
+	host
 	Daemon *globald.Daemon
-	conn   *connection
-	ln     net.Listener
-	limits ops.Limits
-	reg    *prometheus.Registry
-	log    *slog.Logger
 }
 
 // NewGlobal connects a coordinator and opens its raft log. Run serves. If raftLn is not nil, it replaces raft.bind.
 func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn net.Listener,
 	hooks Hooks) (*Global, error) {
-	g := &Global{log: log, reg: ops.NewRegistry()}
+	g := &Global{host: newHost(log)}
 	var err error
 	defer func() {
 		if err != nil {
 			g.close()
 		}
 	}()
-	if g.conn, err = connect(ctx, named(cfg.NATS, "global-"+cfg.Raft.ID), cfg.Store, log); err != nil {
+	if err = g.connect(ctx, cfg.NATS, "global-"+cfg.Raft.ID, cfg.Store); err != nil {
 		return nil, err
 	}
 	g.conn.health = health.New(cfg.Raft.Dir, cfg.HTTP.TLS, cfg.Raft.TLS, ops.TLSFiles(cfg.NATS.TLS))
@@ -373,27 +309,21 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 		if dc.Raft.TLS, err = cfg.Raft.TLS.Server(); err != nil {
 			return nil, err
 		}
-		client, cerr := cfg.Raft.TLS.Client()
-		if err = cerr; err != nil {
-			return nil, err
-		}
-		dc.Raft.TLS.RootCAs = client.RootCAs
+		dc.Raft.TLS.RootCAs = dc.Raft.TLS.ClientCAs // coordinators are also clients of each other
 	}
 	deps := globald.Deps{
 		Bus: g.conn.bus, Models: g.conn.models, Artifacts: g.conn.objects, Log: log, Raft: raftlog.Deps{Listener: raftLn},
 		Connected: func() bool { return g.conn.connected() == nil }, Checkup: g.conn.health.Result,
 	}
 	if hooks.Merging != nil {
-		id := cfg.Raft.ID
-		deps.Merging = func(digest string) { hooks.Merging(id, digest) }
+		deps.Merging = func(digest string) { hooks.Merging(cfg.Raft.ID, digest) }
 	}
 	if g.Daemon, err = globald.New(dc, deps); err != nil {
 		return nil, err
 	}
-	registerGlobal(g.reg, g.Daemon)
-	g.conn.register(g.reg)
+	register(g.reg, prometheus.Labels{"replica": g.Daemon.ID()}, g.collect)
 	if cfg.HTTP.Listen != "" {
-		if g.ln, g.limits, err = listen(cfg.HTTP); err != nil {
+		if err = g.listen(cfg.HTTP); err != nil {
 			return nil, err
 		}
 	}
@@ -402,17 +332,6 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 
 // Run serves until ctx ends.
 func (g *Global) Run(ctx context.Context) error {
-	err := g.conn.serve(ctx, func(ctx context.Context) error {
-		return beside(ctx, g.ln, g.limits, ops.Handler(g.reg, g.Daemon.Ready, g.conn.remark), g.Daemon.Run)
-	})
-	g.close()
-	return err
-}
-
-func (g *Global) close() {
-	if g.conn != nil {
-		if err := g.conn.bus.Close(); err != nil {
-			g.log.Debug("close bus", "err", err)
-		}
-	}
+	defer g.close()
+	return g.serve(ctx, g.Daemon.Ready, g.Daemon.Run)
 }

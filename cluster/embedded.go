@@ -8,10 +8,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/cluster/servers"
+	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/messaging/membus"
 )
 
@@ -33,7 +36,7 @@ type Options struct {
 	Site   string
 	Hub    servers.Hub
 	Leaves int
-	// Node, Zone and Global are the configurations of the daemons. Up sets names, folders and addresses.
+	// Node, Zone and Global are the configurations of the daemons. Up sets names, directories and addresses.
 	Node   NodeConfig
 	Zone   ZoneConfig
 	Global GlobalConfig
@@ -73,7 +76,7 @@ type Cluster struct {
 	Nodes   []*Node
 
 	log     *slog.Logger
-	lock    *os.File // on the folder
+	lock    *os.File // on the directory
 	parts   []*part
 	stopped bool
 }
@@ -96,15 +99,8 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if c.Servers, err = servers.Start(ctx, o.servers(), o.Log); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	starting, stop := context.WithCancel(ctx)
+	starting, stop := poll.CancelOn(ctx, c.Broken()) // when a server fails, do not wait for timeouts
 	defer stop()
-	go func() { // when a server fails, stop at once instead of waiting for timeouts
-		select {
-		case <-c.Broken():
-			stop()
-		case <-starting.Done():
-		}
-	}()
 	if err = c.start(starting, o); err == nil {
 		err = c.ready(starting, o)
 	}
@@ -160,7 +156,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 			c.Zones = append(c.Zones, s)
 			c.run("zone "+cfg.Zone.Name, s.Run)
 			if i == 0 && o.Schedulers > 1 {
-				c.lead(ctx, s)
+				s.awaitLeadership(ctx)
 			}
 		}
 		for i := range o.Nodes {
@@ -178,28 +174,6 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 		}
 	}
 	return nil
-}
-
-// leadWithin limits lead.
-const leadWithin = 5 * time.Second
-
-// lead waits until the first scheduler of a zone leads it, before others want to. Callers use its gateway first, and so
-// their calls need no way to another scheduler.
-func (c *Cluster) lead(ctx context.Context, s *Zone) {
-	ctx, cancel := context.WithTimeout(ctx, leadWithin)
-	defer cancel()
-	t := time.NewTicker(5 * time.Millisecond)
-	defer t.Stop()
-	for {
-		if _, _, leads := s.Daemon.Leader(); leads {
-			return
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done(): // whoever leads will do
-			return
-		}
-	}
 }
 
 func (c *Cluster) startGlobals(ctx context.Context, o Options) error {
@@ -240,49 +214,6 @@ func (c *Cluster) run(name string, run func(context.Context) error) {
 	}()
 }
 
-// readyTimeout limits the start of a cluster.
-const readyTimeout = 30 * time.Second
-
-// ready waits until every scheduler is ready and every leader knows all its nodes.
-func (c *Cluster) ready(ctx context.Context, o Options) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	t := time.NewTicker(20 * time.Millisecond)
-	defer t.Stop()
-	for {
-		why := c.notReady(ctx, o)
-		if why == "" {
-			return nil
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%w: cluster not ready after %v: %s", api.ErrUnavailable, readyTimeout, why)
-		}
-	}
-}
-
-func (c *Cluster) notReady(ctx context.Context, o Options) string {
-	leads := 0
-	for _, g := range c.Globals {
-		if g.Daemon.Leads() {
-			leads++
-		}
-	}
-	if leads == 0 && len(c.Globals) > 0 {
-		return "the coordinators have no leader"
-	}
-	for _, z := range c.Zones {
-		if err := z.Daemon.Ready(); err != nil {
-			return err.Error()
-		}
-		if n, err := liveNodes(ctx, z); err != nil || n < o.Nodes {
-			return fmt.Sprintf("zone %s has %d of %d nodes (%v)", z.Daemon.Zone(), n, o.Nodes, err)
-		}
-	}
-	return ""
-}
-
 // Down stops all daemons: first the schedulers, so that the nodes can still finish accepted calls.
 func (c *Cluster) Down() error {
 	if c.stopped {
@@ -293,7 +224,7 @@ func (c *Cluster) Down() error {
 	for _, kind := range []string{"zone", "node", "global"} {
 		var kin []*part
 		for _, p := range c.parts {
-			if len(p.name) > len(kind) && p.name[:len(kind)] == kind {
+			if strings.HasPrefix(p.name, kind) {
 				kin = append(kin, p)
 				p.stop()
 			}
@@ -336,4 +267,32 @@ func (c *Cluster) Leader(zone string) *Zone {
 		}
 	}
 	return nil
+}
+
+// raftListener listens on the address that a coordinator had before, because the raft log of the others has it. A new
+// coordinator takes a free port and stores the address in dir.
+func raftListener(dir string) (net.Listener, string, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, "", fmt.Errorf("cluster raft dir: %w", err)
+	}
+	file := filepath.Join(dir, "address")
+	b, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, "", fmt.Errorf("cluster raft address: %w", err)
+	}
+	addr := strings.TrimSpace(string(b))
+	var ln net.Listener
+	if addr == "" {
+		ln, err = freeport.Listen()
+	} else {
+		ln, err = net.Listen("tcp", addr)
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("cluster raft listen (on the address in %s): %w", file, err)
+	}
+	addr = ln.Addr().String()
+	if err := os.WriteFile(file, []byte(addr+"\n"), 0o600); err != nil {
+		return nil, "", errors.Join(fmt.Errorf("cluster raft address: %w", err), ln.Close())
+	}
+	return ln, addr, nil
 }

@@ -15,10 +15,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 )
 
@@ -49,9 +48,9 @@ func numbers(version string) (out []int) {
 	return out
 }
 
-// answerWithin is how long the first try to open something in JetStream waits for an answer. Each further try waits
-// this much longer, because the server may be busy. openTimeout limits all tries together.
-const answerWithin = time.Second
+// attemptTimeout limits the first attempt to open something in JetStream. Each further attempt waits this much longer,
+// because the server may be busy. openTimeout limits all attempts together.
+const attemptTimeout = time.Second
 
 // settle opens something in JetStream, or creates it if it is missing. It repeats f while JetStream does not
 // answer. In a cluster, a new stream does not answer before it has a leader, and requests that are sent earlier are
@@ -59,9 +58,9 @@ const answerWithin = time.Second
 func settle(ctx context.Context, log *slog.Logger, what string, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	within, told := answerWithin, time.Time{}
+	timeout, told := attemptTimeout, time.Time{}
 	for {
-		try, cancel := context.WithTimeout(ctx, within)
+		try, cancel := context.WithTimeout(ctx, timeout)
 		err := f(try)
 		cancel()
 		if err == nil || !unanswered(err) {
@@ -74,15 +73,12 @@ func settle(ctx context.Context, log *slog.Logger, what string, f func(context.C
 			return fmt.Errorf("%w: open %s: JetStream did not answer within %v (a majority of the NATS servers must run "+
 				"and reach each other): %w", api.ErrUnavailable, what, openTimeout, err)
 		}
-		if time.Since(told) > tellAgain {
+		if time.Since(told) > logInterval {
 			log.Info("JetStream does not answer yet, trying again", "for", what, "err", err)
 			told = time.Now()
 		}
-		within += answerWithin
-		select {
-		case <-time.After(leaderPause):
-		case <-ctx.Done():
-		}
+		timeout += attemptTimeout
+		poll.Sleep(ctx, retryInterval)
 	}
 }
 
@@ -131,11 +127,11 @@ func bucket(ctx context.Context, js jetstream.JetStream, cfg jsstore.Config, aga
 	return jsstore.New(ctx, js, cfg)
 }
 
-// tellAgain is how often a daemon logs that JetStream does not answer.
-const tellAgain = 10 * time.Second
+// logInterval is how often a daemon logs that JetStream does not answer.
+const logInterval = 10 * time.Second
 
-// leaderPause is the time between two tries.
-const leaderPause = 250 * time.Millisecond
+// retryInterval is the time between two attempts.
+const retryInterval = 250 * time.Millisecond
 
 // Error codes of NATS servers that are still forming a cluster, or where another daemon is just creating a stream.
 const (
@@ -146,9 +142,8 @@ const (
 
 // unanswered reports whether an error means that JetStream did not answer, so that trying again may help.
 func unanswered(err error) bool {
-	var refused *jetstream.APIError
-	if errors.As(err, &refused) {
-		return slices.Contains([]jetstream.ErrorCode{noPeers, notAvailable, noStream}, refused.ErrorCode)
+	if rejected, ok := errors.AsType[*jetstream.APIError](err); ok {
+		return slices.Contains([]jetstream.ErrorCode{noPeers, notAvailable, noStream}, rejected.ErrorCode)
 	}
 	for _, e := range []error{context.DeadlineExceeded, nats.ErrTimeout, nats.ErrNoResponders,
 		jetstream.ErrNoStreamResponse, nats.ErrDisconnected} {
@@ -210,26 +205,18 @@ func (s *stores) places(stream string) chan struct{} {
 	return s.writes[stream]
 }
 
-// take waits for a free place in a semaphore.
-func take(ctx context.Context, places chan struct{}) error {
-	select {
-	case places <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // PublishMsg implements jetstream.JetStream.
 func (s *stores) PublishMsg(
 	ctx context.Context, m *nats.Msg, opts ...jetstream.PublishOpt,
 ) (*jetstream.PubAck, error) {
 	if strings.HasPrefix(m.Subject, "$O.") {
 		places := s.places(streamOf(m.Subject))
-		if err := take(ctx, places); err != nil {
-			return nil, err
+		select {
+		case places <- struct{}{}:
+			defer func() { <-places }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
 		}
-		defer func() { <-places }()
 	}
 	start := time.Now()
 	ack, err := s.JetStream.PublishMsg(ctx, m, opts...)
@@ -350,38 +337,4 @@ func streamOf(subject string) string {
 		return "KV_" + parts[1]
 	}
 	return "rb_async_" + parts[2]
-}
-
-func (c *connection) register(reg *prometheus.Registry) {
-	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "rubato_streams_closed", Help: "Streams in which NATS no longer stores this daemon's messages.",
-	}, func() float64 { return float64(len(c.js.closed())) }))
-}
-
-// remark returns a warning for operators about a daemon that is ready, or "".
-func (c *connection) remark() string {
-	closed := c.js.closed()
-	if len(closed) == 0 {
-		return ""
-	}
-	return storesNothing(closed...)
-}
-
-// remarks returns what "rubato doctor" should say about the connection.
-func (c *connection) remarks(ctx context.Context) (out []wire.Remark) {
-	c.js.confirm(ctx, closedAfter)
-	if closed := c.js.closed(); len(closed) > 0 {
-		out = append(out, wire.Remark{
-			Urgent: true, Problem: "NATS stores nothing in " + strings.Join(closed, ", "),
-			Fix: "Make room on the disks of the NATS servers, then restart these servers.",
-		})
-	}
-	for _, what := range c.bus.Denied() {
-		out = append(out, wire.Remark{
-			Urgent: true, Problem: "its NATS user lacks a permission: " + what,
-			Fix: "Allow it as in this release's nats.conf, or make new files with \"rubato init renew\". " +
-				"Then restart the daemon.",
-		})
-	}
-	return out
 }

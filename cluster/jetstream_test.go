@@ -165,7 +165,7 @@ func TestStreamsThatStoreNothingAreTold(t *testing.T) {
 		t.Errorf("doctor gets %+v", got)
 	}
 	reg := prometheus.NewRegistry()
-	c.register(reg)
+	register(reg, nil, c.collect)
 	if got, err := reg.Gather(); err != nil || got[0].Metric[0].Gauge.GetValue() != 1 ||
 		!strings.Contains(c.remark(), "rb_async_edge: was its disk full?") {
 		t.Errorf("%v, %v, %q", got, err, c.remark())

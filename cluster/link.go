@@ -11,9 +11,9 @@ import (
 	"github.com/rubato-faas/rubato/cluster/servers"
 )
 
-// linkWithin limits the wait for the hub's answer. A link that is cut answers at once as soon as the NATS server has
+// linkTimeout limits the wait for the hub's answer. A link that is cut answers at once as soon as the NATS server has
 // noticed it.
-const linkWithin = 3 * time.Second
+const linkTimeout = 3 * time.Second
 
 // metered returns a function that measures the link to the hub. It is nil at the hub.
 func (z *Zone) metered() (func() *api.LinkLoad, error) {
@@ -35,7 +35,7 @@ func (c *connection) linked(site string, cfg StoreConfig) func(context.Context) 
 	// The question is one that every daemon of a site may ask. Any answer will do.
 	subject := "$JS." + api.HubName + ".API.STREAM.INFO.OBJ_" + cfg.Objects.Bucket
 	return func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, linkWithin)
+		ctx, cancel := context.WithTimeout(ctx, linkTimeout)
 		defer cancel()
 		_, err := c.bus.Conn().RequestWithContext(ctx, subject, nil)
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) {

@@ -3,20 +3,60 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"log/slog"
-	"net"
-	"os"
-	"path/filepath"
-	"strings"
-
-	"golang.org/x/sys/unix"
+	"slices"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/zonesched"
 )
+
+// leadTimeout limits awaitLeadership. After it, whoever leads will do.
+const leadTimeout = 5 * time.Second
+
+// awaitLeadership waits until the first scheduler of a zone leads it, before others campaign. Callers use its gateway
+// first, so their calls need no hop to another scheduler.
+func (z *Zone) awaitLeadership(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leadTimeout)
+	defer cancel()
+	for range poll.Every(ctx, 5*time.Millisecond) {
+		if _, _, leads := z.Daemon.Leader(); leads {
+			return
+		}
+	}
+}
+
+// readyTimeout limits the start of a cluster.
+const readyTimeout = 30 * time.Second
+
+// ready waits until every scheduler is ready and every leader knows all its nodes.
+func (c *Cluster) ready(ctx context.Context, o Options) error {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	var why string
+	for range poll.Every(ctx, 20*time.Millisecond) {
+		if why = c.notReady(ctx, o); why == "" {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: cluster not ready after %v: %s", api.ErrUnavailable, readyTimeout, why)
+}
+
+func (c *Cluster) notReady(ctx context.Context, o Options) string {
+	if len(c.Globals) > 0 && !slices.ContainsFunc(c.Globals, func(g *Global) bool { return g.Daemon.Leads() }) {
+		return "the coordinators have no leader"
+	}
+	for _, z := range c.Zones {
+		if err := z.Daemon.Ready(); err != nil {
+			return err.Error()
+		}
+		if n, err := liveNodes(ctx, z); err != nil || n < o.Nodes {
+			return fmt.Sprintf("zone %s has %d of %d nodes (%v)", z.Daemon.Zone(), n, o.Nodes, err)
+		}
+	}
+	return ""
+}
 
 // liveNodes returns how many live nodes the leader of a zone knows.
 func liveNodes(ctx context.Context, z *Zone) (int, error) {
@@ -35,59 +75,4 @@ func liveNodes(ctx context.Context, z *Zone) (int, error) {
 		}
 	}
 	return live, nil
-}
-
-// LockDir reserves a folder for this process. Without the lock, a node that is started twice would empty the folder of
-// the first one, and two embedded NATS servers would write to the same files. The lock ends with the process.
-func LockDir(dir string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("cluster dir: %w", err)
-	}
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("cluster lock: %w", err)
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: folder %s is in use by another process (%w). Stop that one, or choose "+
-			"another folder", api.ErrUnavailable, dir, err), f.Close())
-	}
-	return f, nil
-}
-
-// unlock releases a lock of LockDir. lock may be nil.
-func unlock(lock *os.File, log *slog.Logger) {
-	if lock == nil {
-		return
-	}
-	if err := lock.Close(); err != nil {
-		log.Debug("unlock folder", "err", err)
-	}
-}
-
-// raftListener listens on the address that a coordinator had before, because the raft log of the others has it. A new
-// coordinator takes a free port and stores the address in dir.
-func raftListener(dir string) (net.Listener, string, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, "", fmt.Errorf("cluster raft dir: %w", err)
-	}
-	file := filepath.Join(dir, "address")
-	b, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, "", fmt.Errorf("cluster raft address: %w", err)
-	}
-	addr := strings.TrimSpace(string(b))
-	var ln net.Listener
-	if addr == "" {
-		ln, err = freeport.Listen()
-	} else {
-		ln, err = net.Listen("tcp", addr)
-	}
-	if err != nil {
-		return nil, "", fmt.Errorf("cluster raft listen (on the address in %s): %w", file, err)
-	}
-	addr = ln.Addr().String()
-	if err := os.WriteFile(file, []byte(addr+"\n"), 0o600); err != nil {
-		return nil, "", errors.Join(fmt.Errorf("cluster raft address: %w", err), ln.Close())
-	}
-	return ln, addr, nil
 }

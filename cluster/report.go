@@ -103,12 +103,12 @@ type StreamReport struct {
 	Behind  []string `json:"behind,omitempty"`
 }
 
-// reportWithin limits the time for a report. What does not answer in this time is an error in the report.
-const reportWithin = 3 * time.Second
+// reportTimeout limits the time for a report. What does not answer in this time is an error in the report.
+const reportTimeout = 3 * time.Second
 
 // report collects all parts at the same time.
 func (z *Zone) report(ctx context.Context) any {
-	ctx, cancel := context.WithTimeout(ctx, reportWithin)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	r := &Report{
 		Site: z.cfg.Site, Zone: z.cfg.Zone.Zone, Scheduler: z.cfg.Zone.Name, Embedded: z.cfg.NATS.InProcess != nil,

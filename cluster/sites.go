@@ -42,11 +42,11 @@ func (s *sites) store(own objectstore.Store, of func(*StoreConfig) *jsstore.Conf
 	return sitestore.New(s.own, own, s.at(of))
 }
 
-// remoteWithin limits the wait for another site when its bucket is opened. After a failure, nobody asks again for
+// remoteTimeout limits the wait for another site when its bucket is opened. After a failure, nobody asks again for
 // askAgain, so that callers do not wait one after another.
 const (
-	remoteWithin = 3 * time.Second
-	askAgain     = time.Second
+	remoteTimeout = 3 * time.Second
+	askAgain      = time.Second
 )
 
 // at returns a function that opens a bucket of any other site. of chooses the bucket. The hub reads the buckets of all
@@ -72,7 +72,7 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		if time.Since(b.failed) < askAgain {
 			return nil, b.err
 		}
-		ctx, cancel := context.WithTimeout(ctx, remoteWithin)
+		ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 		defer cancel()
 		js, err := jetstream.NewWithDomain(s.conn.bus.Conn(), site)
 		if err != nil {

@@ -65,14 +65,14 @@ func (t *traces) tracer() trace.Tracer {
 	return t.provider.Tracer("github.com/rubato-faas/rubato/gateway")
 }
 
-// flushWithin limits how long a scheduler that stops waits for the collector to take the last spans.
-const flushWithin = time.Second
+// flushTimeout limits how long a scheduler that stops waits for the collector to take the last spans.
+const flushTimeout = time.Second
 
 func (t *traces) stop() {
 	if t == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), flushWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	if t.provider.Shutdown(ctx) != nil {
 		_ = t.to.Shutdown(ctx) // ends the request that the collector does not answer

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,11 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/nats-io/jwt/v2"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/cluster"
@@ -160,32 +160,17 @@ func (c *Config) Derive(file string) error {
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
 
 	for _, to := range []*natsbus.Config{&g.NATS, &s.NATS, &n.NATS} {
-		to.Inbox = inbox(to.CredsFile)
+		to.Inbox = ""
+		if user, err := servers.ReadUser(to.CredsFile); err == nil { // Validate reports a file that cannot be read
+			to.Inbox = "_INBOX." + user.Name // the prefix of the replies that this user may read
+		}
 	}
 	return nil
 }
 
-// inbox returns the beginning of the subjects for answers that a NATS user may read, or "" if its file cannot be read.
-// Validate reports that.
-func inbox(creds string) string {
-	text, err := os.ReadFile(creds)
-	if err != nil {
-		return ""
-	}
-	token, err := jwt.ParseDecoratedJWT(text)
-	if err != nil {
-		return ""
-	}
-	user, err := jwt.DecodeUserClaims(token)
-	if err != nil {
-		return ""
-	}
-	return "_INBOX." + user.Name
-}
-
-// place sets the names, addresses and folders that are not set.
+// place sets the names, addresses and directories that are not set.
 func (c *Config) place(file string) error {
-	folder := filepath.Dir(file) // "." without a file
+	dir := filepath.Dir(file) // "." without a file
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -193,12 +178,7 @@ func (c *Config) place(file string) error {
 		}
 		c.Name, _, _ = strings.Cut(strings.ToLower(host), ".")
 	}
-	if c.Files == "" {
-		c.Files = folder
-	}
-	if c.Dir == "" {
-		c.Dir = filepath.Join(folder, "data")
-	}
+	c.Files, c.Dir = cmp.Or(c.Files, dir), cmp.Or(c.Dir, filepath.Join(dir, "data"))
 	if c.Listen == "" {
 		if c.Listen = c.Address; net.ParseIP(c.Address) == nil {
 			c.Listen = "0.0.0.0"
@@ -208,7 +188,7 @@ func (c *Config) place(file string) error {
 		c.Servers = map[string]string{c.Name: c.Address}
 	}
 	if c.Slots == 0 {
-		c.Slots = cores()
+		c.Slots = runtime.GOMAXPROCS(0) // which respects the limit of a container
 	}
 	if c.MemoryMB == 0 {
 		c.MemoryMB = memoryMB() * 3 / 4
@@ -218,73 +198,52 @@ func (c *Config) place(file string) error {
 
 // Validate reports all errors at once.
 func (c *Config) Validate() error {
-	errs := []error{api.CheckName("name", c.Name), api.CheckName("zone", c.Zone)}
-	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
-	}
-	if n := len(c.Servers); n != 1 && n != 3 && n != 5 {
-		bad("servers: %d machines: want one, three or five, so that a majority is clear", n)
-	}
+	var v api.Validator
+	v.Add(api.CheckName("name", c.Name), api.CheckName("zone", c.Zone))
+	n := len(c.Servers)
+	v.Require(n == 1 || n == 3 || n == 5, "servers: %d machines: want one, three or five, so that a majority is clear", n)
 	for name, addr := range c.Servers {
-		errs = append(errs, api.CheckName("servers", name), CheckAddress(addr))
+		v.Add(api.CheckName("servers", name), CheckAddress(addr))
 	}
-	if c.Serves() && c.Servers[c.Name] != c.Address {
-		bad("address %s: servers has %s for this machine", c.Address, c.Servers[c.Name])
-	}
-	if net.ParseIP(c.Listen) == nil {
-		bad("listen %q: want an IP address, like 0.0.0.0 for all", c.Listen)
-	}
+	v.Require(!c.Serves() || c.Servers[c.Name] == c.Address,
+		"address %s: servers has %s for this machine", c.Address, c.Servers[c.Name])
+	v.Require(net.ParseIP(c.Listen) != nil, "listen %q: want an IP address, like 0.0.0.0 for all", c.Listen)
 	for _, r := range c.Roles {
-		if r != RoleScheduler && r != RoleNode {
-			bad("roles: %q: want %s or %s", r, RoleScheduler, RoleNode)
-		}
+		v.Require(r == RoleScheduler || r == RoleNode, "roles: %q: want %s or %s", r, RoleScheduler, RoleNode)
 	}
-	errs = append(errs, c.checkSite())
-	if len(c.Roles) == 0 && !c.Serves() {
-		bad("roles: this machine has nothing to do: want %s, %s or both", RoleScheduler, RoleNode)
-	}
-	if err := errors.Join(errs...); err != nil {
-		return err // the daemons' own faults would repeat these
-	}
-	if err := c.checkFiles(); err != nil {
-		return err
+	c.checkSite(&v)
+	v.Require(len(c.Roles) > 0 || c.Serves(),
+		"roles: this machine has nothing to do: want %s, %s or both", RoleScheduler, RoleNode)
+	if err := cmp.Or(v.Err(), c.checkFiles()); err != nil {
+		return err // the daemons' own errors would repeat these
 	}
 	if c.Coordinates() {
-		errs = append(errs, c.Coordinator.Validate())
+		v.Add(c.Coordinator.Validate())
 	}
 	if c.Runs(RoleScheduler) {
-		errs = append(errs, c.Scheduler.Validate())
+		v.Add(c.Scheduler.Validate())
 	}
 	if c.Runs(RoleNode) {
-		errs = append(errs, c.Node.Validate())
+		v.Add(c.Node.Validate())
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }
 
-// checkSite looks for faults in the settings of sites and their hub.
-func (c *Config) checkSite() error {
+// checkSite checks the settings of sites and their hub.
+func (c *Config) checkSite(v *api.Validator) {
 	if c.Site == "" {
-		if len(c.Hub) > 0 {
-			return fmt.Errorf("%w: hub: only a machine with the setting site connects to a hub", api.ErrInvalid)
-		}
-		return nil
+		v.Require(len(c.Hub) == 0, "hub: only a machine with the setting site connects to a hub")
+		return
 	}
-	errs := []error{servers.CheckSite(c.Site)}
-	if c.Ports.Leaf != 0 {
-		errs = append(errs, fmt.Errorf("%w: ports.sites %d: only machines without the setting site accept sites",
-			api.ErrInvalid, c.Ports.Leaf))
-	}
-	if c.Serves() && len(c.Hub) == 0 {
-		errs = append(errs, fmt.Errorf("%w: hub: want the addresses of the hub's servers, like 10.0.0.1:7422",
-			api.ErrInvalid))
-	}
+	v.Add(servers.CheckSite(c.Site))
+	v.Require(c.Ports.Leaf == 0, "ports.sites %d: only machines without the setting site accept sites", c.Ports.Leaf)
+	v.Require(!c.Serves() || len(c.Hub) > 0, "hub: want the addresses of the hub's servers, like 10.0.0.1:7422")
 	for _, addr := range c.Hub {
 		host, port, err := net.SplitHostPort(addr)
-		if n, perr := strconv.Atoi(port); err != nil || perr != nil || n < 1 || n > 65535 || CheckAddress(host) != nil {
-			errs = append(errs, fmt.Errorf("%w: hub %q: want HOST:PORT, like 10.0.0.1:7422", api.ErrInvalid, addr))
-		}
+		n, perr := strconv.Atoi(port)
+		v.Require(err == nil && perr == nil && n >= 1 && n <= 65535 && CheckAddress(host) == nil,
+			"hub %q: want HOST:PORT, like 10.0.0.1:7422", addr)
 	}
-	return errors.Join(errs...)
 }
 
 // hostName matches names of machines in DNS.

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/daemon"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -51,12 +52,11 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
-	broken := make(<-chan struct{})
+	var broken <-chan struct{}
 	if cfg.Serves() {
-		tls := cfg.TLS()
 		sc := servers.Config{
 			Dir: filepath.Join(cfg.Dir, "servers"), Listen: cfg.Listen, Name: cfg.Name, Peers: cfg.Servers,
-			Ports: cfg.Ports.Ports, TLS: tls, Accounts: cfg.file(FileAccounts), Domain: cfg.Site,
+			Ports: cfg.Ports.Ports, TLS: cfg.TLS(), Accounts: cfg.file(FileAccounts), Domain: cfg.Site,
 		}
 		if cfg.Site != "" {
 			sc.Hub = servers.Hub{Addresses: cfg.Hub, Credentials: cfg.file(FileHub)}
@@ -87,10 +87,7 @@ func (c *Config) parts(log *slog.Logger) []part {
 	if c.Coordinates() {
 		out = append(out, part{"coordinator", func(ctx context.Context) (func(context.Context) error, error) {
 			g, err := cluster.NewGlobal(ctx, c.Coordinator, log, nil, cluster.Hooks{})
-			if err != nil {
-				return nil, err
-			}
-			return g.Run, nil
+			return g.Run, err
 		}})
 	} else if c.Serves() && c.Runs(RoleScheduler) {
 		out = append(out, part{"buckets", func(ctx context.Context) (func(context.Context) error, error) {
@@ -103,10 +100,7 @@ func (c *Config) parts(log *slog.Logger) []part {
 	if c.Runs(RoleNode) {
 		out = append(out, part{"node", func(ctx context.Context) (func(context.Context) error, error) {
 			n, err := cluster.NewNode(ctx, c.Node, log)
-			if err != nil {
-				return nil, err
-			}
-			return n.Run, nil
+			return n.Run, err
 		}})
 	}
 	if c.Runs(RoleScheduler) {
@@ -124,35 +118,19 @@ func (c *Config) parts(log *slog.Logger) []part {
 
 // runParts starts the parts one after another, because a node needs what a coordinator creates. It stops them in the
 // opposite order when ctx ends, broken is closed, or a part cannot start.
-func runParts(ctx context.Context, broken <-chan struct{}, parts []part, log *slog.Logger) error {
-	ctx, cancel := context.WithCancel(ctx)
+func runParts(ctx context.Context, broken <-chan struct{}, parts []part, log *slog.Logger) (err error) {
+	ctx, cancel := poll.CancelOn(ctx, broken)
 	defer cancel()
-	go func() {
-		select {
-		case <-broken:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	type running struct {
-		stop context.CancelFunc
-		done chan struct{}
-	}
-	var all []running
-	var mu sync.Mutex
-	var errs []error
 	for _, p := range parts {
 		own, stop := context.WithCancel(context.WithoutCancel(ctx))
-		r, started := running{stop, make(chan struct{})}, make(chan struct{})
-		all = append(all, r)
+		started, done := make(chan struct{}), make(chan error, 1)
 		go func() {
-			defer close(r.done)
-			if err := runPart(own, p, log, sync.OnceFunc(func() { close(started) })); err != nil {
-				mu.Lock()
-				errs = append(errs, err)
-				mu.Unlock()
-				cancel()
-			}
+			done <- runPart(own, p, log, sync.OnceFunc(func() { close(started) }))
+			cancel() // it was stopped, or cannot start
+		}()
+		defer func() {
+			stop()
+			err = errors.Join(err, <-done)
 		}()
 		select {
 		case <-started:
@@ -163,11 +141,7 @@ func runParts(ctx context.Context, broken <-chan struct{}, parts []part, log *sl
 		}
 	}
 	<-ctx.Done()
-	for i := len(all) - 1; i >= 0; i-- {
-		all[i].stop()
-		<-all[i].done
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
 // pause is the time before a part starts again.
@@ -194,10 +168,7 @@ func runPart(ctx context.Context, p part, log *slog.Logger, started func()) erro
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 		log.Warn("starting again", "part", p.name, "in", pause, "err", err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, pause)
 	}
 }
 

@@ -3,15 +3,11 @@ package machine
 import (
 	"math"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 )
-
-// cores returns how many cores this process may use. Go counts the limit of a container.
-func cores() int { return runtime.GOMAXPROCS(0) }
 
 // limits are the files with the memory limit of a container, of cgroup v2 and v1.
 var limits = []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"}

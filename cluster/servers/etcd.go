@@ -77,10 +77,11 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 		c.TickMs, c.ElectionMs = 10, 100
 	}
 	if len(cfg.Peers) == 0 {
-		client, err := freeURL()
+		addr, err := freeport.Address() // etcd does not accept an open listener
 		if err != nil {
 			return nil, err
 		}
+		client := []url.URL{{Scheme: "http", Host: addr}}
 		c.ListenClientUrls, c.AdvertiseClientUrls = client, client
 		c.ListenPeerUrls = nil // it has no peers, and whoever reaches that port can write, too
 		return c, nil
@@ -115,13 +116,4 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 		}
 	}
 	return c, nil
-}
-
-// freeURL finds a free port for etcd, which does not accept an open listener.
-func freeURL() ([]url.URL, error) {
-	addr, err := freeport.Address()
-	if err != nil {
-		return nil, err
-	}
-	return []url.URL{{Scheme: "http", Host: addr}}, nil
 }

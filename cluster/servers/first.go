@@ -14,14 +14,16 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/poll"
 )
 
 // Etcd never forgets the members that a cluster begins with. If one of them has a wrong address, it can never start,
 // and the cluster has no member to spare. So at the hub, etcd starts for the first time only when each machine answers
 // at its address. The NATS servers answer, because they start first.
 
-// firstEvery is the time between two questions to the others.
-const firstEvery = 100 * time.Millisecond
+// firstInterval is the time between two attempts to reach the others.
+const firstInterval = 100 * time.Millisecond
 
 // old reports whether the cluster exists already. If not, it returns when all machines are there for the first start.
 func old(ctx context.Context, cfg Config, peers []string, t *tls.Config, log *slog.Logger) (bool, error) {
@@ -66,42 +68,30 @@ func number(n int) string {
 	return strconv.Itoa(n)
 }
 
-// unanswered waits for all NATS servers, and returns those that have not answered after some seconds.
-func unanswered(ctx context.Context, cfg Config) []string {
-	again := time.NewTicker(firstEvery)
-	defer again.Stop()
-	for began := time.Now(); ; {
-		names := slices.DeleteFunc(slices.Sorted(maps.Keys(cfg.Peers)), answering(ctx, cfg))
-		if len(names) == 0 || time.Since(began) > existsTimeout {
-			return names
-		}
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			return names
+// unanswered waits for all NATS servers, and returns those that have not responded after some seconds.
+func unanswered(ctx context.Context, cfg Config) (names []string) {
+	began := time.Now()
+	for range poll.Every(ctx, firstInterval) {
+		if names = absent(ctx, cfg); len(names) == 0 || time.Since(began) > existsTimeout {
+			break
 		}
 	}
+	return names
 }
 
-// answering asks all servers at once, and reports which are there.
-func answering(ctx context.Context, cfg Config) func(name string) bool {
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	there := map[string]bool{cfg.Name: true}
-	for name, addr := range cfg.Peers {
-		if name == cfg.Name {
-			continue
-		}
-		asking.Go(func() {
-			if serverAt(ctx, addr, cfg) == name {
-				mu.Lock()
-				there[name] = true
-				mu.Unlock()
+// absent dials all other NATS servers concurrently, and returns the sorted names of those that are not there.
+func absent(ctx context.Context, cfg Config) []string {
+	names := slices.Sorted(maps.Keys(cfg.Peers))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			if name == cfg.Name || serverAt(ctx, cfg.Peers[name], cfg) == name {
+				names[i] = ""
 			}
 		})
 	}
-	asking.Wait()
-	return func(name string) bool { return there[name] }
+	wg.Wait()
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 // serverAt returns the name of the NATS server at a host, or "" if none answers. Each server says its name first.

@@ -86,9 +86,11 @@ func addLink(o *server.Options, cfg Config) error {
 		if cfg.Hub.Credentials == "" {
 			return fmt.Errorf("%w: no credentials for the hub", api.ErrInvalid)
 		}
-		if r.LocalAccount, err = accountOf(cfg.Hub.Credentials); err != nil {
+		user, err := ReadUser(cfg.Hub.Credentials)
+		if err != nil {
 			return fmt.Errorf("credentials for the hub: %w", err)
 		}
+		r.LocalAccount = cmp.Or(user.IssuerAccount, user.Issuer)
 	}
 	if cfg.TLS.Enabled() {
 		if r.TLSConfig, err = cfg.TLS.Client(); err != nil {
@@ -100,19 +102,19 @@ func addLink(o *server.Options, cfg Config) error {
 	return nil
 }
 
-// accountOf returns the account whose user has these credentials.
-func accountOf(file string) (string, error) {
+// ReadUser returns the NATS user of a credentials file.
+func ReadUser(file string) (*jwt.UserClaims, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	token, err := jwt.ParseDecoratedJWT(text)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	user, err := jwt.DecodeUserClaims(token)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", file, errors.Join(api.ErrInvalid, err))
+		return nil, fmt.Errorf("%s: %w", file, errors.Join(api.ErrInvalid, err))
 	}
-	return cmp.Or(user.IssuerAccount, user.Issuer), nil
+	return user, nil
 }

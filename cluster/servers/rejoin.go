@@ -12,7 +12,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -20,6 +19,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
+
+	"github.com/rubato-faas/rubato/internal/poll"
 )
 
 // IgnoreProxies removes the proxies for the web from the environment of this process. Otherwise etcd's servers and
@@ -43,11 +44,10 @@ func rejoin(ctx context.Context, cfg Config, c *embed.Config, log *slog.Logger) 
 		}
 	}
 	if cfg.TLS.Enabled() {
-		t, err := cfg.TLS.Client()
-		if err != nil {
+		var err error
+		if cc.TLS, err = cfg.TLS.Client(); err != nil {
 			return false, err
 		}
-		cc.TLS = t
 	}
 	if is, err := old(ctx, cfg, peers, cc.TLS, log); err != nil || !is {
 		return false, err
@@ -115,9 +115,7 @@ func insist(ctx context.Context, log *slog.Logger, change func(context.Context) 
 			return err
 		}
 		log.Info("etcd does not accept this machine yet, trying again", "err", err)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -134,12 +132,10 @@ func exists(ctx context.Context, peers []string, t *tls.Config, log *slog.Logger
 		TLSClientConfig: t, DisableKeepAlives: true, DialContext: (&net.Dialer{Timeout: existsTimeout / 2}).DialContext,
 	}}
 	for began := time.Now(); ; {
-		var all sync.WaitGroup
 		answers := make(chan error, len(peers))
 		for _, p := range peers {
-			all.Go(func() { answers <- formed(ctx, h, p) })
+			go func() { answers <- formed(ctx, h, p) }()
 		}
-		all.Wait()
 		var is, forms, slow bool
 		for range peers {
 			err := <-answers
@@ -158,10 +154,7 @@ func exists(ctx context.Context, peers []string, t *tls.Config, log *slog.Logger
 		case forms, time.Since(began) > existsTimeout:
 			return false, nil
 		}
-		select {
-		case <-time.After(existsTimeout / 30):
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, existsTimeout/30)
 	}
 }
 

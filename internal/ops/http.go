@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -47,12 +48,10 @@ func answer(w http.ResponseWriter, status int, text string) {
 	_, _ = io.WriteString(w, text) // fails only if the client has disconnected
 }
 
-// Limits are those of an HTTP server.
+// Limits are those of an HTTP server. The time for a request's body and its response is left to the handlers.
 type Limits struct {
 	// ReadHeader limits the time for the headers of a request (default 5s), so that slow clients do not hold connections.
 	ReadHeader time.Duration
-	// Read and Write limit the time for a whole request and its answer. 0 (default) leaves this to the handlers.
-	Read, Write time.Duration
 	// Idle limits how long a connection stays open without a request (default 60s).
 	Idle time.Duration
 	// Grace is how long running requests may continue after the context has ended (default 10s).
@@ -75,15 +74,6 @@ func DefaultLimits() Limits {
 	}
 }
 
-// ListenAndServe listens on addr and calls Serve.
-func ListenAndServe(ctx context.Context, addr string, h http.Handler, l Limits) error {
-	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
-	if err != nil {
-		return fmt.Errorf("ops serve: %w", err)
-	}
-	return Serve(ctx, ln, h, l)
-}
-
 // Serve answers requests until ctx ends. Then it takes leave of its clients, lets running requests finish, for at most
 // l.Grace, and returns nil if all did. It closes ln. The contexts of requests do not end with ctx, but when the grace
 // is over.
@@ -94,20 +84,19 @@ func Serve(ctx context.Context, ln net.Listener, h http.Handler, l Limits) error
 	srv := &http.Server{
 		Handler:           p.handler(h),
 		ConnState:         p.note,
-		ReadHeaderTimeout: l.ReadHeader, ReadTimeout: l.Read, WriteTimeout: l.Write, IdleTimeout: l.Idle,
+		ReadHeaderTimeout: l.ReadHeader, IdleTimeout: l.Idle,
 		MaxHeaderBytes: l.MaxHeaderBytes,
 		BaseContext:    func(net.Listener) context.Context { return base },
 	}
-	log := l.Log
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log := cmp.Or(l.Log, slog.New(slog.DiscardHandler))
 	srv.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelWarn)
 	if l.MaxConns > 0 {
 		ln = netutil.LimitListener(ln, l.MaxConns)
 	}
 	if l.TLS != nil {
-		ln = tls.NewListener(ln, withHTTP(l.TLS))
+		c := l.TLS.Clone()
+		c.NextProtos = []string{"h2", "http/1.1"} // like http.Server.ServeTLS
+		ln = tls.NewListener(ln, c)
 	}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
@@ -128,13 +117,4 @@ func Serve(ctx context.Context, ln net.Listener, h http.Handler, l Limits) error
 		return errors.Join(fmt.Errorf("ops serve: requests still ran after %v: %w", l.Grace, err), srv.Close())
 	}
 	return nil
-}
-
-// withHTTP offers HTTP/2 and HTTP/1.1, like http.Server.ServeTLS.
-func withHTTP(c *tls.Config) *tls.Config {
-	c = c.Clone()
-	if len(c.NextProtos) == 0 {
-		c.NextProtos = []string{"h2", "http/1.1"}
-	}
-	return c
 }

@@ -180,9 +180,6 @@ func TestServeTellsOfABrokenListener(t *testing.T) {
 	if err := ops.Serve(t.Context(), ln, http.NotFoundHandler(), ops.DefaultLimits()); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("end: %v, want ErrClosed", err)
 	}
-	if err := ops.ListenAndServe(t.Context(), "256.0.0.1:0", nil, ops.DefaultLimits()); err == nil {
-		t.Error("listened on an impossible address")
-	}
 }
 
 func TestFirstSignalSoftSecondHard(t *testing.T) {

@@ -1,5 +1,5 @@
-// Package poll has the waits of polling and retry loops, which end with their context. It is not for cores, which have
-// no clock.
+// Package poll has waits that end with their context, mostly for polling and retry loops. It is not for cores, which
+// have no clock.
 package poll
 
 import (
@@ -32,4 +32,17 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// CancelOn returns a context that is also canceled when done is closed.
+func CancelOn(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }

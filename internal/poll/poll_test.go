@@ -28,3 +28,16 @@ func TestEveryYieldsAtOnceAndEndsWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		done := make(chan struct{})
+		ctx, cancel := CancelOn(t.Context(), done)
+		defer cancel()
+		if synctest.Wait(); ctx.Err() != nil {
+			t.Error("canceled before the channel was closed")
+		}
+		close(done)
+		<-ctx.Done()
+	})
+}

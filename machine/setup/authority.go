@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -41,7 +40,7 @@ func newAuthority(name string, now time.Time) (*authority, error) {
 		NotAfter: now.AddDate(authorityYears, 0, 0), IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, MaxPathLenZero: true,
 	}}
-	der, err := a.sign(a.cert, key)
+	der, err := x509.CreateCertificate(rand.Reader, a.cert, a.cert, &key.PublicKey, key)
 	if err != nil {
 		return nil, err
 	}
@@ -71,19 +70,12 @@ func (a *authority) issue(name string, hosts []string, trusted bool, now time.Ti
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}
-	der, err := a.sign(t, pair)
+	der, err := x509.CreateCertificate(rand.Reader, t, a.cert, &pair.PublicKey, a.key) // with a random serial number
 	if err != nil {
 		return nil, nil, err
 	}
 	key, err = encodeKey(pair)
 	return encode("CERTIFICATE", der), key, err
-}
-
-func (a *authority) sign(t *x509.Certificate, pair *ecdsa.PrivateKey) (der []byte, err error) {
-	if t.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
-		return nil, err
-	}
-	return x509.CreateCertificate(rand.Reader, t, a.cert, &pair.PublicKey, a.key)
 }
 
 func encode(kind string, der []byte) []byte {
