@@ -4,6 +4,7 @@ package membershiptest
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -142,21 +143,10 @@ func (c *Candidate) follow(leader string) membership.Leadership {
 
 // wasTold reports whether ok returns true for any report with an index of at least from.
 func (c *Candidate) wasTold(from int, ok func(membership.Leadership) bool) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, l := range c.history[from:] {
-		if ok(l) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.snapshot()[from:], ok)
 }
 
-func (c *Candidate) told() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.history)
-}
+func (c *Candidate) told() int { return len(c.snapshot()) }
 
 func standbySeesLeader(t *testing.T, h Harness, zone string) {
 	a := h.Start(t, zone, "a")

@@ -5,8 +5,6 @@ package storetest
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -72,8 +70,7 @@ func put(t *testing.T, ctx context.Context, s objectstore.Store, key string, dat
 	if err != nil {
 		t.Fatalf("put %s: %v", key, err)
 	}
-	sum := sha256.Sum256(data)
-	want := objectstore.Info{Key: key, Bytes: int64(len(data)), Digest: hex.EncodeToString(sum[:])}
+	want := objectstore.Info{Key: key, Bytes: int64(len(data)), Digest: api.SHA256(data)}
 	if !same(in, want) {
 		t.Errorf("put %s tells %+v, want %+v", key, in, want)
 	}

@@ -33,9 +33,7 @@ func bound(c *policy.Call, cands []policy.Candidate) (ch policy.Choice, ok bool)
 	case cands[take].Free:
 		return policy.RunOn(take, policy.ClauseBound, 1), true
 	case now < 0:
-		return policy.Choice{
-			Verb: policy.Queue, Clause: policy.ClauseBound, Take: take, Now: -1, WakeMs: math.Inf(1), Propensity: 1,
-		}, true
+		return policy.QueueOn(take, policy.ClauseBound, 1), true
 	case c.DelayOff:
 		return policy.Choice{}, false
 	}
@@ -73,8 +71,5 @@ func bindTo(cands []policy.Candidate, take int, propensity float64) policy.Choic
 			take = i
 		}
 	}
-	return policy.Choice{
-		Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: take, Now: -1, WakeMs: math.Inf(1),
-		Propensity: propensity,
-	}
+	return policy.QueueOn(take, policy.ClauseNoSlot, propensity)
 }

@@ -1,7 +1,6 @@
 package baseline
 
 import (
-	"math"
 	"math/rand/v2"
 
 	"github.com/rubato-faas/rubato/zonesched/policy"
@@ -60,10 +59,7 @@ func (Hermod) Decide(c *policy.Call, cands []policy.Candidate, rng *rand.Rand) p
 	if l.At < 0 {
 		return policy.QueueForAny(cands)
 	}
-	return policy.Choice{
-		Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: l.At, Now: -1, WakeMs: math.Inf(1),
-		Propensity: 1 / float64(l.Ties),
-	}
+	return policy.QueueOn(l.At, policy.ClauseNoSlot, 1/float64(l.Ties))
 }
 
 // coldLast puts nodes without a warm sandbox last among nodes of equal load. It is smaller than any difference in

@@ -27,10 +27,7 @@ func (p Metronome) Decide(c *policy.Call, cands []policy.Candidate, rng *rand.Ra
 	case now < 0 && best < 0:
 		return policy.QueueForAny(cands)
 	case now < 0:
-		return policy.Choice{
-			Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: best, Now: -1, WakeMs: math.Inf(1),
-			Propensity: busy.Share(),
-		}
+		return policy.QueueOn(best, policy.ClauseNoSlot, busy.Share())
 	}
 	run := policy.RunOn(now, policy.ClauseBestFree, free.Share())
 	if best < 0 {

@@ -43,3 +43,8 @@ func (c *Candidate) Warm() bool { return c.Sandbox == api.SandboxWarm }
 func RunOn(i int, clause Clause, propensity float64) Choice {
 	return Choice{Verb: Run, Clause: clause, Take: i, Now: i, WakeMs: math.Inf(1), Propensity: propensity}
 }
+
+// QueueOn is the choice to queue the call for candidate i, or for none if i is -1.
+func QueueOn(i int, clause Clause, propensity float64) Choice {
+	return Choice{Verb: Queue, Clause: clause, Take: i, Now: -1, WakeMs: math.Inf(1), Propensity: propensity}
+}

@@ -38,7 +38,7 @@ func (p *RoundRobin) Decide(_ *Call, cands []Candidate, _ *rand.Rand) Choice {
 		return QueueForAny(cands)
 	}
 	p.next = cands[take].Node + 1
-	return Choice{Verb: Run, Clause: ClauseNext, Take: take, Now: take, WakeMs: math.Inf(1), Propensity: 1}
+	return RunOn(take, ClauseNext, 1)
 }
 
 // Admit implements Policy: first come, first served.
@@ -78,7 +78,7 @@ func (LeastLoaded) Admit(c *Call, _ *Candidate, _, _ float64) (bool, Rank) {
 
 // QueueForAny is the choice if no slot is free: wait for the first one.
 func QueueForAny(cands []Candidate) Choice {
-	ch := Choice{Verb: Queue, Clause: ClauseNoSlot, Take: -1, Now: -1, WakeMs: math.Inf(1), Propensity: 1}
+	ch := QueueOn(-1, ClauseNoSlot, 1)
 	start := math.Inf(1)
 	for i := range cands {
 		if cands[i].StartMs < start {
