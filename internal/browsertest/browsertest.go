@@ -1,130 +1,81 @@
-// Package browsertest opens pages in a real headless Chromium, for tests. It speaks the browser's DevTools protocol over
-// a pipe, so no port is open.
+// Package browsertest opens pages in a real headless Chromium, for tests. chromedp drives it over a pipe, so no port is
+// open.
 package browsertest
 
 import (
-	"bufio"
-	"encoding/base64"
+	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
 
 	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
-// patience is how long an answer of the browser may take. Scripts that wait for something do so with until.
-const patience = time.Minute
+// timeout limits the start of the browser, and each command. Scripts that wait for something do so with until.
+const timeout = time.Minute
 
 // Browser is a running Chromium, as one test sees it.
 type Browser struct {
-	*process
-	t testing.TB
-}
-
-// process is a running Chromium.
-type process struct {
-	cmd   *exec.Cmd
-	to    io.WriteCloser
-	mu    sync.Mutex
-	next  int
-	wait  map[int]chan answer
-	ended chan struct{}
-	pages map[string]*Page // by session
-}
-
-type answer struct {
-	Result json.RawMessage `json:"result"`
-	Error  *struct {
-		Message string `json:"message"`
-	} `json:"error"`
+	ctx context.Context
+	t   testing.TB
 }
 
 // shared is the Chromium of all tests, if Main runs them. The first one that needs it starts it.
-var shared func() (*process, error)
+var shared func() (context.Context, error)
 
-// Main runs the tests of a package. They share one Chromium, which has these flags, and is much quicker than one each.
+// Main runs the tests of a package. They share one Chromium, which has these flags, and is much faster than one each.
 // Call it in TestMain, and exit with its result.
 func Main(m *testing.M, flags ...string) int {
-	dir := ""
-	shared = sync.OnceValues(func() (p *process, err error) {
-		if dir, err = os.MkdirTemp("", "browsertest"); err != nil {
-			return nil, err
-		}
-		return launch(dir, flags)
-	})
-	code := m.Run()
-	if dir != "" {
-		if p, err := shared(); err == nil {
-			p.end()
-		}
-		_ = os.RemoveAll(dir) // the tests have their results
-	}
-	return code
+	ctx, stop := allocate(flags)
+	defer stop()
+	shared = sync.OnceValues(func() (context.Context, error) { return ctx, chromedp.Do(ctx) })
+	return m.Run()
 }
 
-// Start returns the Chromium of Main, or else starts one with these flags, which ends with the test. Without Chromium it
-// ends the test, see package needtest.
+// Start returns the Chromium of Main, or else starts one with these flags, which exits with the test. Without Chromium
+// it ends the test, see package needtest.
 func Start(t testing.TB, flags ...string) *Browser {
 	t.Helper()
 	if find() == "" {
 		needtest.Lacks(t, "Chromium is not installed")
 	}
-	if shared == nil || len(flags) > 0 {
-		p, err := launch(t.TempDir(), flags)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(p.end)
-		return &Browser{process: p, t: t}
+	start := shared
+	if start == nil || len(flags) > 0 {
+		ctx, stop := allocate(flags)
+		t.Cleanup(stop)
+		start = func() (context.Context, error) { return ctx, chromedp.Do(ctx) }
 	}
-	p, err := shared()
+	ctx, err := start()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Browser{process: p, t: t}
+	return &Browser{ctx, t}
 }
 
-func launch(dir string, flags []string) (*process, error) {
-	args := []string{"--headless", "--hide-scrollbars", "--disable-gpu", "--disable-quic", "--no-first-run",
-		"--disable-background-networking",
-		"--disable-component-update", "--disable-sync", "--remote-debugging-pipe", "--user-data-dir=" + dir}
-	if os.Geteuid() == 0 {
-		args = append(args, "--no-sandbox") // it does not start as root otherwise
+// allocate returns the context of a browser, which starts with the first chromedp.Do. It does not get chromedp's
+// default flags, some of which switch off protections that users have.
+func allocate(flags []string) (context.Context, context.CancelFunc) {
+	opts := []chromedp.ExecAllocatorOption{chromedp.ExecPath(find()), chromedp.StartTimeout(timeout)}
+	for _, flag := range append([]string{
+		"--headless", "--hide-scrollbars", "--disable-gpu", "--disable-quic", "--no-first-run",
+		"--disable-background-networking", "--disable-component-update", "--disable-sync",
+	}, flags...) {
+		opts = append(opts, chromedp.Flag(strings.TrimPrefix(flag, "--"), true))
 	}
-	in, to, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	from, out, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.Command(find(), slices.Concat(args, flags)...)
-	cmd.ExtraFiles = []*os.File{in, out} // 3 and 4, where the browser expects them
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	p := &process{cmd: cmd, to: to, wait: map[int]chan answer{}, ended: make(chan struct{}), pages: map[string]*Page{}}
-	_, _ = in.Close(), out.Close()
-	go p.read(from)
-	return p, nil
-}
-
-func (p *process) end() {
-	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // with its children, which write to its folder
-	_ = p.cmd.Wait()
-	<-p.ended
-	_ = p.to.Close()
+	ctx, stop := chromedp.NewExecAllocator(context.Background(), opts...)
+	ctx, _ = chromedp.NewContext(ctx) // stop cancels it, too
+	return ctx, stop
 }
 
 // find returns the path of Chromium, or "" if there is none.
@@ -137,131 +88,62 @@ func find() string {
 	return ""
 }
 
-// read hands the browser's messages to those who wait for them. Each ends with a zero byte.
-func (p *process) read(from io.ReadCloser) {
-	defer close(p.ended)
-	defer from.Close()
-	r := bufio.NewReader(from)
-	for {
-		line, err := r.ReadBytes(0)
-		if err != nil {
-			return
-		}
-		var m struct {
-			ID        int             `json:"id"`
-			SessionID string          `json:"sessionId"`
-			Method    string          `json:"method"`
-			Params    json.RawMessage `json:"params"`
-			answer
-		}
-		if json.Unmarshal(line[:len(line)-1], &m) != nil {
-			continue
-		}
-		p.mu.Lock()
-		if m.ID > 0 {
-			p.wait[m.ID] <- m.answer
-			delete(p.wait, m.ID)
-		} else if page := p.pages[m.SessionID]; page != nil {
-			page.note(m.Method, m.Params)
-		}
-		p.mu.Unlock()
-	}
-}
-
-// call sends a command of the protocol and reads its result into out, unless that is nil.
-func (p *process) call(session, method string, params map[string]any, out any) error {
-	done := make(chan answer, 1)
-	p.mu.Lock()
-	p.next++
-	p.wait[p.next] = done
-	m := map[string]any{"id": p.next, "method": method, "params": params}
-	if session != "" {
-		m["sessionId"] = session
-	}
-	line, err := json.Marshal(m)
-	if err == nil {
-		_, err = p.to.Write(append(line, 0))
-	}
-	p.mu.Unlock()
-	if err != nil {
-		return fmt.Errorf("%s: %w", method, err)
-	}
-	select {
-	case a := <-done:
-		if a.Error != nil {
-			return fmt.Errorf("%s: %s", method, a.Error.Message)
-		}
-		if out == nil {
-			return nil
-		}
-		return json.Unmarshal(a.Result, out)
-	case <-p.ended:
-		return fmt.Errorf("%s: the browser has ended", method)
-	case <-time.After(patience):
-		return fmt.Errorf("%s: no answer from the browser", method)
-	}
-}
-
-func (b *Browser) must(session, method string, params map[string]any, out any) {
-	b.t.Helper()
-	if err := b.call(session, method, params, out); err != nil {
-		b.t.Fatal(err)
-	}
-}
-
 // Page is a tab.
 type Page struct {
-	b       *Browser
-	session string
-	faults  []string // guarded by b.mu
+	ctx    context.Context
+	t      testing.TB
+	mu     sync.Mutex
+	faults []string
 }
 
-// Open opens an address in a new tab. Before the page's own scripts, it runs before there.
+// Open opens a URL in a new tab. Before the page's own scripts, it runs before there.
 func (b *Browser) Open(url, before string) *Page {
 	b.t.Helper()
-	var target struct{ TargetID string }
-	b.must("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target)
-	b.t.Cleanup(func() { b.must("", "Target.closeTarget", map[string]any{"targetId": target.TargetID}, nil) })
-	var attached struct{ SessionID string }
-	b.must("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
-	p := &Page{b: b, session: attached.SessionID}
-	b.mu.Lock()
-	b.pages[p.session] = p
-	b.mu.Unlock()
-	for _, domain := range []string{"Page", "Runtime", "Log"} {
-		b.must(p.session, domain+".enable", nil, nil)
+	p := &Page{t: b.t}
+	ctx, closeTab := chromedp.NewContext(b.ctx, chromedp.WithListener(p.record))
+	b.t.Cleanup(closeTab)
+	defer time.AfterFunc(timeout, closeTab).Stop() // a context with a timeout would close the tab when Open returns
+	if err := chromedp.Do(ctx); err != nil {
+		b.t.Fatal(err)
 	}
+	p.ctx = ctx
 	// Tabs behind another one would be hidden, and draw nothing.
-	b.must(p.session, "Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, nil)
-	b.must(p.session, "Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": before}, nil)
-	b.must(p.session, "Page.navigate", map[string]any{"url": url}, nil)
+	call(p, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true})
+	call(p, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: before})
+	call(p, page.Navigate, page.NavigateParams{URL: url})
 	return p
 }
 
-// note collects what a browser's console would show in red.
-func (p *Page) note(method string, params json.RawMessage) {
-	var e struct {
-		Entry            struct{ Level, Text, URL string }
-		ExceptionDetails struct {
-			Text      string
-			Exception struct{ Description string }
+// call sends a command of the DevTools protocol. An error ends the test.
+func call[P, R any](p *Page, command cdp.Command[P, R], params P) R {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.ctx, timeout)
+	defer cancel()
+	result, err := chromedp.Call(ctx, command, params)
+	if err != nil {
+		p.t.Fatalf("%s: %v", command.Method, err)
+	}
+	return result
+}
+
+// record collects what a browser's console would show in red.
+func (p *Page) record(event any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch e := event.(type) {
+	case *runtime.EventExceptionThrown:
+		p.faults = append(p.faults, (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
+	case *log.EventEntryAdded:
+		if e.Entry.Level == log.EntryLevelError {
+			p.faults = append(p.faults, strings.TrimSpace(e.Entry.Text+" "+e.Entry.URL))
 		}
-	}
-	if json.Unmarshal(params, &e) != nil {
-		return
-	}
-	switch {
-	case method == "Runtime.exceptionThrown":
-		p.faults = append(p.faults, e.ExceptionDetails.Text+" "+e.ExceptionDetails.Exception.Description)
-	case method == "Log.entryAdded" && e.Entry.Level == "error":
-		p.faults = append(p.faults, strings.TrimSpace(e.Entry.Text+" "+e.Entry.URL))
 	}
 }
 
-// Faults returns what the browser has reported so far: exceptions, refused and failed requests.
+// Faults returns what the browser has reported so far: exceptions, rejected and failed requests.
 func (p *Page) Faults() []string {
-	p.b.mu.Lock()
-	defer p.b.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return slices.Clone(p.faults)
 }
 
@@ -279,51 +161,30 @@ const loaded = `await until(() => document.readyState === "complete");`
 // Run runs the body of an async function in the page, and returns what that returns: a string, or else JSON. There,
 // "await until(() => ...)" waits for a condition.
 func (p *Page) Run(script string) (string, error) {
-	var got struct {
-		Result           struct{ Value json.RawMessage }
-		ExceptionDetails *struct{ Exception struct{ Description string } }
-	}
-	err := p.b.call(p.session, "Runtime.evaluate", map[string]any{
-		"expression": "(async () => {" + until + loaded + script + "\n})()", "awaitPromise": true, "returnByValue": true,
-	}, &got)
-	if err != nil {
-		return "", err
-	}
-	if got.ExceptionDetails != nil {
-		return "", errors.New(got.ExceptionDetails.Exception.Description)
-	}
+	ctx, cancel := context.WithTimeout(p.ctx, timeout)
+	defer cancel()
+	script = "(async () => {" + until + loaded + script + "\n})()"
+	value, err := chromedp.Run(ctx, chromedp.Evaluate[[]byte](script, chromedp.EvalAwaitPromise))
 	var text string
-	if json.Unmarshal(got.Result.Value, &text) == nil {
-		return text, nil
+	if json.Unmarshal(value, &text) != nil {
+		text = string(value)
 	}
-	return string(got.Result.Value), nil
+	return text, err
 }
 
 // Look sets the size of the page in pixels, and what the reader prefers: light or dark.
 func (p *Page) Look(width, height int, scheme string) {
-	p.b.t.Helper()
-	p.b.must(p.session, "Emulation.setDeviceMetricsOverride", map[string]any{
-		"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false,
-	}, nil)
-	p.b.must(p.session, "Emulation.setEmulatedMedia", map[string]any{
-		"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}},
-	}, nil)
+	p.t.Helper()
+	call(p, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{
+		Width: int64(width), Height: int64(height), DeviceScaleFactor: 1,
+	})
+	call(p, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
+	})
 }
 
 // Picture returns the whole page as PNG, also what is below the window's end.
 func (p *Page) Picture() []byte {
-	p.b.t.Helper()
-	var page struct{ CSSContentSize map[string]float64 }
-	p.b.must(p.session, "Page.getLayoutMetrics", nil, &page)
-	clip := page.CSSContentSize
-	clip["scale"] = 1
-	var got struct{ Data string }
-	p.b.must(p.session, "Page.captureScreenshot", map[string]any{
-		"format": "png", "clip": clip, "captureBeyondViewport": true,
-	}, &got)
-	png, err := base64.StdEncoding.DecodeString(got.Data)
-	if err != nil {
-		p.b.t.Fatal(err)
-	}
-	return png
+	p.t.Helper()
+	return call(p, page.CaptureScreenshot, page.CaptureScreenshotParams{CaptureBeyondViewport: new(true)}).Data
 }
