@@ -99,21 +99,22 @@ type origin struct{ stream, caller int32 }
 
 var nobody = origin{stream: -1}
 
-// number returns the next call's number in its zone. Calls of closed streams have numbers of their own, by function,
-// with the highest bit set. A policy decides when they come, and must not change the noise of others.
-func (s *shard) number(fn int32, by origin) uint64 {
+// submit gives a call its number in the zone, and begins it. Calls of closed streams have separate numbers, by
+// function, with the highest bit set. A policy decides when they come, and must not change the noise of others.
+func (g *generator) submit(fn int32, inv *api.Invocation, by origin) {
 	if by == nobody {
-		s.counter++
-		return s.counter
+		g.counter++
+		g.begin(fn, g.counter, inv, by)
+		return
 	}
-	s.repeated[fn]++
-	return 1<<39 | s.repeated[fn]
+	g.repeated[fn]++
+	g.begin(fn, 1<<39|g.repeated[fn], inv, by)
 }
 
 // stepCallers changes the number of a stream's callers. New ones call at once. Those who leave get their last answer.
 // If they come back before it, they wait for it.
-func (s *shard) stepCallers(i int32) {
-	c := &s.streams[i].crowd
+func (g *generator) stepCallers(i int32) {
+	c := &g.streams[i].crowd
 	before := c.there
 	c.there, c.steps = int32(c.steps[0].Count), c.steps[1:]
 	for k := before; k < c.there; k++ {
@@ -121,48 +122,48 @@ func (s *shard) stepCallers(i int32) {
 			c.all = append(c.all, regular{})
 		}
 		if !c.all[k].waits {
-			s.planCall(origin{i, k}, s.now)
+			g.planCall(origin{i, k}, g.loop.now)
 		}
 	}
 	if len(c.steps) > 0 {
-		s.at(int64(c.steps[0].At), event{kind: evCallers, ref: i})
+		g.loop.at(int64(c.steps[0].At), event{kind: evCallers, ref: i})
 	}
 }
 
 // planCall schedules a caller's next call.
-func (s *shard) planCall(by origin, at int64) {
-	st := &s.streams[by.stream]
+func (g *generator) planCall(by origin, at int64) {
+	st := &g.streams[by.stream]
 	if at = max(at, int64(st.From)); st.Until > 0 && at > int64(st.Until) {
 		return
 	}
 	r := &st.crowd.all[by.caller]
 	r.turn++
-	s.at(at, event{kind: evCall, ref: by.stream, node: by.caller, gen: r.turn})
+	g.loop.at(at, event{kind: evCall, ref: by.stream, node: by.caller, gen: r.turn})
 }
 
 // call makes a caller's planned call, unless the caller has left since.
-func (s *shard) call(by origin, turn uint32) {
-	st := &s.streams[by.stream]
+func (g *generator) call(by origin, turn uint32) {
+	st := &g.streams[by.stream]
 	r := &st.crowd.all[by.caller]
 	if by.caller >= st.crowd.there || r.turn != turn {
 		return
 	}
 	r.waits = true
-	s.begin(int32(st.Function), s.draw(st), by)
+	g.submit(int32(st.Function), g.draw(st), by)
 }
 
-// hear gives a caller of a closed stream the answer to its call.
-func (s *shard) hear(c *caller, a *wire.Answer) {
-	st := &s.streams[c.by.stream]
+// receive gives a caller of a closed stream the answer to its call.
+func (g *generator) receive(c *caller, a *wire.Answer) {
+	st := &g.streams[c.by.stream]
 	st.crowd.all[c.by.caller].waits = false
 	if c.by.caller >= st.crowd.there {
 		return
 	}
-	next := s.now + int64(max(st.Think, retryAfter(a))+s.cfg.turnaround())
+	next := g.loop.now + int64(max(st.Think, retryAfter(a))+g.w.cfg.turnaround())
 	if every := int64(st.Every); every > 0 {
 		next = c.arrived + (next-c.arrived+every-1)/every*every
 	}
-	s.planCall(c.by, next)
+	g.planCall(c.by, next)
 }
 
 // turnaround is the time that an answer and the caller's next call are on their way.

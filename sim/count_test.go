@@ -6,13 +6,7 @@ import (
 )
 
 // total returns the sums over all functions.
-func total(w *World) Stats {
-	all := Stats{}
-	for _, s := range w.FunctionStats() {
-		all.Add(&s)
-	}
-	return all
-}
+func total(w *World) Stats { return Total(w.FunctionStats()) }
 
 // Whether a delayed call was within the bound of its deadline is known when its answer comes. That must not depend on
 // the number of calls in between, nor on how many decisions are kept. Here, hundreds of calls wait for fast nodes at

@@ -68,7 +68,7 @@ func (s *shard) tell(w io.Writer) error {
 // failover replaces the zone's scheduler, as if its process was killed. The next one gets the nodes' last reports. The
 // zone's own asynchronous calls are sent again. All other callers get an error.
 func (s *shard) failover(t *testing.T) {
-	core := s.cfg.Zones[s.at0].Core
+	core := s.cfg.Zones[s.index].Core
 	core.Seed = 1
 	next, err := zonesched.New(core)
 	if err != nil {
@@ -96,10 +96,10 @@ func (s *shard) failover(t *testing.T) {
 			}
 		}
 	}
-	s.publish()
+	s.model.publish()
 	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch})
-	for i := range s.calls {
-		c := &s.calls[i]
+	for i := range s.calls.slots {
+		c := &s.calls.slots[i]
 		switch inv := calls[c.id]; {
 		case !c.live:
 		case inv.Async && c.home < 0 && !away[c.id]:

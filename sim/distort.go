@@ -20,12 +20,12 @@ const (
 )
 
 // distort adds the configured errors to a predictor.
-func (s *shard) distort(p zonesched.Predictor) zonesched.Predictor {
-	if s.cfg.Learn.Fault == FaultSign {
-		p = &mirrored{p, s}
+func (m *model) distort(p zonesched.Predictor) zonesched.Predictor {
+	if m.cfg.Learn.Fault == FaultSign {
+		p = &mirrored{p, m}
 	}
-	if s.cfg.Learn.Noise > 0 {
-		p = &noisy{p, s}
+	if m.cfg.Learn.Noise > 0 {
+		p = &noisy{p, m}
 	}
 	return p
 }
@@ -33,7 +33,7 @@ func (s *shard) distort(p zonesched.Predictor) zonesched.Predictor {
 // noisy adds random errors of a known size to predictions. It shows how a policy copes with wrong predictions.
 type noisy struct {
 	zonesched.Predictor
-	s *shard
+	m *model
 }
 
 // Estimate implements zonesched.Predictor. It does not change what is returned for learning (bins, averages).
@@ -41,21 +41,21 @@ func (d *noisy) Estimate(req *api.Request, cands []api.Candidate, out []api.Esti
 	d.Predictor.Estimate(req, cands, out)
 	fn := foldString(foldBasis, req.Function)
 	for i := range cands {
-		z, _ := noise(d.s.cfg.Seed, foldString(fn, cands[i].Node), 0)
-		displace(&out[i], z*d.s.cfg.Learn.Noise)
+		z, _ := noise(d.m.cfg.Seed, foldString(fn, cands[i].Node), 0)
+		displace(&out[i], z*d.m.cfg.Learn.Noise)
 	}
 }
 
 // mirrored implements FaultSign.
 type mirrored struct {
 	zonesched.Predictor
-	s *shard
+	m *model
 }
 
 // Estimate implements zonesched.Predictor.
 func (d *mirrored) Estimate(req *api.Request, cands []api.Candidate, out []api.Estimate) {
 	d.Predictor.Estimate(req, cands, out)
-	if d.s.now < int64(d.s.cfg.Learn.FaultAt) {
+	if d.m.loop.now < int64(d.m.cfg.Learn.FaultAt) {
 		return
 	}
 	for i := range cands {

@@ -24,13 +24,13 @@ func TestSignOfAModel(t *testing.T) {
 		{Mu: 3, AveragesMu: 4, UpperMs: math.Exp(5), Source: api.SourceForest},
 		{Mu: 4, AveragesMu: 4, UpperMs: math.Inf(1), Source: api.SourceAverages},
 	}
-	s := &shard{cfg: &Config{Learn: Learning{Fault: FaultSign, FaultAt: time.Second}}}
-	d := s.distort(p)
+	m := &model{loop: &eventLoop{}, cfg: &Config{Learn: Learning{Fault: FaultSign, FaultAt: time.Second}}}
+	d := m.distort(p)
 	for _, c := range []struct {
 		at      time.Duration
 		mu, lnU float64
 	}{{time.Second - 1, 3, 5}, {time.Second, 5, 7}} {
-		s.now = int64(c.at)
+		m.loop.now = int64(c.at)
 		out := make([]api.Estimate, 2)
 		d.Estimate(&api.Request{}, make([]api.Candidate, 2), out)
 		if e := out[0]; e.Mu != c.mu || math.Abs(math.Log(e.UpperMs)-c.lnU) > 1e-9 || e.AveragesMu != 4 {
@@ -40,7 +40,7 @@ func TestSignOfAModel(t *testing.T) {
 			t.Errorf("at %v: averages became %+v", c.at, e)
 		}
 	}
-	if (&shard{cfg: &Config{}}).distort(p).(said) == nil {
+	if (&model{cfg: &Config{}}).distort(p).(said) == nil {
 		t.Error("a model without a fault must not be wrapped")
 	}
 }

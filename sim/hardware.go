@@ -1,6 +1,18 @@
 package sim
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
+
+// hardware divides the cores and links of a zone's nodes among their work, and schedules the end of that work.
+type hardware struct {
+	loop      *eventLoop
+	nodes     []node
+	hostCores float64 // see Zone.HostCores
+	// hostShare is the share of its speed that each computation gets if all nodes share a host's cores; otherwise 1.
+	hostShare float64
+}
 
 // work is one computation or transfer that shares a node's cores or link with others.
 type work struct {
@@ -75,4 +87,127 @@ func (s *shared) reset(now int64) {
 	clear(s.jobs)
 	s.jobs, s.last, s.due = s.jobs[:0], now, 0
 	s.gen++
+}
+
+// compute starts a computation on the node's cores.
+func (h *hardware) compute(n *node, w work) {
+	h.passCPU(n)
+	n.cpu.jobs = append(n.cpu.jobs, w)
+	h.planCPU(n)
+}
+
+// passCPU advances computations until now, at the current rates.
+func (h *hardware) passCPU(n *node) { n.cpu.advance(h.loop.now, &n.rates) }
+
+// planCPU sets the new rates and schedules the event for the first end. All computations share the cores equally. Drift
+// is updated only when a computation starts or ends, which is often enough on a busy node. If all nodes share a host, a
+// change on one may change the rates of all.
+func (h *hardware) planCPU(n *node) {
+	if host := h.hostCores; host > 0 {
+		n.takes = n.wanted()
+		if c := n.group.Cores; c > 0 {
+			n.takes = min(n.takes, c)
+		}
+		all := 0.0
+		for i := range h.nodes {
+			all += h.nodes[i].takes
+		}
+		share := 1.0
+		if all > host {
+			share = host / all
+		}
+		if share != h.hostShare {
+			h.hostShare = share
+			for i := range h.nodes {
+				if m := &h.nodes[i]; m != n && len(m.cpu.jobs) > 0 {
+					h.passCPU(m)
+					h.rateCPU(m)
+				}
+			}
+		}
+	}
+	h.rateCPU(n)
+}
+
+// wanted returns the number of cores that the node's computations could use.
+func (n *node) wanted() float64 {
+	w := 0.0
+	for i := range n.cpu.jobs {
+		w += cmp.Or(n.cpu.jobs[i].cores, 1)
+	}
+	return w
+}
+
+func (h *hardware) rateCPU(n *node) {
+	share := h.hostShare
+	if c := n.group.Cores; c > 0 {
+		if w := n.wanted(); w > c {
+			share *= c / w
+		}
+	}
+	share *= n.drift(h.loop.now)
+	for k := range n.rates {
+		n.rates[k] = n.speed[k] * share
+	}
+	h.plan(n, &n.cpu, &n.rates, evCPU)
+}
+
+// drift returns the factor of the node's speed at this time.
+func (n *node) drift(now int64) float64 {
+	if d := n.group.Drift; d > 0 {
+		return math.Exp(d * math.Sin(n.phase+2*math.Pi*float64(now)/float64(n.group.DriftPeriod)))
+	}
+	return 1
+}
+
+func (h *hardware) plan(n *node, r *shared, rates *[kernels]float64, k kind) {
+	if len(r.jobs) == 0 {
+		if r.due != 0 {
+			h.loop.void++
+			r.due = 0
+			r.gen++
+		}
+		return
+	}
+	if due := r.next(rates); due != r.due {
+		if r.due != 0 {
+			h.loop.void++
+		}
+		r.gen++
+		r.due = due
+		h.loop.at(due, event{kind: k, node: n.index, gen: r.gen})
+	}
+}
+
+// transfer starts a transfer over the node's link, and its work on the node's cores. Transfers share the link equally.
+func (h *hardware) transfer(n *node, w work) {
+	if per := n.group.FetchPerMB; per > 0 && w.left > 0 {
+		h.compute(n, work{left: w.left / 1e6 * ms(int64(per)), what: doCopy, key: w.key})
+	}
+	rates := n.linkRates()
+	n.link.advance(h.loop.now, &rates)
+	n.link.jobs = append(n.link.jobs, w)
+	h.planLink(n)
+}
+
+func (h *hardware) planLink(n *node) {
+	rates := n.linkRates()
+	h.plan(n, &n.link, &rates, evLink)
+}
+
+// linkRates returns the bytes per ms of each transfer. Without a limit, a transfer takes about a microsecond. On a
+// serial link, only the oldest transfer proceeds: the others get the rate of another kernel, which is nearly 0.
+func (n *node) linkRates() [kernels]float64 {
+	r := 1e12
+	if m := n.group.Core.LinkMbps; m > 0 {
+		r = m * 1e3 / 8
+	}
+	if n.group.Serial {
+		for i := range n.link.jobs {
+			n.link.jobs[i].kernel = Kernel(min(i, 1))
+		}
+		return [kernels]float64{r, 1e-12, 1e-12}
+	}
+	r /= float64(max(len(n.link.jobs), 1))
+	return [kernels]float64{r, r, r}
 }

@@ -25,7 +25,7 @@ func TestAChangeOfSpeedsIsLearned(t *testing.T) {
 	}
 	share := func(w *World, from, to time.Duration) float64 {
 		onFast, all := 0.0, 0.0
-		for id, a := range w.shards[0].results {
+		for id, a := range w.shards[0].calls.results {
 			// Calls are numbered in order of arrival: 40 per second.
 			n, err := strconv.ParseUint(id[9:19], 16, 64)
 			if err != nil {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 
@@ -63,11 +64,7 @@ func (z *Zone) slowness(k Kernel) float64 {
 	sum, slots := 0., 0.
 	for g := range z.Nodes {
 		n := &z.Nodes[g]
-		speed := n.Speed[k]
-		if speed == 0 {
-			speed = 1
-		}
-		sum += float64(n.Count*n.Core.Slots) / speed
+		sum += float64(n.Count*n.Core.Slots) / cmp.Or(n.Speed[k], 1)
 		slots += float64(n.Count * n.Core.Slots)
 	}
 	return sum / math.Max(slots, 1)

@@ -12,7 +12,12 @@ import (
 // With Learning.KnowsNoise it also knows the noise of each call, for its run and its cold start. Then the estimate is
 // exact, except for effects of later events: other calls on the node's cores and link, the drift of its speed, and a
 // start or fetch for another call that also serves this one.
-type oracle struct{ s *shard }
+type oracle struct {
+	cfg   *Config
+	zone  *Zone
+	fleet *fleet
+	calls *callTable
+}
 
 // Version implements zonesched.Predictor.
 func (*oracle) Version() uint64 { return 0 }
@@ -22,15 +27,14 @@ const sure = .01
 
 // Estimate implements zonesched.Predictor.
 func (o *oracle) Estimate(req *api.Request, cands []api.Candidate, out []api.Estimate) {
-	s := o.s
 	fn, q := o.find(req)
-	l := &s.truths[fn]
+	l := &o.fleet.truths[fn]
 	run, load := o.runMs(req, l, q)
 	prepare, begin, sigma, hangs := l.prepareMs, l.startMs, max(l.spread, sure), false
-	if s.cfg.Learn.KnowsNoise && req.Call != "" {
-		_, u := noise(s.cfg.Seed, noiseKey(req.Call), req.Attempt)
-		prepare = s.coldOf(req.Call, req.Attempt, doPrepare, prepare, l.coldSpread)
-		begin = s.coldOf(req.Call, req.Attempt, doStart, begin, l.coldSpread)
+	if o.cfg.Learn.KnowsNoise && req.Call != "" {
+		_, u := noise(o.cfg.Seed, noiseKey(req.Call), req.Attempt)
+		prepare = o.fleet.coldOf(req.Call, req.Attempt, doPrepare, prepare, l.coldSpread)
+		begin = o.fleet.coldOf(req.Call, req.Attempt, doStart, begin, l.coldSpread)
 		sigma, hangs = sure, u < l.hang
 	}
 	beyond := 1.645 // 5 % of a standard normal distribution are above this
@@ -40,7 +44,7 @@ func (o *oracle) Estimate(req *api.Request, cands []api.Candidate, out []api.Est
 	for i := range cands {
 		exec := o.execMs(&cands[i], l, run+load*l.state.missShare(cands[i].KeyRank), prepare, begin)
 		if hangs { // only the timeout ends the run
-			exec = ms(int64(s.cfg.Functions[fn].Spec.Timeout))
+			exec = ms(int64(o.cfg.Functions[fn].Spec.Timeout))
 		}
 		mu := math.Log(max(exec, 1e-3))
 		out[i] = api.Estimate{
@@ -55,7 +59,7 @@ func (o *oracle) RunMs(req *api.Request, out []float64) bool {
 		return false
 	}
 	fn, q := o.find(req)
-	l := &o.s.truths[fn]
+	l := &o.fleet.truths[fn]
 	run, load := o.runMs(req, l, q)
 	slowness := o.slowness(l.kernel)
 	for rank := range out {
@@ -65,26 +69,25 @@ func (o *oracle) RunMs(req *api.Request, out []float64) bool {
 }
 
 // slowness returns the mean time for a unit of work in the oracle's zone; 1 if it has no nodes.
-func (o *oracle) slowness(k Kernel) float64 { return cmp.Or(o.s.cfg.Zones[o.s.at0].slowness(k), 1) }
+func (o *oracle) slowness(k Kernel) float64 { return cmp.Or(o.zone.slowness(k), 1) }
 
 // runMs returns the call's run time on a core of speed 1, and what a load of its key's state would add.
 func (o *oracle) runMs(req *api.Request, l *truth, q request) (run, load float64) {
 	bytes := req.InputBytes + req.PayloadBytes
-	if !o.s.cfg.Learn.KnowsNoise || req.Call == "" {
+	if !o.cfg.Learn.KnowsNoise || req.Call == "" {
 		return l.medianMs(q, bytes), ms(int64(l.state.Load))
 	}
-	z, _ := noise(o.s.cfg.Seed, noiseKey(req.Call), req.Attempt)
+	z, _ := noise(o.cfg.Seed, noiseKey(req.Call), req.Attempt)
 	return l.timesMs(q, bytes, z)
 }
 
 // find returns the function, and the ground truth of the call if the request names an unanswered one.
 func (o *oracle) find(req *api.Request) (fn int32, q request) {
-	s := o.s
-	if call := s.callerOf(req.Call); call >= 0 {
-		return s.calls[call].fn, s.calls[call].request
+	if call := o.calls.find(req.Call); call >= 0 {
+		return o.calls.slots[call].fn, o.calls.slots[call].request
 	}
-	for i := range s.cfg.Functions { // compare without building strings; there are few functions
-		f := &s.cfg.Functions[i].Spec
+	for i := range o.cfg.Functions { // compare without building strings; there are few functions
+		f := &o.cfg.Functions[i].Spec
 		if len(req.Function) == len(f.Tenant)+1+len(f.Name) && req.Function[:len(f.Tenant)] == f.Tenant &&
 			req.Function[len(f.Tenant)+1:] == f.Name {
 			return int32(i), q
@@ -96,17 +99,13 @@ func (o *oracle) find(req *api.Request) (fn int32, q request) {
 // execMs returns the execution time on c without contention. run, prepare and begin are the times of the steps on a
 // core of speed 1. Inputs and artifact are fetched one after another, each with its own round trip.
 func (o *oracle) execMs(c *api.Candidate, l *truth, run, prepare, begin float64) float64 {
-	s := o.s
 	var speed, cpu float64 // preparing and starting always need a CPU, whatever the function's kernel
 	mbps, rtt, perMB := c.LinkMbps, 0.0, 0.0
 	if c.Node == "" { // a typical node of this zone, with which other zones are compared
 		speed, cpu = 1/o.slowness(l.kernel), 1/o.slowness(KernelCPU)
 	} else {
-		n := &s.nodes[nodeOf(c.Node)]
-		drift := 1.0
-		if d := n.group.Drift; d > 0 {
-			drift = math.Exp(d * math.Sin(n.phase+2*math.Pi*float64(s.now)/float64(n.group.DriftPeriod)))
-		}
+		n := &o.fleet.nodes[nodeOf(c.Node)]
+		drift := n.drift(o.fleet.loop.now)
 		speed, cpu = n.speed[l.kernel]*drift, n.speed[KernelCPU]*drift
 		mbps, rtt, perMB = n.group.Core.LinkMbps, ms(int64(n.group.StoreRTT)), ms(int64(n.group.FetchPerMB))/cpu
 	}

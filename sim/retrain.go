@@ -144,14 +144,3 @@ func (b boundless) Estimate(req *api.Request, cands []api.Candidate, out []api.E
 		out[i].UpperMs = math.Inf(1)
 	}
 }
-
-// retrain trains a forest and publishes it.
-func (s *shard) retrain() {
-	l, err := s.trainer.train()
-	if err != nil {
-		s.violate("training: %v", err)
-		return
-	}
-	s.learner, s.trainer.at = l, s.now
-	s.publish()
-}

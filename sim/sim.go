@@ -12,6 +12,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -405,13 +406,21 @@ func (w *World) Run(until time.Duration) {
 	}
 }
 
-func (w *World) heaps() []*clocked {
-	all := make([]*clocked, 0, len(w.shards)+1)
+// Drain advances virtual time, a second at a time, until no call is open or the time is limit.
+func (w *World) Drain(ctx context.Context, limit time.Duration) error {
+	for w.Open() > 0 && w.Now() < limit && ctx.Err() == nil {
+		w.Run(w.Now() + time.Second)
+	}
+	return ctx.Err()
+}
+
+func (w *World) heaps() []*eventLoop {
+	all := make([]*eventLoop, 0, len(w.shards)+1)
 	for _, s := range w.shards {
-		all = append(all, &s.clocked)
+		all = append(all, &s.eventLoop)
 	}
 	if w.coord != nil {
-		all = append(all, &w.coord.clocked)
+		all = append(all, &w.coord.eventLoop)
 	}
 	return all
 }
@@ -456,9 +465,9 @@ func (w *World) exchange() {
 	for from, h := range w.heaps() {
 		for i := range h.outbox {
 			l := &h.outbox[i]
-			to := &w.shards[max(l.to, 0)].clocked
+			to := &w.shards[max(l.to, 0)].eventLoop
 			if l.to < 0 {
-				to = &w.coord.clocked
+				to = &w.coord.eventLoop
 			}
 			h.sent++
 			to.heap.push(event{at: l.at, seq: 1<<63 | uint64(from)<<48 | h.sent, kind: l.kind, ref: to.pay.put(l.body)})
@@ -468,20 +477,25 @@ func (w *World) exchange() {
 	}
 }
 
-// clocked is the common part of all shards: a clock, a heap, messages to others, and the running hash.
-type clocked struct {
+// eventLoop is the virtual time of a shard: its clock, its future events, its messages to others, and the running hash.
+// All components of a shard use the same one.
+type eventLoop struct {
 	now    int64
 	seq    uint64
 	heap   heap
+	void   int // least number of void events in the heap
 	pay    arena
 	outbox []letter
 	sent   uint64
 	hash   uint64
 	events uint64
+
+	zone      string
+	violation string // the first broken invariant
 }
 
 // at schedules an event.
-func (c *clocked) at(t int64, e event) {
+func (c *eventLoop) at(t int64, e event) {
 	c.seq++
 	e.at, e.seq = max(t, c.now), c.seq
 	c.heap.push(e)
@@ -489,7 +503,7 @@ func (c *clocked) at(t int64, e event) {
 
 // executed adds an event to the trace hash. It leaves out the index of a payload, because that depends on the order of
 // storage. The content of payloads is added where they are used.
-func (c *clocked) executed(e *event) {
+func (c *eventLoop) executed(e *event) {
 	c.events++
 	h := fold(c.hash, uint64(e.at))
 	h = fold(h, uint64(e.kind)<<56|uint64(uint32(e.node))<<24^uint64(e.gen))
@@ -500,7 +514,13 @@ func (c *clocked) executed(e *event) {
 	c.hash = fold(h, e.aux^uint64(uint32(ref)))
 }
 
-func (c *clocked) clock() time.Time { return start.Add(time.Duration(c.now)) }
+func (c *eventLoop) clock() time.Time { return start.Add(time.Duration(c.now)) }
+
+func (c *eventLoop) violate(format string, args ...any) {
+	if c.violation == "" {
+		c.violation = fmt.Sprintf("at %v in zone %s: ", time.Duration(c.now), c.zone) + fmt.Sprintf(format, args...)
+	}
+}
 
 // Hash returns a hash of all events so far: times, kinds, ids, and the decisions of the zones.
 func (w *World) Hash() uint64 {
@@ -535,7 +555,7 @@ func (w *World) Core(zone int) *zonesched.Zone { return w.shards[zone].core }
 
 // Learned returns the state of a zone's learner. It is zero if the zone does not learn.
 func (w *World) Learned(zone int) learner.Stats {
-	if l := w.shards[zone].learner; l != nil {
+	if l := w.shards[zone].model.learner; l != nil {
 		return l.Stats()
 	}
 	return learner.Stats{}
@@ -545,13 +565,13 @@ func (w *World) Learned(zone int) learner.Stats {
 func (w *World) Steps(zone int) []Step { return w.shards[zone].steps }
 
 // Answers returns how many answers each call of a zone got. It needs Config.Keep.
-func (w *World) Answers(zone int) map[string]int { return w.shards[zone].answers }
+func (w *World) Answers(zone int) map[string]int { return w.shards[zone].calls.answers }
 
 // Executions returns how many executions of each call started on a zone's nodes. It needs Config.Keep.
-func (w *World) Executions(zone int) map[string]int { return w.shards[zone].execs }
+func (w *World) Executions(zone int) map[string]int { return w.shards[zone].fleet.execs }
 
 // Result returns the last answer to a call, or nil if there is none yet. It needs Config.Keep.
-func (w *World) Result(zone int, id string) *wire.Answer { return w.shards[zone].results[id] }
+func (w *World) Result(zone int, id string) *wire.Answer { return w.shards[zone].calls.results[id] }
 
 // OnAnswer calls f for every answer of a zone. Zones run in parallel, so the functions of two zones must not share
 // data.
@@ -561,9 +581,7 @@ func (w *World) OnAnswer(zone int, f func(id string)) { w.shards[zone].onAnswer 
 func (w *World) FunctionStats() []Stats {
 	out := make([]Stats, len(w.cfg.Functions))
 	for fn := range out {
-		for _, s := range w.RouteStats(fn) {
-			out[fn].Add(&s)
-		}
+		out[fn] = Total(w.RouteStats(fn))
 	}
 	return out
 }
@@ -574,7 +592,7 @@ func (w *World) RouteStats(fn int) []Stats {
 	out := make([]Stats, 1+len(w.cfg.Functions[fn].Routes))
 	for _, s := range w.shards {
 		for i := range out {
-			out[i].Add(&s.stats[fn][i])
+			out[i].Add(&s.calls.stats[fn][i])
 		}
 	}
 	return out
@@ -584,7 +602,7 @@ func (w *World) RouteStats(fn int) []Stats {
 func (w *World) Open() int {
 	n := 0
 	for _, s := range w.shards {
-		n += s.open
+		n += s.calls.open
 	}
 	return n
 }
@@ -608,9 +626,7 @@ func (w *World) Cancel(zone int, id string) {
 }
 
 // Model gives a zone's core a predictor.
-func (w *World) Model(zone int, p zonesched.Predictor) {
-	w.shards[zone].step(&zonesched.Event{Kind: zonesched.EvModel, Predictor: p})
-}
+func (w *World) Model(zone int, p zonesched.Predictor) { w.shards[zone].install(p) }
 
 // Command sets a zone's policy and mode, as an operator would.
 func (w *World) Command(zone int, name string, m zonesched.Mode) {
@@ -619,18 +635,18 @@ func (w *World) Command(zone int, name string, m zonesched.Mode) {
 }
 
 // Nodes returns the number of nodes of a zone.
-func (w *World) Nodes(zone int) int { return len(w.shards[zone].nodes) }
+func (w *World) Nodes(zone int) int { return len(w.shards[zone].fleet.nodes) }
 
 // Crash ends the process of a zone's node at once.
-func (w *World) Crash(zone, node int) { w.shards[zone].crash(int32(node)) }
+func (w *World) Crash(zone, node int) { w.shards[zone].fleet.crash(int32(node)) }
 
 // Restart starts a new process on a node that is down.
-func (w *World) Restart(zone, node int) { w.shards[zone].restart(int32(node)) }
+func (w *World) Restart(zone, node int) { w.shards[zone].fleet.restart(int32(node)) }
 
 // coord is the coordinator's core, as a shard of its own. Every zone is one message away. It plans shares and merges
 // trees.
 type coord struct {
-	clocked
+	eventLoop
 	w       *World
 	planner *coordinator.Planner
 	gen     uint32

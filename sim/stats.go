@@ -101,3 +101,11 @@ func (s *Stats) Add(o *Stats) {
 	s.QueueMs += o.QueueMs
 	s.Latency.Merge(&o.Latency)
 }
+
+// Total returns the sum of all.
+func Total(all []Stats) (sum Stats) {
+	for i := range all {
+		sum.Add(&all[i])
+	}
+	return sum
+}

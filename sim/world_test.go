@@ -99,12 +99,12 @@ func TestALinkFills(t *testing.T) {
 	mb := func() *forward { return &forward{inv: &api.Invocation{PayBytes: 1 << 20}} }
 	begun := time.Duration(near.now)
 	for range 3 {
-		near.post(1, evForward, mb())
+		near.net.post(1, evForward, mb())
 	}
-	near.post(1, evForward, &forward{inv: &api.Invocation{}})
-	near.post(1, evForwarded, nil)
-	near.post(2, evForward, mb())
-	far.post(0, evForward, mb())
+	near.net.post(1, evForward, &forward{inv: &api.Invocation{}})
+	near.net.post(1, evForwarded, nil)
+	near.net.post(2, evForward, mb())
+	far.net.post(0, evForward, mb())
 	after := func(s *shard) (d []time.Duration) {
 		for i := range s.outbox {
 			d = append(d, time.Duration(s.outbox[i].at)-begun)
