@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/lab/naive"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/sim"
@@ -226,15 +227,11 @@ func (d *Disaster) face(ctx context.Context, s *scenario.Scenario, who *contende
 	if v := w.Violation(); v != "" {
 		return f, fmt.Errorf("a broken invariant: %s", v)
 	}
-	var stats sim.Stats
-	each := w.FunctionStats()
-	for i := range each {
-		stats.Add(&each[i])
-	}
+	all := sim.Total(w.FunctionStats())
 	share := func(part, whole float64) float64 { return part / math.Max(whole, 1e-9) }
-	f.Calls, f.Answered, f.Unserved = stats.Calls, stats.Answered, stats.Refused+stats.Failed+stats.Open
+	f.Calls, f.Answered, f.Unserved = all.Calls, all.Answered, all.Refused+all.Failed+all.Open
 	f.MeanMs, f.WaitMs, f.Cold, f.Calm = share(sum, n), share(wait, n), share(cold, n), share(calmCold, calm)
-	f.Init, f.Node, f.Miss = share(prep, exec), mostOf(seconds), scenario.MissShare(&stats)
+	f.Init, f.Node, f.Miss = share(prep, exec), mostOf(seconds), scenario.MissShare(&all)
 	c := w.Core(0).Counters()
 	f.Declined, f.Prewarmed, f.Stopped, f.Dropped = c.IdleDeclined, c.Prewarmed, c.WaitingStopped, c.ForestDropped
 	return f, nil
@@ -251,7 +248,7 @@ func mostOf(seconds map[time.Duration]map[string]float64) float64 {
 		shares = append(shares, most/sum)
 	}
 	slices.Sort(shares) // sums depend on the order
-	mean, _ := scenario.MeanCI(shares)
+	mean, _ := stats.MeanCI(shares)
 	return mean
 }
 

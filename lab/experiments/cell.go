@@ -21,9 +21,9 @@ type Ran struct {
 	Cells []Cell
 }
 
-// RunCell runs an experiment at one load, under all of its policies. hear is told of progress and may be nil.
+// RunCell runs an experiment at one load, under all of its policies. progress may be nil.
 func RunCell(ctx context.Context, s *scenario.Scenario, p *Plan, e *Experiment, load float64,
-	hear func(done, total int, doing string)) (Cell, error) {
+	progress func(done, total int, doing string)) (Cell, error) {
 	c := Cell{Load: load}
 	var policies []scenario.Policy
 	for _, name := range p.PoliciesOf(e) {
@@ -43,7 +43,7 @@ func RunCell(ctx context.Context, s *scenario.Scenario, p *Plan, e *Experiment, 
 		return c, err
 	}
 	w.Rate = load / math.Max(base.Load(), 1e-9)
-	c.Result, err = scenario.Compare(ctx, w, policies, p.SeedList(), hear)
+	c.Result, err = scenario.Compare(ctx, w, policies, p.SeedList(), progress)
 	return c, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/sim"
 	"github.com/rubato-faas/rubato/sim/scenario"
@@ -59,7 +60,7 @@ func RunFederation(ctx context.Context, file string, s *scenario.Scenario, seeds
 			for i, seed := range seeds {
 				all.Go(func() (err error) {
 					if err = ctx.Err(); err == nil {
-						f.MeanMs[w][v][i], err = openZone(*s, v, window, seed)
+						f.MeanMs[w][v][i], err = openZone(ctx, *s, v, window, seed)
 					}
 					return err
 				})
@@ -71,7 +72,8 @@ func RunFederation(ctx context.Context, file string, s *scenario.Scenario, seeds
 }
 
 // openZone returns the mean time of the calls that arrive within window after the last zone opens.
-func openZone(s scenario.Scenario, variant int, window time.Duration, seed uint64) (float64, error) {
+func openZone(ctx context.Context, s scenario.Scenario, variant int, window time.Duration,
+	seed uint64) (float64, error) {
 	s.Duration = s.Warmup + scenario.Duration(window)
 	if s.Zones = slices.Clone(s.Zones); variant == experienced {
 		s.Zones[len(s.Zones)-1].Opens = 0
@@ -101,13 +103,11 @@ func openZone(s scenario.Scenario, variant int, window time.Duration, seed uint6
 		return 0, err
 	}
 	end := time.Duration(s.Duration)
-	for w.Run(end); w.Open() > 0 && w.Now() < end+time.Minute; {
-		w.Run(w.Now() + time.Second)
+	w.Run(end)
+	if err := w.Drain(ctx, end+time.Minute); err != nil {
+		return 0, err
 	}
-	var sum sim.Stats
-	for _, stats := range w.FunctionStats() {
-		sum.Add(&stats)
-	}
+	sum := sim.Total(w.FunctionStats())
 	if v := w.Violation(); v != "" || sum.Answered == 0 || unansweredOf(&sum) > maxUnanswered {
 		return 0, fmt.Errorf("%s, %s, seed %d: %d of %d calls succeeded; broken invariant: %q",
 			s.Name, variantNames[variant], seed, sum.Answered, sum.Calls, v)
@@ -134,7 +134,7 @@ func WriteFederation(w io.Writer, p *Plan, all []Federation) error {
 		for _, f := range all {
 			fmt.Fprintf(&b, "| [%s](../../scenarios/%s) |", f.About, f.File)
 			for _, times := range f.MeanMs[i] {
-				mean, _ := scenario.MeanCI(times)
+				mean, _ := stats.MeanCI(times)
 				fmt.Fprintf(&b, " %s |", ms(mean))
 			}
 			b.WriteString("\n")
@@ -167,7 +167,7 @@ func (f *Federation) effect(with, without int) (p paired) {
 	for i, base := range f.MeanMs[0][without] {
 		changes = append(changes, f.MeanMs[0][with][i]/base-1)
 	}
-	p.mean, p.half = scenario.MeanCI(changes)
+	p.mean, p.half = stats.MeanCI(changes)
 	return p
 }
 

@@ -18,6 +18,28 @@ func run(i int, clause policy.Clause) policy.Choice {
 	return policy.Choice{Verb: policy.Run, Clause: clause, Take: i, Now: i, WakeMs: math.Inf(1), Propensity: 1}
 }
 
+// queue lets the call wait for candidate i, since no slot is free.
+func queue(i int, clause policy.Clause) policy.Choice {
+	return policy.Choice{Verb: policy.Queue, Clause: clause, Take: i, Now: -1, WakeMs: math.Inf(1), Propensity: 1}
+}
+
+// delay lets the call wait for candidate i, although candidate now is free.
+func delay(i, now int, wakeMs float64, clause policy.Clause) policy.Choice {
+	return policy.Choice{Verb: policy.Delay, Clause: clause, Take: i, Now: now, WakeMs: max(wakeMs, 1), Propensity: 1}
+}
+
+// waitWarm lets the call wait up to maxMs for the candidate warm, unless that is -1.
+func waitWarm(c *policy.Call, cands []policy.Candidate, warm int, maxMs float64) policy.Choice {
+	now := cheapest(cands, free)
+	switch {
+	case now < 0:
+		return queue(cheapest(cands, anyone), policy.ClauseNoSlot)
+	case warm >= 0 && c.WaitedMs < maxMs:
+		return delay(warm, now, maxMs-c.WaitedMs, policy.ClauseWaitWarm)
+	}
+	return run(now, policy.ClauseDelayMax)
+}
+
 // cheapest finds the candidate with the smallest cost among those that want accepts; the lowest node wins ties. -1:
 // none.
 func cheapest(cands []policy.Candidate, want func(*policy.Candidate) bool) int {
@@ -93,15 +115,13 @@ func (p *ResetTimer) Decide(c *policy.Call, cands []policy.Candidate, _ *rand.Ra
 	left := p.leftMs(c)
 	switch {
 	case best >= 0 && left > 0:
-		ch := policy.Choice{Verb: policy.Delay, Clause: policy.ClauseWaitLocal, Take: best, Now: now,
-			WakeMs: math.Max(left, 1), Propensity: 1}
+		ch := delay(best, now, left, policy.ClauseWaitLocal)
 		if now < 0 {
 			ch.Verb = policy.Queue
 		}
 		return ch
 	case now < 0:
-		return policy.Choice{Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: cheapest(cands, anyone), Now: -1,
-			WakeMs: math.Inf(1), Propensity: 1}
+		return queue(cheapest(cands, anyone), policy.ClauseNoSlot)
 	}
 	return run(now, policy.ClauseDelayMax)
 }
@@ -149,8 +169,7 @@ func (p *Herd) Decide(_ *policy.Call, cands []policy.Candidate, _ *rand.Rand) po
 	if best >= 0 {
 		return run(best, policy.ClauseLeastLoaded)
 	}
-	return policy.Choice{Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: cheapest(cands, anyone), Now: -1,
-		WakeMs: math.Inf(1), Propensity: 1}
+	return queue(cheapest(cands, anyone), policy.ClauseNoSlot)
 }
 
 // Admit implements policy.Policy.
@@ -177,8 +196,7 @@ func (p BindHard) Decide(c *policy.Call, cands []policy.Candidate, rng *rand.Ran
 	if i < 0 { // the node is gone
 		return p.Policy.Decide(c, cands, rng)
 	}
-	return policy.Choice{Verb: policy.Queue, Clause: policy.ClauseBound, Take: i, Now: -1, WakeMs: math.Inf(1),
-		Propensity: 1}
+	return queue(i, policy.ClauseBound)
 }
 
 // Admit implements policy.Policy.
@@ -199,16 +217,7 @@ func (p AlwaysWait) Decide(c *policy.Call, cands []policy.Candidate, _ *rand.Ran
 	if i := cheapest(cands, func(k *policy.Candidate) bool { return k.Free && warm(k) }); i >= 0 {
 		return run(i, policy.ClauseWarm)
 	}
-	now, best := cheapest(cands, free), cheapest(cands, warm)
-	switch {
-	case now < 0:
-		return policy.Choice{Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: cheapest(cands, anyone), Now: -1,
-			WakeMs: math.Inf(1), Propensity: 1}
-	case best >= 0 && c.WaitedMs < p.MaxMs:
-		return policy.Choice{Verb: policy.Delay, Clause: policy.ClauseWaitWarm, Take: best, Now: now,
-			WakeMs: math.Max(p.MaxMs-c.WaitedMs, 1), Propensity: 1}
-	}
-	return run(now, policy.ClauseDelayMax)
+	return waitWarm(c, cands, cheapest(cands, warm), p.MaxMs)
 }
 
 // Admit implements policy.Policy.
@@ -241,14 +250,12 @@ func (p TakeAtWord) Decide(c *policy.Call, cands []policy.Candidate, _ *rand.Ran
 	now, best := cheapest(cands, free), cheapest(cands, anyone)
 	switch {
 	case now < 0:
-		return policy.Choice{Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: best, Now: -1, WakeMs: math.Inf(1),
-			Propensity: 1}
+		return queue(best, policy.ClauseNoSlot)
 	case cands[best].Free:
 		return run(best, policy.ClauseBestFree)
 	case c.WaitedMs < p.MaxMs:
 		wake := math.Min(p.MaxMs-c.WaitedMs, 1.5*cands[best].StartMs)
-		return policy.Choice{Verb: policy.Delay, Clause: policy.ClausePredicted, Take: best, Now: now,
-			WakeMs: math.Max(wake, 1), Propensity: 1}
+		return delay(best, now, wake, policy.ClausePredicted)
 	}
 	return run(now, policy.ClauseDelayMax)
 }
@@ -369,21 +376,12 @@ func lowest(cands []policy.Candidate, want func(*policy.Candidate) bool) int {
 // Decide implements policy.Policy.
 func (p Flock) Decide(c *policy.Call, cands []policy.Candidate, _ *rand.Rand) policy.Choice {
 	warm := lowest(cands, func(k *policy.Candidate) bool { return k.Sandbox == api.SandboxWarm })
-	now := cheapest(cands, free)
 	if warm >= 0 {
 		if i := lowest(cands, func(k *policy.Candidate) bool { return k.Free && k.Node == cands[warm].Node }); i >= 0 {
 			return run(i, policy.ClauseWarm) // in a sandbox of its own if the others are busy
 		}
 	}
-	switch {
-	case now < 0:
-		return policy.Choice{Verb: policy.Queue, Clause: policy.ClauseNoSlot, Take: cheapest(cands, anyone), Now: -1,
-			WakeMs: math.Inf(1), Propensity: 1}
-	case warm >= 0 && c.WaitedMs < p.MaxMs:
-		return policy.Choice{Verb: policy.Delay, Clause: policy.ClauseWaitWarm, Take: warm, Now: now,
-			WakeMs: math.Max(p.MaxMs-c.WaitedMs, 1), Propensity: 1}
-	}
-	return run(now, policy.ClauseDelayMax)
+	return waitWarm(c, cands, warm, p.MaxMs)
 }
 
 // Admit implements policy.Policy.

@@ -3,14 +3,12 @@ package scenario
 import (
 	"bytes"
 	_ "embed"
-	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"sync"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -79,21 +77,9 @@ var published = sync.OnceValues(func() (*figures, error) { return readFigures(by
 // readFigures reads and checks figures: quantiles must rise, distributions must be valid, and each table needs a
 // source.
 func readFigures(r io.Reader) (*figures, error) {
-	b, err := io.ReadAll(io.LimitReader(r, maxFiguresBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(b) > maxFiguresBytes {
-		return nil, fmt.Errorf("%w: figures: more than %d bytes", api.ErrTooLarge, maxFiguresBytes)
-	}
-	d := yaml.NewDecoder(bytes.NewReader(b))
-	d.KnownFields(true)
 	f := &figures{}
-	if err := d.Decode(f); err != nil {
-		if errors.Is(err, io.EOF) {
-			err = errors.New("empty")
-		}
-		return nil, fmt.Errorf("%w: figures: %s", api.ErrInvalid, YAMLError(err))
+	if _, err := decodeYAML(r, "figures", maxFiguresBytes, f); err != nil {
+		return nil, err
 	}
 	if err := f.validate(); err != nil {
 		return nil, fmt.Errorf("%w: figures: %w", api.ErrInvalid, err)
@@ -172,14 +158,7 @@ func (f *figures) validate() error {
 	return nil
 }
 
-func sortedNames[T any](m map[string]T) []string {
-	names := make([]string, 0, len(m))
-	for name := range m {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func sortedNames[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
 
 // quantile returns the value below which the share u lies. Between two points it interpolates the logarithm of the
 // value, because values range over seven decades. If a value is 0, it interpolates linearly. Outside the points it

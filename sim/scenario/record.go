@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -196,14 +195,9 @@ type Record struct {
 // ReadRecord reads and checks a recording. It keeps only calls that arrived at least from after the start. A recording
 // can have any length, because at most MaxCalls calls are kept.
 func ReadRecord(r io.Reader, from time.Duration) (*Record, error) {
-	br := bufio.NewReaderSize(r, maxRecordLine)
-	src := io.Reader(br)
-	if magic, err := br.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
-		z, err := gzip.NewReader(br)
-		if err != nil {
-			return nil, fmt.Errorf("record: %w", err)
-		}
-		src = z
+	src, err := gunzip(r)
+	if err != nil {
+		return nil, fmt.Errorf("record: %w", err)
 	}
 	lines := bufio.NewScanner(src)
 	lines.Buffer(nil, maxRecordLine)

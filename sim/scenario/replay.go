@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sim"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -41,10 +42,7 @@ func (r *Record) Replay() (*Scenario, error) {
 		class[r.Nodes[i].place()] = r.Nodes[i].Class
 	}
 	if n := r.fold(); n > 0 {
-		s.note(
-			"%d records of calls that were refused and retried are merged with those of their last tries",
-			n,
-		)
+		s.note("%d records of calls that were refused and retried are merged with those of their last tries", n)
 	}
 	if r.cut > 0 {
 		s.note("the %d calls that ended last are left out: a replay has at most %d (use --from to begin later)", r.cut,
@@ -68,7 +66,7 @@ func (r *Record) Replay() (*Scenario, error) {
 	} else {
 		s.note("the recording was cut off: its end is missing")
 	}
-	s.Network.Latency = new(Duration(max(median(r.pick(func(c *RecordCall) float64 { return c.NetMs }))/2, .01) * 1e6))
+	s.Network.Latency = new(Duration(max(stats.Median(r.pick(func(c *RecordCall) float64 { return c.NetMs }))/2, .01) * 1e6))
 	rtt := r.storeRTT()
 	for i := range r.Zones {
 		z := &r.Zones[i]
@@ -159,14 +157,15 @@ func (r *Record) speeds(class map[string]string) (speeds map[string]float64, unk
 	mid := map[string][]float64{}
 	for _, k := range order {
 		if len(lns[k]) >= minPairs {
-			mid[k.fn] = append(mid[k.fn], median(lns[k]))
+			mid[k.fn] = append(mid[k.fn], stats.Median(lns[k]))
 		}
 	}
 	sum, weight := map[string]float64{}, map[string]float64{}
 	for _, k := range order {
 		// A function that ran on only one class says nothing about speeds.
 		if xs := lns[k]; len(xs) >= minPairs && len(mid[k.fn]) > 1 {
-			sum[k.class] += float64(len(xs)) * (mean(mid[k.fn]) - median(xs))
+			mean, _ := stats.MeanCI(mid[k.fn])
+			sum[k.class] += float64(len(xs)) * (mean - stats.Median(xs))
 			weight[k.class] += float64(len(xs))
 		}
 	}
@@ -234,7 +233,7 @@ func (r *Record) storeRTT() Duration {
 			over = append(over, max(c.FetchMs-transferMs(c.FetchedBytes, link[c.place()]), 0))
 		}
 	}
-	return Duration(median(over) * 1e6)
+	return Duration(stats.Median(over) * 1e6)
 }
 
 // initOf returns the time to start a call's sandbox, without the transfer of its artifact. Nodes include the transfer
@@ -270,7 +269,6 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 	}
 	// Keep the busiest functions, up to the simulator's limit, in the order of the recording.
 	order := make([]int, 0, len(r.Functions))
-	left, leftCalls := 0, 0
 	for i := range r.Functions {
 		if calls := byFn[r.Functions[i].ID()]; len(calls) == 0 {
 			continue
@@ -282,12 +280,12 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 	}
 	slices.SortStableFunc(order,
 		func(a, b int) int { return len(byFn[r.Functions[b].ID()]) - len(byFn[r.Functions[a].ID()]) })
-	for len(order) > sim.MaxFunctions {
-		left++
-		leftCalls += len(byFn[r.Functions[order[len(order)-1]].ID()])
-		order = order[:len(order)-1]
-	}
-	if left > 0 {
+	if left := len(order) - sim.MaxFunctions; left > 0 {
+		leftCalls := 0
+		for _, i := range order[sim.MaxFunctions:] {
+			leftCalls += len(byFn[r.Functions[i].ID()])
+		}
+		order = order[:sim.MaxFunctions]
 		s.note("the %d least busy functions, with %d calls, are left out: a simulation has at most %d", left, leftCalls,
 			sim.MaxFunctions)
 	}
@@ -311,7 +309,7 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 		}
 		at := len(rep.functions)
 		fn := sim.Function{Spec: f.spec(artifacts[f.Artifact]),
-			Run: max(time.Duration(math.Exp(median(runs))*1e6), time.Microsecond), Spread: min(deviation(runs), 4)}
+			Run: max(time.Duration(math.Exp(stats.Median(runs))*1e6), time.Microsecond), Spread: min(deviation(runs), 4)}
 		fn.Run, fn.State = min(fn.Run, api.MaxTimeout), times.state()
 		if fn.State.Keep > 0 {
 			s.note("function %s has state: a sandbox keeps %d keys or more, and loads another one in %.0f ms", f.ID(),
@@ -375,10 +373,10 @@ func coldOf(calls []*RecordCall, coldMs func(*RecordCall) float64) coldLaw {
 	}
 	l := coldLaw{math.NaN(), math.NaN(), math.NaN()}
 	if len(prepared) > 0 {
-		l.start, l.spread = math.Exp(median(prepared)), deviation(prepared)
+		l.start, l.spread = math.Exp(stats.Median(prepared)), deviation(prepared)
 	}
 	if len(cold) > 0 {
-		l.prepare, l.spread = math.Exp(median(cold)), deviation(cold)
+		l.prepare, l.spread = math.Exp(stats.Median(cold)), deviation(cold)
 		if len(prepared) > 0 {
 			l.prepare = max(l.prepare-l.start, 0)
 		}
@@ -472,30 +470,12 @@ func (s *Scenario) Until(d time.Duration) (*Scenario, error) {
 	return &cp, cp.Validate()
 }
 
-// median returns the median of xs, or 0 if it is empty.
-func median(xs []float64) float64 {
-	if len(xs) == 0 {
-		return 0
-	}
-	s := slices.Clone(xs)
-	slices.Sort(s)
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
-}
-
-func mean(xs []float64) float64 {
-	sum := 0.0
-	for _, x := range xs {
-		sum += x / float64(len(xs))
-	}
-	return sum
-}
-
 // deviation estimates the standard deviation from the median absolute deviation, so that a few outliers do not matter.
 func deviation(xs []float64) float64 {
-	m := median(xs)
+	m := stats.Median(xs)
 	off := make([]float64, len(xs))
 	for i, x := range xs {
 		off[i] = math.Abs(x - m)
 	}
-	return 1.4826 * median(off)
+	return 1.4826 * stats.Median(off)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sim"
 )
 
@@ -49,14 +50,14 @@ func timesOf(calls []*RecordCall, runMs func(*RecordCall) float64) callTimes {
 	if len(hits) < minRanked || len(misses) < minRanked {
 		return t
 	}
-	load, hitVariance := median(misses), variance(hits)
+	load, hitVariance := stats.Median(misses), variance(hits)
 	standardError := math.Sqrt(variance(misses)/float64(len(misses)) + hitVariance/float64(len(hits)))
-	if load <= max(4*standardError, median(hitTimes)/10) {
+	if load <= max(4*standardError, stats.Median(hitTimes)/10) {
 		return t
 	}
 	t.lastHit = lastHit(&excess, load)
 	misses = slices.Concat(excess[t.lastHit+1:]...) // evicted keys are often most of them
-	if t.loadMs, t.own = max(median(misses), load/2), 1; variance(misses) > hitVariance {
+	if t.loadMs, t.own = max(stats.Median(misses), load/2), 1; variance(misses) > hitVariance {
 		t.own = hitVariance / variance(misses)
 	}
 	return t
@@ -124,7 +125,7 @@ func medianByRoute(calls []*RecordCall, value func(*RecordCall) (x float64, ok b
 	}
 	out := make(map[uint32]float64, len(values))
 	for route, xs := range values {
-		out[route] = median(xs)
+		out[route] = stats.Median(xs)
 	}
 	return out
 }

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"gonum.org/v1/gonum/stat/distuv"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sim"
 )
 
@@ -49,14 +49,14 @@ type part struct {
 
 // partsOf returns the functions if there are several, and the routes of functions that have several. Routes are named
 // function/route. At most maxRows functions are shown, and the routes of the first functions until there are as many.
-func partsOf(w *sim.World, cfg *sim.Config, names []string, stats []sim.Stats) (parts []part) {
+func partsOf(w *sim.World, cfg *sim.Config, names []string, each []sim.Stats) (parts []part) {
 	if len(names) > maxRows {
 		return nil
 	}
 	shown := 0
 	for fn, name := range names {
 		if len(names) > 1 {
-			parts = append(parts, part{name, stats[fn]})
+			parts = append(parts, part{name, each[fn]})
 		}
 		if routes := cfg.Functions[fn].Routes; len(routes) > 1 && shown < maxRows {
 			shown += len(routes)
@@ -69,12 +69,7 @@ func partsOf(w *sim.World, cfg *sim.Config, names []string, stats []sim.Stats) (
 }
 
 // All returns what callers saw of all functions together.
-func (r *Run) All() (sum sim.Stats) {
-	for i := range r.stats {
-		sum.Add(&r.stats[i])
-	}
-	return sum
-}
+func (r *Run) All() sim.Stats { return sim.Total(r.stats) }
 
 // drain limits how long a run continues after the last arrival, to answer open calls. It is longer than the longest
 // call.
@@ -102,12 +97,8 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, tell func(par
 		w.Run(end * time.Duration(i) / parts)
 		tell(1. / parts)
 	}
-	for at := end; w.Open() > 0 && at < end+drain; {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		at += time.Second
-		w.Run(at)
+	if err := w.Drain(ctx, end+drain); err != nil {
+		return nil, err
 	}
 	if v := w.Violation(); v != "" {
 		return nil, fmt.Errorf("scenario %s, policy %s, seed %d: broken invariant: %s", s.Name, p.Name, seed, v)
@@ -225,9 +216,9 @@ func curveOf(policy string, times *sim.Hist) Curve {
 func above(i int) float64 { return math.Pow(10, -float64(i)/curveSteps) }
 
 // Compare runs every policy with every seed, on all processors. All policies get the same calls with the same noise.
-// hear is called with the progress, and may be nil.
+// progress may be nil.
 func Compare(ctx context.Context, s *Scenario, policies []Policy, seeds []uint64,
-	hear func(done, total int, doing string)) (*Result, error) {
+	progress func(done, total int, doing string)) (*Result, error) {
 	if len(policies) == 0 || len(seeds) == 0 || len(policies) > 64 || len(seeds) > 10000 {
 		return nil, fmt.Errorf("%w: %d policies, %d seeds: want 1-64 and 1-10000", api.ErrInvalid, len(policies), len(seeds))
 	}
@@ -237,8 +228,8 @@ func Compare(ctx context.Context, s *Scenario, policies []Policy, seeds []uint64
 	tell := func(d float64) {
 		mu.Lock()
 		defer mu.Unlock()
-		if part += d; hear != nil {
-			hear(int(part*100), len(runs)*100, s.Name)
+		if part += d; progress != nil {
+			progress(int(part*100), len(runs)*100, s.Name)
 		}
 	}
 	all, ctx := errgroup.WithContext(ctx)
@@ -258,31 +249,27 @@ func Compare(ctx context.Context, s *Scenario, policies []Policy, seeds []uint64
 func (s *Scenario) result(policies []Policy, seeds []uint64, runs []*Run) *Result {
 	r := &Result{Scenario: s.Name, DurationS: time.Duration(s.Duration).Seconds(),
 		WarmupS: time.Duration(s.Warmup).Seconds()}
-	names := s.FunctionNames()
 	parts := runs[0].parts
 	firsts := make([][]float64, len(parts)+1)
 	for p := range policies {
 		mine := runs[p*len(seeds) : (p+1)*len(seeds)]
 		for f := -1; f < len(parts); f++ {
 			row := Row{Policy: policies[p].Name, Workload: s.Workload(), Function: "all", Seeds: len(seeds)}
-			stats := make([]sim.Stats, len(mine))
+			each := make([]sim.Stats, len(mine))
 			for i, run := range mine {
 				if f < 0 {
-					stats[i] = run.All()
+					each[i] = run.All()
 				} else {
-					stats[i] = run.parts[f].stats
+					each[i] = run.parts[f].stats
 				}
 			}
 			if f >= 0 {
 				row.Function = parts[f].name
 			} else {
-				var times sim.Hist
-				for i := range stats {
-					times.Merge(&stats[i].Latency)
-				}
-				r.Curves = append(r.Curves, curveOf(row.Policy, &times))
+				all := sim.Total(each)
+				r.Curves = append(r.Curves, curveOf(row.Policy, &all.Latency))
 			}
-			means := row.fill(stats)
+			means := row.fill(each)
 			if p == 0 {
 				firsts[f+1] = means
 			} else {
@@ -290,7 +277,7 @@ func (s *Scenario) result(policies []Policy, seeds []uint64, runs []*Run) *Resul
 				for i := range means {
 					diffs[i] = means[i] - firsts[f+1][i]
 				}
-				row.MeanVsFirst, row.MeanVsFirstCI = MeanCI(told(diffs))
+				row.MeanVsFirst, row.MeanVsFirstCI = stats.MeanCI(told(diffs))
 			}
 			r.Rows = append(r.Rows, row)
 		}
@@ -298,38 +285,37 @@ func (s *Scenario) result(policies []Policy, seeds []uint64, runs []*Run) *Resul
 			r.Runs = append(r.Runs, *run)
 		}
 	}
-	if len(names) > maxRows {
-		r.Notes = append(r.Notes,
-			fmt.Sprintf("%d functions: only their sum is shown, because there are more than %d", len(names), maxRows))
+	r.Notes = s.notesOf(len(seeds))
+	return r
+}
+
+// notesOf says what is missing or special in a result with so many seeds.
+func (s *Scenario) notesOf(seeds int) (notes []string) {
+	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	if n := len(s.FunctionNames()); n > maxRows {
+		note("%d functions: only their sum is shown, because there are more than %d", n, maxRows)
 	}
-	r.Notes = append(r.Notes, s.notes...)
+	notes = append(notes, s.notes...)
 	if homeless := s.homeless(); len(homeless) > 0 {
-		r.Notes = append(r.Notes,
-			fmt.Sprintf(
-				"no node fits %d functions (memory, architecture, accelerator or tags): all of their calls are refused (%.200s)",
-				len(homeless), strings.Join(homeless, ", "),
-			))
+		note("no node fits %d functions (memory, architecture, accelerator or tags): all of their calls are refused (%.200s)",
+			len(homeless), strings.Join(homeless, ", "))
 	}
-	if len(seeds) > 1 && (s.trace != nil || s.replay != nil) {
-		r.Notes = append(r.Notes,
-			"recorded calls are the same under every seed: intervals show the variation of starts, messages and nodes, "+
-				"not of other days")
+	if seeds > 1 && (s.trace != nil || s.replay != nil) {
+		note("recorded calls are the same under every seed: intervals show the variation of starts, messages and nodes, " +
+			"not of other days")
 	}
 	if late := time.Duration(s.Network.Late); late > 0 {
-		r.Notes = append(r.Notes, fmt.Sprintf("reports from nodes are %v late; times do not include this delay", late))
+		note("reports from nodes are %v late; times do not include this delay", late)
 	}
 	if t := s.trace; t != nil && t.UntimedFunctions > 0 {
-		r.Notes = append(r.Notes,
-			fmt.Sprintf("trace %s: %d functions, with %d calls, were left out, because their run times are not known", t.Name,
-				t.UntimedFunctions, t.UntimedCalls))
+		note("trace %s: %d functions, with %d calls, were left out, because their run times are not known",
+			t.Name, t.UntimedFunctions, t.UntimedCalls)
 	}
 	if t := s.trace; t != nil && t.LeftFunctions > 0 {
-		r.Notes = append(r.Notes,
-			fmt.Sprintf("trace %s: the %d least busy functions, with %d calls, were left out: a simulation has at most %d",
-				t.Name,
-				t.LeftFunctions, t.LeftCalls, sim.MaxFunctions))
+		note("trace %s: the %d least busy functions, with %d calls, were left out: a simulation has at most %d",
+			t.Name, t.LeftFunctions, t.LeftCalls, sim.MaxFunctions)
 	}
-	return r
+	return notes
 }
 
 // homeless returns the functions that no node can run, even if it is empty.
@@ -362,21 +348,21 @@ func told(xs []float64) []float64 {
 
 // fill computes a row from the results of each seed. It returns each seed's mean, or NaN if the seed has no answered
 // call.
-func (r *Row) fill(stats []sim.Stats) []float64 {
-	// each returns a value for every seed, their mean, and the half-width of its confidence interval.
-	each := func(of func(*sim.Stats) float64) (xs []float64, mean, half float64) {
-		for i := range stats {
-			xs = append(xs, of(&stats[i]))
+func (r *Row) fill(each []sim.Stats) []float64 {
+	// perSeed returns a value for every seed, their mean, and the half-width of its confidence interval.
+	perSeed := func(of func(*sim.Stats) float64) (xs []float64, mean, half float64) {
+		for i := range each {
+			xs = append(xs, of(&each[i]))
 		}
-		mean, half = MeanCI(xs)
+		mean, half = stats.MeanCI(xs)
 		return xs, mean, half
 	}
 	count := func(to *uint64, ci *float64, of func(*sim.Stats) uint64) {
-		for i := range stats {
-			*to += of(&stats[i])
+		for i := range each {
+			*to += of(&each[i])
 		}
-		_, _, half := each(func(s *sim.Stats) float64 { return float64(of(s)) })
-		*ci = half * float64(len(stats))
+		_, _, half := perSeed(func(s *sim.Stats) float64 { return float64(of(s)) })
+		*ci = half * float64(len(each))
 	}
 	count(&r.Calls, &r.CallsCI, func(s *sim.Stats) uint64 { return s.Calls })
 	count(&r.Answered, &r.AnsweredCI, func(s *sim.Stats) uint64 { return s.Answered })
@@ -393,14 +379,14 @@ func (r *Row) fill(stats []sim.Stats) []float64 {
 
 	// Seeds without an answered call have no times, and are left out.
 	figure := func(to, ci *float64, of func(*sim.Stats) float64) (xs []float64) {
-		for i := range stats {
+		for i := range each {
 			x := math.NaN()
-			if stats[i].Answered > 0 {
-				x = of(&stats[i])
+			if each[i].Answered > 0 {
+				x = of(&each[i])
 			}
 			xs = append(xs, x)
 		}
-		*to, *ci = MeanCI(told(xs))
+		*to, *ci = stats.MeanCI(told(xs))
 		return xs
 	}
 	n := func(s *sim.Stats) float64 { return float64(s.Answered) }
@@ -411,7 +397,7 @@ func (r *Row) fill(stats []sim.Stats) []float64 {
 	figure(&r.ExecMeanMs, &r.ExecMeanCI, func(s *sim.Stats) float64 { return s.ExecMs / n(s) })
 	figure(&r.DelayMeanMs, &r.DelayMeanCI, func(s *sim.Stats) float64 { return s.DelayMs / n(s) })
 	figure(&r.QueueMeanMs, &r.QueueMeanCI, func(s *sim.Stats) float64 { return s.QueueMs / n(s) })
-	_, r.MissShare, r.MissShareCI = each(MissShare)
+	_, r.MissShare, r.MissShareCI = perSeed(MissShare)
 	return means
 }
 
@@ -426,22 +412,4 @@ func MissShare(s *sim.Stats) float64 {
 		of = s.Calls
 	}
 	return float64(misses(s)) / float64(max(of, 1))
-}
-
-// MeanCI returns the mean of xs and the half-width of its 95 % confidence interval by Student's t. The half-width is 0
-// for a single value.
-func MeanCI(xs []float64) (mean, half float64) {
-	n := float64(len(xs))
-	for _, x := range xs {
-		mean += x / n
-	}
-	if len(xs) < 2 {
-		return mean, 0
-	}
-	ss := 0.0
-	for _, x := range xs {
-		ss += (x - mean) * (x - mean)
-	}
-	t := distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile(.975)
-	return mean, t * math.Sqrt(ss/(n-1)/n)
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sim"
 )
 
@@ -360,14 +361,14 @@ func TestCountsHaveIntervals(t *testing.T) {
 	for _, name := range strings.Fields(
 		"calls answered refused misses cold_starts fetched_bytes forwarded delayed failed deadlines",
 	) {
-		mean, half := MeanCI(each[name])
+		mean, half := stats.MeanCI(each[name])
 		if near := func(a, b float64) bool { return math.Abs(a-b) <= 1e-9*math.Max(b, 1) }; !near(got[name], 3*mean) ||
 			!near(got[name+"_ci95"], 3*half) {
 			t.Errorf("%s: %v±%v, want %v±%v", name, got[name], got[name+"_ci95"], 3*mean, 3*half)
 		}
 	}
 	for _, name := range strings.Fields("mean p50 p95 p99 exec_mean delay_mean queue_mean") {
-		mean, half := MeanCI(each[name+"_ms"])
+		mean, half := stats.MeanCI(each[name+"_ms"])
 		if math.Abs(got[name+"_ms"]-mean) > 1e-9*mean || math.Abs(got[name+"_ci95_ms"]-half) > 1e-9*mean {
 			t.Errorf("%s: %v±%v, want %v±%v", name, got[name+"_ms"], got[name+"_ci95_ms"], mean, half)
 		}
@@ -383,17 +384,6 @@ type file struct {
 }
 
 func (f *file) Close() error { f.closed = true; return nil }
-
-// 2.776 is Student's t for four degrees of freedom.
-func TestIntervals(t *testing.T) {
-	mean, half := MeanCI([]float64{1, 2, 3, 4, 5})
-	if mean != 3 || math.Abs(half-2.776*math.Sqrt(2.5/5)) > 1e-3 {
-		t.Errorf("%v and %v", mean, half)
-	}
-	if mean, half := MeanCI([]float64{7}); mean != 7 || half != 0 {
-		t.Errorf("of one: %v and %v", mean, half)
-	}
-}
 
 // A comparison that is interrupted or fails returns the reason.
 func TestCompareStops(t *testing.T) {

@@ -3,12 +3,22 @@ package scenario
 import (
 	"bufio"
 	"bytes"
+	"compress/gzip"
 	"encoding/binary"
 	"io"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
+
+// gunzip decompresses r if it is gzipped.
+func gunzip(r io.Reader) (io.Reader, error) {
+	br := bufio.NewReaderSize(r, 1<<16)
+	if magic, err := br.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
+		return gzip.NewReader(br)
+	}
+	return br, nil
+}
 
 // unpack converts a text file to UTF-8 with lines that end in a line feed. It handles what spreadsheets write: a
 // byte-order mark, UTF-16 ("Unicode text"), and lines that end only in a carriage return.

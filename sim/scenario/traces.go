@@ -3,7 +3,6 @@ package scenario
 import (
 	"bufio"
 	"cmp"
-	"compress/gzip"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sim"
 )
 
@@ -90,7 +90,7 @@ func (t *Trace) fill(cfg *sim.Config, s *Scenario, shares []float64) error {
 		id := cmp.Or(t.Functions[i].id, t.Functions[i].Name)
 		h := fnv.New32a()
 		h.Write([]byte(id))
-		run := min(time.Duration(math.Exp(median(lns[i]))*1e6), api.MaxTimeout)
+		run := min(time.Duration(math.Exp(stats.Median(lns[i]))*1e6), api.MaxTimeout)
 		f := Function{Name: id, MemoryMB: t.Functions[i].MemoryMB, Run: Duration(run), Spread: min(deviation(lns[i]), 4),
 			Kernel: sim.Kernel(h.Sum32() % 3).String(), Timeout: Duration(api.MaxTimeout)}
 		fn, err := s.function(&f, f.Name, i, 1)
@@ -201,10 +201,7 @@ func (b *builder) done() *Trace {
 		order = order[:sim.MaxFunctions]
 	}
 	slices.Sort(order)
-	to := make([]int, len(counts))
-	for i := range to {
-		to[i] = -1
-	}
+	to := slices.Repeat([]int{-1}, len(counts))
 	fns := make([]TraceFunction, len(order))
 	for k, i := range order {
 		to[i], fns[k] = k, t.Functions[i]
@@ -218,7 +215,7 @@ func (b *builder) done() *Trace {
 		}
 	}
 	t.Functions, t.Calls = fns, kept
-	slices.SortStableFunc(t.Calls, func(a, b TraceCall) int { return int(min(max(a.At-b.At, -1), 1)) })
+	slices.SortStableFunc(t.Calls, func(a, b TraceCall) int { return cmp.Compare(a.At, b.At) })
 	return t
 }
 
@@ -227,11 +224,11 @@ type table struct {
 	r    *csv.Reader
 	cols map[string]int
 	head []string
-	line int // number of non-empty rows so far; above is the number of lines before the header
+	rows int // number of non-empty rows so far, without the header
 	name string
 	src  *capped
 
-	above          int
+	above          int  // number of lines before the header
 	points, commas bool // seen in numbers; only one of them can be the decimal separator
 }
 
@@ -269,17 +266,12 @@ func (c *capped) Read(p []byte) (int, error) {
 }
 
 func newTable(name string, r io.Reader, need ...string) (*table, error) {
-	br := bufio.NewReaderSize(r, 1<<16)
-	src := io.Reader(br)
-	if magic, err := br.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
-		z, err := gzip.NewReader(br)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
-		src = z
+	src, err := gunzip(r)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	text := bufio.NewReaderSize(unpack(bufio.NewReader(src)), 1<<16)
-	t := &table{src: &capped{r: text, left: MaxTraceBytes, row: maxTraceRow}, cols: map[string]int{}, name: name, line: 1}
+	t := &table{src: &capped{r: text, left: MaxTraceBytes, row: maxTraceRow}, cols: map[string]int{}, name: name}
 	t.r = csv.NewReader(t.src)
 	t.r.ReuseRecord, t.r.FieldsPerRecord = true, -1
 	t.r.Comma, t.above = separator(text)
@@ -321,23 +313,26 @@ func (t *table) oneOf(names ...string) (col int, ok bool) {
 	return 0, false
 }
 
-// next returns the next row that is not empty, and io.EOF after the last.
-func (t *table) next() ([]string, error) {
-	var row []string
-	err := error(nil)
-	for empty := true; empty && err == nil; {
+// each calls f for every row that is not empty, until it returns an error.
+func (t *table) each(f func(row []string) error) error {
+	for {
 		t.src.row = maxTraceRow
-		row, err = t.r.Read()
-		empty = !slices.ContainsFunc(row, func(cell string) bool { return strings.TrimSpace(cell) != "" })
+		row, err := t.r.Read()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return fmt.Errorf("%s: %w", t.name, err)
+		case !slices.ContainsFunc(row, func(cell string) bool { return strings.TrimSpace(cell) != "" }):
+			continue
+		case len(row) < len(t.head):
+			return fmt.Errorf("%w: %s, row %d: %d columns: want %d", api.ErrInvalid, t.name, t.at(), len(row), len(t.head))
+		}
+		t.rows++
+		if err := f(row); err != nil {
+			return err
+		}
 	}
-	t.line++
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s: %w", t.name, err)
-	}
-	if err == nil && len(row) < len(t.head) {
-		return nil, fmt.Errorf("%w: %s, row %d: %d columns: want %d", api.ErrInvalid, t.name, t.at(), len(row), len(t.head))
-	}
-	return row, err
 }
 
 // number reads a column that must have a number from 0 to most.
@@ -387,17 +382,7 @@ func ReadCSV(r io.Reader, until time.Duration) (*Trace, error) {
 	}
 	_, sized := t.cols["input_bytes"]
 	b := newBuilder("csv", until, 0)
-	for {
-		row, err := t.next()
-		if errors.Is(err, io.EOF) && t.line == 2 {
-			return nil, fmt.Errorf("%w: csv: a header, but no calls below it", api.ErrInvalid)
-		}
-		if errors.Is(err, io.EOF) {
-			return b.done(), nil
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := t.each(func(row []string) error {
 		at, err1 := t.number(row, "at_ms", 1e12)
 		run, err2 := t.number(row, "exec_ms", maxMs)
 		bytes := 0.0
@@ -407,18 +392,20 @@ func ReadCSV(r io.Reader, until time.Duration) (*Trace, error) {
 		}
 		name, err4 := t.text(row, "function")
 		if err := errors.Join(err1, err2, err3, err4); err != nil {
-			return nil, err
+			return err
 		}
 		f, err := b.function(name)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if err := b.call(TraceCall{
-			At: time.Duration(at * 1e6), Function: f, Ms: run, InputBytes: int64(bytes),
-		}); err != nil {
-			return nil, err
-		}
+		return b.call(TraceCall{At: time.Duration(at * 1e6), Function: f, Ms: run, InputBytes: int64(bytes)})
+	}); err != nil {
+		return nil, err
 	}
+	if t.rows == 0 {
+		return nil, fmt.Errorf("%w: csv: a header, but no calls below it", api.ErrInvalid)
+	}
+	return b.done(), nil
 }
 
 // ReadAzure2021 reads Azure's trace of single calls. Its columns are app, func, end_timestamp and duration, in seconds.
@@ -437,21 +424,14 @@ func ReadAzure2021(r io.Reader, until time.Duration) (*Trace, error) {
 	var all []rec
 	first := math.Inf(1)
 	names := map[string]string{} // share one string among all rows of a function
-	for {
-		row, err := t.next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := t.each(func(row []string) error {
 		end, err1 := t.number(row, "end_timestamp", 1e10)
 		d, err2 := t.number(row, "duration", maxMs/1000)
 		if err := errors.Join(err1, err2); err != nil {
-			return nil, err
+			return err
 		}
 		if len(all) >= 4*MaxCalls {
-			return nil, fmt.Errorf("%w: trace azure2021: more than %d rows", api.ErrTooLarge, 4*MaxCalls)
+			return fmt.Errorf("%w: trace azure2021: more than %d rows", api.ErrTooLarge, 4*MaxCalls)
 		}
 		key := row[t.cols["app"]] + "/" + row[t.cols["func"]] // a function's hash is unique only within its app
 		if known, ok := names[key]; ok {
@@ -461,6 +441,9 @@ func ReadAzure2021(r io.Reader, until time.Duration) (*Trace, error) {
 		}
 		all = append(all, rec{key, end - d, d * 1000})
 		first = min(first, end)
+		return nil
+	}); err != nil {
+		return nil, err
 	}
 	b := newBuilder("azure2021", until, 0)
 	for _, x := range all {
@@ -509,31 +492,24 @@ func ReadFaaSRail(r io.Reader, window, until time.Duration, seed uint64) (*Trace
 	}
 	bench, mapped := t.oneOf("mapped_bench", "mapped_wreq")
 	b := newBuilder("faasrail", until, seed)
-	for {
-		row, err := t.next()
-		if errors.Is(err, io.EOF) {
-			return b.done(), nil
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := t.each(func(row []string) error {
 		run, err := t.numberAt(row, avg, maxMs)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		key := fmt.Sprintf("row%d", t.line-1)
+		key := fmt.Sprintf("row%d", t.rows)
 		if mapped {
 			key = row[bench] + "-" + key
 		}
 		f, err := b.function(key)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if err := b.windows(t, row, windows, window,
-			func() TraceCall { return TraceCall{Function: f, Ms: run} }); err != nil {
-			return nil, err
-		}
+		return b.windows(t, row, windows, window, func() TraceCall { return TraceCall{Function: f, Ms: run} })
+	}); err != nil {
+		return nil, err
 	}
+	return b.done(), nil
 }
 
 // windows adds the calls of one row.
@@ -700,16 +676,5 @@ func readDay(dir fs.FS, prefix string, must bool, need []string, each func(*tabl
 	if err != nil {
 		return err
 	}
-	for {
-		row, err := t.next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil {
-			err = each(t, row)
-		}
-		if err != nil {
-			return err
-		}
-	}
+	return t.each(func(row []string) error { return each(t, row) })
 }
