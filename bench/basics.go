@@ -33,7 +33,7 @@ type BasicsOptions struct {
 	// (functions.Serve).
 	Functions string
 	Log       *slog.Logger
-	Progress  func(done, total int, doing string)
+	Progress  Progress
 }
 
 // DefaultBasicsOptions returns options for a run of about 25 minutes, most of them for live clusters.
@@ -41,7 +41,7 @@ func DefaultBasicsOptions() BasicsOptions {
 	return BasicsOptions{
 		Live: 8, Simulated: []int{4, 50, 500}, Seeds: 3,
 		Policies: []string{"rubato", "fixed-delay", "openwhisk", "least-loaded"},
-		Log:      slog.New(slog.DiscardHandler), Progress: func(int, int, string) {},
+		Log:      slog.New(slog.DiscardHandler), Progress: NoProgress,
 	}
 }
 

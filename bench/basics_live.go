@@ -2,58 +2,38 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/cluster"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/internal/stats"
 )
 
-// live runs the situation on a live cluster of its own, built like the one of `rubato up`.
+// live runs the situation on a new live cluster.
 func (s *situation) live(ctx context.Context, o *BasicsOptions, policy string) (row BasicsRow, err error) {
-	dir, err := os.MkdirTemp("", "rubato-basics-*")
-	if err != nil {
-		return row, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	opts := cluster.DefaultOptions(dir, o.Log)
 	size := s.on(o.Live)
-	opts.Nodes, opts.Schedulers, opts.Coordinators = size.nodes, 1, 1
-	if !s.fullEdge {
-		opts.Zones = opts.Zones[:1]
+	bed := Testbed{Loads: s.loads(), Functions: o.Functions, Log: o.Log}
+	configure := func(opts *cluster.Options) {
+		opts.Nodes, opts.Schedulers, opts.Coordinators, opts.Zone.Gateway.Auth = size.nodes, 1, 1, "off"
+		if !s.fullEdge {
+			opts.Zones = opts.Zones[:1]
+		}
+		name, asDeclared := strings.CutSuffix(policy, declared)
+		node, sched := &opts.Node.Node.Node, &opts.Zone.Zone.Sched
+		node.Slots, node.MemoryMB, node.ByUse = size.slots, size.memoryMB, !asDeclared
+		sched.Policy, sched.Records = name, 1<<16 // enough records to explain all calls at the end
 	}
-	opts.Zone.Gateway.Auth = "off"
-	opts.Node.Node.Node.Slots, opts.Node.Node.Node.MemoryMB = size.slots, size.memoryMB
-	var asDeclared bool
-	opts.Zone.Zone.Sched.Policy, asDeclared = strings.CutSuffix(policy, declared)
-	opts.Node.Node.Node.ByUse = !asDeclared
-	opts.Zone.Zone.Sched.Records = 1 << 16 // large enough to explain all calls at the end
-	cl, err := cluster.Up(ctx, opts)
-	if err != nil {
-		return row, err
-	}
-	defer func() { err = errors.Join(err, cl.Down()) }()
-	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1024}}
-	defer hc.CloseIdleConnections()
-	gateways := []string{cl.Door("edge")}
-	if s.fullEdge {
-		gateways = append(gateways, cl.Door("core"))
-	}
-	loads := s.loads()
-	if err := DeployAll(ctx, hc, gateways, nil, loads, PrepareData(loads), o.Functions); err != nil {
-		return row, err
-	}
-	calls, times := s.drive(ctx, hc, gateways[0], loads, size.allSlots())
-	if ctx.Err() != nil {
-		return row, context.Cause(ctx)
-	}
-	row.MeanMs = Mean(times)
-	return row, row.count(ctx, hc, gateways[0], calls)
+	err = bed.Run(ctx, configure, func(c *Client) error {
+		calls, times := s.drive(ctx, c, bed.Loads, size.allSlots())
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		row.MeanMs = stats.Mean(times)
+		return row.count(ctx, c, calls)
+	})
+	return row, err
 }
 
 // slowStart: the example function sleep waits before its first call if it is to start so slowly or slower.
@@ -81,9 +61,7 @@ func (s *situation) loads() []*Load {
 }
 
 // drive runs all callers. It returns all calls, and the times of those that count.
-func (s *situation) drive(ctx context.Context, hc *http.Client, gateway string, loads []*Load, slots int) (
-	all []Call, times []float64,
-) {
+func (s *situation) drive(ctx context.Context, client *Client, loads []*Load, slots int) (all []Call, times []float64) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	began := time.Now()
@@ -91,12 +69,8 @@ func (s *situation) drive(ctx context.Context, hc *http.Client, gateway string, 
 		g := &s.callers[i]
 		for range s.size(g, slots) {
 			wg.Go(func() {
-				pause := time.NewTimer(g.from)
-				defer pause.Stop()
-				for k := 0; k < g.calls || g.calls == 0; k++ {
-					select {
-					case <-pause.C:
-					case <-ctx.Done():
+				for k, pause := 0, g.from; k < g.calls || g.calls == 0; k, pause = k+1, g.pause {
+					if Pause(ctx, pause) != nil {
 						return
 					}
 					at := time.Since(began)
@@ -108,14 +82,13 @@ func (s *situation) drive(ctx context.Context, hc *http.Client, gateway string, 
 					if g.inputs > 0 {
 						a.Input = loads[f].Objects[k%g.inputs].Key
 					}
-					c := Send(ctx, hc, gateway, "", a, time.Now())
+					c := client.Send(ctx, a)
 					mu.Lock()
 					all = append(all, c)
 					if k >= g.settle && at >= s.settled && !g.others {
 						times = append(times, c.E2EMs)
 					}
 					mu.Unlock()
-					pause.Reset(g.pause)
 				}
 			})
 		}
@@ -126,7 +99,7 @@ func (s *situation) drive(ctx context.Context, hc *http.Client, gateway string, 
 
 // count fills in the results that do not depend on the host. For a call that lacked something, it checks whether
 // another node had it.
-func (r *BasicsRow) count(ctx context.Context, hc *http.Client, gateway string, calls []Call) error {
+func (r *BasicsRow) count(ctx context.Context, client *Client, calls []Call) error {
 	r.Calls = len(calls)
 	for i := range calls {
 		c := &calls[i]
@@ -140,8 +113,8 @@ func (r *BasicsRow) count(ctx context.Context, hc *http.Client, gateway string, 
 		} else if c.Fetched == 0 {
 			continue
 		}
-		var e zoned.Explanation
-		if err := Request(ctx, hc, http.MethodGet, gateway+"/v1/invocations/"+c.id+"/explain", "", nil, &e); err != nil {
+		e, err := client.explain(ctx, c)
+		if err != nil {
 			return err
 		}
 		if ranWorse(&e.Decision) {

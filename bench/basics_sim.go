@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/sim"
@@ -132,7 +133,7 @@ func (s *situation) simulate(policy string, nodes int, seed uint64) (BasicsRow, 
 	case r.open > 0:
 		return r.row, fmt.Errorf("%d callers have no answer after %v", r.open, basicLongest)
 	}
-	r.row.MeanMs = Mean(r.times)
+	r.row.MeanMs = stats.Mean(r.times)
 	return r.row, nil
 }
 

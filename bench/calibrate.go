@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/process"
 )
@@ -66,13 +66,9 @@ func calibrate(ctx context.Context, o DemoOptions, loads []*Load) (c calibration
 	return c, nil
 }
 
-// writeArtifact writes an example function, as DeployAll deploys it, to a file.
+// writeArtifact writes an example function to a file.
 func writeArtifact(file, example, dir string) error {
-	s, err := functions.Find(example)
-	if err != nil {
-		return err
-	}
-	art, _, err := s.Artifact(dir)
+	art, _, err := artifactOf(example, dir)
 	if err != nil {
 		return err
 	}
@@ -90,7 +86,7 @@ func busyPerByte(ctx context.Context, dir, artifact string, l *Load, o DemoOptio
 		})
 	}
 	wg.Wait()
-	return Mean(took), errors.Join(errs...)
+	return stats.Mean(took), errors.Join(errs...)
 }
 
 // secondsPerByte returns the fastest of five warm runs with one of the function's objects.
@@ -115,7 +111,7 @@ func secondsPerByte(ctx context.Context, dir, artifact string, l *Load, o DemoOp
 		return 0, err
 	}
 	defer func() { _ = sb.Close() }()
-	data := l.Objects[len(l.Objects)/2].Data()
+	data := l.Objects[len(l.Objects)/2].Data
 	path := filepath.Join(dir, "input")
 	if err := os.WriteFile(path, data, 0o400); err != nil {
 		return 0, err

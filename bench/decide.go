@@ -8,11 +8,13 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -30,13 +32,13 @@ type DecideOptions struct {
 	Dense bool
 	// Republish is the number of completions after which the zone gets a new forest.
 	Republish int
-	Progress  func(done, total int, doing string)
+	Progress  Progress
 }
 
 // DefaultDecideOptions returns options for a run of about a minute.
 func DefaultDecideOptions() DecideOptions {
 	return DecideOptions{Seed: 1, Nodes: []int{10, 100, 1000, 10000}, Decisions: 20000, Functions: 64, Republish: 64,
-		Progress: func(int, int, string) {}}
+		Progress: NoProgress}
 }
 
 // The benchmark's zone.
@@ -91,10 +93,9 @@ func Decide(ctx context.Context, o DecideOptions) (*Report, error) {
 			w.next(inv)
 		}
 		name := func(s string) string { return fmt.Sprintf("n%d.%s", n, s) }
-		slices.Sort(times)
-		r.Add(name("p50_us"), sortedQuantile(times, .5), "us")
-		r.Add(name("p99_us"), sortedQuantile(times, .99), "us")
-		r.Add(name("p999_us"), sortedQuantile(times, .999), "us")
+		r.Add(name("p50_us"), stats.Quantile(times, .5), "us")
+		r.Add(name("p99_us"), stats.Quantile(times, .99), "us")
+		r.Add(name("p999_us"), stats.Quantile(times, .999), "us")
 		r.Add(name("allocs"), w.allocs(decideAllocs), "a decision")
 		r.Add(name("per_s"), float64(o.Decisions)*1e6/max(all, 1e-9), "1/s")
 	}
@@ -125,14 +126,6 @@ func (w *decideWorld) allocs(n int) float64 {
 		sum += to.Mallocs - from.Mallocs
 	}
 	return math.Floor(100*float64(sum)/float64(n)) / 100
-}
-
-// sortedQuantile returns the q-quantile of a sorted sample, or 0 if it is empty.
-func sortedQuantile(s []float64, q float64) float64 {
-	if len(s) == 0 {
-		return 0
-	}
-	return s[min(int(q*float64(len(s))), len(s)-1)]
 }
 
 // decideWorld is a zone under load, in virtual time.
@@ -298,10 +291,7 @@ func (w *decideWorld) train(ctx context.Context, o DecideOptions) error {
 
 // index returns the number in a function's name.
 func (w *decideWorld) index(name string) int {
-	n := 0
-	for _, c := range name[1:] {
-		n = 10*n + int(c-'0')
-	}
+	n, _ := strconv.Atoi(name[1:]) // newDecideWorld made the name
 	return n
 }
 

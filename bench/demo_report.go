@@ -1,49 +1,43 @@
 package bench
 
 import (
+	"bufio"
 	"encoding/csv"
 	"fmt"
 	"io"
-	"runtime"
-	"sort"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
-)
 
-// Environment describes the machine of a measurement.
-func Environment() map[string]any {
-	return map[string]any{"cpus": runtime.NumCPU(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH}
-}
+	"github.com/rubato-faas/rubato/internal/stats"
+)
 
 // summarise builds the table. For fixed-delay it takes the best wait.
 func summarise(res *DemoResult, runs []*run, loads []*Load, cal calibration) {
 	f := &res.Fairness
 	f.LinkMbps, f.Rate, f.HostCPU = cal.linkMbps, cal.rate, map[string]float64{}
-	best := -1
-	for i, r := range runs {
-		name := r.name()
-		if r.wait > 0 {
-			m := row(r, "all", loads).MeanMs
-			f.FixedWaitsMs = append(f.FixedWaitsMs, float64(r.wait)/float64(time.Millisecond))
-			f.FixedMeansMs = append(f.FixedMeansMs, m)
-			if best < 0 || m < row(runs[best], "all", loads).MeanMs {
-				best = i
-			}
-		}
-		f.HostCPU[name] = r.cpu
-	}
-	if best >= 0 {
-		f.BestWaitMs = float64(runs[best].wait) / float64(time.Millisecond)
-	}
-	for i, r := range runs {
-		if r.policy == "fixed-delay" && i != best {
+	var best *run
+	for _, r := range runs {
+		f.HostCPU[r.name()] = r.cpu.Share()
+		if r.wait == 0 {
 			continue
 		}
-		res.Policies = append(res.Policies, row(r, "all", loads))
+		waitMs, meanMs := float64(r.wait)/float64(time.Millisecond), r.row("all", "").MeanMs
+		if best == nil || meanMs < slices.Min(f.FixedMeansMs) {
+			best, f.BestWaitMs = r, waitMs
+		}
+		f.FixedWaitsMs, f.FixedMeansMs = append(f.FixedWaitsMs, waitMs), append(f.FixedMeansMs, meanMs)
+	}
+	for _, r := range runs {
+		if r.wait > 0 && r != best {
+			continue
+		}
+		res.Policies = append(res.Policies, r.row("all", ""))
 		for _, l := range loads {
-			res.Policies = append(res.Policies, row(r, l.Function, loads))
+			res.Policies = append(res.Policies, r.row(l.Function, l.role))
 		}
 	}
 	f.RemoteRatio = remoteRatios(runs, loads)
@@ -81,66 +75,30 @@ const (
 
 func (f *Fairness) breaches(loads []*Load) []string {
 	out := []string{}
-	if c, ran := f.HostCPU["least-loaded"]; ran && c > maxHostCPU {
-		out = append(
-			out,
-			fmt.Sprintf(
-				"the least-loaded run used %.0f %% of the host's CPU, limit %.0f %%: use a quieter machine or a lower --rate",
-				100*c, 100*maxHostCPU,
-			),
-		)
+	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	if c := f.HostCPU["least-loaded"]; c > maxHostCPU {
+		add("the least-loaded run used %.0f %% of the host's CPU, limit %.0f %%: use a quieter machine or a lower --rate",
+			100*c, 100*maxHostCPU)
 	}
 	for _, l := range loads {
 		r, measured := f.RemoteRatio[l.Function]
 		switch {
 		case len(l.Objects) == 0:
 		case !measured:
-			out = append(
-				out,
-				fmt.Sprintf(
-					"%s: too few calls ran alone on a node to compare remote and local inputs: use a longer --duration", l.Function,
-				),
-			)
+			add("%s: too few calls ran alone on a node to compare remote and local inputs: use a longer --duration",
+				l.Function)
 		case r > maxRemoteRatio:
-			out = append(out,
-				fmt.Sprintf("%s: execution with a remote input takes %.1f times as long as with a local one, limit %.1f",
-					l.Function, r, maxRemoteRatio))
+			add("%s: execution with a remote input takes %.1f times as long as with a local one, limit %.1f",
+				l.Function, r, maxRemoteRatio)
 		}
 	}
 	return out
 }
 
-func row(r *run, function string, loads []*Load) PolicyRow {
-	p := PolicyRow{Policy: r.policy, Function: function}
-	for _, l := range loads {
-		if l.Function == function {
-			p.Role = string(l.role)
-		}
-	}
-	var e2e, exec, delay, queue []float64
-	for i := range r.calls {
-		c := &r.calls[i]
-		if c.Arrival == nil || function != "all" && c.Arrival.Load.Function != function {
-			continue
-		}
-		p.Calls++
-		if c.missed || !c.OK && c.Arrival.Load.Deadline > 0 {
-			p.Misses++
-		}
-		e2e = append(e2e, c.E2EMs)
-		if !c.OK {
-			continue
-		}
-		p.Answered++
-		exec, delay, queue = append(exec, c.ExecMs()), append(delay, c.DelayMs), append(queue, c.QueueMs)
-		p.FetchedBytes += c.Fetched
-		if c.Start != "warm" {
-			p.ColdStarts++
-		}
-	}
-	p.MeanMs, p.P50Ms, p.P95Ms, p.P99Ms = Mean(e2e), Quantile(e2e, .5), Quantile(e2e, .95), Quantile(e2e, .99)
-	p.ExecMeanMs, p.DelayMeanMs, p.QueueMeanMs = Mean(exec), Mean(delay), Mean(queue)
-	return p
+func (r *run) row(function string, of role) PolicyRow {
+	row := Summarise(r.calls, function, func(c *Call) float64 { return c.E2EMs })
+	row.Policy, row.Role = r.policy, string(of)
+	return row
 }
 
 // remoteRatios returns, for each function with inputs, how much longer an execution takes if it must fetch its input.
@@ -154,7 +112,7 @@ func remoteRatios(runs []*run, loads []*Load) map[string]float64 {
 		for _, r := range runs {
 			for i := range r.calls {
 				c := &r.calls[i]
-				if c.Arrival == nil || c.Arrival.Load != l || c.Arrival.Input == "" || !c.OK || c.Start != "warm" || !r.alone(c) {
+				if c.Arrival.Load != l || c.Arrival.Input == "" || !c.OK || c.Start != "warm" || !r.alone(c) {
 					continue
 				}
 				of := local
@@ -165,16 +123,16 @@ func remoteRatios(runs []*run, loads []*Load) map[string]float64 {
 			}
 		}
 		var ratios []float64
-		for _, key := range sortedKeys(remote) {
+		for key, times := range remote { // the order does not matter for a median
 			if at := local[key]; len(at) > 0 {
-				here := Quantile(at, .5)
-				for _, ms := range remote[key] {
+				here := stats.Quantile(at, .5)
+				for _, ms := range times {
 					ratios = append(ratios, ms/here)
 				}
 			}
 		}
 		if len(ratios) > 0 {
-			out[l.Function] = Quantile(ratios, .5)
+			out[l.Function] = stats.Quantile(ratios, .5)
 		}
 	}
 	return out
@@ -185,7 +143,7 @@ func (r *run) alone(c *Call) bool {
 	from, to := c.span()
 	for i := range r.calls {
 		o := &r.calls[i]
-		if o == c || o.Arrival == nil || o.node != c.node {
+		if o == c || o.node != c.node {
 			continue
 		}
 		if f, t := o.span(); f < to && from < t {
@@ -210,9 +168,6 @@ func writeCalls(w io.Writer, runs []*run) error {
 	for _, r := range runs {
 		for i := range r.calls {
 			c := &r.calls[i]
-			if c.Arrival == nil {
-				continue
-			}
 			a := c.Arrival
 			_ = cw.Write([]string{r.name(), num(float64(a.At) / 1e6), strconv.Itoa(a.zone), a.Load.Function, c.id,
 				strconv.Itoa(c.Status), c.decision, c.Start, c.node,
@@ -226,28 +181,18 @@ func writeCalls(w io.Writer, runs []*run) error {
 
 // WriteText prints the result as text.
 func (res *DemoResult) WriteText(w io.Writer) error {
-	var err error
-	p := func(format string, args ...any) {
-		if err == nil {
-			_, err = fmt.Fprintf(w, format, args...)
+	out := bufio.NewWriter(w) // Flush returns the first error
+	p := func(format string, args ...any) { fmt.Fprintf(out, format, args...) }
+	for _, first := range res.Policies {
+		if first.Policy != res.Policies[0].Policy {
+			break // the first policy has a row for each table
 		}
-	}
-	for _, fn := range append([]string{"all"}, functionsOf(res)...) {
-		p("\n%s\n", heading(res, fn))
-		tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-		fmt.Fprintln(
-			tw, "policy\tmean ms\tp50\tp95\tp99\texec mean\tdelay mean\tmisses\tcold starts\tMB fetched\tanswered\t",
-		)
-		for _, r := range res.Policies {
-			if r.Function == fn {
-				fmt.Fprintf(tw, "%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%d\t%.1f\t%d/%d\t\n", r.Policy, r.MeanMs, r.P50Ms,
-					r.P95Ms, r.P99Ms,
-					r.ExecMeanMs, r.DelayMeanMs, r.Misses, r.ColdStarts, float64(r.FetchedBytes)/1e6, r.Answered, r.Calls)
-			}
+		if first.Function == "all" {
+			p("\nall functions\n")
+		} else {
+			p("\n%s (%s)\n", first.Function, first.Role)
 		}
-		if ferr := tw.Flush(); err == nil {
-			err = ferr
-		}
+		res.writeTable(out, first.Function)
 	}
 	f := &res.Fairness
 	p("\nConditions of the comparison\n")
@@ -257,13 +202,13 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	p(
 		"  - nodes' link to the object store: %.0f Mbit/s. So a remote input makes an execution longer by these measured "+
 			"factors: %s (largest measured in real clouds: 3.5)\n",
-		f.LinkMbps, ratios(f.RemoteRatio),
+		f.LinkMbps, list("%s %.1fx", f.RemoteRatio),
 	)
 	p("  - arrival rates are multiplied by %.2f, to fit the speed of this machine\n", f.Rate)
 	p("  - fixed-delay waits: %v ms, with means of %.1f ms; the table shows the best, %.0f ms\n", f.FixedWaitsMs,
 		f.FixedMeansMs, f.BestWaitMs)
 	p("  - host CPU used:")
-	for _, k := range sortedKeys(f.HostCPU) {
+	for _, k := range slices.Sorted(maps.Keys(f.HostCPU)) {
 		p(" %s %.0f %%;", k, 100*f.HostCPU[k])
 	}
 	for _, b := range f.Breaches {
@@ -271,10 +216,10 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	}
 	p("\n\nThe model (rubato run)\n  %d samples learned; the coordinator merged %d versions of the shared model "+
 		"(trees by zone of origin: %s)\n",
-		res.Model.Samples, res.Model.MergedVersions, counts(res.Model.PoolTrees))
+		res.Model.Samples, res.Model.MergedVersions, list("%s %d", res.Model.PoolTrees))
 	for _, z := range res.Model.Zones {
 		p("  zone %s: %d samples, uses version %d, error over averages %.2f, trees in use by origin: %s\n", z.Zone,
-			z.Samples, z.Version, z.ErrorOverAverages, counts(z.Trees))
+			z.Samples, z.Version, z.ErrorOverAverages, list("%s %d", z.Trees))
 	}
 	p("\nOne delayed call, explained (rubato explain ID)\n")
 	for line := range strings.SplitSeq(strings.TrimSpace(res.Explain), "\n") {
@@ -289,49 +234,28 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	if len(f.Breaches) > 0 {
 		p("  Do not compare these times: the conditions above say what was not fair.\n")
 	}
-	return err
+	return out.Flush()
 }
 
-func functionsOf(res *DemoResult) []string {
-	var out []string
+// writeTable prints the results of a function under all policies.
+func (res *DemoResult) writeTable(out *bufio.Writer, function string) {
+	tw := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
+	fmt.Fprint(tw, "policy\tmean ms\tp50\tp95\tp99\texec mean\tdelay mean\tmisses\tcold starts\tMB fetched\tanswered\t\n")
 	for _, r := range res.Policies {
-		if r.Policy == res.Policies[0].Policy && r.Function != "all" {
-			out = append(out, r.Function)
+		if r.Function == function {
+			fmt.Fprintf(tw, "%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%d\t%.1f\t%d/%d\t\n",
+				r.Policy, r.MeanMs, r.P50Ms, r.P95Ms, r.P99Ms, r.ExecMeanMs, r.DelayMeanMs,
+				r.Misses, r.ColdStarts, float64(r.FetchedBytes)/1e6, r.Answered, r.Calls)
 		}
 	}
-	return out
+	_ = tw.Flush() // out keeps the error
 }
 
-func heading(res *DemoResult, fn string) string {
-	for _, r := range res.Policies {
-		if r.Function == fn && r.Role != "" {
-			return fn + " (" + r.Role + ")"
-		}
-	}
-	return "all functions"
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	var keys []string
-	for k := range m {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
-}
-
-func ratios(m map[string]float64) string {
+// list formats each key of m with its value, in the order of the keys.
+func list[V any](format string, m map[string]V) string {
 	var out []string
-	for _, k := range sortedKeys(m) {
-		out = append(out, fmt.Sprintf("%s %.1fx", k, m[k]))
-	}
-	return strings.Join(out, ", ")
-}
-
-func counts(m map[string]int) string {
-	var out []string
-	for _, k := range sortedKeys(m) {
-		out = append(out, fmt.Sprintf("%s %d", k, m[k]))
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		out = append(out, fmt.Sprintf(format, k, m[k]))
 	}
 	return strings.Join(out, ", ")
 }

@@ -9,7 +9,7 @@ import (
 
 // Fetched large objects must not be compared with cached small ones: that says nothing about the cost of fetching.
 func TestRemoteRatiosArePairedByObject(t *testing.T) {
-	l := &Load{Function: "gzip", Objects: []objectSpec{{}, {}}}
+	l := &Load{Function: "gzip", Objects: []Object{{}, {}}}
 	r := &run{policy: "rubato"}
 	at := time.Duration(0)
 	add := func(input string, fetched int64, execMs float64) {
@@ -34,7 +34,7 @@ func TestRemoteRatiosArePairedByObject(t *testing.T) {
 }
 
 func TestWhatMakesADemoUnfair(t *testing.T) {
-	loads := []*Load{{Function: "gzip", Objects: []objectSpec{{}}}, {Function: "score"}}
+	loads := []*Load{{Function: "gzip", Objects: []Object{{}}}, {Function: "score"}}
 	for want, f := range map[string]Fairness{
 		"":                {HostCPU: map[string]float64{"least-loaded": .6}, RemoteRatio: map[string]float64{"gzip": 3.4}},
 		"host's CPU":      {HostCPU: map[string]float64{"least-loaded": .8}, RemoteRatio: map[string]float64{"gzip": 3.4}},

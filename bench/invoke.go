@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
 )
@@ -32,12 +33,13 @@ type InvokeOptions struct {
 	Server, Token string
 	TLS           *tls.Config
 	Log           *slog.Logger
-	Progress      func(done, total int, doing string)
+	Progress      Progress
 }
 
 // DefaultInvokeOptions returns options for a run of about a minute.
 func DefaultInvokeOptions() InvokeOptions {
-	return InvokeOptions{Calls: 4000, Callers: 64, Saturate: 6 * time.Second, Log: slog.New(slog.DiscardHandler)}
+	return InvokeOptions{Calls: 4000, Callers: 64, Saturate: 6 * time.Second, Log: slog.New(slog.DiscardHandler),
+		Progress: NoProgress}
 }
 
 // route is one way to get an answer, and what was measured of it.
@@ -68,13 +70,13 @@ func Invoke(ctx context.Context, o InvokeOptions) (r *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.close(ctx)) }()
-	o.progress(0, "the functions start")
+	o.Progress(0, 1+invokeRounds, "the functions start")
 	if err := t.prepare(ctx); err != nil {
 		return nil, fmt.Errorf("bench invoke: %w", err)
 	}
 	for round := range 1 + invokeRounds {
 		for _, w := range t.routes {
-			o.progress(round, w.name)
+			o.Progress(round, 1+invokeRounds, w.name)
 			if err := o.measure(ctx, w, round == 0); err != nil {
 				return nil, fmt.Errorf("bench invoke (%s): %w", w.name, err)
 			}
@@ -85,12 +87,6 @@ func Invoke(ctx context.Context, o InvokeOptions) (r *Report, err error) {
 		return nil, fmt.Errorf("bench invoke: %w", err)
 	}
 	return o.report(t, direct)
-}
-
-func (o *InvokeOptions) progress(round int, doing string) {
-	if o.Progress != nil {
-		o.Progress(round, 1+invokeRounds, doing)
-	}
 }
 
 // measure is one turn of a route. In the first one, which does not count, sandboxes start and the model learns.
@@ -122,31 +118,31 @@ func (o *InvokeOptions) report(t *target, direct []float64) (*Report, error) {
 		if len(w.alone.times) == 0 {
 			return nil, fmt.Errorf("bench invoke (%s): %w: all calls were refused", w.name, api.ErrOverloaded)
 		}
-		p50[w.name] = Quantile(w.alone.times, .5)
+		p50[w.name] = stats.Quantile(w.alone.times, .5)
 		perS := float64(len(w.crowd.times)) / w.crowd.seconds
 		switch w.name {
 		case "wasm": // its names are those of the first release
 			r.Add("door_p50_ms", p50[w.name], "ms")
-			r.Add("door_p99_ms", Quantile(w.alone.times, .99), "ms")
+			r.Add("door_p99_ms", stats.Quantile(w.alone.times, .99), "ms")
 			r.Add("above_bare_server_p50_ms", p50[w.name]-p50["bare_server"], "ms")
-			r.Add("direct_p50_ms", Quantile(direct, .5), "ms")
-			r.Add("added_p50_ms", p50[w.name]-Quantile(direct, .5), "ms")
-			r.Add("added_p99_ms", Quantile(w.alone.times, .99)-Quantile(direct, .99), "ms")
+			r.Add("direct_p50_ms", stats.Quantile(direct, .5), "ms")
+			r.Add("added_p50_ms", p50[w.name]-stats.Quantile(direct, .5), "ms")
+			r.Add("added_p99_ms", stats.Quantile(w.alone.times, .99)-stats.Quantile(direct, .99), "ms")
 			r.Add("saturation_per_s", perS, "1/s")
-			r.Add("saturated_p50_ms", Quantile(w.crowd.times, .5), "ms")
-			r.Add("saturated_p99_ms", Quantile(w.crowd.times, .99), "ms")
+			r.Add("saturated_p50_ms", stats.Quantile(w.crowd.times, .5), "ms")
+			r.Add("saturated_p99_ms", stats.Quantile(w.crowd.times, .99), "ms")
 		case "lambda_route":
 			r.Add("lambda_route_added_p50_ms", p50[w.name]-p50["wasm"], "ms")
 		default:
 			r.Add(w.name+"_p50_ms", p50[w.name], "ms")
 			r.Add(w.name+"_per_s", perS, "1/s")
-			r.Add(w.name+"_saturated_p99_ms", Quantile(w.crowd.times, .99), "ms")
+			r.Add(w.name+"_saturated_p99_ms", stats.Quantile(w.crowd.times, .99), "ms")
 		}
 		if cold := w.alone.cold + w.crowd.cold; cold > 0 {
-			r.Notes = append(r.Notes, fmt.Sprintf("%s: %d of the calls had a cold start", w.name, cold))
+			r.Note("%s: %d of the calls had a cold start", w.name, cold)
 		}
 		if refused := w.alone.refused + w.crowd.refused; refused > 0 {
-			r.Notes = append(r.Notes, fmt.Sprintf("%s: %d calls were refused with 429, and do not count", w.name, refused))
+			r.Note("%s: %d calls were refused with 429, and do not count", w.name, refused)
 		}
 	}
 	r.Notes = append(r.Notes,

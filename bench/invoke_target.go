@@ -43,7 +43,8 @@ func (t *target) close(ctx context.Context) (err error) {
 	defer cancel()
 	if t.o.Server != "" {
 		for _, url := range t.deployed {
-			err = errors.Join(err, Request(ctx, t.hc, http.MethodDelete, url, t.o.Token, nil, nil))
+			_, failure := request(ctx, t.hc, http.MethodDelete, url, t.o.Token, nil)
+			err = errors.Join(err, failure)
 		}
 	}
 	t.stop()
@@ -59,11 +60,7 @@ func (t *target) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	noop, err := functions.Find("noop")
-	if err != nil {
-		return err
-	}
-	module, _, err := noop.Artifact(t.o.Functions)
+	module, _, err := artifactOf("noop", t.o.Functions)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -20,18 +19,8 @@ import (
 	"github.com/rubato-faas/rubato/nodeagent"
 )
 
-// LightNodes are nodes that run nothing. Their core and their messages are real.
-type LightNodes struct {
-	URL          string // of the NATS server
-	Nodes, Zones int
-	Objects      int // in each cache
-	Heartbeat    time.Duration
-	Out          io.Writer // is told when the nodes begin to connect
-	Log          *slog.Logger
-}
-
 const (
-	// lightSlots is what each of them offers.
+	// lightSlots is what each light node offers.
 	lightSlots = 4
 	// lightRun is how long each call takes there.
 	lightRun = 10 * time.Millisecond
@@ -44,20 +33,21 @@ const (
 
 var lightVersion = ops.CurrentBuild().Short()
 
-// Run serves until ctx ends.
-func (l *LightNodes) Run(ctx context.Context) (err error) {
-	nodes := make([]*lightNode, l.Nodes)
+// LightNodes runs the nodes of a swarm with the NATS server at url, until ctx is done. They run no functions, but their
+// cores and their messages are real. A line on out says when they begin to connect.
+func LightNodes(ctx context.Context, url string, o SwarmOptions, out io.Writer) (err error) {
+	nodes := make([]*lightNode, o.Nodes)
 	for i := range nodes {
-		if nodes[i], err = l.newNode(i); err != nil {
+		if nodes[i], err = newLightNode(&o, i); err != nil {
 			return err
 		}
 	}
 	debug.SetGCPercent(400) // the process has nothing else, and should leave the cores to the daemons
-	fmt.Fprintln(l.Out, lightBegin)
+	fmt.Fprintln(out, lightBegin)
 	for group := range slices.Chunk(nodes, perConnection) {
 		cfg := natsbus.DefaultConfig()
-		cfg.URLs, cfg.Name = []string{l.URL}, group[0].name
-		bus, err := natsbus.Connect(cfg, l.Log)
+		cfg.URLs, cfg.Name = []string{url}, group[0].name
+		bus, err := natsbus.Connect(cfg, o.Log)
 		if err != nil {
 			return err
 		}
@@ -68,12 +58,12 @@ func (l *LightNodes) Run(ctx context.Context) (err error) {
 			}
 		}
 	}
-	l.beat(ctx, nodes)
+	beat(ctx, nodes, o.Heartbeat)
 	return nil
 }
 
 // beat lets the nodes report one after another. If it is late, it catches up, but by one round at most.
-func (l *LightNodes) beat(ctx context.Context, nodes []*lightNode) {
+func beat(ctx context.Context, nodes []*lightNode, interval time.Duration) {
 	t := time.NewTicker(lightTurn)
 	defer t.Stop()
 	began := time.Now()
@@ -83,7 +73,7 @@ func (l *LightNodes) beat(ctx context.Context, nodes []*lightNode) {
 		case <-ctx.Done():
 			return
 		}
-		due := int(float64(len(nodes)) * time.Since(began).Seconds() / l.Heartbeat.Seconds())
+		due := int(float64(len(nodes)) * time.Since(began).Seconds() / interval.Seconds())
 		for end := min(due, sent+len(nodes)); sent < end; sent++ {
 			nodes[sent%len(nodes)].step(&nodeagent.Event{Kind: nodeagent.EvTick})
 		}
@@ -99,16 +89,16 @@ type lightNode struct {
 	zone, name string
 }
 
-func (l *LightNodes) newNode(i int) (*lightNode, error) {
+func newLightNode(o *SwarmOptions, i int) (*lightNode, error) {
 	cfg := nodeagent.DefaultConfig()
-	cfg.Zone, cfg.Name = swarmZone(i%l.Zones), fmt.Sprintf("light-%05d", i)
+	cfg.Zone, cfg.Name = swarmZone(i%o.Zones), fmt.Sprintf("light-%05d", i)
 	cfg.Slots, cfg.CacheBytes, cfg.ByUse, cfg.Arch = lightSlots, 1<<40, true, runtime.GOARCH
 	core, err := nodeagent.New(cfg, uint64(time.Now().UnixNano()), api.Epoch{})
 	if err != nil {
 		return nil, err
 	}
 	n := &lightNode{core: core, zone: cfg.Zone, name: cfg.Name}
-	n.fill(l.Objects)
+	n.fill(o.Objects)
 	return n, nil
 }
 

@@ -1,10 +1,10 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -168,12 +168,12 @@ func (x *child) stop() {
 // metric returns the sum of a metric over some daemons and over its labels.
 func (p *processes) metric(ctx context.Context, name string, of ...*child) (sum float64, err error) {
 	for _, x := range of {
-		var text strings.Builder
-		if err := fetch(ctx, p.hc, x.url+"/metrics", &text); err != nil {
+		text, err := request(ctx, p.hc, http.MethodGet, x.url+"/metrics", "", nil)
+		if err != nil {
 			return 0, err
 		}
 		parser := expfmt.NewTextParser(model.UTF8Validation)
-		all, err := parser.TextToMetricFamilies(strings.NewReader(text.String()))
+		all, err := parser.TextToMetricFamilies(bytes.NewReader(text))
 		if err != nil || all[name] == nil {
 			return 0, errors.Join(fmt.Errorf("%s has no metric %s", x.name, name), err)
 		}
@@ -201,24 +201,6 @@ func usageOf(pid int) (usage, error) {
 }
 
 func get(ctx context.Context, hc *http.Client, url string) error {
-	return fetch(ctx, hc, url, io.Discard)
-}
-
-// fetch writes the answer to a GET request to w.
-func fetch(ctx context.Context, hc *http.Client, url string, w io.Writer) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	a, err := hc.Do(r)
-	if err != nil {
-		return err
-	}
-	defer a.Body.Close()
-	if a.StatusCode != http.StatusOK {
-		body, err := io.ReadAll(a.Body)
-		return errors.Join(fmt.Errorf("%s answered %s: %s", url, a.Status, clip(string(body))), err)
-	}
-	_, err = io.Copy(w, a.Body)
+	_, err := request(ctx, hc, http.MethodGet, url, "", nil)
 	return err
 }

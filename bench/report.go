@@ -7,6 +7,12 @@ import (
 	"text/tabwriter"
 )
 
+// Progress receives how much of a run is done, and the name of its current step.
+type Progress func(done, total int, doing string)
+
+// NoProgress is a Progress that shows nothing.
+func NoProgress(int, int, string) {}
+
 // Result is one value of a benchmark.
 type Result struct {
 	Name  string  `json:"name"`
@@ -26,6 +32,11 @@ type Report struct {
 // Add adds one result.
 func (r *Report) Add(name string, value float64, unit string) {
 	r.Results = append(r.Results, Result{name, value, unit})
+}
+
+// Note adds a note.
+func (r *Report) Note(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
 // WriteText prints the report as a table.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/pack"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
@@ -23,12 +24,12 @@ import (
 type SandboxOptions struct {
 	// Starts is how often each function is started, in each way.
 	Starts   int
-	Progress func(done, total int, doing string)
+	Progress Progress
 }
 
 // DefaultSandboxOptions returns options for a run of about a minute.
 func DefaultSandboxOptions() SandboxOptions {
-	return SandboxOptions{Starts: 20, Progress: func(int, int, string) {}}
+	return SandboxOptions{Starts: 20, Progress: NoProgress}
 }
 
 const betweenStarts = 300 * time.Millisecond
@@ -183,16 +184,15 @@ func (o *SandboxOptions) measure(ctx context.Context, r *Report, name string, rt
 		if err := s.Close(); err != nil {
 			return err
 		}
-		select { // cold starts seldom follow each other at once, and the node prepares for the next one
-		case <-time.After(betweenStarts):
-		case <-ctx.Done():
-			return ctx.Err()
+		// Cold starts seldom follow each other at once, and the node prepares for the next one.
+		if err := Pause(ctx, betweenStarts); err != nil {
+			return err
 		}
 	}
-	r.Add(name+".cold_ms", Quantile(cold, .5), "ms")
-	r.Add(name+".prepared_ms", Quantile(prepared, .5), "ms")
-	r.Add(name+".warm_ms", Quantile(warm, .5), "ms")
-	if used := Quantile(bytes, .5); used > 0 {
+	r.Add(name+".cold_ms", stats.Quantile(cold, .5), "ms")
+	r.Add(name+".prepared_ms", stats.Quantile(prepared, .5), "ms")
+	r.Add(name+".warm_ms", stats.Quantile(warm, .5), "ms")
+	if used := stats.Quantile(bytes, .5); used > 0 {
 		r.Add(name+".per_gib", (1<<30)/used, "sandboxes")
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
@@ -28,14 +29,14 @@ type SwarmOptions struct {
 	Rate      float64       // calls a second, in all zones together
 	For       time.Duration // of each part
 	Log       *slog.Logger
-	Progress  func(done, total int, doing string)
+	Progress  Progress
 }
 
 // DefaultSwarmOptions returns options for a run of about a minute.
 func DefaultSwarmOptions() SwarmOptions {
 	return SwarmOptions{
 		Nodes: 5000, Zones: 1, Heartbeat: cluster.DefaultNodeConfig().Node.Heartbeat, Rate: 100, For: 10 * time.Second,
-		Log: slog.New(slog.DiscardHandler),
+		Log: slog.New(slog.DiscardHandler), Progress: NoProgress,
 	}
 }
 
@@ -48,6 +49,7 @@ type swarm struct {
 	leaders     []*child // by zone
 	standby     *child   // of the first zone
 	nodes       *child
+	client      Client // of the survivors
 	load        *Load
 	limited     []string // parts in which the machine had no time left, and how that showed
 }
@@ -84,16 +86,13 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 		{"the leader is killed", s.failover, true},
 	}
 	for i, part := range parts {
-		if o.Progress != nil {
-			o.Progress(i, len(parts), part.name)
-		}
-		before, _ := ReadCPU()
+		o.Progress(i, len(parts), part.name)
+		before := ReadCPU()
 		if err := part.run(ctx); err != nil {
 			return nil, fmt.Errorf("bench swarm (%s): %w", part.name, err)
 		}
-		if after, _ := ReadCPU(); part.measures && BusyShare(before, after) > machineFull {
-			s.limited = append(s.limited, fmt.Sprintf("%s: its cores were %.0f %% busy", part.name,
-				100*BusyShare(before, after)))
+		if busy := before.Since().Share(); part.measures && busy > machineFull {
+			s.limited = append(s.limited, fmt.Sprintf("%s: its cores were %.0f %% busy", part.name, 100*busy))
 		}
 	}
 	s.notes()
@@ -105,7 +104,7 @@ const machineFull = .85
 
 func (s *swarm) notes() {
 	r := s.report
-	r.Notes = append(r.Notes, fmt.Sprintf("a call runs for %v; servers: NATS and etcd, with the callers", lightRun))
+	r.Note("a call runs for %v; servers: NATS and etcd, with the callers", lightRun)
 	if s.o.Zones > 1 {
 		r.Notes = append(r.Notes, "leader: that of the first zone, which alone has a standby; other_leaders: the mean")
 	}
@@ -132,18 +131,15 @@ func (s *swarm) startDaemons(ctx context.Context) (err error) {
 		return err
 	}
 	s.load = &Load{Function: "noop", Example: "upper", Tenant: "default", MemoryMB: 32}
-	return DeployAll(ctx, s.hc, s.gateways(), nil, []*Load{s.load}, nil, "")
+	s.client.hc = s.hc
+	for _, x := range s.survivors() {
+		s.client.gateways = append(s.client.gateways, x.url)
+	}
+	return s.client.deployAll(ctx, []*Load{s.load}, "")
 }
 
 // survivors has one scheduler of each zone: those that are not killed.
 func (s *swarm) survivors() []*child { return append([]*child{s.standby}, s.leaders[1:]...) }
-
-func (s *swarm) gateways() (urls []string) {
-	for _, x := range s.survivors() {
-		urls = append(urls, x.url)
-	}
-	return urls
-}
 
 // startNodes lets all nodes connect at once, when their caches are filled.
 func (s *swarm) startNodes(ctx context.Context) (err error) {
@@ -191,12 +187,13 @@ func (s *swarm) settle(ctx context.Context) error {
 	if s.o.Zones > 1 {
 		wait = term.InheritFor
 	}
-	return pauseFor(ctx, max(wait-3*s.o.For, s.o.For/2)) // three parts come before the failover
+	return Pause(ctx, max(wait-3*s.o.For, s.o.For/2)) // three parts come before the failover
 }
 
 func (s *swarm) cachesKnown(ctx context.Context) error {
 	var nodes []zonesched.NodeView
-	if err := Request(ctx, s.hc, http.MethodGet, s.leaders[0].url+"/v1/nodes", "", nil, &nodes); err != nil {
+	leader := Client{hc: s.hc, gateways: []string{s.leaders[0].url}}
+	if err := leader.get(ctx, 0, "", "/v1/nodes", &nodes); err != nil {
 		return err
 	}
 	for i := range nodes {
@@ -208,14 +205,14 @@ func (s *swarm) cachesKnown(ctx context.Context) error {
 }
 
 func (s *swarm) idle(ctx context.Context) error {
-	return s.cost(ctx, "idle", func() error { return pauseFor(ctx, s.o.For) })
+	return s.cost(ctx, "idle", func() error { return Pause(ctx, s.o.For) })
 }
 
 func (s *swarm) calls(ctx context.Context) error {
 	return s.cost(ctx, "calls", func() error {
 		times, failed := s.call(ctx, s.o.For)
-		s.report.Add("calls.p50_ms", Quantile(times, .5), "ms")
-		s.report.Add("calls.p99_ms", Quantile(times, .99), "ms")
+		s.report.Add("calls.p50_ms", stats.Quantile(times, .5), "ms")
+		s.report.Add("calls.p99_ms", stats.Quantile(times, .99), "ms")
 		s.report.Add("calls.failed", float64(failed), "")
 		return ctx.Err()
 	})
@@ -231,7 +228,7 @@ func (s *swarm) views(ctx context.Context) error {
 	calling, stop := context.WithCancel(ctx)
 	var looking sync.WaitGroup
 	looking.Go(func() {
-		for more := true; more && failure == nil; more = pauseFor(calling, viewEvery) == nil {
+		for more := true; more && failure == nil; more = Pause(calling, viewEvery) == nil {
 			began := time.Now()
 			failure = get(ctx, s.hc, s.standby.url+"/v1/nodes")
 			took = append(took, msSince(began))
@@ -241,9 +238,9 @@ func (s *swarm) views(ctx context.Context) error {
 	times, _ := s.call(ctx, s.o.For)
 	stop()
 	looking.Wait()
-	s.report.Add("with_views.p50_ms", Quantile(times, .5), "ms")
-	s.report.Add("with_views.p99_ms", Quantile(times, .99), "ms")
-	s.report.Add("with_views.all_nodes_ms", Median(took), "ms")
+	s.report.Add("with_views.p50_ms", stats.Quantile(times, .5), "ms")
+	s.report.Add("with_views.p99_ms", stats.Quantile(times, .99), "ms")
+	s.report.Add("with_views.all_nodes_ms", stats.Quantile(took, .5), "ms")
 	return failure
 }
 
@@ -279,21 +276,10 @@ func (s *swarm) call(ctx context.Context, length time.Duration) (times []float64
 		at := time.Duration(float64(i) / s.o.Rate * float64(time.Second))
 		arrivals[i] = Arrival{Load: s.load, At: at, zone: i % s.o.Zones}
 	}
-	for _, c := range Drive(ctx, s.hc, s.gateways(), nil, arrivals, func(int) {}) {
+	for _, c := range s.client.Replay(ctx, arrivals, nil) {
 		if times = append(times, c.E2EMs); !c.OK {
 			failed++
 		}
 	}
 	return times, failed
-}
-
-func pauseFor(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"sort"
@@ -35,7 +36,7 @@ type Load struct {
 	Env      map[string]string
 	// Suffix is added to the program, so that its package differs from those of other functions with the same example.
 	Suffix  string
-	Objects []objectSpec
+	Objects []Object
 	Payload func(rng *rand.Rand) string
 	// Request, if set, draws what a call asks for beyond its payload.
 	Request func(rng *rand.Rand, a *Arrival)
@@ -44,10 +45,10 @@ type Load struct {
 	Late bool
 }
 
-type objectSpec struct {
-	Key   string
-	Bytes int
-	Data  func() []byte
+// Object is an input of a function.
+type Object struct {
+	Key  string
+	Data []byte
 }
 
 // Arrival is one planned call: time, zone, function and input.
@@ -118,32 +119,18 @@ func ordersRequest(rng *rand.Rand, a *Arrival) {
 }
 
 // texts returns n text objects with sizes from lo to hi.
-func texts(prefix string, n, lo, hi int) []objectSpec {
-	var out []objectSpec
+func texts(prefix string, n, lo, hi int) (out []Object) {
 	for i := range n {
-		size := lo + (hi-lo)*i/max(n-1, 1)
-		seed := uint64(len(prefix)*1000 + i)
-		out = append(out, objectSpec{Key: fmt.Sprintf("%s%02d.txt", prefix, i), Bytes: size, Data: func() []byte {
-			b := make([]byte, size)
-			r := inputs.Text(seed, size)
-			for n := 0; n < size; {
-				k, err := r.Read(b[n:])
-				if n += k; err != nil {
-					break
-				}
-			}
-			return b
-		}})
+		data := make([]byte, lo+(hi-lo)*i/max(n-1, 1))
+		_, _ = io.ReadFull(inputs.Text(uint64(len(prefix)*1000+i), len(data)), data) // it is generated, and cannot fail
+		out = append(out, Object{fmt.Sprintf("%s%02d.txt", prefix, i), data})
 	}
 	return out
 }
 
-func pictures(prefix string, n, width, height int) []objectSpec {
-	var out []objectSpec
+func pictures(prefix string, n, width, height int) (out []Object) {
 	for i := range n {
-		out = append(out, objectSpec{Key: fmt.Sprintf("%s%02d.jpg", prefix, i), Data: func() []byte {
-			return inputs.JPEG(uint64(i), width, height)
-		}})
+		out = append(out, Object{fmt.Sprintf("%s%02d.jpg", prefix, i), inputs.JPEG(uint64(i), width, height)})
 	}
 	return out
 }

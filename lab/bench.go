@@ -13,7 +13,6 @@ import (
 
 func newLearn(h Host) *cobra.Command {
 	o := forest.DefaultLearnOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "learn", Short: "How well and how fast the forest learns a stream",
 		Long: `learn predicts each row of a stream before it learns the row's label, with the settings that a zone uses.
@@ -30,15 +29,9 @@ scikit-learn, and takes minutes on long streams.
 		Example: "  rubato lab learn\n  rubato lab learn --data streams/ -o json\n" +
 			"  rubato lab learn --stream bike.csv --late",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return h.Usage("%v", err)
-			}
-			return h.Measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return forest.Learn(ctx, o) })
-		},
 	}
-	h.AddOutput(cmd, &output)
+	h.Measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return forest.Learn(ctx, o) })
 	f := cmd.Flags()
 	f.StringVar(&o.Data, "data", "", "folder of CSV streams")
 	f.StringVar(&o.Stream, "stream", "", "a single CSV stream")
@@ -53,22 +46,15 @@ scikit-learn, and takes minutes on long streams.
 
 func newScore(h Host) *cobra.Command {
 	o := forest.DefaultScoreOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "score", Short: "Nanoseconds to score a candidate node with a full forest",
 		Long: `score grows a full forest and scores 11 to 64 candidates of one request. From 12 candidates on, all go through
 each tree together.`,
 		Example: "  rubato lab score\n  rubato lab score -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return h.Usage("%v", err)
-			}
-			return h.Measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return forest.Score(ctx, o) })
-		},
 	}
-	h.AddOutput(cmd, &output)
+	h.Measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return forest.Score(ctx, o) })
 	f := cmd.Flags()
 	f.IntVar(&o.Samples, "samples", o.Samples, "samples to learn first")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "seed of the forest and of the candidates")
@@ -77,7 +63,6 @@ each tree together.`,
 
 func newBound(h Host) *cobra.Command {
 	o := forest.DefaultLearnOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "bound", Short: "How often run times exceed the forest's calibrated bound",
 		Long: `bound predicts an upper bound for each row of a stream and counts how often the outcome exceeds it, at
@@ -85,15 +70,9 @@ alpha .05 and .01: over all rows, in the worst 500 rows, and for the worst funct
 are as for "rubato lab learn".`,
 		Example: "  rubato lab bound\n  rubato lab bound --data streams/ --seed 7 -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return h.Usage("%v", err)
-			}
-			return h.Measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return forest.Bound(ctx, o) })
-		},
 	}
-	h.AddOutput(cmd, &output)
+	h.Measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return forest.Bound(ctx, o) })
 	f := cmd.Flags()
 	f.StringVar(&o.Data, "data", "", "folder of CSV streams")
 	f.StringVar(&o.Stream, "stream", "", "a single CSV stream")
@@ -104,7 +83,6 @@ are as for "rubato lab learn".`,
 
 func newFederate(h Host) *cobra.Command {
 	o := forest.DefaultFederateOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "federate", Short: "What zones gain by exchanging trees",
 		Long: `federate compares models for zones that differ: a model of each zone's own, the union of all trees, one
@@ -115,12 +93,9 @@ shows what happens if a third of the zones send harmful trees, and what a zone g
 choose trees and 2,000 test. Without --data it generates 16 zones.`,
 		Example: "  rubato lab federate\n  rubato lab federate --data zones/ --seed 3 -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return h.Measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return forest.Federate(ctx, o) })
-		},
 	}
-	h.AddOutput(cmd, &output)
+	h.Measure(cmd, &o.Progress, func() error { return nil },
+		func(ctx context.Context) (*bench.Report, error) { return forest.Federate(ctx, o) })
 	f := cmd.Flags()
 	f.StringVar(&o.Data, "data", "", "folder with one CSV a zone")
 	f.UintVar(&o.Rows, "rows", 0, "rows that each zone learns, for a short run (0: all; at least 100)")
@@ -130,7 +105,6 @@ choose trees and 2,000 test. Without --data it generates 16 zones.`,
 
 func newSimVsLive(h Host) *cobra.Command {
 	o := simulator.DefaultLiveOptions()
-	var output string
 	var short bool
 	cmd := &cobra.Command{
 		Use: "sim-vs-live", Short: "How far the simulator is from a live cluster on the same calls",
@@ -142,18 +116,14 @@ The model's parameters (run times by input size, cold starts, messages, cores) a
 Other load on the host increases the gap; others_cpu shows it.`,
 		Example: "  rubato lab sim-vs-live\n  rubato lab sim-vs-live --seed 7 -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRun: func(*cobra.Command, []string) {
 			if short {
 				o.Warmup, o.Measure, o.Alone, o.Cold, o.Repeats, o.SimSeeds = time.Second, 3*time.Second, 4, 1, 1, 2
 			}
-			if err := o.Validate(); err != nil {
-				return h.Usage("%v", err)
-			}
-			return h.Measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return simulator.Live(ctx, o) })
 		},
 	}
-	h.AddOutput(cmd, &output)
+	h.Measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return simulator.Live(ctx, o) })
 	f := cmd.Flags()
 	f.StringVar(&o.Functions, "functions", h.Functions, "folder with the built example functions")
 	f.StringSliceVar(&o.Policies, "policies", o.Policies, "policies to compare under")
@@ -169,7 +139,6 @@ Other load on the host increases the gap; others_cpu shows it.`,
 
 func newSim(h Host) *cobra.Command {
 	o := simulator.DefaultSpeedOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "sim", Short: "How fast the simulator is",
 		Long: `sim simulates a large world (10,000 nodes in zones of at most 500, 100,000 calls a second, 60 virtual
@@ -178,15 +147,9 @@ an event costs in the large world against the small one.`,
 		Example: "  rubato lab sim -o json\n  rubato lab sim --nodes 1000 --rate 10000 --seconds 10",
 		Args:    cobra.NoArgs,
 		PreRun:  func(*cobra.Command, []string) { h.BeforeSimulation() },
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return h.Usage("%v", err)
-			}
-			return h.Measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return simulator.Speed(ctx, o) })
-		},
 	}
-	h.AddOutput(cmd, &output)
+	h.Measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return simulator.Speed(ctx, o) })
 	f := cmd.Flags()
 	f.IntVar(&o.Nodes, "nodes", o.Nodes, "nodes in all")
 	f.IntVar(&o.ZoneNodes, "zone-nodes", o.ZoneNodes, "nodes of a zone at most")

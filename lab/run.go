@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -8,10 +9,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/bench"
 	"github.com/rubato-faas/rubato/lab/disasters"
 	"github.com/rubato-faas/rubato/lab/experiments"
 	"github.com/rubato-faas/rubato/sim/scenario"
@@ -43,7 +46,8 @@ Results are cached by inputs and program, so an interrupted run goes on where it
 				r.plan = r.plan.Brief()
 			}
 			r.scenarios = filepath.Join(filepath.Dir(a[0]), "..", "scenarios")
-			done := h.Progress(&r.hear, cmd.ErrOrStderr())
+			show, done := h.Progress(cmd.ErrOrStderr())
+			r.progress = show
 			err = r.run(cmd.Context())
 			done(err == nil)
 			return err
@@ -62,9 +66,9 @@ Results are cached by inputs and program, so an interrupted run goes on where it
 // runner runs a plan.
 type runner struct {
 	plan                  *experiments.Plan
-	scenarios, out, cache string // folders
+	scenarios, out, cache string // directories
 	program               string // hash of this program
-	hear                  func(done, total int, doing string)
+	progress              bench.Progress
 	done, total           int // hundredths of a run; a disaster counts as one
 }
 
@@ -85,21 +89,22 @@ func (r *runner) run(ctx context.Context) error {
 		r.total = 100 * len(disasters.Disasters())
 	}
 	all := make([]experiments.Ran, len(r.plan.Experiments))
-	for i := range all { // every scenario is read first: a fault should not show after half an hour
+	hashes := make([]string, len(all))
+	for i := range all { // every scenario is read first: an error should not show after half an hour
 		e := &r.plan.Experiments[i]
-		s, err := readScenario(r.scenario(e.Scenario))
+		s, hash, err := r.load(e.Scenario)
 		if err == nil {
 			_, err = e.World(s)
 		}
 		if err != nil {
 			return err
 		}
-		all[i] = experiments.Ran{Experiment: e, Scene: s}
+		all[i], hashes[i] = experiments.Ran{Experiment: e, Scene: s}, hash
 		r.total += 100 * r.plan.Runs(e)
 	}
 	create := func(name string) (io.WriteCloser, error) { return os.Create(filepath.Join(r.out, name)) }
 	for i := range all {
-		if err := r.experiment(ctx, &all[i]); err != nil {
+		if err := r.experiment(ctx, &all[i], hashes[i]); err != nil {
 			return fmt.Errorf("experiment %s: %w", all[i].Name, err)
 		}
 		if err := r.write(all[i].Name,
@@ -125,18 +130,14 @@ func (r *runner) run(ctx context.Context) error {
 	return r.disasters(ctx)
 }
 
-// experiment runs an experiment at all of its loads.
-func (r *runner) experiment(ctx context.Context, e *experiments.Ran) error {
-	inputs, err := fileHash(r.scenario(e.Scenario))
-	if err != nil {
-		return err
-	}
+// experiment runs an experiment at all of its loads. inputs is the hash of its scenario.
+func (r *runner) experiment(ctx context.Context, e *experiments.Ran, inputs string) error {
 	for _, load := range e.Loads {
 		key := fmt.Sprint(inputs, e.Uses, e.Duration, e.Warmup, load, r.plan.FirstSeed, r.plan.Seeds,
 			r.plan.PoliciesOf(e.Experiment))
 		cell, err := cached(r, key, func() (experiments.Cell, error) {
 			return experiments.RunCell(ctx, e.Scene, r.plan, e.Experiment, load, func(n, _ int, _ string) {
-				r.hear(r.done+n, r.total, fmt.Sprintf("%s at load %g", e.Name, load))
+				r.progress(r.done+n, r.total, fmt.Sprintf("%s at load %g", e.Name, load))
 			})
 		})
 		if err != nil {
@@ -148,21 +149,44 @@ func (r *runner) experiment(ctx context.Context, e *experiments.Ran) error {
 	return nil
 }
 
+// federation runs the scenarios in which a zone opens late, if the plan has them, and writes their page.
+func (r *runner) federation(ctx context.Context) error {
+	if r.plan.Federation == "" {
+		return nil
+	}
+	files, err := os.ReadDir(filepath.Join(r.scenarios, r.plan.Federation))
+	if err != nil {
+		return err
+	}
+	var all []experiments.Federation
+	for _, file := range files {
+		name := path.Join(r.plan.Federation, file.Name())
+		s, inputs, err := r.load(name)
+		if err != nil {
+			return err
+		}
+		r.progress(r.done, r.total, name)
+		seeds := r.plan.SeedList()
+		f, err := cached(r, fmt.Sprint(inputs, name, seeds),
+			func() (experiments.Federation, error) { return experiments.RunFederation(ctx, name, s, seeds) })
+		if err != nil {
+			return err
+		}
+		all = append(all, f)
+	}
+	return r.write("federation", func(w io.Writer) error { return experiments.WriteFederation(w, r.plan, all) })
+}
+
 // disasters runs all disasters and writes their page.
 func (r *runner) disasters(ctx context.Context) error {
 	var faced [][]disasters.Faced
 	for i := range disasters.Disasters() {
 		d := &disasters.Disasters()[i]
-		file := r.scenario(filepath.Join(r.plan.Disasters, d.Scenario))
-		inputs, err := fileHash(file)
+		s, inputs, err := r.load(filepath.Join(r.plan.Disasters, d.Scenario))
 		if err != nil {
 			return err
 		}
-		s, err := readScenario(file)
-		if err != nil {
-			return err
-		}
-		r.hear(r.done, r.total, d.Name)
+		r.progress(r.done, r.total, d.Name)
 		seeds := r.plan.SeedList()
 		runs, err := cached(r, fmt.Sprint(inputs, d.Name, seeds),
 			func() ([]disasters.Faced, error) { return d.Face(ctx, s, seeds) })
@@ -175,19 +199,28 @@ func (r *runner) disasters(ctx context.Context) error {
 	return r.write("disasters", func(w io.Writer) error { return disasters.WritePage(w, faced) })
 }
 
-func (r *runner) scenario(name string) string { return filepath.Join(r.scenarios, name) }
+// load reads a file of the directory of scenarios, and returns its hash, too.
+func (r *runner) load(name string) (s *scenario.Scenario, hash string, err error) {
+	file := filepath.Join(r.scenarios, name)
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, "", err
+	}
+	defer func() { _ = f.Close() }()
+	h := sha256.New()
+	if s, err = scenario.Read(io.TeeReader(f, h)); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", file, err)
+	}
+	return s, hex.EncodeToString(h.Sum(nil)), nil
+}
 
 // write writes a page.
 func (r *runner) write(name string, page func(io.Writer) error) error {
-	f, err := os.Create(filepath.Join(r.out, name+".md"))
-	if err != nil {
+	var text bytes.Buffer
+	if err := page(&text); err != nil {
 		return err
 	}
-	if err := page(f); err != nil {
-		_ = f.Close()
-		return err
-	}
-	return f.Close()
+	return os.WriteFile(filepath.Join(r.out, name+".md"), text.Bytes(), 0o666)
 }
 
 // cached takes the result of these inputs from the cache, or makes it and keeps it, all of it or nothing.
@@ -222,17 +255,4 @@ func fileHash(path string) (string, error) {
 		return "", err
 	}
 	return hex.EncodeToString(h.Sum(nil)), nil
-}
-
-func readScenario(file string) (*scenario.Scenario, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	s, err := scenario.Read(f)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return s, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,7 +11,6 @@ import (
 
 func newBenchBasics() *cobra.Command {
 	o := bench.DefaultBasicsOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "basics", Short: "Compare policies in small situations where the best node is obvious",
 		Long: `basics runs small workloads in which the best node for each call is obvious: one caller of one function,
@@ -32,26 +32,9 @@ than the best of the others.`,
 		Example: "  rubato bench basics\n  rubato bench basics --live 0 --simulated 50\n" +
 			"  rubato bench basics --only one-caller,burst --policies rubato,hiku -o json",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkOutput(output); err != nil {
-				return err
-			}
-			if err := o.Validate(); err != nil {
-				return usage("%v", err)
-			}
-			done := showProgress(&o.Progress, cmd.ErrOrStderr())
-			r, err := bench.Basics(cmd.Context(), o)
-			done(err == nil)
-			if err != nil {
-				return err
-			}
-			if output == "json" {
-				return writeJSON(cmd.OutOrStdout(), r)
-			}
-			return r.WriteText(cmd.OutOrStdout())
-		},
 	}
-	addOutput(cmd, &output)
+	measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.BasicsResult, error) { return bench.Basics(ctx, o) })
 	f := cmd.Flags()
 	f.IntVar(&o.Live, "live", o.Live, "nodes in each live cluster (0: no live clusters)")
 	f.IntSliceVar(&o.Simulated, "simulated", o.Simulated, "sizes of the simulated clusters, in nodes")

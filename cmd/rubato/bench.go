@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +23,6 @@ func newBench(getenv func(string) string) *cobra.Command {
 
 func newBenchInvoke(getenv func(string) string) *cobra.Command {
 	o := bench.DefaultInvokeOptions()
-	var output string
 	var g globals
 	cmd := &cobra.Command{
 		Use: "invoke", Short: "Measure the latency that Rubato adds to a call, and the most calls per second",
@@ -33,22 +33,17 @@ With --server it measures a cluster that exists, and loads it fully for some sec
 under new names that begin with "bench-", and deletes them in the end.`,
 		Example: "  rubato bench invoke\n  rubato bench invoke --server http://127.0.0.1:7070 --callers 16 -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return usage("%v", err)
-			}
-			if o.Server != "" {
-				roots, err := g.roots()
-				if err != nil {
-					return err
-				}
-				o.Token, o.TLS = cmp.Or(g.token, getenv("RUBATO_TOKEN")), &tls.Config{RootCAs: roots}
-			}
-			return measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return bench.Invoke(ctx, o) })
-		},
 	}
-	addOutput(cmd, &output)
+	measure(cmd, &o.Progress, o.Validate, func(ctx context.Context) (*bench.Report, error) {
+		if o.Server != "" {
+			roots, err := g.roots()
+			if err != nil {
+				return nil, err
+			}
+			o.Token, o.TLS = cmp.Or(g.token, getenv("RUBATO_TOKEN")), &tls.Config{RootCAs: roots}
+		}
+		return bench.Invoke(ctx, o)
+	})
 	f := cmd.Flags()
 	f.StringVar(&o.Functions, "functions", builtFunctions(),
 		"folder with the built example functions; without one, a small module of this program is used")
@@ -64,7 +59,6 @@ under new names that begin with "bench-", and deletes them in the end.`,
 
 func newBenchDecide() *cobra.Command {
 	o := bench.DefaultDecideOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "decide", Short: "Measure the time of one scheduling decision, in zones of 10 to 10,000 nodes",
 		Long: `decide fills zones of several sizes with warm sandboxes and objects, and measures one decision: find
@@ -75,15 +69,9 @@ Pauses of the host make the slowest decisions slower. A loop that only reads the
 host.stalls_per_s and host.stall_us.`,
 		Example: "  rubato bench decide\n  rubato bench decide --nodes 1000 -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return usage("%v", err)
-			}
-			return measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return bench.Decide(ctx, o) })
-		},
 	}
-	addOutput(cmd, &output)
+	measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return bench.Decide(ctx, o) })
 	f := cmd.Flags()
 	f.IntSliceVar(&o.Nodes, "nodes", o.Nodes, "sizes of the zones, in nodes")
 	f.IntVar(&o.Decisions, "decisions", o.Decisions, "decisions to measure for each size")
@@ -94,7 +82,6 @@ host.stalls_per_s and host.stall_us.`,
 
 func newBenchSandbox() *cobra.Command {
 	o := bench.DefaultSandboxOptions()
-	var output string
 	cmd := &cobra.Command{
 		Use: "sandbox", Short: "Measure how quickly functions start and answer on a node, and how many fit into it",
 		Long: `sandbox starts small functions as a node does, with isolation and without: cold (the code must be unpacked or
@@ -102,22 +89,16 @@ compiled first), prepared (that is done), and then calls the warm sandbox. The t
 sandboxes in a GiB is that of idle ones, as nodes count their memory.`,
 		Example: "  rubato bench sandbox\n  rubato bench sandbox --starts 100 -o json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return usage("%v", err)
-			}
-			return measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return bench.Sandbox(ctx, o) })
-		},
 	}
-	addOutput(cmd, &output)
+	measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return bench.Sandbox(ctx, o) })
 	cmd.Flags().IntVar(&o.Starts, "starts", o.Starts, "how often each function is started, in each way")
 	return cmd
 }
 
 func newBenchSwarm() *cobra.Command {
 	o := bench.DefaultSwarmOptions()
-	var output, url string
+	var url string
 	cmd := &cobra.Command{
 		Use: "swarm", Short: "Measure zones with thousands of nodes",
 		Long: `swarm starts a cluster whose daemons have a process each and their default settings, and then many light nodes
@@ -127,22 +108,16 @@ nodes, and when a zone's leader is killed. It says so if the machine itself was 
 		Example: "  rubato bench swarm --nodes 1000\n  rubato bench swarm --nodes 2000 --objects 2000 -o json\n" +
 			"  rubato bench swarm --nodes 1000 --zones 100",
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.Validate(); err != nil {
-				return usage("%v", err)
-			}
-			if url != "" {
-				l := bench.LightNodes{
-					URL: url, Nodes: o.Nodes, Zones: o.Zones, Objects: o.Objects, Heartbeat: o.Heartbeat,
-					Out: cmd.OutOrStdout(), Log: o.Log,
-				}
-				return l.Run(cmd.Context())
-			}
-			return measure(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.Report, error) { return bench.Swarm(ctx, o) })
-		},
 	}
-	addOutput(cmd, &output)
+	measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.Report, error) { return bench.Swarm(ctx, o) })
+	benchmark := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if url != "" && o.Validate() == nil {
+			return bench.LightNodes(cmd.Context(), url, o, cmd.OutOrStdout())
+		}
+		return benchmark(cmd, args)
+	}
 	f := cmd.Flags()
 	f.IntVar(&o.Nodes, "nodes", o.Nodes, "nodes in all zones together")
 	f.IntVar(&o.Zones, "zones", o.Zones, "zones, each with a scheduler; the first one also has a standby")
@@ -157,22 +132,35 @@ nodes, and when a zone's leader is killed. It says so if the machine itself was 
 	return cmd
 }
 
-// measure runs a benchmark, shows its progress, and prints its report.
-func measure(cmd *cobra.Command, output string, hear *func(done, total int, doing string),
-	run func(context.Context) (*bench.Report, error)) error {
-	if err := checkOutput(output); err != nil {
-		return err
+// benchResult is the result of a benchmark. It can also be printed as JSON.
+type benchResult interface{ WriteText(io.Writer) error }
+
+// measure makes cmd a benchmark with the flag -o. It validates the options, and then calls runBenchmark.
+func measure[R benchResult](cmd *cobra.Command, progress *bench.Progress, validate func() error,
+	run func(context.Context) (R, error)) {
+	var output string
+	addOutput(cmd, &output)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := validate(); err != nil {
+			return usage("%v", err)
+		}
+		if err := checkOutput(output); err != nil {
+			return err
+		}
+		return runBenchmark(cmd, output, progress, run)
 	}
-	done := showProgress(hear, cmd.ErrOrStderr())
+}
+
+// runBenchmark calls run, shows what that reports to *progress, and prints the result.
+func runBenchmark[R benchResult](cmd *cobra.Command, output string, progress *bench.Progress,
+	run func(context.Context) (R, error)) error {
+	show, done := showProgress(cmd.ErrOrStderr())
+	*progress = show
 	r, err := run(cmd.Context())
 	done(err == nil)
 	if err != nil {
 		return err
 	}
-	return writeReport(cmd, r, output)
-}
-
-func writeReport(cmd *cobra.Command, r *bench.Report, output string) error {
 	if output == "json" {
 		return writeJSON(cmd.OutOrStdout(), r)
 	}

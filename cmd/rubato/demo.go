@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -80,16 +81,8 @@ behind.`,
 				defer func() { failure = errors.Join(failure, f.Close()) }()
 				o.Calls = f
 			}
-			done := showProgress(&o.Progress, cmd.ErrOrStderr())
-			res, err := bench.Demo(cmd.Context(), o)
-			done(err == nil)
-			if err != nil {
-				return err
-			}
-			if output == "json" {
-				return writeJSON(cmd.OutOrStdout(), res)
-			}
-			return res.WriteText(cmd.OutOrStdout())
+			return runBenchmark(cmd, output, &o.Progress,
+				func(ctx context.Context) (*bench.DemoResult, error) { return bench.Demo(ctx, o) })
 		},
 	}
 	addOutput(cmd, &output)
@@ -118,16 +111,15 @@ func writeJSON(w io.Writer, v any) error {
 }
 
 // showProgress draws a progress bar on a terminal. Elsewhere it prints a line for each run.
-func showProgress(hear *func(done, total int, doing string), w io.Writer) (done func(ok bool)) {
+func showProgress(w io.Writer) (show bench.Progress, done func(ok bool)) {
 	if !console.IsTerminal(w) {
 		last := ""
-		*hear = func(n, total int, doing string) {
+		return func(n, total int, doing string) {
 			if doing != last {
 				last = doing
 				fmt.Fprintf(w, "%3d %%  %s\n", 100*n/max(total, 1), doing)
 			}
-		}
-		return func(bool) {}
+		}, func(bool) {}
 	}
 	p := mpb.New(mpb.WithOutput(console.Terminal(w)), mpb.WithWidth(48))
 	var doing atomic.Value // another goroutine draws the bar
@@ -135,12 +127,12 @@ func showProgress(hear *func(done, total int, doing string), w io.Writer) (done 
 	bar := p.AddBar(0, mpb.BarRemoveOnComplete(),
 		mpb.PrependDecorators(decor.Any(func(decor.Statistics) string { return fmt.Sprintf("%-20s ", doing.Load()) })),
 		mpb.AppendDecorators(decor.Percentage(), decor.Elapsed(decor.ET_STYLE_GO, decor.WCSyncSpace)))
-	*hear = func(n, total int, what string) {
+	show = func(n, total int, what string) {
 		doing.Store(what)
 		bar.SetTotal(int64(total), false)
 		bar.SetCurrent(int64(n))
 	}
-	return func(ok bool) {
+	return show, func(ok bool) {
 		if ok {
 			bar.SetTotal(-1, true)
 		} else {

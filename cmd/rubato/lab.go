@@ -3,13 +3,14 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/bench"
 	"github.com/rubato-faas/rubato/lab"
 )
 
 // addLab adds the commands for developers of Rubato.
 func addLab(root *cobra.Command) {
 	lab.Add(root, lab.Host{
-		Usage: usage, AddOutput: addOutput, Complete: complete, Progress: showProgress, Measure: measure,
+		Usage: usage, Complete: complete, Progress: showProgress, Measure: measure[*bench.Report],
 		BeforeSimulation: collectLess, Functions: functionsDir(), Policies: policies,
 	})
 }

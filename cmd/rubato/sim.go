@@ -77,16 +77,6 @@ func (t *traceFlags) apply(s *scenario.Scenario) (*scenario.Scenario, error) {
 	until := time.Duration(s.Duration)
 	var trace *scenario.Trace
 	var err error
-	file := func(name string, read func(io.Reader) (*scenario.Trace, error)) {
-		var f *os.File
-		if f, err = os.Open(name); err != nil {
-			return
-		}
-		defer func() { _ = f.Close() }()
-		if trace, err = read(f); err != nil {
-			err = fmt.Errorf("%s: %w", name, err)
-		}
-	}
 	switch {
 	case t.minute < 0 || t.minute > 1439:
 		return nil, usage("--minute %d: want 0-1439", t.minute)
@@ -100,14 +90,12 @@ func (t *traceFlags) apply(s *scenario.Scenario) (*scenario.Scenario, error) {
 			err = fmt.Errorf("%s: %w", t.azure2019, err)
 		}
 	case t.azure2021 != "":
-		file(t.azure2021, func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadAzure2021(r, until) })
+		trace, err = open(t.azure2021, func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadAzure2021(r, until) })
 	case t.faasrail != "":
-		file(t.faasrail, func(r io.Reader) (*scenario.Trace,
-			error) {
-			return scenario.ReadFaaSRail(r, t.window, until, s.Seed)
-		})
+		trace, err = open(t.faasrail,
+			func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadFaaSRail(r, t.window, until, s.Seed) })
 	case t.csv != "":
-		file(t.csv, func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadCSV(r, until) })
+		trace, err = open(t.csv, func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadCSV(r, until) })
 	default:
 		return s, nil
 	}
@@ -310,11 +298,7 @@ together and for each function. The same scenario, policy and seed give the same
 			}
 			var results []*scenario.Result
 			for _, s := range all {
-				text := s.Policy
-				if policy != "" {
-					text = policy
-				}
-				p, err := scenario.ParsePolicy(text)
+				p, err := scenario.ParsePolicy(cmp.Or(policy, s.Policy))
 				if err != nil {
 					return usage("--policy: %v", err)
 				}
@@ -422,9 +406,8 @@ is computed for each seed first.`,
 // compareShown runs a comparison and shows its progress on standard error.
 func compareShown(cmd *cobra.Command, s *scenario.Scenario, policies []scenario.Policy,
 	seeds []uint64) (*scenario.Result, error) {
-	var hear func(done, total int, doing string)
-	done := showProgress(&hear, cmd.ErrOrStderr())
-	r, err := scenario.Compare(cmd.Context(), s, policies, seeds, hear)
+	show, done := showProgress(cmd.ErrOrStderr())
+	r, err := scenario.Compare(cmd.Context(), s, policies, seeds, show)
 	done(err == nil)
 	return r, err
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/rubato-faas/rubato/bench"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/learner"
 )
 
@@ -83,7 +84,7 @@ func (t *tally) report(r *bench.Report, name string) {
 	r.Add(name+".miss", float64(sum)/float64(max(len(t.missed), 1)), "share")
 	r.Add(name+".worst500", float64(worst)/500, "share")
 	r.Add(name+".worst_function", worstFn, "share")
-	r.Add(name+".width", bench.Quantile(t.widths, .5), "ratio")
+	r.Add(name+".width", stats.Quantile(t.widths, .5), "ratio")
 }
 
 func boundStream(ctx context.Context, s *stream, o LearnOptions, r *bench.Report, progress func(int)) error {

@@ -1,6 +1,7 @@
 package forest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/bench"
+	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/learner"
 )
 
@@ -23,12 +25,12 @@ type FederateOptions struct {
 	Seed uint64
 	// Rows bounds the rows that each zone learns, for a short run (0: all).
 	Rows     uint
-	Progress func(done, total int, doing string)
+	Progress bench.Progress
 }
 
 // DefaultFederateOptions generates 16 zones.
 func DefaultFederateOptions() FederateOptions {
-	return FederateOptions{Seed: 1, Progress: func(int, int, string) {}}
+	return FederateOptions{Seed: 1, Progress: bench.NoProgress}
 }
 
 const (
@@ -70,52 +72,38 @@ func Federate(ctx context.Context, o FederateOptions) (*bench.Report, error) {
 		return nil, err
 	}
 	r := &bench.Report{Bench: "federate", Env: bench.Environment()}
-	steps, at := 6, 0
-	step := func(what string) error {
-		o.Progress(at, steps, what)
-		at++
-		return context.Cause(ctx)
+	var local, central, residual, pool, poisoned []float64 // RMSE by zone
+	var locals []*learner.Regressor
+	var base []*learner.Tree
+	p, bad := newPool(f), newPool(f)
+	adoptBase := func(models []*learner.Regressor) {
+		for _, m := range models {
+			m.Adopt(1, base)
+		}
 	}
-	var errs []error
-	note := func(err error) { errs = append(errs, err) }
-	note(step("each for itself"))
-	local, locals, err := f.alone()
-	if err != nil {
-		return nil, err
+	steps := []struct {
+		name string
+		run  func()
+	}{
+		{"each for itself", func() { local, locals, err = f.learn(func([]*learner.Regressor) {}, false) }},
+		{"one model of all data", func() { central, base, err = f.central() }},
+		{"with residual trees", func() { residual, _, err = f.learn(adoptBase, false) }},
+		{"pool", func() { pool, _, err = f.learn(p.exchange, false) }},
+		{"poisoned pool", func() { poisoned, _, err = f.learn(bad.exchange, true) }},
 	}
-	note(step("one model of all data"))
-	central, base, err := f.central()
-	if err != nil {
-		return nil, err
-	}
-	note(step("with residual trees"))
-	residual, _, err := f.pooled(func(zone int, m *learner.Regressor, _ int) { m.Adopt(1, base) }, nil)
-	if err != nil {
-		return nil, err
-	}
-	note(step("pool"))
-	p := newPool(f, nil)
-	pool, _, err := f.pooled(p.adopt, p.round)
-	if err != nil {
-		return nil, err
-	}
-	note(step("poisoned pool"))
-	bad := newPool(f, func(zone int) bool { return zone%3 == 2 })
-	poisoned, _, err := f.pooledPoisoned(bad)
-	if err != nil {
-		return nil, err
-	}
-	note(step("cost of merging"))
-	for _, err := range errs {
-		if err != nil {
+	for i, step := range steps {
+		o.Progress(i, len(steps)+1, step.name)
+		step.run()
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 			return nil, err
 		}
 	}
-	r.Add("local.rmse", bench.Mean(local), "target")
+	o.Progress(len(steps), len(steps)+1, "cost of merging")
+	r.Add("local.rmse", stats.Mean(local), "target")
 	r.Add("union.rmse", f.union(locals), "target")
-	r.Add("central.rmse", bench.Mean(central[:len(f.members)]), "target")
-	r.Add("central_residual.rmse", bench.Mean(residual), "target")
-	r.Add("pool.rmse", bench.Mean(pool), "target")
+	r.Add("central.rmse", stats.Mean(central[:len(f.members)]), "target")
+	r.Add("central_residual.rmse", stats.Mean(residual), "target")
+	r.Add("pool.rmse", stats.Mean(pool), "target")
 	worst := math.Inf(-1)
 	for i := range pool {
 		worst = max(worst, pool[i]/local[i]-1)
@@ -123,18 +111,18 @@ func Federate(ctx context.Context, o FederateOptions) (*bench.Report, error) {
 	r.Add("pool_over_local.worst_zone", worst, "share")
 	var honest, same []float64
 	for i := range pool {
-		if !bad.evil(i) {
+		if !lies(i) {
 			honest, same = append(honest, poisoned[i]), append(same, pool[i])
 		}
 	}
-	r.Add("poisoned.rmse", bench.Mean(honest), "target")
-	r.Add("poisoned.cost", bench.Mean(honest)/bench.Mean(same)-1, "share")
+	r.Add("poisoned.rmse", stats.Mean(honest), "target")
+	r.Add("poisoned.cost", stats.Mean(honest)/stats.Mean(same)-1, "share")
 	young, err := f.join(p)
 	if err != nil {
 		return nil, err
 	}
-	r.Add("new_zone.rmse", bench.Mean(young), "target")
-	r.Add("new_zone.central_rmse", bench.Mean(central[len(f.members):]), "target")
+	r.Add("new_zone.rmse", stats.Mean(young), "target")
+	r.Add("new_zone.central_rmse", stats.Mean(central[len(f.members):]), "target")
 	return r, f.costs(r, p)
 }
 
@@ -172,12 +160,7 @@ func newFederation(o FederateOptions) (*federation, error) {
 			len(f.members), newZoneRows)
 	}
 	if len(f.young) == 0 { // the smallest joins late instead
-		i := 0
-		for k, m := range f.members {
-			if m.train < f.members[i].train {
-				i = k
-			}
-		}
+		i := slices.Index(f.members, slices.MinFunc(f.members, func(a, b *member) int { return a.train - b.train }))
 		f.young, f.members = f.members[i:i+1:i+1], slices.Concat(f.members[:i], f.members[i+1:])
 	}
 	f.grid = learner.GridOf(o.Seed, streams[0].width, all)
@@ -194,22 +177,11 @@ func mu(m *learner.Regressor) func(x []float64) float64 {
 	return func(x []float64) float64 { p, _, _ := m.Predict(x); return p }
 }
 
-func (f *federation) alone() (rmse []float64, models []*learner.Regressor, err error) {
-	return f.pooled(nil, nil)
-}
+// lies reports whether a zone learns wrong labels in the run with a poisoned pool.
+func lies(zone int) bool { return zone%3 == 2 }
 
-// pooled lets every zone learn its rows in rounds; after a round `round` sees all, and then every zone adopts.
-func (f *federation) pooled(adopt func(zone int, m *learner.Regressor, round int),
-	round func(models []*learner.Regressor) error) (rmse []float64, models []*learner.Regressor, err error) {
-	return f.learn(adopt, round, func(int, float64) bool { return false })
-}
-
-func (f *federation) pooledPoisoned(p *treePool) ([]float64, []*learner.Regressor, error) {
-	return f.learn(p.adopt, p.round, func(zone int, _ float64) bool { return p.evil(zone) })
-}
-
-func (f *federation) learn(adopt func(zone int, m *learner.Regressor, round int),
-	round func([]*learner.Regressor) error, lie func(zone int, y float64) bool) (rmse []float64,
+// learn lets every zone learn its rows in rounds, and calls exchange after each.
+func (f *federation) learn(exchange func([]*learner.Regressor), poisoned bool) (rmse []float64,
 	models []*learner.Regressor, err error) {
 	for _, m := range f.members {
 		r, err := f.regressor(m.name)
@@ -226,22 +198,13 @@ func (f *federation) learn(adopt func(zone int, m *learner.Regressor, round int)
 			}
 			for i := from; i < to; i++ {
 				y := m.y[i]
-				if lie(z, y) {
-					y = 2*bench.Mean(m.y[:chooseRows]) - y + 1
+				if poisoned && lies(z) {
+					y = 2*stats.Mean(m.y[:chooseRows]) - y + 1
 				}
 				models[z].Learn(m.row(i), y)
 			}
 		}
-		if round != nil {
-			if err := round(models); err != nil {
-				return nil, nil, err
-			}
-		}
-		if adopt != nil {
-			for z := range models {
-				adopt(z, models[z], k)
-			}
-		}
+		exchange(models)
 	}
 	for z, m := range f.members {
 		rmse = append(rmse, m.judge(mu(models[z])))
@@ -285,7 +248,7 @@ func (f *federation) union(models []*learner.Regressor) float64 {
 	for _, m := range f.members {
 		rmse = append(rmse, m.judge(c.Predict))
 	}
-	return bench.Mean(rmse)
+	return stats.Mean(rmse)
 }
 
 // treePool is the coordinator's part: manifests and trees by digest.
@@ -293,17 +256,12 @@ type treePool struct {
 	f        *federation
 	manifest learner.Manifest
 	trees    map[string]*learner.Tree
-	evil     func(zone int) bool
 }
 
-func newPool(f *federation, evil func(int) bool) *treePool {
-	if evil == nil {
-		evil = func(int) bool { return false }
-	}
-	return &treePool{f: f, trees: map[string]*learner.Tree{}, evil: evil}
-}
+func newPool(f *federation) *treePool { return &treePool{f: f, trees: map[string]*learner.Tree{}} }
 
-func (p *treePool) round(models []*learner.Regressor) error {
+// exchange merges new trees of all zones into the pool, which each zone then adopts.
+func (p *treePool) exchange(models []*learner.Regressor) {
 	var updates []learner.Update
 	for z, m := range models {
 		u := learner.Update{Zone: p.f.members[z].name, Card: m.Scorecard()}
@@ -314,11 +272,9 @@ func (p *treePool) round(models []*learner.Regressor) error {
 		updates = append(updates, u)
 	}
 	p.manifest = learner.MergePool(p.manifest, updates, learner.MaxPool)
-	return nil
-}
-
-func (p *treePool) adopt(_ int, m *learner.Regressor, _ int) {
-	m.Adopt(p.manifest.Version, p.current())
+	for _, m := range models {
+		m.Adopt(p.manifest.Version, p.current())
+	}
 }
 
 func (p *treePool) current() []*learner.Tree {
@@ -384,9 +340,8 @@ func (f *federation) costs(r *bench.Report, p *treePool) error {
 	trees := p.current()
 	reg.Adopt(1, trees)
 	r.Add("repick_ms", nsEach(300*time.Millisecond, func() { reg.Adopt(1, trees) })/1e6, "ms")
-	r.Notes = append(r.Notes,
-		fmt.Sprintf("%d zones, %d join late with %d rows; repick_ms is a whole adoption of %d trees that changes nothing",
-			len(f.members), len(f.young), newZoneRows, len(trees)))
+	r.Note("%d zones, %d join late with %d rows; repick_ms is a whole adoption of %d trees that changes nothing",
+		len(f.members), len(f.young), newZoneRows, len(trees))
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/bench"
@@ -29,13 +30,13 @@ type LearnOptions struct {
 	Peers bool
 	// Ablation learns each stream again without each part of the forest.
 	Ablation bool
-	// Progress hears how many rows of how many are done, and of which stream.
-	Progress func(done, total int, doing string)
+	// Progress receives how many rows of how many are done, and of which stream.
+	Progress bench.Progress
 }
 
 // DefaultLearnOptions learns the generated streams.
 func DefaultLearnOptions() LearnOptions {
-	return LearnOptions{Seed: 1, Outstanding: 32, Progress: func(int, int, string) {}}
+	return LearnOptions{Seed: 1, Outstanding: 32, Progress: bench.NoProgress}
 }
 
 // Validate reports all faults.
@@ -161,10 +162,7 @@ func learnStream(ctx context.Context, s *stream, o LearnOptions, late bool, with
 		l.learn, l.grow = l.learn+t1.Sub(t0), l.grow+time.Since(t1)
 	}
 	var coming labels
-	delay := func(int) float64 { return 0 }
-	if late {
-		delay = delays(s, o.Outstanding)
-	}
+	delay := delays(s, o.Outstanding)
 	for i := range s.rows() {
 		if i%1000 == 0 {
 			if err := ctx.Err(); err != nil {
@@ -216,13 +214,9 @@ func (l *learned) recovery(drifts []int) int {
 // delays gives each label's time on its way, in rows: its own value, scaled so that on average so many are
 // outstanding.
 func delays(s *stream, outstanding float64) func(i int) float64 {
-	low := 0.
 	value := func(i int) float64 { return math.Exp(s.y[i]) }
 	if !s.lnMs() {
-		low = math.Inf(1)
-		for _, y := range s.y {
-			low = min(low, y)
-		}
+		low := slices.Min(s.y)
 		value = func(i int) float64 { return s.y[i] - low }
 	}
 	sum := 0.

@@ -20,12 +20,12 @@ type ScoreOptions struct {
 	Samples int
 	// Each figure is measured for this long.
 	Each     time.Duration
-	Progress func(done, total int, doing string)
+	Progress bench.Progress
 }
 
 // DefaultScoreOptions takes about twenty seconds.
 func DefaultScoreOptions() ScoreOptions {
-	return ScoreOptions{Seed: 1, Samples: 20000, Each: 700 * time.Millisecond, Progress: func(int, int, string) {}}
+	return ScoreOptions{Seed: 1, Samples: 20000, Each: 700 * time.Millisecond, Progress: bench.NoProgress}
 }
 
 // Validate reports all faults.

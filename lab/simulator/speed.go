@@ -12,8 +12,9 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/bench"
@@ -34,13 +35,13 @@ type SpeedOptions struct {
 	Seed             uint64
 	// Small is the size that the cost of an event is compared with.
 	Small    int
-	Progress func(done, total int, doing string)
+	Progress bench.Progress
 }
 
 // DefaultSpeedOptions is the size that the project states its figures for.
 func DefaultSpeedOptions() SpeedOptions {
 	return SpeedOptions{Nodes: 10000, ZoneNodes: 500, Rate: 100000, Seconds: 60, Functions: 100, Learn: 16,
-		Policy: "rubato", Seed: 1, Small: 100}
+		Policy: "rubato", Seed: 1, Small: 100, Progress: bench.NoProgress}
 }
 
 // Validate reports all faults.
@@ -98,9 +99,7 @@ func Speed(ctx context.Context, o SpeedOptions) (*bench.Report, error) {
 		for _, x := range []*simRun{s, l} {
 			began, used, before := time.Now(), cpuSeconds(), collectorSeconds()
 			if err := x.run(ctx, x.o.Seconds*k/turns, func(nodes int) {
-				if o.Progress != nil {
-					o.Progress(s.at+l.at, small.Seconds+o.Seconds, fmt.Sprintf("%d nodes", nodes))
-				}
+				o.Progress(s.at+l.at, small.Seconds+o.Seconds, fmt.Sprintf("%d nodes", nodes))
 			}); err != nil {
 				return nil, err
 			}
@@ -136,13 +135,9 @@ func Speed(ctx context.Context, o SpeedOptions) (*bench.Report, error) {
 	r.Add(m+".cpu_us_per_call", s.cpu*1e6/float64(max(s.calls, 1)), "us")
 	r.Add("collector_share", share, "of CPU time")
 	r.Add("cost_ratio_"+n+"_"+m, l.cost()/s.cost(), "")
-	r.Notes = append(r.Notes,
-		fmt.Sprintf(
-			"trace hash %016x; cost is CPU time an event without the collector's; memory is that of both "+
-				"worlds, which take turns",
-			l.hash,
-		),
-		fmt.Sprintf("learners train on one in k = %d samples, but on all of a zone's first %d", o.Learn, simEager))
+	r.Note("trace hash %016x; cost is CPU time an event without the collector's; memory is that of both "+
+		"worlds, which take turns", l.hash)
+	r.Note("learners train on one in k = %d samples, but on all of a zone's first %d", o.Learn, simEager)
 	return r, nil
 }
 
@@ -169,10 +164,7 @@ func (x *simRun) count() error {
 		return fmt.Errorf("bench sim: a broken invariant: %s", v)
 	}
 	x.events, x.hash, x.rows = x.w.Events(), x.w.Hash(), x.w.Learned(0).Rows
-	all := sim.Stats{}
-	for _, s := range x.w.FunctionStats() {
-		all.Add(&s)
-	}
+	all := sim.Total(x.w.FunctionStats())
 	x.calls, x.mean = all.Calls, all.TotalMs/float64(max(all.Answered, 1))
 	return nil
 }
@@ -264,68 +256,34 @@ func collectorSeconds() float64 {
 	return m[0].Value.Float64()
 }
 
-// cpuSeconds is the CPU time that this process has used, to a hundredth; 0 where the system does not tell.
+// cpuSeconds is the CPU time that this process has used, in steps of 10 ms; 0 if the system does not tell.
 func cpuSeconds() float64 {
-	own, _, _ := procTimes("self")
-	return own
+	self, err := procfs.Self()
+	if err != nil {
+		return 0
+	}
+	s, _ := self.Stat() // zeros after an error
+	return s.CPUTime()
 }
 
-// familySeconds is cpuSeconds with that of its children, of those that live and of those that have ended.
-func familySeconds() float64 {
-	sum, ended, _ := procTimes("self")
-	sum += ended
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return sum
-	}
-	for _, e := range entries {
-		if own, ended, parent := procTimes(e.Name()); parent == os.Getpid() {
-			sum += own + ended
+// familySeconds is cpuSeconds with that of its children, both running and exited ones.
+func familySeconds() (sum float64) {
+	const hz = 100              // USER_HZ is 100 on every Linux that Go runs on
+	all, _ := procfs.AllProcs() // none if the system does not tell
+	for _, p := range all {
+		if s, err := p.Stat(); err == nil && (s.PID == os.Getpid() || s.PPID == os.Getpid()) {
+			sum += s.CPUTime() + float64(s.CUTime+s.CSTime)/hz
 		}
 	}
 	return sum
 }
 
-// procTimes reads a process's CPU time in seconds, that of its children that have ended, and who its parent is; zeros
-// where the system does not tell.
-func procTimes(pid string) (own, ended float64, parent int) {
-	b, err := os.ReadFile("/proc/" + pid + "/stat")
-	if err != nil {
-		return 0, 0, 0
-	}
-	// The command's name, in brackets, may hold spaces: fields are counted after it. The parent is the 4th, utime, stime
-	// and those of children are the 14th to 17th.
-	f := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	if len(f) < 15 {
-		return 0, 0, 0
-	}
-	var t [4]float64
-	for i := range t {
-		if t[i], err = strconv.ParseFloat(f[11+i], 64); err != nil {
-			return 0, 0, 0
-		}
-	}
-	if parent, err = strconv.Atoi(f[1]); err != nil {
-		return 0, 0, 0
-	}
-	const hz = 100 // USER_HZ is 100 on every Linux that Go runs on
-	return (t[0] + t[1]) / hz, (t[2] + t[3]) / hz, parent
-}
-
-// peakMiB is the most memory that this process has had, 0 where the system does not tell.
+// peakMiB is the most memory that this process has had; 0 if the system does not tell.
 func peakMiB() float64 {
-	b, err := os.ReadFile("/proc/self/status")
+	self, err := procfs.Self()
 	if err != nil {
 		return 0
 	}
-	for line := range strings.Lines(string(b)) {
-		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {
-			kb, err := strconv.ParseFloat(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 64)
-			if err != nil {
-				return 0
-			}
-			return kb / 1024
-		}
-	}
-	return 0
+	s, _ := self.NewStatus() // zeros after an error
+	return float64(s.VmHWM) / (1 << 20)
 }
