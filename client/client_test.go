@@ -29,7 +29,11 @@ import (
 	"github.com/rubato-faas/rubato/objectstore/memstore"
 )
 
-type unasked = gateway.Zone
+type unasked interface {
+	gateway.Invoker
+	gateway.Catalog
+	gateway.Admin
+}
 
 // zone is a scheduler that answers with the payload; only the function "fail" fails.
 type zone struct {
@@ -127,7 +131,6 @@ func (z *zone) QueryZone(_ context.Context, of, kind, arg string) (json.RawMessa
 }
 
 func (z *zone) Cancel(context.Context, string, string) error { return nil }
-func (z *zone) Zone() string                                 { return "edge" }
 
 // serve starts a door without authentication and returns a client of it.
 func serve(t *testing.T) *client.Client {
@@ -140,7 +143,8 @@ func serve(t *testing.T) *client.Client {
 	cfg := gateway.DefaultConfig()
 	cfg.Auth = "off"
 	g, err := gateway.New(cfg, gateway.Deps{
-		Zone: z, Objects: store, Results: store, Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
+		Zone: "edge", Invoker: z, Catalog: z, Admin: z, Objects: store, Results: store,
+		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
 	"github.com/rubato-faas/rubato/gateway"
+	"github.com/rubato-faas/rubato/gateway/lambda"
 	"github.com/rubato-faas/rubato/internal/ops"
 	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/membership/etcdreg"
@@ -97,7 +98,8 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	z.traces = newTraces(ctx, cfg.Zone.Name, log)
 	at, tcp := z.ln.Addr().(*net.TCPAddr)
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
-		Zone: z.Daemon, Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
+		Zone: cfg.Zone.Zone, Invoker: z.Daemon, Catalog: z.Daemon, Admin: z.Daemon,
+		Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
 	})
@@ -105,7 +107,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		return nil, errors.Join(err, z.ln.Close())
 	}
 	deps.Async.Ended = gw.AsyncEnded
-	z.handler = split(gw.Handler(), ops.Handler(z.reg, z.ready, z.conn.remark))
+	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.ready, z.conn.remark))
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()
 	return z, nil

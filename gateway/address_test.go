@@ -15,14 +15,14 @@ import (
 )
 
 // answers makes all functions answer with this document.
-func (d *door) answers(result string) {
+func (d *fixture) answers(result string) {
 	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Answer {
 		return &wire.Answer{ID: inv.ID, Result: []byte(result), Timing: wire.Timing{Node: "n1", Zone: "test"}}
 	}
 }
 
 // last is the event that the last call had.
-func (d *door) last() (inv *api.Invocation, e event) {
+func (d *fixture) last() (inv *api.Invocation, e event) {
 	d.t.Helper()
 	if len(d.z.seen) == 0 {
 		d.t.Fatal("no call reached the scheduler")
@@ -35,13 +35,13 @@ func (d *door) last() (inv *api.Invocation, e event) {
 }
 
 // publish deploys acme/open, which everybody may call.
-func (d *door) publish(s api.HTTP) {
+func (d *fixture) publish(s api.HTTP) {
 	s.Public = true
 	d.z.put(api.Function{Tenant: "acme", Name: "open", Version: 1, Extras: api.Extras{HTTP: &s}})
 }
 
 func TestFunctionsGetTheRequest(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	w := d.do("PATCH", "/function/f/a%20b/c%2Fd//e/?x=1&x=%C3%BC&y=%3Cb%3E", acmeToken, `{"text": "<b>ü\u2028"}`,
 		"Content-Type: application/json", "X-Own: caf\xe9", "Cookie: a=1; b=2", "Connection: close, X-Hop", "X-Hop: 1",
 		"Te: trailers", "Proxy-Authorization: Basic eA==", "X-Forwarded-For: 10.1.2.3", "User-Agent: test", "X-Call-Id: mine",
@@ -83,7 +83,7 @@ func TestFunctionsGetTheRequest(t *testing.T) {
 }
 
 func TestBodiesAreTextOrBase64(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	for _, c := range []struct {
 		kind, body string
 		text       bool
@@ -106,7 +106,7 @@ func TestBodiesAreTextOrBase64(t *testing.T) {
 }
 
 func TestLargeBodiesTravelByReference(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Answer {
 		r, _, err := d.results.Get(ctx, inv.PayRef)
 		if err != nil {
@@ -139,7 +139,7 @@ func TestLargeBodiesTravelByReference(t *testing.T) {
 }
 
 func TestFunctionsDecideTheAnswer(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for _, c := range []struct {
 		result string
 		status int
@@ -188,7 +188,7 @@ func TestFunctionsDecideTheAnswer(t *testing.T) {
 
 // With a real server, since that is what leaves the body out.
 func TestHeadHasTheLengthAndNoBody(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	srv := httptest.NewServer(d.h)
 	defer srv.Close()
 	for result, want := range map[string]int64{`{"statusCode":200,"body":"four"}`: 4, `{"statusCode":200}`: -1} {
@@ -205,7 +205,7 @@ func TestHeadHasTheLengthAndNoBody(t *testing.T) {
 }
 
 func TestWhoMayCallAnAddress(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
 	for _, c := range []struct {
 		path, token string
@@ -243,7 +243,7 @@ func TestWhoMayCallAnAddress(t *testing.T) {
 
 // The public learns nothing about the cluster or about errors, and has no say in how calls are scheduled.
 func TestThePublicKnowsLittle(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
 	w := d.do("GET", "/function/open.acme", "", "", "X-Priority: 9", "X-Affinity-Key: k", "X-Input: secret")
 	d.want(w, 200, "")
@@ -268,7 +268,7 @@ func TestThePublicKnowsLittle(t *testing.T) {
 
 // The settings are those of the version that is called. So publishing a function does not open its old versions.
 func TestAddressesOfVersions(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
 	open := d.z.deployed["acme/open"]
 	closed := open
@@ -296,7 +296,7 @@ func TestAddressesOfVersions(t *testing.T) {
 }
 
 func TestQueuedAddresses(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	w := d.do("POST", "/async-function/f/x", acmeToken, "hello")
 	d.want(w, 202, "pending")
 	inv := d.z.accepted[w.Header().Get("X-Call-Id")]
@@ -320,7 +320,7 @@ func TestQueuedAddresses(t *testing.T) {
 
 // These are the requests that github.com/cloudevents/sdk-go v2 sends in binary mode.
 func TestCloudEvents(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.answers(`{"statusCode":200,"headers":{"ce-id":"r1","ce-source":"/f","ce-type":"reply","ce-specversion":"1.0"}}`)
 	send := func(path, source, id, body string, more ...string) *api.Invocation {
 		t.Helper()
@@ -367,7 +367,7 @@ func TestCloudEvents(t *testing.T) {
 
 // Callers with one key share an answer only if they sent the same, and are the same to the function.
 func TestIdempotencyKeysOfAddresses(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
 	key := func(method, path, body string, headers ...string) (string, string) {
 		d.want(d.do(method, path, "", body, append(headers, "Idempotency-Key: k")...), 200, "")
@@ -420,7 +420,7 @@ func FuzzReply(f *testing.F) {
 }
 
 func BenchmarkAddress(b *testing.B) {
-	d := newDoor(b, "on")
+	d := newFixture(b, "on")
 	b.ReportAllocs()
 	for b.Loop() {
 		if w := d.do("POST", "/function/f/x?a=b", acmeToken, "hello"); w.Code != 200 {

@@ -1,116 +1,135 @@
 package gateway
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/hosts"
 )
 
+// Errors of authentication and authorization.
 var (
-	errUnauthorized = errors.New("unauthorized")
-	errForbidden    = errors.New("forbidden")
+	ErrUnauthorized = errors.New("unauthorized") // the credential is missing or wrong
+	ErrForbidden    = errors.New("forbidden")    // the caller may not do this
 )
 
-// identity is what a credential stands for.
-type identity struct {
-	tenant   string
-	operator bool
+// Identity is what a credential stands for.
+type Identity struct {
+	Tenant   string
+	Operator bool
 }
 
-// authority checks credentials.
-type authority struct {
-	off   bool
-	now   atomic.Pointer[tokenSet] // use valid
-	file  *tokensFile
-	loads sync.Map // tenant -> *load
-	known atomic.Int64
-	spill load // shared by all tenants beyond maxTenants
+// Auth checks credentials.
+type Auth struct {
+	off      bool
+	loopback bool     // see Deps
+	hosts    []string // see Config
+	file     *tokensFile
+	current  atomic.Pointer[tokenSet] // use valid
 }
 
 // tokenSet has all tokens that are valid at a time. It stores and looks up tokens by their hash, so that the time of a
 // look-up tells nothing about a token.
 type tokenSet struct {
-	tokens map[[sha256.Size]byte]identity
-	keys   map[string]secret // by access key, which is not secret
+	tokens map[[sha256.Size]byte]Identity
+	keys   map[string]Token // by access key, which is not secret
 }
 
-// secret is the token that belongs to an access key.
-type secret struct {
-	identity
-	token string
-}
-
-// maxTenants limits how many tenants are counted separately.
-const maxTenants = 65536
-
-func newAuthority(cfg Config, file *tokensFile) *authority {
-	a := &authority{off: cfg.Auth == "off", file: file}
-	a.now.Store(newTokenSet(cfg.Tokens))
-	return a
-}
-
-// valid returns the tokens of now.
-func (a *authority) valid() *tokenSet {
-	if list, ok := a.file.changed(time.Now()); ok {
-		a.now.Store(newTokenSet(list))
+// newAuth reads the tokens file and validates the configuration.
+func newAuth(cfg Config, deps Deps) (*Auth, error) {
+	tokens, text, err := cfg.tokens()
+	if err != nil {
+		return nil, err
 	}
-	return a.now.Load()
+	a := &Auth{
+		off: cfg.Auth == "off", loopback: deps.Loopback, hosts: cfg.Hosts,
+		file: &tokensFile{cfg: cfg, log: deps.Log, used: text},
+	}
+	cfg.Tokens, cfg.TokensFile = slices.Concat(cfg.Tokens, tokens), ""
+	a.current.Store(newTokenSet(cfg.Tokens))
+	return a, cfg.Validate()
+}
+
+// valid returns the current tokens.
+func (a *Auth) valid() *tokenSet {
+	if list, ok := a.file.changed(time.Now()); ok {
+		a.current.Store(newTokenSet(list))
+	}
+	return a.current.Load()
 }
 
 func newTokenSet(tokens []Token) *tokenSet {
-	c := &tokenSet{tokens: map[[sha256.Size]byte]identity{}, keys: map[string]secret{}}
+	c := &tokenSet{tokens: map[[sha256.Size]byte]Identity{}, keys: map[string]Token{}}
 	for _, t := range tokens {
 		if t.AccessKey != "" {
-			c.keys[t.AccessKey] = secret{identity{t.Tenant, t.Operator}, t.Token}
+			c.keys[t.AccessKey] = t
 		}
-		c.tokens[sha256.Sum256([]byte(t.Token))] = identity{t.Tenant, t.Operator}
+		c.tokens[sha256.Sum256([]byte(t.Token))] = Identity{t.Tenant, t.Operator}
 	}
 	return c
 }
 
-func (a *authority) check(r *http.Request) (identity, error) {
+// Off reports whether callers need no credential.
+func (a *Auth) Off() bool { return a.off }
+
+// ByAccessKey finds the token that is the secret of an access key.
+func (a *Auth) ByAccessKey(key string) (Token, bool) {
+	t, ok := a.valid().keys[key]
+	return t, ok
+}
+
+// Check authenticates a request by its bearer token, or with auth off by X-Tenant.
+func (a *Auth) Check(r *http.Request) (Identity, error) {
 	if a.off {
-		tenant := r.Header.Get("X-Tenant")
-		if tenant == "" {
-			tenant = "default"
-		}
+		tenant := cmp.Or(r.Header.Get("X-Tenant"), "default")
 		if err := api.CheckName("tenant", tenant); err != nil {
-			return identity{}, fmt.Errorf("header X-Tenant: %w", err)
+			return Identity{}, fmt.Errorf("header X-Tenant: %w", err)
 		}
-		return identity{tenant, true}, nil
+		return Identity{tenant, true}, nil
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	// RFC 9110: the scheme is not case-sensitive
 	if token = strings.TrimLeft(token, " "); !strings.EqualFold(scheme, "Bearer") || token == "" {
-		return identity{}, fmt.Errorf("%w: want the header Authorization: Bearer TOKEN", errUnauthorized)
+		return Identity{}, fmt.Errorf("%w: want the header Authorization: Bearer TOKEN", ErrUnauthorized)
 	}
 	id, ok := a.valid().tokens[sha256.Sum256([]byte(token))]
 	if !ok {
-		return identity{}, fmt.Errorf("%w: unknown bearer token", errUnauthorized)
+		return Identity{}, fmt.Errorf("%w: unknown bearer token", ErrUnauthorized)
 	}
 	return id, nil
 }
 
-// load counts a tenant's requests in progress, and the bytes of their payloads.
-type load struct{ requests, bytes atomic.Int64 }
+// Web pages: with auth off, whoever reaches the gateway may do everything, and browsers send the requests of any page
+// to loopback, too. With tokens no check is needed, since browsers add none by themselves.
 
-func (a *authority) load(tenant string) *load {
-	if n, ok := a.loads.Load(tenant); ok {
-		return n.(*load)
+// crossOrigin rejects requests that may change something and come from pages of another origin.
+var crossOrigin = http.NewCrossOriginProtection()
+
+// checkPage rejects requests of foreign web pages. Pages may call functions at their URLs, and read those
+// responses that the function allows (cors). A page whose name points at the gateway could read all, so it may not.
+func (a *Auth) checkPage(r *http.Request) error {
+	if !a.off {
+		return nil
 	}
-	if a.known.Load() >= maxTenants {
-		return &a.spill
+	if a.loopback && !hosts.Local(r.Host, a.hosts) {
+		return fmt.Errorf("%w: this gateway asks for no token, and %.100q in the header Host may be the name of a web "+
+			"page. Use localhost or an IP address, or add the name to the setting gateway.hosts (for rubato up: --hosts)",
+			ErrForbidden, r.Host)
 	}
-	n, loaded := a.loads.LoadOrStore(tenant, &load{})
-	if !loaded {
-		a.known.Add(1)
+	if isAddress(r) {
+		return nil
 	}
-	return n.(*load)
+	if err := crossOrigin.Check(r); err != nil {
+		return fmt.Errorf("%w: this gateway asks for no token, and a web page of another origin (%.100q) sent the "+
+			"request. Such pages can only call functions, at %sNAME", ErrForbidden, r.Header.Get("Origin"), addressPrefix)
+	}
+	return nil
 }

@@ -2,31 +2,26 @@ package gateway
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/iotest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 )
 
 // A sender that begins and does not go on is cut off, whatever it sends; one that takes its time, but comes, is
 // served.
 func TestSlowBodiesAreCutOff(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.cfg.BodyGrace = time.Second
 	d.rewire(t)
 	srv := httptest.NewServer(d.h)
@@ -77,8 +72,8 @@ func TestSlowBodiesAreCutOff(t *testing.T) {
 		t.Errorf("half an object: %v", err)
 	}
 	// The answer comes long after the body's time.
-	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := readBody(pace(w, r, time.Second).Body, r.ContentLength)
+	slow := httptest.NewServer(httpio.Pacer{Grace: time.Second}.Handler(func(w http.ResponseWriter, r *http.Request) {
+		body, err := httpio.ReadAll(r.Body, r.ContentLength)
 		select {
 		case <-time.After(2 * time.Second):
 		case <-r.Context().Done():
@@ -97,28 +92,9 @@ func TestSlowBodiesAreCutOff(t *testing.T) {
 	}
 }
 
-func TestReadBody(t *testing.T) {
-	data := bytes.Repeat([]byte("0123456789"), 100_000)
-	for _, n := range []int{1, 10, api.InlineBytes - 1, api.InlineBytes, api.InlineBytes + 1, len(data)} {
-		for _, length := range []int64{int64(n), -1} {
-			if b, err := readBody(iotest.HalfReader(bytes.NewReader(data[:n])), length); err != nil ||
-				!bytes.Equal(b, data[:n]) {
-				t.Errorf("%d bytes, said to be %d: %d, %v", n, length, len(b), err)
-			}
-		}
-		if b, err := readBody(bytes.NewReader(data[:n-1]), int64(n)); !errors.Is(err, io.ErrUnexpectedEOF) || len(b) != n-1 {
-			t.Errorf("a byte less than the %d that were said: %d, %v", n, len(b), err)
-		}
-		if b, err := readBody(bytes.NewReader(data[:n-1]), 64<<20); !errors.Is(err, io.ErrUnexpectedEOF) ||
-			cap(b) > 4*n+2*api.InlineBytes {
-			t.Errorf("%d bytes of 64 MiB that were said take %d, %v", n-1, cap(b), err)
-		}
-	}
-}
-
 // What a body takes to come is the caller's time, too.
 func TestDeadlineCountsFromTheArrival(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	call := func(deadline, taken time.Duration) *httptest.ResponseRecorder {
 		body := readerFunc(func([]byte) (int, error) {
 			<-time.After(taken)
@@ -143,55 +119,12 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
-// A reader who stops reading is cut off, as a sender who stops sending.
-func TestSlowReadersAreCutOff(t *testing.T) {
-	ended := make(chan error, 1)
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		ended <- send(w, bytes.NewReader(make([]byte, 1<<20)), time.Second)
-	}))
-	srv.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		if err := c.(*net.TCPConn).SetWriteBuffer(4 << 10); err != nil { // what lies there counts as gone
-			t.Error(err)
-		}
-		return ctx
-	}
-	srv.Start()
-	defer srv.Close()
-	c, err := net.Dial("tcp", srv.Listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = c.Close() }()
-	if err := c.(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.WriteString(c, "GET / HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case err := <-ended:
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("it ended with %v", err)
-		}
-	case <-time.After(time.Minute):
-		t.Fatal("a door waits for a reader who does not read")
-	}
-	resp, err := http.Get(srv.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if n, err := io.Copy(io.Discard, resp.Body); n != 1<<20 || err != nil || <-ended != nil {
-		t.Errorf("one who reads gets %d bytes, %v", n, err)
-	}
-}
-
 // All payloads that are being taken in share one memory, and no tenant takes all of it.
 func TestPayloadsShareTheMemoryThatThereIs(t *testing.T) {
 	var all, one, other atomic.Int64
-	read := func(own *atomic.Int64, n int) (*taken, error) {
-		in := &taken{r: bytes.NewReader(make([]byte, n)), all: &all, own: own, most: 8 << 20}
-		b, err := readBody(in, int64(n))
+	read := func(own *atomic.Int64, n int) (*Metered, error) {
+		in := &Metered{r: bytes.NewReader(make([]byte, n)), all: &all, own: own, limit: 8 << 20}
+		b, err := httpio.ReadAll(in, int64(n))
 		if err == nil && len(b) != n {
 			t.Errorf("%d bytes of %d", len(b), n)
 		}
@@ -208,27 +141,19 @@ func TestPayloadsShareTheMemoryThatThereIs(t *testing.T) {
 	if _, err := read(&other, 1000); err != nil {
 		t.Errorf("another tenant's small payload beside: %v", err)
 	}
-	second.free()
+	second.Release()
 	third, err := read(&other, 4<<20)
 	// one read of half a payload is more than there is room for
 	if !errors.Is(err, api.ErrOverloaded) || all.Load() > 10<<20 {
 		t.Errorf("more than there is room for: %d bytes in all, %v", all.Load(), err)
 	}
-	third.free()
-	first.free()
+	third.Release()
+	first.Release()
 	if all.Load() != 1000 || one.Load() != 0 || other.Load() != 1000 {
 		t.Errorf("still counted: %d bytes, %d, %d", all.Load(), one.Load(), other.Load())
 	}
 
-	d := newDoor(t, "off")
-	g, err := New(d.cfg, Deps{
-		Zone: d.z, Objects: d.store, Results: d.results, Log: slog.New(slog.DiscardHandler),
-		Registry: prometheus.NewRegistry(),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	g.taking.Store(d.cfg.MaxBodyBytes + 1)
-	d.h = g.Handler()
+	d := newFixture(t, "off")
+	d.serve(t, d.deps()).Admission.total.bytes.Store(d.cfg.MaxBodyBytes + 1)
 	d.want(d.do("POST", "/v1/functions/f/invoke", "", "payload"), http.StatusTooManyRequests, "max_body_bytes")
 }

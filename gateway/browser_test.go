@@ -32,7 +32,7 @@ Promise.all([
 // Whether a page may call a function is up to browsers, so a real one must agree.
 func TestIntegrationBrowserCallsFunctions(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	gateway := httptest.NewServer(d.h)
 	defer gateway.Close()
 	done := make(chan []string, 1)
@@ -74,7 +74,7 @@ Promise.allSettled(["/2015-03-31/functions", "/v1/flush", "/function/f"].map(pat
 // The first page is on another port of this machine, the second one has a name that points at the gateway.
 func TestIntegrationBrowserRunsNothingWithoutTokens(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.loopback = true
 	d.rewire(t)
 	done, answers := make(chan []string, 1), make(chan string, 100)

@@ -45,7 +45,7 @@ func TestHeadersThatTellWhoCalls(t *testing.T) {
 // Callers with other headers that tell who they are have other keys, at both addresses of a public function. All other
 // headers may differ between the tries of one call.
 func TestCallersDoNotShareKeys(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{CallerHeaders: []string{"x-shop", "Cookie"}})
 	key := func(path string, headers ...string) string {
 		t.Helper()
@@ -89,7 +89,7 @@ func TestCallersDoNotShareKeys(t *testing.T) {
 
 // An alias can move from one version to another without changing the keys, if the new one names more headers.
 func TestCallerHeadersOfAliases(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
 	plain := d.z.deployed["acme/open"]
 	named := plain
@@ -115,7 +115,7 @@ func TestCallerHeadersOfAliases(t *testing.T) {
 
 // Gateways of the last release make these keys, too, so tries of one call may go to gateways of both releases.
 func TestKeysOfTheLastRelease(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
 	for _, c := range []struct {
 		token   string

@@ -32,7 +32,7 @@ func TestOtherOrigins(t *testing.T) {
 		{"any page gets no credentials", full, false, other, "*|||||X-C", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDoor(t, "on")
+			d := newFixture(t, "on")
 			d.publish(c.s)
 			method, headers := "GET", []string{c.origin}
 			if c.preflight {
@@ -59,7 +59,7 @@ func TestOtherOrigins(t *testing.T) {
 
 // A page can call a function with a token, and read why it was refused. Browsers ask first, without the token.
 func TestPagesWithTokens(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.z.deployed["acme/f"] = api.Function{Tenant: "acme", Name: "f", Version: 1,
 		Extras: api.Extras{HTTP: &api.HTTP{Origins: []string{"https://app.example"}}}}
 	const page, other = "Origin: https://app.example", "Origin: https://evil.example"
@@ -82,7 +82,7 @@ func TestPagesWithTokens(t *testing.T) {
 
 // The settings win over what the function itself answers. Without settings, the function decides.
 func TestFunctionsThatAnswerForOtherOrigins(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.answers(`{"statusCode":200,"headers":{"Access-Control-Allow-Origin":"*","Vary":"Accept"}}`)
 	for _, c := range []struct {
 		origins []string

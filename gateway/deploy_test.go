@@ -1,23 +1,22 @@
 package gateway
 
 import (
+	"archive/zip"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"debug/elf"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
 // put stores an artifact and gives its digest.
-func (d *door) put(artifact string) string {
+func (d *fixture) put(artifact string) string {
 	d.t.Helper()
 	sum := sha256.Sum256([]byte(artifact))
 	digest := hex.EncodeToString(sum[:])
@@ -34,7 +33,7 @@ func program(m elf.Machine, class elf.Class) string {
 }
 
 func TestDeployKeepsWhatIsNotNamed(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	one, two := d.put("one"), d.put("two")
 	whole := `{"runtime":"process","artifact":"` + one + `","memory_mb":512,"timeout_ms":5000,"idempotent":true,"min_warm":2,"tags":["a","b"],"env":{"A":"1","B":"2"}}`
 	d.want(d.do("PUT", "/v1/functions/g?keep=true", "", whole), 200, `"version":1`) // there is nothing to keep
@@ -51,13 +50,13 @@ func TestDeployKeepsWhatIsNotNamed(t *testing.T) {
 	}
 	d.want(d.do("PUT", "/v1/functions/g?keep=perhaps", "", whole), 400, "want true or false")
 	d.want(d.do("PUT", "/v1/functions/g", "", `{"runtime":"process","artifact":"`+one+`"}`), 200, `"version":3`)
-	if f := d.z.deployed["default/g"]; f.MemoryMB != defaultMemoryMB || f.Env != nil || f.Idempotent {
+	if f := d.z.deployed["default/g"]; f.MemoryMB != DefaultMemoryMB || f.Env != nil || f.Idempotent {
 		t.Errorf("a whole description kept something: %+v", f)
 	}
 }
 
 func TestDeploySettingsOfFunctions(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	one, layer := d.put(string(packed(t, map[string]string{"app.py": ""}))), d.put("a layer")
 	d.want(d.do("PUT", "/v1/functions/Shop", "", `{"runtime":"process","artifact":"`+one+`","package":"zip",
 		"interpreter":"python3","handler":"app.handler","layers":[{"artifact":"`+layer+`","bytes":1,"name":"libs"}],
@@ -83,7 +82,7 @@ func TestDeploySettingsOfFunctions(t *testing.T) {
 }
 
 func TestArchIsTheArtifacts(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	arm, amd := d.put(program(elf.EM_AARCH64, elf.ELFCLASS64)), d.put(program(elf.EM_X86_64, elf.ELFCLASS64))
 	short, old, script := d.put("\x7fELF"), d.put(program(elf.EM_386, elf.ELFCLASS32)),
 		d.put("#!/bin/sh\nexec sleep 1000\n")
@@ -116,7 +115,7 @@ func TestArchIsTheArtifacts(t *testing.T) {
 }
 
 func TestDeployRefusesWhatIsNoModule(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	const rest = "\x01\x04\x01\x60\x00\x00" // a section with the type of a function
 	for _, c := range []struct {
 		artifact, query, want string
@@ -140,7 +139,7 @@ func TestDeployRefusesWhatIsNoModule(t *testing.T) {
 }
 
 func TestDeployRefusesWhatIsNoZip(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	zip := string(packed(t, map[string]string{"bootstrap": "#!/bin/sh"}))
 	for _, c := range []struct {
 		artifact, want string
@@ -175,17 +174,14 @@ func (p places) Zones(context.Context) (json.RawMessage, error) {
 }
 
 // spread lets the gateway see these zones.
-func (d *door) spread(answers map[string]string) {
-	g, err := New(d.cfg, Deps{Zone: places{d.z, answers}, Objects: d.store, Results: d.results,
-		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.h = g.Handler()
+func (d *fixture) spread(answers map[string]string) {
+	deps := d.deps()
+	deps.Admin = places{d.z, answers}
+	d.serve(d.t, deps)
 }
 
 func TestDeployRefusesWhatNoNodeCanRun(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	digest := d.put(string(packed(t, nil)))
 	nodes := map[string]string{
 		"test": `[{"labels":{"arch":"amd64"},"mem_mb":1000}]`,
@@ -213,4 +209,24 @@ func TestDeployRefusesWhatNoNodeCanRun(t *testing.T) {
 	deploy(`,"accelerator":"fpga"`, 400, "fpga")
 	nodes["test"] = `[]`
 	deploy(`,"accelerator":"fpga"`, 200, `"version":5`) // before any node
+}
+
+// packed returns a zip with these files.
+func packed(t testing.TB, files map[string]string) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	z := zip.NewWriter(&b)
+	for name, text := range files {
+		w, err := z.Create(name)
+		if err == nil {
+			_, err = w.Write([]byte(text))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := z.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
 }

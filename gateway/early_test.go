@@ -47,7 +47,7 @@ func answerOn(t *testing.T, c io.Reader) (int, string) {
 
 // Many clients send a whole request before they listen. They hear why it was refused, however large it is.
 func TestClientsThatSendFirstAreAnswered(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	body := strings.Repeat("x", 16<<20)
 	sum := sha256.Sum256([]byte(body))
 	artifact := "/v1/artifacts/" + hex.EncodeToString(sum[:])
@@ -88,7 +88,7 @@ func TestClientsThatSendFirstAreAnswered(t *testing.T) {
 
 // A request whose body was read to its end leaves the connection to the next one, whether its length was told or not.
 func TestConnectionsAreUsedAgain(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	srv := httptest.NewServer(d.h)
 	defer srv.Close()
 	c := dial(t, srv)
@@ -116,7 +116,7 @@ func TestConnectionsAreUsedAgain(t *testing.T) {
 
 // Who listens while sending hears at once, and who sends on for ever, or nothing more, is cut off.
 func TestRefusedSendersDoNotHoldADoor(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.cfg.BodyGrace = 200 * time.Millisecond
 	d.rewire(t)
 	ended := make(chan struct{}, 1)
@@ -163,7 +163,7 @@ func (s clearing) Create(_ context.Context, _ string, r io.Reader) (objectstore.
 // Only its end shows how large an upload of unknown length is. Its sender need not wait until the store is clean
 // again.
 func TestUploadsAreRefusedWhenTheyPassTheLimit(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	until := make(chan struct{})
 	d.store = clearing{d.store, until}
 	d.cfg.MaxObjectBytes = 1 << 20
@@ -189,7 +189,7 @@ func TestUploadsAreRefusedWhenTheyPassTheLimit(t *testing.T) {
 }
 
 func TestWhatTheCallerHasIsNotSentAgain(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	const digest = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08" // of "test"
 	d.want(d.do("PUT", "/v1/objects/a", "", "test"), 201, "")
 	d.want(d.do("PUT", "/v1/artifacts/"+digest, "", "test"), 201, "")

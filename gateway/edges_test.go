@@ -18,7 +18,7 @@ import (
 // A large result is dropped once its caller has it; with an idempotency key it stays, since the same answer is
 // given to whoever repeats the call.
 func TestLargeResultsAreNotLeftBehind(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	var ref string
 	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Answer {
 		ref = objectstore.BodyKey(inv.Tenant, inv.ID+"/result")
@@ -39,7 +39,7 @@ func TestLargeResultsAreNotLeftBehind(t *testing.T) {
 
 // List headers may come on several lines (RFC 9110), preferences in any case and with parameters (RFC 7240).
 func TestListHeaders(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for _, k := range []string{"a", "b", "c"} {
 		d.want(d.do("PUT", "/v1/objects/"+k, acmeToken, k), 201, "")
 	}
@@ -60,7 +60,7 @@ func TestListHeaders(t *testing.T) {
 
 // A key that cannot be remembered is refused: ignored, it would let a repetition deploy twice.
 func TestChangeKeysAreNotIgnored(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	long := "Idempotency-Key: " + strings.Repeat("k", maxChangeKey+1)
 	d.want(d.do("DELETE", "/v1/functions/f", acmeToken, "", long), 400, "Idempotency-Key")
 	d.want(d.do("DELETE", "/v1/functions/f", acmeToken, "", "Idempotency-Key: k"), 204, "")
@@ -79,7 +79,7 @@ func (p peeking) Create(ctx context.Context, key string, r io.Reader) (objectsto
 }
 
 func TestWrongArtifactIsNeverStored(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	key := objectstore.ArtifactKey("acme", strings.Repeat("a", 64))
 	looked := false
 	d.store = peeking{d.store, func() {
@@ -105,7 +105,7 @@ func TestUploadsOfOneKeyAtOnce(t *testing.T) {
 		{"the same content", "one", "one", [2]int{201, 200}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDoor(t, "off")
+			d := newFixture(t, "off")
 			var begun sync.WaitGroup // both are past any look at the store before either has sent its content
 			begun.Add(2)
 			put := func(content string) (int, string) {
@@ -159,7 +159,7 @@ func (broken) Read([]byte) (int, error) { return 0, errors.New("torn") }
 
 // Half an object must not look whole: the connection is cut.
 func TestTornBodyCutsTheConnection(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.want(d.do("PUT", "/v1/objects/a", "", "whole"), 201, "")
 	d.store = torn{d.store}
 	d.rewire(t)
@@ -172,7 +172,7 @@ func TestTornBodyCutsTheConnection(t *testing.T) {
 }
 
 func TestLimitsOfRequestsUnderWay(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.cfg.MaxTenantInFlight, d.cfg.MaxInFlight = 1, 2
 	d.rewire(t)
 	entered, leave := make(chan struct{}), make(chan struct{})

@@ -6,7 +6,7 @@ import (
 )
 
 func TestNoParameterIsLost(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for query, want := range map[string]map[string]string{
 		"a=1;b=2&c=3":           {"a": "1;b=2", "c": "3"},
 		"a=1&amp;b=2":           {"a": "1", "amp;b": "2"},
@@ -25,7 +25,7 @@ func TestNoParameterIsLost(t *testing.T) {
 
 // The key of an event stays that of what was sent: gateways of another version make it, too.
 func TestAttributesOfEventsAreDecoded(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	send := func(id string) (key string, headers map[string]string) {
 		d.want(d.do("POST", "/function/f", acmeToken, "{}", "Ce-Id: "+id, "Ce-Source: /Z%C3%BCrich%20%22a%22",
 			`Ce-Subject: "a \"b\" %E2%82%AC"`, "Ce-Note: 100%25 or 5%", "X-Own: %20"), 200, "")

@@ -178,18 +178,3 @@ func (c *functionCounts) ended(a *wire.Answer) {
 		}
 	}
 }
-
-// AsyncEnded counts an asynchronous call. The scheduler that has written its final record calls it.
-func (g *Gateway) AsyncEnded(inv *api.Invocation, a *wire.Answer) {
-	g.functions.of(inv, time.Now()).ended(a)
-}
-
-// functionMetrics serves GET /v1/metrics.
-func (g *Gateway) functionMetrics(w http.ResponseWriter, r *http.Request, _ caller) error {
-	g.functions.tidy(time.Now(), g.deps.Zone.Functions(""))
-	conn := http.NewResponseController(w) // a test's httptest.ResponseRecorder has no deadlines
-	_ = conn.SetWriteDeadline(time.Now().Add(g.cfg.BodyGrace))
-	g.functions.handler.ServeHTTP(w, r)
-	_ = conn.SetWriteDeadline(time.Time{})
-	return nil
-}

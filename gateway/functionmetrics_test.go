@@ -13,13 +13,11 @@ import (
 )
 
 func TestOnlyOperatorsSeeMetricsOfFunctions(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	open := prometheus.NewRegistry()
-	g, err := New(d.cfg, Deps{Zone: d.z, Objects: d.store, Results: d.results, Registry: open})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.h = g.Handler()
+	deps := d.deps()
+	deps.Registry = open
+	g := d.serve(t, deps)
 	d.want(d.do("POST", invokeF, acmeToken, ""), 200, "")
 	g.AsyncEnded(&api.Invocation{Tenant: "acme", Function: "f"},
 		&wire.Answer{Code: api.CodeFunction, Timing: wire.Timing{QueueMs: 6e5, RunMs: 2000}})
@@ -126,12 +124,8 @@ func BenchmarkCountByFunction(b *testing.B) {
 }
 
 func BenchmarkScrapeOfFunctions(b *testing.B) {
-	d := newDoor(b, "off")
-	g, err := New(d.cfg, Deps{Zone: d.z, Objects: d.store, Results: d.results, Registry: prometheus.NewRegistry()})
-	if err != nil {
-		b.Fatal(err)
-	}
-	d.h = g.Handler()
+	d := newFixture(b, "off")
+	d.serve(b, d.deps())
 	for i := range maxCounted - 10 {
 		d.z.put(api.Function{Tenant: "tenant", Name: fmt.Sprint("function", i)})
 	}

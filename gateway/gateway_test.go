@@ -229,8 +229,6 @@ func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Piec
 func (z *zone) SketchSecret() string { return z.secret }
 
 func (z *zone) Catalogued() error { return z.uncatalogued }
-func (z *zone) Ready() error      { return nil }
-func (z *zone) Zone() string      { return "test" }
 
 func ok(_ context.Context, inv *api.Invocation) *wire.Answer {
 	return &wire.Answer{
@@ -245,7 +243,7 @@ const (
 	opToken    = "operator-token-0123456789"
 )
 
-type door struct {
+type fixture struct {
 	t       testing.TB
 	z       *zone
 	cfg     Config
@@ -257,9 +255,9 @@ type door struct {
 	tracer   trace.Tracer
 }
 
-func newDoor(t testing.TB, auth string) *door {
+func newFixture(t testing.TB, auth string) *fixture {
 	t.Helper()
-	d := &door{t: t, store: memstore.New(64 << 20), results: memstore.New(64 << 20), z: &zone{
+	d := &fixture{t: t, store: memstore.New(64 << 20), results: memstore.New(64 << 20), z: &zone{
 		answer: ok, accepted: map[string]*api.Invocation{}, records: map[string]*wire.Answer{},
 		published: map[string]api.Published{},
 		deployed: map[string]api.Function{
@@ -274,21 +272,35 @@ func newDoor(t testing.TB, auth string) *door {
 	return d
 }
 
-// rewire makes the door anew, after its store or configuration was changed.
-func (d *door) rewire(t testing.TB) {
+// WithLambda is lambda.Handler. That package imports this one, so lambda_test.go sets it.
+var WithLambda func(*Gateway) http.Handler
+
+func (d *fixture) deps() Deps {
+	return Deps{
+		Zone: "test", Invoker: d.z, Catalog: d.z, Admin: d.z, Objects: d.store, Results: d.results,
+		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Loopback: d.loopback, Tracer: d.tracer,
+	}
+}
+
+// serve makes a gateway that gets all further requests.
+func (d *fixture) serve(t testing.TB, deps Deps) *Gateway {
 	t.Helper()
-	g, err := New(d.cfg, Deps{
-		Zone: d.z, Objects: d.store, Results: d.results, Log: slog.New(slog.DiscardHandler),
-		Registry: prometheus.NewRegistry(), Loopback: d.loopback, Tracer: d.tracer,
-	})
+	g, err := New(d.cfg, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.h = g.Handler()
+	d.h = WithLambda(g)
+	return g
+}
+
+// rewire makes the gateway again, after its store or configuration was changed.
+func (d *fixture) rewire(t testing.TB) {
+	t.Helper()
+	d.serve(t, d.deps())
 }
 
 // do sends a request; headers are "Name: value".
-func (d *door) do(method, path, token, body string, headers ...string) *httptest.ResponseRecorder {
+func (d *fixture) do(method, path, token, body string, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
@@ -302,7 +314,7 @@ func (d *door) do(method, path, token, body string, headers ...string) *httptest
 	return w
 }
 
-func (d *door) want(w *httptest.ResponseRecorder, status int, part string) {
+func (d *fixture) want(w *httptest.ResponseRecorder, status int, part string) {
 	d.t.Helper()
 	if w.Code != status || !strings.Contains(w.Body.String(), part) {
 		d.t.Fatalf("answered %d %q, want %d and %q", w.Code, w.Body.String(), status, part)
@@ -321,7 +333,7 @@ func (d *door) want(w *httptest.ResponseRecorder, status int, part string) {
 const invokeF = "/v1/functions/f/invoke"
 
 func TestInvokeAnswersWithTiming(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	w := d.do("POST", invokeF, acmeToken, "hello", "X-Deadline-Ms: 60000", "Idempotency-Key: k1",
 		"traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
 	d.want(w, 200, "result")
@@ -344,7 +356,7 @@ func TestInvokeAnswersWithTiming(t *testing.T) {
 }
 
 func TestBadRequestsNameWhatIsWrong(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for _, c := range []struct {
 		header string
 		status int
@@ -372,7 +384,7 @@ func TestBadRequestsNameWhatIsWrong(t *testing.T) {
 
 // W3C trace context: a traceparent that cannot be read is as good as none.
 func TestOnlyValidTracesArePassedOn(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	const ids = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	for trace, valid := range map[string]bool{
 		"00-" + ids: true, "01-" + ids: true, "01-" + ids + "-more": true, "00-" + ids + "-more": false,
@@ -392,7 +404,7 @@ func TestOnlyValidTracesArePassedOn(t *testing.T) {
 
 // A JSON string may hold bytes that are not UTF-8, as far as Go is concerned; a document around it is no JSON then.
 func TestResultsThatAreNotUTF8(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	odd := []byte("\"caf\xe9\"")
 	for _, c := range []struct {
 		result []byte
@@ -415,7 +427,7 @@ func TestResultsThatAreNotUTF8(t *testing.T) {
 }
 
 func TestSynchronousResultsHaveTheirType(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	long := strings.Repeat("x", api.InlineBytes)
 	for _, c := range []struct {
 		name, result string
@@ -456,7 +468,7 @@ func TestSynchronousResultsHaveTheirType(t *testing.T) {
 }
 
 func TestAnswersMapToStatuses(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for code, status := range map[api.Code]int{
 		api.CodeOverloaded: 429, api.CodeUnavailable: 503, api.CodeDeadline: 504, api.CodeFunction: 502, api.CodeNotFound: 404,
 		api.CodeTooLarge: 413, api.CodeCanceled: 499, api.CodeInternal: 500, api.CodeMismatch: 422,
@@ -472,9 +484,9 @@ func TestAnswersMapToStatuses(t *testing.T) {
 	}
 }
 
-// Callers may send again what did not start. Of a call that may have run the door must not say so.
+// Callers may send again what did not start. Of a call that may have run the fixture must not say so.
 func TestErrorsTellWhetherACallStarted(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	says := func(w *httptest.ResponseRecorder) bool {
 		var e struct {
 			NotStarted bool `json:"not_started"`
@@ -508,7 +520,7 @@ func TestErrorsTellWhetherACallStarted(t *testing.T) {
 	}
 	const async = "Prefer: respond-async"
 	if !says(d.do("POST", invokeF, "", "")) || !says(d.do("POST", "/v1/functions/none/invoke", acmeToken, "")) {
-		t.Error("refused by the door, and not said to be not started")
+		t.Error("refused by the fixture, and not said to be not started")
 	}
 	d.z.refuse = api.ErrOverloaded
 	if !says(d.do("POST", invokeF, acmeToken, "", async)) {
@@ -521,7 +533,7 @@ func TestErrorsTellWhetherACallStarted(t *testing.T) {
 
 // A scheduler that has just started does not know which functions there are: "not found" would be wrong, and final.
 func TestNotFoundIsNotSaidTooEarly(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.z.uncatalogued = api.ErrUnavailable
 	for _, r := range []string{"POST /v1/functions/none/invoke", "GET /v1/functions/none", "GET /v1/functions",
 		"POST /v1/functions/none/prewarm"} {
@@ -531,7 +543,7 @@ func TestNotFoundIsNotSaidTooEarly(t *testing.T) {
 }
 
 func TestPayloadLimits(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("POST", invokeF, acmeToken, strings.Repeat("x", api.MaxPayloadBytes+1)), 413, "want at most")
 	big := strings.Repeat("y", api.InlineBytes+1)
 	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Answer {
@@ -560,7 +572,7 @@ func TestPayloadLimits(t *testing.T) {
 
 // The first of several callers with one key leaves: the call goes on for the others, with the first one's payload.
 func TestPayloadStaysForJoinedCallers(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Answer {
 		return &wire.Answer{ID: inv.ID, Code: api.CodeCanceled, Message: "the caller went away"}
 	}
@@ -575,14 +587,14 @@ func TestPayloadStaysForJoinedCallers(t *testing.T) {
 
 // A path that is not clean names another object than the one that it is led to.
 func TestUncleanPathsLeadNowhere(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for _, path := range []string{"/v1/objects/a//b", "/v1/objects/a/./b", "/v1/objects/../functions", "/v1/objects/a/"} {
 		d.want(d.do("DELETE", path, acmeToken, ""), 400, "path")
 	}
 }
 
 func TestCallerWhoLeavesCancels(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	entered := make(chan struct{})
 	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Answer {
 		close(entered)
@@ -601,7 +613,7 @@ func TestCallerWhoLeavesCancels(t *testing.T) {
 }
 
 func TestWhoMayDoWhat(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("POST", invokeF, "", ""), 401, "Authorization")
 	d.want(d.do("POST", invokeF, "wrong-token-0123456789", ""), 401, "unknown")
 	d.want(d.do("POST", invokeF, "", "", "Authorization: bearer "+acmeToken), 200, "")
@@ -633,7 +645,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 }
 
 func TestAsyncFlow(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	w := d.do("POST", invokeF, acmeToken, "x", "Prefer: respond-async")
 	d.want(w, 202, "pending")
 	at := w.Header().Get("Location")
@@ -647,7 +659,7 @@ func TestAsyncFlow(t *testing.T) {
 
 // The payload of a call that was surely not accepted is removed; where that is in doubt it stays.
 func TestRefusedAsyncLeavesNoPayload(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	for _, c := range []struct {
 		refuse error
 		status int
@@ -664,7 +676,7 @@ func TestRefusedAsyncLeavesNoPayload(t *testing.T) {
 
 // A queued call is canceled although nothing was decided of it; one that has ended is told as it ended.
 func TestCancelAsync(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	w := d.do("POST", invokeF, acmeToken, "x", "Prefer: respond-async")
 	at := w.Header().Get("Location")
 	id := strings.TrimPrefix(at, "/v1/invocations/")
@@ -686,7 +698,7 @@ func TestCancelAsync(t *testing.T) {
 }
 
 func TestObjectsAreImmutable(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("PUT", "/v1/objects/a/b.txt", acmeToken, "one"), 201, `"bytes":3`)
 	d.want(d.do("PUT", "/v1/objects/a/b.txt", acmeToken, "one"), 200, `"bytes":3`)
 	d.want(d.do("PUT", "/v1/objects/a/b.txt", acmeToken, "two"), 409, "immutable")
@@ -702,7 +714,7 @@ func TestObjectsAreImmutable(t *testing.T) {
 }
 
 func TestDeploy(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	const digest = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08" // of "test"
 	body := `{"runtime":"process","artifact":"` + digest + `"}`
 	d.want(d.do("PUT", "/v1/functions/g", acmeToken, body), 400, "put it under")
@@ -723,7 +735,7 @@ func TestDeploy(t *testing.T) {
 }
 
 func TestNeedsAndWarmSandboxes(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	const digest = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08" // of "test"
 	d.want(d.do("PUT", "/v1/artifacts/"+digest, "", "test"), 201, "")
 	body := func(more string) string { return `{"runtime":"process","artifact":"` + digest + `",` + more + `}` }
@@ -740,7 +752,7 @@ func TestNeedsAndWarmSandboxes(t *testing.T) {
 }
 
 func TestPanicIsAnswered(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.z.answer = func(context.Context, *api.Invocation) *wire.Answer { panic("bug") }
 	d.want(d.do("POST", invokeF, "", ""), 500, "internal")
 }
@@ -748,7 +760,7 @@ func TestPanicIsAnswered(t *testing.T) {
 func FuzzInvoke(f *testing.F) {
 	f.Add("f", "100", "a/b", "k", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "respond-async", []byte("x"))
 	f.Add("..", "-1", ",,", "\x00", "00", "", []byte(nil))
-	d := newDoor(f, "off")
+	d := newFixture(f, "off")
 	f.Fuzz(func(t *testing.T, name, deadline, input, key, trace, prefer string, body []byte) {
 		r := httptest.NewRequest("POST", "/v1/functions/f/invoke", strings.NewReader(string(body)))
 		r.SetPathValue("name", name)
@@ -801,7 +813,7 @@ func FuzzRoutes(f *testing.F) {
 	} {
 		f.Add(seed.method, seed.path, "t", []byte(seed.body))
 	}
-	d := newDoor(f, "off")
+	d := newFixture(f, "off")
 	f.Fuzz(func(t *testing.T, method, path, tenant string, body []byte) {
 		u, err := url.ParseRequestURI(path)
 		if err != nil || !strings.HasPrefix(path, "/") {
@@ -825,7 +837,7 @@ func FuzzRoutes(f *testing.F) {
 }
 
 func BenchmarkInvoke(b *testing.B) {
-	d := newDoor(b, "on")
+	d := newFixture(b, "on")
 	b.ReportAllocs()
 	for b.Loop() {
 		if w := d.do("POST", invokeF, acmeToken, "hello"); w.Code != 200 {
@@ -855,6 +867,25 @@ func TestTokensAreOneTenantsEach(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
 			t.Errorf("%s: %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestAccessKeysComeFromTheTokensFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "tokens.yaml")
+	const one = "{token: 0123456789abcdef, tenant: x, access_key: "
+	const two = "{token: fedcba9876543210, tenant: y, access_key: "
+	for text, part := range map[string]string{
+		"- " + one + "first}\n- " + two + "second}": "", "- " + one + "same}\n- " + two + "same}": "two tokens",
+		"- " + one + "a/b}": "letters",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cfg := DefaultConfig()
+		cfg.TokensFile = file
+		if err := cfg.Validate(); (err == nil) != (part == "") || err != nil && !strings.Contains(err.Error(), part) {
+			t.Errorf("%s: %v, want %q", text, err, part)
 		}
 	}
 }

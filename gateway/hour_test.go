@@ -8,7 +8,7 @@ import (
 
 // A tenant sees the hours of its own functions, and operators those of all.
 func TestHourOfAFunction(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.z.put(api.Function{Tenant: "acme", Name: "own", Version: 1})
 	d.want(d.do("GET", "/v1/functions/own/hour?zone=far", acmeToken, ""), 200, `["far","hour","acme/own"]`)
 	d.want(d.do("GET", "/v1/functions/own.acme/hour?zone=far", opToken, ""), 200, `["far","hour","acme/own"]`)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestObjectsByPages(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	var want []string
 	for i := range 5 {
 		want = append(want, fmt.Sprint("a/", i))

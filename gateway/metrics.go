@@ -9,8 +9,8 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// metrics has those that everybody may read. It holds the counters of each label value, so that counting a call needs no
-// look-up by label.
+// metrics has those that everybody may read. It holds the counters of each label value, so that counting a call needs
+// no look-up by label.
 type metrics struct {
 	outcomes outcomes
 	total    prometheus.Observer

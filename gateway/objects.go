@@ -1,27 +1,55 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"net/http"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
+// Objects stores the artifacts and input objects of tenants.
+type Objects struct {
+	store    objectstore.Store
+	linked   func(context.Context) error // see Deps; may be nil
+	maxBytes int64                       // of an object
+	pacer    httpio.Pacer
+	stats    statCache
+}
+
 func isDigest(s string) bool { return len(s) == 64 && strings.Trim(s, "0123456789abcdef") == "" }
 
+// StoreArtifact stores body, whose SHA-256 must be digest. If the tenant has that artifact, body may stay unread.
+func (o *Objects) StoreArtifact(ctx context.Context, tenant, digest string,
+	body io.Reader) (size int64, created bool, err error) {
+	if o.linked != nil { // the hub keeps all artifacts
+		if err := o.linked(ctx); err != nil {
+			return 0, false, err
+		}
+	}
+	key := objectstore.ArtifactKey(tenant, digest)
+	if info, err := o.store.Stat(ctx, key); err == nil {
+		return info.Bytes, false, nil
+	}
+	info, err := o.store.Create(ctx, key, body)
+	if errors.Is(err, api.ErrExists) { // another upload was faster; equal names mean equal bytes
+		return info.Bytes, false, nil
+	}
+	return info.Bytes, err == nil, err
+}
+
 // putArtifact stores a function's artifact. Its name is its SHA-256.
-func (g *Gateway) putArtifact(w http.ResponseWriter, r *http.Request, c caller) error {
+func (o *Objects) putArtifact(w http.ResponseWriter, r *http.Request, c Caller) error {
 	digest := r.PathValue("digest")
 	if !isDigest(digest) {
 		return fmt.Errorf("%w: artifact name %q: want its SHA-256 in lower-case hex", api.ErrInvalid, digest)
@@ -30,90 +58,56 @@ func (g *Gateway) putArtifact(w http.ResponseWriter, r *http.Request, c caller) 
 		return fmt.Errorf("%w: artifact of %d bytes: want at most %d",
 			api.ErrTooLarge, r.ContentLength, int64(api.MaxLayerBytes))
 	}
-	if err := g.linked(r.Context()); err != nil {
-		return err
-	}
-	key := objectstore.ArtifactKey(c.tenant, digest)
-	if info, err := g.deps.Objects.Stat(r.Context(), key); err == nil {
-		return g.writeJSON(w, http.StatusOK, map[string]any{"artifact": digest, "bytes": info.Bytes})
-	}
 	up := newUpload(w, r, c, "artifact", api.MaxLayerBytes)
-	body := &verified{r: up, sum: sha256.New(), want: digest}
-	info, err := g.deps.Objects.Create(r.Context(), key, body)
-	if up.refused {
+	// The store never holds wrong bytes under an artifact's name, not even for a moment.
+	body := &httpio.Verifier{ReadCloser: up, Length: -1, Mismatch: func(sum []byte) error {
+		return fmt.Errorf("%w: the artifact's SHA-256 is %x, not %s as its name says", api.ErrInvalid, sum, digest)
+	}}
+	_, _ = hex.Decode(body.Want[:], []byte(digest)) // isDigest has checked it
+	size, created, err := o.StoreArtifact(r.Context(), c.Tenant, digest, body)
+	if up.rejected {
 		return nil
 	}
-	if body.bad != nil {
-		return body.bad
-	}
-	if errors.Is(err, api.ErrExists) { // another upload was faster; equal names mean equal bytes
-		return g.writeJSON(w, http.StatusOK, map[string]any{"artifact": digest, "bytes": info.Bytes})
-	}
-	if err != nil {
+	if err := cmp.Or(body.Err, err); err != nil {
 		return err
 	}
-	return g.writeJSON(w, http.StatusCreated, map[string]any{"artifact": digest, "bytes": info.Bytes})
-}
-
-// linked fails while this site does not reach the hub, which keeps all artifacts.
-func (g *Gateway) linked(ctx context.Context) error {
-	if g.deps.Linked == nil {
-		return nil
+	status := http.StatusOK
+	if created {
+		status = http.StatusCreated
 	}
-	return g.deps.Linked(ctx)
+	return o.pacer.JSON(w, status, map[string]any{"artifact": digest, "bytes": size})
 }
 
 // upload is a body on its way to the store. If the body is too large, the caller gets the error at once. Without this,
 // the caller would wait until the store has removed the first part, which takes seconds for a gigabyte.
 type upload struct {
-	io.Reader
-	refuse  func()
-	refused bool // the error has been sent
+	io.ReadCloser
+	reject   func()
+	rejected bool // the error has been sent
 }
 
-func newUpload(w http.ResponseWriter, r *http.Request, c caller, what string, most int64) *upload {
-	return &upload{Reader: http.MaxBytesReader(w, r.Body, most), refuse: func() {
-		writeError(w, c.id, fmt.Errorf("%w: %s of more than %d bytes, its limit", api.ErrTooLarge, what, most))
+func newUpload(w http.ResponseWriter, r *http.Request, c Caller, what string, limit int64) *upload {
+	return &upload{ReadCloser: http.MaxBytesReader(w, r.Body, limit), reject: func() {
+		writeError(w, c.RequestID, fmt.Errorf("%w: %s of more than %d bytes, its limit", api.ErrTooLarge, what, limit))
 		_ = http.NewResponseController(w).Flush() // fails only if the caller has disconnected
-		drain(w)
+		httpio.Drain(w)
 	}}
 }
 
 func (u *upload) Read(p []byte) (int, error) {
-	n, err := u.Reader.Read(p)
-	if !u.refused && errors.As(err, new(*http.MaxBytesError)) {
-		u.refused = true
-		u.refuse()
+	n, err := u.ReadCloser.Read(p)
+	if !u.rejected && httpio.IsTooLarge(err) {
+		u.rejected = true
+		u.reject()
 	}
 	return n, err
 }
 
-// verified is a reader that fails at its end if the bytes do not have the wanted SHA-256. So the store never holds
-// wrong bytes under an artifact's name, not even for a moment.
-type verified struct {
-	r    io.Reader
-	sum  hash.Hash
-	want string
-	bad  error
-}
-
-func (v *verified) Read(p []byte) (int, error) {
-	n, err := v.r.Read(p)
-	v.sum.Write(p[:n])
-	if err == io.EOF {
-		if got := hex.EncodeToString(v.sum.Sum(nil)); got != v.want {
-			v.bad = fmt.Errorf("%w: the artifact's SHA-256 is %s, not %s as its name says", api.ErrInvalid, got, v.want)
-			return n, v.bad
-		}
-	}
-	return n, err
-}
-
-func (g *Gateway) statArtifact(w http.ResponseWriter, r *http.Request, c caller) error {
+func (o *Objects) statArtifact(w http.ResponseWriter, r *http.Request, c Caller) error {
 	digest := r.PathValue("digest")
-	info, err := g.deps.Objects.Stat(r.Context(), objectstore.ArtifactKey(c.tenant, digest))
+	info, err := o.store.Stat(r.Context(), objectstore.ArtifactKey(c.Tenant, digest))
 	if errors.Is(err, api.ErrNotFound) {
-		return fmt.Errorf("%w: no artifact %q of tenant %s", api.ErrNotFound, digest, c.tenant)
+		return fmt.Errorf("%w: no artifact %q of tenant %s", api.ErrNotFound, digest, c.Tenant)
 	}
 	if err != nil {
 		return err
@@ -121,10 +115,10 @@ func (g *Gateway) statArtifact(w http.ResponseWriter, r *http.Request, c caller)
 	if unchanged(w, r, info.Digest) {
 		return nil
 	}
-	return g.writeJSON(w, http.StatusOK, map[string]any{"artifact": info.Digest, "bytes": info.Bytes})
+	return o.pacer.JSON(w, http.StatusOK, map[string]any{"artifact": info.Digest, "bytes": info.Bytes})
 }
 
-// unchanged sets the ETag. It answers 304 and returns true if the caller has this content already (If-None-Match).
+// unchanged sets the ETag. It responds 304 and returns true if the caller has this content already (If-None-Match).
 func unchanged(w http.ResponseWriter, r *http.Request, digest string) bool {
 	tag := `"` + digest + `"`
 	w.Header().Set("ETag", tag)
@@ -145,43 +139,43 @@ type objectView struct {
 	Digest string `json:"digest"`
 }
 
-// putObject stores an immutable object. Storing the same content again is fine. Other content under an existing key is
-// refused, because caches rely on it. The store decides which of two simultaneous uploads is first.
-func (g *Gateway) putObject(w http.ResponseWriter, r *http.Request, c caller) error {
+// put stores an immutable object. Storing the same content again is fine. Other content under an existing key is
+// rejected, because caches rely on it. The store decides which of two simultaneous uploads is first.
+func (o *Objects) put(w http.ResponseWriter, r *http.Request, c Caller) error {
 	name := r.PathValue("key")
 	if err := api.CheckKey(name); err != nil {
 		return err
 	}
-	if r.ContentLength > g.cfg.MaxObjectBytes {
-		return fmt.Errorf("%w: object of %d bytes: want at most %d", api.ErrTooLarge, r.ContentLength, g.cfg.MaxObjectBytes)
+	if r.ContentLength > o.maxBytes {
+		return fmt.Errorf("%w: object of %d bytes: want at most %d", api.ErrTooLarge, r.ContentLength, o.maxBytes)
 	}
-	sum, up := sha256.New(), newUpload(w, r, c, "object", g.cfg.MaxObjectBytes)
+	sum, up := sha256.New(), newUpload(w, r, c, "object", o.maxBytes)
 	body := io.TeeReader(up, sum)
-	info, err := g.deps.Objects.Create(r.Context(), objectstore.ObjectKey(c.tenant, name), body)
+	info, err := o.store.Create(r.Context(), objectstore.ObjectKey(c.Tenant, name), body)
 	exists := errors.Is(err, api.ErrExists)
 	if exists { // read the rest of the body, to compare its digest with that of the stored object
 		_, err = io.Copy(io.Discard, body)
 	}
 	switch {
-	case up.refused:
+	case up.rejected:
 		return nil
 	case err != nil:
 		return err
 	case !exists:
-		return g.writeJSON(w, http.StatusCreated, objectView{name, info.Bytes, info.Digest})
+		return o.pacer.JSON(w, http.StatusCreated, objectView{name, info.Bytes, info.Digest})
 	case hex.EncodeToString(sum.Sum(nil)) != info.Digest:
 		return fmt.Errorf("%w: object %q has other content; objects are immutable: delete it first, or use another key",
 			api.ErrExists, name)
 	}
-	return g.writeJSON(w, http.StatusOK, objectView{name, info.Bytes, info.Digest})
+	return o.pacer.JSON(w, http.StatusOK, objectView{name, info.Bytes, info.Digest})
 }
 
-// getObject serves GET and HEAD.
-func (g *Gateway) getObject(w http.ResponseWriter, r *http.Request, c caller) error {
+// get serves GET and HEAD.
+func (o *Objects) get(w http.ResponseWriter, r *http.Request, c Caller) error {
 	name := r.PathValue("key")
-	body, info, err := g.deps.Objects.Get(r.Context(), objectstore.ObjectKey(c.tenant, name))
+	body, info, err := o.store.Get(r.Context(), objectstore.ObjectKey(c.Tenant, name))
 	if errors.Is(err, api.ErrNotFound) {
-		return fmt.Errorf("%w: no object %q of tenant %s", api.ErrNotFound, name, c.tenant)
+		return fmt.Errorf("%w: no object %q of tenant %s", api.ErrNotFound, name, c.Tenant)
 	}
 	if err != nil {
 		return err
@@ -190,43 +184,27 @@ func (g *Gateway) getObject(w http.ResponseWriter, r *http.Request, c caller) er
 	if unchanged(w, r, info.Digest) {
 		return nil
 	}
-	h := w.Header()
-	h.Set("Content-Type", "application/octet-stream")
-	h.Set("Content-Length", strconv.FormatInt(info.Bytes, 10))
+	httpio.ContentHeaders(w.Header(), info.Bytes, false)
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	if err := send(w, body, g.cfg.BodyGrace); err != nil {
+	if err := o.pacer.Send(w, body); err != nil {
 		panic(http.ErrAbortHandler) // closes the connection, so that half an object does not look complete
 	}
 	return nil
 }
 
-func (g *Gateway) deleteObject(w http.ResponseWriter, r *http.Request, c caller) error {
-	key := objectstore.ObjectKey(c.tenant, r.PathValue("key"))
-	if err := g.deps.Objects.Delete(r.Context(), key); err != nil {
-		return err
+func (o *Objects) delete(r *http.Request, c Caller) (any, error) {
+	key := objectstore.ObjectKey(c.Tenant, r.PathValue("key"))
+	if err := o.store.Delete(r.Context(), key); err != nil {
+		return nil, err
 	}
-	g.stats.forget(key)
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	o.stats.forget(key)
+	return nil, nil
 }
 
 // maxList limits the entries of a list.
 const maxList = 10_000
-
-// listLimit reads ?limit=N. Without it, the limit is normal.
-func listLimit(r *http.Request, normal int) (int, error) {
-	v := r.URL.Query().Get("limit")
-	if v == "" {
-		return normal, nil
-	}
-	n, err := strconv.Atoi(v)
-	if err != nil || n < 1 || n > maxList {
-		return 0, fmt.Errorf("%w: limit=%q: want 1-%d", api.ErrInvalid, v, maxList)
-	}
-	return n, nil
-}
 
 // objectPage is one page of a list. Next is the key to continue after, "" on the last page.
 type objectPage struct {
@@ -234,16 +212,16 @@ type objectPage struct {
 	Next    string       `json:"next,omitempty"`
 }
 
-// listObjects answers with an objectPage if the caller sent "after". Otherwise it answers with a plain list, and the
+// list responds with an objectPage if the caller sent "after". Otherwise it responds with a plain list, and the
 // header X-Next says that there is more.
-func (g *Gateway) listObjects(w http.ResponseWriter, r *http.Request, c caller) error {
+func (o *Objects) list(w http.ResponseWriter, r *http.Request, c Caller) error {
 	q := r.URL.Query()
-	limit, err := listLimit(r, 1000)
+	limit, err := countParam(r, "limit", 1000, maxList)
 	if err != nil {
 		return err
 	}
-	base := objectstore.ObjectKey(c.tenant, "")
-	infos, more, err := g.deps.Objects.Page(r.Context(), base+q.Get("prefix"), base+q.Get("after"), limit)
+	base := objectstore.ObjectKey(c.Tenant, "")
+	infos, more, err := o.store.Page(r.Context(), base+q.Get("prefix"), base+q.Get("after"), limit)
 	if err != nil {
 		return err
 	}
@@ -256,9 +234,9 @@ func (g *Gateway) listObjects(w http.ResponseWriter, r *http.Request, c caller) 
 		w.Header().Set("X-Next", page.Next)
 	}
 	if q.Has("after") {
-		return g.writeJSON(w, http.StatusOK, page)
+		return o.pacer.JSON(w, http.StatusOK, page)
 	}
-	return g.writeJSON(w, http.StatusOK, page.Objects)
+	return o.pacer.JSON(w, http.StatusOK, page.Objects)
 }
 
 // statCache remembers the sizes and digests of input objects for statTTL. It saves a round trip for each call.
@@ -278,17 +256,15 @@ const (
 	statMax = 8192
 )
 
-func newStatCache() *statCache { return &statCache{entries: map[string]statEntry{}} }
-
-func (s *statCache) stat(ctx context.Context, store objectstore.Store, key string) (objectstore.Info, error) {
-	now := time.Now()
+func (o *Objects) cachedStat(ctx context.Context, key string) (objectstore.Info, error) {
+	s, now := &o.stats, time.Now()
 	s.mu.Lock()
 	e, ok := s.entries[key]
 	s.mu.Unlock()
 	if ok && now.Before(e.until) {
 		return e.info, nil
 	}
-	info, err := store.Stat(ctx, key)
+	info, err := o.store.Stat(ctx, key)
 	if err != nil {
 		return info, err
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // pages gives the answers to what pages send: the status, and whether the page's own name points at the gateway.
-func (d *door) pages(method, path string, answered func(named bool, w *httptest.ResponseRecorder)) {
+func (d *fixture) pages(method, path string, answered func(named bool, w *httptest.ResponseRecorder)) {
 	d.t.Helper()
 	for _, r := range pagetest.Requests(d.t, method, "http://127.0.0.1:7070"+path, "{}") {
 		w := httptest.NewRecorder()
@@ -21,7 +21,7 @@ func (d *door) pages(method, path string, answered func(named bool, w *httptest.
 
 // Without tokens, any page that somebody opens on the gateway's machine could run code there.
 func TestPagesMayOnlyCallFunctions(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.loopback = true
 	d.rewire(t)
 	for _, path := range []string{
@@ -55,7 +55,7 @@ func TestPagesMayOnlyCallFunctions(t *testing.T) {
 
 // Names count on loopback only, and pages only without tokens.
 func TestWhoeverIsNoPageIsServed(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.cfg.Hosts = []string{"*.tunnel.example"}
 	get := func(host string, headers ...string) int {
 		r := httptest.NewRequest("POST", invokeF, strings.NewReader("x"))

@@ -3,7 +3,7 @@ package gateway
 import "testing"
 
 func TestOnlyOperatorsGetProfiles(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("GET", "/v1/profile/heap", "", ""), 401, "")
 	d.want(d.do("GET", "/v1/profile/heap?node=n1", acmeToken, ""), 403, "only operators")
 	d.want(d.do("GET", "/v1/profile/cpu?node=n1", opToken, ""), 200, "{Kind:cpu Seconds:10 Node:n1 Replica:}")

@@ -5,7 +5,7 @@ import (
 )
 
 func TestPublishAndAliases(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.want(d.do("PUT", "/v1/functions/g", "", `{"runtime":"process","artifact":"`+d.put("one")+`"}`), 200, `"version":1`)
 	d.want(d.do("POST", "/v1/functions/none/versions", "", ""), 404, "no function")
 	d.want(d.do("POST", "/v1/functions/g/versions", "", `{"version":7}`), 404, "version 7")

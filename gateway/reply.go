@@ -17,6 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 )
 
 // reply is a function's answer to an HTTP request.
@@ -27,18 +28,18 @@ type reply struct {
 }
 
 // reply sends the function's answer. If it cannot be sent as HTTP, nothing is sent and the error is api.ErrFunction.
-func (g *Gateway) reply(w http.ResponseWriter, r *http.Request, c caller, v *visit, a *wire.Answer) error {
+func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v *visit, a *wire.Answer) error {
 	result := a.Result
 	if a.ResultRef != "" {
-		stored, info, err := g.deps.Results.Get(r.Context(), a.ResultRef)
+		stored, info, err := u.calls.results.Get(r.Context(), a.ResultRef)
 		if err != nil {
 			return fmt.Errorf("result: %w", err)
 		}
 		defer stored.Close()
-		in := taken{r: stored, all: &g.taking, own: &g.auth.load(c.tenant).bytes, most: g.cfg.MaxBodyBytes}
-		defer in.free()
+		in := u.admission.Meter(c.Tenant, stored)
+		defer in.Release()
 		whole := bytes.NewBuffer(make([]byte, 0, min(info.Bytes, api.MaxPayloadBytes)+bytes.MinRead))
-		if _, err := whole.ReadFrom(&in); err != nil { // to the end, where the store checks the digest
+		if _, err := whole.ReadFrom(in); err != nil { // to the end, where the store checks the digest
 			return fmt.Errorf("result: %w", err)
 		}
 		result = whole.Bytes()
@@ -78,9 +79,9 @@ func (g *Gateway) reply(w http.ResponseWriter, r *http.Request, c caller, v *vis
 	if r.Method == http.MethodHead {
 		return nil
 	}
-	err = send(w, bytes.NewReader(p.body), g.cfg.BodyGrace)
+	err = u.pacer.Send(w, bytes.NewReader(p.body))
 	if err == nil && a.Streams {
-		err = g.stream(w, r, a)
+		err = u.calls.stream(w, r, a)
 	}
 	if err != nil {
 		panic(http.ErrAbortHandler) // closes the connection, so that half a body does not look complete
@@ -100,11 +101,11 @@ var gatewaysOwn = map[string]bool{
 func parseReply(result []byte) (*reply, error) {
 	p := &reply{status: http.StatusOK, header: http.Header{}, body: result}
 	head, body, streamed := bytes.Cut(result, []byte(api.StreamSeparator))
-	if streamed = streamed && isJSON(head); streamed {
+	if streamed = streamed && httpio.IsJSON(head); streamed {
 		result = head
 	}
 	fields := map[string]json.RawMessage{} // not a struct: its fields would match in any case
-	valid := isJSON(result)
+	valid := httpio.IsJSON(result)
 	if !valid || json.Unmarshal(result, &fields) != nil || fields["statusCode"] == nil {
 		p.header.Set("Content-Type", typeOf(result, valid))
 		return p, nil
@@ -177,7 +178,7 @@ func (p *reply) setBody(raw json.RawMessage, encoded bool) error {
 		p.body = b
 	}
 	if p.header.Get("Content-Type") == "" && len(p.body) > 0 {
-		p.header.Set("Content-Type", typeOf(p.body, !encoded && isJSON(p.body)))
+		p.header.Set("Content-Type", typeOf(p.body, !encoded && httpio.IsJSON(p.body)))
 	}
 	return nil
 }

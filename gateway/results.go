@@ -1,7 +1,8 @@
 package gateway
 
 import (
-	"cmp"
+	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,16 +10,119 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 )
 
-// state is the answer of GET /v1/invocations/{id}.
+// TimingHeaders sets the headers that say where and how a call ran, and how long each phase took.
+func TimingHeaders(h http.Header, a *wire.Answer) {
+	t := &a.Timing
+	b := make([]byte, 0, 128)
+	for i, p := range [...]struct {
+		name string
+		ms   float64
+	}{
+		{"queue", t.QueueMs}, {"delay", t.DelayMs}, {"fetch", t.FetchMs},
+		{"init", t.InitMs}, {"net", t.NetMs}, {"run", t.RunMs},
+	} {
+		if i > 0 {
+			b = append(b, ", "...)
+		}
+		b = append(append(b, p.name...), ";dur="...)
+		b = strconv.AppendFloat(b, p.ms, 'f', 3, 64)
+	}
+	h.Set("Server-Timing", string(b))
+	if t.Zone != "" { // empty if no leader decided about the call
+		h.Set("X-Zone", t.Zone)
+		h.Set("X-Decision", t.Decision.String())
+	} else if a.Refused {
+		h.Set("X-Decision", api.DecisionRefused.String())
+	}
+	if t.Node != "" {
+		h.Set("X-Node", t.Node)
+		h.Set("X-Start-Type", t.Start.StartType())
+		h.Set("X-Estimate", t.Source.String())
+		h.Set("X-Model-Version", strconv.FormatUint(t.ModelVersion, 10))
+		h.Set("X-Function-Version", strconv.FormatUint(t.Version, 10))
+		h.Set("X-Fetched-Bytes", strconv.FormatInt(t.FetchedBytes, 10))
+	}
+}
+
+// NeverRan reports whether it is certain that no part of a call ran. A rejection proves it only for calls that are
+// not retryable: a retryable call may have run under a leader that has failed. CodeExists: the call is running.
+func NeverRan(inv *api.Invocation, a *wire.Answer) bool {
+	return a.Refused && !inv.Retryable() && a.Code != api.CodeExists
+}
+
+// WriteResult turns the scheduler's result into HTTP; a is nil for a queued call. inv is the call, or nil if the caller
+// looks up the result of an asynchronous one. Such a result is always sent as bytes, any other with its type.
+func (s *Calls) WriteResult(w http.ResponseWriter, r *http.Request, c Caller, a *wire.Answer,
+	inv *api.Invocation) error {
+	if a == nil {
+		w.Header().Set("Location", "/v1/invocations/"+inv.ID)
+		w.Header().Set("Preference-Applied", "respond-async")
+		return s.pacer.JSON(w, http.StatusAccepted, state{ID: inv.ID, State: "pending"})
+	}
+	TimingHeaders(w.Header(), a)
+	typed := inv != nil
+	if a.Code != api.CodeOK {
+		e := Error{Code: a.Code, Message: a.Message, RequestID: c.RequestID, NotStarted: inv != nil && NeverRan(inv, a)}
+		if json.Valid(a.Result) { // its strings may have bytes that are not UTF-8, and JSON must be UTF-8
+			e.Detail = bytes.ToValidUTF8(a.Result, []byte("\uFFFD"))
+		}
+		writeFailure(w, statusOf(a.Code), e, a.RetryMs)
+		return nil
+	}
+	if a.ResultRef == "" {
+		s.pacer.Bytes(w, http.StatusOK, a.Result, typed && httpio.IsJSON(a.Result))
+		return nil
+	}
+	stored, info, err := s.results.Get(r.Context(), a.ResultRef)
+	if err != nil {
+		return fmt.Errorf("result: %w", err)
+	}
+	defer stored.Close()
+	body, asJSON := io.Reader(stored), false
+	if typed {
+		in := s.admission.Meter(c.Tenant, stored)
+		defer in.Release()
+		if body, asJSON, err = largeJSON(in, info.Bytes); err != nil {
+			return fmt.Errorf("result: %w", err)
+		}
+	}
+	httpio.ContentHeaders(w.Header(), info.Bytes, asJSON)
+	if err := s.pacer.Send(w, body); err != nil {
+		panic(http.ErrAbortHandler) // closes the connection, so that half a body does not look complete
+	}
+	return nil
+}
+
+// largeJSON reports whether a stored result is JSON, and returns a reader of the whole result. To find out, it reads a
+// result that begins like JSON into memory. If the limit does not allow that, the result is sent as bytes.
+func largeJSON(in *Metered, size int64) (io.Reader, bool, error) {
+	head := make([]byte, min(size, 512))
+	if _, err := io.ReadFull(in.r, head); err != nil {
+		return nil, false, err
+	}
+	begin := bytes.TrimLeft(head, " \t\r\n")
+	if len(begin) > 0 && !bytes.ContainsRune([]byte(`{["-0123456789tfn`), rune(begin[0])) {
+		return io.MultiReader(bytes.NewReader(head), in.r), false, nil
+	}
+	whole := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	whole.Write(head)
+	_, err := whole.ReadFrom(in) // to the end, where the store checks the digest
+	if errors.Is(err, api.ErrOverloaded) {
+		return io.MultiReader(whole, in.r), false, nil
+	}
+	return whole, httpio.IsJSON(whole.Bytes()), err
+}
+
+// state is a call as callers see it at /v1/invocations/{id}.
 type state struct {
 	ID      string   `json:"id"`
-	State   string   `json:"state"` // pending or done
+	State   string   `json:"state"` // pending, canceling or done
 	Code    api.Code `json:"code,omitempty"`
 	Message string   `json:"message,omitempty"`
 	// Result is a result that is JSON, ResultBase64 any other. Large means that the result is in neither of them: the
@@ -29,9 +133,6 @@ type state struct {
 	Timing       *wire.Timing    `json:"timing,omitempty"`
 }
 
-// isJSON also checks for UTF-8, because json.Valid accepts strings with any bytes.
-func isJSON(b []byte) bool { return utf8.Valid(b) && json.Valid(b) }
-
 func checkID(id string) error {
 	if len(id) == 0 || len(id) > api.MaxNameLen || strings.ContainsAny(id, ".*> /\t") {
 		return fmt.Errorf("%w: invocation id %q: want an id from X-Request-Id or Location", api.ErrInvalid, id)
@@ -39,257 +140,119 @@ func checkID(id string) error {
 	return nil
 }
 
-func (g *Gateway) result(w http.ResponseWriter, r *http.Request, c caller) error {
+// result serves GET /v1/invocations/{id}.
+func (s *Calls) result(w http.ResponseWriter, r *http.Request, c Caller) error {
 	id := r.PathValue("id")
 	if err := checkID(id); err != nil {
 		return err
 	}
-	a, pending, err := g.deps.Zone.Result(r.Context(), c.tenant, id)
+	a, pending, err := s.invoker.Result(r.Context(), c.Tenant, id)
 	if err != nil {
 		return err
 	}
 	if pending {
-		return g.writeJSON(w, http.StatusOK, state{ID: id, State: "pending"})
+		return s.pacer.JSON(w, http.StatusOK, state{ID: id, State: "pending"})
 	}
 	if strings.Contains(r.Header.Get("Accept"), "application/octet-stream") {
-		return g.writeAnswer(w, r, c, a, nil) // always as bytes: by this type, clients tell a result from a state
+		return s.WriteResult(w, r, c, a, nil) // always as bytes: by this type, clients tell a result from a state
 	}
-	s := state{ID: id, State: "done", Code: a.Code, Message: a.Message, Timing: &a.Timing, Large: a.ResultRef != ""}
-	if isJSON(a.Result) {
-		s.Result = a.Result
+	out := state{ID: id, State: "done", Code: a.Code, Message: a.Message, Timing: &a.Timing, Large: a.ResultRef != ""}
+	if httpio.IsJSON(a.Result) {
+		out.Result = a.Result
 	} else {
-		s.ResultBase64 = a.Result
+		out.ResultBase64 = a.Result
 	}
-	timingHeaders(w.Header(), a)
-	return g.writeJSON(w, http.StatusOK, s)
+	TimingHeaders(w.Header(), a)
+	return s.pacer.JSON(w, http.StatusOK, out)
 }
 
-// cancel stops a call. It answers before the call has ended. If an asynchronous call has already ended, the answer
+// cancel stops a call. It responds before the call has stopped. If an asynchronous call has completed, the response
 // is its outcome. A tenant can cancel only its own calls, although ids are hard to guess. An asynchronous call is
 // found in the queue, because the scheduler may not have decided about it yet; any other call is found by its
 // decision.
-func (g *Gateway) cancel(w http.ResponseWriter, r *http.Request, c caller) error {
+func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 	id := r.PathValue("id")
 	if err := checkID(id); err != nil {
 		return err
 	}
-	tenant := c.tenant
-	a, pending, err := g.deps.Zone.Result(r.Context(), tenant, id)
+	tenant := c.Tenant
+	a, pending, err := s.invoker.Result(r.Context(), tenant, id)
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return err
 	}
 	if a != nil {
-		return g.writeJSON(w, http.StatusOK, state{ID: id, State: "done", Code: a.Code, Message: a.Message})
+		return s.pacer.JSON(w, http.StatusOK, state{ID: id, State: "done", Code: a.Code, Message: a.Message})
 	}
 	if !pending {
-		raw, err := g.decision(r, c, g.deps.Zone.Zone(), id)
+		raw, err := s.zones.decision(r.Context(), c, s.zones.own, id)
 		if err != nil {
 			return err
 		}
 		tenant = tenantOf(raw) // an operator may cancel any tenant's call
 	}
-	if err := g.deps.Zone.Cancel(r.Context(), tenant, id); err != nil {
+	if err := s.invoker.Cancel(r.Context(), tenant, id); err != nil {
 		return err
 	}
-	return g.writeJSON(w, http.StatusAccepted, map[string]string{"id": id, "state": "canceling"})
+	return s.pacer.JSON(w, http.StatusAccepted, state{ID: id, State: "canceling"})
 }
 
-// decision returns a zone's decision about a call, if the caller may see it.
-func (g *Gateway) decision(r *http.Request, c caller, zone, id string) (json.RawMessage, error) {
-	raw, err := g.deps.Zone.QueryZone(r.Context(), zone, "explain", id)
-	if err != nil {
-		return nil, err
-	}
-	if !c.operator && tenantOf(raw) != c.tenant {
-		return nil, fmt.Errorf("%w: no decision about invocation %q", api.ErrNotFound, id)
-	}
-	return raw, nil
-}
+// pullAhead is how many chunks of a streamed result are in flight at once. Each has up to api.InlineBytes.
+const pullAhead = 4
 
-// tenantOf returns the tenant whose function a decision is about.
-func tenantOf(raw json.RawMessage) string {
-	var d struct {
-		Function string `json:"function"`
+// stream sends the rest of a result as it arrives.
+func (s *Calls) stream(w http.ResponseWriter, r *http.Request, a *wire.Answer) error {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	out := s.pacer.Writer(w)
+	type result struct {
+		chunk *wire.Piece
+		err   error
 	}
-	if json.Unmarshal(raw, &d) != nil {
-		return ""
+	next := 0
+	var pending []chan result
+	pull := func() {
+		p := &wire.Pull{ID: a.ID, N: next}
+		next++
+		c := make(chan result, 1)
+		pending = append(pending, c)
+		go func() {
+			chunk, err := s.invoker.Pull(ctx, &a.Timing, p)
+			c <- result{chunk, err}
+		}()
 	}
-	t, _, _ := strings.Cut(d.Function, "/")
-	return t
-}
-
-func (g *Gateway) explain(w http.ResponseWriter, r *http.Request, c caller) error {
-	id := r.PathValue("id")
-	if err := checkID(id); err != nil {
-		return err
+	if err := out.Flush(); err != nil {
+		return s.abandon(a, err)
 	}
-	raw, err := g.decision(r, c, g.zoneOf(r), id)
-	if err != nil {
-		return err
-	}
-	return g.writeJSON(w, http.StatusOK, raw)
-}
-
-// decisions serves GET /v1/decisions?since=N: the latest decisions, and the N to continue from.
-func (g *Gateway) decisions(w http.ResponseWriter, r *http.Request, c caller) error {
-	raw, err := g.ask(r, "decisions", r.URL.Query().Get("since"))
-	if err != nil {
-		return err
-	}
-	if c.operator {
-		return g.writeJSON(w, http.StatusOK, raw)
-	}
-	var page struct {
-		Next      uint64            `json:"next"`
-		Decisions []json.RawMessage `json:"decisions"`
-	}
-	if err := json.Unmarshal(raw, &page); err != nil {
-		return err
-	}
-	own := page.Decisions[:0]
-	for _, d := range page.Decisions {
-		if tenantOf(d) == c.tenant {
-			own = append(own, d)
+	pull()
+	for {
+		got := <-pending[0]
+		pending = pending[1:]
+		if got.err != nil {
+			return s.abandon(a, got.err)
 		}
-	}
-	page.Decisions = own
-	return g.writeJSON(w, http.StatusOK, page)
-}
-
-// zoneOf returns the zone that a request is about: Z with ?zone=Z, else this one.
-func (g *Gateway) zoneOf(r *http.Request) string {
-	return cmp.Or(r.URL.Query().Get("zone"), g.deps.Zone.Zone())
-}
-
-// ask queries the leader of that zone.
-func (g *Gateway) ask(r *http.Request, kind, arg string) (json.RawMessage, error) {
-	return g.deps.Zone.QueryZone(r.Context(), g.zoneOf(r), kind, arg)
-}
-
-// query serves a view of the leader's state.
-func (g *Gateway) query(kind string) handler {
-	return func(w http.ResponseWriter, r *http.Request, _ caller) error {
-		raw, err := g.ask(r, kind, r.URL.Query().Get("since"))
-		if err != nil {
-			return err
+		if len(pending) == 0 && !got.chunk.End {
+			pull()
 		}
-		return g.writeJSON(w, http.StatusOK, raw)
-	}
-}
-
-// drain serves PUT and DELETE /v1/nodes/{node}/drain. It answers with the node's new state.
-func (g *Gateway) drain(kind string) handler {
-	return func(w http.ResponseWriter, r *http.Request, _ caller) error {
-		raw, err := g.ask(r, kind, r.PathValue("node"))
-		if err != nil {
-			return err
+		for len(got.chunk.Data) > api.InlineBytes/2 && len(pending) < pullAhead && !got.chunk.End {
+			pull()
 		}
-		return g.writeJSON(w, http.StatusOK, raw)
-	}
-}
-
-// model serves GET /v1/model: the leader's model, or with ?here=1 that of this gateway's scheduler.
-func (g *Gateway) model(w http.ResponseWriter, r *http.Request, _ caller) error {
-	arg, q := "", r.URL.Query()
-	if q.Get("here") != "" {
-		if q.Get("zone") != "" {
-			return fmt.Errorf("%w: here and zone: want one of them, this gateway's scheduler or another zone's leader",
-				api.ErrInvalid)
-		}
-		arg = "here"
-	}
-	raw, err := g.ask(r, "model", arg)
-	if err != nil {
-		return err
-	}
-	return g.writeJSON(w, http.StatusOK, raw)
-}
-
-func (g *Gateway) zones(w http.ResponseWriter, r *http.Request, _ caller) error {
-	raw, err := g.deps.Zone.Zones(r.Context())
-	if err != nil {
-		return err
-	}
-	return g.writeJSON(w, http.StatusOK, raw)
-}
-
-// setPolicy serves POST /v1/policy {"policy": "rubato", "wait_ms": 0} and {"mode": "off", "function": "wordcount"}. It
-// changes this zone, or with ?zone=Z zone Z, and answers with the zone's new settings. "tenant/name" names a function
-// of another tenant.
-func (g *Gateway) setPolicy(w http.ResponseWriter, r *http.Request, c caller) error {
-	var p struct {
-		Policy string `json:"policy"`
-		WaitMs int64  `json:"wait_ms"`
-		// Mode is for the whole zone, or only for Function.
-		Mode     string `json:"mode"`
-		Function string `json:"function"`
-	}
-	if err := readJSON(w, r, &p); err != nil {
-		return err
-	}
-	kind, arg := "policy", p.Policy
-	switch {
-	case (p.Policy == "") == (p.Mode == "") || p.Function != "" && p.Mode == "":
-		return fmt.Errorf("%w: body: want either a policy, or a mode with an optional function", api.ErrInvalid)
-	case p.WaitMs < 0 || p.WaitMs > 0 && !strings.HasPrefix(p.Policy, "fixed-delay"):
-		return fmt.Errorf("%w: wait_ms %d: want more than 0, with a fixed-delay policy", api.ErrInvalid, p.WaitMs)
-	case p.Mode != "":
-		if kind, arg = "mode", p.Mode; p.Function != "" {
-			if !strings.Contains(p.Function, "/") {
-				p.Function = c.tenant + "/" + p.Function
+		if len(got.chunk.Data) > 0 {
+			_, err := out.Write(got.chunk.Data)
+			if err = errors.Join(err, out.Flush()); err != nil {
+				return s.abandon(a, err)
 			}
-			arg += " " + p.Function
+		}
+		if got.chunk.Err != "" {
+			return fmt.Errorf("%w: %s", api.ErrFunction, got.chunk.Err)
+		}
+		if got.chunk.End {
+			return nil
 		}
 	}
-	if p.WaitMs > 0 {
-		arg += "," + strconv.FormatInt(p.WaitMs, 10) + "ms"
-	}
-	raw, err := g.ask(r, kind, arg)
-	if err != nil {
-		return err
-	}
-	return g.writeJSON(w, http.StatusOK, raw)
 }
 
-// maxJSON limits JSON bodies that are not payloads.
-const maxJSON = 64 << 10
-
-func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	body := http.MaxBytesReader(w, r.Body, maxJSON)
-	d := json.NewDecoder(body)
-	d.DisallowUnknownFields()
-	err := d.Decode(v)
-	if errors.As(err, new(*http.MaxBytesError)) {
-		return fmt.Errorf("%w: body of more than %d bytes, its limit", api.ErrTooLarge, maxJSON)
-	}
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: no body: want a JSON object", api.ErrInvalid)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
-	}
-	_, _ = io.Copy(io.Discard, body) // read to the end, so that the connection can serve the next request
-	return nil
-}
-
-// Default and maximum number of calls whose output is shown.
-const (
-	defaultLogs = 20
-	maxLogs     = 1000
-)
-
-func (g *Gateway) logs(w http.ResponseWriter, r *http.Request, c caller) error {
-	last := defaultLogs
-	if v := r.URL.Query().Get("last"); v != "" {
-		n, err := strconv.Atoi(v)
-		if err != nil || n < 1 || n > maxLogs {
-			return fmt.Errorf("%w: last=%q: want 1-%d", api.ErrInvalid, v, maxLogs)
-		}
-		last = n
-	}
-	lines, err := g.deps.Zone.Logs(r.Context(), c.tenant+"/"+r.PathValue("name"), last)
-	if err != nil {
-		return err
-	}
-	return g.writeJSON(w, http.StatusOK, lines)
+// abandon tells the node that nobody needs the rest.
+func (s *Calls) abandon(a *wire.Answer, why error) error {
+	_, err := s.invoker.Pull(context.Background(), &a.Timing, &wire.Pull{ID: a.ID, Stop: true})
+	return errors.Join(why, err)
 }

@@ -25,7 +25,7 @@ func TestMergeRoutes(t *testing.T) {
 }
 
 func TestRoutesAreOnlyForTheTenant(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("GET", "/v1/functions/f/routes", acmeToken, ""), 200, `"routes_off":"the coordinators have not`)
 	d.z.secret = "secret"
 	// This leader's reply is no list of routes.

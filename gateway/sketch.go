@@ -24,6 +24,8 @@ type sketcher struct {
 }
 
 type sketchers struct {
+	finder Finder
+
 	mu sync.Mutex
 	by map[functionName]*sketcher
 }
@@ -49,15 +51,15 @@ func (s *sketchers) of(fn *api.Function, secret string) *sketcher {
 
 // describe gives a call its affinity key, its sketch and its route. path is what follows the function URL, and empty
 // for the other ways of calling: their method and query are not for the function.
-func (g *Gateway) describe(inv *api.Invocation, r *http.Request, path string, body []byte) {
+func (s *sketchers) describe(inv *api.Invocation, r *http.Request, path string, body []byte) {
 	id := inv.FunctionID()
-	fn, exists := g.deps.Zone.Function(id)
+	fn, exists := s.finder.Function(id)
 	if !exists {
 		return
 	}
-	k := g.sketchers.of(&fn, g.deps.Zone.SketchSecret())
+	k := s.of(&fn, s.finder.SketchSecret())
 	if inv.Qualifier != "" {
-		fn, _ = g.version(id, inv.Qualifier) // the zone rejects a call of an unknown version
+		fn, _ = s.finder.version(id, inv.Qualifier) // the zone rejects a call of an unknown version
 	}
 	if inv.Affinity == "" {
 		if key := affinityKey(fn.AffinityFrom, r, path, body); key != "" {

@@ -11,16 +11,16 @@ import (
 )
 
 // sketching returns a gateway that has the secret, with the public function acme/f.
-func sketching(t *testing.T, settings api.Extras) (*door, *sketch.Salt) {
+func sketching(t *testing.T, settings api.Extras) (*fixture, *sketch.Salt) {
 	t.Helper()
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.z.secret, settings.HTTP = "secret", &api.HTTP{Public: true}
 	d.z.put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: settings})
 	return d, sketch.NewSalt([]byte("secret"), "acme")
 }
 
 // invocation sends a request, and returns the call that the zone got.
-func (d *door) invocation(method, path, token, body string, headers ...string) *api.Invocation {
+func (d *fixture) invocation(method, path, token, body string, headers ...string) *api.Invocation {
 	d.t.Helper()
 	d.z.seen = nil
 	w := d.do(method, path, token, body, headers...)
@@ -149,7 +149,7 @@ func TestSketchersAreBounded(t *testing.T) {
 }
 
 func TestSchedulingSettings(t *testing.T) {
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	script := d.put("#!/bin/sh\n")
 	put := func(settings string, status int, part string) {
 		t.Helper()

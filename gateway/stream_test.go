@@ -20,7 +20,7 @@ func TestAnswersThatGoOn(t *testing.T) {
 		{"the function fails", []wire.Piece{{Data: []byte("b")}, {End: true, Err: "no"}}, "ab", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := newDoor(t, "off")
+			d := newFixture(t, "off")
 			d.z.rest = c.rest
 			d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Answer {
 				result := `{"statusCode":200,"headers":{"content-type":"text/plain"}}` + api.StreamSeparator + "a"

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOnlyOperatorsSeeTenants(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("GET", "/v1/tenants", acmeToken, ""), 403, "only operators")
 	d.want(d.do("GET", "/v1/tenants", opToken, ""), 200, `"limit":100`)
 	d.want(d.do("GET", "/v1/tenants?limit=5", opToken, ""), 200, `"limit":5`)
@@ -21,7 +21,7 @@ func TestOnlyOperatorsSeeTenants(t *testing.T) {
 // Refusals count for their tenant, whether the gateway, the queue or the zone refuses. Its own mistakes and failures of
 // its functions do not.
 func TestRefusalsAreCounted(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.z.refuse = fmt.Errorf("%w: the queue is full", api.ErrOverloaded)
 	d.want(d.do("POST", invokeF, acmeToken, "", "Prefer: respond-async"), 429, "queue is full")
 	for _, a := range []wire.Answer{

@@ -4,7 +4,7 @@ import "testing"
 
 // The leader gets the tenant of a caller who is no operator, so that it leaves out others' calls before it counts.
 func TestTimelineIsTheTenantsOwn(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("GET", "/v1/timeline?zone=far", acmeToken, ""), 200, `["far","timeline","0 acme"]`)
 	d.want(d.do("GET", "/v1/timeline?zone=far&since=7", opToken, ""), 200, `["far","timeline","7"]`)
 	d.want(d.do("GET", "/v1/timeline?since=7+other", acmeToken, ""), 400, "want a number")
@@ -12,6 +12,6 @@ func TestTimelineIsTheTenantsOwn(t *testing.T) {
 
 // Clients tell by 404 that a zone cannot answer, whether its leader or its gateway is older.
 func TestTimelineOfAnOlderLeaderIsNotFound(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.want(d.do("GET", "/v1/timeline?zone=old", opToken, ""), 404, "older release")
 }

@@ -100,16 +100,16 @@ func (c Config) TokensHash() (string, error) {
 	return hex.EncodeToString(sum[:8]), nil
 }
 
-// readTokens reads a YAML list of tokens, and also returns its text. An empty path gives none.
-func readTokens(path string) ([]Token, []byte, error) {
-	if path == "" {
+// tokens reads the tokens file, and also returns its text. With auth off, it reads nothing.
+func (c Config) tokens() ([]Token, []byte, error) {
+	if c.Auth == "off" || c.TokensFile == "" {
 		return nil, nil, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := os.ReadFile(c.TokensFile)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: gateway tokens: %w", api.ErrInvalid, err)
 	}
-	list, err := parseTokens(path, text)
+	list, err := parseTokens(c.TokensFile, text)
 	return list, text, err
 }
 

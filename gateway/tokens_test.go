@@ -10,8 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // A token that was removed from the file ends without a restart, and a new one begins. A file that is still being
@@ -29,13 +27,10 @@ func TestTokensFollowTheirFile(t *testing.T) {
 	both := "- {token: " + a + ", tenant: x}\n- {token: " + b + ", tenant: y}\n"
 	write(both)
 	synctest.Test(t, func(t *testing.T) {
-		d := newDoor(t, "on")
+		d := newFixture(t, "on")
 		cfg := DefaultConfig()
 		cfg.TokensFile, cfg.Tokens = file, []Token{{Token: own, Tenant: "z"}}
-		g, err := New(cfg, Deps{
-			Zone: d.z, Objects: d.store, Results: d.results, Log: slog.New(slog.DiscardHandler),
-			Registry: prometheus.NewRegistry(),
-		})
+		g, err := New(cfg, d.deps())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	attr "go.opentelemetry.io/otel/attribute"
@@ -28,31 +29,31 @@ const (
 	attrAsync      = "rubato.async"
 )
 
-// traced begins the span of a call, which continues the caller's trace. The returned request has the span in its
+// startSpan begins the span of a call, which continues the caller's trace. The returned request has the span in its
 // context, and in its headers as if the caller had sent it: from there the function gets it, as without a span. A span
-// that never ends is not sent. So a request that is refused before it becomes a call has none.
-func (g *Gateway) traced(r *http.Request, began time.Time) *http.Request {
-	if g.deps.Tracer == nil {
+// that never ends is not sent. So a request that is rejected before it becomes a call has none.
+func (s *Calls) startSpan(r *http.Request, began time.Time) *http.Request {
+	if s.tracer == nil {
 		return r
 	}
 	if r.Header.Get("Traceparent") == "" {
-		r.Header.Set("Traceparent", fromXRay(r.Header.Get("X-Amzn-Trace-Id")))
+		r.Header.Set("Traceparent", XRayTrace(r.Header))
 	}
 	trigger := "other"
 	if isAddress(r) {
 		trigger = "http"
 	}
 	w3c, headers := propagation.TraceContext{}, propagation.HeaderCarrier(r.Header)
-	ctx, _ := g.deps.Tracer.Start(w3c.Extract(r.Context(), headers), "call", trace.WithTimestamp(began),
+	ctx, _ := s.tracer.Start(w3c.Extract(r.Context(), headers), "call", trace.WithTimestamp(began),
 		trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(attr.String(attrTrigger, trigger)))
 	r.Header.Del("Tracestate") // belongs to the caller's trace; a span that continues it has it, too
 	w3c.Inject(ctx, headers)
 	return r.WithContext(ctx)
 }
 
-// endSpan ends the span of a call that has this answer, or that was queued if the answer is nil.
-func (g *Gateway) endSpan(ctx context.Context, inv *api.Invocation, a *wire.Answer) {
-	if g.deps.Tracer == nil {
+// endSpan ends the span of a call that has this result, or that was queued if the result is nil.
+func (s *Calls) endSpan(ctx context.Context, inv *api.Invocation, a *wire.Answer) {
+	if s.tracer == nil {
 		return
 	}
 	span, now := trace.SpanFromContext(ctx), time.Now()
@@ -71,7 +72,7 @@ func (g *Gateway) endSpan(ctx context.Context, inv *api.Invocation, a *wire.Answ
 		span.SetAttributes(attr.String(attrError, string(a.Code)))
 		span.SetStatus(codes.Error, a.Message)
 	}
-	if a.ID != inv.ID { // the answer of an earlier call with the same idempotency key
+	if a.ID != inv.ID { // the result of an earlier call with the same idempotency key
 		return
 	}
 	t := &a.Timing
@@ -79,7 +80,7 @@ func (g *Gateway) endSpan(ctx context.Context, inv *api.Invocation, a *wire.Answ
 		span.SetAttributes(attr.String(attrVersion, strconv.FormatUint(t.Version, 10)),
 			attr.String(attrInstance, t.Node), attr.Bool(attrColdStart, t.Start != api.SandboxWarm))
 	}
-	// The answer has the lengths of the phases. They end with the answer, one after the other.
+	// The result has the lengths of the phases. They end with the result, one after the other.
 	end := now.Add(-seconds(t.NetMs / 2000))
 	all := phasesOf(t)
 	for i := len(all) - 1; i >= 0; i-- {
@@ -87,10 +88,25 @@ func (g *Gateway) endSpan(ctx context.Context, inv *api.Invocation, a *wire.Answ
 			continue
 		}
 		begin := end.Add(-seconds(all[i]))
-		_, phase := g.deps.Tracer.Start(ctx, phaseNames[i], trace.WithTimestamp(begin))
+		_, phase := s.tracer.Start(ctx, phaseNames[i], trace.WithTimestamp(begin))
 		phase.End(trace.WithTimestamp(end))
 		end = begin
 	}
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+// XRayTrace returns the X-Ray trace of a request as a W3C traceparent, or "". AWS SDKs send such a trace when a
+// function calls another one.
+func XRayTrace(h http.Header) string {
+	parts := map[string]string{}
+	for part := range strings.SplitSeq(h.Get("X-Amzn-Trace-Id"), ";") {
+		k, v, _ := strings.Cut(strings.TrimSpace(part), "=")
+		parts[k] = v
+	}
+	root := strings.ReplaceAll(strings.TrimPrefix(parts["Root"], "1-"), "-", "")
+	if trace := "00-" + root + "-" + parts["Parent"] + "-0" + parts["Sampled"]; validTrace(trace) {
+		return trace
+	}
+	return ""
+}

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -21,11 +22,11 @@ const (
 	callersSpan  = "b7ad6b7169203331"
 )
 
-// newTracedDoor returns a gateway that makes spans, and those that have ended.
-func newTracedDoor(t testing.TB, options ...sdktrace.TracerProviderOption) (*door, *tracetest.InMemoryExporter) {
+// newTracedFixture returns a gateway that makes spans, and those that have ended.
+func newTracedFixture(t testing.TB, options ...sdktrace.TracerProviderOption) (*fixture, *tracetest.InMemoryExporter) {
 	t.Helper()
 	spans := tracetest.NewInMemoryExporter()
-	d := newDoor(t, "off")
+	d := newFixture(t, "off")
 	d.tracer = sdktrace.NewTracerProvider(append(options, sdktrace.WithSyncer(spans))...).Tracer("test")
 	d.rewire(t)
 	return d, spans
@@ -54,7 +55,7 @@ func attributesOf(s *tracetest.SpanStub) string {
 
 // Each way to call a function continues the caller's trace, and tells the function the span of the call.
 func TestSpanLinksCallerAndFunction(t *testing.T) {
-	d, spans := newTracedDoor(t)
+	d, spans := newTracedFixture(t)
 	const w3c = "Traceparent: 00-" + callersTrace + "-" + callersSpan + "-01"
 	const xray = "X-Amzn-Trace-Id: Root=1-0af76519-16cd43dd8448eb211c80319c;Parent=" + callersSpan + ";Sampled=1"
 	for _, c := range []struct{ path, header, parent, trigger string }{
@@ -86,7 +87,7 @@ func TestSpanLinksCallerAndFunction(t *testing.T) {
 }
 
 func TestSpanTellsHowCallEnded(t *testing.T) {
-	d, spans := newTracedDoor(t)
+	d, spans := newTracedFixture(t)
 	answers := func(change func(a *wire.Answer)) {
 		d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Answer {
 			a := ok(ctx, inv)
@@ -117,7 +118,7 @@ func TestSpanTellsHowCallEnded(t *testing.T) {
 }
 
 func TestPhasesFollowEachOther(t *testing.T) {
-	d, spans := newTracedDoor(t)
+	d, spans := newTracedFixture(t)
 	timing := wire.Timing{QueueMs: 1, FetchMs: 2, InitMs: 4, RunMs: 8, NetMs: 6}
 	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Answer {
 		return &wire.Answer{ID: inv.ID, Timing: timing}
@@ -138,7 +139,7 @@ func TestPhasesFollowEachOther(t *testing.T) {
 
 // What the sampler leaves out makes no spans, and the function is told so.
 func TestUnsampledCall(t *testing.T) {
-	d, spans := newTracedDoor(t, sdktrace.WithSampler(sdktrace.NeverSample()))
+	d, spans := newTracedFixture(t, sdktrace.WithSampler(sdktrace.NeverSample()))
 	d.do("POST", invokeF, "", "{}")
 	if inv, _ := d.last(); !strings.HasSuffix(inv.Trace, "-00") || len(spans.GetSpans()) != 0 {
 		t.Errorf("the function continues %q, spans %v", inv.Trace, spans.GetSpans())
@@ -147,7 +148,7 @@ func TestUnsampledCall(t *testing.T) {
 
 // BenchmarkInvokeTraced is BenchmarkInvoke with traces.
 func BenchmarkInvokeTraced(b *testing.B) {
-	d := newDoor(b, "on")
+	d := newFixture(b, "on")
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(tracetest.NewNoopExporter()))
 	defer func() { _ = provider.Shutdown(b.Context()) }()
 	d.tracer = provider.Tracer("test")
@@ -158,5 +159,17 @@ func BenchmarkInvokeTraced(b *testing.B) {
 			b.Fatal(w.Code)
 		}
 		d.z.seen = d.z.seen[:0]
+	}
+}
+
+func TestTracesOfXRay(t *testing.T) {
+	const root = "Root=1-4bf92f35-77b34da6a3ce929d0e0e4736"
+	for header, want := range map[string]string{
+		root + ";Parent=00f067aa0ba902b7;Sampled=1": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+		root: "", "": "", root + ";Parent=x;Sampled=?": "",
+	} {
+		if got := XRayTrace(http.Header{"X-Amzn-Trace-Id": {header}}); got != want {
+			t.Errorf("%q: %q, want %q", header, got, want)
+		}
 	}
 }

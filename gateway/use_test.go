@@ -5,7 +5,7 @@ import "testing"
 // What calls use is the highest of all zones. A zone that does not answer, or whose leader does not know the question, is
 // named, since calls may have used more there.
 func TestUseOfAllZones(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	f, _ := d.z.Function("acme/f")
 	f.MemoryMB = 1024
 	d.z.put(f)

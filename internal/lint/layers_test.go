@@ -59,7 +59,8 @@ var layers = []place{
 	{"objectstore/tidy", layerAdapters},
 	{"cluster/health", layerAdapters},
 	{"coordinator/raftlog", layerAdapters}, {"zonesched/asyncq", layerAdapters},
-	{"cluster/servers", layerAdapters}, {"gateway", layerAdapters}, {"client", layerAdapters}, {"dashboard", layerAdapters},
+	{"cluster/servers", layerAdapters}, {"client", layerAdapters}, {"dashboard", layerAdapters},
+	{"gateway", layerAdapters}, {"gateway/lambda", layerAdapters}, {"gateway/internal/*", layerCores},
 
 	{"zonesched", layerCores}, {"zonesched/policy", layerCores}, {"zonesched/baseline", layerCores},
 	{"zonesched/breaker", layerCores}, {"zonesched/hour", layerCores}, {"zonesched/record", layerCores},
@@ -93,6 +94,7 @@ var beside = [][3]string{
 		"examples/functions", "api",
 		"the list of demo functions is for programs that deploy them; the functions themselves import nothing",
 	},
+	{"gateway/lambda", "gateway", "it builds a second API from the gateway's components"},
 	{"dashboard", "client", "its server asks the cluster as the command line does"},
 	{"bench", "cluster", "the suites measure whole clusters"},
 	{"machine", "cluster", "it runs the daemons of one machine"},

@@ -1,10 +1,12 @@
-package gateway
+package lambda
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"math"
 	"net/http"
 	"strconv"
@@ -12,65 +14,66 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/gateway"
+	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 )
 
 // Limits of AWS Lambda.
 const (
 	maxEventBytes   = 1 << 20 // payload of an asynchronous call
 	maxContextBytes = 3583    // client context, in Base64
-	maxTailBytes    = 4 << 10 // output in the answer
+	maxTailBytes    = 4 << 10 // output in the response
 )
 
-// lambdaInvoke serves POST /2015-03-31/functions/{name}/invocations. The headers of Rubato's own route work here, too.
-func (g *Gateway) lambdaInvoke(w http.ResponseWriter, r *http.Request, c caller) error {
-	r = g.traced(r, c.began)
-	inv, err := g.lambdaCall(w, r, c)
-	if err != nil {
-		return notStarted{err}
-	}
-	switch {
-	case inv == nil:
-		w.WriteHeader(http.StatusNoContent)
-		return nil
-	case inv.Async:
-		if err := g.queue(r.Context(), inv); err != nil {
-			return err
-		}
+// invoker serves the operation Invoke.
+type invoker struct {
+	calls     *gateway.Calls
+	admission *gateway.Admission
+	finder    gateway.Finder
+	logs      func(ctx context.Context, fn string, last int) ([]wire.LogLine, error)
+	pacer     httpio.Pacer
+	log       *slog.Logger
+}
+
+// invoke serves POST /2015-03-31/functions/{name}/invocations. The headers of Rubato's own route work here, too.
+func (s *invoker) invoke(w http.ResponseWriter, r *http.Request, c gateway.Caller) error {
+	return s.calls.Serve(w, r, c, s.read, s.respond)
+}
+
+func (s *invoker) respond(w http.ResponseWriter, r *http.Request, c gateway.Caller, a *wire.Answer,
+	inv *api.Invocation) error {
+	if a == nil { // queued
 		w.WriteHeader(http.StatusAccepted)
 		return nil
 	}
-	a, done, err := g.call(r.Context(), inv, c.began)
-	if err != nil {
-		return err
-	}
-	defer done()
 	h := w.Header()
 	h.Set("X-Amz-Executed-Version", latest)
-	if known := g.deps.Zone.Published(inv.FunctionID()); inv.Qualifier != "" && known.Has(a.Timing.Version) {
+	if known := s.finder.Published(inv.FunctionID()); inv.Qualifier != "" && known.Has(a.Timing.Version) {
 		h.Set("X-Amz-Executed-Version", strconv.FormatUint(a.Timing.Version, 10))
 	}
 	if r.Header.Get("X-Amz-Log-Type") == "Tail" {
-		h.Set("X-Amz-Log-Result", base64.StdEncoding.EncodeToString(g.tail(r, inv, a)))
+		h.Set("X-Amz-Log-Result", base64.StdEncoding.EncodeToString(s.tail(r, inv, a)))
 	}
 	if a.Code == api.CodeOK {
-		return g.writeAnswer(w, r, c, a, inv)
+		return s.calls.WriteResult(w, r, c, a, inv)
 	}
-	return g.lambdaFailed(w, c, a, inv)
+	s.writeFailed(w, c, a, inv)
+	return nil
 }
 
-// lambdaCall turns a request into an invocation. It returns none for a call that is only tried (DryRun).
-func (g *Gateway) lambdaCall(w http.ResponseWriter, r *http.Request, c caller) (*api.Invocation, error) {
-	name, qualifier, err := lambdaName(r)
+// read turns a request into an invocation. It returns none for a call that is only tried (DryRun).
+func (s *invoker) read(r *http.Request, c gateway.Caller) (*api.Invocation, error) {
+	name, qualifier, err := functionName(r)
 	if err != nil {
 		return nil, err
 	}
-	inv, err := parse(r.Header, c, name)
+	inv, err := gateway.ParseInvocation(r.Header, c, name)
 	if err != nil {
 		return nil, err
 	}
 	inv.Qualifier = qualifier
 	if inv.Trace == "" {
-		inv.Trace = fromXRay(r.Header.Get("X-Amzn-Trace-Id"))
+		inv.Trace = gateway.XRayTrace(r.Header)
 	}
 	kind := r.Header.Get("X-Amz-Invocation-Type")
 	switch kind {
@@ -85,38 +88,22 @@ func (g *Gateway) lambdaCall(w http.ResponseWriter, r *http.Request, c caller) (
 	if inv.Context, err = clientContext(r.Header.Get("X-Amz-Client-Context")); err != nil {
 		return nil, err
 	}
-	body, free, err := g.receive(w, r, c.tenant) // first, because the signature covers its SHA-256
+	body, memory, err := s.admission.ReadPayload(r, c.Tenant) // first, because the signature covers its SHA-256
 	if err != nil {
 		return nil, err
 	}
-	defer free()
+	defer memory.Release()
 	if inv.Async && len(body) > maxEventBytes {
 		return nil, fmt.Errorf("%w: payload of %d bytes: want at most %d with the invocation type Event",
 			api.ErrTooLarge, len(body), maxEventBytes)
 	}
-	if _, _, err := g.lambdaVersion(r, c); err != nil {
+	if _, _, err := s.finder.Resolve(c.Tenant, name, qualifier); err != nil {
 		return nil, err
 	}
-	if err := g.inputs(r.Context(), inv, strings.Join(r.Header.Values("X-Input"), ",")); err != nil || kind == "DryRun" {
+	if err := s.calls.ResolveInputs(r.Context(), inv, r.Header); err != nil || kind == "DryRun" {
 		return nil, err
 	}
-	g.describe(inv, r, "", body)
-	return inv, g.attach(r.Context(), inv, body)
-}
-
-// fromXRay converts a trace of AWS X-Ray to a W3C traceparent. It returns "" for anything else. SDKs send such a trace
-// when a function calls another one.
-func fromXRay(header string) string {
-	parts := map[string]string{}
-	for part := range strings.SplitSeq(header, ";") {
-		k, v, _ := strings.Cut(strings.TrimSpace(part), "=")
-		parts[k] = v
-	}
-	root := strings.ReplaceAll(strings.TrimPrefix(parts["Root"], "1-"), "-", "")
-	if trace := "00-" + root + "-" + parts["Parent"] + "-0" + parts["Sampled"]; validTrace(trace) {
-		return trace
-	}
-	return ""
+	return inv, s.calls.Attach(r, inv, body)
 }
 
 // clientContext decodes what the caller tells the function beside the payload.
@@ -133,12 +120,12 @@ func clientContext(header string) (string, error) {
 }
 
 // tail returns the end of what the function printed, and a last line that tools read the time of the call from. If the
-// node does not answer, only that line is there.
-func (g *Gateway) tail(r *http.Request, inv *api.Invocation, a *wire.Answer) []byte {
+// node does not reply, only that line is there.
+func (s *invoker) tail(r *http.Request, inv *api.Invocation, a *wire.Answer) []byte {
 	var b bytes.Buffer
-	lines, err := g.deps.Zone.Logs(r.Context(), inv.FunctionID(), defaultLogs)
+	lines, err := s.logs(r.Context(), inv.FunctionID(), gateway.DefaultLogs)
 	if err != nil {
-		g.deps.Log.Debug("no output for the caller", "call", inv.ID, "err", err)
+		s.log.Debug("no output for the caller", "call", inv.ID, "err", err)
 	}
 	for _, l := range lines {
 		if l.ID == inv.ID {
@@ -154,16 +141,16 @@ func (g *Gateway) tail(r *http.Request, inv *api.Invocation, a *wire.Answer) []b
 	return b.Bytes()[max(0, b.Len()-maxTailBytes):]
 }
 
-// lambdaFailed answers for a call that failed. Clients of AWS repeat a request after a 5xx or 429. So they get one only
+// writeFailed responds for a call that failed. AWS clients retry a request after a 5xx or 429. So they get one only
 // if the call did not run, or may run again. All else is an error of the function, with status 200.
-func (g *Gateway) lambdaFailed(w http.ResponseWriter, c caller, a *wire.Answer, inv *api.Invocation) error {
+func (s *invoker) writeFailed(w http.ResponseWriter, c gateway.Caller, a *wire.Answer, inv *api.Invocation) {
 	again := inv.Retryable() && (a.Code == api.CodeUnavailable || a.Code == api.CodeOverloaded)
-	if e, ok := lambdaTypes[a.Code]; ok && (again || neverRan(inv, a)) {
-		lambdaError(w, c.id, e, a.Message, a.RetryMs)
-		return nil
+	if e, ok := errorTypes[a.Code]; ok && (again || gateway.NeverRan(inv, a)) {
+		writeFailure(w, c.RequestID, e, a.Message, a.RetryMs)
+		return
 	}
 	doc := a.Result
-	if !isJSON(doc) {
+	if !httpio.IsJSON(doc) {
 		kind := "Runtime.ExitError"
 		switch a.Code {
 		case api.CodeDeadline:
@@ -176,9 +163,7 @@ func (g *Gateway) lambdaFailed(w http.ResponseWriter, c caller, a *wire.Answer, 
 		}
 		doc, _ = json.Marshal(map[string]string{"errorMessage": a.Message, "errorType": kind}) // has only strings
 	}
-	timingHeaders(w.Header(), a)
+	gateway.TimingHeaders(w.Header(), a)
 	w.Header().Set("X-Amz-Function-Error", "Unhandled")
-	resultHeaders(w.Header(), int64(len(doc)), true)
-	_ = send(w, bytes.NewReader(doc), g.cfg.BodyGrace) // fails only if the caller has left or is too slow
-	return nil
+	s.pacer.Bytes(w, http.StatusOK, doc, true)
 }

@@ -1,28 +1,26 @@
-package gateway
+package lambda
 
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/lambda"
+	sdk "github.com/aws/aws-sdk-go-v2/service/lambda"
 	"github.com/aws/aws-sdk-go-v2/service/lambda/types"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
 // Terraform compares what it has asked for with what the gateway says.
 func TestLambdaGivesSettingsBack(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c, name, arn := d.sdk("acme-key", acmeToken), aws.String("g"), aws.String("arn:aws:kms:us-east-1:000000000000:key/k")
 	signing := aws.String("arn:aws:lambda:us-east-1:000000000000:code-signing-config:csc-0123456789abcdef0")
-	in := lambda.CreateFunctionInput{
+	in := sdk.CreateFunctionInput{
 		FunctionName: name, Role: aws.String("r"), Runtime: types.RuntimeProvidedal2023,
 		Code: &types.FunctionCode{
 			ZipFile: packed(t, map[string]string{"bootstrap": "#!/bin/sh"}), SourceKMSKeyArn: arn,
@@ -40,9 +38,9 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 	if _, err := c.CreateFunction(t.Context(), &in); err != nil {
 		t.Fatal(err)
 	}
-	read := func() *lambda.GetFunctionOutput {
+	read := func() *sdk.GetFunctionOutput {
 		t.Helper()
-		f, err := c.GetFunction(t.Context(), &lambda.GetFunctionInput{FunctionName: name})
+		f, err := c.GetFunction(t.Context(), &sdk.GetFunctionInput{FunctionName: name})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +66,7 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 	sign := func(want *string) {
 		t.Helper()
 		s, err := c.GetFunctionCodeSigningConfig(t.Context(),
-			&lambda.GetFunctionCodeSigningConfigInput{FunctionName: name})
+			&sdk.GetFunctionCodeSigningConfigInput{FunctionName: name})
 		if err != nil || aws.ToString(s.CodeSigningConfigArn) != aws.ToString(want) {
 			t.Errorf("code signing %+v, %v; want %v", s, err, aws.ToString(want))
 		}
@@ -76,7 +74,7 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 	sign(signing)
 	for range 2 {
 		if _, err := c.DeleteFunctionCodeSigningConfig(t.Context(),
-			&lambda.DeleteFunctionCodeSigningConfigInput{FunctionName: name}); err != nil {
+			&sdk.DeleteFunctionCodeSigningConfigInput{FunctionName: name}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -85,7 +83,7 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 	// An update changes what it names. Empty values and the usual ones remove a setting.
 	before := d.z.deployed["acme/g"].Kept
 	stored := maps.Clone(before)
-	if _, err := c.UpdateFunctionConfiguration(t.Context(), &lambda.UpdateFunctionConfigurationInput{
+	if _, err := c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
 		FunctionName: name, KMSKeyArn: aws.String(""), ImageConfig: &types.ImageConfig{},
 		EphemeralStorage: &types.EphemeralStorage{Size: aws.Int32(512)}, VpcConfig: &types.VpcConfig{SubnetIds: []string{}},
 		SnapStart: &types.SnapStart{ApplyOn: types.SnapStartApplyOnNone},
@@ -109,9 +107,9 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 
 // Without such settings, nothing is stored: coordinators of the release before can read the function.
 func TestLambdaStoresNoUsualSettings(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c := d.sdk("acme-key", acmeToken)
-	made, err := c.CreateFunction(t.Context(), &lambda.CreateFunctionInput{
+	made, err := c.CreateFunction(t.Context(), &sdk.CreateFunctionInput{
 		FunctionName: aws.String("g"), Role: aws.String("r"), Runtime: types.RuntimeProvidedal2023,
 		Code:          &types.FunctionCode{ZipFile: packed(t, map[string]string{"bootstrap": "#!/bin/sh"})},
 		TracingConfig: &types.TracingConfig{Mode: types.TracingModePassThrough},
@@ -128,7 +126,7 @@ func TestLambdaStoresNoUsualSettings(t *testing.T) {
 	f := d.z.deployed["acme/g"]
 	f.Kept = map[string]string{"TracingConfig": "{", "KMSKeyArn": "{}", "SnapStart": "null", "more": ""}
 	d.z.put(f)
-	got, err := c.GetFunction(t.Context(), &lambda.GetFunctionInput{FunctionName: aws.String("g")})
+	got, err := c.GetFunction(t.Context(), &sdk.GetFunctionInput{FunctionName: aws.String("g")})
 	if err != nil || got.Configuration.TracingConfig != nil || got.Configuration.KMSKeyArn != nil {
 		t.Errorf("got %+v, %v", got, err)
 	}
@@ -145,15 +143,11 @@ func (z oldLog) Deploy(ctx context.Context, f api.Function, id string) (uint64, 
 }
 
 func TestDeploymentsGoOnDuringAnUpgrade(t *testing.T) {
-	d := newDoor(t, "off")
-	g, err := New(d.cfg, Deps{Zone: oldLog{d.z}, Objects: d.store, Results: d.results, Log: slog.New(slog.DiscardHandler),
-		Registry: prometheus.NewRegistry()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.h = g.Handler()
+	d := newFixture(t, "off")
+	d.deps.Catalog = oldLog{d.z}
+	d.h = Handler(d.gateway())
 	code := packed(t, map[string]string{"bootstrap": "#!/bin/sh"})
-	made, err := d.sdk("any", "any").CreateFunction(t.Context(), &lambda.CreateFunctionInput{
+	made, err := d.sdk("any", "any").CreateFunction(t.Context(), &sdk.CreateFunctionInput{
 		FunctionName: aws.String("g"), Role: aws.String("r"), Runtime: types.RuntimeProvidedal2023,
 		Code: &types.FunctionCode{ZipFile: code}, TracingConfig: &types.TracingConfig{Mode: types.TracingModeActive},
 	})

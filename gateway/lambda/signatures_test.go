@@ -1,4 +1,4 @@
-package gateway
+package lambda
 
 import (
 	"bufio"
@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,8 +16,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-	"github.com/aws/aws-sdk-go-v2/service/lambda"
-	"github.com/prometheus/client_golang/prometheus"
+	sdk "github.com/aws/aws-sdk-go-v2/service/lambda"
 )
 
 // forge begins a call with a wrong signature of acme's access key, and sends nothing of its body. It returns when the
@@ -44,22 +42,17 @@ func forge(t *testing.T, srv *httptest.Server, length int) (net.Conn, *bufio.Rea
 // Whoever knows an access key, but not its secret, cannot use up what its owner may have.
 func TestWrongSignaturesDoNotBlockTheOwner(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	d.cfg.MaxTenantInFlight, d.cfg.MaxBodyBytes = 1, 12<<20
-	g, err := New(d.cfg, Deps{
-		Zone: d.z, Objects: d.store, Results: d.results, Log: slog.New(slog.DiscardHandler),
-		Registry: prometheus.NewRegistry(),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.h = g.Handler()
+	g := d.gateway()
+	u := newUnverified(d.cfg.MaxBodyBytes)
+	d.h = handler(g, u)
 	srv := httptest.NewServer(d.h)
 	defer srv.Close()
 	owner := d.sdk("acme-key", acmeToken)
 	call := func(size int) {
 		t.Helper()
-		if _, err := owner.Invoke(t.Context(), &lambda.InvokeInput{
+		if _, err := owner.Invoke(t.Context(), &sdk.InvokeInput{
 			FunctionName: aws.String("f"), Payload: make([]byte, size)}); err != nil {
 			t.Errorf("the owner's call with %d bytes: %v", size, err)
 		}
@@ -95,14 +88,14 @@ func TestWrongSignaturesDoNotBlockTheOwner(t *testing.T) {
 		_ = c.Close()
 	}
 	srv.Close() // waits for the handlers
-	if u := &g.unchecked; len(u.keys) != 0 || u.bytes != 0 {
+	if len(u.keys) != 0 || u.bytes != 0 {
 		t.Errorf("still counted: %d bytes, keys %v", u.bytes, u.keys)
 	}
 }
 
 // If a request names the SHA-256 of its body, a wrong signature is refused before the body comes.
 func TestSignaturesOverANamedBody(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	named := func(body string) string {
 		sum := sha256.Sum256([]byte(body))
 		return hex.EncodeToString(sum[:])

@@ -1,4 +1,4 @@
-package gateway
+package lambda
 
 import (
 	"bytes"
@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,16 +19,23 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
 // A layer is an artifact, and a record in the object store with what its owner says about it. The version is a hash of
 // both. So a version never means other content, not even after it was deleted and published again: functions with its
-// ARN would keep their old code. And a request that is repeated gets the same version.
+// ARN would keep their old code. And a request that is retried gets the same version.
 //
-// Layers of earlier releases have no record. Their name in an ARN ends with the SHA-256 of the artifact, and their
+// Layers of release c1c5be32 have no record. Their name in an ARN ends with the SHA-256 of the artifact, and their
 // version is always 1. Functions that were deployed in another way show their layers like this, too.
+
+// layers serves the operations on layers.
+type layers struct {
+	store     objectstore.Store
+	artifacts *gateway.Objects
+}
 
 var (
 	layerRE    = regexp.MustCompile(`^(?:.*:layer:)?([A-Za-z0-9_-]{1,64}):([1-9][0-9]{0,15})$`)
@@ -37,10 +43,10 @@ var (
 	noLayerRE  = regexp.MustCompile(`[^A-Za-z0-9_-]`) // characters that ARNs of layers do not have
 )
 
-// maxLayerRecord limits the bytes of a record. A document that needs more is refused.
+// maxLayerRecord limits the bytes of a record. A document that needs more is rejected.
 const maxLayerRecord = 4 << 10
 
-// layerVersion is a layer as clients of AWS see it, and its record.
+// layerVersion is a layer as AWS clients see it, and its record.
 type layerVersion struct {
 	LayerArn, LayerVersionArn string `json:",omitempty"`
 	Version                   int64  `json:",omitempty"`
@@ -76,13 +82,13 @@ func layerKey(tenant, name, version string) string {
 	return objectstore.LayerKey(tenant, name+"/"+version)
 }
 
-// layer finds the layer that an ARN names. The ARN can also begin with the name.
-func (g *Gateway) layer(ctx context.Context, tenant, arn string) (l api.Layer, v layerVersion, err error) {
+// find finds the layer that an ARN names. The ARN can also begin with the name.
+func (ls *layers) find(ctx context.Context, tenant, arn string) (l api.Layer, v layerVersion, err error) {
 	if parts := oldLayerRE.FindStringSubmatch(arn); parts != nil {
 		l.Name, l.Artifact = parts[1], parts[2]
 		v.LayerVersionArn, v.Version = layerARN(tenant, &l), 1
 	} else if parts := layerRE.FindStringSubmatch(arn); parts != nil {
-		v, err = g.layerRecord(ctx, layerKey(tenant, parts[1], parts[2]))
+		v, err = ls.readRecord(ctx, layerKey(tenant, parts[1], parts[2]))
 		if errors.Is(err, api.ErrNotFound) {
 			return l, v, noLayer(api.ErrNotFound, arn)
 		}
@@ -97,12 +103,12 @@ func (g *Gateway) layer(ctx context.Context, tenant, arn string) (l api.Layer, v
 		return l, v, noLayer(api.ErrInvalid, arn)
 	}
 	v.LayerArn = v.LayerVersionArn[:strings.LastIndexByte(v.LayerVersionArn, ':')]
-	info, err := g.deps.Objects.Stat(ctx, objectstore.ArtifactKey(tenant, l.Artifact))
+	info, err := ls.store.Stat(ctx, objectstore.ArtifactKey(tenant, l.Artifact))
 	if errors.Is(err, api.ErrNotFound) { // no function has used it for a day
 		err = fmt.Errorf("%w: layer %s: publish it first", api.ErrNotFound, arn)
 	}
 	l.Bytes = info.Bytes
-	v.Content = contentOf(&l)
+	v.Content = layerContent{l.Bytes, codeSum(l.Artifact)}
 	return l, v, err
 }
 
@@ -110,13 +116,8 @@ func noLayer(kind error, arn string) error {
 	return fmt.Errorf("%w: layer %.200q: want an ARN from PublishLayerVersion of this gateway", kind, arn)
 }
 
-func contentOf(l *api.Layer) layerContent {
-	sum, _ := hex.DecodeString(l.Artifact) // is a digest
-	return layerContent{l.Bytes, base64.StdEncoding.EncodeToString(sum)}
-}
-
-func (g *Gateway) layerRecord(ctx context.Context, key string) (v layerVersion, err error) {
-	body, _, err := g.deps.Objects.Get(ctx, key)
+func (ls *layers) readRecord(ctx context.Context, key string) (v layerVersion, err error) {
+	body, _, err := ls.store.Get(ctx, key)
 	if err != nil {
 		return v, err
 	}
@@ -128,7 +129,8 @@ func (g *Gateway) layerRecord(ctx context.Context, key string) (v layerVersion, 
 	return v, json.Unmarshal(b, &v)
 }
 
-func (g *Gateway) setLayers(ctx context.Context, f *api.Function, arns []string) error {
+// set gives a function the layers with these ARNs.
+func (ls *layers) set(ctx context.Context, f *api.Function, arns []string) error {
 	if arns == nil { // keep those that it has
 		return nil
 	}
@@ -140,7 +142,7 @@ func (g *Gateway) setLayers(ctx context.Context, f *api.Function, arns []string)
 			f.Layers = append(f.Layers, before[had])
 			continue
 		}
-		l, _, err := g.layer(ctx, f.Tenant, arn)
+		l, _, err := ls.find(ctx, f.Tenant, arn)
 		if errors.Is(err, api.ErrNotFound) { // the function was found
 			err = noLayer(api.ErrInvalid, arn)
 		}
@@ -152,44 +154,44 @@ func (g *Gateway) setLayers(ctx context.Context, f *api.Function, arns []string)
 	return nil
 }
 
-// lambdaPublishLayer serves POST /2018-10-31/layers/{name}/versions.
-func (g *Gateway) lambdaPublishLayer(r *http.Request, c caller, body []byte) (int, any, error) {
+// publish serves POST /2018-10-31/layers/{name}/versions.
+func (ls *layers) publish(r *request) (any, error) {
 	var s struct {
-		Content                                     lambdaCode
+		Content                                     codeSource
 		Description, LicenseInfo                    string
 		CompatibleRuntimes, CompatibleArchitectures []string
 	}
-	if err := readDocument(body, &s); err != nil {
-		return 0, nil, err
+	if err := r.decode(&s); err != nil {
+		return nil, err
 	}
-	name := strings.TrimPrefix(r.PathValue("name"), layerAccount(c.tenant))
+	name := strings.TrimPrefix(r.PathValue("name"), layerAccount(r.Tenant))
 	if !layerRE.MatchString(name+":1") || noLayerRE.MatchString(name) {
-		return 0, nil, fmt.Errorf("%w: layer %.200q: want 1-64 letters, digits, '-' and '_'", api.ErrInvalid, name)
+		return nil, fmt.Errorf("%w: layer %.200q: want 1-64 letters, digits, '-' and '_'", api.ErrInvalid, name)
 	}
 	if err := s.Content.validate(); err != nil {
-		return 0, nil, err
+		return nil, err
 	}
 	if _, err := readZip(s.Content.ZipFile); err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	digest, err := g.storeZip(r.Context(), c.tenant, s.Content.ZipFile)
+	digest, err := storeZip(r.Context(), ls.artifacts, r.Tenant, s.Content.ZipFile)
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	arn, err := g.storeLayer(r.Context(), c.tenant, name, layerVersion{
+	arn, err := ls.writeRecord(r.Context(), r.Tenant, name, layerVersion{
 		Description: s.Description, LicenseInfo: s.LicenseInfo, CompatibleRuntimes: s.CompatibleRuntimes,
 		CompatibleArchitectures: s.CompatibleArchitectures,
-		Content:                 contentOf(&api.Layer{Artifact: digest, Bytes: int64(len(s.Content.ZipFile))}),
+		Content:                 layerContent{int64(len(s.Content.ZipFile)), codeSum(digest)},
 	})
 	if err != nil {
-		return 0, nil, err
+		return nil, err
 	}
-	_, v, err := g.layer(r.Context(), c.tenant, arn)
-	return http.StatusCreated, v, err
+	_, v, err := ls.find(r.Context(), r.Tenant, arn)
+	return v, err
 }
 
-// storeLayer writes the record of a layer, and returns its name with the version.
-func (g *Gateway) storeLayer(ctx context.Context, tenant, name string, v layerVersion) (string, error) {
+// writeRecord writes the record of a layer, and returns its name with the version.
+func (ls *layers) writeRecord(ctx context.Context, tenant, name string, v layerVersion) (string, error) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return "", err
@@ -201,11 +203,11 @@ func (g *Gateway) storeLayer(ctx context.Context, tenant, name string, v layerVe
 	sum := sha256.Sum256(b)
 	// Clients that read numbers as floating point have 53 bits. 0 is no version.
 	version := strconv.FormatUint(max(binary.BigEndian.Uint64(sum[:8])>>12, 1), 10)
-	v.CreatedDate = lambdaTime(time.Now())
+	v.CreatedDate = formatTime(time.Now())
 	if b, err = json.Marshal(v); err != nil {
 		return "", err
 	}
-	_, err = g.deps.Objects.Create(ctx, layerKey(tenant, name, version), bytes.NewReader(b))
+	_, err = ls.store.Create(ctx, layerKey(tenant, name, version), bytes.NewReader(b))
 	if errors.Is(err, api.ErrExists) { // was published before, with the same content
 		err = nil
 	}
@@ -213,7 +215,7 @@ func (g *Gateway) storeLayer(ctx context.Context, tenant, name string, v layerVe
 }
 
 // layerOf returns the layer in a path: its name or ARN, and its version.
-func layerOf(r *http.Request) string {
+func layerOf(r *request) string {
 	name, version := r.PathValue("name"), r.PathValue("version")
 	if version == "1" && oldLayerRE.MatchString(name) { // can have its version already
 		return name
@@ -221,42 +223,21 @@ func layerOf(r *http.Request) string {
 	return name + ":" + version
 }
 
-// lambdaGetLayer serves GET /2018-10-31/layers/{name}/versions/{version}.
-func (g *Gateway) lambdaGetLayer(r *http.Request, c caller, _ []byte) (int, any, error) {
-	_, v, err := g.layer(r.Context(), c.tenant, layerOf(r))
-	if err != nil {
-		return 0, nil, err
-	}
-	return http.StatusOK, v, nil
+// get serves GET /2018-10-31/layers/{name}/versions/{version}.
+func (ls *layers) get(r *request) (any, error) {
+	_, v, err := ls.find(r.Context(), r.Tenant, layerOf(r))
+	return v, err
 }
 
-// lambdaDeleteLayer removes the record of a layer. The coordinator deletes artifacts that no function uses.
-func (g *Gateway) lambdaDeleteLayer(r *http.Request, c caller, _ []byte) (int, any, error) {
+// delete removes the record of a layer. The coordinator deletes artifacts that no function uses.
+func (ls *layers) delete(r *request) (any, error) {
 	arn := layerOf(r)
 	if oldLayerRE.MatchString(arn) { // has no record
-		return http.StatusNoContent, nil, nil
+		return nil, nil
 	}
 	parts := layerRE.FindStringSubmatch(arn)
 	if parts == nil {
-		return 0, nil, noLayer(api.ErrInvalid, arn)
+		return nil, noLayer(api.ErrInvalid, arn)
 	}
-	return http.StatusNoContent, nil, g.deps.Objects.Delete(r.Context(), layerKey(c.tenant, parts[1], parts[2]))
-}
-
-// storeZip stores a package or layer as an artifact, and returns its SHA-256.
-func (g *Gateway) storeZip(ctx context.Context, tenant string, b []byte) (digest string, err error) {
-	if err := g.linked(ctx); err != nil {
-		return "", err
-	}
-	sum := sha256.Sum256(b)
-	digest = hex.EncodeToString(sum[:])
-	key := objectstore.ArtifactKey(tenant, digest)
-	if _, err := g.deps.Objects.Stat(ctx, key); err == nil {
-		return digest, nil
-	}
-	_, err = g.deps.Objects.Create(ctx, key, bytes.NewReader(b))
-	if errors.Is(err, api.ErrExists) { // another upload was faster; equal names mean equal bytes
-		err = nil
-	}
-	return digest, err
+	return nil, ls.store.Delete(r.Context(), layerKey(r.Tenant, parts[1], parts[2]))
 }

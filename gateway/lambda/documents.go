@@ -1,4 +1,4 @@
-package gateway
+package lambda
 
 import (
 	"encoding/base64"
@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -15,8 +14,8 @@ import (
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// lambdaConfiguration is a function as clients of AWS see it.
-type lambdaConfiguration struct {
+// configuration is a function as AWS clients see it.
+type configuration struct {
 	FunctionName, FunctionArn, Runtime, Handler, Role, Description string
 
 	CodeSize                int64
@@ -27,41 +26,40 @@ type lambdaConfiguration struct {
 	State, LastUpdateStatus string
 	PackageType, RevisionId string
 	Architectures           []string
-	Environment             *lambdaEnvironment `json:",omitempty"`
-	Layers                  []lambdaLayer      `json:",omitempty"`
-	ImageConfigResponse     *lambdaImage       `json:",omitempty"`
-	lambdaKept
+	Environment             *environment `json:",omitempty"`
+	Layers                  []layerRef   `json:",omitempty"`
+	ImageConfigResponse     *imageConfig `json:",omitempty"`
+	keptSettings
 }
 
-type lambdaImage struct{ ImageConfig map[string]any }
+type imageConfig struct{ ImageConfig map[string]any }
 
-type lambdaEnvironment struct{ Variables map[string]string }
+type environment struct{ Variables map[string]string }
 
-type lambdaLayer struct {
+type layerRef struct {
 	Arn      string
 	CodeSize int64
 }
 
 // Names that AWS has for architectures.
-var lambdaArchs = map[string]string{"x86_64": "amd64", "arm64": "arm64"}
+var archs = map[string]string{"x86_64": "amd64", "arm64": "arm64"}
 
-// configuration describes a version of a function. published says that the caller asked for this version, and not for
+// describe returns the configuration of a version. published says that the caller asked for this version, and not for
 // the latest one.
-func configuration(f *api.Function, published bool) lambdaConfiguration {
-	sum, _ := hex.DecodeString(f.Artifact) // was checked when the function was deployed
-	c := lambdaConfiguration{
+func describe(f *api.Function, published bool) configuration {
+	c := configuration{
 		FunctionName: f.Name, FunctionArn: sandbox.ARN(f.Tenant, f.Name), Runtime: f.RuntimeName, Handler: f.Handler,
 		Role: f.Role, Description: f.Description, CodeSize: f.ArtifactBytes,
-		CodeSha256: base64.StdEncoding.EncodeToString(sum), Timeout: int((f.Timeout + time.Second - 1) / time.Second),
+		CodeSha256: codeSum(f.Artifact), Timeout: int((f.Timeout + time.Second - 1) / time.Second),
 		MemorySize: f.MemoryMB, Version: latest, State: "Active", LastUpdateStatus: "Successful", PackageType: "Zip",
 		RevisionId: revision(f), Architectures: []string{"x86_64"},
-		lambdaKept: keptOf(f),
+		keptSettings: keptOf(f),
 	}
 	if f.Package == api.PackageImage {
 		c.PackageType = "Image"
 	}
-	if f.ModifiedMs != 0 { // other deployments have no time: a repeated request must be the same
-		c.LastModified = lambdaTime(time.UnixMilli(f.ModifiedMs))
+	if f.ModifiedMs != 0 { // other deployments have no time: a retried request must be the same
+		c.LastModified = formatTime(time.UnixMilli(f.ModifiedMs))
 	}
 	if published {
 		c.Version = strconv.FormatUint(f.Version, 10)
@@ -77,82 +75,69 @@ func configuration(f *api.Function, published bool) lambdaConfiguration {
 		c.Architectures[0] = "arm64"
 	}
 	if len(f.Env) > 0 {
-		c.Environment = &lambdaEnvironment{f.Env}
+		c.Environment = &environment{f.Env}
 	}
 	for i := range f.Layers {
-		c.Layers = append(c.Layers, lambdaLayer{layerARN(f.Tenant, &f.Layers[i]), f.Layers[i].Bytes})
+		c.Layers = append(c.Layers, layerRef{layerARN(f.Tenant, &f.Layers[i]), f.Layers[i].Bytes})
 	}
-	var image lambdaImage
+	var image imageConfig
 	if kept(f, keptImage, "", &image.ImageConfig); image.ImageConfig != nil {
 		c.ImageConfigResponse = &image
 	}
 	return c
 }
 
-// lambdaTime writes a time as clients of AWS read it.
-func lambdaTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000-0700") }
+// codeSum returns the digest of an artifact as AWS clients read it.
+func codeSum(digest string) string {
+	sum, _ := hex.DecodeString(digest) // was checked when it was stored
+	return base64.StdEncoding.EncodeToString(sum)
+}
+
+// formatTime writes a time as AWS clients read it.
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000-0700") }
 
 // revision changes with each deployment. Clients name it to change only what they have seen.
 func revision(f *api.Function) string {
 	return fmt.Sprintf("%.8s-0000-4000-8000-%012x", f.Artifact, f.Version)
 }
 
-// lambdaSettings are the fields of CreateFunction and UpdateFunctionConfiguration. Those that are nil stay as they are.
-type lambdaSettings struct {
+// settings are the fields of CreateFunction and UpdateFunctionConfiguration. Those that are nil stay as they are.
+type settings struct {
 	FunctionName, PackageType, RevisionId string
 	Description, Handler, Role, Runtime   *string
 	MemorySize, Timeout                   *int
-	Environment                           *lambdaEnvironment
+	Environment                           *environment
 	Layers                                []string
 	Architectures                         []string
 	Tags                                  map[string]string
 	Publish                               bool
-	Code                                  lambdaCode
-	lambdaKept
+	Code                                  codeSource
+	keptSettings
 	ImageConfig          map[string]any
 	CodeSigningConfigArn *string
 
-	// A function that needs one of these would not work here, so they are refused. VpcConfig is also one if it has
+	// A function that needs one of these would not work here, so they are rejected. VpcConfig is also one if it has
 	// subnets.
 	DeadLetterConfig  struct{ TargetArn string }
 	FileSystemConfigs []any
 	DurableConfig     *json.RawMessage
 }
 
-// lambdaCode says where the code is. Only zips in the document are supported.
-type lambdaCode struct {
-	ZipFile            []byte
-	ImageUri, S3Bucket string
-	SourceKMSKeyArn    string
-}
-
-func (c *lambdaCode) validate() error {
-	switch {
-	case c.ImageUri != "":
-		return fmt.Errorf("%w: ImageUri: container images are not supported: want ZipFile", api.ErrInvalid)
-	case c.S3Bucket != "":
-		return fmt.Errorf("%w: S3Bucket: code in S3 is not supported: want ZipFile", api.ErrInvalid)
-	case len(c.ZipFile) == 0:
-		return fmt.Errorf("%w: no code: want ZipFile", api.ErrInvalid)
-	}
-	return nil
-}
-
 // apply changes a function's settings, except its code and layers.
-func (s *lambdaSettings) apply(f *api.Function) error {
+func (s *settings) apply(f *api.Function) error {
 	var errs []error
-	refuse := func(set bool, what string) {
+	reject := func(set bool, what string) {
 		if set {
 			errs = append(errs, fmt.Errorf("%w: %s is not supported (docs/lambda-api.md)", api.ErrInvalid, what))
 		}
 	}
 	for k, v := range s.VpcConfig {
-		refuse(strings.EqualFold(k, "SubnetIds") && says(v), "VpcConfig")
+		reject(strings.EqualFold(k, "SubnetIds") && hasValue(v), "VpcConfig")
 	}
-	refuse(s.DeadLetterConfig.TargetArn != "", "DeadLetterConfig")
-	refuse(len(s.FileSystemConfigs) > 0, "FileSystemConfigs")
-	refuse(s.DurableConfig != nil, "DurableConfig")
-	refuse(s.PackageType != "" && s.PackageType != "Zip", "PackageType "+s.PackageType)
+	reject(s.DeadLetterConfig.TargetArn != "", "DeadLetterConfig")
+	reject(len(s.FileSystemConfigs) > 0, "FileSystemConfigs")
+	reject(s.DurableConfig != nil, "DurableConfig")
+	reject(s.PackageType != "" && s.PackageType != "Zip", "PackageType "+s.PackageType)
 	for _, t := range []struct{ from, to *string }{
 		{s.Description, &f.Description}, {s.Handler, &f.Handler}, {s.Role, &f.Role}, {s.Runtime, &f.RuntimeName},
 	} {
@@ -204,22 +189,10 @@ func setArchitecture(f *api.Function, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	arch, ok := lambdaArchs[names[0]]
+	arch, ok := archs[names[0]]
 	if !ok || len(names) > 1 {
 		return fmt.Errorf("%w: Architectures %.80q: want x86_64 or arm64", api.ErrInvalid, names)
 	}
 	f.Needs.Arch = arch
-	return nil
-}
-
-// readDocument reads a document. It ignores fields that it does not know: newer clients send more.
-func readDocument(body []byte, to any) error {
-	if len(body) == 0 {
-		return nil
-	}
-	if err := json.Unmarshal(body, to); err != nil {
-		return awsError{http.StatusBadRequest, "InvalidRequestContentException",
-			fmt.Errorf("%w: body: %w", api.ErrInvalid, err)}
-	}
 	return nil
 }

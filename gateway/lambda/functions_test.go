@@ -1,4 +1,4 @@
-package gateway
+package lambda
 
 import (
 	"crypto/sha256"
@@ -11,17 +11,17 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/lambda"
+	sdk "github.com/aws/aws-sdk-go-v2/service/lambda"
 	"github.com/aws/aws-sdk-go-v2/service/lambda/types"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
 func TestLambdaFunctions(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c, name := d.sdk("acme-key", acmeToken), aws.String("Hello")
 	code := packed(t, map[string]string{"bootstrap": "#!/bin/sh"})
-	made, err := c.CreateFunction(t.Context(), &lambda.CreateFunctionInput{
+	made, err := c.CreateFunction(t.Context(), &sdk.CreateFunctionInput{
 		FunctionName: name, Role: aws.String("arn:aws:iam::123456789012:role/r"), Runtime: "provided.al2023",
 		Handler: aws.String("bootstrap"), Code: &types.FunctionCode{ZipFile: code}, MemorySize: aws.Int32(256),
 		Environment: &types.Environment{Variables: map[string]string{"A": "1"}}, Tags: map[string]string{"team": "x"},
@@ -39,14 +39,14 @@ func TestLambdaFunctions(t *testing.T) {
 	if f.Package != api.PackageZip || f.Tags["team"] != "x" || f.ArtifactBytes != int64(len(code)) {
 		t.Errorf("deployed %+v", f)
 	}
-	_, err = c.CreateFunction(t.Context(), &lambda.CreateFunctionInput{
+	_, err = c.CreateFunction(t.Context(), &sdk.CreateFunctionInput{
 		FunctionName: name, Role: aws.String("r"), Runtime: "provided.al2", Code: &types.FunctionCode{ZipFile: code}})
 	fails[*types.ResourceConflictException](t, "create again", err, "Hello")
 
 	source := packed(t, map[string]string{"app.py": "def handler(event, context): pass"})
-	_, err = c.UpdateFunctionCode(t.Context(), &lambda.UpdateFunctionCodeInput{FunctionName: name, ZipFile: source})
+	_, err = c.UpdateFunctionCode(t.Context(), &sdk.UpdateFunctionCodeInput{FunctionName: name, ZipFile: source})
 	fails[*types.InvalidZipFileException](t, "no bootstrap", err, "bootstrap")
-	changed, err := c.UpdateFunctionConfiguration(t.Context(), &lambda.UpdateFunctionConfigurationInput{
+	changed, err := c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
 		FunctionName: name, Runtime: "python3.12", Handler: aws.String("app.handler"), Timeout: aws.Int32(60),
 		RevisionId: made.RevisionId,
 	})
@@ -54,11 +54,11 @@ func TestLambdaFunctions(t *testing.T) {
 		*changed.RevisionId == *made.RevisionId {
 		t.Fatalf("changed %+v, %v", changed, err)
 	}
-	_, err = c.UpdateFunctionCode(t.Context(), &lambda.UpdateFunctionCodeInput{
+	_, err = c.UpdateFunctionCode(t.Context(), &sdk.UpdateFunctionCodeInput{
 		FunctionName: name, ZipFile: source, RevisionId: made.RevisionId})
 	fails[*types.PreconditionFailedException](t, "old revision", err, "RevisionId")
 	if _, err = c.UpdateFunctionCode(t.Context(),
-		&lambda.UpdateFunctionCodeInput{FunctionName: name, ZipFile: source}); err != nil {
+		&sdk.UpdateFunctionCodeInput{FunctionName: name, ZipFile: source}); err != nil {
 		t.Fatal(err)
 	}
 	f = d.z.deployed["acme/Hello"]
@@ -66,33 +66,33 @@ func TestLambdaFunctions(t *testing.T) {
 		f.Env["A"] != "1" {
 		t.Errorf("deployed %+v", f)
 	}
-	got, err := c.GetFunction(t.Context(), &lambda.GetFunctionInput{FunctionName: made.FunctionArn})
+	got, err := c.GetFunction(t.Context(), &sdk.GetFunctionInput{FunctionName: made.FunctionArn})
 	if err != nil || *got.Configuration.FunctionName != "Hello" || got.Tags["team"] != "x" || got.Code == nil {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	// Only this API stores the time.
-	old, err := c.GetFunctionConfiguration(t.Context(), &lambda.GetFunctionConfigurationInput{
+	old, err := c.GetFunctionConfiguration(t.Context(), &sdk.GetFunctionConfigurationInput{
 		FunctionName: aws.String("f"),
 	})
 	if err != nil || old.LastModified != nil || got.Configuration.LastModified == nil {
 		t.Errorf("old function: %+v, %v; new one: %+v", old, err, got.Configuration)
 	}
-	if err := lambda.NewFunctionActiveV2Waiter(c).Wait(t.Context(),
-		&lambda.GetFunctionInput{FunctionName: name}, time.Minute); err != nil {
+	if err := sdk.NewFunctionActiveV2Waiter(c).Wait(t.Context(),
+		&sdk.GetFunctionInput{FunctionName: name}, time.Minute); err != nil {
 		t.Errorf("waiter: %v", err)
 	}
-	if _, err := c.DeleteFunction(t.Context(), &lambda.DeleteFunctionInput{FunctionName: name}); err != nil {
+	if _, err := c.DeleteFunction(t.Context(), &sdk.DeleteFunctionInput{FunctionName: name}); err != nil {
 		t.Error(err)
 	}
-	_, err = c.GetFunctionConfiguration(t.Context(), &lambda.GetFunctionConfigurationInput{FunctionName: name})
+	_, err = c.GetFunctionConfiguration(t.Context(), &sdk.GetFunctionConfigurationInput{FunctionName: name})
 	fails[*types.ResourceNotFoundException](t, "deleted", err, "Hello")
 }
 
 func TestLambdaRefusesWhatWouldNotWork(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c := d.sdk("acme-key", acmeToken)
 	code := &types.FunctionCode{ZipFile: packed(t, map[string]string{"bootstrap": "#!/bin/sh"})}
-	for part, in := range map[string]lambda.CreateFunctionInput{
+	for part, in := range map[string]sdk.CreateFunctionInput{
 		"Runtime":          {Runtime: "java21", Code: code},
 		"container images": {Runtime: "provided.al2", Code: &types.FunctionCode{ImageUri: aws.String("x")}},
 		"S3":               {Runtime: "provided.al2", Code: &types.FunctionCode{S3Bucket: aws.String("x")}},
@@ -114,14 +114,14 @@ func TestLambdaRefusesWhatWouldNotWork(t *testing.T) {
 	if w.Code != 400 || w.Header().Get("X-Amzn-ErrorType") != "InvalidRequestContentException" {
 		t.Errorf("half a document: %d %s", w.Code, w.Body)
 	}
-	w = d.do("POST", "/2015-03-31/functions/", acmeToken, strings.Repeat(" ", maxLambdaBody+1))
+	w = d.do("POST", "/2015-03-31/functions/", acmeToken, strings.Repeat(" ", maxBody+1))
 	if w.Code != 413 || !strings.Contains(w.Body.String(), "50 MB") {
 		t.Errorf("a large document: %d %s", w.Code, w.Body)
 	}
 }
 
 func TestLambdaListsByPages(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	want := []string{"f"}
 	for i := range 5 {
 		f := api.Function{Tenant: "acme", Name: fmt.Sprintf("g%d", i), Version: 1}
@@ -130,7 +130,7 @@ func TestLambdaListsByPages(t *testing.T) {
 	}
 	var got []string
 	c := d.sdk("acme-key", acmeToken)
-	pages := lambda.NewListFunctionsPaginator(c, &lambda.ListFunctionsInput{MaxItems: aws.Int32(2)})
+	pages := sdk.NewListFunctionsPaginator(c, &sdk.ListFunctionsInput{MaxItems: aws.Int32(2)})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(t.Context())
 		if err != nil {
@@ -149,7 +149,7 @@ func TestLambdaListsByPages(t *testing.T) {
 }
 
 func TestLambdaListsAllVersions(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c := d.sdk("acme-key", acmeToken)
 	for _, name := range []string{"f", "f-1", "f1"} {
 		f := api.Function{Tenant: "acme", Name: name, Version: 12}
@@ -164,7 +164,7 @@ func TestLambdaListsAllVersions(t *testing.T) {
 			"f1:$LATEST", "f1:2", "f1:10"},
 	} {
 		var got []string
-		pages := lambda.NewListFunctionsPaginator(c, &lambda.ListFunctionsInput{
+		pages := sdk.NewListFunctionsPaginator(c, &sdk.ListFunctionsInput{
 			FunctionVersion: version, MaxItems: aws.Int32(2)})
 		for pages.HasMorePages() {
 			page, err := pages.NextPage(t.Context())
@@ -183,10 +183,10 @@ func TestLambdaListsAllVersions(t *testing.T) {
 
 // Source code and scripts run on any machine, but what they load may not. Only a program says where it runs.
 func TestLambdaKeepsTheArchitecture(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c, name := d.sdk("acme-key", acmeToken), aws.String("g")
 	script := packed(t, map[string]string{"bootstrap": "#!/bin/sh"})
-	if _, err := c.CreateFunction(t.Context(), &lambda.CreateFunctionInput{
+	if _, err := c.CreateFunction(t.Context(), &sdk.CreateFunctionInput{
 		FunctionName: name, Role: aws.String("r"), Runtime: "provided.al2023", Code: &types.FunctionCode{ZipFile: script},
 		Architectures: []types.Architecture{types.ArchitectureArm64},
 	}); err != nil {
@@ -200,16 +200,16 @@ func TestLambdaKeepsTheArchitecture(t *testing.T) {
 		{packed(t, map[string]string{"bootstrap": program(elf.EM_X86_64, elf.ELFCLASS64)}), types.ArchitectureX8664},
 		{script, types.ArchitectureX8664},
 	} {
-		got, err := c.UpdateFunctionCode(t.Context(), &lambda.UpdateFunctionCodeInput{FunctionName: name, ZipFile: step.zip})
+		got, err := c.UpdateFunctionCode(t.Context(), &sdk.UpdateFunctionCodeInput{FunctionName: name, ZipFile: step.zip})
 		if err != nil || !slices.Equal(got.Architectures, []types.Architecture{step.want}) ||
-			d.z.deployed["acme/g"].Needs.Arch != lambdaArchs[string(step.want)] {
+			d.z.deployed["acme/g"].Needs.Arch != archs[string(step.want)] {
 			t.Errorf("%+v, %v; want %s", got, err, step.want)
 		}
 	}
 }
 
 func TestLambdaAccountSettings(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	f := api.Function{Tenant: "acme", Name: "f", Version: 2, Artifact: "b", ArtifactBytes: 20}
 	f.Layers = []api.Layer{{Artifact: "l", Bytes: 100}}
 	before, other := f, f
@@ -218,7 +218,7 @@ func TestLambdaAccountSettings(t *testing.T) {
 	d.z.deployed = map[string]api.Function{}
 	d.z.put(f, other, api.Function{Tenant: "else", Name: "f", Artifact: "c", ArtifactBytes: 1000})
 	d.z.published[f.ID()] = api.Published{Versions: []api.Function{before}}
-	got, err := d.sdk("acme-key", acmeToken).GetAccountSettings(t.Context(), &lambda.GetAccountSettingsInput{})
+	got, err := d.sdk("acme-key", acmeToken).GetAccountSettings(t.Context(), &sdk.GetAccountSettingsInput{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,21 +233,21 @@ func TestLambdaAccountSettings(t *testing.T) {
 }
 
 func TestLambdaLayersAndTags(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c, name := d.sdk("acme-key", acmeToken), aws.String("f")
 	zip := packed(t, map[string]string{"python/lib.py": ""})
-	layer, err := c.PublishLayerVersion(t.Context(), &lambda.PublishLayerVersionInput{
+	layer, err := c.PublishLayerVersion(t.Context(), &sdk.PublishLayerVersionInput{
 		LayerName: aws.String("lib"), Content: &types.LayerVersionContentInput{ZipFile: zip}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	known, err := c.GetLayerVersion(t.Context(), &lambda.GetLayerVersionInput{
+	known, err := c.GetLayerVersion(t.Context(), &sdk.GetLayerVersionInput{
 		LayerName: layer.LayerArn, VersionNumber: aws.Int64(layer.Version)})
 	if err != nil || *known.LayerVersionArn != *layer.LayerVersionArn || known.Content.CodeSize != int64(len(zip)) {
 		t.Errorf("layer %+v, %v", known, err)
 	}
 	code := &types.FunctionCode{ZipFile: packed(t, map[string]string{"bootstrap": "#!/bin/sh"})}
-	made, err := c.CreateFunction(t.Context(), &lambda.CreateFunctionInput{
+	made, err := c.CreateFunction(t.Context(), &sdk.CreateFunctionInput{
 		FunctionName: aws.String("g"), Role: aws.String("r"), Runtime: "provided.al2023", Code: code,
 		Layers: []string{*layer.LayerVersionArn},
 	})
@@ -260,44 +260,44 @@ func TestLambdaLayersAndTags(t *testing.T) {
 		len(made.Layers) != 1 || *made.Layers[0].Arn != *layer.LayerVersionArn {
 		t.Errorf("layers %+v, shown as %+v", got, made.Layers)
 	}
-	_, err = c.UpdateFunctionConfiguration(t.Context(), &lambda.UpdateFunctionConfigurationInput{
+	_, err = c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
 		FunctionName: aws.String("g"), Layers: []string{"arn:aws:lambda:us-east-1:123456789012:layer:numpy:3"}})
 	fails[*types.InvalidParameterValueException](t, "foreign layer", err, "numpy")
 
 	// Functions keep a layer that was deleted, and others cannot get it.
 	for range 2 {
-		if _, err := c.DeleteLayerVersion(t.Context(), &lambda.DeleteLayerVersionInput{
+		if _, err := c.DeleteLayerVersion(t.Context(), &sdk.DeleteLayerVersionInput{
 			LayerName: aws.String("lib"), VersionNumber: aws.Int64(layer.Version)}); err != nil {
 			t.Error(err)
 		}
 	}
-	if _, err = c.UpdateFunctionConfiguration(t.Context(), &lambda.UpdateFunctionConfigurationInput{
+	if _, err = c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
 		FunctionName: aws.String("g"), Layers: []string{*layer.LayerVersionArn}}); err != nil ||
 		!slices.Equal(d.z.deployed["acme/g"].Layers, []api.Layer{want}) {
 		t.Errorf("the function has %+v, %v", d.z.deployed["acme/g"].Layers, err)
 	}
-	_, err = c.UpdateFunctionConfiguration(t.Context(), &lambda.UpdateFunctionConfigurationInput{
+	_, err = c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
 		FunctionName: name, Layers: []string{*layer.LayerVersionArn}})
 	fails[*types.InvalidParameterValueException](t, "deleted layer", err, "lib")
 
 	arn := made.FunctionArn
-	if _, err := c.TagResource(t.Context(), &lambda.TagResourceInput{
+	if _, err := c.TagResource(t.Context(), &sdk.TagResourceInput{
 		Resource: arn, Tags: map[string]string{"a": "1", "b": "2"}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.UntagResource(t.Context(), &lambda.UntagResourceInput{
+	if _, err := c.UntagResource(t.Context(), &sdk.UntagResourceInput{
 		Resource: arn, TagKeys: []string{"a"}}); err != nil {
 		t.Fatal(err)
 	}
-	tags, err := c.ListTags(t.Context(), &lambda.ListTagsInput{Resource: arn})
+	tags, err := c.ListTags(t.Context(), &sdk.ListTagsInput{Resource: arn})
 	if err != nil || len(tags.Tags) != 1 || tags.Tags["b"] != "2" {
 		t.Errorf("tags %v, %v", tags, err)
 	}
-	_, err = c.PutFunctionConcurrency(t.Context(), &lambda.PutFunctionConcurrencyInput{
+	_, err = c.PutFunctionConcurrency(t.Context(), &sdk.PutFunctionConcurrencyInput{
 		FunctionName: name, ReservedConcurrentExecutions: aws.Int32(1)})
 	fails[*types.InvalidParameterValueException](t, "concurrency", err, "limit")
 	if _, err := c.GetFunctionCodeSigningConfig(t.Context(),
-		&lambda.GetFunctionCodeSigningConfigInput{FunctionName: name}); err != nil {
+		&sdk.GetFunctionCodeSigningConfigInput{FunctionName: name}); err != nil {
 		t.Error(err)
 	}
 }
@@ -305,22 +305,22 @@ func TestLambdaLayersAndTags(t *testing.T) {
 // Terraform replaces a layer when it reads another name or other runtimes than it has asked for. It updates functions
 // only if the layer's ARN has changed, so other content must have another version, also after the first was deleted.
 func TestLambdaLayersAreGivenBack(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c := d.sdk("acme-key", acmeToken)
-	in := lambda.PublishLayerVersionInput{
+	in := sdk.PublishLayerVersionInput{
 		LayerName: aws.String("Libs"), Description: aws.String("text"), LicenseInfo: aws.String("MIT"),
 		CompatibleRuntimes:      []types.Runtime{types.RuntimePython312, "python3.13"},
 		CompatibleArchitectures: []types.Architecture{types.ArchitectureArm64},
 	}
 	seen := map[string]bool{}
-	publish := func(content string) *lambda.PublishLayerVersionOutput {
+	publish := func(content string) *sdk.PublishLayerVersionOutput {
 		t.Helper()
 		in.Content = &types.LayerVersionContentInput{ZipFile: packed(t, map[string]string{"python/lib.py": content})}
 		made, err := c.PublishLayerVersion(t.Context(), &in)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.GetLayerVersion(t.Context(), &lambda.GetLayerVersionInput{
+		got, err := c.GetLayerVersion(t.Context(), &sdk.GetLayerVersionInput{
 			LayerName: aws.String("Libs"), VersionNumber: aws.Int64(made.Version)})
 		if err != nil || !strings.HasSuffix(*got.LayerArn, ":layer:Libs") || *got.Description != *in.Description ||
 			*got.LayerVersionArn != fmt.Sprintf("%s:%d", *made.LayerArn, made.Version) || *got.LicenseInfo != "MIT" ||
@@ -336,11 +336,11 @@ func TestLambdaLayersAreGivenBack(t *testing.T) {
 	if again := publish("X = 1"); again.Version != first.Version {
 		t.Errorf("a repeated request made version %d after %d", again.Version, first.Version)
 	}
-	if _, err := c.DeleteLayerVersion(t.Context(), &lambda.DeleteLayerVersionInput{
+	if _, err := c.DeleteLayerVersion(t.Context(), &sdk.DeleteLayerVersionInput{
 		LayerName: aws.String("Libs"), VersionNumber: aws.Int64(first.Version)}); err != nil {
 		t.Error(err)
 	}
-	_, err := c.GetLayerVersion(t.Context(), &lambda.GetLayerVersionInput{
+	_, err := c.GetLayerVersion(t.Context(), &sdk.GetLayerVersionInput{
 		LayerName: aws.String("Libs"), VersionNumber: aws.Int64(first.Version)})
 	fails[*types.ResourceNotFoundException](t, "deleted", err, "Libs")
 	publish("X = 2")
@@ -363,7 +363,7 @@ func TestLambdaLayersAreGivenBack(t *testing.T) {
 // The first releases wrote the SHA-256 into the name, and had only version 1. Their ARNs are in the settings of
 // functions and in the files of clients.
 func TestLambdaLayersOfEarlierReleases(t *testing.T) {
-	d := newDoor(t, "on")
+	d := newFixture(t, "on")
 	c, name := d.sdk("acme-key", acmeToken), aws.String("f")
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("a layer")))
 	d.want(d.do("PUT", "/v1/artifacts/"+sum, acmeToken, "a layer"), 201, sum)
@@ -372,23 +372,23 @@ func TestLambdaLayersOfEarlierReleases(t *testing.T) {
 			ArtifactBytes: 1, MemoryMB: 1, Timeout: time.Second}
 		f.Package, f.Layers = api.PackageZip, []api.Layer{{Artifact: sum, Bytes: 7, Name: l.stored}}
 		d.z.put(f)
-		got, err := c.GetFunctionConfiguration(t.Context(), &lambda.GetFunctionConfigurationInput{FunctionName: name})
+		got, err := c.GetFunctionConfiguration(t.Context(), &sdk.GetFunctionConfigurationInput{FunctionName: name})
 		if err != nil || len(got.Layers) != 1 || !strings.HasSuffix(*got.Layers[0].Arn, ":layer:"+l.shown+"-"+sum+":1") {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		arn := *got.Layers[0].Arn
-		layer, err := c.GetLayerVersion(t.Context(), &lambda.GetLayerVersionInput{
+		layer, err := c.GetLayerVersion(t.Context(), &sdk.GetLayerVersionInput{
 			LayerName: aws.String(strings.TrimSuffix(arn, ":1")), VersionNumber: aws.Int64(1)})
 		if err != nil || *layer.LayerVersionArn != arn || layer.Version != 1 || layer.Content.CodeSize != 7 {
 			t.Errorf("layer %+v, %v", layer, err)
 		}
-		if _, err := c.DeleteLayerVersion(t.Context(), &lambda.DeleteLayerVersionInput{
+		if _, err := c.DeleteLayerVersion(t.Context(), &sdk.DeleteLayerVersionInput{
 			LayerName: aws.String(strings.TrimSuffix(arn, ":1")), VersionNumber: aws.Int64(1)}); err != nil {
 			t.Error(err)
 		}
 		f.Layers = nil
 		d.z.put(f)
-		if _, err := c.UpdateFunctionConfiguration(t.Context(), &lambda.UpdateFunctionConfigurationInput{
+		if _, err := c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
 			FunctionName: name, Layers: []string{arn}}); err != nil {
 			t.Fatal(err)
 		}

@@ -1,18 +1,16 @@
-package gateway
+package lambda
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"maps"
-	"net/http"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
-// lambdaKept are settings that have no effect here. Clients read them back as they have written them: Terraform plans a
-// change for each one that differs.
-type lambdaKept struct {
+// keptSettings are settings that have no effect here. Clients read them back as they have written them: Terraform
+// plans a change for each one that differs.
+type keptSettings struct {
 	AcceleratorConfig, CapacityProviderConfig, EphemeralStorage, LoggingConfig, RuntimeConfig, SnapStart, TenancyConfig,
 	TracingConfig, VpcConfig map[string]any `json:",omitempty"`
 	KMSKeyArn *string `json:",omitempty"`
@@ -32,7 +30,7 @@ type keptObject struct {
 	value       *map[string]any
 }
 
-func (k *lambdaKept) objects() []keptObject {
+func (k *keptSettings) objects() []keptObject {
 	return []keptObject{
 		{"AcceleratorConfig", "", &k.AcceleratorConfig},
 		{"CapacityProviderConfig", "", &k.CapacityProviderConfig},
@@ -47,7 +45,7 @@ func (k *lambdaKept) objects() []keptObject {
 }
 
 // keep stores the settings that a request has.
-func (k *lambdaKept) keep(f *api.Function) {
+func (k *keptSettings) keep(f *api.Function) {
 	for _, o := range k.objects() {
 		if *o.value != nil {
 			keep(f, o.name, *o.value, o.usual)
@@ -62,7 +60,7 @@ func (k *lambdaKept) keep(f *api.Function) {
 func keep(f *api.Function, name string, value any, usual string) {
 	kept := maps.Clone(f.Kept) // the scheduler shares the old one
 	b, err := json.Marshal(value)
-	if err != nil || string(b) == usual || !says(value) { // what comes from a document has no error
+	if err != nil || string(b) == usual || !hasValue(value) { // what comes from a document has no error
 		delete(kept, name)
 	} else {
 		if kept == nil {
@@ -76,8 +74,8 @@ func keep(f *api.Function, name string, value any, usual string) {
 	f.Kept = kept
 }
 
-// says reports whether a value has more than empty parts. Clients send such values to remove a setting.
-func says(value any) bool {
+// hasValue reports whether a value has more than empty parts. Clients send such values to remove a setting.
+func hasValue(value any) bool {
 	switch v := value.(type) {
 	case nil:
 		return false
@@ -89,7 +87,7 @@ func says(value any) bool {
 		return len(v) > 0
 	case map[string]any:
 		for _, part := range v {
-			if says(part) {
+			if hasValue(part) {
 				return true
 			}
 		}
@@ -108,7 +106,7 @@ func kept[T any](f *api.Function, name, usual string, to *T) {
 }
 
 // keptOf returns the settings of a function as a part of its configuration.
-func keptOf(f *api.Function) (k lambdaKept) {
+func keptOf(f *api.Function) (k keptSettings) {
 	for _, o := range k.objects() {
 		kept(f, o.name, o.usual, o.value)
 	}
@@ -119,50 +117,23 @@ func keptOf(f *api.Function) (k lambdaKept) {
 	return k
 }
 
-// lambdaSigning serves GET /2020-06-30/functions/{name}/code-signing-config.
-func (g *Gateway) lambdaSigning(r *http.Request, c caller, _ []byte) (int, any, error) {
-	f, err := g.lambdaLatest(r, c)
-	if err != nil {
-		return 0, nil, err
-	}
+// getSigning serves GET /2020-06-30/functions/{name}/code-signing-config.
+func getSigning(_ *request, f *api.Function) (any, error) {
 	var out struct {
 		CodeSigningConfigArn string `json:",omitempty"`
 		FunctionName         string `json:",omitempty"`
 	}
-	if kept(&f, keptSigning, "", &out.CodeSigningConfigArn); out.CodeSigningConfigArn != "" {
+	if kept(f, keptSigning, "", &out.CodeSigningConfigArn); out.CodeSigningConfigArn != "" {
 		out.FunctionName = f.Name
 	}
-	return http.StatusOK, out, nil
+	return out, nil
 }
 
-// lambdaUnsign serves DELETE /2020-06-30/functions/{name}/code-signing-config.
-func (g *Gateway) lambdaUnsign(r *http.Request, c caller, _ []byte) (int, any, error) {
-	f, err := g.lambdaLatest(r, c)
-	if err != nil {
-		return 0, nil, err
+// deleteSigning serves DELETE /2020-06-30/functions/{name}/code-signing-config.
+func (fs *functions) deleteSigning(r *request, f *api.Function) (any, error) {
+	if f.Kept[keptSigning] == "" {
+		return nil, nil
 	}
-	if f.Kept[keptSigning] != "" {
-		keep(&f, keptSigning, "", "")
-		_, _, err = g.lambdaDeploy(r.Context(), c, &f, 0, false)
-	}
-	return http.StatusNoContent, nil, err
-}
-
-// deployKept deploys a function. While coordinators are upgraded, some may not read Kept, and the function would be
-// refused. It runs the same without these settings, so it is deployed without them then.
-func (g *Gateway) deployKept(ctx context.Context, f *api.Function, id string) (version uint64, err error) {
-	version, err = g.deps.Zone.Deploy(ctx, *f, id)
-	if len(f.Kept) == 0 || api.CodeOf(err) != api.CodeInvalid {
-		return version, err
-	}
-	plain := *f
-	plain.Kept = nil
-	version, again := g.deps.Zone.Deploy(ctx, plain, id)
-	if again != nil { // this was not the reason
-		return 0, err
-	}
-	g.deps.Log.Warn("a function is deployed without the settings of the AWS Lambda API that have no effect here",
-		"function", f.ID(), "reason", err)
-	f.Kept = nil
-	return version, nil
+	keep(f, keptSigning, "", "")
+	return fs.deploy(r, f, false)
 }

@@ -1,0 +1,90 @@
+package gateway
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/hosts"
+)
+
+// Token is one credential.
+type Token struct {
+	Token  string `koanf:"token" secret:"true" doc:"the bearer token"`
+	Tenant string `koanf:"tenant" doc:"the tenant that the token belongs to"`
+	// Operator allows the holder to see and change what concerns all tenants.
+	Operator bool `koanf:"operator" doc:"the token may also be used to operate the whole zone"`
+	// AccessKey lets AWS clients use the token: it is their access key, and the token is their secret.
+	AccessKey string `koanf:"access_key" doc:"access key of AWS clients, which use the token as their secret"`
+}
+
+// Config of a gateway.
+type Config struct {
+	// Auth is "on" (bearer tokens) or "off" (every caller is an operator, and names its tenant in X-Tenant).
+	Auth string `koanf:"auth" doc:"on: callers need a bearer token; off: everybody may do everything"`
+	// TokensFile is a YAML file with a list of tokens. It keeps secrets out of the configuration.
+	TokensFile string  `koanf:"tokens_file" doc:"YAML file with a list of {token, tenant, operator, access_key}"`
+	Tokens     []Token `koanf:"-"`
+	// Hosts are further names of a gateway that listens on loopback only, with auth off. See hosts.Local.
+	Hosts []string `koanf:"hosts" doc:"with auth off on loopback: further names in the header Host, like *.example.org"`
+	// MaxInFlight limits the requests in progress, MaxTenantInFlight those of one tenant. More get 429.
+	MaxInFlight       int64 `koanf:"max_in_flight" doc:"requests in progress at once; more get 429"`
+	MaxTenantInFlight int64 `koanf:"max_tenant_in_flight" doc:"requests of one tenant in progress at once; more get 429"`
+	// MaxBodyBytes limits the memory for all payloads that are being received.
+	MaxBodyBytes int64 `koanf:"max_body_bytes" doc:"bytes of payloads received at once, 7/8 for one tenant; more get 429"`
+	// MaxObjectBytes limits the size of an uploaded object.
+	MaxObjectBytes int64 `koanf:"max_object_bytes" doc:"largest object, in bytes"`
+	// BodyGrace is how long the gateway waits for the body of a request, or for a client to read a response. Long bodies
+	// get more time.
+	BodyGrace time.Duration `koanf:"body_grace" doc:"time to send or receive a body, plus 1 s for each 16 KiB"`
+}
+
+// DefaultConfig requires tokens.
+func DefaultConfig() Config {
+	return Config{
+		Auth: "on", MaxInFlight: 16384, MaxTenantInFlight: 8192, MaxBodyBytes: 1 << 30, MaxObjectBytes: 1 << 30,
+		BodyGrace: 30 * time.Second,
+	}
+}
+
+// Validate reports all errors at once.
+func (c Config) Validate() error {
+	var errs []error
+	bad := func(ok bool, format string, args ...any) {
+		if !ok {
+			errs = append(errs, fmt.Errorf("%w: gateway: "+format, append([]any{api.ErrInvalid}, args...)...))
+		}
+	}
+	bad(c.Auth == "on" || c.Auth == "off", "auth %q: want on or off", c.Auth)
+	wrong := hosts.Check(c.Hosts)
+	bad(wrong == nil, "hosts %v", wrong)
+	bad(c.MaxInFlight > 0 && c.MaxTenantInFlight > 0, "max_in_flight and max_tenant_in_flight: want more than 0")
+	bad(c.BodyGrace > 0, "body_grace %v: want more than 0", c.BodyGrace)
+	bad(c.MaxBodyBytes >= 2*api.MaxPayloadBytes, "max_body_bytes %d: want at least %d, two of the largest payloads",
+		c.MaxBodyBytes, 2*api.MaxPayloadBytes)
+	bad(c.MaxObjectBytes > 0, "max_object_bytes %d: want more than 0", c.MaxObjectBytes)
+	tokens, _, err := c.tokens()
+	errs = append(errs, err)
+	owner, keys := map[string]string{}, map[string]bool{}
+	for i, t := range slices.Concat(c.Tokens, tokens) {
+		other, twice := owner[t.Token]
+		bad(!twice, "token %d of tenant %s also belongs to tenant %s: want each token once", i, t.Tenant, other)
+		owner[t.Token] = t.Tenant
+		bad(len(t.Token) >= minToken, "token %d of tenant %s: want at least %d characters", i, t.Tenant, minToken)
+		errs = append(errs, api.CheckName("tenant", t.Tenant))
+		if t.AccessKey != "" {
+			bad(!keys[t.AccessKey], "access key %q belongs to two tokens: want each key once", t.AccessKey)
+			keys[t.AccessKey] = true
+			bad(accessKeyRE.MatchString(t.AccessKey), "access key %q: want 3-128 letters, digits, '-' and '_'", t.AccessKey)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// minToken is the shortest allowed token. Shorter ones are too easy to guess.
+const minToken = 16
+
+var accessKeyRE = regexp.MustCompile(`^[A-Za-z0-9_-]{3,128}$`)

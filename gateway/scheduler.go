@@ -1,0 +1,140 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// Invoker runs calls.
+type Invoker interface {
+	// Invoke runs a call to completion. Every failure is an Answer with a code. Canceling ctx cancels the call.
+	Invoke(ctx context.Context, inv *api.Invocation) *wire.Answer
+	// InvokeAsync stores a call on disk and returns. Result finds the outcome.
+	InvokeAsync(ctx context.Context, inv *api.Invocation) error
+	Result(ctx context.Context, tenant, id string) (a *wire.Answer, pending bool, err error)
+	// Pull returns the next chunk of a streamed result. t is the result's.
+	Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire.Piece, error)
+	// Cancel cancels a tenant's call. It does nothing if the call has completed or never existed.
+	Cancel(ctx context.Context, tenant, id string) error
+}
+
+// CatalogReader reads the scheduler's copy of the catalog. It never waits. The id of a function is "tenant/name".
+type CatalogReader interface {
+	// Catalogued fails while the scheduler, after its start, does not know the deployed functions yet.
+	Catalogued() error
+	// Function finds the current version of a function. Functions lists a tenant's functions, or with "" all.
+	Function(id string) (api.Function, bool)
+	Functions(tenant string) []api.Function
+	// Published returns the published versions and the aliases of a function.
+	Published(id string) api.Published
+	// SketchSecret is the same on all gateways of a cluster, or "" while it is not known. Never show it.
+	SketchSecret() string
+}
+
+// Catalog stores functions, their versions and their aliases. A change returns when the zone knows it.
+type Catalog interface {
+	CatalogReader
+	// Versions returns the versions of a function that are still stored, oldest first.
+	Versions(ctx context.Context, id string) ([]api.Function, error)
+	Deploy(ctx context.Context, fn api.Function, requestID string) (version uint64, err error)
+	Delete(ctx context.Context, tenant, name, requestID string) error
+	// Publish keeps a version; 0 means the newest one. Unpublish gives it up. It fails if an alias uses the version.
+	Publish(ctx context.Context, tenant, name string, version uint64, requestID string) (uint64, error)
+	Unpublish(ctx context.Context, tenant, name string, version uint64, requestID string) error
+	// PutAlias adds or changes an alias, and publishes its versions. DeleteAlias leaves them published.
+	PutAlias(ctx context.Context, tenant, name string, a api.Alias, requestID string) error
+	DeleteAlias(ctx context.Context, tenant, name, alias, requestID string) error
+}
+
+// Admin reads and changes the state of zones.
+type Admin interface {
+	// Query reads the state of the zone's leader. The scheduler defines the kinds.
+	Query(ctx context.Context, kind, arg string) (json.RawMessage, error)
+	// QueryZone is Query for the leader of any zone.
+	QueryZone(ctx context.Context, zone, kind, arg string) (json.RawMessage, error)
+	Logs(ctx context.Context, fn string, last int) ([]wire.LogLine, error)
+	// Profile returns a profile of a daemon, for "go tool pprof".
+	Profile(ctx context.Context, p *wire.ProfilePull) ([]byte, error)
+	// Zones returns the coordinator's list of zones.
+	Zones(ctx context.Context) (json.RawMessage, error)
+	// Tenants returns what tenants use in all zones, beginning with those that use most: at most limit of them.
+	Tenants(ctx context.Context, limit int) (json.RawMessage, error)
+	// Refused counts a rejected request for Tenants.
+	Refused(tenant string, code api.Code, why string)
+}
+
+// Finder finds functions and their versions.
+type Finder struct{ CatalogReader }
+
+// Find finds one of a tenant's functions by name.
+func (c Finder) Find(tenant, name string) (api.Function, error) {
+	if err := c.Catalogued(); err != nil { // first, because the catalogue may arrive between the two calls
+		return api.Function{}, err
+	}
+	f, ok := c.Function(tenant + "/" + name)
+	if !ok {
+		return f, fmt.Errorf(
+			"%w: no function %q of tenant %s (rubato functions lists them)", api.ErrNotFound, name, tenant,
+		)
+	}
+	return f, nil
+}
+
+// Resolve finds the version that a qualifier names, or without one the newest. For an alias of two versions, it is the
+// first. published is false without a qualifier, and for an alias of a newest version that is not published.
+func (c Finder) Resolve(tenant, name, qualifier string) (f api.Function, published bool, err error) {
+	newest, err := c.Find(tenant, name)
+	if err != nil || qualifier == "" {
+		return newest, false, err
+	}
+	known := c.Published(newest.ID())
+	f, ok := versionOf(&newest, &known, qualifier, api.MaxPermille-1)
+	if !ok {
+		return f, false, fmt.Errorf("%w: version or alias %.80q of function %s", api.ErrNotFound, qualifier, name)
+	}
+	return f, known.Has(f.Version), nil
+}
+
+// version finds the version of a function that a function URL means, because each has its own settings. If an alias has
+// two, it is the first one. Then it is public only if both are, and the caller headers of both count.
+func (c Finder) version(id, qualifier string) (fn api.Function, exists bool) {
+	if fn, exists = c.Function(id); !exists || qualifier == "" {
+		return fn, exists
+	}
+	newest, published := fn, c.Published(id)
+	fn, exists = versionOf(&newest, &published, qualifier, api.MaxPermille-1)
+	second, both := versionOf(&newest, &published, qualifier, 0)
+	if !exists || !both {
+		return api.Function{}, false
+	}
+	var s, other api.HTTP
+	if fn.HTTP != nil {
+		s = *fn.HTTP
+	}
+	if second.HTTP != nil {
+		other = *second.HTTP
+	}
+	s.Public = s.Public && other.Public
+	s.CallerHeaders = slices.Concat(s.CallerHeaders, other.CallerHeaders)
+	fn.HTTP = &s
+	return fn, true
+}
+
+// versionOf finds the version that a qualifier means. newest is the function's newest version. draw decides between the
+// two versions of an alias, as for api.Published.Choose.
+func versionOf(newest *api.Function, known *api.Published, qualifier string, draw int) (f api.Function, ok bool) {
+	version, ok := known.Choose(qualifier, draw)
+	if !ok || version == 0 {
+		return *newest, ok
+	}
+	i := slices.IndexFunc(known.Versions, func(f api.Function) bool { return f.Version == version })
+	if i < 0 {
+		return f, false
+	}
+	return known.Versions[i], true
+}

@@ -1,0 +1,189 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// zones queries the leaders of this zone and of the others.
+type zones struct {
+	admin Admin
+	own   string // the name of this zone
+}
+
+// others returns the names of all zones that the coordinator lists, without this one.
+func (z zones) others(ctx context.Context) (names []string, err error) {
+	raw, err := z.admin.Zones(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var status struct{ Zones []struct{ Name string } }
+	if err := json.Unmarshal(raw, &status); err != nil {
+		return nil, err
+	}
+	for _, zone := range status.Zones {
+		if zone.Name != z.own {
+			names = append(names, zone.Name)
+		}
+	}
+	return names, nil
+}
+
+// queryAllTimeout limits the wait for the replies of all zones.
+const queryAllTimeout = time.Second
+
+// queryAll asks the leaders of all zones, and returns their replies. silent are the zones that do not reply in time, or
+// whose release does not know the query.
+func queryAll[T any](ctx context.Context, z zones, kind, arg string) (replies []T, silent []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
+	defer cancel()
+	names, err := z.others(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	names = append(names, z.own)
+	found := make([]*T, len(names))
+	var all sync.WaitGroup
+	for i, zone := range names {
+		all.Go(func() {
+			reply := new(T)
+			if raw, err := z.admin.QueryZone(ctx, zone, kind, arg); err == nil && json.Unmarshal(raw, reply) == nil {
+				found[i] = reply
+			}
+		})
+	}
+	all.Wait()
+	for i, reply := range found {
+		if reply == nil {
+			silent = append(silent, names[i])
+		} else {
+			replies = append(replies, *reply)
+		}
+	}
+	return replies, silent, nil
+}
+
+// decision returns a zone's decision about a call, if the caller may see it.
+func (z zones) decision(ctx context.Context, c Caller, zone, id string) (json.RawMessage, error) {
+	raw, err := z.admin.QueryZone(ctx, zone, "explain", id)
+	if err != nil {
+		return nil, err
+	}
+	if !c.Operator && tenantOf(raw) != c.Tenant {
+		return nil, fmt.Errorf("%w: no decision about invocation %q", api.ErrNotFound, id)
+	}
+	return raw, nil
+}
+
+// tenantOf returns the tenant whose function a decision is about.
+func tenantOf(raw json.RawMessage) string {
+	var d struct {
+		Function string `json:"function"`
+	}
+	if json.Unmarshal(raw, &d) != nil {
+		return ""
+	}
+	t, _, _ := strings.Cut(d.Function, "/")
+	return t
+}
+
+// modes returns the policy modes that operators have set, by function. Without a leader there are none.
+func (z zones) modes(ctx context.Context) (modes map[string]string, err error) {
+	raw, err := z.admin.Query(ctx, "modes", "")
+	if err != nil {
+		return nil, nil
+	}
+	err = json.Unmarshal(raw, &modes)
+	return modes, err
+}
+
+// placeTimeout limits how long a deployment waits for the zones' lists of nodes.
+const placeTimeout = 2 * time.Second
+
+// placeable rejects a function that no node of its zones can run. Lost and drained nodes count, too, because they
+// may come back. If a zone does not reply, or if there are no nodes yet, nothing is rejected: calls report what is
+// missing.
+func (z zones) placeable(ctx context.Context, f *api.Function) error {
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	nodes, largest, required := 0, 0, f.Requires()
+	fits := func(zone string) bool {
+		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
+			return false
+		}
+		var all []struct {
+			Labels api.Labels `json:"labels"`
+			MemMB  int        `json:"mem_mb"`
+		}
+		raw, err := z.admin.QueryZone(ctx, zone, "nodes", "largest")
+		if err != nil || json.Unmarshal(raw, &all) != nil {
+			return true // not known
+		}
+		nodes += len(all)
+		for i := range all {
+			if all[i].Labels.Meet(&required) {
+				largest = max(largest, all[i].MemMB)
+			}
+		}
+		return largest >= f.MemoryMB
+	}
+	if fits(z.own) { // the usual case: other zones need not be asked
+		return nil
+	}
+	others, err := z.others(ctx)
+	if err != nil || slices.ContainsFunc(others, fits) {
+		return nil
+	}
+	needs, where := required.String(), "any zone"
+	if len(f.Sites) > 0 {
+		where = "zone " + strings.Join(f.Sites, " or ")
+	}
+	switch {
+	case nodes == 0:
+		return nil
+	case largest == 0:
+		hint := ""
+		if f.Web != nil && f.Network == "" {
+			hint = " (with the network host, a web server shares that of its node, where others can reach it)"
+		}
+		return fmt.Errorf("%w: function %s needs %s: no node of %s offers that, so it was not deployed%s",
+			api.ErrInvalid, f.Name, needs, where, hint)
+	case needs != "":
+		needs = " with " + needs
+	}
+	if len(f.Sites) > 0 {
+		needs += " in " + where
+	}
+	return fmt.Errorf("%w: function %s needs %d MB: the largest node%s has %d MB, so it was not deployed",
+		api.ErrInvalid, f.Name, f.MemoryMB, needs, largest)
+}
+
+// unknownZones returns a warning for each of the names that the coordinators do not list. That is no error: a zone may
+// be added later, and the coordinators forget one that is silent for long.
+func (z zones) unknownZones(ctx context.Context, names []string) (warnings []string) {
+	if len(names) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	known, err := z.others(ctx)
+	if err != nil {
+		return nil
+	}
+	known = append(known, z.own)
+	slices.Sort(known)
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			warnings = append(warnings, fmt.Sprintf("there is no zone %s now; the zones are %s", name,
+				strings.Join(known, ", ")))
+		}
+	}
+	return warnings
+}
