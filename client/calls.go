@@ -78,7 +78,7 @@ func (c *Client) InvokeAsync(ctx context.Context, i Invocation) (id string, err 
 
 func (i *Invocation) request(async bool) request {
 	r := request{
-		method: http.MethodPost, path: "/v1/functions/" + url.PathEscape(i.Function) + "/invoke", header: i.header(),
+		method: http.MethodPost, path: functionPath(i.Function, "/invoke"), header: i.header(),
 		body: bytesBody(i.Payload), again: i.IdempotencyKey != "",
 	}
 	if i.Deadline != 0 {
@@ -104,9 +104,7 @@ type State struct {
 
 // Result returns the state of an asynchronous call.
 func (c *Client) Result(ctx context.Context, id string) (State, error) {
-	var s State
-	err := c.get(ctx, "/v1/invocations/"+url.PathEscape(id), &s)
-	return s, err
+	return get[State](ctx, c, "/v1/invocations/"+url.PathEscape(id))
 }
 
 // RawResult opens the result of an asynchronous call that has ended, of any size. The caller closes it. If the call
@@ -194,13 +192,10 @@ func (c *Client) DeployWithWarnings(
 ) (version uint64, warnings []string, err error) {
 	body := f
 	body.Name, body.Tenant, body.Version, body.ArtifactBytes, body.Mode, body.Published = "", "", 0, 0, "", false
-	b, err := json.Marshal(struct {
+	in := struct {
 		Function
-		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway refuses here
-	}{Function: body})
-	if err != nil {
-		return 0, nil, err
-	}
+		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway rejects here
+	}{Function: body}
 	h := http.Header{}
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
@@ -209,61 +204,46 @@ func (c *Client) DeployWithWarnings(
 		Version  uint64   `json:"version"`
 		Warnings []string `json:"warnings"`
 	}
-	err = c.json(ctx, request{
-		method: http.MethodPut, path: "/v1/functions/" + url.PathEscape(f.Name), header: h, body: bytesBody(b),
-		again: idempotencyKey != "",
-	}, &out)
+	r := request{method: http.MethodPut, path: functionPath(f.Name, ""), header: h, again: idempotencyKey != ""}
+	err = c.sendJSON(ctx, r, in, &out)
 	return out.Version, out.Warnings, err
 }
 
 // Functions lists the tenant's functions.
 func (c *Client) Functions(ctx context.Context) ([]Function, error) {
-	var out []Function
-	err := c.get(ctx, "/v1/functions", &out)
-	return out, err
+	return get[[]Function](ctx, c, "/v1/functions")
 }
 
 // Function returns the current version of a function.
 func (c *Client) Function(ctx context.Context, name string) (Function, error) {
-	var f Function
-	err := c.get(ctx, "/v1/functions/"+url.PathEscape(name), &f)
-	return f, err
+	return get[Function](ctx, c, functionPath(name, ""))
 }
 
 // Routes returns the routes of a function, with their calls and predicted run times. Gateways of earlier releases
 // respond with api.ErrNotFound.
 func (c *Client) Routes(ctx context.Context, name string) (api.FunctionRoutes, error) {
-	var routes api.FunctionRoutes
-	err := c.get(ctx, "/v1/functions/"+url.PathEscape(name)+"/routes", &routes)
-	return routes, err
+	return get[api.FunctionRoutes](ctx, c, functionPath(name, "/routes"))
 }
 
 // Delete removes a function.
 func (c *Client) Delete(ctx context.Context, name string) error {
-	return c.json(ctx, request{method: http.MethodDelete, path: "/v1/functions/" + url.PathEscape(name)}, nil)
+	return c.json(ctx, request{method: http.MethodDelete, path: functionPath(name, "")}, nil)
 }
 
 // Prewarm starts up to count sandboxes for a function in the gateway's zone, as many as there is room for. It returns
 // how many it started.
 func (c *Client) Prewarm(ctx context.Context, name string, count int) (begun int, err error) {
-	b, err := json.Marshal(map[string]int{"count": count})
-	if err != nil {
-		return 0, err
-	}
 	var out struct {
 		Begun int `json:"begun"`
 	}
-	err = c.json(ctx, request{
-		method: http.MethodPost, path: "/v1/functions/" + url.PathEscape(name) + "/prewarm", body: bytesBody(b),
-	}, &out)
+	r := request{method: http.MethodPost, path: functionPath(name, "/prewarm")}
+	err = c.sendJSON(ctx, r, map[string]int{"count": count}, &out)
 	return out.Begun, err
 }
 
 // Logs returns the output of a function's last calls.
 func (c *Client) Logs(ctx context.Context, name string, last int) ([]wire.LogLine, error) {
-	var out []wire.LogLine
-	err := c.get(ctx, "/v1/functions/"+url.PathEscape(name)+"/logs?last="+strconv.Itoa(last), &out)
-	return out, err
+	return get[[]wire.LogLine](ctx, c, functionPath(name, "/logs?last="+strconv.Itoa(last)))
 }
 
 // Object is a stored input. Digest is its SHA-256 (hex).
@@ -319,9 +299,7 @@ func (c *Client) Remove(ctx context.Context, key string) error {
 
 // Objects lists objects whose key begins with prefix.
 func (c *Client) Objects(ctx context.Context, prefix string, limit int) ([]Object, error) {
-	var out []Object
-	err := c.get(ctx, "/v1/objects?prefix="+url.QueryEscape(prefix)+"&limit="+strconv.Itoa(limit), &out)
-	return out, err
+	return get[[]Object](ctx, c, "/v1/objects?prefix="+url.QueryEscape(prefix)+"&limit="+strconv.Itoa(limit))
 }
 
 // Look reads a view of the cluster ("nodes", "zone", "zones", "model") or of calls ("invocations/ID/explain",
@@ -346,13 +324,7 @@ type PolicyChange struct {
 
 // SetPolicy makes a change, which takes effect at once. It reads the zone's new settings into out.
 func (c *Client) SetPolicy(ctx context.Context, p PolicyChange, out any) error {
-	b, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	return c.json(ctx, request{
-		method: http.MethodPost, path: "/v1/policy" + ofZone(p.Zone), body: bytesBody(b), again: true,
-	}, out)
+	return c.sendJSON(ctx, request{method: http.MethodPost, path: "/v1/policy" + ofZone(p.Zone), again: true}, p, out)
 }
 
 // Drain takes a node out of service until Undrain. Its calls finish there, and new ones go to other nodes. zone "" is

@@ -413,6 +413,16 @@ func (c *Client) json(ctx context.Context, r request, out any) error {
 	return nil
 }
 
+// sendJSON is json for a request with the JSON of in as its body.
+func (c *Client) sendJSON(ctx context.Context, r request, in, out any) error {
+	b, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	r.body = bytesBody(b)
+	return c.json(ctx, r, out)
+}
+
 // Do sends a request that no other method sends, and returns the answer, whose body the caller closes. path is that of
 // the API, like /v1/nodes. If the status is 300 or more, it returns an *Error. It repeats GET like the other methods, and
 // all else only if the gateway says that it did not start.
@@ -426,4 +436,9 @@ func (c *Client) Do(ctx context.Context, method, path string, header http.Header
 
 func (c *Client) get(ctx context.Context, path string, out any) error {
 	return c.json(ctx, request{method: http.MethodGet, path: path, again: true}, out)
+}
+
+func get[T any](ctx context.Context, c *Client, path string) (out T, err error) {
+	err = c.get(ctx, path, &out)
+	return out, err
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -14,22 +13,17 @@ func functionPath(name, rest string) string { return "/v1/functions/" + url.Path
 
 // Versions lists the versions of a function that are kept: the last ones and the published ones, oldest first.
 func (c *Client) Versions(ctx context.Context, name string) ([]Function, error) {
-	var out []Function
-	err := c.get(ctx, functionPath(name, "/versions"), &out)
-	return out, err
+	return get[[]Function](ctx, c, functionPath(name, "/versions"))
 }
 
 // Publish keeps a version of a function for as long as the function exists, so that it can be called as NAME:VERSION.
 // Version 0 means the newest one. It returns the number.
 func (c *Client) Publish(ctx context.Context, name string, version uint64) (uint64, error) {
-	b, err := json.Marshal(map[string]uint64{"version": version})
-	if err != nil {
-		return 0, err
-	}
 	var out struct {
 		Version uint64 `json:"version"`
 	}
-	err = c.json(ctx, request{method: http.MethodPost, path: functionPath(name, "/versions"), body: bytesBody(b)}, &out)
+	r := request{method: http.MethodPost, path: functionPath(name, "/versions")}
+	err := c.sendJSON(ctx, r, map[string]uint64{"version": version}, &out)
 	return out.Version, err
 }
 
@@ -41,20 +35,14 @@ func (c *Client) Unpublish(ctx context.Context, name string, version uint64) err
 
 // Aliases lists the aliases of a function.
 func (c *Client) Aliases(ctx context.Context, name string) ([]api.Alias, error) {
-	var out []api.Alias
-	err := c.get(ctx, functionPath(name, "/aliases"), &out)
-	return out, err
+	return get[[]api.Alias](ctx, c, functionPath(name, "/aliases"))
 }
 
 // PutAlias adds or changes an alias, and publishes the versions that it names. The function can then be called as
 // NAME:ALIAS.
 func (c *Client) PutAlias(ctx context.Context, name string, a api.Alias) error {
-	b, err := json.Marshal(a)
-	if err != nil {
-		return err
-	}
 	path := functionPath(name, "/aliases/"+url.PathEscape(a.Name))
-	return c.json(ctx, request{method: http.MethodPut, path: path, body: bytesBody(b), again: true}, nil)
+	return c.sendJSON(ctx, request{method: http.MethodPut, path: path, again: true}, a, nil)
 }
 
 // DeleteAlias removes an alias. Its versions stay published.

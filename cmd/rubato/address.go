@@ -64,6 +64,6 @@ func tellAddress(cmd *cobra.Command, g *globals, f *client.Function) {
 	if f.HTTP != nil && f.HTTP.Public && f.Tenant != "" {
 		first, _, _ := strings.Cut(g.server, ",")
 		fmt.Fprintf(cmd.ErrOrStderr(), "everybody can call it at %s/function/%s.%s\n",
-			strings.TrimRight(cmp.Or(first, "http://127.0.0.1:7070"), "/"), f.Name, f.Tenant)
+			strings.TrimRight(cmp.Or(first, defaultServer), "/"), f.Name, f.Tenant)
 	}
 }

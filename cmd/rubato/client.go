@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http/httptrace"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,9 +18,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/backup"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/daemon"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // globals are the flags that all commands share that talk to a gateway.
@@ -58,8 +59,8 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	cmds := []*cobra.Command{
 		newDeploy(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g),
-		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g), newExplain(g),
-		newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g), newDrain(g),
+		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
+		newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g), newDrain(g),
 		newDoctor(g), newDashboard(g), newProfile(g),
 	}
 	for _, c := range cmds {
@@ -89,38 +90,6 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 // watches marks commands that run until they are interrupted, or as long as a function takes. They have no time limit
 // by default.
 const watches = "watches"
-
-// addOutput adds the flag -o and its shell completion. checkOutput checks its value.
-func addOutput(cmd *cobra.Command, output *string) {
-	cmd.Flags().StringVarP(output, "output", "o", "table", "table or json")
-	complete(cmd, "output", "table", "json")
-}
-
-// complete adds shell completion for the values of a flag. If the flag takes a list, it completes the last element.
-func complete(cmd *cobra.Command, flag string, values ...string) {
-	several := cmd.Flags().Lookup(flag).Value.Type() == "stringSlice"
-	offer := func(_ *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
-		if i := strings.LastIndexByte(begun, ','); several && i >= 0 {
-			var out []string
-			for _, v := range values {
-				out = append(out, begun[:i+1]+v)
-			}
-			return out, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
-		}
-		return values, cobra.ShellCompDirectiveNoFileComp
-	}
-	_ = cmd.RegisterFlagCompletionFunc(flag, offer) // cannot fail, because the flag exists
-}
-
-// logLevels are the values of --log.
-var logLevels = []string{"debug", "info", "warn", "error"}
-
-func checkOutput(output string) error {
-	if output != "table" && output != "json" {
-		return usage("--output %q: want table or json", output)
-	}
-	return nil
-}
 
 func (g *globals) client() (*client.Client, error) {
 	if err := checkOutput(g.output); err != nil {
@@ -168,93 +137,43 @@ func (g *globals) roots() (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// completionTimeout limits how long shell completion waits for a gateway. Without it, the client retries for seconds.
-const completionTimeout = 2 * time.Second
-
-// addZone adds the flag --zone and its shell completion.
-func (g *globals) addZone(cmd *cobra.Command, zone *string) {
-	cmd.Flags().StringVar(zone, "zone", "", "name of the zone (default: the gateway's own)")
-	_ = cmd.RegisterFlagCompletionFunc("zone", g.zoneNames) // the flag exists
-}
-
-// functionNames completes names of deployed functions.
-func (g *globals) functionNames(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(a) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
+// run returns the RunE of a command that has nothing to do before withClient.
+func (g *globals) run(f func(ctx context.Context, cmd *cobra.Command, c *client.Client, args []string) error) runFunc {
+	return func(cmd *cobra.Command, a []string) error {
+		return g.withClient(cmd, func(ctx context.Context, c *client.Client) error { return f(ctx, cmd, c, a) })
 	}
-	return g.asked(cmd, func(ctx context.Context, c *client.Client) (names []string, err error) {
-		fns, err := c.Functions(ctx)
-		for _, f := range fns {
-			names = append(names, f.Name)
-		}
-		return names, err
-	})
 }
 
-// zoneNames completes names of zones.
-func (g *globals) zoneNames(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return g.asked(cmd, func(ctx context.Context, c *client.Client) (names []string, err error) {
-		var s globald.Status
-		err = c.Look(ctx, "zones", &s)
-		for i := range s.Zones {
-			names = append(names, s.Zones[i].Name)
-		}
-		return names, err
-	})
-}
-
-// callIDs completes ids of the zone's last calls, newest first.
-func (g *globals) callIDs(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(a) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	ids, d := g.asked(cmd, func(ctx context.Context, c *client.Client) (ids []string, err error) {
-		const most = 20
-		var page zoned.Tail
-		err = c.Look(ctx, "decisions", &page)
-		for i := len(page.Decisions) - 1; i >= 0 && len(ids) < most; i-- {
-			ids = append(ids, cobra.CompletionWithDesc(page.Decisions[i].ID, page.Decisions[i].Function))
-		}
-		return ids, err
-	})
-	return ids, d | cobra.ShellCompDirectiveKeepOrder
-}
-
-// asked completes names that it asks a gateway for.
-func (g *globals) asked(
-	cmd *cobra.Command, ask func(context.Context, *client.Client) ([]string, error),
-) ([]string, cobra.ShellCompDirective) {
+// withClient runs f with a client and the time limit of --timeout.
+func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *client.Client) error) error {
 	c, err := g.client()
 	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
+		return err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	ctx, cancel := g.withTimeout(explainWait(cmd.Context(), cmd.ErrOrStderr()))
 	defer cancel()
-	names, err := ask(ctx, c)
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveError
+	if err = f(ctx, c); errors.Is(err, api.ErrDeadline) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("no answer within --timeout %v (0: no limit): %w", g.timeout, err)
 	}
-	return names, cobra.ShellCompDirectiveNoFileComp
-}
-
-// show prints v as JSON or as a table, as the value of -o says.
-func show(cmd *cobra.Command, output string, v any, heading string, rows rowsFunc) error {
-	if output == "json" {
-		return writeJSON(cmd.OutOrStdout(), v)
-	}
-	return table(cmd.OutOrStdout(), heading, rows)
-}
-
-// showText is show for output that is no table.
-func showText(cmd *cobra.Command, output string, v any, text string) error {
-	if output == "json" {
-		return writeJSON(cmd.OutOrStdout(), v)
-	}
-	_, err := io.WriteString(cmd.OutOrStdout(), text)
 	return err
 }
 
-// short returns the first 12 characters of a digest. A scheduler that has not learned anything yet has no digest.
-func short(digest string) string { return digest[:min(12, len(digest))] }
-
-func ms(x float64) string { return fmt.Sprintf("%.1f", x) }
+// explainWait tells a user at a terminal why a command waits: no gateway accepts a connection, and the client retries
+// for some seconds.
+func explainWait(ctx context.Context, stderr io.Writer) context.Context {
+	if !console.IsTerminal(stderr) {
+		return ctx
+	}
+	var mu sync.Mutex
+	failed := map[string]int{}
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, addr string, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			return
+		}
+		if failed[addr]++; failed[addr] == 2 {
+			fmt.Fprintf(stderr, "no gateway answers at %s: trying again for some seconds ...\n", addr)
+		}
+	}})
+}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -37,12 +36,8 @@ key behind "#". To look from another machine, forward the port, and open the add
 			if err != nil {
 				return err
 			}
-			ctx := cmd.Context()
-			if g.timeout > 0 {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, g.timeout)
-				defer cancel()
-			}
+			ctx, cancel := g.withTimeout(cmd.Context())
+			defer cancel()
 			d, err := dashboard.Listen(ctx, listen, c, strings.Split(g.server, ","), slog.New(slog.DiscardHandler))
 			if errors.Is(err, api.ErrInvalid) {
 				return usage("--listen: %v", err)
@@ -50,12 +45,7 @@ key behind "#". To look from another machine, forward the port, and open the add
 			if err != nil {
 				return err
 			}
-			if g.output == "json" {
-				err = writeJSON(cmd.OutOrStdout(), map[string]string{"url": d.URL()})
-			} else {
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), d.URL())
-			}
-			if err != nil {
+			if err := showText(cmd, g.output, map[string]string{"url": d.URL()}, d.URL()+"\n"); err != nil {
 				return err
 			}
 			fmt.Fprintln(cmd.ErrOrStderr(), "open this address in a browser; Ctrl-C ends the dashboard")

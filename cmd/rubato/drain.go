@@ -26,47 +26,45 @@ First it prints what the node does now. "rubato nodes" shows the node as drainin
 drained.`,
 		Example:           "  rubato drain edge-n1\n  rubato drain edge-n1 --undo\n  rubato drain core-n2 --zone core",
 		ValidArgsFunction: g.nodeNames(&zone),
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				var nodes []zonesched.NodeView
-				if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
-					return err
-				}
-				i := slices.IndexFunc(nodes, func(n zonesched.NodeView) bool { return n.Name == a[0] })
-				if i < 0 {
-					return fmt.Errorf("%w: no node %q in this zone (rubato nodes lists them)", api.ErrNotFound, a[0])
-				}
-				out, change := cmd.OutOrStdout(), c.Drain
-				if g.output == "json" {
-					out = io.Discard
-				}
-				if undo {
-					change = c.Undrain
-				}
-				fmt.Fprintf(out, "%s is %s: %d calls run there, its sandboxes are %s.\n",
-					a[0], nodeState(&nodes[i]), nodes[i].Running, sandboxes(nodes[i].Sandboxes))
-				if !undo {
-					fmt.Fprintln(out, willHappen(nodes, i))
-				}
-				var now zonesched.NodeView
-				if err := change(ctx, zone, a[0], &now); err != nil {
-					return err
-				}
-				if g.output == "json" {
-					return writeJSON(cmd.OutOrStdout(), now)
-				}
-				back := "To undo it: rubato drain " + a[0] + " --undo"
-				switch {
-				case undo:
-					fmt.Fprintln(out, "It takes calls again.")
-				case now.State == zonesched.NodeDraining:
-					fmt.Fprintln(out, `Calls still run there: wait until "rubato nodes" shows it as drained.`, back)
-				default:
-					fmt.Fprintln(out, "Drained.", back)
-				}
-				return nil
-			})
-		},
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			var nodes []zonesched.NodeView
+			if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
+				return err
+			}
+			i := slices.IndexFunc(nodes, func(n zonesched.NodeView) bool { return n.Name == a[0] })
+			if i < 0 {
+				return fmt.Errorf("%w: no node %q in this zone (rubato nodes lists them)", api.ErrNotFound, a[0])
+			}
+			out, change := cmd.OutOrStdout(), c.Drain
+			if g.output == "json" {
+				out = io.Discard
+			}
+			if undo {
+				change = c.Undrain
+			}
+			fmt.Fprintf(out, "%s is %s: %d calls run there, its sandboxes are %s.\n",
+				a[0], nodeState(&nodes[i]), nodes[i].Running, sandboxes(nodes[i].Sandboxes))
+			if !undo {
+				fmt.Fprintln(out, willHappen(nodes, i))
+			}
+			var now zonesched.NodeView
+			if err := change(ctx, zone, a[0], &now); err != nil {
+				return err
+			}
+			if g.output == "json" {
+				return writeJSON(cmd.OutOrStdout(), now)
+			}
+			back := "To undo it: rubato drain " + a[0] + " --undo"
+			switch {
+			case undo:
+				fmt.Fprintln(out, "It takes calls again.")
+			case now.State == zonesched.NodeDraining:
+				fmt.Fprintln(out, `Calls still run there: wait until "rubato nodes" shows it as drained.`, back)
+			default:
+				fmt.Fprintln(out, "Drained.", back)
+			}
+			return nil
+		}),
 	}
 	g.addZone(cmd, &zone)
 	cmd.Flags().BoolVar(&undo, "undo", false, "let the node take calls again")
@@ -81,21 +79,4 @@ func willHappen(nodes []zonesched.NodeView, i int) string {
 		}
 	}
 	return "Its calls finish there. No other node of the zone takes calls, so new ones go to other zones or fail."
-}
-
-// nodeNames completes names of nodes.
-func (g *globals) nodeNames(zone *string) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(a) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return g.asked(cmd, func(ctx context.Context, c *client.Client) (names []string, err error) {
-			var nodes []zonesched.NodeView
-			err = c.Look(ctx, view("nodes", *zone), &nodes)
-			for i := range nodes {
-				names = append(names, nodes[i].Name)
-			}
-			return names, err
-		})
-	}
 }

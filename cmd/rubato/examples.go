@@ -23,10 +23,7 @@ an object that you have stored with "rubato put KEY FILE".`,
 			if err != nil {
 				return err
 			}
-			if output == "json" {
-				return writeJSON(cmd.OutOrStdout(), specs)
-			}
-			return table(cmd.OutOrStdout(), "EXAMPLE\tCALL\tWHAT IT DOES", func(row func(...any)) {
+			return show(cmd, output, specs, "EXAMPLE\tCALL\tWHAT IT DOES", func(row func(...any)) {
 				for _, s := range specs {
 					row(s.Name, exampleCall(&s, s.Name), s.Description)
 				}

@@ -14,8 +14,8 @@ import (
 // failure returns the text that a user reads about an error. What a gateway has answered is easier to read here than in
 // a log, which needs it in one line.
 func failure(err error) string {
-	var e *client.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok {
 		return err.Error()
 	}
 	return strings.Replace(err.Error(), e.Error(), answered(e), 1)

@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http/httptrace"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -18,48 +16,8 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/image"
 )
-
-// within runs f with a client and the time limit of --timeout.
-func (g *globals) within(cmd *cobra.Command, f func(ctx context.Context, c *client.Client) error) error {
-	c, err := g.client()
-	if err != nil {
-		return err
-	}
-	ctx := explainWait(cmd.Context(), cmd.ErrOrStderr())
-	if g.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, g.timeout)
-		defer cancel()
-	}
-	if err = f(ctx, c); err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) &&
-		errors.Is(err, api.ErrDeadline) {
-		return fmt.Errorf("no answer within --timeout %v (0: no limit): %w", g.timeout, err)
-	}
-	return err
-}
-
-// explainWait tells a user at a terminal why a command waits: no gateway accepts a connection, and the client tries it
-// again for some seconds.
-func explainWait(ctx context.Context, stderr io.Writer) context.Context {
-	if !console.IsTerminal(stderr) {
-		return ctx
-	}
-	var mu sync.Mutex
-	failed := map[string]int{}
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, addr string, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if err == nil {
-			return
-		}
-		if failed[addr]++; failed[addr] == 2 {
-			fmt.Fprintf(stderr, "no gateway answers at %s: trying again for some seconds ...\n", addr)
-		}
-	}})
-}
 
 func newDeploy(g *globals) *cobra.Command {
 	var o deployOptions
@@ -106,7 +64,7 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 			if given := cmd.Flags().Changed; given("timeout") && !given("run-timeout") {
 				fmt.Fprintln(cmd.ErrOrStderr(), "--timeout limits this command; --run-timeout limits the function's calls")
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				return deploy(ctx, cmd, g, c, &o, art)
 			})
 		},
@@ -239,10 +197,8 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 			set(&f, named)
 		}
 	}
-	f.Env = maps.Clone(before.Env)
-	if f.Env == nil {
-		f.Env = map[string]string{}
-	}
+	f.Env = map[string]string{}
+	maps.Copy(f.Env, before.Env)
 	maps.Copy(f.Env, named.Env)
 	return f
 }
@@ -328,13 +284,12 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 	setAddress(&f, o.address, cmd.Flags().Changed)
 	var err error
 	if o.picture != nil {
-		if f.Layers, err = uploadImage(ctx, cmd, c, o.picture); err != nil {
-			return err
-		}
+		f.Layers, err = uploadImage(ctx, cmd, c, o.picture)
 	} else if cmd.Flags().Changed("layer") {
-		if f.Layers, err = uploadLayers(ctx, cmd, c, o.layers); err != nil {
-			return err
-		}
+		f.Layers, err = uploadLayers(ctx, cmd, c, o.layers)
+	}
+	if err != nil {
+		return err
 	}
 	if f.Artifact, err = upload(ctx, cmd, c, f.Name, art); err != nil {
 		return err
@@ -368,7 +323,7 @@ func deployVersion(
 func showDeployed(cmd *cobra.Command, g *globals, f client.Function) error {
 	return show(cmd, g.output, f, "FUNCTION\tVERSION\tRUNTIME\tARTIFACT\tMEMORY\tNEEDS\tENVIRONMENT",
 		oneRow(f.Name, f.Version, runtimeOf(&f), short(f.Artifact), fmt.Sprintf("%d MB", f.MemoryMB),
-			labels(api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}), masked(f.Env)))
+			labels(needs(&f)), masked(f.Env)))
 }
 
 // runtimeOf says what runs a function: web, python3, nodejs, process or wasm.
@@ -377,6 +332,11 @@ func runtimeOf(f *client.Function) string {
 		return api.RunsWeb
 	}
 	return cmp.Or(f.Interpreter, string(f.Runtime))
+}
+
+// needs returns the labels that a function needs from its node.
+func needs(f *client.Function) api.Labels {
+	return api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}
 }
 
 // masked lists the names in an environment without their values, because tables end up in logs.
@@ -407,17 +367,13 @@ func newPrewarm(g *globals) *cobra.Command {
 		Long: `prewarm starts sandboxes in this zone now, as many as fit beside running calls. Idle ones are stopped like
 all others. To keep some warm for good, use deploy --min-warm.`,
 		Example: "  rubato prewarm wordcount --count 4",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				n, err := c.Prewarm(ctx, a[0], count)
-				if err != nil {
-					return err
-				}
-				return show(cmd, g.output, map[string]any{"name": a[0], "begun": n}, "FUNCTION\tSTARTING",
-					func(row func(...any)) { row(a[0], n) },
-				)
-			})
-		},
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			n, err := c.Prewarm(ctx, a[0], count)
+			if err != nil {
+				return err
+			}
+			return show(cmd, g.output, map[string]any{"name": a[0], "begun": n}, "FUNCTION\tSTARTING", oneRow(a[0], n))
+		}),
 	}
 	cmd.Flags().IntVar(&count, "count", count, "sandboxes to start (1-8)")
 	return cmd
@@ -428,8 +384,8 @@ func newDelete(g *globals) *cobra.Command {
 		Use: "delete NAME", Short: "Delete a function", Args: cobra.ExactArgs(1), ValidArgsFunction: g.functionNames,
 		Long:    "delete removes all versions of a function. Running calls finish; waiting calls fail with not_found.",
 		Example: "  rubato delete wordcount",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error { return c.Delete(ctx, a[0]) })
-		},
+		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
+			return c.Delete(ctx, a[0])
+		}),
 	}
 }

@@ -13,7 +13,7 @@ var groups = []struct {
 }{
 	{"Start a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
 	{"Functions and calls", []string{
-		"examples", "deploy", "examples", "functions", "invoke", "result", "cancel", "logs", "prewarm", "versions", "publish",
+		"examples", "deploy", "functions", "invoke", "result", "cancel", "logs", "prewarm", "versions", "publish",
 		"alias", "rollback", "delete",
 	}},
 	{"Input objects", []string{"put", "get", "objects", "rm"}},
@@ -39,9 +39,7 @@ var elsewhere = map[string]string{
 func group(root *cobra.Command) {
 	for _, g := range groups {
 		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
-	}
-	for _, c := range root.Commands() {
-		for _, g := range groups {
+		for _, c := range root.Commands() {
 			if slices.Contains(g.commands, c.Name()) {
 				c.GroupID = g.title
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -14,15 +15,8 @@ import (
 // help prints a command's help within the terminal's width. Examples are not wrapped, so that they can be copied.
 func help(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
-	width := console.Width(w)
-	if width == 0 {
-		width = console.DefaultWidth
-	}
-	about := cmd.Long
-	if about == "" {
-		about = cmd.Short
-	}
-	fmt.Fprintf(w, "%s\n\nUsage:\n", flow(about, width))
+	width := cmp.Or(console.Width(w), console.DefaultWidth)
+	fmt.Fprintf(w, "%s\n\nUsage:\n", flow(cmp.Or(cmd.Long, cmd.Short), width))
 	if _, alone := cmd.Annotations[groupOnly]; cmd.Runnable() && !alone {
 		fmt.Fprintf(w, "  %s\n", cmd.UseLine())
 	}

@@ -36,10 +36,9 @@ func uploadImage(ctx context.Context, cmd *cobra.Command, c *client.Client, i *i
 	for n, l := range i.Layers {
 		name := fmt.Sprintf("layer %d of %d", n+1, len(i.Layers))
 		out = append(out, api.Layer{Artifact: l.Digest, Bytes: l.Bytes, Name: name})
-		if has, err := c.HasArtifact(ctx, l.Digest); err != nil || has {
-			if err != nil {
-				return nil, err
-			}
+		if has, err := c.HasArtifact(ctx, l.Digest); err != nil {
+			return nil, err
+		} else if has {
 			continue
 		}
 		bar := console.NewTransfer(cmd.ErrOrStderr(), "uploading "+name, l.Bytes)

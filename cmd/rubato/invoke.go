@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
+	"github.com/rubato-faas/rubato/internal/poll"
 )
 
 func newInvoke(g *globals) *cobra.Command {
@@ -51,7 +52,7 @@ The exit code, also with -o json, is 3 if the function itself failed, and 1 if t
 			if i.Payload, err = payload(cmd.Context(), cmd.InOrStdin(), cmd.ErrOrStderr(), a[1:], file); err != nil {
 				return err
 			}
-			return aboutFile(a[1:], g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return aboutFile(a[1:], g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if async {
 					return invokeAsync(ctx, cmd, g, c, i, wait)
 				}
@@ -77,8 +78,7 @@ func invokeNow(
 	ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, i client.Invocation, verbose bool,
 ) error {
 	res, err := c.Invoke(ctx, i)
-	var told *client.Error
-	if errors.As(err, &told) && g.output == "json" {
+	if told, ok := errors.AsType[*client.Error](err); ok && g.output == "json" {
 		s := client.State{ID: told.RequestID, State: "done", Code: told.Code, Message: told.Message, Result: told.Detail}
 		return errors.Join(writeJSON(cmd.OutOrStdout(), s), err)
 	}
@@ -168,32 +168,22 @@ func invokeAsync(
 	if err != nil {
 		return err
 	}
-	switch {
-	case !wait && g.output == "json":
-		return writeJSON(cmd.OutOrStdout(), map[string]string{"id": id})
-	case !wait:
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), id) // only the id, for id=$(rubato invoke ... --async)
-		return err
+	if !wait { // only the id, for id=$(rubato invoke ... --async)
+		return showText(cmd, g.output, map[string]string{"id": id}, id+"\n")
 	}
-	t := time.NewTicker(50 * time.Millisecond)
-	defer t.Stop()
-	for {
+	for range poll.Every(ctx, 50*time.Millisecond) {
 		s, err := c.Result(ctx, id)
-		switch {
-		case err == nil && s.State != "pending":
+		if err == nil && s.State != "pending" {
 			return printState(ctx, cmd, g, c, s)
-		case ctx.Err() != nil: // --timeout ended, or an interrupt came
-			return fmt.Errorf("wait for call %s: it has not ended yet (rubato result %s shows its result later): %w", id, id,
-				ctx.Err())
-		case err != nil:
-			return fmt.Errorf("wait for call %s: it may still be running (rubato result %s shows its result later): %w", id, id,
-				err)
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if err != nil && ctx.Err() == nil {
+			return fmt.Errorf("wait for call %s: it may still be running (rubato result %[1]s shows its result later): %w",
+				id, err)
 		}
 	}
+	// --timeout has expired, or an interrupt came.
+	return fmt.Errorf("wait for call %s: it has not ended yet (rubato result %[1]s shows its result later): %w",
+		id, ctx.Err())
 }
 
 // printState prints the state of a call. For a failed call it returns an error, in every output format.
@@ -205,14 +195,17 @@ func printState(ctx context.Context, cmd *cobra.Command, g *globals, c *client.C
 	}
 	switch {
 	case g.output == "json":
-		if failure == nil && s.Large {
-			if err := fetchLarge(ctx, c, &s); err != nil {
+		if failure == nil && s.Large { // the gateway sends it separately; api.MaxPayloadBytes limits it
+			var b bytes.Buffer
+			if err := copyResult(ctx, c, &b, s.ID); err != nil {
 				return err
 			}
+			setResult(&s, b.Bytes())
+			s.Large = false
 		}
 		return errors.Join(writeJSON(w, s), failure)
 	case s.State == "pending":
-		return table(w, "ID\tSTATE", func(row func(...any)) { row(s.ID, s.State) })
+		return table(w, "ID\tSTATE", oneRow(s.ID, s.State))
 	case failure != nil:
 		return failure
 	}
@@ -226,18 +219,6 @@ func setResult(s *client.State, b []byte) {
 	} else {
 		s.ResultBase64 = b
 	}
-}
-
-// fetchLarge puts a large result into the state. The gateway sends such a result separately. It fits into memory,
-// because api.MaxPayloadBytes limits it.
-func fetchLarge(ctx context.Context, c *client.Client, s *client.State) error {
-	var b bytes.Buffer
-	if err := copyResult(ctx, c, &b, s.ID); err != nil {
-		return err
-	}
-	setResult(s, b.Bytes())
-	s.Large = false
-	return nil
 }
 
 func copyResult(ctx context.Context, c *client.Client, w io.Writer, id string) error {
@@ -262,15 +243,13 @@ JSON; "result_base64" has any other result.
 
 The exit code, also with -o json, is 3 if the function itself failed, and 1 if the call failed for another reason.`,
 		Example: "  rubato result 01k9...\n  rubato result 01k9... > out.bin\n  rubato result 01k9... -o json",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				s, err := c.Result(ctx, a[0])
-				if err != nil {
-					return err
-				}
-				return printState(ctx, cmd, g, c, s)
-			})
-		},
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			s, err := c.Result(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			return printState(ctx, cmd, g, c, s)
+		}),
 	}
 }
 
@@ -278,8 +257,8 @@ func newCancel(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "cancel ID", Short: "Cancel a call, and stop it if it runs", Args: cobra.ExactArgs(1),
 		Example: "  rubato cancel 01k9...",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error { return c.Cancel(ctx, a[0]) })
-		},
+		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
+			return c.Cancel(ctx, a[0])
+		}),
 	}
 }

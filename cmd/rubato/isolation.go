@@ -10,21 +10,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/console"
 )
 
-// warnUnisolated warns if the coordinators stored a new version without isolation, although its owner did not ask for
-// that. They do so during an upgrade, so that deployments continue.
-func warnUnisolated(w io.Writer, f *client.Function) {
-	if unisolated, requested := f.Unisolated(f.Runtime); !unisolated || requested {
-		return
-	}
-	lacks := "isolation"
-	if !f.HoldMemory {
-		lacks += " and without a memory limit"
-	}
-	fmt.Fprintf(w, "warning: version %d of %s runs without %s, because a coordinator runs an older release or is down. "+
-		"This version stays that way. Upgrade or start all coordinators (rubato doctor lists them), then deploy %[2]s "+
-		"again.\n", f.Version, f.Name, lacks)
-}
-
 // unisolatedVersion is a callable version that runs without isolation.
 type unisolatedVersion struct {
 	Version   uint64 `json:"version"`

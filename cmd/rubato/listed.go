@@ -38,7 +38,7 @@ function URL, with the predicted run time of each in a warm sandbox.`,
 			if all && len(a) > 0 {
 				return usage("--all lists all functions: want no NAME")
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				path := "functions"
 				if all {
 					path += "?all=1"
@@ -71,8 +71,7 @@ func functionRow(f *client.Function) []any {
 	}
 	return []any{
 		f.Tenant, f.Name, f.Version, runtimeOf(f), fmt.Sprintf("%d MB", f.MemoryMB),
-		time.Duration(f.TimeoutMs) * time.Millisecond, deadline,
-		labels(api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}), f.MinWarm, console.Size(f.ArtifactBytes),
+		time.Duration(f.TimeoutMs) * time.Millisecond, deadline, labels(needs(f)), f.MinWarm, console.Size(f.ArtifactBytes),
 		cmp.Or(f.Mode, "-"),
 	}
 }
@@ -103,7 +102,7 @@ func (g *globals) showFunction(
 	switch err := c.Look(ctx, "functions/"+url.PathEscape(name)+"/use", &use); {
 	case err == nil:
 		one.Use = &use
-	case !errors.Is(err, api.ErrNotFound): // gateways of the second release do not know it
+	case !errors.Is(err, api.ErrNotFound): // gateways of release c1c5be32 do not know it
 		fmt.Fprintf(cmd.ErrOrStderr(), "what its calls use is not known now: %v\n", err)
 	}
 	if one.FunctionRoutes, err = c.Routes(ctx, name); err != nil && !errors.Is(err, api.ErrNotFound) {

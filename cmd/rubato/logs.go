@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
+	"github.com/rubato-faas/rubato/internal/poll"
 )
 
 func newLogs(g *globals) *cobra.Command {
@@ -26,7 +28,7 @@ calls. At most 16 KiB are kept for each call. The output of a call appears when 
 			if follow && !cmd.Flags().Changed("timeout") {
 				g.timeout = 0
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if follow {
 					return followLogs(ctx, cmd, g, c, a[0], last)
 				}
@@ -59,10 +61,7 @@ calls. At most 16 KiB are kept for each call. The output of a call appears when 
 // printLog prints an output under a heading. On a terminal the text is indented, so that no line of it looks like a
 // heading.
 func printLog(w io.Writer, l *wire.LogLine) error {
-	of := l.ID
-	if of == "" {
-		of = "outside calls"
-	}
+	of := cmp.Or(l.ID, "outside calls")
 	text := strings.TrimRight(l.Text, "\n")
 	if console.IsTerminal(w) {
 		text = "  " + strings.ReplaceAll(text, "\n", "\n  ")
@@ -74,8 +73,8 @@ func printLog(w io.Writer, l *wire.LogLine) error {
 // mostLogs is the most that a gateway returns.
 const mostLogs = 1000
 
-// followEvery is the interval at which logs --follow asks for new output.
-const followEvery = time.Second
+// followInterval is the interval at which logs --follow asks for new output.
+const followInterval = time.Second
 
 // followLogs prints the last outputs, and then what is new, until ctx ends. What a function prints outside of calls can
 // be added to an output that was already shown.
@@ -83,10 +82,8 @@ func followLogs(ctx context.Context, cmd *cobra.Command, g *globals, c *client.C
 	if _, err := c.Function(ctx, name); err != nil {
 		return err
 	}
-	t := time.NewTicker(followEvery)
-	defer t.Stop()
 	var shown map[wire.LogLine]int // bytes of each output, which is named by its fields without the text
-	for {
+	for range poll.Every(ctx, followInterval) {
 		lines, err := c.Logs(ctx, name, mostLogs)
 		if ctx.Err() != nil {
 			return nil
@@ -113,10 +110,6 @@ func followLogs(ctx context.Context, cmd *cobra.Command, g *globals, c *client.C
 			}
 		}
 		shown = now
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }

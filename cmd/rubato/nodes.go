@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -41,23 +40,21 @@ func newNodes(g *globals) *cobra.Command {
 On a terminal, a zone of more than %d nodes shows totals and the unusual nodes: those that are slow or not live.`,
 			mostNodes),
 		Example: "  rubato nodes\n  rubato nodes --all\n  rubato nodes --zone edge -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				var nodes []zonesched.NodeView
-				if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
-					return err
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			var nodes []zonesched.NodeView
+			if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
+				return err
+			}
+			out := cmd.OutOrStdout()
+			if !all && len(nodes) > mostNodes && g.output == "table" && console.IsTerminal(out) {
+				totals(out, nodes)
+				if nodes = slices.DeleteFunc(nodes, usual); len(nodes) == 0 {
+					return nil
 				}
-				out := cmd.OutOrStdout()
-				if !all && len(nodes) > mostNodes && g.output == "table" && console.IsTerminal(out) {
-					totals(out, nodes)
-					if nodes = slices.DeleteFunc(nodes, usual); len(nodes) == 0 {
-						return nil
-					}
-					fmt.Fprintln(out)
-				}
-				return g.showNodes(cmd, nodes)
-			})
-		},
+				fmt.Fprintln(out)
+			}
+			return g.showNodes(cmd, nodes)
+		}),
 	}
 	g.addZone(cmd, &zone)
 	cmd.Flags().BoolVarP(&all, "all", "A", false, "list all nodes, also if they are many")
@@ -69,22 +66,18 @@ const mostNodes = 50
 
 func (g *globals) showNodes(cmd *cobra.Command, nodes []zonesched.NodeView) error {
 	heading := "NODE\tZONE\tSTATE\tCALLS\tSLOTS\tMEMORY\tPROMISED\tLABELS\tOBJECTS\tSANDBOXES"
-	slow := slices.ContainsFunc(nodes, func(n zonesched.NodeView) bool { return n.Slower > 0 })
-	if slow {
+	if slices.ContainsFunc(nodes, func(n zonesched.NodeView) bool { return n.Slower > 0 }) {
 		heading += "\tSLOWER"
 	}
 	return show(cmd, g.output, nodes, heading, func(row func(...any)) {
 		for i := range nodes {
 			n := &nodes[i]
-			cells := []any{
-				n.Name, n.Zone, nodeState(n), n.Running, slots(n), fmt.Sprintf("%d/%d MB", n.MemUsedMB, n.MemMB),
+			slots := fmt.Sprintf("%s/%d", strconv.FormatFloat(math.Round(10*slotsTaken(n))/10, 'f', -1, 64), n.Slots)
+			row(
+				n.Name, n.Zone, nodeState(n), n.Running, slots, fmt.Sprintf("%d/%d MB", n.MemUsedMB, n.MemMB),
 				promised(n), labels(n.Labels), fmt.Sprintf("%d (%s)", n.Objects, console.Size(n.ObjectBytes)),
-				sandboxes(n.Sandboxes),
-			}
-			if slow {
-				cells = append(cells, console.Slowdown(n.Slower, n.SlowForMs))
-			}
-			row(cells...)
+				sandboxes(n.Sandboxes), console.Slowdown(n.Slower, n.SlowForMs),
+			)
 		}
 	})
 }
@@ -105,7 +98,7 @@ func totals(w io.Writer, nodes []zonesched.NodeView) {
 		}
 		if n.Live {
 			calls, all, usedMB, memMB = calls+n.Running, all+n.Slots, usedMB+n.MemUsedMB, memMB+n.MemMB
-			taken += cmp.Or(n.SlotsTaken, float64(n.Running))
+			taken += slotsTaken(n)
 		}
 	}
 	var parts []string
@@ -115,20 +108,6 @@ func totals(w io.Writer, nodes []zonesched.NodeView) {
 	fmt.Fprintf(w, "%d nodes of zone %s: %s\n", len(nodes), nodes[0].Zone, strings.Join(parts, ", "))
 	fmt.Fprintf(w, "%d calls take %.1f of %d slots; sandboxes count with %d of %d MB\n", calls, taken, all, usedMB, memMB)
 	fmt.Fprintf(w, "Unusual nodes: %d (rubato nodes --all lists all)\n", odd)
-}
-
-// slots formats the slots that calls take, and all: "0.8/4". In a zone of the previous release, each call takes one.
-func slots(n *zonesched.NodeView) string {
-	taken := cmp.Or(n.SlotsTaken, float64(n.Running))
-	return fmt.Sprintf("%s/%d", strconv.FormatFloat(math.Round(10*taken)/10, 'f', -1, 64), n.Slots)
-}
-
-// promised formats the declared memory of running calls. A zone of the previous release does not tell it.
-func promised(n *zonesched.NodeView) string {
-	if n.PromisedMB == 0 && n.Running > 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%d MB", n.PromisedMB)
 }
 
 // sandboxes counts a node's sandboxes: "58 warm, 2 busy".
@@ -149,14 +128,8 @@ func nodeState(n *zonesched.NodeView) string {
 		return n.State + " " + console.Age(time.Duration(n.SeenMsAgo*float64(time.Millisecond))) + " ago"
 	case zonesched.NodeKept:
 		return "kept for " + n.KeptFor
-	case "": // from a zone of the previous release
-		switch {
-		case !n.Live:
-			return zonesched.NodeLost
-		case n.Draining:
-			return zonesched.NodeDraining
-		}
-		return zonesched.NodeLive
+	case "":
+		return derivedState(n)
 	}
 	return n.State
 }

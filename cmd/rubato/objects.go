@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
 )
@@ -34,7 +32,7 @@ second put with the same content succeeds, one with other content fails.`,
 			if err != nil {
 				return fmt.Errorf("read file: %w", err)
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				bar := console.NewTransfer(cmd.ErrOrStderr(), "uploading "+a[0], st.Size())
 				o, err := c.Put(ctx, a[0], st.Size(), func() (io.Reader, error) {
 					f, err := os.Open(file)
@@ -92,35 +90,33 @@ func newGet(g *globals) *cobra.Command {
 		Use: "get KEY [FILE]", Short: "Write an object to a file or to standard output", Args: cobra.RangeArgs(1, 2),
 		Long:    `get writes the object KEY to FILE. Without FILE, or if FILE is "-", it writes to standard output.`,
 		Example: "  rubato get books/moby.txt > moby.txt",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) (err error) {
-				body, n, err := c.Get(ctx, a[0])
-				if err != nil {
-					return err
-				}
-				defer body.Close()
-				w := cmd.OutOrStdout()
-				if len(a) == 2 && a[1] != stdio {
-					f, cerr := os.Create(a[1])
-					if cerr != nil {
-						return cerr
-					}
-					defer func() { err = errors.Join(err, f.Close()) }()
-					w = f
-				}
-				shown := n
-				if console.IsTerminal(w) { // no bar, because it would clear the content
-					shown = 0
-				}
-				bar := console.NewTransfer(cmd.ErrOrStderr(), "reading "+a[0], shown)
-				defer bar.Done()
-				got, err := io.Copy(w, bar.Reader(body))
-				if err == nil && n >= 0 && got != n {
-					err = fmt.Errorf("object %s: got only %d of %d bytes", a[0], got, n)
-				}
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) (err error) {
+			body, n, err := c.Get(ctx, a[0])
+			if err != nil {
 				return err
-			})
-		},
+			}
+			defer body.Close()
+			w := cmd.OutOrStdout()
+			if len(a) == 2 && a[1] != stdio {
+				f, cerr := os.Create(a[1])
+				if cerr != nil {
+					return cerr
+				}
+				defer func() { err = errors.Join(err, f.Close()) }()
+				w = f
+			}
+			shown := n
+			if console.IsTerminal(w) { // no bar, because it would clear the content
+				shown = 0
+			}
+			bar := console.NewTransfer(cmd.ErrOrStderr(), "reading "+a[0], shown)
+			defer bar.Done()
+			got, err := io.Copy(w, bar.Reader(body))
+			if err == nil && n >= 0 && got != n {
+				err = fmt.Errorf("object %s: got only %d of %d bytes", a[0], got, n)
+			}
+			return err
+		}),
 	}
 }
 
@@ -160,19 +156,6 @@ type objectPage struct {
 	Next    string
 }
 
-// readPage also accepts the answer of an older gateway. That is a plain list, and always begins with the first object.
-func readPage(answer []byte, after string, asked int) (page objectPage, err error) {
-	if !bytes.HasPrefix(answer, []byte("[")) {
-		err = json.Unmarshal(answer, &page)
-	} else if after != "" {
-		err = fmt.Errorf("%w: an older gateway lists only the first %d objects: upgrade it, or use a longer PREFIX",
-			api.ErrUnavailable, maxPage)
-	} else if err = json.Unmarshal(answer, &page.Objects); len(page.Objects) == asked {
-		page.Next = page.Objects[asked-1].Key
-	}
-	return page, err
-}
-
 func newObjects(g *globals) *cobra.Command {
 	limit, after := 1000, ""
 	cmd := &cobra.Command{
@@ -182,11 +165,8 @@ func newObjects(g *globals) *cobra.Command {
 			if limit < 0 {
 				return usage("--limit %d: want 0 or more", limit)
 			}
-			prefix := ""
-			if len(a) > 0 {
-				prefix = a[0]
-			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			prefix := append(a, "")[0]
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				objs, next, err := listObjects(ctx, c, prefix, after, limit)
 				if err != nil {
 					return err
@@ -213,13 +193,11 @@ func newRemove(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm KEY", Short: "Delete an input object", Args: cobra.ExactArgs(1), Example: "  rubato rm books/moby.txt",
 		Long: `rm deletes an input object. It succeeds, too, if there is none. To delete a function, use rubato delete.`,
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				if same, _, err := listObjects(ctx, c, a[0], "", 1); err == nil && (len(same) == 0 || same[0].Key != a[0]) {
-					fmt.Fprintf(cmd.ErrOrStderr(), "there was no object %s (rubato delete deletes functions)\n", a[0])
-				}
-				return c.Remove(ctx, a[0])
-			})
-		},
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			if same, _, err := listObjects(ctx, c, a[0], "", 1); err == nil && (len(same) == 0 || same[0].Key != a[0]) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "there was no object %s (rubato delete deletes functions)\n", a[0])
+			}
+			return c.Remove(ctx, a[0])
+		}),
 	}
 }

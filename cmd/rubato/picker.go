@@ -44,7 +44,7 @@ func (p *picker) from(page []zonesched.Decision) (out []zonesched.Decision) {
 		case !p.slow || isSlow(d):
 			out = append(out, *d)
 		case !d.Ended && len(p.running) < maxRunning:
-			p.running = append(p.running, later{id: d.ID, ask: time.Now().Add(tailEvery), pause: tailEvery})
+			p.running = append(p.running, later{id: d.ID, ask: time.Now().Add(tailInterval), pause: tailInterval})
 		}
 	}
 	return out

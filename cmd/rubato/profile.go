@@ -43,7 +43,7 @@ takes an operator's token.`,
 				}
 			}
 			query := url.Values{"seconds": {strconv.Itoa(seconds)}, "node": {node}, "coordinator": {coordinator}}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				r, err := c.Do(ctx, http.MethodGet, "/v1/profile/"+kind+"?"+query.Encode(), nil, nil)
 				if err != nil {
 					return err

@@ -21,34 +21,32 @@ func newVersions(g *globals) *cobra.Command {
 		Long: `versions lists the last three versions of a function and all published ones, oldest first. The last one is
 the newest: calls without a version or an alias run it.`,
 		Example: "  rubato versions thumb",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				known, err := c.Versions(ctx, a[0])
-				if err != nil {
-					return err
-				}
-				aliases, err := c.Aliases(ctx, a[0])
-				if err != nil {
-					return err
-				}
-				return show(cmd, g.output, known, "VERSION\tPUBLISHED\tALIASES\tRUNTIME\tARTIFACT\tMEMORY", func(row func(...any)) {
-					for i, f := range known {
-						var names []string
-						for _, a := range aliases {
-							if a.Uses(f.Version) || a.Version == 0 && i == len(known)-1 {
-								names = append(names, a.Name)
-							}
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			known, err := c.Versions(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			aliases, err := c.Aliases(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			return show(cmd, g.output, known, "VERSION\tPUBLISHED\tALIASES\tRUNTIME\tARTIFACT\tMEMORY", func(row func(...any)) {
+				for i, f := range known {
+					var names []string
+					for _, a := range aliases {
+						if a.Uses(f.Version) || a.Version == 0 && i == len(known)-1 {
+							names = append(names, a.Name)
 						}
-						published := "-"
-						if f.Published {
-							published = "yes"
-						}
-						row(f.Version, published, cmp.Or(strings.Join(names, " "), "-"), f.Runtime, short(f.Artifact),
-							fmt.Sprintf("%d MB", f.MemoryMB))
 					}
-				})
+					published := "-"
+					if f.Published {
+						published = "yes"
+					}
+					row(f.Version, published, cmp.Or(strings.Join(names, " "), "-"), f.Runtime, short(f.Artifact),
+						fmt.Sprintf("%d MB", f.MemoryMB))
+				}
 			})
-		},
+		}),
 	}
 }
 
@@ -71,7 +69,7 @@ newest one. rubato invoke NAME:VERSION calls it. Of the other versions, only the
 			if undo && version == 0 {
 				return usage("--undo needs the number of the version")
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if undo {
 					return c.Unpublish(ctx, a[0], version)
 				}
@@ -80,7 +78,7 @@ newest one. rubato invoke NAME:VERSION calls it. Of the other versions, only the
 					return err
 				}
 				return show(cmd, g.output, map[string]any{"name": a[0], "version": n}, "FUNCTION\tPUBLISHED VERSION",
-					func(row func(...any)) { row(a[0], n) })
+					oneRow(a[0], n))
 			})
 		},
 	}
@@ -107,7 +105,7 @@ With NAME only, it lists the aliases.`,
 				if len(a) != 2 {
 					return usage("--delete: want NAME and ALIAS")
 				}
-				return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+				return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 					return c.DeleteAlias(ctx, a[0], a[1])
 				})
 			}
@@ -118,7 +116,7 @@ With NAME only, it lists the aliases.`,
 					return err
 				}
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if alias != nil {
 					if err := c.PutAlias(ctx, a[0], *alias); err != nil {
 						return err
@@ -176,4 +174,28 @@ func showAliases(cmd *cobra.Command, g *globals, name string, all []api.Alias) e
 			row(name, a.Name, version, second)
 		}
 	})
+}
+
+func newRollback(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "rollback NAME", Short: "Go back to the previous version of a function", Args: cobra.ExactArgs(1),
+		ValidArgsFunction: g.functionNames,
+		Long: `rollback deploys the code and the settings of the previous version again, as a new version. Running calls
+finish with the version they started with. A second rollback undoes the first one.`,
+		Example: "  rubato rollback wordcount",
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			known, err := c.Versions(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			if len(known) < 2 {
+				return fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, a[0])
+			}
+			f, err := deployVersion(ctx, cmd, c, known[len(known)-2])
+			if err != nil {
+				return err
+			}
+			return showDeployed(cmd, g, f)
+		}),
+	}
 }

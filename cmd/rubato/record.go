@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -50,7 +49,7 @@ The names of tenants, functions, zones and nodes are recorded. You need an opera
 			if length < 0 || length > scenario.MaxDuration {
 				return usage("--for %v: want 0 (until interrupted) to %v", length, scenario.MaxDuration)
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				end, err := record(ctx, cmd, c, out, length, zones)
 				if err != nil {
 					return err
@@ -58,12 +57,8 @@ The names of tenants, functions, zones and nodes are recorded. You need an opera
 				if end.Calls == 0 {
 					fmt.Fprintln(cmd.ErrOrStderr(), "no call ended during the recording: the file has nothing to replay")
 				}
-				if g.output == "json" {
-					return writeJSON(cmd.OutOrStdout(), end)
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d calls in %v; %d lost, %d had not ended, %d gaps\n",
-					out, end.Calls, time.Duration(end.DurationMs*1e6).Round(time.Millisecond), end.Lost, end.UnderWay, end.Gaps)
-				return err
+				return showText(cmd, g.output, end, fmt.Sprintf("%s: %d calls in %v; %d lost, %d had not ended, %d gaps\n",
+					out, end.Calls, time.Duration(end.DurationMs*1e6).Round(time.Millisecond), end.Lost, end.UnderWay, end.Gaps))
 			})
 		},
 	}
@@ -76,9 +71,9 @@ The names of tenants, functions, zones and nodes are recorded. You need an opera
 	return cmd
 }
 
-// recordEvery is the interval at which zones are asked for ended calls. A zone keeps the last 4,096 calls
+// recordInterval is the interval at which zones are asked for ended calls. A zone keeps the last 4,096 calls
 // (zone.scheduler.records). If more calls end within one interval, the oldest are lost, and counted as lost.
-const recordEvery = 250 * time.Millisecond
+const recordInterval = 250 * time.Millisecond
 
 // recording is a recording in progress.
 type recording struct {
@@ -141,13 +136,11 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 		if err := r.c.Look(ctx, "zones", &s); err != nil {
 			return err
 		}
-		for i := range s.Zones {
-			zones = append(zones, s.Zones[i].Name)
-		}
+		zones = zonesOf(s)
 	}
 	for _, name := range zones {
 		var v zoned.ZoneView
-		if err := r.c.Look(ctx, "zone?zone="+url.QueryEscape(name), &v); err != nil {
+		if err := r.c.Look(ctx, view("zone", name), &v); err != nil {
 			return fmt.Errorf("zone %s: %w", name, err)
 		}
 		z := scenario.RecordZone{Name: v.Zone, Tier: v.Tier, Region: v.Region, Policy: v.Policy, Mode: v.Mode,
@@ -159,7 +152,7 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 			return err
 		}
 		var nodes []zonesched.NodeView
-		if err := r.c.Look(ctx, "nodes?zone="+url.QueryEscape(name), &nodes); err != nil {
+		if err := r.c.Look(ctx, view("nodes", name), &nodes); err != nil {
 			return fmt.Errorf("zone %s: %w", name, err)
 		}
 		for _, n := range nodes {
@@ -205,7 +198,7 @@ func (r *recording) functions(ctx context.Context) error {
 			MemoryMB:      f.MemoryMB, TimeoutMs: f.TimeoutMs, DeadlineMs: f.ObjectiveDeadlineMs,
 			DeadlineShare: f.ObjectiveShare,
 			DelayOff:      f.DelayOff,
-			Needs:         api.Labels{Arch: f.Arch, Accelerator: f.Accelerator, Tags: f.Tags}, MinWarm: f.MinWarm,
+			Needs:         needs(&f), MinWarm: f.MinWarm,
 			Idempotent: f.Idempotent, PriceWeight: f.PriceWeight, MissWeight: f.MissWeight,
 			Concurrency: (&api.Function{Extras: f.Extras}).CallsPerSandbox(),
 		}
@@ -218,7 +211,7 @@ func (r *recording) functions(ctx context.Context) error {
 
 func (r *recording) page(ctx context.Context, z *recordedZone) (zoned.Calls, error) {
 	var p zoned.Calls
-	err := r.c.Look(ctx, "calls?zone="+url.QueryEscape(z.name)+"&since="+strconv.FormatUint(z.next, 10), &p)
+	err := r.c.Look(ctx, view("calls", z.name, "since", strconv.FormatUint(z.next, 10)), &p)
 	return p, err
 }
 
@@ -228,7 +221,7 @@ const lastLook = 5 * time.Second
 // follow writes calls until ctx ends or length has passed.
 func (r *recording) follow(ctx context.Context, progress io.Writer, length time.Duration) error {
 	fmt.Fprintf(progress, "recording %d zones\n", len(r.zones))
-	tick := time.NewTicker(recordEvery)
+	tick := time.NewTicker(recordInterval)
 	defer tick.Stop()
 	var over <-chan time.Time
 	if length > 0 {

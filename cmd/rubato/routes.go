@@ -34,9 +34,9 @@ func printRoutes(w io.Writer, all *api.FunctionRoutes) error {
 	if len(all.Routes) == 0 {
 		return nil
 	}
-	heading, columns := "ROUTE\tCALLS\tPREDICTED MS", 3
+	heading := "ROUTE\tCALLS\tPREDICTED MS"
 	if slices.ContainsFunc(all.Routes, func(r api.Route) bool { return r.KeyMissMs > 0 }) {
-		heading, columns = heading+"\tAFTER A KEY MISS", 4
+		heading += "\tAFTER A KEY MISS"
 	}
 	predicted := func(runMs float64) string {
 		if runMs == 0 {
@@ -47,10 +47,10 @@ func printRoutes(w io.Writer, all *api.FunctionRoutes) error {
 	fmt.Fprintln(w)
 	err := table(w, heading, func(row func(...any)) {
 		for _, r := range all.Routes {
-			row([]any{r.Template, r.Calls, predicted(r.RunMs), predicted(r.KeyMissMs)}[:columns]...)
+			row(r.Template, r.Calls, predicted(r.RunMs), predicted(r.KeyMissMs))
 		}
 		if all.OtherCalls > 0 {
-			row([]any{"(other)", all.OtherCalls, "-", "-"}[:columns]...)
+			row("(other)", all.OtherCalls, "-", "-")
 		}
 	})
 	if len(all.Silent) > 0 {

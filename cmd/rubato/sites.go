@@ -17,16 +17,15 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/internal/relay"
 )
 
 // edgeSite is a site of `rubato up`, with the link to its hub.
 type edgeSite struct {
 	*cluster.Cluster
-	name string
-	link *relay.Relay
-	stop context.CancelFunc
-	done chan struct{}
+	name      string
+	closeLink func()
 }
 
 func siteDir(data, name string) string { return filepath.Join(data, "sites", name) }
@@ -53,51 +52,31 @@ func startSite(ctx context.Context, hub cluster.Options, i int) (*edgeSite, erro
 	if err := heal(cutFile(hub.Dir, name)); err != nil { // of an earlier `rubato up`
 		return nil, err
 	}
-	s := &edgeSite{name: name, done: make(chan struct{})}
 	ln, err := freeport.Listen()
 	if err != nil {
 		return nil, err
 	}
-	s.link = relay.New(ln, net.JoinHostPort("127.0.0.1", strconv.Itoa(hub.Leaves)))
-	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
-	s.stop = stop
-	go s.watch(watching, cutFile(hub.Dir, name))
-	o.Hub = servers.Hub{Addresses: []string{s.link.Addr()}}
+	link := relay.New(ln, net.JoinHostPort("127.0.0.1", strconv.Itoa(hub.Leaves)))
+	stop := background(context.WithoutCancel(ctx), func(ctx context.Context) {
+		for range poll.Every(ctx, linkInterval) {
+			_, err := os.Stat(cutFile(hub.Dir, name))
+			link.Cut(err == nil)
+		}
+	})
+	s := &edgeSite{name: name, closeLink: func() {
+		stop()
+		link.Close()
+	}}
+	o.Hub = servers.Hub{Addresses: []string{link.Addr()}}
 	if s.Cluster, err = cluster.Up(ctx, o); err != nil {
-		s.close()
+		s.closeLink()
 		return nil, fmt.Errorf("site %s: %w", name, err)
 	}
 	return s, nil
 }
 
-// linkEvery is how often a site looks whether its link is to be cut.
-const linkEvery = 100 * time.Millisecond
-
-func (s *edgeSite) watch(ctx context.Context, file string) {
-	defer close(s.done)
-	t := time.NewTicker(linkEvery)
-	defer t.Stop()
-	for {
-		_, err := os.Stat(file)
-		s.link.Cut(err == nil)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-func (s *edgeSite) close() {
-	s.stop()
-	<-s.done
-	s.link.Close()
-}
-
-func (s *edgeSite) down() error {
-	defer s.close()
-	return s.Down()
-}
+// linkInterval is how often a site looks whether its link is to be cut.
+const linkInterval = 100 * time.Millisecond
 
 // newLinkCommands adds `rubato site cut` and `rubato site heal`.
 func newLinkCommands() []*cobra.Command {

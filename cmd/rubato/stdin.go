@@ -17,8 +17,8 @@ import (
 // to another.
 const silence = 5 * time.Second
 
-// lookEvery is how often a wait for standard input checks for an interrupt.
-const lookEvery = 100 * time.Millisecond
+// lookInterval is how often a wait for standard input checks for an interrupt.
+const lookInterval = 100 * time.Millisecond
 
 // piped reports whether to read standard input although the user did not ask for it. It is true for a pipe that sends
 // something, and for a file that no program has read from yet: a shell that reads its script or a list from a file has
@@ -60,7 +60,7 @@ func readBy(pid int, f *os.File) bool {
 // readable waits until f has data or has ended.
 func readable(ctx context.Context, f *os.File, most time.Duration) (bool, error) {
 	for until := time.Now().Add(most); ; {
-		left := min(time.Until(until), lookEvery)
+		left := min(time.Until(until), lookInterval)
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLIN}}, max(int(left/time.Millisecond), 0))
 		switch {
 		case ctx.Err() != nil:

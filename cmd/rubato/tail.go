@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
@@ -45,7 +47,7 @@ they have ended.`, slowTimes, slowMs),
 				return usage("--number %d: want 0 or more", t.n)
 			}
 			t.pick.tenant = g.tenant
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error { return t.run(ctx, cmd, g, c) })
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error { return t.run(ctx, cmd, g, c) })
 		},
 	}
 	g.addZone(cmd, &t.zone)
@@ -58,25 +60,17 @@ they have ended.`, slowTimes, slowMs),
 	return cmd
 }
 
-// tailEvery is the interval at which tail asks for new decisions.
-const tailEvery = 250 * time.Millisecond
+// tailInterval is the interval at which tail asks for new decisions.
+const tailInterval = 250 * time.Millisecond
 
 func (t *tailing) run(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client) error {
-	ticks := time.NewTicker(tailEvery)
-	defer ticks.Stop()
 	var since uint64
 	shown, answered := 0, false
-	ended := func() error { // by --timeout or an interrupt
-		if t.n > shown && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return fmt.Errorf("%w: %d of %d decisions came in time (--timeout)", api.ErrDeadline, shown, t.n)
-		}
-		return nil
-	}
-	for {
+	for range poll.Every(ctx, tailInterval) {
 		var page zoned.Tail
 		if err := c.Look(ctx, view("decisions", t.zone, "since", strconv.FormatUint(since, 10)), &page); err != nil {
 			if answered && ctx.Err() != nil {
-				return ended()
+				break
 			}
 			return err
 		}
@@ -105,24 +99,20 @@ func (t *tailing) run(ctx context.Context, cmd *cobra.Command, g *globals, c *cl
 				return nil
 			}
 		}
-		select {
-		case <-ticks.C:
-		case <-ctx.Done():
-			return ended()
-		}
 	}
+	if t.n > shown && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("%w: %d of %d decisions came in time (--timeout)", api.ErrDeadline, shown, t.n)
+	}
+	return nil
 }
 
 func printDecision(cmd *cobra.Command, g *globals, d *zonesched.Decision) error {
 	if g.output == "json" {
 		return writeJSONLine(cmd.OutOrStdout(), d)
 	}
-	node := "-"
-	if d.Best >= 0 && d.Best < len(d.Candidates) {
+	node := cmp.Or(d.Timing.Node, "-")
+	if d.Timing.Node == "" && d.Best >= 0 && d.Best < len(d.Candidates) {
 		node = d.Candidates[d.Best].Node
-	}
-	if d.Timing.Node != "" {
-		node = d.Timing.Node
 	}
 	_, err := fmt.Fprintf(
 		cmd.OutOrStdout(), "%-26s  %-24s %-9s %-22s %-10s %9.1f %9.1f\n", d.ID, d.Function, d.Kind, d.Clause, node,

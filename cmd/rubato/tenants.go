@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -30,11 +31,8 @@ func newTenants(g *globals) *cobra.Command {
 			if limit < 0 {
 				return usage("--limit %d: want 0 or more", limit)
 			}
-			most := min(limit, allTenants)
-			if limit == 0 {
-				most = allTenants
-			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			most := min(cmp.Or(limit, allTenants), allTenants)
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				var v zoned.TenantsView
 				if err := c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(most)), &v); err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -114,9 +115,7 @@ func (o *upOptions) cluster(log *slog.Logger) (cluster.Options, error) {
 		return opts, fmt.Errorf("find data folder: %w", err)
 	}
 	opts.Dir, opts.Listen, opts.Nodes, opts.Schedulers = dir, o.listen, o.nodes, o.schedulers
-	opts.Zones = []cluster.ZoneSpec{
-		{Name: "edge", Tier: "edge", Region: "city"}, {Name: "core", Tier: "core", Region: "valley"},
-	}[:min(o.zones, 2)]
+	opts.Zones = opts.Zones[:min(o.zones, 2)] // edge and core
 	for i := 3; i <= o.zones; i++ {
 		opts.Zones = append(opts.Zones, cluster.ZoneSpec{
 			Name: fmt.Sprintf("core%d", i-1), Tier: "core", Region: fmt.Sprintf("region%d", i-1),
@@ -172,9 +171,10 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	var sites []*edgeSite
 	defer func() {
 		for _, s := range sites {
-			if err := s.down(); err != nil {
+			if err := s.Down(); err != nil {
 				log.Warn("stop a site", "site", s.name, "err", err)
 			}
+			s.closeLink()
 		}
 	}()
 	for i := range o.sites {
@@ -205,19 +205,25 @@ func showPage(cmd *cobra.Command, cl *cluster.Cluster) (end func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(cmd.Context())
-	d, err := dashboard.Listen(ctx, "127.0.0.1:0", c, cl.Doors(), slog.New(slog.DiscardHandler))
+	d, err := dashboard.Listen(cmd.Context(), "127.0.0.1:0", c, cl.Doors(), slog.New(slog.DiscardHandler))
 	if err != nil {
-		cancel()
 		return nil, err
 	}
-	done := make(chan error, 1)
-	go func() { done <- d.Serve(ctx) }()
 	fmt.Fprintf(cmd.OutOrStdout(), "see what it does: %s\n", d.URL())
+	return background(cmd.Context(), func(ctx context.Context) {
+		_ = d.Serve(ctx) // requests that were cut off are no error
+	}), nil
+}
+
+// background runs f in a goroutine. stop cancels its context and waits for it.
+func background(ctx context.Context, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { f(ctx) })
 	return func() {
 		cancel()
-		<-done // requests that were cut off are no fault
-	}, nil
+		wg.Wait()
+	}
 }
 
 func announce(w io.Writer, cl *cluster.Cluster, opts cluster.Options) error {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -20,17 +19,10 @@ It prints the same line as rubato --version.`,
 			if err := checkOutput(output); err != nil {
 				return err
 			}
-			return writeVersion(cmd.OutOrStdout(), ops.CurrentBuild(), output)
+			b := ops.CurrentBuild()
+			return showText(cmd, output, b, fmt.Sprintf("rubato version %s\n", b)) // the same text as cobra's --version
 		},
 	}
 	addOutput(cmd, &output)
 	return cmd
-}
-
-func writeVersion(w io.Writer, b ops.Build, output string) error {
-	if output == "json" {
-		return writeJSON(w, b)
-	}
-	_, err := fmt.Fprintf(w, "rubato version %s\n", b) // the same text as cobra's --version
-	return err
 }

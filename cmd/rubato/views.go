@@ -61,24 +61,20 @@ func newModel(g *globals) *cobra.Command {
   ERROR OVER AVERAGES  below 1: better than averages; 0: not known yet
   FOREST OFF           true: it is worse, so the zone predicts by averages`,
 		Args: cobra.NoArgs, Example: "  rubato model\n  rubato model --zone edge",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				var m zoned.ModelView
-				if err := c.Look(ctx, view("model", zone), &m); err != nil {
-					return err
-				}
-				const heading = "ZONE\tVERSION\tSAMPLES\tTREES own/foreign/residual\tBORROWED\t" +
-					"ERROR OVER AVERAGES\tFOREST OFF\tDIGEST"
-				return show(cmd, g.output, m, heading, func(row func(...any)) {
-					s := m.Stats
-					row(
-						m.Zone, s.Version, s.Usable, fmt.Sprintf("%d/%d/%d", s.Own, s.Foreign, s.Residual),
-						fmt.Sprintf("%d of %d", s.Borrowed, s.SharedAverages),
-						fmt.Sprintf("%.2f", s.ErrorOverAverages), s.Guarded, short(m.Digest),
-					)
-				})
-			})
-		},
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			var m zoned.ModelView
+			if err := c.Look(ctx, view("model", zone), &m); err != nil {
+				return err
+			}
+			const heading = "ZONE\tVERSION\tSAMPLES\tTREES own/foreign/residual\tBORROWED\t" +
+				"ERROR OVER AVERAGES\tFOREST OFF\tDIGEST"
+			s := m.Stats
+			return show(cmd, g.output, m, heading, oneRow(
+				m.Zone, s.Version, s.Usable, fmt.Sprintf("%d/%d/%d", s.Own, s.Foreign, s.Residual),
+				fmt.Sprintf("%d of %d", s.Borrowed, s.SharedAverages),
+				fmt.Sprintf("%.2f", s.ErrorOverAverages), s.Guarded, short(m.Digest),
+			))
+		}),
 	}
 	g.addZone(cmd, &zone)
 	return cmd
@@ -100,38 +96,35 @@ an ID, it takes the latest call. To get the ID of a call, use invoke -v. The tab
   EXPECTED MS   predicted time to the answer, with its likely range
   HINDSIGHT MS  the same time as known after the call`,
 		Example: "  rubato explain\n  rubato explain 01k9... -o json",
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				if len(a) == 0 {
-					id, err := latestCall(ctx, c, g.tenant)
-					if err != nil {
-						return err
-					}
-					a = []string{id}
-				}
-				var e zoned.Explanation
-				if err := c.Look(ctx, "invocations/"+url.PathEscape(a[0])+"/explain", &e); err != nil {
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			if len(a) == 0 {
+				id, err := latestCall(ctx, c, g.tenant)
+				if err != nil {
 					return err
 				}
-				if g.output == "json" {
-					return writeJSON(cmd.OutOrStdout(), e)
-				}
+				a = []string{id}
+			}
+			var e zoned.Explanation
+			if err := c.Look(ctx, "invocations/"+url.PathEscape(a[0])+"/explain", &e); err != nil {
+				return err
+			}
+			if g.output == "table" {
 				fmt.Fprintln(cmd.OutOrStdout(), e.Words)
-				const heading = "NODE\tFREE\tSTART MS\tSANDBOX\tTO FETCH\tEXEC MS\tBOUND MS\tOTHERS MS\tOWNER MS\tCOST MS\t" +
-					"EXPECTED MS\tHINDSIGHT MS"
-				return table(cmd.OutOrStdout(), heading, func(row func(...any)) {
-					for i, k := range e.Candidates {
-						mark := ""
-						if i == e.Best {
-							mark = " *"
-						}
-						row(k.Node+mark, k.Free, ms(k.StartMs), k.Sandbox, console.Size(k.Missing), ms(k.ExecMs), bound(k.UpperMs),
-							ms(k.EvictMs+k.PushMs+k.FragmentMs), ms(k.PriceMs+k.MissMs), ms(k.CostMs),
-							fmt.Sprintf("%s (%s-%s)", ms(k.ExpectedMs), ms(k.LowMs), ms(k.HighMs)), hindsight(&k))
+			}
+			const heading = "NODE\tFREE\tSTART MS\tSANDBOX\tTO FETCH\tEXEC MS\tBOUND MS\tOTHERS MS\tOWNER MS\tCOST MS\t" +
+				"EXPECTED MS\tHINDSIGHT MS"
+			return show(cmd, g.output, e, heading, func(row func(...any)) {
+				for i, k := range e.Candidates {
+					mark := ""
+					if i == e.Best {
+						mark = " *"
 					}
-				})
+					row(k.Node+mark, k.Free, ms(k.StartMs), k.Sandbox, console.Size(k.Missing), ms(k.ExecMs), bound(k.UpperMs),
+						ms(k.EvictMs+k.PushMs+k.FragmentMs), ms(k.PriceMs+k.MissMs), ms(k.CostMs),
+						fmt.Sprintf("%s (%s-%s)", ms(k.ExpectedMs), ms(k.LowMs), ms(k.HighMs)), hindsight(&k))
+				}
 			})
-		},
+		}),
 	}
 }
 
@@ -179,22 +172,21 @@ stop delays everywhere, repeat the command for each zone of "rubato zones".`,
 			if len(a) > 0 {
 				change.Policy = a[0]
 			}
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				var r zoned.Ruling
 				if err := c.SetPolicy(ctx, change, &r); err != nil {
 					return err
 				}
-				return show(cmd, g.output, r, "ZONE\tPOLICY\tMODE\tFALLBACK\tFUNCTIONS WITH A MODE OF THEIR OWN", func(row func(...any)) {
-					var own []string
-					for _, id := range slices.Sorted(maps.Keys(r.Modes)) {
-						own = append(own, id+" "+r.Modes[id])
-					}
-					policy := r.Policy
-					if r.WaitMs > 0 {
-						policy += " " + time.Duration(r.WaitMs*float64(time.Millisecond)).String()
-					}
-					row(r.Zone, policy, r.Mode, r.Fallback, cmp.Or(strings.Join(own, ", "), "-"))
-				})
+				var own []string
+				for _, id := range slices.Sorted(maps.Keys(r.Modes)) {
+					own = append(own, id+" "+r.Modes[id])
+				}
+				policy := r.Policy
+				if r.WaitMs > 0 {
+					policy += " " + time.Duration(r.WaitMs*float64(time.Millisecond)).String()
+				}
+				return show(cmd, g.output, r, "ZONE\tPOLICY\tMODE\tFALLBACK\tFUNCTIONS WITH A MODE OF THEIR OWN",
+					oneRow(r.Zone, policy, r.Mode, r.Fallback, cmp.Or(strings.Join(own, ", "), "-")))
 			})
 		},
 	}
@@ -214,9 +206,9 @@ func newFlush(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "flush", Short: "Empty the caches of the zone's nodes and stop their idle sandboxes", Args: cobra.NoArgs,
 		Example: "  rubato flush\n  rubato flush --zone edge",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error { return c.Flush(ctx, zone) })
-		},
+		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, _ []string) error {
+			return c.Flush(ctx, zone)
+		}),
 	}
 	g.addZone(cmd, &zone)
 	return cmd

@@ -30,28 +30,21 @@ func newZones(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "zones", Short: "Show all zones, and what share of its calls each may send to others", Args: cobra.NoArgs,
 		Example: "  rubato zones -o json",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return g.within(cmd, func(ctx context.Context, c *client.Client) error {
-				var s globald.Status
-				if err := c.Look(ctx, "zones", &s); err != nil {
-					return err
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			var s globald.Status
+			if err := c.Look(ctx, "zones", &s); err != nil {
+				return err
+			}
+			heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY\tMAY SEND TO"
+			if slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Digest.Link != nil }) {
+				heading += "\tLINK kB/s"
+			}
+			return show(cmd, g.output, s, heading, func(row func(...any)) {
+				for i := range s.Zones {
+					row(append(zoneCells(&s.Zones[i], s.Shares), linkOf(&s.Zones[i]))...)
 				}
-				heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY\tMAY SEND TO"
-				sites := slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Digest.Link != nil })
-				if sites {
-					heading += "\tLINK kB/s"
-				}
-				return show(cmd, g.output, s, heading, func(row func(...any)) {
-					for i := range s.Zones {
-						cells := zoneCells(&s.Zones[i], s.Shares)
-						if sites {
-							cells = append(cells, linkOf(&s.Zones[i]))
-						}
-						row(cells...)
-					}
-				})
 			})
-		},
+		}),
 	}
 }
 

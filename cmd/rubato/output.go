@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/spf13/cobra"
+
 	"github.com/rubato-faas/rubato/internal/console"
 )
 
@@ -119,3 +121,38 @@ func printColumns(b *strings.Builder, t [][]string, widths []int, keys, from, to
 		}
 	}
 }
+
+// addOutput adds the flag -o and its shell completion. checkOutput checks its value.
+func addOutput(cmd *cobra.Command, output *string) {
+	cmd.Flags().StringVarP(output, "output", "o", "table", "table or json")
+	complete(cmd, "output", "table", "json")
+}
+
+func checkOutput(output string) error {
+	if output != "table" && output != "json" {
+		return usage("--output %q: want table or json", output)
+	}
+	return nil
+}
+
+// show prints v as JSON or as a table, as the value of -o says.
+func show(cmd *cobra.Command, output string, v any, heading string, rows rowsFunc) error {
+	if output == "json" {
+		return writeJSON(cmd.OutOrStdout(), v)
+	}
+	return table(cmd.OutOrStdout(), heading, rows)
+}
+
+// showText is show for output that is no table.
+func showText(cmd *cobra.Command, output string, v any, text string) error {
+	if output == "json" {
+		return writeJSON(cmd.OutOrStdout(), v)
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), text)
+	return err
+}
+
+// short returns the first 12 characters of a digest. A scheduler that has not learned anything yet has no digest.
+func short(digest string) string { return digest[:min(12, len(digest))] }
+
+func ms(x float64) string { return fmt.Sprintf("%.1f", x) }
