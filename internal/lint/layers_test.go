@@ -90,6 +90,9 @@ var beside = [][3]string{
 	{"zonesched/record", "zonesched/policy", "records contain candidates and clauses"},
 	{"coordinator", "coordinator/catalog", "the planner reads the catalog's state"},
 	{"sandbox/internal/*", "sandbox", "shared parts of sandboxes use the interface's types"},
+	{"sandbox/internal/*", "sandbox/internal/stage", "it has what all parts need around a call"},
+	{"sandbox/internal/netns", "sandbox/internal/launch", "it takes over the sockets of a launched process"},
+	{"sandbox/internal/netns", "sandbox/internal/outbound", "it runs the proxy of each private network"},
 	{
 		"examples/functions", "api",
 		"the list of demo functions is for programs that deploy them; the functions themselves import nothing",

@@ -220,8 +220,8 @@ func (b *box) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 }
 
 func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
-	if len(c.Payload) > api.MaxPayloadBytes {
-		return nil, fmt.Errorf("%w: payload of %d bytes", api.ErrTooLarge, len(c.Payload))
+	if err := stage.CheckPayload(c); err != nil {
+		return nil, err
 	}
 	if b.ctx.Err() != nil {
 		return nil, sandbox.ErrBroken
@@ -258,7 +258,7 @@ func (b *box) answer(c *sandbox.Call) (*sandbox.Result, error) {
 		return nil, err
 	}
 	if len(res.Payload) > api.MaxPayloadBytes {
-		return nil, fmt.Errorf("%w: result of %d bytes", api.ErrTooLarge, len(res.Payload))
+		return nil, stage.ResultTooLarge(api.MaxPayloadBytes)
 	}
 	out := *res
 	logs := stage.NewTail(api.MaxLogBytes)

@@ -3,16 +3,12 @@ package process
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,25 +16,38 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
+	"github.com/rubato-faas/rubato/sandbox/internal/netns"
 	"github.com/rubato-faas/rubato/sandbox/internal/prepare"
+	"github.com/rubato-faas/rubato/sandbox/internal/runtimeapi"
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
-// box is one sandbox: a process, its Runtime API and its folder.
+const (
+	// apiPort is the port of the Runtime API in a private network.
+	apiPort = 9001
+	// webAPIPort replaces it for web servers, which do not use it, and may listen on any other port.
+	webAPIPort = 61000
+	// killTimeout is how long Invoke waits for a process that it stops; package sandbox allows 200 ms. SIGKILL follows
+	// SIGTERM after two thirds of it. Close waits without a limit, since a killed process always exits.
+	killTimeout = 150 * time.Millisecond
+)
+
+// box is one sandbox: a process, its Runtime API and its directory.
 type box struct {
-	rt     *Runtime
-	fn     *api.Function
-	prog   *program
-	dir    string
-	mounts []prepare.Mount // what is the function's own, if it is isolated; otherwise nil
-	user   int             // see isolation.newUser
-	port   int             // of a web server
-	inputs *stage.Folder
-	lambda *lambda
-	out    *output
-	group  *group
-	quota  *quota
-	meter  meter
+	rt       *Runtime
+	fn       *api.Function
+	prog     *program
+	dir      string
+	mounts   []prepare.Mount // what is the function's own, if it is isolated; otherwise nil
+	user     int             // see isolation.newUser
+	port     int             // of a web server
+	inputs   *stage.InputDir
+	listener runtimeapi.Listener // a *netns.Network if the network is private
+	server   *runtimeapi.Server
+	out      *output
+	group    *group
+	quota    *quota
+	meter    meter
 
 	broken atomic.Bool
 	greedy bool // the function's log says that it uses too much memory; only the watcher uses this
@@ -55,104 +64,110 @@ var (
 )
 
 func newBox(r *Runtime, fn *api.Function, p *program) (*box, error) {
-	b := &box{rt: r, fn: fn, prog: p, dir: r.newDir()}
+	b := &box{rt: r, fn: fn, prog: p, dir: filepath.Join(r.runDir(), strconv.FormatUint(r.serial.Add(1), 10))}
 	var err error
-	if b.inputs, err = stage.NewFolder(filepath.Join(b.dir, "inputs")); err != nil {
+	if b.inputs, err = stage.NewInputDir(filepath.Join(b.dir, "inputs")); err != nil {
 		return nil, err
 	}
-	if err = os.Mkdir(b.tmp(), 0o755); err == nil && b.isSpare() {
-		p.root = filepath.Join(b.dir, "task")
-		err = os.Mkdir(p.root, 0o755)
+	if err = os.Mkdir(b.tmp(), 0o755); err == nil && b.unassigned() {
+		p.Root = filepath.Join(b.dir, "task")
+		err = os.Mkdir(p.Root, 0o755)
 	}
 	if err == nil {
 		err = b.isolate()
 	}
+	if err == nil {
+		err = b.listen()
+	}
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(b.dir))
 	}
-	if err = b.connect(); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(b.dir))
-	}
+	b.server = runtimeapi.Serve(b.listener, fn, api.MaxPayloadBytes)
 	b.quota = r.newQuota(fn)
 	return b, nil
 }
 
-// connect makes the Runtime API, in a network of the sandbox's own or on the node's loopback. A web server has it, too,
-// but does not know it. Its own port is free in its own network, since the Runtime API takes another one then.
-func (b *box) connect() (err error) {
-	web := b.fn.Web
-	if b.rt.isolation.network(b.fn) != api.NetworkHost {
-		n := newInner(innerPort, 1)
-		if web != nil {
-			b.port, n = cmp.Or(web.Port, webPort), newInner(spareInnerPort, b.fn.CallsPerSandbox())
-		}
-		b.lambda = serveLambda(b.fn, b.rt.cfg.MaxResponseBytes, n)
+// listen makes the listener of the Runtime API, in a private network or on the node's loopback, and chooses the port of
+// a web server. That has a Runtime API, too, but does not know it.
+func (b *box) listen() (err error) {
+	switch private, web := b.rt.isolation.network(b.fn) != api.NetworkHost, b.fn.Web; {
+	case private && web != nil:
+		b.port, b.listener = cmp.Or(web.Port, webPort), netns.New(webAPIPort, b.fn.CallsPerSandbox())
 		return nil
-	}
-	if web != nil {
-		if b.port, err = freePort(b.fn); err != nil {
+	case private:
+		b.listener = netns.New(apiPort, 1)
+		return nil
+	case web != nil:
+		if b.port, err = hostPort(web); err != nil {
 			return err
 		}
 	}
-	b.lambda, err = newLambda(b.fn, b.rt.cfg.MaxResponseBytes, b.user)
+	b.listener, err = runtimeapi.Listen(b.user)
 	return err
 }
 
-// start starts the process and waits until it asks for its first call.
-func (b *box) start(ctx context.Context, out sandbox.Output) error {
+// run starts the process in a new process group. If this program dies, the process is killed.
+func (b *box) run(ctx context.Context, out sandbox.Output) error {
 	env, err := b.environment()
 	if err != nil {
 		return err
 	}
-	if err := b.run(ctx, env, out); err != nil {
+	var w *os.File
+	if b.out, w, err = newOutput(out); err != nil {
 		return err
 	}
-	b.rt.watcher.add(b)
-	return b.ready(ctx)
-}
-
-// ready waits until the process asks for its first call.
-func (b *box) ready(ctx context.Context) error {
-	select {
-	case <-b.lambda.resting():
-	case doc := <-b.lambda.failed:
-		return fmt.Errorf("%w: %s", sandbox.ErrCrashed, told(doc))
-	case <-ctx.Done():
-		err := sandbox.StopError(ctx)
-		if errors.Is(err, api.ErrDeadline) {
-			err = fmt.Errorf("%w: the function has not asked for a call: %s%s", err, mustPoll, b.out.lastWords())
+	for {
+		cmd := &exec.Cmd{
+			Path: b.prog.path, Args: b.prog.args, Env: env, Dir: b.root(), Stdout: w, Stderr: w,
+			SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
 		}
-		return err
-	}
-	select {
-	case <-b.group.exited:
-		b.lambda.settle(ctx)
-		select {
-		case doc := <-b.lambda.failed: // it reported the reason before it ended
-			return fmt.Errorf("%w: %s", sandbox.ErrCrashed, told(doc))
-		default:
-			return b.stillborn()
+		if err = b.launch(cmd); err == nil {
+			b.group = watched(cmd, b.mounts != nil, b.out.done, b.server.MarkExited)
+			return w.Close()
 		}
-	default:
-		return nil
+		// Another fork in this program can have inherited the file descriptor that wrote the file, until its own exec.
+		if !errors.Is(err, syscall.ETXTBSY) || ctx.Err() != nil {
+			return errors.Join(execError(err, b.prog.file()), w.Close())
+		}
+		time.Sleep(time.Millisecond)
 	}
-}
-
-// told returns the error of an error document, without its stack: the function's log has that.
-func told(doc []byte) string {
-	var e struct{ ErrorType, ErrorMessage string }
-	if json.Unmarshal(doc, &e) != nil || e.ErrorMessage == "" {
-		return string(doc)
-	}
-	return strings.TrimPrefix(e.ErrorType+": "+e.ErrorMessage, ": ")
 }
 
 // mustPoll explains what is missing in a program that was not written as a function.
 const mustPoll = "it must poll the Lambda Runtime API at AWS_LAMBDA_RUNTIME_API, see docs/functions.md"
 
-// stillborn returns the error of a process that ended before it asked for a call, with a hint for its author.
-func (b *box) stillborn() error {
-	why := unfit(b.prog.file())
+// awaitPoll waits until the process polls for its first call.
+func (b *box) awaitPoll(ctx context.Context) error {
+	select {
+	case <-b.server.Ready():
+	case doc := <-b.server.InitErrors:
+		return fmt.Errorf("%w: %s", sandbox.ErrCrashed, runtimeapi.ErrorText(doc))
+	case <-ctx.Done():
+		return b.startTimeout(ctx, "the function has not asked for a call: "+mustPoll)
+	}
+	select {
+	case <-b.group.exited:
+		return b.earlyExit(ctx)
+	default:
+		return nil
+	}
+}
+
+// startTimeout returns the error of a start whose ctx is done. If time ran out, it adds a hint and the log.
+func (b *box) startTimeout(ctx context.Context, hint string) error {
+	err := sandbox.StopError(ctx)
+	if errors.Is(err, api.ErrDeadline) {
+		return fmt.Errorf("%w: %s%s", err, hint, b.out.excerpt())
+	}
+	return err
+}
+
+// earlyExit returns the error of a process that exited before it polled for a call, with a hint for its author.
+func (b *box) earlyExit(ctx context.Context) error {
+	if b.server.Drain(ctx); len(b.server.InitErrors) > 0 { // it reported the reason
+		return fmt.Errorf("%w: %s", sandbox.ErrCrashed, runtimeapi.ErrorText(<-b.server.InitErrors))
+	}
+	why := diagnose(b.prog.file())
 	if why == "" && b.group.cmd.ProcessState.Success() {
 		why = "it ended before it asked for a call: " + mustPoll
 	}
@@ -162,54 +177,15 @@ func (b *box) stillborn() error {
 	return b.crashError()
 }
 
-// run starts the process in a process group of its own. If this program dies, the process is killed.
-func (b *box) run(ctx context.Context, env []string, hear sandbox.Output) error {
-	out, w, err := newOutput(hear)
-	if err != nil {
-		return err
-	}
-	b.out = out
-	var cmd *exec.Cmd
-	for {
-		cmd = &exec.Cmd{
-			Path: b.prog.path, Args: b.prog.args, Env: env, Dir: b.root(), Stdout: w, Stderr: w,
-			SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
-		}
-		err = b.launch(cmd)
-		if !isTextBusy(err) || ctx.Err() != nil {
-			break
-		}
-		if err := pause(ctx, time.Millisecond); err != nil {
-			break
-		}
-	}
-	if err != nil {
-		return errors.Join(notStarted(err, b.prog.file()), w.Close())
-	}
-	b.group = watched(cmd, b.mounts != nil, out.done, b.lambda.end)
-	return w.Close()
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return sandbox.StopError(ctx)
-	}
-}
-
-// root returns the folder where the process starts.
+// root returns the directory where the process starts.
 func (b *box) root() string {
-	if b.prog.image != nil {
-		return cmp.Or(b.prog.image.WorkingDir, "/")
+	if b.prog.Image != nil {
+		return cmp.Or(b.prog.Image.WorkingDir, "/")
 	}
-	return cmp.Or(b.prog.root, b.home())
+	return cmp.Or(b.prog.Root, b.home())
 }
 
-// home is the folder where the process may write.
+// home is the directory where the process may write.
 func (b *box) home() string {
 	if b.mounts != nil {
 		return b.tmp()
@@ -219,63 +195,10 @@ func (b *box) home() string {
 
 func (b *box) tmp() string { return filepath.Join(b.dir, "tmp") }
 
-// environment returns all environment variables of the process.
-func (b *box) environment() ([]string, error) {
-	if err := api.CheckEnv(b.fn.Env); err != nil {
-		return nil, err
-	}
-	// If a name appears twice, the later entry counts. So functions can replace these.
-	env := []string{
-		"PATH=/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + b.seen(b.home()), "TMPDIR=" + b.seen(b.tmp()),
-		"PYTHONUNBUFFERED=1", // otherwise Python keeps printed text until the end
-		"AWS_LAMBDA_LOG_GROUP_NAME=/aws/lambda/" + b.fn.Name,
-		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
-	}
-	if b.prog.image != nil {
-		env = b.prog.image.environment()
-	}
-	// Clients of AWS want a region, some in one variable and some in the other. The last one here is that of sandbox.ARN.
-	region := cmp.Or(b.fn.Env["AWS_REGION"], b.fn.Env["AWS_DEFAULT_REGION"], "us-east-1")
-	env = append(env, "AWS_REGION="+region, "AWS_DEFAULT_REGION="+region)
-	if b.prog.root != "" {
-		env = append(env, "TZ=UTC")
-	}
-	if b.fn.HoldMemory {
-		env = append(env, goLimit(b.fn))
-	}
-	for _, k := range slices.Sorted(maps.Keys(b.fn.Env)) {
-		env = append(env, k+"="+b.fn.Env[k])
-	}
-	if b.mounts != nil && b.fn.Interpreter != "" {
-		env = append(env, "RUBATO_CACHE="+cacheDir, "NODE_COMPILE_CACHE="+cacheDir)
-		if b.fn.Web != nil && b.fn.Web.Command != "" {
-			env = append(env, "PYTHONPYCACHEPREFIX="+cacheDir)
-		}
-	}
-	env = extend(env, b.paths())
-	if b.prog.opt != "" {
-		env = append(env, "RUBATO_OPT="+b.seen(b.prog.opt))
-	}
-	if b.fn.Web != nil {
-		return append(env, b.webEnvironment()...), nil
-	}
-	if calls := b.fn.CallsPerSandbox(); calls > 1 {
-		env = append(env, "AWS_LAMBDA_MAX_CONCURRENCY="+strconv.Itoa(calls))
-	}
-	// Functions cannot replace these (api.CheckReservedEnv).
-	return append(env,
-		"LAMBDA_TASK_ROOT="+b.seen(b.root()), "_HANDLER="+cmp.Or(b.fn.Handler, b.fn.Name),
-		"AWS_LAMBDA_RUNTIME_API="+b.lambda.addr(),
-		"AWS_LAMBDA_FUNCTION_NAME="+b.fn.Name,
-		"AWS_LAMBDA_FUNCTION_VERSION="+strconv.FormatUint(b.fn.Version, 10),
-		"AWS_LAMBDA_FUNCTION_MEMORY_SIZE="+strconv.Itoa(b.fn.MemoryMB),
-		"RUBATO_INPUTS="+b.seen(b.inputs.Dir())), nil
-}
+// Ready returns a channel that is closed when the process polls for its next call, or has exited.
+func (b *box) Ready() <-chan struct{} { return b.server.Ready() }
 
-// Ready returns a channel that is closed when the process asks for its next call, or has ended.
-func (b *box) Ready() <-chan struct{} { return b.lambda.resting() }
-
-// Invoke gives the call to the process, and waits for its answer, its end, or the end of ctx.
+// Invoke gives the call to the process, and waits for its result, its exit, or the end of ctx.
 // If the call fails, the result still has its logs.
 func (b *box) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
 	if b.broken.Load() {
@@ -295,29 +218,29 @@ func (b *box) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 }
 
 func (b *box) invoke(ctx context.Context, c *sandbox.Call, res *sandbox.Result) error {
-	if len(c.Payload) > api.MaxPayloadBytes {
-		return fmt.Errorf("%w: payload of %d bytes, limit %d", api.ErrTooLarge, len(c.Payload), api.MaxPayloadBytes)
+	if err := stage.CheckPayload(c); err != nil {
+		return err
 	}
 	select {
-	case <-b.lambda.resting():
+	case <-b.server.Ready():
 	case <-ctx.Done():
 		return b.abort(ctx)
 	}
-	if b.group.ended() { // its last request for a call can still look open
+	if b.group.ended() { // its last poll can still look open
 		<-b.group.exited
 		return notDelivered(b.crashError())
 	}
 	if err := errors.Join(b.inputs.Clear(), b.inputs.Place(c.Inputs)); err != nil {
 		return err
 	}
-	inv, err := newInvocation(c, b.fn, b.seen(b.inputs.Dir()))
+	inv, err := runtimeapi.NewInvocation(c, b.fn, b.seen(b.inputs.Dir()))
 	if err != nil {
 		return err
 	}
 	b.out.turn(true) // what was printed since the last call belongs to no call
-	b.lambda.begin()
+	b.server.MarkBusy()
 	select {
-	case b.lambda.work <- inv:
+	case b.server.Invocations <- inv:
 	case <-b.group.exited:
 		return notDelivered(b.crashError())
 	case <-ctx.Done():
@@ -326,27 +249,25 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call, res *sandbox.Result) 
 	return b.await(ctx, inv, res)
 }
 
-// await waits for the answer. An answer that has arrived counts, whatever else happened.
-func (b *box) await(ctx context.Context, inv *invocation, res *sandbox.Result) error {
+// await waits for the result. One that has arrived counts, whatever else happened. A function that has returned an
+// error may exit afterwards, as aws-lambda-go does after a panic. The next call notices that.
+func (b *box) await(ctx context.Context, inv *runtimeapi.Invocation, res *sandbox.Result) error {
 	select {
-	case a := <-inv.answers:
-		if !errors.Is(a.err, sandbox.ErrCrashed) {
-			return a.result(res)
+	case o := <-inv.Done:
+		if errors.Is(o.Err, sandbox.ErrCrashed) {
+			return b.crashErrorOr(o.Err)
 		}
-		select { // the answer was cut off: most likely the process has ended, and its exit tells more
-		case <-b.group.exited:
-			return b.crashError()
-		case <-time.After(b.rt.cfg.KillWait):
-			return a.err
-		}
+		*res = o.Result
+		return o.Err
 	case <-b.group.exited:
-		b.lambda.settle(ctx)
+		b.server.Drain(ctx)
 	case <-ctx.Done():
 	}
 	select {
-	case a := <-inv.answers:
-		if !errors.Is(a.err, sandbox.ErrCrashed) {
-			return a.result(res)
+	case o := <-inv.Done:
+		if !errors.Is(o.Err, sandbox.ErrCrashed) {
+			*res = o.Result
+			return o.Err
 		}
 	default:
 	}
@@ -356,11 +277,14 @@ func (b *box) await(ctx context.Context, inv *invocation, res *sandbox.Result) e
 	return b.crashError()
 }
 
-// result copies the answer into res. A function that has returned an error may end afterwards, as aws-lambda-go does
-// after a panic. The next call notices that.
-func (a answer) result(res *sandbox.Result) error {
-	res.Payload, res.Rest, res.FunctionError = a.payload, a.rest, a.doc
-	return a.err
+// crashErrorOr explains a broken connection. Most likely the process has exited, and its status tells more than err.
+func (b *box) crashErrorOr(err error) error {
+	select {
+	case <-b.group.exited:
+		return b.crashError()
+	case <-time.After(killTimeout):
+		return err
+	}
 }
 
 // notDelivered marks the crash of a process that had not received the call.
@@ -371,26 +295,24 @@ func notDelivered(err error) error {
 	return err
 }
 
-// abort stops the process because ctx has ended, and returns the reason. It must return within the 200 ms of
+// abort stops the process because ctx is done, and returns the reason. It must return within the 200 ms of
 // Sandbox.Invoke.
 func (b *box) abort(ctx context.Context) error {
 	b.broken.Store(true)
-	b.group.stop(b.rt.cfg.KillWait * 2 / 3)
-	t := time.NewTimer(b.rt.cfg.KillWait / 3)
-	defer t.Stop()
+	b.group.stop(killTimeout * 2 / 3)
 	select {
 	case <-b.group.exited:
-	case <-t.C:
+	case <-time.After(killTimeout / 3):
 	}
 	return sandbox.StopError(ctx)
 }
 
-// crashError describes how the process ended. Call it only after exited is closed.
+// crashError describes how the process exited. Call it only after exited is closed.
 func (b *box) crashError() error {
 	if b.broken.Load() {
 		return sandbox.ErrClosed
 	}
-	return fmt.Errorf("%w: %w%s", sandbox.ErrCrashed, b.group.exitErr, b.out.lastWords())
+	return fmt.Errorf("%w: %w%s", sandbox.ErrCrashed, b.group.exitErr, b.out.excerpt())
 }
 
 // grace is the time between SIGTERM and SIGKILL.
@@ -401,8 +323,8 @@ func (b *box) grace() time.Duration {
 	return b.rt.cfg.StopGrace
 }
 
-// Close tells the process group to end. After a while it kills what is left.
-// Then it removes the sandbox's folder.
+// Close terminates the process group, kills what is left after the grace period,
+// and removes the sandbox's directory.
 func (b *box) Close() error {
 	b.closing.Do(func() {
 		b.broken.Store(true)
@@ -416,8 +338,8 @@ func (b *box) Close() error {
 		if b.out != nil {
 			errs = append(errs, b.out.close())
 		}
-		errs = append(errs, b.lambda.close(), stage.Remove(b.dir))
-		b.rt.release(b.prog)
+		errs = append(errs, b.server.Close(), stage.Remove(b.dir))
+		b.rt.store.Release(&b.prog.Files)
 		if b.closeErr = errors.Join(errs...); b.closeErr != nil {
 			b.closeErr = fmt.Errorf("process close %s: %w", b.fn.Key(), b.closeErr)
 		}

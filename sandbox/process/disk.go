@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// diskEvery is the time between two looks at the free space of the node's disk.
-	diskEvery = time.Second
+	// diskInterval is the time between two looks at the free space of the node's disk.
+	diskInterval = time.Second
 	// diskShare is the part of the disk that stays free, as far as that is the functions' fault. A sandbox must have
 	// written as much itself to be ended.
 	diskShare = .05

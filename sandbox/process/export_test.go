@@ -18,7 +18,7 @@ func Lacks(capability string) error {
 }
 
 // AwaitPrestart waits until the interpreter that is being started waits for a function.
-func (r *Runtime) AwaitPrestart() { r.spares.starts.Wait() }
+func (r *Runtime) AwaitPrestart() { r.pool.Wait() }
 
 // LandlockOnly makes the machine look like a container without privileges.
 func (r *Runtime) LandlockOnly() error {

@@ -95,11 +95,9 @@ func (g *group) stop(grace time.Duration) {
 	if g.deaf() {
 		grace = 0
 	}
-	t := time.NewTimer(grace)
-	defer t.Stop()
 	select {
 	case <-g.exited:
-	case <-t.C:
+	case <-time.After(grace):
 		g.killing.Do(func() { close(g.killed) })
 		g.signal(syscall.SIGKILL)
 	}

@@ -152,16 +152,3 @@ func TestIsolatedFunctionsCanBeImages(t *testing.T) {
 		t.Error("the image's link led to the machine's files")
 	}
 }
-
-func TestImagesThatLeadOut(t *testing.T) {
-	t.Parallel()
-	r := isolated(t)
-	for _, files := range [][]layerFile{
-		{{"../../evil", "x", 0o644}}, {{"a", "/tmp", 0}, {"a/evil", "x", 0o644}}, {{"a", "..", 0}, {"a/evil", "x", 0o644}},
-	} {
-		fn, file := container(t, "", files)
-		if err := r.Prepare(t.Context(), fn, file); err == nil {
-			t.Errorf("%v was unpacked", files)
-		}
-	}
-}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox/internal/launch"
+	"github.com/rubato-faas/rubato/sandbox/internal/netns"
 	"github.com/rubato-faas/rubato/sandbox/internal/prepare"
 )
 
@@ -34,6 +35,8 @@ type isolation struct {
 const (
 	firstUser = 0x70000000
 	maxUsers  = 1 << 24
+	// imageUser runs all images on nodes of root, and owns their files. Elsewhere, the node's user does.
+	imageUser = firstUser - 1
 )
 
 // findIsolation finds out what this machine allows, by doing it. It does so once, for all nodes in this process.
@@ -57,7 +60,7 @@ var findIsolation = sync.OnceValue(func() *isolation {
 	}
 	if i.noExit == nil {
 		var n *prepare.Network
-		if n, i.noExit = newInner(innerPort, 1).network(true); i.noExit == nil {
+		if n, i.noExit = netns.New(apiPort, 1).Spec(true); i.noExit == nil {
 			i.noExit = i.try(i.newUser(), n)
 		}
 	}
@@ -129,6 +132,14 @@ func (i *isolation) newUser() int {
 		return 0
 	}
 	return firstUser + int(i.last.Add(1)%maxUsers)
+}
+
+// imageUser returns the user for images, or 0 for the node's own.
+func (i *isolation) imageUser() int {
+	if i.level != api.IsolationUsers {
+		return 0
+	}
+	return imageUser
 }
 
 // allows fails if fn demands more than the node can do. Placement respects that, so it happens only during a change.

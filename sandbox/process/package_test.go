@@ -127,26 +127,6 @@ func TestPackageWithBootstrap(t *testing.T) {
 	}
 }
 
-// "pnpm deploy" makes links that lead out of the package, and that nobody needs.
-func TestSpareLinksAreLeftOut(t *testing.T) {
-	t.Parallel()
-	const spare = "node_modules/.pnpm/node_modules/"
-	fn, file := packed(t, entry{"bootstrap", "#!/bin/sh\n", 0o755}, entry{"d/x", "x", 0o644},
-		entry{spare + "me", "../../../..", fs.ModeSymlink}, entry{spare + "@my/lib", "/etc", fs.ModeSymlink},
-		entry{spare + "in", "../../../d", fs.ModeSymlink}, entry{spare + "through", "in/../../x", fs.ModeSymlink})
-	dir := t.TempDir()
-	r := newRuntime(t, func(c *process.Config) { c.Dir = dir })
-	if err := r.Prepare(t.Context(), fn, file); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]bool{"me": false, "@my/lib": false, "through": false, "in": true} {
-		found, err := filepath.Glob(filepath.Join(dir, "pkg", "*", spare, name))
-		if err != nil || len(found) == 1 != want {
-			t.Errorf("%s: %v, %v; want it there: %v", name, found, err, want)
-		}
-	}
-}
-
 // What nobody needs any more is removed.
 func TestUnpackedFilesGo(t *testing.T) {
 	t.Parallel()
@@ -187,17 +167,8 @@ func TestBadPackages(t *testing.T) {
 		entries []entry
 		want    string
 	}{
-		"up":           {[]entry{{"../up", "x", 0o644}}, "leads out"},
-		"absolute":     {[]entry{{"/etc/x", "x", 0o644}}, "leads out"},
-		"link out":     {[]entry{{"a", "../..", fs.ModeSymlink}}, "leads out"},
-		"link to root": {[]entry{{"a", "/etc", fs.ModeSymlink}}, "leads out"},
-		"links out": {[]entry{
-			{"d/x", "x", 0o644}, {"p/q/a", "../../d", fs.ModeSymlink}, {"z", "p/q/a/../../x", fs.ModeSymlink},
-		}, "leads out"},
-		"pipe":           {[]entry{{"a", "", fs.ModeNamedPipe}}, "files, folders and links"},
-		"no bootstrap":   {[]entry{{"app.py", "x", 0o644}}, "no file bootstrap"},
-		"too deep":       {[]entry{{"hello/bootstrap", "x", 0o755}}, "in the folder hello"},
-		"file as folder": {[]entry{{"a/b", "x", 0o644}, {"a", "x", 0o644}}, "same name"},
+		"no bootstrap": {[]entry{{"app.py", "x", 0o644}}, "no file bootstrap"},
+		"too deep":     {[]entry{{"hello/bootstrap", "x", 0o755}}, "in the folder hello"},
 	} {
 		fn, file := packed(t, c.entries...)
 		if err := r.Prepare(t.Context(), fn, file); !errors.Is(err, api.ErrInvalid) ||

@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -145,17 +146,12 @@ func (o *output) note(line string) {
 	}
 }
 
-// lastWords returns the end of what was printed in this call, or since the last one. It is for error messages.
-func (o *output) lastWords() string {
-	const shown = 200
+// excerpt returns the end of what was printed in this call, or since the last one. It is for error messages.
+func (o *output) excerpt() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.drainLocked()
-	log := o.tail.Bytes()
-	if len(log) == 0 {
-		return " (it printed nothing)"
-	}
-	return fmt.Sprintf(" (log ends in %q)", log[max(0, len(log)-shown):])
+	return cmp.Or(o.tail.Excerpt(), " (it printed nothing)")
 }
 
 // close stops reading, even if another process still holds the other end open. Text that was printed before is passed

@@ -1,19 +1,20 @@
-// Package process runs functions that are ordinary executables, or zips with a program or source code. They use the AWS
-// Lambda Runtime API 2018-06-01, like any binary built with aws-lambda-go; package runtimes does so for source code.
-// noded uses this package through the interfaces of package sandbox. Each sandbox is one process, with an HTTP listener
-// on loopback whose address only this process is told.
+// Package process runs functions as Linux processes: executables, zips with a program or source code, and container
+// images. A function is either a web server or a client of the AWS Lambda Runtime API, like any binary built with
+// aws-lambda-go; package runtimes is that client for source code. noded uses this package through the interfaces of
+// package sandbox. The package starts, isolates and limits the processes, and leaves the rest to runtimeapi, webproxy,
+// imagestore, warmpool and netns in sandbox/internal.
 //
-// A call's inputs are files in the folder $RUBATO_INPUTS. The function also finds the folder and the file names in its
-// client context, as custom.rubato_inputs and custom.rubato_input_names (separated by commas).
+// A call's inputs are files in the directory $RUBATO_INPUTS. The function also finds the directory and the file names
+// in its client context, as custom.rubato_inputs and custom.rubato_input_names (separated by commas).
 //
-// A sandbox is a process group that ends as a whole (SIGTERM, then SIGKILL), with a small environment. Isolated
-// functions see only their own files and processes, and have no privileges. Where the node cannot make namespaces,
-// Landlock holds them to their files. Other functions run as the node's user, see its files, and can write to their
-// inputs (hard links to the node's copies). They also use the node's network, while isolated functions have one of
-// their own: see package outbound.
+// A sandbox is a process group that is terminated as a whole (SIGTERM, then SIGKILL), with a small environment.
+// Isolated functions see only their own files and processes, and have no privileges. Where the node cannot make
+// namespaces, Landlock restricts them to their files. Other functions run as the node's user, see its files, and can
+// write to their inputs (hard links to the node's copies). They also use the node's network, while isolated functions
+// have a private one: see package outbound.
 //
-// Functions with HoldMemory are held to their memory: by control groups of Linux where the node may make them, and
-// otherwise by looking at their processes a few times a second.
+// The memory of functions with HoldMemory is limited: by cgroups where the node may make them, and otherwise by
+// polling their processes a few times a second.
 //
 // Sizes are in bytes. A Runtime is safe for concurrent use. For a sandbox see package sandbox. Linux only.
 package process
@@ -39,70 +40,56 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/internal/cgroup"
+	"github.com/rubato-faas/rubato/sandbox/internal/imagestore"
 	"github.com/rubato-faas/rubato/sandbox/internal/outbound"
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
+	"github.com/rubato-faas/rubato/sandbox/internal/warmpool"
 	"github.com/rubato-faas/rubato/sandbox/process/runtimes"
 )
 
 // Config sets where sandboxes are, and their limits.
 type Config struct {
-	// Dir is the node's folder for this runtime. Executables are in bin/, unpacked zips in pkg/, what interpreters have
-	// compiled in cache/, and each sandbox has a folder in run/. New empties all of them.
+	// Dir is the node's directory for this runtime. Executables are in bin/, unpacked files in pkg/, what interpreters
+	// have compiled in cache/, and each sandbox has a directory in run/. New empties all of them.
 	Dir string
 	// Log receives what no caller sees, such as errors while cleaning up.
 	Log *slog.Logger
-	// MaxResponseBytes limits a result (default api.MaxPayloadBytes).
-	MaxResponseBytes int64
 	// StopGrace is the time between SIGTERM and SIGKILL when a sandbox is closed (default 1 s).
 	// Until then it uses its memory.
 	StopGrace time.Duration
-	// KillWait is how long Invoke waits for a process that it stops (default 150 ms; package sandbox allows 200).
-	// SIGKILL follows SIGTERM after two thirds of it. Close waits without a limit, since a killed process always
-	// ends.
-	KillWait time.Duration
-	// Closed are addresses that functions with a network of their own do not reach: HOST:PORT of the cluster's servers.
+	// Closed are addresses that functions with a private network do not reach: HOST:PORT of the cluster's servers.
 	Closed []string
 	// AcceleratorDevices are the device files and directories that an isolated function gets, writable, if it asks for an
 	// accelerator: absolute paths or patterns (default: all GPUs). Those that do not exist are ignored.
 	AcceleratorDevices []string
-	// Watch makes the node look at processes to hold them to their memory, even if it could use control groups.
+	// Watch makes the node poll processes to limit their memory, even if it could use cgroups.
 	Watch bool
 }
 
 // DefaultConfig returns the values for production. Dir and Log have no default.
 func DefaultConfig() Config {
-	return Config{
-		MaxResponseBytes: api.MaxPayloadBytes, StopGrace: time.Second, KillWait: 150 * time.Millisecond,
-		AcceleratorDevices: []string{"/dev/dri", "/dev/kfd", "/dev/nvidia*"},
-	}
+	return Config{StopGrace: time.Second, AcceleratorDevices: []string{"/dev/dri", "/dev/kfd", "/dev/nvidia*"}}
 }
 
-// Validate reports all faults.
+// Validate reports all errors.
 func (c Config) Validate() error {
-	errs := []error{CheckDevices(c.AcceleratorDevices)}
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
-		}
+	errs := []error{CheckDevices(c.AcceleratorDevices), stage.CheckConfig(c.Dir, c.Log)}
+	if c.StopGrace < 0 || c.StopGrace > time.Minute {
+		errs = append(errs, fmt.Errorf("%w: stop grace %v: want 0-1m", api.ErrInvalid, c.StopGrace))
 	}
-	check(c.Dir != "", "no folder")
-	check(c.Log != nil, "no logger")
-	check(c.MaxResponseBytes >= 1, "response limit %d: want at least 1", c.MaxResponseBytes)
-	check(c.StopGrace >= 0 && c.StopGrace <= time.Minute, "stop grace %v: want 0-1m", c.StopGrace)
-	check(c.KillWait > 0 && c.KillWait <= 150*time.Millisecond, "kill wait %v: want up to 150ms", c.KillWait)
 	return errors.Join(errs...)
 }
 
 // Runtime makes process sandboxes.
 type Runtime struct {
 	cfg    Config
-	serial atomic.Uint64 // numbers the sandboxes' folders
+	serial atomic.Uint64 // numbers the sandboxes' directories
 	mu     sync.Mutex    // held while an executable is put into bin/
 
 	groups  *cgroup.Parent // nil if there are none
 	watcher watcher
-	folders *folders
-	spares  spares
+	store   *imagestore.Store
+	pool    *warmpool.Pool[*box]
 
 	isolation *isolation
 	deny      *outbound.DenyList
@@ -113,8 +100,8 @@ var (
 	_ sandbox.Capabilities = (*Runtime)(nil)
 )
 
-// New returns a runtime that uses the folder cfg.Dir. It removes old executables, since a power failure can have
-// damaged them.
+// New returns a runtime that uses the directory cfg.Dir. It removes old executables, since a power failure can
+// have damaged them.
 func New(cfg Config) (*Runtime, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("process new: %w", err)
@@ -124,13 +111,12 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, fmt.Errorf("process new: %w", err)
 	}
 	cfg.Dir = abs
-	r := &Runtime{cfg: cfg, deny: outbound.NewDenyList(cfg.Closed, cfg.Log)}
-	r.spares.ctx, r.spares.end = context.WithCancel(context.Background())
+	r := &Runtime{cfg: cfg, deny: outbound.NewDenyList(cfg.Closed, cfg.Log), pool: warmpool.New[*box](cfg.Log)}
 	err = errors.Join(
-		endLeftovers(r.runDir()), stage.Remove(r.runDir()), stage.Remove(r.cacheDir("")), os.RemoveAll(r.executable("")),
+		killLeftovers(r.runDir()), stage.Remove(r.runDir()), stage.Remove(r.cacheDir("")), os.RemoveAll(r.executable("")),
 		os.MkdirAll(r.runDir(), 0o755), os.MkdirAll(r.executable(""), 0o755), runtimes.Write(r.runtimesDir()))
 	if err == nil {
-		r.folders, err = newFolders(filepath.Join(cfg.Dir, "pkg"), cfg.Log)
+		r.store, err = imagestore.New(filepath.Join(cfg.Dir, "pkg"), cfg.Log)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("process new: %w", err)
@@ -143,12 +129,12 @@ func New(cfg Config) (*Runtime, error) {
 	return r, nil
 }
 
-// openGroups finds out whether the kernel can hold functions to their memory.
+// openGroups finds out whether the kernel can limit the memory of functions.
 func (r *Runtime) openGroups() {
 	if r.cfg.Watch {
 		return
 	}
-	name := sha256.Sum256([]byte(r.cfg.Dir)) // several nodes can be in one control group
+	name := sha256.Sum256([]byte(r.cfg.Dir)) // several nodes can be in one cgroup
 	var err error
 	if r.groups, err = cgroup.Open(hex.EncodeToString(name[:6])); err != nil {
 		r.cfg.Log.Info("the node looks at processes to hold functions to their memory", "reason", err)
@@ -159,15 +145,15 @@ func (r *Runtime) openGroups() {
 	}
 }
 
-// endLeftovers kills processes in sandboxes of a node that was killed. Only a sandbox's first process dies with the
-// node. The others are found by the folder of their inputs, which functions cannot replace.
-func endLeftovers(runDir string) error {
+// killLeftovers kills processes in sandboxes of a node that was killed. Only a sandbox's first process dies with the
+// node. The others are found by the directory of their inputs, which functions cannot replace.
+func killLeftovers(runDir string) error {
 	all, err := filepath.Glob("/proc/[0-9]*/environ")
 	if err != nil {
 		return err
 	}
 	for _, file := range all {
-		env, err := os.ReadFile(file) // fails for processes of other users, and for those that have ended
+		env, err := os.ReadFile(file) // fails for processes of other users, and for those that have exited
 		if err != nil || !bytes.Contains(append([]byte{0}, env...), []byte("\x00RUBATO_INPUTS="+runDir+"/")) {
 			continue
 		}
@@ -194,7 +180,7 @@ func (r *Runtime) Prepare(ctx context.Context, fn *api.Function, artifact string
 	if err != nil {
 		return fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
-	r.release(p)
+	r.store.Release(&p.Files)
 	return nil
 }
 
@@ -220,56 +206,42 @@ func (r *Runtime) prepare(ctx context.Context, fn *api.Function, artifact string
 	return stage.CopyExecutable(artifact, to)
 }
 
-// Start starts the executable, and returns when it has asked for its first call. The error wraps sandbox.ErrCrashed
-// if the process ended, or reported that it cannot start.
+// Start starts the function, and returns when it polls for its first call or accepts connections. The error wraps
+// sandbox.ErrCrashed if the process exited, or reported that it cannot start.
 func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 	out sandbox.Output) (sandbox.Sandbox, error) {
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
-	if fn.Web != nil {
-		return r.startServer(ctx, fn, p, out)
-	}
-	b := r.takeSpare(fn, p)
+	b := r.takePrestarted(fn, p)
 	if b != nil {
-		err = b.become(ctx, out)
+		err = b.assign(ctx, out)
 	} else if err = r.isolation.allows(fn); err == nil {
 		if b, err = newBox(r, fn, p); err == nil {
-			err = b.start(ctx, out)
+			err = b.run(ctx, out)
 		}
 	}
 	if b == nil {
-		r.release(p)
+		r.store.Release(&p.Files)
 		return nil, fmt.Errorf("process start %s: %w", fn.Key(), err)
+	}
+	sb, kind, awaitStart := sandbox.Sandbox(b), "function", b.awaitPoll
+	if fn.Web != nil {
+		w := newWebServer(b)
+		sb, kind, awaitStart = w, "web server", w.awaitListen
+	} else if fn.CallsPerSandbox() > 1 {
+		sb = &concurrentHandler{concurrent{box: b}}
+	}
+	if err == nil {
+		r.watcher.add(b)
+		err = awaitStart(ctx)
 	}
 	if err := b.quota.blame(err, &sandbox.Result{}); err != nil {
-		return nil, fmt.Errorf("the function did not start: %w", errors.Join(err, b.Close()))
+		return nil, fmt.Errorf("the %s did not start: %w", kind, errors.Join(err, sb.Close()))
 	}
-	r.prepareSpare(fn)
-	if fn.CallsPerSandbox() > 1 {
-		return &crowd{together{box: b}}, nil
-	}
-	return b, nil
-}
-
-// startServer starts a web server, and returns when it accepts connections.
-func (r *Runtime) startServer(ctx context.Context, fn *api.Function, p *program,
-	out sandbox.Output) (sandbox.Sandbox, error) {
-	err := r.isolation.allows(fn)
-	var b *box
-	if err == nil {
-		b, err = newBox(r, fn, p)
-	}
-	if err != nil {
-		r.release(p)
-		return nil, fmt.Errorf("process start %s: %w", fn.Key(), err)
-	}
-	s := newServer(b)
-	if err := b.quota.blame(s.start(ctx, out), &sandbox.Result{}); err != nil {
-		return nil, fmt.Errorf("the web server did not start: %w", errors.Join(err, s.Close()))
-	}
-	return s, nil
+	r.prestart(fn)
+	return sb, nil
 }
 
 // Forget removes the executable or the unpacked files of digest. Processes that already run continue.
@@ -277,7 +249,7 @@ func (r *Runtime) Forget(digest string) {
 	if stage.CheckDigest(digest) != nil {
 		return
 	}
-	r.folders.forget(digest)
+	r.store.Forget(digest)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := errors.Join(os.RemoveAll(r.executable(digest)), stage.Remove(r.cacheDir(digest))); err != nil {
@@ -285,7 +257,7 @@ func (r *Runtime) Forget(digest string) {
 	}
 }
 
-// Isolation returns the best isolation of this node, with ",cgroup" if the kernel holds functions to their memory.
+// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions.
 func (r *Runtime) Isolation() string {
 	if r.groups != nil {
 		return r.isolation.level + ",cgroup"
@@ -294,7 +266,7 @@ func (r *Runtime) Isolation() string {
 }
 
 // Unprotected returns what functions on this node share, and the reason. It returns nil if the node can give them
-// namespaces and a network of their own.
+// namespaces and a private network.
 func (r *Runtime) Unprotected() error {
 	if !slices.Contains(r.isolation.capabilities(), api.IsolationNamespaces) {
 		return fmt.Errorf("functions are not isolated from each other: %w", r.isolation.why)
@@ -311,17 +283,8 @@ func (r *Runtime) Capabilities() []string {
 	return slices.Concat([]string{api.RunsZip, api.RunsWeb}, found, r.isolation.capabilities())
 }
 
-// Close ends what waits for functions, and waits until unpacked files that nobody needs are removed.
+// Close terminates the pre-started interpreters, and waits until unused unpacked files are removed.
 func (r *Runtime) Close() error {
-	err := r.closeSpares()
-	r.folders.close()
-	return err
+	defer r.store.Close()
+	return r.pool.Close()
 }
-
-func (r *Runtime) newDir() string {
-	return filepath.Join(r.runDir(), strconv.FormatUint(r.serial.Add(1), 10))
-}
-
-// isTextBusy reports that exec refused a file because a process has it open for writing.
-// Another fork in this program can have inherited the file descriptor that wrote it, until its own exec.
-func isTextBusy(err error) bool { return errors.Is(err, syscall.ETXTBSY) }

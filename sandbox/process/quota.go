@@ -2,16 +2,15 @@ package process
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
-	"strconv"
 	"sync/atomic"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/internal/cgroup"
+	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
 // Limits of functions whose memory is a limit (api.Extras.HoldMemory).
@@ -118,10 +117,6 @@ func (q *quota) blame(err error, res *sandbox.Result) error {
 
 // exceeded makes an error document the result of a call that was ended for its function's fault.
 func exceeded(res *sandbox.Result, kind, message string) error {
-	res.Payload = nil
-	res.FunctionError, _ = json.Marshal(map[string]string{"errorMessage": message, "errorType": kind}) // cannot fail
+	res.Payload, res.FunctionError = nil, stage.ErrorDocument(kind, message)
 	return fmt.Errorf("%w: %s", api.ErrFunction, message)
 }
-
-// goLimit makes the garbage collector of Go functions work harder before they reach their limit.
-func goLimit(fn *api.Function) string { return "GOMEMLIMIT=" + strconv.Itoa(fn.MemoryMB*9/10) + "MiB" }

@@ -85,7 +85,7 @@ func (b *box) useOfProcesses() (u sandbox.Use, err error) {
 	}
 	var cpu time.Duration
 	for _, pid := range pids {
-		v := kilobytes(pid, "status", "RssAnon:", "RssShmem:", "RssFile:", "VmHWM:")
+		v, _ := cgroup.Values(procFile(pid, "status"), "RssAnon:", "RssShmem:", "RssFile:", "VmHWM:") // 0 if it has exited
 		u.Memory += v[0] + v[1]
 		u.Peak += v[3] - v[2] // as above
 		cpu += cpuTime(pid)
@@ -119,7 +119,7 @@ func (m *meter) saw(first int, all []proc) {
 func (m *meter) wait(pids []int) time.Duration {
 	now := make(map[string]time.Duration, len(m.threads))
 	for _, pid := range pids {
-		dir := "/proc/" + strconv.Itoa(pid) + "/task/"
+		dir := procFile(pid, "task/")
 		for _, thread := range list(dir) {
 			b, err := cgroup.ReadFile(dir + thread + "/schedstat")
 			f := strings.Fields(string(b)) // nanoseconds that it ran and waited, and how often

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox/internal/launch"
+	"github.com/rubato-faas/rubato/sandbox/internal/netns"
 	"github.com/rubato-faas/rubato/sandbox/internal/prepare"
 	"github.com/rubato-faas/rubato/sandbox/process/runtimes"
 )
@@ -24,6 +25,8 @@ const (
 	runtimeDir = "/var/runtime"
 	cacheDir   = "/var/cache" // what interpreters have compiled, for the next sandbox of the function
 	tmpDir     = "/tmp"
+	// imageCache is where Python in an image keeps what it has compiled. Its own directories are not kept.
+	imageCache = "/var/cache/rubato"
 	// taskFile is a function that is one file.
 	taskFile = taskDir + "/bootstrap"
 )
@@ -85,7 +88,7 @@ func (b *box) programMounts() (mounts []prepare.Mount) {
 }
 
 // interpreterMounts shows an interpreter that is not among the machine's programs, such as one in somebody's home
-// folder, with its libraries. It can be a link, as in an environment of Python's venv.
+// directory, with its libraries. It can be a link, as in an environment of Python's venv.
 func interpreterMounts(file string) (mounts []prepare.Mount) {
 	real, err := filepath.EvalSymlinks(file)
 	if err != nil {
@@ -111,7 +114,7 @@ func (b *box) isolate() error {
 		return nil
 	}
 	p := b.prog
-	if p.image != nil {
+	if p.Image != nil {
 		return b.isolateImage()
 	}
 	b.user = b.rt.isolation.newUser()
@@ -119,13 +122,13 @@ func (b *box) isolate() error {
 		{From: b.inputs.Dir(), To: inputsDir}, {From: b.rt.runtimesDir(), To: runtimeDir},
 		{From: b.tmp(), To: tmpDir, Write: true},
 	}
-	if p.root != "" {
-		b.mounts = append(b.mounts, prepare.Mount{From: p.root, To: taskDir})
+	if p.Root != "" {
+		b.mounts = append(b.mounts, prepare.Mount{From: p.Root, To: taskDir})
 	} else {
 		b.mounts = append(b.mounts, prepare.Mount{From: p.path, To: taskFile})
 	}
-	if p.opt != "" {
-		b.mounts = append(b.mounts, prepare.Mount{From: p.opt, To: optDir})
+	if p.Opt != "" {
+		b.mounts = append(b.mounts, prepare.Mount{From: p.Opt, To: optDir})
 	}
 	if b.fn.Interpreter != "" {
 		// All sandboxes of the function may write there, and they run as different users.
@@ -137,9 +140,32 @@ func (b *box) isolate() error {
 	return os.Chown(b.tmp(), cmp.Or(b.user, -1), cmp.Or(b.user, -1))
 }
 
-// cache is the folder for what an interpreter has compiled. A spare has its own.
+// isolateImage is isolate for a container image.
+func (b *box) isolateImage() error {
+	b.user = b.rt.isolation.imageUser()
+	b.mounts = []prepare.Mount{
+		{From: b.inputs.Dir(), To: inputsDir}, {From: b.tmp(), To: tmpDir, Write: true},
+		{From: b.cache(), To: imageCache, Write: true},
+	}
+	if err := os.MkdirAll(b.cache(), 0o755); err != nil || b.user == 0 {
+		return err
+	}
+	return errors.Join(os.Chown(b.cache(), b.user, b.user), os.Chown(b.tmp(), b.user, b.user))
+}
+
+// imageMounts is what a sandbox with an image sees of the machine.
+func (b *box) imageMounts() (mounts []prepare.Mount) {
+	for _, m := range b.rt.isolation.shared {
+		if strings.HasPrefix(m.To, "/dev/") || slices.Contains([]string{"/sys", "/etc/hosts", "/etc/resolv.conf"}, m.To) {
+			mounts = append(mounts, m)
+		}
+	}
+	return mounts
+}
+
+// cache is the directory for what an interpreter has compiled. A pre-started one has its own.
 func (b *box) cache() string {
-	if b.isSpare() {
+	if b.unassigned() {
 		return filepath.Join(b.dir, "cache")
 	}
 	return filepath.Join(b.rt.cacheDir(b.fn.Artifact), b.fn.Tenant)
@@ -168,12 +194,9 @@ func (b *box) launch(cmd *exec.Cmd) error {
 		Tasks: maxTasks, Filter: b.rt.isolation.filter,
 		Mounts: slices.Concat(b.rt.isolation.shared, b.programMounts()),
 	}
-	if b.prog.image != nil {
+	if b.prog.Image != nil {
 		s.Mounts, s.Path, s.Dir = b.imageMounts(), cmd.Path, cmd.Dir
-		s.ImageDir = b.rt.folders.dir
-		for _, dir := range b.prog.image.layers {
-			s.Image = append(s.Image, filepath.Base(dir))
-		}
+		s.ImageDir, s.Image = b.rt.store.Dir(), b.prog.ImageLayers
 	}
 	s.Mounts = append(s.Mounts, b.acceleratorMounts()...)
 	for _, a := range cmd.Args {
@@ -196,16 +219,16 @@ func (b *box) launch(cmd *exec.Cmd) error {
 	if err := os.MkdirAll(s.Root, 0o755); err != nil {
 		return err
 	}
-	listener, alone := b.lambda.listener.(*inner)
-	if alone {
+	network, private := b.listener.(*netns.Network)
+	if private {
 		var err error
-		if s.Network, err = listener.network(b.rt.isolation.network(b.fn) == api.NetworkOutbound); err != nil {
+		if s.Network, err = network.Spec(b.rt.isolation.network(b.fn) == api.NetworkOutbound); err != nil {
 			return err
 		}
 	}
 	inside, err := launch.Start(cmd, s, b.quota.start)
-	if err == nil && alone {
-		err = listener.open(inside, b.rt.deny)
+	if err == nil && private {
+		err = network.Attach(inside, b.rt.deny)
 	}
 	return err
 }
@@ -219,7 +242,7 @@ func (b *box) restrict(cmd *exec.Cmd) error {
 			{From: b.dir, Write: true}, {From: tmpDir, Write: true}, {From: "/proc"}, {From: b.rt.runtimesDir()},
 			{From: p.path}, {From: "/proc/self/exe"}, // the built-in examples are in the node's program
 		})
-	for _, dir := range []string{p.root, p.opt} {
+	for _, dir := range []string{p.Root, p.Opt} {
 		if dir != "" {
 			s.Mounts = append(s.Mounts, prepare.Mount{From: dir})
 		}

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// watchEvery is the time between two looks at the memory of all sandboxes. A function can be above its limit for so
+	// watchInterval is the time between two looks at the memory of all sandboxes. A function can be above its limit for so
 	// long, if the node has no control groups.
-	watchEvery = 200 * time.Millisecond
+	watchInterval = 200 * time.Millisecond
 	// watchShare is the part of its time that the watcher works at most. With very many processes it looks less often.
 	watchShare = .05
 	// maxReported is how many functions the watcher remembers to have reported. After that it reports all again.
@@ -77,7 +77,7 @@ func (w *watcher) first(function string) bool {
 
 func (w *watcher) watch(stop, done chan struct{}) {
 	defer close(done)
-	t := time.NewTimer(watchEvery)
+	t := time.NewTimer(watchInterval)
 	defer t.Stop()
 	for disk := time.Now(); ; {
 		select {
@@ -100,11 +100,11 @@ func (w *watcher) watch(stop, done chan struct{}) {
 			}
 			b.checkMemory(table)
 		}
-		if began.Sub(disk) >= diskEvery {
+		if began.Sub(disk) >= diskInterval {
 			disk = began
 			checkDisk(boxes)
 		}
-		t.Reset(max(watchEvery, time.Duration(float64(time.Since(began))/watchShare)))
+		t.Reset(max(watchInterval, time.Duration(float64(time.Since(began))/watchShare)))
 	}
 }
 
@@ -177,8 +177,8 @@ func listProcesses() processes {
 }
 
 // list returns the names in a folder of /proc.
-func list(folder string) []string {
-	dir, err := os.Open(folder)
+func list(path string) []string {
+	dir, err := os.Open(path)
 	if err != nil {
 		return nil
 	}
@@ -194,24 +194,7 @@ func stat(pid string) []string {
 	return strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
 }
 
-// kilobytes returns the sizes, in bytes, of lines in a file of the process that have the form "Name:  123 kB".
-// They are 0 if the process has ended.
-func kilobytes(pid int, file string, names ...string) []int64 {
-	sizes := make([]int64, len(names))
-	b, _ := cgroup.ReadFile("/proc/" + strconv.Itoa(pid) + "/" + file)
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) != 3 {
-			continue
-		}
-		if i := slices.Index(names, f[0]); i >= 0 {
-			if n, err := strconv.ParseInt(f[1], 10, 64); err == nil {
-				sizes[i] = n << 10
-			}
-		}
-	}
-	return sizes
-}
+func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
 // resident returns an upper limit of what the group uses.
 func (t processes) resident(group int) (total int64) {
@@ -224,7 +207,7 @@ func (t processes) resident(group int) (total int64) {
 // own returns what the group uses, without files. Memory that processes share counts once. This takes longer.
 func (t processes) own(group int) (total int64) {
 	for _, p := range t[group] {
-		v := kilobytes(p.pid, "smaps_rollup", "Pss_Anon:", "Pss_Shmem:")
+		v, _ := cgroup.Values(procFile(p.pid, "smaps_rollup"), "Pss_Anon:", "Pss_Shmem:") // 0 if it has exited
 		total += v[0] + v[1]
 	}
 	return total

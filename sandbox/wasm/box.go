@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -31,7 +32,7 @@ type box struct {
 	prog   *program
 	fn     *api.Function
 	dir    string
-	inputs *stage.Folder
+	inputs *stage.InputDir
 	logs   *stage.Tail
 
 	// ctx ends when the guest must stop. It does so at its next check, see addChecks.
@@ -41,7 +42,7 @@ type box struct {
 	// One on replies passes them back.
 	calls    chan struct{}
 	replies  chan reply
-	in       stdin
+	in       bytes.Reader
 	out      stdout
 	trace    string        // of the call, or empty
 	finished chan struct{} // closed when the guest's goroutine has freed everything
@@ -76,14 +77,13 @@ type reply struct {
 // when it ends.
 func newBox(r *Runtime, p *program, fn *api.Function) (*box, error) {
 	dir := filepath.Join(r.runDir(), strconv.FormatUint(r.serial.Add(1), 10))
-	inputs, err := stage.NewFolder(filepath.Join(dir, "inputs"))
+	inputs, err := stage.NewInputDir(filepath.Join(dir, "inputs"))
 	if err != nil {
 		return nil, err
 	}
 	b := &box{
 		rt: r, prog: p, fn: fn, dir: dir, inputs: inputs, logs: stage.NewTail(api.MaxLogBytes),
 		calls: make(chan struct{}, 1), replies: make(chan reply, 1), finished: make(chan struct{}),
-		out: stdout{limit: r.cfg.MaxResponseBytes},
 	}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	return b, nil
@@ -105,7 +105,7 @@ func (b *box) start(ctx context.Context, out sandbox.Output) error {
 		out(text)
 	}
 	if err != nil {
-		return fmt.Errorf("%w%s", err, b.lastWords())
+		return fmt.Errorf("%w%s", err, b.logs.Excerpt())
 	}
 	return nil
 }
@@ -252,10 +252,8 @@ func (b *box) moduleConfig() wazero.ModuleConfig {
 
 // sleep is the guest's sleep. That of wazero cannot be interrupted.
 func (b *box) sleep(ns int64) {
-	t := time.NewTimer(time.Duration(ns))
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(time.Duration(ns)):
 	case <-b.ctx.Done():
 	}
 }
@@ -270,9 +268,8 @@ func (b *box) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 }
 
 func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
-	if len(c.Payload) > api.MaxPayloadBytes {
-		return nil, fmt.Errorf("%w: payload of %d bytes, limit %d",
-			api.ErrTooLarge, len(c.Payload), api.MaxPayloadBytes)
+	if err := stage.CheckPayload(c); err != nil {
+		return nil, err
 	}
 	if b.ctx.Err() != nil {
 		return nil, sandbox.ErrBroken
@@ -280,7 +277,8 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 	if err := b.inputs.Place(c.Inputs); err != nil {
 		return nil, err
 	}
-	b.in.rest, b.trace = c.Payload, c.Trace
+	b.trace = c.Trace
+	b.in.Reset(c.Payload)
 	b.out.reset()
 	b.logs.Reset()
 	b.calls <- struct{}{}
@@ -297,15 +295,15 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 
 // result returns the answer of a call that has ended.
 func (b *box) result(r reply) (*sandbox.Result, error) {
-	b.in.rest = nil
+	b.in.Reset(nil)
 	res := &sandbox.Result{Logs: b.logs.Bytes()}
 	switch {
 	case r.err != nil && b.ctx.Err() != nil:
 		return res, sandbox.ErrClosed
 	case r.err != nil:
-		return res, fmt.Errorf("%w%s", r.err, b.lastWords())
+		return res, fmt.Errorf("%w%s", r.err, b.logs.Excerpt())
 	case b.out.over:
-		return res, fmt.Errorf("the function's result: %w: above %d bytes", api.ErrTooLarge, b.out.limit)
+		return res, stage.ResultTooLarge(api.MaxPayloadBytes)
 	case r.status != 0:
 		res.FunctionError = b.errorDocument(r.status)
 	default:
@@ -322,24 +320,15 @@ func (b *box) errorDocument(status uint32) []byte {
 	return fmt.Appendf(nil, `{"errorMessage":"ended with status %d","errorType":"Runtime.ExitError"}`, status)
 }
 
-// lastWords returns the end of the guest's log, for error messages.
-func (b *box) lastWords() string {
-	const shown = 200
-	l := b.logs.Bytes()
-	if len(l) == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" (log ends in %q)", l[max(0, len(l)-shown):])
-}
+// stopGrace is how long a stopped guest may take to exit; package sandbox allows 200 ms.
+const stopGrace = 100 * time.Millisecond
 
-// stop tells the guest to stop and waits for StopGrace. If the guest still runs then, it is abandoned and counted.
+// stop tells the guest to stop and waits for stopGrace. If the guest still runs then, it is abandoned and counted.
 func (b *box) stop() {
 	b.cancel()
-	t := time.NewTimer(b.rt.cfg.StopGrace)
-	defer t.Stop()
 	select {
 	case <-b.finished:
-	case <-t.C:
+	case <-time.After(stopGrace):
 		if b.life.CompareAndSwap(running, abandoned) {
 			n := b.rt.abandoned.Add(1)
 			b.rt.cfg.Log.Warn("a wasm guest does not stop and was abandoned", "function", b.fn.Key(), "abandoned", n)
@@ -347,7 +336,7 @@ func (b *box) stop() {
 	}
 }
 
-// Close stops the guest. It waits at most for Config.StopGrace.
+// Close stops the guest. It waits at most for stopGrace.
 func (b *box) Close() error {
 	if b.life.Load() != abandoned {
 		b.stop()

@@ -11,11 +11,11 @@ const (
 	startExport = "rubato.start" // the function of the module's start section, if there is one
 )
 
-// checkEvery is how many steps a module can do between two checks. A step is a turn of a loop, a call, or 4 KB of
+// checkInterval is how many steps a module can do between two checks. A step is a turn of a loop, a call, or 4 KB of
 // memory that one instruction copies or fills. A check takes as long as some 20 steps.
-const checkEvery = 1024
+const checkInterval = 1024
 
-// addChecks returns the module with code that counts its steps, and leaves it for a moment after checkEvery of them.
+// addChecks returns the module with code that counts its steps, and leaves it for a moment after checkInterval of them.
 // There Go can stop the module's goroutine, which each garbage collection must do, and the module sees whether it was
 // told to end.
 //
@@ -38,7 +38,7 @@ func addChecks(module []byte) ([]byte, error) {
 	variable := func(init int64) uint64 {
 		return imported[3] + s.add(globalSection, append(constant([]byte{i32, 1}, init), opEnd))
 	}
-	left, size, stop := variable(checkEvery), variable(0), variable(0)
+	left, size, stop := variable(checkInterval), variable(0), variable(0)
 	s.add(exportSection, binary.AppendUvarint(exported(stopExport, 3), stop))
 	s.exportStart()
 	check := imported[0] + s.add(functionSection, binary.AppendUvarint(nil, s.add(typeSection, []byte{0x60, 0, 0})))
@@ -84,10 +84,10 @@ func (s *sections) addCode(left, size, stop, check uint64) error {
 	one := count(constant(nil, 1))
 	// The last operand of the next instruction is a size in bytes, which must be there again after the count.
 	bulk := get(append(set(nil, size), count(append(constant(get(nil, size), 12), opShift))...), size)
-	// check: grow the memory by nothing, which wazero does in Go; if stop { trap }; left = checkEvery
+	// check: grow the memory by nothing, which wazero does in Go; if stop { trap }; left = checkInterval
 	body := append(constant([]byte{0}, 0), opGrow, 0, drop)
 	body = append(get(body, stop), opIf, 0x40, opUnreachable, opEnd)
-	body = append(set(constant(body, checkEvery), left), opEnd)
+	body = append(set(constant(body, checkInterval), left), opEnd)
 
 	code := s.find(codeSection)
 	in := reader{all: code.body}

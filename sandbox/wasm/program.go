@@ -20,8 +20,8 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
-// pagesPerMB: a WASM page has 64 KiB.
-const pagesPerMB = 16
+// A WASM page has 64 KiB. No module can address more than maxMemoryMB, whatever its function asks for.
+const pagesPerMB, maxMemoryMB = 16, 4096
 
 // handleExport is the function of a reactor that answers calls.
 const handleExport = "handle"
@@ -53,7 +53,7 @@ func (r *Runtime) acquire(ctx context.Context, fn *api.Function, artifact string
 	if err := stage.CheckDigest(fn.Artifact); err != nil {
 		return nil, err
 	}
-	pages := uint32(min(fn.MemoryMB, r.cfg.MaxMemoryMB)) * pagesPerMB
+	pages := uint32(min(fn.MemoryMB, maxMemoryMB)) * pagesPerMB
 	c, p, err := r.lookup(fn.Artifact, pages)
 	if p != nil || err != nil {
 		return p, err
@@ -131,9 +131,13 @@ func (r *Runtime) release(p *program) {
 	r.drop(drop)
 }
 
-// forgetLocked removes c, and returns its unused programs. The caller must drop them after it has released the lock.
-func (r *Runtime) forgetLocked(c *code) []*program {
-	var unused []*program
+// forgetLocked removes the code of a digest, and returns its unused programs. The caller must drop them after it has
+// released the lock.
+func (r *Runtime) forgetLocked(digest string) (unused []*program) {
+	c := r.codes[digest]
+	if c == nil {
+		return nil
+	}
 	r.idle = slices.DeleteFunc(r.idle, func(p *program) bool {
 		if p.code == c {
 			unused = append(unused, p)
@@ -141,11 +145,7 @@ func (r *Runtime) forgetLocked(c *code) []*program {
 		return p.code == c
 	})
 	c.forgotten = true
-	for digest, have := range r.codes {
-		if have == c {
-			delete(r.codes, digest)
-		}
-	}
+	delete(r.codes, digest)
 	return unused
 }
 
@@ -229,10 +229,7 @@ func (r *Runtime) compile(ctx context.Context, dir string, pages uint32, bin []b
 // in a folder for its version. It does not tell whether it compiled a module or read the file, but a new file shows
 // it.
 func codeFiles(dir string) []string {
-	files, err := filepath.Glob(filepath.Join(dir, "*", "*"))
-	if err != nil {
-		return nil // only for a malformed pattern
-	}
+	files, _ := filepath.Glob(filepath.Join(dir, "*", "*")) // fails only for a malformed pattern
 	return slices.DeleteFunc(files, func(f string) bool { return filepath.Ext(f) == ".tmp" })
 }
 

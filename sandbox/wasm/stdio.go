@@ -1,33 +1,23 @@
 package wasm
 
-import "io"
+import (
+	"io"
 
-// stdin gives a guest the payload of the current call, and then the end of input.
-// The caller and the guest's goroutine use it in turn.
-type stdin struct{ rest []byte }
+	"github.com/rubato-faas/rubato/api"
+)
 
-func (s *stdin) Read(p []byte) (int, error) {
-	if len(s.rest) == 0 {
-		return 0, io.EOF
-	}
-	n := copy(p, s.rest)
-	s.rest = s.rest[n:]
-	return n, nil
-}
-
-// stdout keeps a guest's result up to limit, and notes if there was more. Its buffer is used again for the next call.
+// stdout keeps a guest's result up to api.MaxPayloadBytes, and notes if there was more. The next call reuses its buffer.
 type stdout struct {
-	buf   []byte
-	limit int
-	over  bool
-	log   io.Writer // receives what is written outside of calls
+	buf  []byte
+	over bool
+	log  io.Writer // receives what is written outside of calls
 }
 
 func (s *stdout) Write(p []byte) (int, error) {
 	if s.log != nil {
 		return s.log.Write(p)
 	}
-	if len(s.buf)+len(p) > s.limit {
+	if len(s.buf)+len(p) > api.MaxPayloadBytes {
 		s.over = true
 		return len(p), nil
 	}
@@ -48,9 +38,4 @@ func (s *stdout) reset() {
 }
 
 // take returns a copy of the result, since the buffer is used again. It returns nil if nothing was written.
-func (s *stdout) take() []byte {
-	if len(s.buf) == 0 {
-		return nil
-	}
-	return append(make([]byte, 0, len(s.buf)), s.buf...)
-}
+func (s *stdout) take() []byte { return append([]byte(nil), s.buf...) }

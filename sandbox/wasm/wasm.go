@@ -35,17 +35,13 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
-// Config sets where compiled code is kept, and how much a module may use.
+// Config sets where compiled code is kept, and how much of it.
 type Config struct {
 	// Dir is the node's folder for this runtime. Compiled code is in code/ and is kept.
 	// The inputs of sandboxes are in run/, which New empties.
 	Dir string
 	// Log receives what no caller sees: guests that could not be stopped, and errors while cleaning up.
 	Log *slog.Logger
-	// MaxMemoryMB limits the memory of one module, whatever its function asks for (default 4096, the limit of WASM).
-	MaxMemoryMB int
-	// MaxResponseBytes limits a result (default api.MaxPayloadBytes).
-	MaxResponseBytes int
 	// MaxIdle is how many compiled functions without a sandbox stay in memory (default 16).
 	// A start from memory takes milliseconds. From disk it takes 50-100 ms more for a Go guest.
 	// Each one needs about 10 MB.
@@ -56,35 +52,22 @@ type Config struct {
 	// CompileWorkers is how many threads one compilation may use (default 2). More of them are faster,
 	// but take cores from running functions.
 	CompileWorkers int
-	// StopGrace is how long a stopped guest may take to end before it is abandoned (default 100 ms;
-	// package sandbox allows 200).
-	StopGrace time.Duration
 }
 
 // DefaultConfig returns the values for production. Dir and Log have no default.
-func DefaultConfig() Config {
-	return Config{
-		MaxMemoryMB: 4096, MaxResponseBytes: api.MaxPayloadBytes, MaxIdle: 16, MaxKept: 64, CompileWorkers: 2,
-		StopGrace: 100 * time.Millisecond,
-	}
-}
+func DefaultConfig() Config { return Config{MaxIdle: 16, MaxKept: 64, CompileWorkers: 2} }
 
-// Validate reports all faults.
+// Validate reports all errors.
 func (c Config) Validate() error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
+	errs := []error{stage.CheckConfig(c.Dir, c.Log)}
+	atLeast := func(least, n int, format string) {
+		if n < least {
+			errs = append(errs, fmt.Errorf("%w: "+format+": want at least %d", api.ErrInvalid, n, least))
 		}
 	}
-	check(c.Dir != "", "no folder")
-	check(c.Log != nil, "no logger")
-	check(c.MaxMemoryMB >= 1 && c.MaxMemoryMB <= 4096, "memory cap %d MB: want 1-4096", c.MaxMemoryMB)
-	check(c.MaxResponseBytes >= 1, "response limit %d: want at least 1", c.MaxResponseBytes)
-	check(c.MaxIdle >= 0, "%d idle functions: want at least 0", c.MaxIdle)
-	check(c.MaxKept >= 0, "code of %d functions kept: want at least 0", c.MaxKept)
-	check(c.CompileWorkers >= 1, "%d compile workers: want at least 1", c.CompileWorkers)
-	check(c.StopGrace > 0 && c.StopGrace <= 150*time.Millisecond, "stop grace %v: want up to 150ms", c.StopGrace)
+	atLeast(0, c.MaxIdle, "%d idle functions")
+	atLeast(0, c.MaxKept, "code of %d functions kept")
+	atLeast(1, c.CompileWorkers, "%d compile workers")
 	return errors.Join(errs...)
 }
 
@@ -185,10 +168,7 @@ func (r *Runtime) Forget(digest string) {
 		return
 	}
 	r.mu.Lock()
-	var drop []*program
-	if c := r.codes[digest]; c != nil {
-		drop = r.forgetLocked(c)
-	}
+	drop := r.forgetLocked(digest)
 	r.mu.Unlock()
 	r.drop(drop)
 	if err := os.RemoveAll(r.codeDir(digest)); err != nil {
@@ -211,8 +191,8 @@ func (r *Runtime) Close() error {
 	r.mu.Lock()
 	r.closed = true
 	var drop []*program
-	for _, c := range r.codes {
-		drop = append(drop, r.forgetLocked(c)...)
+	for digest := range r.codes {
+		drop = append(drop, r.forgetLocked(digest)...)
 	}
 	r.mu.Unlock()
 	r.drop(drop)

@@ -112,10 +112,27 @@ func (g *Group) create(l Limits) error {
 
 // Limit sets the limits of a group that has none yet.
 func (g *Group) Limit(l Limits) error {
-	if g.parent.place.unified {
-		return g.limitUnified(l)
+	var errs []error
+	pl := &g.parent.place
+	if l.Memory > 0 && pl.unified {
+		errs = append(errs, set(g.memory("memory.max"), l.Memory),
+			setIf(g.memory("memory.swap.max"), 0),  // else functions swap at their limit
+			setIf(g.memory("memory.oom.group"), 1)) // what is left of a function could hang
+	} else if l.Memory > 0 {
+		errs = append(errs, set(g.memory("memory.limit_in_bytes"), l.Memory),
+			setIf(g.memory("memory.memsw.limit_in_bytes"), l.Memory), setIf(g.memory("memory.swappiness"), 0))
 	}
-	return g.limitV1(l)
+	if l.Tasks > 0 && pl.pids != "" {
+		errs = append(errs, set(g.pids("pids.max"), int64(l.Tasks)))
+	}
+	if l.Weight > 0 && pl.cpu != "" {
+		file, weight := "cpu.shares", int64(l.Weight)*1024/100
+		if pl.unified {
+			file, weight = "cpu.weight", int64(l.Weight)
+		}
+		errs = append(errs, set(g.cpu(file), weight))
+	}
+	return errors.Join(errs...)
 }
 
 func (g *Group) memory(file string) string { return filepath.Join(g.parent.place.memory, g.name, file) }
@@ -125,7 +142,7 @@ func (g *Group) cpu(file string) string    { return filepath.Join(g.parent.place
 // Start starts the command in the group.
 func (g *Group) Start(cmd *exec.Cmd) error {
 	if g.parent.place.unified {
-		return g.startUnified(cmd)
+		return startUnified(g.memory(""), cmd)
 	}
 	return g.startV1(cmd)
 }

@@ -33,7 +33,7 @@ func (g *Group) Used() (used, cache int64, err error) {
 	if g.parent.place.unified {
 		names = []string{"anon", "shmem", "file"}
 	}
-	v, err := values(g.memory("memory.stat"), names...)
+	v, err := Values(g.memory("memory.stat"), names...)
 	return v[0] + v[1], v[2] - v[1], err // the kernel counts shared memory as cache, too
 }
 
@@ -43,7 +43,7 @@ func (g *Group) Killed() (int64, error) {
 	if g.parent.place.unified {
 		file = "memory.events"
 	}
-	v, err := values(g.memory(file), "oom_kill")
+	v, err := Values(g.memory(file), "oom_kill")
 	return v[0], err
 }
 
@@ -51,7 +51,7 @@ func (g *Group) Killed() (int64, error) {
 // not count it.
 func (g *Group) CPU() (time.Duration, error) {
 	if g.parent.place.unified {
-		v, err := values(g.memory("cpu.stat"), "usage_usec")
+		v, err := Values(g.memory("cpu.stat"), "usage_usec")
 		return time.Duration(v[0]) * time.Microsecond, err
 	}
 	if g.parent.place.cpuacct == "" {
@@ -78,7 +78,7 @@ func (g *Group) Waited() (time.Duration, error) {
 }
 
 // Processes returns the IDs of the group's processes.
-func (g *Group) Processes() ([]int, error) { return processes(filepath.Dir(g.memory("x"))) }
+func (g *Group) Processes() ([]int, error) { return processes(g.memory("")) }
 
 func number(file string) (int64, error) {
 	b, err := ReadFile(file)
@@ -88,22 +88,24 @@ func number(file string) (int64, error) {
 	return strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
 }
 
-// values returns the numbers of lines that have the form "name number". It always returns one for each name.
-func values(file string, names ...string) ([]int64, error) {
+// Values reads the numbers of lines that have the form "name number", or "name number kB" as in /proc. Those are
+// converted to bytes. It always returns one for each name.
+func Values(file string, names ...string) ([]int64, error) {
 	all := make([]int64, len(names))
 	b, err := ReadFile(file)
-	if err != nil {
-		return all, err
-	}
 	for line := range strings.Lines(string(b)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if i := slices.Index(names, name); i >= 0 {
+		end := max(0, strings.IndexAny(line, " \t"))
+		if i := slices.Index(names, line[:end]); i >= 0 {
+			value, kB := strings.CutSuffix(strings.TrimSpace(line[end:]), " kB")
 			if all[i], err = strconv.ParseInt(value, 10, 64); err != nil {
 				return all, fmt.Errorf("%s: %w", file, err)
 			}
+			if kB {
+				all[i] <<= 10
+			}
 		}
 	}
-	return all, nil
+	return all, err
 }
 
 // ReadFile reads a file of a control group or of /proc. It takes half the time of os.ReadFile.

@@ -9,22 +9,6 @@ import (
 	"runtime"
 )
 
-func (g *Group) limitV1(l Limits) error {
-	var errs []error
-	if l.Memory > 0 {
-		errs = append(errs, set(g.memory("memory.limit_in_bytes"), l.Memory),
-			setIf(g.memory("memory.memsw.limit_in_bytes"), l.Memory), // else functions swap at their limit
-			setIf(g.memory("memory.swappiness"), 0))
-	}
-	if l.Tasks > 0 && g.parent.place.pids != "" {
-		errs = append(errs, set(g.pids("pids.max"), int64(l.Tasks)))
-	}
-	if l.Weight > 0 && g.parent.place.cpu != "" {
-		errs = append(errs, set(g.cpu("cpu.shares"), int64(l.Weight)*1024/100))
-	}
-	return errors.Join(errs...)
-}
-
 // startV1 moves the calling thread into the group, so that the process that it starts is there from the beginning,
 // and back. Other threads of this program stay where they are. So does the thread's memory, which belongs to the whole
 // program.

@@ -15,25 +15,9 @@ import (
 // lets groups without processes of their own limit those below.
 const own = "rubato-self"
 
-func (g *Group) limitUnified(l Limits) error {
-	var errs []error
-	if l.Memory > 0 {
-		errs = append(errs, set(g.memory("memory.max"), l.Memory),
-			setIf(g.memory("memory.swap.max"), 0),  // else functions swap at their limit
-			setIf(g.memory("memory.oom.group"), 1)) // what is left of a function could hang
-	}
-	if l.Tasks > 0 && g.parent.place.pids != "" {
-		errs = append(errs, set(g.pids("pids.max"), int64(l.Tasks)))
-	}
-	if l.Weight > 0 && g.parent.place.cpu != "" {
-		errs = append(errs, set(g.cpu("cpu.weight"), int64(l.Weight)))
-	}
-	return errors.Join(errs...)
-}
-
-// startUnified lets the kernel make the process in the group.
-func (g *Group) startUnified(cmd *exec.Cmd) error {
-	dir, err := os.Open(filepath.Dir(g.memory("x")))
+// startUnified lets the kernel make the process in the group with this directory.
+func startUnified(group string, cmd *exec.Cmd) error {
+	dir, err := os.Open(group)
 	if err != nil {
 		return err
 	}
@@ -108,15 +92,7 @@ func clones(dir string) error {
 		return fmt.Errorf("cannot make a group: %w", err)
 	}
 	defer func() { _ = os.Remove(probe) }()
-	f, err := os.Open(probe)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	cmd := exec.Cmd{
-		Path: filepath.Join(probe, "none"), SysProcAttr: &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(f.Fd())},
-	}
-	if err := cmd.Start(); !errors.Is(err, os.ErrNotExist) {
+	if err := startUnified(probe, &exec.Cmd{Path: filepath.Join(probe, "none")}); !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cannot start a process in a group: %w", err)
 	}
 	return nil

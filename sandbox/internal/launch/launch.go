@@ -19,8 +19,8 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/internal/prepare"
 )
 
-// within limits the preparation, which takes some milliseconds. A file system that does not answer can hang it.
-const within = 10 * time.Second
+// prepareTimeout limits the preparation, which takes some milliseconds. A file system that does not answer can hang it.
+const prepareTimeout = 10 * time.Second
 
 // maxFiles is how many files a message to this program can have.
 const maxFiles = 253
@@ -103,7 +103,7 @@ func told(r *os.File, n *prepare.Network) (inside *Inside, err error) {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	if err := conn.SetReadDeadline(time.Now().Add(within)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(prepareTimeout)); err != nil {
 		return nil, err
 	}
 	var text []byte
@@ -118,7 +118,7 @@ func told(r *os.File, n *prepare.Network) (inside *Inside, err error) {
 			continue // the byte that comes with them means nothing
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return inside, fmt.Errorf("the sandbox was not ready after %v", within)
+			return inside, fmt.Errorf("the sandbox was not ready after %v", prepareTimeout)
 		}
 		if text = append(text, b[:length]...); length == 0 || err != nil {
 			break

@@ -1,14 +1,16 @@
-// Package stage has what the runtimes need around a call: the folder with its inputs, and the end of what it printed.
-// It runs nothing itself. sandbox/process and sandbox/wasm use it. Sizes are in bytes.
-// A Folder belongs to one sandbox and is used by one goroutine at a time. A Tail is safe for concurrent use.
+// Package stage has what the runtimes share around a call: the directory with its inputs, the end of what it printed,
+// streamed results and error documents. It runs nothing itself. Sizes are in bytes.
+// An InputDir belongs to one sandbox and is used by one goroutine at a time. A Tail is safe for concurrent use.
 package stage
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,8 +20,19 @@ import (
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// CheckDigest checks that digest is a SHA-256 in hex. Runtimes use it as a file name, so anything else could lead out
-// of their folder.
+// CheckConfig checks the settings that every runtime needs.
+func CheckConfig(dir string, log *slog.Logger) (err error) {
+	if dir == "" {
+		err = fmt.Errorf("%w: no folder", api.ErrInvalid)
+	}
+	if log == nil {
+		err = errors.Join(err, fmt.Errorf("%w: no logger", api.ErrInvalid))
+	}
+	return err
+}
+
+// CheckDigest checks that digest is a SHA-256 in hex. Runtimes use it as a file name, so anything else could lead
+// out of their directory.
 func CheckDigest(digest string) error {
 	if b, err := hex.DecodeString(digest); err != nil || len(b) != 32 {
 		return fmt.Errorf("%w: artifact digest %.80q: want the SHA-256 in hex", api.ErrInvalid, digest)
@@ -27,14 +40,14 @@ func CheckDigest(digest string) error {
 	return nil
 }
 
-// Remove deletes a folder with everything that a function has put into it, even in folders that it has made
-// read-only.
+// Remove deletes a directory with everything that a function has put into it, even in directories that it has
+// made read-only.
 func Remove(dir string) error {
 	err := os.RemoveAll(dir)
 	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	// WalkDir does not follow links, and calls this before it reads a folder.
+	// WalkDir does not follow links, and calls this before it reads a directory.
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {
 			err = os.Chmod(path, 0o700)
@@ -56,7 +69,30 @@ func CheckFile(path string) error {
 	return nil
 }
 
-// CheckInput checks that name can be a file in a call's inputs folder. It may not contain a comma,
+// CheckPayload checks the size of a call's payload.
+func CheckPayload(c *sandbox.Call) error {
+	if len(c.Payload) > api.MaxPayloadBytes {
+		return fmt.Errorf("%w: payload of %d bytes, limit %d", api.ErrTooLarge, len(c.Payload), api.MaxPayloadBytes)
+	}
+	return nil
+}
+
+// ResultTooLarge returns the error for a result above limit.
+func ResultTooLarge(limit int64) error {
+	return fmt.Errorf("the function's result: %w: above %d bytes", api.ErrTooLarge, limit)
+}
+
+// MaxErrorBytes limits the text of an error that a function reports.
+const MaxErrorBytes = 256 << 10
+
+// ErrorDocument returns an error in the format of AWS Lambda.
+func ErrorDocument(kind, message string) []byte {
+	message = strings.ToValidUTF8(message, "?")
+	doc, _ := json.Marshal(map[string]string{"errorMessage": message, "errorType": kind}) // strings cannot fail
+	return doc
+}
+
+// CheckInput checks that name can be a file in a call's inputs directory. It may not contain a comma,
 // since commas separate names in lists.
 func CheckInput(name string) error {
 	if name == "" || name == "." || name == ".." || len(name) > api.MaxKeyLen || strings.ContainsAny(name, "/,\x00") {
@@ -65,46 +101,42 @@ func CheckInput(name string) error {
 	return nil
 }
 
-// Folder shows a call its inputs as plain files. Each is a hard link to the node's cached copy,
+// InputDir shows a call its inputs as plain files. Each is a hard link to the node's cached copy,
 // so that even a gigabyte takes only one system call. The file is copied only if it is on another file system.
-type Folder struct {
+type InputDir struct {
 	dir    string
 	placed []string
 }
 
-// NewFolder makes the folder dir. Its content may be deleted.
-func NewFolder(dir string) (*Folder, error) {
-	abs, err := filepath.Abs(dir)
-	if err != nil {
+// NewInputDir makes the directory dir, an absolute path. Its content may be deleted.
+func NewInputDir(dir string) (*InputDir, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("stage folder: %w", err)
 	}
-	if err := os.MkdirAll(abs, 0o755); err != nil {
-		return nil, fmt.Errorf("stage folder: %w", err)
-	}
-	return &Folder{dir: abs}, nil
+	return &InputDir{dir: dir}, nil
 }
 
-// Dir returns the folder's absolute path.
-func (f *Folder) Dir() string { return f.dir }
+// Dir returns the directory's absolute path.
+func (d *InputDir) Dir() string { return d.dir }
 
-// Place puts the inputs into the folder. After an error, none of them stays there.
-func (f *Folder) Place(inputs []sandbox.Input) error {
+// Place puts the inputs into the directory. After an error, none of them stays there.
+func (d *InputDir) Place(inputs []sandbox.Input) error {
 	if len(inputs) > api.MaxInputs {
 		return fmt.Errorf("stage place: %w: %d inputs, want at most %d", api.ErrInvalid, len(inputs), api.MaxInputs)
 	}
 	for _, in := range inputs {
-		if err := f.place(in); err != nil {
-			return errors.Join(fmt.Errorf("stage place: %w", err), f.Clear())
+		if err := d.place(in); err != nil {
+			return errors.Join(fmt.Errorf("stage place: %w", err), d.Clear())
 		}
 	}
 	return nil
 }
 
-func (f *Folder) place(in sandbox.Input) error {
+func (d *InputDir) place(in sandbox.Input) error {
 	if err := CheckInput(in.Name); err != nil {
 		return err
 	}
-	to := filepath.Join(f.dir, in.Name)
+	to := filepath.Join(d.dir, in.Name)
 	err := os.Link(in.Path, to)
 	if errors.Is(err, syscall.EXDEV) || errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EMLINK) {
 		err = copyFile(in.Path, to)
@@ -112,19 +144,19 @@ func (f *Folder) place(in sandbox.Input) error {
 	if err != nil {
 		return err
 	}
-	f.placed = append(f.placed, to)
+	d.placed = append(d.placed, to)
 	return nil
 }
 
 // Clear removes the inputs of the last call.
-func (f *Folder) Clear() error {
+func (d *InputDir) Clear() error {
 	var errs []error
-	for _, p := range f.placed {
+	for _, p := range d.placed {
 		if err := os.Remove(p); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
-	f.placed = f.placed[:0]
+	d.placed = d.placed[:0]
 	return errors.Join(errs...)
 }
 

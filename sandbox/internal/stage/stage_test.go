@@ -69,13 +69,13 @@ func TestRemoveTakesReadOnlyFolders(t *testing.T) {
 	}
 }
 
-func TestFolder(t *testing.T) {
+func TestInputDir(t *testing.T) {
 	dir := t.TempDir()
 	src := filepath.Join(dir, "cached")
 	if err := os.WriteFile(src, []byte("data"), 0o444); err != nil {
 		t.Fatal(err)
 	}
-	f, err := stage.NewFolder(filepath.Join(dir, "inputs"))
+	f, err := stage.NewInputDir(filepath.Join(dir, "inputs"))
 	if err != nil {
 		t.Fatal(err)
 	}

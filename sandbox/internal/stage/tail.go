@@ -1,6 +1,10 @@
 package stage
 
-import "sync"
+import (
+	"fmt"
+	"slices"
+	"sync"
+)
 
 // cut replaces the beginning of the kept output if something before it was dropped.
 const cut = "[earlier output was cut]\n"
@@ -55,11 +59,19 @@ func (t *Tail) Bytes() []byte {
 	if len(t.buf) == 0 {
 		return nil
 	}
-	out := make([]byte, 0, len(t.buf))
-	out = append(out, t.buf[t.next:]...)
-	out = append(out, t.buf[:t.next]...)
+	out := slices.Concat(t.buf[t.next:], t.buf[:t.next])
 	if t.over && t.limit > len(cut) {
 		copy(out, cut)
 	}
 	return out
+}
+
+// Excerpt returns the end of what is kept as a remark for an error message, or "" if nothing was written.
+func (t *Tail) Excerpt() string {
+	const shown = 200
+	log := t.Bytes()
+	if len(log) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (log ends in %q)", log[max(0, len(log)-shown):])
 }

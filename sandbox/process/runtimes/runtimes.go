@@ -92,8 +92,8 @@ var find = sync.OnceValue(func() map[string]string {
 	return found
 })
 
-// askWithin limits the time in which a script must say which interpreter it starts.
-const askWithin = 10 * time.Second
+// askTimeout limits the time in which a script must say which interpreter it starts.
+const askTimeout = 10 * time.Second
 
 // resolve returns the path of an interpreter, or "" if there is none that works. Version managers put a script in its
 // place, which would cost each cold start up to half a second. Such a script is asked for the interpreter's path.
@@ -109,7 +109,7 @@ func resolve(command string, ask []string) string {
 		_ = f.Close() // opened only for reading
 		return path
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, path, ask...).Output()
 	if err != nil {

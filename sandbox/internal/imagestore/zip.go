@@ -1,4 +1,4 @@
-package process
+package imagestore
 
 import (
 	"archive/zip"
@@ -17,32 +17,23 @@ import (
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// unpacker puts the content of zips into one folder. A file of a later zip replaces one of an earlier zip.
-type unpacker struct {
-	root  *os.Root // refuses names and links that lead out of the folder
-	bytes int64    // that may still be written
-	files int      // that may still be made
+// unzipper puts the content of zips into one directory. A file of a later zip replaces one of an earlier zip.
+type unzipper struct {
+	root  *os.Root
+	bytes int64 // that may still be written
+	files int   // that may still be made
 	links []*zip.File
 }
 
-// unpack unpacks zips into the new folder dir. The folder's content is read-only for all but root, because several
-// sandboxes use it.
-func unpack(ctx context.Context, dir string, zips []string) (err error) {
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return err
-	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	u := &unpacker{root: root, bytes: pack.MaxBytes, files: pack.MaxFiles}
+// unzip unpacks zips into root. The content is read-only for all but the user root, because several sandboxes use it.
+func unzip(ctx context.Context, root *os.Root, zips []string) error {
+	u := &unzipper{root: root, bytes: pack.MaxBytes, files: pack.MaxFiles}
 	for _, z := range zips {
 		if err := u.add(ctx, z); err != nil {
 			return err
 		}
 	}
-	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+	return filepath.WalkDir(root.Name(), func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
 			return err
 		}
@@ -50,7 +41,7 @@ func unpack(ctx context.Context, dir string, zips []string) (err error) {
 	})
 }
 
-func (u *unpacker) add(ctx context.Context, file string) error {
+func (u *unzipper) add(ctx context.Context, file string) error {
 	z, err := zip.OpenReader(file)
 	if errors.Is(err, zip.ErrFormat) {
 		return fmt.Errorf("%w: the package is not a zip, or it is cut off", api.ErrInvalid)
@@ -61,14 +52,14 @@ func (u *unpacker) add(ctx context.Context, file string) error {
 	defer func() { _ = z.Close() }()
 	u.links = u.links[:0]
 	for _, f := range z.File {
-		if err := sandbox.StopError(ctx); ctx.Err() != nil {
+		if err := sandbox.StopError(ctx); err != nil {
 			return err
 		}
 		if err := u.put(f); err != nil {
 			return fmt.Errorf("%q in the zip: %w", f.Name, err)
 		}
 	}
-	for _, f := range u.links { // at last, so that no file is written through them
+	for _, f := range u.links { // last, so that no file is written through them
 		if err := u.link(f); err != nil {
 			return fmt.Errorf("%q in the zip: %w", f.Name, err)
 		}
@@ -76,7 +67,7 @@ func (u *unpacker) add(ctx context.Context, file string) error {
 	return nil
 }
 
-func (u *unpacker) put(f *zip.File) error {
+func (u *unzipper) put(f *zip.File) error {
 	name := pack.NameOf(f)
 	if !filepath.IsLocal(name) {
 		return fmt.Errorf("%w: the path leads out of the package", api.ErrInvalid)
@@ -113,8 +104,8 @@ func (u *unpacker) put(f *zip.File) error {
 	return errors.Join(u.copy(to, f), to.Chmod(mode), to.Close())
 }
 
-// clear makes room for an entry, and the folder for it.
-func (u *unpacker) clear(name string) error {
+// clear removes what has the name of an entry, and makes its parent directory.
+func (u *unzipper) clear(name string) error {
 	if err := u.root.MkdirAll(path.Dir(name), 0o755); err != nil {
 		return err
 	}
@@ -124,7 +115,7 @@ func (u *unpacker) clear(name string) error {
 	return nil
 }
 
-func (u *unpacker) copy(to io.Writer, f *zip.File) error {
+func (u *unzipper) copy(to io.Writer, f *zip.File) error {
 	from, err := f.Open()
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
@@ -142,7 +133,7 @@ func (u *unpacker) copy(to io.Writer, f *zip.File) error {
 }
 
 // link makes a symbolic link, and checks where it leads. One that leads out is left out if nobody needs it.
-func (u *unpacker) link(f *zip.File) error {
+func (u *unzipper) link(f *zip.File) error {
 	var target strings.Builder
 	if err := u.copy(&target, f); err != nil {
 		return err

@@ -1,4 +1,4 @@
-package process
+package imagestore
 
 import (
 	"archive/tar"
@@ -28,23 +28,15 @@ const (
 	maxLayerFiles = 1_000_000
 )
 
-// Names in layers that remove files of the layers below.
+// Whiteouts are names in a layer that remove files of the layers below.
 const (
-	removes    = ".wh."
-	removesAll = ".wh..wh..opq" // all in its folder
+	whiteoutPrefix = ".wh."
+	opaqueWhiteout = ".wh..wh..opq" // removes all in its directory
 )
 
-// unpackLayer unpacks a layer of a container image into the new folder dir, as overlayfs wants it. user owns all files;
-// 0 is the node's own. What would give privileges is left out.
-func unpackLayer(ctx context.Context, dir, file string, user int) (err error) {
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return err
-	}
-	root, err := os.OpenRoot(dir) // refuses names and links that lead out of the folder
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, root.Close()) }()
+// unpackLayer unpacks a layer of a container image into root, in the format of overlayfs. user owns all files; 0 is the
+// node's user. What would give privileges is left out.
+func unpackLayer(ctx context.Context, root *os.Root, file string, user int) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
@@ -68,7 +60,7 @@ func unpackLayer(ctx context.Context, dir, file string, user int) (err error) {
 		if err != nil {
 			return fmt.Errorf("%w: the layer is damaged: %w", api.ErrInvalid, err)
 		}
-		if err := sandbox.StopError(ctx); ctx.Err() != nil {
+		if err := sandbox.StopError(ctx); err != nil {
 			return err
 		}
 		if err := u.put(h, t); err != nil {
@@ -101,7 +93,7 @@ type layerUnpacker struct {
 	root  *os.Root
 	user  int
 	files int
-	modes map[string]*tar.Header // of folders: set at last, so that files can be put there
+	modes map[string]*tar.Header // of directories: set last, so that files can be put there
 }
 
 func (u *layerUnpacker) put(h *tar.Header, content io.Reader) error {
@@ -114,10 +106,10 @@ func (u *layerUnpacker) put(h *tar.Header, content io.Reader) error {
 	if err := u.root.MkdirAll(path.Clean(dir), 0o755); err != nil {
 		return err
 	}
-	if base == removesAll {
+	if base == opaqueWhiteout {
 		return u.opaque(path.Clean(dir))
 	}
-	if gone, ok := strings.CutPrefix(base, removes); ok {
+	if gone, ok := strings.CutPrefix(base, whiteoutPrefix); ok {
 		return u.whiteout(dir, gone)
 	}
 	if h.Typeflag == tar.TypeDir {
@@ -168,7 +160,7 @@ func (u *layerUnpacker) stamp(name string, h *tar.Header) error {
 func (u *layerUnpacker) finish() error {
 	for name, h := range u.modes {
 		err := errors.Join(u.root.Chmod(name, modeOf(h)|0o700), u.own(name), u.stamp(name, h))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a later entry has replaced the folder
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a later entry has replaced the directory
 			return err
 		}
 	}
@@ -188,7 +180,7 @@ func (u *layerUnpacker) whiteout(dir, name string) error {
 	return errors.Join(unix.Mknodat(int(f.Fd()), name, unix.S_IFCHR, 0), f.Close())
 }
 
-// opaque hides all that the layers below have in a folder.
+// opaque hides all that the layers below have in a directory.
 func (u *layerUnpacker) opaque(dir string) error {
 	f, err := u.root.Open(dir)
 	if err != nil {

@@ -1,4 +1,4 @@
-package process
+package runtimeapi
 
 import (
 	"encoding/json"
@@ -10,8 +10,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// The door at which functions answer: whatever a function sends, it is answered, the call that it names ends at
-// most once, and an error document is JSON.
+// Whatever a function sends, it gets a response, the invocation that it names completes at most once, and
+// an error document is JSON.
 func FuzzRuntimeAPI(f *testing.F) {
 	f.Add("POST", "/2018-06-01/runtime/invocation/i1/response", "", []byte(`{"ok":1}`))
 	f.Add("POST", "/2018-06-01/runtime/invocation/i1/error", "My.Error", []byte("\xff"))
@@ -28,31 +28,31 @@ func FuzzRuntimeAPI(f *testing.F) {
 			return // no client can send it
 		}
 		r.Header.Set("Lambda-Runtime-Function-Error-Type", kind)
-		inv := &invocation{id: "i1", answers: make(chan answer, 1)}
-		l := &lambda{
-			fn: &api.Function{Name: "f"}, limit: 64, failed: make(chan []byte, 1),
-			current: map[string]*invocation{inv.id: inv},
+		inv := &Invocation{id: "i1", Done: make(chan Outcome, 1)}
+		l := &Server{
+			limit: 64, InitErrors: make(chan []byte, 1), calls: calls{current: map[string]*Invocation{inv.id: inv}},
 		}
+		l.fn.Store(&api.Function{Name: "f"})
 		w := httptest.NewRecorder()
 		l.routes().ServeHTTP(w, r)
 		if w.Code == 0 || w.Code >= 500 {
 			t.Fatalf("%s %s: %d", method, path, w.Code)
 		}
 		select {
-		case a := <-inv.answers:
-			if len(l.current) > 0 {
+		case a := <-inv.Done:
+			if len(l.calls.current) > 0 {
 				t.Error("it is answered and still current")
 			}
-			if a.doc != nil && !json.Valid(a.doc) {
-				t.Errorf("error document %q", a.doc)
+			if a.FunctionError != nil && !json.Valid(a.FunctionError) {
+				t.Errorf("error document %q", a.FunctionError)
 			}
-			if len(a.payload) > 64 {
-				t.Errorf("%d bytes of result above the limit", len(a.payload))
+			if len(a.Payload) > 64 {
+				t.Errorf("%d bytes of result above the limit", len(a.Payload))
 			}
 		default:
 		}
 		select {
-		case doc := <-l.failed:
+		case doc := <-l.InitErrors:
 			if !json.Valid(doc) {
 				t.Errorf("error document %q", doc)
 			}

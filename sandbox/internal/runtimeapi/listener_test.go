@@ -1,4 +1,4 @@
-package process
+package runtimeapi
 
 import (
 	"errors"
@@ -9,9 +9,29 @@ import (
 	"syscall"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/needtest"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// serve starts a server for the processes of a user.
+func serve(t *testing.T, user int) *Server {
+	t.Helper()
+	ln, err := Listen(user)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := Serve(ln, &api.Function{Name: "f", Version: 1}, 64)
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
 
 // Another function, or another user of the machine, could take a function's calls otherwise.
 func TestOnlyItsUserReachesARuntimeAPI(t *testing.T) {
@@ -41,21 +61,13 @@ func TestOnlyItsUserReachesARuntimeAPI(t *testing.T) {
 		needtest.Lacks(t, "only root can have other users")
 	}
 	const user, other = 65533, 65534
-	l, err := newLambda(&api.Function{Name: "f", Version: 1}, 64, user)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := l.close(); err != nil {
-			t.Error(err)
-		}
-	})
-	if err := dial(l.addr()); err != nil {
+	l := serve(t, user)
+	if err := dial(l.listener.Addr().String()); err != nil {
 		t.Errorf("the node itself: %v", err)
 	}
 	for _, as := range []uint32{user, other} {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run", "^"+t.Name()+"$")
-		cmd.Env = []string{address + "=" + l.addr(), "RUBATO_TEST_UNBUILT=1", "GORACE=" + os.Getenv("GORACE")}
+		cmd.Env = []string{address + "=" + l.listener.Addr().String(), "GORACE=" + os.Getenv("GORACE")}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: as, Gid: as}}
 		if out, err := cmd.CombinedOutput(); (err == nil) != (as == user) {
 			t.Errorf("user %d: %v, %s", as, err, out)

@@ -1,4 +1,4 @@
-package process
+package runtimeapi
 
 import (
 	"encoding/json"
@@ -17,7 +17,7 @@ func TestTraceIsXRays(t *testing.T) {
 		"00-4bf9-00f067aa0ba902b7-01": "",
 		"":                            "",
 	} {
-		inv, err := newInvocation(&sandbox.Call{ID: "1", Trace: trace}, &api.Function{Tenant: "acme", Name: "f"}, "/in")
+		inv, err := NewInvocation(&sandbox.Call{ID: "1", Trace: trace}, &api.Function{Tenant: "acme", Name: "f"}, "/in")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func TestFunctionARN(t *testing.T) {
 	const aws = "arn:aws:lambda:eu-west-1:123456789012:function:f:prod"
 	made := sandbox.ARN("acme", "f")
 	for given, want := range map[string]string{aws: aws, "": made, "arn:rubato:function:acme:f": made} {
-		inv, err := newInvocation(&sandbox.Call{ID: "1", ARN: given}, &api.Function{Tenant: "acme", Name: "f"}, "/in")
+		inv, err := NewInvocation(&sandbox.Call{ID: "1", ARN: given}, &api.Function{Tenant: "acme", Name: "f"}, "/in")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +50,7 @@ func TestFunctionARN(t *testing.T) {
 func TestCallersContextIsKept(t *testing.T) {
 	t.Parallel()
 	call := &sandbox.Call{ID: "1", Context: `{"client":{"n":12345678901234567890},"custom":{"k":"v","rubato_inputs":"x"}}`}
-	inv, err := newInvocation(call, &api.Function{Tenant: "acme", Name: "f"}, "/in")
+	inv, err := NewInvocation(call, &api.Function{Tenant: "acme", Name: "f"}, "/in")
 	if err != nil {
 		t.Fatal(err)
 	}

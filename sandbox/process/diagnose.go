@@ -17,11 +17,11 @@ import (
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// notStarted explains why the kernel did not start the executable. If the file is wrong, the function is at fault,
-// on every node. Otherwise the node is: no process, memory or file descriptor left, or a folder that does not allow
-// execution.
-func notStarted(err error, file string) error {
-	if why := unfit(file); why != "" {
+// execError explains why the kernel did not start the executable. If the file is wrong, the function fails on every
+// node. Otherwise this node is the cause: no process, memory or file descriptor left, or a directory that does not
+// allow execution.
+func execError(err error, file string) error {
+	if why := diagnose(file); why != "" {
 		return fmt.Errorf("%w: the function's file cannot be run: %s", sandbox.ErrCrashed, why)
 	}
 	for _, e := range []error{syscall.ENOEXEC, syscall.EINVAL, syscall.ELIBBAD, syscall.E2BIG} {
@@ -43,8 +43,8 @@ var wrongKinds = []struct{ magic, why string }{
 	{"\xef\xbb\xbf#!", "there is a byte order mark before its #!: save it as UTF-8 without one"},
 }
 
-// unfit tells the function's author why a file cannot run here. It returns "" if it finds no reason.
-func unfit(file string) string {
+// diagnose tells the function's author why a file cannot run here. It returns "" if it finds no reason.
+func diagnose(file string) string {
 	f, err := os.Open(file)
 	if err != nil {
 		return "" // not the file's fault
@@ -63,17 +63,17 @@ func unfit(file string) string {
 	}
 	switch {
 	case bytes.HasPrefix(head, []byte("#!")):
-		return unfitScript(head)
+		return diagnoseScript(head)
 	case bytes.HasPrefix(head, []byte(elf.ELFMAG)):
-		return unfitBinary(f, head)
+		return diagnoseBinary(f, head)
 	case !bytes.ContainsRune(head, 0) && utf8.Valid(head[:max(0, len(head)-utf8.UTFMax)]):
 		return "it is text without a #! line: a script names its interpreter in the first line, like #!/bin/sh"
 	}
 	return "it is neither a Linux program nor a script"
 }
 
-// unfitScript checks the first line, which names the interpreter.
-func unfitScript(head []byte) string {
+// diagnoseScript checks the first line, which names the interpreter.
+func diagnoseScript(head []byte) string {
 	line, _, _ := strings.Cut(string(head[2:]), "\n")
 	if strings.HasSuffix(line, "\r") {
 		return fmt.Sprintf("its lines end in CR LF, so that its interpreter is %q: save it with LF only",
@@ -101,8 +101,8 @@ func missing(path, what string) string {
 	return ""
 }
 
-// unfitBinary checks the headers of a binary. It reads them itself, since package elf refuses a truncated file.
-func unfitBinary(f io.ReaderAt, head []byte) string {
+// diagnoseBinary checks the headers of a binary. It reads them itself, since package elf rejects a truncated file.
+func diagnoseBinary(f io.ReaderAt, head []byte) string {
 	const cutOff = "it is truncated: copy or build it again"
 	var order binary.ByteOrder = binary.LittleEndian
 	if len(head) > elf.EI_DATA && elf.Data(head[elf.EI_DATA]) == elf.ELFDATA2MSB {

@@ -1,4 +1,4 @@
-package process
+package runtimeapi
 
 import (
 	"encoding/json"
@@ -8,18 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/pagetest"
 )
 
 // A page must neither take a call away nor answer it. Runtimes can do both, whatever they send besides.
 func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 	t.Parallel()
-	l, err := newLambda(&api.Function{Name: "f", Version: 1}, 64, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.close() }()
+	l := serve(t, 0)
 	c := http.Client{Timeout: 20 * time.Second} // a page that is not refused waits for a call
 	defer c.CloseIdleConnections()
 	const runtime, extension = "/2018-06-01/runtime/", "/2020-01-01/extension/"
@@ -36,12 +31,12 @@ func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 		}
 		return resp.StatusCode, string(body)
 	}
-	inv := &invocation{id: "i1", payload: []byte("event"), answers: make(chan answer, 1)}
-	l.begin()
-	go func() { l.work <- inv }()
+	inv := &Invocation{id: "i1", payload: []byte("event"), Done: make(chan Outcome, 1)}
+	l.MarkBusy()
+	go func() { l.Invocations <- inv }()
 	pages := func(method, path, body string) {
 		t.Helper()
-		for _, r := range pagetest.Requests(t, method, "http://"+l.addr()+path, body) {
+		for _, r := range pagetest.Requests(t, method, "http://"+l.listener.Addr().String()+path, body) {
 			if status, text := send(r); status != http.StatusForbidden || !json.Valid([]byte(text)) {
 				t.Errorf("%s %s of a page at %s: %d %s", method, path, r.Referer(), status, text)
 			}
@@ -54,7 +49,7 @@ func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 
 	ask := func(method, path, body, host string) (int, string) {
 		t.Helper()
-		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+l.addr()+path, strings.NewReader(body))
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+l.listener.Addr().String()+path, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,10 +66,10 @@ func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 	if status, text := ask("POST", runtime+"invocation/i1/response", "own", "lambda"); status != http.StatusAccepted {
 		t.Errorf("the runtime answers: %d %s", status, text)
 	}
-	if a := <-inv.answers; string(a.payload) != "own" {
-		t.Errorf("the answer is %q, %s", a.payload, a.doc)
+	if a := <-inv.Done; string(a.Payload) != "own" {
+		t.Errorf("the answer is %q, %s", a.Payload, a.FunctionError)
 	}
-	if len(l.failed) > 0 {
-		t.Errorf("a page reported a failed start: %s", <-l.failed)
+	if len(l.InitErrors) > 0 {
+		t.Errorf("a page reported a failed start: %s", <-l.InitErrors)
 	}
 }

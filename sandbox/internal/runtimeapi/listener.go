@@ -1,20 +1,44 @@
-package process
+package runtimeapi
 
 import (
+	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"os"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 )
 
+// Listener accepts the connections of one sandbox.
+type Listener interface {
+	net.Listener
+	// Dial connects to a port on the loopback that the sandbox sees.
+	Dial(ctx context.Context, port int) (net.Conn, error)
+}
+
+// Listen returns a listener on the node's loopback, for a process that runs as user; 0 is the node's user.
+func Listen(user int) (Listener, error) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("runtime api: %w", err)
+	}
+	return owned{ln, uint32(cmp.Or(user, os.Getuid()))}, nil
+}
+
 // owned is a listener on loopback for the processes of one user, and for this program. Other users of the machine can
-// connect there, too, and would get the function's calls. Isolated functions have users of their own if the node runs as
+// connect there, too, and would get the function's calls. Isolated functions have dedicated users if the node runs as
 // root; otherwise they all have the node's.
 type owned struct {
 	net.Listener
 	user uint32
+}
+
+func (owned) Dial(ctx context.Context, port int) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:"+strconv.Itoa(port))
 }
 
 // Accept closes the connections of other users.
@@ -24,7 +48,7 @@ func (o owned) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Without an answer of the kernel, which may have been built so, everybody can connect.
+		// If the kernel does not tell, because it was built without sock_diag, everybody can connect.
 		user, err := userOf(c)
 		if err != nil || user == o.user || user == uint32(os.Getuid()) {
 			return c, nil
@@ -33,7 +57,7 @@ func (o owned) Accept() (net.Conn, error) {
 	}
 }
 
-// userOf asks the kernel which user has the other end of a connection on loopback. It takes some 20 us.
+// userOf asks the kernel which user has the other end of a connection on loopback. It takes some 20 µs.
 func userOf(c net.Conn) (uint32, error) {
 	here, ok1 := c.LocalAddr().(*net.TCPAddr)
 	there, ok2 := c.RemoteAddr().(*net.TCPAddr)
@@ -42,7 +66,7 @@ func userOf(c net.Conn) (uint32, error) {
 	}
 	const (
 		byFamily = 20 // SOCK_DIAG_BY_FAMILY
-		userAt   = 80 // in the answer
+		userAt   = 80 // in the reply
 	)
 	native := binary.NativeEndian
 	var b [512]byte // a netlink header of 16 bytes, then inet_diag_req_v2

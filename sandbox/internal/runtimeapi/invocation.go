@@ -1,4 +1,4 @@
-package process
+package runtimeapi
 
 import (
 	"encoding/json"
@@ -12,10 +12,28 @@ import (
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// newInvocation makes the message that the process gets for a call. An empty payload becomes {}, as on AWS,
+// Invocation is a call, as the process gets it.
+type Invocation struct {
+	// Done receives the outcome, at most once.
+	Done chan Outcome
+
+	id      string
+	payload []byte
+	header  http.Header
+	streams bool // its caller accepts a streamed result
+}
+
+// Outcome is what the process returned for an invocation.
+type Outcome struct {
+	sandbox.Result
+	// Err means that the result could not be read. It wraps sandbox.ErrCrashed or api.ErrTooLarge.
+	Err error
+}
+
+// NewInvocation makes the message that the process gets for a call. An empty payload becomes {}, as on AWS,
 // since many handlers expect a JSON document.
-func newInvocation(c *sandbox.Call, fn *api.Function, inputsDir string) (*invocation, error) {
-	inv := &invocation{id: c.ID, payload: c.Payload, answers: make(chan answer, 1), streams: c.Streams}
+func NewInvocation(c *sandbox.Call, fn *api.Function, inputsDir string) (*Invocation, error) {
+	inv := &Invocation{Done: make(chan Outcome, 1), id: c.ID, payload: c.Payload, streams: c.Streams}
 	if len(inv.payload) == 0 {
 		inv.payload = []byte("{}")
 	}

@@ -1,0 +1,164 @@
+package imagestore
+
+import (
+	"archive/tar"
+	"archive/zip"
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/sandbox/internal/stage"
+)
+
+// zipFile is a file of a zip.
+type zipFile struct {
+	name, body string
+	mode       fs.FileMode
+}
+
+func newStore(t *testing.T) *Store {
+	t.Helper()
+	s, err := New(filepath.Join(t.TempDir(), "store"), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		s.Close()
+		if err := stage.Remove(s.Dir()); err != nil { // its directories are read-only
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// put writes content to dir under its digest, as a node keeps it.
+func put(t *testing.T, dir string, content []byte) (digest string) {
+	t.Helper()
+	digest = fmt.Sprintf("%x", sha256.Sum256(content))
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, digest), content, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	return digest
+}
+
+// zipped returns a function whose artifact is a zip, and the path of the zip.
+func zipped(t *testing.T, files ...zipFile) (*api.Function, string) {
+	t.Helper()
+	var b bytes.Buffer
+	z := zip.NewWriter(&b)
+	for _, f := range files {
+		h := &zip.FileHeader{Name: f.name, Method: zip.Deflate}
+		h.SetMode(f.mode)
+		w, err := z.CreateHeader(h)
+		if err == nil {
+			_, err = io.WriteString(w, f.body)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := z.Close(); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	fn := &api.Function{Artifact: put(t, dir, b.Bytes()), Extras: api.Extras{Package: api.PackageZip}}
+	return fn, filepath.Join(dir, fn.Artifact)
+}
+
+func TestFilesStayUntilForgottenAndReleased(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	fn, file := zipped(t, zipFile{"x", "x", 0o644})
+	a, err1 := s.Open(t.Context(), fn, file, 0)
+	b, err2 := s.Open(t.Context(), fn, file, 0)
+	if err1 != nil || err2 != nil || a.Root != b.Root {
+		t.Fatalf("%s, %v; %s, %v", a.Root, err1, b.Root, err2)
+	}
+	for i, step := range []func(){
+		func() { s.Release(&a) }, func() { s.Release(&a) }, func() { s.Forget(fn.Artifact) }, func() { s.Release(&b) },
+	} {
+		step()
+		s.Close()
+		if _, err := os.Stat(a.Root); (err == nil) != (i < 3) {
+			t.Errorf("after step %d: %v", i, err)
+		}
+	}
+}
+
+// "pnpm deploy" makes links that lead out of the package, and that nobody needs.
+func TestUnneededLinksAreLeftOut(t *testing.T) {
+	t.Parallel()
+	const pnpm = "node_modules/.pnpm/node_modules/"
+	fn, file := zipped(t, zipFile{"d/x", "x", 0o644},
+		zipFile{pnpm + "me", "../../../..", fs.ModeSymlink}, zipFile{pnpm + "@my/lib", "/etc", fs.ModeSymlink},
+		zipFile{pnpm + "in", "../../../d", fs.ModeSymlink}, zipFile{pnpm + "through", "in/../../x", fs.ModeSymlink})
+	f, err := newStore(t).Open(t.Context(), fn, file, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"me": false, "@my/lib": false, "through": false, "in": true} {
+		if _, err := os.Lstat(filepath.Join(f.Root, pnpm, name)); (err == nil) != want {
+			t.Errorf("%s: %v; want it there: %v", name, err, want)
+		}
+	}
+}
+
+func TestBadZips(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	for name, c := range map[string]struct {
+		files []zipFile
+		want  string
+	}{
+		"up":           {[]zipFile{{"../up", "x", 0o644}}, "leads out"},
+		"absolute":     {[]zipFile{{"/etc/x", "x", 0o644}}, "leads out"},
+		"link out":     {[]zipFile{{"a", "../..", fs.ModeSymlink}}, "leads out"},
+		"link to root": {[]zipFile{{"a", "/etc", fs.ModeSymlink}}, "leads out"},
+		"links out": {[]zipFile{
+			{"d/x", "x", 0o644}, {"p/q/a", "../../d", fs.ModeSymlink}, {"z", "p/q/a/../../x", fs.ModeSymlink},
+		}, "leads out"},
+		"pipe":              {[]zipFile{{"a", "", fs.ModeNamedPipe}}, "files, folders and links"},
+		"file as directory": {[]zipFile{{"a/b", "x", 0o644}, {"a", "x", 0o644}}, "same name"},
+	} {
+		fn, file := zipped(t, c.files...)
+		_, err := s.Open(t.Context(), fn, file, 0)
+		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestImagesThatLeadOut(t *testing.T) {
+	t.Parallel()
+	s, outside := newStore(t), t.TempDir()
+	link := func(to string) tar.Header { return tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: to} }
+	for i, headers := range [][]tar.Header{
+		{{Name: "a/fine"}}, {{Name: "../../evil"}}, {link(outside), {Name: "a/evil"}}, {link(".."), {Name: "a/evil"}},
+	} {
+		var b bytes.Buffer
+		w := tar.NewWriter(&b)
+		for _, h := range headers {
+			if err := w.WriteHeader(&h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := w.Close(); err != nil {
+			t.Fatal(err)
+		}
+		dir := t.TempDir()
+		fn := &api.Function{Artifact: put(t, dir, []byte("{}")), Extras: api.Extras{Package: api.PackageImage}}
+		fn.Layers = []api.Layer{{Artifact: put(t, filepath.Join(dir, "layers"), b.Bytes())}}
+		if _, err := s.Open(t.Context(), fn, filepath.Join(dir, fn.Artifact), 0); (err == nil) != (i == 0) {
+			t.Errorf("layer %d: %v", i, err)
+		}
+	}
+}

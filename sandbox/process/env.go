@@ -1,0 +1,117 @@
+package process
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/sandbox/process/runtimes"
+)
+
+// environment returns all environment variables of the process.
+func (b *box) environment() ([]string, error) {
+	if err := api.CheckEnv(b.fn.Env); err != nil {
+		return nil, err
+	}
+	// If a name appears twice, the later entry counts. So functions can replace these.
+	env := []string{
+		"PATH=/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + b.seen(b.home()), "TMPDIR=" + b.seen(b.tmp()),
+		"PYTHONUNBUFFERED=1", // otherwise Python keeps printed text until the end
+		"AWS_LAMBDA_LOG_GROUP_NAME=/aws/lambda/" + b.fn.Name,
+		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
+	}
+	if b.prog.Image != nil {
+		env = append([]string{ // what many programs expect
+			"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + tmpDir,
+			"PYTHONPYCACHEPREFIX=" + imageCache,
+		}, b.prog.Image.Env...)
+	}
+	// Clients of AWS want a region, some in one variable and some in the other. The last one here is that of sandbox.ARN.
+	region := cmp.Or(b.fn.Env["AWS_REGION"], b.fn.Env["AWS_DEFAULT_REGION"], "us-east-1")
+	env = append(env, "AWS_REGION="+region, "AWS_DEFAULT_REGION="+region)
+	if b.prog.Root != "" {
+		env = append(env, "TZ=UTC")
+	}
+	if b.fn.HoldMemory {
+		// Go's garbage collector works harder before the function reaches its limit.
+		env = append(env, fmt.Sprintf("GOMEMLIMIT=%dMiB", b.fn.MemoryMB*9/10))
+	}
+	for _, k := range slices.Sorted(maps.Keys(b.fn.Env)) {
+		env = append(env, k+"="+b.fn.Env[k])
+	}
+	if b.mounts != nil && b.fn.Interpreter != "" {
+		env = append(env, "RUBATO_CACHE="+cacheDir, "NODE_COMPILE_CACHE="+cacheDir)
+		if b.fn.Web != nil && b.fn.Web.Command != "" {
+			env = append(env, "PYTHONPYCACHEPREFIX="+cacheDir)
+		}
+	}
+	env = extend(env, b.paths())
+	if b.prog.Opt != "" {
+		env = append(env, "RUBATO_OPT="+b.seen(b.prog.Opt))
+	}
+	if b.fn.Web != nil {
+		return append(env, "PORT="+strconv.Itoa(b.port), "_HANDLER="+b.fn.Handler,
+			"K_SERVICE="+b.fn.Name, "K_CONFIGURATION="+b.fn.Name, fmt.Sprintf("K_REVISION=%s-%d", b.fn.Name, b.fn.Version),
+			"RUBATO_INPUTS="+b.seen(b.inputs.Dir())), nil // killLeftovers finds processes by it
+	}
+	if calls := b.fn.CallsPerSandbox(); calls > 1 {
+		env = append(env, "AWS_LAMBDA_MAX_CONCURRENCY="+strconv.Itoa(calls))
+	}
+	// Functions cannot replace these (api.CheckReservedEnv).
+	return append(env,
+		"LAMBDA_TASK_ROOT="+b.seen(b.root()), "_HANDLER="+cmp.Or(b.fn.Handler, b.fn.Name),
+		"AWS_LAMBDA_RUNTIME_API="+b.listener.Addr().String(),
+		"AWS_LAMBDA_FUNCTION_NAME="+b.fn.Name,
+		"AWS_LAMBDA_FUNCTION_VERSION="+strconv.FormatUint(b.fn.Version, 10),
+		"AWS_LAMBDA_FUNCTION_MEMORY_SIZE="+strconv.Itoa(b.fn.MemoryMB),
+		"RUBATO_INPUTS="+b.seen(b.inputs.Dir())), nil
+}
+
+// paths returns what packages and layers add to variables that are lists of directories, as on AWS Lambda.
+func (b *box) paths() map[string][]string {
+	out := map[string][]string{}
+	add := func(name string, dirs ...string) {
+		for _, dir := range dirs {
+			out[name] = append(out[name], b.seen(dir))
+		}
+	}
+	if root := b.prog.Root; root != "" {
+		add("LD_LIBRARY_PATH", root, filepath.Join(root, "lib"))
+		if b.fn.Web != nil {
+			add("PATH", filepath.Join(root, "node_modules/.bin"))
+			for _, file := range runtimes.Found() { // a version manager may have installed it elsewhere
+				add("PATH", filepath.Dir(file))
+			}
+		}
+	}
+	if opt := b.prog.Opt; opt != "" {
+		add("PATH", filepath.Join(opt, "bin"))
+		add("LD_LIBRARY_PATH", filepath.Join(opt, "lib"))
+		add("NODE_PATH", filepath.Join(opt, "nodejs/node_modules"))
+		add("PYTHONPATH", filepath.Join(opt, "python"))
+		// The pattern is valid, so there is no error.
+		versions, _ := filepath.Glob(filepath.Join(opt, "python/lib/python3*/site-packages"))
+		add("PYTHONPATH", versions...)
+	}
+	return out
+}
+
+// extend adds the directories of paths to the last value of each variable in env.
+func extend(env []string, paths map[string][]string) []string {
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
+		list := paths[name]
+		for _, kv := range slices.Backward(env) {
+			if v, ok := strings.CutPrefix(kv, name+"="); ok {
+				list = append([]string{v}, list...)
+				break
+			}
+		}
+		env = append(env, name+"="+strings.Join(list, ":"))
+	}
+	return env
+}
