@@ -10,7 +10,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/durable"
-	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/nodeagent"
 )
 
@@ -31,24 +30,14 @@ func loadDrained(path string) (out bool, err error) {
 	return out, nil
 }
 
-// onDrain takes the node out of service or back into it. It answers when that is on disk, so it outlasts a restart.
-func (d *Daemon) onDrain(m *messaging.Msg) {
-	o, ok := decode[wire.Drain](d, m)
-	if !ok || m.Reply == "" {
-		return
-	}
+// onDrain takes the node out of service or back into it. It replies when that is on disk, so it outlasts a restart.
+func (d *Daemon) onDrain(o *wire.Drain, replyTo string) {
 	r := &wire.Reply{}
 	if err := durable.Write(filepath.Join(d.cfg.Dir, drainedFile), fmt.Append(nil, !o.Undo)); err != nil {
 		r.Code, r.Message = api.CodeInternal, "the node cannot store it: "+err.Error()
 	} else {
-		d.deps.Log.Info("an operator changes whether this node takes calls", "node", d.cfg.Name, "drained", !o.Undo)
-		d.post(nodeagent.Event{Kind: nodeagent.EvService, Out: !o.Undo})
+		d.log.Info("an operator changes whether this node takes calls", "drained", !o.Undo)
+		d.loop.post(nodeagent.Event{Kind: nodeagent.EvService, Out: !o.Undo})
 	}
-	b, err := wire.Encode(r)
-	if err == nil {
-		err = d.deps.Bus.Publish(m.Reply, b)
-	}
-	if err != nil {
-		d.deps.Log.Warn("cannot answer a request to drain", "node", d.cfg.Name, "err", err)
-	}
+	d.conn.Send(replyTo, r)
 }

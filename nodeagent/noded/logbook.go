@@ -13,15 +13,15 @@ import (
 // Limits of the output that one node keeps.
 const (
 	// logCallsPerFunction limits the lines of a function. A line has the output of one call, or what a sandbox prints
-	// outside of calls within printsFor.
+	// outside of calls within mergeInterval.
 	logCallsPerFunction = 64
 	logFunctions        = 256
-	logAnswerBytes      = 512 << 10
+	logReplyBytes       = 512 << 10
 	logBytes            = 64 << 20
 )
 
-// printsFor is how long output outside of calls is added to the same line. A runtime can deliver it word by word.
-const printsFor = time.Second
+// mergeInterval is how long output outside of calls is added to the same line. A runtime can deliver it word by word.
+const mergeInterval = time.Second
 
 // logbook keeps the output of each function: of its last calls, and what it printed between them.
 // It is safe for concurrent use.
@@ -50,7 +50,7 @@ func newLogbook() *logbook { return &logbook{byFn: map[string][]logged{}} }
 
 // takes reports whether next continues this line.
 func (l *logged) takes(next *logged) bool {
-	return l.by.box != 0 && l.by == next.by && next.at.Sub(l.at) < printsFor &&
+	return l.by.box != 0 && l.by == next.by && next.at.Sub(l.at) < mergeInterval &&
 		len(l.Text)+len(next.Text) <= api.MaxLogBytes
 }
 
@@ -121,7 +121,7 @@ func tenantOf(fn string) string {
 	return tenant
 }
 
-// last returns the newest n lines in order of time. It returns fewer if they do not fit into an answer.
+// last returns the newest n lines in order of time. It returns fewer if they do not fit into a reply.
 func (l *logbook) last(fn string, n int) []wire.LogLine {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -135,7 +135,7 @@ func (l *logbook) last(fn string, n int) []wire.LogLine {
 		lines = lines[len(lines)-n:]
 	}
 	size, first := 0, len(lines)
-	for first > 0 && size+len(lines[first-1].Text) <= logAnswerBytes {
+	for first > 0 && size+len(lines[first-1].Text) <= logReplyBytes {
 		first--
 		size += len(lines[first].Text)
 	}

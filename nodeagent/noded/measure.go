@@ -9,8 +9,8 @@ import (
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// meter measures what a sandbox uses. Since that takes some 100 µs, it happens when the answer has left, and after the
-// first calls only once in measureEvery.
+// meter measures what a sandbox uses. Since that takes some 100 µs, it happens after the result is sent, and after
+// the first calls only once in measureInterval.
 type meter struct {
 	mu    sync.Mutex
 	calls int
@@ -21,14 +21,14 @@ type meter struct {
 }
 
 const (
-	measureFirst = 10
-	measureEvery = time.Second
+	measureFirst    = 10
+	measureInterval = time.Second
 	// shareWeight is the weight of the last measurement in share. Each stands for at least one call.
-	shareWeight = .2
+	shareWeight = 0.2
 )
 
 // measure tells the core what a sandbox uses after a call that took so long.
-func (d *Daemon) measure(id uint64, b *box, took time.Duration) {
+func (s *sandboxes) measure(id uint64, b *box, took time.Duration) {
 	m, ok := b.sb.(sandbox.Metered)
 	if !ok {
 		return
@@ -37,15 +37,15 @@ func (d *Daemon) measure(id uint64, b *box, took time.Duration) {
 	defer b.meter.mu.Unlock()
 	b.meter.calls++
 	b.meter.ran += took
-	if b.meter.calls > measureFirst && time.Since(b.meter.at) < measureEvery {
+	if b.meter.calls > measureFirst && time.Since(b.meter.at) < measureInterval {
 		return
 	}
 	u, err := m.Use()
-	if err != nil { // it has ended
+	if err != nil { // it has exited
 		return
 	}
 	b.meter.add(u)
-	d.post(nodeagent.Event{
+	s.loop.post(nodeagent.Event{
 		Kind: nodeagent.EvMeasured, Sandbox: id, HeldMB: megabytes(u.Memory), PeakMB: megabytes(u.Peak),
 		Share: b.meter.share,
 	})

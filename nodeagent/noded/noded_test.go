@@ -503,7 +503,7 @@ func TestCachedInputOfAReusedKeyIsNotUsed(t *testing.T) {
 		b.run(id, func(m *wire.Run) { m.Call.Inputs = []api.Object{api.ObjectOf("t", "in", info.Bytes, info.Digest)} })
 		c := b.completion(id)
 		file, err := os.ReadFile(filepath.Join(
-			b.cfg.Dir, "objects", hashName(api.ObjectOf("t", "in", info.Bytes, info.Digest).Key),
+			b.cfg.Dir, "objects", digest(api.ObjectOf("t", "in", info.Bytes, info.Digest).Key),
 		))
 		if c.Outcome != api.OutcomeOK || err != nil || string(file) != content {
 			t.Fatalf("%s: %+v; it was given %q, %v", id, c, file, err)
@@ -582,9 +582,10 @@ func TestWhoseFaultItWas(t *testing.T) {
 		{errors.New("no space left on device"), api.OutcomeInternal, api.CodeUnavailable},
 		{nil, api.OutcomeOK, api.CodeOK},
 	} {
-		if ev := ended(nodeagent.Event{
+		if ev := withError(nodeagent.Event{
 			Kind: nodeagent.EvFetched, Key: "k",
-		}, x.err); ev.Outcome != x.o || ev.Code != x.code || ev.Err != text(x.err) || ev.Key != "k" {
+		}, x.err); ev.Outcome != x.o || ev.Code != x.code || (x.err == nil) != (ev.Err == "") ||
+			x.err != nil && ev.Err != x.err.Error() || ev.Key != "k" {
 			t.Errorf("%v: %+v", x.err, ev)
 		}
 	}
@@ -595,13 +596,13 @@ func TestWhoseFaultItWas(t *testing.T) {
 	// tried again, an asynchronous call would not end
 	for _, fault := range []error{sandbox.ErrCrashed, api.ErrFunction, api.ErrInvalid} {
 		for _, with := range []error{nil, api.ErrDeadline, api.ErrUnavailable, syscall.ENOEXEC} {
-			if o, code := unstarted(errors.Join(with, fault)); code != api.CodeFunction ||
+			if o, code := classifyStart(errors.Join(with, fault)); code != api.CodeFunction ||
 				o != api.OutcomeCrash && o != api.OutcomeFunctionError {
 				t.Errorf("%v with %v: %v %s", fault, with, o, code)
 			}
 		}
 	}
-	if o, code := unstarted(&os.PathError{
+	if o, code := classifyStart(&os.PathError{
 		Op: "mkdir", Err: syscall.ENOSPC,
 	}); o != api.OutcomeInternal || code != api.CodeUnavailable {
 		t.Errorf("a sandbox for which the disk has no room: %v %s", o, code)
@@ -630,7 +631,7 @@ func TestWhatIsNotFoundIsLookedForAgain(t *testing.T) {
 			misses, asked int
 			err, want     error
 		}{
-			{0, 1, nil, nil}, {2, 3, api.ErrNotFound, nil}, {99, findTries, api.ErrNotFound, api.ErrNotFound},
+			{0, 1, nil, nil}, {2, 3, api.ErrNotFound, nil}, {99, getAttempts, api.ErrNotFound, api.ErrNotFound},
 			{99, 1, api.ErrUnavailable, api.ErrUnavailable},
 		} {
 			s := &lagging{Store: memstore.New(1 << 10), misses: x.misses, err: x.err}
@@ -924,7 +925,7 @@ func TestLogbookIsBounded(t *testing.T) {
 		lines[len(lines)-1].UnixMs != 2*logCallsPerFunction-1 {
 		t.Fatalf("%d lines, the last %+v", len(lines), lines[len(lines)-1])
 	}
-	long := strings.Repeat("y", logAnswerBytes/2)
+	long := strings.Repeat("y", logReplyBytes/2)
 	for range 3 {
 		l.add("t/long", time.Time{}, wire.LogLine{Text: long})
 	}
@@ -1025,7 +1026,8 @@ func TestPrintsAreBounded(t *testing.T) {
 		t.Errorf("%d lines, the first of %d bytes", len(l.byFn["f"]), len(lines[0].Text))
 	}
 	for i := range 100 { // in the course of time
-		l.print("f", "n", printer{box: 1}, now.Add(time.Duration(i)*printsFor), bytes.Repeat([]byte("y"), 2*api.MaxLogBytes))
+		l.print("f", "n", printer{box: 1}, now.Add(time.Duration(i)*mergeInterval),
+			bytes.Repeat([]byte("y"), 2*api.MaxLogBytes))
 	}
 	kept := 0
 	for _, line := range l.byFn["f"] {

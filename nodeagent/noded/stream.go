@@ -1,33 +1,37 @@
 package noded
 
 import (
+	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
 const (
-	// pieceWait is how long a gateway waits for a piece, until it gets an empty one. It notices a lost node soon.
-	pieceWait = 2 * time.Second
-	// unaskedFor is how long an answer goes on that nobody asks for.
-	unaskedFor = 30 * time.Second
-	// streamPulls limits the requests for pieces that wait.
-	streamPulls = 16
+	// chunkTimeout is how long a gateway waits for a chunk, until it gets an empty one. It notices a lost node soon.
+	chunkTimeout = 2 * time.Second
+	// pullTimeout is how long a stream stays open without a request for a chunk.
+	pullTimeout = 30 * time.Second
+	// maxPulls limits the waiting requests of one stream.
+	maxPulls = 16
 )
 
-// streams are the answers that go on after their calls, by the call's ID.
+// streams serves the bodies of streamed results to gateways. It is safe for concurrent use.
 type streams struct {
+	conn *messaging.Conn
+	log  *slog.Logger
+
 	mu sync.Mutex
-	by map[string]chan pull
+	by map[string]chan pull // by the call's ID
 }
 
-// pull is a request for a piece.
+// pull is a request for a chunk.
 type pull struct {
 	wire.Pull
 	reply string
@@ -36,7 +40,7 @@ type pull struct {
 func (s *streams) open(id string) chan pull {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := make(chan pull, streamPulls)
+	c := make(chan pull, maxPulls)
 	s.by[id] = c
 	return c
 }
@@ -47,41 +51,41 @@ func (s *streams) close(id string) {
 	delete(s.by, id)
 }
 
-// onPull passes a request on to its stream. If there is none, or too many requests wait, the gateway hears it.
-func (d *Daemon) onPull(m *messaging.Msg) {
-	p, ok := decode[wire.Pull](d, m)
+// onPull passes a request on to its stream. If there is none, or too many requests wait, the reply says so.
+func (s *streams) onPull(m *messaging.Msg) {
+	p, ok := messaging.Decode[wire.Pull](s.conn, m)
 	if !ok {
 		return
 	}
-	d.streams.mu.Lock()
-	c := d.streams.by[p.ID]
-	d.streams.mu.Unlock()
+	s.mu.Lock()
+	c := s.by[p.ID]
+	s.mu.Unlock()
 	select {
 	case c <- pull{*p, m.Reply}:
 		if p.Stop {
-			d.piece(m.Reply, &wire.Piece{End: true})
+			s.reply(m.Reply, &wire.Piece{End: true})
 		}
 	default:
-		d.piece(m.Reply, &wire.Piece{End: true, Err: "the answer has ended, or too many ask for it"})
+		s.reply(m.Reply, &wire.Piece{End: true, Err: "the answer has ended, or too many ask for it"})
 	}
 }
 
-func (d *Daemon) piece(reply string, p *wire.Piece) {
-	if reply != "" {
-		d.send(reply, p)
+func (s *streams) reply(to string, chunk *wire.Piece) {
+	if to != "" {
+		s.conn.Send(to, chunk)
 	}
 }
 
-// serve hands out an answer in pieces until it has ended, its caller has left, or nothing comes for as long as a call
-// may take.
-func (d *Daemon) serve(rest sandbox.Stream, pulls <-chan pull, within time.Duration) {
+// serve sends a body in chunks until it is complete, its caller has left, ctx is done, or it has stalled for timeout.
+// Then it closes the body.
+func (s *streams) serve(ctx context.Context, body sandbox.Stream, pulls <-chan pull, timeout time.Duration) {
 	defer func() {
-		if err := rest.Close(); err != nil {
-			d.deps.Log.Debug("close an answer", "node", d.cfg.Name, "err", err)
+		if err := body.Close(); err != nil {
+			s.log.Debug("close an answer", "err", err)
 		}
 	}()
-	unasked := time.NewTimer(unaskedFor)
-	defer unasked.Stop()
+	abandoned := time.NewTimer(pullTimeout)
+	defer abandoned.Stop()
 	early := map[int]pull{} // requests can overtake each other
 	for next, last := 0, time.Now(); ; next++ {
 		p, ok := early[next]
@@ -91,33 +95,30 @@ func (d *Daemon) serve(rest sandbox.Stream, pulls <-chan pull, within time.Durat
 				if q.Stop {
 					return
 				}
-				if len(early) < streamPulls {
+				if len(early) < maxPulls {
 					early[q.N] = q
 				}
 				p, ok = early[next]
-			case <-unasked.C:
+			case <-abandoned.C:
 				return
-			case <-d.ctx.Done():
+			case <-ctx.Done():
 				return
 			}
 		}
 		delete(early, next)
-		unasked.Reset(unaskedFor)
-		b, err := rest.Next(pieceWait)
+		abandoned.Reset(pullTimeout)
+		b, err := body.Next(chunkTimeout)
 		out := &wire.Piece{Data: b, End: err != nil}
 		switch {
 		case len(b) > 0:
 			last = time.Now()
 		case err != nil && !errors.Is(err, io.EOF):
 			out.Err = "the function's answer was cut off: " + err.Error()
-		case err == nil && time.Since(last) > within:
-			out.End, out.Err = true, "the function's answer did not go on within "+within.String()
+		case err == nil && time.Since(last) > timeout:
+			out.End, out.Err = true, "the function's answer did not go on within "+timeout.String()
 		}
-		if d.piece(p.reply, out); out.End {
+		if s.reply(p.reply, out); out.End {
 			return
 		}
 	}
 }
-
-// within is how long an answer may take to go on: as long as the call may.
-func within(fn *api.Function) time.Duration { return max(fn.Timeout, pieceWait) }

@@ -1,0 +1,118 @@
+package noded
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/nodeagent"
+	"github.com/rubato-faas/rubato/sandbox"
+)
+
+// sandboxes starts and closes a node's sandboxes, and runs calls in them. Slow work runs in tasks of the loop.
+type sandboxes struct {
+	cfg      *Config
+	runtimes map[api.Runtime]sandbox.Runtime
+	loop     *loop
+	step     func(nodeagent.Event) // steps the core; call it on the loop
+	files    *files
+	logs     *logbook
+	streams  *streams
+	log      *slog.Logger
+
+	// Owned by the loop.
+	boxes   map[uint64]*box
+	cancels map[string]context.CancelCauseFunc // of running calls, by ID
+}
+
+// box is a sandbox, as the shell sees it.
+type box struct {
+	sb        sandbox.Sandbox // set once, before the first call
+	arn       string          // of its function
+	closed    bool            // closed before it had started
+	called    atomic.Int64    // when its last call began, in ns since 1970
+	readiness *readiness      // after its last result; nil if there was none, or if the sandbox cannot tell
+	meter     meter
+	oom       oomState
+}
+
+// runtimeFor returns fn's runtime, and makes sure that fn's layers are on disk.
+func (s *sandboxes) runtimeFor(ctx context.Context, fn *api.Function) (sandbox.Runtime, error) {
+	if rt := s.runtimes[fn.Runtime]; rt != nil {
+		return rt, s.files.fetchLayers(ctx, fn)
+	}
+	return nil, fmt.Errorf("%w: runtime %q is not installed on this node", api.ErrUnavailable, fn.Runtime)
+}
+
+func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
+	rt, err := s.runtimeFor(ctx, fn)
+	if err != nil {
+		return err
+	}
+	return rt.Prepare(ctx, fn, s.files.artifactPath(fn.Artifact))
+}
+
+// start starts a sandbox in the background. The box exists at once, so that the sandbox can be closed meanwhile.
+// Call it on the loop.
+func (s *sandboxes) start(id uint64, fn *api.Function) {
+	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name)}
+	s.boxes[id] = b
+	s.loop.tasks.Go(func() {
+		sb, err := s.launch(fn, func(text []byte) {
+			s.logs.print(fn.ID(), s.cfg.Name, printer{id, b.called.Load()}, time.Now(), text)
+		})
+		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
+		if err != nil {
+			ev.Err = err.Error()
+			ev.Outcome, ev.Code = classifyStart(err)
+		}
+		running := s.loop.do(func() {
+			if b.closed {
+				s.loop.tasks.Go(func() { s.terminate(sb) })
+				return
+			}
+			b.sb = sb
+			b.oom.adjuster, _ = sb.(sandbox.OOMAdjuster)
+			s.step(ev)
+		})
+		if !running {
+			s.terminate(sb)
+		}
+	})
+}
+
+// launch starts a sandbox and waits until it is up.
+func (s *sandboxes) launch(fn *api.Function, out sandbox.Output) (sandbox.Sandbox, error) {
+	rt, err := s.runtimeFor(s.loop.ctx, fn)
+	if err != nil {
+		return nil, err
+	}
+	timeout := max(s.cfg.StartTimeout, fn.Timeout)
+	ctx, cancel := context.WithTimeoutCause(s.loop.ctx, timeout,
+		fmt.Errorf("%w: the sandbox was not up within %v (start_timeout, or the function's timeout if longer)",
+			api.ErrDeadline, timeout))
+	defer cancel()
+	return rt.Start(ctx, fn, s.files.artifactPath(fn.Artifact), out)
+}
+
+// close closes a sandbox in the background. Call it on the loop.
+func (s *sandboxes) close(id uint64) {
+	if b := s.boxes[id]; b != nil {
+		delete(s.boxes, id)
+		b.closed = true
+		s.loop.tasks.Go(func() { s.terminate(b.sb) })
+	}
+}
+
+// terminate closes a sandbox, if there is one, and waits for it.
+func (s *sandboxes) terminate(sb sandbox.Sandbox) {
+	if sb == nil {
+		return
+	}
+	if err := sb.Close(); err != nil {
+		s.log.Warn("cannot close a sandbox", "err", err)
+	}
+}
