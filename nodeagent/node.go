@@ -8,7 +8,6 @@ package nodeagent
 
 import (
 	"container/list"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -66,31 +65,28 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all faults.
+// Validate reports all errors.
 func (c Config) Validate() error {
-	var errs []error
-	bad := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
-		}
-	}
-	bad(c.Slots >= 1 && c.Slots <= wire.MaxRunning, "slots %d: want 1-%d", c.Slots, wire.MaxRunning)
-	bad(c.Cores >= 0 && c.Cores <= 1e6, "cores %v: want 0-1e6", c.Cores)
-	bad(c.MemoryMB >= 1, "memory_mb %d: want at least 1", c.MemoryMB)
-	bad(c.CacheBytes >= 0, "cache_bytes %d: want at least 0", c.CacheBytes)
-	bad(c.Artifacts >= 1 && c.Artifacts <= wire.MaxSandboxes, "artifacts %d: want 1-%d", c.Artifacts, wire.MaxSandboxes)
-	bad(c.LinkMbps >= 0, "link_mbps %v: want at least 0", c.LinkMbps)
-	bad(len(c.Class) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class), api.MaxNameLen)
-	bad(c.PricePerHour >= 0 && c.PricePerHour <= api.MaxPrice,
+	var v api.Validator
+	v.Require(c.Slots >= 1 && c.Slots <= wire.MaxRunning, "slots %d: want 1-%d", c.Slots, wire.MaxRunning)
+	v.Require(c.Cores >= 0 && c.Cores <= 1e6, "cores %v: want 0-1e6", c.Cores)
+	v.Require(c.MemoryMB >= 1, "memory_mb %d: want at least 1", c.MemoryMB)
+	v.Require(c.CacheBytes >= 0, "cache_bytes %d: want at least 0", c.CacheBytes)
+	v.Require(c.Artifacts >= 1 && c.Artifacts <= wire.MaxSandboxes,
+		"artifacts %d: want 1-%d", c.Artifacts, wire.MaxSandboxes)
+	v.Require(c.LinkMbps >= 0, "link_mbps %v: want at least 0", c.LinkMbps)
+	v.Require(len(c.Class) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class), api.MaxNameLen)
+	v.Require(c.PricePerHour >= 0 && c.PricePerHour <= api.MaxPrice,
 		"price_per_hour %v: want 0-%v", c.PricePerHour, float64(api.MaxPrice))
-	bad(c.EnergyClass <= api.MaxEnergyClass, "energy_class %d: want 0-%d", c.EnergyClass, api.MaxEnergyClass)
-	bad(c.KeepAlive > 0, "keep_alive %v: want more than 0", c.KeepAlive)
-	bad(c.MaxUnacked >= max(c.Slots, 1024),
+	v.Require(c.EnergyClass <= api.MaxEnergyClass, "energy_class %d: want 0-%d", c.EnergyClass, api.MaxEnergyClass)
+	v.Require(c.KeepAlive > 0, "keep_alive %v: want more than 0", c.KeepAlive)
+	v.Require(c.MaxUnacked >= max(c.Slots, 1024),
 		"max_unacked %d: want at least 1024, and at least as many as slots (%d): otherwise calls may run twice",
 		c.MaxUnacked, c.Slots)
-	bad(c.ResendAfter > 0, "resend_after %v: want more than 0", c.ResendAfter)
+	v.Require(c.ResendAfter > 0, "resend_after %v: want more than 0", c.ResendAfter)
 	l := c.labels()
-	return errors.Join(append(errs, l.Validate())...)
+	v.Add(l.Validate())
+	return v.Err()
 }
 
 func (c *Config) labels() api.Labels {

@@ -51,20 +51,16 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all faults.
+// Validate reports all errors.
 func (c Config) Validate() error {
-	errs := []error{api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), c.Node.Validate()}
-	if c.Dir == "" {
-		errs = append(errs, fmt.Errorf("%w: dir: want a folder for the node's state", api.ErrInvalid))
-	}
-	if c.Heartbeat < 10*time.Millisecond || c.Heartbeat > time.Minute {
-		errs = append(errs, fmt.Errorf("%w: heartbeat %v: want 10ms-1m", api.ErrInvalid, c.Heartbeat))
-	}
-	if c.FetchTimeout <= 0 || c.StartTimeout <= 0 || c.DrainTimeout < 0 {
-		errs = append(errs, fmt.Errorf("%w: fetch_timeout, start_timeout and drain_timeout: want positive durations",
-			api.ErrInvalid))
-	}
-	return errors.Join(errs...)
+	var v api.Validator
+	v.Add(api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), c.Node.Validate())
+	v.Require(c.Dir != "", "dir: want a folder for the node's state")
+	v.Require(c.Heartbeat >= 10*time.Millisecond && c.Heartbeat <= time.Minute,
+		"heartbeat %v: want 10ms-1m", c.Heartbeat)
+	v.Require(c.FetchTimeout > 0 && c.StartTimeout > 0 && c.DrainTimeout >= 0,
+		"fetch_timeout, start_timeout and drain_timeout: want positive durations")
+	return v.Err()
 }
 
 // Deps are the services that a node uses.

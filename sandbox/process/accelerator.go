@@ -1,8 +1,6 @@
 package process
 
 import (
-	"errors"
-	"fmt"
 	"path"
 
 	"github.com/rubato-faas/rubato/api"
@@ -11,14 +9,13 @@ import (
 
 // CheckDevices validates a value of Config.AcceleratorDevices.
 func CheckDevices(patterns []string) error {
-	var errs []error
+	var v api.Validator
 	for _, p := range patterns {
-		if _, err := path.Match(p, ""); err != nil || !path.IsAbs(p) {
-			errs = append(errs, fmt.Errorf("%w: accelerator_devices %q: want an absolute path or pattern, like /dev/nvidia*",
-				api.ErrInvalid, p))
-		}
+		_, err := path.Match(p, "")
+		v.Require(err == nil && path.IsAbs(p),
+			"accelerator_devices %q: want an absolute path or pattern, like /dev/nvidia*", p)
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }
 
 // acceleratorMounts returns the node's accelerator devices if the function asks for an accelerator. It looks for them

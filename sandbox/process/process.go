@@ -73,11 +73,12 @@ func DefaultConfig() Config {
 
 // Validate reports all errors.
 func (c Config) Validate() error {
-	errs := []error{CheckDevices(c.AcceleratorDevices), stage.CheckConfig(c.Dir, c.Log)}
-	if c.StopGrace < 0 || c.StopGrace > time.Minute {
-		errs = append(errs, fmt.Errorf("%w: stop grace %v: want 0-1m", api.ErrInvalid, c.StopGrace))
-	}
-	return errors.Join(errs...)
+	var v api.Validator
+	v.Add(CheckDevices(c.AcceleratorDevices))
+	v.Require(c.Dir != "", "no folder")
+	v.Require(c.Log != nil, "no logger")
+	v.Require(c.StopGrace >= 0 && c.StopGrace <= time.Minute, "stop grace %v: want 0-1m", c.StopGrace)
+	return v.Err()
 }
 
 // Runtime makes process sandboxes.

@@ -59,16 +59,13 @@ func DefaultConfig() Config { return Config{MaxIdle: 16, MaxKept: 64, CompileWor
 
 // Validate reports all errors.
 func (c Config) Validate() error {
-	errs := []error{stage.CheckConfig(c.Dir, c.Log)}
-	atLeast := func(least, n int, format string) {
-		if n < least {
-			errs = append(errs, fmt.Errorf("%w: "+format+": want at least %d", api.ErrInvalid, n, least))
-		}
-	}
-	atLeast(0, c.MaxIdle, "%d idle functions")
-	atLeast(0, c.MaxKept, "code of %d functions kept")
-	atLeast(1, c.CompileWorkers, "%d compile workers")
-	return errors.Join(errs...)
+	var v api.Validator
+	v.Require(c.Dir != "", "no folder")
+	v.Require(c.Log != nil, "no logger")
+	v.Require(c.MaxIdle >= 0, "%d idle functions: want at least 0", c.MaxIdle)
+	v.Require(c.MaxKept >= 0, "code of %d functions kept: want at least 0", c.MaxKept)
+	v.Require(c.CompileWorkers >= 1, "%d compile workers: want at least 1", c.CompileWorkers)
+	return v.Err()
 }
 
 // Runtime makes WASM sandboxes.

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,17 +18,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
 )
-
-// CheckConfig checks the settings that every runtime needs.
-func CheckConfig(dir string, log *slog.Logger) (err error) {
-	if dir == "" {
-		err = fmt.Errorf("%w: no folder", api.ErrInvalid)
-	}
-	if log == nil {
-		err = errors.Join(err, fmt.Errorf("%w: no logger", api.ErrInvalid))
-	}
-	return err
-}
 
 // CheckDigest checks that digest is a SHA-256 in hex. Runtimes use it as a file name, so anything else could lead
 // out of their directory.
