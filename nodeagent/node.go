@@ -165,10 +165,8 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.hello(now, ev, out)
 	case EvFetched:
 		out = n.objectFetched(now, ev, out)
-	case EvArtifact:
-		out = n.artifactFetched(now, ev, out)
-	case EvPrepared:
-		out = n.prepared(now, ev, out)
+	case EvArtifact, EvPrepared:
+		out = n.tryEnded(now, ev, out)
 	case EvStarted:
 		out = n.started(now, ev, out)
 	case EvExecuted:
@@ -301,24 +299,15 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 	}
 	keys := n.functionKeys()
 	if len(keys) > wire.MaxSandboxes { // what is left out counts as not here, so sandboxes come first
-		up := map[string]bool{}
+		up := map[string]int{}
 		for _, s := range n.sbs {
-			up[s.fnKey] = true
+			up[s.fnKey] = 1
 		}
-		slices.SortStableFunc(keys, func(a, b string) int {
-			switch {
-			case up[a] == up[b]:
-				return 0
-			case up[a]:
-				return -1
-			}
-			return 1
-		})
+		slices.SortStableFunc(keys, func(a, b string) int { return up[b] - up[a] })
+		keys = keys[:wire.MaxSandboxes]
 	}
 	for _, k := range keys {
-		if len(hb.Sandboxes) < wire.MaxSandboxes {
-			hb.Sandboxes = append(hb.Sandboxes, n.sandboxReport(now, k))
-		}
+		hb.Sandboxes = append(hb.Sandboxes, n.sandboxReport(now, k))
 	}
 	if hb.Summed, hb.ObjectSum = n.sums, n.objectSum; !n.sums {
 		hb.Objects, hb.ObjectSum = n.objectReport(), 0
