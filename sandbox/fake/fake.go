@@ -1,5 +1,5 @@
 // Package fake is a sandbox runtime that runs nothing. Preparing, starting and running only take the given times,
-// by a sleep function of the caller. The simulator sleeps in virtual time, and most tests do not sleep at all.
+// by a sleep function of the caller. Most tests do not sleep at all.
 //
 // It follows the same contract as the real runtimes, so that what is tested with it holds for them.
 // A Runtime is safe for concurrent use if the functions in its Config are.
@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -94,8 +95,7 @@ func (r *Runtime) Stats() Stats {
 	return r.stats
 }
 
-// Prepare takes the function's prepare time, once for each digest. It checks the artifact's file only if there is a
-// path: the simulator has no files.
+// Prepare takes the function's prepare time, once for each digest. If artifact is not empty, that file must exist.
 func (r *Runtime) Prepare(ctx context.Context, fn *api.Function, artifact string) error {
 	if err := r.prepare(ctx, fn, artifact); err != nil {
 		return fmt.Errorf("fake prepare %s: %w", fn.Key(), err)
@@ -113,10 +113,8 @@ func (r *Runtime) prepare(ctx context.Context, fn *api.Function, artifact string
 	if done {
 		return nil
 	}
-	if artifact != "" {
-		if err := stage.CheckFile(artifact); err != nil {
-			return err
-		}
+	if _, err := os.Stat(artifact); artifact != "" && err != nil {
+		return err
 	}
 	if err := r.sleep(ctx, r.cfg.Times(fn, nil).Prepare); err != nil {
 		return err

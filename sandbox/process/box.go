@@ -49,8 +49,8 @@ type box struct {
 	quota    *quota
 	meter    meter
 
-	broken atomic.Bool
-	greedy bool // the function's log says that it uses too much memory; only the watcher uses this
+	broken         atomic.Bool
+	excessReported bool // see reportExcess; only the watcher uses this
 
 	closing  sync.Once
 	closeErr error

@@ -31,7 +31,7 @@ func (b *box) environment() ([]string, error) {
 			"PYTHONPYCACHEPREFIX=" + imageCache,
 		}, b.prog.Image.Env...)
 	}
-	// Clients of AWS want a region, some in one variable and some in the other. The last one here is that of sandbox.ARN.
+	// Clients of AWS want a region, some in one variable and some in the other. The default is that of sandbox.ARN.
 	region := cmp.Or(b.fn.Env["AWS_REGION"], b.fn.Env["AWS_DEFAULT_REGION"], "us-east-1")
 	env = append(env, "AWS_REGION="+region, "AWS_DEFAULT_REGION="+region)
 	if b.prog.Root != "" {
@@ -55,8 +55,9 @@ func (b *box) environment() ([]string, error) {
 		env = append(env, "RUBATO_OPT="+b.seen(b.prog.Opt))
 	}
 	if b.fn.Web != nil {
+		revision := b.fn.Name + "-" + strconv.FormatUint(b.fn.Version, 10)
 		return append(env, "PORT="+strconv.Itoa(b.port), "_HANDLER="+b.fn.Handler,
-			"K_SERVICE="+b.fn.Name, "K_CONFIGURATION="+b.fn.Name, fmt.Sprintf("K_REVISION=%s-%d", b.fn.Name, b.fn.Version),
+			"K_SERVICE="+b.fn.Name, "K_CONFIGURATION="+b.fn.Name, "K_REVISION="+revision,
 			"RUBATO_INPUTS="+b.seen(b.inputs.Dir())), nil // killLeftovers finds processes by it
 	}
 	if calls := b.fn.CallsPerSandbox(); calls > 1 {

@@ -156,7 +156,7 @@ func (i *isolation) allows(fn *api.Function) error {
 // levels are those that a function can demand, beginning with the least.
 var levels = []string{api.IsolationLandlock, api.IsolationNamespaces, api.IsolationUsers}
 
-// capabilities returns the level and those below it, and what else functions can have: api.NetworkOutbound, api.RunsImage.
+// capabilities returns the level, those below it, and api.NetworkOutbound and api.RunsImage if they work here.
 func (i *isolation) capabilities() []string {
 	able := slices.Clone(levels[:slices.Index(levels, i.level)+1])
 	if i.noExit == nil {

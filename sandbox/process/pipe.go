@@ -135,17 +135,6 @@ func (o *output) listen(hear sandbox.Output) {
 	o.hear = hear
 }
 
-// note adds a line of the node to what the function prints.
-func (o *output) note(line string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	_, _ = o.tail.Write([]byte(line)) // a Tail's Write cannot fail
-	if !o.called && o.hear != nil {
-		o.unsaid = append(o.unsaid, line...)
-		o.sayLocked(len(o.unsaid))
-	}
-}
-
 // excerpt returns the end of what was printed in this call, or since the last one. It is for error messages.
 func (o *output) excerpt() string {
 	o.mu.Lock()

@@ -68,7 +68,8 @@ func (r *Runtime) takePrestarted(fn *api.Function, p *program) *box {
 		return nil
 	}
 	err := errors.New("it has ended, or has another limit of memory")
-	if !b.group.ended() && (fn.Interpreter != "nodejs" || fn.MemoryMB == b.fn.MemoryMB) { // Node.js gets it at its start
+	// Node.js gets its memory limit at its start.
+	if !b.group.ended() && (fn.Interpreter != "nodejs" || fn.MemoryMB == b.fn.MemoryMB) {
 		err = b.adopt(fn, p)
 	}
 	if err != nil {

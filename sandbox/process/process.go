@@ -114,8 +114,9 @@ func New(cfg Config) (*Runtime, error) {
 	cfg.Dir = abs
 	r := &Runtime{cfg: cfg, deny: outbound.NewDenyList(cfg.Closed, cfg.Log), pool: warmpool.New[*box](cfg.Log)}
 	err = errors.Join(
-		killLeftovers(r.runDir()), stage.Remove(r.runDir()), stage.Remove(r.cacheDir("")), os.RemoveAll(r.executable("")),
-		os.MkdirAll(r.runDir(), 0o755), os.MkdirAll(r.executable(""), 0o755), runtimes.Write(r.runtimesDir()))
+		killLeftovers(r.runDir()), stage.Remove(r.runDir()), stage.Remove(r.cacheDir("")),
+		os.RemoveAll(r.executable("")), os.MkdirAll(r.runDir(), 0o755), os.MkdirAll(r.executable(""), 0o755),
+		runtimes.Write(r.runtimesDir()))
 	if err == nil {
 		r.store, err = imagestore.New(filepath.Join(cfg.Dir, "pkg"), cfg.Log)
 	}

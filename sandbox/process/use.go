@@ -85,7 +85,8 @@ func (b *box) useOfProcesses() (u sandbox.Use, err error) {
 	}
 	var cpu time.Duration
 	for _, pid := range pids {
-		v, _ := cgroup.Values(procFile(pid, "status"), "RssAnon:", "RssShmem:", "RssFile:", "VmHWM:") // 0 if it has exited
+		// All are 0 if the process has exited.
+		v, _ := cgroup.Values(procFile(pid, "status"), "RssAnon:", "RssShmem:", "RssFile:", "VmHWM:")
 		u.Memory += v[0] + v[1]
 		u.Peak += v[3] - v[2] // as above
 		cpu += cpuTime(pid)

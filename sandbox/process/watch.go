@@ -2,7 +2,6 @@ package process
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -15,23 +14,20 @@ import (
 )
 
 const (
-	// watchInterval is the time between two looks at the memory of all sandboxes. A function can be above its limit for so
-	// long, if the node has no control groups.
+	// watchInterval is the time between two checks of the memory of all sandboxes. A function can be above its limit
+	// for so long, if the node has no cgroups.
 	watchInterval = 200 * time.Millisecond
-	// watchShare is the part of its time that the watcher works at most. With very many processes it looks less often.
+	// watchShare is the part of its time that the watcher works at most. With many processes it polls less often.
 	watchShare = .05
-	// maxReported is how many functions the watcher remembers to have reported. After that it reports all again.
-	maxReported = 1000
 )
 
-// watcher looks at what the kernel does not see to: sandboxes that have no control group, functions whose memory is
-// not limited, processes that wait for one that the kernel has killed, and the disk. It has a goroutine while there is a
-// sandbox.
+// watcher polls what the kernel does not enforce: sandboxes that have no cgroup, functions whose memory is not limited,
+// processes that wait for one that the kernel has killed, and the disk. It has a goroutine while there is a sandbox.
 type watcher struct {
 	mu         sync.Mutex
 	boxes      []*box
-	stop, done chan struct{} // of the goroutine
-	reported   map[string]bool
+	stop, done chan struct{}   // of the goroutine
+	reported   map[string]bool // see firstReport
 }
 
 func (w *watcher) add(b *box) {
@@ -59,20 +55,6 @@ func (w *watcher) remove(b *box) {
 		close(stop)
 		<-done
 	}
-}
-
-// first reports whether it is called for the first time with this function.
-func (w *watcher) first(function string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.reported[function] {
-		return false
-	}
-	if w.reported == nil || len(w.reported) >= maxReported {
-		w.reported = map[string]bool{}
-	}
-	w.reported[function] = true
-	return true
 }
 
 func (w *watcher) watch(stop, done chan struct{}) {
@@ -136,13 +118,8 @@ func (b *box) checkMemory(table processes) {
 	case q.fn.HoldMemory:
 		q.excess.CompareAndSwap(0, used)
 		b.group.signal(syscall.SIGKILL)
-	case !b.greedy:
-		b.greedy = true
-		if b.rt.watcher.first(q.fn.Key()) {
-			b.rt.cfg.Log.Warn("a function uses more memory than it declares; deploy it again to hold it to its limit",
-				"function", q.fn.Key(), "used_mb", used>>20, "memory_mb", q.fn.MemoryMB)
-		}
-		b.out.note(fmt.Sprintf("rubato: this function uses %d MB, but declares %d MB\n", used>>20, q.fn.MemoryMB))
+	default:
+		b.reportExcess(used)
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// stdout keeps a guest's result up to api.MaxPayloadBytes, and notes if there was more. The next call reuses its buffer.
+// stdout keeps a guest's result up to api.MaxPayloadBytes, and notes if there was more. Calls share its buffer.
 type stdout struct {
 	buf  []byte
 	over bool

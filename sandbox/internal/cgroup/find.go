@@ -92,20 +92,15 @@ func hierarchies(dirs map[string]string) (place, error) {
 	return pl, nil
 }
 
-// writable makes a group and removes it.
+// writable checks that this program can make a group in dir, and that a thread can return from there.
 func writable(dir string) error {
 	probe, err := os.MkdirTemp(dir, "rubato-probe-")
 	if err != nil {
 		return fmt.Errorf("cannot make a group: %w", err)
 	}
-	return errors.Join(enterable(dir), os.Remove(probe))
-}
-
-// enterable checks that a thread can return to the group in dir.
-func enterable(dir string) error {
-	f, err := os.OpenFile(filepath.Join(dir, "tasks"), os.O_WRONLY, 0)
-	if err != nil {
-		return err
+	tasks, err := os.OpenFile(filepath.Join(dir, "tasks"), os.O_WRONLY, 0)
+	if err == nil {
+		err = tasks.Close()
 	}
-	return f.Close()
+	return errors.Join(err, os.Remove(probe))
 }

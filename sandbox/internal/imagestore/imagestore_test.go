@@ -44,7 +44,8 @@ func newStore(t *testing.T) *Store {
 func put(t *testing.T, dir string, content []byte) (digest string) {
 	t.Helper()
 	digest = fmt.Sprintf("%x", sha256.Sum256(content))
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, digest), content, 0o644)); err != nil {
+	err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, digest), content, 0o644))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return digest

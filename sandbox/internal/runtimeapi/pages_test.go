@@ -15,6 +15,7 @@ import (
 func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 	t.Parallel()
 	l := serve(t, 0)
+	base := "http://" + l.listener.Addr().String()
 	c := http.Client{Timeout: 20 * time.Second} // a page that is not refused waits for a call
 	defer c.CloseIdleConnections()
 	const runtime, extension = "/2018-06-01/runtime/", "/2020-01-01/extension/"
@@ -36,7 +37,7 @@ func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 	go func() { l.Invocations <- inv }()
 	pages := func(method, path, body string) {
 		t.Helper()
-		for _, r := range pagetest.Requests(t, method, "http://"+l.listener.Addr().String()+path, body) {
+		for _, r := range pagetest.Requests(t, method, base+path, body) {
 			if status, text := send(r); status != http.StatusForbidden || !json.Valid([]byte(text)) {
 				t.Errorf("%s %s of a page at %s: %d %s", method, path, r.Referer(), status, text)
 			}
@@ -49,7 +50,7 @@ func TestPagesCannotUseTheRuntimeAPI(t *testing.T) {
 
 	ask := func(method, path, body, host string) (int, string) {
 		t.Helper()
-		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+l.listener.Addr().String()+path, strings.NewReader(body))
+		r, err := http.NewRequestWithContext(t.Context(), method, base+path, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -45,18 +45,6 @@ func Remove(dir string) error {
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// CheckFile checks that path is a regular file.
-func CheckFile(path string) error {
-	st, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if !st.Mode().IsRegular() {
-		return fmt.Errorf("%w: %s is not a regular file", api.ErrInvalid, path)
-	}
-	return nil
-}
-
 // CheckPayload checks the size of a call's payload.
 func CheckPayload(c *sandbox.Call) error {
 	if len(c.Payload) > api.MaxPayloadBytes {

@@ -1,0 +1,46 @@
+package process
+
+import "fmt"
+
+// maxReported is how many functions the watcher remembers to have reported. After that it reports all again.
+const maxReported = 1000
+
+// reportExcess reports a function that uses more memory than it declares. Only functions that release 9486494 deployed
+// can do so: they lack HoldMemory. The function's log gets a line for each sandbox, the node's log one in all.
+func (b *box) reportExcess(used int64) {
+	if b.excessReported {
+		return
+	}
+	b.excessReported = true
+	fn := b.quota.fn
+	if b.rt.watcher.firstReport(fn.Key()) {
+		b.rt.cfg.Log.Warn("a function uses more memory than it declares; deploy it again to hold it to its limit",
+			"function", fn.Key(), "used_mb", used>>20, "memory_mb", fn.MemoryMB)
+	}
+	b.out.note(fmt.Sprintf("rubato: this function uses %d MB, but declares %d MB\n", used>>20, fn.MemoryMB))
+}
+
+// firstReport reports whether it is called for the first time with this function.
+func (w *watcher) firstReport(function string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.reported[function] {
+		return false
+	}
+	if w.reported == nil || len(w.reported) >= maxReported {
+		w.reported = map[string]bool{}
+	}
+	w.reported[function] = true
+	return true
+}
+
+// note adds a line of the node to what the function prints.
+func (o *output) note(line string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	_, _ = o.tail.Write([]byte(line)) // a Tail's Write cannot fail
+	if !o.called && o.hear != nil {
+		o.unsaid = append(o.unsaid, line...)
+		o.sayLocked(len(o.unsaid))
+	}
+}
