@@ -55,7 +55,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 	plan := &restorePlan{
 		objects: map[*entry]bool{}, replaced: map[string]bool{}, policy: map[string]string{}, skipped: without,
 	}
-	entries := map[string]map[string]*entry{}
+	entries := map[[2]string]*entry{} // by site and key
 	for i := range ix.Entries {
 		e := &ix.Entries[i]
 		if e.Kind == kindFile || slices.Contains(without, e.Site) {
@@ -65,10 +65,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 			return nil, fmt.Errorf("%w: the backup has objects of edge site %s, which was not reached: "+
 				"add the site first, or leave it out with --without %[2]s", api.ErrNotFound, e.Site)
 		}
-		if entries[e.Site] == nil {
-			entries[e.Site] = map[string]*entry{}
-		}
-		entries[e.Site][e.Key] = e
+		entries[[2]string{e.Site, e.Key}] = e
 		plan.objects[e] = true
 	}
 	for _, s := range all {
@@ -77,7 +74,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 			return nil, err
 		}
 		for _, i := range there {
-			if e := entries[s.name][i.Key]; e != nil && e.Digest == i.Digest {
+			if e := entries[[2]string{s.name, i.Key}]; e != nil && e.Digest == i.Digest {
 				delete(plan.objects, e)
 				plan.same++
 			} else if !objectstore.IsArtifact(i.Key) { // without a function, an artifact is deleted after a day

@@ -35,9 +35,9 @@ type site struct {
 // sites are the hub, and then the edge sites.
 type sites []*site
 
-func (all sites) at(site string) *site {
+func (all sites) at(name string) *site {
 	for _, s := range all {
-		if s.name == site {
+		if s.name == name {
 			return s
 		}
 	}

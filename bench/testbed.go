@@ -60,7 +60,7 @@ func (t *Testbed) Run(ctx context.Context, configure func(*cluster.Options), use
 	defer func() { err = errors.Join(err, cl.Down()) }()
 	defer c.hc.CloseIdleConnections()
 	for _, z := range opts.Zones {
-		c.gateways = append(c.gateways, cl.Door(z.Name))
+		c.gateways = append(c.gateways, cl.GatewayURL(z.Name))
 	}
 	if err := c.deployAll(ctx, t.Loads, t.Functions); err != nil {
 		return err

@@ -34,7 +34,7 @@ func up(ctx context.Context, t *testing.T, dir string) (*cluster.Cluster, *clien
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { down(t, cl) })
-	c, err := client.New([]string{cl.Door("edge")})
+	c, err := client.New([]string{cl.GatewayURL("edge")})
 	if err != nil {
 		t.Fatal(err)
 	}

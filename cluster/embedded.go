@@ -240,8 +240,8 @@ func (c *Cluster) Down() error {
 	return errors.Join(append(errs, c.lock.Close())...)
 }
 
-// Doors returns the base URLs of all gateways, ordered by zone.
-func (c *Cluster) Doors() []string {
+// GatewayURLs returns the base URLs of all gateways, ordered by zone.
+func (c *Cluster) GatewayURLs() []string {
 	var out []string
 	for _, z := range c.Zones {
 		out = append(out, "http://"+z.Addr)
@@ -249,8 +249,8 @@ func (c *Cluster) Doors() []string {
 	return out
 }
 
-// Door returns the base URL of a zone's first gateway.
-func (c *Cluster) Door(zone string) string {
+// GatewayURL returns the base URL of a zone's first gateway.
+func (c *Cluster) GatewayURL(zone string) string {
 	for _, z := range c.Zones {
 		if z.Daemon.Zone() == zone {
 			return "http://" + z.Addr

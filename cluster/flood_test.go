@@ -151,7 +151,7 @@ func neighbours(ctx context.Context, t *testing.T) (loud, quiet *neighbour) {
 	sum := sha256.Sum256(art)
 	digest := hex.EncodeToString(sum[:])
 	join := func(tenant string) *neighbour {
-		n := &neighbour{door: cl.Door("edge"), token: tokenOf + tenant}
+		n := &neighbour{door: cl.GatewayURL("edge"), token: tokenOf + tenant}
 		n.http.Transport = &http.Transport{MaxIdleConnsPerHost: senders}
 		t.Cleanup(n.http.CloseIdleConnections)
 		c, err := client.New([]string{n.door}, client.WithToken(n.token))

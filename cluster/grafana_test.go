@@ -120,7 +120,7 @@ func scraped(ctx context.Context, t *testing.T) string {
 		ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	text := w.Body.String()
 	for _, path := range []string{"/metrics", "/v1/metrics"} {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, cl.Door("edge")+path, nil)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, cl.GatewayURL("edge")+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

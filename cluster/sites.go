@@ -3,13 +3,16 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/objectstore/sitestore"
@@ -100,3 +103,37 @@ func (s *sites) bucket(name string) *remoteBucket {
 func objectsOf(c *StoreConfig) *jsstore.Config { return &c.Objects }
 func resultsOf(c *StoreConfig) *jsstore.Config { return &c.Results }
 func modelsOf(c *StoreConfig) *jsstore.Config  { return &c.Models }
+
+// linkTimeout limits the wait for the hub's answer. A link that is cut answers at once as soon as the NATS server has
+// noticed it.
+const linkTimeout = 3 * time.Second
+
+// metered returns a function that measures the link to the hub. It is nil at the hub.
+func (z *Zone) metered() (func() *api.LinkLoad, error) {
+	if z.cfg.Site == "" {
+		return nil, nil
+	}
+	m, err := servers.NewMeter(z.conn.bus.Conn(), z.cfg.Site)
+	if err != nil {
+		return nil, err
+	}
+	return m.Load, nil
+}
+
+// linked returns a function that fails with api.ErrCutOff while the hub does not answer. It is nil at the hub.
+func (c *connection) linked(site string, cfg StoreConfig) func(context.Context) error {
+	if site == "" {
+		return nil
+	}
+	// The question is one that every daemon of a site may ask. Any answer will do.
+	subject := "$JS." + api.HubName + ".API.STREAM.INFO.OBJ_" + cfg.Objects.Bucket
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, linkTimeout)
+		defer cancel()
+		_, err := c.bus.Conn().RequestWithContext(ctx, subject, nil)
+		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) {
+			return api.ErrCutOff
+		}
+		return err
+	}
+}

@@ -29,7 +29,7 @@ func part(
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { down(t, cl) })
-	c, err := client.New([]string{cl.Door(o.Zones[0].Name)})
+	c, err := client.New([]string{cl.GatewayURL(o.Zones[0].Name)})
 	if err != nil {
 		t.Fatal(err)
 	}

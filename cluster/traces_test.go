@@ -107,7 +107,7 @@ func TestTraces(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { down(t, cl) }) // also ends the request that the collector does not answer
-	c, err := client.New([]string{cl.Door("edge")})
+	c, err := client.New([]string{cl.GatewayURL("edge")})
 	if err != nil {
 		t.Fatal(err)
 	}

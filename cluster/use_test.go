@@ -28,7 +28,7 @@ func TestAllFunctionsUseWhatTheyDeclare(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { down(t, cl) })
-	c, err := client.New([]string{cl.Door("edge")})
+	c, err := client.New([]string{cl.GatewayURL("edge")})
 	if err != nil {
 		t.Fatal(err)
 	}

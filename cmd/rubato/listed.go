@@ -8,12 +8,14 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/doctor"
 	"github.com/rubato-faas/rubato/internal/console"
 )
 
@@ -140,4 +142,85 @@ func printUse(w io.Writer, declaredMB int, u *api.FunctionUse) error {
 			declaredMB, u.PeakMB, u.Calls, enough, enough)
 	}
 	return err
+}
+
+// printScheduling prints the settings for zones, affinity keys and sketches, if the function has any.
+func printScheduling(w io.Writer, f *client.Function) {
+	var lines []string
+	if len(f.Sites) > 0 {
+		lines = append(lines, "Runs only in: "+strings.Join(f.Sites, ", "))
+	}
+	if f.AffinityFrom != "" {
+		lines = append(lines, "Affinity key from: "+string(f.AffinityFrom))
+	}
+	if f.NoSketch {
+		lines = append(lines, "Request sketches: off")
+	}
+	if lines != nil {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(lines, "\n"))
+	}
+}
+
+func printRoutes(w io.Writer, all *api.FunctionRoutes) error {
+	if all.Off != "" {
+		fmt.Fprintf(w, "\nRequest sketches are off: %s.\n", all.Off)
+	}
+	if len(all.Routes) == 0 {
+		return nil
+	}
+	heading := "ROUTE\tCALLS\tPREDICTED MS"
+	if slices.ContainsFunc(all.Routes, func(r api.Route) bool { return r.KeyMissMs > 0 }) {
+		heading += "\tAFTER A KEY MISS"
+	}
+	predicted := func(runMs float64) string {
+		if runMs == 0 {
+			return "-"
+		}
+		return ms(runMs)
+	}
+	fmt.Fprintln(w)
+	err := table(w, heading, func(row func(...any)) {
+		for _, r := range all.Routes {
+			row(r.Template, r.Calls, predicted(r.RunMs), predicted(r.KeyMissMs))
+		}
+		if all.OtherCalls > 0 {
+			row("(other)", all.OtherCalls, "-", "-")
+		}
+	})
+	if len(all.Silent) > 0 {
+		fmt.Fprintf(w, "Without the calls in %s: no response.\n", strings.Join(all.Silent, ", "))
+	}
+	return err
+}
+
+// unisolatedVersion is a callable version that runs without isolation.
+type unisolatedVersion struct {
+	Version   uint64 `json:"version"`
+	Requested bool   `json:"requested,omitempty"` // with --isolation process
+}
+
+// unisolatedVersions looks at the published versions and at the last one, which is the newest.
+func unisolatedVersions(versions []client.Function) (out []unisolatedVersion) {
+	for i := range versions {
+		f := &versions[i]
+		if unisolated, requested := f.Unisolated(f.Runtime); unisolated && (f.Published || i == len(versions)-1) {
+			out = append(out, unisolatedVersion{f.Version, requested})
+		}
+	}
+	return out
+}
+
+func printUnisolated(w io.Writer, versions []unisolatedVersion) {
+	numbers := map[bool][]string{} // by Requested
+	for _, v := range versions {
+		numbers[v.Requested] = append(numbers[v.Requested], fmt.Sprint(v.Version))
+	}
+	if list := numbers[false]; list != nil {
+		fmt.Fprintf(w, "\nVersions without isolation: %s. They were deployed before or during an upgrade.\n%s\n",
+			strings.Join(list, ", "), strings.Join(console.Wrap(doctor.UnisolatedFix, console.DefaultWidth), "\n"))
+	}
+	if list := numbers[true]; list != nil {
+		fmt.Fprintf(w, "\nVersions without isolation, as requested with --isolation process: %s.\n",
+			strings.Join(list, ", "))
+	}
 }

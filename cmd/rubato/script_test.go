@@ -71,7 +71,7 @@ func (s suite) run() (code int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, cl.Down()) }()
-	gateway = cl.Door("edge")
+	gateway = cl.GatewayURL("edge")
 	if err := zonesKnown(ctx, gateway, len(o.Zones)); err != nil {
 		return 0, err
 	}

@@ -1,11 +1,80 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 )
+
+// silence limits how long an open standard input may send nothing. After that, the call has no payload. Some programs,
+// like ssh, leave standard input open without ever writing to it. The limit is long enough for most pipes from one call
+// to another.
+const silence = 5 * time.Second
+
+// lookInterval is how often a wait for standard input checks for an interrupt.
+const lookInterval = 100 * time.Millisecond
+
+// piped reports whether to read standard input although the user did not ask for it. It is true for a pipe that sends
+// something, and for a file that no program has read from yet: a shell that reads its script or a list from a file has
+// a later position. It is false for terminals, /dev/null and a closed input.
+func piped(ctx context.Context, f *os.File, most time.Duration, stderr io.Writer) (bool, error) {
+	st, err := f.Stat()
+	if err != nil {
+		return false, nil // closed
+	}
+	switch mode := st.Mode(); {
+	case mode.IsRegular():
+		at, err := f.Seek(0, io.SeekCurrent)
+		return err == nil && at == 0, nil
+	case mode&(fs.ModeNamedPipe|fs.ModeSocket) != 0:
+		some, err := readable(ctx, f, most)
+		if err == nil && !some {
+			fmt.Fprintf(stderr, "standard input sent nothing for %v: calling without a payload (to wait for one, use \"-\"; "+
+				"to have none, use </dev/null)\n", most)
+		}
+		return some, err
+	}
+	return false, nil
+}
+
+// sharedInput is for people who call functions in a shell loop that reads from a pipe.
+const sharedInput = "the payload is all that was left in the standard input of the calling program; " +
+	"if that is a loop which reads from it, use invoke </dev/null"
+
+// readBy reports whether the standard input of a process is the same pipe as f.
+func readBy(pid int, f *os.File) bool {
+	ours, err := f.Stat()
+	if err != nil || ours.Mode()&fs.ModeNamedPipe == 0 {
+		return false
+	}
+	theirs, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", pid))
+	return err == nil && os.SameFile(ours, theirs)
+}
+
+// readable waits until f has data or has ended.
+func readable(ctx context.Context, f *os.File, most time.Duration) (bool, error) {
+	for until := time.Now().Add(most); ; {
+		left := min(time.Until(until), lookInterval)
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLIN}}, max(int(left/time.Millisecond), 0))
+		switch {
+		case ctx.Err() != nil:
+			return false, context.Cause(ctx)
+		case err != nil && !errors.Is(err, unix.EINTR):
+			return false, fmt.Errorf("wait for standard input: %w", err)
+		case n > 0:
+			return true, nil
+		case left <= 0:
+			return false, nil
+		}
+	}
+}
 
 // stdio is the file name for standard input or standard output. "./-" names a file.
 const stdio = "-"

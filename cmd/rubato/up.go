@@ -183,7 +183,7 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 			return errors.Join(err, cl.Down())
 		}
 		sites = append(sites, s)
-		fmt.Fprintf(cmd.OutOrStdout(), "  site %-6s %s\n", s.name, s.Doors()[0])
+		fmt.Fprintf(cmd.OutOrStdout(), "  site %-6s %s\n", s.name, s.GatewayURLs()[0])
 	}
 	suggest(cmd.OutOrStdout(), cl)
 	select {
@@ -201,11 +201,11 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 
 // showPage starts the dashboard of the cluster and prints its address. end stops it.
 func showPage(cmd *cobra.Command, cl *cluster.Cluster) (end func(), err error) {
-	c, err := client.New(cl.Doors())
+	c, err := client.New(cl.GatewayURLs())
 	if err != nil {
 		return nil, err
 	}
-	d, err := dashboard.Listen(cmd.Context(), "127.0.0.1:0", c, cl.Doors(), slog.New(slog.DiscardHandler))
+	d, err := dashboard.Listen(cmd.Context(), "127.0.0.1:0", c, cl.GatewayURLs(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}

@@ -4,8 +4,8 @@
 // A field is a setting if it has the tag `koanf:"name"`. Settings in nested structs have paths like "nats.url";
 // `koanf:",squash"` leaves out the name of a struct. `doc:"..."` is the help of the flag and the comment in the
 // printed file. `secret:"true"` hides the value in printed files. A setting is a string, bool, number,
-// time.Duration ("2s"), []string, map[string]string or a type with UnmarshalText. Unknown settings are errors, so
-// that a typing error is found at the start.
+// time.Duration ("2s"), []string or map[string]string. Unknown settings are errors, so that a typing error is found at
+// the start.
 package conf
 
 import (
@@ -231,30 +231,26 @@ func envName(prefix, path string) string {
 
 func loadEnv(ko *koanf.Koanf, prefix string, leaves []leaf) error {
 	byName := map[string]leaf{}
-	names := make([]string, 0, len(leaves))
 	for _, l := range leaves {
 		name := envName(prefix, l.path)
 		if other, twice := byName[name]; twice {
 			return fmt.Errorf("conf environment: %s and %s both have the variable %s: rename one", other.path, l.path, name)
 		}
 		byName[name] = l
-		names = append(names, name)
 	}
 	var errs []error
 	set := map[string]any{}
 	p := env.Provider("", env.Opt{Prefix: prefix, TransformFunc: func(name, value string) (string, any) {
 		l, ok := byName[name]
 		if !ok {
-			errs = append(errs, unknown("variable "+name, name, names))
+			errs = append(errs, unknown("variable "+name, name, slices.Collect(maps.Keys(byName))))
 			return "", nil
 		}
 		set[l.path] = l.split(value)
 		return name, value
 	}})
-	if _, err := p.Read(); err != nil {
-		return fmt.Errorf("conf environment: %w", err)
-	}
-	if err := errors.Join(errs...); err != nil {
+	_, err := p.Read()
+	if err = errors.Join(append(errs, err)...); err != nil {
 		return fmt.Errorf("conf environment: %w", err)
 	}
 	return merge(ko, "environment", set)
@@ -292,7 +288,6 @@ func decode(ko *koanf.Koanf, dst any) error {
 		DecodeHook: mapstructure.ComposeDecodeHookFunc(
 			strict,
 			mapstructure.StringToTimeDurationHookFunc(),
-			mapstructure.TextUnmarshallerHookFunc(),
 			mapstructure.StringToSliceHookFunc(","),
 		),
 	})

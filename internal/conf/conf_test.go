@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -12,24 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/conf"
 	"github.com/spf13/pflag"
 	"pgregory.net/rapid"
+
+	"github.com/rubato-faas/rubato/internal/conf"
 )
-
-type level int
-
-func (l *level) UnmarshalText(b []byte) error {
-	if string(b) != "low" && string(b) != "high" {
-		return fmt.Errorf("level %q: want low or high", b)
-	}
-	*l = level(map[string]int{"low": 1, "high": 2}[string(b)])
-	return nil
-}
-
-func (l level) MarshalText() ([]byte, error) {
-	return []byte(map[level]string{0: "low", 1: "low", 2: "high"}[l]), nil
-}
 
 type common struct {
 	Zone string `koanf:"zone" doc:"name of the zone"`
@@ -48,7 +34,7 @@ type settings struct {
 	Slots   uint8             `koanf:"slots"`
 	Ratio   float64           `koanf:"ratio"`
 	Debug   bool              `koanf:"debug"`
-	Level   level             `koanf:"level"`
+	Level   int               `koanf:"level"`
 	Hidden  func()            `koanf:"-"`
 	Unknown chan int
 }
@@ -112,7 +98,7 @@ slots: 9
 peers: [x]
 labels: {row: "2", dotted.key: "3"}
 nats: {url: from-file, wait: 2s}
-level: high
+level: 2
 `)
 	t.Setenv("RUBATO_T_NATS_URL", "from-env")
 	t.Setenv("RUBATO_T_NATS_WAIT", "3s")
@@ -162,7 +148,6 @@ func TestRefusedFiles(t *testing.T) {
 		{"slots: true", "slots"},
 		{`slots: ""`, "slots"},
 		{"debug: 2", "debug"},
-		{"level: middle", "want low or high"},
 		{"peers: {a: b}", "peers"},
 		{"slots: 0", "slots: want at least 1"}, // Validate
 		{"nats: {password: REDACTED}", "nats.password is REDACTED"},
@@ -250,7 +235,7 @@ labels: {rack: "1"}
 slots: 4
 ratio: 0.5
 debug: false
-level: low
+level: 1
 `
 	if out.String() != want {
 		t.Errorf("printed\n%s\nwant\n%s", out.String(), want)
@@ -271,7 +256,7 @@ func TestPrintLoadRoundTrip(t *testing.T) {
 		s.Slots = rapid.Uint8Min(1).Draw(t, "slots")
 		s.Ratio = rapid.Float64Range(-1e9, 1e9).Draw(t, "ratio")
 		s.Debug = rapid.Bool().Draw(t, "debug")
-		s.Level = level(rapid.IntRange(1, 2).Draw(t, "level"))
+		s.Level = rapid.IntRange(1, 2).Draw(t, "level")
 		var out bytes.Buffer
 		if err := conf.WriteYAML(&out, &s); err != nil {
 			t.Fatal(err)

@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"encoding"
 	"fmt"
 	"reflect"
 	"strings"
@@ -18,7 +17,6 @@ type leaf struct {
 
 var (
 	durationType = reflect.TypeFor[time.Duration]()
-	textType     = reflect.TypeFor[encoding.TextUnmarshaler]()
 	stringsType  = reflect.TypeFor[[]string]()
 	mapType      = reflect.TypeFor[map[string]string]()
 )
@@ -66,9 +64,6 @@ func walkStruct(v reflect.Value, prefix string, out []leaf) ([]leaf, error) {
 }
 
 func (l leaf) supported() bool {
-	if l.isText() {
-		return true
-	}
 	switch k := l.value.Kind(); k {
 	case reflect.String, reflect.Bool, reflect.Float32, reflect.Float64:
 		return true
@@ -81,13 +76,8 @@ func (l leaf) supported() bool {
 	}
 }
 
-func (l leaf) isText() bool { return l.value.Addr().Type().Implements(textType) }
-
 // split turns the value of an environment variable into what a file would have. Lists have commas; maps are k=v pairs.
 func (l leaf) split(value string) any {
-	if l.isText() {
-		return value
-	}
 	switch l.value.Kind() {
 	case reflect.Slice:
 		if value == "" {

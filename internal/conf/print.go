@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"encoding"
 	"fmt"
 	"io"
 	"maps"
@@ -51,11 +50,8 @@ func Values(cfg any) (map[string]any, error) {
 	}
 	out := make(map[string]any, len(leaves))
 	for _, l := range leaves {
-		if l.secret {
-			continue
-		}
-		if out[l.path], err = l.plain(); err != nil {
-			return nil, fmt.Errorf("conf values: %s: %w", l.path, err)
+		if !l.secret {
+			out[l.path] = l.plain()
 		}
 	}
 	return out, nil
@@ -80,10 +76,7 @@ func section(sections map[string]*yaml.Node, path string) (*yaml.Node, string) {
 // node returns the setting's value as YAML. It builds strings itself, because the encoder would take a '#' after a
 // line break for a comment.
 func (l leaf) node() (*yaml.Node, error) {
-	v, err := l.plain()
-	if err != nil {
-		return nil, err
-	}
+	v := l.plain()
 	if l.secret && !l.value.IsZero() {
 		v = Redacted
 	}
@@ -116,31 +109,16 @@ func text(s string) *yaml.Node {
 }
 
 // plain returns the value as it is written in a file.
-func (l leaf) plain() (any, error) {
-	if l.value.Type() == durationType {
-		return time.Duration(l.value.Int()).String(), nil
+func (l leaf) plain() any {
+	switch v := l.value; {
+	case v.Type() == durationType:
+		return time.Duration(v.Int()).String()
+	case v.Kind() == reflect.Slice:
+		return append([]string{}, v.Convert(stringsType).Interface().([]string)...) // never nil
+	case v.Kind() == reflect.String:
+		return v.String()
 	}
-	if l.isText() {
-		return l.text()
-	}
-	if l.value.Kind() == reflect.Slice {
-		if l.value.IsNil() {
-			return []string{}, nil
-		}
-		return l.value.Convert(stringsType).Interface(), nil
-	}
-	if l.value.Kind() == reflect.String {
-		return l.value.String(), nil
-	}
-	return l.value.Interface(), nil
-}
-
-func (l leaf) text() (string, error) {
-	if m, ok := l.value.Addr().Interface().(encoding.TextMarshaler); ok {
-		b, err := m.MarshalText()
-		return string(b), err
-	}
-	return fmt.Sprint(l.value.Interface()), nil
+	return l.value.Interface()
 }
 
 // BindFlags adds a flag for each setting. The flag's name is the setting's path, and its default is the current value.
@@ -154,26 +132,16 @@ func BindFlags(fs *pflag.FlagSet, cfg any) error {
 		if fs.Lookup(l.path) != nil {
 			return fmt.Errorf("conf flags: a flag %s exists already", l.path)
 		}
-		if err := l.bind(fs); err != nil {
-			return fmt.Errorf("conf flags: %s: %w", l.path, err)
-		}
+		l.bind(fs)
 	}
 	return nil
 }
 
-func (l leaf) bind(fs *pflag.FlagSet) error {
-	usage := l.doc
-	if l.secret {
-		fs.String(l.path, "", usage+" (other users can see flags: prefer the file or the environment)")
-		return nil
-	}
-	if l.isText() {
-		text, err := l.text()
-		fs.String(l.path, text, usage)
-		return err
-	}
-	v := l.value
+func (l leaf) bind(fs *pflag.FlagSet) {
+	v, usage := l.value, l.doc
 	switch k := v.Kind(); {
+	case l.secret:
+		fs.String(l.path, "", usage+" (other users can see flags: prefer the file or the environment)")
 	case v.Type() == durationType:
 		fs.Duration(l.path, time.Duration(v.Int()), usage)
 	case k == reflect.String:
@@ -191,5 +159,4 @@ func (l leaf) bind(fs *pflag.FlagSet) error {
 	default:
 		fs.Float64(l.path, v.Float(), usage)
 	}
-	return nil
 }

@@ -2,6 +2,7 @@ package pack
 
 import (
 	"archive/zip"
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -31,14 +32,12 @@ var modules = []string{
 func (a *Artifact) application(names map[string]*zip.File) error {
 	scripts, programs := modules, []string{"app.py", "wsgi.py", "asgi.py", "main.py", "application.py", "server.py"}
 	for _, file := range []string{"wrangler.toml", "wrangler.jsonc", "wrangler.json"} {
-		if f := names[file]; f != nil {
-			text, err := source(f)
-			if err != nil {
-				return err
-			}
-			if found := worker.FindSubmatch(text); found != nil {
-				scripts = []string{path.Clean(string(found[1]))}
-			}
+		text, err := source(names[file])
+		if err != nil {
+			return err
+		}
+		if found := worker.FindSubmatch(text); found != nil {
+			scripts = []string{path.Clean(string(found[1]))}
 		}
 	}
 	if len(names) == 1 {
@@ -52,11 +51,10 @@ func (a *Artifact) application(names map[string]*zip.File) error {
 		pattern     *regexp.Regexp
 	}{{scripts, Node, fetches}, {programs, Python, gateway}} {
 		for _, file := range c.files {
-			f := names[file]
-			if f == nil || languageOf(file) != c.interpreter {
+			if languageOf(file) != c.interpreter {
 				continue
 			}
-			text, err := source(f)
+			text, err := source(names[file])
 			if err != nil {
 				return err
 			}
@@ -103,32 +101,21 @@ func (a *Artifact) openLambda(names map[string]*zip.File) error {
 		Environment map[string]string
 		Triggers    map[string]yaml.Node
 	}
-	if f := names["ol.yaml"]; f != nil {
-		text, err := source(f)
-		if err != nil {
-			return err
-		}
-		if err := yaml.Unmarshal(text, &doc); err != nil {
-			return fmt.Errorf("ol.yaml: %w", err)
-		}
-	}
-	file, entry := "f.py", "f"
-	if v := doc.Environment["OL_ENTRY_FILE"]; v != "" {
-		file = v
-	}
-	f := names[file]
-	if f == nil || a.Command != "" {
-		return nil
-	}
-	text, err := source(f)
+	text, err := source(names["ol.yaml"])
 	if err != nil {
 		return err
 	}
-	for _, v := range []string{doc.Environment["OL_WSGI_ENTRY"], doc.Environment["OL_ASGI_ENTRY"]} {
-		if v != "" {
-			entry = v
-		}
+	if err := yaml.Unmarshal(text, &doc); err != nil {
+		return fmt.Errorf("ol.yaml: %w", err)
 	}
+	file := cmp.Or(doc.Environment["OL_ENTRY_FILE"], "f.py")
+	if names[file] == nil || a.Command != "" {
+		return nil
+	}
+	if text, err = source(names[file]); err != nil {
+		return err
+	}
+	entry := cmp.Or(doc.Environment["OL_ASGI_ENTRY"], doc.Environment["OL_WSGI_ENTRY"], "f")
 	if entry == "f" && !regexp.MustCompile(`(?m)^def\s+f\s*\(`).Match(text) {
 		if entry = "app"; !gateway.Match(text) {
 			return nil

@@ -77,20 +77,18 @@ func (a *Artifact) guess(z *zip.Reader) error {
 
 // candidates returns the handlers in source files at the root and in the main file of package.json.
 func (a *Artifact) candidates(names map[string]*zip.File) ([]candidate, error) {
+	text, err := source(names["package.json"])
+	if err != nil {
+		return nil, err
+	}
 	start := ""
-	if f := names["package.json"]; f != nil {
-		text, err := source(f)
-		if err != nil {
-			return nil, err
-		}
-		var doc struct{ Main string }
-		if json.Unmarshal(text, &doc) == nil && doc.Main != "" { // otherwise it has no main file that could help
-			start = path.Clean(doc.Main)
-			if names[start+"/index.js"] != nil {
-				start += "/index.js"
-			} else if path.Ext(start) == "" {
-				start += ".js"
-			}
+	var doc struct{ Main string }
+	if json.Unmarshal(text, &doc) == nil && doc.Main != "" { // otherwise it has no main file that could help
+		start = path.Clean(doc.Main)
+		if names[start+"/index.js"] != nil {
+			start += "/index.js"
+		} else if path.Ext(start) == "" {
+			start += ".js"
 		}
 	}
 	var out []candidate
@@ -134,8 +132,12 @@ func (a *Artifact) candidates(names map[string]*zip.File) ([]candidate, error) {
 	return out, nil
 }
 
-// source returns the text of a file as interpreters read it, with LF at the end of lines.
+// source returns the text of a file as interpreters read it, with LF at the end of lines. A file that is missing (nil)
+// has no text.
 func source(f *zip.File) ([]byte, error) {
+	if f == nil {
+		return nil, nil
+	}
 	r, err := f.Open()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Name, err)

@@ -79,17 +79,15 @@ var web = regexp.MustCompile(`(?m)^web\s*:\s*(.+?)\s*$`)
 
 // startOf returns the command that the files of other platforms name, and where it is from.
 func startOf(names map[string]*zip.File) (command, from string, err error) {
-	if f := names["Procfile"]; f != nil {
-		text, err := source(f)
-		if err != nil {
-			return "", "", err
-		}
-		if found := web.FindSubmatch(text); found != nil {
-			command, from = string(found[1]), "Procfile"
-		}
+	text, err := source(names["Procfile"])
+	if err != nil {
+		return "", "", err
 	}
-	if f := names["package.json"]; f != nil && (command == "" || command == "npm start") {
-		text, err := source(f)
+	if found := web.FindSubmatch(text); found != nil {
+		command, from = string(found[1]), "Procfile"
+	}
+	if command == "" || command == "npm start" {
+		text, err := source(names["package.json"])
 		if err != nil {
 			return "", "", err
 		}

@@ -17,9 +17,7 @@ const maxNamed = 3
 func (a *Artifact) named(names map[string]*zip.File) string {
 	for _, file := range []string{"template.yaml", "template.yml", "serverless.yml", "serverless.yaml"} {
 		var doc yaml.Node
-		if f := names[file]; f == nil {
-			continue
-		} else if text, err := source(f); err != nil || yaml.Unmarshal(text, &doc) != nil || len(doc.Content) == 0 {
+		if text, err := source(names[file]); err != nil || yaml.Unmarshal(text, &doc) != nil || len(doc.Content) == 0 {
 			continue // without its help, the message says what to do in general
 		}
 		top := doc.Content[0]

@@ -64,11 +64,11 @@ func start(t *testing.T, change func(*cluster.Options)) *world {
 			t.Error(err)
 		}
 	})
-	c, err := client.New(cl.Doors())
+	c, err := client.New(cl.GatewayURLs())
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dashboard.Listen(ctx, "127.0.0.1:0", c, cl.Doors(), o.Log)
+	d, err := dashboard.Listen(ctx, "127.0.0.1:0", c, cl.GatewayURLs(), o.Log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -212,7 +212,7 @@ func (m *mergers) load() {
 	m.t.Cleanup(func() { cancel(); wg.Wait() })
 	call := client.Invocation{Function: "matmul", Payload: []byte(`{"n":8}`)}
 	for i, zone := range []string{"edge", "core"} {
-		addr := strings.TrimPrefix(m.Door(zone), "http://")
+		addr := strings.TrimPrefix(m.GatewayURL(zone), "http://")
 		c := connect(m.t, "default", addr)
 		if i == 0 {
 			// Do not use a WASM module: with the race detector, compiling it in this process takes half a minute.

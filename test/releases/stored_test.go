@@ -143,7 +143,7 @@ func checkContent(t *testing.T, cl *cluster.Cluster, dir string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	c, err := client.New(cl.Doors())
+	c, err := client.New(cl.GatewayURLs())
 	check(t, err)
 
 	body, _, err := c.Get(ctx, "notes.txt")
