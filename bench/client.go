@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/stats"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // Call is the result of one arrival.
@@ -133,7 +133,7 @@ func (c *Client) get(ctx context.Context, zone int, tenant, path string, out any
 }
 
 // explain returns the decision about a call.
-func (c *Client) explain(ctx context.Context, call *Call) (e zoned.Explanation, err error) {
+func (c *Client) explain(ctx context.Context, call *Call) (e admin.Explanation, err error) {
 	err = c.get(ctx, call.Arrival.zone, call.Arrival.Load.Tenant, "/v1/invocations/"+call.id+"/explain", &e)
 	return e, err
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/coordinator/globald"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // DemoOptions are the size of the demo.
@@ -185,7 +185,7 @@ func Demo(ctx context.Context, o DemoOptions) (*DemoResult, error) {
 
 // configure sets the run's policy, and what all clusters of the demo have in common.
 func (r *run) configure(opts *cluster.Options, seed uint64) {
-	opts.Nodes, opts.Zone.Zone.ModelEvery, opts.Global.MergeEvery = demoNodes, demoModelInterval, time.Second
+	opts.Nodes, opts.Zone.Zone.ModelInterval, opts.Global.MergeEvery = demoNodes, demoModelInterval, time.Second
 	s := &opts.Zone.Zone.Sched
 	s.Policy, s.Seed = r.policy, seed
 	s.MaxWaitRuns = 0 // on a slow host, some policies would reject calls, and their means would leave these out
@@ -206,7 +206,7 @@ func modelOf(ctx context.Context, c *Client, tenant string, arr []Arrival) (Mode
 		var m Model
 		adopted := true
 		for zone := range c.gateways {
-			var v zoned.ModelView
+			var v admin.ModelView
 			if err := c.get(ctx, zone, tenant, "/v1/model", &v); err != nil {
 				return m, err
 			}

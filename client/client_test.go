@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -27,12 +26,13 @@ import (
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
 type unasked interface {
 	gateway.Invoker
 	gateway.Catalog
-	gateway.Admin
+	gateway.Deployer
 }
 
 // zone is a scheduler that answers with the payload; only the function "fail" fails.
@@ -53,13 +53,8 @@ func (z *zone) Invoke(_ context.Context, inv *api.Invocation) *wire.Answer {
 	return &wire.Answer{ID: inv.ID, Result: inv.Payload, Timing: t}
 }
 
-func (z *zone) Refused(string, api.Code, string) {}
-func (z *zone) Tenants(context.Context, int) (json.RawMessage, error) {
-	return json.RawMessage(`{}`), nil
-}
-func (z *zone) SketchSecret() string                           { return "" }
-func (z *zone) Catalogued() error                              { return nil }
-func (z *zone) Zones(context.Context) (json.RawMessage, error) { return json.RawMessage(`{}`), nil }
+func (z *zone) SketchSecret() string { return "" }
+func (z *zone) Ready() error         { return nil }
 
 // InvokeAsync ends the call at once, with a result by reference.
 func (z *zone) InvokeAsync(ctx context.Context, inv *api.Invocation) error {
@@ -115,19 +110,21 @@ func (z *zone) Delete(_ context.Context, tenant, name, _ string) error {
 	return nil
 }
 
-func (z *zone) Logs(context.Context, string, int) ([]wire.LogLine, error) {
-	return []wire.LogLine{{ID: "i1", Node: "n1", Text: "hello"}}, nil
-}
-
-func (z *zone) Query(_ context.Context, kind, arg string) (json.RawMessage, error) {
-	return json.RawMessage(`{"kind":"` + kind + `","arg":"` + arg + `"}`), nil
-}
-
-func (z *zone) QueryZone(_ context.Context, of, kind, arg string) (json.RawMessage, error) {
-	if kind == "policy" && arg == "nonsense" {
-		return nil, fmt.Errorf("%w: policy %q", api.ErrInvalid, arg)
+// respond is an admintest.Responder whose views repeat the query.
+func respond(to, kind, arg string) (string, error) {
+	switch {
+	case kind == "policy" && arg == "nonsense":
+		return "", fmt.Errorf("%w: policy %q", api.ErrInvalid, arg)
+	case kind == "policy":
+		return fmt.Sprintf(`{"zone":%q,"policy":%q}`, to, arg), nil
+	case kind == "decisions":
+		return `{"next":` + arg + `}`, nil
+	case kind == "printers":
+		return `["n1"]`, nil
+	case kind == "logs":
+		return "hello", nil
 	}
-	return json.Marshal(map[string]string{"zone": of, "kind": kind, "arg": arg})
+	return `{}`, nil
 }
 
 func (z *zone) Cancel(context.Context, string, string) error { return nil }
@@ -143,7 +140,8 @@ func serve(t *testing.T) *client.Client {
 	cfg := gateway.DefaultConfig()
 	cfg.Auth = "off"
 	g, err := gateway.New(cfg, gateway.Deps{
-		Zone: "edge", Invoker: z, Catalog: z, Admin: z, Objects: store, Results: store,
+		Zone: "edge", Invoker: z, Catalog: z, Deployer: z, Admin: admintest.New("edge", respond),
+		Objects: store, Results: store,
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {
@@ -300,13 +298,16 @@ func TestObjects(t *testing.T) {
 
 func TestViewsAndSwitches(t *testing.T) {
 	c := serve(t)
-	var v struct{ Zone, Kind, Arg string }
-	if err := c.Look(t.Context(), "decisions?since=7", &v); err != nil || v.Kind != "decisions" || v.Arg != "7" {
+	var v struct {
+		Zone, Policy string
+		Next         int
+	}
+	if err := c.Look(t.Context(), "decisions?since=7", &v); err != nil || v.Next != 7 {
 		t.Fatalf("look %+v, %v", v, err)
 	}
 	if err := c.SetPolicy(t.Context(), client.PolicyChange{
 		Zone: "core", Policy: "fixed-delay", WaitMs: 100,
-	}, &v); err != nil || v.Zone != "core" || v.Kind != "policy" || v.Arg != "fixed-delay,100ms" {
+	}, &v); err != nil || v.Zone != "core" || v.Policy != "fixed-delay,100ms" {
 		t.Fatalf("set %+v, %v", v, err)
 	}
 	if err := c.SetPolicy(t.Context(), client.PolicyChange{Policy: "nonsense"}, nil); !errors.Is(err, api.ErrInvalid) {

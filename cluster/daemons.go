@@ -98,7 +98,8 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	z.traces = newTraces(ctx, cfg.Zone.Name, log)
 	at, tcp := z.ln.Addr().(*net.TCPAddr)
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
-		Zone: cfg.Zone.Zone, Invoker: z.Daemon, Catalog: z.Daemon, Admin: z.Daemon,
+		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Deployer: z.Daemon.Catalog.Deployer(),
+		Admin:   z.Daemon.Admin,
 		Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),

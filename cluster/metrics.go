@@ -58,12 +58,12 @@ func (z *Zone) collect(m metrics) {
 		with.counter("rubato_zone_leaders_replaced_total", "Failed leaders that this standby has replaced.", n)
 	}
 	version := 0.0
-	if f := z.Daemon.Forest(); f != nil {
+	if f := z.Daemon.Model.Forest(); f != nil {
 		version = float64(f.Version())
 	}
 	m.gauge("rubato_model_version", "Version of the shared model in use; 0 for none.", version)
-	m.model(z.Daemon.ModelStats())
-	f := z.Daemon.Figures()
+	m.model(z.Daemon.Model.Stats())
+	f := z.Daemon.Stats()
 	m.calls(&f)
 	m.breakers(&f)
 	m.retired()
@@ -87,7 +87,7 @@ func (m metrics) model(s learner.Stats) {
 		s.ImmediateMisses)
 }
 
-func (m metrics) calls(f *zoned.Figures) {
+func (m metrics) calls(f *zoned.Stats) {
 	const mib = 1 << 20
 	m.gauge("rubato_zone_slots", "Slots of all live nodes.", float64(f.Slots))
 	m.gauge("rubato_zone_busy", "Slots in use.", float64(f.Busy))
@@ -120,7 +120,7 @@ func (m metrics) calls(f *zoned.Figures) {
 }
 
 // breakers emits the metrics of the circuit breakers, and those of the modes canary and shadow.
-func (m metrics) breakers(f *zoned.Figures) {
+func (m metrics) breakers(f *zoned.Stats) {
 	m.flag("rubato_zone_waiting_guarded", "1 while a circuit breaker has stopped delays.", f.Waiting.Stopped)
 	m.gauge("rubato_zone_waiting_ratio", "Time of delayed calls over that without delay; below 1 is a gain.",
 		f.Waiting.Ratio)

@@ -2,14 +2,12 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/poll"
-	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // leadTimeout limits awaitLeadership. After it, whoever leads will do.
@@ -60,19 +58,12 @@ func (c *Cluster) notReady(ctx context.Context, o Options) string {
 
 // liveNodes returns how many live nodes the leader of a zone knows.
 func liveNodes(ctx context.Context, z *Zone) (int, error) {
-	raw, err := z.Daemon.Query(ctx, "nodes", "")
-	if err != nil {
-		return 0, err
-	}
-	var nodes []zonesched.NodeView
-	if err := json.Unmarshal(raw, &nodes); err != nil {
-		return 0, err
-	}
+	nodes, err := z.Daemon.Admin.Nodes(ctx, z.Daemon.Zone())
 	live := 0
 	for _, n := range nodes {
 		if n.Live {
 			live++
 		}
 	}
-	return live, nil
+	return live, err
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // Report is the answer to GET /v1/doctor: what a scheduler knows of itself and of the parts that it works with. It has
@@ -31,10 +30,10 @@ type Report struct {
 	// Tokens is a hash of the gateway's tokens. It is empty if callers need none, or if the file cannot be used.
 	Tokens string `json:"tokens,omitempty"`
 	// Candidates are the zone's schedulers, by etcd.
-	Candidates []string            `json:"candidates"`
-	Nodes      []zoned.NodeCheckup `json:"nodes"`
-	Etcd       []EtcdReport        `json:"etcd"`
-	Streams    []StreamReport      `json:"streams"`
+	Candidates []string       `json:"candidates"`
+	Nodes      []NodeReport   `json:"nodes"`
+	Etcd       []EtcdReport   `json:"etcd"`
+	Streams    []StreamReport `json:"streams"`
 	// Embedded: NATS runs in this process, and so writes each message to disk before it acknowledges it.
 	Embedded bool `json:"nats_embedded"`
 	// Coordinators is empty if they have no leader, or one of an older release. Zones are the coordinators' zones.
@@ -115,8 +114,8 @@ func (z *Zone) report(ctx context.Context) any {
 		Streams: z.streams(), Errors: map[string]string{},
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
-	for _, f := range z.Daemon.Functions("") {
-		r.addUnisolated(&f, z.Daemon.Published(f.ID()))
+	for _, f := range z.Daemon.Catalog.Functions("") {
+		r.addUnisolated(&f, z.Daemon.Catalog.Published(f.ID()))
 	}
 	for _, e := range z.cfg.Etcd.Endpoints {
 		r.Etcd = append(r.Etcd, EtcdReport{Endpoint: e})
@@ -135,7 +134,7 @@ func (z *Zone) report(ctx context.Context) any {
 	var candidates, nodes, coordinators error
 	asking.Go(func() { r.Candidates, candidates = z.elector.Candidates(ctx) })
 	asking.Go(func() { coordinators = z.askCoordinators(ctx, r) })
-	asking.Go(func() { r.Nodes, nodes = z.Daemon.Nodes(ctx) })
+	asking.Go(func() { r.Nodes, nodes = z.nodeReports(ctx) })
 	asking.Wait()
 	for name, err := range map[string]error{
 		"candidates": candidates, "coordinators": coordinators, "nodes": nodes,
@@ -161,7 +160,7 @@ func (z *Zone) report(ctx context.Context) any {
 }
 
 func (z *Zone) askCoordinators(ctx context.Context, r *Report) error {
-	raw, err := z.Daemon.Coordinators(ctx)
+	raw, err := z.Daemon.Admin.Coordinators(ctx)
 	if err != nil {
 		return err
 	}
@@ -222,4 +221,23 @@ func (z *Zone) askStream(ctx context.Context, r *StreamReport) {
 			r.Behind = append(r.Behind, p.Name)
 		}
 	}
+}
+
+// NodeReport has the fields of zonesched.NodeView that concern a node's health.
+type NodeReport struct {
+	Name    string        `json:"name"`
+	State   string        `json:"state"`
+	SeenMs  float64       `json:"seen_ms_ago"`
+	Live    bool          `json:"live"`
+	Slower  float64       `json:"slower,omitempty"` // only the leader knows it
+	SlowMs  float64       `json:"slow_for_ms,omitempty"`
+	Checkup *wire.Checkup `json:"checkup,omitempty"`
+}
+
+func (z *Zone) nodeReports(ctx context.Context) (reports []NodeReport, err error) {
+	nodes, err := z.Daemon.Nodes(ctx)
+	for _, n := range nodes {
+		reports = append(reports, NodeReport{n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, n.Checkup})
+	}
+	return reports, err
 }

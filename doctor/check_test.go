@@ -15,7 +15,6 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // healthy returns the answers of a cluster of three machines without faults.
@@ -32,7 +31,7 @@ func healthy() []gatewayResponse {
 			}},
 		}
 		for _, m := range []string{"a", "b", "c"} {
-			r.Nodes = append(r.Nodes, zoned.NodeCheckup{Name: m, State: zonesched.NodeLive, Checkup: well()})
+			r.Nodes = append(r.Nodes, cluster.NodeReport{Name: m, State: zonesched.NodeLive, Checkup: well()})
 			r.Etcd = append(r.Etcd, cluster.EtcdReport{Endpoint: "https://" + m})
 			r.Coordinators = append(r.Coordinators, globald.Replica{Name: m, Checkup: well()})
 		}
@@ -202,7 +201,7 @@ func TestFindings(t *testing.T) {
 		{"NATS server hangs", func(g []gatewayResponse) {
 			r := g[b].Report
 			r.Streams[0].Offline, r.Nodes[2].State = []string{"c"}, zonesched.NodeLost
-			r.Nodes = append(r.Nodes, zoned.NodeCheckup{Name: "d", State: zonesched.NodeLost})
+			r.Nodes = append(r.Nodes, cluster.NodeReport{Name: "d", State: zonesched.NodeLost})
 		}, nil, []string{"PROBLEM  NATS server c: does not answer", "Start that server again",
 			"PROBLEM  node edge/c, edge/d: is not heard, perhaps because"}, 2},
 		{"sync not known", func(g []gatewayResponse) {

@@ -3,8 +3,8 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -15,10 +15,11 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/profile"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
-// admin serves the routes that show and change the state of zones.
-type admin struct {
+// adminRoutes serves the routes that show and change the state of zones.
+type adminRoutes struct {
 	zones      zones
 	finder     Finder
 	byFunction *functionMetrics
@@ -27,33 +28,40 @@ type admin struct {
 }
 
 // zoneOf returns the zone that a request is about: Z with ?zone=Z, else this one.
-func (a *admin) zoneOf(r *http.Request) string {
+func (a *adminRoutes) zoneOf(r *http.Request) string {
 	return cmp.Or(r.URL.Query().Get("zone"), a.zones.own)
 }
 
-// query queries the leader of that zone.
-func (a *admin) query(r *http.Request, kind, arg string) (json.RawMessage, error) {
-	return a.zones.admin.QueryZone(r.Context(), a.zoneOf(r), kind, arg)
+// ofZone serves a query whose only parameter is the zone.
+func ofZone[T any](a *adminRoutes, query func(ctx context.Context, zone string) (T, error)) operation {
+	return func(r *http.Request, _ Caller) (any, error) { return query(r.Context(), a.zoneOf(r)) }
 }
 
-// view serves a view of the leader's state.
-func (a *admin) view(kind string) operation {
-	return func(r *http.Request, _ Caller) (any, error) { return a.query(r, kind, r.URL.Query().Get("since")) }
+// sinceParam returns N of ?since=N, or 0.
+func sinceParam(r *http.Request) (uint64, error) {
+	text := cmp.Or(r.URL.Query().Get("since"), "0")
+	since, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%w: since=%.40q: want a number", api.ErrInvalid, text)
+	}
+	return since, nil
 }
 
 // drain serves PUT and DELETE /v1/nodes/{node}/drain. It responds with the node's new state.
-func (a *admin) drain(kind string) operation {
-	return func(r *http.Request, _ Caller) (any, error) { return a.query(r, kind, r.PathValue("node")) }
+func (a *adminRoutes) drain(r *http.Request, _ Caller) (any, error) {
+	return a.zones.admin.Drain(r.Context(), a.zoneOf(r), r.PathValue("node"), r.Method == http.MethodDelete)
 }
 
-func (a *admin) doctor(r *http.Request, _ Caller) (any, error) { return a.report(r.Context()), nil }
+func (a *adminRoutes) doctor(r *http.Request, _ Caller) (any, error) {
+	return a.report(r.Context()), nil
+}
 
-func (a *admin) listZones(r *http.Request, _ Caller) (any, error) {
-	return a.zones.admin.Zones(r.Context())
+func (a *adminRoutes) listZones(r *http.Request, _ Caller) (any, error) {
+	return a.zones.admin.Status(r.Context())
 }
 
 // tenants serves GET /v1/tenants?limit=N: what tenants use in all zones, and what was rejected.
-func (a *admin) tenants(r *http.Request, _ Caller) (any, error) {
+func (a *adminRoutes) tenants(r *http.Request, _ Caller) (any, error) {
 	limit, err := countParam(r, "limit", 100, maxList)
 	if err != nil {
 		return nil, err
@@ -62,22 +70,19 @@ func (a *admin) tenants(r *http.Request, _ Caller) (any, error) {
 }
 
 // model serves GET /v1/model: the leader's model, or with ?here=1 that of this gateway's scheduler.
-func (a *admin) model(r *http.Request, _ Caller) (any, error) {
-	arg, q := "", r.URL.Query()
-	if q.Get("here") != "" {
-		if q.Get("zone") != "" {
-			return nil, fmt.Errorf("%w: here and zone: want one of them, this gateway's scheduler or another zone's leader",
-				api.ErrInvalid)
-		}
-		arg = "here"
+func (a *adminRoutes) model(r *http.Request, _ Caller) (any, error) {
+	q := r.URL.Query()
+	if q.Get("here") != "" && q.Get("zone") != "" {
+		return nil, fmt.Errorf("%w: here and zone: want one of them, this gateway's scheduler or another zone's leader",
+			api.ErrInvalid)
 	}
-	return a.query(r, "model", arg)
+	return a.zones.admin.Model(r.Context(), a.zoneOf(r), q.Get("here") != "")
 }
 
 // setPolicy serves POST /v1/policy {"policy": "rubato", "wait_ms": 0} and {"mode": "off", "function": "wordcount"}. It
 // changes this zone, or with ?zone=Z zone Z, and responds with the zone's new settings. "tenant/name" names a function
 // of another tenant.
-func (a *admin) setPolicy(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) setPolicy(r *http.Request, c Caller) (any, error) {
 	var p struct {
 		Policy string `json:"policy"`
 		WaitMs int64  `json:"wait_ms"`
@@ -88,27 +93,21 @@ func (a *admin) setPolicy(r *http.Request, c Caller) (any, error) {
 	if err := readJSON(r, &p); err != nil {
 		return nil, err
 	}
-	kind, arg := "policy", p.Policy
 	switch {
 	case (p.Policy == "") == (p.Mode == "") || p.Function != "" && p.Mode == "":
 		return nil, fmt.Errorf("%w: body: want either a policy, or a mode with an optional function", api.ErrInvalid)
 	case p.WaitMs < 0 || p.WaitMs > 0 && !strings.HasPrefix(p.Policy, "fixed-delay"):
 		return nil, fmt.Errorf("%w: wait_ms %d: want more than 0, with a fixed-delay policy", api.ErrInvalid, p.WaitMs)
-	case p.Mode != "":
-		if kind, arg = "mode", p.Mode; p.Function != "" {
-			if !strings.Contains(p.Function, "/") {
-				p.Function = c.Tenant + "/" + p.Function
-			}
-			arg += " " + p.Function
-		}
+	case p.Policy != "":
+		wait := time.Duration(min(p.WaitMs, math.MaxInt32)) * time.Millisecond // the leader rejects it long before that
+		return a.zones.admin.SetPolicy(r.Context(), a.zoneOf(r), p.Policy, wait)
+	case p.Function != "" && !strings.Contains(p.Function, "/"):
+		p.Function = c.Tenant + "/" + p.Function
 	}
-	if p.WaitMs > 0 {
-		arg += "," + strconv.FormatInt(p.WaitMs, 10) + "ms"
-	}
-	return a.query(r, kind, arg)
+	return a.zones.admin.SetMode(r.Context(), a.zoneOf(r), p.Mode, p.Function)
 }
 
-func (a *admin) explain(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) explain(r *http.Request, c Caller) (any, error) {
 	id := r.PathValue("id")
 	if err := checkID(id); err != nil {
 		return nil, err
@@ -117,37 +116,39 @@ func (a *admin) explain(r *http.Request, c Caller) (any, error) {
 }
 
 // decisions serves GET /v1/decisions?since=N: the latest decisions, and the N to continue from.
-func (a *admin) decisions(r *http.Request, c Caller) (any, error) {
-	raw, err := a.query(r, "decisions", r.URL.Query().Get("since"))
-	if err != nil || c.Operator {
-		return raw, err
-	}
-	var page struct {
-		Next      uint64            `json:"next"`
-		Decisions []json.RawMessage `json:"decisions"`
-	}
-	if err := json.Unmarshal(raw, &page); err != nil {
+func (a *adminRoutes) decisions(r *http.Request, c Caller) (any, error) {
+	since, err := sinceParam(r)
+	if err != nil {
 		return nil, err
 	}
-	page.Decisions = slices.DeleteFunc(page.Decisions, func(d json.RawMessage) bool { return tenantOf(d) != c.Tenant })
-	return page, nil
+	page, err := a.zones.admin.Decisions(r.Context(), a.zoneOf(r), since)
+	page.Decisions = slices.DeleteFunc(page.Decisions, func(d record.Decision) bool { return !c.maySee(&d) })
+	return page, err
 }
 
-// timeline serves GET /v1/timeline?since=N: calls that ended from the N-th on, and those that wait or run.
-func (a *admin) timeline(r *http.Request, c Caller) (any, error) {
-	arg := cmp.Or(r.URL.Query().Get("since"), "0")
-	if _, err := strconv.ParseUint(arg, 10, 64); err != nil {
-		return nil, fmt.Errorf("%w: since=%.40q: want a number", api.ErrInvalid, arg)
+// calls serves GET /v1/calls?since=N: the calls that completed from the N-th on.
+func (a *adminRoutes) calls(r *http.Request, _ Caller) (any, error) {
+	since, err := sinceParam(r)
+	if err != nil {
+		return nil, err
 	}
-	if !c.Operator {
-		arg += " " + c.Tenant
+	return a.zones.admin.Calls(r.Context(), a.zoneOf(r), since)
+}
+
+// timeline serves GET /v1/timeline?since=N: the same, and the calls that wait or run.
+func (a *adminRoutes) timeline(r *http.Request, c Caller) (any, error) {
+	since, err := sinceParam(r)
+	if err != nil {
+		return nil, err
 	}
-	raw, err := a.query(r, "timeline", arg)
-	return raw, olderLeader(err)
+	if c.Operator {
+		c.Tenant = ""
+	}
+	return a.zones.admin.Timeline(r.Context(), a.zoneOf(r), since, c.Tenant)
 }
 
 // metrics serves GET /v1/metrics.
-func (a *admin) metrics(w http.ResponseWriter, r *http.Request, _ Caller) error {
+func (a *adminRoutes) metrics(w http.ResponseWriter, r *http.Request, _ Caller) error {
 	a.byFunction.tidy(time.Now(), a.finder.Functions(""))
 	conn := http.NewResponseController(w) // a test's httptest.ResponseRecorder has no deadlines
 	_ = conn.SetWriteDeadline(time.Now().Add(a.pacer.Grace))
@@ -157,7 +158,7 @@ func (a *admin) metrics(w http.ResponseWriter, r *http.Request, _ Caller) error 
 }
 
 // profile serves GET /v1/profile/{kind}: a profile of this process, or of the node or coordinator that the query names.
-func (a *admin) profile(w http.ResponseWriter, r *http.Request, _ Caller) error {
+func (a *adminRoutes) profile(w http.ResponseWriter, r *http.Request, _ Caller) error {
 	q := r.URL.Query()
 	seconds, err := strconv.Atoi(cmp.Or(q.Get("seconds"), "10"))
 	if err != nil {
@@ -180,7 +181,7 @@ const (
 )
 
 // logs serves GET /v1/functions/{name}/logs?last=N.
-func (a *admin) logs(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) logs(r *http.Request, c Caller) (any, error) {
 	last, err := countParam(r, "last", DefaultLogs, maxLogs)
 	if err != nil {
 		return nil, err
@@ -190,7 +191,7 @@ func (a *admin) logs(r *http.Request, c Caller) (any, error) {
 
 // prewarm serves POST /v1/functions/{name}/prewarm {"count": 1}. It starts sandboxes in this zone before calls
 // come, as many as there is capacity for.
-func (a *admin) prewarm(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) prewarm(r *http.Request, c Caller) (any, error) {
 	p := struct {
 		Count int `json:"count"`
 	}{1}
@@ -206,12 +207,12 @@ func (a *admin) prewarm(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.zones.admin.Query(r.Context(), "prewarm", f.ID()+","+strconv.Itoa(p.Count))
+	return a.zones.admin.Prewarm(r.Context(), a.zones.own, f.ID(), p.Count)
 }
 
 // hour serves GET /v1/functions/{name}/hour: how long the function's calls took in each minute of the last hour.
 // Operators name the function of another tenant as its URL does: NAME.TENANT.
-func (a *admin) hour(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) hour(r *http.Request, c Caller) (any, error) {
 	name := r.PathValue("name")
 	if first, tenant, named := strings.Cut(name, "."); named && c.Operator {
 		name, c.Tenant = first, tenant
@@ -220,18 +221,17 @@ func (a *admin) hour(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	raw, err := a.query(r, "hour", f.ID())
-	return raw, olderLeader(err)
+	return a.zones.admin.Hour(r.Context(), a.zoneOf(r), f.ID())
 }
 
 // use serves GET /v1/functions/{name}/use: what calls of the function's newest version were measured to use, in all
 // zones together.
-func (a *admin) use(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) use(r *http.Request, c Caller) (any, error) {
 	f, err := a.finder.Find(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
-	found, silent, err := queryAll[api.FunctionUse](r.Context(), a.zones, "use", f.ID())
+	found, silent, err := queryAll(r.Context(), a.zones, a.zones.admin.Use, f.ID())
 	if err != nil {
 		return nil, err
 	}
@@ -249,12 +249,12 @@ const rareCalls, rareShare = 8, 100
 
 // routes serves GET /v1/functions/{name}/routes. Templates are text from the function's callers, so operators
 // cannot name the function of another tenant here.
-func (a *admin) routes(r *http.Request, c Caller) (any, error) {
+func (a *adminRoutes) routes(r *http.Request, c Caller) (any, error) {
 	f, err := a.finder.Find(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
-	zones, silent, err := queryAll[[]api.ZoneRoute](r.Context(), a.zones, "routes", f.ID())
+	zones, silent, err := queryAll(r.Context(), a.zones, a.zones.admin.Routes, f.ID())
 	if err != nil {
 		return nil, err
 	}

@@ -42,7 +42,7 @@ type Admission struct {
 	maxInFlight, maxTenantInFlight, maxBytes int64 // see Config
 
 	auth   *Auth
-	report func(tenant string, code api.Code, why string) // see Admin.Refused
+	report func(tenant string, code api.Code, why string) // see admin.Client.Rejected
 	gauge  prometheus.Gauge                               // of requests in progress
 	log    *slog.Logger
 

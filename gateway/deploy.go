@@ -86,7 +86,7 @@ const (
 // fields to change, and its env is added to the function's environment.
 func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	d := deployment{MemoryMB: DefaultMemoryMB, TimeoutMs: defaultTimeoutMs}
-	before, exists := s.catalog.Function(c.Tenant + "/" + r.PathValue("name"))
+	before, exists := s.finder.Function(c.Tenant + "/" + r.PathValue("name"))
 	keep, err := boolParam(r, "keep")
 	if err != nil {
 		return nil, err

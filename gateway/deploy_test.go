@@ -3,16 +3,15 @@ package gateway
 import (
 	"archive/zip"
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"debug/elf"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
 // put stores an artifact and gives its digest.
@@ -156,28 +155,18 @@ func TestDeployRefusesWhatIsNoZip(t *testing.T) {
 	}
 }
 
-// places is a cluster of zones that answer any query with these texts. A zone without one does not answer.
-type places struct {
-	*zone
-	answers map[string]string
-}
-
-func (p places) QueryZone(_ context.Context, zone, _, _ string) (json.RawMessage, error) {
-	if p.answers[zone] == "" {
-		return nil, fmt.Errorf("%w: zone %s", api.ErrUnavailable, zone)
-	}
-	return json.RawMessage(p.answers[zone]), nil
-}
-
-func (p places) Zones(context.Context) (json.RawMessage, error) {
-	return json.RawMessage(`{"zones":[{"Name":"far"},{"Name":"test"}]}`), nil
-}
-
-// spread lets the gateway see these zones.
-func (d *fixture) spread(answers map[string]string) {
-	deps := d.deps()
-	deps.Admin = places{d.z, answers}
-	d.serve(d.t, deps)
+// spread lets the gateway see zones that reply to any query with these texts. A zone without one does not reply.
+func (d *fixture) spread(replies map[string]string) {
+	d.admin = admintest.New("test", func(to, _, _ string) (string, error) {
+		switch {
+		case to == "coordinator":
+			return `{"zones":[{"Name":"far"},{"Name":"test"}]}`, nil
+		case replies[to] == "":
+			return "", fmt.Errorf("%w: zone %s", api.ErrUnavailable, to)
+		}
+		return replies[to], nil
+	})
+	d.rewire(d.t)
 }
 
 func TestDeployRefusesWhatNoNodeCanRun(t *testing.T) {

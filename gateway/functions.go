@@ -11,11 +11,11 @@ import (
 
 // Functions deploys, lists and deletes functions, their versions and their aliases.
 type Functions struct {
-	catalog Catalog
-	finder  Finder
-	store   objectstore.Store // has the artifacts
-	zones   zones
-	log     *slog.Logger
+	deployer Deployer
+	finder   Finder
+	store    objectstore.Store // has the artifacts
+	zones    zones
+	log      *slog.Logger
 }
 
 // list serves GET /v1/functions, the list of the tenant's functions. With ?all=1 an operator gets those of
@@ -30,14 +30,11 @@ func (s *Functions) list(r *http.Request, c Caller) (any, error) {
 		tenant = ""
 	}
 	out := []functionView{}
-	modes, err := s.zones.modes(r.Context())
-	if err != nil {
+	modes, _ := s.zones.admin.Modes(r.Context(), s.zones.own) // without a leader, the list has no modes
+	if err := s.finder.Ready(); err != nil {
 		return nil, err
 	}
-	if err := s.catalog.Catalogued(); err != nil {
-		return nil, err
-	}
-	for _, f := range s.catalog.Functions(tenant) {
+	for _, f := range s.finder.Functions(tenant) {
 		v := view(&f)
 		v.Mode = modes[f.ID()]
 		if all {
@@ -56,7 +53,7 @@ func (s *Functions) get(r *http.Request, c Caller) (any, error) {
 // versions serves GET /v1/functions/{name}/versions: the last versions and the published ones, oldest first. The last
 // one is the current one.
 func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
-	known, err := s.catalog.Versions(r.Context(), c.Tenant+"/"+r.PathValue("name"))
+	known, err := s.zones.admin.Versions(r.Context(), c.Tenant+"/"+r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +61,7 @@ func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
 		return nil, fmt.Errorf("%w: no function %q of tenant %s", api.ErrNotFound, r.PathValue("name"), c.Tenant)
 	}
 	out := make([]functionView, 0, len(known))
-	published := s.catalog.Published(c.Tenant + "/" + r.PathValue("name"))
+	published := s.finder.Published(c.Tenant + "/" + r.PathValue("name"))
 	for i := range known {
 		v := view(&known[i])
 		v.Published = published.Has(v.Version)
@@ -78,7 +75,7 @@ func (s *Functions) delete(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.catalog.Delete(r.Context(), c.Tenant, r.PathValue("name"), id)
+	return nil, s.deployer.Delete(r.Context(), c.Tenant, r.PathValue("name"), id)
 }
 
 // publish serves POST /v1/functions/{name}/versions {"version": 3}. Without a body it publishes the newest version.
@@ -95,7 +92,7 @@ func (s *Functions) publish(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	version, err := s.catalog.Publish(r.Context(), f.Tenant, f.Name, p.Version, id)
+	version, err := s.deployer.Publish(r.Context(), f.Tenant, f.Name, p.Version, id)
 	return map[string]any{"name": f.Name, "version": version}, err
 }
 
@@ -109,7 +106,7 @@ func (s *Functions) unpublish(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.catalog.Unpublish(r.Context(), f.Tenant, f.Name, version, id)
+	return nil, s.deployer.Unpublish(r.Context(), f.Tenant, f.Name, version, id)
 }
 
 // aliases serves GET /v1/functions/{name}/aliases.
@@ -118,7 +115,7 @@ func (s *Functions) aliases(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append([]api.Alias{}, s.catalog.Published(f.ID()).Aliases...), nil
+	return append([]api.Alias{}, s.finder.Published(f.ID()).Aliases...), nil
 }
 
 // putAlias serves PUT /v1/functions/{name}/aliases/{alias}.
@@ -135,7 +132,7 @@ func (s *Functions) putAlias(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a, s.catalog.PutAlias(r.Context(), f.Tenant, f.Name, a, id)
+	return a, s.deployer.PutAlias(r.Context(), f.Tenant, f.Name, a, id)
 }
 
 // deleteAlias serves DELETE /v1/functions/{name}/aliases/{alias}.
@@ -144,7 +141,7 @@ func (s *Functions) deleteAlias(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.catalog.DeleteAlias(r.Context(), f.Tenant, f.Name, r.PathValue("alias"), id)
+	return nil, s.deployer.DeleteAlias(r.Context(), f.Tenant, f.Name, r.PathValue("alias"), id)
 }
 
 // toChange finds the function that a request changes, and what makes the change safe to retry.

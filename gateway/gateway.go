@@ -19,15 +19,17 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // Deps are the parts that a gateway uses.
 type Deps struct {
-	Zone    string // the name of this zone
-	Invoker Invoker
-	Catalog Catalog
-	Admin   Admin
-	Objects objectstore.Store // inputs, artifacts, payloads of asynchronous calls
+	Zone     string // the name of this zone
+	Invoker  Invoker
+	Catalog  Catalog
+	Deployer Deployer
+	Admin    *admin.Client
+	Objects  objectstore.Store // inputs, artifacts, payloads of asynchronous calls
 	// Results has payloads of synchronous calls, and results, if they are above api.InlineBytes. It deletes them by age.
 	Results  objectstore.Store
 	Log      *slog.Logger
@@ -56,7 +58,7 @@ type Gateway struct {
 	Objects   *Objects
 
 	urls  *functionURLs
-	admin *admin
+	admin *adminRoutes
 	mux   *http.ServeMux
 }
 
@@ -70,7 +72,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
-		auth: auth, report: deps.Admin.Refused, gauge: metrics.inFlight, log: deps.Log,
+		auth: auth, report: deps.Admin.Rejected, gauge: metrics.inFlight, log: deps.Log,
 	}
 	objects := &Objects{
 		store: deps.Objects, linked: deps.Linked, maxBytes: cfg.MaxObjectBytes, pacer: pacer,
@@ -83,10 +85,10 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	g := &Gateway{
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
-		Functions: &Functions{catalog: deps.Catalog, finder: finder, store: deps.Objects, zones: zones, log: deps.Log},
+		Functions: &Functions{deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, log: deps.Log},
 		Objects:   objects,
 		urls:      &functionURLs{auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer},
-		admin:     &admin{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
+		admin:     &adminRoutes{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
 		mux:       http.NewServeMux(),
 	}
 	g.routes()
@@ -145,11 +147,11 @@ func (g *Gateway) routes() {
 	tenant("GET /v1/invocations/{id}/explain", ok(g.admin.explain))
 	tenant("GET /v1/decisions", ok(g.admin.decisions))
 	tenant("GET /v1/timeline", ok(g.admin.timeline))
-	operator("GET /v1/nodes", ok(g.admin.view("nodes")))
-	operator("PUT /v1/nodes/{node}/drain", ok(g.admin.drain("drain")))
-	operator("DELETE /v1/nodes/{node}/drain", ok(g.admin.drain("undrain")))
-	operator("GET /v1/zone", ok(g.admin.view("zone")))
-	operator("GET /v1/calls", ok(g.admin.view("ended")))
+	operator("GET /v1/nodes", ok(ofZone(g.admin, g.Deps.Admin.Nodes)))
+	operator("PUT /v1/nodes/{node}/drain", ok(g.admin.drain))
+	operator("DELETE /v1/nodes/{node}/drain", ok(g.admin.drain))
+	operator("GET /v1/zone", ok(ofZone(g.admin, g.Deps.Admin.Zone)))
+	operator("GET /v1/calls", ok(g.admin.calls))
 	operator("GET /v1/model", ok(g.admin.model))
 	operator("GET /v1/zones", ok(g.admin.listZones))
 	operator("GET /v1/tenants", ok(g.admin.tenants))
@@ -157,7 +159,7 @@ func (g *Gateway) routes() {
 	operator("GET /v1/doctor", ok(g.admin.doctor))
 	operator("GET /v1/profile/{kind}", g.admin.profile)
 	operator("POST /v1/policy", ok(g.admin.setPolicy))
-	operator("POST /v1/flush", ok(g.admin.view("flush")))
+	operator("POST /v1/flush", ok(ofZone(g.admin, g.Deps.Admin.Flush)))
 
 	// Without a route for /v1/objects, the mux would redirect it to /v1/objects/, an object with an empty key.
 	for _, rest := range []string{"/", "/v1/objects"} {

@@ -23,6 +23,8 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
 // zone is a scheduler that answers as told.
@@ -40,7 +42,7 @@ type zone struct {
 	rest         []wire.Piece // of answers that stream
 	uncatalogued error
 	secret       string
-	refusals     []string
+	queries      []string // "TO KIND ARG"
 }
 
 func (z *zone) Invoke(ctx context.Context, inv *api.Invocation) *wire.Answer {
@@ -93,16 +95,6 @@ func (z *zone) Function(id string) (api.Function, bool) {
 	return f, ok
 }
 
-func (z *zone) Versions(_ context.Context, id string) ([]api.Function, error) {
-	f, ok := z.Function(id)
-	if !ok {
-		return nil, nil
-	}
-	before := f
-	before.Version--
-	return []api.Function{before, f}, nil
-}
-
 func (z *zone) Functions(tenant string) []api.Function {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -115,28 +107,45 @@ func (z *zone) Functions(tenant string) []api.Function {
 	return out
 }
 
-func (z *zone) QueryZone(ctx context.Context, zone, kind, arg string) (json.RawMessage, error) {
-	if zone == "old" {
-		return nil, api.CodeInvalid.Err(fmt.Sprintf("invalid: unknown query %q", kind))
+// respond is an admintest.Responder.
+func (z *zone) respond(to, kind, arg string) (string, error) {
+	z.mu.Lock()
+	z.queries = append(z.queries, strings.TrimSpace(to+" "+kind+" "+arg))
+	z.mu.Unlock()
+	switch {
+	case to == "old":
+		return "", api.CodeInvalid.Err(fmt.Sprintf("invalid: unknown query %q", kind))
+	case kind == "explain" && arg == "known":
+		return `{"id":"known","function":"acme/f"}`, nil
+	case kind == "explain":
+		return "", fmt.Errorf("%w: invocation %s", api.ErrNotFound, arg)
+	case kind == "prewarm":
+		return `{"begun":1}`, nil
+	case kind == "decisions":
+		return `{"next":3,"decisions":[{"function":"acme/f"},{"function":"other/g"}]}`, nil
+	case kind == "profile":
+		return "\x1f\x8b", nil
+	case kind == "printers":
+		return `[]`, nil
+	case kind == "versions":
+		var versions []api.Function
+		if f, ok := z.Function(arg); ok {
+			versions = []api.Function{f, f}
+			versions[0].Version--
+		}
+		b, err := json.Marshal(versions)
+		return string(b), err
 	}
-	if zone != "test" || kind == "ended" {
-		return json.Marshal([]string{zone, kind, arg})
-	}
-	return z.Query(ctx, kind, arg)
+	return `{}`, nil
 }
 
-func (z *zone) Query(_ context.Context, kind, arg string) (json.RawMessage, error) {
-	switch {
-	case kind == "explain" && arg == "known":
-		return json.RawMessage(`{"id":"known","function":"acme/f"}`), nil
-	case kind == "explain":
-		return nil, fmt.Errorf("%w: invocation %s", api.ErrNotFound, arg)
-	case kind == "prewarm":
-		return json.RawMessage(`{"begun":1,"asked":"` + arg + `"}`), nil
-	case kind == "decisions":
-		return json.RawMessage(`{"next":3,"decisions":[{"function":"acme/f"},{"function":"other/g"}]}`), nil
+// wantQuery checks the status of a response, and the last query that its request has caused.
+func (d *fixture) wantQuery(w *httptest.ResponseRecorder, status int, query string) {
+	d.t.Helper()
+	d.want(w, status, "")
+	if n := len(d.z.queries); n == 0 || d.z.queries[n-1] != query {
+		d.t.Errorf("queries %q, want %q last", d.z.queries, query)
 	}
-	return json.RawMessage(`{}`), nil
 }
 
 func (z *zone) Deploy(_ context.Context, f api.Function, _ string) (uint64, error) {
@@ -203,22 +212,6 @@ func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
 	return z.PutAlias(context.Background(), tenant, name, api.Alias{}, "")
 }
 
-func (z *zone) Profile(_ context.Context, p *wire.ProfilePull) ([]byte, error) {
-	return fmt.Appendf(nil, "%+v", *p), nil
-}
-
-func (z *zone) Logs(context.Context, string, int) ([]wire.LogLine, error) { return nil, nil }
-func (z *zone) Zones(context.Context) (json.RawMessage, error)            { return json.RawMessage(`{}`), nil }
-func (z *zone) Tenants(_ context.Context, limit int) (json.RawMessage, error) {
-	return json.Marshal(map[string]int{"limit": limit})
-}
-
-func (z *zone) Refused(tenant string, code api.Code, why string) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	z.refusals = append(z.refusals, fmt.Sprintf("%s %s %s", tenant, code, why))
-}
-
 func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Piece, error) {
 	if p.Stop || p.N >= len(z.rest) {
 		return &wire.Piece{End: true}, nil
@@ -228,7 +221,7 @@ func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Piec
 
 func (z *zone) SketchSecret() string { return z.secret }
 
-func (z *zone) Catalogued() error { return z.uncatalogued }
+func (z *zone) Ready() error { return z.uncatalogued }
 
 func ok(_ context.Context, inv *api.Invocation) *wire.Answer {
 	return &wire.Answer{
@@ -246,6 +239,7 @@ const (
 type fixture struct {
 	t       testing.TB
 	z       *zone
+	admin   *admin.Client
 	cfg     Config
 	store   objectstore.Store
 	results objectstore.Store
@@ -264,6 +258,7 @@ func newFixture(t testing.TB, auth string) *fixture {
 			"acme/f": {Tenant: "acme", Name: "f", Version: 1}, "default/f": {Tenant: "default", Name: "f", Version: 1},
 		},
 	}}
+	d.admin = admintest.New("test", d.z.respond)
 	d.cfg = DefaultConfig()
 	d.cfg.Auth = auth
 	d.cfg.Tokens = []Token{{Token: acmeToken, Tenant: "acme", AccessKey: "acme-key"}, {Token: otherToken, Tenant: "other"},
@@ -277,7 +272,7 @@ var WithLambda func(*Gateway) http.Handler
 
 func (d *fixture) deps() Deps {
 	return Deps{
-		Zone: "test", Invoker: d.z, Catalog: d.z, Admin: d.z, Objects: d.store, Results: d.results,
+		Zone: "test", Invoker: d.z, Catalog: d.z, Deployer: d.z, Admin: d.admin, Objects: d.store, Results: d.results,
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Loopback: d.loopback, Tracer: d.tracer,
 	}
 }
@@ -621,11 +616,11 @@ func TestWhoMayDoWhat(t *testing.T) {
 	d.want(d.do("POST", invokeF, otherToken, ""), 404, "tenant other")
 	d.want(d.do("GET", "/v1/nodes", acmeToken, ""), 403, "operators")
 	d.want(d.do("GET", "/v1/nodes", opToken, ""), 200, "")
-	d.want(d.do("GET", "/v1/nodes?zone=other", opToken, ""), 200, `["other","nodes",""]`)
+	d.wantQuery(d.do("GET", "/v1/nodes?zone=other", opToken, ""), 200, "other nodes from")
 	d.want(d.do("PUT", "/v1/nodes/n1/drain", acmeToken, ""), 403, "operators")
-	d.want(d.do("PUT", "/v1/nodes/n1/drain?zone=other", opToken, ""), 200, `["other","drain","n1"]`)
-	d.want(d.do("DELETE", "/v1/nodes/n1/drain?zone=other", opToken, ""), 200, `["other","undrain","n1"]`)
-	d.want(d.do("GET", "/v1/calls?since=7", opToken, ""), 200, `["test","ended","7"]`)
+	d.wantQuery(d.do("PUT", "/v1/nodes/n1/drain?zone=other", opToken, ""), 200, "other drain n1")
+	d.wantQuery(d.do("DELETE", "/v1/nodes/n1/drain?zone=other", opToken, ""), 200, "other undrain n1")
+	d.wantQuery(d.do("GET", "/v1/calls?since=7", opToken, ""), 200, "test ended 7")
 	d.want(d.do("GET", "/v1/calls", acmeToken, ""), 403, "operators")
 	d.want(d.do("GET", "/v1/functions?all=1", acmeToken, ""), 403, "operators")
 	d.want(d.do("GET", "/v1/functions?all=1", opToken, ""), 200, "")
@@ -636,8 +631,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 		t.Fatal("another tenant's call was canceled")
 	}
 	d.want(d.do("DELETE", "/v1/invocations/known", acmeToken, ""), 202, "canceling")
-	d.want(d.do("GET", "/v1/invocations/known/explain?zone=other", opToken, ""), 200, `["other","explain","known"]`)
-	d.want(d.do("GET", "/v1/invocations/known/explain?zone=other", acmeToken, ""), 404, "known")
+	d.wantQuery(d.do("GET", "/v1/invocations/known/explain?zone=other", opToken, ""), 200, "other explain known")
+	d.want(d.do("GET", "/v1/invocations/known/explain?zone=other", otherToken, ""), 404, "known")
 	w := d.do("GET", "/v1/decisions", otherToken, "")
 	if d.want(w, 200, "other/g"); strings.Contains(w.Body.String(), "acme") {
 		t.Fatal("a tenant sees another's decisions")
@@ -743,9 +738,9 @@ func TestNeedsAndWarmSandboxes(t *testing.T) {
 	d.want(d.do("GET", "/v1/functions/g", "", ""), 200, `"arch":"arm64","accelerator":"gpu","tags":["ssd"],"min_warm":2`)
 	d.want(d.do("PUT", "/v1/functions/g", "", body(`"tags":["No Name"]`)), 400, "tag")
 	d.want(d.do("PUT", "/v1/functions/g", "", body(`"min_warm":101`)), 400, "min_warm 101: want 0-100")
-	d.want(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":3}`), 202, `"asked":"default/g,3"`)
+	d.wantQuery(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":3}`), 202, "test prewarm default/g,3")
 	for _, body := range []string{`{}`, ``} {
-		d.want(d.do("POST", "/v1/functions/g/prewarm", "", body), 202, `"asked":"default/g,1"`)
+		d.wantQuery(d.do("POST", "/v1/functions/g/prewarm", "", body), 202, "test prewarm default/g,1")
 	}
 	d.want(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":9}`), 400, "want 1-8")
 	d.want(d.do("POST", "/v1/functions/none/prewarm", "", `{}`), 404, "none")

@@ -184,11 +184,11 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 		return s.pacer.JSON(w, http.StatusOK, state{ID: id, State: "done", Code: a.Code, Message: a.Message})
 	}
 	if !pending {
-		raw, err := s.zones.decision(r.Context(), c, s.zones.own, id)
+		e, err := s.zones.decision(r.Context(), c, s.zones.own, id)
 		if err != nil {
 			return err
 		}
-		tenant = tenantOf(raw) // an operator may cancel any tenant's call
+		tenant = tenantOf(&e.Decision) // an operator may cancel any tenant's call
 	}
 	if err := s.invoker.Cancel(r.Context(), tenant, id); err != nil {
 		return err

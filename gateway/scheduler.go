@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -23,10 +22,10 @@ type Invoker interface {
 	Cancel(ctx context.Context, tenant, id string) error
 }
 
-// CatalogReader reads the scheduler's copy of the catalog. It never waits. The id of a function is "tenant/name".
-type CatalogReader interface {
-	// Catalogued fails while the scheduler, after its start, does not know the deployed functions yet.
-	Catalogued() error
+// Catalog reads the scheduler's copy of the catalog. It never waits. The id of a function is "tenant/name".
+type Catalog interface {
+	// Ready fails while the scheduler, after its start, does not know the deployed functions yet.
+	Ready() error
 	// Function finds the current version of a function. Functions lists a tenant's functions, or with "" all.
 	Function(id string) (api.Function, bool)
 	Functions(tenant string) []api.Function
@@ -36,11 +35,8 @@ type CatalogReader interface {
 	SketchSecret() string
 }
 
-// Catalog stores functions, their versions and their aliases. A change returns when the zone knows it.
-type Catalog interface {
-	CatalogReader
-	// Versions returns the versions of a function that are still stored, oldest first.
-	Versions(ctx context.Context, id string) ([]api.Function, error)
+// Deployer changes functions, their versions and their aliases. Its methods return when Catalog has the change.
+type Deployer interface {
 	Deploy(ctx context.Context, fn api.Function, requestID string) (version uint64, err error)
 	Delete(ctx context.Context, tenant, name, requestID string) error
 	// Publish keeps a version; 0 means the newest one. Unpublish gives it up. It fails if an alias uses the version.
@@ -51,29 +47,12 @@ type Catalog interface {
 	DeleteAlias(ctx context.Context, tenant, name, alias, requestID string) error
 }
 
-// Admin reads and changes the state of zones.
-type Admin interface {
-	// Query reads the state of the zone's leader. The scheduler defines the kinds.
-	Query(ctx context.Context, kind, arg string) (json.RawMessage, error)
-	// QueryZone is Query for the leader of any zone.
-	QueryZone(ctx context.Context, zone, kind, arg string) (json.RawMessage, error)
-	Logs(ctx context.Context, fn string, last int) ([]wire.LogLine, error)
-	// Profile returns a profile of a daemon, for "go tool pprof".
-	Profile(ctx context.Context, p *wire.ProfilePull) ([]byte, error)
-	// Zones returns the coordinator's list of zones.
-	Zones(ctx context.Context) (json.RawMessage, error)
-	// Tenants returns what tenants use in all zones, beginning with those that use most: at most limit of them.
-	Tenants(ctx context.Context, limit int) (json.RawMessage, error)
-	// Refused counts a rejected request for Tenants.
-	Refused(tenant string, code api.Code, why string)
-}
-
 // Finder finds functions and their versions.
-type Finder struct{ CatalogReader }
+type Finder struct{ Catalog }
 
 // Find finds one of a tenant's functions by name.
 func (c Finder) Find(tenant, name string) (api.Function, error) {
-	if err := c.Catalogued(); err != nil { // first, because the catalogue may arrive between the two calls
+	if err := c.Ready(); err != nil { // first, because the catalogue may arrive between the two calls
 		return api.Function{}, err
 	}
 	f, ok := c.Function(tenant + "/" + name)

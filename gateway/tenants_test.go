@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -13,8 +15,13 @@ import (
 func TestOnlyOperatorsSeeTenants(t *testing.T) {
 	d := newFixture(t, "on")
 	d.want(d.do("GET", "/v1/tenants", acmeToken, ""), 403, "only operators")
-	d.want(d.do("GET", "/v1/tenants", opToken, ""), 200, `"limit":100`)
-	d.want(d.do("GET", "/v1/tenants?limit=5", opToken, ""), 200, `"limit":5`)
+	var loads []string
+	for i := range 101 {
+		loads = append(loads, fmt.Sprintf(`{"tenant":"t%d"}`, i))
+	}
+	d.spread(map[string]string{"test": `{"tenants":[` + strings.Join(loads, ",") + `]}`})
+	d.want(d.do("GET", "/v1/tenants", opToken, ""), 200, `"more":1,`)
+	d.want(d.do("GET", "/v1/tenants?limit=5", opToken, ""), 200, `"more":96,`)
 	d.want(d.do("GET", "/v1/tenants?limit=0", opToken, ""), 400, "want 1-")
 }
 
@@ -40,10 +47,11 @@ func TestRefusalsAreCounted(t *testing.T) {
 		return ok(ctx, inv)
 	}
 	d.want(d.do("POST", invokeF, acmeToken, ""), 200, "")
-	if want := []string{
-		"acme overloaded the queue is full", "acme overloaded the zone is full",
-		"other overloaded the gateway has 1 requests in progress, its limit",
-	}; !slices.Equal(d.z.refusals, want) {
-		t.Errorf("refused: %q, want %q", d.z.refusals, want)
+	want := []wire.Refusal{
+		{Tenant: "acme", Code: api.CodeOverloaded, Count: 2, Message: "the zone is full"},
+		{Tenant: "other", Code: api.CodeOverloaded, Count: 1, Message: "the gateway has 1 requests in progress, its limit"},
+	}
+	if got := d.admin.Rejections.List(time.Now(), false); !slices.Equal(got, want) {
+		t.Errorf("rejected: %+v, want %+v", got, want)
 	}
 }

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,30 +9,14 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // zones queries the leaders of this zone and of the others.
 type zones struct {
-	admin Admin
+	admin *admin.Client
 	own   string // the name of this zone
-}
-
-// others returns the names of all zones that the coordinator lists, without this one.
-func (z zones) others(ctx context.Context) (names []string, err error) {
-	raw, err := z.admin.Zones(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var status struct{ Zones []struct{ Name string } }
-	if err := json.Unmarshal(raw, &status); err != nil {
-		return nil, err
-	}
-	for _, zone := range status.Zones {
-		if zone.Name != z.own {
-			names = append(names, zone.Name)
-		}
-	}
-	return names, nil
 }
 
 // queryAllTimeout limits the wait for the replies of all zones.
@@ -41,10 +24,11 @@ const queryAllTimeout = time.Second
 
 // queryAll asks the leaders of all zones, and returns their replies. silent are the zones that do not reply in time, or
 // whose release does not know the query.
-func queryAll[T any](ctx context.Context, z zones, kind, arg string) (replies []T, silent []string, err error) {
+func queryAll[T any](ctx context.Context, z zones, query func(ctx context.Context, zone, function string) (T, error),
+	function string) (replies []T, silent []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
 	defer cancel()
-	names, err := z.others(ctx)
+	names, err := z.admin.OtherZones(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -53,9 +37,8 @@ func queryAll[T any](ctx context.Context, z zones, kind, arg string) (replies []
 	var all sync.WaitGroup
 	for i, zone := range names {
 		all.Go(func() {
-			reply := new(T)
-			if raw, err := z.admin.QueryZone(ctx, zone, kind, arg); err == nil && json.Unmarshal(raw, reply) == nil {
-				found[i] = reply
+			if reply, err := query(ctx, zone, function); err == nil {
+				found[i] = &reply
 			}
 		})
 	}
@@ -71,37 +54,19 @@ func queryAll[T any](ctx context.Context, z zones, kind, arg string) (replies []
 }
 
 // decision returns a zone's decision about a call, if the caller may see it.
-func (z zones) decision(ctx context.Context, c Caller, zone, id string) (json.RawMessage, error) {
-	raw, err := z.admin.QueryZone(ctx, zone, "explain", id)
-	if err != nil {
-		return nil, err
+func (z zones) decision(ctx context.Context, c Caller, zone, id string) (admin.Explanation, error) {
+	e, err := z.admin.Explain(ctx, zone, id)
+	if err == nil && !c.maySee(&e.Decision) {
+		return admin.Explanation{}, fmt.Errorf("%w: no decision about invocation %q", api.ErrNotFound, id)
 	}
-	if !c.Operator && tenantOf(raw) != c.Tenant {
-		return nil, fmt.Errorf("%w: no decision about invocation %q", api.ErrNotFound, id)
-	}
-	return raw, nil
+	return e, err
 }
 
-// tenantOf returns the tenant whose function a decision is about.
-func tenantOf(raw json.RawMessage) string {
-	var d struct {
-		Function string `json:"function"`
-	}
-	if json.Unmarshal(raw, &d) != nil {
-		return ""
-	}
-	t, _, _ := strings.Cut(d.Function, "/")
-	return t
-}
+func (c Caller) maySee(d *record.Decision) bool { return c.Operator || tenantOf(d) == c.Tenant }
 
-// modes returns the policy modes that operators have set, by function. Without a leader there are none.
-func (z zones) modes(ctx context.Context) (modes map[string]string, err error) {
-	raw, err := z.admin.Query(ctx, "modes", "")
-	if err != nil {
-		return nil, nil
-	}
-	err = json.Unmarshal(raw, &modes)
-	return modes, err
+func tenantOf(d *record.Decision) string {
+	tenant, _, _ := strings.Cut(d.Function, "/")
+	return tenant
 }
 
 // placeTimeout limits how long a deployment waits for the zones' lists of nodes.
@@ -118,12 +83,8 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
 			return false
 		}
-		var all []struct {
-			Labels api.Labels `json:"labels"`
-			MemMB  int        `json:"mem_mb"`
-		}
-		raw, err := z.admin.QueryZone(ctx, zone, "nodes", "largest")
-		if err != nil || json.Unmarshal(raw, &all) != nil {
+		all, err := z.admin.LargestNodes(ctx, zone)
+		if err != nil {
 			return true // not known
 		}
 		nodes += len(all)
@@ -137,7 +98,7 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 	if fits(z.own) { // the usual case: other zones need not be asked
 		return nil
 	}
-	others, err := z.others(ctx)
+	others, err := z.admin.OtherZones(ctx)
 	if err != nil || slices.ContainsFunc(others, fits) {
 		return nil
 	}
@@ -173,7 +134,7 @@ func (z zones) unknownZones(ctx context.Context, names []string) (warnings []str
 	}
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
-	known, err := z.others(ctx)
+	known, err := z.admin.OtherZones(ctx)
 	if err != nil {
 		return nil
 	}

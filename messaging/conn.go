@@ -24,6 +24,9 @@ func NewConn(ctx context.Context, bus Bus, log *slog.Logger) *Conn {
 	return &Conn{bus: bus, local: local, log: log, ctx: ctx}
 }
 
+// Bus returns the bus, for what the other methods cannot do.
+func (c *Conn) Bus() Bus { return c.bus }
+
 // Send publishes v, a pointer to a message that must not change afterwards. An error is logged.
 func (c *Conn) Send(subject string, v any) {
 	if c.SendLocal(subject, v) {

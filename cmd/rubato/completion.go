@@ -10,7 +10,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // complete adds shell completion for the values of a flag. If the flag takes a list, it completes the last element.
@@ -94,7 +94,7 @@ func (g *globals) nodeNames(zone *string) cobra.CompletionFunc {
 
 // callIDs completes ids of the zone's last calls, newest first.
 func (g *globals) callIDs(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
-	ids, d := offer(g, cmd, a, "decisions", func(page zoned.Tail) (ids []string) {
+	ids, d := offer(g, cmd, a, "decisions", func(page admin.Tail) (ids []string) {
 		const most = 20
 		for i := len(page.Decisions) - 1; i >= 0 && len(ids) < most; i-- {
 			ids = append(ids, cobra.CompletionWithDesc(page.Decisions[i].ID, page.Decisions[i].Function))

@@ -25,7 +25,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/sim/scenario"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 func newRecord(g *globals) *cobra.Command {
@@ -139,7 +139,7 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 		zones = zonesOf(s)
 	}
 	for _, name := range zones {
-		var v zoned.ZoneView
+		var v admin.ZoneView
 		if err := r.c.Look(ctx, view("zone", name), &v); err != nil {
 			return fmt.Errorf("zone %s: %w", name, err)
 		}
@@ -209,8 +209,8 @@ func (r *recording) functions(ctx context.Context) error {
 	return nil
 }
 
-func (r *recording) page(ctx context.Context, z *recordedZone) (zoned.Calls, error) {
-	var p zoned.Calls
+func (r *recording) page(ctx context.Context, z *recordedZone) (admin.Calls, error) {
+	var p admin.Calls
 	err := r.c.Look(ctx, view("calls", z.name, "since", strconv.FormatUint(z.next, 10)), &p)
 	return p, err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/sim/scenario"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // A recording of a live cluster is replayed in the simulator with the same calls, functions and inputs.
@@ -126,7 +126,7 @@ func TestInterruptedRecordingKeepsItsLastCalls(t *testing.T) {
 			_, _ = io.WriteString(w, `[{"tenant": "t", "name": "new"}]`)
 			return
 		}
-		page := zoned.Calls{Next: 2}
+		page := admin.Calls{Next: 2}
 		if r.URL.Query().Get("since") == "1" {
 			page.Calls = []zonesched.Decision{{Function: "t/new"}}
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // tailing is what one run of "rubato tail" prints.
@@ -68,7 +68,7 @@ func (t *tailing) run(ctx context.Context, cmd *cobra.Command, g *globals, c *cl
 	var since uint64
 	shown, answered := 0, false
 	for range poll.Every(ctx, tailInterval) {
-		var page zoned.Tail
+		var page admin.Tail
 		if err := c.Look(ctx, view("decisions", t.zone, "since", strconv.FormatUint(since, 10)), &page); err != nil {
 			if answered && ctx.Err() != nil {
 				break
@@ -124,7 +124,7 @@ func printDecision(cmd *cobra.Command, g *globals, d *zonesched.Decision) error 
 
 // latestCall returns the id of the zone's latest call. An operator sees the calls of all tenants; tenant limits them.
 func latestCall(ctx context.Context, c *client.Client, tenant string) (string, error) {
-	var page zoned.Tail
+	var page admin.Tail
 	if err := c.Look(ctx, "decisions", &page); err != nil {
 		return "", err
 	}

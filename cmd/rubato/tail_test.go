@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // tail --slow prints calls that took much longer than predicted, also those that still ran when their decision was
@@ -24,7 +24,7 @@ func TestTailPicksCalls(t *testing.T) {
 	}
 	waited := call("waited", "t/f", 5300, true) // for any slot; then it was as fast as predicted
 	waited.Best, waited.Freed.At, waited.Freed.Slot = -1, began.Add(5*time.Second), waited.Candidates[0]
-	page := zoned.Tail{Next: 9, Decisions: []zonesched.Decision{
+	page := admin.Tail{Next: 9, Decisions: []zonesched.Decision{
 		call("usual", "t/f", 150, true), call("late", "t/f", 250, true), call("other", "t/g", 250, true), waited,
 		call("runs", "t/f", 0, false), call("theirs", "u/f", 250, true),
 	}}
@@ -32,11 +32,11 @@ func TestTailPicksCalls(t *testing.T) {
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/runs/explain"):
-			_ = json.NewEncoder(w).Encode(zoned.Explanation{Decision: call("runs", "t/f", 400, true)})
+			_ = json.NewEncoder(w).Encode(admin.Explanation{Decision: call("runs", "t/f", 400, true)})
 		case r.URL.Query().Get("since") == "0":
 			_ = json.NewEncoder(w).Encode(page)
 		default:
-			_ = json.NewEncoder(w).Encode(zoned.Tail{Next: 9})
+			_ = json.NewEncoder(w).Encode(admin.Tail{Next: 9})
 		}
 	}))
 	defer gateway.Close()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // allTenants is the most that a gateway lists at once, and the most that a cluster can have.
@@ -33,7 +33,7 @@ func newTenants(g *globals) *cobra.Command {
 			}
 			most := min(cmp.Or(limit, allTenants), allTenants)
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				var v zoned.TenantsView
+				var v admin.TenantsView
 				if err := c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(most)), &v); err != nil {
 					return err
 				}
@@ -41,7 +41,7 @@ func newTenants(g *globals) *cobra.Command {
 				err := show(cmd, g.output, v, heading, func(row func(...any)) {
 					for i := range v.Tenants {
 						t := &v.Tenants[i]
-						refused, why := refusals(t.Refused)
+						refused, why := refusals(t.Rejected)
 						row(t.Tenant, t.Functions, versions(t), t.Running, t.Waiting, fmt.Sprintf("%.1f %%", 100*t.Share), refused, why)
 					}
 				})
@@ -61,7 +61,7 @@ func newTenants(g *globals) *cobra.Command {
 }
 
 // versions formats the number of a tenant's versions. Without the coordinators it is not known.
-func versions(t *zoned.TenantView) string {
+func versions(t *admin.TenantView) string {
 	if t.Functions > 0 && t.Versions == 0 {
 		return "-"
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // view returns the path of a request for a zone's state, with its parameters.
@@ -62,7 +62,7 @@ func newModel(g *globals) *cobra.Command {
   FOREST OFF           true: it is worse, so the zone predicts by averages`,
 		Args: cobra.NoArgs, Example: "  rubato model\n  rubato model --zone edge",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
-			var m zoned.ModelView
+			var m admin.ModelView
 			if err := c.Look(ctx, view("model", zone), &m); err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ an ID, it takes the latest call. To get the ID of a call, use invoke -v. The tab
 				}
 				a = []string{id}
 			}
-			var e zoned.Explanation
+			var e admin.Explanation
 			if err := c.Look(ctx, "invocations/"+url.PathEscape(a[0])+"/explain", &e); err != nil {
 				return err
 			}
@@ -173,7 +173,7 @@ stop delays everywhere, repeat the command for each zone of "rubato zones".`,
 				change.Policy = a[0]
 			}
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				var r zoned.Ruling
+				var r admin.PolicyView
 				if err := c.SetPolicy(ctx, change, &r); err != nil {
 					return err
 				}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"debug/elf"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -22,13 +21,14 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
 // zone is a scheduler that responds as told.
 type zone struct {
 	gateway.Invoker // nil: for what no test asks
 	gateway.Catalog
-	gateway.Admin
+	gateway.Deployer
 
 	mu        sync.Mutex
 	answer    func(ctx context.Context, inv *api.Invocation) *wire.Answer
@@ -144,14 +144,9 @@ func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
 	return z.PutAlias(context.Background(), tenant, name, api.Alias{}, "")
 }
 
-func (z *zone) QueryZone(context.Context, string, string, string) (json.RawMessage, error) {
-	return nil, api.ErrUnavailable
-}
-
-func (z *zone) Logs(context.Context, string, int) ([]wire.LogLine, error) { return nil, nil }
-func (z *zone) Refused(string, api.Code, string)                          {}
-func (z *zone) SketchSecret() string                                      { return "" }
-func (z *zone) Catalogued() error                                         { return nil }
+func (z *zone) Refused(string, api.Code, string) {}
+func (z *zone) SketchSecret() string             { return "" }
+func (z *zone) Ready() error                     { return nil }
 
 func ok(_ context.Context, inv *api.Invocation) *wire.Answer {
 	return &wire.Answer{
@@ -181,8 +176,10 @@ func newFixture(t testing.TB, auth string) *fixture {
 		"acme/f": {Tenant: "acme", Name: "f", Version: 1}, "default/f": {Tenant: "default", Name: "f", Version: 1},
 	}}
 	d := &fixture{t: t, z: z, cfg: gateway.DefaultConfig(), deps: gateway.Deps{
-		Zone: "test", Invoker: z, Catalog: z, Admin: z, Objects: memstore.New(64 << 20), Results: memstore.New(64 << 20),
-		Log: slog.New(slog.DiscardHandler),
+		Zone: "test", Invoker: z, Catalog: z, Deployer: z,
+		Objects: memstore.New(64 << 20), Results: memstore.New(64 << 20),
+		Log:   slog.New(slog.DiscardHandler),
+		Admin: admintest.New("test", func(_, _, _ string) (string, error) { return "[]", nil }),
 	}}
 	d.cfg.Auth = auth
 	d.cfg.Tokens = []gateway.Token{

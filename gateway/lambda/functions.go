@@ -16,7 +16,7 @@ import (
 
 // functions serves the operations on functions, their versions and their aliases.
 type functions struct {
-	catalog     gateway.Catalog
+	catalog     gateway.Deployer
 	finder      gateway.Finder
 	deployer    *gateway.Functions
 	artifacts   *gateway.Objects
@@ -164,17 +164,17 @@ func (fs *functions) getConfiguration(r *request) (any, error) {
 // list serves GET /2015-03-31/functions. With FunctionVersion=ALL, the published versions of each function follow its
 // latest one.
 func (fs *functions) list(r *request) (any, error) {
-	if err := fs.catalog.Catalogued(); err != nil {
+	if err := fs.finder.Ready(); err != nil {
 		return nil, err
 	}
 	var all []item
-	for _, f := range fs.catalog.Functions(r.Tenant) {
+	for _, f := range fs.finder.Functions(r.Tenant) {
 		all = append(all, versionItem(f.Name, &f, false))
 		if r.URL.Query().Get("FunctionVersion") != "ALL" {
 			continue
 		}
 		// a comma sorts before all that names can have, so functions stay together
-		for _, v := range fs.catalog.Published(f.ID()).Versions {
+		for _, v := range fs.finder.Published(f.ID()).Versions {
 			all = append(all, versionItem(fmt.Sprintf("%s,%020d", f.Name, v.Version), &v, true))
 		}
 	}
@@ -257,12 +257,12 @@ const noCodeLimit = 1<<53 - 1
 
 // account serves GET /2016-08-19/account-settings: the limits for the caller's tenant, and what it uses.
 func (fs *functions) account(r *request) (any, error) {
-	if err := fs.catalog.Catalogued(); err != nil {
+	if err := fs.finder.Ready(); err != nil {
 		return nil, err
 	}
-	functions, stored := fs.catalog.Functions(r.Tenant), map[string]int64{} // each artifact is stored once
+	functions, stored := fs.finder.Functions(r.Tenant), map[string]int64{} // each artifact is stored once
 	for i := range functions {
-		known := fs.catalog.Published(functions[i].ID())
+		known := fs.finder.Published(functions[i].ID())
 		for _, f := range append([]api.Function{functions[i]}, known.Versions...) {
 			stored[f.Artifact] = f.ArtifactBytes
 			for _, l := range f.Layers {

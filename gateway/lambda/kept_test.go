@@ -144,7 +144,7 @@ func (z oldLog) Deploy(ctx context.Context, f api.Function, id string) (uint64, 
 
 func TestDeploymentsGoOnDuringAnUpgrade(t *testing.T) {
 	d := newFixture(t, "off")
-	d.deps.Catalog = oldLog{d.z}
+	d.deps.Deployer = oldLog{d.z}
 	d.h = Handler(d.gateway())
 	code := packed(t, map[string]string{"bootstrap": "#!/bin/sh"})
 	made, err := d.sdk("any", "any").CreateFunction(t.Context(), &sdk.CreateFunctionInput{

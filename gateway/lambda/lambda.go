@@ -56,7 +56,7 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	}
 	ls := &layers{store: g.Deps.Objects, artifacts: g.Objects}
 	fs := &functions{
-		catalog: g.Deps.Catalog, finder: g.Finder, deployer: g.Functions, artifacts: g.Objects, layers: ls,
+		catalog: g.Deps.Deployer, finder: g.Finder, deployer: g.Functions, artifacts: g.Objects, layers: ls,
 		concurrency: min(g.Config.MaxInFlight, g.Config.MaxTenantInFlight),
 	}
 

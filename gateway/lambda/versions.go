@@ -35,7 +35,7 @@ func (fs *functions) publish(r *request, f *api.Function) error {
 
 func (fs *functions) listVersions(r *request, f *api.Function) (any, error) {
 	all := []item{versionItem(fmt.Sprintf("%020d", 0), f, false)} // the latest one is first, and has no number
-	for _, v := range fs.catalog.Published(f.ID()).Versions {
+	for _, v := range fs.finder.Published(f.ID()).Versions {
 		all = append(all, versionItem(fmt.Sprintf("%020d", v.Version), &v, true))
 	}
 	return r.page("Versions", all)
@@ -67,7 +67,7 @@ func aliasDocument(f *api.Function, a *api.Alias) alias {
 func (fs *functions) listAliases(r *request, f *api.Function) (any, error) {
 	only := r.URL.Query().Get("FunctionVersion")
 	var all []item
-	for _, a := range fs.catalog.Published(f.ID()).Aliases {
+	for _, a := range fs.finder.Published(f.ID()).Aliases {
 		if only == "" || only == versionName(a.Version) {
 			all = append(all, item{a.Name, func() any { return aliasDocument(f, &a) }})
 		}
@@ -76,7 +76,7 @@ func (fs *functions) listAliases(r *request, f *api.Function) (any, error) {
 }
 
 func (fs *functions) findAlias(f *api.Function, name string) (api.Alias, error) {
-	for _, a := range fs.catalog.Published(f.ID()).Aliases {
+	for _, a := range fs.finder.Published(f.ID()).Aliases {
 		if a.Name == name {
 			return a, nil
 		}

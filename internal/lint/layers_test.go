@@ -47,6 +47,7 @@ var layers = []place{
 	{"cluster", layerSystems}, {"machine", layerSystems}, {"machine/*", layerSystems}, {"bench", layerSystems},
 	{"sim/scenario", layerSystems}, {"backup", layerSystems}, {"doctor", layerSystems},
 
+	{"zonesched/zoned/*", layerShells},
 	{"zonesched/zoned", layerShells}, {"coordinator/globald", layerShells}, {"nodeagent/noded", layerShells},
 	{"sim", layerShells}, {"messaging/nearbus", layerShells},
 
@@ -58,7 +59,7 @@ var layers = []place{
 	{"objectstore/memstore", layerAdapters}, {"objectstore/sitestore", layerAdapters},
 	{"objectstore/tidy", layerAdapters},
 	{"cluster/health", layerAdapters},
-	{"coordinator/raftlog", layerAdapters}, {"zonesched/asyncq", layerAdapters},
+	{"coordinator/raftlog", layerAdapters}, {"zonesched/asyncq", layerAdapters}, {"zonesched/admin", layerAdapters},
 	{"cluster/servers", layerAdapters}, {"client", layerAdapters}, {"dashboard", layerAdapters},
 	{"gateway", layerAdapters}, {"gateway/lambda", layerAdapters}, {"gateway/internal/*", layerCores},
 
@@ -86,6 +87,9 @@ var beside = [][3]string{
 	{"internal/profile", "api", "its errors are answers of daemons"},
 	{"internal/etcdtest", "internal/freeport", "an etcd that restarts needs the same port again"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},
+	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
+	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
+	{"gateway", "zonesched/admin", "its routes for operators serve the admin API"},
 	{"zonesched/baseline", "zonesched/policy", "baselines are policies"},
 	{"zonesched/record", "zonesched/policy", "records contain candidates and clauses"},
 	{"coordinator", "coordinator/catalog", "the planner reads the catalog's state"},

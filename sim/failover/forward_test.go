@@ -27,7 +27,7 @@ func (s *scheduler) forward(a *zonesched.Action) {
 // onGrant takes another zone's grant. A higher epoch means that it has a new leader.
 func (s *scheduler) onGrant(g *wire.Grant) {
 	z := s.world.zone(g.From)
-	s.sees(z, s.seats[z].Granted(g.Epoch))
+	s.sees(z, s.views[z].Granted(g.Epoch))
 	s.step(&zonesched.Event{Kind: zonesched.EvGrant, Grant: g})
 }
 

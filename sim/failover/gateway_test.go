@@ -41,15 +41,15 @@ func (t *trip) step(ev courier.Event) {
 	if !slices.Contains(s.trips, t) { // it has ended, or the process
 		return
 	}
-	seat := s.seats[t.to]
-	ev.Seat, ev.Cuts = seat, uint64(s.cuts)
+	view := s.views[t.to]
+	ev.Leader, ev.Cuts = view, uint64(s.cuts)
 	for _, a := range t.Step(s.now, &ev, nil) {
 		answer := func(kind courier.EventKind) func() {
 			return func() { t.step(courier.Event{Kind: kind, Try: a.Try}) }
 		}
 		switch a.Kind {
 		case courier.ActSend:
-			t.send(seat, &a)
+			t.send(view, &a)
 		case courier.ActAsk:
 			s.toLeader(t.to, "query", func(l *scheduler) {
 				known := l.callers.Knows(t.id)
@@ -75,21 +75,21 @@ func (t *trip) step(ev courier.Event) {
 }
 
 // send takes a call to who leads, or to who seems to.
-func (t *trip) send(seat *courier.Seat, a *courier.Action) {
+func (t *trip) send(view *courier.LeaderView, a *courier.Action) {
 	s, inv, try := t.s, *a.Call, a.Try
 	if inv.IdemKey != "" && inv.Forwarded == "" {
 		inv.Keyed = api.NewKeyed(&inv)
 	}
 	got := func(a *wire.Answer) { t.step(courier.Event{Kind: courier.EvAnswer, Try: try, Answer: a}) }
 	ar := callers.Arrival{Call: &inv, Resumed: a.Resumed}
-	if seat.Mine {
+	if view.Mine {
 		ar.Tell = func(a *wire.Answer) { s.in(0, func() { got(a) }) }
 		s.arrive(&ar)
 		return
 	}
 	kind := "invoke"
 	if t.grant == nil {
-		ar.Leader = seat.Epoch
+		ar.Leader = view.Epoch
 	} else {
 		kind, ar.Grant, ar.Sender = "forward", t.grant.GrantID, s.core.Epoch()
 		if !a.Resumed {
@@ -143,7 +143,7 @@ func (w *world) callOf(id string) *call { return w.named[nameOf(id)] }
 func (w *world) call(c *call) {
 	var up []*scheduler
 	for _, s := range c.zone.schedulers {
-		if s.up && !s.paused && !s.draining && !s.seats[s.zone].Epoch.IsZero() {
+		if s.up && !s.paused && !s.draining && !s.views[s.zone].Epoch.IsZero() {
 			up = append(up, s)
 		}
 	}

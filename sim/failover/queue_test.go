@@ -48,13 +48,13 @@ func (s *scheduler) runQueued(it *queued) {
 	inv := it.inv
 	s.arrive(&callers.Arrival{Call: &inv, Async: true, Tell: func(a *wire.Answer) {
 		over = true
-		switch fate, pause := callers.FateOf(a, false, false); fate {
-		case callers.FateRecord:
+		switch disposition, pause := callers.DispositionOf(a, false, false); disposition {
+		case callers.Final:
 			s.record(it, a)
-		case callers.FateReturn, callers.FateLost:
+		case callers.Requeue, callers.RequeueLost:
 			it.again = s.now.Add(pause)
 			s.tend(&callers.Event{Kind: callers.EvSettled, ID: it.inv.ID})
-		case callers.FateNone:
+		case callers.Duplicate:
 		}
 	}})
 }

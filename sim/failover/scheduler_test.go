@@ -34,9 +34,9 @@ type memory struct {
 	core    *zonesched.Zone
 	elector *elector
 	watcher *takeover.Machine
-	watched int                     // number of the watcher's last ActWake
-	seats   map[*zone]*courier.Seat // who leads, as far as it knows
-	serves  bool                    // it listens to what is for the leader
+	watched int                           // number of the watcher's last ActWake
+	views   map[*zone]*courier.LeaderView // who leads, as far as it knows
+	serves  bool                          // it listens to what is for the leader
 	callers *callers.Callers
 	wakes   map[string]*zonesched.Action // the last ActWake of each call
 	ledAt   time.Time
@@ -55,11 +55,11 @@ func (s *scheduler) start() {
 	}
 	s.up, s.upAt = true, s.now
 	s.memory = memory{
-		core: core, callers: callers.New(), wakes: map[string]*zonesched.Action{}, seats: map[*zone]*courier.Seat{},
+		core: core, callers: callers.New(), wakes: map[string]*zonesched.Action{}, views: map[*zone]*courier.LeaderView{},
 		watcher: takeover.New(takeover.Config{Silence: time.Second, Lease: leaseTTL, Lost: 6 * time.Second}),
 	}
 	for _, z := range s.zones {
-		s.seats[z] = &courier.Seat{}
+		s.views[z] = &courier.LeaderView{}
 	}
 	s.note("", "%s starts", s.name)
 	s.elector = &elector{s: s}
@@ -75,16 +75,16 @@ func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }
 
 // roleChanged takes what the election says.
 func (s *scheduler) roleChanged(l membership.Leadership) {
-	old := s.seats[s.zone]
-	seat, anew := old.Saw(s.now, l.Leader, l.Epoch, l.Mine)
-	if seat == old {
+	old := s.views[s.zone]
+	view, newTerm := old.Saw(s.now, l.Leader, l.Epoch, l.Mine)
+	if view == old {
 		return
 	}
 	s.note("", "%s sees leader %s, epoch %v", s.name, l.Leader, l.Epoch)
-	if anew && old.Mine {
+	if newTerm && old.Mine {
 		s.stepDown()
 	}
-	if anew && l.Mine && (!s.draining || s.standsBy()) {
+	if newTerm && l.Mine && (!s.draining || s.standsBy()) {
 		s.serves, s.ledAt = true, s.now
 		s.tend(&callers.Event{Kind: callers.EvLead, Epoch: l.Epoch})
 		s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: l.Epoch, Resumed: old.Known()})
@@ -92,16 +92,16 @@ func (s *scheduler) roleChanged(l membership.Leadership) {
 			s.step(&zonesched.Event{Kind: zonesched.EvShares, Shares: shares})
 		}
 	}
-	s.sees(s.zone, seat)
+	s.sees(s.zone, view)
 	s.watch(takeover.Event{Kind: takeover.EvLeader, Leader: s.leader()})
 }
 
 // sees tells all calls on their way to a zone who leads it.
-func (s *scheduler) sees(z *zone, seat *courier.Seat) {
-	if seat == s.seats[z] {
+func (s *scheduler) sees(z *zone, view *courier.LeaderView) {
+	if view == s.views[z] {
 		return
 	}
-	s.seats[z] = seat
+	s.views[z] = view
 	for _, t := range slices.Clone(s.trips) {
 		if t.to == z {
 			t.step(courier.Event{})
@@ -111,7 +111,7 @@ func (s *scheduler) sees(z *zone, seat *courier.Seat) {
 
 // leader names the leader for the watcher.
 func (s *scheduler) leader() string {
-	if r := s.seats[s.zone]; !r.Mine && !r.Epoch.IsZero() {
+	if r := s.views[s.zone]; !r.Mine && !r.Epoch.IsZero() {
 		return cmp.Or(r.Leader, r.Epoch.String())
 	}
 	return ""
@@ -142,7 +142,7 @@ func (s *scheduler) wake() {
 func (s *scheduler) onHello(h *wire.Hello) {
 	s.elector.news(membership.Leadership{Leader: h.Leader, Epoch: h.Epoch})
 	if !h.Check {
-		s.sees(s.zone, s.seats[s.zone].Greeted(h.Epoch))
+		s.sees(s.zone, s.views[s.zone].Greeted(h.Epoch))
 	}
 }
 

@@ -19,7 +19,7 @@ func (s *scheduler) stopFor(d time.Duration) {
 
 // retire lets a leader resign when another one can lead.
 func (s *scheduler) retire(since time.Time) {
-	if !s.seats[s.zone].Mine {
+	if !s.views[s.zone].Mine {
 		if !s.standsBy() {
 			s.elector.resign()
 		}
@@ -41,7 +41,7 @@ func (s *scheduler) retire(since time.Time) {
 	}
 	for _, o := range s.zone.schedulers {
 		s.send(&o.process, "standby", func() {
-			offer, after := takeover.OfferOf(o.seats[o.zone].Mine || o.leaving, o.core.KnowsNodes(o.now))
+			offer, after := takeover.OfferOf(o.views[o.zone].Mine || o.leaving, o.core.KnowsNodes(o.now))
 			if offer == takeover.Yes {
 				o.promised = o.now
 			}

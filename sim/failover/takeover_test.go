@@ -27,7 +27,7 @@ func (s *scheduler) watch(ev takeover.Event) {
 				l.send(&s.process, "reply", func() { s.watch(answer) })
 			}, func() { s.watch(takeover.Event{Kind: nobody, Leader: answer.Leader}) })
 		case takeover.ActAsk:
-			s.hello("", &wire.Hello{Epoch: s.seats[s.zone].Epoch, Leader: s.seats[s.zone].Leader, Check: true})
+			s.hello("", &wire.Hello{Epoch: s.views[s.zone].Epoch, Leader: s.views[s.zone].Leader, Check: true})
 		case takeover.ActCount:
 			ev := takeover.Event{Kind: takeover.EvNodes}
 			if ev.Heard, ev.Known = s.core.Heard(a.Alive, a.Asked); s.bug == actsDeaf {
@@ -36,7 +36,7 @@ func (s *scheduler) watch(ev takeover.Event) {
 			s.in(0, func() { s.watch(ev) })
 		case takeover.ActRevoke:
 			revoked := false
-			s.elector.depose(s.seats[s.zone].Epoch, func() {
+			s.elector.depose(s.views[s.zone].Epoch, func() {
 				if !revoked {
 					revoked = true
 					s.watch(takeover.Event{Kind: takeover.EvRevoked})

@@ -24,7 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/progtest"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // cluster has two zones, each with two schedulers and two nodes, a coordinator, and the servers that they need. Each
@@ -310,7 +310,7 @@ func (z *zone) leader() (int, error) {
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			defer cancel()
-			var v zoned.ZoneView
+			var v admin.ZoneView
 			if err := z.at(i, 1).Look(ctx, "zone", &v); err != nil {
 				errs = append(errs, err)
 				continue

@@ -20,7 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/zonesched"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // nodesUp waits until the zone's leader sees n nodes.
@@ -205,7 +205,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 func standbyLearns(t *testing.T, leader, standby *client.Client) {
 	t.Helper()
 	until(t, "equally much learned", func() error {
-		var l, f zoned.ModelView
+		var l, f admin.ModelView
 		if err := leader.Look(context.Background(), "model", &l); err != nil {
 			return err
 		}
@@ -319,7 +319,7 @@ func periodicLimit(began time.Time) int64 { return int64(time.Since(began).Secon
 func usesForeignTrees(t *testing.T, zone, origin string, c *client.Client) {
 	t.Helper()
 	foreign := func() error {
-		var m zoned.ModelView
+		var m admin.ModelView
 		if err := c.Look(context.Background(), "model", &m); err != nil {
 			return err
 		}
@@ -349,7 +349,7 @@ func usesForeignTrees(t *testing.T, zone, origin string, c *client.Client) {
 	if err := foreign(); err != nil { // true before and after the call, so also during it
 		t.Fatal(err)
 	}
-	var x zoned.Explanation
+	var x admin.Explanation
 	if err := c.Look(context.Background(), "invocations/"+res.ID+"/explain", &x); err != nil {
 		t.Fatal(err)
 	}
@@ -414,7 +414,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		if first.Pool.Trees["edge"] == 0 || first.Pool.Trees["core"] == 0 {
 			return fmt.Errorf("pool version %d has trees %v", first.Pool.Version, first.Pool.Trees)
 		}
-		var m zoned.ModelView
+		var m admin.ModelView
 		if err := gateways["edge"].Look(context.Background(), "model", &m); err != nil {
 			return err
 		}
@@ -435,7 +435,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		return nil
 	})
 	until(t, "the new pool in use", func() error {
-		var m zoned.ModelView
+		var m admin.ModelView
 		if err := gateways["core"].Look(context.Background(), "model", &m); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/etcdtest"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // A zone keeps working without etcd. Calls succeed at both gateways in two cases: etcd is down for longer than the
@@ -56,7 +56,7 @@ func TestZoneGoesOnWithoutEtcd(t *testing.T) {
 			}
 		})
 	}
-	view := func() (v zoned.ZoneView) {
+	view := func() (v admin.ZoneView) {
 		t.Helper()
 		if err := ca.Look(context.Background(), "zone", &v); err != nil {
 			t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // The leader of a zone is killed while nodes run its calls. Asynchronous calls, and calls with an idempotency key whose
@@ -55,7 +55,7 @@ func TestLeaderKilledOverLongCalls(t *testing.T) {
 	}
 	all := len(accepted) + cap(keyed)
 	until(t, "all sent to nodes", func() error {
-		var z zoned.ZoneView
+		var z admin.ZoneView
 		if err := ca.Look(ctx, "zone", &z); err != nil {
 			return err
 		}

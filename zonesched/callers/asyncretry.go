@@ -7,42 +7,42 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// Fate says what becomes of an asynchronous call after an answer.
-type Fate uint8
+// Disposition says what becomes of an asynchronous call after a response.
+type Disposition uint8
 
 const (
-	// FateRecord means that the answer is the call's final record.
-	FateRecord Fate = iota
-	// FateReturn means that the call goes back to the queue, and runs later.
-	FateReturn
-	// FateLost is like FateReturn, but the call may have run to no end. A call to which this happens again and again is
-	// given up.
-	FateLost
-	// FateNone means that this delivery does not count, since an earlier one is in progress.
-	FateNone
+	// Final means that the response is the call's final record.
+	Final Disposition = iota
+	// Requeue means that the call goes back to the queue, and runs later.
+	Requeue
+	// RequeueLost is like Requeue, but the call may have run without a result. A call to which this happens again and
+	// again is given up.
+	RequeueLost
+	// Duplicate means that this delivery does not count, since an earlier one is in progress.
+	Duplicate
 )
 
-// FateOf decides about a call of the queue. late: its deadline passed there. behind: the zone does not know its function
-// yet, which existed when the call was accepted. pause is the time until the queue delivers it again.
-func FateOf(a *wire.Answer, late, behind bool) (f Fate, pause time.Duration) {
-	// A missed deadline is final if the call's own time is over, it ran, or the zone refused it as too late. Otherwise its
-	// node did not answer, no slot became free, or the start took too long.
+// DispositionOf decides about a call of the queue. late: its deadline passed there. behind: the zone does not know its
+// function yet, which existed when the call was accepted. delay is the time until the queue redelivers it.
+func DispositionOf(a *wire.Answer, late, behind bool) (d Disposition, delay time.Duration) {
+	// A missed deadline is final if the call's own time is over, it ran, or the zone rejected it as too late. Otherwise its
+	// node did not respond, no slot became free, or the start took too long.
 	late = late || a.Timing.RunMs > 0 || a.Timing.Decision == api.DecisionRefused
-	pause = time.Duration(max(a.RetryMs, 100)) * time.Millisecond
+	delay = time.Duration(max(a.RetryMs, 100)) * time.Millisecond
 	switch {
 	case a.Moved:
-		return FateReturn, 0 // to the next leader
+		return Requeue, 0 // to the next leader
 	case a.Code == api.CodeExists:
-		return FateNone, 0
+		return Duplicate, 0
 	case a.Refused && a.Code == api.CodeNotFound && behind:
-		return FateReturn, time.Second
+		return Requeue, time.Second
 	case !a.Refused && (a.Code == api.CodeUnavailable || a.Code == api.CodeDeadline && !late):
-		return FateLost, pause
-	// A refused call did not run, and a later try can succeed: a node that is large enough may come back, for example.
+		return RequeueLost, delay
+	// A rejected call did not run, and a retry can succeed: a node that is large enough may come back, for example.
 	case a.Code == api.CodeOverloaded, a.Code == api.CodeUnavailable, a.Refused && a.RetryMs > 0:
-		return FateReturn, pause
+		return Requeue, delay
 	}
-	return FateRecord, 0
+	return Final, 0
 }
 
 // Forgets returns the node that may forget a call when its final record is written, or "" if it is not in this zone, or

@@ -54,7 +54,7 @@ type Courier struct {
 	// The present try. While it is not sent, the call looks for a leader.
 	try    int
 	sent   bool
-	with   *Seat // whom it is, or was, with
+	with   *LeaderView // whom it is, or was, with
 	sentAt time.Time
 	until  time.Time // while it looks: not the same leader again before this time. When sent: an answer is overdue.
 
@@ -112,7 +112,7 @@ func (c *Courier) look(now time.Time, ev *Event, out []Action) []Action {
 	c.wake = time.Time{}
 	switch {
 	case c.sent && c.with.Mine: // this scheduler's own loop answers, also when it steps down
-	case c.sent && c.replaced(now, ev.Seat):
+	case c.sent && c.replaced(now, ev.Leader):
 		return c.answered(now, ev, c.lost("the zone's leader failed or was replaced while it had the call", true), out)
 	case c.sent && c.due(now, c.until):
 		return c.give(&wire.Answer{ID: c.call.ID, Code: api.CodeDeadline, Message: "no answer in time"}, out)
@@ -125,8 +125,8 @@ func (c *Courier) look(now time.Time, ev *Event, out []Action) []Action {
 	case budget > 0 && c.due(now, c.began.Add(budget)):
 		return c.end(&wire.Answer{ID: c.call.ID, Code: api.CodeDeadline,
 			Message: "the deadline passed while the gateway looked for the zone's leader"}, out)
-	case c.with != nil && ev.Seat.same(c.with) && !c.due(now, c.until): // it had the call just now
-	case !ev.Seat.Mine && !ev.Seat.Accepts() && !c.due(now, ev.Seat.by): // it has said nothing yet: it may be dead
+	case c.with != nil && ev.Leader.same(c.with) && !c.due(now, c.until): // it had the call just now
+	case !ev.Leader.Mine && !ev.Leader.Accepts() && !c.due(now, ev.Leader.by): // it has said nothing yet: it may be dead
 	default:
 		return c.send(now, ev, out)
 	}
@@ -149,22 +149,22 @@ func (c *Courier) due(now, at time.Time) bool {
 
 // replaced reports whether another leader has the call by now. Until that one has said that it accepts calls, the
 // earlier one may still answer, and nodes forget a call that was answered. A call that must not run twice waits for that.
-// For others, greetedWithin is enough.
-func (c *Courier) replaced(now time.Time, seat *Seat) bool {
-	return !c.with.Epoch.IsZero() && !seat.same(c.with) &&
-		(seat.Accepts() || c.call.Retryable() && c.due(now, seat.by))
+// For others, helloTimeout is enough.
+func (c *Courier) replaced(now time.Time, view *LeaderView) bool {
+	return !c.with.Epoch.IsZero() && !view.same(c.with) &&
+		(view.Accepts() || c.call.Retryable() && c.due(now, view.by))
 }
 
 func (c *Courier) send(now time.Time, ev *Event, out []Action) []Action {
-	c.with, c.sentAt, c.heard, c.askAt = ev.Seat, now, now, now.Add(c.cfg.AskAfter)
-	if ev.Seat.Nobody() && !c.cfg.Forwarded {
+	c.with, c.sentAt, c.heard, c.askAt = ev.Leader, now, now, now.Add(c.cfg.AskAfter)
+	if ev.Leader.Nobody() && !c.cfg.Forwarded {
 		return c.answered(now, ev, c.refusal("zone "+c.cfg.Zone+" has no leader"), out)
 	}
 	c.try++
 	c.sent, c.denied, c.silent = true, false, false
 	call := c.present(now)
 	send := Action{Kind: ActSend, Try: c.try, Call: call, Resumed: c.resumed}
-	if ev.Seat.Mine {
+	if ev.Leader.Mine {
 		return append(out, send)
 	}
 	most := 2 * api.MaxTimeout // the longest wait and the longest run

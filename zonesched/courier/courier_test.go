@@ -15,7 +15,7 @@ type way struct {
 	t    *testing.T
 	c    Courier
 	now  time.Time
-	seat *Seat
+	view *LeaderView
 	cuts uint64
 	sent *Action // the last ActSend
 	end  *wire.Answer
@@ -31,7 +31,7 @@ func setOut(t *testing.T, cfg Config, change func(*api.Invocation)) *way {
 	}
 	cfg.Zone, cfg.AskAfter, cfg.Grace = "z", 2*time.Second, 10*time.Second
 	w := &way{t: t, c: New(&cfg, inv, false), now: time.Unix(100, 0)}
-	w.seat, _ = (&Seat{}).Saw(w.now, "a", epoch(1), false)
+	w.view, _ = (&LeaderView{}).Saw(w.now, "a", epoch(1), false)
 	w.step(Event{})
 	return w
 }
@@ -41,7 +41,7 @@ func (w *way) step(ev Event) string {
 	if ev.Kind == EvAnswer || ev.Kind == EvNobody || ev.Kind == EvKnown || ev.Kind == EvSilent {
 		ev.Try = w.sent.Try
 	}
-	ev.Seat, ev.Cuts = w.seat, w.cuts
+	ev.Leader, ev.Cuts = w.view, w.cuts
 	var did []string
 	for _, a := range w.c.Step(w.now, &ev, nil) {
 		switch a.Kind {
@@ -74,12 +74,12 @@ func keyed(i *api.Invocation) { i.IdemKey = "k" }
 func TestOldLeaderIsHeardUntilTheNextOneAccepts(t *testing.T) {
 	once, twice := setOut(t, Config{}, nil), setOut(t, Config{}, keyed)
 	for _, w := range []*way{once, twice} {
-		w.seat, _ = w.seat.Saw(w.now, "dead", epoch(2), false)
+		w.view, _ = w.view.Saw(w.now, "dead", epoch(2), false)
 		w.want("another leader", w.step(Event{}), "")
 	}
-	once.want("it says nothing", once.after(greetedWithin), "")
-	twice.want("it says nothing", twice.after(greetedWithin), "send (resumed)")
-	once.seat = once.seat.Greeted(epoch(2))
+	once.want("it says nothing", once.after(helloTimeout), "")
+	twice.want("it says nothing", twice.after(helloTimeout), "send (resumed)")
+	once.view = once.view.Greeted(epoch(2))
 	once.want("it accepts calls", once.step(Event{}), "send (resumed)")
 }
 
@@ -92,8 +92,8 @@ func TestLostConnectionCountsFromTheBeginning(t *testing.T) {
 		if w.sent.Call.MayHaveEnded != (next > 0) {
 			t.Errorf("try %d: may have ended: %v", next+1, w.sent.Call.MayHaveEnded)
 		}
-		w.seat, _ = w.seat.Saw(w.now, fmt.Sprint("l", next), epoch(next+2), false)
-		w.seat = w.seat.Greeted(w.seat.Epoch)
+		w.view, _ = w.view.Saw(w.now, fmt.Sprint("l", next), epoch(next+2), false)
+		w.view = w.view.Greeted(w.view.Epoch)
 		w.want("the leader fails", w.step(Event{}), "send (resumed)")
 	}
 }

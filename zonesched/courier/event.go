@@ -12,7 +12,7 @@ import (
 type EventKind uint8
 
 const (
-	// EvLook means that the time of the last ActWake has come, or another seat is known. Also the first event of all.
+	// EvLook means that the time of the last ActWake has come, or another view is known. Also the first event of all.
 	EvLook EventKind = iota
 	// EvAnswer means that the leader has given Answer. Behind is set if it does not know a function that this scheduler
 	// knows.
@@ -37,9 +37,9 @@ type Event struct {
 	Answer *wire.Answer
 	Behind bool
 	Known  bool
-	// Seat and Cuts are part of each event: who leads the zone, and how often this scheduler has lost its connection.
-	Seat *Seat
-	Cuts uint64
+	// Leader and Cuts are part of each event: who leads the zone, and how often this scheduler has lost its connection.
+	Leader *LeaderView
+	Cuts   uint64
 }
 
 // ActionKind says what to do.

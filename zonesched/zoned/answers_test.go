@@ -50,7 +50,7 @@ func TestIdempotencyKeyOfAnotherCall(t *testing.T) {
 			{"the same at another time", asks("a", "at 1"), asks("a", "at 2"), api.CodeOK},
 			{"another one at the same time", asks("a", "at 1"), asks("b", "at 1"), api.CodeMismatch},
 		} {
-			for _, gateway := range []*scheduler{lead, follow} {
+			for _, gateway := range []*instance{lead, follow} {
 				n++
 				key := func(i *api.Invocation) { i.IdemKey = fmt.Sprint("k", n) }
 				id := fmt.Sprint("i", n)
@@ -58,7 +58,7 @@ func TestIdempotencyKeyOfAnotherCall(t *testing.T) {
 				got := b.ask(b.ctx, gateway, invocation(id, c.first, key))
 				b.until("the first runs", func() bool { return len(w.ran()) == n })
 				if c.code != api.CodeOK {
-					if a := gateway.Invoke(b.ctx, invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Refused {
+					if a := gateway.Sessions.Invoke(b.ctx, invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Refused {
 						t.Errorf("%s, while the first runs: %+v", c.name, a)
 					}
 				}
@@ -66,7 +66,7 @@ func TestIdempotencyKeyOfAnotherCall(t *testing.T) {
 				if a := b.answer(got); a.Code != api.CodeOK {
 					t.Errorf("%s, the first: %+v", c.name, a)
 				}
-				a := gateway.Invoke(b.ctx, invocation(id+"-after", c.next, key))
+				a := gateway.Sessions.Invoke(b.ctx, invocation(id+"-after", c.next, key))
 				if a.Code != c.code || a.Code == api.CodeOK && a.ID != id {
 					t.Errorf("%s, after the first: %+v", c.name, a)
 				}
@@ -115,10 +115,10 @@ func TestOnlyAnswersOfTheFunctionAreKeptForAKey(t *testing.T) {
 			for _, event := range []bool{false, true} {
 				keyed := func(i *api.Invocation) { i.IdemKey, i.Event, i.Payload = fmt.Sprint(event), event, nil }
 				first := fmt.Sprint("i-", event)
-				if a := s.Invoke(b.ctx, invocation(first, keyed)); a.Code != c.end.Code {
+				if a := s.Sessions.Invoke(b.ctx, invocation(first, keyed)); a.Code != c.end.Code {
 					t.Fatalf("the first: %+v", a)
 				}
-				again := s.Invoke(b.ctx, invocation(first+"-again", keyed))
+				again := s.Sessions.Invoke(b.ctx, invocation(first+"-again", keyed))
 				want := c.kept
 				if event {
 					want = c.event
@@ -150,7 +150,7 @@ func TestIdempotencyKeyOfAnotherAsynchronousCall(t *testing.T) {
 		id   string
 		code api.Code
 	}{{"i1", api.CodeOK}, {"i2", api.CodeOK}, {"i3", api.CodeMismatch}} {
-		b.must(s.InvokeAsync(b.ctx, invocation(c.id, func(i *api.Invocation) {
+		b.must(s.Sessions.InvokeAsync(b.ctx, invocation(c.id, func(i *api.Invocation) {
 			i.Async, i.IdemKey, i.Payload, i.PayRef, i.PayBytes = true, "k", nil, objectstore.BodyKey("t", c.id), 4
 		})))
 		if a := b.ended(s, c.id); a.Code != c.code {
@@ -172,11 +172,11 @@ func TestKeysOutliveTheLeader(t *testing.T) {
 		keyed := func(k string) func(*api.Invocation) {
 			return func(i *api.Invocation) { i.IdemKey, i.Payload = k, []byte(k) }
 		}
-		if a := lead.Invoke(b.ctx, invocation("ended", keyed("1"))); a.Code != api.CodeOK {
+		if a := lead.Sessions.Invoke(b.ctx, invocation("ended", keyed("1"))); a.Code != api.CodeOK {
 			t.Fatalf("%+v", a)
 		}
 		b.until("the standby has heard of it", func() (heard bool) {
-			b.must(follow.view(b.ctx, func() { heard = len(follow.callers.Remembered()) == 1 }))
+			b.must(follow.sched.Wait(b.ctx, func() { heard = len(follow.Sessions.Callers.Core.Remembered()) == 1 }))
 			return heard
 		})
 		w.holdAll()
@@ -185,7 +185,7 @@ func TestKeysOutliveTheLeader(t *testing.T) {
 		b.until("both run", func() bool { return len(w.ran()) == 3 })
 		lead.Kill()
 		b.until("the standby leads", follow.leads)
-		b.must(follow.view(b.ctx, func() {})) // it listens, too: this node does not repeat a completion
+		b.must(follow.sched.Wait(b.ctx, func() {})) // it listens, too: this node does not repeat a completion
 		w.finish("ends")
 		got := b.ask(b.ctx, follow, invocation("repeated", keyed("2")))
 		b.until("the node gets it again", func() bool { return len(w.ran()) == 4 })
@@ -194,11 +194,11 @@ func TestKeysOutliveTheLeader(t *testing.T) {
 			t.Errorf("the running call: %+v", a)
 		}
 		for key, id := range map[string]string{"1": "ended", "3": "ends", "2": "runs"} {
-			if a := follow.Invoke(b.ctx, invocation("again-"+key, keyed(key))); a.Code != api.CodeOK || a.ID != id {
+			if a := follow.Sessions.Invoke(b.ctx, invocation("again-"+key, keyed(key))); a.Code != api.CodeOK || a.ID != id {
 				t.Errorf("key %s: %+v, want the answer of %s", key, a, id)
 			}
 		}
-		if a := follow.Invoke(b.ctx, invocation("other", keyed("1"), func(i *api.Invocation) {
+		if a := follow.Sessions.Invoke(b.ctx, invocation("other", keyed("1"), func(i *api.Invocation) {
 			i.Payload = []byte("x")
 		})); a.Code != api.CodeMismatch {
 			t.Errorf("another payload: %+v", a)
@@ -216,17 +216,17 @@ func TestLateStandbyLearnsKeptAnswers(t *testing.T) {
 		lead := b.scheduler("a", nil)
 		b.worker("n1", 4, lead)
 		keyed := func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }
-		if a := lead.Invoke(b.ctx, invocation("first", keyed)); a.Code != api.CodeOK {
+		if a := lead.Sessions.Invoke(b.ctx, invocation("first", keyed)); a.Code != api.CodeOK {
 			t.Fatalf("%+v", a)
 		}
 		late := b.scheduler("b", nil)
 		b.until("it has heard of the answer", func() (heard bool) {
-			b.must(late.view(b.ctx, func() { heard = len(late.callers.Remembered()) == 1 }))
+			b.must(late.sched.Wait(b.ctx, func() { heard = len(late.Sessions.Callers.Core.Remembered()) == 1 }))
 			return heard
 		})
 		lead.Kill()
 		b.until("it leads", late.leads)
-		if a := late.Invoke(b.ctx, invocation("again", keyed)); a.ID != "first" {
+		if a := late.Sessions.Invoke(b.ctx, invocation("again", keyed)); a.ID != "first" {
 			t.Errorf("%+v", a)
 		}
 	})

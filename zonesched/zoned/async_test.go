@@ -1,7 +1,6 @@
 package zoned
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -30,7 +29,7 @@ func TestAcceptedCallsOutliveACatalogueThatLags(t *testing.T) {
 	b.must(q.Accept(b.ctx, invocation("late", of("g"))))
 	b.must(q.Accept(b.ctx, invocation("gone", of("deleted"))))
 	b.until("both were refused", func() (refused bool) {
-		b.must(s.view(b.ctx, func() { refused = s.core.Counters().Refused >= 2 }))
+		b.must(s.sched.Wait(b.ctx, func() { refused = s.sched.core.Counters().Refused >= 2 }))
 		return refused
 	})
 	g := b.fn
@@ -54,12 +53,12 @@ func TestAsynchronousCallIsGivenUp(t *testing.T) {
 	)
 	w := b.worker("n1", 1, s)
 	w.failAll()
-	b.must(s.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
+	b.must(s.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
 	if a := b.ended(s, "i1"); a.Code != api.CodeUnavailable || !strings.Contains(a.Message, "given up") {
 		t.Errorf("%+v", a)
 	}
-	if n := len(w.ran()); n != asyncTries {
-		t.Errorf("ran %d times, want %d", n, asyncTries)
+	if n := len(w.ran()); n != 5 {
+		t.Errorf("ran %d times, want 5", n)
 	}
 }
 
@@ -92,10 +91,10 @@ func TestAsynchronousCallsNeedAQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
 		s := b.scheduler("a", nil)
-		if err := s.InvokeAsync(b.ctx, invocation("i1")); !errors.Is(err, api.ErrInvalid) {
+		if err := s.Sessions.InvokeAsync(b.ctx, invocation("i1")); !errors.Is(err, api.ErrInvalid) {
 			t.Fatalf("without a queue: %v", err)
 		}
-		if _, _, err := s.Result(b.ctx, "t", "i1"); !errors.Is(err, api.ErrNotFound) {
+		if _, _, err := s.Sessions.Result(b.ctx, "t", "i1"); !errors.Is(err, api.ErrNotFound) {
 			t.Fatalf("without a queue: %v", err)
 		}
 	})
@@ -128,9 +127,9 @@ func TestAsynchronousCallWaitsForALargeEnoughNode(t *testing.T) {
 	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Async = q })
 	b.memMB = b.fn.MemoryMB / 2
 	b.worker("small", 1, s)
-	b.must(s.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
+	b.must(s.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
 	b.until("it was refused", func() (refused bool) {
-		b.must(s.view(b.ctx, func() { refused = s.core.Counters().Refused > 0 }))
+		b.must(s.sched.Wait(b.ctx, func() { refused = s.sched.core.Counters().Refused > 0 }))
 		return refused
 	})
 	b.memMB = 4096
@@ -156,15 +155,15 @@ func TestCancelAsynchronousCalls(t *testing.T) {
 			}
 			w.hold = func(r *wire.Run) bool { return r.Call.ID == "runs" }
 			submit := func(id string) {
-				if err := s.InvokeAsync(b.ctx, invocation(id, func(i *api.Invocation) { i.Async = true })); err != nil {
+				if err := s.Sessions.InvokeAsync(b.ctx, invocation(id, func(i *api.Invocation) { i.Async = true })); err != nil {
 					t.Fatal(err)
 				}
 			}
 			cancel := func(id string) {
-				if err := s.Cancel(b.ctx, "t", id); err != nil {
+				if err := s.Sessions.Cancel(b.ctx, "t", id); err != nil {
 					t.Fatal(err)
 				}
-				if a, _, err := s.Result(b.ctx, "t", id); err != nil || a == nil || a.Code != api.CodeCanceled {
+				if a, _, err := s.Sessions.Result(b.ctx, "t", id); err != nil || a == nil || a.Code != api.CodeCanceled {
 					t.Fatalf("%s after its cancellation: %+v, %v", id, a, err)
 				}
 			}
@@ -181,49 +180,9 @@ func TestCancelAsynchronousCalls(t *testing.T) {
 			if ran := w.ran(); !slices.Equal(ran, []string{"runs", "last"}) {
 				t.Fatalf("the node ran %v", ran)
 			}
-			if err := s.Cancel(b.ctx, "t", "unknown"); err != nil {
+			if err := s.Sessions.Cancel(b.ctx, "t", "unknown"); err != nil {
 				t.Fatalf("cancel of what may be a synchronous call: %v", err)
 			}
 		})
 	}
-}
-
-// A cancellation may come while the leader looks up whether the call it was handed has ended.
-func TestCancelWhileTheRecordIsLookedUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		s := b.scheduler("a", nil)
-		it := &asyncq.Item{Call: invocation("i1")}
-		if err := s.view(b.ctx, func() { s.looked[it] = false }); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Cancel(b.ctx, "t", "i1"); err != nil {
-			t.Fatal(err)
-		}
-		got := make(chan *wire.Answer, 1)
-		if err := s.view(b.ctx, func() { s.lookedUp(b.ctx, it, func(a *wire.Answer) { got <- a }) }); err != nil {
-			t.Fatal(err)
-		}
-		if a := b.answer(got); a.Code != api.CodeCanceled {
-			t.Fatalf("answered %+v", a)
-		}
-	})
-}
-
-// A scheduler steps down and leads again while it looks up a record. The first term's handler has returned, so nobody
-// would settle the call, and each redelivery would count as a duplicate.
-func TestDeliveryOfAnEarlierTermIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		s := b.scheduler("a", nil)
-		b.worker("n1", 1, s)
-		term, end := context.WithCancel(b.ctx)
-		end()
-		b.must(s.view(b.ctx, func() {
-			s.lookedUp(term, &asyncq.Item{Call: invocation("i1")}, func(*wire.Answer) {})
-			if s.callers.Knows("i1") {
-				t.Error("the call has begun")
-			}
-		}))
-	})
 }

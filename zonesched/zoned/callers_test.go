@@ -2,6 +2,7 @@ package zoned
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,10 +16,10 @@ import (
 )
 
 // joined waits until so many callers wait for a call.
-func (b *bed) joined(s *scheduler, id string, n int) {
+func (b *bed) joined(s *instance, id string, n int) {
 	b.t.Helper()
 	b.until(fmt.Sprintf("%d wait for %s", n, id), func() (yes bool) {
-		b.must(s.view(b.ctx, func() { yes = s.callers.Waiting(id) == n }))
+		b.must(s.sched.Wait(b.ctx, func() { yes = s.Sessions.Callers.Core.Waiting(id) == n }))
 		return yes
 	})
 }
@@ -38,7 +39,7 @@ func TestJoinedCallersDoNotShareTheFirstOnesPatience(t *testing.T) {
 			w = b.worker("n1", 4, lead, follow)
 			w.holdAll()
 			ctx, cancel := context.WithCancel(b.ctx)
-			first = b.ask(ctx, map[string]*scheduler{
+			first = b.ask(ctx, map[string]*instance{
 				"leader": lead, "follower": follow,
 			}[gateway], invocation("i1", keyed, func(i *api.Invocation) { i.BudgetMs = budgetMs }))
 			b.joined(lead, "i1", 1)
@@ -81,8 +82,8 @@ func TestWhoJoinsKeepsItsDeadline(t *testing.T) {
 		keyed := func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }
 		first := b.ask(b.ctx, lead, invocation("i1", keyed))
 		b.joined(lead, "i1", 1)
-		for i, gateway := range []*scheduler{lead, follow} {
-			a := gateway.Invoke(b.ctx, invocation(fmt.Sprint("late", i), keyed, func(i *api.Invocation) { i.BudgetMs = 50 }))
+		for i, gateway := range []*instance{lead, follow} {
+			a := gateway.Sessions.Invoke(b.ctx, invocation(fmt.Sprint("late", i), keyed, func(i *api.Invocation) { i.BudgetMs = 50 }))
 			if a.Code != api.CodeDeadline || !strings.Contains(a.Message, "joined") {
 				t.Errorf("at the %d-th gateway: %+v", i+1, a)
 			}
@@ -95,9 +96,9 @@ func TestWhoJoinsKeepsItsDeadline(t *testing.T) {
 		// An asynchronous call goes on whoever leaves; who joined is told once.
 		told := make(chan *wire.Answer, 8)
 		settle := func(*wire.Answer) { // as when its record is written
-			lead.call(func() { lead.tend(&callers.Event{Kind: callers.EvSettled, ID: "a1"}) })
+			lead.sched.Do(func() { lead.Sessions.Callers.Step(&callers.Event{Kind: callers.EvSettled, ID: "a1"}) })
 		}
-		b.must(lead.view(b.ctx, func() {
+		b.must(lead.sched.Wait(b.ctx, func() {
 			lead.arrive(&callers.Arrival{Async: true, Tell: settle,
 				Call: invocation("a1", keyed, func(i *api.Invocation) { i.IdemKey, i.Async = "a", true })})
 			lead.arrive(&callers.Arrival{Tell: func(a *wire.Answer) { told <- a },
@@ -106,7 +107,7 @@ func TestWhoJoinsKeepsItsDeadline(t *testing.T) {
 		b.until("its time is up", func() bool { return len(told) > 0 })
 		w.finish("a1")
 		b.until("the call has ended", func() (ended bool) {
-			b.must(lead.view(b.ctx, func() { ended = !lead.callers.Knows("a1") }))
+			b.must(lead.sched.Wait(b.ctx, func() { ended = !lead.Sessions.Callers.Core.Knows("a1") }))
 			return ended
 		})
 		if a := <-told; a.Code != api.CodeDeadline || len(told) > 0 {
@@ -124,7 +125,7 @@ func TestTheLastToLeaveEndsTheCall(t *testing.T) {
 		w.holdAll()
 		keyed := func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }
 		var leave []func()
-		for i, s := range []*scheduler{lead, follow, lead} {
+		for i, s := range []*instance{lead, follow, lead} {
 			ctx, cancel := context.WithCancel(b.ctx)
 			b.ask(ctx, s, invocation(fmt.Sprint("i", i), keyed))
 			b.joined(lead, "i0", i+1)
@@ -150,13 +151,13 @@ func TestDeadlineIsNotKeptForAnIdempotencyKey(t *testing.T) {
 		w := b.worker("n1", 4, s)
 		w.holdAll()
 		keyed := func(i *api.Invocation) { i.IdemKey = "k" }
-		if a := s.Invoke(
+		if a := s.Sessions.Invoke(
 			b.ctx, invocation("i1", keyed, func(i *api.Invocation) { i.BudgetMs = 50 }),
 		); a.Code != api.CodeDeadline {
 			t.Fatalf("%+v", a)
 		}
 		w.holdNone()
-		if a := s.Invoke(b.ctx, invocation("i2", keyed)); a.Code != api.CodeOK || string(a.Result) != "did i2" {
+		if a := s.Sessions.Invoke(b.ctx, invocation("i2", keyed)); a.Code != api.CodeOK || string(a.Result) != "did i2" {
 			t.Errorf("repeated: %+v", a)
 		}
 	})
@@ -179,7 +180,7 @@ func TestIdempotencyKeyJoinsAndRepeats(t *testing.T) {
 				t.Fatalf("answer %+v", a)
 			}
 		}
-		if a := s.Invoke(b.ctx, invocation("i3", keyed)); a.Code != api.CodeOK || string(a.Result) != "did i1" {
+		if a := s.Sessions.Invoke(b.ctx, invocation("i3", keyed)); a.Code != api.CodeOK || string(a.Result) != "did i1" {
 			t.Fatalf("repeated: %+v", a)
 		}
 		if n := len(w.ran()); n != 1 {
@@ -194,7 +195,7 @@ func TestCallerWhoLeavesCancels(t *testing.T) {
 		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
 		w := b.worker("n1", 4, lead, follow)
 		w.holdAll()
-		for i, s := range []*scheduler{lead, follow} {
+		for i, s := range []*instance{lead, follow} {
 			id := fmt.Sprint("i", i)
 			ctx, cancel := context.WithCancel(b.ctx)
 			got := b.ask(ctx, s, invocation(id))
@@ -223,8 +224,9 @@ func TestCallersDeadlineLeavesTheCoresTimer(t *testing.T) {
 			got := make(chan *wire.Answer, 4)
 			arrive := func(id string) {
 				inv := invocation(id, func(i *api.Invocation) { i.IdemKey, i.Payload, i.BudgetMs = "k", nil, 3600_000 })
-				s.identify(b.ctx, inv)
-				s.call(func() { s.arrive(&callers.Arrival{Call: inv, Tell: func(a *wire.Answer) { got <- a }}) })
+				inv.Keyed = api.NewKeyed(inv)
+				inv.Keyed.Digest = fmt.Sprintf("%x", sha256.Sum256(nil))
+				s.sched.Do(func() { s.arrive(&callers.Arrival{Call: inv, Tell: func(a *wire.Answer) { got <- a }}) })
 			}
 			if ids[0] != ids[1] { // the node runs i1 for an earlier leader
 				b.ask(b.ctx, s, invocation("i1", func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }))

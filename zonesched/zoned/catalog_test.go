@@ -1,12 +1,9 @@
 package zoned
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,8 +17,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/logtest"
 	"github.com/rubato-faas/rubato/membership"
 	"github.com/rubato-faas/rubato/messaging"
-	"github.com/rubato-faas/rubato/objectstore"
-	"github.com/rubato-faas/rubato/objectstore/memstore"
 )
 
 // The coordinators are away, and a standby that never had a catalogue comes to lead.
@@ -29,7 +24,7 @@ func TestCatalogueOfTheZonesLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
 		lead := b.scheduler("a", nil)
-		if _, err := lead.Query(b.ctx, "policy", "fixed-delay,123ms"); err != nil {
+		if _, err := lead.Admin.SetPolicy(b.ctx, "z", "fixed-delay", 123*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
 		large := b.fn // too many for one message, and too large
@@ -40,12 +35,12 @@ func TestCatalogueOfTheZonesLeader(t *testing.T) {
 		}
 		all := wire.MaxChanges + 11
 		b.until("the leader knows all, and the setting", func() bool {
-			return len(lead.Functions("")) == all && len(*lead.catalog.policy.Load()) == 1
+			return len(lead.Catalog.Functions("")) == all && len(lead.committedSettings(b)) == 1
 		})
 		b.quiet()
 		follow := b.start("b", nil)
 		b.until("the standby serves", func() bool { return follow.Ready() == nil })
-		if n := len(follow.Functions("")); n != all {
+		if n := len(follow.Catalog.Functions("")); n != all {
 			t.Errorf("%d functions, want %d", n, all)
 		}
 		lead.Kill()
@@ -93,15 +88,15 @@ func TestNoCatalogue(t *testing.T) {
 	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "no catalogue") || stands.Load() {
 		t.Errorf("ready: %v, stands for election: %t", err, stands.Load())
 	}
-	if a := s.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable || !a.Refused {
+	if a := s.Sessions.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable || !a.Refused {
 		t.Errorf("a call: %+v", a)
 	}
-	if err := s.InvokeAsync(b.ctx, invocation("i1")); api.CodeOf(err) != api.CodeUnavailable {
+	if err := s.Sessions.InvokeAsync(b.ctx, invocation("i1")); api.CodeOf(err) != api.CodeUnavailable {
 		t.Errorf("an asynchronous call: %v", err)
 	}
 	empty.Store(true)
 	b.until("it leads and serves", func() bool { return s.Ready() == nil && s.leads() })
-	if a := s.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeNotFound {
+	if a := s.Sessions.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeNotFound {
 		t.Errorf("a call, once it is known that there are no functions: %+v", a)
 	}
 	s.stop()
@@ -128,12 +123,12 @@ func TestOldCopyOfTheCatalogue(t *testing.T) {
 		b.must(os.WriteFile(filepath.Join(dir, "catalog.json"), []byte(`{"version": 1, "functions": []}`), 0o600))
 		s := b.start("a", func(c *Config, _ *Deps) { c.Dir = dir })
 		<-asked
-		if a := s.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable || !a.Refused {
+		if a := s.Sessions.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable || !a.Refused {
 			t.Errorf("a call before the coordinator has answered: %+v", a)
 		}
 		close(answer)
 		b.until("it serves", func() bool { return s.Ready() == nil })
-		if _, ok := s.Function(b.fn.ID()); !ok {
+		if _, ok := s.Catalog.Function(b.fn.ID()); !ok {
 			t.Error("it serves without the function")
 		}
 		b.must(sub.Stop())
@@ -152,14 +147,14 @@ func TestOldCopyIsCompletedByTheLeader(t *testing.T) {
 		b.scheduler("a", nil)
 		b.quiet()
 		g.Version, h.Version = 2, 1
-		saved, err := json.Marshal(catalogFile{Version: 1, Functions: []api.Function{g, h}})
+		saved, err := json.Marshal(map[string]any{"version": 1, "functions": []api.Function{g, h}})
 		b.must(err)
 		standby := b.start("b", func(c *Config, _ *Deps) {
 			b.must(os.WriteFile(filepath.Join(c.Dir, "catalog.json"), saved, 0o600))
 		})
 		b.until("the standby serves", func() bool { return standby.Ready() == nil })
 		for id, want := range map[string]uint64{"t/f": 1, "t/g": 2, "t/h": 2} {
-			if f, _ := standby.Function(id); f.Version != want {
+			if f, _ := standby.Catalog.Function(id); f.Version != want {
 				t.Errorf("%s has version %d, want %d", id, f.Version, want)
 			}
 		}
@@ -196,17 +191,17 @@ func TestCatalogueInTwoHalves(t *testing.T) {
 			b.send(b.bus, m.Reply, ch)
 		})
 		s := b.start("a", nil)
-		b.until("half of it is here", func() bool { return len(s.Functions("")) == 1 })
+		b.until("half of it is here", func() bool { return len(s.Catalog.Functions("")) == 1 })
 		if s.Ready() == nil {
 			t.Error("ready with half a catalogue")
 		}
-		serve(wire.SubjectLeader("z", lendKind), func(m *messaging.Msg) {
+		serve(wire.SubjectLeader("z", "catalog"), func(m *messaging.Msg) {
 			b.send(b.bus, m.Reply, &wire.CatalogChanges{Functions: []api.Function{b.fn, g}})
 		})
 		b.until("it serves by another scheduler's", func() bool { return s.Ready() == nil })
 		back.Store(true)
-		b.until("the coordinators have told all", func() bool { return s.catalog.asOf.Load() != nil })
-		if n := len(s.Functions("")); n != 2 {
+		b.until("the coordinators have told all", func() bool { return s.Catalog.Covers(time.Time{}) })
+		if n := len(s.Catalog.Functions("")); n != 2 {
 			t.Errorf("%d functions, want 2", n)
 		}
 	})
@@ -223,69 +218,6 @@ func (e *standing) Run(ctx context.Context, changed func(membership.Leadership))
 	return e.Elector.Run(ctx, changed)
 }
 
-// The file holds all functions: it is not written for each that changes, but for the last one when the scheduler ends.
-func TestCatalogueIsNotWrittenForEachChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		cfg := DefaultConfig()
-		cfg.Zone, cfg.Name, cfg.Dir = "z", "a", t.TempDir()
-		elector, err := b.reg.Elector("z", "a")
-		b.must(err)
-		d, err := New(cfg, Deps{Bus: b.bus, Store: b.store, Elector: elector})
-		if err != nil {
-			t.Fatal(err)
-		}
-		writes, begun, let := 0, make(chan struct{}, 1), make(chan struct{})
-		write := d.catalog.write
-		d.catalog.write = func(path string, b []byte) error {
-			if writes++; writes == 1 {
-				begun <- struct{}{}
-				<-let
-			}
-			return write(path, b)
-		}
-		d.task(d.catalog.saveRegularly)
-		const many = 50
-		for i := range many {
-			f := b.fn
-			f.Name = fmt.Sprint("f", i)
-			d.catalog.change([]api.Function{f}, nil, nil)
-			d.catalog.stale()
-			if i == 0 {
-				<-begun
-			}
-		}
-		close(let)
-		d.stop()
-		d.tasks.Wait()
-		f, err := d.catalog.read()
-		if err != nil || len(f.Functions) != many || writes != 2 {
-			t.Errorf("%d functions after %d writes, %v: want %d after 2", len(f.Functions), writes, err, many)
-		}
-	})
-}
-
-// BenchmarkDeployment is what a scheduler does for a function that is deployed anew, beside all that it has.
-func BenchmarkDeployment(b *testing.B) {
-	for _, n := range []int{200, 10_000} {
-		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			d := &Daemon{mail: make(chan mail, 1), ctx: b.Context()}
-			d.catalog = newCatalogCopy(d)
-			fns := make([]api.Function, n)
-			for i := range fns {
-				fns[i] = api.Function{Tenant: "t", Name: fmt.Sprint("f", i)}
-			}
-			d.catalog.change(fns, nil, nil)
-			b.ReportAllocs()
-			for i := 0; b.Loop(); i++ {
-				<-d.mail
-				d.catalog.change(fns[i%n:i%n+1], nil, nil)
-				d.catalog.stale()
-			}
-		})
-	}
-}
-
 // The catalogue may be behind a slow link. So a scheduler fetches it only if an announcement names another revision.
 func TestUnchangedCatalogueIsNotFetched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -294,59 +226,25 @@ func TestUnchangedCatalogueIsNotFetched(t *testing.T) {
 		sub, err := b.bus.Subscribe(wire.SubjectCatalog, "", func(*messaging.Msg) { asked.Add(1) })
 		b.must(err)
 		defer func() { b.must(sub.Stop()) }()
-		s := b.scheduler("a", func(c *Config, _ *Deps) { c.CatalogEvery = time.Hour })
+		s := b.scheduler("a", func(c *Config, _ *Deps) { c.CatalogInterval = time.Hour })
 		b.until("it has asked", func() bool { return asked.Load() > 0 })
 		before := asked.Load()
 		for i := range 20 {
 			b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{
-				CatalogRev: s.catalog.reached.Load(), Shares: []api.Share{{Class: "*", From: "a", To: "b", Permille: i + 1}},
+				CatalogRev: 1, Shares: []api.Share{{Class: "*", From: "a", To: "b", Permille: i + 1}},
 			})
 			b.until("the announcement is there", func() (there bool) {
-				b.must(s.view(b.ctx, func() { there = len(s.shares.table) > 0 && s.shares.table[0].Permille == i+1 }))
+				b.must(s.sched.Wait(b.ctx, func() { there = len(s.sched.shares.table) > 0 && s.sched.shares.table[0].Permille == i+1 }))
 				return there
 			})
 		}
 		g := b.fn
 		g.Name = "g"
 		b.deploy(g)
-		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{CatalogRev: s.catalog.reached.Load() + 1})
-		b.until("the change is there", func() bool { _, known := s.Function("t/g"); return known })
+		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{CatalogRev: 2})
+		b.until("the change is there", func() bool { _, known := s.Catalog.Function("t/g"); return known })
 		if n := asked.Load() - before; n != 1 {
 			t.Errorf("the catalogue was fetched %d times, want once", n)
-		}
-	})
-}
-
-// A site deletes copies of artifacts that no function needs, but only while it knows all functions.
-func TestUnusedCopiesAreDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		old, copies := b.fn, memstore.New(1<<20)
-		old.Version, old.Artifact = 0, strings.Repeat("b", 64)
-		b.publish(api.Published{Versions: []api.Function{old}})
-		s := b.scheduler("a", func(_ *Config, d *Deps) { d.Objects = copies })
-		key := func(digest string) string { return objectstore.ArtifactKey("t", digest) }
-		unused := key(strings.Repeat("c", 64))
-		used := []string{key(b.fn.Artifact), key(old.Artifact), objectstore.ObjectKey("t", "input")}
-		for _, k := range append(used, unused) {
-			_, err := copies.Put(b.ctx, k, strings.NewReader("x"))
-			b.must(err)
-		}
-		has := func(k string) bool { _, err := copies.Stat(b.ctx, k); return err == nil }
-		b.until("the catalogue is complete", s.catalog.fresh)
-		s.catalog.copies.Keep = 0
-		for _, want := range []int{3, 2} { // the first sweep only remembers what is unused
-			if kept, _, err := s.catalog.copies.Sweep(b.ctx); err != nil || kept != want {
-				t.Errorf("%d copies are kept, want %d: %v", kept, want, err)
-			}
-		}
-		if has(unused) || !has(used[0]) || !has(used[1]) || !has(used[2]) {
-			t.Error("want the unused copy to go, and nothing else")
-		}
-		b.quiet()
-		b.until("the catalogue is old", func() bool { return !s.catalog.fresh() })
-		if _, _, err := s.catalog.copies.Sweep(b.ctx); !errors.Is(err, api.ErrUnavailable) {
-			t.Errorf("a sweep with an old catalogue: %v", err)
 		}
 	})
 }
@@ -377,7 +275,7 @@ func TestCatalogueThatWasLost(t *testing.T) {
 		first.wait()
 		b.lose()
 		again := b.scheduler("a2", at)
-		b.until("the catalogue taken", func() bool { return again.catalog.asOf.Load() != nil })
+		b.until("the catalogue taken", func() bool { return again.Catalog.Covers(time.Time{}) })
 		b.worker("n1", 1, again)
 		b.mustRun(again, "i1")
 	})
@@ -391,7 +289,7 @@ func TestCatalogueOfABackup(t *testing.T) {
 		dir := t.TempDir()
 		log, says := logtest.New()
 		at := func(c *Config, d *Deps) {
-			c.Dir, c.CatalogEvery = dir, 10*time.Millisecond
+			c.Dir, c.CatalogInterval = dir, 10*time.Millisecond
 			d.Log = log
 		}
 		first := b.scheduler("a", at)
@@ -401,7 +299,7 @@ func TestCatalogueOfABackup(t *testing.T) {
 		lost.Name = "lost"
 		b.deploy(lost)
 		b.deploy(lost) // above where the backup begins
-		knows := func(s *scheduler) bool { _, ok := s.Function(lost.ID()); return ok }
+		knows := func(s *instance) bool { _, ok := s.Catalog.Function(lost.ID()); return ok }
 		b.until("the function known", func() bool { return knows(first) })
 		b.restore()
 		b.until("a word of it", func() bool {
@@ -416,53 +314,25 @@ func TestCatalogueOfABackup(t *testing.T) {
 		first.wait()
 		again := b.scheduler("a2", at)
 		b.until("the function gone", func() (gone bool) { // from the core, which hears of it after the gateway
-			b.must(again.view(b.ctx, func() {
-				_, known := again.core.Function(lost.ID())
+			b.must(again.sched.Wait(b.ctx, func() {
+				_, known := again.sched.core.Function(lost.ID())
 				gone = !known
 			}))
 			return gone && !knows(again)
 		})
-		if f, ok := again.Function(b.fn.ID()); !ok || f.Version != b.fn.Version {
+		if f, ok := again.Catalog.Function(b.fn.ID()); !ok || f.Version != b.fn.Version {
 			t.Errorf("a function of the backup: %+v, %t", f, ok)
 		}
-		b.must(again.view(b.ctx, func() {
-			if f, ok := again.core.Function(b.fn.ID()); !ok || f.Version != b.fn.Version {
+		b.must(again.sched.Wait(b.ctx, func() {
+			if f, ok := again.sched.core.Function(b.fn.ID()); !ok || f.Version != b.fn.Version {
 				t.Errorf("the core goes by %+v, %t", f, ok)
 			}
 		}))
 	})
 }
 
-// The copy on disk is only a copy: one of another version is left alone until the coordinator gives the zone another.
-func TestCatalogueOfAnotherVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		dir := t.TempDir()
-		first := b.scheduler("a", func(c *Config, _ *Deps) { c.Dir = dir })
-		first.stop()
-		first.wait()
-		path := filepath.Join(dir, "catalog.json")
-		written, err := os.ReadFile(path)
-		if err != nil || !bytes.Contains(written, []byte(`"version":1`)) {
-			t.Fatalf("%s, %v: want version 1", written, err)
-		}
-		for with, known := range map[string]int{
-			`"version":1`: 1, `"version":1,"more":true`: 1, `"version":2`: 1, `"version":0`: 0,
-			fmt.Sprintf(`"version":%d`, catalogVersion+1): 0,
-		} {
-			if err := os.WriteFile(path, bytes.Replace(written, []byte(`"version":1`), []byte(with), 1), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			cfg, log := DefaultConfig(), new(bytes.Buffer)
-			cfg.Dir = dir
-			c := newCatalogCopy(&Daemon{cfg: cfg, deps: Deps{Log: slog.New(slog.NewTextHandler(log, nil))}})
-			f, err := c.read()
-			if err != nil || len(f.Functions) != known {
-				t.Errorf("%s: %d functions, %v: want %d", with, len(f.Functions), err, known)
-			}
-			if told := strings.Contains(log.String(), "this program reads 1"); told != (known == 0) {
-				t.Errorf("%s: log %q", with, log)
-			}
-		}
-	})
+func (s *instance) committedSettings(b *bed) map[string]string {
+	all, err := read(b.ctx, s.sched, func() map[string]string { return s.sched.settings.committed })
+	b.must(err)
+	return all
 }

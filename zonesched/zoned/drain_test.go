@@ -1,7 +1,6 @@
 package zoned
 
 import (
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -32,9 +31,7 @@ func TestDrainAndUndo(t *testing.T) {
 		for _, c := range []struct{ kind, state string }{
 			{"drain", zonesched.NodeDrained}, {"drain", zonesched.NodeDrained}, {"undrain", zonesched.NodeLive},
 		} {
-			raw, err := follow.Query(b.ctx, c.kind, "n1")
-			var n zonesched.NodeView
-			if err := errors.Join(err, json.Unmarshal(raw, &n)); err != nil || n.State != c.state {
+			if n, err := follow.Admin.Drain(b.ctx, "z", "n1", c.kind == "undrain"); err != nil || n.State != c.state {
 				t.Errorf("%s: %v, node %+v", c.kind, err, n)
 			}
 		}
@@ -44,7 +41,7 @@ func TestDrainAndUndo(t *testing.T) {
 		}{
 			"older": {api.ErrInvalid, "older release"}, "none": {api.ErrNotFound, "rubato nodes"}, "*": {api.ErrNotFound, `"*"`},
 		} {
-			_, err := follow.Query(b.ctx, "drain", node)
+			_, err := follow.Admin.Drain(b.ctx, "z", node, false)
 			if !errors.Is(err, want.err) || !strings.Contains(err.Error(), want.text) {
 				t.Errorf("drain %s: %v", node, err)
 			}

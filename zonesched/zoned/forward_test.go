@@ -58,7 +58,7 @@ func (f *far) grant(slots int) {
 }
 
 // take fills the zone of lead and returns the first call that comes here.
-func (f *far) take(lead *scheduler) (sent wire.Invoke, got chan *wire.Answer) {
+func (f *far) take(lead *instance) (sent wire.Invoke, got chan *wire.Answer) {
 	b := f.b
 	w := b.worker("n1", 1, lead)
 	w.holdAll()

@@ -17,7 +17,7 @@ func TestStoppingLeaderHandsOver(t *testing.T) {
 		quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
 		lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
 		w := b.worker("n1", 4, lead, follow)
-		b.until("the standby knows all nodes", func() bool { return lead.askStandby(b.ctx) == takeover.Yes })
+		b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
 		w.holdAll()
 		calls := map[string]chan *wire.Answer{"here": b.ask(b.ctx, lead, invocation("here")),
 			"there": b.ask(b.ctx, follow, invocation("there"))}
@@ -50,12 +50,12 @@ func TestStoppingLeaderWithoutAStandby(t *testing.T) {
 		b.until("one runs", func() bool { return len(w.ran()) == 1 })
 		waits := b.ask(b.ctx, lead, invocation("waits"))
 		b.until("one waits", func() (both bool) {
-			b.must(lead.view(b.ctx, func() { both = lead.callers.Len() == 2 }))
+			b.must(lead.sched.Wait(b.ctx, func() { both = lead.Sessions.Callers.Core.Len() == 2 }))
 			return both
 		})
 		lead.stop()
-		b.until("it stops", lead.draining.Load)
-		if a := lead.Invoke(b.ctx, invocation("new")); a.Code != api.CodeUnavailable || !a.Refused {
+		b.until("it stops", lead.life.draining.Load)
+		if a := lead.Sessions.Invoke(b.ctx, invocation("new")); a.Code != api.CodeUnavailable || !a.Refused {
 			t.Errorf("a new call: %+v", a)
 		}
 		w.finish("runs")
@@ -77,8 +77,8 @@ func TestAllSchedulersStopTogether(t *testing.T) {
 			b := newBed(t)
 			lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
 			w := b.worker("n1", 4, lead, follow)
-			b.until("the standby knows all nodes", func() bool { return lead.askStandby(b.ctx) == takeover.Yes })
-			b.until("it has forgotten its promise", func() bool { return !follow.standsBy() })
+			b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
+			b.until("it has forgotten its promise", func() bool { return !follow.life.hasPromised() })
 			w.holdAll()
 			calls := []chan *wire.Answer{b.ask(b.ctx, lead, invocation("here")), b.ask(b.ctx, follow, invocation("there"))}
 			b.until("both run", func() bool { return len(w.ran()) == 2 })

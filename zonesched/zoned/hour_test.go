@@ -1,12 +1,12 @@
 package zoned
 
 import (
-	"encoding/json"
 	"errors"
 	"testing"
 	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // The next leader knows the calls of the failed one.
@@ -17,15 +17,16 @@ func TestHourOutlivesTheLeader(t *testing.T) {
 		b.worker("n1", 2, lead, follow)
 		b.mustRun(lead, "i1")
 		b.mustRun(follow, "i2")
-		b.until("the standby has heard of both calls", func() bool { return follow.Model().Stats.Usable == 2 })
+		b.until("the standby has heard of both calls", func() bool { return follow.Model.View().Stats.Usable == 2 })
 		lead.Kill()
-		var v HourView
+		var v admin.HourView
 		b.until("the standby leads", func() bool {
-			raw, err := follow.Query(b.ctx, "hour", "t/f")
+			var err error
+			v, err = follow.Admin.Hour(b.ctx, "z", "t/f")
 			if err != nil && !errors.Is(err, api.ErrUnavailable) {
 				t.Fatal(err)
 			}
-			return err == nil && json.Unmarshal(raw, &v) == nil
+			return err == nil
 		})
 		calls := uint32(0)
 		for i := range v.Minutes { // two if the clock has just begun another one

@@ -32,18 +32,17 @@ func TestStandbyListsMoreNodesThanFitIntoAMessage(t *testing.T) {
 				name := "t/f" + base64.RawURLEncoding.EncodeToString(noise) + "@1"
 				hb.Sandboxes = append(hb.Sandboxes, wire.SandboxReport{Function: name, State: api.SandboxFetched})
 			}
-			leader.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
+			leader.sched.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
 		}
-		b.must(leader.view(b.ctx, func() {}))
-		raw, err := standby.Query(b.ctx, "nodes", "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		b.must(leader.sched.Wait(b.ctx, func() {}))
+		all, err := standby.Admin.Nodes(b.ctx, "z")
+		b.must(err)
+		raw, err := json.Marshal(all)
+		b.must(err)
 		if wire.NewQueryReply(&wire.Query{TakesZip: true}, raw, nil).Code != api.CodeTooLarge {
 			t.Error("the nodes fit into one message")
 		}
-		var all []zonesched.NodeView
-		if b.must(json.Unmarshal(raw, &all)); len(all) != nodes {
+		if len(all) != nodes {
 			t.Fatalf("%d nodes, want %d", len(all), nodes)
 		}
 		for i := range all {
@@ -64,8 +63,8 @@ func TestNodesOfAnOlderLeader(t *testing.T) {
 			b.send(b.bus, m.Reply, &wire.QueryReply{Data: []byte(list)})
 		})
 		b.must(err)
-		if raw, err := s.QueryZone(b.ctx, "old", "nodes", ""); err != nil || string(raw) != list {
-			t.Errorf("got %s, %v", raw, err)
+		if nodes, err := s.Admin.Nodes(b.ctx, "old"); err != nil || len(nodes) != 1 || nodes[0].Name != "n1" {
+			t.Errorf("got %+v, %v", nodes, err)
 		}
 	})
 }
@@ -89,11 +88,7 @@ func TestSharesComeWithTheCatalogue(t *testing.T) {
 		b.share(table[1:])
 		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{PullShares: true})
 		b.until("the zone grants room", func() bool { return len(granted) > 0 })
-		shown := func() []api.Share {
-			z, err := s.zoneView(b.ctx)
-			b.must(err)
-			return z.Shares
-		}
+		shown := func() []api.Share { return b.view(s).Shares }
 		if got := shown(); !slices.Equal(got, table[1:]) {
 			t.Errorf("without a coordinator, the view has %v", got)
 		}

@@ -55,7 +55,7 @@ func (s *script) Heard(l membership.Leadership) {
 }
 
 // standby starts a standby of lead, whose elector says what the test says. It also returns the epoch of lead.
-func (b *bed) standby(lead *scheduler, other *script) (*scheduler, api.Epoch) {
+func (b *bed) standby(lead *instance, other *script) (*instance, api.Epoch) {
 	_, epoch, _ := lead.Leader()
 	change := b.script(other)
 	other.say <- membership.Leadership{Leader: lead.cfg.Name, Epoch: epoch}
@@ -169,7 +169,7 @@ func TestServesWithoutTheElection(t *testing.T) {
 		})
 		beside.Go(func() { // calls make the leader speak of itself
 			for i := 0; ctx.Err() == nil; i++ {
-				lead.Invoke(ctx, invocation(fmt.Sprint("i", i)))
+				lead.Sessions.Invoke(ctx, invocation(fmt.Sprint("i", i)))
 				<-time.After(time.Millisecond) // virtual time only passes while all goroutines wait
 			}
 		})
@@ -210,14 +210,14 @@ func TestTakeOverRunsNothingTwice(t *testing.T) {
 	for i := range 3 {
 		id := fmt.Sprint("k", i)
 		keyed[id] = b.ask(b.ctx, follow, invocation(id, func(i *api.Invocation) { i.IdemKey = id }))
-		b.must(lead.InvokeAsync(b.ctx, invocation(fmt.Sprint("a", i), func(i *api.Invocation) { i.Async = true })))
+		b.must(lead.Sessions.InvokeAsync(b.ctx, invocation(fmt.Sprint("a", i), func(i *api.Invocation) { i.Async = true })))
 	}
 	b.until("all run", func() bool { return len(ran()) == 6 })
 	first := ran()
 	lead.Kill()
 	b.until("the standby leads", follow.leads)
-	b.must(follow.view(b.ctx, func() {})) // and hears: these nodes say nothing twice
-	for _, w := range nodes {             // one has ended meanwhile
+	b.must(follow.sched.Wait(b.ctx, func() {})) // and hears: these nodes say nothing twice
+	for _, w := range nodes {                   // one has ended meanwhile
 		if slices.Contains(w.ran(), "a0") {
 			w.finish("a0")
 		}
@@ -264,14 +264,14 @@ func TestReplacedLeaderStillAnswers(t *testing.T) {
 		next := first
 		next.Revision++
 		other.say <- membership.Leadership{Leader: "dead", Epoch: next}
-		b.until("the next leader is known", func() bool { return follow.role.Load().Leader == "dead" })
+		b.until("the next leader is known", func() bool { return follow.leader.Load().Leader == "dead" })
 		named := time.Now()
 		b.until("the next leader should accept calls", func() bool { return time.Since(named) > time.Second })
 		w.finish("i1")
 		if a := b.answer(got); a.Code != api.CodeOK {
 			t.Errorf("%+v", a)
 		}
-		follow.roleChanged(membership.Leadership{Leader: "a", Epoch: first}) // late news
+		follow.election.observe(membership.Leadership{Leader: "a", Epoch: first}) // late news
 		if l, _, _ := follow.Leader(); l != "dead" {
 			t.Errorf("it follows %q again", l)
 		}
@@ -314,16 +314,16 @@ func TestPausedLeaderAsksFirst(t *testing.T) {
 		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
 		w := b.worker("n1", 4, lead, follow)
 		paused, wake := make(chan struct{}), make(chan struct{})
-		lead.call(func() { close(paused); <-wake })
+		lead.sched.Do(func() { close(paused); <-wake })
 		<-paused
 		got := make(chan *wire.Answer, 1)
-		lead.call(func() {
+		lead.sched.Do(func() {
 			lead.arrive(&callers.Arrival{Call: invocation("i1"), Tell: func(a *wire.Answer) { got <- a }})
 		})
 		b.reg.Kill("z", "a")
 		b.until("the standby leads", follow.leads)
 		began := time.Now()
-		b.until("the pause is long enough", func() bool { return time.Since(began) > pausedFor })
+		b.until("the pause is long enough", func() bool { return time.Since(began) > pauseThreshold })
 		close(wake)
 		if a := b.answer(got); !a.Refused {
 			t.Errorf("the old call: %+v", a)
@@ -346,10 +346,10 @@ func TestReportsInTheMailboxCount(t *testing.T) {
 		b.until("it runs", func() bool { return len(w.ran()) == 1 })
 		const part = 5 * time.Millisecond
 		for range 2 * lead.cfg.Sched.NodeTimeout / part {
-			lead.call(func() { <-time.After(part) })
+			lead.sched.Do(func() { <-time.After(part) })
 		}
 		var lost uint64
-		b.must(lead.view(b.ctx, func() { lost = lead.core.Counters().NodesLost }))
+		b.must(lead.sched.Wait(b.ctx, func() { lost = lead.sched.core.Counters().NodesLost }))
 		w.finish("i1")
 		if a := b.answer(got); a.Code != api.CodeOK || lost != 0 {
 			t.Errorf("%d nodes were lost, and the call ended with %+v", lost, a)
@@ -365,13 +365,13 @@ func TestNewStandbyIsWaitedFor(t *testing.T) {
 		timeout := 500 * time.Millisecond
 		follow := b.scheduler("b", func(c *Config, _ *Deps) { c.Sched.NodeTimeout = timeout })
 		b.worker("n1", 1, lead, follow)
-		if answer := lead.askStandby(b.ctx); answer != takeover.Soon {
+		if answer := lead.election.askStandby(b.ctx); answer != takeover.Soon {
 			t.Fatalf("the new standby says %q", answer)
 		}
 		lead.HandOver(b.ctx)
 		b.until("the standby leads", follow.leads)
 		var knew bool
-		b.must(follow.view(b.ctx, func() { knew = follow.core.KnowsNodes(time.Now()) }))
+		b.must(follow.sched.Wait(b.ctx, func() { knew = follow.sched.core.KnowsNodes(time.Now()) }))
 		if !knew {
 			t.Error("it leads, but does not know all nodes")
 		}

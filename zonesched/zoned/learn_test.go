@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -18,26 +18,6 @@ import (
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
 )
-
-// slowStore holds one object back until it is let go.
-type slowStore struct {
-	objectstore.Store
-	key       string
-	asked     chan struct{}
-	letGo     chan struct{}
-	askedOnce sync.Once
-}
-
-func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, objectstore.Info, error) {
-	if key == s.key {
-		s.askedOnce.Do(func() { close(s.asked) })
-		select {
-		case <-s.letGo:
-		case <-ctx.Done():
-		}
-	}
-	return s.Store.Get(ctx, key)
-}
 
 // pool stores a manifest without trees and returns its digest.
 func (b *bed) pool(version uint64, parent string) string {
@@ -53,37 +33,23 @@ func (b *bed) pool(version uint64, parent string) string {
 	return m.Digest()
 }
 
-// A pool that takes long to fetch is overtaken by the next one: the zone does not go back to it.
-func TestOvertakenPoolIsNotAdopted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		one := b.pool(1, "")
-		two := b.pool(2, one)
-		slow := &slowStore{
-			Store: b.store, key: objectstore.ModelKey(one), asked: make(chan struct{}), letGo: make(chan struct{}),
-		}
-		s := b.scheduler("a", func(_ *Config, d *Deps) { d.Store = slow })
-		late := make(chan struct{})
-		s.learn.adopting.Store(1)
-		go func() { defer close(late); s.learn.adopt(1, one) }()
-		<-slow.asked
-		s.learn.heed(2, two)
-		b.until("the second pool is in use", func() bool { return s.Model().Stats.Version == 2 })
-		close(slow.letGo)
-		<-late
-		if v := s.Model().Stats.Version; v != 2 {
-			t.Fatalf("back to version %d", v)
-		}
-	})
-}
-
 // learned runs calls until the scheduler has learned from them.
-func (b *bed) learned(s *scheduler, calls int) {
+func (b *bed) learned(s *instance, calls int) {
 	b.t.Helper()
 	for i := range calls {
 		b.mustRun(s, fmt.Sprint(s.cfg.Name, i))
 	}
-	b.until("it has learned", func() bool { return s.Model().Stats.Usable >= uint64(calls) })
+	b.until("it has learned", func() bool { return s.Model.View().Stats.Usable >= uint64(calls) })
+}
+
+// stored waits until the leader has stored its model.
+func (b *bed) stored() {
+	b.t.Helper()
+	<-time.After(2 * time.Minute)
+	b.until("the model is stored", func() bool {
+		_, err := b.store.Stat(b.ctx, objectstore.ZoneTablesKey("z"))
+		return err == nil
+	})
 }
 
 func TestModelOutlivesAllSchedulers(t *testing.T) {
@@ -92,12 +58,12 @@ func TestModelOutlivesAllSchedulers(t *testing.T) {
 		a := b.scheduler("a", nil)
 		b.worker("n1", 4, a)
 		b.learned(a, 20)
-		b.must(a.learn.save(new(uint64)))
+		b.stored()
 		a.Kill()
 		a.wait()
 		next := b.scheduler("b", nil)
-		b.until("it has the model", func() bool { return next.Model().Stats.Usable == 20 })
-		b.until("it predicts with it", func() bool { return next.Forest() != nil })
+		b.until("it has the model", func() bool { return next.Model.View().Stats.Usable == 20 })
+		b.until("it predicts with it", func() bool { return next.Model.Forest() != nil })
 	})
 }
 
@@ -123,7 +89,7 @@ func TestModelThatComesLate(t *testing.T) {
 		a := b.scheduler("a", nil)
 		w := b.worker("n1", 4, a)
 		b.learned(a, 20)
-		b.must(a.learn.save(new(uint64)))
+		b.stored()
 		a.Kill()
 		a.wait()
 		store := silentStore{b.store, make(chan struct{})}
@@ -133,52 +99,8 @@ func TestModelThatComesLate(t *testing.T) {
 			t.Errorf("%d runs", n)
 		}
 		close(store.answers)
-		b.until("it has the model", func() bool { return next.Model().Stats.Usable >= 20 })
+		b.until("it has the model", func() bool { return next.Model.View().Stats.Usable >= 20 })
 	})
-}
-
-// A stored model that cannot be used is said in the log, and replaced by what the scheduler learns itself.
-func TestUnusableModel(t *testing.T) {
-	cfg := DefaultConfig()
-	cfg.Zone = "z"
-	model := func(cfg learner.Config) []byte {
-		l, err := learner.New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		raw, err := l.Checkpoint()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return raw
-	}
-	good, other := model(cfg.learner()), cfg.learner()
-	other.Seed++
-	newer := bytes.Clone(good)
-	newer[0] = 100 // the version
-	for name, stored := range map[string][]byte{
-		"empty": {}, "damaged": good[:len(good)/2], "of another seed": model(other), "newer": newer,
-		"too large": make([]byte, modelObjectMax+1),
-	} {
-		runInBubble(t, name, func(t *testing.T) {
-			b := newBed(t)
-			key := objectstore.ZoneModelKey("z")
-			if _, err := b.store.Put(b.ctx, key, bytes.NewReader(stored)); err != nil {
-				t.Fatal(err)
-			}
-			var log lines
-			s := b.scheduler("a", func(_ *Config, d *Deps) { d.Log = slog.New(slog.NewTextHandler(&log, nil)) })
-			b.until("it says so", func() bool { return strings.Contains(log.String(), "this scheduler starts untrained") })
-			b.worker("n1", 4, s)
-			b.learned(s, 3)
-			b.must(s.learn.save(new(uint64)))
-			raw, err := read(b.ctx, b.store, key)
-			b.must(err)
-			if l, err := learner.Restore(cfg.learner(), raw); err != nil || l.Stats().Usable < 3 {
-				t.Errorf("stored now: %v", err)
-			}
-		})
-	}
 }
 
 // lines collects a log.
@@ -224,16 +146,23 @@ func TestModelForTheLastRelease(t *testing.T) {
 		follow := b.scheduler("b", func(_ *Config, d *Deps) { d.Objects = memstore.New(1) })
 		b.worker("n1", 4, lead, follow)
 		b.learned(lead, 5)
-		lead.learn.adopting.Store(1)
-		lead.learn.adopt(1, b.pool(1, ""))
-		same := func(s *scheduler) {
+		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{CatalogRev: 1, PoolVersion: 1, PoolDigest: b.pool(1, "")})
+		b.until("it has the shared model", func() bool { return lead.Model.Stats().Version == 1 })
+		same := func(s *instance) {
 			t.Helper()
 			b.until("the checkpoint continues the stream", func() bool {
-				raw, _, err := follow.learn.leaders(b.ctx)
+				var cp wire.Checkpoint
+				b.must(s.conn.Request(b.ctx, wire.SubjectLeader("z", "checkpoint"), &wire.Query{Kind: "checkpoint"}, &cp))
+				r, _, err := b.store.Get(b.ctx, objectstore.ModelKey(cp.Digest))
 				if err != nil {
 					t.Fatal(err)
 				}
-				l, err := learner.Restore(s.cfg.learner(), raw)
+				defer r.Close()
+				raw, err := io.ReadAll(r)
+				b.must(err)
+				cfg := learner.DefaultConfig()
+				cfg.Zone = "z"
+				l, err := learner.Restore(cfg, raw)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -1,97 +1,101 @@
 package zoned
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// Sizes of pages of nodes, in the entries of zonesched.Zone.NodePage.
 const (
-	// stepEntries are described in one step of the loop, which decides no calls meanwhile: a microsecond or two each.
+	// stepEntries of zonesched.Zone.NodePage are described in one step of the loop, which decides no calls meanwhile: a
+	// microsecond or two each.
 	stepEntries = 250
-	// messageEntries go into one answer to another scheduler. They fit into a message, compressed.
+	// messageEntries go into one reply to another scheduler. They fit into a message, compressed.
 	messageEntries = 16 * stepEntries
+	// logsFromAll is the number of nodes up to which each is asked for a function's output. In a larger zone, only those
+	// are asked that still have its code.
+	logsFromAll = 200
+	// drainPollInterval is how often drain checks whether the node's heartbeat has arrived.
+	drainPollInterval = 10 * time.Millisecond
 )
 
-// nodePage is a part of a zone's nodes: a list of zonesched.NodeView. Next is the name with which the next part begins.
-type nodePage[T any] struct {
-	Nodes T      `json:"nodes"`
-	Next  string `json:"next"`
-}
-
-// nodesFrom describes nodes from a name on, in several steps of the loop. With entries 0, it describes all the rest.
-func (d *Daemon) nodesFrom(ctx context.Context, from string, entries int) ([]zonesched.NodeView, string, error) {
-	nodes := []zonesched.NodeView{}
-	for done := stepEntries; ; done += stepEntries {
-		var some []zonesched.NodeView
-		if err := d.view(ctx, func() { some, from = d.core.NodePage(time.Now(), from, stepEntries) }); err != nil {
-			return nil, "", err
-		}
-		if nodes = append(nodes, some...); from == "" || done == entries {
-			return nodes, from, nil
-		}
-	}
-}
-
-// nodes answers the query of that kind. Leaders of the second release ignore arg, and answer with all nodes.
-//   - "": all nodes, in order of name
-//   - "largest": the node with the most memory for each set of labels
-//   - "from NAME": a nodePage
-func (d *Daemon) nodes(ctx context.Context, arg string) (any, error) {
+// nodes serves "" (all nodes), "largest" and "from NAME" (a page).
+func (q *queries) nodes(ctx context.Context, arg string) (any, error) {
 	if arg == "largest" {
-		var largest []zonesched.NodeView
-		if err := d.view(ctx, func() { largest = d.core.Largest(time.Now()) }); err != nil {
-			return nil, err
-		}
-		return largest, nil
+		return read(ctx, q.sched, func() []zonesched.NodeView { return q.sched.core.Largest(time.Now()) })
 	}
 	if from, ok := strings.CutPrefix(arg, "from "); ok {
-		nodes, next, err := d.nodesFrom(ctx, from, messageEntries)
-		return nodePage[[]zonesched.NodeView]{nodes, next}, err
+		return q.nodePage(ctx, from, messageEntries)
 	}
-	all, _, err := d.nodesFrom(ctx, "", 0)
-	return all, err
+	page, err := q.nodePage(ctx, "", 0)
+	return page.Nodes, err
 }
 
-// nodesOf gets all nodes of a zone from its leader, page by page. Together they may not fit into a message.
-func (d *Daemon) nodesOf(ctx context.Context, zone string) (json.RawMessage, error) {
-	var parts [][]byte
-	for from := ""; ; {
-		raw, err := d.askLeader(ctx, zone, "nodes", "from "+from)
-		if err != nil || !bytes.HasPrefix(raw, []byte("{")) { // a list: the leader is of the second release
-			return raw, err
+// nodePage describes nodes from a name on, in several steps of the loop. With entries 0, it describes all the rest.
+func (q *queries) nodePage(ctx context.Context, from string, entries int) (admin.NodePage, error) {
+	nodes := []zonesched.NodeView{}
+	for done := stepEntries; ; done += stepEntries {
+		some, err := read(ctx, q.sched, func() (some []zonesched.NodeView) {
+			some, from = q.sched.core.NodePage(time.Now(), from, stepEntries)
+			return some
+		})
+		if err != nil {
+			return admin.NodePage{}, err
 		}
-		var p nodePage[json.RawMessage]
-		if err := json.Unmarshal(raw, &p); err != nil {
-			return nil, fmt.Errorf("zoned nodes of zone %s: %w", zone, err)
+		if nodes = append(nodes, some...); from == "" || done == entries {
+			return admin.NodePage{Nodes: nodes, Next: from}, nil
 		}
-		if part := bytes.Trim(p.Nodes, "[]"); len(part) > 0 {
-			parts = append(parts, part)
-		}
-		if p.Next <= from {
-			return slices.Concat([]byte("["), bytes.Join(parts, []byte(",")), []byte("]")), nil
-		}
-		from = p.Next
 	}
 }
 
-// logsFromAll is the number of nodes up to which each is asked for a function's output. In a larger zone, only those
-// are asked that still have its code.
-const logsFromAll = 200
-
-// printers returns the nodes to ask for the output of the function "tenant/name".
-func (d *Daemon) printers(ctx context.Context, id string) ([]string, error) {
-	var names []string
-	if err := d.view(ctx, func() { names = d.core.Printers(id, logsFromAll) }); err != nil {
-		return nil, err
-	}
+// logNodes returns the nodes to ask for the output of the function "tenant/name".
+func (q *queries) logNodes(ctx context.Context, function string) ([]string, error) {
+	names, err := read(ctx, q.sched, func() []string { return q.sched.core.Printers(function, logsFromAll) })
 	slices.Sort(names)
-	return slices.Compact(names), nil
+	return slices.Compact(names), err
+}
+
+// drain takes a node out of service, or with undo back into it. The node stores that itself. drain returns when its
+// heartbeat has arrived, so that this leader dispatches accordingly.
+func (q *queries) drain(ctx context.Context, name string, undo bool) (zonesched.NodeView, error) {
+	n, err := q.node(ctx, name)
+	if err != nil {
+		return n, err
+	}
+	if !n.Live {
+		return n, fmt.Errorf("%w: node %s of zone %s does not run now, so it takes no calls", api.ErrInvalid, name, q.cfg.Zone)
+	}
+	var r wire.Reply
+	switch err := q.conn.Request(ctx, wire.SubjectNode(q.cfg.Zone, name, "drain"), &wire.Drain{Undo: undo}, &r); {
+	case errors.Is(err, messaging.ErrNoResponders):
+		return n, fmt.Errorf("%w: node %s is of an older release, which can only be drained by stopping it",
+			api.ErrInvalid, name)
+	case err != nil:
+		return n, fmt.Errorf("%w: node %s: %w", api.ErrUnavailable, name, err)
+	}
+	for err = r.Code.Err(r.Message); err == nil && n.Draining == undo && tasks.Sleep(ctx, drainPollInterval); {
+		n, err = q.node(ctx, name)
+	}
+	return n, err
+}
+
+func (q *queries) node(ctx context.Context, name string) (zonesched.NodeView, error) {
+	n, err := read(ctx, q.sched, func() *zonesched.NodeView { return q.sched.core.Node(time.Now(), name) })
+	if n != nil {
+		return *n, nil
+	}
+	if err == nil {
+		err = fmt.Errorf("%w: no node %q in zone %s (rubato nodes lists them)", api.ErrNotFound, name, q.cfg.Zone)
+	}
+	return zonesched.NodeView{}, err
 }

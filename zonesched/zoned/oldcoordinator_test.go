@@ -23,7 +23,7 @@ func TestDeployNamesAnOlderCoordinator(t *testing.T) {
 	b.must(err)
 	f := b.fn
 	f.Version, f.Web = 0, &api.Web{}
-	_, err = lead.Deploy(b.ctx, f, "id")
+	_, err = lead.Catalog.Deployer().Deploy(b.ctx, f, "id")
 	if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "Upgrade all coordinators") {
 		t.Errorf("got %v", err)
 	}

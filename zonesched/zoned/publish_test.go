@@ -28,9 +28,9 @@ func TestCallsOfPublishedVersions(t *testing.T) {
 			versions <- fmt.Sprint(r.Call.Function, "@", r.Fn.Version)
 			return false
 		}
-		for _, s := range []*scheduler{lead, follow} {
+		for _, s := range []*instance{lead, follow} {
 			for q, want := range map[string]string{"": "f@1", "1": "f@1", "9": "f@9", "live": "f@9", "newest": "f@1"} {
-				a := s.Invoke(b.ctx, invocation(s.cfg.Name+"-"+q, func(i *api.Invocation) { i.Qualifier = q }))
+				a := s.Sessions.Invoke(b.ctx, invocation(s.cfg.Name+"-"+q, func(i *api.Invocation) { i.Qualifier = q }))
 				if a.Code != api.CodeOK {
 					t.Fatalf("qualifier %q: %+v", q, a)
 				}
@@ -39,7 +39,7 @@ func TestCallsOfPublishedVersions(t *testing.T) {
 				}
 			}
 			for _, q := range []string{"7", "gone"} {
-				a := s.Invoke(b.ctx, invocation("i", func(i *api.Invocation) { i.Qualifier = q }))
+				a := s.Sessions.Invoke(b.ctx, invocation("i", func(i *api.Invocation) { i.Qualifier = q }))
 				if a.Code != api.CodeNotFound || !a.Refused {
 					t.Errorf("qualifier %q: %+v, want not found", q, a)
 				}
@@ -47,7 +47,7 @@ func TestCallsOfPublishedVersions(t *testing.T) {
 		}
 		ran := map[uint64]int{}
 		for i := range 1000 {
-			inv, err := lead.choose(invocation(fmt.Sprint(i), func(i *api.Invocation) { i.Qualifier = "both" }))
+			inv, err := lead.Catalog.Resolve(invocation(fmt.Sprint(i), func(i *api.Invocation) { i.Qualifier = "both" }))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -55,34 +55,6 @@ func TestCallsOfPublishedVersions(t *testing.T) {
 		}
 		if ran[1]+ran[9] != 1000 || ran[1] < 400 || ran[9] < 400 {
 			t.Errorf("an alias with two halves chose %v", ran)
-		}
-	})
-}
-
-// Schedulers that do not know the new settings get no function that has them.
-func TestOldSchedulersBorrowWhatTheyRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		held := b.fn
-		held.Name, held.HoldMemory = "held", true
-		b.deploy(held) // an old scheduler can run it
-		zip := b.fn
-		zip.Name, zip.Package = "zip", api.PackageZip
-		b.deploy(zip)
-		named := b.fn
-		named.Version, named.HTTP = 9, &api.HTTP{CallerHeaders: []string{"X-Shop"}}
-		b.publish(api.Published{Versions: []api.Function{named}})
-		s := b.scheduler("a", nil)
-		for reads, want := range [][2]int{{2, 0}, {2, 0}, {3, 0}, {3, 1}} {
-			if ch := s.catalog.page("", reads); len(ch.Functions) != want[0] || len(ch.Published) != want[1] {
-				t.Errorf("a scheduler that reads %d gets %d functions and the published versions of %d, want %d", reads,
-					len(ch.Functions), len(ch.Published), want)
-			}
-		}
-		b.must(s.catalog.save())
-		f, err := s.catalog.read()
-		if err != nil || f.Version != 3 || len(f.Functions) != 3 {
-			t.Errorf("file of version %d with %d functions: %v", f.Version, len(f.Functions), err)
 		}
 	})
 }

@@ -11,22 +11,63 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
-// settings are what an operator has set for zones: the policy, and the mode (how far the policy acts)
-// of the zone or of single functions. They are part of the catalogue's policy settings, which raft replicates,
-// and so survive a failover and a restart of everything.
+// settings are what an operator has set for this zone: the policy, and the mode (how far the policy acts) of the zone or
+// of single functions. They are part of the catalog, so they survive a failover and a restart of everything.
 //
 // Each setting is one entry. Its value is "policy ZONE NAME[,WAIT]", "mode ZONE MODE" or "mode ZONE TENANT/FUNCTION
 // MODE". Its key is a hash of everything but the last word, since keys must be names.
-type settings map[string]string
+type settings struct {
+	committed map[string]string
+	revision  uint64 // of the catalog that committed is from
+	pending   map[string]*pendingSetting
+}
 
-// ofZone returns the settings of one zone.
-func (s settings) ofZone(zone string) settings {
-	own := settings{}
-	for key, value := range s {
+// pendingSetting is in use already, but the catalog may still have an older value.
+type pendingSetting struct {
+	value string // "": removed
+	// revision is 0 until the setting is committed. From this revision on, the catalog's value counts.
+	revision uint64
+}
+
+// effective returns the settings in use, and drops the pending ones that the catalog has caught up with.
+func (s *settings) effective() map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, s.committed)
+	for key, p := range s.pending {
+		switch {
+		case p.revision > 0 && p.revision <= s.revision:
+			delete(s.pending, key)
+		case p.value == "":
+			delete(all, key)
+		default:
+			all[key] = p.value
+		}
+	}
+	return all
+}
+
+func (s *scheduler) SettingsChanged(all map[string]string, revision uint64) {
+	own := settingsOf(s.cfg.Zone, all)
+	s.Do(func() {
+		s.settings.committed, s.settings.revision = own, revision
+		s.applySettings()
+	})
+}
+
+func (s *scheduler) applySettings() {
+	ev := policyEvent(s.settings.effective(), &s.cfg.Sched)
+	s.Step(&ev)
+}
+
+// settingsOf returns the settings of one zone.
+func settingsOf(zone string, all map[string]string) map[string]string {
+	own := map[string]string{}
+	for key, value := range all {
 		if w := strings.Fields(value); len(w) >= 3 && w[1] == zone && settingKey(w[:len(w)-1]) == key {
 			own[key] = value
 		}
@@ -39,18 +80,18 @@ func settingKey(about []string) string {
 	return about[0] + "-" + strconv.FormatUint(api.Hash(strings.Join(about, " ")), 16)
 }
 
-// event returns the core's event for these settings. It leaves out those that this version cannot read.
-func (s settings) event(cfg *zonesched.Config) zonesched.Event {
+// policyEvent returns the core's event for a zone's settings. It leaves out those that this release cannot read.
+func policyEvent(settings map[string]string, cfg *zonesched.Config) zonesched.Event {
 	ev := zonesched.Event{
 		Kind: zonesched.EvPolicy, PolicyName: cfg.Policy, PolicyConfig: cfg.PolicyConfig,
 		Modes: map[string]zonesched.Mode{},
 	}
-	for _, value := range s {
+	for _, value := range settings {
 		w := strings.Fields(value)
 		last := w[len(w)-1]
 		switch w[0] {
 		case "policy":
-			if name, c, err := readPolicy(last, cfg.PolicyConfig); err == nil {
+			if name, c, err := parsePolicy(last, cfg.PolicyConfig); err == nil {
 				ev.PolicyName, ev.PolicyConfig = name, c
 			}
 		case "mode":
@@ -67,8 +108,8 @@ func (s settings) event(cfg *zonesched.Config) zonesched.Event {
 	return ev
 }
 
-// readPolicy parses "rubato" or "fixed-delay,250ms".
-func readPolicy(text string, cfg policy.Config) (string, policy.Config, error) {
+// parsePolicy parses "rubato" or "fixed-delay,250ms".
+func parsePolicy(text string, cfg policy.Config) (string, policy.Config, error) {
 	name, wait, has := strings.Cut(text, ",")
 	if has {
 		w, err := time.ParseDuration(wait)
@@ -90,103 +131,81 @@ func readPolicy(text string, cfg policy.Config) (string, policy.Config, error) {
 const settingDefault = "default"
 
 // setPolicy changes the zone's policy: "rubato", "fixed-delay,250ms", or "default" for that of the configuration.
-func (d *Daemon) setPolicy(ctx context.Context, arg string) error {
+func (q *queries) setPolicy(ctx context.Context, arg string) (v admin.PolicyView, err error) {
 	if arg != settingDefault {
-		if _, _, err := readPolicy(arg, d.cfg.Sched.PolicyConfig); err != nil {
-			return fmt.Errorf("%w; or default, for the policy of the configuration", err)
+		if _, _, err := parsePolicy(arg, q.cfg.Sched.PolicyConfig); err != nil {
+			return v, fmt.Errorf("%w; or default, for the policy of the configuration", err)
 		}
 	}
-	return d.set(ctx, []string{"policy", d.cfg.Zone}, arg)
+	return q.set(ctx, []string{"policy", q.cfg.Zone}, arg)
 }
 
 // setMode changes the mode: "MODE" for the zone, "MODE TENANT/FUNCTION" for one function.
-// "default" removes the setting.
-func (d *Daemon) setMode(ctx context.Context, arg string) error {
+func (q *queries) setMode(ctx context.Context, arg string) (v admin.PolicyView, err error) {
 	mode, fn, ofFunction := strings.Cut(arg, " ")
 	if mode != settingDefault {
 		m, err := zonesched.ParseMode(mode)
 		if err != nil {
-			return fmt.Errorf("%w; or default, for the mode of the configuration", err)
+			return v, fmt.Errorf("%w; or default, for the mode of the configuration", err)
 		}
 		mode = m.String()
 	}
-	about := []string{"mode", d.cfg.Zone}
+	about := []string{"mode", q.cfg.Zone}
 	if ofFunction {
-		if _, ok := d.Function(fn); !ok && mode != settingDefault {
-			return fmt.Errorf("%w: no function %q", api.ErrNotFound, fn)
+		if _, ok := q.catalog.Function(fn); !ok && mode != settingDefault {
+			return v, fmt.Errorf("%w: no function %q", api.ErrNotFound, fn)
 		}
 		about = append(about, fn)
 	}
-	return d.set(ctx, about, mode)
+	return q.set(ctx, about, mode)
 }
 
 // set applies a setting here, at the leader, and then commits it. An operator who stops something in an emergency
-// must not wait for a majority of coordinators. If there is none, the error says how long the setting will last.
-func (d *Daemon) set(ctx context.Context, about []string, value string) error {
-	key, text := settingKey(about), ""
+// must not wait for a quorum of coordinators. If there is none, the error says how long the setting will last.
+func (q *queries) set(ctx context.Context, about []string, value string) (v admin.PolicyView, err error) {
+	s, key, p := q.sched, settingKey(about), &pendingSetting{}
 	if value != settingDefault {
-		text = strings.Join(append(about, value), " ")
+		p.value = strings.Join(append(about, value), " ")
 	}
-	s := &setting{value: text}
-	leads := false
-	if err := d.view(ctx, func() {
-		if leads = d.leads(); !leads {
-			return
+	leads, err := read(ctx, s, func() bool {
+		if s.leads() {
+			s.settings.pending[key] = p
+			s.applySettings()
 		}
-		if d.ahead == nil {
-			d.ahead = map[string]*setting{}
-		}
-		d.ahead[key] = s
-		d.apply()
-	}); err != nil {
-		return err
+		return s.leads()
+	})
+	if err != nil {
+		return v, err
 	}
 	if !leads {
-		return fmt.Errorf("%w: zone %s has another leader now", api.ErrUnavailable, d.cfg.Zone)
+		return v, fmt.Errorf("%w: zone %s has another leader now", api.ErrUnavailable, q.cfg.Zone)
 	}
-	r, err := d.control(ctx, "", catalog.Command{Kind: catalog.PutPolicy, Policy: map[string]string{key: text}})
-	if err != nil {
-		// The coordinator may have committed it, and answered too late.
-		return fmt.Errorf("the leader of zone %s uses the setting, but it may not be saved, and then ends with this "+
-			"leader; give the command again: %w", d.cfg.Zone, err)
+	r, err := q.catalog.Deployer().Commit(ctx, catalog.Command{
+		Kind: catalog.PutPolicy, Policy: map[string]string{key: p.value},
+	})
+	if err != nil { // the coordinator may have committed it, and replied too late
+		return v, fmt.Errorf("the leader of zone %s uses the setting, but it may not be saved, and then ends with this "+
+			"leader; give the command again: %w", q.cfg.Zone, err)
 	}
-	d.call(func() { s.rev = r.Revision; d.apply() })
-	return nil
+	return read(ctx, s, func() admin.PolicyView {
+		p.revision = r.Revision
+		s.applySettings()
+		return q.policy()
+	})
 }
 
-// setting is in use already, but the catalogue may still have an older value.
-type setting struct {
-	value string // "": removed
-	// rev is the revision of the catalogue that has the setting; 0 until it is committed. From this revision on, the
-	// catalogue's value counts.
-	rev uint64
-}
-
-// apply gives the core all settings. Call it on the loop.
-func (d *Daemon) apply() {
-	now := settings{}
-	maps.Copy(now, d.committed)
-	for key, s := range d.ahead {
-		switch {
-		case s.rev > 0 && s.rev <= d.settled:
-			delete(d.ahead, key)
-		case s.value == "":
-			delete(now, key)
-		default:
-			now[key] = s.value
-		}
+// policy returns the policy and the modes in use. Call it on the loop.
+func (q *queries) policy() admin.PolicyView {
+	core := q.sched.core
+	v := admin.PolicyView{
+		Zone: q.cfg.Zone, Policy: core.PolicyName(), Mode: core.Mode().String(), Fallback: q.cfg.Sched.Fallback,
+		Modes: admin.FunctionModes{},
 	}
-	ev := now.event(&d.cfg.Sched)
-	d.step(&ev)
-}
-
-// FunctionModes are the functions that have a mode of their own, by "tenant/name", as `rubato functions` shows them.
-type FunctionModes map[string]string
-
-func functionModes(core *zonesched.Zone) FunctionModes {
-	out := FunctionModes{}
+	if strings.HasPrefix(v.Policy, "fixed-delay") {
+		v.WaitMs = float64(core.PolicyConfig().FixedDelay) / float64(time.Millisecond)
+	}
 	for id, m := range core.FunctionModes() {
-		out[id] = m.String()
+		v.Modes[id] = m.String()
 	}
-	return out
+	return v
 }

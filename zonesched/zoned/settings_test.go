@@ -1,7 +1,6 @@
 package zoned
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,13 +9,14 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
-func (b *bed) view(s *scheduler) (z ZoneView) {
+func (b *bed) view(s *instance) admin.ZoneView {
 	b.t.Helper()
-	raw, err := s.Query(b.ctx, "zone", "")
-	if err := errors.Join(err, json.Unmarshal(raw, &z)); err != nil {
+	z, err := s.Admin.Zone(b.ctx, "z")
+	if err != nil {
 		b.t.Fatal(err)
 	}
 	return z
@@ -33,20 +33,20 @@ func TestSwitchesSurvive(t *testing.T) {
 			t.Fatalf("at first: %+v", z)
 		}
 		for _, q := range [][2]string{{"mode", "off"}, {"mode", "canary=0.25 t/f"}, {"policy", "cidre"}} {
-			if _, err := follow.Query(b.ctx, q[0], q[1]); err != nil {
+			if _, err := b.query(follow, q[0], q[1]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		is := func(z ZoneView) bool {
+		is := func(z admin.ZoneView) bool {
 			return z.Mode == "off" && z.Policy == "cidre" && len(z.Modes) == 1 && z.Modes["t/f"] == "canary=0.25" &&
 				z.Fallback == "least-loaded"
 		}
 		if z := b.view(lead); !is(z) {
 			t.Fatalf("at the leader at once: %+v", z)
 		}
-		applied := func(s *scheduler) bool {
+		applied := func(s *instance) bool {
 			var rule string // the last of them
-			b.must(s.view(b.ctx, func() { rule = s.core.PolicyName() }))
+			b.must(s.sched.Wait(b.ctx, func() { rule = s.sched.core.PolicyName() }))
 			return rule == "cidre"
 		}
 		b.until("the standby has heard", func() bool { return applied(follow) })
@@ -63,14 +63,14 @@ func TestSwitchesSurvive(t *testing.T) {
 			t.Fatalf("after a restart: %+v", z)
 		}
 		// Without a coordinator a switch works at once, and says that it will not last.
-		_, err := again.Query(b.ctx, "mode", "default")
+		_, err := again.Admin.SetMode(b.ctx, "z", "default", "")
 		if !errors.Is(err, api.ErrUnavailable) || !strings.Contains(err.Error(), "ends with this leader") {
 			t.Errorf("an unrecorded switch: %v", err)
 		}
 		if z := b.view(again); z.Mode != "on" || z.Policy != "cidre" {
 			t.Errorf("after it: %+v", z)
 		}
-		other := again.Delete(b.ctx, "t", "f", "")
+		other := again.Catalog.Deployer().Delete(b.ctx, "t", "f", "")
 		for _, err := range []error{err, other} {
 			if !strings.Contains(fmt.Sprint(err), "the coordinator has no leader now") ||
 				strings.Contains(fmt.Sprint(err), "rb.") {
@@ -88,7 +88,7 @@ func TestSwitchesTakenBack(t *testing.T) {
 			{"mode", "shadow"}, {"mode", "off t/f"}, {"policy", "fixed-delay,20ms"}, {"mode", "default"},
 			{"mode", "default t/f"}, {"policy", "default"},
 		} {
-			if _, err := s.Query(b.ctx, q[0], q[1]); err != nil {
+			if _, err := b.query(s, q[0], q[1]); err != nil {
 				t.Fatalf("%v: %v", q, err)
 			}
 		}
@@ -98,7 +98,7 @@ func TestSwitchesTakenBack(t *testing.T) {
 		for arg, want := range map[string]error{
 			"of": api.ErrInvalid, "canary=7": api.ErrInvalid, "off t/nobody": api.ErrNotFound,
 		} {
-			if _, err := s.Query(b.ctx, "mode", arg); !errors.Is(err, want) {
+			if _, err := b.query(s, "mode", arg); !errors.Is(err, want) {
 				t.Errorf("mode %s: %v, want %v", arg, err, want)
 			}
 		}
@@ -108,13 +108,13 @@ func TestSwitchesTakenBack(t *testing.T) {
 // Settings of other zones, or under a key that is not theirs, are not this zone's.
 func TestSettingsOfAZone(t *testing.T) {
 	mine := strings.Fields("mode z t/f")
-	all := settings{
+	all := map[string]string{
 		settingKey(mine): "mode z t/f off", settingKey([]string{"mode", "y"}): "mode y off", "mode-1": "mode z shadow",
 		settingKey([]string{"mode", "z"}): "mode z of-another-version", "x": "", "y": "policy",
 	}
-	own := all.ofZone("z")
+	own := settingsOf("z", all)
 	cfg := zonesched.DefaultConfig()
-	if ev := own.event(&cfg); len(own) != 2 || ev.Mode.Kind != "" || len(ev.Modes) != 1 ||
+	if ev := policyEvent(own, &cfg); len(own) != 2 || ev.Mode.Kind != "" || len(ev.Modes) != 1 ||
 		ev.Modes["t/f"].Kind != zonesched.ModeOff || ev.PolicyName != "rubato" {
 		t.Errorf("%v gives %v", own, ev.String())
 	}
@@ -128,17 +128,19 @@ func TestSettingsAheadOfTheCatalogue(t *testing.T) {
 		s := b.scheduler("a", nil)
 		about := []string{"mode", s.cfg.Zone}
 		key, text := settingKey(about), strings.Join(about, " ")
-		ahead := &setting{value: text + " off"}
+		ahead := &pendingSetting{value: text + " off"}
 		for _, x := range []struct {
 			rev, settled uint64
 			want         string
 		}{{0, 1000, "off"}, {1007, 1006, "off"}, {1007, 1007, "shadow"}, {1007, 1008, "shadow"}} {
 			var got zonesched.Mode
-			if err := s.view(b.ctx, func() {
-				ahead.rev = x.rev
-				s.ahead, s.committed, s.settled = map[string]*setting{key: ahead}, settings{key: text + " shadow"}, x.settled
-				s.apply()
-				got = s.core.Mode()
+			if err := s.sched.Wait(b.ctx, func() {
+				ahead.revision = x.rev
+				s.sched.settings = settings{
+					map[string]string{key: text + " shadow"}, x.settled, map[string]*pendingSetting{key: ahead},
+				}
+				s.sched.applySettings()
+				got = s.sched.core.Mode()
 			}); err != nil {
 				t.Fatal(err)
 			}
@@ -154,7 +156,7 @@ func TestWaitsOfPoliciesAreBounded(t *testing.T) {
 	for text, good := range map[string]bool{
 		"fixed-delay,250ms": true, "fixed-delay,2h": false, "fixed-delay,-1s": false, "rubato": true, "nonsense": false,
 	} {
-		if _, _, err := readPolicy(text, policy.DefaultConfig()); (err == nil) != good {
+		if _, _, err := parsePolicy(text, policy.DefaultConfig()); (err == nil) != good {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -8,50 +8,53 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/membership"
 	"github.com/rubato-faas/rubato/messaging"
-	"github.com/rubato-faas/rubato/zonesched/courier"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/takeover"
+	"github.com/rubato-faas/rubato/zonesched/zoned/session"
 )
 
 const (
 	// lostAfter is how many times Config.AskAfter a zone may have no leader before Ready returns an error.
 	lostAfter = 3
-	// deposeWithin limits one attempt to replace a leader, for example if etcd does not answer.
-	deposeWithin = 2 * time.Second
+	// deposeTimeout limits one attempt to replace a leader, for example if etcd does not respond.
+	deposeTimeout = 2 * time.Second
 )
 
-// replaced counts the leaders that this scheduler has deposed, by reason.
-type replaced struct{ gone, silent atomic.Uint64 }
-
-// Replaced returns how many leaders this standby has replaced: because their process had ended, and because they did
-// not answer.
-func (d *Daemon) Replaced() (gone, silent uint64) {
-	return d.replaced.gone.Load(), d.replaced.silent.Load()
-}
-
-// watcher runs the machine that decides whether this standby replaces the leader.
+// watcher is the shell of package takeover, which decides whether this standby replaces the leader.
 type watcher struct {
-	*Daemon
+	*env
+	sched          *scheduler
+	admin          *admin.Client
+	events         chan takeover.Event
+	failed         atomic.Pointer[session.LeaderState] // its leader has failed, and etcd has named no other
+	exited, silent atomic.Uint64                       // leaders that were deposed, by reason
+
+	// Owned by run.
 	machine *takeover.Machine
-	events  chan takeover.Event
 	timer   *time.Timer
-	seen    *role  // the role that the machine knows; at first none
-	leader  string // its name for the machine
+	seen    *session.LeaderState // the state that the machine knows
+	watched string               // its leader's name for the machine
 }
 
-// watchLeader watches the zone's leader until the daemon stops.
-func (d *Daemon) watchLeader() {
-	w := &watcher{
-		Daemon: d, events: make(chan takeover.Event), timer: time.NewTimer(0), seen: newRole(&courier.Seat{}),
+func newWatcher(e *env, s *scheduler, a *admin.Client) *watcher {
+	return &watcher{
+		env: e, sched: s, admin: a, events: make(chan takeover.Event), seen: session.NewLeader().Load(),
 		machine: takeover.New(takeover.Config{
-			Silence: d.cfg.LeaderTimeout, Lease: d.deps.Lease, Lost: lostAfter * d.cfg.AskAfter,
+			Silence: e.cfg.LeaderTimeout, Lease: e.deps.Lease, Lost: lostAfter * e.cfg.AskAfter,
 		}),
 	}
+}
+
+// run watches the zone's leader until the daemon stops.
+func (w *watcher) run() {
+	w.timer = time.NewTimer(0)
 	defer w.timer.Stop()
-	pulse := time.NewTicker(pausedFor / 5) // the machine itself has no timer while this scheduler leads
-	defer pulse.Stop()
-	ranAt := time.Now().Round(0)
+	tick := time.NewTicker(pauseThreshold / 5) // the machine itself has no timer while this scheduler leads
+	defer tick.Stop()
+	lastStep := time.Now().Round(0)
 	for {
 		var ev takeover.Event
 		idle := false
@@ -59,29 +62,29 @@ func (d *Daemon) watchLeader() {
 		case ev = <-w.events:
 		case <-w.timer.C:
 			ev.Kind = takeover.EvWake
-			if d.deps.Connected != nil && !d.deps.Connected() {
+			if !w.deps.Connected() {
 				ev.Kind = takeover.EvCut
 			}
-		case <-w.seen.changed:
+		case <-w.seen.Changed:
 			idle = true
-		case <-pulse.C:
+		case <-tick.C:
 			idle = true
-		case <-d.ctx.Done():
+		case <-w.tasks.Ctx.Done():
 			return
 		}
-		now := time.Now().Round(0) // by the wall clock, since others may stop with the machine
-		if now.Sub(ranAt) >= pausedFor {
+		now := time.Now().Round(0) // the wall clock, since the monotonic one may stop with the machine
+		if now.Sub(lastStep) >= pauseThreshold {
 			w.step(takeover.Event{Kind: takeover.EvCut})
 		}
-		ranAt = now
-		r, before := d.role.Load(), w.seen
-		w.seen = r
-		if r.Leader != before.Leader || r.Epoch != before.Epoch || r.Mine != before.Mine {
-			w.leader = ""
-			if !r.Mine && !r.Nobody() {
-				w.leader = cmp.Or(r.Leader, r.Epoch.String())
+		lastStep = now
+		l, before := w.leader.Load(), w.seen
+		w.seen = l
+		if l.Leader != before.Leader || l.Epoch != before.Epoch || l.Mine != before.Mine {
+			w.watched = ""
+			if !l.Mine && !l.Nobody() {
+				w.watched = cmp.Or(l.Leader, l.Epoch.String())
 			}
-			ev, idle = takeover.Event{Kind: takeover.EvLeader, Leader: w.leader}, false
+			ev, idle = takeover.Event{Kind: takeover.EvLeader, Leader: w.watched}, false
 		}
 		if !idle {
 			w.step(ev)
@@ -96,77 +99,65 @@ func (w *watcher) step(ev takeover.Event) {
 }
 
 func (w *watcher) carryOut(a takeover.Action) {
-	r := w.seen
+	ctx, l, name := w.tasks.Ctx, w.seen, w.watched
 	switch a.Kind {
 	case takeover.ActWake:
 		w.timer.Reset(time.Until(a.At))
 	case takeover.ActProbe:
-		leader := w.leader
-		w.task(func() { w.probe(leader) })
+		w.tasks.Go(func() { w.probe(name) })
 	case takeover.ActAsk:
-		w.send(wire.SubjectAllNodes(w.cfg.Zone, "hello"),
-			&wire.Hello{Epoch: r.Epoch, Leader: r.Leader, Check: true})
-		w.task(func() { // another one may lead already: the machine that would have said so can be the one that died
-			ctx, cancel := context.WithTimeout(w.ctx, latestWithin)
+		w.conn.Send(wire.SubjectAllNodes(w.cfg.Zone, "hello"), &wire.Hello{Epoch: l.Epoch, Leader: l.Leader, Check: true})
+		w.tasks.Go(func() { // another one may lead already: the etcd server that would have said so can be the one that died
+			ctx, cancel := context.WithTimeout(ctx, latestTimeout)
 			defer cancel()
 			if _, err := w.deps.Elector.Latest(ctx); err != nil {
-				w.deps.Log.Debug("the zone's leader is silent, and etcd does not answer", "zone", w.cfg.Zone, "err", err)
+				w.deps.Log.Debug("the zone's leader is silent, and etcd does not respond", "err", err)
 			}
 		})
 	case takeover.ActCount:
-		w.task(func() {
+		w.tasks.Go(func() {
 			ev := takeover.Event{Kind: takeover.EvNodes}
-			if w.view(w.ctx, func() { ev.Heard, ev.Known = w.core.Heard(a.Alive, a.Asked) }) == nil {
-				w.tell(ev)
+			if w.sched.Wait(ctx, func() { ev.Heard, ev.Known = w.sched.core.Heard(a.Alive, a.Asked) }) == nil {
+				w.post(ev)
 			}
 		})
 	case takeover.ActRevoke:
-		w.task(func() { w.depose(r, a.Silent) })
+		w.tasks.Go(func() { w.depose(l, a.Silent) })
 	case takeover.ActCutOff:
 		w.deps.Log.Warn("the zone's leader does not answer, and most nodes do not either: this scheduler seems to be cut off",
-			"zone", w.cfg.Zone, "leader", r.Leader)
+			"leader", l.Leader)
 	case takeover.ActLost:
-		w.lost.Store(r)
-		w.deps.Log.Warn("the zone has no leader, and etcd has named none: check whether etcd is reachable",
-			"zone", w.cfg.Zone, "last", r.Leader)
+		w.failed.Store(l)
+		w.deps.Log.Warn("the zone has no leader, and etcd has named none: check whether etcd is reachable", "last", l.Leader)
 	}
 }
 
-func (w *watcher) tell(ev takeover.Event) {
-	select {
-	case w.events <- ev:
-	case <-w.ctx.Done():
-	}
-}
+func (w *watcher) post(ev takeover.Event) { tasks.Send(w.tasks.Ctx, w.events, ev) }
 
-// probe asks the leader whether it has a call that does not exist. Its loop must answer, as it must for calls.
+// probe asks the leader for a call that does not exist. Its loop must reply, so a loop that hangs is detected, too.
 func (w *watcher) probe(leader string) {
-	_, err := w.QueryZone(w.ctx, w.cfg.Zone, "known", "") // an error, too, if its loop hangs
-	switch {
+	switch _, err := w.admin.HasCall(w.tasks.Ctx, w.cfg.Zone, ""); {
 	case err == nil:
-		w.lost.Store(nil)
-		w.tell(takeover.Event{Kind: takeover.EvAnswer, Leader: leader})
+		w.failed.Store(nil)
+		w.post(takeover.Event{Kind: takeover.EvAnswer, Leader: leader})
 	case errors.Is(err, messaging.ErrNoResponders):
-		w.tell(takeover.Event{Kind: takeover.EvNobody, Leader: leader})
+		w.post(takeover.Event{Kind: takeover.EvNobody, Leader: leader})
 	}
 }
 
-func (w *watcher) depose(r *role, silent bool) {
-	why, count := "its process has ended", &w.replaced.gone
+func (w *watcher) depose(l *session.LeaderState, silent bool) {
+	why, count := "its process has ended", &w.exited
 	if silent {
-		why, count = "it does not answer", &w.replaced.silent
+		why, count = "it does not answer", &w.silent
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, deposeWithin)
+	ctx, cancel := context.WithTimeout(w.tasks.Ctx, deposeTimeout)
 	defer cancel()
-	deposed, err := w.deps.Elector.Depose(ctx, membership.Leadership{Leader: r.Leader, Epoch: r.Epoch})
-	switch {
+	switch deposed, err := w.deps.Elector.Depose(ctx, membership.Leadership{Leader: l.Leader, Epoch: l.Epoch}); {
 	case deposed:
 		count.Add(1)
-		w.deps.Log.Warn("the zone's leader has failed: the oldest standby leads", "zone", w.cfg.Zone,
-			"leader", r.Leader, "why", why)
-	case err != nil && w.ctx.Err() == nil:
-		w.deps.Log.Warn("the zone's leader has failed, and cannot be replaced", "zone", w.cfg.Zone,
-			"leader", r.Leader, "why", why, "err", err)
+		w.deps.Log.Warn("the zone's leader has failed: the oldest standby leads", "leader", l.Leader, "why", why)
+	case err != nil && w.tasks.Ctx.Err() == nil:
+		w.deps.Log.Warn("the zone's leader has failed, and cannot be replaced", "leader", l.Leader, "why", why, "err", err)
 	}
-	w.tell(takeover.Event{Kind: takeover.EvRevoked})
+	w.post(takeover.Event{Kind: takeover.EvRevoked})
 }

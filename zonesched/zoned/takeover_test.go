@@ -75,10 +75,10 @@ func (p *probes) Request(ctx context.Context, subject string, data []byte) ([]by
 }
 
 // hang makes a leader hang until the returned channel is closed, once the standby on this bus has heard of it.
-func (b *bed) hang(lead *scheduler, standby *probes) (goOn chan struct{}) {
+func (b *bed) hang(lead *instance, standby *probes) (goOn chan struct{}) {
 	b.until("the leader answers", func() bool { return standby.answered.Load() > 0 })
 	goOn = make(chan struct{})
-	lead.call(func() { <-goOn })
+	lead.sched.Do(func() { <-goOn })
 	return goOn
 }
 

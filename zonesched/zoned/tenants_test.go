@@ -1,8 +1,6 @@
 package zoned
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -11,28 +9,28 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // tenants asks one gateway.
-func (b *bed) tenants(s *scheduler, limit int) (v TenantsView) {
+func (b *bed) tenants(s *instance, limit int) tenants {
 	b.t.Helper()
-	raw, err := s.Tenants(b.ctx, limit)
-	if err == nil {
-		err = json.Unmarshal(raw, &v)
-	}
+	v, err := s.Admin.Tenants(b.ctx, limit)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return v
+	return tenants(v)
 }
 
-func (v *TenantsView) of(tenant string) TenantView {
+type tenants admin.TenantsView
+
+func (v tenants) of(tenant string) admin.TenantView {
 	for _, t := range v.Tenants {
 		if t.Tenant == tenant {
 			return t
 		}
 	}
-	return TenantView{}
+	return admin.TenantView{}
 }
 
 // Every gateway shows what tenants use in all zones, and what any gateway has refused. What the coordinators or a zone
@@ -41,25 +39,25 @@ func TestTenantsOfAllZones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBed(t)
 		lead := b.scheduler("a", nil)
-		follow := b.scheduler("b", func(c *Config, _ *Deps) { c.DigestEvery = 5 * time.Millisecond })
+		follow := b.scheduler("b", func(c *Config, _ *Deps) { c.DigestInterval = 5 * time.Millisecond })
 		w := b.worker("n1", 1, lead, follow)
 		w.holdAll()
 		runs := b.ask(b.ctx, lead, invocation("runs"))
 		b.until("a call runs", func() bool { return len(w.ran()) == 1 })
 		waits := b.ask(b.ctx, follow, invocation("waits"))
-		follow.Refused("greedy", api.CodeOverloaded, "too\x1bmany")
-		lead.Refused("greedy", api.CodeOverloaded, "too many")
+		follow.Admin.Rejected("greedy", api.CodeOverloaded, "too\x1bmany")
+		lead.Admin.Rejected("greedy", api.CodeOverloaded, "too many")
 
 		b.until("one call runs, one waits, and the leader knows both refusals", func() bool {
 			v := b.tenants(follow, 10)
-			calls, refused := v.of("t"), v.of("greedy").Refused
+			calls, refused := v.of("t"), v.of("greedy").Rejected
 			return calls.Running == 1 && calls.Waiting == 1 && len(refused) == 1 && refused[0].Count == 2
 		})
 		v := b.tenants(follow, 10)
 		if calls := v.of("t"); calls.Functions != 1 || calls.Share != 1 || !slices.Equal(v.Missing, []string{"coordinator"}) {
 			t.Errorf("without a coordinator: %+v", v)
 		}
-		if r := v.of("greedy").Refused[0]; r.Code != api.CodeOverloaded || r.Message != "too many" {
+		if r := v.of("greedy").Rejected[0]; r.Code != api.CodeOverloaded || r.Message != "too many" {
 			t.Errorf("refused: %+v", r)
 		}
 
@@ -83,7 +81,7 @@ func TestTenantsOfAllZones(t *testing.T) {
 		if calls := v.of("t"); calls.Running != 4 || calls.Waiting != 5 || calls.Functions != 2 || calls.Versions != 5 {
 			t.Errorf("calls of two zones: %+v", calls)
 		}
-		if r := v.of("greedy").Refused; len(r) != 1 || r[0].Count != 7 {
+		if r := v.of("greedy").Rejected; len(r) != 1 || r[0].Count != 7 {
 			t.Errorf("refused in two zones: %+v", r)
 		}
 		w.holdNone()
@@ -91,31 +89,4 @@ func TestTenantsOfAllZones(t *testing.T) {
 		b.answer(runs)
 		b.answer(waits)
 	})
-}
-
-func TestRefusalsAreForgotten(t *testing.T) {
-	var r refusals
-	now := time.Now()
-	one := wire.Refusal{Tenant: "t", Code: api.CodeOverloaded, Count: 1}
-	r.add(now, one)
-	r.add(now.Add(refusedFor), one)
-	if l := r.list(now.Add(refusedFor), false); len(l) != 1 || l[0].Count != 2 {
-		t.Errorf("both: %+v", l)
-	}
-	if l := r.list(now.Add(2*refusedFor), false); len(l) != 1 || l[0].Count != 1 {
-		t.Errorf("when the first one is old: %+v", l)
-	}
-	if l := r.list(now.Add(4*refusedFor), false); len(l) != 0 {
-		t.Errorf("when all are old: %+v", l)
-	}
-	for i := range 2 * maxRefusals {
-		one.Tenant = fmt.Sprint(i)
-		r.add(now.Add(4*refusedFor), one)
-	}
-	if l := r.list(now.Add(4*refusedFor), true); len(l) != maxRefusals {
-		t.Errorf("%d tenants are counted", len(l))
-	}
-	if l := r.list(now.Add(4*refusedFor), false); len(l) != 0 {
-		t.Errorf("after they were taken: %d", len(l))
-	}
 }

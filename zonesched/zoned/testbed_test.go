@@ -19,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
+	"github.com/rubato-faas/rubato/zonesched/callers"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -50,7 +51,7 @@ type bed struct {
 func newBed(t *testing.T) *bed { return newBedOn(t, membus.DefaultConfig()) }
 
 func newBedOn(t *testing.T, bus membus.Config) *bed {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	hub, err := membus.NewHub(bus)
 	if err != nil {
@@ -174,23 +175,23 @@ func (b *bed) until(what string, ok func() bool) {
 	}
 }
 
-// scheduler is a daemon that runs.
-type scheduler struct {
+// instance is a daemon that runs.
+type instance struct {
 	*Daemon
 	stop func() // as a signal would, without waiting
 	wait func()
 }
 
 // scheduler starts one and waits until it serves.
-func (b *bed) scheduler(name string, change func(*Config, *Deps)) *scheduler {
+func (b *bed) scheduler(name string, change func(*Config, *Deps)) *instance {
 	b.t.Helper()
 	s := b.start(name, change)
-	b.until(name+" serves", func() bool { _, known := s.Function("t/f"); return s.Ready() == nil && known })
-	b.must(s.view(b.ctx, func() {})) // a leader's loop has begun to lead, too
+	b.until(name+" serves", func() bool { _, known := s.Catalog.Function("t/f"); return s.Ready() == nil && known })
+	b.must(s.sched.Wait(b.ctx, func() {})) // a leader's loop has begun to lead, too
 	return s
 }
 
-func (b *bed) start(name string, change func(*Config, *Deps)) *scheduler {
+func (b *bed) start(name string, change func(*Config, *Deps)) *instance {
 	b.t.Helper()
 	elector, err := b.reg.Elector("z", name)
 	if err != nil {
@@ -198,7 +199,7 @@ func (b *bed) start(name string, change func(*Config, *Deps)) *scheduler {
 	}
 	cfg := DefaultConfig()
 	cfg.Zone, cfg.Name, cfg.Dir = "z", name, b.t.TempDir()
-	cfg.SampleFlush, cfg.CatalogEvery, cfg.DrainTimeout = 5*time.Millisecond, 100*time.Millisecond, 5*time.Second
+	cfg.SampleFlush, cfg.CatalogInterval, cfg.DrainTimeout = 5*time.Millisecond, 100*time.Millisecond, 5*time.Second
 	cfg.Sched.PolicyConfig.Explore = 0
 	bus := b.hub.Connect()
 	deps := Deps{Bus: bus, Store: b.store, Objects: b.store, Elector: elector, Log: slog.New(slog.DiscardHandler)}
@@ -220,7 +221,7 @@ func (b *bed) start(name string, change func(*Config, *Deps)) *scheduler {
 			b.t.Error(err)
 		}
 	}()
-	s := &scheduler{Daemon: d, stop: cancel, wait: func() {
+	s := &instance{Daemon: d, stop: cancel, wait: func() {
 		select {
 		case <-ended:
 		case <-b.ctx.Done():
@@ -238,7 +239,7 @@ func (b *bed) start(name string, change func(*Config, *Deps)) *scheduler {
 	return s
 }
 
-func (s *scheduler) leads() bool { _, _, mine := s.Leader(); return mine }
+func (s *instance) leads() bool { _, _, mine := s.Leader(); return mine }
 
 // worker is a scripted node: it does with each dispatch what the test says.
 type worker struct {
@@ -260,7 +261,7 @@ type worker struct {
 }
 
 // worker joins the zone and is known to the schedulers when it returns.
-func (b *bed) worker(name string, slots int, schedulers ...*scheduler) *worker {
+func (b *bed) worker(name string, slots int, schedulers ...*instance) *worker {
 	b.t.Helper()
 	w := &worker{
 		b: b, name: name, memMB: b.memMB, bus: b.hub.Connect(), running: map[string]*wire.Run{},
@@ -326,8 +327,8 @@ func (b *bed) worker(name string, slots int, schedulers ...*scheduler) *worker {
 	for _, s := range schedulers {
 		b.until("node "+name+" is known", func() bool {
 			known := false
-			if err := s.view(b.ctx, func() {
-				for _, n := range s.core.Nodes(time.Now()) {
+			if err := s.sched.Wait(b.ctx, func() {
+				for _, n := range s.sched.core.Nodes(time.Now()) {
 					known = known || n.Name == name
 				}
 			}); err != nil {
@@ -429,9 +430,9 @@ func invocation(id string, change ...func(*api.Invocation)) *api.Invocation {
 }
 
 // ask invokes beside the test.
-func (b *bed) ask(ctx context.Context, s *scheduler, inv *api.Invocation) chan *wire.Answer {
+func (b *bed) ask(ctx context.Context, s *instance, inv *api.Invocation) chan *wire.Answer {
 	got := make(chan *wire.Answer, 1)
-	go func() { got <- s.Invoke(ctx, inv) }()
+	go func() { got <- s.Sessions.Invoke(ctx, inv) }()
 	return got
 }
 
@@ -446,11 +447,25 @@ func (b *bed) answer(got chan *wire.Answer) *wire.Answer {
 	}
 }
 
-func (b *bed) mustRun(s *scheduler, id string) *wire.Answer {
+func (b *bed) mustRun(s *instance, id string) *wire.Answer {
 	b.t.Helper()
-	a := s.Invoke(b.ctx, invocation(id))
+	a := s.Sessions.Invoke(b.ctx, invocation(id))
 	if a.Code != api.CodeOK || string(a.Result) != "did "+id {
 		b.t.Fatalf("%s: %+v", id, a)
 	}
 	return a
+}
+
+// query sends a query to the leader as any release does, and returns the JSON of its reply.
+func (b *bed) query(s *instance, kind, arg string) ([]byte, error) {
+	var reply wire.QueryReply
+	if err := s.conn.Request(b.ctx, wire.SubjectLeader("z", "query"), &wire.Query{Kind: kind, Arg: arg}, &reply); err != nil {
+		return nil, err
+	}
+	return reply.JSON()
+}
+
+// arrive gives the leader a call without a courier. Call it on the loop.
+func (s *instance) arrive(ar *callers.Arrival) {
+	s.Sessions.Callers.Step(&callers.Event{Kind: callers.EvArrive, Arrival: ar})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/courier"
 )
@@ -30,12 +31,12 @@ func TestInvokeThroughLeaderAndFollower(t *testing.T) {
 		if !lead.leads() || follow.leads() {
 			t.Fatal("the first scheduler does not lead alone")
 		}
-		for i, s := range []*scheduler{lead, follow} {
+		for i, s := range []*instance{lead, follow} {
 			if a := b.mustRun(s, fmt.Sprint("i", i)); a.Timing.Node != "n1" || a.Timing.Zone != "z" || a.Timing.Version != 1 {
 				t.Fatalf("timing %+v", a.Timing)
 			}
 		}
-		if a := follow.Invoke(
+		if a := follow.Sessions.Invoke(
 			b.ctx, invocation("none", func(i *api.Invocation) { i.Function = "nothing" }),
 		); a.Code != api.CodeNotFound {
 			t.Fatalf("an unknown function: %+v", a)
@@ -54,8 +55,8 @@ func TestTraceReachesTheNode(t *testing.T) {
 		w.hold = func(r *wire.Run) bool { traces <- r.Call.Trace; return false }
 		w.mu.Unlock()
 		const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-		for i, s := range []*scheduler{lead, follow} {
-			if a := s.Invoke(
+		for i, s := range []*instance{lead, follow} {
+			if a := s.Sessions.Invoke(
 				b.ctx, invocation(fmt.Sprint("i", i), func(i *api.Invocation) { i.Trace = trace }),
 			); a.Code != api.CodeOK {
 				t.Fatalf("%+v", a)
@@ -154,21 +155,6 @@ func TestCallsForALaterLeaderAreLeftToIt(t *testing.T) {
 	})
 }
 
-// One whose learner waits for something leads all the same.
-func TestNewLeaderDoesNotWaitForItsLearner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t)
-		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
-		b.worker("n1", 4, lead, follow)
-		release := make(chan struct{})
-		follow.learn.put(learnMail{do: func() { <-release }})
-		defer close(release)
-		lead.Kill()
-		b.until("the standby leads", follow.leads)
-		b.mustRun(follow, "i1")
-	})
-}
-
 // A leader whose lease ran out while it lives goes on as a standby. The next leader finishes its calls.
 func TestLeaderThatLosesItsLeaseStepsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -178,7 +164,7 @@ func TestLeaderThatLosesItsLeaseStepsDown(t *testing.T) {
 		w.holdAll()
 		got := b.ask(b.ctx, a, invocation("i1"))
 		b.until("it runs", func() bool { return len(w.ran()) == 1 })
-		b.until("its figures are there", func() bool { return a.Figures().Slots == 4 })
+		b.until("its figures are there", func() bool { return a.Stats().Slots == 4 })
 		b.reg.Kill("z", "a")
 		b.until("the other leads", s.leads)
 		b.until("the call is with its node again", func() bool { return len(w.ran()) == 2 })
@@ -186,7 +172,7 @@ func TestLeaderThatLosesItsLeaseStepsDown(t *testing.T) {
 		if ans := b.answer(got); ans.Code != api.CodeOK {
 			t.Fatalf("answer %+v", ans)
 		}
-		b.until("only the other reports the zone", func() bool { return s.Figures().Slots == 4 && a.Figures().Slots == 0 })
+		b.until("only the other reports the zone", func() bool { return s.Stats().Slots == 4 && a.Stats().Slots == 0 })
 		got = b.ask(b.ctx, a, invocation("i2"))
 		b.until("i2 runs", func() bool { return len(w.ran()) == 3 })
 		w.finish("i2")
@@ -196,12 +182,12 @@ func TestLeaderThatLosesItsLeaseStepsDown(t *testing.T) {
 	})
 }
 
-func (b *bed) sameModel(seq uint64, ss ...*scheduler) {
+func (b *bed) sameModel(seq uint64, ss ...*instance) {
 	b.t.Helper()
 	b.until("equal models", func() bool {
-		first := ss[0].Model()
+		first := ss[0].Model.View()
 		for _, s := range ss[1:] {
-			if m := s.Model(); m.Digest != first.Digest || m.Stats.Seq != first.Stats.Seq {
+			if m := s.Model.View(); m.Digest != first.Digest || m.Stats.Seq != first.Stats.Seq {
 				return false
 			}
 		}
@@ -341,7 +327,7 @@ func TestGracefulStopAnswersEverybody(t *testing.T) {
 		b.until("it runs", func() bool { return len(w.ran()) == 1 })
 		s.stop()
 		b.until("it takes no more", func() bool { return s.Ready() != nil })
-		if a := s.Invoke(b.ctx, invocation("i2")); a.Code != api.CodeUnavailable || !a.Refused {
+		if a := s.Sessions.Invoke(b.ctx, invocation("i2")); a.Code != api.CodeUnavailable || !a.Refused {
 			t.Fatalf("a call to a stopping scheduler: %+v", a)
 		}
 		w.finish("i1")
@@ -402,7 +388,7 @@ func TestReplay(t *testing.T) {
 		b.mustRun(s, "first")
 		b.until("the core has a model", func() bool {
 			known := false
-			if err := s.view(b.ctx, func() { known = s.Forest() != nil }); err != nil {
+			if err := s.sched.Wait(b.ctx, func() { known = s.Model.Forest() != nil }); err != nil {
 				t.Fatal(err)
 			}
 			return known
@@ -443,19 +429,18 @@ func TestQueriesAreAnsweredByTheLeader(t *testing.T) {
 		lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
 		b.worker("n1", 2, lead, follow)
 		b.mustRun(lead, "i1")
-		raw, err := follow.Query(b.ctx, "explain", "i1")
-		var e Explanation
-		if err := errors.Join(err, json.Unmarshal(raw, &e)); err != nil {
+		e, err := follow.Admin.Explain(b.ctx, "z", "i1")
+		if err != nil {
 			t.Fatal(err)
 		}
 		if e.ID != "i1" || !e.Ended || !strings.Contains(e.Words, "n1") {
 			t.Fatalf("explanation %+v", e)
 		}
-		if _, err := follow.Query(b.ctx, "policy", "fixed-delay,250ms"); err != nil {
+		if _, err := follow.Admin.SetPolicy(b.ctx, "z", "fixed-delay", 250*time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
-		var z ZoneView
-		raw, err = follow.Query(b.ctx, "zone", "")
+		var z admin.ZoneView
+		raw, err := b.query(follow, "zone", "")
 		if err := errors.Join(err, json.Unmarshal(raw, &z)); err != nil {
 			t.Fatal(err)
 		}
@@ -465,16 +450,16 @@ func TestQueriesAreAnsweredByTheLeader(t *testing.T) {
 		if z.Leader != "a" || z.Policy != "fixed-delay" || z.Counters.Answered != 1 {
 			t.Fatalf("zone %+v", z)
 		}
-		var ended Calls
-		raw, err = follow.Query(b.ctx, "ended", "1")
+		var ended admin.Calls
+		raw, err = b.query(follow, "ended", "1")
 		if err := errors.Join(err, json.Unmarshal(raw, &ended)); err != nil {
 			t.Fatal(err)
 		}
 		if len(ended.Calls) != 1 || ended.Calls[0].ID != "i1" || ended.Next != 2 || ended.Lost != 0 || ended.Ring == "" {
 			t.Fatalf("ended %+v", ended)
 		}
-		var line Timeline
-		raw, err = follow.Query(b.ctx, "timeline", "1 t")
+		var line admin.Timeline
+		raw, err = b.query(follow, "timeline", "1 t")
 		if err := errors.Join(err, json.Unmarshal(raw, &line)); err != nil {
 			t.Fatal(err)
 		}
@@ -482,14 +467,14 @@ func TestQueriesAreAnsweredByTheLeader(t *testing.T) {
 			line.Ring != ended.Ring || line.Zone != "z" || line.Now.Before(line.Calls[0].Ended) {
 			t.Fatalf("time line %+v", line)
 		}
-		if _, err := follow.QueryZone(b.ctx, "a.b", "zone", ""); !errors.Is(err, api.ErrInvalid) {
+		if _, err := follow.Admin.Zone(b.ctx, "a.b"); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("a zone whose name is a subject: %v", err)
 		}
 		for arg, want := range map[[2]string]error{
 			{"explain", "unheard-of"}: api.ErrNotFound, {"decisions", "x"}: api.ErrInvalid, {"nonsense", ""}: api.ErrInvalid,
 			{"timeline", ""}: api.ErrInvalid, {"policy", "best"}: api.ErrInvalid, {"held", "z"}: api.ErrInvalid,
 		} {
-			if _, err := follow.Query(b.ctx, arg[0], arg[1]); !errors.Is(err, want) {
+			if _, err := b.query(follow, arg[0], arg[1]); !errors.Is(err, want) {
 				t.Errorf("%v: %v, want %v", arg, err, want)
 			}
 		}
@@ -511,31 +496,15 @@ func (b *bed) queue(change func(*asyncq.Config)) *asyncq.Queue {
 	return q
 }
 
-func (b *bed) ended(s *scheduler, id string) *wire.Answer {
+func (b *bed) ended(s *instance, id string) *wire.Answer {
 	b.t.Helper()
 	var a *wire.Answer
 	b.until(id+" has ended", func() bool {
 		var err error
-		if a, _, err = s.Result(b.ctx, "t", id); err != nil {
+		if a, _, err = s.Sessions.Result(b.ctx, "t", id); err != nil {
 			b.t.Fatal(err)
 		}
 		return a != nil
 	})
 	return a
-}
-
-func TestWakesReplaceAndRemove(t *testing.T) {
-	var w wakes
-	t0 := time.Unix(0, 0)
-	w.set("a", 1, t0.Add(3*time.Second))
-	w.set("b", 1, t0.Add(2*time.Second))
-	w.set("a", 2, t0.Add(time.Second))
-	if w.Len() != 2 || w.wait(t0) != time.Second {
-		t.Fatalf("%d wakes, the next in %v", w.Len(), w.wait(t0))
-	}
-	w.remove("a")
-	w.remove("a")
-	if w.Len() != 1 || w.wait(t0) != 2*time.Second {
-		t.Fatalf("%d wakes, the next in %v", w.Len(), w.wait(t0))
-	}
 }

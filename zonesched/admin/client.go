@@ -1,0 +1,198 @@
+// Package admin is the operator's API of a zone: typed queries and commands for zone leaders, nodes and coordinators,
+// and the views that they return, which are also the JSON of docs/http.md. Gateways and schedulers call it. The leader's
+// side of the queries is in zoned. Client is safe for concurrent use. Durations in views are in milliseconds.
+package admin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// Timeout limits one query.
+const Timeout = 5 * time.Second
+
+// Deps are what a Client uses of its scheduler.
+type Deps struct {
+	Conn *messaging.Conn
+	Log  *slog.Logger
+	// Leads reports whether the scheduler leads its zone. Then queries for that zone go to Local instead of the bus.
+	Leads func() bool
+	// Local serves a wire.Query, and returns the type that the Client's method does.
+	Local func(ctx context.Context, kind, arg string) (any, error)
+	// Linked fails with api.ErrCutOff while the site cannot reach the hub.
+	Linked func(context.Context) error
+	// Functions lists a tenant's functions, or with "" all.
+	Functions func(tenant string) []api.Function
+}
+
+// Client is the admin API of one scheduler. A method with the parameter zone asks that zone's leader.
+type Client struct {
+	// Rejections are the requests that the scheduler's gateway has rejected, and at the leader those of all gateways.
+	Rejections Rejections
+
+	zone string
+	deps Deps
+	logs *logLimiter
+}
+
+// New returns the client of a scheduler of zone.
+func New(zone string, deps Deps) *Client {
+	return &Client{zone: zone, deps: deps, logs: newLogLimiter()}
+}
+
+// Zone returns the leader's state and settings.
+func (c *Client) Zone(ctx context.Context, zone string) (ZoneView, error) {
+	return query[ZoneView](ctx, c, zone, "zone", "")
+}
+
+// Explain returns the decision about a call.
+func (c *Client) Explain(ctx context.Context, zone, id string) (Explanation, error) {
+	return query[Explanation](ctx, c, zone, "explain", id)
+}
+
+// Decisions returns a page of decisions, starting at a sequence number.
+func (c *Client) Decisions(ctx context.Context, zone string, since uint64) (Tail, error) {
+	return query[Tail](ctx, c, zone, "decisions", strconv.FormatUint(since, 10))
+}
+
+// Calls returns a page of completed calls, starting at a sequence number.
+func (c *Client) Calls(ctx context.Context, zone string, since uint64) (Calls, error) {
+	return query[Calls](ctx, c, zone, "ended", strconv.FormatUint(since, 10))
+}
+
+// Timeline returns completed calls as Calls does, and those in progress. The tenant "" means all tenants.
+func (c *Client) Timeline(ctx context.Context, zone string, since uint64, tenant string) (Timeline, error) {
+	t, err := query[Timeline](ctx, c, zone, "timeline", strings.TrimSpace(fmt.Sprint(since, " ", tenant)))
+	return t, notFoundIfUnknown(err)
+}
+
+// Hour returns how long the calls of the function "tenant/name" took in each minute of the last hour.
+func (c *Client) Hour(ctx context.Context, zone, function string) (HourView, error) {
+	h, err := query[HourView](ctx, c, zone, "hour", function)
+	return h, notFoundIfUnknown(err)
+}
+
+// Use returns the measured resource usage of a function's calls.
+func (c *Client) Use(ctx context.Context, zone, function string) (api.FunctionUse, error) {
+	return query[api.FunctionUse](ctx, c, zone, "use", function)
+}
+
+// Routes returns a function's routes, with their calls and predicted run times.
+func (c *Client) Routes(ctx context.Context, zone, function string) ([]api.ZoneRoute, error) {
+	return query[[]api.ZoneRoute](ctx, c, zone, "routes", function)
+}
+
+// Model returns the state of the leader's model, or with local that of this scheduler's, even if it is a standby.
+func (c *Client) Model(ctx context.Context, zone string, local bool) (ModelView, error) {
+	if local {
+		return queryLocal[ModelView](ctx, c, "model", "")
+	}
+	return query[ModelView](ctx, c, zone, "model", "")
+}
+
+// Modes returns the functions that have a mode of their own.
+func (c *Client) Modes(ctx context.Context, zone string) (FunctionModes, error) {
+	return query[FunctionModes](ctx, c, zone, "modes", "")
+}
+
+// SetPolicy changes a zone's policy; "default" restores the configured one. wait is the delay of the fixed-delay
+// policies, or 0 for the configured one.
+func (c *Client) SetPolicy(ctx context.Context, zone, policy string, wait time.Duration) (PolicyView, error) {
+	if wait > 0 {
+		policy = fmt.Sprintf("%s,%dms", policy, wait.Milliseconds())
+	}
+	return query[PolicyView](ctx, c, zone, "policy", policy)
+}
+
+// SetMode changes the mode of a function, or with "" that of the zone. The mode "default" removes the setting.
+func (c *Client) SetMode(ctx context.Context, zone, mode, function string) (PolicyView, error) {
+	if function != "" {
+		mode += " " + function
+	}
+	return query[PolicyView](ctx, c, zone, "mode", mode)
+}
+
+// Prewarm starts up to count sandboxes of a function.
+func (c *Client) Prewarm(ctx context.Context, zone, function string, count int) (Prewarmed, error) {
+	return query[Prewarmed](ctx, c, zone, "prewarm", function+","+strconv.Itoa(count))
+}
+
+// Flush makes all nodes drop their sandboxes and caches.
+func (c *Client) Flush(ctx context.Context, zone string) (struct{}, error) {
+	return query[struct{}](ctx, c, zone, "flush", "")
+}
+
+// HasCall reports whether a call is in progress at the leader.
+func (c *Client) HasCall(ctx context.Context, zone, id string) (bool, error) {
+	return query[bool](ctx, c, zone, "known", id)
+}
+
+// HeldCalls returns the calls that this zone has forwarded to another one. epoch is that of this zone's leader.
+func (c *Client) HeldCalls(ctx context.Context, zone string, epoch api.Epoch) ([]zonesched.Held, error) {
+	return query[[]zonesched.Held](ctx, c, zone, "held", fmt.Sprintf("%s %v", c.zone, epoch))
+}
+
+// ResendResults makes the leader publish the results that it keeps for idempotency keys, and returns their number.
+func (c *Client) ResendResults(ctx context.Context, zone string) (int, error) {
+	return query[int](ctx, c, zone, "kept", "")
+}
+
+func (c *Client) leads(zone string) bool { return zone == c.zone && c.deps.Leads() }
+
+// query sends a wire.Query to a zone's leader. If there is none, the error wraps messaging.ErrNoResponders.
+func query[T any](ctx context.Context, c *Client, zone, kind, arg string) (result T, err error) {
+	if c.leads(zone) {
+		return queryLocal[T](ctx, c, kind, arg)
+	}
+	if err := api.CheckName("zone", zone); err != nil { // the name becomes part of a subject
+		return result, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	var reply wire.QueryReply
+	request := &wire.Query{Kind: kind, Arg: arg, TakesZip: true}
+	switch err := c.deps.Conn.Request(ctx, wire.SubjectLeader(zone, "query"), request, &reply); {
+	case errors.Is(err, messaging.ErrNoResponders):
+		return result, fmt.Errorf("%w: zone %q has no leader now, or there is no such zone (rubato zones lists them): %w",
+			api.ErrUnavailable, zone, messaging.ErrNoResponders)
+	case err != nil:
+		return result, fmt.Errorf("%w: leader of zone %s: %w", api.ErrUnavailable, zone, err)
+	}
+	return decode[T](&reply)
+}
+
+func queryLocal[T any](ctx context.Context, c *Client, kind, arg string) (result T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	v, err := c.deps.Local(ctx, kind, arg)
+	if err != nil {
+		return result, err
+	}
+	return v.(T), nil
+}
+
+// decode returns the value or the error in a reply.
+func decode[T any](reply *wire.QueryReply) (result T, err error) {
+	b, err := reply.JSON()
+	if err != nil {
+		return result, err
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber() // ZoneView.Settings can have integers that float64 would round
+	if err := d.Decode(&result); err != nil {
+		return result, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
+	}
+	return result, nil
+}

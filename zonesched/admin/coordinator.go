@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+// Status returns the coordinator's view of all zones: the JSON of a globald.Status.
+func (c *Client) Status(ctx context.Context) (json.RawMessage, error) {
+	return queryCoordinator[json.RawMessage](ctx, c, "status", "")
+}
+
+// Coordinators is Status with the state of each replica, which a leader of an older release leaves out.
+func (c *Client) Coordinators(ctx context.Context) (json.RawMessage, error) {
+	return queryCoordinator[json.RawMessage](ctx, c, "replicas", "")
+}
+
+// status is the part of a globald.Status that schedulers use.
+type status struct {
+	Zones []struct {
+		Name  string
+		Stale bool
+	}
+	Shares  []api.Share
+	Tenants map[string]catalog.Usage
+}
+
+// OtherZones returns the names of all zones that the coordinator knows, except this one.
+func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	for _, z := range s.Zones {
+		if z.Name != c.zone {
+			names = append(names, z.Name)
+		}
+	}
+	return names, err
+}
+
+// Shares returns the coordinator's whole table of shares.
+func (c *Client) Shares(ctx context.Context) ([]api.Share, error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	return s.Shares, err
+}
+
+// Versions returns the versions of "tenant/name" that the coordinator keeps, oldest first. The last one is in use.
+func (c *Client) Versions(ctx context.Context, function string) ([]api.Function, error) {
+	versions, err := queryCoordinator[[]api.Function](ctx, c, "versions", function)
+	if errors.As(err, new(*json.UnmarshalTypeError)) { // 9486494 replies with its status
+		return nil, fmt.Errorf("%w: this release of the coordinator cannot list versions", api.ErrUnavailable)
+	}
+	return versions, err
+}
+
+func queryCoordinator[T any](ctx context.Context, c *Client, kind, arg string) (result T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	var reply wire.QueryReply
+	if err = c.deps.Linked(ctx); err == nil {
+		err = c.deps.Conn.Request(ctx, wire.SubjectStatus, &wire.Query{Kind: kind, Arg: arg, TakesZip: true}, &reply)
+	}
+	switch {
+	case errors.Is(err, api.ErrCutOff):
+		return result, err
+	case errors.Is(err, messaging.ErrNoResponders):
+		return result, fmt.Errorf("%w: the coordinator has no leader now: calls go on, deploys and settings wait",
+			api.ErrUnavailable)
+	case err != nil:
+		return result, fmt.Errorf("%w: coordinator: %w", api.ErrUnavailable, err)
+	}
+	return decode[T](&reply)
+}

@@ -1,0 +1,45 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// NodePage is a part of a zone's nodes. Next is the name with which the next page begins, or "" on the last one.
+type NodePage struct {
+	Nodes []zonesched.NodeView `json:"nodes"`
+	Next  string               `json:"next"`
+}
+
+// Nodes returns all nodes of a zone, sorted by name. They may not fit into one message, so it asks page by page.
+func (c *Client) Nodes(ctx context.Context, zone string) ([]zonesched.NodeView, error) {
+	if c.leads(zone) {
+		return queryLocal[[]zonesched.NodeView](ctx, c, "nodes", "")
+	}
+	nodes := []zonesched.NodeView{}
+	for from := ""; ; {
+		page, err := query[NodePage](ctx, c, zone, "nodes", "from "+from)
+		if err != nil {
+			return nil, err
+		}
+		if nodes = append(nodes, page.Nodes...); page.Next <= from {
+			return nodes, nil
+		}
+		from = page.Next
+	}
+}
+
+// LargestNodes returns the node with the most memory for each set of labels. The result may have other nodes, too.
+func (c *Client) LargestNodes(ctx context.Context, zone string) ([]zonesched.NodeView, error) {
+	return query[[]zonesched.NodeView](ctx, c, zone, "nodes", "largest")
+}
+
+// Drain takes a node out of service, or with undo back into it, and returns its new state.
+func (c *Client) Drain(ctx context.Context, zone, node string, undo bool) (zonesched.NodeView, error) {
+	kind := "drain"
+	if undo {
+		kind = "undrain"
+	}
+	return query[zonesched.NodeView](ctx, c, zone, kind, node)
+}

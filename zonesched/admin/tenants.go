@@ -1,0 +1,169 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// TenantView is what a tenant uses in all zones, and what was rejected.
+type TenantView struct {
+	Tenant string `json:"tenant"`
+	// Without a reply from the coordinators, only Functions is known.
+	catalog.Usage
+	Running int `json:"running"` // slots in use
+	Waiting int `json:"waiting"` // calls
+	// Share is the tenant's part of the slot time that all tenants have used lately.
+	Share    float64        `json:"share"`
+	Rejected []wire.Refusal `json:"refused"`
+}
+
+// TenantsView is the response to GET /v1/tenants.
+type TenantsView struct {
+	// Tenants begins with those that use most or are rejected most. More is how many others there are.
+	Tenants []TenantView `json:"tenants"`
+	More    int          `json:"more"`
+	// Missing are zones that did not reply, and "coordinator" if the coordinators do not say what tenants have deployed.
+	// If they do not reply at all, no other zone is asked.
+	Missing []string `json:"missing"`
+}
+
+// ZoneTenants is what tenants use in one zone.
+type ZoneTenants struct {
+	Tenants  []zonesched.TenantLoad `json:"tenants"`
+	Rejected []wire.Refusal         `json:"refused"`
+}
+
+const (
+	// tenantsTimeout is the time that first the coordinators, and then the zones have to reply.
+	tenantsTimeout  = 3 * time.Second
+	zoneConcurrency = 32
+)
+
+// Tenants returns what tenants use in all zones: at most limit of them.
+func (c *Client) Tenants(ctx context.Context, limit int) (TenantsView, error) {
+	sum := tenantSum{}
+	zones, missing := c.deployed(ctx, sum)
+	ctx, cancel := context.WithTimeout(ctx, tenantsTimeout)
+	defer cancel()
+	replies, errs := make([]ZoneTenants, len(zones)), make([]error, len(zones))
+	var all errgroup.Group
+	all.SetLimit(zoneConcurrency)
+	for i, zone := range zones {
+		all.Go(func() error {
+			replies[i], errs[i] = query[ZoneTenants](ctx, c, zone, "tenants", "")
+			return nil
+		})
+	}
+	err := all.Wait()
+	for i, zone := range zones {
+		if errs[i] != nil {
+			c.deps.Log.Debug("no reply about tenants", "from", zone, "err", errs[i])
+			missing = append(missing, zone)
+			continue
+		}
+		sum.add(&replies[i])
+	}
+	slices.Sort(missing)
+	ranked := sum.ranked()
+	shown := min(len(ranked), limit)
+	return TenantsView{Tenants: ranked[:shown], More: len(ranked) - shown, Missing: missing}, err
+}
+
+// deployed asks the coordinators what tenants have deployed, and for the zones to ask next. Stale zones are missing.
+func (c *Client) deployed(ctx context.Context, sum tenantSum) (zones, missing []string) {
+	ctx, cancel := context.WithTimeout(ctx, tenantsTimeout)
+	defer cancel()
+	s, err := queryCoordinator[status](ctx, c, "tenants", "")
+	if err != nil {
+		c.deps.Log.Debug("no reply about tenants", "from", "coordinator", "err", err)
+	}
+	for name, u := range s.Tenants { // the order does not matter
+		sum.tenant(name).Usage = u
+	}
+	zones, missing = []string{c.zone}, []string{}
+	if s.Tenants == nil { // no coordinator replies, or one of an older release
+		missing = append(missing, "coordinator")
+		for _, f := range c.deps.Functions("") {
+			sum.tenant(f.Tenant).Functions++
+		}
+	}
+	for _, z := range s.Zones {
+		switch {
+		case z.Name == c.zone:
+		case z.Stale:
+			missing = append(missing, z.Name)
+		default:
+			zones = append(zones, z.Name)
+		}
+	}
+	return zones, missing
+}
+
+// tenantSum adds up what zones say, by tenant.
+type tenantSum map[string]*tenantUse
+
+type tenantUse struct {
+	TenantView
+	slotS, rank float64
+	rejected    int
+}
+
+func (s tenantSum) tenant(name string) *tenantUse {
+	if s[name] == nil {
+		s[name] = &tenantUse{TenantView: TenantView{Tenant: name, Rejected: []wire.Refusal{}}}
+	}
+	return s[name]
+}
+
+func (s tenantSum) add(z *ZoneTenants) {
+	for _, l := range z.Tenants {
+		t := s.tenant(l.Tenant)
+		t.Running, t.Waiting, t.slotS = t.Running+l.Running, t.Waiting+l.Waiting, t.slotS+l.SlotS
+	}
+	for _, r := range z.Rejected {
+		t := s.tenant(r.Tenant)
+		t.rejected += r.Count
+		r.Tenant = ""
+		i := slices.IndexFunc(t.Rejected, func(o wire.Refusal) bool { return o.Code == r.Code })
+		if i < 0 {
+			t.Rejected = append(t.Rejected, r)
+		} else {
+			t.Rejected[i].Count += r.Count
+		}
+	}
+}
+
+// fewRejections is the total below which rejections hardly affect the ranking.
+const fewRejections = 100
+
+// ranked returns the tenants by their share of the slots plus their share of the rejections.
+func (s tenantSum) ranked() []TenantView {
+	names := slices.Sorted(maps.Keys(s))
+	slotS, rejected := 0.0, 0
+	for _, name := range names {
+		slotS, rejected = slotS+s[name].slotS, rejected+s[name].rejected
+	}
+	for _, t := range s { // the order does not matter
+		if slotS > 0 {
+			t.Share = t.slotS / slotS
+		}
+		t.rank = t.Share + float64(t.rejected)/float64(max(rejected, fewRejections))
+	}
+	slices.SortStableFunc(names, func(a, b string) int {
+		return cmp.Or(cmp.Compare(s[b].rank, s[a].rank), cmp.Compare(s[b].Functions, s[a].Functions))
+	})
+	out := make([]TenantView, 0, len(names))
+	for _, name := range names {
+		out = append(out, s[name].TenantView)
+	}
+	return out
+}

@@ -1,0 +1,337 @@
+// Package catalogcache is a scheduler's copy of the coordinator's catalog: functions, their published versions, and
+// operators' settings. Cache follows the coordinator and keeps a file, so that a zone can restart without it. Deployer
+// sends changes to the coordinator. Gateways and the other components of zoned call both, concurrently.
+package catalogcache
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/objectstore"
+)
+
+// Config of a Cache. Site is empty at the hub.
+type Config struct {
+	Zone, Site string
+	Dir        string        // of the file
+	Interval   time.Duration // of pulls without an announcement
+}
+
+// Listener receives the catalog's changes, one at a time, after they have become visible in the Index.
+type Listener interface {
+	// FunctionsChanged gets new versions, their functions' published versions, and the IDs or keys of deleted ones.
+	FunctionsChanged(functions, published []api.Function, deleted []string)
+	// SettingsChanged gets the settings of all zones. The revision is 0 if they come from a file or another scheduler.
+	SettingsChanged(all map[string]string, revision uint64)
+	// SharesChanged gets the rows of the table of shares that name this zone.
+	SharesChanged(own []api.Share)
+}
+
+// Deps are what a Cache uses of its scheduler. Objects, Fetch and Linked are as in zoned.Deps; Linked is not nil.
+type Deps struct {
+	Tasks    *tasks.Group
+	Conn     *messaging.Conn
+	Log      *slog.Logger
+	Listener Listener
+	Leads    func() bool
+	Objects  objectstore.Store
+	Fetch    func(ctx context.Context, key string) error
+	Linked   func(ctx context.Context) error
+}
+
+const (
+	requestTimeout = 5 * time.Second
+	// confirmTimeout limits the wait for the coordinator at startup, if there is a copy to fall back on.
+	confirmTimeout = time.Second
+	// startupInterval is how often a scheduler without a catalog asks for one.
+	startupInterval = 100 * time.Millisecond
+	// warnAfter is when a scheduler logs that it still has no catalog.
+	warnAfter = 10 * time.Second
+	clockSkew = time.Second
+)
+
+// Cache keeps an Index up to date.
+type Cache struct {
+	Index
+	cfg       Config
+	deps      Deps
+	file      *file
+	artifacts *artifacts
+	refresh   chan struct{}
+	loaded    chan struct{}
+	// asOf: the copy has everything that the coordinator had at this time.
+	asOf     atomic.Pointer[time.Time]
+	revision atomic.Uint64 // of the copy, for those who wait for a change
+	// restored is set if the coordinator's catalog is older than the copy.
+	restored atomic.Bool
+
+	// Owned by follow.
+
+	// since is 0 at startup, so that the first pull fetches everything: the catalog may have been restored from a backup.
+	since  uint64
+	behind int // consecutive pulls that found the catalog below since
+	// fallback: there is a copy from a file or another scheduler. It may lack the latest functions, so it is used only
+	// if the coordinator does not reply.
+	fallback bool
+	// unconfirmed are the functions of that copy which the coordinator has not sent yet.
+	unconfirmed map[string]bool
+	received    bool // the coordinator has sent a function
+}
+
+// New returns an empty cache.
+func New(cfg Config, deps Deps) *Cache {
+	c := &Cache{
+		cfg: cfg, deps: deps, refresh: make(chan struct{}, 1), loaded: make(chan struct{}), unconfirmed: map[string]bool{},
+	}
+	c.settings.Store(&map[string]string{})
+	c.file = newFile(cfg.Dir, deps.Log, c.snapshot)
+	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse)
+	return c
+}
+
+// Load reads the file. Call it once, before Start.
+func (c *Cache) Load() error {
+	if err := os.MkdirAll(c.cfg.Dir, 0o700); err != nil {
+		return fmt.Errorf("zoned dir: %w", err)
+	}
+	s, err := c.file.read()
+	if err == nil && s.Version != 0 {
+		c.useFallback(s)
+	}
+	return err
+}
+
+// Start starts the cache's goroutines.
+func (c *Cache) Start() {
+	ctx := c.deps.Tasks.Ctx
+	c.deps.Tasks.Go(func() { c.follow(ctx) })
+	c.deps.Tasks.Go(func() { c.file.keepSaved(ctx) })
+	c.deps.Tasks.Go(func() { c.servePeers(ctx) })
+	c.deps.Tasks.Go(func() { c.artifacts.collect(ctx, func() bool { return c.deps.Leads() && c.fresh() }) })
+}
+
+// Loaded is closed once there is a catalog, even an empty one: from the coordinator, or else from the file or another
+// scheduler. Until then the Index finds nothing, so the scheduler must neither accept calls nor lead.
+func (c *Cache) Loaded() <-chan struct{} { return c.loaded }
+
+func (c *Cache) isLoaded() bool {
+	select {
+	case <-c.loaded:
+		return true
+	default:
+		return false
+	}
+}
+
+// Ready returns an error until Loaded is closed.
+func (c *Cache) Ready() error {
+	if c.isLoaded() {
+		return nil
+	}
+	advice := ""
+	if c.cfg.Site != "" {
+		advice = fmt.Sprintf("; site %s needs its link to the hub when it starts for the first time", c.cfg.Site)
+	}
+	return fmt.Errorf("%w: this scheduler has no catalogue of functions yet: neither the coordinator nor another "+
+		"scheduler of zone %s has answered%s", api.ErrUnavailable, c.cfg.Zone, advice)
+}
+
+// Announced takes the revision that the coordinator has announced.
+func (c *Cache) Announced(revision uint64) {
+	if revision != c.revision.Load() {
+		tasks.Notify(c.refresh)
+	}
+}
+
+// Covers reports whether the copy has everything that the coordinator had at a time. If not, it starts a pull.
+func (c *Cache) Covers(at time.Time) bool {
+	if t := c.asOf.Load(); t != nil && t.After(at.Add(clockSkew)) {
+		return true
+	}
+	tasks.Notify(c.refresh)
+	return false
+}
+
+// fresh reports whether the copy is complete and up to date.
+func (c *Cache) fresh() bool {
+	t := c.asOf.Load()
+	return t != nil && time.Since(*t) < 3*c.cfg.Interval
+}
+
+// await pulls until done reports true.
+func (c *Cache) await(ctx context.Context, done func() bool) error {
+	t := time.NewTicker(5 * time.Millisecond)
+	defer t.Stop()
+	for !done() {
+		if c.restored.Load() {
+			return fmt.Errorf("%w: the coordinator's catalogue is older than that of zone %s: "+
+				"if it was restored from a backup, restart the zone's schedulers", api.ErrUnavailable, c.cfg.Zone)
+		}
+		tasks.Notify(c.refresh)
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return fmt.Errorf("%w: the catalogue has not reached zone %s", api.ErrDeadline, c.cfg.Zone)
+		case <-c.deps.Tasks.Ctx.Done():
+			return fmt.Errorf("%w: the scheduler has stopped", api.ErrUnavailable)
+		}
+	}
+	return nil
+}
+
+// follow pulls changes after each announcement of one, and at an interval. Without a catalog, it asks other schedulers
+// first, since the coordinator may be down.
+func (c *Cache) follow(ctx context.Context) {
+	t := time.NewTicker(c.cfg.Interval)
+	defer t.Stop()
+	warn := time.After(warnAfter)
+	for {
+		fromPeer := !c.isLoaded() && !c.fallback && c.loadFromPeer(ctx)
+		if err := c.pullAll(ctx); err != nil && ctx.Err() == nil {
+			c.deps.Log.Debug("cannot fetch the catalogue", "err", err)
+		}
+		if !c.isLoaded() && c.fallback {
+			if !fromPeer {
+				c.loadFromPeer(ctx) // the file can be a minute older than the catalog that the zone uses
+			}
+			close(c.loaded)
+		}
+		var retry <-chan time.Time
+		if !c.isLoaded() {
+			retry = time.After(startupInterval)
+		}
+		select {
+		case <-c.refresh:
+		case <-retry:
+		case <-t.C:
+		case <-warn:
+			if err := c.Ready(); err != nil {
+				c.deps.Log.Warn("the zone takes no calls yet", "err", err)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// pullAll fetches all changes. In a new cluster there are none, and the empty catalog counts as loaded.
+func (c *Cache) pullAll(ctx context.Context) (err error) {
+	started := time.Now()
+	for more := true; more; {
+		if more, err = c.pull(ctx); err != nil {
+			return err
+		}
+	}
+	if !c.isLoaded() {
+		c.file.markDirty()
+		close(c.loaded)
+	}
+	c.asOf.Store(&started)
+	return nil
+}
+
+// pull fetches one page of changes.
+func (c *Cache) pull(ctx context.Context) (more bool, err error) {
+	timeout := requestTimeout
+	if !c.isLoaded() && c.fallback {
+		timeout = confirmTimeout
+	}
+	requestCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var ch wire.CatalogChanges
+	request := &wire.CatalogPull{Since: c.since, Zone: c.cfg.Zone, Reads: catalog.LogVersion}
+	if err := c.deps.Conn.Request(requestCtx, wire.SubjectCatalog, request, &ch); err != nil {
+		return false, err
+	}
+	if ch.Code != api.CodeOK {
+		return false, ch.Code.Err("catalogue")
+	}
+	c.detectRestore(ch.Latest)
+	if ch.Rev <= c.since {
+		return false, nil
+	}
+	c.artifacts.copies.Naming.RLock() // so that no copy is deleted just before it is needed
+	defer c.artifacts.copies.Naming.RUnlock()
+	if err := c.artifacts.fetch(ctx, &ch); err != nil {
+		return false, err
+	}
+	c.confirm(&ch)
+	c.since = ch.Rev
+	c.change(ch.Functions, ch.Published, ch.Deleted)
+	c.revision.Store(c.since)
+	if ch.PolicyRev > 0 {
+		c.changeSettings(ch.Policy, ch.PolicyRev)
+	}
+	if ch.SharesRev > 0 {
+		c.deps.Listener.SharesChanged(ch.Shares)
+	}
+	if !ch.More {
+		c.file.markDirty()
+	}
+	return ch.More, nil
+}
+
+// useFallback starts from the copy of a file or another scheduler.
+func (c *Cache) useFallback(s snapshot) {
+	c.since, c.received = 0, false // the next pull fetches everything, even if one was interrupted
+	for i := range s.Functions {
+		c.unconfirmed[s.Functions[i].ID()] = true
+	}
+	c.change(s.Functions, s.Published, nil)
+	c.changeSettings(s.Policy, 0)
+	c.fallback = true
+}
+
+// confirm adds to the last page of a pull, as deleted, the fallback's functions that the coordinator does not know.
+func (c *Cache) confirm(ch *wire.CatalogChanges) {
+	for i := range ch.Functions {
+		delete(c.unconfirmed, ch.Functions[i].ID())
+	}
+	c.received = c.received || len(ch.Functions) > 0
+	if ch.More || len(c.unconfirmed) == 0 {
+		return
+	}
+	if c.received {
+		ch.Deleted = append(ch.Deleted, slices.Sorted(maps.Keys(c.unconfirmed))...)
+	} else { // most likely the coordinator has lost its data: keep what runs
+		c.deps.Log.Error("the coordinator has no functions, so the local copy stays in use: "+
+			"restore the coordinator from a backup, or deploy the functions again", "functions", len(c.unconfirmed))
+	}
+	clear(c.unconfirmed)
+}
+
+// detectRestore logs an error if the coordinator's catalog is older than this copy several times in a row. Once is
+// normal: a replaced leader can be behind for a moment. If the catalog was restored from a backup, its version numbers
+// no longer mean what the zone, its model and its nodes think. Only a restart repairs that.
+func (c *Cache) detectRestore(latest uint64) {
+	const threshold = 3
+	if latest == 0 || latest >= c.since {
+		c.behind = 0
+		c.restored.Store(false)
+	} else if c.behind++; c.behind >= threshold && !c.restored.Swap(true) {
+		c.deps.Log.Error("the coordinator's catalogue is older than this scheduler's: "+
+			"if it was restored from a backup, restart all schedulers", "revision", latest, "seen", c.since)
+	}
+}
+
+func (c *Cache) change(functions []api.Function, published map[string]api.Published, deleted []string) {
+	if versions, deleted := c.apply(functions, published, deleted); len(functions)+len(deleted) > 0 {
+		c.deps.Listener.FunctionsChanged(functions, versions, deleted)
+	}
+}
+
+func (c *Cache) changeSettings(all map[string]string, revision uint64) {
+	c.settings.Store(&all)
+	c.deps.Listener.SettingsChanged(all, revision)
+}

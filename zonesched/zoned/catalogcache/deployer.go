@@ -1,0 +1,131 @@
+package catalogcache
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+// A change is retried for long enough to elect a raft leader. Its request ID makes retries idempotent.
+const (
+	commitAttempts   = 30
+	commitRetryDelay = 200 * time.Millisecond
+)
+
+// Deployer changes the catalog. Except for Commit, its methods return when the cache has the change, so that a caller
+// can use what it has just deployed.
+type Deployer struct{ cache *Cache }
+
+// Deployer returns the deployer that waits for c.
+func (c *Cache) Deployer() Deployer { return Deployer{c} }
+
+// Deploy adds a new version of a function, and returns its number.
+func (d Deployer) Deploy(ctx context.Context, fn api.Function, requestID string) (uint64, error) {
+	r, err := d.Commit(ctx, catalog.Command{Kind: catalog.PutFunction, RequestID: requestID, Function: &fn})
+	if err != nil {
+		return 0, err
+	}
+	return r.Version, d.cache.await(ctx, func() bool {
+		f, ok := d.cache.Function(fn.ID())
+		return ok && f.Version >= r.Version
+	})
+}
+
+// Delete removes a function. Running calls complete normally.
+func (d Deployer) Delete(ctx context.Context, tenant, name, requestID string) error {
+	cmd := catalog.Command{Kind: catalog.DeleteFunction, RequestID: requestID, Tenant: tenant, Name: name}
+	if _, err := d.Commit(ctx, cmd); err != nil {
+		return err
+	}
+	return d.cache.await(ctx, func() bool {
+		_, ok := d.cache.Function(tenant + "/" + name)
+		return !ok
+	})
+}
+
+// Publish keeps a version until Unpublish, or until the function is deleted, and returns its number. Version 0 means the
+// newest one.
+func (d Deployer) Publish(ctx context.Context, tenant, name string, version uint64, requestID string) (uint64, error) {
+	return d.change(ctx, catalog.Command{
+		Kind: catalog.PublishVersion, RequestID: requestID, Tenant: tenant, Name: name, Target: version,
+	})
+}
+
+// Unpublish releases a published version that no alias uses.
+func (d Deployer) Unpublish(ctx context.Context, tenant, name string, version uint64, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.UnpublishVersion, RequestID: requestID, Tenant: tenant, Name: name, Target: version,
+	})
+	return err
+}
+
+// PutAlias adds or changes an alias, and publishes the versions that it names.
+func (d Deployer) PutAlias(ctx context.Context, tenant, name string, a api.Alias, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.PutAlias, RequestID: requestID, Tenant: tenant, Name: name, Alias: &a,
+	})
+	return err
+}
+
+// DeleteAlias removes an alias. Its versions stay published.
+func (d Deployer) DeleteAlias(ctx context.Context, tenant, name, alias, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.DeleteAlias, RequestID: requestID, Tenant: tenant, Name: name, Alias: &api.Alias{Name: alias},
+	})
+	return err
+}
+
+// change commits a command, and waits until the cache has its revision.
+func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint64, err error) {
+	r, err := d.Commit(ctx, cmd)
+	if err != nil {
+		return 0, err
+	}
+	return r.Version, d.cache.await(ctx, func() bool { return d.cache.revision.Load() >= r.Revision })
+}
+
+// Commit asks the coordinator's leader to commit a command.
+func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (r wire.Reply, err error) {
+	if err := cmd.Validate(); err != nil {
+		return r, err
+	}
+	request := &wire.Control{RequestID: cmd.RequestID}
+	if request.Command, err = catalog.EncodeCommand(cmd); err != nil {
+		return r, err
+	}
+	for range commitAttempts {
+		if r, err = d.send(ctx, request); err == nil && r.Code != api.CodeUnavailable {
+			return r, cmd.ReplyError(r.Code, r.Message)
+		}
+		if errors.Is(err, api.ErrCutOff) || errors.Is(err, api.ErrTooLarge) {
+			return r, err
+		}
+		if !tasks.Sleep(ctx, commitRetryDelay) {
+			break
+		}
+	}
+	if errors.Is(err, messaging.ErrNoResponders) {
+		return r, fmt.Errorf("%w: the coordinator has no leader now, so nothing was saved; calls go on. "+
+			"Try again in a few seconds, or check whether most coordinator replicas run", api.ErrUnavailable)
+	}
+	if err == nil {
+		err = r.Code.Err(r.Message)
+	}
+	return r, fmt.Errorf("%w: coordinator: %w", api.ErrUnavailable, err)
+}
+
+func (d Deployer) send(ctx context.Context, request *wire.Control) (r wire.Reply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err = d.cache.deps.Linked(ctx); err == nil {
+		err = d.cache.deps.Conn.Request(ctx, wire.SubjectControl, request, &r)
+	}
+	return r, err
+}

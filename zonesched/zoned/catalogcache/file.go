@@ -1,0 +1,109 @@
+package catalogcache
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/durable"
+	"github.com/rubato-faas/rubato/internal/tasks"
+)
+
+// fileVersion is the newest format of the file. It is that of the log, because a program must not run functions
+// without settings that matter: see catalog.RunsFrom.
+const fileVersion = catalog.LogVersion
+
+// snapshot is the content of the file. Its version is the lowest one whose programs can run its functions.
+type snapshot struct {
+	Version   int                      `json:"version"`
+	Functions []api.Function           `json:"functions"`
+	Published map[string]api.Published `json:"published,omitempty"`
+	Policy    map[string]string        `json:"policy,omitempty"`
+}
+
+// A write takes longer the more functions there are. So the next one waits saveBackoff times as long as the last one
+// took, and at most maxSaveDelay. This limits the cost to about 1 % of a core. What the file lacks after a crash comes
+// from the coordinator.
+const (
+	saveBackoff  = 100
+	maxSaveDelay = time.Minute
+)
+
+// file is catalog.json.
+type file struct {
+	path    string
+	log     *slog.Logger
+	content func() snapshot
+	write   func(path string, b []byte) error
+	dirty   chan struct{} // has one entry while the file is out of date
+}
+
+func newFile(dir string, log *slog.Logger, content func() snapshot) *file {
+	return &file{
+		path: filepath.Join(dir, "catalog.json"), log: log, content: content, write: durable.Write,
+		dirty: make(chan struct{}, 1),
+	}
+}
+
+// read returns the zero value if there is no file, or if it cannot be used.
+func (f *file) read() (snapshot, error) {
+	b, err := os.ReadFile(f.path)
+	if errors.Is(err, os.ErrNotExist) {
+		return snapshot{}, nil
+	}
+	if err != nil {
+		return snapshot{}, fmt.Errorf("zoned read catalogue: %w", err)
+	}
+	s, err := parse(b)
+	if err != nil { // the file is only a copy: without it, the zone waits for the coordinator
+		f.log.Warn("ignored the copy of the catalogue: it cannot be read", "path", f.path, "err", err)
+		return snapshot{}, nil
+	}
+	return s, nil
+}
+
+// parse rejects the whole file if one function is invalid, since no scheduler writes such a function.
+func parse(b []byte) (s snapshot, err error) {
+	if err := json.Unmarshal(b, &s); err != nil {
+		return s, err
+	}
+	if s.Version < 1 || s.Version > fileVersion {
+		return s, fmt.Errorf("version %d, this program reads 1-%d", s.Version, fileVersion)
+	}
+	for f := range allVersions(s.Functions, s.Published) {
+		if err := f.Validate(); err != nil {
+			return s, err
+		}
+	}
+	return s, nil
+}
+
+func (f *file) markDirty() { tasks.Notify(f.dirty) }
+
+// keepSaved writes the file while it is out of date, and for the last time when ctx is done.
+func (f *file) keepSaved(ctx context.Context) {
+	for last := false; !last; {
+		if last = !tasks.Await(ctx, f.dirty); last && len(f.dirty) == 0 {
+			return
+		}
+		started := time.Now()
+		b, err := json.Marshal(f.content())
+		if err == nil {
+			err = f.write(f.path, b)
+		}
+		delay := min(saveBackoff*time.Since(started), maxSaveDelay)
+		if err != nil {
+			f.log.Warn("copy of the catalogue not saved; trying again later", "err", err)
+			f.markDirty()
+			delay = maxSaveDelay
+		}
+		tasks.Sleep(ctx, delay)
+	}
+}

@@ -1,0 +1,146 @@
+package catalogcache
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+)
+
+// Index is the catalog's content. Reads take no lock, since each call needs some. IDs are "tenant/name".
+type Index struct {
+	functions sync.Map // ID -> *api.Function, which is never modified
+	published sync.Map // ID -> *api.Published, likewise
+	settings  atomic.Pointer[map[string]string]
+}
+
+// Function returns the current version of a function.
+func (x *Index) Function(id string) (api.Function, bool) {
+	f, ok := x.functions.Load(id)
+	if !ok {
+		return api.Function{}, false
+	}
+	return *f.(*api.Function), true
+}
+
+// Functions returns a tenant's functions, or with "" all, sorted by ID.
+func (x *Index) Functions(tenant string) []api.Function {
+	out := []api.Function{}
+	for _, v := range x.functions.Range {
+		if f := v.(*api.Function); tenant == "" || f.Tenant == tenant {
+			out = append(out, *f)
+		}
+	}
+	slices.SortFunc(out, func(a, b api.Function) int { return cmp.Compare(a.ID(), b.ID()) })
+	return out
+}
+
+// Published returns a function's published versions and aliases.
+func (x *Index) Published(id string) api.Published {
+	if p, ok := x.published.Load(id); ok {
+		return *p.(*api.Published)
+	}
+	return api.Published{}
+}
+
+// SketchSecret returns the cluster's secret for the salts of sketches, or "" if the catalog has none yet.
+func (x *Index) SketchSecret() string { return (*x.settings.Load())[catalog.SketchSecret] }
+
+// Resolve returns the call with the version that its qualifier means. The zone that accepts a call does this once.
+// Retries, the zone's leader and other zones keep the version.
+func (x *Index) Resolve(inv *api.Invocation) (*api.Invocation, error) {
+	if inv.Qualifier == "" || inv.Version != 0 {
+		return inv, nil
+	}
+	if _, ok := x.Function(inv.FunctionID()); !ok {
+		return nil, fmt.Errorf("%w: no function %q", api.ErrNotFound, inv.Function)
+	}
+	// A retry with the same idempotency key gets the same one of an alias' two versions.
+	sum := sha256.Sum256([]byte(cmp.Or(inv.IdemKey, inv.ID)))
+	published := x.Published(inv.FunctionID())
+	version, ok := published.Choose(inv.Qualifier, int(binary.BigEndian.Uint32(sum[:])%api.MaxPermille))
+	if !ok {
+		return nil, fmt.Errorf("%w: function %s has no published version or alias %q", api.ErrNotFound,
+			inv.Function, inv.Qualifier)
+	}
+	resolved := *inv
+	resolved.Version = version
+	return &resolved, nil
+}
+
+// apply adds and removes functions. It returns the published versions of the added ones, and deleted together with the
+// keys of versions that are no longer published.
+func (x *Index) apply(functions []api.Function, published map[string]api.Published,
+	deleted []string) (versions []api.Function, gone []string) {
+	gone = slices.Clone(deleted)
+	for _, f := range functions {
+		p := published[f.ID()]
+		gone = append(gone, x.publish(f.ID(), &p)...)
+		x.functions.Store(f.ID(), &f)
+		for _, v := range p.Versions {
+			if !slices.ContainsFunc(p.Aliases, func(a api.Alias) bool { return a.Uses(v.Version) }) {
+				v.MinWarm = 0 // only versions that an alias uses are kept warm
+			}
+			versions = append(versions, v)
+		}
+	}
+	for _, id := range deleted {
+		if _, ok := x.functions.LoadAndDelete(id); ok {
+			gone = append(gone, x.publish(id, &api.Published{})...)
+		}
+	}
+	return versions, gone
+}
+
+// publish replaces what is published of a function, and returns the keys of the versions that this withdraws.
+func (x *Index) publish(id string, p *api.Published) (withdrawn []string) {
+	for _, old := range x.Published(id).Versions {
+		if !slices.ContainsFunc(p.Versions, func(f api.Function) bool { return f.Key() == old.Key() }) {
+			withdrawn = append(withdrawn, old.Key())
+		}
+	}
+	if p.Empty() {
+		x.published.Delete(id)
+	} else {
+		x.published.Store(id, p)
+	}
+	return withdrawn
+}
+
+// snapshot returns the content in the format of the file.
+func (x *Index) snapshot() snapshot {
+	s := snapshot{Version: 1, Functions: x.Functions(""), Published: map[string]api.Published{}, Policy: *x.settings.Load()}
+	for i := range s.Functions {
+		if p := x.Published(s.Functions[i].ID()); !p.Empty() {
+			s.Published[s.Functions[i].ID()] = p
+		}
+	}
+	for f := range allVersions(s.Functions, s.Published) {
+		s.Version = max(s.Version, catalog.RunsFrom(f))
+	}
+	return s
+}
+
+// allVersions yields functions, and then the published versions in any order.
+func allVersions(functions []api.Function, published map[string]api.Published) iter.Seq[*api.Function] {
+	return func(yield func(*api.Function) bool) {
+		lists := [][]api.Function{functions}
+		for _, p := range published {
+			lists = append(lists, p.Versions)
+		}
+		for _, list := range lists {
+			for i := range list {
+				if !yield(&list[i]) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package catalogcache
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+// A scheduler that starts loads the catalog from another scheduler of its zone, or completes its own copy from there.
+// So it can serve, and lead, while the coordinator is down. Nodes may not use this subject (deploy/config/nats.conf):
+// functions can have secrets in their environment, and a node only gets the functions that it runs.
+
+const (
+	// peerKind is the kind of the query, and the last token of its subject.
+	peerKind = "catalog"
+	// standbyDelay is how long a standby waits before it replies. The first reply counts, and should be the leader's.
+	standbyDelay = 20 * time.Millisecond
+	pageTimeout  = time.Second
+	// maxPageBytes limits a page, unless it has a single function.
+	maxPageBytes = wire.MaxMessageBytes / 2
+)
+
+// servePeers serves the catalog to other schedulers, once this one has it.
+func (c *Cache) servePeers(ctx context.Context) {
+	if !tasks.Await(ctx, c.loaded) {
+		return
+	}
+	conn, subject := c.deps.Conn, wire.SubjectLeader(c.cfg.Zone, peerKind)
+	unsubscribe, err := conn.Subscribe(messaging.OnRequest(conn, subject, func(q *wire.Query, replyTo string) {
+		c.deps.Tasks.Go(func() {
+			if q.Kind == peerKind && (c.deps.Leads() || tasks.Sleep(ctx, standbyDelay)) {
+				conn.Send(replyTo, c.page(q.Arg, q.Reads))
+			}
+		})
+	}))
+	if err != nil {
+		c.deps.Log.Error("cannot serve the catalogue to other schedulers", "err", err)
+		return
+	}
+	defer unsubscribe()
+	<-ctx.Done()
+}
+
+// page returns the functions whose IDs come after the given one, in order, and the settings. It leaves out functions
+// that need a newer log version than the peer reads.
+func (x *Index) page(after string, reads int) *wire.CatalogChanges {
+	var ids []string
+	for id, f := range x.functions.Range {
+		if id := id.(string); id > after && catalog.RunsFrom(f.(*api.Function)) <= max(reads, 1) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	ch := &wire.CatalogChanges{
+		More: len(ids) > wire.MaxChanges, Policy: *x.settings.Load(), Published: map[string]api.Published{},
+	}
+	for _, id := range ids[:min(len(ids), wire.MaxChanges)] {
+		if f, ok := x.Function(id); ok {
+			ch.Functions = append(ch.Functions, f)
+			if p := catalog.Readable(x.Published(id), reads); !p.Empty() {
+				ch.Published[id] = p
+			}
+		}
+	}
+	for len(ch.Functions) > 1 {
+		if b, err := wire.Encode(ch); err == nil && len(b) <= maxPageBytes {
+			break
+		}
+		half := len(ch.Functions) / 2
+		for i := range ch.Functions[half:] {
+			delete(ch.Published, ch.Functions[half+i].ID())
+		}
+		ch.Functions, ch.More = ch.Functions[:half], true
+	}
+	return ch
+}
+
+// loadFromPeer loads the catalog from another scheduler of the zone, and reports whether one replied. If there is a
+// copy already, it only adds missing functions and newer versions, since the peer's copy may be the older one.
+func (c *Cache) loadFromPeer(ctx context.Context) bool {
+	s := snapshot{Published: map[string]api.Published{}}
+	for after, more := "", true; more; {
+		ch, err := c.requestPage(ctx, after)
+		if err != nil {
+			if !errors.Is(err, messaging.ErrNoResponders) && ctx.Err() == nil {
+				c.deps.Log.Warn("cannot load the catalogue from another scheduler", "err", err)
+			}
+			return false
+		}
+		s.Functions, s.Policy = append(s.Functions, ch.Functions...), ch.Policy
+		maps.Copy(s.Published, ch.Published)
+		if more = ch.More && len(ch.Functions) > 0; more {
+			after = ch.Functions[len(ch.Functions)-1].ID()
+		}
+	}
+	if c.fallback {
+		s.Policy = *c.settings.Load()
+		s.Functions = slices.DeleteFunc(s.Functions, func(other api.Function) bool {
+			own, ok := c.Function(other.ID())
+			return ok && own.Version >= other.Version
+		})
+	}
+	c.useFallback(s)
+	c.file.markDirty()
+	c.deps.Log.Info("catalogue loaded from another scheduler", "functions", len(s.Functions))
+	return true
+}
+
+func (c *Cache) requestPage(ctx context.Context, after string) (*wire.CatalogChanges, error) {
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+	q, ch := &wire.Query{Kind: peerKind, Arg: after, Reads: catalog.LogVersion}, &wire.CatalogChanges{}
+	if err := c.deps.Conn.Request(ctx, wire.SubjectLeader(c.cfg.Zone, peerKind), q, ch); err != nil {
+		return nil, err
+	}
+	return ch, ch.Code.Err("catalogue")
+}

@@ -1,0 +1,146 @@
+package zoned
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/learner"
+	"github.com/rubato-faas/rubato/membership"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/asyncq"
+)
+
+// Config of one zone scheduler.
+type Config struct {
+	Zone   string `koanf:"zone" doc:"name of the zone"`
+	Tier   string `koanf:"tier" doc:"edge or core"`
+	Region string `koanf:"region" doc:"region of the zone"`
+	// Name distinguishes this scheduler from its standbys.
+	Name string `koanf:"name" doc:"name of this scheduler, unique in its zone"`
+	// Dir keeps the copy of the catalog, so that the zone can restart without the coordinator.
+	Dir   string           `koanf:"dir" doc:"folder for the copy of the catalogue"`
+	Sched zonesched.Config `koanf:"scheduler"`
+	// SampleFlush is the longest time that a sample waits until its batch is published.
+	SampleFlush time.Duration `koanf:"sample_flush" doc:"longest time that a sample waits to be published"`
+	// ModelInterval is how often the leader offers trees to the coordinator.
+	ModelInterval time.Duration `koanf:"model_every" doc:"interval at which new trees are offered to the coordinator"`
+	// ModelSeed decides the model's random draws, and where functions are in its tables. Somebody who knows it can
+	// choose function names that push other tenants' functions out of these tables. A scheduler with another seed than its
+	// zone's stored model starts untrained.
+	ModelSeed uint64 `koanf:"model_seed" doc:"secret number, equal on all schedulers; set it if tenants may be hostile"`
+	// DigestInterval is how often the leader reports its load to the coordinator.
+	DigestInterval time.Duration `koanf:"digest_every" doc:"interval of load digests to the coordinator"`
+	// CatalogInterval is how often the catalog is fetched without an announcement.
+	CatalogInterval time.Duration `koanf:"catalog_every" doc:"interval at which the catalogue is fetched"`
+	// DrainTimeout limits the wait for running calls when the scheduler stops.
+	DrainTimeout time.Duration `koanf:"drain_timeout" doc:"longest wait for running calls when stopping"`
+	// HandOver has no effect.
+	HandOver time.Duration `koanf:"hand_over" doc:"has no effect (0-1m)"`
+	// AsyncGiveUp is the least time for which an asynchronous call is retried if its nodes return no result. After
+	// that it ends as unavailable.
+	AsyncGiveUp time.Duration `koanf:"async_give_up" doc:"least time to retry asynchronous calls without a result"`
+	// AskAfter is the interval at which a scheduler asks a leader, of this zone or another, whether it still has a call
+	// that was sent to it (default 2s). A call that died with its leader ends after twice that time. Smaller values
+	// cost more messages, since each long call is asked for by itself.
+	AskAfter time.Duration `koanf:"ask_after" doc:"interval at which a leader is asked whether it still has a call"`
+	// LeaderTimeout is how long the leader may be silent before a standby replaces it (default 1s). Smaller values
+	// replace leaders that are only slow. A leader whose process has ended is replaced at once.
+	LeaderTimeout time.Duration `koanf:"leader_timeout" doc:"time without an answer after which a leader is replaced"`
+}
+
+// DefaultConfig sets everything except names and the directory.
+func DefaultConfig() Config {
+	return Config{
+		Tier: "core", Region: "local", Sched: zonesched.DefaultConfig(), SampleFlush: 50 * time.Millisecond,
+		ModelInterval: 30 * time.Second, ModelSeed: learner.DefaultConfig().Seed,
+		DigestInterval: time.Second, CatalogInterval: 5 * time.Second,
+		DrainTimeout: 20 * time.Second, HandOver: 10 * time.Second,
+		AsyncGiveUp: 15 * time.Minute, AskAfter: 2 * time.Second, LeaderTimeout: time.Second,
+	}
+}
+
+// Validate reports all errors.
+func (c Config) Validate() error {
+	_, tierErr := api.ParseTier(c.Tier)
+	errs := []error{
+		api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), api.CheckName("region", c.Region),
+		tierErr, c.Sched.Validate(),
+	}
+	if c.Dir == "" {
+		errs = append(errs, fmt.Errorf("%w: dir: want a folder for the scheduler's state", api.ErrInvalid))
+	}
+	for name, d := range map[string]time.Duration{
+		"sample_flush": c.SampleFlush, "model_every": c.ModelInterval, "digest_every": c.DigestInterval,
+		"catalog_every": c.CatalogInterval, "async_give_up": c.AsyncGiveUp, "ask_after": c.AskAfter,
+	} {
+		if d < time.Millisecond {
+			errs = append(errs, fmt.Errorf("%w: %s %v: want at least 1ms", api.ErrInvalid, name, d))
+		}
+	}
+	if c.LeaderTimeout < 200*time.Millisecond {
+		errs = append(errs, fmt.Errorf("%w: leader_timeout %v: want at least 200ms", api.ErrInvalid, c.LeaderTimeout))
+	}
+	if c.HandOver < 0 || c.HandOver > time.Minute {
+		errs = append(errs, fmt.Errorf("%w: hand_over %v: want 0-1m", api.ErrInvalid, c.HandOver))
+	}
+	if c.DrainTimeout < 0 {
+		errs = append(errs, fmt.Errorf("%w: drain_timeout %v: want at least 0", api.ErrInvalid, c.DrainTimeout))
+	}
+	return errors.Join(errs...)
+}
+
+// Deps are the services that a scheduler uses.
+type Deps struct {
+	Bus   messaging.Bus
+	Store objectstore.Store // parts of models
+	// Objects has the objects of this site: the zone's model, and what Fetch has copied.
+	Objects objectstore.Store
+	// Fetch copies an artifact to the site of this scheduler, if it has a link to the hub between. Otherwise it is nil.
+	Fetch func(ctx context.Context, key string) error
+	// Linked fails with api.ErrCutOff while this site does not reach the hub. It is nil at the hub.
+	Linked func(ctx context.Context) error
+	// LinkLoad returns what crosses the link to the hub, or nil if that is not known. It is called on the loop, and may be
+	// nil itself.
+	LinkLoad func() *api.LinkLoad
+	Elector  membership.Elector
+	// Lease is the TTL of a leader's lease in Elector. A slow leader that was replaced gets up to this time to reply
+	// when it leads again.
+	Lease time.Duration
+	// Connected reports whether Bus is connected. Nil means always.
+	Connected func() bool
+	// Cuts counts how often Bus has lost its connection, and perhaps replies. Nil means that it never does.
+	Cuts func() uint64
+	// Results holds the payloads of synchronous calls that travel by reference. It tells whether two calls with one
+	// idempotency key have the same payload. If it is nil, only the lengths are compared.
+	Results objectstore.Store
+	// ObjectsAt and ResultsAt open the stores of other sites.
+	ObjectsAt, ResultsAt objectstore.Opener
+	// Async keeps asynchronous calls. If it is nil, they are rejected.
+	Async *asyncq.Queue
+	Log   *slog.Logger
+	// Tap, if set, receives every step of the core, on the core's goroutine. It serves to record and replay.
+	Tap func(now time.Time, ev *zonesched.Event, acts []zonesched.Action)
+}
+
+// withDefaults replaces the optional functions that are nil.
+func (d Deps) withDefaults() Deps {
+	if d.Linked == nil {
+		d.Linked = func(context.Context) error { return nil }
+	}
+	if d.LinkLoad == nil {
+		d.LinkLoad = func() *api.LinkLoad { return nil }
+	}
+	if d.Connected == nil {
+		d.Connected = func() bool { return true }
+	}
+	if d.Cuts == nil {
+		d.Cuts = func() uint64 { return 0 }
+	}
+	return d
+}

@@ -1,0 +1,254 @@
+// Package zoned is the shell of a zone's scheduler. It runs the core zonesched in one goroutine, the loop, takes part in
+// the zone's election, and wires four components: session (calls and their callers), catalogcache (functions and
+// settings), model (training) and admin (the operator's API). It decides nothing about calls.
+//
+// Only the leader schedules. Standbys receive the same heartbeats and samples, so that a failover starts with current
+// data. Run owns all goroutines and returns when they have exited.
+package zoned
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/learner"
+	"github.com/rubato-faas/rubato/membership"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/callers"
+	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
+	"github.com/rubato-faas/rubato/zonesched/zoned/model"
+	"github.com/rubato-faas/rubato/zonesched/zoned/session"
+)
+
+// env is what the parts of this package share.
+type env struct {
+	cfg    Config
+	deps   Deps // Log names the zone
+	tasks  *tasks.Group
+	conn   *messaging.Conn
+	leader *session.Leader
+	life   lifecycle
+}
+
+// Daemon runs one scheduler.
+type Daemon struct {
+	Sessions *session.Manager
+	Catalog  *catalogcache.Cache
+	Model    *model.Trainer
+	Admin    *admin.Client
+
+	*env
+	sched    *scheduler
+	election *election
+	watcher  *watcher
+	queries  *queries
+
+	// Owned by the loop.
+	term     *term     // nil unless this scheduler leads
+	lastStep time.Time // by the wall clock; see detectPause
+}
+
+// term has what a leader must stop when it steps down.
+type term struct{ unsubscribe, cancel, stopFetching func() }
+
+// New prepares a scheduler; Run starts it.
+func New(cfg Config, deps Deps) (*Daemon, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, fmt.Errorf("zoned config: %w", err)
+	}
+	if unused := cfg.Sched.Unused(); len(unused) > 0 {
+		deps.Log.Warn("some scheduler settings have no effect with this configuration", "settings", unused)
+	}
+	cfg.Sched.Zone, cfg.Sched.Region = cfg.Zone, cfg.Region
+	cfg.Sched.Tier, _ = api.ParseTier(cfg.Tier)
+	deps = deps.withDefaults()
+	deps.Log = deps.Log.With("zone", cfg.Zone)
+	e := &env{cfg: cfg, deps: deps, tasks: tasks.NewGroup(), leader: session.NewLeader()}
+	e.conn = messaging.NewConn(e.tasks.Ctx, deps.Bus, deps.Log)
+	d := &Daemon{env: e}
+	var err error
+	if d.sched, err = newScheduler(e); err != nil {
+		return nil, err
+	}
+	if d.Model, err = model.New(model.Config{
+		Zone: cfg.Zone, Scheduler: cfg.Name, Seed: cfg.ModelSeed, OfferInterval: cfg.ModelInterval,
+	}, model.Deps{
+		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Shared: deps.Store, Site: deps.Objects, Leads: e.leader.Mine,
+		Publish: func(f *learner.Forest) { d.sched.post(zonesched.Event{Kind: zonesched.EvModel, Predictor: f}) },
+	}); err != nil {
+		return nil, err
+	}
+	d.Catalog = catalogcache.New(catalogcache.Config{
+		Zone: cfg.Zone, Site: cfg.Sched.Site, Dir: cfg.Dir, Interval: cfg.CatalogInterval,
+	}, catalogcache.Deps{
+		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Listener: d.sched, Leads: e.leader.Mine,
+		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked,
+	})
+	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, model: d.Model}
+	d.Admin = admin.New(cfg.Zone, admin.Deps{
+		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,
+		Functions: d.Catalog.Functions,
+	})
+	d.Sessions = session.New(session.Config{
+		Zone: cfg.Zone, Site: cfg.Sched.Site, AskAfter: cfg.AskAfter, AsyncGiveUp: cfg.AsyncGiveUp,
+		DispatchGrace: cfg.Sched.DispatchGrace, CopiesFor: cfg.Sched.CopiesFor,
+	}, session.Deps{
+		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Loop: d.sched, Lifecycle: &e.life, Leader: e.leader,
+		Catalog: d.Catalog, Admin: d.Admin,
+		Async: deps.Async, Results: deps.Results, ObjectsAt: deps.ObjectsAt, ResultsAt: deps.ResultsAt, Cuts: deps.Cuts,
+	})
+	d.sched.sessions, d.queries.admin = d.Sessions, d.Admin
+	d.election = newElection(e, d.sched, d.leaderChanged)
+	d.watcher = newWatcher(e, d.sched, d.Admin)
+	return d, nil
+}
+
+// Run serves until ctx is done. Then it finishes its calls (DrainTimeout), or leaves them to the next leader, and returns.
+func (d *Daemon) Run(ctx context.Context) error {
+	defer d.tasks.Close()
+	if err := d.Catalog.Load(); err != nil {
+		return err
+	}
+	unsubscribe, err := d.conn.Subscribe(slices.Concat(d.Sessions.Routes(), d.election.routes(), []messaging.Route{
+		messaging.On(d.conn, wire.SubjectHeartbeat(d.cfg.Zone), func(hb *wire.Heartbeat) {
+			d.sched.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
+		}),
+		messaging.On(d.conn, wire.SubjectSamples(d.cfg.Zone), d.onBatch),
+		messaging.On(d.conn, wire.SubjectAnnounce, func(a *wire.Announce) {
+			d.Catalog.Announced(a.CatalogRev)
+			d.sched.sharesAnnounced(a)
+			d.Model.Announced(a.PoolVersion, a.PoolDigest)
+		}),
+	})...)
+	if err != nil {
+		return err
+	}
+	defer unsubscribe()
+	d.Model.Start()
+	d.Catalog.Start()
+	d.tasks.Go(func() { d.election.run(d.Catalog.Loaded()) })
+	d.tasks.Go(d.watcher.run)
+	d.tasks.Go(d.Sessions.FetchResults)
+	d.tasks.Go(func() {
+		tasks.Every(d.tasks.Ctx, d.cfg.DigestInterval, func() {
+			if l := d.leader.Load(); !l.Mine && !l.Nobody() {
+				d.Admin.ReportRejections(d.tasks.Ctx)
+			}
+		})
+	})
+	d.loop(ctx)
+	return nil
+}
+
+func (d *Daemon) onBatch(b *wire.Batch) {
+	if b.Zone != d.cfg.Zone || len(b.Records) > 2*wire.MaxBatch {
+		return
+	}
+	// A higher epoch tells a leader that it was replaced, and a scheduler without news from etcd that there is a leader.
+	if l := d.leader.Load(); (l.Mine || l.Nobody()) && b.Epoch.Compare(l.Epoch) > 0 {
+		d.deps.Elector.Heard(membership.Leadership{Epoch: b.Epoch})
+	}
+	d.Model.Learn(b)
+}
+
+// leaderChanged starts and ends this scheduler's terms. newTerm is false if only the leader's name is new.
+func (d *Daemon) leaderChanged(old *session.LeaderState, l membership.Leadership, newTerm bool) {
+	if newTerm && old.Mine {
+		d.sched.Do(d.stepDown)
+	}
+	d.sched.Do(func() { d.sched.history.add(l) })
+	switch {
+	case newTerm && l.Mine:
+		d.sched.Do(func() { d.lead(l.Epoch, old.Known()) })
+	case newTerm:
+		d.tasks.Go(func() { d.queries.fetchHistory(l.Epoch) })
+	}
+}
+
+// lead starts a term. failover: another scheduler has led before. Call it on the loop.
+func (d *Daemon) lead(epoch api.Epoch, failover bool) {
+	if d.life.Closing() {
+		return
+	}
+	unsubscribe, err := d.conn.Subscribe(slices.Concat(d.sched.leaderRoutes(), d.Sessions.LeaderRoutes(),
+		[]messaging.Route{d.queries.route(), d.Model.LeaderRoute()})...)
+	if err != nil {
+		d.deps.Log.Error("leader cannot subscribe", "err", err)
+		return
+	}
+	ctx, cancel := context.WithCancel(d.tasks.Ctx)
+	d.sched.lead(epoch, failover, d.Model.Position())
+	d.term = &term{unsubscribe, cancel, d.Sessions.ServeQueue(ctx)}
+	d.tasks.Go(func() { d.Model.Offer(ctx, epoch) })
+}
+
+// stepDown ends the term. Gateways resume the calls of this scheduler at the next leader. Call it on the loop.
+func (d *Daemon) stepDown() {
+	d.sched.stepDown()
+	d.endTerm()
+}
+
+// abandon responds to all callers when the loop exits. Gateways resume their calls at the next leader.
+func (d *Daemon) abandon() {
+	d.Sessions.Callers.Step(&callers.Event{Kind: callers.EvStop})
+	d.endTerm()
+}
+
+func (d *Daemon) endTerm() {
+	if d.term != nil {
+		d.term.unsubscribe()
+		d.term.cancel()
+		d.term = nil
+	}
+}
+
+// HandOver prepares the scheduler's shutdown. Ready returns an error, so that load balancers choose another gateway. A
+// standby takes over if there is one. Calls that still arrive are served. It returns early if ctx is done.
+func (d *Daemon) HandOver(ctx context.Context) { d.election.handOver(ctx) }
+
+// Kill stops the scheduler at once, as a crash would, without draining or telling anybody. It is for chaos tests.
+func (d *Daemon) Kill() { d.tasks.Stop() }
+
+// Ready returns the reason why the scheduler cannot serve calls now, or nil.
+func (d *Daemon) Ready() error {
+	if err := d.Catalog.Ready(); err != nil {
+		return err
+	}
+	if !d.life.Serving() || d.life.leaving.Load() {
+		return fmt.Errorf("%w: not serving (starting or stopping)", api.ErrUnavailable)
+	}
+	if l := d.leader.Load(); l.Nobody() || l == d.watcher.failed.Load() {
+		return fmt.Errorf("%w: zone %s has no leader", api.ErrUnavailable, d.cfg.Zone)
+	}
+	return nil
+}
+
+// Zone returns the zone's name.
+func (d *Daemon) Zone() string { return d.cfg.Zone }
+
+// Leader returns the zone's leader, and whether it is this scheduler.
+func (d *Daemon) Leader() (name string, epoch api.Epoch, mine bool) {
+	l := d.leader.Load()
+	return l.Leader, l.Epoch, l.Mine
+}
+
+// Replaced returns how many leaders this standby has replaced: because their process had exited, and because they did
+// not reply.
+func (d *Daemon) Replaced() (exited, silent uint64) {
+	return d.watcher.exited.Load(), d.watcher.silent.Load()
+}
+
+// Stats returns the core's statistics as of the last tick. They are zero on a standby.
+func (d *Daemon) Stats() Stats { return *d.sched.stats.Load() }
+
+// Nodes returns the zone's nodes as this scheduler knows them, also if it is a standby.
+func (d *Daemon) Nodes(ctx context.Context) ([]zonesched.NodeView, error) {
+	page, err := d.queries.nodePage(ctx, "", 0)
+	return page.Nodes, err
+}

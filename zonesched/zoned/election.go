@@ -1,0 +1,182 @@
+package zoned
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/membership"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched/courier"
+	"github.com/rubato-faas/rubato/zonesched/takeover"
+	"github.com/rubato-faas/rubato/zonesched/zoned/session"
+)
+
+// busCheckInterval is how often a candidate checks its connection to the bus.
+const busCheckInterval = 200 * time.Millisecond
+
+// election takes part in the zone's elections and handovers, and keeps env.leader up to date.
+type election struct {
+	*env
+	sched *scheduler
+	// changed is called before env.leader changes.
+	changed   func(old *session.LeaderState, l membership.Leadership, newTerm bool)
+	candidacy context.Context
+	resign    context.CancelFunc
+	hello     atomic.Pointer[membership.Leadership] // the latest one of another scheduler
+	newHello  chan struct{}
+}
+
+func newElection(e *env, s *scheduler, changed func(*session.LeaderState, membership.Leadership, bool)) *election {
+	el := &election{env: e, sched: s, changed: changed, newHello: make(chan struct{}, 1)}
+	el.candidacy, el.resign = context.WithCancel(e.tasks.Ctx)
+	return el
+}
+
+func (e *election) routes() []messaging.Route {
+	return []messaging.Route{
+		messaging.On(e.conn, wire.SubjectAllNodes(e.cfg.Zone, "hello"), e.onHello),
+		{Pattern: wire.SubjectLeader(e.cfg.Zone, "standby"), Handler: e.onHandOver},
+	}
+}
+
+// run waits for a catalog, since a leader without one would respond "not found" to every call. Then it campaigns until
+// the scheduler resigns. From then on, hellos are enough to know who leads.
+func (e *election) run(catalogLoaded <-chan struct{}) {
+	if tasks.Await(e.candidacy, catalogLoaded) {
+		for e.campaign() && e.awaitBus(e.candidacy, true, 0) {
+			e.deps.Log.Info("connected to the bus again")
+		}
+	}
+	view := membership.NewView(e.observe)
+	for tasks.Await(e.tasks.Ctx, e.newHello) {
+		view.Heard(*e.hello.Load())
+	}
+}
+
+// campaign takes part in elections, and reports whether it stopped because the bus is disconnected. Without the bus, a
+// scheduler reaches neither nodes nor other gateways, and must not keep others from leading. So it withdraws after
+// zone.scheduler.node_timeout, when its nodes count as failed anyway.
+func (e *election) campaign() (disconnected bool) {
+	ctx, withdraw := context.WithCancel(e.candidacy)
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		if e.awaitBus(ctx, false, e.cfg.Sched.NodeTimeout) {
+			e.deps.Log.Warn("no connection to the bus: no part in elections until it is back")
+			withdraw()
+		}
+	}()
+	err := e.deps.Elector.Run(ctx, e.observe)
+	if err != nil && ctx.Err() == nil {
+		e.deps.Log.Error("election ended", "err", err)
+	}
+	disconnected = ctx.Err() != nil && e.candidacy.Err() == nil
+	withdraw()
+	<-watched
+	return disconnected
+}
+
+// awaitBus returns true once the bus has been connected, or disconnected, for longer than d, and false if ctx is done.
+func (e *election) awaitBus(ctx context.Context, connected bool, d time.Duration) bool {
+	for since := time.Now(); tasks.Sleep(ctx, busCheckInterval); {
+		if e.deps.Connected() != connected {
+			since = time.Now()
+		} else if time.Since(since) > d {
+			return true
+		}
+	}
+	return false
+}
+
+// observe handles a change of leadership. It runs in the elector's goroutine.
+func (e *election) observe(l membership.Leadership) {
+	old := e.leader.Load()
+	view, newTerm := old.Saw(time.Now(), l.Leader, l.Epoch, l.Mine)
+	if view == old.LeaderView {
+		return
+	}
+	e.deps.Log.Info("leadership", "leader", l.Leader, "epoch", l.Epoch.String(), "mine", l.Mine)
+	e.changed(old, l, newTerm)
+	e.leader.Update(func(v *courier.LeaderView) *courier.LeaderView {
+		v, _ = v.Saw(time.Now(), l.Leader, l.Epoch, l.Mine)
+		return v
+	})
+	e.life.started.Store(true)
+}
+
+// onHello tells the elector who leads. The leader sends this message to nodes and schedulers.
+func (e *election) onHello(h *wire.Hello) {
+	l := membership.Leadership{Leader: h.Leader, Epoch: h.Epoch}
+	e.deps.Elector.Heard(l)
+	if h.Leader != e.cfg.Name {
+		e.hello.Store(&l)
+		tasks.Notify(e.newHello)
+	}
+	if !h.Check {
+		e.leader.Update(func(v *courier.LeaderView) *courier.LeaderView { return v.Greeted(h.Epoch) })
+	}
+}
+
+// latest returns the newest epoch that etcd or a hello has named. It is valid even with an error from etcd.
+func (e *election) latest() (api.Epoch, error) {
+	ctx, cancel := context.WithTimeout(e.tasks.Ctx, latestTimeout)
+	defer cancel()
+	latest, err := e.deps.Elector.Latest(ctx)
+	if h := e.hello.Load(); h != nil && h.Epoch.Compare(latest) > 0 {
+		latest = h.Epoch
+	}
+	return latest, err
+}
+
+// handOver resigns; a leader first waits for a standby that offers to take over.
+func (e *election) handOver(ctx context.Context) {
+	e.life.leave()
+	for started := time.Now(); e.leader.Mine(); {
+		resign, retry := e.askStandby(ctx).Resigns(time.Since(started))
+		if resign {
+			e.resign()
+		}
+		if !retry || !tasks.Sleep(ctx, takeover.AskAgain) {
+			return
+		}
+	}
+	if !e.life.hasPromised() {
+		e.resign()
+	}
+}
+
+func (e *election) askStandby(ctx context.Context) takeover.Offer {
+	ctx, cancel := context.WithTimeout(ctx, takeover.StandsIn)
+	defer cancel()
+	b, err := wire.Encode(&wire.Query{Kind: "standby"})
+	if err == nil {
+		b, err = e.deps.Bus.Request(ctx, wire.SubjectLeader(e.cfg.Zone, "standby"), b)
+	}
+	if err != nil {
+		return takeover.No
+	}
+	return takeover.Offer(b)
+}
+
+// onHandOver replies to askStandby.
+func (e *election) onHandOver(m *messaging.Msg) {
+	ctx, replyTo := e.tasks.Ctx, m.Reply
+	e.tasks.Go(func() {
+		busy, knowsNodes := e.leader.Mine() || e.life.leaving.Load(), false
+		if !busy && e.sched.Wait(ctx, func() { knowsNodes = e.sched.core.KnowsNodes(time.Now()) }) != nil {
+			return
+		}
+		offer, delay := takeover.OfferOf(busy, knowsNodes)
+		if offer == takeover.Yes && !e.life.promise() {
+			return
+		}
+		tasks.Sleep(ctx, delay)
+		if err := e.deps.Bus.Publish(replyTo, []byte(offer)); err != nil {
+			e.deps.Log.Debug("cannot reply to a leader that shuts down", "err", err)
+		}
+	})
+}

@@ -1,0 +1,65 @@
+package model
+
+import (
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// usualInBatch is how many usual samples of one route of a function on one node are learned of a batch: 80 a second or
+// more. Further ones teach nothing new. To learn them all would take a fifth of the CPU time of a short call, and they
+// would soon push the samples of all other functions out of the learner's window.
+const usualInBatch = 4
+
+// thinAfter is how many samples a model learns before any is left out. A young one needs all.
+const thinAfter = 1024
+
+// usual reports whether a call was expected to find all that it needs, and did not wait for that. How it ended must not
+// count, or the samples that are left would be biased.
+func usual(e *api.Echo) bool {
+	return e.Sandbox == api.SandboxWarm && e.MissingBytes == 0 && e.Kind != api.DecisionDelayed
+}
+
+// group is what samples must have in common to count as equal.
+type group struct {
+	function, node string
+	route          uint32
+	rank           api.KeyRank
+}
+
+func groupOf(s *api.Sample) group {
+	g := group{function: s.Echo.Function, node: s.Echo.Node, rank: s.KeyRank}
+	if s.Sketch != nil {
+		g.route = s.Sketch.Route
+	}
+	return g
+}
+
+// thinned returns the samples of a batch that are worth learning, for a model that has learned so many. The usual ones
+// are spread evenly over the batch: after a burst, the first calls to end are the short ones.
+func thinned(records []wire.Record, learned uint64) (keep []*api.Sample) {
+	type count struct{ all, seen int }
+	counts := map[group]count{}
+	for _, r := range records {
+		if s := r.Sample; s != nil && usual(&s.Echo) {
+			p := groupOf(s)
+			counts[p] = count{all: counts[p].all + 1}
+		}
+	}
+	for _, r := range records {
+		s := r.Sample
+		if s == nil {
+			continue
+		}
+		if learned >= thinAfter && usual(&s.Echo) {
+			p := groupOf(s)
+			c := counts[p]
+			counts[p] = count{c.all, c.seen + 1}
+			// Divide the group's samples into usualInBatch equal parts, and keep the one in the middle of each.
+			if (c.seen*usualInBatch+c.all/2)%c.all+usualInBatch < c.all {
+				continue
+			}
+		}
+		keep = append(keep, s)
+	}
+	return keep
+}

@@ -1,0 +1,74 @@
+package zoned
+
+import (
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// outbox batches the leader's acknowledgements and samples. The loop owns it.
+type outbox struct {
+	*env
+	core *zonesched.Zone
+
+	acks     map[string][]string // IDs of calls, by node
+	ackNodes []string            // keys of acks, in order of first use
+
+	samples      []wire.Record
+	firstSample  uint64    // number of samples[0] in the sample stream
+	oldestSample time.Time // when it was added
+}
+
+func newOutbox(e *env, core *zonesched.Zone) outbox {
+	return outbox{env: e, core: core, acks: map[string][]string{}}
+}
+
+// ack acknowledges a call's completion to its node.
+func (o *outbox) ack(node, id string) {
+	if _, ok := o.acks[node]; !ok {
+		o.ackNodes = append(o.ackNodes, node)
+	}
+	o.acks[node] = append(o.acks[node], id)
+	if len(o.acks[node]) >= wire.MaxAcks {
+		o.flushAcks()
+	}
+}
+
+func (o *outbox) sample(now time.Time, s *api.Sample) {
+	if len(o.samples) == 0 {
+		o.oldestSample = now
+	}
+	o.samples = append(o.samples, wire.Record{Sample: s})
+	if len(o.samples) >= wire.MaxBatch {
+		o.flushSamples()
+	}
+}
+
+// flush sends all acknowledgements, and the samples if one has waited for at least sampleAge.
+func (o *outbox) flush(sampleAge time.Duration) {
+	o.flushAcks()
+	if len(o.samples) > 0 && time.Since(o.oldestSample) >= sampleAge {
+		o.flushSamples()
+	}
+}
+
+func (o *outbox) flushAcks() {
+	for _, node := range o.ackNodes {
+		o.conn.Send(wire.SubjectNode(o.cfg.Zone, node, "ack"), &wire.Ack{Epoch: o.core.Epoch(), IDs: o.acks[node]})
+		delete(o.acks, node)
+	}
+	o.ackNodes = o.ackNodes[:0]
+}
+
+// flushSamples publishes the next batch of the zone's sample stream. The leader's model gets it from the bus, like those
+// of standbys, so that all learn the same.
+func (o *outbox) flushSamples() {
+	if epoch := o.core.Epoch(); !epoch.IsZero() {
+		o.conn.Send(wire.SubjectSamples(o.cfg.Zone),
+			&wire.Batch{Zone: o.cfg.Zone, Epoch: epoch, First: o.firstSample, Records: o.samples})
+		o.firstSample += uint64(len(o.samples))
+	}
+	o.samples = nil
+}

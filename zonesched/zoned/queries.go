@@ -1,0 +1,207 @@
+package zoned
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/conf"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
+	"github.com/rubato-faas/rubato/zonesched/zoned/model"
+)
+
+const (
+	// Sizes of pages. A call with all its inputs takes 2 kB, and a reply must fit into one message.
+	decisionsPage = 200
+	callsPage     = 400
+	// sharesTimeout limits the wait for the coordinator's whole table.
+	sharesTimeout = 500 * time.Millisecond
+)
+
+// queries is the leader's side of admin.Client.
+type queries struct {
+	*env
+	sched   *scheduler
+	catalog *catalogcache.Cache
+	model   *model.Trainer
+	admin   *admin.Client
+}
+
+// route serves the queries of other schedulers.
+func (q *queries) route() messaging.Route {
+	return messaging.OnRequest(q.conn, wire.SubjectLeader(q.cfg.Zone, "query"), func(req *wire.Query, replyTo string) {
+		q.tasks.Go(func() {
+			ctx, cancel := context.WithTimeout(q.tasks.Ctx, admin.Timeout-time.Second) // so that an error reaches the sender
+			defer cancel()
+			var b []byte
+			v, err := q.serve(ctx, req.Kind, req.Arg)
+			if err == nil {
+				b, err = json.Marshal(v)
+			}
+			q.conn.Send(replyTo, wire.NewQueryReply(req, b, err))
+		})
+	})
+}
+
+// serve decodes and runs a wire.Query. The methods of admin.Client write the arguments and name the results' types.
+func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
+	core, callers := q.sched.core, q.sched.sessions.Callers
+	onLoop := func(f func() any) (any, error) { return read(ctx, q.sched, f) }
+	switch kind {
+	case "zone":
+		return q.zone(ctx)
+	case "nodes":
+		return q.nodes(ctx, arg)
+	case "drain", "undrain":
+		return q.drain(ctx, arg, kind == "undrain")
+	case "printers":
+		return q.logNodes(ctx, arg)
+	case "explain":
+		return q.explain(ctx, arg)
+	case "decisions", "ended", "timeline":
+		return q.page(ctx, kind, arg)
+	case "model":
+		return q.model.View(), nil
+	case "hour":
+		return q.model.Hour(arg)
+	case "use":
+		return onLoop(func() any { return core.FunctionUse(arg) })
+	case "routes":
+		return onLoop(func() any { return core.Routes(arg) })
+	case "policy":
+		return q.setPolicy(ctx, arg)
+	case "mode":
+		return q.setMode(ctx, arg)
+	case "modes":
+		return onLoop(func() any { return q.policy().Modes })
+	case "prewarm":
+		return q.prewarm(ctx, arg)
+	case "flush":
+		return onLoop(func() any {
+			q.conn.Send(wire.SubjectAllNodes(q.cfg.Zone, "flush"), &wire.Flush{Epoch: core.Epoch()})
+			return struct{}{}
+		})
+	case "tenants":
+		rejected := q.admin.Rejections.List(time.Now(), false)
+		return onLoop(func() any { return admin.ZoneTenants{Tenants: core.Tenants(time.Now()), Rejected: rejected} })
+	case "refused":
+		var r wire.Refusals
+		err := wire.Decode([]byte(arg), &r)
+		if err == nil {
+			q.admin.Rejections.Add(time.Now(), r.List...)
+		}
+		return (*struct{})(nil), err
+	case "known":
+		return onLoop(func() any { return callers.Core.Knows(arg) })
+	case "kept":
+		return onLoop(func() any { return callers.ResendResults() })
+	case "held":
+		var zone string
+		var leader api.Epoch
+		if _, err := fmt.Sscanf(arg, "%s %d.%d", &zone, &leader.Generation, &leader.Revision); err != nil {
+			return nil, fmt.Errorf("%w: %q: want a zone and the epoch of its leader", api.ErrInvalid, arg)
+		}
+		return onLoop(func() any { return core.HeldFor(time.Now(), zone, leader) })
+	}
+	return nil, fmt.Errorf("%w: unknown query %q", api.ErrInvalid, kind)
+}
+
+// page serves the lists of decisions and calls. arg is "SEQUENCE[ TENANT]".
+func (q *queries) page(ctx context.Context, kind, arg string) (any, error) {
+	from, tenant, _ := strings.Cut(arg, " ")
+	since, err := strconv.ParseUint(from, 10, 64)
+	if err != nil && (from != "" || kind == "timeline") {
+		return nil, fmt.Errorf("%w: sequence %q: want a number", api.ErrInvalid, from)
+	}
+	return read(ctx, q.sched, func() any {
+		core, now := q.sched.core, time.Now()
+		ring := fmt.Sprintf("%s %v", q.cfg.Name, q.sched.sessions.Callers.Core.Epoch())
+		switch kind {
+		case "timeline":
+			return admin.Timeline{
+				Ring: ring, Now: now.Truncate(time.Millisecond), Zone: q.cfg.Zone, Timeline: core.Timeline(since, tenant),
+			}
+		case "ended":
+			c := admin.Calls{Ring: ring, Now: now, UnderWay: core.UnderWay()}
+			c.Calls, c.Next, c.Lost = core.Ended(since, callsPage)
+			return c
+		}
+		var t admin.Tail
+		t.Decisions, t.Next = core.Decisions(since, decisionsPage)
+		return t
+	})
+}
+
+func (q *queries) zone(ctx context.Context) (admin.ZoneView, error) {
+	s, cfg := q.sched, q.cfg.Sched
+	var partialShares bool
+	z, err := read(ctx, s, func() admin.ZoneView {
+		c, mode := s.core, s.core.Mode()
+		cfg.Policy, cfg.PolicyConfig, cfg.Mode = c.PolicyName(), c.PolicyConfig(), mode.Kind
+		if mode.Share >= 0 {
+			cfg.Canary = mode.Share
+		}
+		partialShares = s.shares.partial
+		z := admin.ZoneView{
+			PolicyView: q.policy(), Tier: q.cfg.Tier, Region: q.cfg.Region, Leader: q.cfg.Name, Epoch: c.Epoch(),
+			Leaders: s.history.with(c), Guard: c.WaitingBreaker(), Trust: c.ForestBreaker(),
+			Resort: json.RawMessage(admin.RetiredResort), Load: c.Load(), Used: c.Used(), Shares: s.shares.inUse(),
+		}
+		z.Counters.Counters = c.Counters()
+		return z
+	})
+	if err != nil {
+		return z, err
+	}
+	if partialShares {
+		ctx, cancel := context.WithTimeout(ctx, sharesTimeout)
+		defer cancel()
+		if all, err := q.admin.Shares(ctx); err == nil {
+			z.Shares = all
+		}
+	}
+	if q.deps.Async != nil {
+		if n, err := q.deps.Async.Pending(ctx); err == nil {
+			z.Async = &n
+		}
+	}
+	z.Settings, err = conf.Values(&cfg)
+	return z, err
+}
+
+func (q *queries) explain(ctx context.Context, id string) (admin.Explanation, error) {
+	var found bool
+	e, err := read(ctx, q.sched, func() (e admin.Explanation) {
+		if e.Decision, found = q.sched.core.Decision(id); found {
+			e.Words = e.Explain()
+		}
+		return e
+	})
+	if err == nil && !found {
+		err = fmt.Errorf("%w: no decision about invocation %q in zone %s (the last %d are kept)",
+			api.ErrNotFound, id, q.cfg.Zone, q.cfg.Sched.Records)
+	}
+	return e, err
+}
+
+// prewarm serves "FUNCTION,COUNT".
+func (q *queries) prewarm(ctx context.Context, arg string) (admin.Prewarmed, error) {
+	function, n, _ := strings.Cut(arg, ",")
+	count, err := strconv.Atoi(n)
+	if err != nil {
+		return admin.Prewarmed{}, fmt.Errorf("%w: count %q: want a number", api.ErrInvalid, n)
+	}
+	return read(ctx, q.sched, func() admin.Prewarmed {
+		before := q.sched.core.Counters().Prewarmed
+		q.sched.Step(&zonesched.Event{Kind: zonesched.EvPrewarm, ID: function, Count: count})
+		return admin.Prewarmed{Started: int(q.sched.core.Counters().Prewarmed - before)}
+	})
+}

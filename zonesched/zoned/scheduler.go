@@ -1,0 +1,165 @@
+package zoned
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/internal/timerheap"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/breaker"
+	"github.com/rubato-faas/rubato/zonesched/callers"
+	"github.com/rubato-faas/rubato/zonesched/zoned/session"
+)
+
+// mailboxSize bounds the loop's backlog. If it is full, senders wait: the loop takes microseconds per message.
+const mailboxSize = 8192
+
+var errStopped = fmt.Errorf("%w: the scheduler has stopped", api.ErrUnavailable)
+
+// message is one task for the loop: a function, or else an event for the core.
+type message struct {
+	ev zonesched.Event
+	do func()
+}
+
+// Stats are the core's counters and load.
+type Stats struct {
+	zonesched.Counters
+	zonesched.Load
+	Used    zonesched.Used
+	Waiting breaker.WaitingView
+	Forest  breaker.ForestView
+}
+
+// scheduler feeds the core and carries out its actions. It implements session.Loop and catalogcache.Listener.
+type scheduler struct {
+	*env
+	sessions *session.Manager
+	mailbox  chan message
+	stats    atomic.Pointer[Stats]
+
+	// Owned by the loop.
+	core      *zonesched.Zone
+	actions   []zonesched.Action
+	timers    timerheap.Heap
+	outbox    outbox
+	digestSeq uint64
+	settings  settings
+	shares    shares
+	history   history
+}
+
+func newScheduler(e *env) (*scheduler, error) {
+	core, err := zonesched.New(e.cfg.Sched)
+	s := &scheduler{env: e, mailbox: make(chan message, mailboxSize), core: core, outbox: newOutbox(e, core)}
+	s.settings.pending = map[string]*pendingSetting{}
+	s.stats.Store(&Stats{})
+	return s, err
+}
+
+// post queues an event for the core.
+func (s *scheduler) post(ev zonesched.Event) { tasks.Send(s.tasks.Ctx, s.mailbox, message{ev: ev}) }
+
+func (s *scheduler) Do(f func()) bool { return tasks.Send(s.tasks.Ctx, s.mailbox, message{do: f}) }
+
+func (s *scheduler) Wait(ctx context.Context, f func()) error {
+	done := make(chan struct{})
+	if !s.Do(func() { f(); close(done) }) {
+		return errStopped
+	}
+	select {
+	case <-done:
+		return nil
+	case <-s.tasks.Ctx.Done():
+		return errStopped
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", api.ErrDeadline, ctx.Err())
+	}
+}
+
+// read returns the result of f, which runs on the loop.
+func read[T any](ctx context.Context, s *scheduler, f func() T) (result T, err error) {
+	var v T
+	if err := s.Wait(ctx, func() { v = f() }); err != nil {
+		return result, err // and not v, which the loop may still write
+	}
+	return v, nil
+}
+
+func (s *scheduler) Step(ev *zonesched.Event) {
+	now := time.Now()
+	s.actions = s.core.Step(now, ev, s.actions[:0])
+	if s.deps.Tap != nil {
+		s.deps.Tap(now, ev, s.actions)
+	}
+	for i := range s.actions {
+		s.carryOut(now, &s.actions[i])
+	}
+	clear(s.actions)
+}
+
+func (s *scheduler) Ack(node, id string) { s.outbox.ack(node, id) }
+
+func (s *scheduler) FunctionsChanged(functions, published []api.Function, deleted []string) {
+	s.post(zonesched.Event{Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted})
+}
+
+func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }
+
+// lead starts to schedule under epoch. nextSample is the number of the term's first sample.
+func (s *scheduler) lead(epoch api.Epoch, failover bool, nextSample uint64) {
+	s.outbox.samples, s.outbox.firstSample = nil, nextSample
+	s.sessions.Callers.Step(&callers.Event{Kind: callers.EvLead, Epoch: epoch})
+	s.Step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch, Resumed: failover})
+	s.applyShares()
+}
+
+func (s *scheduler) stepDown() {
+	s.history = s.history.with(s.core)
+	s.sessions.Forwarder.Abandon()
+	s.Step(&zonesched.Event{Kind: zonesched.EvDepose})
+	s.sessions.Callers.Step(&callers.Event{Kind: callers.EvDepose})
+	s.outbox.samples = nil
+	clear(s.settings.pending)
+	s.stats.Store(&Stats{}) // the next leader reports the zone's
+	s.applySettings()
+}
+
+func (s *scheduler) fireTimers(now time.Time) {
+	for t := range s.timers.Expired(now) {
+		s.Step(&zonesched.Event{Kind: zonesched.EvWake, ID: t.ID, Gen: t.Gen})
+	}
+}
+
+func (s *scheduler) tick() {
+	s.Step(&zonesched.Event{Kind: zonesched.EvTick})
+	if c := s.core; s.leads() {
+		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Used(), c.WaitingBreaker(), c.ForestBreaker()})
+	}
+}
+
+// sendDigest reports the leader's load to the coordinator.
+func (s *scheduler) sendDigest() {
+	if !s.leads() {
+		return
+	}
+	c, load := s.core, s.core.Load()
+	s.digestSeq++
+	d := api.Digest{
+		Zone: s.cfg.Zone, Tier: s.cfg.Sched.Tier, Region: s.cfg.Region, Site: s.cfg.Sched.Site,
+		Epoch: c.Epoch(), Seq: s.digestSeq,
+		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
+		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
+		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(),
+	}
+	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
+		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
+	}
+	c.RequestShares(time.Now(), &d)
+	s.conn.Send(wire.SubjectDigest, &d)
+}

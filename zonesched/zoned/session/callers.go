@@ -1,0 +1,125 @@
+package session
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/timerheap"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/asyncq"
+	"github.com/rubato-faas/rubato/zonesched/callers"
+)
+
+// Callers is the shell of package callers. Call its exported methods on the loop.
+type Callers struct {
+	// Core is for reading. Events go through Step.
+	Core *callers.Callers
+
+	env *env
+	// timers are separate from those of the zone's core, since a caller can have the ID of a call.
+	timers timerheap.Heap
+	// lookups are the asynchronous calls whose record is being looked up, at most asyncq.Config.MaxRunning. The value is
+	// true if the call was canceled meanwhile.
+	lookups map[*asyncq.Item]bool
+}
+
+func newCallers(e *env) *Callers {
+	return &Callers{env: e, Core: callers.New(), lookups: map[*asyncq.Item]bool{}}
+}
+
+// UntilTimer returns the time until FireTimers has something to do.
+func (c *Callers) UntilTimer(now time.Time) time.Duration { return c.timers.Until(now) }
+
+// FireTimers handles the timers that have expired.
+func (c *Callers) FireTimers(now time.Time) {
+	for t := range c.timers.Expired(now) {
+		c.Step(&callers.Event{Kind: callers.EvWake, ID: t.ID})
+	}
+}
+
+// Step gives package callers an event, and carries out its actions.
+func (c *Callers) Step(ev *callers.Event) {
+	var buf [4]callers.Action
+	actions := c.Core.Step(time.Now(), ev, buf[:0])
+	for i := range actions {
+		switch a := &actions[i]; a.Kind {
+		case callers.ActBegin:
+			ar := a.Arrival
+			c.env.Loop.Step(&zonesched.Event{
+				Kind: zonesched.EvArrive, Call: ar.Call, GrantID: ar.Grant, GrantEpoch: ar.GrantEpoch, Epoch: ar.Sender,
+				Resumed: ar.Resumed,
+			})
+		case callers.ActTell:
+			a.Tell(a.Answer)
+		case callers.ActCancel:
+			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Reason: "the caller went away"})
+		case callers.ActWake:
+			if a.At.IsZero() {
+				c.timers.Remove(a.ID)
+			} else {
+				c.timers.Set(a.ID, 0, a.At)
+			}
+		case callers.ActSpread:
+			k := &wire.Kept{Call: a.Keyed, Answer: a.Answer}
+			c.env.Conn.Send(wire.SubjectLeader(c.env.Zone, "kept"), k)
+			if a.To != "" {
+				c.env.Conn.Send(wire.SubjectForwardKept(a.To), k)
+			}
+		}
+	}
+}
+
+// post is Step from any goroutine.
+func (c *Callers) post(ev callers.Event) { c.env.Loop.Do(func() { c.Step(&ev) }) }
+
+// arrive takes a call that has reached this scheduler. Call it on the loop.
+func (c *Callers) arrive(ar *callers.Arrival) {
+	ar.Closing = c.env.Lifecycle.Closing()
+	c.Step(&callers.Event{Kind: callers.EvArrive, Arrival: ar})
+}
+
+// invokeRoute serves calls from the zone's other gateways or, if forwarded, from other zones.
+func (c *Callers) invokeRoute(subject string, forwarded, resumed bool) messaging.Route {
+	e := c.env
+	return messaging.OnRequest(e.Conn, subject, func(req *wire.Invoke, replyTo string) {
+		stripVersion(&req.Call)
+		if forwarded {
+			req.Call.Forwarded = cmp.Or(req.Call.Forwarded, "unknown") // no grant has this zone, so the core rejects it
+		} else {
+			req.Call.Forwarded = ""
+		}
+		ar := &callers.Arrival{
+			Call: &req.Call, Leader: req.Leader, Grant: req.GrantID, GrantEpoch: req.GrantEpoch, Sender: req.Sender,
+			Resumed: resumed, Tell: func(a *wire.Answer) { e.Conn.Send(replyTo, a) },
+		}
+		accept := func() {
+			e.identify(e.Tasks.Ctx, &req.Call)
+			e.Loop.Do(func() { c.arrive(ar) })
+		}
+		if req.Call.IdemKey != "" && req.Call.PayRef != "" && !forwarded {
+			e.Tasks.Go(accept) // this can wait for a store, and must not delay the next calls
+		} else {
+			accept()
+		}
+	})
+}
+
+func (c *Callers) onCancel(m *wire.Cancel) {
+	if m.Left {
+		c.post(callers.Event{Kind: callers.EvLeave, ID: m.ID})
+	} else {
+		c.env.Loop.Do(func() { c.cancel(m.ID, "canceled by its caller") })
+	}
+}
+
+// cancel cancels a call of this leader. Call it on the loop.
+func (c *Callers) cancel(id, reason string) {
+	for it := range c.lookups { // the order does not matter
+		if it.Call.ID == id {
+			c.lookups[it] = true
+		}
+	}
+	c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: id, Reason: reason})
+}

@@ -1,0 +1,206 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched/callers"
+	"github.com/rubato-faas/rubato/zonesched/courier"
+)
+
+const (
+	// replyGrace is the time that the reply to a call may take to arrive.
+	replyGrace = time.Second
+	// probeTimeout limits a probe. Until a broken link is noticed, messages are lost on it.
+	probeTimeout = time.Second
+)
+
+// errMoved ends the wait for a call that the next leader resumes.
+var errMoved = errors.New("the zone's next leader resumes the call")
+
+// target is the leader of a zone, as calls reach it.
+type target struct {
+	courier.Config
+	leader                 *Leader
+	invoke, resume, cancel string      // subjects: for new calls, for those of an earlier leader, and if the caller has left
+	template               wire.Invoke // what each message has besides the call
+}
+
+func (e *env) ownZone() *target {
+	subject := func(kind string) string { return wire.SubjectLeader(e.Zone, kind) }
+	return &target{
+		Config: e.courierConfig(e.Zone, false), leader: e.Leader,
+		invoke: subject("invoke"), resume: subject("resume"), cancel: subject("cancel"),
+	}
+}
+
+func (e *env) otherZone(zone string, leader *Leader) *target {
+	return &target{
+		Config: e.courierConfig(zone, true), leader: leader,
+		invoke: wire.SubjectForward(zone), resume: wire.SubjectForwardResume(zone), cancel: wire.SubjectForwardCancel(zone),
+	}
+}
+
+func (e *env) courierConfig(zone string, forwarded bool) courier.Config {
+	return courier.Config{Zone: zone, Forwarded: forwarded, AskAfter: e.AskAfter, Grace: e.DispatchGrace + replyGrace}
+}
+
+// carrier is the shell of package courier.
+type carrier struct {
+	*env
+	local *Callers // where calls go if this scheduler leads
+}
+
+// carry takes a call to a zone's leader, and on to the next one if need be. It returns nil if ctx is canceled with
+// errMoved.
+func (c *carrier) carry(ctx context.Context, to *target, inv *api.Invocation, resumed bool) *wire.Answer {
+	core := courier.New(&to.Config, inv, resumed)
+	current := &attempt{}
+	defer func() { current.stop() }()
+	var timer *time.Timer
+	var expired <-chan time.Time
+	for ev := (courier.Event{}); ; {
+		var buf [4]courier.Action
+		leader := to.leader.Load()
+		ev.Leader, ev.Cuts = leader.LeaderView, c.Cuts()
+		actions := core.Step(time.Now(), &ev, buf[:0])
+		for i := range actions {
+			switch a := &actions[i]; a.Kind {
+			case courier.ActSend:
+				current.stop()
+				current = c.start(ctx, to, leader, a)
+			case courier.ActAsk:
+				current.do(func(ctx context.Context) courier.Event { return c.probe(ctx, to.Zone, inv.ID, a.Try) })
+			case courier.ActCancel:
+				current.stop() // so that this message comes after the call
+				if leader.Mine {
+					c.local.post(callers.Event{Kind: callers.EvLeave, ID: inv.ID})
+				} else {
+					c.Conn.Send(to.cancel, &wire.Cancel{ID: inv.ID, Left: !to.Forwarded})
+				}
+			case courier.ActWake:
+				if timer == nil {
+					timer = time.NewTimer(time.Until(a.At))
+					expired = timer.C
+					defer timer.Stop()
+				}
+				timer.Reset(time.Until(a.At))
+			case courier.ActEnd:
+				return a.Answer
+			}
+		}
+		select {
+		case ev = <-current.events:
+			// If this scheduler knows a function that the leader does not, the leader's catalog lags.
+			if a := ev.Answer; a != nil && a.Refused && a.Code == api.CodeNotFound {
+				_, ev.Behind = c.Catalog.Function(inv.FunctionID())
+			}
+		case <-leader.Changed:
+			ev = courier.Event{}
+		case <-expired:
+			ev = courier.Event{}
+		case <-ctx.Done():
+			if errors.Is(context.Cause(ctx), errMoved) {
+				return nil
+			}
+			ev = courier.Event{Kind: courier.EvLeave}
+		case <-c.Tasks.Ctx.Done():
+			select {
+			case ev = <-current.events: // the loop responds to everybody before it exits
+			default:
+				ev = courier.Event{Kind: courier.EvStop}
+			}
+		}
+	}
+}
+
+// attempt is one attempt to get a call's response from one leader.
+type attempt struct {
+	events  chan courier.Event
+	ctx     context.Context // nil if this scheduler leads
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// stop abandons the attempt. Nobody reads its events any more.
+func (t *attempt) stop() {
+	if t.ctx != nil {
+		t.cancel()
+		t.running.Wait()
+	}
+}
+
+// do runs f in the background, and passes on its event.
+func (t *attempt) do(f func(context.Context) courier.Event) {
+	t.running.Go(func() { tasks.Send(t.ctx, t.events, f(t.ctx)) })
+}
+
+// start sends a call to a leader.
+func (c *carrier) start(ctx context.Context, to *target, leader *LeaderState, a *courier.Action) *attempt {
+	t, n := &attempt{events: make(chan courier.Event, 1)}, a.Try
+	if leader.Mine {
+		respond := func(a *wire.Answer) { t.events <- courier.Event{Kind: courier.EvAnswer, Try: n, Answer: a} }
+		c.identify(ctx, a.Call)
+		ar := &callers.Arrival{Call: a.Call, Resumed: a.Resumed, Tell: respond}
+		if !c.Loop.Do(func() { c.local.arrive(ar) }) {
+			respond(callers.Refusal(a.Call.ID, api.CodeUnavailable, "the scheduler has stopped", 500))
+		}
+		return t
+	}
+	// Only the courier stops an attempt. If the caller's context did, the courier could take that error for a response,
+	// and would not cancel the call. The deadline is never reached: without one, the bus would apply its request_timeout.
+	t.ctx, t.cancel = context.WithDeadline(context.WithoutCancel(ctx), a.At.Add(time.Minute))
+	m, subject := to.template, to.invoke
+	m.Call = *a.Call
+	if !to.Forwarded {
+		m.Leader = leader.Epoch
+	}
+	if a.Resumed {
+		subject, m.GrantEpoch = to.resume, api.Epoch{}
+	}
+	t.do(func(ctx context.Context) courier.Event {
+		ev := c.request(ctx, subject, &m)
+		ev.Try = n
+		return ev
+	})
+	return t
+}
+
+// request sends a call over the bus and waits for the reply.
+func (c *carrier) request(ctx context.Context, subject string, m *wire.Invoke) courier.Event {
+	a := &wire.Answer{}
+	b, err := wire.Encode(m)
+	sent := err == nil
+	if sent {
+		b, err = c.Conn.Bus().Request(ctx, subject, b)
+	}
+	if errors.Is(err, messaging.ErrNoResponders) {
+		return courier.Event{Kind: courier.EvNobody}
+	}
+	if err == nil {
+		err = wire.Decode(b, a)
+	}
+	if err != nil {
+		a = &wire.Answer{ID: m.Call.ID, Code: api.CodeUnavailable, Message: err.Error(), Refused: !sent, RetryMs: 100}
+	}
+	return courier.Event{Kind: courier.EvAnswer, Answer: a}
+}
+
+// probe asks a zone's leader whether it still has a call.
+func (c *carrier) probe(ctx context.Context, zone, id string, attempt int) courier.Event {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	switch known, err := c.Admin.HasCall(ctx, zone, id); {
+	case err == nil:
+		return courier.Event{Kind: courier.EvKnown, Try: attempt, Known: known}
+	case errors.Is(err, messaging.ErrNoResponders):
+		return courier.Event{Kind: courier.EvSilent, Try: attempt}
+	}
+	return courier.Event{} // the request or its reply was lost
+}

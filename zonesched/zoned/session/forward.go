@@ -1,0 +1,87 @@
+package session
+
+import (
+	"context"
+	"sync"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/courier"
+)
+
+// Forwarder sends calls to other zones, and copies data from other sites. Call its exported methods on the loop. Their
+// results reach the core as events.
+type Forwarder struct {
+	env     *env
+	carrier *carrier
+	leaders sync.Map // zone -> *Leader, known by its grants
+	copying singleflight.Group
+	// inFlight has the calls that another zone works on. Owned by the loop.
+	inFlight map[string]context.CancelCauseFunc
+}
+
+func newForwarder(e *env, c *carrier) *Forwarder {
+	return &Forwarder{env: e, carrier: c, inFlight: map[string]context.CancelCauseFunc{}}
+}
+
+// Forward carries out ActForward for the leader with this epoch.
+func (f *Forwarder) Forward(a *zonesched.Action, epoch api.Epoch) {
+	to := f.env.otherZone(a.To, f.leader(a.To))
+	to.template = wire.Invoke{GrantID: a.GrantID, GrantEpoch: a.Epoch, Sender: epoch}
+	ctx, cancel := context.WithCancelCause(f.env.Tasks.Ctx)
+	id, call, resumed := a.ID, a.Call, a.Resumed
+	f.inFlight[id] = cancel
+	f.env.Tasks.Go(func() {
+		defer cancel(nil)
+		response := f.carrier.carry(ctx, to, call, resumed)
+		if response != nil {
+			response = f.copyResult(response)
+		}
+		f.env.Loop.Do(func() {
+			delete(f.inFlight, id)
+			if response != nil {
+				f.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvForwardDone, ID: id, Answer: response})
+			}
+		})
+	})
+}
+
+// Cancel cancels a forwarded call.
+func (f *Forwarder) Cancel(id string) {
+	if cancel := f.inFlight[id]; cancel != nil {
+		cancel(context.Canceled)
+	}
+}
+
+// Abandon stops waiting for all forwarded calls. They continue, and the next leader resumes them.
+func (f *Forwarder) Abandon() {
+	for _, cancel := range f.inFlight {
+		cancel(errMoved)
+	}
+}
+
+// AskHeld asks another zone which calls of this zone it has.
+func (f *Forwarder) AskHeld(zone string, epoch api.Epoch) {
+	f.env.Tasks.Go(func() {
+		held, err := f.env.Admin.HeldCalls(f.env.Tasks.Ctx, zone, epoch)
+		f.post(zonesched.Event{Kind: zonesched.EvHeld, ID: zone, Held: held, Err: err})
+	})
+}
+
+func (f *Forwarder) onGrant(g *wire.Grant) {
+	f.leader(g.From).Update(func(v *courier.LeaderView) *courier.LeaderView { return v.Granted(g.Epoch) })
+	f.post(zonesched.Event{Kind: zonesched.EvGrant, Grant: g})
+}
+
+func (f *Forwarder) leader(zone string) *Leader {
+	l, ok := f.leaders.Load(zone)
+	if !ok {
+		l, _ = f.leaders.LoadOrStore(zone, NewLeader())
+	}
+	return l.(*Leader)
+}
+
+func (f *Forwarder) post(ev zonesched.Event) { f.env.Loop.Do(func() { f.env.Loop.Step(&ev) }) }

@@ -1,0 +1,210 @@
+package session
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/messaging/membus"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/asyncq"
+	"github.com/rubato-faas/rubato/zonesched/callers"
+)
+
+// The tests of zoned cover this package together with a scheduler.
+
+// newManager returns a manager of a standby with the default settings, and its bus. It has no loop.
+func newManager(t *testing.T) (*Manager, messaging.Bus) {
+	t.Helper()
+	hub, err := membus.NewHub(membus.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	bus, group, log, leader := hub.Connect(), tasks.NewGroup(), slog.New(slog.DiscardHandler), NewLeader()
+	t.Cleanup(func() { group.Close(); _ = bus.Close() })
+	conn := messaging.NewConn(group.Ctx, bus, log)
+	return New(Config{Zone: "z", AskAfter: 2 * time.Second, DispatchGrace: zonesched.DefaultConfig().DispatchGrace}, Deps{
+		Tasks: group, Conn: conn, Log: log, Leader: leader, Cuts: func() uint64 { return 0 },
+		Admin: admin.New("z", admin.Deps{Conn: conn, Log: log, Leads: leader.Mine}),
+	}), bus
+}
+
+func (m *Manager) forward(ctx context.Context, inv *api.Invocation) *wire.Answer {
+	return m.carrier.carry(ctx, m.env.otherZone("far", NewLeader()), inv, false)
+}
+
+func invocation() *api.Invocation { return &api.Invocation{ID: "i1", Tenant: "t", Function: "f"} }
+
+// A scheduler steps down and leads again while it looks up a record. The first term's handler has returned, so nobody
+// would settle the call, and each redelivery would count as a duplicate.
+func TestDeliveryOfAnEarlierTermIsDropped(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		m, _ := newManager(t)
+		m.env.Loop, m.env.Lifecycle = idleLoop{}, serving{}
+		m.Callers.Step(&callers.Event{Kind: callers.EvLead, Epoch: api.Epoch{Generation: 1, Revision: 1}})
+		term, end := context.WithCancel(t.Context())
+		if ended {
+			end()
+		}
+		m.async.submit(term, &asyncq.Item{Call: invocation()}, func(*wire.Answer) {})
+		if started := m.Callers.Core.Knows("i1"); started == ended {
+			t.Errorf("the term has ended: %t; the call has started: %t", ended, started)
+		}
+		end()
+	}
+}
+
+// A cancellation may arrive while the leader looks up whether a queued call has a record.
+func TestCancelWhileTheRecordIsLookedUp(t *testing.T) {
+	m, _ := newManager(t)
+	m.env.Loop = idleLoop{}
+	it := &asyncq.Item{Call: invocation()}
+	m.Callers.lookups[it] = false
+	m.Callers.onCancel(&wire.Cancel{ID: "i1"})
+	var got *wire.Answer
+	m.async.submit(t.Context(), it, func(a *wire.Answer) { got = a })
+	if got == nil || got.Code != api.CodeCanceled {
+		t.Errorf("result %+v", got)
+	}
+}
+
+// idleLoop is a Loop that runs functions at once, and whose core ignores events.
+type idleLoop struct{ Loop }
+
+func (idleLoop) Step(*zonesched.Event) {}
+func (idleLoop) Do(f func()) bool      { f(); return true }
+
+type serving struct{}
+
+func (serving) Serving() bool { return true }
+func (serving) Closing() bool { return false }
+
+// Another zone's leader takes a call and dies, or its answer comes while the bus is away: whoever waits learns so
+// soon after, and not when all patience is over. While the leader has the call it is waited for.
+func TestAnswersThatWillNotComeAreNotWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mgr, bus := newManager(t)
+		listen := func(subject string, h messaging.Handler) {
+			if _, err := bus.Subscribe(subject, "", h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var asked atomic.Int32
+		listen(wire.SubjectForward("far"), func(*messaging.Msg) {})
+		listen(wire.SubjectForwardResume("far"), func(m *messaging.Msg) { mgr.env.Conn.Send(m.Reply, &wire.Answer{ID: "i1"}) })
+		listen(wire.SubjectLeader("far", "query"), func(m *messaging.Msg) {
+			q := &wire.Query{}
+			if err := wire.Decode(m.Data, q); err != nil || q.Kind != "known" || q.Arg != "i1" {
+				t.Errorf("asked %+v, %v", q, err)
+			}
+			mgr.env.Conn.Send(m.Reply, wire.NewQueryReply(q, []byte(strconv.FormatBool(asked.Add(1) <= 3)), nil))
+		})
+		for _, key := range []string{"", "k"} {
+			asked.Store(0)
+			call := &api.Invocation{ID: "i1", Tenant: "t", Function: "f", IdemKey: key}
+			a := mgr.forward(t.Context(), call)
+			want := api.CodeUnavailable
+			if key != "" {
+				want = api.CodeOK // it may run twice, so it is resumed
+			}
+			if a.Code != want || a.Moved || a.Refused || asked.Load() < 5 {
+				t.Errorf("key %q: %+v after %d questions: want %s after at least 5", key, a, asked.Load(), want)
+			}
+		}
+	})
+}
+
+// The link to another zone is cut while that zone has a call. Nobody notices for five seconds, and everything that is
+// sent meanwhile is lost. With the settings that everybody has, the caller learns of it soon after.
+func TestCallBehindACutLinkEndsSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mgr, bus := newManager(t)
+		const healthy, unnoticed = time.Minute, 5 * time.Second
+		began := time.Now()
+		for subject, h := range map[string]messaging.Handler{
+			wire.SubjectForward("far"): func(*messaging.Msg) {},
+			wire.SubjectLeader("far", "query"): func(m *messaging.Msg) {
+				if time.Since(began) < healthy {
+					mgr.env.Conn.Send(m.Reply, wire.NewQueryReply(&wire.Query{}, []byte("true"), nil))
+				}
+			},
+		} {
+			sub, err := bus.Subscribe(subject, "", h)
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.AfterFunc(healthy+unnoticed, func() { _ = sub.Stop() })
+		}
+		a := mgr.forward(t.Context(), invocation())
+		noticed := time.Since(began) - healthy - unnoticed
+		if a.Code != api.CodeUnavailable || a.Refused || a.Moved || !strings.Contains(a.Message, "link") ||
+			noticed < 0 || noticed > mgr.env.AskAfter {
+			t.Errorf("%+v, %v after the cut was noticed", a, noticed)
+		}
+	})
+}
+
+// The bus has a time limit for requests whose context has none. It must not end calls that take longer.
+func TestCallsOutlastTheLimitOfRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mgr, bus := newManager(t)
+		for subject, h := range map[string]messaging.Handler{
+			wire.SubjectForward("far"): func(m *messaging.Msg) {
+				time.AfterFunc(api.MaxTimeout, func() { mgr.env.Conn.Send(m.Reply, &wire.Answer{ID: "i1"}) })
+			},
+			wire.SubjectLeader("far", "query"): func(m *messaging.Msg) {
+				mgr.env.Conn.Send(m.Reply, wire.NewQueryReply(&wire.Query{}, []byte("true"), nil))
+			},
+		} {
+			if _, err := bus.Subscribe(subject, "", h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if a := mgr.forward(t.Context(), invocation()); a.Code != api.CodeOK {
+			t.Errorf("%+v", a)
+		}
+	})
+}
+
+// slowContext delays whoever waits for it, as a busy machine does.
+type slowContext struct{ context.Context }
+
+func (c slowContext) Done() <-chan struct{} {
+	<-time.After(time.Millisecond)
+	return c.Context.Done()
+}
+
+// The leader receives a cancellation for each caller who leaves, however late the courier notices.
+func TestLeaderLearnsOfEachCallerWhoLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mgr, bus := newManager(t)
+		var canceled atomic.Int32
+		for subject, h := range map[string]messaging.Handler{
+			wire.SubjectForward("far"):       func(*messaging.Msg) {},
+			wire.SubjectForwardCancel("far"): func(*messaging.Msg) { canceled.Add(1) },
+		} {
+			if _, err := bus.Subscribe(subject, "", h); err != nil {
+				t.Fatal(err)
+			}
+		}
+		gone, leave := context.WithCancel(t.Context())
+		leave()
+		const calls = 32
+		for range calls {
+			mgr.forward(slowContext{gone}, invocation())
+		}
+		if synctest.Wait(); canceled.Load() != calls {
+			t.Errorf("%d of %d calls were canceled", canceled.Load(), calls)
+		}
+	})
+}
