@@ -1,14 +1,12 @@
-// Package etcdtest starts a real etcd for tests, on loopback and in a temporary folder. A start takes about 100 ms.
+// Package etcdtest starts a real etcd for tests, on loopback and in a temporary directory. A start takes about 100 ms.
 // The server does not sync writes to disk.
 package etcdtest
 
 import (
-	"io"
 	"net"
 	"net/url"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/relay"
 )
 
 // startTimeout limits how long Start waits for the server.
@@ -36,7 +35,8 @@ type Server struct {
 	t     testing.TB
 	cfg   *embed.Config
 	etcd  *embed.Etcd
-	proxy *proxy
+	front string       // the address in URL
+	relay *relay.Relay // from front to etcd; nil while clients are cut off
 }
 
 // StartRestartable is like Start, for tests that stop or disconnect etcd.
@@ -61,8 +61,8 @@ func StartRestartable(t testing.TB, options ...func(*embed.Config)) *Server {
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = client, client
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = peer, peer
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
-	s := &Server{Direct: client[0].String(), t: t, cfg: cfg, proxy: newProxy(t, client[0].Host)}
-	s.URL = s.proxy.url
+	front := unused(t)[0]
+	s := &Server{URL: front.String(), Direct: client[0].String(), t: t, cfg: cfg, front: front.Host}
 	t.Cleanup(func() {
 		s.Stop()
 		_ = os.RemoveAll(dir) // a file that is left must not fail the test
@@ -89,10 +89,25 @@ func (s *Server) Start() {
 }
 
 // Cut closes the connections of clients and accepts no new ones until Mend.
-func (s *Server) Cut() { s.proxy.set(true) }
+func (s *Server) Cut() {
+	if s.relay != nil {
+		s.relay.Close()
+		s.relay = nil
+	}
+}
 
 // Mend lets clients connect again.
-func (s *Server) Mend() { s.proxy.set(false) }
+func (s *Server) Mend() {
+	s.t.Helper()
+	if s.relay != nil {
+		return
+	}
+	ln, err := net.Listen("tcp", s.front)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.relay = relay.New(ln, s.cfg.ListenClientUrls[0].Host)
+}
 
 // Stop stops the server and waits for its end. It may be called several times.
 func (s *Server) Stop() {
@@ -103,87 +118,7 @@ func (s *Server) Stop() {
 	}
 }
 
-// proxy connects clients to etcd.
-type proxy struct {
-	url string
-	to  string
-	all sync.WaitGroup
-
-	mu   sync.Mutex
-	cut  bool
-	open map[net.Conn]bool
-}
-
-func newProxy(t testing.TB, to string) *proxy {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{url: "http://" + l.Addr().String(), to: to, open: map[net.Conn]bool{}}
-	p.all.Go(func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			p.all.Go(func() { p.serve(c) })
-		}
-	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		p.set(true)
-		p.all.Wait()
-	})
-	return p
-}
-
-func (p *proxy) set(cut bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.cut = cut
-	for c := range p.open {
-		if cut {
-			_ = c.Close()
-		}
-	}
-}
-
-// keep registers a connection, so that set can close it. It returns false if the proxy accepts no connections.
-func (p *proxy) keep(c net.Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.cut {
-		p.open[c] = true
-	}
-	return !p.cut
-}
-
-func (p *proxy) drop(c net.Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.open, c)
-	_ = c.Close()
-}
-
-func (p *proxy) serve(in net.Conn) {
-	defer p.drop(in)
-	out, err := net.Dial("tcp", p.to)
-	if err != nil {
-		return
-	}
-	defer p.drop(out)
-	if !p.keep(in) || !p.keep(out) {
-		return
-	}
-	p.all.Go(func() {
-		_, _ = io.Copy(out, in) // until one of the connections closes
-		_ = out.Close()
-	})
-	_, _ = io.Copy(in, out)
-}
-
-// unused finds a free port for etcd, which does not accept an open listener.
+// unused finds a free port that can be opened again after a stop.
 func unused(t testing.TB) []url.URL {
 	t.Helper()
 	addr, err := freeport.Address()
