@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"math"
 	"time"
 
@@ -38,16 +37,14 @@ func (s *Stream) checkCallers() error {
 	last := time.Duration(-1)
 	for _, c := range s.Callers {
 		if c.At <= last || c.Count < 0 || c.Count > MaxCallers {
-			return fmt.Errorf("%w: %d callers from %v on: want steps in order of time, of 0-%d callers", api.ErrInvalid,
-				c.Count, c.At, MaxCallers)
+			return invalid("%d callers from %v on: want steps in order of time, of 0-%d callers", c.Count, c.At, MaxCallers)
 		}
 		last = c.At
 	}
 	closed := len(s.Callers) > 0
 	if closed && (s.PerS != 0 || s.Burst != 0 || s.Timer || s.Ramp != 0) || !closed && (s.Think != 0 || s.Every != 0) ||
 		s.Think < 0 || s.Think > MaxPause || s.Every < 0 || s.Every > MaxPause {
-		return fmt.Errorf("%w: stream %+v: want either a rate, or callers with pauses of 0-%v", api.ErrInvalid, *s,
-			MaxPause)
+		return invalid("stream %+v: want either a rate, or callers with pauses of 0-%v", *s, MaxPause)
 	}
 	return nil
 }

@@ -255,11 +255,13 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		f.hardware.transfer(n, work{left: float64(a.Fn.ArtifactBytes), what: doArtifact, key: a.Digest})
 	case nodeagent.ActPrepare:
 		l := f.truthOf(a.Fn)
-		f.hardware.compute(n, work{left: f.cold(&a.Run.Call, doPrepare, l.prepareMs, l.coldSpread), what: doPrepare, key: a.Digest})
+		ms := f.cold(&a.Run.Call, doPrepare, l.prepareMs, l.coldSpread)
+		f.hardware.compute(n, work{left: ms, what: doPrepare, key: a.Digest})
 	case nodeagent.ActStart:
 		n.boxes = append(n.boxes, sandbox{id: a.Sandbox})
 		l := f.truthOf(a.Fn)
-		f.hardware.compute(n, work{left: f.cold(&a.Run.Call, doStart, l.startMs, l.coldSpread), what: doStart, sandbox: a.Sandbox})
+		ms := f.cold(&a.Run.Call, doStart, l.startMs, l.coldSpread)
+		f.hardware.compute(n, work{left: ms, what: doStart, sandbox: a.Sandbox})
 	case nodeagent.ActExec:
 		f.exec(n, a)
 	case nodeagent.ActStop:

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"math"
 	"time"
 
@@ -29,10 +28,8 @@ const (
 
 func (r *Retrain) validate() error {
 	if r.Window != 0 && (r.Window < retrainFirst || r.Window > learner.MaxWindow || r.Every < zonesched.TickEvery) {
-		return fmt.Errorf(
-			"%w: forests trained on %d samples every %v: want %d-%d and at least %v", api.ErrInvalid, r.Window, r.Every,
-			retrainFirst, learner.MaxWindow, zonesched.TickEvery,
-		)
+		return invalid("forests trained on %d samples every %v: want %d-%d and at least %v",
+			r.Window, r.Every, retrainFirst, learner.MaxWindow, zonesched.TickEvery)
 	}
 	return nil
 }

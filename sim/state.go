@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -21,8 +20,8 @@ type State struct {
 
 func (s State) validate() error {
 	if s != (State{}) && (s.Keep < 1 || s.Keep > MaxKeep || s.Load <= 0 || s.Load > api.MaxTimeout) {
-		return fmt.Errorf("%w: state: keep %d, load %v: want 1-%d keys, and a load time above 0 and at most %v",
-			api.ErrInvalid, s.Keep, s.Load, MaxKeep, api.MaxTimeout)
+		return invalid("state: keep %d, load %v: want 1-%d keys, and a load time above 0 and at most %v",
+			s.Keep, s.Load, MaxKeep, api.MaxTimeout)
 	}
 	return nil
 }

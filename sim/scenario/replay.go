@@ -66,7 +66,7 @@ func (r *Record) Replay() (*Scenario, error) {
 	} else {
 		s.note("the recording was cut off: its end is missing")
 	}
-	s.Network.Latency = new(Duration(max(stats.Median(r.pick(func(c *RecordCall) float64 { return c.NetMs }))/2, .01) * 1e6))
+	s.Network.Latency = r.latency()
 	rtt := r.storeRTT()
 	for i := range r.Zones {
 		z := &r.Zones[i]
@@ -126,15 +126,15 @@ func (s *Scenario) addNode(n *RecordNode, speed float64, rtt Duration) {
 // ran reports whether the call ran to its end, so that its times can be used.
 func (c *RecordCall) ran() bool { return c.Code == api.CodeOK && c.RunMs > 0 }
 
-// pick returns f of all calls that ran.
-func (r *Record) pick(f func(*RecordCall) float64) []float64 {
-	var out []float64
+// latency returns the median one-way time of a message to a node.
+func (r *Record) latency() *Duration {
+	var netMs []float64
 	for i := range r.Calls {
 		if c := &r.Calls[i]; c.ran() {
-			out = append(out, f(c))
+			netMs = append(netMs, c.NetMs)
 		}
 	}
-	return out
+	return new(Duration(max(stats.Median(netMs)/2, .01) * 1e6))
 }
 
 // speeds estimates the speed of each node class. It compares the median run times of functions that ran on several
