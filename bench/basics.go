@@ -56,23 +56,22 @@ func SituationNames() []string {
 
 // Validate reports all errors in the options.
 func (o *BasicsOptions) Validate() error {
-	var f Faults
-	f.Want(o.Live >= 0 && o.Live <= 64, "%d live nodes: want 0-64", o.Live)
-	f.Want(o.Live > 0 || len(o.Simulated) > 0, "no live and no simulated nodes: want at least one cluster")
+	var v api.Validator
+	v.Require(o.Live >= 0 && o.Live <= 64, "%d live nodes: want 0-64", o.Live)
+	v.Require(o.Live > 0 || len(o.Simulated) > 0, "no live and no simulated nodes: want at least one cluster")
 	for _, n := range o.Simulated {
-		f.Want(n >= 2 && n <= 10000, "%d simulated nodes: want 2-10000", n)
+		v.Require(n >= 2 && n <= 10000, "%d simulated nodes: want 2-10000", n)
 	}
-	f.Want(o.Seeds >= 1 && o.Seeds <= 1000, "%d seeds: want 1-1000", o.Seeds)
-	f.Want(len(o.Policies) > 0, "no policies: want one or more")
+	v.Require(o.Seeds >= 1 && o.Seeds <= 1000, "%d seeds: want 1-1000", o.Seeds)
+	v.Require(len(o.Policies) > 0, "no policies: want one or more")
 	for _, p := range o.Policies {
-		if _, err := baseline.New(p, policy.DefaultConfig()); err != nil {
-			f = append(f, err)
-		}
+		_, err := baseline.New(p, policy.DefaultConfig())
+		v.Add(err)
 	}
 	for _, n := range o.Only {
-		f.Want(slices.Contains(SituationNames(), n), "situation %.60q: want %s", n, strings.Join(SituationNames(), ", "))
+		v.Require(slices.Contains(SituationNames(), n), "situation %.60q: want %s", n, strings.Join(SituationNames(), ", "))
 	}
-	return f.Err()
+	return v.Err()
 }
 
 // BasicsRow is the result of one policy in one situation.

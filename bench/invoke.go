@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -60,12 +59,7 @@ func Invoke(ctx context.Context, o InvokeOptions) (r *Report, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "rubato-bench-*")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	t, err := newTarget(&o, dir)
+	t, err := newTarget(&o)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +76,7 @@ func Invoke(ctx context.Context, o InvokeOptions) (r *Report, err error) {
 			}
 		}
 	}
-	direct, err := directNoop(ctx, filepath.Join(dir, "direct"), o)
+	direct, err := directNoop(ctx, filepath.Join(t.dir, "direct"), o)
 	if err != nil {
 		return nil, fmt.Errorf("bench invoke: %w", err)
 	}

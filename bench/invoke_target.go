@@ -30,10 +30,10 @@ type target struct {
 	notes    []string
 }
 
-func newTarget(o *InvokeOptions, dir string) (t *target, err error) {
+func newTarget(o *InvokeOptions) (t *target, err error) {
 	t = &target{o: o, gateway: strings.TrimSuffix(o.Server, "/")}
 	t.prefix = "bench-" + strings.ToLower(rand.Text()[:6]) + "-"
-	t.processes, err = newProcesses(dir, &http.Client{Transport: &http.Transport{TLSClientConfig: o.TLS}})
+	t.processes, err = newProcesses(&http.Client{Transport: &http.Transport{TLSClientConfig: o.TLS}})
 	return t, err
 }
 
@@ -47,8 +47,7 @@ func (t *target) close(ctx context.Context) (err error) {
 			err = errors.Join(err, failure)
 		}
 	}
-	t.stop()
-	return err
+	return errors.Join(err, t.stop())
 }
 
 func (t *target) prepare(ctx context.Context) error {
@@ -103,7 +102,7 @@ func (t *target) startBare(ctx context.Context) error {
 		return err
 	}
 	url := fmt.Sprintf("http://127.0.0.1:%d/", port)
-	return errors.Join(x.await(ctx, startWithin, func() error { return get(ctx, t.hc, url) }), t.add(x.name, url))
+	return errors.Join(x.await(ctx, startTimeout, func() error { return get(ctx, t.hc, url) }), t.add(x.name, url))
 }
 
 // startUp starts "rubato up" with its defaults.
@@ -118,7 +117,7 @@ func (t *target) startUp(ctx context.Context) error {
 	}
 	t.gateway, x.gentle = "http://"+addr, true
 	t.notes = append(t.notes, "callers, functions and all daemons of rubato up share the machine's cores")
-	return x.await(ctx, startWithin, func() error { return x.says(t.gateway) })
+	return x.await(ctx, startTimeout, func() error { return x.says(t.gateway) })
 }
 
 func (t *target) deployPython(ctx context.Context) error {

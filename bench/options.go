@@ -1,8 +1,6 @@
 package bench
 
 import (
-	"errors"
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -10,19 +8,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 )
-
-// Faults collects errors in options.
-type Faults []error
-
-// Want adds an error unless ok.
-func (f *Faults) Want(ok bool, format string, args ...any) {
-	if !ok {
-		*f = append(*f, fmt.Errorf("%w: "+format, append([]any{api.ErrInvalid}, args...)...))
-	}
-}
-
-// Err joins all errors. It returns nil if there are none.
-func (f *Faults) Err() error { return errors.Join(*f...) }
 
 // longest limits measurements. A longer one is probably a mistake.
 const longest = time.Hour
@@ -32,60 +17,60 @@ func DemoPolicies() []string { return []string{"round-robin", "least-loaded", "f
 
 // Validate reports all errors in the options.
 func (o *DemoOptions) Validate() error {
-	var f Faults
-	f.Want(o.Duration > 0 && o.Duration <= longest, "duration %v: want more than 0, at most %v", o.Duration, longest)
-	f.Want(o.Rate > 0 && o.Rate <= 1000, "rate %v: want more than 0, at most 1000", o.Rate)
+	var v api.Validator
+	v.Require(o.Duration > 0 && o.Duration <= longest, "duration %v: want more than 0, at most %v", o.Duration, longest)
+	v.Require(o.Rate > 0 && o.Rate <= 1000, "rate %v: want more than 0, at most 1000", o.Rate)
 	for _, p := range o.Only {
-		f.Want(slices.Contains(DemoPolicies(), p), "policy %.60q: want %s", p, strings.Join(DemoPolicies(), ", "))
+		v.Require(slices.Contains(DemoPolicies(), p), "policy %.60q: want %s", p, strings.Join(DemoPolicies(), ", "))
 	}
-	return f.Err()
+	return v.Err()
 }
 
 // Validate reports all errors in the options.
 func (o *InvokeOptions) Validate() error {
-	var f Faults
-	f.Want(o.Calls >= 1 && o.Calls <= 1e7, "%d calls: want 1-1e7", o.Calls)
-	f.Want(o.Callers >= 1 && o.Callers <= 4096, "%d callers: want 1-4096", o.Callers)
-	f.Want(
-		o.Saturate > 0 && o.Saturate <= longest, "saturation for %v: want more than 0, at most %v", o.Saturate, longest,
-	)
+	var v api.Validator
+	v.Require(o.Calls >= 1 && o.Calls <= 1e7, "%d calls: want 1-1e7", o.Calls)
+	v.Require(o.Callers >= 1 && o.Callers <= 4096, "%d callers: want 1-4096", o.Callers)
+	v.Require(o.Saturate > 0 && o.Saturate <= longest, "saturation for %v: want more than 0, at most %v",
+		o.Saturate, longest)
 	if o.Server != "" {
 		u, err := url.Parse(o.Server)
-		f.Want(err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && !strings.Contains(o.Server, ","),
+		isURL := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+		v.Require(isURL && !strings.Contains(o.Server, ","),
 			"server %.80q: want the URL of one gateway, like http://127.0.0.1:7070", o.Server)
-		f.Want(!o.Web, "the web server is this program, which the nodes of another cluster do not have")
+		v.Require(!o.Web, "the web server is this program, which the nodes of another cluster do not have")
 	}
-	return f.Err()
+	return v.Err()
 }
 
 // Validate reports all errors in the options.
 func (o *DecideOptions) Validate() error {
-	var f Faults
-	f.Want(len(o.Nodes) > 0, "no sizes of zones: want one or more")
+	var v api.Validator
+	v.Require(len(o.Nodes) > 0, "no sizes of zones: want one or more")
 	for _, n := range o.Nodes {
-		f.Want(n >= 1 && n <= 65536, "%d nodes: want 1-65536", n)
+		v.Require(n >= 1 && n <= 65536, "%d nodes: want 1-65536", n)
 	}
-	f.Want(o.Decisions >= 1 && o.Decisions <= 1e8, "%d decisions: want 1-1e8", o.Decisions)
-	f.Want(o.Functions >= 1 && o.Functions <= 4096, "%d functions: want 1-4096", o.Functions)
-	f.Want(o.Republish >= 1, "a new forest every %d completions: want 1 or more", o.Republish)
-	return f.Err()
+	v.Require(o.Decisions >= 1 && o.Decisions <= 1e8, "%d decisions: want 1-1e8", o.Decisions)
+	v.Require(o.Functions >= 1 && o.Functions <= 4096, "%d functions: want 1-4096", o.Functions)
+	v.Require(o.Republish >= 1, "a new forest every %d completions: want 1 or more", o.Republish)
+	return v.Err()
 }
 
 // Validate reports all errors in the options.
 func (o *SandboxOptions) Validate() error {
-	var f Faults
-	f.Want(o.Starts >= 1 && o.Starts <= 1e4, "%d starts: want 1-10000", o.Starts)
-	return f.Err()
+	var v api.Validator
+	v.Require(o.Starts >= 1 && o.Starts <= 1e4, "%d starts: want 1-10000", o.Starts)
+	return v.Err()
 }
 
 // Validate reports all errors in the options.
 func (o *SwarmOptions) Validate() error {
-	var f Faults
-	f.Want(o.Nodes >= 1 && o.Nodes <= 50_000, "%d nodes: want 1-50000", o.Nodes)
-	f.Want(o.Zones >= 1 && o.Zones <= min(o.Nodes, 200), "%d zones: want 1-200, and a node for each", o.Zones)
-	f.Want(o.Objects >= 0 && o.Objects <= 20_000, "%d objects: want 0-20000", o.Objects)
-	f.Want(o.Heartbeat >= 10*time.Millisecond && o.Heartbeat <= time.Minute, "heartbeat %v: want 10ms-1m", o.Heartbeat)
-	f.Want(o.Rate >= 1 && o.Rate <= 10_000, "%v calls a second: want 1-10000", o.Rate)
-	f.Want(o.For >= time.Second && o.For <= longest, "parts of %v: want 1s-%v", o.For, longest)
-	return f.Err()
+	var v api.Validator
+	v.Require(o.Nodes >= 1 && o.Nodes <= 50_000, "%d nodes: want 1-50000", o.Nodes)
+	v.Require(o.Zones >= 1 && o.Zones <= min(o.Nodes, 200), "%d zones: want 1-200, and a node for each", o.Zones)
+	v.Require(o.Objects >= 0 && o.Objects <= 20_000, "%d objects: want 0-20000", o.Objects)
+	v.Require(o.Heartbeat >= 10*time.Millisecond && o.Heartbeat <= time.Minute, "heartbeat %v: want 10ms-1m", o.Heartbeat)
+	v.Require(o.Rate >= 1 && o.Rate <= 10_000, "%v calls a second: want 1-10000", o.Rate)
+	v.Require(o.For >= time.Second && o.For <= longest, "parts of %v: want 1s-%v", o.For, longest)
+	return v.Err()
 }

@@ -42,16 +42,20 @@ type child struct {
 	gentle bool
 }
 
-// startWithin limits the start of one daemon.
-const startWithin = time.Minute
+// startTimeout limits the start of one daemon.
+const startTimeout = time.Minute
 
-// newProcesses starts nothing yet. Call stop in the end.
-func newProcesses(dir string, hc *http.Client) (*processes, error) {
+// newProcesses creates a temporary directory, and starts nothing yet. Call stop in the end.
+func newProcesses(hc *http.Client) (*processes, error) {
 	program, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "rubato-bench-*")
 	return &processes{program: program, dir: dir, hc: hc}, err
 }
 
-func (p *processes) stop() {
+func (p *processes) stop() error {
 	p.hc.CloseIdleConnections()
 	for _, x := range p.all {
 		x.stop()
@@ -59,6 +63,7 @@ func (p *processes) stop() {
 	if p.servers != nil {
 		p.servers.Stop()
 	}
+	return os.RemoveAll(p.dir)
 }
 
 // start runs the program, with further variables. It is killed if this process dies.
@@ -103,7 +108,7 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 		return nil, err
 	}
 	x.url = "http://" + addr
-	return x, x.await(ctx, startWithin, func() error { return get(ctx, p.hc, x.url+"/readyz") })
+	return x, x.await(ctx, startTimeout, func() error { return get(ctx, p.hc, x.url+"/readyz") })
 }
 
 func (p *processes) coordinator(ctx context.Context) (*child, error) {
@@ -151,14 +156,14 @@ func (x *child) says(text string) error {
 	return err
 }
 
-// stopWithin is how long a gentle child may take to stop.
-const stopWithin = 30 * time.Second
+// stopTimeout is how long a gentle child may take to stop.
+const stopTimeout = 30 * time.Second
 
 func (x *child) stop() {
 	if x.gentle && x.cmd.Process.Signal(syscall.SIGTERM) == nil {
 		select {
 		case <-x.ended:
-		case <-time.After(stopWithin):
+		case <-time.After(stopTimeout):
 		}
 	}
 	_ = x.cmd.Process.Kill() // it may have ended

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -63,17 +62,12 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "rubato-bench-*")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
 	s := &swarm{o: o, report: &Report{Bench: "swarm", Env: Environment()}}
-	if s.processes, err = newProcesses(dir, hc); err != nil {
+	if s.processes, err = newProcesses(hc); err != nil {
 		return nil, err
 	}
-	defer s.stop()
+	defer func() { err = errors.Join(err, s.stop()) }()
 	s.report.Add("nodes", float64(o.Nodes), "")
 	s.report.Add("zones", float64(o.Zones), "")
 	parts := []struct {
@@ -218,8 +212,8 @@ func (s *swarm) calls(ctx context.Context) error {
 	})
 }
 
-// viewEvery is the pause between two looks at the cluster, as a dashboard has it.
-const viewEvery = time.Second
+// viewInterval is the pause between two looks at the cluster, as a dashboard has it.
+const viewInterval = time.Second
 
 // views makes calls while an operator looks at all nodes of the first zone again and again.
 func (s *swarm) views(ctx context.Context) error {
@@ -228,7 +222,7 @@ func (s *swarm) views(ctx context.Context) error {
 	calling, stop := context.WithCancel(ctx)
 	var looking sync.WaitGroup
 	looking.Go(func() {
-		for more := true; more && failure == nil; more = Pause(calling, viewEvery) == nil {
+		for more := true; more && failure == nil; more = Pause(calling, viewInterval) == nil {
 			began := time.Now()
 			failure = get(ctx, s.hc, s.standby.url+"/v1/nodes")
 			took = append(took, msSince(began))

@@ -46,7 +46,8 @@ func (t *Testbed) Run(ctx context.Context, configure func(*cluster.Options), use
 	auth := &opts.Zone.Gateway
 	auth.Auth = "on"
 	configure(&opts)
-	c := &Client{hc: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}, tokens: map[string]string{}}
+	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}
+	c := &Client{hc: hc, tokens: map[string]string{}}
 	for _, l := range t.Loads {
 		if auth.Auth == "on" && c.tokens[l.Tenant] == "" {
 			c.tokens[l.Tenant] = rand.Text()

@@ -5,7 +5,6 @@ package experiments
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -85,55 +84,50 @@ func ReadPlan(r io.Reader) (*Plan, error) {
 }
 
 func (p *Plan) validate() error {
-	var errs []error
-	want := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: plan: "+format, append([]any{api.ErrInvalid}, args...)...))
-		}
-	}
+	v := api.Validator{Prefix: "plan: "}
 	line := func(what, text string) {
-		want(text != "" && len(text) <= maxText && !strings.ContainsAny(text, "\r\n"),
+		v.Require(text != "" && len(text) <= maxText && !strings.ContainsAny(text, "\r\n"),
 			"%s %.60q: want a line of at most %d bytes", what, text, maxText)
 	}
 	policies := func(list []string) {
 		for _, name := range list {
 			_, err := scenario.ParsePolicy(name)
-			errs = append(errs, err)
+			v.Add(err)
 		}
 	}
-	want(p.Seeds >= 1 && p.Seeds <= maxSeeds, "%d seeds: want 1-%d", p.Seeds, maxSeeds)
-	want(p.Short.Seeds >= 1 && p.Short.Seeds <= maxSeeds, "short: %d seeds: want 1-%d", p.Short.Seeds, maxSeeds)
+	v.Require(p.Seeds >= 1 && p.Seeds <= maxSeeds, "%d seeds: want 1-%d", p.Seeds, maxSeeds)
+	v.Require(p.Short.Seeds >= 1 && p.Short.Seeds <= maxSeeds, "short: %d seeds: want 1-%d", p.Short.Seeds, maxSeeds)
 	line("tuned_on", p.TunedOn)
 	for _, list := range [][]string{p.Policies, p.Short.Policies} {
-		want(len(list) >= 2 && !isVariant(list[1]), "policies %.200q: want Rubato's, then an alternative", list)
+		v.Require(len(list) >= 2 && !isVariant(list[1]), "policies %.200q: want Rubato's, then an alternative", list)
 		policies(list)
 	}
-	want(p.Disasters == "" || api.CheckName("folder", p.Disasters) == nil, "disasters %.60q: want the name of a folder",
-		p.Disasters)
-	want(p.Federation == "" || api.CheckName("directory", p.Federation) == nil,
+	v.Require(p.Disasters == "" || api.CheckName("folder", p.Disasters) == nil,
+		"disasters %.60q: want the name of a folder", p.Disasters)
+	v.Require(p.Federation == "" || api.CheckName("directory", p.Federation) == nil,
 		"federation %.60q: want the name of a directory", p.Federation)
-	want(len(p.Experiments) > 0, "no experiments")
+	v.Require(len(p.Experiments) > 0, "no experiments")
 	names := map[string]bool{"readme": true, "disasters": true, "federation": true} // pages of their own
 	for i := range p.Experiments {
 		e := &p.Experiments[i]
-		want(api.CheckName("experiment", e.Name) == nil && !names[e.Name],
+		v.Require(api.CheckName("experiment", e.Name) == nil && !names[e.Name],
 			"experiment %.60q: want a name that no other page has", e.Name)
 		names[e.Name] = true
 		line(e.Name+": title", e.Title)
 		line(e.Name+": question", e.Question)
-		want(e.Scenario != "", "%s: no scenario", e.Name)
-		want(len(e.Loads) > 0 && len(e.Loads) <= maxLoads && slices.IsSorted(e.Loads),
+		v.Require(e.Scenario != "", "%s: no scenario", e.Name)
+		v.Require(len(e.Loads) > 0 && len(e.Loads) <= maxLoads && slices.IsSorted(e.Loads),
 			"%s: loads %v: want 1-%d in ascending order", e.Name, e.Loads, maxLoads)
 		for _, l := range e.Loads {
-			want(l > 0 && l <= scenario.MaxLoad, "%s: load %v: want more than 0, at most %d", e.Name, l, scenario.MaxLoad)
+			v.Require(l > 0 && l <= scenario.MaxLoad, "%s: load %v: want more than 0, at most %d", e.Name, l, scenario.MaxLoad)
 		}
 		policies(e.Policies)
 	}
 	for _, name := range p.Short.Experiments {
-		want(slices.ContainsFunc(p.Experiments, func(e Experiment) bool { return e.Name == name }),
+		v.Require(slices.ContainsFunc(p.Experiments, func(e Experiment) bool { return e.Name == name }),
 			"short: experiment %.60q: want one of the plan", name)
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }
 
 // Brief is the plan in its short form.

@@ -13,18 +13,12 @@ import (
 // Bound measures the calibrated bound on streams whose target is ln ms: the share of outcomes above it in the long
 // run, in the worst 500 consecutive rows and for the worst function, and how far above the prediction it lies.
 func Bound(ctx context.Context, o LearnOptions) (*bench.Report, error) {
-	if err := o.Validate(); err != nil {
-		return nil, err
-	}
-	streams, err := loadStreams(o.Data, o.Stream, o.Seed, o.Rows)
+	streams, total, err := o.load()
 	if err != nil {
 		return nil, err
 	}
 	r := &bench.Report{Bench: "bound", Env: bench.Environment()}
-	total, done := 0, 0
-	for _, s := range streams {
-		total += s.rows()
-	}
+	done := 0
 	for _, s := range streams {
 		if s.lnMs() {
 			if err := boundStream(ctx, s, o, r, func(n int) { o.Progress(done+n, total, s.name) }); err != nil {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/bench"
 	"github.com/rubato-faas/rubato/learner"
 )
@@ -39,12 +40,24 @@ func DefaultLearnOptions() LearnOptions {
 	return LearnOptions{Seed: 1, Outstanding: 32, Progress: bench.NoProgress}
 }
 
-// Validate reports all faults.
+// Validate reports all errors in the options.
 func (o *LearnOptions) Validate() error {
-	var f bench.Faults
-	f.Want(o.Outstanding >= 0 && o.Outstanding <= 1e5, "%v labels on their way: want 0-1e5", o.Outstanding)
-	f.Want(o.Data == "" || o.Stream == "", "a folder of streams and a single one: want one of them")
-	return f.Err()
+	var v api.Validator
+	v.Require(o.Outstanding >= 0 && o.Outstanding <= 1e5, "%v labels on their way: want 0-1e5", o.Outstanding)
+	v.Require(o.Data == "" || o.Stream == "", "a folder of streams and a single one: want one of them")
+	return v.Err()
+}
+
+// load validates the options, and returns the streams with the number of all their rows.
+func (o *LearnOptions) load() (streams []*stream, rows int, err error) {
+	if err := o.Validate(); err != nil {
+		return nil, 0, err
+	}
+	streams, err = loadStreams(o.Data, o.Stream, o.Seed, o.Rows)
+	for _, s := range streams {
+		rows += s.rows()
+	}
+	return streams, rows, err
 }
 
 // learned is what came of one stream.
@@ -57,19 +70,12 @@ type learned struct {
 
 // Learn tests and then trains on every stream, in file order: each row is predicted before its label is learned.
 func Learn(ctx context.Context, o LearnOptions) (*bench.Report, error) {
-	if err := o.Validate(); err != nil {
-		return nil, err
-	}
-	streams, err := loadStreams(o.Data, o.Stream, o.Seed, o.Rows)
+	streams, total, err := o.load()
 	if err != nil {
 		return nil, err
 	}
 	r := &bench.Report{Bench: "learn", Env: bench.Environment()}
-	total, done := 0, 0
-	for _, s := range streams {
-		total += s.rows()
-	}
-	python := ""
+	done, python := 0, ""
 	if o.Peers {
 		if python, err = findSklearn(ctx); err != nil {
 			return nil, err

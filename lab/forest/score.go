@@ -28,11 +28,11 @@ func DefaultScoreOptions() ScoreOptions {
 	return ScoreOptions{Seed: 1, Samples: 20000, Each: 700 * time.Millisecond, Progress: bench.NoProgress}
 }
 
-// Validate reports all faults.
+// Validate reports all errors in the options.
 func (o *ScoreOptions) Validate() error {
-	var f bench.Faults
-	f.Want(o.Samples >= 1 && o.Samples <= 1e7, "%d samples: want 1-1e7", o.Samples)
-	return f.Err()
+	var v api.Validator
+	v.Require(o.Samples >= 1 && o.Samples <= 1e7, "%d samples: want 1-1e7", o.Samples)
+	return v.Err()
 }
 
 // Score measures how long the forest takes to score the candidates of one request, their features quantised.

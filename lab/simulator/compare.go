@@ -79,7 +79,8 @@ func zoneMs(c *bench.Call) float64 { return c.QueueMs + c.DelayMs + c.ExecMs() +
 
 // compare adds the stats of one policy: live, simulated, and how much the simulated one is above, in percent of the
 // live one.
-func (o *LiveOptions) compare(r *bench.Report, policy string, loads []*bench.Load, live *liveRuns, modelled []sim.Stats) {
+func (o *LiveOptions) compare(r *bench.Report, policy string, loads []*bench.Load, live *liveRuns,
+	modelled []sim.Stats) {
 	all := sim.Total(modelled)
 	a := bench.Summarise(live.calls, "all", zoneMs)
 	b := o.compareRow(r, policy+".", &a, &all)

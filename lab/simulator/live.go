@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/bench"
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/internal/stats"
@@ -43,17 +44,17 @@ func DefaultLiveOptions() LiveOptions {
 	}
 }
 
-// Validate reports all faults.
+// Validate reports all errors in the options.
 func (o *LiveOptions) Validate() error {
-	var f bench.Faults
-	f.Want(len(o.Policies) > 0, "no policy: want one or more")
-	f.Want(o.Warmup >= 0 && o.Measure > 0 && o.Warmup+o.Measure <= 10*time.Minute,
+	var v api.Validator
+	v.Require(len(o.Policies) > 0, "no policy: want one or more")
+	v.Require(o.Warmup >= 0 && o.Measure > 0 && o.Warmup+o.Measure <= 10*time.Minute,
 		"warm-up %v, measured %v: want the second above 0, and 10m at most together", o.Warmup, o.Measure)
-	f.Want(o.Alone >= 4 && o.Cold >= 1 && o.Repeats >= 1 && o.Repeats <= 100 && o.SimSeeds >= 1 && o.SimSeeds <= 1000,
+	v.Require(o.Alone >= 4 && o.Cold >= 1 && o.Repeats >= 1 && o.Repeats <= 100 && o.SimSeeds >= 1 && o.SimSeeds <= 1000,
 		"%d calls alone, %d cold starts, %d repeats, %d seeds: want at least 4, 1, 1 and 1", o.Alone, o.Cold, o.Repeats,
 		o.SimSeeds)
-	f.Want(o.Use > 0 && o.Use <= 1, "use %v of the cores: want more than 0, and at most 1", o.Use)
-	return f.Err()
+	v.Require(o.Use > 0 && o.Use <= 1, "use %v of the cores: want more than 0, and at most 1", o.Use)
+	return v.Err()
 }
 
 // The cluster that is compared: one zone, so that all nodes that share this host can be modelled together.
@@ -210,8 +211,8 @@ func (l *liveRuns) report(r *bench.Report, policy string, busyBefore float64) {
 	r.Add(policy+".live.mean_highest", slices.Max(l.means), "ms, of the repeats")
 }
 
-// primeInterval is between the first calls of the functions, one of each, before the others come: on an empty cluster the
-// cold starts of all at once fill every slot, and what queues up then is no moderate load for a while.
+// primeInterval is the time between the first calls of the functions, one of each, before the others come. On an empty
+// cluster, concurrent cold starts fill every slot, and the queue that forms is no moderate load for a while.
 const primeInterval = 1500 * time.Millisecond
 
 // arrivals are the primers, and then the calls.

@@ -44,19 +44,20 @@ func DefaultSpeedOptions() SpeedOptions {
 		Policy: "rubato", Seed: 1, Small: 100, Progress: bench.NoProgress}
 }
 
-// Validate reports all faults.
+// Validate reports all errors in the options.
 func (o *SpeedOptions) Validate() error {
-	var f bench.Faults
-	f.Want(o.Nodes >= 1 && o.Nodes <= 100000, "%d nodes: want 1-100000", o.Nodes)
-	f.Want(o.ZoneNodes >= 1 && (o.Nodes+o.ZoneNodes-1)/max(o.ZoneNodes, 1) <= sim.MaxZones,
+	var v api.Validator
+	v.Require(o.Nodes >= 1 && o.Nodes <= 100000, "%d nodes: want 1-100000", o.Nodes)
+	v.Require(o.ZoneNodes >= 1 && (o.Nodes+o.ZoneNodes-1)/max(o.ZoneNodes, 1) <= sim.MaxZones,
 		"%d nodes a zone: want at least %d, so that there are at most %d zones", o.ZoneNodes,
 		(o.Nodes+sim.MaxZones-1)/sim.MaxZones, sim.MaxZones)
-	f.Want(o.Rate > 0 && o.Rate <= 1e7, "%v calls a second: want more than 0 and at most 1e7", o.Rate)
-	f.Want(o.Seconds >= 1 && o.Seconds <= 86400, "%d seconds: want 1-86400", o.Seconds)
-	f.Want(o.Functions >= 1 && o.Functions <= sim.MaxFunctions, "%d functions: want 1-%d", o.Functions, sim.MaxFunctions)
-	f.Want(o.Learn >= 1, "learn one of %d samples: want at least 1", o.Learn)
-	f.Want(o.Small >= 1 && o.Small <= o.Nodes, "%d nodes to compare with: want 1-%d", o.Small, o.Nodes)
-	return f.Err()
+	v.Require(o.Rate > 0 && o.Rate <= 1e7, "%v calls a second: want more than 0 and at most 1e7", o.Rate)
+	v.Require(o.Seconds >= 1 && o.Seconds <= 86400, "%d seconds: want 1-86400", o.Seconds)
+	v.Require(o.Functions >= 1 && o.Functions <= sim.MaxFunctions, "%d functions: want 1-%d",
+		o.Functions, sim.MaxFunctions)
+	v.Require(o.Learn >= 1, "learn one of %d samples: want at least 1", o.Learn)
+	v.Require(o.Small >= 1 && o.Small <= o.Nodes, "%d nodes to compare with: want 1-%d", o.Small, o.Nodes)
+	return v.Err()
 }
 
 // simRun is one world, and what it has come to.
