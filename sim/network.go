@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"math/rand/v2"
-)
+import "math/rand/v2"
 
 // network carries the messages of one zone: between its scheduler and its nodes, and to other shards.
 type network struct {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"time"
@@ -153,12 +151,12 @@ func newCalibration(bed *bench.Testbed) (*calibration, error) {
 		if err != nil {
 			return nil, err
 		}
-		file, err := os.Stat(filepath.Join(bed.Functions, spec.File()))
+		art, rt, err := spec.Artifact(bed.Functions)
 		if err != nil {
 			return nil, err
 		}
 		m.laws[l.Function] = &fnLaw{
-			artifactBytes: file.Size(), runtime: spec.Runtime, timeout: time.Duration(spec.TimeoutMs) * time.Millisecond,
+			artifactBytes: int64(len(art)), runtime: rt, timeout: time.Duration(spec.TimeoutMs) * time.Millisecond,
 		}
 	}
 	return m, nil

@@ -80,7 +80,7 @@ func Live(ctx context.Context, o LiveOptions) (*bench.Report, error) {
 	progress := func(part float64, doing string) { o.Progress(int(100*(float64(at)+part)), 100*steps, doing) }
 	m, err := newCalibration(bed)
 	if err != nil {
-		return nil, fmt.Errorf("sim-vs-live: %w", err)
+		return nil, fmt.Errorf("sim-vs-live: calibrate: %w", err)
 	}
 	round := func() error {
 		if err := o.calibrate(ctx, bed, m, func(part float64) { progress(part, "calls alone") }); err != nil {
