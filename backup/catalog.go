@@ -16,7 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/globald"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -33,7 +33,7 @@ func request[T any](ctx context.Context, s *site, subject string, msg any) (*T, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	for range poll.Every(ctx, 100*time.Millisecond) {
+	for range tasks.Poll(ctx, 100*time.Millisecond) {
 		raw, err := s.bus.Request(ctx, subject, b)
 		if err == nil {
 			reply := new(T)

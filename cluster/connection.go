@@ -15,7 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/cluster/health"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
@@ -55,7 +55,7 @@ var errBusGone = fmt.Errorf("%w: the connection to NATS is closed for good", api
 // serve runs a daemon until ctx ends or the connection to NATS is closed for good. In the second case it returns an
 // error, so that the service manager starts the daemon again: without NATS it would receive no message ever again.
 func (c *connection) serve(ctx context.Context, run func(context.Context) error) error {
-	ctx, cancel := poll.CancelOn(ctx, c.bus.Done())
+	ctx, cancel := tasks.CancelOn(ctx, c.bus.Done())
 	var checking sync.WaitGroup
 	defer checking.Wait()
 	defer cancel()

@@ -21,7 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/gateway/lambda"
 	"github.com/rubato-faas/rubato/internal/ops"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/membership/etcdreg"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
 	"github.com/rubato-faas/rubato/sandbox"
@@ -198,7 +198,7 @@ func (z *Zone) run(ctx context.Context) error {
 		case <-ctx.Done():
 			z.leaving.Store(true)
 			z.Daemon.HandOver(gatewayCtx)
-			poll.Sleep(gatewayCtx, z.cfg.HTTP.Linger)
+			tasks.Sleep(gatewayCtx, z.cfg.HTTP.Linger)
 		case <-gatewayCtx.Done():
 		}
 		closeGateway()

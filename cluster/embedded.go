@@ -14,7 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/freeport"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/messaging/membus"
 )
 
@@ -99,7 +99,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if c.Servers, err = servers.Start(ctx, o.servers(), o.Log); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	starting, stop := poll.CancelOn(ctx, c.Broken()) // when a server fails, do not wait for timeouts
+	starting, stop := tasks.CancelOn(ctx, c.Broken()) // when a server fails, do not wait for timeouts
 	defer stop()
 	if err = c.start(starting, o); err == nil {
 		err = c.ready(starting, o)

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 )
 
@@ -78,7 +78,7 @@ func settle(ctx context.Context, log *slog.Logger, what string, f func(context.C
 			told = time.Now()
 		}
 		timeout += attemptTimeout
-		poll.Sleep(ctx, retryInterval)
+		tasks.Sleep(ctx, retryInterval)
 	}
 }
 

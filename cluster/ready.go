@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 // leadTimeout limits awaitLeadership. After it, whoever leads will do.
@@ -18,7 +18,7 @@ const leadTimeout = 5 * time.Second
 func (z *Zone) awaitLeadership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leadTimeout)
 	defer cancel()
-	for range poll.Every(ctx, 5*time.Millisecond) {
+	for range tasks.Poll(ctx, 5*time.Millisecond) {
 		if _, _, leads := z.Daemon.Leader(); leads {
 			return
 		}
@@ -33,7 +33,7 @@ func (c *Cluster) ready(ctx context.Context, o Options) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	var why string
-	for range poll.Every(ctx, 20*time.Millisecond) {
+	for range tasks.Poll(ctx, 20*time.Millisecond) {
 		if why = c.notReady(ctx, o); why == "" {
 			return nil
 		}

@@ -1,8 +1,6 @@
 package gateway
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"time"
@@ -52,36 +50,31 @@ func DefaultConfig() Config {
 
 // Validate reports all errors at once.
 func (c Config) Validate() error {
-	var errs []error
-	bad := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: gateway: "+format, append([]any{api.ErrInvalid}, args...)...))
-		}
-	}
-	bad(c.Auth == "on" || c.Auth == "off", "auth %q: want on or off", c.Auth)
+	v := api.Validator{Prefix: "gateway: "}
+	v.Require(c.Auth == "on" || c.Auth == "off", "auth %q: want on or off", c.Auth)
 	wrong := hosts.Check(c.Hosts)
-	bad(wrong == nil, "hosts %v", wrong)
-	bad(c.MaxInFlight > 0 && c.MaxTenantInFlight > 0, "max_in_flight and max_tenant_in_flight: want more than 0")
-	bad(c.BodyGrace > 0, "body_grace %v: want more than 0", c.BodyGrace)
-	bad(c.MaxBodyBytes >= 2*api.MaxPayloadBytes, "max_body_bytes %d: want at least %d, two of the largest payloads",
+	v.Require(wrong == nil, "hosts %v", wrong)
+	v.Require(c.MaxInFlight > 0 && c.MaxTenantInFlight > 0, "max_in_flight and max_tenant_in_flight: want more than 0")
+	v.Require(c.BodyGrace > 0, "body_grace %v: want more than 0", c.BodyGrace)
+	v.Require(c.MaxBodyBytes >= 2*api.MaxPayloadBytes, "max_body_bytes %d: want at least %d, two of the largest payloads",
 		c.MaxBodyBytes, 2*api.MaxPayloadBytes)
-	bad(c.MaxObjectBytes > 0, "max_object_bytes %d: want more than 0", c.MaxObjectBytes)
+	v.Require(c.MaxObjectBytes > 0, "max_object_bytes %d: want more than 0", c.MaxObjectBytes)
 	tokens, _, err := c.tokens()
-	errs = append(errs, err)
+	v.Add(err)
 	owner, keys := map[string]string{}, map[string]bool{}
 	for i, t := range slices.Concat(c.Tokens, tokens) {
 		other, twice := owner[t.Token]
-		bad(!twice, "token %d of tenant %s also belongs to tenant %s: want each token once", i, t.Tenant, other)
+		v.Require(!twice, "token %d of tenant %s also belongs to tenant %s: want each token once", i, t.Tenant, other)
 		owner[t.Token] = t.Tenant
-		bad(len(t.Token) >= minToken, "token %d of tenant %s: want at least %d characters", i, t.Tenant, minToken)
-		errs = append(errs, api.CheckName("tenant", t.Tenant))
+		v.Require(len(t.Token) >= minToken, "token %d of tenant %s: want at least %d characters", i, t.Tenant, minToken)
+		v.Add(api.CheckName("tenant", t.Tenant))
 		if t.AccessKey != "" {
-			bad(!keys[t.AccessKey], "access key %q belongs to two tokens: want each key once", t.AccessKey)
+			v.Require(!keys[t.AccessKey], "access key %q belongs to two tokens: want each key once", t.AccessKey)
 			keys[t.AccessKey] = true
-			bad(accessKeyRE.MatchString(t.AccessKey), "access key %q: want 3-128 letters, digits, '-' and '_'", t.AccessKey)
+			v.Require(accessKeyRE.MatchString(t.AccessKey), "access key %q: want 3-128 letters, digits, '-' and '_'", t.AccessKey)
 		}
 	}
-	return errors.Join(errs...)
+	return v.Err()
 }
 
 // minToken is the shortest allowed token. Shorter ones are too easy to guess.

@@ -18,7 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/daemon"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -119,7 +119,7 @@ func (c *Config) parts(log *slog.Logger) []part {
 // runParts starts the parts one after another, because a node needs what a coordinator creates. It stops them in the
 // opposite order when ctx ends, broken is closed, or a part cannot start.
 func runParts(ctx context.Context, broken <-chan struct{}, parts []part, log *slog.Logger) (err error) {
-	ctx, cancel := poll.CancelOn(ctx, broken)
+	ctx, cancel := tasks.CancelOn(ctx, broken)
 	defer cancel()
 	for _, p := range parts {
 		own, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -168,7 +168,7 @@ func runPart(ctx context.Context, p part, log *slog.Logger, started func()) erro
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 		log.Warn("starting again", "part", p.name, "in", pause, "err", err)
-		poll.Sleep(ctx, pause)
+		tasks.Sleep(ctx, pause)
 	}
 }
 

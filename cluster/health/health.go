@@ -17,7 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/ops"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 // Checker caches the result of the last health check, so that a heartbeat need not wait for a disk. It is safe for
@@ -50,7 +50,7 @@ func New(dir string, files ...ops.TLSFiles) *Checker {
 
 // Run checks periodically until ctx is done. more returns further remarks.
 func (c *Checker) Run(ctx context.Context, more func(context.Context) []wire.Remark) {
-	for range poll.Every(ctx, interval) {
+	for range tasks.Poll(ctx, interval) {
 		found := append(c.check(time.Now()), more(ctx)...)
 		c.found.Store(&found)
 	}

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 // Etcd never forgets the members that a cluster begins with. If one of them has a wrong address, it can never start,
@@ -71,7 +71,7 @@ func number(n int) string {
 // unanswered waits for all NATS servers, and returns those that have not responded after some seconds.
 func unanswered(ctx context.Context, cfg Config) (names []string) {
 	began := time.Now()
-	for range poll.Every(ctx, firstInterval) {
+	for range tasks.Poll(ctx, firstInterval) {
 		if names = absent(ctx, cfg); len(names) == 0 || time.Since(began) > existsTimeout {
 			break
 		}

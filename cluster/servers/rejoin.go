@@ -20,7 +20,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 // IgnoreProxies removes the proxies for the web from the environment of this process. Otherwise etcd's servers and
@@ -115,7 +115,7 @@ func insist(ctx context.Context, log *slog.Logger, change func(context.Context) 
 			return err
 		}
 		log.Info("etcd does not accept this machine yet, trying again", "err", err)
-		if !poll.Sleep(ctx, time.Second) {
+		if !tasks.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -154,7 +154,7 @@ func exists(ctx context.Context, peers []string, t *tls.Config, log *slog.Logger
 		case forms, time.Since(began) > existsTimeout:
 			return false, nil
 		}
-		poll.Sleep(ctx, existsTimeout/30)
+		tasks.Sleep(ctx, existsTimeout/30)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 func newInvoke(g *globals) *cobra.Command {
@@ -171,7 +171,7 @@ func invokeAsync(
 	if !wait { // only the id, for id=$(rubato invoke ... --async)
 		return showText(cmd, g.output, map[string]string{"id": id}, id+"\n")
 	}
-	for range poll.Every(ctx, 50*time.Millisecond) {
+	for range tasks.Poll(ctx, 50*time.Millisecond) {
 		s, err := c.Result(ctx, id)
 		if err == nil && s.State != "pending" {
 			return printState(ctx, cmd, g, c, s)

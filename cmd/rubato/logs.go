@@ -13,7 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 func newLogs(g *globals) *cobra.Command {
@@ -83,7 +83,7 @@ func followLogs(ctx context.Context, cmd *cobra.Command, g *globals, c *client.C
 		return err
 	}
 	var shown map[wire.LogLine]int // bytes of each output, which is named by its fields without the text
-	for range poll.Every(ctx, followInterval) {
+	for range tasks.Poll(ctx, followInterval) {
 		lines, err := c.Logs(ctx, name, mostLogs)
 		if ctx.Err() != nil {
 			return nil

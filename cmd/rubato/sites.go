@@ -17,8 +17,8 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/freeport"
-	"github.com/rubato-faas/rubato/internal/poll"
 	"github.com/rubato-faas/rubato/internal/relay"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 // edgeSite is a site of `rubato up`, with the link to its hub.
@@ -58,7 +58,7 @@ func startSite(ctx context.Context, hub cluster.Options, i int) (*edgeSite, erro
 	}
 	link := relay.New(ln, net.JoinHostPort("127.0.0.1", strconv.Itoa(hub.Leaves)))
 	stop := background(context.WithoutCancel(ctx), func(ctx context.Context) {
-		for range poll.Every(ctx, linkInterval) {
+		for range tasks.Poll(ctx, linkInterval) {
 			_, err := os.Stat(cutFile(hub.Dir, name))
 			link.Cut(err == nil)
 		}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/internal/poll"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -67,7 +67,7 @@ const tailInterval = 250 * time.Millisecond
 func (t *tailing) run(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client) error {
 	var since uint64
 	shown, answered := 0, false
-	for range poll.Every(ctx, tailInterval) {
+	for range tasks.Poll(ctx, tailInterval) {
 		var page admin.Tail
 		if err := c.Look(ctx, view("decisions", t.zone, "since", strconv.FormatUint(since, 10)), &page); err != nil {
 			if answered && ctx.Err() != nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -90,7 +91,6 @@ type Daemon struct {
 	cfg  Config
 	deps Deps
 	self *replica
-	stop context.CancelFunc
 
 	planning  *planning
 	catalog   *catalogService
@@ -113,17 +113,17 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(context.Background())
+	group := tasks.NewGroup()
 	self := &replica{
-		id: cfg.Raft.ID, ctx: ctx, log: deps.Log, conn: messaging.NewConn(ctx, deps.Bus, deps.Log),
-		mail: make(chan func(), mailboxSize),
+		id: cfg.Raft.ID, ctx: group.Ctx, log: deps.Log, conn: messaging.NewConn(group.Ctx, deps.Bus, deps.Log),
+		mail: make(chan func(), mailboxSize), tasks: group,
 	}
 	artifacts := artifactShelf(self, deps.Artifacts, cfg.KeepArtifacts)
 	models := &models{
 		self: self, shelf: modelShelf(self, deps.Models, cfg.KeepModels), limit: cfg.PoolLimit, merging: deps.Merging,
 	}
 	d := &Daemon{
-		cfg: cfg, deps: deps, self: self, stop: stop,
+		cfg: cfg, deps: deps, self: self,
 		planning:  newPlanning(self, core, models.merge),
 		catalog:   &catalogService{self: self, artifacts: artifacts, quota: newQuota()},
 		announcer: &announcer{self: self, zonesPull: core.AllPullShares},
@@ -136,7 +136,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	deps.Raft.Log, deps.Raft.CheckReaders = deps.Log, d.peers.checkReaders
 	deps.Raft.LeaderChanged = func(_ string, mine bool) { self.post(func() { d.lead(mine) }) }
 	if self.raft, err = raftlog.Open(cfg.Raft, deps.Raft); err != nil {
-		stop()
+		group.Stop()
 		return nil, err
 	}
 	return d, nil
@@ -159,7 +159,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		d.resign()
 	}
 	err = d.close()
-	d.self.tasks.Wait()
+	d.self.tasks.Close()
 	return err
 }
 
@@ -188,7 +188,7 @@ func (d *Daemon) loop(ctx context.Context) {
 }
 
 // Kill stops the replica at once, without transferring leadership. It is for chaos tests.
-func (d *Daemon) Kill() { d.stop() }
+func (d *Daemon) Kill() { d.self.tasks.Stop() }
 
 // close transfers leadership, unless the replica was killed, and stops what still runs.
 func (d *Daemon) close() error {
@@ -199,7 +199,7 @@ func (d *Daemon) close() error {
 			d.deps.Log.Debug("leadership not transferred", "err", err)
 		}
 	}
-	d.stop()
+	d.self.tasks.Stop()
 	return d.self.raft.Close(ctx)
 }
 

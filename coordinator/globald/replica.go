@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -26,20 +26,13 @@ type replica struct {
 	raft  *raftlog.Log
 	conn  *messaging.Conn
 	mail  chan func()
-	tasks sync.WaitGroup // work that must not block the loop
+	tasks *tasks.Group // work that must not block the loop
 
 	leads bool // owned by the loop
 }
 
 // post queues f for the loop. It returns false if the replica stops first.
-func (r *replica) post(f func()) bool {
-	select {
-	case r.mail <- f:
-		return true
-	case <-r.ctx.Done():
-		return false
-	}
-}
+func (r *replica) post(f func()) bool { return tasks.Send(r.ctx, r.mail, f) }
 
 // spawn runs f as a task with a timeout.
 func (r *replica) spawn(timeout time.Duration, f func(context.Context)) {

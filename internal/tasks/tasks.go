@@ -4,6 +4,7 @@ package tasks
 
 import (
 	"context"
+	"iter"
 	"sync"
 	"time"
 )
@@ -49,28 +50,50 @@ func (g *Group) Close() {
 
 // Sleep waits for d. It returns false if ctx is done first.
 func Sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// Every calls f at each interval until ctx is done.
+// Every calls f after each interval until ctx is done.
 func Every(ctx context.Context, interval time.Duration, f func()) {
-	t := time.NewTicker(interval)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
+	if Sleep(ctx, interval) {
+		for range Poll(ctx, interval) {
 			f()
-		case <-ctx.Done():
-			return
 		}
 	}
+}
+
+// Poll yields at once and then after each interval, until ctx is done. Like a time.Ticker, it drops the ticks that a
+// slow loop body misses.
+func Poll(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for now := time.Now(); yield(now); {
+			select {
+			case now = <-ticker.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// CancelOn returns a context that is also canceled when done is closed.
+func CancelOn(ctx context.Context, done <-chan struct{}) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }
 
 // Send sends v on ch. It returns false if ctx is done first.

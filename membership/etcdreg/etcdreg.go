@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/membership"
 )
 
@@ -108,25 +109,7 @@ func New(client *clientv3.Client, cfg Config) (*Registry, error) {
 func (r *Registry) Heard(l membership.Leadership) { r.heard.Put(l) }
 
 // lookAgain lets the session read the election, although its watch has not told of a change.
-func (r *Registry) lookAgain() { signal(r.again) }
-
-// signal sends on a channel of capacity 1, unless an earlier signal is still pending.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func (r *Registry) lookAgain() { tasks.Notify(r.again) }
 
 // Run implements membership.Elector. It returns nil after ctx has ended. While etcd is unreachable it tries again.
 // This goroutine never waits for etcd, so that news from messages has an effect at once.
@@ -187,7 +170,7 @@ func (c *candidate) run(ctx context.Context) {
 		if time.Since(start) > maxPause {
 			pause = minPause
 		}
-		if !sleep(ctx, pause/2+rand.N(pause)) { // random, because all candidates lose etcd at the same time
+		if !tasks.Sleep(ctx, pause/2+rand.N(pause)) { // random, because all candidates lose etcd at the same time
 			return
 		}
 		pause = min(2*pause, maxPause)

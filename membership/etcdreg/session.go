@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/membership"
 )
 
@@ -53,7 +54,7 @@ func (c *candidate) open(ctx context.Context, late bool) (*session, error) {
 		})
 	}
 	if late {
-		sleep(ctx, r.cfg.TTL/2)
+		tasks.Sleep(ctx, r.cfg.TTL/2)
 	}
 	put, err := r.client.Txn(short).
 		If(clientv3.Compare(clientv3.CreateRevision(s.key), "=", 0)).
@@ -83,7 +84,7 @@ func (s *session) keep(ctx context.Context) error {
 		case err != nil:
 			next = retryPause
 		}
-		if !sleep(ctx, next) {
+		if !tasks.Sleep(ctx, next) {
 			return ctx.Err()
 		}
 	}
@@ -127,9 +128,9 @@ func (s *session) watch(ctx context.Context, events chan<- struct{}) {
 		w := s.reg.client.Watch(clientv3.WithRequireLeader(ctx), s.reg.prefix,
 			clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		for range w {
-			signal(events)
+			tasks.Notify(events)
 		}
-		sleep(ctx, retryPause)
+		tasks.Sleep(ctx, retryPause)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/nodeagent"
 )
 
@@ -20,19 +21,7 @@ type loop struct {
 }
 
 // post gives the core an event. It waits if the mailbox is full, and gives up only when the daemon stops.
-func (l *loop) post(ev nodeagent.Event) {
-	select {
-	case l.mail <- ev:
-	case <-l.ctx.Done():
-	}
-}
+func (l *loop) post(ev nodeagent.Event) { tasks.Send(l.ctx, l.mail, ev) }
 
 // do runs f on the loop, and returns when f has begun. It returns false if the daemon has stopped.
-func (l *loop) do(f func()) bool {
-	select {
-	case l.funcs <- f:
-		return true
-	case <-l.ctx.Done():
-		return false
-	}
-}
+func (l *loop) do(f func()) bool { return tasks.Send(l.ctx, l.funcs, f) }

@@ -2,8 +2,6 @@ package zoned
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -67,32 +65,24 @@ func DefaultConfig() Config {
 
 // Validate reports all errors.
 func (c Config) Validate() error {
+	var v api.Validator
 	_, tierErr := api.ParseTier(c.Tier)
-	errs := []error{
-		api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), api.CheckName("region", c.Region),
-		tierErr, c.Sched.Validate(),
+	v.Add(api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), api.CheckName("region", c.Region), tierErr,
+		c.Sched.Validate())
+	v.Require(c.Dir != "", "dir: want a directory for the scheduler's state")
+	atLeast := func(name string, d, least time.Duration) {
+		v.Require(d >= least, "%s %v: want at least %v", name, d, least)
 	}
-	if c.Dir == "" {
-		errs = append(errs, fmt.Errorf("%w: dir: want a folder for the scheduler's state", api.ErrInvalid))
-	}
-	for name, d := range map[string]time.Duration{
-		"sample_flush": c.SampleFlush, "model_every": c.ModelInterval, "digest_every": c.DigestInterval,
-		"catalog_every": c.CatalogInterval, "async_give_up": c.AsyncGiveUp, "ask_after": c.AskAfter,
-	} {
-		if d < time.Millisecond {
-			errs = append(errs, fmt.Errorf("%w: %s %v: want at least 1ms", api.ErrInvalid, name, d))
-		}
-	}
-	if c.LeaderTimeout < 200*time.Millisecond {
-		errs = append(errs, fmt.Errorf("%w: leader_timeout %v: want at least 200ms", api.ErrInvalid, c.LeaderTimeout))
-	}
-	if c.HandOver < 0 || c.HandOver > time.Minute {
-		errs = append(errs, fmt.Errorf("%w: hand_over %v: want 0-1m", api.ErrInvalid, c.HandOver))
-	}
-	if c.DrainTimeout < 0 {
-		errs = append(errs, fmt.Errorf("%w: drain_timeout %v: want at least 0", api.ErrInvalid, c.DrainTimeout))
-	}
-	return errors.Join(errs...)
+	atLeast("sample_flush", c.SampleFlush, time.Millisecond)
+	atLeast("model_every", c.ModelInterval, time.Millisecond)
+	atLeast("digest_every", c.DigestInterval, time.Millisecond)
+	atLeast("catalog_every", c.CatalogInterval, time.Millisecond)
+	atLeast("async_give_up", c.AsyncGiveUp, time.Millisecond)
+	atLeast("ask_after", c.AskAfter, time.Millisecond)
+	atLeast("leader_timeout", c.LeaderTimeout, 200*time.Millisecond)
+	v.Require(c.HandOver >= 0 && c.HandOver <= time.Minute, "hand_over %v: want 0-1m", c.HandOver)
+	v.Require(c.DrainTimeout >= 0, "drain_timeout %v: want at least 0", c.DrainTimeout)
+	return v.Err()
 }
 
 // Deps are the services that a scheduler uses.
