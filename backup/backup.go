@@ -127,7 +127,8 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 		return nil, err
 	}
 	s := &Summary{
-		Created: to.index.Created, Functions: len(saved.Functions), Settings: countSettings(saved.Policy), Sites: all.edges(),
+		Created: to.index.Created, Functions: len(saved.Functions), Settings: countSettings(saved.Policy),
+		Sites: all.edges(),
 	}
 	for i := range to.index.Entries {
 		s.count(&to.index.Entries[i])

@@ -132,7 +132,8 @@ func (r *restorePlan) compareFunctions(ctx context.Context, hub *site, ix *index
 		}
 	}
 	pool, err := hub.pool(ctx)
-	// A newer model knows more. But if all its trees were lost with NATS' disks, the coordinators go on with an empty one.
+	// A newer model knows more. But if all its trees were lost with NATS' disks, the coordinators go on with an empty
+	// one.
 	r.pool = ix.Pool != "" && len(pool.Trees) == 0
 	return err
 }

@@ -61,7 +61,7 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 // restoreDir writes the directory of "rubato init". Without it, nobody can start the machines or reach them.
 func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 	if !slices.ContainsFunc(ix.Entries, func(e entry) bool { return e.Kind == kindFile }) {
-		return fmt.Errorf("%w: --cluster %s: there is no such folder, and the backup has none: name the servers with --nats",
+		return fmt.Errorf("%w: --cluster %s: there is no such directory, and the backup has none: name the servers with --nats",
 			ErrUsage, o.Dir)
 	}
 	if o.DryRun {

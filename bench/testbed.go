@@ -80,7 +80,8 @@ func (t *Testbed) Measure(ctx context.Context, c *Client, policy string, arr []A
 	}
 	for i := range calls {
 		if x := &calls[i]; !x.OK {
-			t.Log.Warn("call failed", "policy", policy, "function", x.Arrival.Load.Function, "status", x.Status, "body", x.Body)
+			t.Log.Warn("call failed", "policy", policy, "function", x.Arrival.Load.Function, "status", x.Status, "body",
+				x.Body)
 		}
 	}
 	return calls, used, nil

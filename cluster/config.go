@@ -289,7 +289,7 @@ type RaftConfig struct {
 	ID        string            `koanf:"id" doc:"name of this coordinator; it must never change"`
 	Bind      string            `koanf:"bind" doc:"address to listen on for the other coordinators, host:port"`
 	Peers     map[string]string `koanf:"peers" doc:"addresses of all coordinators by id, with this one"`
-	Dir       string            `koanf:"dir" doc:"folder for the raft log, the vote and the snapshots"`
+	Dir       string            `koanf:"dir" doc:"directory for the raft log, the vote and the snapshots"`
 	TLS       ops.TLSFiles      `koanf:"tls"`
 	Heartbeat time.Duration     `koanf:"heartbeat" doc:"a follower starts an election after this time without a leader"`
 	Election  time.Duration     `koanf:"election" doc:"how long a candidate waits for votes"`

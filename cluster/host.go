@@ -72,7 +72,7 @@ func (h *host) close() {
 		h.release("close bus", h.conn.bus)
 	}
 	if h.lock != nil {
-		h.release("unlock folder", h.lock)
+		h.release("unlock directory", h.lock)
 	}
 }
 
@@ -95,8 +95,8 @@ func LockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("cluster lock: %w", err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: folder %s is in use by another process (%w). Stop that one, or choose "+
-			"another folder", api.ErrUnavailable, dir, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("%w: directory %s is in use by another process (%w). Stop that one, or choose "+
+			"another directory", api.ErrUnavailable, dir, err), f.Close())
 	}
 	return f, nil
 }

@@ -116,7 +116,8 @@ func (m metrics) calls(f *zoned.Stats) {
 	m.counter("rubato_zone_hedge_wins_total", "Hedged calls that the second node answered first.", f.HedgeWins)
 	m.counter("rubato_zone_prewarmed_total", "Sandboxes started without a call.", f.Prewarmed)
 	m.counter("rubato_zone_nodes_lost_total", "Nodes that stopped sending heartbeats.", f.NodesLost)
-	m.counter("rubato_zone_nodes_ignored_total", "Heartbeats ignored because the zone has too many nodes.", f.NodesIgnored)
+	m.counter("rubato_zone_nodes_ignored_total", "Heartbeats ignored because the zone has too many nodes.",
+		f.NodesIgnored)
 }
 
 // breakers emits the metrics of the circuit breakers, and those of the modes canary and shadow.

@@ -147,7 +147,8 @@ func TestDoorLingersBeforeItCloses(t *testing.T) {
 	if answer.Header().Get("Connection") != "close" {
 		t.Error("a door that lingers keeps connections, and would cut what comes over them when it closes")
 	}
-	if a := z.Daemon.Sessions.Invoke(s.ctx, &api.Invocation{ID: "i", Tenant: "t", Function: "f"}); a.Code != api.CodeNotFound {
+	if a := z.Daemon.Sessions.Invoke(s.ctx, &api.Invocation{ID: "i", Tenant: "t",
+		Function: "f"}); a.Code != api.CodeNotFound {
 		t.Errorf("a call at a door that lingers: %+v", a)
 	}
 	select {

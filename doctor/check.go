@@ -183,7 +183,8 @@ func (c *checker) clocks() {
 		}
 		if apart > maxClockSkew {
 			c.add(severityWarning, d.name, fmt.Sprintf("its clock is %v %s most others", apart.Round(time.Second), way),
-				"Let the machine set its clock by NTP, for example with chrony. Certificates and the order of logs depend on it.")
+				"Let the machine set its clock by NTP, for example with chrony. "+
+					"Certificates and the order of logs depend on it.")
 		}
 	}
 }

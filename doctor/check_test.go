@@ -124,7 +124,8 @@ func TestFindings(t *testing.T) {
 			}
 			g[b].Report.Nodes[0].Checkup.AheadMs = -90_000
 		}, nil, []string{"WARNING  node edge/a: its clock is 1m30s behind most others"}, 1},
-		{"certificate at a load balancer", func(g []gatewayResponse) { g[0].CertExpiry = now.Add(10 * 24 * time.Hour) }, nil,
+		{"certificate at a load balancer", func(g []gatewayResponse) { g[0].CertExpiry = now.Add(10 * 24 * time.Hour) },
+			nil,
 			[]string{"WARNING  scheduler edge/a: certificate of https://a ends in 10 days (2030-01-11)"}, 1},
 		{"certificate known to the scheduler", func(g []gatewayResponse) {
 			g[0].CertExpiry = now.Add(24 * time.Hour)

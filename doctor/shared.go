@@ -39,7 +39,8 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 		if g.Report.Errors["link"] != "" {
 			c.add(severityProblem, "site "+g.Report.Site, "has no link to the hub",
 				"Calls go on, but nobody can deploy functions here. If the link should be up, look at the logs of the site's "+
-					"servers. They connect to the addresses in their setting hub, where the hub's servers listen if they have the "+
+					"servers. They connect to the addresses in their setting hub, where the hub's servers "+
+					"listen if they have the "+
 					"setting ports.sites.")
 		} else if !seen["coordinators"] {
 			seen["coordinators"] = c.coordinators(g)
@@ -129,7 +130,8 @@ func (c *checker) stream(s *cluster.StreamReport) {
 	where := c.part("stream", s.Name)
 	if s.Error != "" {
 		c.add(severityProblem, where, "does not answer: "+s.Error,
-			"Wait some seconds if a NATS server was just lost. If this stays, check that most of them run and reach each other.")
+			"Wait some seconds if a NATS server was just lost. "+
+				"If this stays, check that most of them run and reach each other.")
 		return
 	}
 	used := int64(0)

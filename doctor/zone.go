@@ -125,7 +125,8 @@ func (c *checker) tokens() {
 		}
 		slices.Sort(groups)
 		c.add(severityProblem, "zone "+zone, "its gateways accept different tokens: "+strings.Join(groups, ", unlike "),
-			"Copy the same tokens.yaml to all of them; they read it within seconds. Until then, a token that was removed may "+
+			"Copy the same tokens.yaml to all of them; they read it within seconds. "+
+				"Until then, a token that was removed may "+
 				"still work at some.")
 	}
 }

@@ -164,7 +164,8 @@ func (a *adminRoutes) profile(w http.ResponseWriter, r *http.Request, _ Caller) 
 	if err != nil {
 		return fmt.Errorf("%w: seconds %.80q: want 1-%d", api.ErrInvalid, q.Get("seconds"), profile.MaxSeconds)
 	}
-	p := &wire.ProfilePull{Kind: r.PathValue("kind"), Seconds: seconds, Node: q.Get("node"), Replica: q.Get("coordinator")}
+	p := &wire.ProfilePull{Kind: r.PathValue("kind"), Seconds: seconds, Node: q.Get("node"),
+		Replica: q.Get("coordinator")}
 	b, err := a.zones.admin.Profile(r.Context(), p)
 	if err != nil {
 		return err

@@ -19,8 +19,9 @@ import (
 // sets the architecture and the sizes of the layers, and returns the size of the artifact.
 func (s *Functions) checkArtifacts(ctx context.Context, tenant string, d *deployment) (size int64, err error) {
 	if !isDigest(d.Artifact) {
-		return 0, fmt.Errorf("%w: artifact %q: want the SHA-256, in lower-case hex, of an artifact put under /v1/artifacts/",
-			api.ErrInvalid, d.Artifact)
+		return 0,
+			fmt.Errorf("%w: artifact %q: want the SHA-256, in lower-case hex, of an artifact put under /v1/artifacts/",
+				api.ErrInvalid, d.Artifact)
 	}
 	info, head, err := s.artifact(ctx, tenant, d.Artifact)
 	if errors.Is(err, api.ErrNotFound) {

@@ -71,7 +71,8 @@ func (c Config) Validate() error {
 		if t.AccessKey != "" {
 			v.Require(!keys[t.AccessKey], "access key %q belongs to two tokens: want each key once", t.AccessKey)
 			keys[t.AccessKey] = true
-			v.Require(accessKeyRE.MatchString(t.AccessKey), "access key %q: want 3-128 letters, digits, '-' and '_'", t.AccessKey)
+			v.Require(accessKeyRE.MatchString(t.AccessKey), "access key %q: want 3-128 letters, digits, '-' and '_'",
+				t.AccessKey)
 		}
 	}
 	return v.Err()

@@ -39,7 +39,7 @@ type zone struct {
 	deployed  map[string]api.Function
 	published map[string]api.Published
 
-	rest         []wire.Piece // of answers that stream
+	rest         []wire.Chunk // of answers that stream
 	uncatalogued error
 	secret       string
 	queries      []string // "TO KIND ARG"
@@ -212,9 +212,9 @@ func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
 	return z.PutAlias(context.Background(), tenant, name, api.Alias{}, "")
 }
 
-func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Piece, error) {
+func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Chunk, error) {
 	if p.Stop || p.N >= len(z.rest) {
-		return &wire.Piece{End: true}, nil
+		return &wire.Chunk{End: true}, nil
 	}
 	return &z.rest[p.N], nil
 }

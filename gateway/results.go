@@ -205,7 +205,7 @@ func (s *Calls) stream(w http.ResponseWriter, r *http.Request, a *wire.Answer) e
 	defer cancel()
 	out := s.pacer.Writer(w)
 	type result struct {
-		chunk *wire.Piece
+		chunk *wire.Chunk
 		err   error
 	}
 	next := 0

@@ -17,7 +17,7 @@ type Invoker interface {
 	InvokeAsync(ctx context.Context, inv *api.Invocation) error
 	Result(ctx context.Context, tenant, id string) (a *wire.Answer, pending bool, err error)
 	// Pull returns the next chunk of a streamed result. t is the result's.
-	Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire.Piece, error)
+	Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire.Chunk, error)
 	// Cancel cancels a tenant's call. It does nothing if the call has completed or never existed.
 	Cancel(ctx context.Context, tenant, id string) error
 }

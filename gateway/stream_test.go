@@ -12,12 +12,12 @@ import (
 func TestAnswersThatGoOn(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		rest []wire.Piece
+		rest []wire.Chunk
 		want string
 		cut  bool
 	}{
-		{"to the end", []wire.Piece{{Data: []byte("b")}, {}, {Data: []byte("c")}, {End: true}}, "abc", false},
-		{"the function fails", []wire.Piece{{Data: []byte("b")}, {End: true, Err: "no"}}, "ab", true},
+		{"to the end", []wire.Chunk{{Data: []byte("b")}, {}, {Data: []byte("c")}, {End: true}}, "abc", false},
+		{"the function fails", []wire.Chunk{{Data: []byte("b")}, {End: true, Err: "no"}}, "ab", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := newFixture(t, "off")

@@ -54,7 +54,8 @@ func TestRequestsGetRepliesUntilUnsubscribe(t *testing.T) {
 		}
 		c.Send("query", &wire.Query{Arg: "wants no reply"})
 		var r wire.Reply
-		if err := c.Request(t.Context(), "query", &wire.Query{Arg: "x"}, &r); err != nil || r.Message != "x" || served != 1 {
+		if err := c.Request(t.Context(), "query", &wire.Query{Arg: "x"},
+			&r); err != nil || r.Message != "x" || served != 1 {
 			t.Errorf("reply %+v, %v; served %d, want 1", r, err, served)
 		}
 		unsubscribe()

@@ -173,7 +173,8 @@ func (t *callTable) countAnswer(c *caller, a *wire.Answer) {
 			st.ColdStarts++
 		}
 	case a.Refused,
-		timing.Decision == api.DecisionRefused: // the second case: it was accepted first, but no node could meet its deadline
+		// the second case: it was accepted first, but no node could meet its deadline
+		timing.Decision == api.DecisionRefused:
 		st.Refused++
 		if !c.due { // a refused call is a miss also without a deadline
 			st.Deadlines++

@@ -380,7 +380,8 @@ func (f *fleet) stop(n *node, a *nodeagent.Action) {
 		f.hardware.planCPU(n)
 	}
 	f.later(n, 1e6, &nodeagent.Event{
-		Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Outcome: a.Outcome, Code: api.CodeCanceled, Err: "stopped",
+		Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Outcome: a.Outcome, Code: api.CodeCanceled,
+		Err:    "stopped",
 		Broken: true,
 	})
 }

@@ -23,7 +23,7 @@ const (
 // compareObjects asks n for its objects if the zone's list is wrong. anew: the zone knows nothing of the node yet.
 func (z *Zone) compareObjects(now time.Time, n *node, hb *wire.Heartbeat, anew bool, out []Action) []Action {
 	ca := &n.cache
-	if !hb.Summed || hb.ObjectSum == ca.sum || !z.term.Leads() { // a standby hears of no completions
+	if !hb.Summed || hb.ObjectSum == ca.sum || !z.term.Leads() { // a standby receives no completions
 		ca.differs = 0
 		return out
 	}

@@ -111,8 +111,8 @@ func aboutMount(flags int64) []wire.Remark {
 		return nil
 	}
 	return []wire.Remark{{
-		Urgent: true, Problem: "its data folder is on a disk that is mounted with noexec, so functions cannot start",
-		Fix: "Mount the disk with exec, or give the node another folder.",
+		Urgent: true, Problem: "its data directory is on a disk that is mounted with noexec, so functions cannot start",
+		Fix: "Mount the disk with exec, or give the node another directory.",
 	}}
 }
 

@@ -18,7 +18,7 @@ type backupFlags struct {
 
 func (o *backupFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&o.Dir, "cluster", "rubato-cluster", "folder of \"rubato init\"")
+	f.StringVar(&o.Dir, "cluster", "rubato-cluster", "directory of \"rubato init\"")
 	f.StringSliceVar(&o.NATS, "nats", nil,
 		"URLs of your own NATS servers, like nats://USER:PASSWORD@10.0.0.1:4222, for clusters without \"rubato init\"")
 	f.StringVar(&o.Creds, "creds", "", "with --nats: file with the credentials of a NATS user who may do everything")

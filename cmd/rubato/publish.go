@@ -30,22 +30,23 @@ the newest: calls without a version or an alias run it.`,
 			if err != nil {
 				return err
 			}
-			return show(cmd, g.output, known, "VERSION\tPUBLISHED\tALIASES\tRUNTIME\tARTIFACT\tMEMORY", func(row func(...any)) {
-				for i, f := range known {
-					var names []string
-					for _, a := range aliases {
-						if a.Uses(f.Version) || a.Version == 0 && i == len(known)-1 {
-							names = append(names, a.Name)
+			return show(cmd, g.output, known, "VERSION\tPUBLISHED\tALIASES\tRUNTIME\tARTIFACT\tMEMORY",
+				func(row func(...any)) {
+					for i, f := range known {
+						var names []string
+						for _, a := range aliases {
+							if a.Uses(f.Version) || a.Version == 0 && i == len(known)-1 {
+								names = append(names, a.Name)
+							}
 						}
+						published := "-"
+						if f.Published {
+							published = "yes"
+						}
+						row(f.Version, published, cmp.Or(strings.Join(names, " "), "-"), f.Runtime, short(f.Artifact),
+							fmt.Sprintf("%d MB", f.MemoryMB))
 					}
-					published := "-"
-					if f.Published {
-						published = "yes"
-					}
-					row(f.Version, published, cmp.Or(strings.Join(names, " "), "-"), f.Runtime, short(f.Artifact),
-						fmt.Sprintf("%d MB", f.MemoryMB))
-				}
-			})
+				})
 		}),
 	}
 }

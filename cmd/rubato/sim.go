@@ -90,7 +90,10 @@ func (t *traceFlags) apply(s *scenario.Scenario) (*scenario.Scenario, error) {
 			err = fmt.Errorf("%s: %w", t.azure2019, err)
 		}
 	case t.azure2021 != "":
-		trace, err = open(t.azure2021, func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadAzure2021(r, until) })
+		trace, err = open(t.azure2021, func(r io.Reader) (*scenario.Trace,
+			error) {
+			return scenario.ReadAzure2021(r, until)
+		})
 	case t.faasrail != "":
 		trace, err = open(t.faasrail,
 			func(r io.Reader) (*scenario.Trace, error) { return scenario.ReadFaaSRail(r, t.window, until, s.Seed) })

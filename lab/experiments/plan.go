@@ -102,8 +102,8 @@ func (p *Plan) validate() error {
 		v.Require(len(list) >= 2 && !isVariant(list[1]), "policies %.200q: want Rubato's, then an alternative", list)
 		policies(list)
 	}
-	v.Require(p.Disasters == "" || api.CheckName("folder", p.Disasters) == nil,
-		"disasters %.60q: want the name of a folder", p.Disasters)
+	v.Require(p.Disasters == "" || api.CheckName("directory", p.Disasters) == nil,
+		"disasters %.60q: want the name of a directory", p.Disasters)
 	v.Require(p.Federation == "" || api.CheckName("directory", p.Federation) == nil,
 		"federation %.60q: want the name of a directory", p.Federation)
 	v.Require(len(p.Experiments) > 0, "no experiments")
@@ -119,7 +119,8 @@ func (p *Plan) validate() error {
 		v.Require(len(e.Loads) > 0 && len(e.Loads) <= maxLoads && slices.IsSorted(e.Loads),
 			"%s: loads %v: want 1-%d in ascending order", e.Name, e.Loads, maxLoads)
 		for _, l := range e.Loads {
-			v.Require(l > 0 && l <= scenario.MaxLoad, "%s: load %v: want more than 0, at most %d", e.Name, l, scenario.MaxLoad)
+			v.Require(l > 0 && l <= scenario.MaxLoad, "%s: load %v: want more than 0, at most %d", e.Name, l,
+				scenario.MaxLoad)
 		}
 		policies(e.Policies)
 	}

@@ -44,7 +44,7 @@ func DefaultLearnOptions() LearnOptions {
 func (o *LearnOptions) Validate() error {
 	var v api.Validator
 	v.Require(o.Outstanding >= 0 && o.Outstanding <= 1e5, "%v labels on their way: want 0-1e5", o.Outstanding)
-	v.Require(o.Data == "" || o.Stream == "", "a folder of streams and a single one: want one of them")
+	v.Require(o.Data == "" || o.Stream == "", "a directory of streams and a single one: want one of them")
 	return v.Err()
 }
 

@@ -28,7 +28,7 @@ type Config struct {
 	Zone string `koanf:"zone" doc:"zone that the node belongs to"`
 	Name string `koanf:"name" doc:"name of the node, unique in its zone"`
 	// Dir keeps the epoch, cached objects, artifacts and sandboxes.
-	Dir string `koanf:"dir" doc:"folder for the epoch, caches and sandboxes"`
+	Dir string `koanf:"dir" doc:"directory for the epoch, caches and sandboxes"`
 	// Heartbeat is the interval of reports to the zone.
 	Heartbeat time.Duration    `koanf:"heartbeat" doc:"interval of reports to the zone"`
 	Node      nodeagent.Config `koanf:"node"`
@@ -55,7 +55,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var v api.Validator
 	v.Add(api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), c.Node.Validate())
-	v.Require(c.Dir != "", "dir: want a folder for the node's state")
+	v.Require(c.Dir != "", "dir: want a directory for the node's state")
 	v.Require(c.Heartbeat >= 10*time.Millisecond && c.Heartbeat <= time.Minute,
 		"heartbeat %v: want 10ms-1m", c.Heartbeat)
 	v.Require(c.FetchTimeout > 0 && c.StartTimeout > 0 && c.DrainTimeout >= 0,

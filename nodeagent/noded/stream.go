@@ -63,14 +63,14 @@ func (s *streams) onPull(m *messaging.Msg) {
 	select {
 	case c <- pull{*p, m.Reply}:
 		if p.Stop {
-			s.reply(m.Reply, &wire.Piece{End: true})
+			s.reply(m.Reply, &wire.Chunk{End: true})
 		}
 	default:
-		s.reply(m.Reply, &wire.Piece{End: true, Err: "the answer has ended, or too many ask for it"})
+		s.reply(m.Reply, &wire.Chunk{End: true, Err: "the answer has ended, or too many ask for it"})
 	}
 }
 
-func (s *streams) reply(to string, chunk *wire.Piece) {
+func (s *streams) reply(to string, chunk *wire.Chunk) {
 	if to != "" {
 		s.conn.Send(to, chunk)
 	}
@@ -108,7 +108,7 @@ func (s *streams) serve(ctx context.Context, body sandbox.Stream, pulls <-chan p
 		delete(early, next)
 		abandoned.Reset(pullTimeout)
 		b, err := body.Next(chunkTimeout)
-		out := &wire.Piece{Data: b, End: err != nil}
+		out := &wire.Chunk{Data: b, End: err != nil}
 		switch {
 		case len(b) > 0:
 			last = time.Now()

@@ -24,7 +24,8 @@ func do(t *testing.T, s sandbox.Sandbox, steps string) (*sandbox.Result, error) 
 // takesNoMore checks that the sandbox has ended without having seen another call.
 func takesNoMore(t *testing.T, s sandbox.Sandbox) {
 	t.Helper()
-	if res, err := do(t, s, "answer:again"); !errors.Is(err, sandbox.ErrNotDelivered) || !errors.Is(err, sandbox.ErrCrashed) {
+	if res, err := do(t, s, "answer:again"); !errors.Is(err, sandbox.ErrNotDelivered) || !errors.Is(err,
+		sandbox.ErrCrashed) {
 		t.Errorf("the next call: %+v, %v; want it notDelivered", res, err)
 	}
 }

@@ -39,7 +39,7 @@ func (o *output) note(line string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	_, _ = o.tail.Write([]byte(line)) // a Tail's Write cannot fail
-	if !o.called && o.hear != nil {
+	if !o.called && o.emit != nil {
 		o.unsaid = append(o.unsaid, line...)
 		o.sayLocked(len(o.unsaid))
 	}

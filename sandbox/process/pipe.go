@@ -14,7 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
-// output reads what a process prints. Text of a call goes into a limited tail. Other text goes to hear,
+// output reads what a process prints. Text of a call goes into a limited tail. Other text goes to emit,
 // in whole lines. A goroutine reads all the time, so that a process never blocks on a full pipe.
 //
 // The result of a call and its logs arrive separately. So turn first reads what is in the pipe now, and the logs are
@@ -22,18 +22,18 @@ import (
 type output struct {
 	r    *os.File
 	raw  syscall.RawConn
-	hear sandbox.Output
+	emit sandbox.Output
 	done chan struct{} // closed when no process holds the other end open any more
 
 	mu     sync.Mutex  // held during a read and the handling of its bytes, so that turn cannot overtake them
 	tail   *stage.Tail // output of this call, or since the last one
 	called bool        // a call runs
-	unsaid []byte      // printed outside of calls, and not yet passed to hear
+	unsaid []byte      // printed outside of calls, and not yet passed to emit
 	buf    [4096]byte
 }
 
 // newOutput makes the pipe. w is the end for the process.
-func newOutput(hear sandbox.Output) (o *output, w *os.File, err error) {
+func newOutput(emit sandbox.Output) (o *output, w *os.File, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, nil, fmt.Errorf("pipe: %w", err)
@@ -42,7 +42,7 @@ func newOutput(hear sandbox.Output) (o *output, w *os.File, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("pipe: %w", err), r.Close(), w.Close())
 	}
-	o = &output{tail: stage.NewTail(api.MaxLogBytes), r: r, raw: raw, hear: hear, done: make(chan struct{})}
+	o = &output{tail: stage.NewTail(api.MaxLogBytes), r: r, raw: raw, emit: emit, done: make(chan struct{})}
 	go o.follow()
 	return o, w, nil
 }
@@ -74,7 +74,7 @@ func (o *output) readLocked(fd uintptr) (int, error) {
 		return 1, nil // interrupted: read again
 	case n > 0:
 		_, _ = o.tail.Write(o.buf[:n]) // a Tail's Write cannot fail
-		if !o.called && o.hear != nil {
+		if !o.called && o.emit != nil {
 			o.unsaid = append(o.unsaid, o.buf[:n]...)
 		}
 		if len(o.unsaid) >= api.MaxLogBytes {
@@ -86,14 +86,14 @@ func (o *output) readLocked(fd uintptr) (int, error) {
 	return n, err
 }
 
-// sayLocked passes the first n bytes to hear.
+// sayLocked passes the first n bytes to emit.
 func (o *output) sayLocked(n int) {
 	if n == 0 {
 		return
 	}
 	text := o.unsaid[:n:n]
-	o.unsaid = bytes.Clone(o.unsaid[n:]) // hear may keep its text
-	o.hear(text)
+	o.unsaid = bytes.Clone(o.unsaid[n:]) // emit may keep its text
+	o.emit(text)
 }
 
 // maxDrain limits one drain, in bytes, since a process may print without end.
@@ -129,10 +129,10 @@ func (o *output) turn(call bool) []byte {
 }
 
 // listen sets who hears what is printed outside of calls, if nobody did before.
-func (o *output) listen(hear sandbox.Output) {
+func (o *output) listen(emit sandbox.Output) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.hear = hear
+	o.emit = emit
 }
 
 // excerpt returns the end of what was printed in this call, or since the last one. It is for error messages.
@@ -144,7 +144,7 @@ func (o *output) excerpt() string {
 }
 
 // close stops reading, even if another process still holds the other end open. Text that was printed before is passed
-// to hear.
+// to emit.
 func (o *output) close() error {
 	o.turn(false)
 	err := o.r.Close()

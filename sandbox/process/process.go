@@ -75,7 +75,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var v api.Validator
 	v.Add(CheckDevices(c.AcceleratorDevices))
-	v.Require(c.Dir != "", "no folder")
+	v.Require(c.Dir != "", "no directory")
 	v.Require(c.Log != nil, "no logger")
 	v.Require(c.StopGrace >= 0 && c.StopGrace <= time.Minute, "stop grace %v: want 0-1m", c.StopGrace)
 	return v.Err()

@@ -60,7 +60,7 @@ func DefaultConfig() Config { return Config{MaxIdle: 16, MaxKept: 64, CompileWor
 // Validate reports all errors.
 func (c Config) Validate() error {
 	var v api.Validator
-	v.Require(c.Dir != "", "no folder")
+	v.Require(c.Dir != "", "no directory")
 	v.Require(c.Log != nil, "no logger")
 	v.Require(c.MaxIdle >= 0, "%d idle functions: want at least 0", c.MaxIdle)
 	v.Require(c.MaxKept >= 0, "code of %d functions kept: want at least 0", c.MaxKept)

@@ -395,7 +395,7 @@ func TestCodeOfFormerFunctionsGoes(t *testing.T) {
 func TestConfigNamesEveryFault(t *testing.T) {
 	t.Parallel()
 	err := wasm.Config{}.Validate()
-	for _, want := range []string{"folder", "logger", "compile workers"} {
+	for _, want := range []string{"directory", "logger", "compile workers"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("no word of %q in: %v", want, err)
 		}

@@ -24,7 +24,7 @@ var messages = []any{
 	&wire.CatalogPull{}, &wire.Checkpoint{}, &wire.Checkup{}, &wire.Completion{}, &wire.Control{}, &wire.Drain{},
 	&wire.EndedReport{}, &wire.Flush{}, &wire.Grant{}, &wire.Heartbeat{}, &wire.Hello{}, &wire.Invoke{}, &wire.Kept{},
 	&wire.LogLine{}, &wire.Logs{}, &wire.LogsPull{}, &wire.ModelUpdate{}, &wire.Objects{}, &wire.ObjectsPull{},
-	&wire.Piece{}, &wire.ProfilePull{}, &wire.Pull{}, &wire.Query{}, &wire.QueryReply{}, &wire.Record{}, &wire.Refusal{},
+	&wire.Chunk{}, &wire.ProfilePull{}, &wire.Pull{}, &wire.Query{}, &wire.QueryReply{}, &wire.Record{}, &wire.Refusal{},
 	&wire.Refusals{}, &wire.Remark{}, &wire.Reply{}, &wire.Retire{}, &wire.Run{}, &wire.RunningReport{},
 	&wire.SandboxReport{}, &wire.Timing{},
 }
@@ -39,6 +39,7 @@ var retired = map[string][]string{
 // renamed turns the names of structs and fields in the samples into today's. Add a pair only if it means the same.
 var renamed = strings.NewReplacer(
 	"wire.Invoke s Since", "wire.Invoke s Leader",
+	"wire.Piece", "wire.Chunk",
 )
 
 // eachRelease runs f for the directory of each release.

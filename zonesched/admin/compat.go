@@ -37,8 +37,8 @@ func (c *Client) liveNodes(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// notFoundIfUnknown maps the error of a leader of c1c5be32 about a query that it does not know to "not found", with which
-// gateways of that release respond as well.
+// notFoundIfUnknown maps the error of a leader of c1c5be32 about a query that it does not know to "not found", with
+// which gateways of that release respond as well.
 func notFoundIfUnknown(err error) error {
 	if errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "unknown query") {
 		return fmt.Errorf("%w: the zone's leader runs an older release, which does not know this", api.ErrNotFound)

@@ -23,8 +23,8 @@ const (
 	logNodeTimeout = time.Second // so that a few silent nodes do not use up the time of all
 )
 
-// Logs collects the captured output of the function "tenant/name" from this zone's nodes, newest last. Nodes that do not
-// reply in time are left out.
+// Logs collects the captured output of the function "tenant/name" from this zone's nodes, newest last. Nodes that do
+// not reply in time are left out.
 func (c *Client) Logs(ctx context.Context, function string, last int) ([]wire.LogLine, error) {
 	tenant, _, _ := strings.Cut(function, "/")
 	release, err := c.logs.acquire(ctx, tenant)

@@ -25,8 +25,8 @@ const (
 // DispositionOf decides about a call of the queue. late: its deadline passed there. behind: the zone does not know its
 // function yet, which existed when the call was accepted. delay is the time until the queue redelivers it.
 func DispositionOf(a *wire.Answer, late, behind bool) (d Disposition, delay time.Duration) {
-	// A missed deadline is final if the call's own time is over, it ran, or the zone rejected it as too late. Otherwise its
-	// node did not respond, no slot became free, or the start took too long.
+	// A missed deadline is final if the call's own time is over, it ran, or the zone rejected it as too late. Otherwise
+	// its node did not respond, no slot became free, or the start took too long.
 	late = late || a.Timing.RunMs > 0 || a.Timing.Decision == api.DecisionRefused
 	delay = time.Duration(max(a.RetryMs, 100)) * time.Millisecond
 	switch {

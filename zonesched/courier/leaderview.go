@@ -20,7 +20,8 @@ type LeaderView struct {
 // helloTimeout is how long calls wait until a new leader says that it accepts them.
 const helloTimeout = time.Second
 
-// Granted takes a message of another zone's leader, which accepts calls from this one. It is the only news of that zone.
+// Granted takes a message of another zone's leader, which accepts calls from this one. It is the only news of that
+// zone.
 func (v *LeaderView) Granted(epoch api.Epoch) *LeaderView {
 	if epoch.Compare(v.Epoch) <= 0 {
 		return v
@@ -64,8 +65,8 @@ func (v *LeaderView) Known() bool { return !v.by.IsZero() }
 // Nobody reports that no leader is known. If only its epoch is known, there is one: the zone's subject reaches it.
 func (v *LeaderView) Nobody() bool { return v.Leader == "" && v.Epoch.IsZero() }
 
-// Accepts reports whether the leader has said that it accepts calls. This scheduler receives its own hello, too: what the earlier
-// leader has sent before is here by then.
+// Accepts reports whether the leader has said that it accepts calls. This scheduler receives its own hello, too: what
+// the earlier leader has sent before is here by then.
 func (v *LeaderView) Accepts() bool { return v.accepts.Compare(v.Epoch) >= 0 }
 
 // same reports whether nobody else began to lead between two views.

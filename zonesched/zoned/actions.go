@@ -36,7 +36,8 @@ func (s *scheduler) carryOut(now time.Time, a *zonesched.Action) {
 	case zonesched.ActCancelRun:
 		s.conn.Send(wire.SubjectNode(zone, a.Node, "cancel"), &wire.Cancel{Epoch: epoch, ID: a.ID})
 	case zonesched.ActRetire:
-		s.conn.Send(wire.SubjectNode(zone, a.Node, "retire"), &wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted})
+		s.conn.Send(wire.SubjectNode(zone, a.Node, "retire"),
+			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted})
 	case zonesched.ActHello:
 		subject := wire.SubjectAllNodes(zone, "hello")
 		if a.Node != "" {
@@ -127,7 +128,8 @@ func (s *scheduler) askObjects(node string) {
 		ctx, cancel := context.WithTimeout(s.tasks.Ctx, admin.Timeout)
 		defer cancel()
 		list := new(wire.Objects)
-		if err := s.conn.Request(ctx, wire.SubjectNode(s.cfg.Zone, node, "objects"), &wire.ObjectsPull{}, list); err != nil {
+		if err := s.conn.Request(ctx, wire.SubjectNode(s.cfg.Zone, node, "objects"), &wire.ObjectsPull{},
+			list); err != nil {
 			s.deps.Log.Debug("a node does not list its objects", "node", node, "err", err)
 			list = nil
 		}

@@ -58,7 +58,8 @@ func TestIdempotencyKeyOfAnotherCall(t *testing.T) {
 				got := b.ask(b.ctx, gateway, invocation(id, c.first, key))
 				b.until("the first runs", func() bool { return len(w.ran()) == n })
 				if c.code != api.CodeOK {
-					if a := gateway.Sessions.Invoke(b.ctx, invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Refused {
+					if a := gateway.Sessions.Invoke(b.ctx,
+						invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Refused {
 						t.Errorf("%s, while the first runs: %+v", c.name, a)
 					}
 				}

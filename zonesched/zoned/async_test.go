@@ -155,7 +155,8 @@ func TestCancelAsynchronousCalls(t *testing.T) {
 			}
 			w.hold = func(r *wire.Run) bool { return r.Call.ID == "runs" }
 			submit := func(id string) {
-				if err := s.Sessions.InvokeAsync(b.ctx, invocation(id, func(i *api.Invocation) { i.Async = true })); err != nil {
+				if err := s.Sessions.InvokeAsync(b.ctx,
+					invocation(id, func(i *api.Invocation) { i.Async = true })); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -83,7 +83,8 @@ func TestWhoJoinsKeepsItsDeadline(t *testing.T) {
 		first := b.ask(b.ctx, lead, invocation("i1", keyed))
 		b.joined(lead, "i1", 1)
 		for i, gateway := range []*instance{lead, follow} {
-			a := gateway.Sessions.Invoke(b.ctx, invocation(fmt.Sprint("late", i), keyed, func(i *api.Invocation) { i.BudgetMs = 50 }))
+			a := gateway.Sessions.Invoke(b.ctx, invocation(fmt.Sprint("late", i), keyed,
+				func(i *api.Invocation) { i.BudgetMs = 50 }))
 			if a.Code != api.CodeDeadline || !strings.Contains(a.Message, "joined") {
 				t.Errorf("at the %d-th gateway: %+v", i+1, a)
 			}

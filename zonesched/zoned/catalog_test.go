@@ -234,7 +234,8 @@ func TestUnchangedCatalogueIsNotFetched(t *testing.T) {
 				CatalogRev: 1, Shares: []api.Share{{Class: "*", From: "a", To: "b", Permille: i + 1}},
 			})
 			b.until("the announcement is there", func() (there bool) {
-				b.must(s.sched.Wait(b.ctx, func() { there = len(s.sched.shares.table) > 0 && s.sched.shares.table[0].Permille == i+1 }))
+				b.must(s.sched.Wait(b.ctx,
+					func() { there = len(s.sched.shares.table) > 0 && s.sched.shares.table[0].Permille == i+1 }))
 				return there
 			})
 		}

@@ -22,15 +22,15 @@ type Config struct {
 	// Name distinguishes this scheduler from its standbys.
 	Name string `koanf:"name" doc:"name of this scheduler, unique in its zone"`
 	// Dir keeps the copy of the catalog, so that the zone can restart without the coordinator.
-	Dir   string           `koanf:"dir" doc:"folder for the copy of the catalogue"`
+	Dir   string           `koanf:"dir" doc:"directory for the copy of the catalogue"`
 	Sched zonesched.Config `koanf:"scheduler"`
 	// SampleFlush is the longest time that a sample waits until its batch is published.
 	SampleFlush time.Duration `koanf:"sample_flush" doc:"longest time that a sample waits to be published"`
 	// ModelInterval is how often the leader offers trees to the coordinator.
 	ModelInterval time.Duration `koanf:"model_every" doc:"interval at which new trees are offered to the coordinator"`
 	// ModelSeed decides the model's random draws, and where functions are in its tables. Somebody who knows it can
-	// choose function names that push other tenants' functions out of these tables. A scheduler with another seed than its
-	// zone's stored model starts untrained.
+	// choose function names that push other tenants' functions out of these tables. A scheduler with another seed than
+	// its zone's stored model starts untrained.
 	ModelSeed uint64 `koanf:"model_seed" doc:"secret number, equal on all schedulers; set it if tenants may be hostile"`
 	// DigestInterval is how often the leader reports its load to the coordinator.
 	DigestInterval time.Duration `koanf:"digest_every" doc:"interval of load digests to the coordinator"`
@@ -95,8 +95,8 @@ type Deps struct {
 	Fetch func(ctx context.Context, key string) error
 	// Linked fails with api.ErrCutOff while this site does not reach the hub. It is nil at the hub.
 	Linked func(ctx context.Context) error
-	// LinkLoad returns what crosses the link to the hub, or nil if that is not known. It is called on the loop, and may be
-	// nil itself.
+	// LinkLoad returns what crosses the link to the hub, or nil if that is not known. It is called on the loop, and may
+	// be nil itself.
 	LinkLoad func() *api.LinkLoad
 	Elector  membership.Elector
 	// Lease is the TTL of a leader's lease in Elector. A slow leader that was replaced gets up to this time to reply

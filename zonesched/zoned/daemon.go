@@ -1,5 +1,5 @@
-// Package zoned is the shell of a zone's scheduler. It runs the core zonesched in one goroutine, the loop, takes part in
-// the zone's election, and wires four components: session (calls and their callers), catalogcache (functions and
+// Package zoned is the shell of a zone's scheduler. It runs the core zonesched in one goroutine, the loop, takes part
+// in the zone's election, and wires four components: session (calls and their callers), catalogcache (functions and
 // settings), model (training) and admin (the operator's API). It decides nothing about calls.
 //
 // Only the leader schedules. Standbys receive the same heartbeats and samples, so that a failover starts with current
@@ -109,7 +109,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	return d, nil
 }
 
-// Run serves until ctx is done. Then it finishes its calls (DrainTimeout), or leaves them to the next leader, and returns.
+// Run serves until ctx is done. Then it finishes its calls (DrainTimeout), or leaves them to the next leader, and
+// returns.
 func (d *Daemon) Run(ctx context.Context) error {
 	defer d.tasks.Close()
 	if err := d.Catalog.Load(); err != nil {

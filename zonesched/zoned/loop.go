@@ -26,8 +26,8 @@ func (d *Daemon) loop(ctx context.Context) {
 	defer func() { tick.Stop(); flush.Stop(); digest.Stop(); timer.Stop() }()
 	shutdown := ctx.Done()
 	var drainTimeout <-chan time.Time
-	// A tick judges nodes by their heartbeats, so it comes after the backlog: the messages that are in the mailbox when it
-	// is due.
+	// A tick judges nodes by their heartbeats, so it comes after the backlog: the messages that are in the mailbox when
+	// it is due.
 	tickDue, backlog := false, 0
 	for {
 		now := time.Now()
@@ -89,7 +89,8 @@ func (d *Daemon) drain() {
 	d.life.draining.Store(true)
 }
 
-// detectPause checks that this scheduler was not paused, like a frozen virtual machine. If it was, another one may lead.
+// detectPause checks that this scheduler was not paused, like a frozen virtual machine. If it was, another one may
+// lead.
 // Then it must not work on what waits in its mailbox: the next leader has those calls, too.
 func (d *Daemon) detectPause() {
 	now := time.Now().Round(0) // the wall clock, since the monotonic one may stop with the machine
@@ -100,12 +101,14 @@ func (d *Daemon) detectPause() {
 	}
 	latest, err := d.election.latest()
 	if err != nil {
-		d.deps.Log.Warn("this leader was paused, and cannot ask etcd whether another one leads", "paused", paused, "err", err)
+		d.deps.Log.Warn("this leader was paused, and cannot ask etcd whether another one leads", "paused", paused, "err",
+			err)
 	}
 	if latest.Compare(d.sched.core.Epoch()) > 0 {
 		d.deps.Log.Warn("this leader was paused, and another one leads", "paused", paused)
 		d.stepDown()
 	}
-	d.sched.Step(&zonesched.Event{Kind: zonesched.EvTick}) // the core must know of the pause before it reads old heartbeats
+	// the core must know of the pause before it reads old heartbeats
+	d.sched.Step(&zonesched.Event{Kind: zonesched.EvTick})
 	d.lastStep = time.Now().Round(0)
 }

@@ -73,7 +73,8 @@ func (q *queries) drain(ctx context.Context, name string, undo bool) (zonesched.
 		return n, err
 	}
 	if !n.Live {
-		return n, fmt.Errorf("%w: node %s of zone %s does not run now, so it takes no calls", api.ErrInvalid, name, q.cfg.Zone)
+		return n, fmt.Errorf("%w: node %s of zone %s does not run now, so it takes no calls", api.ErrInvalid, name,
+			q.cfg.Zone)
 	}
 	var r wire.Reply
 	switch err := q.conn.Request(ctx, wire.SubjectNode(q.cfg.Zone, name, "drain"), &wire.Drain{Undo: undo}, &r); {

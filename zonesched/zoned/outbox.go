@@ -62,8 +62,8 @@ func (o *outbox) flushAcks() {
 	o.ackNodes = o.ackNodes[:0]
 }
 
-// flushSamples publishes the next batch of the zone's sample stream. The leader's model gets it from the bus, like those
-// of standbys, so that all learn the same.
+// flushSamples publishes the next batch of the zone's sample stream. The leader's model gets it from the bus, like
+// those of standbys, so that all learn the same.
 func (o *outbox) flushSamples() {
 	if epoch := o.core.Epoch(); !epoch.IsZero() {
 		o.conn.Send(wire.SubjectSamples(o.cfg.Zone),

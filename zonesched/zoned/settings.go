@@ -16,8 +16,8 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
-// settings are what an operator has set for this zone: the policy, and the mode (how far the policy acts) of the zone or
-// of single functions. They are part of the catalog, so they survive a failover and a restart of everything.
+// settings are what an operator has set for this zone: the policy, and the mode (how far the policy acts) of the zone
+// or of single functions. They are part of the catalog, so they survive a failover and a restart of everything.
 //
 // Each setting is one entry. Its value is "policy ZONE NAME[,WAIT]", "mode ZONE MODE" or "mode ZONE TENANT/FUNCTION
 // MODE". Its key is a hash of everything but the last word, since keys must be names.

@@ -107,7 +107,8 @@ func (w *watcher) carryOut(a takeover.Action) {
 		w.tasks.Go(func() { w.probe(name) })
 	case takeover.ActAsk:
 		w.conn.Send(wire.SubjectAllNodes(w.cfg.Zone, "hello"), &wire.Hello{Epoch: l.Epoch, Leader: l.Leader, Check: true})
-		w.tasks.Go(func() { // another one may lead already: the etcd server that would have said so can be the one that died
+		// another one may lead already: the etcd server that would have said so can be the one that died
+		w.tasks.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, latestTimeout)
 			defer cancel()
 			if _, err := w.deps.Elector.Latest(ctx); err != nil {
@@ -128,7 +129,8 @@ func (w *watcher) carryOut(a takeover.Action) {
 			"leader", l.Leader)
 	case takeover.ActLost:
 		w.failed.Store(l)
-		w.deps.Log.Warn("the zone has no leader, and etcd has named none: check whether etcd is reachable", "last", l.Leader)
+		w.deps.Log.Warn("the zone has no leader, and etcd has named none: check whether etcd is reachable", "last",
+			l.Leader)
 	}
 }
 

@@ -459,7 +459,8 @@ func (b *bed) mustRun(s *instance, id string) *wire.Answer {
 // query sends a query to the leader as any release does, and returns the JSON of its reply.
 func (b *bed) query(s *instance, kind, arg string) ([]byte, error) {
 	var reply wire.QueryReply
-	if err := s.conn.Request(b.ctx, wire.SubjectLeader("z", "query"), &wire.Query{Kind: kind, Arg: arg}, &reply); err != nil {
+	if err := s.conn.Request(b.ctx, wire.SubjectLeader("z", "query"), &wire.Query{Kind: kind, Arg: arg},
+		&reply); err != nil {
 		return nil, err
 	}
 	return reply.JSON()

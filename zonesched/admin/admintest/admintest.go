@@ -14,7 +14,8 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// Responder returns the JSON or the error of a reply. to is the name of a zone for its leader, "coordinator", or "node".
+// Responder returns the JSON or the error of a reply. to is the name of a zone for its leader, "coordinator", or
+// "node".
 // Nodes get the kinds "profile" and "logs"; the reply to the latter is one line of output. It is called concurrently.
 type Responder func(to, kind, arg string) (string, error)
 

@@ -50,8 +50,8 @@ func (d Deployer) Delete(ctx context.Context, tenant, name, requestID string) er
 	})
 }
 
-// Publish keeps a version until Unpublish, or until the function is deleted, and returns its number. Version 0 means the
-// newest one.
+// Publish keeps a version until Unpublish, or until the function is deleted, and returns its number. Version 0 means
+// the newest one.
 func (d Deployer) Publish(ctx context.Context, tenant, name string, version uint64, requestID string) (uint64, error) {
 	return d.change(ctx, catalog.Command{
 		Kind: catalog.PublishVersion, RequestID: requestID, Tenant: tenant, Name: name, Target: version,

@@ -116,7 +116,8 @@ func (x *Index) publish(id string, p *api.Published) (withdrawn []string) {
 
 // snapshot returns the content in the format of the file.
 func (x *Index) snapshot() snapshot {
-	s := snapshot{Version: 1, Functions: x.Functions(""), Published: map[string]api.Published{}, Policy: *x.settings.Load()}
+	s := snapshot{Version: 1, Functions: x.Functions(""), Published: map[string]api.Published{},
+		Policy: *x.settings.Load()}
 	for i := range s.Functions {
 		if p := x.Published(s.Functions[i].ID()); !p.Empty() {
 			s.Published[s.Functions[i].ID()] = p

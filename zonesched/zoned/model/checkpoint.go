@@ -21,8 +21,8 @@ const (
 	loadRetryInterval = time.Second
 )
 
-// persist makes the zone's model outlive its schedulers: it loads the stored one, and later stores the leader's. Calls do
-// not wait for the load: until then, the scheduler learns from scratch.
+// persist makes the zone's model outlive its schedulers: it loads the stored one, and later stores the leader's. Calls
+// do not wait for the load: until then, the scheduler learns from scratch.
 func (t *Trainer) persist(ctx context.Context) {
 	for !t.load(ctx) {
 		if !tasks.Sleep(ctx, loadRetryInterval) {

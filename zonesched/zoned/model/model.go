@@ -138,7 +138,8 @@ func (t *Trainer) Hour(function string) (admin.HourView, error) {
 	return admin.HourView{Zone: t.cfg.Zone, Since: t.started, Minutes: minutes}, nil
 }
 
-// do runs f in the trainer's goroutine and waits for it. If it returns false, f may still run: do not read what f writes.
+// do runs f in the trainer's goroutine and waits for it. If it returns false, f may still run: do not read what f
+// writes.
 func (t *Trainer) do(f func(*learner.Learner)) bool {
 	ctx, done := t.deps.Tasks.Ctx, make(chan struct{})
 	return tasks.Send(ctx, t.mailbox, func() { f(t.learner); close(done) }) && tasks.Await(ctx, done)

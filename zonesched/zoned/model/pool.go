@@ -31,7 +31,8 @@ type pool struct {
 // value is nil if this program cannot read the part's format.
 type partCache struct{ sync.Map }
 
-// Announced takes the version of the shared model that the coordinators announce, and adopts a new one in the background.
+// Announced takes the version of the shared model that the coordinators announce, and adopts a new one in the
+// background.
 func (t *Trainer) Announced(version uint64, digest string) {
 	if version > t.adopting.Load() {
 		t.adopting.Store(version)
@@ -61,8 +62,8 @@ func (t *Trainer) adopt(version uint64, digest string) {
 }
 
 // fetchPool loads a manifest of the shared model, and those of its parts that are not cached. All bytes are checked
-// before use, and one bad part rejects the whole manifest. Parts that arrived stay cached if others fail: from a distant
-// store, 128 of them can take more than one attempt.
+// before use, and one bad part rejects the whole manifest. Parts that arrived stay cached if others fail: from a
+// distant store, 128 of them can take more than one attempt.
 func (t *Trainer) fetchPool(ctx context.Context, digest string) (pool, error) {
 	b, err := t.blobs.get(ctx, digest)
 	if err != nil {
@@ -123,8 +124,8 @@ func (t *Trainer) fetchPart(ctx context.Context, digest string) (any, error) {
 	return tree, err
 }
 
-// Offer sends new trees, a scorecard and averages to the coordinator at an interval. The leader calls it with the context
-// and the epoch of its term.
+// Offer sends new trees, a scorecard and averages to the coordinator at an interval. The leader calls it with the
+// context and the epoch of its term.
 func (t *Trainer) Offer(ctx context.Context, epoch api.Epoch) {
 	var offered uint64
 	tasks.Every(ctx, t.cfg.OfferInterval, func() {

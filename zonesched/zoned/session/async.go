@@ -71,8 +71,8 @@ type asyncRunner struct {
 	lost    attemptCounts
 }
 
-// run handles one queued call until its record is written, or returns it to the queue. If the term ends first, the queue
-// redelivers the call to the next leader when its acknowledgement is overdue.
+// run handles one queued call until its record is written, or returns it to the queue. If the term ends first, the
+// queue redelivers the call to the next leader when its acknowledgement is overdue.
 func (r *asyncRunner) run(term context.Context, it *asyncq.Item) {
 	r.active.Add(1)
 	defer r.active.Add(-1)
@@ -139,7 +139,8 @@ func (r *asyncRunner) submit(term context.Context, it *asyncq.Item, respond func
 	case canceled:
 		respond(&wire.Answer{ID: it.Call.ID, Code: api.CodeCanceled, Message: onRequest})
 	case it.Late:
-		respond(&wire.Answer{ID: it.Call.ID, Code: api.CodeDeadline, Message: "the deadline passed while the call was queued"})
+		respond(&wire.Answer{ID: it.Call.ID, Code: api.CodeDeadline,
+			Message: "the deadline passed while the call was queued"})
 	default:
 		r.callers.arrive(&callers.Arrival{Call: it.Call, Async: true, Tell: respond})
 	}

@@ -27,8 +27,9 @@ var errMoved = errors.New("the zone's next leader resumes the call")
 // target is the leader of a zone, as calls reach it.
 type target struct {
 	courier.Config
-	leader                 *Leader
-	invoke, resume, cancel string      // subjects: for new calls, for those of an earlier leader, and if the caller has left
+	leader *Leader
+	// subjects: for new calls, for those of an earlier leader, and if the caller has left
+	invoke, resume, cancel string
 	template               wire.Invoke // what each message has besides the call
 }
 

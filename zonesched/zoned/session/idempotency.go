@@ -12,8 +12,8 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/callers"
 )
 
-// FetchResults asks the leader for the results that it keeps for idempotency keys. They arrive like new ones. A scheduler
-// calls it when it starts.
+// FetchResults asks the leader for the results that it keeps for idempotency keys. They arrive like new ones. A
+// scheduler calls it when it starts.
 func (m *Manager) FetchResults() {
 	if _, err := m.env.Admin.ResendResults(m.env.Tasks.Ctx, m.env.Zone); err != nil {
 		m.env.Log.Debug("no results for idempotency keys from the leader", "err", err)

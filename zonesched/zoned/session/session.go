@@ -1,6 +1,6 @@
 // Package session follows each call from its caller to the zone's core and back: to the leader and on to the next one,
-// through the queue of asynchronous calls, to other zones, and for the rest of a streamed response. It is the shell of the
-// cores courier and callers, and decides nothing about where calls run.
+// through the queue of asynchronous calls, to other zones, and for the rest of a streamed response. It is the shell of
+// the cores courier and callers, and decides nothing about where calls run.
 //
 // zoned calls it. Methods marked "on the loop" must run in the goroutine that owns the zone's core; all others are safe
 // for concurrent use.
@@ -126,8 +126,8 @@ func (m *Manager) LeaderRoutes() []messaging.Route {
 // Idle reports whether no caller waits for this scheduler. Call it on the loop.
 func (m *Manager) Idle() bool { return m.Callers.Core.Len() == 0 && m.active.Load() == 0 }
 
-// Invoke runs a call to completion: here if this scheduler leads, else at the leader. An error becomes a response with a
-// code. If ctx is done first, the call is canceled, even if it runs already.
+// Invoke runs a call to completion: here if this scheduler leads, else at the leader. An error becomes a response with
+// a code. If ctx is done first, the call is canceled, even if it runs already.
 //
 // If the leader fails or is replaced, the call resumes at the next one, which learns from its nodes whether the call
 // has run.

@@ -101,7 +101,8 @@ func TestAnswersThatWillNotComeAreNotWaitedFor(t *testing.T) {
 		}
 		var asked atomic.Int32
 		listen(wire.SubjectForward("far"), func(*messaging.Msg) {})
-		listen(wire.SubjectForwardResume("far"), func(m *messaging.Msg) { mgr.env.Conn.Send(m.Reply, &wire.Answer{ID: "i1"}) })
+		listen(wire.SubjectForwardResume("far"),
+			func(m *messaging.Msg) { mgr.env.Conn.Send(m.Reply, &wire.Answer{ID: "i1"}) })
 		listen(wire.SubjectLeader("far", "query"), func(m *messaging.Msg) {
 			q := &wire.Query{}
 			if err := wire.Decode(m.Data, q); err != nil || q.Kind != "known" || q.Arg != "i1" {

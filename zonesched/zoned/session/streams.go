@@ -19,7 +19,7 @@ const (
 
 // Pull asks a node for the next chunk of a streamed response with the timing t. Nodes of other zones are reachable only
 // through their schedulers.
-func (m *Manager) Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire.Piece, error) {
+func (m *Manager) Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire.Chunk, error) {
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
 	subject := wire.SubjectNode(t.Zone, t.Node, "pull")
@@ -27,7 +27,7 @@ func (m *Manager) Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire
 		subject = wire.SubjectForwardPull(t.Zone)
 	}
 	p.Node = t.Node
-	chunk := new(wire.Piece)
+	chunk := new(wire.Chunk)
 	if err := m.env.Conn.Request(ctx, subject, p, chunk); err != nil {
 		return nil, fmt.Errorf("node %s: %w", t.Node, err)
 	}
@@ -45,7 +45,7 @@ func (m *Manager) relayPull(msg *messaging.Msg) {
 		defer func() { <-m.relays }()
 		chunk, err := m.Pull(m.env.Tasks.Ctx, &wire.Timing{Zone: m.env.Zone, Node: p.Node}, p)
 		if err != nil {
-			chunk = &wire.Piece{End: true, Err: err.Error()}
+			chunk = &wire.Chunk{End: true, Err: err.Error()}
 		}
 		m.env.Conn.Send(msg.Reply, chunk)
 	})
