@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -101,24 +100,6 @@ func TestModelThatComesLate(t *testing.T) {
 		close(store.answers)
 		b.until("it has the model", func() bool { return next.Model.View().Stats.Usable >= 20 })
 	})
-}
-
-// lines collects a log.
-type lines struct {
-	mu  sync.Mutex
-	buf strings.Builder
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
 }
 
 // Schedulers of the last release count the sample stream, and load the leader's model when they have missed a part. That
