@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"mime"
-	"net"
 	"net/http"
 	"net/textproto"
 	"regexp"
@@ -58,17 +57,13 @@ const defaultRoute = "$default"
 
 // event describes a request to the function, as a JSON document.
 func (v *visit) event(r *http.Request, id, call string, body []byte, at time.Time) ([]byte, error) {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		host = r.RemoteAddr
-	}
 	e := event{
 		Version: "2.0", RouteKey: defaultRoute, RawPath: v.path, RawQueryString: escaped(r.URL.RawQuery),
-		Headers: v.headers(r, host, call), Context: eventContext{
+		Headers: v.headers(r, call), Context: eventContext{
 			AccountID: "anonymous", APIID: v.name, DomainName: text(r.Host), RequestID: id, RouteKey: defaultRoute,
 			Stage: defaultRoute, Time: at.UTC().Format("02/Jan/2006:15:04:05 -0700"), TimeEpoch: at.UnixMilli(),
 			HTTP: eventHTTP{
-				Method: r.Method, Path: v.path, Protocol: r.Proto, SourceIP: host, UserAgent: text(r.UserAgent()),
+				Method: r.Method, Path: v.path, Protocol: r.Proto, SourceIP: v.remoteAddr, UserAgent: text(r.UserAgent()),
 			},
 		},
 	}
@@ -137,7 +132,7 @@ func unescaped(s string) string {
 }
 
 // headers returns what the function gets of the request's headers: names in lower case, and several lines as one.
-func (v *visit) headers(r *http.Request, host, call string) map[string]string {
+func (v *visit) headers(r *http.Request, call string) map[string]string {
 	drop := hops(r.Header)
 	drop["Cookie"] = true // has a field of its own
 	drop["Authorization"] = v.bearer
@@ -153,6 +148,7 @@ func (v *visit) headers(r *http.Request, host, call string) map[string]string {
 		}
 	}
 	out["host"], out["x-call-id"], out["x-forwarded-prefix"] = text(r.Host), call, v.prefix
+	host := peerAddr(r)
 	if before := out["x-forwarded-for"]; before != "" {
 		host = before + ", " + host
 	}

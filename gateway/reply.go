@@ -49,20 +49,7 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 		return err
 	}
 	h := w.Header()
-	drop := hops(p.header)
-	for k, values := range p.header {
-		switch {
-		case drop[k] || gatewaysOwn[k]:
-		case shares(v.fn.HTTP) && strings.HasPrefix(k, "Access-Control-"): // the settings decide
-		case k == "Vary":
-			h[k] = append(h[k], values...)
-		default:
-			h[k] = values
-		}
-	}
-	if h.Get("X-Content-Type-Options") == "" {
-		h.Set("X-Content-Type-Options", "nosniff") // text that users sent must not become a page
-	}
+	v.copyResponseHeader(h, p.header)
 	if p.status == http.StatusNoContent || p.status == http.StatusNotModified { // they have no body
 		h.Del("Content-Type")
 		w.WriteHeader(p.status)
@@ -87,13 +74,6 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 		panic(http.ErrAbortHandler) // closes the connection, so that half a body does not look complete
 	}
 	return nil
-}
-
-// gatewaysOwn are headers that a function cannot set. The gateway sets the first ones. The others would change how
-// browsers treat all functions of the gateway, which share its host name.
-var gatewaysOwn = map[string]bool{
-	"Content-Length": true, "X-Request-Id": true, "X-Call-Id": true, "X-Start-Time": true,
-	"Alt-Svc": true, "Clear-Site-Data": true, "Service-Worker-Allowed": true, "Strict-Transport-Security": true,
 }
 
 // parseReply reads {statusCode, headers, cookies, body, isBase64Encoded}, or a streamed answer, in which the body
