@@ -68,7 +68,7 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 	}
 	err = u.pacer.Send(w, bytes.NewReader(p.body))
 	if err == nil && a.Streams {
-		err = u.calls.stream(w, r, a)
+		err = u.calls.CopyRest(r.Context(), u.pacer.Writer(w), a)
 	}
 	if err != nil {
 		panic(http.ErrAbortHandler) // closes the connection, so that half a body does not look complete

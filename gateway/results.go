@@ -199,11 +199,18 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 // pullAhead is how many chunks of a streamed result are in flight at once. Each has up to api.InlineBytes.
 const pullAhead = 4
 
-// stream sends the rest of a result as it arrives.
-func (s *Calls) stream(w http.ResponseWriter, r *http.Request, a *wire.Answer) error {
-	ctx, cancel := context.WithCancel(r.Context())
+// FlushWriter is a writer that can send what it has buffered.
+type FlushWriter interface {
+	io.Writer
+	Flush() error
+}
+
+// CopyRest writes the rest of a streamed result (a.Streams) to out as it arrives. It flushes out first, and after each
+// chunk. If the function fails meanwhile, the error wraps api.ErrFunction. If ctx ends or out fails, the node is told
+// that nobody needs the rest.
+func (s *Calls) CopyRest(ctx context.Context, out FlushWriter, a *wire.Answer) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out := s.pacer.Writer(w)
 	type result struct {
 		chunk *wire.Chunk
 		err   error
