@@ -152,6 +152,10 @@ type Function struct {
 	Published bool `json:"published,omitempty"`
 	// Mode is the function's own policy mode, if an operator has set one. Deploy ignores it.
 	Mode string `json:"mode,omitempty"`
+	// URL is where the function serves HTTP, and AliasURLs has the URL of each alias. Deploy ignores both, and gateways of
+	// earlier releases do not send them.
+	URL       string            `json:"url,omitempty"`
+	AliasURLs map[string]string `json:"alias_urls,omitempty"`
 	// Arch, Accelerator and Tags are what the function needs from its node; see api.Labels.
 	Arch        string   `json:"arch,omitempty"`
 	Accelerator string   `json:"accelerator,omitempty"`
@@ -192,6 +196,7 @@ func (c *Client) DeployWithWarnings(
 ) (version uint64, warnings []string, err error) {
 	body := f
 	body.Name, body.Tenant, body.Version, body.ArtifactBytes, body.Mode, body.Published = "", "", 0, 0, "", false
+	body.URL, body.AliasURLs = "", nil
 	in := struct {
 		Function
 		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway rejects here

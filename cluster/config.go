@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -204,7 +205,20 @@ func (c *ZoneConfig) Validate() error {
 		checkResults(c.Store.Results.TTL, c.Async.Keep))
 	v.Require(int64(c.HTTP.MaxConns) > c.Gateway.MaxInFlight, "http.max_conns %d: want more than gateway.max_in_flight "+
 		"(%d), so that a full gateway can still answer", c.HTTP.MaxConns, c.Gateway.MaxInFlight)
+	_, err := ops.LoadCertificates(c.Gateway.Certificates)
+	v.Add(invalid("gateway.certificates", err))
+	v.Require(len(c.Gateway.Certificates) == 0 || c.HTTP.TLS.Enabled(),
+		"gateway.certificates: want http.tls, too, which turns on HTTPS and has the certificate for all other names")
 	return v.Err()
+}
+
+// tlsFiles returns all certificates that a scheduler uses.
+func (c *ZoneConfig) tlsFiles() []ops.TLSFiles {
+	files := []ops.TLSFiles{c.HTTP.TLS, c.Etcd.TLS, ops.TLSFiles(c.NATS.TLS)}
+	for _, cert := range slices.Sorted(maps.Keys(c.Gateway.Certificates)) {
+		files = append(files, ops.TLSFiles{Cert: cert, Key: c.Gateway.Certificates[cert]})
+	}
+	return files
 }
 
 // NodeConfig is the configuration of rubato-node.

@@ -68,7 +68,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	}
 	remote := newSites(z.conn, cfg.Site, cfg.Store)
 	objects := remote.store(z.conn.objects, objectsOf)
-	z.conn.health = health.New(cfg.Zone.Dir, cfg.HTTP.TLS, cfg.Etcd.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	z.conn.health = health.New(cfg.Zone.Dir, cfg.tlsFiles()...)
 	if err = checkResults(z.conn.results.TTL(), cfg.Async.Keep); err != nil { // an existing bucket may have another TTL
 		return nil, err
 	}
@@ -104,14 +104,27 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
 	})
+	if err == nil {
+		err = z.addCertificates(gw)
+	}
 	if err != nil {
 		return nil, errors.Join(err, z.ln.Close())
 	}
 	deps.Async.Ended = gw.AsyncEnded
-	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.ready, z.conn.remark))
+	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.ready, z.conn.remark), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()
 	return z, nil
+}
+
+// addCertificates makes the listener use gateway.certificates for the host names of functions. The API keeps the
+// certificate of http.tls, which the cluster's own clients trust.
+func (z *Zone) addCertificates(gw *gateway.Gateway) error {
+	certs, err := ops.LoadCertificates(z.cfg.Gateway.Certificates)
+	if err == nil && z.limits.TLS != nil {
+		certs.AddTo(z.limits.TLS, gw.IsFunctionHost)
+	}
+	return err
 }
 
 // deps connects to etcd and opens the queue of asynchronous calls.
@@ -146,16 +159,15 @@ func (z *Zone) deps(ctx context.Context) (zoned.Deps, error) {
 	}, nil
 }
 
-// split serves health and metrics by state, and all other paths by api. It does not use http.ServeMux, which would
-// redirect "a//b" to "a/b", and that may be another object.
-func split(api, state http.Handler) http.Handler {
+// split serves health and metrics by state, except at the host names of functions, and all else by api. It does not use
+// http.ServeMux, which would redirect "a//b" to "a/b", and that may be another object.
+func split(api, state http.Handler, isFunctionHost func(string) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/healthz", "/readyz", "/metrics":
+		if p := r.URL.Path; (p == "/healthz" || p == "/readyz" || p == "/metrics") && !isFunctionHost(r.Host) {
 			state.ServeHTTP(w, r)
-		default:
-			api.ServeHTTP(w, r)
+			return
 		}
+		api.ServeHTTP(w, r)
 	})
 }
 

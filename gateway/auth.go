@@ -32,6 +32,7 @@ type Auth struct {
 	off      bool
 	loopback bool     // see Deps
 	hosts    []string // see Config
+	names    *hostNames
 	file     *tokensFile
 	current  atomic.Pointer[tokenSet] // use valid
 }
@@ -44,13 +45,13 @@ type tokenSet struct {
 }
 
 // newAuth reads the tokens file and validates the configuration.
-func newAuth(cfg Config, deps Deps) (*Auth, error) {
+func newAuth(cfg Config, deps Deps, names *hostNames) (*Auth, error) {
 	tokens, text, err := cfg.tokens()
 	if err != nil {
 		return nil, err
 	}
 	a := &Auth{
-		off: cfg.Auth == "off", loopback: deps.Loopback, hosts: cfg.Hosts,
+		off: cfg.Auth == "off", loopback: deps.Loopback, hosts: cfg.Hosts, names: names,
 		file: &tokensFile{cfg: cfg, log: deps.Log, used: text},
 	}
 	cfg.Tokens, cfg.TokensFile = slices.Concat(cfg.Tokens, tokens), ""
@@ -116,7 +117,7 @@ var crossOrigin = http.NewCrossOriginProtection()
 // checkPage rejects requests of foreign web pages. Pages may call functions at their URLs, and read those
 // responses that the function allows (cors). A page whose name points at the gateway could read all, so it may not.
 func (a *Auth) checkPage(r *http.Request) error {
-	if !a.off {
+	if !a.off || a.names.has(r.Host) { // a function's host name has no API
 		return nil
 	}
 	if a.loopback && !hosts.Local(r.Host, a.hosts) {

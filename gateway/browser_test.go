@@ -3,6 +3,7 @@
 package gateway
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/browsertest"
 	"github.com/rubato-faas/rubato/internal/pagetest"
 )
@@ -127,4 +129,49 @@ func browse(t *testing.T, url string, done <-chan []string, flags ...string) []s
 		t.Fatal("no word from the page")
 	}
 	return nil
+}
+
+// At their own host names, functions share no cookies, and their pages cannot use the API even without tokens.
+func TestIntegrationBrowserIsolatesHostNames(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, "off")
+	d.cfg.Domain, d.loopback = "fn.localhost", true
+	d.rewire(t)
+	d.z.put(api.Function{Tenant: "default", Name: "g", Version: 1})
+	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Answer {
+		var e event
+		if err := json.Unmarshal(inv.Payload, &e); err != nil {
+			t.Errorf("a page used the API to call %s", inv.Function)
+		}
+		result := map[string]any{"statusCode": 200, "body": fmt.Sprint(inv.Function, " ", e.RawPath, " ", e.Cookies)}
+		switch e.RawPath {
+		case "/login":
+			result["cookies"] = []string{inv.Function + "=1; Domain=fn.localhost"}
+		case "/logout":
+			result["headers"] = map[string]string{"Clear-Site-Data": `"cookies"`}
+		}
+		b, _ := json.Marshal(result)
+		return &wire.Answer{ID: inv.ID, Result: b}
+	}
+	gateway := httptest.NewServer(d.h)
+	defer gateway.Close()
+	browser := browsertest.Start(t)
+	want := func(p *browsertest.Page, script, want string) {
+		t.Helper()
+		const read = `const read = (url, init) => fetch(url, init).then(r => r.text(), e => e.name);
+			const at = host => "http://" + host + ":" + location.port;`
+		if got, err := p.Run(read + script); err != nil || got != want {
+			t.Errorf("%s: %q, %v, want %q", script, got, err, want)
+		}
+	}
+	f := browser.Open(strings.Replace(gateway.URL, "127.0.0.1", "f.fn.localhost", 1)+"/login", "")
+	want(f, `return read("/v1/functions")`, "f /v1/functions [f=1]")
+	g := browser.Open(strings.Replace(gateway.URL, "127.0.0.1", "g.fn.localhost", 1)+"/login", "")
+	want(g, `return read("/logout")`, "g /logout [g=1]")
+	want(f, `return read("/")`, "f / [f=1]")
+	want(g, `return read(at("f.fn.localhost"), {credentials: "include"})`, "TypeError")
+	for _, host := range []string{"localhost", "127.0.0.1", "fn.localhost"} { // the last one is of the same site
+		want(g, `await read(at("`+host+`") + "`+invokeF+`", {method: "POST", mode: "no-cors", body: "x"});
+			return read(at("`+host+`") + "/v1/functions")`, "TypeError")
+	}
 }

@@ -28,6 +28,15 @@ type Config struct {
 	Tokens     []Token `koanf:"-"`
 	// Hosts are further names of a gateway that listens on loopback only, with auth off. See hosts.Local.
 	Hosts []string `koanf:"hosts" doc:"with auth off on loopback: further names in the header Host, like *.example.org"`
+	// Domain is the wildcard domain: each function is the root of a name below it. See target.label.
+	Domain       string `koanf:"domain" doc:"each function is the root of NAME.DOMAIN, like shop.fn.example.org"`
+	DomainTenant string `koanf:"domain_tenant" doc:"tenant of NAME.DOMAIN; the others have NAME--TENANT.DOMAIN"`
+	// CustomDomains has the function of each further host name.
+	CustomDomains map[string]string `koanf:"custom_domains" doc:"functions by host name, like shop.example.org: shop.acme"`
+	// Certificates are for the host names of functions. The owner of the listener loads them.
+	Certificates map[string]string `koanf:"certificates" doc:"for host names of functions: {CERT_FILE: KEY_FILE}, as PEM"`
+	// TrustedProxies are networks in CIDR notation, or addresses. Without them, the caller is the connection's peer.
+	TrustedProxies []string `koanf:"trusted_proxies" doc:"proxies whose X-Forwarded-For names the caller, like 10.0.0.0/8"`
 	// MaxInFlight limits the requests in progress, MaxTenantInFlight those of one tenant. More get 429.
 	MaxInFlight       int64 `koanf:"max_in_flight" doc:"requests in progress at once; more get 429"`
 	MaxTenantInFlight int64 `koanf:"max_tenant_in_flight" doc:"requests of one tenant in progress at once; more get 429"`
@@ -44,7 +53,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Auth: "on", MaxInFlight: 16384, MaxTenantInFlight: 8192, MaxBodyBytes: 1 << 30, MaxObjectBytes: 1 << 30,
-		BodyGrace: 30 * time.Second,
+		BodyGrace: 30 * time.Second, DomainTenant: "default",
 	}
 }
 
@@ -54,6 +63,10 @@ func (c Config) Validate() error {
 	v.Require(c.Auth == "on" || c.Auth == "off", "auth %q: want on or off", c.Auth)
 	wrong := hosts.Check(c.Hosts)
 	v.Require(wrong == nil, "hosts %v", wrong)
+	_, wrong = parseProxies(c.TrustedProxies)
+	v.Require(wrong == nil, "trusted_proxies %v", wrong)
+	_, wrong = newHostNames(c)
+	v.Add(wrong)
 	v.Require(c.MaxInFlight > 0 && c.MaxTenantInFlight > 0, "max_in_flight and max_tenant_in_flight: want more than 0")
 	v.Require(c.BodyGrace > 0, "body_grace %v: want more than 0", c.BodyGrace)
 	v.Require(c.MaxBodyBytes >= 2*api.MaxPayloadBytes, "max_body_bytes %d: want at least %d, two of the largest payloads",

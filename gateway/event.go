@@ -140,14 +140,17 @@ func (v *visit) headers(r *http.Request, call string) map[string]string {
 	isEvent := r.Header.Get("Ce-Id") != ""
 	for k, values := range r.Header {
 		switch value := strings.Join(values, ","); {
-		case drop[k]:
+		case drop[k] || reservedHeader(k):
 		case isEvent && strings.HasPrefix(k, "Ce-"):
 			out[strings.ToLower(k)] = attribute(value)
 		default:
 			out[strings.ToLower(k)] = text(value)
 		}
 	}
-	out["host"], out["x-call-id"], out["x-forwarded-prefix"] = text(r.Host), call, v.prefix
+	out["host"], out["x-call-id"] = text(r.Host), call
+	if !v.dedicated {
+		out["x-forwarded-prefix"] = v.prefix
+	}
 	host := peerAddr(r)
 	if before := out["x-forwarded-for"]; before != "" {
 		host = before + ", " + host

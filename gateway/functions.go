@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strconv"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -15,6 +16,7 @@ type Functions struct {
 	finder   Finder
 	store    objectstore.Store // has the artifacts
 	zones    zones
+	names    *hostNames
 	log      *slog.Logger
 }
 
@@ -35,7 +37,7 @@ func (s *Functions) list(r *http.Request, c Caller) (any, error) {
 		return nil, err
 	}
 	for _, f := range s.finder.Functions(tenant) {
-		v := view(&f)
+		v := s.viewWithURLs(r, &f)
 		v.Mode = modes[f.ID()]
 		if all {
 			v.Env = nil
@@ -47,7 +49,20 @@ func (s *Functions) list(r *http.Request, c Caller) (any, error) {
 
 func (s *Functions) get(r *http.Request, c Caller) (any, error) {
 	f, err := s.finder.Find(c.Tenant, r.PathValue("name"))
-	return view(&f), err
+	if err != nil {
+		return nil, err
+	}
+	return s.viewWithURLs(r, &f), nil
+}
+
+// viewWithURLs describes the newest version of a function to the sender of r.
+func (s *Functions) viewWithURLs(r *http.Request, f *api.Function) functionView {
+	v := view(f)
+	v.URL, v.AliasURLs = s.names.url(r, target{f.Name, "", f.Tenant}), map[string]string{}
+	for _, a := range s.finder.Published(f.ID()).Aliases {
+		v.AliasURLs[a.Name] = s.names.url(r, target{f.Name, a.Name, f.Tenant})
+	}
+	return v
 }
 
 // versions serves GET /v1/functions/{name}/versions: the last versions and the published ones, oldest first. The last
@@ -64,7 +79,9 @@ func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
 	published := s.finder.Published(c.Tenant + "/" + r.PathValue("name"))
 	for i := range known {
 		v := view(&known[i])
-		v.Published = published.Has(v.Version)
+		if v.Published = published.Has(v.Version); v.Published {
+			v.URL = s.names.url(r, target{v.Name, strconv.FormatUint(v.Version, 10), v.Tenant})
+		}
 		out = append(out, v)
 	}
 	return out, nil

@@ -5,6 +5,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -64,8 +65,10 @@ type Gateway struct {
 
 // New makes a gateway.
 func New(cfg Config, deps Deps) (*Gateway, error) {
-	auth, err := newAuth(cfg, deps)
-	if err != nil {
+	names, namesErr := newHostNames(cfg)
+	proxies, proxiesErr := parseProxies(cfg.TrustedProxies)
+	auth, err := newAuth(cfg, deps, names)
+	if err := cmp.Or(err, namesErr, proxiesErr); err != nil {
 		return nil, err
 	}
 	pacer, finder, zones := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog}, zones{deps.Admin, deps.Zone}
@@ -85,11 +88,15 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	g := &Gateway{
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
-		Functions: &Functions{deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, log: deps.Log},
-		Objects:   objects,
-		urls:      &functionURLs{auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer},
-		admin:     &adminRoutes{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
-		mux:       http.NewServeMux(),
+		Functions: &Functions{
+			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
+		},
+		Objects: objects,
+		urls: &functionURLs{
+			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
+		},
+		admin: &adminRoutes{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
+		mux:   http.NewServeMux(),
 	}
 	g.routes()
 	return g, nil
@@ -174,7 +181,7 @@ func (g *Gateway) routes() {
 func (g *Gateway) Handler() http.Handler {
 	return g.Pacer.Handler(func(w http.ResponseWriter, r *http.Request) {
 		switch p := r.URL.Path; {
-		case isAddress(r):
+		case g.IsFunctionHost(r.Host) || isAddress(r):
 			g.urls.serve(w, r)
 		case path.Clean("/"+p) != p && p != "": // the mux would redirect it to a clean one, which may name another object
 			writeError(w, newRequestID(w), fmt.Errorf(
@@ -184,6 +191,10 @@ func (g *Gateway) Handler() http.Handler {
 		}
 	})
 }
+
+// IsFunctionHost reports whether a header Host, or a TLS server name, is reserved for a function. Every path there is
+// the function's, so whoever serves further paths must pass such requests to Handler.
+func (g *Gateway) IsFunctionHost(host string) bool { return g.urls.names.has(host) }
 
 // AsyncEnded counts an asynchronous call. The scheduler that has written its final record calls it.
 func (g *Gateway) AsyncEnded(inv *api.Invocation, a *wire.Answer) {

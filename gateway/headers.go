@@ -2,8 +2,27 @@ package gateway
 
 import (
 	"net/http"
+	"slices"
 	"strings"
+
+	"golang.org/x/net/publicsuffix"
+
+	"github.com/rubato-faas/rubato/internal/hosts"
 )
+
+// reservedHeader reports whether only Rubato may set a request header. CGI and WSGI do not tell '_' from '-'.
+func reservedHeader(name string) bool {
+	name = strings.ReplaceAll(strings.ToLower(name), "_", "-")
+	return strings.HasPrefix(name, "x-rubato-") || name == "x-forwarded-prefix"
+}
+
+// gatewaysOwn are response headers that the gateway sets.
+var gatewaysOwn = map[string]bool{"Content-Length": true, "X-Request-Id": true, "X-Call-Id": true, "X-Start-Time": true}
+
+// hostWide are response headers that change how browsers treat a whole host. A function can set them at its own only.
+var hostWide = map[string]bool{
+	"Alt-Svc": true, "Clear-Site-Data": true, "Service-Worker-Allowed": true, "Strict-Transport-Security": true,
+}
 
 // copyResponseHeader copies the headers of a function's response that may reach the caller. It leaves out
 // Content-Length, which depends on how the body is sent.
@@ -11,22 +30,68 @@ func (v *visit) copyResponseHeader(to, from http.Header) {
 	drop := hops(from)
 	for k, values := range from {
 		switch {
-		case drop[k] || gatewaysOwn[k]:
+		case drop[k] || gatewaysOwn[k] || hostWide[k] && !v.dedicated:
 		case shares(v.fn.HTTP) && strings.HasPrefix(k, "Access-Control-"): // the settings decide
 		case k == "Vary":
 			to[k] = append(to[k], values...)
+		case v.dedicated && confiners[k] != nil:
+			for _, value := range values {
+				if value = confiners[k](v, value); value != "" {
+					to.Add(k, value)
+				}
+			}
 		default:
 			to[k] = values
 		}
 	}
-	if to.Get("X-Content-Type-Options") == "" {
-		to.Set("X-Content-Type-Options", "nosniff") // text that users sent must not become a page
+	if !v.dedicated && to.Get("X-Content-Type-Options") == "" {
+		to.Set("X-Content-Type-Options", "nosniff") // text that users sent must not become a page of the shared host
 	}
 }
 
-// gatewaysOwn are headers that a function cannot set. The gateway sets the first ones. The others would change how
-// browsers treat all functions of the gateway, which share its host name.
-var gatewaysOwn = map[string]bool{
-	"Content-Length": true, "X-Request-Id": true, "X-Call-Id": true, "X-Start-Time": true,
-	"Alt-Svc": true, "Clear-Site-Data": true, "Service-Worker-Allowed": true, "Strict-Transport-Security": true,
+// confiners remove the parts of a header that would reach from a function's own host to those of others.
+var confiners = map[string]func(*visit, string) string{
+	"Set-Cookie": (*visit).confineCookie, "Strict-Transport-Security": (*visit).confineHSTS,
+	"Clear-Site-Data": (*visit).confineClearing,
+}
+
+// confineCookie removes a Domain that includes other functions, so the cookie is for this host only. It also removes
+// one that is not literally this host or a parent: browsers accept other spellings, such as percent-encoding.
+func (v *visit) confineCookie(cookie string) string {
+	parts := strings.Split(cookie, ";")
+	attributes := slices.DeleteFunc(parts[1:], func(attribute string) bool {
+		name, domain, _ := strings.Cut(strings.ToLower(attribute), "=")
+		domain = strings.TrimPrefix(strings.TrimSpace(domain), ".")
+		own := domain == v.host || hosts.Below(v.host, domain)
+		return strings.TrimSpace(name) == "domain" && (!own || v.names.shared(domain, v.tenant))
+	})
+	return strings.Join(parts[:1+len(attributes)], ";")
+}
+
+// confineHSTS removes includeSubDomains if other functions are below this host.
+func (v *visit) confineHSTS(policy string) string {
+	if !v.names.shared(v.host, v.tenant) {
+		return policy
+	}
+	return strings.Join(slices.DeleteFunc(strings.Split(policy, ";"), func(directive string) bool {
+		return strings.Contains(strings.ToLower(directive), "includesubdomains")
+	}), ";")
+}
+
+// confineClearing keeps "cookies" out of Clear-Site-Data if other functions are in the same registrable domain, because
+// browsers delete the cookies of all of it. The other types are for one origin.
+func (v *visit) confineClearing(types string) string {
+	if site, err := publicsuffix.EffectiveTLDPlusOne(v.host); err == nil && !v.names.shared(site, v.tenant) {
+		return types
+	}
+	var kept []string
+	for t := range strings.SplitSeq(types, ",") {
+		switch t = strings.TrimSpace(t); {
+		case strings.Contains(t, "*"):
+			kept = append(kept, `"cache"`, `"storage"`)
+		case !strings.Contains(strings.ToLower(t), "cookies"):
+			kept = append(kept, t)
+		}
+	}
+	return strings.Join(kept, ", ")
 }

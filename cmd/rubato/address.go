@@ -3,7 +3,10 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"io"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,11 +62,33 @@ func filled(list []string) (out []string) {
 	return out
 }
 
-// tellAddress prints where everybody can call a public function: only the gateway knows the tenant of a token.
+// tellAddress prints the URL of a function that was deployed, and who can call it there.
 func tellAddress(cmd *cobra.Command, g *globals, f *client.Function) {
-	if f.HTTP != nil && f.HTTP.Public && f.Tenant != "" {
-		first, _, _ := strings.Cut(g.server, ",")
-		fmt.Fprintf(cmd.ErrOrStderr(), "everybody can call it at %s/function/%s.%s\n",
-			strings.TrimRight(cmp.Or(first, defaultServer), "/"), f.Name, f.Tenant)
+	switch w, url := cmd.ErrOrStderr(), g.functionURL(f); {
+	case url == "":
+	case f.HTTP != nil && f.HTTP.Public:
+		fmt.Fprintf(w, "everybody can call it at %s\n", url)
+	case g.bearer() != "":
+		fmt.Fprintf(w, "with a token, call it at %s\n", url)
+	default:
+		fmt.Fprintf(w, "call it at %s\n", url)
+	}
+}
+
+// functionURL returns the URL that the gateway names. Those of earlier releases name only the tenant. Without both, it
+// returns "".
+func (g *globals) functionURL(f *client.Function) string {
+	if f.URL != "" || f.Tenant == "" {
+		return f.URL
+	}
+	first, _, _ := strings.Cut(g.server, ",")
+	return fmt.Sprintf("%s/function/%s.%s", strings.TrimRight(cmp.Or(first, defaultServer), "/"), f.Name, f.Tenant)
+}
+
+// printURLs prints the URLs of a function and of its aliases.
+func (g *globals) printURLs(w io.Writer, f *client.Function) {
+	fmt.Fprintf(w, "\nURL: %s\n", g.functionURL(f))
+	for _, alias := range slices.Sorted(maps.Keys(f.AliasURLs)) {
+		fmt.Fprintf(w, "URL of alias %s: %s\n", alias, f.AliasURLs[alias])
 	}
 }

@@ -116,6 +116,7 @@ func (g *globals) showFunction(
 	if g.output == "json" {
 		return nil
 	}
+	g.printURLs(cmd.OutOrStdout(), &fns[i])
 	printScheduling(cmd.OutOrStdout(), &fns[i])
 	printUnisolated(cmd.OutOrStdout(), one.Unisolated)
 	if err := printRoutes(cmd.OutOrStdout(), &one.FunctionRoutes); err != nil {

@@ -64,7 +64,7 @@ func (s suite) run() (code int, err error) {
 	defer cancel()
 	o := cluster.DefaultOptions(filepath.Join(dir, "cluster"), slog.New(slog.DiscardHandler))
 	o.Nodes, o.Schedulers, o.Coordinators = 1, 1, 1
-	o.Zone.Gateway.Auth = "off"
+	o.Zone.Gateway.Auth, o.Zone.Gateway.Domain = "off", "fn.localhost"
 	o.Node.Node.Node.Slots, o.Node.Node.Node.Tags = 16, []string{"ssd"}
 	cl, err := cluster.Up(ctx, o)
 	if err != nil {
@@ -291,7 +291,9 @@ func TestUpServesUntilInterruptedAndComesBack(t *testing.T) {
 	}
 	at, stop := startUp(t, dir)
 	rubato(0, "deploy", "echo", function, "--server", at)
-	for host, want := range map[string]int{"a.up.example": http.StatusOK, "down.example": http.StatusForbidden} {
+	for host, want := range map[string]int{
+		"a.up.example": http.StatusOK, "down.example": http.StatusForbidden, "nothing.fn.localhost": http.StatusNotFound,
+	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, at+"/v1/functions", nil)
 		if err != nil {
 			t.Fatal(err)

@@ -28,6 +28,7 @@ import (
 
 type upOptions struct {
 	data, listen, policy, level     string
+	domain                          string
 	zones, nodes, slots, schedulers int
 	sites                           int
 	hosts                           []string
@@ -38,7 +39,7 @@ type upOptions struct {
 func newUp() *cobra.Command {
 	o := upOptions{
 		listen: "127.0.0.1:7070", policy: "rubato", level: "warn", zones: 2, nodes: 4, slots: 4, schedulers: 2,
-		memoryMB: 2048,
+		memoryMB: 2048, domain: "fn.localhost",
 	}
 	cmd := &cobra.Command{
 		Use: "up", Short: "Start a whole cluster in this process",
@@ -51,6 +52,9 @@ The first line has the address of a page that shows what the cluster does (see "
 With --sites, it also starts edge sites. "rubato site cut site1" cuts the link of the first one to the rest, and
 "rubato site heal site1" heals it.
 
+Each function is the root of a host name, like http://shop.fn.localhost:7070/. Browsers and curl resolve such names to
+this machine.
+
 Authentication is off: everybody who can reach the port can do everything.`,
 		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2",
 		Args:    cobra.NoArgs,
@@ -60,6 +64,7 @@ Authentication is off: everybody who can reach the port can do everything.`,
 	f.StringVar(&o.data, "data", "rubato-data", "folder for all state; it is created if it does not exist")
 	f.StringVar(&o.listen, "listen", o.listen, "address of the first gateway")
 	f.StringSliceVar(&o.hosts, "hosts", nil, "further names of the gateways, like *.example.org")
+	f.StringVar(&o.domain, "domain", o.domain, "each function is the root of NAME.DOMAIN (empty: off)")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "edge sites with servers of their own behind a link, each with one more zone")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes in each zone")
@@ -101,6 +106,8 @@ func (o *upOptions) check() error {
 	bad(err == nil, "--listen %q: want host:port", o.listen)
 	err = hosts.Check(o.hosts)
 	bad(err == nil, "--hosts %v", err)
+	err = hosts.CheckDomain(o.domain)
+	bad(o.domain == "" || err == nil, "--domain %v", err)
 	bad(o.data != "", "--data: want a folder")
 	if st, err := os.Stat(o.data); err == nil {
 		bad(st.IsDir(), "--data %q: want a folder, this is a file", o.data)
@@ -125,6 +132,7 @@ func (o *upOptions) cluster(log *slog.Logger) (cluster.Options, error) {
 	n.Slots, n.LinkMbps, n.MemoryMB = o.slots, o.linkMbps, o.memoryMB
 	opts.Zone.Zone.Sched.Policy = o.policy
 	opts.Zone.Gateway.Auth, opts.Zone.Gateway.Hosts = "off", o.hosts // the help text says so
+	opts.Zone.Gateway.Domain = o.domain
 	if o.sites > 0 {
 		opts.Leaves, err = freeport.Port()
 	}

@@ -30,6 +30,11 @@ gateway:
   # A YAML list of {token: at least 16 characters, tenant: name, operator: true or false}. With
   # access_key: key, clients of AWS Lambda can use the token as their secret.
   tokens_file: /etc/rubato/tokens.yaml
+  # Host names at which functions are the root, like shop.fn.example.com. See docs/settings.md.
+  # domain: fn.example.com
+  # custom_domains: {shop.example.org: shop.acme}
+  # certificates: {/etc/rubato/fn.pem: /etc/rubato/fn.key}
+  # trusted_proxies: [10.0.0.0/24] # load balancers whose X-Forwarded-For names the caller
 zone:
   zone: edge
   tier: edge      # edge or core

@@ -29,7 +29,7 @@ func handler(g *gateway.Gateway, bodies *unverified) http.Handler {
 		mux.ServeHTTP(w, r)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if isLambda(r.URL.Path) {
+		if isLambda(r.URL.Path) && !g.IsFunctionHost(r.Host) {
 			own.ServeHTTP(w, r)
 			return
 		}

@@ -1,6 +1,7 @@
-// Package hosts protects servers on loopback that ask for no password from web pages. A page can let its own name point
-// at 127.0.0.1. Browsers then take the server for a part of the page's site, and let the page read its answers. Only
-// the header Host tells the difference. Local does not say where a request comes from: programs can send any Host.
+// Package hosts checks and compares host names. Local protects servers on loopback that ask for no password from web
+// pages. A page can let its own name point at 127.0.0.1. Browsers then take the server for a part of the page's site,
+// and let the page read its responses. Only the header Host tells the difference. Local does not say where a request
+// comes from: programs can send any Host.
 package hosts
 
 import (
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -18,7 +20,7 @@ var own = []string{"localhost", "*.localhost", "*.internal"}
 // Local reports whether a header Host is missing, an IP address, or a name that no web page can have. The port does not
 // matter. more has further names: "*.example.org" stands for all names that end like this, "*" for all.
 func Local(host string, more []string) bool {
-	name := strings.TrimSuffix((&url.URL{Host: host}).Hostname(), ".")
+	name := Name(host)
 	if name == "" {
 		return true
 	}
@@ -33,7 +35,6 @@ func Local(host string, more []string) bool {
 }
 
 func has(patterns []string, name string) bool {
-	name = strings.ToLower(name)
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		p = strings.ToLower(p)
 		end, many := strings.CutPrefix(p, "*")
@@ -47,6 +48,28 @@ func Check(names []string) error {
 		if n == "" || strings.ContainsAny(n, "/: ") {
 			return fmt.Errorf("%q: want a name without scheme and port, like rubato.example.org or *.example.org", n)
 		}
+	}
+	return nil
+}
+
+// Name returns the name in a header Host: in lower case, and without the port and a trailing dot.
+func Name(host string) string {
+	return strings.ToLower(strings.TrimSuffix((&url.URL{Host: host}).Hostname(), "."))
+}
+
+// Below reports whether name is a subdomain of domain, at any depth. Both are in lower case.
+func Below(name, domain string) bool {
+	front, ok := strings.CutSuffix(name, domain)
+	return ok && strings.HasSuffix(front, ".")
+}
+
+// domainRE matches two labels or more. The last one begins with a letter, unlike that of an IP address.
+var domainRE = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
+// CheckDomain reports whether s is a domain name in the form that Name returns.
+func CheckDomain(s string) error {
+	if !domainRE.MatchString(s) {
+		return fmt.Errorf("%q: want a domain name in lower case, without scheme, port and \"*.\", like fn.example.org", s)
 	}
 	return nil
 }

@@ -38,11 +38,12 @@ func NewCA(t testing.TB) *CA {
 	return c
 }
 
-// Issue makes a certificate for a server or client on this machine. It returns the names of two PEM files.
-func (c *CA) Issue() (cert, key string) {
+// Issue makes a certificate for a server or client on this machine, and for these DNS names. It returns the names of
+// two PEM files.
+func (c *CA) Issue(names ...string) (cert, key string) {
 	c.t.Helper()
 	cert, pair := c.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "test"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		Subject: pkix.Name{CommonName: "test"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: names,
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, c)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"sync/atomic"
 )
 
 // TLSFiles are PEM files. Cert and Key are read again for each connection, CA only at the start.
@@ -66,21 +65,12 @@ func (f TLSFiles) load() (*tls.Config, *x509.CertPool, error) {
 		return nil, nil, errors.New("cert and key: want both or none")
 	}
 	if f.Cert != "" {
-		pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+		pair, err := loadKeyPair(f.Cert, f.Key)
 		if err != nil {
 			return nil, nil, err
 		}
-		// Certificates are renewed while daemons run, so the files are read again for each connection.
-		var last atomic.Pointer[tls.Certificate]
-		last.Store(&pair)
-		now := func() (*tls.Certificate, error) {
-			if pair, err := tls.LoadX509KeyPair(f.Cert, f.Key); err == nil { // fails while one of them is being replaced
-				last.Store(&pair)
-			}
-			return last.Load(), nil
-		}
-		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return now() }
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return now() }
+		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return pair.current(), nil }
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair.current(), nil }
 	}
 	if f.CA == "" {
 		return c, nil, nil
