@@ -74,6 +74,9 @@ const (
 	RoleNode      = "node"
 )
 
+// FirstTenant is the tenant of the token that `rubato init` makes.
+const FirstTenant = "main"
+
 // Names of the files in Config.Files. Accounts and the .creds files are for NATS.
 const (
 	FileCA          = "ca.pem"
@@ -150,6 +153,7 @@ func (c *Config) Derive(file string) error {
 	s.Log, s.Store, s.NATS.URLs, s.NATS.TLS.CA, s.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileScheduler)
 	s.Etcd.Endpoints, s.Etcd.TLS, s.Async.Replicas = etcd, tls, copies
 	s.HTTP.Listen, s.HTTP.TLS, s.Gateway.TokensFile = at(c.Listen, c.Ports.Gateway), shown, c.file(FileTokens)
+	s.Gateway.DomainTenant = FirstTenant
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
 	s.Zone.Dir, s.Site = filepath.Join(c.Dir, "scheduler"), c.Site
 

@@ -26,6 +26,28 @@ type initOptions struct {
 	days           int
 	servers, hosts []string
 	pool, site     string
+	domain         string
+}
+
+// domainFlag adds --domain, which is the only way to give a wildcard.
+func (o *initOptions) domainFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&o.domain, "domain", "", "each function is the root of NAME.DOMAIN, like shop.fn.example.com")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		for _, h := range o.hosts {
+			if domain, ok := strings.CutPrefix(h, setup.Wildcard); ok {
+				return usage("--host %s: want one name; for the host names of functions, use --domain %s", h, domain)
+			}
+		}
+		return nil
+	}
+}
+
+// names returns the further names of the gateways: those of --host, and the wildcard of --domain.
+func (o *initOptions) names() []string {
+	if o.domain == "" {
+		return o.hosts
+	}
+	return append(slices.Clone(o.hosts), setup.Wildcard+o.domain)
 }
 
 func newInit() *cobra.Command {
@@ -38,6 +60,10 @@ machine alone, and only programs on it can reach it.
 
 With three machines or more, the first three run NATS, etcd and the coordinators, and the cluster survives the loss of
 one of them. A zone is a group of machines near each other; a zone with "edge" in its name is an edge zone.
+
+With --domain fn.example.com, each function gets a host name like shop.fn.example.com, and the gateways' certificates
+cover these names. Point the DNS record *.fn.example.com at the gateways. Browsers trust the cluster's own authority
+only if you import it; the setting scheduler.gateway.certificates takes certificates of a public one.
 
 Keep the folder "admin" private: who has it can add machines.`,
 		Example: "  rubato init\n  rubato init a=10.0.0.1 b=10.0.0.2 c=10.0.0.3\n" +
@@ -54,6 +80,7 @@ Keep the folder "admin" private: who has it can add machines.`,
 		"names of the one, three or five machines with NATS, etcd and a coordinator; you cannot change them later")
 	f.StringSliceVar(&o.hosts, "host", nil,
 		"further names at which callers and edge sites reach the machines, for example that of a load balancer")
+	o.domainFlag(cmd)
 	cmd.AddCommand(newInitAdd(o), newInitMove(o), newInitRenew(o))
 	return cmd
 }
@@ -69,15 +96,16 @@ first machine of a new site has NATS and etcd servers for it, or the first three
 site, the hub's servers get the setting ports.sites: copy their files again and restart them.
 
 With --host, callers reach the gateways at further names: those of the site, or else those of the hub. Machines that are
-there already get new certificates.`,
+there already get new certificates. --domain sets the domain of the functions' host names there, as in "rubato init".`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add --pool edge\n" +
 			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
-			"  rubato init add --host rubato.example.com",
+			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
 		RunE: func(cmd *cobra.Command, a []string) error { return o.add(cmd, a) },
 	}
 	cmd.Flags().StringVar(&o.pool, "pool", "", "zone whose nodes come and go")
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with servers of its own")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "further names of the gateways, for example that of a load balancer")
+	o.domainFlag(cmd)
 	return cmd
 }
 
@@ -88,7 +116,7 @@ func newInitMove(o *initOptions) *cobra.Command {
 the cluster. They keep their names, addresses and settings. Asynchronous calls stay behind: let them end first.
 
 Their certificates lose the names that "rubato init --host" gave to all gateways. Give them names of their own with
---host.`,
+--host and --domain.`,
 		Example: "  rubato init move edge --site shop\n  rubato init move edge --site shop --host shop.example.com",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -96,7 +124,7 @@ Their certificates lose the names that "rubato init --host" gave to all gateways
 			if err != nil {
 				return err
 			}
-			if err := c.Move(a[0], o.site, o.hosts...); err != nil {
+			if err := c.Move(a[0], o.site, o.names()...); err != nil {
 				return wrong(err)
 			}
 			if err := o.next(cmd.OutOrStdout(), c, nil); err != nil {
@@ -107,6 +135,7 @@ Their certificates lose the names that "rubato init --host" gave to all gateways
 	}
 	cmd.Flags().StringVar(&o.site, "site", "", "name of the new site")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "names at which callers reach the site's gateways")
+	o.domainFlag(cmd)
 	_ = cmd.MarkFlagRequired("site") // the flag exists
 	return cmd
 }
@@ -169,7 +198,7 @@ func (o *initOptions) create(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := setup.NewPlan(machines, o.servers, o.hosts)
+	plan, err := setup.NewPlan(machines, o.servers, o.names())
 	if err != nil {
 		return wrong(err)
 	}
@@ -198,8 +227,8 @@ func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
 }
 
 func (o *initOptions) add(cmd *cobra.Command, a []string) error {
-	if len(a) == 0 && o.pool == "" && o.site == "" && len(o.hosts) == 0 {
-		return usage("want a machine, like d=10.0.0.4, or --pool ZONE, or --host NAME")
+	if len(a) == 0 && o.pool == "" && o.site == "" && len(o.names()) == 0 {
+		return usage("want a machine, like d=10.0.0.4, or --pool ZONE, or --host NAME, or --domain DOMAIN")
 	}
 	machines, err := parse(a)
 	if err != nil {
@@ -209,7 +238,7 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.Add(o.site, machines, o.pool, o.hosts...); err != nil {
+	if err := c.Add(o.site, machines, o.pool, o.names()...); err != nil {
 		return wrong(err)
 	}
 	if err := o.next(cmd.OutOrStdout(), c, c.New); err != nil {

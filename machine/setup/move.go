@@ -22,7 +22,7 @@ func (c *Cluster) Move(zone, place string, hosts ...string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.Plan.addHosts(place, hosts); err != nil {
+	if err := errors.Join(c.Plan.addHosts(place, hosts), c.Plan.checkDomains()); err != nil {
 		return err
 	}
 	if err := c.openHub(); err != nil {
@@ -33,6 +33,11 @@ func (c *Cluster) Move(zone, place string, hosts ...string) error {
 	}
 	for _, name := range machines {
 		if err := c.moveFile(name); err != nil {
+			return err
+		}
+	}
+	if c.Plan.domainOf(place) != c.Plan.domainOf("") {
+		if _, err := c.configureDomain(machines); err != nil {
 			return err
 		}
 	}

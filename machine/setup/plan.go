@@ -26,7 +26,7 @@ type Plan struct {
 	Zones    map[string]Zone     `yaml:"zones"`
 	Machines map[string]Machine  `yaml:"machines"`
 	// Hosts are further names in the certificates of the hub's gateways and servers, for example that of a load balancer.
-	// SiteHosts has those of each edge site.
+	// SiteHosts has those of each edge site. See also Wildcard.
 	Hosts     []string            `yaml:"hosts,omitempty"`
 	SiteHosts map[string][]string `yaml:"site_hosts,omitempty"`
 }
@@ -80,7 +80,7 @@ func NewPlan(machines []Named, servers, hosts []string) (*Plan, error) {
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}
-	if err := errors.Join(p.Add("", machines), p.addHosts("", hosts)); err != nil {
+	if err := errors.Join(p.Add("", machines), p.addHosts("", hosts), p.checkDomains()); err != nil {
 		return nil, err
 	}
 	if n := len(p.Servers); n != 1 && n != 3 && n != 5 {
@@ -233,8 +233,11 @@ func (p *Plan) named(name string) bool {
 func (p *Plan) addHosts(place string, hosts []string) error {
 	all := slices.Clone(p.hostsOf(place))
 	for _, h := range hosts {
-		if machine.CheckAddress(h) != nil {
-			return fmt.Errorf("%w: host %q: want a name like rubato.example.com, without a port", api.ErrInvalid, h)
+		if err := checkHost(h); err != nil {
+			return err
+		}
+		if isWildcard(h) {
+			all = slices.DeleteFunc(all, isWildcard)
 		}
 		if !slices.Contains(all, h) {
 			all = append(all, h)
@@ -271,7 +274,9 @@ func (p *Plan) names() []string { return slices.Sorted(maps.Keys(p.Machines)) }
 func (p *Plan) Gateways(place string) (urls []string) {
 	at := func(host string) string { return "https://" + net.JoinHostPort(host, "7070") }
 	for _, h := range p.hostsOf(place) {
-		urls = append(urls, at(h))
+		if !isWildcard(h) {
+			urls = append(urls, at(h))
+		}
 	}
 	names := p.names()
 	slices.SortStableFunc(names, func(a, b string) int {

@@ -82,7 +82,8 @@ func Create(dir string, p *Plan, now time.Time, life time.Duration) (*Cluster, e
 	token := make([]byte, 16)
 	_, _ = rand.Read(token) // never fails
 	c.tokens = fmt.Appendf(nil, "# {token: at least 16 characters, tenant: name, operator: true or false}\n"+
-		"- {token: %s, tenant: main, operator: true, access_key: %s}\n", hex.EncodeToString(token), rand.Text())
+		"- {token: %s, tenant: %s, operator: true, access_key: %s}\n",
+		hex.EncodeToString(token), machine.FirstTenant, rand.Text())
 	ca := encode("CERTIFICATE", c.ca.cert.Raw)
 	if err := c.write(admin, map[string][]byte{
 		machine.FileCA: ca, fileCAKey: key, fileAccount: seed, fileOperator: operator, machine.FileAccounts: accounts,
@@ -142,7 +143,7 @@ func (c *Cluster) Add(place string, machines []Named, pool string, hosts ...stri
 	for _, m := range machines {
 		c.New = append(c.New, m.Name)
 	}
-	if err := c.addHosts(place, hosts); err != nil {
+	if err := errors.Join(c.addHosts(place, hosts), c.Plan.checkDomains()); err != nil {
 		return err
 	}
 	if pool != "" {
@@ -166,10 +167,18 @@ func (c *Cluster) Add(place string, machines []Named, pool string, hosts ...stri
 			return err
 		}
 	}
-	c.Renamed = slices.DeleteFunc(c.Renamed, func(name string) bool { return slices.Contains(c.Changed, name) })
 	if err := c.machines(c.Renamed, false); err != nil {
 		return err
 	}
+	restarts := func(name string) bool { return slices.Contains(c.Changed, name) }
+	if slices.ContainsFunc(hosts, isWildcard) {
+		changed, err := c.configureDomain(c.Renamed)
+		if err != nil {
+			return err
+		}
+		c.Changed = slices.Concat(c.Changed, slices.DeleteFunc(changed, restarts))
+	}
+	c.Renamed = slices.DeleteFunc(c.Renamed, restarts)
 	return errors.Join(c.savePlan(), c.saveClient(""))
 }
 

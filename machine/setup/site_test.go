@@ -121,7 +121,7 @@ func TestPlacesHaveNames(t *testing.T) {
 	if got := c.Plan.Gateways("shop"); !slices.Equal(got, want) {
 		t.Errorf("gateways of the site: %v", got)
 	}
-	for _, bad := range []string{"", "https://x", "x:7070", "*.example.com", "10.0.0.256"} {
+	for _, bad := range []string{"", "https://x", "x:7070", "a.*.example.com", "10.0.0.256"} {
 		err := c.Add("shop", nil, "", bad)
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "want a name") {
 			t.Errorf("host %q: %v", bad, err)

@@ -33,6 +33,12 @@ type settings struct {
 	Region  string            `yaml:"region"`
 	Roles   []string          `yaml:"roles,flow"`
 	ByUse   bool              `yaml:"by_use,omitempty"`
+	// Scheduler has only what differs from the defaults.
+	Scheduler struct {
+		Gateway struct {
+			Domain string `yaml:"domain"`
+		} `yaml:"gateway"`
+	} `yaml:"scheduler,omitempty"`
 }
 
 // settings returns those of a machine. hub has the addresses for the servers of a site.
@@ -41,6 +47,9 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	s := &settings{
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
 		ByUse: slices.Contains(m.Roles, machine.RoleNode),
+	}
+	if slices.Contains(m.Roles, machine.RoleScheduler) {
+		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
 	}
 	if !m.Pool { // machines of a pool use their host names
 		s.Name, s.Address = name, m.Address
