@@ -75,16 +75,37 @@ func (s *concurrentHandler) Invoke(ctx context.Context, c *sandbox.Call) (*sandb
 		return nil, sandbox.ErrBroken
 	}
 	dir, remove, err := s.place(c.Inputs)
-	defer remove()
 	var inv *runtimeapi.Invocation
 	if err == nil {
-		buffered := *c
-		buffered.Streams = false // the inputs are removed when Invoke returns
-		inv, err = runtimeapi.NewInvocation(&buffered, s.fn, dir)
+		inv, err = runtimeapi.NewInvocation(c, s.fn, dir)
 	}
 	if err != nil {
+		remove()
 		return nil, sandbox.Recoverable(err)
 	}
+	res, err := s.invoke(ctx, inv)
+	if res.Rest != nil { // the function still needs its inputs
+		res.Rest = cleanupStream{res.Rest, remove}
+		return res, nil
+	}
+	inv.Abandon() // in case the result is still to come
+	remove()
+	return res, err
+}
+
+// cleanupStream calls cleanup after each Close.
+type cleanupStream struct {
+	sandbox.Stream
+	cleanup func()
+}
+
+func (s cleanupStream) Close() error {
+	defer s.cleanup()
+	return s.Stream.Close()
+}
+
+func (s *concurrentHandler) invoke(ctx context.Context, inv *runtimeapi.Invocation) (*sandbox.Result, error) {
+	var err error
 	completed, res := s.completed.Load(), &sandbox.Result{}
 	select {
 	case s.server.Invocations <- inv:

@@ -11,13 +11,15 @@ import (
 )
 
 // built holds the artifacts that TestMain built.
-var built struct{ guest, steps, wordcount string }
+var built struct{ guest, steps, wordcount, lambdaurl string }
 
 const (
 	// examples is where the example functions are.
 	examples = "github.com/rubato-faas/rubato/examples/functions/cmd/"
 	// steps is the function that does what runtime libraries do not.
 	steps = "github.com/rubato-faas/rubato/sandbox/process/testdata/steps"
+	// lambdaurl is the function that streams with aws-lambda-go.
+	lambdaurl = "github.com/rubato-faas/rubato/sandbox/process/testdata/lambdaurl"
 )
 
 // unbuilt is set when these tests run once more, without the artifacts.
@@ -51,9 +53,9 @@ func TestMain(m *testing.M) {
 }
 
 func build(dir string) error {
-	files, err := sandboxtest.BuildAll(dir, sandboxtest.Process, sandboxtest.Guest, steps, examples+"wordcount")
+	files, err := sandboxtest.BuildAll(dir, sandboxtest.Process, sandboxtest.Guest, steps, examples+"wordcount", lambdaurl)
 	if err == nil {
-		built.guest, built.steps, built.wordcount = files[0], files[1], files[2]
+		built.guest, built.steps, built.wordcount, built.lambdaurl = files[0], files[1], files[2], files[3]
 	}
 	return err
 }

@@ -42,11 +42,11 @@ func (c *calls) update(change func(*calls)) {
 	}
 }
 
-// streams reports whether the caller of an invocation accepts a streamed result.
-func (c *calls) streams(id string) bool {
+// find returns an invocation that the process works on, or nil.
+func (c *calls) find(id string) *Invocation {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.current[id] != nil && c.current[id].streams
+	return c.current[id]
 }
 
 // finish delivers the outcome of an invocation. It returns false if the process does not work on that invocation.

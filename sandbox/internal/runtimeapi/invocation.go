@@ -1,6 +1,7 @@
 package runtimeapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -17,10 +18,21 @@ type Invocation struct {
 	// Done receives the outcome, at most once.
 	Done chan Outcome
 
-	id      string
-	payload []byte
-	header  http.Header
-	streams bool // its caller accepts a streamed result
+	id        string
+	payload   []byte
+	header    http.Header
+	streams   bool          // its caller accepts a streamed result
+	abandoned chan struct{} // see Abandon
+}
+
+// Abandon says that nobody will receive from Done. If the function streams its result, the upload is interrupted. Call
+// it at most once.
+func (inv *Invocation) Abandon() { close(inv.abandoned) }
+
+// fromURL reports whether the call is a request to the function's URL. Only the event that a gateway builds for one has
+// the call's ID; an event that a caller passes to Invoke cannot.
+func (inv *Invocation) fromURL() bool {
+	return bytes.Contains(inv.payload, []byte(`"requestId":"`+inv.id+`"`))
 }
 
 // Outcome is what the process returned for an invocation.
@@ -33,7 +45,9 @@ type Outcome struct {
 // NewInvocation makes the message that the process gets for a call. An empty payload becomes {}, as on AWS,
 // since many handlers expect a JSON document.
 func NewInvocation(c *sandbox.Call, fn *api.Function, inputsDir string) (*Invocation, error) {
-	inv := &Invocation{Done: make(chan Outcome, 1), id: c.ID, payload: c.Payload, streams: c.Streams}
+	inv := &Invocation{
+		Done: make(chan Outcome, 1), id: c.ID, payload: c.Payload, streams: c.Streams, abandoned: make(chan struct{}),
+	}
 	if len(inv.payload) == 0 {
 		inv.payload = []byte("{}")
 	}

@@ -101,8 +101,11 @@ func (s *Server) assignment(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) response(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
-	if r.Header.Get("Lambda-Runtime-Function-Response-Mode") == "streaming" && s.calls.streams(id) {
-		s.stream(w, r)
+	inv := s.calls.find(id)
+	// A body of unknown length can be a stream, too: aws-lambda-go posts a handler's io.Reader like any other result. But
+	// for a request to the URL it can be a document that the gateway must parse.
+	if inv != nil && inv.streams && (isStream(r) || r.ContentLength < 0 && !inv.fromURL()) {
+		s.stream(w, r, inv)
 		return
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, s.limit))
@@ -116,6 +119,11 @@ func (s *Server) response(w http.ResponseWriter, r *http.Request) {
 	case r.Trailer.Get(errorType) != "": // the function failed while it streamed its result
 		s.accept(w, r, sandbox.Result{FunctionError: trailerError(r)})
 	default:
+		if inv != nil && isStream(r) && inv.fromURL() {
+			if resp, ok := parseResponse(r.Header.Get("Content-Type"), body, true); ok {
+				body = resp.buffered(s.limit)
+			}
+		}
 		s.accept(w, r, sandbox.Result{Payload: body})
 	}
 }
@@ -198,6 +206,7 @@ func reject(w http.ResponseWriter, status int, kind, message string) {
 
 func respond(w http.ResponseWriter, status int, doc []byte) {
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(doc))) // so that a flush completes the response
 	w.WriteHeader(status)
 	_, _ = w.Write(doc)
 }

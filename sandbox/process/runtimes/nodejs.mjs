@@ -116,6 +116,8 @@ function newContext(fields) {
   };
 }
 
+const neverSettles = () => new Error("the handler's promise stays open, and nothing is left that could settle it");
+
 // call runs a handler of either kind: one that returns a promise, or one that calls back.
 function call(handler, event, context) {
   return new Promise((resolve, reject) => {
@@ -130,78 +132,167 @@ function call(handler, event, context) {
     whenIdle = () => resolve(null);
     const result = handler(event, context, callback);
     if (typeof result?.then !== "function") return;
-    whenIdle = () => reject(new Error("the handler's promise stays open, and nothing is left that could settle it"));
+    whenIdle = () => reject(neverSettles());
     result.then(resolve, reject);
   });
 }
 
-// Handlers that stream their answer are wrapped in awslambda.streamifyResponse.
-const streaming = Symbol("streams its answer");
+// Handlers that stream their response are wrapped in awslambda.streamifyResponse. Libraries that wrap handlers know
+// these symbols from AWS.
+const streaming = Symbol.for("aws.lambda.runtime.handler.streaming");
+const highWaterMark = Symbol.for("aws.lambda.runtime.handler.streaming.highWaterMark");
 globalThis.awslambda = {
-  streamifyResponse: (handler) => Object.assign(handler, { [streaming]: true }),
+  streamifyResponse: (handler, options) =>
+    Object.assign(handler, { [streaming]: "response", [highWaterMark]: options?.highWaterMark }),
   HttpResponseStream: {
-    from(stream, head) {
-      stream.setContentType("application/vnd.awslambda.http-integration-response");
-      stream.write(JSON.stringify(head));
-      stream.write(Buffer.alloc(8));
+    from(stream, prelude) {
+      if (stream instanceof ResponseStream) return stream.setPrelude(prelude);
+      stream.setContentType?.(preludeType); // a wrapper of the stream
+      stream.write(encodePrelude(prelude));
       return stream;
     },
   },
 };
 
-// Answer is a stream whose content is sent as it comes.
-class Answer extends Writable {
-  type = "application/octet-stream";
-  begun = false;
-  received = new Promise((resolve) => { this.sent = resolve; });
+const preludeType = "application/vnd.awslambda.http-integration-response";
+const encodePrelude = (prelude) => Buffer.concat([Buffer.from(JSON.stringify(prelude ?? {})), Buffer.alloc(8)]);
+const maxTrailerDocument = 2700; // bytes; the node reads 4 KiB of trailers, and the document is in Base64
+let response = null; // the ResponseStream of the call that runs
 
-  setContentType(type) { this.type = type; }
+// ResponseStream sends what a handler writes, as it comes. It always completes its call: with the end of the stream,
+// or with an error.
+class ResponseStream extends Writable {
+  #id = callId;
+  #type = "";
+  #prelude = null;
+  #begun = false; // the request has been sent up to its body
+  #ended = false; // all of it has been sent
+  #failure = null; // the first error: { thrown, doc, kind }
+  #accept;
+  accepted = new Promise((resolve) => { this.#accept = resolve; }); // the node has the whole response
 
-  begin() {
-    if (this.begun) return;
-    this.begun = true;
-    socket.ref().write(`POST /2018-06-01/runtime/invocation/${callId}/response HTTP/1.1\r\nHost: ${address}\r\n` +
-      `Content-Type: ${this.type}\r\nLambda-Runtime-Function-Response-Mode: streaming\r\n` +
-      "Trailer: Lambda-Runtime-Function-Error-Type, Lambda-Runtime-Function-Error-Body\r\n" +
-      "Transfer-Encoding: chunked\r\n\r\n");
+  constructor(options) {
+    super(options);
+    this.on("error", () => {}); // _destroy reports it
   }
 
-  _write(part, encoding, done) {
-    this.begin();
-    if (part.length === 0) return done();
-    socket.write(`${part.length.toString(16)}\r\n`);
-    socket.write(part);
+  setContentType(type) {
+    if (/[^\t -~]/.test(type)) throw new TypeError(`invalid content type ${JSON.stringify(type)}`);
+    if (this.#begun) console.warn("setContentType has no effect after the first write");
+    this.#type = type ?? "";
+  }
+
+  setPrelude(prelude) {
+    if (this.#begun) console.warn("HttpResponseStream.from has no effect after the first write");
+    this.#prelude = JSON.parse(JSON.stringify(prelude ?? {}));
+    return this;
+  }
+
+  // As on AWS, other values than text and bytes are written as JSON.
+  write(chunk, ...rest) {
+    const raw = typeof chunk === "string" || ArrayBuffer.isView(chunk);
+    return super.write(raw ? chunk : JSON.stringify(chunk), ...rest);
+  }
+
+  // fail ends the stream with an error, after what has been written. If the handler has ended it, it is complete.
+  fail(thrown, kind) {
+    if (this.#failure && this.#failure.thrown === thrown) return;
+    if (this.writableEnded || this.destroyed) return console.error(thrown);
+    this.#note(thrown, kind);
+    this.end();
+  }
+
+  #note(thrown, type) {
+    const [doc, kind] = describe(thrown, type);
+    this.#failure ??= { thrown, doc, kind };
+  }
+
+  #begin() {
+    if (this.#begun) return;
+    this.#begun = true;
+    const prelude = this.#prelude;
+    const type = prelude ? preludeType : this.#type;
+    socket.write(`POST /2018-06-01/runtime/invocation/${this.#id}/response HTTP/1.1\r\nHost: ${address}\r\n` +
+      `${type ? `Content-Type: ${type}\r\n` : ""}Lambda-Runtime-Function-Response-Mode: streaming\r\n` +
+      "Trailer: Lambda-Runtime-Function-Error-Type, Lambda-Runtime-Function-Error-Body\r\n" +
+      "Transfer-Encoding: chunked\r\n\r\n");
+    // If the node interrupts the upload, nobody reads any more. There is no other way to stop the handler.
+    expected = ({ fields }) => (fields.connection === "close" ? process.exit(0) : this.#accept());
+    if (!prelude) return;
+    const typed = Object.keys(prelude.headers ?? {}).some((name) => name.toLowerCase() === "content-type");
+    if (!typed && this.#type && this.#type !== preludeType) {
+      prelude.headers = { ...prelude.headers, "content-type": this.#type };
+    }
+    this.#send([encodePrelude(prelude)]);
+  }
+
+  #send(buffers, done) {
+    const size = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
+    if (size === 0) return done(); // an empty chunk would end the body
+    socket.write(`${size.toString(16)}\r\n`);
+    for (const buffer of buffers) socket.write(buffer);
     socket.write("\r\n", done);
   }
 
+  // done waits for the socket, which gives the handler back-pressure.
+  _writev(writes, done) {
+    socket.cork();
+    this.#begin();
+    this.#send(writes.map((write) => write.chunk), done);
+    socket.uncork();
+  }
+
   _final(done) {
-    this.finish("");
+    this.#end();
     done();
   }
 
-  // finish sends the end, with what went wrong, and waits until the node has all.
-  finish(trailer) {
-    this.begin();
-    socket.write(`0\r\n${trailer}\r\n`);
-    expected = this.sent;
+  _destroy(error, done) {
+    if (!this.#ended && !this.#failure) {
+      this.#note(error ?? new Failure("Runtime.StreamError", "the response stream was destroyed before its end"));
+    } else if (error) {
+      console.error(error);
+    }
+    this.#end();
+    done(error);
+  }
+
+  #end() {
+    if (this.#ended) return;
+    this.#ended = true;
+    const failure = this.#failure;
+    if (failure && !this.#begun) {
+      ask("POST", `invocation/${this.#id}/error`, failure.doc, failure.kind).then(this.#accept);
+      return;
+    }
+    this.#begin();
+    socket.ref().write(`0\r\n${failure ? trailers(failure) : ""}\r\n`);
   }
 }
 
-// stream runs a handler that streams its answer.
+// trailers report an error after the first bytes. The log has what does not fit.
+function trailers({ doc, kind }) {
+  const short = () => JSON.stringify({ errorType: kind, errorMessage: `${JSON.parse(doc).errorMessage}`.slice(0, 400) });
+  const body = Buffer.from(Buffer.byteLength(doc) <= maxTrailerDocument ? doc : short()).toString("base64");
+  return `Lambda-Runtime-Function-Error-Type: ${kind}\r\nLambda-Runtime-Function-Error-Body: ${body}\r\n`;
+}
+
+// stream runs a handler that streams its response. The call lasts until the stream has ended and the handler has
+// returned, in either order.
 async function stream(handler, event, context) {
-  const answer = new Answer();
+  const out = new ResponseStream({ highWaterMark: handler[highWaterMark] });
+  response = out;
   try {
-    await handler(event, answer, context);
+    await new Promise((resolve, reject) => {
+      whenIdle = () => (out.writableEnded ? resolve() : reject(neverSettles()));
+      Promise.resolve(handler(event, out, context)).then(resolve, reject);
+    });
   } catch (error) {
-    if (!answer.begun || answer.writableEnded) throw error;
-    const [doc, kind] = describe(error);
-    answer.finish(`Lambda-Runtime-Function-Error-Type: ${kind}\r\n` +
-      `Lambda-Runtime-Function-Error-Body: ${Buffer.from(doc).toString("base64")}\r\n`);
-    await answer.received;
-    return;
+    out.fail(error);
   }
-  if (!answer.writableEnded) answer.end();
-  await answer.received;
+  whenIdle = () => out.end(); // nothing is left that could write
+  await out.accepted;
+  response = null;
 }
 
 async function run(handler, { fields, body }) {
@@ -226,7 +317,7 @@ function describe(thrown, kind) {
   const trace = (error.stack ?? "").split("\n").filter((line) => line && !line.includes(import.meta.url));
   console.error(thrown);
   const doc = { errorType: kind ?? error.name, errorMessage: error.message, trace };
-  return [JSON.stringify(doc), doc.errorType];
+  return [JSON.stringify(doc), `${doc.errorType}`.replace(/[^ -~]/g, "?").slice(0, 80) || "Error"]; // for a header
 }
 
 // Lines of console have the time and the call, as they do on AWS.
@@ -248,8 +339,13 @@ process.on("beforeExit", () => {
 // After an error that nobody caught, the state of the function is unknown, so it ends.
 process.on("uncaughtException", async (error, origin) => {
   const unhandled = origin === "unhandledRejection" ? "Runtime.UnhandledPromiseRejection" : undefined;
-  const [doc, kind] = describe(error, unhandled);
-  if (callId) await ask("POST", `invocation/${callId}/error`, doc, kind);
+  if (response) {
+    response.fail(error, unhandled);
+    await response.accepted;
+  } else {
+    const [doc, kind] = describe(error, unhandled);
+    if (callId) await ask("POST", `invocation/${callId}/error`, doc, kind);
+  }
   process.exit(1);
 });
 
