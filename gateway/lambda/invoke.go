@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
+	"github.com/rubato-faas/rubato/objectstore"
 )
 
 // Limits of AWS Lambda.
@@ -25,12 +26,13 @@ const (
 	maxTailBytes    = 4 << 10 // output in the response
 )
 
-// invoker serves the operation Invoke.
+// invoker serves the operations Invoke and InvokeWithResponseStream.
 type invoker struct {
 	calls     *gateway.Calls
 	admission *gateway.Admission
 	finder    gateway.Finder
 	logs      func(ctx context.Context, fn string, last int) ([]wire.LogLine, error)
+	results   objectstore.Store // see gateway.Deps
 	pacer     httpio.Pacer
 	log       *slog.Logger
 }
@@ -47,18 +49,26 @@ func (s *invoker) respond(w http.ResponseWriter, r *http.Request, c gateway.Call
 		return nil
 	}
 	h := w.Header()
-	h.Set("X-Amz-Executed-Version", latest)
-	if known := s.finder.Published(inv.FunctionID()); inv.Qualifier != "" && known.Has(a.Timing.Version) {
-		h.Set("X-Amz-Executed-Version", strconv.FormatUint(a.Timing.Version, 10))
-	}
-	if r.Header.Get("X-Amz-Log-Type") == "Tail" {
-		h.Set("X-Amz-Log-Result", base64.StdEncoding.EncodeToString(s.tail(r, inv, a)))
+	h.Set("X-Amz-Executed-Version", s.executedVersion(inv, a))
+	if wantsTail(r) {
+		h.Set("X-Amz-Log-Result", base64.StdEncoding.EncodeToString(s.tail(r, inv, &a.Timing)))
 	}
 	if a.Code == api.CodeOK {
 		return s.calls.WriteResult(w, r, c, a, inv)
 	}
-	s.writeFailed(w, c, a, inv)
+	if !writeRetryable(w, c, a, inv) {
+		gateway.TimingHeaders(h, a)
+		h.Set("X-Amz-Function-Error", "Unhandled")
+		s.pacer.Bytes(w, http.StatusOK, errorDocument(a), true)
+	}
 	return nil
+}
+
+func (s *invoker) executedVersion(inv *api.Invocation, a *wire.Answer) string {
+	if known := s.finder.Published(inv.FunctionID()); inv.Qualifier != "" && known.Has(a.Timing.Version) {
+		return strconv.FormatUint(a.Timing.Version, 10)
+	}
+	return latest
 }
 
 // read turns a request into an invocation. It returns none for a call that is only tried (DryRun).
@@ -119,51 +129,61 @@ func clientContext(header string) (string, error) {
 	return string(b), nil
 }
 
+func wantsTail(r *http.Request) bool { return r.Header.Get("X-Amz-Log-Type") == "Tail" }
+
 // tail returns the end of what the function printed, and a last line that tools read the time of the call from. If the
 // node does not reply, only that line is there.
-func (s *invoker) tail(r *http.Request, inv *api.Invocation, a *wire.Answer) []byte {
+func (s *invoker) tail(r *http.Request, inv *api.Invocation, t *wire.Timing) []byte {
 	var b bytes.Buffer
 	lines, err := s.logs(r.Context(), inv.FunctionID(), gateway.DefaultLogs)
 	if err != nil {
 		s.log.Debug("no output for the caller", "call", inv.ID, "err", err)
 	}
 	for _, l := range lines {
-		if l.ID == inv.ID {
+		// Output after the first bytes of a stream belongs to no call. But the loggers of Lambda name the call.
+		if l.ID == inv.ID || l.ID == "" && strings.Contains(l.Text, inv.ID) {
 			b.WriteString(strings.TrimSuffix(l.Text, "\n") + "\n")
 		}
 	}
-	fmt.Fprintf(&b, "REPORT RequestId: %s\tDuration: %.2f ms\tBilled Duration: %.0f ms", inv.ID, a.Timing.RunMs,
-		math.Ceil(a.Timing.RunMs))
-	if a.Timing.InitMs > 0 {
-		fmt.Fprintf(&b, "\tInit Duration: %.2f ms", a.Timing.InitMs)
+	fmt.Fprintf(&b, "REPORT RequestId: %s\tDuration: %.2f ms\tBilled Duration: %.0f ms", inv.ID, t.RunMs,
+		math.Ceil(t.RunMs))
+	if t.InitMs > 0 {
+		fmt.Fprintf(&b, "\tInit Duration: %.2f ms", t.InitMs)
 	}
 	b.WriteByte('\n')
 	return b.Bytes()[max(0, b.Len()-maxTailBytes):]
 }
 
-// writeFailed responds for a call that failed. AWS clients retry a request after a 5xx or 429. So they get one only
-// if the call did not run, or may run again. All else is an error of the function, with status 200.
-func (s *invoker) writeFailed(w http.ResponseWriter, c gateway.Caller, a *wire.Answer, inv *api.Invocation) {
+// writeRetryable responds with an HTTP error if a call did not run, or may run again, and reports whether it did. AWS
+// clients retry a request after a 5xx or 429. So any other failure is an error of the function, with status 200.
+func writeRetryable(w http.ResponseWriter, c gateway.Caller, a *wire.Answer, inv *api.Invocation) bool {
 	again := inv.Retryable() && (a.Code == api.CodeUnavailable || a.Code == api.CodeOverloaded)
-	if e, ok := errorTypes[a.Code]; ok && (again || gateway.NeverRan(inv, a)) {
+	e, ok := errorTypes[a.Code]
+	if ok = ok && (again || gateway.NeverRan(inv, a)); ok {
 		writeFailure(w, c.RequestID, e, a.Message, a.RetryMs)
-		return
 	}
-	doc := a.Result
-	if !httpio.IsJSON(doc) {
-		kind := "Runtime.ExitError"
-		switch a.Code {
-		case api.CodeDeadline:
-			kind = "Sandbox.Timedout"
-		case api.CodeTooLarge:
-			kind = "Function.ResponseSizeTooLarge"
-		case api.CodeFunction:
-		default:
-			kind = "Rubato." + string(a.Code)
-		}
-		doc, _ = json.Marshal(map[string]string{"errorMessage": a.Message, "errorType": kind}) // has only strings
+	return ok
+}
+
+// errorDocument returns the error that a failed call's function has reported, or else describes the failure likewise.
+func errorDocument(a *wire.Answer) []byte {
+	if httpio.IsJSON(a.Result) {
+		return a.Result
 	}
-	gateway.TimingHeaders(w.Header(), a)
-	w.Header().Set("X-Amz-Function-Error", "Unhandled")
-	s.pacer.Bytes(w, http.StatusOK, doc, true)
+	kind := "Runtime.ExitError"
+	switch a.Code {
+	case api.CodeDeadline:
+		kind = "Sandbox.Timedout"
+	case api.CodeTooLarge:
+		kind = "Function.ResponseSizeTooLarge"
+	case api.CodeFunction:
+	default:
+		kind = "Rubato." + string(a.Code)
+	}
+	return newErrorDocument(kind, a.Message)
+}
+
+func newErrorDocument(kind, message string) []byte {
+	doc, _ := json.Marshal(map[string]string{"errorMessage": message, "errorType": kind}) // has only strings
+	return doc
 }

@@ -52,7 +52,8 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 			})
 	}
 	calls := &invoker{
-		calls: g.Calls, admission: g.Admission, finder: g.Finder, logs: g.Deps.Admin.Logs, pacer: g.Pacer, log: g.Deps.Log,
+		calls: g.Calls, admission: g.Admission, finder: g.Finder, logs: g.Deps.Admin.Logs, results: g.Deps.Results,
+		pacer: g.Pacer, log: g.Deps.Log,
 	}
 	ls := &layers{store: g.Deps.Objects, artifacts: g.Objects}
 	fs := &functions{
@@ -65,6 +66,7 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	const ok, created, noContent = http.StatusOK, http.StatusCreated, http.StatusNoContent
 	const function = " /2015-03-31/functions/{name}"
 	mux.Handle("POST"+function+"/invocations", admit(calls.invoke))
+	mux.Handle("POST /2021-11-15/functions/{name}/response-streaming-invocations", admit(calls.invokeStream))
 	for _, slash := range []string{"", "/{$}"} { // older clients write the slash
 		handle("POST /2015-03-31/functions"+slash, created, fs.create)
 		handle("GET /2015-03-31/functions"+slash, ok, fs.list)

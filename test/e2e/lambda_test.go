@@ -93,6 +93,9 @@ func TestLambdaFunctionMovesHere(t *testing.T) {
 	})
 	check(err)
 	invoke("", "one", "")
+	if payload, end := invokeStream(t, c, *name, "{}"); !strings.Contains(payload, `"one"`) || end.ErrorCode != nil {
+		t.Fatalf("an ordinary function as a stream: %s, %s", payload, aws.ToString(end.ErrorDetails))
+	}
 	out, err := c.Invoke(ctx, &lambda.InvokeInput{FunctionName: name, Payload: []byte(`{"Fail":"no luck"}`)})
 	check(err)
 	if out.FunctionError == nil || !strings.Contains(string(out.Payload), `"errorMessage":"no luck"`) {
@@ -149,6 +152,7 @@ func TestLambdaFunctionMovesHere(t *testing.T) {
 		t.Fatalf("after its deletion: %v", err)
 	}
 	t.Run("handlers with layers", func(t *testing.T) { handlersWithLayers(t, c) })
+	t.Run("streaming handler", func(t *testing.T) { streamingHandler(t, c, gateway) })
 }
 
 // handlersWithLayers deploys source code that uses a layer, in Python and for Node.js.
