@@ -80,6 +80,8 @@ func (z *zone) Result(_ context.Context, tenant, id string) (*wire.Answer, bool,
 	return nil, false, fmt.Errorf("%w: invocation %s", api.ErrNotFound, id)
 }
 
+func (z *zone) Published(string) api.Published { return api.Published{} }
+
 func (z *zone) Function(id string) (api.Function, bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
