@@ -53,7 +53,8 @@ func TestMain(m *testing.M) {
 }
 
 func build(dir string) error {
-	files, err := sandboxtest.BuildAll(dir, sandboxtest.Process, sandboxtest.Guest, steps, examples+"wordcount", lambdaurl)
+	files, err := sandboxtest.BuildAll(dir, sandboxtest.Process,
+		sandboxtest.Guest, steps, examples+"wordcount", lambdaurl)
 	if err == nil {
 		built.guest, built.steps, built.wordcount, built.lambdaurl = files[0], files[1], files[2], files[3]
 	}

@@ -25,11 +25,11 @@ type httpResponse struct {
 }
 
 // parseResponse reads a stream, or its beginning if it is not complete. contentType is the one that the function
-// posted, or empty. It returns false for a result that goes to the gateway unchanged, like that of an ordinary function.
+// posted, or empty. It returns false if the result goes to the gateway unchanged, like an ordinary one.
 func parseResponse(contentType string, b []byte, complete bool) (httpResponse, bool) {
 	if contentType != "" && !hasPrelude(contentType) {
-		return httpResponse{map[string]any{"statusCode": 200, "headers": map[string]string{"content-type": contentType}}, b},
-			true
+		headers := map[string]string{"content-type": contentType}
+		return httpResponse{map[string]any{"statusCode": 200, "headers": headers}, b}, true
 	}
 	var fields map[string]json.RawMessage
 	head, body, found := bytes.Cut(b, []byte(api.StreamSeparator))

@@ -24,7 +24,8 @@ const (
 
 // isStream reports whether a function posts its result as a stream. aws-lambda-go says so only by the content type.
 func isStream(r *http.Request) bool {
-	return r.Header.Get("Lambda-Runtime-Function-Response-Mode") == "streaming" || hasPrelude(r.Header.Get("Content-Type"))
+	return r.Header.Get("Lambda-Runtime-Function-Response-Mode") == "streaming" ||
+		hasPrelude(r.Header.Get("Content-Type"))
 }
 
 // stream passes a result on while it arrives. The function waits until its caller has all of it, or has left.

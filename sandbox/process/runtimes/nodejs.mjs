@@ -272,8 +272,8 @@ class ResponseStream extends Writable {
 
 // trailers report an error after the first bytes. The log has what does not fit.
 function trailers({ doc, kind }) {
-  const short = () => JSON.stringify({ errorType: kind, errorMessage: `${JSON.parse(doc).errorMessage}`.slice(0, 400) });
-  const body = Buffer.from(Buffer.byteLength(doc) <= maxTrailerDocument ? doc : short()).toString("base64");
+  const short = JSON.stringify({ errorType: kind, errorMessage: `${JSON.parse(doc).errorMessage}`.slice(0, 400) });
+  const body = Buffer.from(Buffer.byteLength(doc) <= maxTrailerDocument ? doc : short).toString("base64");
   return `Lambda-Runtime-Function-Error-Type: ${kind}\r\nLambda-Runtime-Function-Error-Body: ${body}\r\n`;
 }
 
