@@ -10,7 +10,7 @@ import (
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom and NoSketch need version 4.
+// AffinityFrom, NoSketch and Named need version 4.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -42,6 +42,9 @@ type Extras struct {
 	AffinityFrom AffinitySource `msgpack:"afr,omitempty" json:"affinity_from,omitempty"`
 	// NoSketch keeps gateways from deriving a Sketch and a route from the function's requests.
 	NoSketch bool `msgpack:"nsk,omitempty" json:"no_sketch,omitempty"`
+	// Named lists settings that the owner has chosen, although "rubato deploy" can detect them, like "command". That
+	// command keeps them in the next version, and detects the others again. Nothing else reads the list.
+	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`
 	// Description, Role and Tags are the owner's. Rubato stores them and does not use them.
 	Description string            `msgpack:"de,omitempty" json:"description,omitempty"`
 	Role        string            `msgpack:"ro,omitempty" json:"role,omitempty"`
@@ -219,7 +222,7 @@ func (e *Extras) validate(rt Runtime) error {
 	v.Require(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)
 	kept := e.KeptBytes()
 	v.Require(kept <= maxKept, "aws_settings with %d bytes: want at most %d", kept, maxKept)
-	lists := [][]string{e.Sites, {e.Handler, e.Description, e.Role, e.RuntimeName}}
+	lists := [][]string{e.Sites, e.Named, {e.Handler, e.Description, e.Role, e.RuntimeName}}
 	if h := e.HTTP; h != nil {
 		lists = append(lists, h.Origins, h.Methods, h.Headers, h.Exposed, h.CallerHeaders)
 		v.Add(h.validate())

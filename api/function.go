@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
@@ -63,6 +64,15 @@ func (f *Function) Key() string { return fmt.Sprintf("%s/%s@%d", f.Tenant, f.Nam
 // ID names the function, without its version: "tenant/name".
 func (f *Function) ID() string { return f.Tenant + "/" + f.Name }
 
+// Fingerprint tells apart versions that have the same Key: a staged one, and the one that was then deployed. It ignores
+// what only describes the deployment, and is never 0.
+func (f *Function) Fingerprint() uint64 {
+	c := *f
+	c.ModifiedMs, c.Kept, c.Named, c.MinWarm, c.Objective = 0, nil, nil, 0, Objective{}
+	b, _ := json.Marshal(&c) // cannot fail: only Objective has floating-point numbers
+	return Hash(string(b)) | 1
+}
+
 // Artifacts returns the digests of the function's artifact and layers.
 func (f *Function) Artifacts() []string {
 	out := []string{f.Artifact}
@@ -91,7 +101,7 @@ func (f *Function) Clone() Function {
 	c := *f
 	c.Env, c.Needs = maps.Clone(f.Env), f.Needs.Clone()
 	c.Layers, c.Sites, c.Tags = slices.Clone(f.Layers), slices.Clone(f.Sites), maps.Clone(f.Tags)
-	c.Kept = maps.Clone(f.Kept)
+	c.Kept, c.Named = maps.Clone(f.Kept), slices.Clone(f.Named)
 	if f.Web != nil {
 		w := *f.Web
 		c.Web = &w

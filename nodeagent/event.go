@@ -23,7 +23,7 @@ const (
 	EvArtifact
 	// EvPrepared: ActPrepare ended. The same fields.
 	EvPrepared
-	// EvStarted: ActStart ended. Sandbox, Err, Outcome (Crash or Internal if Err is set).
+	// EvStarted: ActStart ended. Sandbox, Err, and with Err also Outcome, Code and Result (its last output).
 	EvStarted
 	// EvExecuted: ActExec ended. ID, Sandbox, Outcome, Code, Err (message), Result, Streams, Broken,
 	// NotDelivered, Took, Body.

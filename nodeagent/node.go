@@ -285,7 +285,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		PricePerHour: n.cfg.PricePerHour, EnergyClass: n.cfg.EnergyClass, Draining: n.draining || n.out,
 		Labels: n.labels, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
-		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.byUse, Joins: true,
+		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.byUse, Joins: true, Stages: true,
 		WantsHello: n.greeted != n.epoch || n.epoch.IsZero(),
 	}
 	for _, r := range n.order {

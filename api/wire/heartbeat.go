@@ -86,6 +86,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.flag(&to.ByUse)
 		case "jo":
 			r.flag(&to.Joins)
+		case "stg":
+			r.flag(&to.Stages)
 		case "wh":
 			r.flag(&to.WantsHello)
 		default:
@@ -173,6 +175,8 @@ func (r *reader) sandbox(to *SandboxReport) {
 			whole(r, &to.Idle)
 		case "b":
 			whole(r, &to.Busy)
+		case "sv":
+			whole(r, &to.Servers)
 		case "m":
 			whole(r, &to.MemoryMB)
 		case "im":

@@ -292,7 +292,7 @@ func extraBytes(e *api.Extras) int {
 	for _, l := range e.Layers {
 		n += len(l.Artifact) + len(l.Name) + 16
 	}
-	lists := [][]string{e.Sites}
+	lists := [][]string{e.Sites, e.Named}
 	if h := e.HTTP; h != nil {
 		lists = append(lists, h.Origins, h.Methods, h.Headers, h.Exposed, h.CallerHeaders)
 		n += 32

@@ -38,7 +38,7 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch:
+	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0:
 		return 4
 	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
 		e.Package == api.PackageImage:
@@ -67,7 +67,7 @@ func RunsFrom(f *api.Function) int {
 	}
 	e := f.Extras
 	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
-	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch = nil, false, "", "", "", false
+	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch, e.Named = nil, false, "", "", "", false, nil
 	if e.Used() {
 		return 2
 	}

@@ -141,3 +141,28 @@ func (l *logbook) last(fn string, n int) []wire.LogLine {
 	}
 	return lines[first:]
 }
+
+// startOutput keeps the last api.MaxLogBytes that one sandbox prints while it starts. In the logbook, they are mixed
+// with the output of other versions. It is safe for concurrent use.
+type startOutput struct {
+	mu    sync.Mutex
+	text  []byte
+	taken bool
+}
+
+func (o *startOutput) add(text []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.taken {
+		o.text = append(o.text, text...)
+		o.text = o.text[max(0, len(o.text)-api.MaxLogBytes):]
+	}
+}
+
+// take returns the output, and ignores what follows.
+func (o *startOutput) take() (text []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	text, o.text, o.taken = o.text, nil, true
+	return text
+}

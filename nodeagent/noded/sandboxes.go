@@ -61,12 +61,14 @@ func (s *sandboxes) start(id uint64, fn *api.Function) {
 	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name)}
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
+		var output startOutput
 		sb, err := s.launch(fn, func(text []byte) {
+			output.add(text)
 			s.logs.print(fn.ID(), s.cfg.Name, printer{id, b.called.Load()}, time.Now(), text)
 		})
 		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
-		if err != nil {
-			ev.Err = err.Error()
+		if text := output.take(); err != nil {
+			ev.Err, ev.Result = err.Error(), text
 			ev.Outcome, ev.Code = classifyStart(err)
 		}
 		running := s.loop.do(func() {
