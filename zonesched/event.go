@@ -60,12 +60,15 @@ const (
 	EvObjects
 	// EvBrought: the data that ActBring names is at this site, or Err says why not. ID.
 	EvBrought
+	// EvStage: start sandboxes of a version that is about to be deployed; Zone.Staged has the outcome. Repeat it until
+	// then. ID names the deployment, and Functions has the version. Without Functions, the deployment was given up.
+	EvStage
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought",
+	"brought", "stage",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not

@@ -3,12 +3,21 @@ package zonesched
 import (
 	"math"
 	"time"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // atMinWarm reports whether one more eviction, after gone others, would leave fewer sandboxes than the function asks for
-// (MinWarm).
+// (MinWarm). Evictions count places, of which a server has several.
 func (h *holding) atMinWarm(gone int) bool {
-	return h.fn != nil && h.idle+h.refs-gone <= h.fn.spec.MinWarm
+	if h.fn == nil {
+		return false
+	}
+	places, wanted := h.idle+h.refs, h.fn.spec.MinWarm
+	if h.servers > 0 {
+		wanted *= api.ShareOf(places, h.servers)
+	}
+	return places-gone <= wanted
 }
 
 // lossMs is how many milliseconds calls lose per second if one more idle sandbox of h is evicted, after gone others.

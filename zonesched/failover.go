@@ -61,6 +61,7 @@ func (z *Zone) depose(now time.Time, out []Action) []Action {
 		g.silent, g.unsure = false, false
 	}
 	clear(z.prewarms.underWay)
+	z.forgetStages()
 	z.parked = nil
 	z.term.End()
 	return out

@@ -116,6 +116,8 @@ type holding struct {
 	refs  int         // running calls
 	loss  loss        // see lossMs
 	art   uint64      // hash of its artifact's digest; 0 if the version was never in the catalogue
+	// servers is the sum of sandboxes.servers.
+	servers int
 	// starting are its cold starts under way.
 	starting []*running
 	layers   layers

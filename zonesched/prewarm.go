@@ -9,20 +9,22 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// prewarms are starts of sandboxes without a call. There are four reasons: a function always wants some warm
-// sandboxes (fillMinWarm), an operator asks for some now (prewarmAsked), its keys need more room (growForKeys), or the
-// policy finds that one more is worth it (prewarmFor).
+// prewarms are starts of sandboxes without a call. There are five reasons: a function always wants some warm
+// sandboxes (fillMinWarm), an operator asks for some now (prewarmAsked), its keys need more room (growForKeys), the
+// policy finds that one more is worth it (prewarmFor), or a version is about to be deployed (stage).
 type prewarms struct {
 	underWay map[string]prewarming
 	seq      uint64
 	asking   []string // ids of functions with MinWarm, sorted
 	last     string   // the function that fillMinWarm served last
+	stages   []*stage
 }
 
 // prewarming is one start under way.
 type prewarming struct {
-	node *node
-	fn   string // id
+	node  *node
+	fn    string // id; empty for a staged version
+	stage *stage
 }
 
 const (
@@ -78,8 +80,8 @@ func (pw *prewarms) ask(id string, minWarm int) {
 func (f *function) boxes(limit int) int {
 	have := 0
 	for _, n := range f.h.nodes {
-		if s := n.sandbox(f.h); n.health.serves() && n.fits(f) {
-			if have += s.idle + s.busy; have >= limit {
+		if n.health.serves() && n.fits(f) {
+			if have += n.boxes(f); have >= limit {
 				break
 			}
 		}
@@ -106,7 +108,7 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 	var best *node
 	boxes := 0
 	look := func(n *node) {
-		if !n.health.usable(now) || n.free() <= 0 || !n.profile.totals.spares() {
+		if !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) {
 			return
 		}
 		peakMB, _ := n.spec.expect(f, true)
@@ -114,11 +116,7 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 			anyAtMinWarm(out) || len(out) > 0 && !mayEvict {
 			return
 		}
-		has := 0
-		if s := n.sandbox(f.h); s != nil {
-			has = s.idle + s.busy
-		}
-		if best == nil || has < boxes || has == boxes && n.free() > best.free() {
+		if has := n.boxes(f); best == nil || has < boxes || has == boxes && n.free() > best.free() {
 			best, boxes = n, has
 		}
 	}
@@ -137,6 +135,15 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 		}
 	}
 	return best
+}
+
+// mayPrewarm reports whether a prewarm of f may take a free slot of n. A staged version may take the last one, if no
+// other prewarm is under way: otherwise small zones could never check a version.
+func (n *node) mayPrewarm(f *function) bool {
+	if t := &n.profile.totals; f.staged {
+		return n.spec.stages && (t.spares() || t.warming == 0)
+	}
+	return n.profile.totals.spares()
 }
 
 // spares reports whether calls keep half of the free slots if one more prewarm starts.
@@ -183,18 +190,28 @@ func (h *holding) warming() int {
 
 // prewarm starts a sandbox of f on n with a dispatch that has no call.
 func (z *Zone) prewarm(now time.Time, f *function, n *node, out []Action) []Action {
+	id := z.addPrewarm(prewarming{node: n, fn: f.id})
+	out = z.sendPrewarm(now, f, n, id, out)
+	return append(out, Action{Kind: ActWake, ID: id, At: now.Add(f.spec.Timeout + z.cfg.DispatchGrace)})
+}
+
+// addPrewarm registers a start, and returns the ID for its dispatch.
+func (z *Zone) addPrewarm(p prewarming) string {
 	z.prewarms.seq++
 	z.counters.Prewarmed++
 	epoch := z.term.Epoch()
 	id := fmt.Sprintf("prewarm-%d-%d-%d", epoch.Generation, epoch.Revision, z.prewarms.seq)
-	z.prewarms.underWay[id] = prewarming{n, f.id}
-	out = z.sendPrewarm(now, f, n, id, out)
-	return append(out, Action{Kind: ActWake, ID: id, At: now.Add(f.spec.Timeout + z.cfg.DispatchGrace)})
+	z.prewarms.underWay[id] = p
+	return id
 }
 
 // prewarmResult handles the end of a prewarm; m is nil if it was lost. After each failure in a row the next try comes
 // later.
 func (z *Zone) prewarmResult(now time.Time, p prewarming, m *wire.Completion) {
+	if p.stage != nil {
+		z.stageResult(now, p.stage, m)
+		return
+	}
 	f, ok := z.fleet.fns[p.fn], m != nil && m.Outcome == api.OutcomeOK
 	if f == nil {
 		return

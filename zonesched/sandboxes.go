@@ -13,6 +13,7 @@ type sandboxes struct {
 	state    api.SandboxState // state of what is not warm
 	idle     int              // changed by setIdle only
 	busy     int
+	servers  int       // that are up, if idle and busy count places in them; changed by setServers only
 	memMB    int       // of each, as declared
 	heldMB   int       // with which each idle one counts
 	idleFrom time.Time // since when the longest idle one is idle
@@ -46,6 +47,31 @@ func (s *sandboxes) setIdle(idle int) {
 	s.idle = idle
 }
 
+// setServers changes servers, and with it the sum over all nodes.
+func (s *sandboxes) setServers(servers int) {
+	s.h.servers += servers - s.servers
+	s.servers = servers
+}
+
+// boxes is how many sandboxes of f are on n, with those that are starting. Nodes of earlier releases report only the
+// places of a function that takes several calls at once.
+func (n *node) boxes(f *function) int {
+	s := n.sandbox(f.h)
+	switch {
+	case s == nil:
+		return 0
+	case f.spec.CallsPerSandbox() == 1 || !n.spec.stages:
+		return s.idle + s.busy
+	}
+	boxes := s.servers
+	for _, r := range n.running {
+		if r.h == f.h && r.cold {
+			boxes++
+		}
+	}
+	return max(boxes, min(s.busy, 1)) // an earlier leader may have begun a start
+}
+
 // prepared is the best state of h's artifact on n that other functions or versions have brought about: an artifact is
 // fetched and unpacked once for all of them.
 func (n *node) prepared(h *holding) api.SandboxState {
@@ -76,6 +102,7 @@ func (s *sandboxes) started() bool { return s.idle > 0 || s.state >= api.Sandbox
 func (n *node) dropSandbox(i int) {
 	s := n.holdings[i]
 	s.box().setIdle(0)
+	s.box().setServers(0)
 	last := len(s.h.nodes) - 1
 	moved := s.h.nodes[last]
 	s.h.nodes[s.at], s.h.nodes[last] = moved, nil
@@ -120,6 +147,7 @@ func (n *node) setSandbox(now time.Time, r *wire.SandboxReport) {
 	}
 	s := n.sandboxFor(n.fleet.holdingOf(r.Function), r.MemoryMB)
 	s.setIdle(r.Idle)
+	s.setServers(r.Servers)
 	s.state, s.busy, s.memMB, s.heldMB = r.State, r.Busy, r.MemoryMB, n.spec.heldMB(r)
 	s.setTags(r.Tags)
 	s.h.use.measured(r)

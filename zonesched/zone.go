@@ -141,6 +141,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.setPolicy(ev)
 	case EvPrewarm:
 		out = z.prewarmAsked(now, ev.ID, ev.Count, out)
+	case EvStage:
+		out = z.stage(now, ev, out)
 	}
 	return z.settle(now, out)
 }
@@ -159,6 +161,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.term.Forget(now)
 	z.queue.clearNode(now)
 	out = z.fillMinWarm(now, out)
+	out = z.expireStages(now, out)
 	return z.issueGrants(now, out)
 }
 

@@ -84,6 +84,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return onLoop(func() any { return q.policy().Modes })
 	case "prewarm":
 		return q.prewarm(ctx, arg)
+	case "stage":
+		return q.stage(ctx, arg)
 	case "flush":
 		return onLoop(func() any {
 			q.conn.Send(wire.SubjectAllNodes(q.cfg.Zone, "flush"), &wire.Flush{Epoch: core.Epoch()})

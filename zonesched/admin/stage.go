@@ -1,0 +1,33 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// StageRequest is the argument of the query "stage".
+type StageRequest struct {
+	ID string `msgpack:"i"` // of the deployment
+	// Function is nil if the deployment was given up.
+	Function *api.Function `msgpack:"f,omitempty"`
+}
+
+// Stage starts sandboxes of a version that is not deployed yet, and waits a moment for the outcome. Call it again with
+// the same id while the state is zonesched.StageStarting. A leader of an older release fails with api.ErrNotFound.
+func (c *Client) Stage(ctx context.Context, zone, id string, f *api.Function) (zonesched.StageView, error) {
+	arg, err := wire.Encode(&StageRequest{ID: id, Function: f})
+	if err != nil {
+		return zonesched.StageView{}, err
+	}
+	v, err := query[zonesched.StageView](ctx, c, zone, "stage", string(arg))
+	return v, notFoundIfUnknown(err)
+}
+
+// Unstage terminates the sandboxes of a deployment that was given up.
+func (c *Client) Unstage(ctx context.Context, zone, id string) error {
+	_, err := c.Stage(ctx, zone, id, nil)
+	return err
+}

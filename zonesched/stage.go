@@ -1,0 +1,256 @@
+package zonesched
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// stage is a version that is not deployed yet. The zone starts its sandboxes while the current version serves, and
+// sends them no call. They have the number that the version is expected to get, so they are warm when it arrives in the
+// catalog. If another version gets the number, the nodes notice: see wire.Run.Staged.
+type stage struct {
+	id      string // of the deployment
+	f       *function
+	want    int       // sandboxes
+	askedAt time.Time // of the last EvStage
+	beganAt time.Time
+	view    StageView
+}
+
+// StageState says what has become of a staged version.
+type StageState string
+
+// The states of a staged version. All but the first are final.
+const (
+	StageStarting StageState = "starting"
+	StageReady    StageState = "ready"   // at least one sandbox is up, and no more will start
+	StageFailed   StageState = "failed"  // a sandbox did not start, and the function is the cause
+	StageSkipped  StageState = "skipped" // the zone cannot tell
+)
+
+// StageView is the state of a staged version in one zone.
+type StageView struct {
+	State   StageState `json:"state"`
+	Started int        `json:"started"` // sandboxes
+	// Reason says why it failed or was skipped. Node is where it failed, and Output what it printed last.
+	Reason string `json:"reason,omitempty"`
+	Node   string `json:"node,omitempty"`
+	Output string `json:"output,omitempty"`
+}
+
+const (
+	// StageTimeout is how long a deployment may wait for its sandboxes. Nodes limit the start itself; this limit includes
+	// fetching and unpacking.
+	StageTimeout = 5 * time.Minute
+	// stageLease is how long a stage lasts after its last event. The version must reach the catalog within that time, or
+	// it starts cold.
+	stageLease = 30 * time.Second
+	// stageRoomTimeout is how long a stage waits for a slot and memory for its first sandbox. Then it is skipped.
+	stageRoomTimeout = 10 * time.Second
+	// stageRetry is the pause after a node could not start a sandbox.
+	stageRetry = time.Second
+	// maxStages and maxTenantStages limit concurrent stages. Further ones are skipped.
+	maxStages, maxTenantStages = 1024, 64
+)
+
+// Staged returns the state of the deployment id, after an EvStage for it.
+func (z *Zone) Staged(id string) StageView {
+	if s := z.prewarms.stageOf(id); s != nil {
+		return s.view
+	}
+	return StageView{State: StageSkipped, Reason: "too many deployments are in progress"}
+}
+
+func (pw *prewarms) stageOf(id string) *stage {
+	if i := slices.IndexFunc(pw.stages, func(s *stage) bool { return s.id == id }); i >= 0 {
+		return pw.stages[i]
+	}
+	return nil
+}
+
+// displaced reports whether a deployed version has the stage's number: its own, or that of another deployment.
+func (s *stage) displaced() bool { return s.f.h.fn != s.f }
+
+// stage handles EvStage.
+func (z *Zone) stage(now time.Time, ev *Event, out []Action) []Action {
+	s := z.prewarms.stageOf(ev.ID)
+	if s != nil && (len(ev.Functions) == 0 || s.view.State == StageStarting && s.displaced()) {
+		out, s = z.dropStage(s, out), nil
+	}
+	if len(ev.Functions) == 0 || !z.term.Leads() {
+		return out
+	}
+	if s == nil {
+		if !z.prewarms.admits(ev.Functions[0].Tenant) {
+			return out
+		}
+		s = z.newStage(now, ev.ID, ev.Functions[0])
+		z.prewarms.stages = append(z.prewarms.stages, s)
+	}
+	if s.askedAt = now; s.view.State != StageStarting {
+		return out
+	}
+	return z.advanceStage(now, s, out)
+}
+
+// admits reports whether the tenant may stage one more version.
+func (pw *prewarms) admits(tenant string) bool {
+	own := 0
+	for _, s := range pw.stages {
+		if s.f.spec.Tenant == tenant {
+			own++
+		}
+	}
+	return len(pw.stages) < maxStages && own < maxTenantStages
+}
+
+// newStage gives the version the first number that no deployed or staged version has. It wants the sandboxes that the
+// version asks for, or as many as the present load needs.
+func (z *Zone) newStage(now time.Time, id string, spec api.Function) *stage {
+	f := &function{
+		spec: &spec, name: spec.ID(), needs: spec.Requires(), excluded: !mayRunIn(&spec, z.cfg.Zone), staged: true,
+		coldMs: ewma{w: .2}, prepMs: ewma{w: .2}, freshMs: ewma{w: .2},
+	}
+	s := &stage{id: id, f: f, want: max(spec.MinWarm, 1), beganAt: now, view: StageView{State: StageStarting}}
+	current := z.fleet.fns[f.name]
+	if spec.Version = 1; current != nil {
+		spec.Version = current.spec.Version + 1
+	}
+	for z.fleet.holdingOf(spec.Key()).fn != nil {
+		spec.Version++
+	}
+	f.key = spec.Key()
+	f.h = z.fleet.holdingOf(f.key)
+	f.h.fn, f.h.art, f.h.layers = f, api.Hash(spec.Artifact), layersOf(&spec)
+	if current != nil {
+		f.inheritShare(current.h)
+		s.want = max(s.want, current.boxesInUse(now))
+	}
+	return s
+}
+
+// boxesInUse is how many of its sandboxes f needs at its present rate, so that half of their capacity is in use.
+func (f *function) boxesInUse(now time.Time) int {
+	perCall := 1 / float64(f.spec.CallsPerSandbox())
+	if u := &f.h.use; u.share.n > 0 {
+		perCall = max(perCall, min(u.share.v/api.WholeSlot, 1))
+	}
+	needed := math.Ceil(2 * f.rate(now) * f.runMs.v / 1000 * perCall)
+	return min(f.boxes(api.MaxMinWarm), int(min(needed, api.MaxMinWarm)))
+}
+
+// advanceStage starts the sandboxes that are missing, as far as there is room, and ends the stage if it is complete.
+func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
+	z.fleet.meetAll(s.f) // new profiles only meet deployed functions
+	starting := len(z.prewarms.startsOf(s))
+	for ; starting < warmStep && s.view.Started+starting < s.want && !now.Before(s.f.warmAt); starting++ {
+		n := z.warmPlace(now, s.f, true)
+		if n == nil {
+			break
+		}
+		id := z.addPrewarm(prewarming{node: n, stage: s})
+		out = z.sendPrewarm(now, s.f, n, id, out)
+		run := out[len(out)-1].Run
+		// The deployment gives up first, and cancels the start.
+		run.Staged, run.TimeoutMs = true, (StageTimeout + stageLease).Milliseconds()
+		run.KeepMs = max(run.KeepMs, keepLeast.Milliseconds())
+	}
+	switch {
+	case starting > 0:
+	case s.view.Started > 0:
+		s.view.State, s.view.Reason = StageReady, ""
+	case z.term.LedFor(now) < warmSettle:
+	default:
+		why := s.f.lacksNode()
+		if why == "" && now.Sub(s.beganAt) >= stageRoomTimeout {
+			why = cmp.Or(s.view.Reason, fmt.Sprintf("no node had a free slot and memory for %v", stageRoomTimeout))
+		}
+		if why != "" {
+			s.view.State, s.view.Reason = StageSkipped, why
+		}
+	}
+	return out
+}
+
+// lacksNode says why no node can stage f, however long it waits. It is empty if one can.
+func (f *function) lacksNode() string {
+	why := "no suitable node is live"
+	for _, p := range f.on {
+		for _, n := range p.nodes {
+			switch {
+			case !n.health.serves() || n.spec.memMB < f.spec.MemoryMB:
+			case n.spec.stages:
+				return ""
+			default:
+				why = "the suitable nodes run an older release"
+			}
+		}
+	}
+	return why
+}
+
+// startsOf returns the IDs of the stage's prewarms that are under way.
+func (pw *prewarms) startsOf(s *stage) (ids []string) {
+	for id, p := range pw.underWay {
+		if p.stage == s {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// stageResult handles the end of one of the stage's prewarms; m is nil if it was lost.
+func (z *Zone) stageResult(now time.Time, s *stage, m *wire.Completion) {
+	switch {
+	case s.view.State != StageStarting, m == nil:
+	case m.Outcome == api.OutcomeOK:
+		s.view.Started++
+		s.f.began(m)
+	case m.Outcome == api.OutcomeCrash, m.Outcome == api.OutcomeFunctionError, m.Outcome == api.OutcomeTimeout:
+		s.view = StageView{State: StageFailed, Reason: m.Message, Node: m.Node, Output: string(m.Result)}
+	default: // the node is the cause, and another attempt may succeed
+		s.view.Reason, s.f.warmAt = fmt.Sprintf("node %s: %s", m.Node, m.Message), now.Add(stageRetry)
+	}
+}
+
+// expireStages drops the stages whose versions were deployed, and those whose deployments are silent.
+func (z *Zone) expireStages(now time.Time, out []Action) []Action {
+	for _, s := range slices.Clone(z.prewarms.stages) {
+		if now.Sub(s.askedAt) >= stageLease || s.view.State != StageStarting && s.displaced() {
+			out = z.dropStage(s, out)
+		}
+	}
+	return out
+}
+
+// dropStage cancels the stage's starts. Unless its version was deployed, retire then closes its sandboxes.
+func (z *Zone) dropStage(s *stage, out []Action) []Action {
+	for _, id := range z.prewarms.startsOf(s) {
+		out = append(out, Action{Kind: ActCancelRun, ID: id, Node: z.prewarms.underWay[id].node.name})
+	}
+	z.releaseStage(s)
+	z.prewarms.stages = slices.DeleteFunc(z.prewarms.stages, func(o *stage) bool { return o == s })
+	return out
+}
+
+// forgetStages drops all stages of a deposed leader. Their deployments continue at the next one.
+func (z *Zone) forgetStages() {
+	for _, s := range z.prewarms.stages {
+		z.releaseStage(s)
+	}
+	z.prewarms.stages = nil
+}
+
+func (z *Zone) releaseStage(s *stage) {
+	if !s.displaced() {
+		s.f.h.fn = nil
+		z.fleet.release(s.f.h)
+	}
+}

@@ -1,0 +1,50 @@
+package zoned
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+const (
+	// stageWait is how long one query waits for the outcome of a stage. It is well below admin.Timeout.
+	stageWait = time.Second
+	// stagePollInterval is how often the stage is advanced meanwhile.
+	stagePollInterval = 10 * time.Millisecond
+)
+
+// stage serves an encoded admin.StageRequest.
+func (q *queries) stage(ctx context.Context, arg string) (zonesched.StageView, error) {
+	var req admin.StageRequest
+	if err := wire.Decode([]byte(arg), &req); err != nil {
+		return zonesched.StageView{}, err
+	}
+	ev := &zonesched.Event{Kind: zonesched.EvStage, ID: req.ID}
+	if req.Function != nil {
+		if err := req.Function.Validate(); err != nil {
+			return zonesched.StageView{}, err
+		}
+		ev.Functions = []api.Function{*req.Function}
+	}
+	for until := time.Now().Add(stageWait); ; {
+		var leads bool
+		v, err := read(ctx, q.sched, func() zonesched.StageView {
+			q.sched.Step(ev)
+			leads = q.sched.leads()
+			return q.sched.core.Staged(req.ID)
+		})
+		if err == nil && !leads {
+			err = fmt.Errorf("%w: zone %s has changed its leader", api.ErrUnavailable, q.cfg.Zone)
+		}
+		if err != nil || v.State != zonesched.StageStarting || time.Now().After(until) ||
+			!tasks.Sleep(ctx, stagePollInterval) {
+			return v, err
+		}
+	}
+}
