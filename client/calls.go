@@ -194,6 +194,42 @@ func (c *Client) Deploy(ctx context.Context, f Function, idempotencyKey string) 
 func (c *Client) DeployWithWarnings(
 	ctx context.Context, f Function, idempotencyKey string,
 ) (version uint64, warnings []string, err error) {
+	out, err := c.deploy(ctx, f, idempotencyKey, "")
+	return out.Version, out.Warnings, err
+}
+
+// DeployChecked is DeployWithWarnings, but first starts the version on a node, which may take minutes. If it does not
+// start, the previous version stays in use, and the error is api.ErrFunction; StartOutput returns what it printed. If
+// no node can start it now, it is deployed with a warning.
+func (c *Client) DeployChecked(
+	ctx context.Context, f Function, idempotencyKey string,
+) (version uint64, warnings []string, err error) {
+	out, err := c.deploy(ctx, f, idempotencyKey, "?check=true")
+	if err == nil && out.Checked == nil {
+		out.Warnings = append(out.Warnings, "the new version was not tested: the gateway runs an older release")
+	}
+	return out.Version, out.Warnings, err
+}
+
+// StartOutput returns the last output of the version that DeployChecked has rejected with err.
+func StartOutput(err error) string {
+	var detail struct {
+		Output string `json:"output"`
+	}
+	if e, ok := errors.AsType[*Error](err); ok {
+		_ = json.Unmarshal(e.Detail, &detail) // other errors have no output
+	}
+	return detail.Output
+}
+
+// deployed is the response to a deployment.
+type deployed struct {
+	Version  uint64   `json:"version"`
+	Checked  *bool    `json:"checked"`
+	Warnings []string `json:"warnings"`
+}
+
+func (c *Client) deploy(ctx context.Context, f Function, idempotencyKey, query string) (out deployed, err error) {
 	body := f
 	body.Name, body.Tenant, body.Version, body.ArtifactBytes, body.Mode, body.Published = "", "", 0, 0, "", false
 	body.URL, body.AliasURLs = "", nil
@@ -205,13 +241,12 @@ func (c *Client) DeployWithWarnings(
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
 	}
-	var out struct {
-		Version  uint64   `json:"version"`
-		Warnings []string `json:"warnings"`
+	r := request{method: http.MethodPut, path: functionPath(f.Name, query), header: h, again: idempotencyKey != ""}
+	if err = c.sendJSON(ctx, r, in, &out); len(f.Named) > 0 && rejectsNamed(err) {
+		f.Named = nil
+		return c.deploy(ctx, f, idempotencyKey, query)
 	}
-	r := request{method: http.MethodPut, path: functionPath(f.Name, ""), header: h, again: idempotencyKey != ""}
-	err = c.sendJSON(ctx, r, in, &out)
-	return out.Version, out.Warnings, err
+	return out, err
 }
 
 // Functions lists the tenant's functions.

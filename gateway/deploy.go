@@ -86,11 +86,16 @@ const (
 )
 
 // put serves PUT /v1/functions/{name}. The body describes the whole function. With ?keep=true it has only the
-// fields to change, and its env is added to the function's environment.
+// fields to change, and its env is added to the function's environment. With ?check=true the version is deployed only
+// if it starts.
 func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	d := deployment{MemoryMB: DefaultMemoryMB, TimeoutMs: defaultTimeoutMs}
 	before, exists := s.finder.Function(c.Tenant + "/" + r.PathValue("name"))
 	keep, err := boolParam(r, "keep")
+	if err != nil {
+		return nil, err
+	}
+	check, err := boolParam(r, "check")
 	if err != nil {
 		return nil, err
 	}
@@ -126,13 +131,33 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	version, err := s.deploy(r.Context(), &f, id)
-	if err != nil {
-		return nil, err
+	return s.commit(r.Context(), &f, id, check)
+}
+
+// deployed is the response to PUT /v1/functions/{name}.
+type deployed struct {
+	Name    string `json:"name"`
+	Version uint64 `json:"version"`
+	// Checked says whether the version has started before its deployment. It is missing without ?check=true.
+	Checked  *bool    `json:"checked,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// commit deploys a valid function; with check only if it starts, or if no zone can tell.
+func (s *Functions) commit(ctx context.Context, f *api.Function, id string, check bool) (out deployed, err error) {
+	var skipped string
+	if check {
+		out.Version, skipped, err = s.deployChecked(ctx, f, id)
+		out.Checked = new(skipped == "")
+	} else {
+		out.Version, err = s.deploy(ctx, f, id)
 	}
-	out := map[string]any{"name": f.Name, "version": version}
-	if warnings := s.zones.unknownZones(r.Context(), f.Sites); warnings != nil {
-		out["warnings"] = warnings
+	if err != nil {
+		return out, err
+	}
+	out.Name, out.Warnings = f.Name, s.zones.unknownZones(ctx, f.Sites)
+	if skipped != "" {
+		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
 	}
 	return out, nil
 }

@@ -26,6 +26,14 @@ type notStarted struct{ error }
 
 func (e notStarted) Unwrap() error { return e.error }
 
+// detailed is an error with a value for Error.Detail.
+type detailed struct {
+	error
+	detail any
+}
+
+func (e detailed) Unwrap() error { return e.error }
+
 var statuses = map[api.Code]int{
 	api.CodeInvalid:     http.StatusBadRequest,
 	api.CodeNotFound:    http.StatusNotFound,
@@ -47,6 +55,9 @@ func statusOf(code api.Code) int { return cmp.Or(statuses[code], http.StatusInte
 // writeError responds with an error of the gateway itself.
 func writeError(w http.ResponseWriter, id string, err error) {
 	e := Error{Code: api.CodeOf(err), Message: err.Error(), RequestID: id, NotStarted: errors.As(err, new(notStarted))}
+	if d, ok := errors.AsType[detailed](err); ok {
+		e.Detail, _ = json.Marshal(d.detail) // without it, the message remains
+	}
 	status := statusOf(e.Code)
 	switch {
 	case errors.Is(err, ErrUnauthorized):
