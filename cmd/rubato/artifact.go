@@ -69,11 +69,7 @@ func (o *deployOptions) artifact(cmd *cobra.Command, a []string) ([]byte, error)
 		flags := "--runtime and --handler change"
 		if f.Web != nil {
 			f.Web.Command, flags = art.Command, "--command changes"
-			for k, v := range art.Env {
-				if _, given := f.Env[k]; !given {
-					f.Env[k] = v
-				}
-			}
+			o.setPackageEnv(art.Env)
 		}
 		if art.Guessed != "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s (%s that)\n", a[1], art.Guessed, flags)
@@ -104,6 +100,21 @@ func (o *deployOptions) open(cmd *cobra.Command, path, interpreter string) (*pac
 		return server, nil
 	}
 	return nil, err
+}
+
+// uploadAll stores the artifact and the new layers, and names them in f.
+func (o *deployOptions) uploadAll(
+	ctx context.Context, cmd *cobra.Command, c *client.Client, f *client.Function, art []byte,
+) (err error) {
+	if o.picture != nil {
+		f.Layers, err = uploadImage(ctx, cmd, c, o.picture)
+	} else if cmd.Flags().Changed("layer") {
+		f.Layers, err = uploadLayers(ctx, cmd, c, o.layers)
+	}
+	if err == nil {
+		f.Artifact, err = upload(ctx, cmd, c, f.Name, art)
+	}
+	return err
 }
 
 // uploadLayers stores the layers of --layer, in their order. An empty name is for a function without layers.
@@ -178,7 +189,7 @@ func (o *deployOptions) openImage(cmd *cobra.Command, fnName string) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	f.Name, f.Runtime, f.Package, f.Arch = fnName, api.RuntimeProcess, api.PackageImage, i.Arch
+	f.Name, f.Runtime, f.Package, f.Arch = fnName, api.RuntimeProcess, api.PackageImage, cmp.Or(i.Arch, f.Arch)
 	if !i.Lambda || o.web {
 		f.Web = &api.Web{Command: o.command, Port: cmp.Or(o.port, i.Port)}
 	}

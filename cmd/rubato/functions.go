@@ -32,8 +32,10 @@ with the version they started with. How it runs follows from the content:
   --image           the server or the function in a container image
 
 A new version keeps all settings of the previous version that you do not set; --env and --env-file add to its
-environment. With --reset it keeps nothing. If no node can run the function, deploy fails and the previous version
-stays in use.
+environment. With --reset it keeps nothing. What was detected from the content is detected again.
+
+A new version of a function, and each web server, is started on a node first. It gets no call until it is ready. If it
+does not start, or if no node can run it, deploy fails and the previous version stays in use.
 
 With --example, neither NAME nor PATH is needed: it deploys a function that comes with Rubato.`,
 		Example: "  rubato deploy --example wordcount\n" +
@@ -55,11 +57,15 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 			if err := o.named.AffinityFrom.Validate(); err != nil { // before the upload
 				return err
 			}
+			if err := o.repeatNamed(cmd, g, a); err != nil {
+				return err
+			}
+			o.noteGiven(cmd)
 			o.named.Runtime, o.named.Env, o.named.Sites = api.Runtime(o.runtime), env, filled(o.named.Sites)
 			o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
 			art, err := o.artifact(cmd, a)
 			if err != nil {
-				return err
+				return o.withRepeated(err)
 			}
 			if given := cmd.Flags().Changed; given("timeout") && !given("run-timeout") {
 				fmt.Fprintln(cmd.ErrOrStderr(), "--timeout limits this command; --run-timeout limits the function's calls")
@@ -137,6 +143,7 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 			"A comment begins with # after a space (repeatable; -: standard input)")
 	addressFlags(cmd, &o.address)
 	fl.BoolVar(&o.reset, "reset", false, "keep no settings of the previous version")
+	addNoCheck(cmd, &o.noCheck)
 	return cmd
 }
 
@@ -153,7 +160,13 @@ type deployOptions struct {
 	timeout, deadline time.Duration
 	environ, envFiles []string
 	address           api.HTTP
-	reset             bool
+	reset, noCheck    bool
+
+	// See named.go.
+	namedBefore []string // the list of the previous version
+	repeated    []string // flags that were set because of it, with their values
+	given       []string // names of all flags that have a value
+	overridden  []string // entries for variables
 }
 
 // settings copies the value of each flag to a function.
@@ -188,6 +201,15 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 	f.Package, f.Interpreter, f.Handler = named.Package, named.Interpreter, named.Handler
 	if named.Web != nil || named.Handler != "" || changed("web") { // a handler without Web is one of AWS Lambda
 		f.Web = named.Web
+	}
+	if f.Web != nil && before.Web != nil && f.Package != api.PackageImage {
+		web := *f.Web
+		if web.Port == 0 && !changed("port") && before.Package != api.PackageImage { // only an image's port is detected
+			web.Port = before.Web.Port
+		}
+		if f.Web = &web; f.Package == api.PackageFile {
+			web.Command = "" // a program starts by itself
+		}
 	}
 	if f.Web == nil && f.Interpreter != "" {
 		f.Concurrency = 0
@@ -266,50 +288,52 @@ func beforeComment(s string) string {
 func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, o *deployOptions,
 	art []byte) error {
 	f := o.named
-	if !o.reset {
-		before, err := c.Function(ctx, f.Name)
-		switch {
-		case err == nil:
-			if !isScript(art) || f.Runtime != before.Runtime {
-				before.Arch = "" // the new program determines it
-			}
-			f = updated(&before, &f, cmd.Flags().Changed)
-			if f.Package == api.PackageZip {
-				f.Arch = o.named.Arch // of the flag or of the zip's content
-			}
-		case !errors.Is(err, api.ErrNotFound):
-			return err
+	before, err := c.Function(ctx, f.Name)
+	exists := err == nil
+	if !exists && !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+	if exists && !o.reset {
+		if !isScript(art) && f.Runtime != api.RuntimeWasm || f.Runtime != before.Runtime {
+			before.Arch = "" // the new program determines it
+		}
+		f = updated(&before, &f, cmd.Flags().Changed)
+		if f.Package != api.PackageFile {
+			f.Arch = o.named.Arch // of the flag or of the content
 		}
 	}
+	f.Named = o.namedFlags(&f)
 	setAddress(&f, o.address, cmd.Flags().Changed)
-	var err error
-	if o.picture != nil {
-		f.Layers, err = uploadImage(ctx, cmd, c, o.picture)
-	} else if cmd.Flags().Changed("layer") {
-		f.Layers, err = uploadLayers(ctx, cmd, c, o.layers)
-	}
-	if err != nil {
+	if err := o.uploadAll(ctx, cmd, c, &f, art); err != nil {
 		return err
 	}
-	if f.Artifact, err = upload(ctx, cmd, c, f.Name, art); err != nil {
-		return err
-	}
-	if f, err = deployVersion(ctx, cmd, c, f); err != nil {
+	// The first version of another function replaces nothing, and its first call shows the same error.
+	if f, err = deployVersion(ctx, cmd, c, f, !o.noCheck && (exists || f.Web != nil)); errors.Is(err, api.ErrFunction) {
+		return o.withRepeated(err)
+	} else if err != nil {
 		return err
 	}
 	tellAddress(cmd, g, &f)
 	return showDeployed(cmd, g, f)
 }
 
-// deployVersion deploys f, and returns it with the fields that the gateway and the coordinators set.
+// deployVersion deploys f, and returns it with the fields that the gateway and the coordinators set. With check, f
+// is deployed only if it starts.
 func deployVersion(
-	ctx context.Context, cmd *cobra.Command, c *client.Client, f client.Function,
-) (client.Function, error) {
-	version, warnings, err := c.DeployWithWarnings(ctx, f, "")
+	ctx context.Context, cmd *cobra.Command, c *client.Client, f client.Function, check bool,
+) (_ client.Function, err error) {
+	var warnings []string
+	if check {
+		f.Version, warnings, err = deployChecked(ctx, cmd, c, f)
+		var cancel context.CancelFunc // the check may have outlasted ctx
+		ctx, cancel = context.WithTimeout(cmd.Context(), readBackTimeout)
+		defer cancel()
+	} else {
+		f.Version, warnings, err = c.DeployWithWarnings(ctx, f, "")
+	}
 	if err != nil {
 		return f, err
 	}
-	f.Version = version
 	for _, w := range warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 	}

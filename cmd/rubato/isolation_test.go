@@ -12,7 +12,7 @@ import (
 // fixedFunction starts a gateway on which each deployment makes version 2 of f, with these JSON fields.
 func fixedFunction(t *testing.T, fields, versions string) (url string) {
 	t.Helper()
-	f := fmt.Sprintf(`{"name": "f", "version": 2, %s}`, fields)
+	f := fmt.Sprintf(`{"name": "f", "version": 2, "checked": true, %s}`, fields)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		switch r.URL.Path {

@@ -178,11 +178,13 @@ func showAliases(cmd *cobra.Command, g *globals, name string, all []api.Alias) e
 }
 
 func newRollback(g *globals) *cobra.Command {
-	return &cobra.Command{
+	noCheck := false
+	cmd := &cobra.Command{
 		Use: "rollback NAME", Short: "Go back to the previous version of a function", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: g.functionNames,
 		Long: `rollback deploys the code and the settings of the previous version again, as a new version. Running calls
-finish with the version they started with. A second rollback undoes the first one.`,
+finish with the version they started with. A second rollback undoes the first one. As with deploy, the version is
+started on a node before it gets calls.`,
 		Example: "  rubato rollback wordcount",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
 			known, err := c.Versions(ctx, a[0])
@@ -192,11 +194,13 @@ finish with the version they started with. A second rollback undoes the first on
 			if len(known) < 2 {
 				return fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, a[0])
 			}
-			f, err := deployVersion(ctx, cmd, c, known[len(known)-2])
+			f, err := deployVersion(ctx, cmd, c, known[len(known)-2], !noCheck)
 			if err != nil {
 				return err
 			}
 			return showDeployed(cmd, g, f)
 		}),
 	}
+	addNoCheck(cmd, &noCheck)
+	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -158,9 +159,13 @@ func writeImage(t *testing.T, file string, program []byte) {
 			t.Fatal(err)
 		}
 	}
-	image, err := mutate.Config(image, v1.Config{
-		Entrypoint: []string{"server"}, Env: []string{"PATH=/app"}, ExposedPorts: map[string]struct{}{"80/tcp": {}},
-	})
+	config, err := image.ConfigFile()
+	if err == nil {
+		config.Architecture, config.Config = runtime.GOARCH, v1.Config{
+			Entrypoint: []string{"server"}, Env: []string{"PATH=/app"}, ExposedPorts: map[string]struct{}{"80/tcp": {}},
+		}
+		image, err = mutate.ConfigFile(image, config)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rubato-faas/rubato/client"
+)
+
+func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if _, err := buildFunction(dir, "server"); err != nil {
+		t.Fatal(err)
+	}
+	expect := func(code int, want string, args ...string) {
+		t.Helper()
+		if out, errs, got := asTenant(t, "check", args...); got != code || !strings.Contains(out+errs, want) ||
+			strings.Contains(errs, "not tested") != strings.Contains(want, "not tested") {
+			t.Fatalf("%q: exit code %d, want %d and %q in\n%s%s", args, got, code, want, out, errs)
+		}
+	}
+	// The versions differ only in a variable, so that nothing but their settings tells their sandboxes apart.
+	deploy := []string{"deploy", "shop", dir, "--command", `test "$OK" || { echo no database; exit 1; }; exec ./server`}
+	expect(3, "output of the new version:\nno database\n", deploy...)
+	expect(1, "no function", "functions", "shop")
+	expect(0, "shop      1", append(deploy, "--env", "OK=1")...)
+
+	c, err := client.New([]string{gateway}, client.WithTenant("check"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	call := func() (startType string) {
+		r, err := c.Invoke(t.Context(), client.Invocation{Function: "shop"})
+		if err != nil {
+			t.Error(err)
+			return ""
+		}
+		return r.Header.Get("X-Start-Type")
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var caller sync.WaitGroup
+	defer caller.Wait()
+	defer stop()
+	caller.Go(func() {
+		for ctx.Err() == nil && !t.Failed() {
+			call()
+		}
+	})
+	expect(3, "was not deployed, because it did not start on node", append(deploy, "--env", "OK=")...)
+	expect(0, "shop      2", append(deploy, "--env", "OK=2")...)
+	stop()
+	caller.Wait()
+	expect(0, "shop      3", "rollback", "shop")
+	if start := call(); start != "warm" {
+		t.Errorf("the first call of a checked version starts %s", start)
+	}
+
+	expect(0, "shop      4", append(deploy, "--env", "OK=", "--no-check")...)
+	expect(0, "not tested: two versions cannot listen", append(deploy, "--network", "host", "--port", "1")...)
+	expect(0, "not tested: zone nowhere: ", append(deploy, "--port", "0", "--only-zone", "nowhere")...)
+}
+
+func TestOtherFunctionsAreCheckedIfTheyReplaceAVersion(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{"broken": "#!/bin/sh\necho no library\nexit 1\n"})
+	for _, want := range []int{0, 3} {
+		if _, errs, code := asTenant(t, "check", "deploy", "script", filepath.Join(dir, "broken")); code != want {
+			t.Fatalf("exit code %d, want %d: %s", code, want, errs)
+		}
+	}
+}
+
+// A gateway of 1a12ec2b ignores ?check, and rejects the field "named".
+func TestDeployThroughAnOlderGateway(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{"server.sh": ""})
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); {
+		case r.Method == http.MethodGet:
+			http.Error(w, `{"code": "not_found"}`, http.StatusNotFound)
+		case strings.Contains(string(body), `"named"`):
+			http.Error(w, `{"code": "invalid", "message": "body: json: unknown field \"named\""}`, http.StatusBadRequest)
+		default:
+			_, _ = io.WriteString(w, `{"version": 1}`)
+		}
+	}))
+	defer old.Close()
+	var out strings.Builder
+	args := []string{"deploy", "shop", dir, "--command", "sh server.sh", "--server", old.URL}
+	code := run(t.Context(), args, func(string) string { return "" }, strings.NewReader(""), &out, &out)
+	if code != 0 || !strings.Contains(out.String(), "warning: the new version was not tested: the gateway runs an older") {
+		t.Errorf("exit code %d: %s", code, &out)
+	}
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/needtest"
+)
+
+// asTenant runs a command at the tests' cluster.
+func asTenant(t *testing.T, tenant string, args ...string) (stdout, stderr string, code int) {
+	t.Helper()
+	var out, errs strings.Builder
+	args = append(slices.Clone(args), "--server", gateway, "--tenant", tenant)
+	code = run(t.Context(), args, func(string) string { return "" }, strings.NewReader(""), &out, &errs)
+	if strings.Contains(errs.String(), "a network for each function") {
+		needtest.Lacks(t, "this machine does not let nodes isolate functions")
+	}
+	return out.String(), errs.String(), code
+}
+
+// deployUnchecked returns the stored function, without what differs between any two versions.
+func deployUnchecked(t *testing.T, args ...string) (f client.Function) {
+	t.Helper()
+	out, errs, code := asTenant(t, "named", slices.Concat([]string{"deploy", "--no-check", "-o", "json"}, args)...)
+	if err := json.Unmarshal([]byte(out), &f); code != 0 || err != nil {
+		t.Fatalf("deploy %q: exit code %d, %v\n%s", args, code, err, errs)
+	}
+	f.Version, f.ModifiedMs = 0, 0
+	return f
+}
+
+// projects are sources for which deploy detects other settings than the tests name.
+var projects = map[string]string{
+	"web/Procfile":      "web: ./detected\n",
+	"both/Procfile":     "web: ./detected\n",
+	"both/bootstrap":    "#!/bin/sh\n",
+	"handlers/app.py":   "def handler(event, context): pass\ndef other(event, context): pass\n",
+	"handlers/index.js": "exports.handler = async () => {}\n",
+	"python/app.py":     "def handler(event, context): pass\ndef other(event, context): pass\n",
+	"ol/f.py":           "def f(event): pass\n",
+	"ol/ol.yaml":        "environment:\n  MODE: detected\n",
+	"script":            "#!/bin/sh\n",
+	"module.wasm":       "\x00asm\x01\x00\x00\x00",
+	"vars.env":          "A=1\n",
+}
+
+// A deployment without flags changes nothing. Each flag of deploy that is a setting needs a row.
+func TestRedeployKeepsEverySetting(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeSources(t, dir, projects)
+	writeImage(t, filepath.Join(dir, "image.tar"), []byte("#!/bin/sh\n"))
+	arch, tested := "--arch="+runtime.GOARCH, map[string]bool{}
+	for i, c := range []struct{ source, flags string }{
+		{"web", "--command=./named"},
+		{"web", "--port=3000"},
+		{"web", "--concurrency=7 " + arch},
+		{"both", "--web"},
+		{"python", "--handler=app.other --layer=" + filepath.Join(dir, "web")},
+		{"handlers", "--runtime=nodejs"},
+		{"ol", "--env=MODE=named"},
+		{"script", "--web --port=3000 " + arch},
+		{"module.wasm", arch},
+		{"image.tar", ""},
+		{"image.tar", "--command=/named --port=3000 " + arch},
+		{"script", "--memory=64 --run-timeout=5s --deadline=1s --share=0.9 --price-weight=2 --miss-weight=3 --no-delay " +
+			"--tag=ssd --only-zone=edge --affinity-from=path:1 --no-sketch --idempotent --isolation=process " +
+			"--network=host --public --cors-origin=https://example.org --cors-credentials --caller-header=X-Shop " +
+			"--min-warm=1 --env-file=" + filepath.Join(dir, "vars.env")},
+	} {
+		args := []string{"f" + strconv.Itoa(i), filepath.Join(dir, c.source)}
+		if c.source == "image.tar" {
+			args[1] = "--image=" + args[1]
+		}
+		for flag := range strings.FieldsSeq(c.flags) {
+			name, _, _ := strings.Cut(flag[2:], "=")
+			tested[name] = true
+		}
+		t.Run(args[0], func(t *testing.T) {
+			first := deployUnchecked(t, append(args, strings.Fields(c.flags)...)...)
+			defer asTenant(t, "named", "delete", args[0])
+			for version := 2; version <= 3; version++ {
+				if next := deployUnchecked(t, args...); !reflect.DeepEqual(first, next) {
+					want, _ := json.Marshal(first)
+					got, _ := json.Marshal(next)
+					t.Fatalf("%s %s: version %d is\n%s, want\n%s", c.source, c.flags, version, got, want)
+				}
+			}
+		})
+	}
+	newDeploy(&globals{}).Flags().VisitAll(func(f *pflag.Flag) {
+		// No node of the cluster has an accelerator. The other flags are not settings.
+		if !tested[f.Name] && !slices.Contains([]string{"accelerator", "example", "image", "reset", "no-check"}, f.Name) {
+			t.Errorf("no row has --%s", f.Name)
+		}
+	})
+}
+
+func TestRedeployDetectsAgainWhatWasNotNamed(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeSources(t, dir, projects)
+	for _, step := range []struct{ procfile, args, command string }{
+		{"./one", "web", "./one"},
+		{"./two", "web --port=3000", "./two"},
+		{"./two", "web --command=./two", "./two"},
+		{"./three", "web", "./two"},
+		{"./three", "web --command=", "./three"},
+		{"./four", "web", "./four"},
+		{"./four", "web --command=./named", "./named"},
+		{"./four", "web --reset", "./four"},
+		{"./four", "web --command=./named", "./named"},
+		{"./four", "script", ""},
+	} {
+		writeSources(t, dir, map[string]string{"web/Procfile": "web: " + step.procfile})
+		args := strings.Fields("again " + step.args)
+		args[1] = filepath.Join(dir, args[1])
+		if f := deployUnchecked(t, args...); f.Web == nil || f.Web.Command != step.command {
+			t.Fatalf("%+v: %+v", step, f.Web)
+		}
+	}
+	if f := deployUnchecked(t, "again", filepath.Join(dir, "python"), "--handler=app.other"); f.Web != nil {
+		t.Errorf("a handler is a web server: %+v", f.Web)
+	}
+	_, errs, code := asTenant(t, "named", "deploy", "again", filepath.Join(dir, "web"))
+	if code == 0 || !strings.Contains(errs, `kept from the previous version: --handler="app.other"`) {
+		t.Errorf("exit code %d, want an error that names the kept flag: %s", code, errs)
+	}
+}
