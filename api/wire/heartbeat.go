@@ -88,6 +88,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.flag(&to.Joins)
 		case "stg":
 			r.flag(&to.Stages)
+		case "ht":
+			r.flag(&to.HTTP)
 		case "wh":
 			r.flag(&to.WantsHello)
 		default:

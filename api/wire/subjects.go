@@ -22,8 +22,8 @@ func SubjectHeartbeat(zone string) string { return "rb.z." + zone + ".heartbeat"
 // SubjectSamples is for the samples of a zone, from its leader to all its schedulers.
 func SubjectSamples(zone string) string { return "rb.z." + zone + ".samples" }
 
-// SubjectLeader is for requests to a zone's leader, or to its standbys. kind is invoke, resume, kept, standby, cancel,
-// query, checkpoint or catalog.
+// SubjectLeader is for requests to a zone's leader, or to its standbys. kind is invoke, resume, http, kept, standby,
+// cancel, query, checkpoint or catalog.
 func SubjectLeader(zone, kind string) string { return "rb.z." + zone + ".leader." + kind }
 
 // SubjectUnheard is where a call comes back that was sent to a node, if the node does not listen. It ends with the
@@ -44,6 +44,13 @@ func SubjectForwardCancel(zone string) string { return "rb.x." + zone + ".cancel
 
 // SubjectForwardPull is for requests for answers that nodes of this zone have begun. Its schedulers pass them on.
 func SubjectForwardPull(zone string) string { return "rb.x." + zone + ".pull" }
+
+// SubjectForwardHTTP replaces SubjectForward and SubjectForwardResume for calls with api.Invocation.HTTP.
+func SubjectForwardHTTP(zone string) string { return "rb.x." + zone + ".http" }
+
+// SubjectForwardExchange replaces SubjectForwardPull for streams with Answer.Exchange. Older schedulers would drop
+// fields.
+func SubjectForwardExchange(zone string) string { return "rb.x." + zone + ".exchange" }
 
 // SubjectGrants is for grants from other zones to this one.
 func SubjectGrants(zone string) string { return "rb.x." + zone + ".grants" }
