@@ -57,6 +57,8 @@ type Call struct {
 	Context string
 	// Streams: the caller accepts a streamed result.
 	Streams bool
+	// HTTP makes the call a request to a web server. Payload is its body, or the beginning.
+	HTTP *api.HTTPRequest
 }
 
 // Result is what a function returns. An error that it returns is a result too, and its sandbox still works.
@@ -66,7 +68,10 @@ type Result struct {
 	// FunctionError is the error document that the function returned ({"errorMessage","errorType"}). If Invoke fails
 	// with api.ErrFunction, it is the sandbox's document: the function was above its limits.
 	FunctionError []byte
+	// HTTP is the head of the response to Call.HTTP. If the request is streamed, it comes later, from Rest.
+	HTTP *api.HTTPResponse
 	// Rest is what follows after Payload, or nil if that is all. Close it. Until then, the sandbox works on the call.
+	// For Call.HTTP it is an Exchange.
 	Rest Stream
 	// Logs is what the call wrote to stdout and stderr. If it is longer than api.MaxLogBytes, the beginning is cut.
 	Logs []byte
@@ -77,7 +82,21 @@ type Stream interface {
 	// Next returns the next bytes, at most about api.InlineBytes. It returns none if none came within wait. The error is
 	// io.EOF at the end, and comes without bytes.
 	Next(wait time.Duration) ([]byte, error)
+	// Close interrupts a Next that waits.
 	Close() error
+}
+
+// Exchange is the rest of a request to a web server, in both directions. One goroutine may read while another writes.
+type Exchange interface {
+	Stream
+	// Head returns the head of the response, or nil until Next has received it. Next returns early for it.
+	Head() *api.HTTPResponse
+	// Trailer returns the response's trailers after Next has returned io.EOF.
+	Trailer() api.HTTPHeader
+	// Write sends more of a streamed request, or of an upgraded connection. It blocks while the server does not read.
+	Write(p []byte) (int, error)
+	// CloseWrite ends what Write sends.
+	CloseWrite(trailer api.HTTPHeader) error
 }
 
 // Output receives what a function writes to stdout and stderr while it starts, between calls, and after a result.

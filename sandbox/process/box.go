@@ -92,10 +92,10 @@ func newBox(r *Runtime, fn *api.Function, p *program) (*box, error) {
 func (b *box) listen() (err error) {
 	switch private, web := b.rt.isolation.network(b.fn) != api.NetworkHost, b.fn.Web; {
 	case private && web != nil:
-		b.port, b.listener = cmp.Or(web.Port, webPort), netns.New(webAPIPort, b.fn.CallsPerSandbox())
+		b.port, b.listener = cmp.Or(web.Port, webPort), netns.New(webAPIPort)
 		return nil
 	case private:
-		b.listener = netns.New(apiPort, 1)
+		b.listener = netns.New(apiPort)
 		return nil
 	case web != nil:
 		if b.port, err = hostPort(web); err != nil {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
@@ -18,8 +19,8 @@ import (
 // since it can belong to any call.
 type concurrent struct {
 	*box
-	completed atomic.Uint64 // calls; see failure
-	serial    atomic.Uint64 // numbers the directories of calls with inputs
+	stall  stall
+	serial atomic.Uint64 // numbers the directories of calls with inputs
 }
 
 // Ready returns a closed channel: the sandbox takes the next call at any time.
@@ -45,12 +46,12 @@ func (s *concurrent) place(inputs []sandbox.Input) (dir string, remove func(), e
 	return s.seen(own), func() { _ = stage.Remove(own) }, err // what is left goes with the sandbox
 }
 
-// failure explains why a call has no result. completed is the counter's value when the call began. A call that is
-// stopped does not terminate the function, which has others. But one that has completed none since then is stuck.
-func (s *concurrent) failure(ctx context.Context, err error, completed uint64) error {
+// failure explains why a call that began at this time has no result. A call that is stopped does not terminate a
+// function that takes others, too, unless the function hangs.
+func (s *concurrent) failure(ctx context.Context, err error, began time.Time) error {
 	if ctx.Err() != nil {
 		err = sandbox.StopError(ctx)
-		if errors.Is(err, api.ErrDeadline) && s.completed.Load() == completed {
+		if errors.Is(err, api.ErrDeadline) && (s.fn.CallsPerSandbox() == 1 || s.stall.timedOut(began, s.fn.Timeout)) {
 			s.broken.Store(true)
 			return err
 		}
@@ -106,24 +107,24 @@ func (s cleanupStream) Close() error {
 
 func (s *concurrentHandler) invoke(ctx context.Context, inv *runtimeapi.Invocation) (*sandbox.Result, error) {
 	var err error
-	completed, res := s.completed.Load(), &sandbox.Result{}
+	began, res := time.Now(), &sandbox.Result{}
 	select {
 	case s.server.Invocations <- inv:
 	case <-s.group.exited:
 		return res, s.quota.blame(notDelivered(s.crashError()), res)
 	case <-ctx.Done():
-		return res, s.failure(ctx, nil, completed)
+		return res, s.failure(ctx, nil, began)
 	}
 	select {
 	case o := <-inv.Done:
-		s.completed.Add(1)
+		s.stall.progress()
 		if *res, err = o.Result, o.Err; err != nil && !errors.Is(err, sandbox.ErrCrashed) {
 			err = sandbox.Recoverable(err)
 		}
 	case <-s.group.exited:
 		err = s.crashError()
 	case <-ctx.Done():
-		err = s.failure(ctx, nil, completed)
+		err = s.failure(ctx, nil, began)
 	}
 	return res, s.quota.blame(err, res)
 }

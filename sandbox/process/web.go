@@ -2,8 +2,10 @@ package process
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -30,7 +32,7 @@ var _ sandbox.ReadyNotifier = (*webServer)(nil)
 
 func newWebServer(b *box) *webServer {
 	s := &webServer{concurrent: concurrent{box: b}}
-	s.proxy = webproxy.New(s.dial, b.fn.CallsPerSandbox())
+	s.proxy = webproxy.New(s.dial, b.fn.CallsPerSandbox(), s.stall.progress)
 	return s
 }
 
@@ -67,12 +69,16 @@ func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Resul
 		remove()
 		return nil, sandbox.Recoverable(err)
 	}
-	completed, res := s.completed.Load(), &sandbox.Result{}
-	if err := s.proxy.Do(ctx, r, res, remove); err != nil {
-		return res, s.quota.blame(s.failure(ctx, err, completed), res)
+	began, res := time.Now(), &sandbox.Result{}
+	switch err := s.proxy.Do(ctx, r, res, remove); {
+	case err == nil:
+		return res, nil
+	case errors.Is(err, syscall.ECONNREFUSED):
+		gone := fmt.Errorf("%w: the server no longer listens on port %d", sandbox.ErrCrashed, s.port)
+		return res, s.quota.blame(notDelivered(s.crashErrorOr(gone)), res)
+	default:
+		return res, s.quota.blame(s.failure(ctx, err, began), res)
 	}
-	s.completed.Add(1)
-	return res, nil
 }
 
 // Close closes idle connections, and terminates the server.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/chunks"
 	"github.com/rubato-faas/rubato/sandbox"
-	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
 const (
@@ -31,7 +31,7 @@ func isStream(r *http.Request) bool {
 // stream passes a result on while it arrives. The function waits until its caller has all of it, or has left.
 func (s *Server) stream(w http.ResponseWriter, r *http.Request, inv *Invocation) {
 	up, closed := &upload{r: r, conn: http.NewResponseController(w)}, make(chan struct{})
-	body := stage.NewStream(up, func() { close(closed) })
+	body := chunks.NewReader(up, func() { close(closed) })
 	o := firstOutcome(body, r.Header.Get("Content-Type"), inv.fromURL())
 	known := s.calls.finish(inv.id, o)
 	if known && o.Rest != nil {
@@ -90,7 +90,7 @@ func firstOutcome(body sandbox.Stream, contentType string, fromURL bool) Outcome
 // readFirst returns what arrives within bufferTimeout, and with prelude at least the prelude. The error is io.EOF if
 // that is the whole result.
 func readFirst(body sandbox.Stream, prelude bool) (first []byte, err error) {
-	for end := time.Now().Add(bufferTimeout); err == nil && len(first) <= stage.MaxBufferedBytes; {
+	for end := time.Now().Add(bufferTimeout); err == nil && len(first) <= chunks.MaxBytes; {
 		wait := time.Until(end)
 		if prelude && !bytes.Contains(first, []byte(api.StreamSeparator)) {
 			wait = time.Minute // the call's deadline limits the whole wait

@@ -1,14 +1,15 @@
 package webproxy
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/api"
@@ -16,13 +17,34 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/internal/stage"
 )
 
-// readResponse reads a whole response. For an event, the result is a response of AWS Lambda for HTTP. Otherwise it is
-// the body, or an error document.
-func readResponse(resp *http.Response, isEvent bool, res *sandbox.Result) error {
+// bufferTimeout is how long a body of unknown length may take to complete, so that it need not be streamed.
+const bufferTimeout = 5 * time.Millisecond
+
+// result converts the response to the form of its call: HTTP, a response of AWS Lambda for an event, or else the body
+// or an error document.
+func (x *exchange) result(res *sandbox.Result) (err error) {
+	x.headSeen = true
+	r, resp := x.request, x.resp
+	switch {
+	case r.form == formHTTP:
+		res.HTTP = x.Head()
+		if res.Payload, err = x.begin(res); res.Rest == nil {
+			res.HTTP.Trailer = resp.Trailer
+		}
+		return err
+	case r.form == formEvent && r.streams:
+		head, err := json.Marshal(headOf(resp))
+		if err != nil {
+			return err
+		}
+		first, err := x.begin(res)
+		res.Payload = slices.Concat(head, []byte(api.StreamSeparator), first)
+		return err
+	}
 	body, err := readBody(resp)
 	switch {
 	case err != nil:
-	case isEvent:
+	case r.form == formEvent:
 		h := headOf(resp)
 		if h.Body = string(body); !utf8.Valid(body) {
 			h.Body, h.IsBase64 = base64.StdEncoding.EncodeToString(body), true
@@ -36,38 +58,38 @@ func readResponse(resp *http.Response, isEvent bool, res *sandbox.Result) error 
 	return err
 }
 
-func readBody(resp *http.Response) ([]byte, error) {
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, api.MaxPayloadBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("the answer was cut off: %w", err)
-	}
-	if len(body) > api.MaxPayloadBytes {
-		return nil, fmt.Errorf("%w: the server's answer: above %d bytes", api.ErrTooLarge, api.MaxPayloadBytes)
-	}
-	return body, nil
-}
-
-// streamResponse makes a streamed response of AWS Lambda: a JSON document with status and headers, a separator, and the
-// body or its beginning. If res.Rest has more, closing it calls onClose.
-func streamResponse(resp *http.Response, res *sandbox.Result, onClose func()) error {
-	head, err := json.Marshal(headOf(resp))
-	if err != nil {
-		return errors.Join(err, resp.Body.Close())
-	}
-	var first []byte
-	if resp.ContentLength >= 0 && resp.ContentLength <= stage.MaxBufferedBytes {
-		first, err = readBody(resp)
-	} else {
-		body, complete := stage.NewStream(resp.Body, onClose), false
-		if first, complete, err = body.Start(); err != nil || complete {
-			err = errors.Join(err, body.Close())
-		} else {
-			res.Rest = body
+// begin returns the body if it is short, and otherwise its beginning. Then res.Rest has the rest.
+func (x *exchange) begin(res *sandbox.Result) (first []byte, err error) {
+	resp, complete := x.resp, false
+	switch {
+	case resp.StatusCode == http.StatusSwitchingProtocols:
+		x.stream()
+	case resp.Body == http.NoBody || resp.ContentLength >= 0 && resp.ContentLength <= api.InlineBytes:
+		return readBody(resp)
+	default:
+		x.stream()
+		if first, complete, err = x.body.Start(bufferTimeout); err != nil {
+			return nil, fmt.Errorf("the response was cut off: %w", err)
 		}
 	}
-	res.Payload = slices.Concat(head, []byte(api.StreamSeparator), first)
-	return err
+	if !complete {
+		res.Rest = x
+	}
+	return first, nil
+}
+
+func readBody(resp *http.Response) ([]byte, error) {
+	if resp.Body == http.NoBody {
+		return nil, nil
+	}
+	body := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), api.InlineBytes)+bytes.MinRead))
+	if _, err := body.ReadFrom(io.LimitReader(resp.Body, api.MaxPayloadBytes+1)); err != nil {
+		return nil, fmt.Errorf("the response was cut off: %w", err)
+	}
+	if body.Len() > api.MaxPayloadBytes {
+		return nil, fmt.Errorf("%w: the server's response: above %d bytes", api.ErrTooLarge, api.MaxPayloadBytes)
+	}
+	return body.Bytes(), nil
 }
 
 // head is a response of AWS Lambda for HTTP.

@@ -7,45 +7,93 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/rubato-faas/rubato/sandbox"
 )
 
-// Proxy holds the connections to one server.
-type Proxy struct{ transport *http.Transport }
+const (
+	// idleTimeout is below the keep-alive of common servers (gunicorn: 2 s). So no request is sent on a connection that
+	// the server is just closing.
+	idleTimeout = 1500 * time.Millisecond
+	// maxHeaderBytes limits the head of a response, as gateways limit that of a request.
+	maxHeaderBytes = 64 << 10
+)
 
-// New returns a proxy that opens at most maxConns connections, with dial.
-func New(dial func(context.Context) (net.Conn, error), maxConns int) *Proxy {
-	return &Proxy{&http.Transport{
-		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-		MaxIdleConnsPerHost: maxConns, MaxConnsPerHost: maxConns,
-		DisableCompression: true, // bodies pass as they are
-	}}
+// Proxy holds the connections to one server.
+type Proxy struct {
+	http1, http2 *http.Transport
+	http2Only    atomic.Bool
+	progress     func()
 }
 
-// Do sends a request and puts the response into res. ctx cancels it only until Do returns: res.Rest lasts until it is
-// closed. done is called, at least once, when the exchange is over.
-func (p *Proxy) Do(ctx context.Context, r *Request, res *sandbox.Result, done func()) error {
-	exchange, cancel := context.WithCancel(context.WithoutCancel(ctx))
+// New returns a proxy that opens connections with dial, and keeps up to idleConns of them between requests. It calls
+// progress whenever the server has sent a part of a response.
+func New(dial func(context.Context) (net.Conn, error), idleConns int, progress func()) *Proxy {
+	http1 := &http.Transport{
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+		MaxIdleConnsPerHost: idleConns, IdleConnTimeout: idleTimeout, MaxResponseHeaderBytes: maxHeaderBytes,
+		DisableCompression: true, // bodies pass as they are
+	}
+	http2 := http1.Clone()
+	http2.IdleConnTimeout, http2.Protocols = 0, new(http.Protocols)
+	http2.Protocols.SetUnencryptedHTTP2(true)
+	return &Proxy{http1: http1, http2: http2, progress: progress}
+}
+
+// Do sends a request and puts the response into res. If the request's body is streamed, Do returns as soon as it has a
+// connection. ctx cancels the request only until Do returns: res.Rest lasts until it is closed. done is called, at
+// least once, when the exchange is over.
+func (p *Proxy) Do(ctx context.Context, r *Request, res *sandbox.Result, done func()) (err error) {
+	requestCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	detach := context.AfterFunc(ctx, cancel)
-	finish := func() {
-		cancel()
-		done()
+	x := &exchange{proxy: p, request: r, responded: make(chan struct{}), cancel: cancel, done: done}
+	if r.body != nil {
+		err = x.connect(requestCtx)
+		res.Rest = x
+	} else if err = x.roundTrip(requestCtx); err == nil {
+		err = x.result(res)
 	}
-	resp, err := p.transport.RoundTrip(r.http.WithContext(exchange))
-	if err == nil && r.isEvent && r.streams {
-		err = streamResponse(resp, res, finish)
-	} else if err == nil {
-		err = readResponse(resp, r.isEvent, res)
+	if !detach() && err == nil && res.Rest != nil {
+		err = ctx.Err()
 	}
-	if res.Rest == nil {
-		finish()
-	} else if !detach() { // ctx is done
-		err = errors.Join(ctx.Err(), res.Rest.Close())
+	if err != nil || res.Rest == nil {
 		res.Rest = nil
+		_ = x.Close() // the response was read, or nobody needs it
 	}
 	return err
 }
 
+// roundTrip uses HTTP/1.1, except for gRPC and for a server that has shown that it speaks only HTTP/2.
+func (p *Proxy) roundTrip(ctx context.Context, r *Request) (*http.Response, error) {
+	req := r.http.WithContext(ctx)
+	if r.grpc || p.http2Only.Load() {
+		return p.http2.RoundTrip(req)
+	}
+	resp, err := p.http1.RoundTrip(req)
+	if err == nil || !isHTTP2Frame(err) {
+		return resp, err
+	}
+	p.http2Only.Store(true)
+	if r.body != nil {
+		return nil, errors.New("the server speaks only HTTP/2, which it gets from now on: send the request again")
+	}
+	if req.GetBody != nil {
+		req.Body, _ = req.GetBody() // from memory
+	}
+	return p.http2.RoundTrip(req)
+}
+
+// isHTTP2Frame recognizes the error of net/http about a response that begins with the length of a short frame. The
+// server has not processed the request then.
+func isHTTP2Frame(err error) bool {
+	return strings.Contains(err.Error(), `malformed HTTP response "\x00\x00`)
+}
+
 // CloseIdle closes the connections that are not in use.
-func (p *Proxy) CloseIdle() { p.transport.CloseIdleConnections() }
+func (p *Proxy) CloseIdle() {
+	p.http1.CloseIdleConnections()
+	p.http2.CloseIdleConnections()
+}

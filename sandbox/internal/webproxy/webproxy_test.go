@@ -26,7 +26,7 @@ func TestCallsBecomeRequests(t *testing.T) {
 	defer server.Close()
 	p := New(func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
-	}, 1)
+	}, 1, func() {})
 	defer p.CloseIdle()
 	const event = `{"version":"2.0","rawPath":"/a","rawQueryString":"b=c","headers":{"x-rubato-inputs":"/etc"},` +
 		`"requestContext":{"http":{"method":"PUT"}},"body":"eA==","isBase64Encoded":true}`
