@@ -25,8 +25,8 @@ const (
 	EvPrepared
 	// EvStarted: ActStart ended. Sandbox, Err, and with Err also Outcome, Code and Result (its last output).
 	EvStarted
-	// EvExecuted: ActExec ended. ID, Sandbox, Outcome, Code, Err (message), Result, Streams, Broken,
-	// NotDelivered, Took, Body.
+	// EvExecuted: ActExec ended. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams,
+	// Broken, NotDelivered, Took, Body.
 	EvExecuted
 	// EvWorking: the function answered a call some time ago, but still works. Sandbox, Run (that call).
 	// EvReady follows.
@@ -51,11 +51,17 @@ const (
 	EvService
 	// EvTick: comes about twice a second, to send reports and repeat completions.
 	EvTick
+	// EvStreamIdle: a stream mostly waits. ID, FirstByte, Took.
+	EvStreamIdle
+	// EvStreamClosed: a stream is over. ID, Outcome, Code, Err, FirstByte, Took.
+	EvStreamClosed
+	// EvLoad: the CPU that a shared sandbox has used in the last Took, besides that of completed calls. Sandbox, Share.
+	EvLoad
 )
 
 var eventNames = [...]string{
 	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
-	"deadline", "ack", "flush", "retire", "drain", "service", "tick",
+	"deadline", "ack", "flush", "retire", "drain", "service", "tick", "stream_idle", "stream_closed", "load",
 }
 
 // Event is one input of Step.
@@ -74,13 +80,15 @@ type Event struct {
 	Code    api.Code
 	Result  []byte
 	Ref     string
-	Streams bool // Result is only the beginning; EvWorking follows
+	HTTP    *api.HTTPResponse
+	Streams bool // Result is only the beginning; EvStreamClosed follows
 	Broken  bool
 	// NotDelivered: the function never received the call. Its sandbox had died before (Broken), or it still worked on
 	// the previous call.
 	NotDelivered bool
 	// Took is how long the call ran. Body is the part of it that was spent on fetching the payload.
 	Took, Body time.Duration
+	FirstByte  time.Duration // the part of Took until the response began
 	// ByUse: the leader understands nodes that count by use (wire.Hello).
 	ByUse, Check bool
 	// Sums: the leader understands reports with a checksum of the cache.
@@ -110,7 +118,7 @@ func (e *Event) String() string {
 	switch e.Kind {
 	case EvRun:
 		return fmt.Sprintf("%s %s %s epoch=%v", name, e.Run.Call.ID, e.Run.Fn.Key(), e.Run.Epoch)
-	case EvExecuted:
+	case EvExecuted, EvStreamIdle, EvStreamClosed:
 		return fmt.Sprintf("%s %s %v", name, e.ID, e.Outcome)
 	case EvFetched:
 		return fmt.Sprintf("%s %s %s", name, e.Key, e.Err)
@@ -144,7 +152,7 @@ const (
 	// ActExec: run call ID (Run) in Sandbox, until it ends or ActStop comes. Answer with EvExecuted.
 	// At is the latest time of ActStop.
 	ActExec
-	// ActStop: stop call ID in Sandbox. Outcome is the reason. EvExecuted still follows.
+	// ActStop: stop call ID in Sandbox. Outcome is the reason. EvExecuted or EvStreamClosed still follows.
 	ActStop
 	// ActClose: close Sandbox.
 	ActClose

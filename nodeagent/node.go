@@ -50,6 +50,8 @@ type Config struct {
 	Runs []string `koanf:"-"`
 	// KeepAlive limits how long an idle sandbox is kept. The zone can ask for less with each call.
 	KeepAlive time.Duration `koanf:"keep_alive" doc:"longest life of an idle sandbox; the zone may ask for less"`
+	// MaxIdleConnections limits the WebSockets and idle streams that take no slot. Further ones keep their slots.
+	MaxIdleConnections int `koanf:"max_idle_connections" doc:"idle streams that take no slot; more keep one"`
 	// MaxUnacked limits the completions that are kept until the zone acknowledges them.
 	// If there are more, the oldest is dropped and counted.
 	MaxUnacked int `koanf:"max_unacked" doc:"completions kept until acknowledged"`
@@ -61,7 +63,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Slots: 4, MemoryMB: 2048, CacheBytes: 1 << 30, Artifacts: 64, KeepAlive: time.Hour,
-		MaxUnacked: 4096, ResendAfter: 500 * time.Millisecond,
+		MaxIdleConnections: 8192, MaxUnacked: 4096, ResendAfter: 500 * time.Millisecond,
 	}
 }
 
@@ -79,6 +81,7 @@ func (c Config) Validate() error {
 	v.Require(c.PricePerHour >= 0 && c.PricePerHour <= api.MaxPrice,
 		"price_per_hour %v: want 0-%v", c.PricePerHour, float64(api.MaxPrice))
 	v.Require(c.EnergyClass <= api.MaxEnergyClass, "energy_class %d: want 0-%d", c.EnergyClass, api.MaxEnergyClass)
+	v.Require(c.MaxIdleConnections >= 0, "max_idle_connections %d: want at least 0", c.MaxIdleConnections)
 	v.Require(c.KeepAlive > 0, "keep_alive %v: want more than 0", c.KeepAlive)
 	v.Require(c.MaxUnacked >= max(c.Slots, 1024),
 		"max_unacked %d: want at least 1024, and at least as many as slots (%d): otherwise calls may run twice",
@@ -102,16 +105,18 @@ type Node struct {
 	// greeted is the epoch of the last leader whose hello has come.
 	greeted api.Epoch
 
-	runs    map[string]*run
-	order   []*run // running calls, in order of acceptance
-	sbs     []*sandboxState
-	arts    map[string]*artifact   // by digest
-	artsOf  map[string][]*artifact // by function key, as listed in their fnKeys
-	objs    map[string]*object     // by object key
-	used    *list.List             // objects, least recently used first
-	popular popularity
-	byUse   bool // it counts by use now: Config.ByUse, and the leader understands it
-	sums    bool // the leader understands reports with a checksum of the cache
+	runs      map[string]*run
+	order     []*run             // running calls, in order of acceptance
+	streams   map[string]*stream // by the ID of their call
+	idleConns int
+	sbs       []*sandboxState
+	arts      map[string]*artifact   // by digest
+	artsOf    map[string][]*artifact // by function key, as listed in their fnKeys
+	objs      map[string]*object     // by object key
+	used      *list.List             // objects, least recently used first
+	popular   popularity
+	byUse     bool // it counts by use now: Config.ByUse, and the leader understands it
+	sums      bool // the leader understands reports with a checksum of the cache
 	// objectSum is that checksum.
 	objectSum uint64
 	bytes     int64
@@ -149,7 +154,7 @@ func New(cfg Config, boot uint64, epoch api.Epoch) (*Node, error) {
 		cfg: cfg, labels: labels.Clone(), boot: boot, epoch: epoch, told: 1,
 		runs: map[string]*run{}, arts: map[string]*artifact{}, artsOf: map[string][]*artifact{},
 		objs: map[string]*object{}, used: list.New(), popular: popularity{counts: map[string]uint32{}},
-		touched: map[string]bool{},
+		touched: map[string]bool{}, streams: map[string]*stream{},
 	}, nil
 }
 
@@ -175,6 +180,12 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.working(now, ev)
 	case EvReady:
 		out = n.ready(now, ev, out)
+	case EvStreamIdle:
+		out = n.streamIdle(now, ev, out)
+	case EvStreamClosed:
+		out = n.streamClosed(now, ev, out)
+	case EvLoad:
+		out = n.loadMeasured(now, ev, out)
 	case EvMeasured:
 		out = n.measured(ev, out)
 	case EvCancel:
@@ -194,6 +205,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.flush(out)
 	case EvRetire:
 		if ev.Epoch.Compare(n.epoch) >= 0 {
+			n.retire(now, ev.Key)
 			if out = n.dropIdle(ev.Key, out); ev.Deleted {
 				out = n.purge(ev.Key, out)
 			}
@@ -273,8 +285,10 @@ func (n *Node) MemUsedMB() int { return n.usedMB() }
 // Runs reports whether a call is in progress here.
 func (n *Node) Runs(id string) bool { return n.runs[id] != nil }
 
-// Idle reports whether no call runs and all completions are acknowledged.
-func (n *Node) Idle() bool { return len(n.order) == 0 && len(n.unacked) == 0 }
+// Idle reports whether no call or stream runs, and all completions are acknowledged. Idle connections do not count.
+func (n *Node) Idle() bool {
+	return len(n.unacked) == 0 && !slices.ContainsFunc(n.order, func(r *run) bool { return r.phase != phaseIdleConns })
+}
 
 // Heartbeat returns a report of the node's whole state.
 func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
@@ -286,7 +300,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		Labels: n.labels, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
 		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.byUse, Joins: true, Stages: true,
-		WantsHello: n.greeted != n.epoch || n.epoch.IsZero(),
+		HTTP: true, WantsHello: n.greeted != n.epoch || n.epoch.IsZero(),
 	}
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{

@@ -6,8 +6,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -35,6 +37,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		defer cancel(nil)
 		s.logOOM(b.oom.beginCall())
 		defer b.oom.endCall()
+		b.load.add(1, 0)
 		ev, ready := notDelivered, last.wait(ctx)
 		var body sandbox.Stream
 		if ready {
@@ -45,29 +48,51 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		if r, ok := b.sb.(sandbox.ReadyNotifier); ok && usable {
 			next = &readiness{r.Ready(), make(chan struct{})}
 		}
-		var pulls <-chan pull
+		var rest *stream
 		if body != nil {
-			pulls = s.streams.open(callID) // before the completion announces it
-			defer s.streams.close(callID)
+			rest = s.streams.open(m, &ev, body, cancel)
 		}
 		running := s.loop.do(func() {
-			delete(s.cancels, callID)
-			b.readiness = next
-			if s.step(ev); body != nil {
-				s.step(nodeagent.Event{Kind: nodeagent.EvWorking, Sandbox: boxID, Run: m})
+			if b.readiness = next; rest == nil {
+				delete(s.cancels, callID)
+			}
+			s.step(ev)
+		})
+		// The call no longer counts as work once it has completed, or has become an idle connection.
+		release := sync.OnceFunc(func() {
+			took := ev.Took
+			if rest != nil {
+				took = rest.age()
+			}
+			if b.load.add(-1, 0); running && usable {
+				s.measure(boxID, b, took)
 			}
 		})
-		if body != nil {
-			s.streams.serve(s.loop.ctx, body, pulls, max(m.Fn.Timeout, chunkTimeout))
-			s.markReady(boxID, m)
+		if rest != nil {
+			s.serve(ctx, b, rest, ev.HTTP != nil && ev.HTTP.Status == http.StatusSwitchingProtocols, release)
 		}
-		if running && usable {
-			s.measure(boxID, b, ev.Took)
-		}
+		release()
 		if next != last {
 			s.watch(boxID, m, next)
 		}
 	})
+}
+
+// serve serves a stream, and tells the core what becomes of it. It calls release if it becomes an idle connection.
+func (s *sandboxes) serve(ctx context.Context, b *box, rest *stream, upgraded bool, release func()) {
+	idleConns := 0
+	closed := rest.serve(ctx, upgraded, func(idle nodeagent.Event) {
+		idleConns = 1
+		b.load.add(0, 1)
+		s.loop.do(func() { s.step(idle) })
+		release()
+	})
+	b.load.add(0, -idleConns)
+	s.loop.do(func() {
+		delete(s.cancels, rest.id)
+		s.step(closed)
+	})
+	s.streams.finish(rest)
 }
 
 // stop cancels a call that runs. Call it on the loop.
@@ -145,7 +170,7 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 	ev.Kind = nodeagent.EvExecuted
 	call := sandbox.Call{
 		ID: m.Call.ID, Payload: m.Call.Payload, Deadline: deadline, Trace: m.Call.Trace, ARN: b.arn,
-		Context: m.Call.Context, Streams: m.Call.Streams,
+		Context: m.Call.Context, Streams: m.Call.Streams, HTTP: m.Call.HTTP,
 	}
 	if q := m.Call.Qualifier; q != "" { // functions find their alias there
 		call.ARN += ":" + q
@@ -184,10 +209,10 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 		ev.Outcome, ev.Code, ev.Err = api.OutcomeFunctionError, api.CodeFunction, "the function returned an error"
 		ev.Result = res.FunctionError
 	case res.Rest != nil:
-		ev.Result, ev.Streams = res.Payload, true
+		ev.Result, ev.HTTP, ev.Streams = res.Payload, res.HTTP, true
 		return ev, res.Rest
 	default:
-		ev.Result = res.Payload
+		ev.Result, ev.HTTP = res.Payload, res.HTTP
 	}
 	if len(ev.Result) > api.MaxPayloadBytes {
 		ev.Outcome, ev.Code, ev.Result = api.OutcomeFunctionError, api.CodeTooLarge, nil

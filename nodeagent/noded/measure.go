@@ -37,6 +37,7 @@ func (s *sandboxes) measure(id uint64, b *box, took time.Duration) {
 	defer b.meter.mu.Unlock()
 	b.meter.calls++
 	b.meter.ran += took
+	b.load.completed(took, b.meter.share)
 	if b.meter.calls > measureFirst && time.Since(b.meter.at) < measureInterval {
 		return
 	}

@@ -127,7 +127,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	}
 	d.boxes = &sandboxes{
 		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogbook(), log: log,
-		streams: &streams{conn: d.conn, log: log, by: map[string]chan pull{}},
+		streams: &streams{conn: d.conn},
 		boxes:   map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
 	return d, nil

@@ -36,6 +36,7 @@ type box struct {
 	called    atomic.Int64    // when its last call began, in ns since 1970
 	readiness *readiness      // after its last result; nil if there was none, or if the sandbox cannot tell
 	meter     meter
+	load      *loadMeter // set with sb, if that can have several calls or connections
 	oom       oomState
 }
 
@@ -78,6 +79,11 @@ func (s *sandboxes) start(id uint64, fn *api.Function) {
 			}
 			b.sb = sb
 			b.oom.adjuster, _ = sb.(sandbox.OOMAdjuster)
+			if m, ok := sb.(sandbox.Metered); ok && (fn.CallsPerSandbox() > 1 || fn.Web != nil) {
+				b.load = &loadMeter{sb: m, report: func(share int, period time.Duration) {
+					s.loop.post(nodeagent.Event{Kind: nodeagent.EvLoad, Sandbox: id, Share: share, Took: period})
+				}}
+			}
 			s.step(ev)
 		})
 		if !running {
