@@ -159,7 +159,7 @@ type Metered struct {
 	r        io.Reader
 	all, own *atomic.Int64 // bytes of all tenants, and of this one
 	limit    int64         // of all
-	n        int64         // bytes of this body
+	n        atomic.Int64  // bytes of this body
 }
 
 // Meter counts what is read from r as memory of the tenant, until Release.
@@ -173,19 +173,22 @@ func (m *Metered) Read(b []byte) (int, error) {
 			"the limit is %d (max_body_bytes)", api.ErrOverloaded, all, own, m.limit)
 	}
 	n, err := m.r.Read(b)
-	m.n += int64(n)
-	m.all.Add(int64(n))
-	m.own.Add(int64(n))
+	m.Free(-n)
 	return n, err
+}
+
+// Free stops counting n bytes of a body that is passed on while it is read. Any goroutine may call it.
+func (m *Metered) Free(n int) {
+	m.n.Add(int64(-n))
+	m.all.Add(int64(-n))
+	m.own.Add(int64(-n))
 }
 
 // Release stops counting the body. It does nothing for nil.
 func (m *Metered) Release() {
-	if m == nil {
-		return
+	if m != nil {
+		m.Free(int(m.n.Load()))
 	}
-	m.all.Add(-m.n)
-	m.own.Add(-m.n)
 }
 
 // ReadPayload reads the body of a call. Its memory counts until the caller releases it.

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"mime"
 	"net/http"
-	"net/textproto"
 	"regexp"
 	"slices"
 	"strconv"
@@ -56,10 +54,10 @@ type eventHTTP struct {
 const defaultRoute = "$default"
 
 // event describes a request to the function, as a JSON document.
-func (v *visit) event(r *http.Request, id, call string, body []byte, at time.Time) ([]byte, error) {
+func (v *visit) event(r *http.Request, id string, body []byte, at time.Time) ([]byte, error) {
 	e := event{
 		Version: "2.0", RouteKey: defaultRoute, RawPath: v.path, RawQueryString: escaped(r.URL.RawQuery),
-		Headers: v.headers(r, call), Context: eventContext{
+		Headers: v.headers(r), Context: eventContext{
 			AccountID: "anonymous", APIID: v.name, DomainName: text(r.Host), RequestID: id, RouteKey: defaultRoute,
 			Stage: defaultRoute, Time: at.UTC().Format("02/Jan/2006:15:04:05 -0700"), TimeEpoch: at.UnixMilli(),
 			HTTP: eventHTTP{
@@ -131,36 +129,22 @@ func unescaped(s string) string {
 	return text(string(b))
 }
 
-// headers returns what the function gets of the request's headers: names in lower case, and several lines as one.
-func (v *visit) headers(r *http.Request, call string) map[string]string {
-	drop := hops(r.Header)
-	drop["Cookie"] = true // has a field of its own
-	drop["Authorization"] = v.bearer
-	out := make(map[string]string, len(r.Header)+4)
+// headers returns the headers of an event: names in lower case, and several lines as one.
+func (v *visit) headers(r *http.Request) map[string]string {
+	header := v.requestHeader(r)
+	delete(header, "Cookie") // these have fields of their own
+	delete(header, api.RemoteAddrHeader)
+	out := make(map[string]string, len(header)+2)
 	isEvent := r.Header.Get("Ce-Id") != ""
-	for k, values := range r.Header {
-		switch value := strings.Join(values, ","); {
-		case drop[k] || reservedHeader(k):
-		case isEvent && strings.HasPrefix(k, "Ce-"):
+	for k, values := range header {
+		if value := strings.Join(values, ","); isEvent && strings.HasPrefix(k, "Ce-") {
 			out[strings.ToLower(k)] = attribute(value)
-		default:
+		} else {
 			out[strings.ToLower(k)] = text(value)
 		}
 	}
-	out["host"], out["x-call-id"] = text(r.Host), call
-	if !v.dedicated {
-		out["x-forwarded-prefix"] = v.prefix
-	}
-	host := peerAddr(r)
-	if before := out["x-forwarded-for"]; before != "" {
-		host = before + ", " + host
-	}
-	out["x-forwarded-for"] = host
-	if out["x-forwarded-proto"] == "" {
-		out["x-forwarded-proto"] = "http"
-		if r.TLS != nil {
-			out["x-forwarded-proto"] = "https"
-		}
+	if out["host"] = text(r.Host); r.Header["Content-Length"] != nil {
+		out["content-length"] = r.Header.Get("Content-Length")
 	}
 	return out
 }
@@ -175,23 +159,6 @@ func attribute(value string) string {
 }
 
 var quotedPair = regexp.MustCompile(`\\(.)`)
-
-// hopByHop are headers about one connection, which no proxy passes on.
-var hopByHop = map[string]bool{
-	"Connection": true, "Keep-Alive": true, "Proxy-Authenticate": true, "Proxy-Authorization": true,
-	"Proxy-Connection": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true, "Expect": true,
-}
-
-// hops returns the headers that are not passed on: those above, and those that Connection names.
-func hops(h http.Header) map[string]bool {
-	out := maps.Clone(hopByHop)
-	for _, line := range h.Values("Connection") {
-		for k := range strings.SplitSeq(line, ",") {
-			out[textproto.CanonicalMIMEHeaderKey(strings.TrimSpace(k))] = true
-		}
-	}
-	return out
-}
 
 // isText reports whether the function gets a body as text. Others come as Base64. Text has no control characters: JSON
 // would need six bytes for each, so a small body could take up much memory.

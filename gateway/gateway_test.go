@@ -212,7 +212,7 @@ func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
 	return z.PutAlias(context.Background(), tenant, name, api.Alias{}, "")
 }
 
-func (z *zone) Pull(_ context.Context, _ *wire.Timing, p *wire.Pull) (*wire.Chunk, error) {
+func (z *zone) Pull(_ context.Context, _ *wire.Answer, p *wire.Pull) (*wire.Chunk, error) {
 	if p.Stop || p.N >= len(z.rest) {
 		return &wire.Chunk{End: true}, nil
 	}

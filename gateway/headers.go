@@ -5,15 +5,55 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/publicsuffix"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/hosts"
 )
 
+// hopByHop are headers about one connection, which no proxy passes on.
+var hopByHop = map[string]bool{
+	"Connection": true, "Keep-Alive": true, "Proxy-Authenticate": true, "Proxy-Authorization": true,
+	"Proxy-Connection": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true, "Expect": true,
+}
+
+// isHop reports whether a header of h is not passed on: one of hopByHop, or one that Connection names.
+func isHop(h http.Header, name string) bool {
+	return hopByHop[name] || httpguts.HeaderValuesContainsToken(h["Connection"], name)
+}
+
+// requestHeader returns what a function gets of a request's headers. It leaves out Content-Length, like
+// copyResponseHeader.
+func (v *visit) requestHeader(r *http.Request) http.Header {
+	h := make(http.Header, len(r.Header)+5)
+	for k, values := range r.Header {
+		if !isHop(r.Header, k) && !reservedHeader(k) && k != "Content-Length" && (k != "Authorization" || !v.bearer) {
+			h[k] = values
+		}
+	}
+	forwardedFor := peerAddr(r)
+	if before := strings.Join(h["X-Forwarded-For"], ","); before != "" {
+		forwardedFor = before + ", " + forwardedFor
+	}
+	h["X-Forwarded-For"], h["X-Call-Id"] = []string{forwardedFor}, []string{v.callID}
+	h[api.RemoteAddrHeader] = []string{v.remoteAddr}
+	if !v.dedicated {
+		h["X-Forwarded-Prefix"] = []string{v.prefix}
+	}
+	switch {
+	case h.Get("X-Forwarded-Proto") != "":
+	case r.TLS != nil:
+		h["X-Forwarded-Proto"] = []string{"https"}
+	default:
+		h["X-Forwarded-Proto"] = []string{"http"}
+	}
+	return h
+}
+
 // reservedHeader reports whether only Rubato may set a request header. CGI and WSGI do not tell '_' from '-'.
 func reservedHeader(name string) bool {
-	name = strings.ReplaceAll(strings.ToLower(name), "_", "-")
-	return strings.HasPrefix(name, "x-rubato-") || name == "x-forwarded-prefix"
+	return api.IsReservedHeader(name) || strings.EqualFold(strings.ReplaceAll(name, "_", "-"), "X-Forwarded-Prefix")
 }
 
 // gatewaysOwn are response headers that the gateway sets.
@@ -27,10 +67,9 @@ var hostWide = map[string]bool{
 // copyResponseHeader copies the headers of a function's response that may reach the caller. It leaves out
 // Content-Length, which depends on how the body is sent.
 func (v *visit) copyResponseHeader(to, from http.Header) {
-	drop := hops(from)
 	for k, values := range from {
 		switch {
-		case drop[k] || gatewaysOwn[k] || hostWide[k] && !v.dedicated:
+		case isHop(from, k) || gatewaysOwn[k] || hostWide[k] && !v.dedicated:
 		case shares(v.fn.HTTP) && strings.HasPrefix(k, "Access-Control-"): // the settings decide
 		case k == "Vary":
 			to[k] = append(to[k], values...)

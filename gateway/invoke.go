@@ -44,6 +44,17 @@ type Calls struct {
 func (s *Calls) Serve(w http.ResponseWriter, r *http.Request, c Caller,
 	read func(*http.Request, Caller) (*api.Invocation, error),
 	respond func(http.ResponseWriter, *http.Request, Caller, *wire.Answer, *api.Invocation) error) error {
+	return s.serve(w, r, c, read, respond, nil)
+}
+
+// fallback returns another form of a call that a daemon does not support, for the reason why.
+type fallback func(ctx context.Context, inv *api.Invocation, why string) (*api.Invocation, error)
+
+// serve is Serve. Only calls with api.Invocation.HTTP need asEvent.
+func (s *Calls) serve(w http.ResponseWriter, r *http.Request, c Caller,
+	read func(*http.Request, Caller) (*api.Invocation, error),
+	respond func(http.ResponseWriter, *http.Request, Caller, *wire.Answer,
+		*api.Invocation) error, asEvent fallback) error {
 	r = s.startSpan(r, c.Began)
 	inv, err := read(r, c)
 	switch {
@@ -58,7 +69,7 @@ func (s *Calls) Serve(w http.ResponseWriter, r *http.Request, c Caller,
 		}
 		return respond(w, r, c, nil, inv)
 	}
-	a, err := s.run(r.Context(), inv, c.Began)
+	a, err := s.run(r.Context(), inv, c.Began, asEvent)
 	if err != nil {
 		return err
 	}
@@ -159,7 +170,7 @@ func (s *Calls) discard(store objectstore.Store, key string) {
 }
 
 // run has a call executed, and waits for its result. began is when the request arrived.
-func (s *Calls) run(ctx context.Context, inv *api.Invocation, began time.Time) (*wire.Answer, error) {
+func (s *Calls) run(ctx context.Context, inv *api.Invocation, began time.Time, asEvent fallback) (*wire.Answer, error) {
 	if inv.BudgetMs > 0 { // counts from the arrival of the request, so the time for its body and inputs is subtracted
 		if inv.BudgetMs -= time.Since(began).Milliseconds(); inv.BudgetMs <= 0 {
 			s.discard(s.results, inv.PayRef)
@@ -170,8 +181,19 @@ func (s *Calls) run(ctx context.Context, inv *api.Invocation, began time.Time) (
 	}
 	counts := s.byFunction.of(inv, began)
 	counts.running.Inc()
+	defer counts.running.Dec()
+	sent := time.Now()
 	a := s.invoker.Invoke(ctx, inv)
-	counts.running.Dec()
+	if a.Refused && a.Unsupported {
+		var err error
+		if inv, err = asEvent(ctx, inv, a.Message); err != nil {
+			return nil, notStarted{err}
+		}
+		if inv.BudgetMs > 0 {
+			inv.BudgetMs = max(inv.BudgetMs-time.Since(sent).Milliseconds(), 1)
+		}
+		a = s.invoker.Invoke(ctx, inv)
+	}
 	took := time.Since(began)
 	s.metrics.observe(a, took)
 	counts.answered(a, took)

@@ -29,7 +29,12 @@ type reply struct {
 
 // reply sends the function's answer. If it cannot be sent as HTTP, nothing is sent and the error is api.ErrFunction.
 func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v *visit, a *wire.Answer) error {
-	result := a.Result
+	result, unread := a.Result, a.Streams
+	defer func() {
+		if unread { // the response has no body, or is invalid
+			u.calls.stop(r.Context(), a)
+		}
+	}()
 	if a.ResultRef != "" {
 		stored, info, err := u.calls.results.Get(r.Context(), a.ResultRef)
 		if err != nil {
@@ -68,7 +73,7 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 	}
 	err = u.pacer.Send(w, bytes.NewReader(p.body))
 	if err == nil && a.Streams {
-		err = u.calls.CopyRest(r.Context(), u.pacer.Writer(w), a)
+		unread, err = false, u.calls.CopyRest(r.Context(), u.pacer.Writer(w), a)
 	}
 	if err != nil {
 		panic(http.ErrAbortHandler) // closes the connection, so that half a body does not look complete

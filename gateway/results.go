@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -194,72 +193,4 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 		return err
 	}
 	return s.pacer.JSON(w, http.StatusAccepted, state{ID: id, State: "canceling"})
-}
-
-// pullAhead is how many chunks of a streamed result are in flight at once. Each has up to api.InlineBytes.
-const pullAhead = 4
-
-// FlushWriter is a writer that can send what it has buffered.
-type FlushWriter interface {
-	io.Writer
-	Flush() error
-}
-
-// CopyRest writes the rest of a streamed result (a.Streams) to out as it arrives. It flushes out first, and after each
-// chunk. If the function fails meanwhile, the error wraps api.ErrFunction. If ctx ends or out fails, the node is told
-// that nobody needs the rest.
-func (s *Calls) CopyRest(ctx context.Context, out FlushWriter, a *wire.Answer) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type result struct {
-		chunk *wire.Chunk
-		err   error
-	}
-	next := 0
-	var pending []chan result
-	pull := func() {
-		p := &wire.Pull{ID: a.ID, N: next}
-		next++
-		c := make(chan result, 1)
-		pending = append(pending, c)
-		go func() {
-			chunk, err := s.invoker.Pull(ctx, &a.Timing, p)
-			c <- result{chunk, err}
-		}()
-	}
-	if err := out.Flush(); err != nil {
-		return s.abandon(a, err)
-	}
-	pull()
-	for {
-		got := <-pending[0]
-		pending = pending[1:]
-		if got.err != nil {
-			return s.abandon(a, got.err)
-		}
-		if len(pending) == 0 && !got.chunk.End {
-			pull()
-		}
-		for len(got.chunk.Data) > api.InlineBytes/2 && len(pending) < pullAhead && !got.chunk.End {
-			pull()
-		}
-		if len(got.chunk.Data) > 0 {
-			_, err := out.Write(got.chunk.Data)
-			if err = errors.Join(err, out.Flush()); err != nil {
-				return s.abandon(a, err)
-			}
-		}
-		if got.chunk.Err != "" {
-			return fmt.Errorf("%w: %s", api.ErrFunction, got.chunk.Err)
-		}
-		if got.chunk.End {
-			return nil
-		}
-	}
-}
-
-// abandon tells the node that nobody needs the rest.
-func (s *Calls) abandon(a *wire.Answer, why error) error {
-	_, err := s.invoker.Pull(context.Background(), &a.Timing, &wire.Pull{ID: a.ID, Stop: true})
-	return errors.Join(why, err)
 }

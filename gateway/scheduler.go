@@ -16,8 +16,8 @@ type Invoker interface {
 	// InvokeAsync stores a call on disk and returns. Result finds the outcome.
 	InvokeAsync(ctx context.Context, inv *api.Invocation) error
 	Result(ctx context.Context, tenant, id string) (a *wire.Answer, pending bool, err error)
-	// Pull returns the next chunk of a streamed result. t is the result's.
-	Pull(ctx context.Context, t *wire.Timing, p *wire.Pull) (*wire.Chunk, error)
+	// Pull sends a request about the stream of a to its node.
+	Pull(ctx context.Context, a *wire.Answer, p *wire.Pull) (*wire.Chunk, error)
 	// Cancel cancels a tenant's call. It does nothing if the call has completed or never existed.
 	Cancel(ctx context.Context, tenant, id string) error
 }

@@ -61,6 +61,9 @@ const (
 
 // take runs a waiting call in a freed slot, and records why it was this one.
 func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed, out []Action) []Action {
+	if n := z.fleet.nodes[k.Node]; !n.takes(c) {
+		return z.rejectHTTP(now, c, n, out)
+	}
 	why.Waiting = len(z.queue.waiting)
 	c.account(now)
 	z.rememberOnly(now, c, k, policy.ClauseFreed)

@@ -25,7 +25,8 @@ const (
 
 // hedgeAt is when a call that was just dispatched will pass its bound; zero if it must not have a second attempt.
 func (z *Zone) hedgeAt(now time.Time, c *call, k *policy.Candidate) time.Time {
-	if !c.fn.spec.Idempotent || z.cfg.HedgeBudget == 0 || math.IsInf(k.Est.UpperMs, 1) || !(k.Est.UpperMs > 0) {
+	if !c.fn.spec.Idempotent || c.inv.HTTP.Duplex() || z.cfg.HedgeBudget == 0 ||
+		math.IsInf(k.Est.UpperMs, 1) || !(k.Est.UpperMs > 0) {
 		return time.Time{}
 	}
 	return now.Add(duration(k.LinkMs + k.Est.UpperMs))
@@ -60,8 +61,8 @@ func (z *Zone) trySecond(now time.Time, c *call, out []Action) ([]Action, bool) 
 	best := -1
 	for i := range o.cands {
 		k := &o.cands[i]
-		if k.Free && z.fleet.nodes[k.Node] != c.run.node && k.Est.Source != api.SourceNone && (best < 0 ||
-			k.CostMs() < o.cands[best].CostMs()) {
+		if n := z.fleet.nodes[k.Node]; k.Free && n != c.run.node && n.takes(c) && k.Est.Source != api.SourceNone &&
+			(best < 0 || k.CostMs() < o.cands[best].CostMs()) {
 			best = i
 		}
 	}

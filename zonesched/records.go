@@ -60,6 +60,10 @@ func (z *Zone) recordEnd(now time.Time, c *call, a *wire.Answer) {
 	if d.ExecMs = a.Timing.FetchMs + a.Timing.InitMs + a.Timing.RunMs; d.ExecMs > 0 {
 		d.Start = a.Timing.Start.String()
 	}
+	if a.Exchange && c.state != callForwarded {
+		d.Stream.State = record.StreamOpen // see Ring.Streamed
+		return
+	}
 	z.records.End(c.rec)
 }
 

@@ -250,7 +250,9 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 	for i := range hb.Running {
 		r := &hb.Running[i]
 		seen[r.ID] = true
-		if !slices.ContainsFunc(n.running, func(k *running) bool { return k.id == r.ID }) {
+		if k := slices.IndexFunc(n.running, func(k *running) bool { return k.id == r.ID }); k >= 0 {
+			n.recharge(n.running[k], r.Share)
+		} else {
 			h, memMB := z.fleet.holdingOf(r.Function), 0
 			if s := n.sandbox(h); s != nil {
 				memMB = max(s.memMB, 0)

@@ -65,6 +65,8 @@ type running struct {
 	rank   api.KeyRank
 	// tenant is charged for the slot; nil for calls of an earlier leader.
 	tenant *usage
+	// stream is the completed call whose stream has the slot now, or nil.
+	stream *call
 	// run is the message that was sent last, at sentAt. resent: it was sent more than once.
 	run    *wire.Run
 	sentAt time.Time

@@ -111,7 +111,7 @@ func (r *remote) answered(now time.Time, c *call, a *wire.Answer) {
 	}
 	r.waitMs.v, r.answeredAt = r.expectedWaitMs(now), now
 	r.waitMs.add(wait)
-	if c.trial.runMs > 0 && !a.Refused {
+	if c.trial.runMs > 0 && !a.Refused && !a.Streams { // only the other zone knows how long a stream takes
 		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
 		r.lnRatio.add(lnRatio)
 		r.lnSquare.add(lnRatio * lnRatio)

@@ -88,6 +88,10 @@ func Serve(ctx context.Context, ln net.Listener, h http.Handler, l Limits) error
 		MaxHeaderBytes: l.MaxHeaderBytes,
 		BaseContext:    func(net.Listener) context.Context { return base },
 	}
+	srv.Protocols = new(http.Protocols)
+	srv.Protocols.SetHTTP1(true)
+	srv.Protocols.SetHTTP2(true)
+	srv.Protocols.SetUnencryptedHTTP2(true) // for gRPC without TLS
 	log := cmp.Or(l.Log, slog.New(slog.DiscardHandler))
 	srv.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelWarn)
 	if l.MaxConns > 0 {

@@ -200,8 +200,8 @@ func (c *Courier) answered(now time.Time, ev *Event, a *wire.Answer, out []Actio
 	if c.refused.IsZero() || now.Sub(c.sentAt) > workedOn { // a leader had it and failed: look anew for the next one
 		c.refused = now
 	}
-	untaken := a.Refused && (a.Moved || a.Code == api.CodeUnavailable || ev.Behind)
-	again := had || untaken && (c.resumed || !c.cfg.Forwarded)
+	notStarted := a.Refused && !a.Unsupported && (a.Moved || a.Code == api.CodeUnavailable || ev.Behind)
+	again := had || notStarted && (c.resumed || !c.cfg.Forwarded)
 	if !again || c.cfg.Forwarded && c.silent || now.Sub(c.refused) > Patience {
 		return c.end(a, out)
 	}

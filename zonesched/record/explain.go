@@ -34,6 +34,7 @@ func (d *Decision) Explain() string {
 	switch {
 	case d.Ended:
 		d.explainEnd(t)
+		d.explainStream(t)
 		d.explainHindsight(t)
 	case d.Timing.Node != "":
 		t.say("It runs on %s.", d.Timing.Node)

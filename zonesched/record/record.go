@@ -114,6 +114,7 @@ type Decision struct {
 	TotalMs      float64     `json:"total_ms"`
 	Start        string      `json:"start,omitempty"` // state of the sandbox when the call started, if it ran
 	Timing       wire.Timing `json:"timing"`
+	Stream       Stream      `json:"stream,omitzero"`
 	Hindsight    Hindsight   `json:"hindsight,omitzero"`
 	Hedge        Hedge       `json:"hedge,omitzero"` // its second attempt, if there was one
 }

@@ -54,6 +54,11 @@ type Pacer struct {
 	Grace time.Duration
 }
 
+// Time returns how long a body of this size may take.
+func (p Pacer) Time(bytes int) time.Duration {
+	return p.Grace + time.Duration(bytes/minRate)*time.Second
+}
+
 // Handler gives h requests whose bodies, unless they are empty, are of type *Body. The original request keeps its body,
 // because the server examines that one before it responds. If h leaves part of the body unread, the server reads up to
 // serverDrains of it, under the same deadline. For more, see earlyWriter.
@@ -135,7 +140,7 @@ func (p *Body) Read(b []byte) (int, error) {
 // read the response. If the gateway closed the connection earlier, they would see a reset instead of the error.
 const (
 	drainBytes   = 256 << 20
-	drainTimeout = 10 * time.Second // or the grace period, if that is shorter
+	DrainTimeout = 10 * time.Second // or the grace period, if that is shorter
 )
 
 // serverDrains is how much of an unread body net/http itself reads before it responds.
@@ -179,7 +184,7 @@ func Drain(w http.ResponseWriter) {
 		return
 	}
 	e.rest = false
-	if e.body.conn.Flush() == nil && e.body.deadline(time.Now().Add(min(e.body.grace, drainTimeout))) == nil {
+	if e.body.conn.Flush() == nil && e.body.deadline(time.Now().Add(min(e.body.grace, DrainTimeout))) == nil {
 		_, _ = io.CopyN(io.Discard, e.body.ReadCloser, drainBytes) // an error does not matter: the connection closes
 	}
 }

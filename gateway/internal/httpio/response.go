@@ -96,5 +96,10 @@ func (p *Writer) Write(b []byte) (sent int, err error) {
 	return sent, err
 }
 
-// Flush sends what the server has buffered.
-func (p *Writer) Flush() error { return connError("response", p.conn.Flush()) }
+// Flush sends what the server has buffered. The body may then pause for any time.
+func (p *Writer) Flush() error {
+	if err := connError("response", p.conn.Flush()); err != nil {
+		return err
+	}
+	return p.deadline(time.Time{}) // with HTTP/2, a deadline also resets a stream that is idle
+}

@@ -92,7 +92,7 @@ func (c *Callers) invokeRoute(subject string, forwarded, resumed bool) messaging
 		}
 		ar := &callers.Arrival{
 			Call: &req.Call, Leader: req.Leader, Grant: req.GrantID, GrantEpoch: req.GrantEpoch, Sender: req.Sender,
-			Resumed: resumed, Tell: func(a *wire.Answer) { e.Conn.Send(replyTo, a) },
+			Resumed: resumed || req.Resumed, Tell: func(a *wire.Answer) { e.Conn.Send(replyTo, a) },
 		}
 		accept := func() {
 			e.identify(e.Tasks.Ctx, &req.Call)

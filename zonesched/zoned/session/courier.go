@@ -30,6 +30,7 @@ type target struct {
 	leader *Leader
 	// subjects: for new calls, for those of an earlier leader, and if the caller has left
 	invoke, resume, cancel string
+	http                   string      // subject for all calls with api.Invocation.HTTP
 	template               wire.Invoke // what each message has besides the call
 }
 
@@ -37,7 +38,7 @@ func (e *env) ownZone() *target {
 	subject := func(kind string) string { return wire.SubjectLeader(e.Zone, kind) }
 	return &target{
 		Config: e.courierConfig(e.Zone, false), leader: e.Leader,
-		invoke: subject("invoke"), resume: subject("resume"), cancel: subject("cancel"),
+		invoke: subject("invoke"), resume: subject("resume"), cancel: subject("cancel"), http: subject("http"),
 	}
 }
 
@@ -45,6 +46,7 @@ func (e *env) otherZone(zone string, leader *Leader) *target {
 	return &target{
 		Config: e.courierConfig(zone, true), leader: leader,
 		invoke: wire.SubjectForward(zone), resume: wire.SubjectForwardResume(zone), cancel: wire.SubjectForwardCancel(zone),
+		http: wire.SubjectForwardHTTP(zone),
 	}
 }
 
@@ -165,8 +167,14 @@ func (c *carrier) start(ctx context.Context, to *target, leader *LeaderState, a 
 	if a.Resumed {
 		subject, m.GrantEpoch = to.resume, api.Epoch{}
 	}
+	if m.Call.HTTP != nil {
+		subject, m.Resumed = to.http, a.Resumed
+	}
 	t.do(func(ctx context.Context) courier.Event {
 		ev := c.request(ctx, subject, &m)
+		if ev.Kind == courier.EvNobody && m.Call.HTTP != nil {
+			ev = c.requestIfSupported(ctx, to, &m)
+		}
 		ev.Try = n
 		return ev
 	})

@@ -102,10 +102,15 @@ func New(cfg Config, deps Deps) *Manager {
 
 // Routes returns the subscriptions of every scheduler.
 func (m *Manager) Routes() []messaging.Route {
+	relay := func(subject string) messaging.Route {
+		r := messaging.OnRequest(m.env.Conn, subject, m.relayPull)
+		r.Group = "pull"
+		return r
+	}
 	return []messaging.Route{
 		{Pattern: wire.SubjectLeader(m.env.Zone, "kept"), Handler: m.Callers.onResult},
 		{Pattern: wire.SubjectForwardKept(m.env.Zone), Handler: m.Callers.onResult},
-		{Pattern: wire.SubjectForwardPull(m.env.Zone), Group: "pull", Handler: m.relayPull},
+		relay(wire.SubjectForwardPull(m.env.Zone)), relay(wire.SubjectForwardExchange(m.env.Zone)),
 		messaging.On(m.env.Conn, wire.SubjectGrants(m.env.Zone), m.Forwarder.onGrant),
 	}
 }
@@ -114,6 +119,8 @@ func (m *Manager) Routes() []messaging.Route {
 func (m *Manager) LeaderRoutes() []messaging.Route {
 	zone, c := m.env.Zone, m.Callers
 	return []messaging.Route{
+		c.invokeRoute(wire.SubjectLeader(zone, "http"), false, false),
+		c.invokeRoute(wire.SubjectForwardHTTP(zone), true, false),
 		c.invokeRoute(wire.SubjectLeader(zone, "invoke"), false, false),
 		c.invokeRoute(wire.SubjectLeader(zone, "resume"), false, true),
 		c.invokeRoute(wire.SubjectForward(zone), true, false),
