@@ -1,10 +1,15 @@
 // Runs a module with a fetch handler, as Cloudflare Workers, Deno, Bun and Hono have it, as a web server.
 // The node starts this file with the module's name in _HANDLER, like worker.js, and the port in PORT.
+import { once } from "node:events";
+import fs from "node:fs";
 import http from "node:http";
+import module from "node:module";
 import path from "node:path";
-import { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
 import { pathToFileURL } from "node:url";
+
+const BACKLOG = 4096; // connections that wait for accept; the kernel drops more, and the client retries after a second
+const MAX_HEADER_BYTES = 1 << 20; // as at the gateway; a request with more gets 431
+const HOP_BY_HOP = new Set(["connection", "expect", "keep-alive", "transfer-encoding"]);
 
 const missing = new Set(); // what the module wanted from env and did not find
 const env = new Proxy({ ...process.env }, {
@@ -14,7 +19,7 @@ const env = new Proxy({ ...process.env }, {
   },
 });
 
-const later = new Set(); // work that goes on after its answer
+const later = new Set(); // work that goes on after its response
 const ctx = {
   waitUntil(work) {
     const done = Promise.resolve(work).catch(console.error).finally(() => later.delete(done));
@@ -30,7 +35,37 @@ const fromEvent = (request) => new Promise((resolve, reject) => {
   listener({ request, respondWith: (answer) => Promise.resolve(answer).then(resolve, reject), ...ctx });
 });
 
+// The fetch of Node.js decompresses a body, but keeps the headers that describe the compressed one. A handler that
+// passes such a response on would send a body that nobody can read.
+const DECODED = /^(\s*(gzip|x-gzip|deflate|br)\s*(,|$))+$/i;
+const nodeFetch = globalThis.fetch;
+globalThis.fetch = async (input, init) => {
+  const request = new Request(input, init);
+  if (request.headers.get("accept-encoding")?.includes("zstd")) { // only some versions decompress it
+    request.headers.set("accept-encoding", "gzip, deflate, br");
+  }
+  const response = await nodeFetch(request, { dispatcher: init?.dispatcher });
+  if (!DECODED.test(response.headers.get("content-encoding") ?? "")) return response;
+  const headers = new Headers(response.headers);
+  headers.delete("content-encoding");
+  headers.delete("content-length");
+  return withHeaders(response, headers);
+};
+
+const withHeaders = (response, headers) => Object.defineProperties(response, {
+  headers: { value: headers },
+  clone: { value: () => withHeaders(Response.prototype.clone.call(response), headers) },
+});
+
+// Node.js before 20.19 takes a .js file for CommonJS unless package.json says otherwise. A hook makes it look.
+function detectModules() {
+  if (process.features.require_module) return;
+  if (fs.existsSync("package.json") && /"type"\s*:\s*"module"/.test(fs.readFileSync("package.json", "utf8"))) return;
+  module.register?.("./detect.mjs", import.meta.url);
+}
+
 async function load(file) {
+  detectModules();
   const { default: main } = await import(pathToFileURL(path.resolve(file)).href);
   if (typeof main?.fetch === "function") return (request) => main.fetch(request, env, ctx);
   if (typeof main === "function") return (request) => main(request, env, ctx);
@@ -38,23 +73,67 @@ async function load(file) {
   throw new Error(`${file} has no fetch handler: want export default { async fetch(request, env, ctx) { ... } }`);
 }
 
-function requestOf(from) {
+// bodyOf reads from the connection only as fast as the handler does. Readable.toWeb would queue thousands of chunks.
+function bodyOf(from, to) {
+  from.read(0); // otherwise Node.js discards the body with the response, and work in waitUntil would miss it
+  const chunks = from.iterator({ destroyOnReturn: false });
+  const discard = () => chunks.return().then(() => from.resume()); // so the connection can carry the next request
+  to.once("finish", () => later.size === 0 ? discard() : Promise.all(later).then(discard));
+  return new ReadableStream({
+    async pull(body) {
+      const { done, value } = await chunks.next();
+      if (!done) body.enqueue(new Uint8Array(value.buffer, value.byteOffset, value.length));
+      else if (from.readableEnded) body.close();
+      else body.error(new Error("the request body cannot be read after the response"));
+    },
+    cancel: () => void discard(),
+  }, { highWaterMark: 0 });
+}
+
+function requestOf(from, to, signal) {
   const headers = new Headers();
-  for (let i = 0; i < from.rawHeaders.length; i += 2) headers.append(from.rawHeaders[i], from.rawHeaders[i + 1]);
-  const scheme = headers.get("x-forwarded-proto") ?? "http";
+  for (let i = 0; i < from.rawHeaders.length; i += 2) {
+    if (!HOP_BY_HOP.has(from.rawHeaders[i].toLowerCase())) headers.append(from.rawHeaders[i], from.rawHeaders[i + 1]);
+  }
+  const scheme = /^https/i.test(headers.get("x-forwarded-proto") ?? "") ? "https" : "http";
   const withBody = from.method !== "GET" && from.method !== "HEAD";
   return new Request(`${scheme}://${headers.get("host") ?? "localhost"}${from.url}`, {
-    method: from.method, headers, duplex: "half", body: withBody ? Readable.toWeb(from) : undefined,
+    method: from.method, headers, signal, duplex: "half", body: withBody ? bodyOf(from, to) : undefined,
   });
 }
 
-async function answer(to, response) {
-  const fields = [...response.headers].filter(([name]) => name !== "set-cookie");
-  to.writeHead(response.status, [
-    ...fields.flat(), ...response.headers.getSetCookie().flatMap((cookie) => ["set-cookie", cookie]),
-  ]);
-  if (response.body) await pipeline(Readable.fromWeb(response.body), to);
-  else to.end();
+// ifReady returns the value of a promise that needs no I/O and no timer, and otherwise undefined.
+const ifReady = (promise) => Promise.race([promise, new Promise((resolve) => setImmediate(resolve))]);
+
+async function respond(to, response, signal) {
+  if (typeof response?.status !== "number") throw new TypeError("the fetch handler did not return a Response");
+  const fields = [...response.headers].filter(([name]) => name !== "set-cookie" && !HOP_BY_HOP.has(name)).flat();
+  for (const cookie of response.headers.getSetCookie()) fields.push("set-cookie", cookie);
+  const head = () => to.writeHead(response.status, response.statusText || undefined, fields);
+  if (!response.body) return void head().end();
+
+  const reader = response.body.getReader();
+  const cancel = () => reader.cancel().catch(console.error);
+  if (signal.aborted) return cancel();
+  signal.addEventListener("abort", cancel);
+  const reads = [reader.read(), reader.read()];
+  const [first, second] = await ifReady(Promise.all(reads)) ?? [];
+  if (second?.done) { // the body is complete, so its length is known
+    if (first.value && !response.headers.has("content-length")) {
+      fields.push("content-length", String(Buffer.byteLength(first.value)));
+    }
+    return void head().end(first.value);
+  }
+  if (to.req.method === "HEAD") { // the body may be endless
+    head().end();
+    return cancel();
+  }
+  head().flushHeaders();
+  for (;;) {
+    const { done, value } = await (reads.shift() ?? reader.read());
+    if (done || signal.aborted) return void to.end();
+    if (!to.write(value)) await once(to, "drain", { signal });
+  }
 }
 
 function fail(to, error) {
@@ -64,19 +143,33 @@ function fail(to, error) {
     console.error(`env has no ${wanted.join(", ")}. Set variables with --env; ` +
       "KV, Durable Objects and other services of Cloudflare are not there");
   }
-  if (to.headersSent) to.destroy(); // half an answer must not look complete
+  if (to.headersSent) to.destroy(); // half a response must not look complete
   else to.writeHead(500, { "content-type": "text/plain" }).end("the function failed; its log has the reason\n");
 }
 
 const handle = await load(process.env._HANDLER);
-const server = http.createServer((from, to) => {
-  Promise.resolve().then(() => handle(requestOf(from))).then((response) => answer(to, response))
-    .catch((error) => fail(to, error));
+const open = new Set(); // responses that are not complete
+// Without timeouts: the node closes idle connections, and limits the time of a request.
+const options = { keepAliveTimeout: 0, requestTimeout: 0, headersTimeout: 0, maxHeaderSize: MAX_HEADER_BYTES };
+const server = http.createServer(options, async (from, to) => {
+  const caller = new AbortController();
+  open.add(to);
+  to.once("close", () => {
+    open.delete(to);
+    if (!to.writableFinished) caller.abort();
+  });
+  try {
+    to.request = requestOf(from, to, caller.signal); // its signal works only while something refers to it
+    await respond(to, await handle(to.request), caller.signal);
+  } catch (error) {
+    if (!caller.signal.aborted) fail(to, error);
+  }
 });
-server.keepAliveTimeout = 0; // the node closes connections
-server.listen(Number(process.env.PORT));
+server.listen({ port: Number(process.env.PORT), backlog: BACKLOG });
+process.on("unhandledRejection", (error) => console.error(error)); // one request's bug must not cut off the others
 process.on("SIGTERM", async () => {
   server.close();
+  await Promise.allSettled([...open].map((to) => once(to, "close")));
   await Promise.all(later);
   process.exit(0);
 });

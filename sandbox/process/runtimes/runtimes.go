@@ -1,12 +1,14 @@
 // Package runtimes has the programs that run functions without a program of their own: handlers in Python and for
-// Node.js. Each speaks the AWS Lambda Runtime API for one handler. It also finds the interpreters on this machine.
-// sandbox/process starts them; nothing else uses this package. It is safe for concurrent use.
+// Node.js. Each speaks the AWS Lambda Runtime API for one handler. Others are web servers for WSGI and ASGI
+// applications and for fetch handlers. The package also finds the interpreters on this machine. sandbox/process starts
+// them; nothing else uses this package. It is safe for concurrent use.
 package runtimes
 
 import (
 	"context"
 	"debug/elf"
-	_ "embed"
+	"embed"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -22,43 +24,29 @@ import (
 var kinds = map[string]struct {
 	command string
 	ask     []string // arguments that make the interpreter print its own path
-	handler program  // runs a handler
-	server  program  // runs an application as a web server
+	handler string   // the file that runs a handler
+	server  string   // the file that runs an application as a web server
 }{
-	"python3": {
-		"python3", []string{"-c", "import sys; print(sys.executable)"}, program{"python3.py", python3}, program{"app.py", app},
-	},
-	"nodejs": {"node", []string{"-p", "process.execPath"}, program{"nodejs.mjs", nodejs}, program{"fetch.mjs", fetch}},
+	"python3": {"python3", []string{"-c", "import sys; print(sys.executable)"}, "python3.py", "app.py"},
+	"nodejs":  {"node", []string{"-p", "process.execPath"}, "nodejs.mjs", "fetch.mjs"},
 }
 
-// program is source code, and the name of its file on disk.
-type program struct {
-	file   string
-	source []byte
-}
+// sources are the programs and their modules. The names of Python modules begin with rubato_, so that they do not
+// collide with those of a function.
+//
+//go:embed *.py *.mjs
+var sources embed.FS
 
-var (
-	//go:embed python3.py
-	python3 []byte
-	//go:embed nodejs.mjs
-	nodejs []byte
-	//go:embed app.py
-	app []byte
-	//go:embed fetch.mjs
-	fetch []byte
-)
-
-// Write stores the programs in the folder dir.
+// Write stores the programs in the directory dir.
 func Write(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("runtimes write: %w", err)
+	files, err := sources.ReadDir(".")
+	err = errors.Join(err, os.MkdirAll(dir, 0o755))
+	for _, f := range files {
+		source, readErr := sources.ReadFile(f.Name())
+		err = errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, f.Name()), source, 0o644))
 	}
-	for _, k := range kinds {
-		for _, p := range []program{k.handler, k.server} {
-			if err := os.WriteFile(filepath.Join(dir, p.file), p.source, 0o644); err != nil {
-				return fmt.Errorf("runtimes write: %w", err)
-			}
-		}
+	if err != nil {
+		return fmt.Errorf("runtimes write: %w", err)
 	}
 	return nil
 }
@@ -75,7 +63,7 @@ func Command(interpreter, dir string, memoryMB int, web bool) (args []string, ok
 	if web {
 		p = kinds[interpreter].server
 	}
-	return append(args, filepath.Join(dir, p.file)), ok
+	return append(args, filepath.Join(dir, p)), ok
 }
 
 // Found returns the interpreters of this machine: those that a shell would find.
