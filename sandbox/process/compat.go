@@ -33,14 +33,3 @@ func (w *watcher) firstReport(function string) bool {
 	w.reported[function] = true
 	return true
 }
-
-// note adds a line of the node to what the function prints.
-func (o *output) note(line string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	_, _ = o.tail.Write([]byte(line)) // a Tail's Write cannot fail
-	if !o.called && o.emit != nil {
-		o.unsaid = append(o.unsaid, line...)
-		o.sayLocked(len(o.unsaid))
-	}
-}

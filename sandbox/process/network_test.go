@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/needtest"
@@ -100,5 +101,46 @@ func TestIsolatedFunctionsHaveANetworkOfTheirOwn(t *testing.T) {
 		if err != nil || !strings.HasPrefix(string(res.Payload), c.want) {
 			t.Errorf("network %q: %s, %s, %v; want %s", c.network, res.Payload, res.FunctionError, err, c.want)
 		}
+	}
+}
+
+// mistaken is a function that connects to a port of its own before and after it listens there, to one where nobody
+// listens, and then repeatedly to the port in its event.
+const mistaken = `
+import socket
+def handler(event, context):
+    with socket.socket() as own:
+        own.bind(("127.0.0.1", 7))
+        socket.socket().connect_ex(("127.0.0.1", 7))
+        own.listen()
+        socket.create_connection(("127.0.0.1", 7)).close()
+    return [socket.socket().connect_ex(("127.0.0.1", port)) for port in (9, event, event)]
+`
+
+func TestLogExplainsARefusedConnectionToTheNode(t *testing.T) {
+	t.Parallel()
+	needs(t, api.NetworkOutbound)
+	r, database := newRuntime(t, nil), strconv.Itoa(server(t, "database", "127.0.0.1"))
+	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": mistaken})
+	t.Cleanup(func() { r.Forget(fn.Artifact) })
+	printed := make(chan string, 10) // the line can come during the call, or after it
+	s, err := r.Start(t.Context(), fn, file, func(text []byte) { printed <- string(text) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := do(t, s, database)
+	if err != nil || string(res.Payload) != "[111, 111, 111]" { // ECONNREFUSED
+		t.Errorf("%+v, %v", res, err)
+	}
+	log := string(res.Logs)
+	if log == "" {
+		select {
+		case log = <-printed:
+		case <-time.After(time.Minute):
+		}
+	}
+	if err := s.Close(); err != nil || len(printed) > 0 || strings.Count(log, "\n") != 1 ||
+		!strings.Contains(log, "localhost:"+database) || !strings.Contains(log, "--network host") {
+		t.Errorf("%q and %d more, %v", log, len(printed), err)
 	}
 }

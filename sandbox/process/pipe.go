@@ -128,6 +128,17 @@ func (o *output) turn(call bool) []byte {
 	return logs
 }
 
+// note adds a line of the node to what the function prints.
+func (o *output) note(line string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	_, _ = o.tail.Write([]byte(line)) // a Tail's Write cannot fail
+	if !o.called && o.emit != nil {
+		o.unsaid = append(o.unsaid, line...)
+		o.sayLocked(len(o.unsaid))
+	}
+}
+
 // listen sets who hears what is printed outside of calls, if nobody did before.
 func (o *output) listen(emit sandbox.Output) {
 	o.mu.Lock()

@@ -230,6 +230,9 @@ func (b *box) launch(cmd *exec.Cmd) error {
 	if err == nil && private {
 		err = network.Attach(inside, b.rt.deny)
 	}
+	if err == nil && private {
+		b.explainLoopback(network, inside)
+	}
 	return err
 }
 

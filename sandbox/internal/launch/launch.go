@@ -29,7 +29,8 @@ const maxFiles = 253
 type Inside struct {
 	Listener *os.File
 	Sockets  []*os.File
-	TCP, UDP *os.File // at Exit; nil without one
+	TCP, UDP *os.File   // at Exit; nil without one
+	Raw      []*os.File // receive copies of TCP segments; can be empty
 }
 
 // Close closes all.
@@ -39,6 +40,9 @@ func (i *Inside) Close() error {
 	}
 	errs := []error{i.Listener.Close()}
 	for _, s := range i.Sockets {
+		errs = append(errs, s.Close())
+	}
+	for _, s := range i.Raw {
 		errs = append(errs, s.Close())
 	}
 	if i.TCP != nil {
@@ -113,7 +117,7 @@ func told(r *os.File, n *prepare.Network) (inside *Inside, err error) {
 		if files := received(rights[:more]); len(files) > 0 {
 			inside = &Inside{Listener: files[0], Sockets: files[1 : 1+n.Sockets]}
 			if n.Exit != 0 {
-				inside.TCP, inside.UDP = files[1+n.Sockets], files[2+n.Sockets]
+				inside.TCP, inside.UDP, inside.Raw = files[1+n.Sockets], files[2+n.Sockets], files[3+n.Sockets:]
 			}
 			continue // the byte that comes with them means nothing
 		}

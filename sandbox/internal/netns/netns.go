@@ -64,6 +64,14 @@ func (n *Network) Attach(in *launch.Inside, deny *outbound.DenyList) (err error)
 	return err
 }
 
+// WatchLoopback is that of the proxy, if there is one. Call it after Attach.
+func (n *Network) WatchLoopback(in *launch.Inside, own int, report func(port int)) error {
+	if n.exit == nil {
+		return nil
+	}
+	return n.exit.WatchLoopback(in.Raw, own, report)
+}
+
 // Accept waits for the network first.
 func (n *Network) Accept() (net.Conn, error) {
 	<-n.ready

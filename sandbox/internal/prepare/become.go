@@ -186,6 +186,7 @@ const (
 	capFowner       = 3
 	capSetpcap      = 8
 	capNetAdmin     = 12
+	capNetRaw       = 13
 	capSysAdmin     = 21
 	atFDCWD         = -100
 	atRecursive     = 0x8000

@@ -33,7 +33,7 @@ func (n *Network) open() error {
 	return failed("network", "sockets", syscall.Sendmsg(said, []byte{0}, syscall.UnixRights(sockets...), nil, 0))
 }
 
-// sockets returns the listener at Port, the other sockets, and those at Exit.
+// sockets returns the listener at Port, the other sockets, those at Exit, and raw ones.
 func (n *Network) sockets() (all []int, err error) {
 	for range 1 + n.Sockets {
 		s, err := socket(syscall.SOCK_STREAM)
@@ -63,7 +63,14 @@ func (n *Network) sockets() (all []int, err error) {
 	if err := listen(tcp, n.Exit); err != nil {
 		return nil, err
 	}
-	return append(all, tcp, udp), syscall.Bind(udp, local(n.Exit))
+	all = append(all, tcp, udp)
+	for _, family := range []int{syscall.AF_INET, syscall.AF_INET6} {
+		// With these, the node sees refused connections. That is only for a hint, so the sandbox can do without.
+		if raw, err := syscall.Socket(family, syscall.SOCK_RAW|syscall.SOCK_CLOEXEC, syscall.IPPROTO_TCP); err == nil {
+			all = append(all, raw)
+		}
+	}
+	return all, syscall.Bind(udp, local(n.Exit))
 }
 
 func socket(kind int) (int, error) {

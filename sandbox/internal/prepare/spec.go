@@ -8,7 +8,8 @@ const Name = "rubato-launch"
 
 // Needs returns the privileges that init needs, and gives up.
 func Needs() []uintptr {
-	return []uintptr{capDacOverride, capFowner, capSetpcap, capNetAdmin, capSysAdmin} // the first two for overlayfs
+	// The first two are for overlayfs.
+	return []uintptr{capDacOverride, capFowner, capSetpcap, capNetAdmin, capNetRaw, capSysAdmin}
 }
 
 // Spec is a program and what it sees. Paths are absolute.
