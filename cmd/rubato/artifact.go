@@ -74,6 +74,7 @@ func (o *deployOptions) artifact(cmd *cobra.Command, a []string) ([]byte, error)
 		if art.Guessed != "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s (%s that)\n", a[1], art.Guessed, flags)
 		}
+		o.takeAdvice(cmd, art)
 	case o.runtime != "":
 	case bytes.HasPrefix(art.Content, []byte("\x00asm")):
 		f.Runtime = api.RuntimeWasm
@@ -89,13 +90,20 @@ func (o *deployOptions) open(cmd *cobra.Command, path, interpreter string) (*pac
 	given := cmd.Flags().Changed
 	if o.web || given("command") || given("port") {
 		o.named.Web = &api.Web{Port: o.port}
+		if o.handler != "" && o.command == "" {
+			return pack.OpenApplication(path, o.handler)
+		}
 		return pack.OpenServer(path, o.command)
 	}
 	art, err := pack.Open(path, interpreter, o.handler)
 	if !errors.Is(err, pack.ErrUnclear) || interpreter != "" || o.handler != "" || given("web") {
 		return art, err
 	}
-	if server, no := pack.OpenServer(path, ""); no == nil && (server.Command != "" || server.Handler != "") {
+	server, no := pack.OpenServer(path, "")
+	if no != nil && !errors.Is(no, pack.ErrNoServer) { // a known kind of project that cannot run as it is
+		return nil, no
+	}
+	if no == nil && (server.Command != "" || server.Handler != "") {
 		o.named.Web = &api.Web{}
 		return server, nil
 	}
@@ -115,6 +123,17 @@ func (o *deployOptions) uploadAll(
 		f.Artifact, err = upload(ctx, cmd, c, f.Name, art)
 	}
 	return err
+}
+
+// takeAdvice prints the warnings about a package, and uses its defaults. Flags and kept settings replace these.
+func (o *deployOptions) takeAdvice(cmd *cobra.Command, art *pack.Artifact) {
+	for _, w := range art.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+	}
+	if !cmd.Flags().Changed("memory") {
+		o.named.MemoryMB = cmp.Or(art.MemoryMB, o.named.MemoryMB)
+	}
+	o.named.Concurrency = cmp.Or(o.named.Concurrency, art.Concurrency)
 }
 
 // uploadLayers stores the layers of --layer, in their order. An empty name is for a function without layers.

@@ -81,7 +81,8 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 	fl.StringVar(&o.runtime, "runtime", "", "process, wasm, python3 or nodejs (default: found out from the content)")
 	complete(cmd, "runtime", "process", "wasm", "python3", "nodejs")
 	fl.StringVar(&o.handler, "handler", "",
-		"what python3 or nodejs calls: FILE.FUNCTION, like app.handler (default: found out from the content)")
+		"what python3 or nodejs calls: FILE.FUNCTION, like app.handler; with --web, a WSGI or ASGI application, like "+
+			"shop.wsgi.app, or a file with a fetch handler (default: found out from the content)")
 	fl.StringVar(&o.image, "image", "",
 		"container image to deploy: its name in a registry, or a file of \"docker save\"")
 	fl.BoolVar(&o.web, "web", false, "it is a web server, which listens on the port in the variable PORT")

@@ -73,6 +73,27 @@ func (a *Artifact) application(names map[string]*zip.File) error {
 	return a.script(names)
 }
 
+// namedApplication checks the application that the user named: a module with a fetch handler, like src/worker.js, or
+// MODULE.NAME in Python, also written as for gunicorn, MODULE:NAME.
+func (a *Artifact) namedApplication(names map[string]*zip.File) error {
+	if file := path.Clean(a.Handler); languageOf(file) == Node && names[file] != nil {
+		a.Interpreter, a.Handler = Node, file
+		return nil
+	}
+	handler := strings.Replace(a.Handler, ":", ".", 1)
+	name := path.Ext(handler)
+	module := strings.ReplaceAll(strings.TrimSuffix(handler, name), ".", "/")
+	if !pythonName.MatchString(name) || name == ".py" || names[module+".py"] == nil && names[module+"/__init__.py"] == nil {
+		return fmt.Errorf("%w: --handler %s is not in the package: want MODULE.NAME of a Python application, like "+
+			"shop.web.app, or a JavaScript file with a fetch handler", ErrUnclear, a.Handler)
+	}
+	a.Interpreter, a.Handler = Python, handler
+	return nil
+}
+
+// pythonName is the last part of MODULE.NAME.
+var pythonName = regexp.MustCompile(`^\.\w+$`)
+
 // listens: a script that is a web server itself.
 var listens = regexp.MustCompile(`\.listen\(|\bserve(?:_forever)?\(|\.run\(`)
 
@@ -109,7 +130,7 @@ func (a *Artifact) openLambda(names map[string]*zip.File) error {
 		return fmt.Errorf("ol.yaml: %w", err)
 	}
 	file := cmp.Or(doc.Environment["OL_ENTRY_FILE"], "f.py")
-	if names[file] == nil || a.Command != "" {
+	if names[file] == nil {
 		return nil
 	}
 	if text, err = source(names[file]); err != nil {
@@ -123,6 +144,9 @@ func (a *Artifact) openLambda(names map[string]*zip.File) error {
 	}
 	a.Interpreter, a.Handler, a.Env = Python, strings.TrimSuffix(file, ".py")+"."+entry, doc.Environment
 	a.Guessed = "a function of OpenLambda, " + a.Handler
+	if entry == "f" {
+		a.Concurrency = 1 // it takes one call at a time, so more calls need more sandboxes
+	}
 	for _, kind := range []string{"cron", "kafka"} {
 		if _, ok := doc.Triggers[kind]; ok {
 			a.Guessed += ", without its trigger " + kind + ", which Rubato does not have"

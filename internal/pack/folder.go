@@ -19,15 +19,44 @@ var skipped = []string{
 	".git", ".hg", ".svn", ".idea", ".vscode", ".DS_Store", "__pycache__", ".pytest_cache", ".mypy_cache",
 }
 
-// zipFolder packs a folder. The same files always give the same zip, whatever their times and owners are, so that a
-// function that has not changed is neither uploaded nor fetched again.
-func zipFolder(dir string) ([]byte, error) {
+// tree is a directory, and its path in a zip.
+type tree struct{ dir, under string }
+
+// zipTrees packs directories. If several have a file, the first counts. The same files always give the same zip,
+// whatever their times and owners are, so that a function that has not changed is neither uploaded nor fetched again.
+func zipTrees(trees ...tree) ([]byte, error) {
 	var out bytes.Buffer
 	z := zip.NewWriter(&out)
-	files, left := 0, int64(MaxBytes)
-	// WalkDir goes through a folder in the order of names.
-	err := filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
-		if err != nil || file == dir {
+	packed, left := map[string]bool{}, int64(MaxBytes)
+	var err error
+	for _, t := range trees {
+		err = errors.Join(err, t.walk(func(file, name string, kind fs.FileMode) error {
+			if packed[name] {
+				return nil
+			}
+			if packed[name] = true; len(packed) > MaxFiles {
+				return fmt.Errorf("%s has more than %d files", t.dir, MaxFiles)
+			}
+			n, err := add(z, file, name, kind, left)
+			if left -= n; left < 0 {
+				return fmt.Errorf("%s has more than %d MB", t.dir, MaxBytes>>20)
+			}
+			return err
+		}))
+	}
+	if err = errors.Join(err, z.Close()); err != nil {
+		return nil, err
+	}
+	if len(packed) == 0 {
+		return nil, fmt.Errorf("%s has no files", trees[0].dir)
+	}
+	return out.Bytes(), nil
+}
+
+// walk visits the files that belong into a zip, in the order of their names there.
+func (t tree) walk(visit func(file, name string, kind fs.FileMode) error) error {
+	return filepath.WalkDir(t.dir, func(file string, d fs.DirEntry, err error) error {
+		if err != nil || file == t.dir {
 			return err
 		}
 		if slices.Contains(skipped, d.Name()) || d.IsDir() && isVirtualEnv(file) {
@@ -39,26 +68,12 @@ func zipFolder(dir string) ([]byte, error) {
 		if d.IsDir() {
 			return nil
 		}
-		if files++; files > MaxFiles {
-			return fmt.Errorf("%s has more than %d files", dir, MaxFiles)
-		}
-		name, err := filepath.Rel(dir, file)
+		name, err := filepath.Rel(t.dir, file)
 		if err != nil {
 			return err
 		}
-		n, err := add(z, file, filepath.ToSlash(name), d.Type(), left)
-		if left -= n; left < 0 {
-			return fmt.Errorf("%s has more than %d MB", dir, MaxBytes>>20)
-		}
-		return err
+		return visit(file, path.Join(t.under, filepath.ToSlash(name)), d.Type())
 	})
-	if err = errors.Join(err, z.Close()); err != nil {
-		return nil, err
-	}
-	if files == 0 {
-		return nil, fmt.Errorf("%s has no files", dir)
-	}
-	return out.Bytes(), nil
 }
 
 // Layer reads a folder or a zip that functions share.

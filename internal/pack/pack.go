@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -20,6 +21,11 @@ const (
 
 // ErrUnclear means that the content does not say how to run it. The user has to.
 var ErrUnclear = errors.New("cannot tell how to run it")
+
+// ErrNoServer is the ErrUnclear of content in which nothing looks like a web server.
+var ErrNoServer = fmt.Errorf("%w: how does the web server start? Say it with --command, like --command \"node "+
+	"server.js\", in a Procfile, or as the script start in package.json. For a Python application, use --web "+
+	"--handler MODULE.NAME", ErrUnclear)
 
 // Artifact is what is deployed.
 type Artifact struct {
@@ -36,10 +42,26 @@ type Artifact struct {
 	Arch string
 	// Guessed says what was found out from the content, like "python3 runs app.handler"; empty if nothing was.
 	Guessed string
+	// Warnings say what will not work as its author may expect, and what to do.
+	Warnings []string
+	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.
+	MemoryMB, Concurrency int
+
+	replaced map[string][]byte // see replace
+}
+
+// warn adds a warning, unless it is there.
+func (a *Artifact) warn(format string, args ...any) {
+	if w := fmt.Sprintf(format, args...); !slices.Contains(a.Warnings, w) {
+		a.Warnings = append(a.Warnings, w)
+	}
 }
 
 // Open reads the file, folder or zip at path. interpreter and handler are what the user said; each can be empty.
 func Open(path, interpreter, handler string) (*Artifact, error) {
+	if _, ok := findNextBuild(path); ok && interpreter == "" && handler == "" { // its node_modules is not worth packing
+		return nil, fmt.Errorf("%s: %w: a Next.js project is a web server: use --web", path, ErrUnclear)
+	}
 	content, err := read(path)
 	if err != nil {
 		return nil, err
@@ -89,7 +111,7 @@ func (a *Artifact) look() error {
 func read(path string) (content []byte, err error) {
 	st, err := os.Stat(path)
 	if err == nil && st.IsDir() {
-		content, err = zipFolder(path)
+		content, err = zipTrees(tree{dir: path})
 	} else if err == nil {
 		content, err = os.ReadFile(path)
 	}

@@ -3,25 +3,46 @@ package pack
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
 // OpenServer reads a web server: a program, or a folder or zip with the command that starts it. Without a command, it
-// looks for one in Procfile and package.json, and then for an application that Rubato can serve.
+// looks for one in Procfile and package.json, and then for a project or an application that Rubato can serve.
 func OpenServer(file, command string) (*Artifact, error) {
-	content, err := read(file)
+	return openServer(file, &Artifact{Command: command})
+}
+
+// OpenApplication reads a directory, zip or source file with an application that Rubato serves. handler names it.
+func OpenApplication(file, handler string) (*Artifact, error) {
+	return openServer(file, &Artifact{Handler: handler})
+}
+
+func openServer(file string, a *Artifact) (_ *Artifact, err error) {
+	var content []byte
+	if b, ok := findNextBuild(file); ok && a.Handler == "" && b.runs(file, a.Command) {
+		content, err = b.zip()
+		a.Interpreter, a.MemoryMB = Node, nextMemoryMB
+		if a.Command == "" {
+			a.useNext(b.app)
+		}
+	} else {
+		content, err = read(file)
+	}
 	if err != nil {
 		return nil, err
 	}
-	a := &Artifact{Content: content, Zip: isZip(content), Command: command}
+	a.Content, a.Zip = content, isZip(content)
 	if !a.Zip {
-		if languageOf(file) == "" || bytes.HasPrefix(content, []byte("#!")) {
-			if command != "" {
+		if a.Handler == "" && (languageOf(file) == "" || bytes.HasPrefix(content, []byte("#!"))) {
+			if a.Command != "" {
 				return nil, fmt.Errorf("%w: %s: --command needs a folder or a zip", ErrUnclear, file)
 			}
 			return a, nil
@@ -46,32 +67,60 @@ func (a *Artifact) lookForServer(z *zip.Reader) (err error) {
 	for _, f := range z.File {
 		names[NameOf(f)] = f
 	}
-	if err = a.openLambda(names); err != nil {
+	switch {
+	case a.Handler != "":
+		err = a.namedApplication(names)
+	case a.Command == "":
+		err = a.findServer(names)
+	}
+	if err == nil && a.Command != "" {
+		a.Interpreter = cmp.Or(a.Interpreter, startedBy(a.Command))
+		err = errors.Join(a.pipPrograms(names), a.nextCache(names))
+	}
+	if err == nil && a.Arch == "" {
+		a.Arch, err = archOf(z)
+	}
+	if f := names[path.Clean(firstWord(a.Command))]; err == nil && a.Arch == "" && f != nil && !f.Mode().IsDir() {
+		a.Arch, err = machineOf(f)
+	}
+	if err != nil {
 		return err
 	}
-	if a.Command == "" && a.Handler == "" {
-		if a.Command, a.Guessed, err = startOf(names); err != nil {
+	return a.rewrite(z)
+}
+
+// findServer sets the command or the handler, from the first kind of project that the files are.
+func (a *Artifact) findServer(names map[string]*zip.File) error {
+	kinds := []func(map[string]*zip.File) error{a.openLambda, a.declared}
+	if names[Bootstrap] == nil {
+		kinds = append(kinds, a.application, a.django)
+	}
+	for _, look := range kinds {
+		if err := look(names); err != nil || a.Command != "" || a.Handler != "" {
 			return err
 		}
 	}
-	if a.Command == "" && a.Handler == "" && names[Bootstrap] == nil {
-		if err = a.application(names); err != nil {
+	switch {
+	case names[Bootstrap] != nil:
+		return nil
+	case names["host.json"] != nil:
+		return fmt.Errorf("%w: of Azure Functions, only custom handlers run here, and host.json has no customHandler. "+
+			"If there is a web server, name it with --command", ErrUnclear)
+	}
+	return ErrNoServer
+}
+
+// declared reads the files in which a project says how it starts.
+func (a *Artifact) declared(names map[string]*zip.File) (err error) {
+	if names["Procfile"] == nil {
+		if err = a.azure(names); err != nil || a.Command != "" || a.Handler != "" {
 			return err
 		}
 	}
-	if a.Command == "" && a.Handler == "" && names[Bootstrap] == nil {
-		return fmt.Errorf("%w: how does the web server start? Say it with --command, like --command \"node "+
-			"server.js\", in a Procfile, or as the script start in package.json", ErrUnclear)
+	if a.Command, a.Guessed, err = startOf(names); err != nil {
+		return err
 	}
-	if a.Interpreter == "" {
-		a.Interpreter = startedBy(a.Command)
-	}
-	if a.Arch, err = archOf(z); err == nil && a.Arch == "" {
-		if f := names[path.Clean(firstWord(a.Command))]; f != nil && !f.Mode().IsDir() {
-			a.Arch, err = machineOf(f)
-		}
-	}
-	return err
+	return a.next(names)
 }
 
 // web is the line of a Procfile that starts its web server.
@@ -91,10 +140,8 @@ func startOf(names map[string]*zip.File) (command, from string, err error) {
 		if err != nil {
 			return "", "", err
 		}
-		var doc struct{ Scripts struct{ Start string } }
-		if json.Unmarshal(text, &doc) == nil && doc.Scripts.Start != "" &&
-			!strings.HasPrefix(doc.Scripts.Start, "wrangler") { // nodes have node, but not always npm
-			command, from = doc.Scripts.Start, "package.json"
+		if start := startScript(text); start != "" { // nodes have node, but not always npm
+			command, from = start, "package.json"
 		}
 	}
 	if command != "" {
@@ -103,11 +150,33 @@ func startOf(names map[string]*zip.File) (command, from string, err error) {
 	return command, from, nil
 }
 
+// startScript returns the script start of a package.json, unless it runs the emulator of another platform.
+func startScript(text []byte) string {
+	var doc struct{ Scripts struct{ Start string } }
+	if json.Unmarshal(text, &doc) != nil || slices.Contains([]string{"wrangler", "func"}, firstWord(doc.Scripts.Start)) {
+		return ""
+	}
+	return doc.Scripts.Start
+}
+
+// plainWord needs no quotes in a shell.
+var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)
+
+// shellWord returns text as one word of a shell command.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return quoted(text)
+}
+
+func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
 // startedBy returns the interpreter that a command needs, if its first word tells.
 func startedBy(command string) string {
 	word := path.Base(firstWord(command))
 	switch {
-	case strings.HasPrefix(word, "python"), word == "gunicorn", word == "uvicorn", word == "flask":
+	case strings.HasPrefix(word, "python"), slices.Contains(pythonServers, word):
 		return Python
 	case word == "node", word == "npm", word == "npx":
 		return Node

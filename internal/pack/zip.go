@@ -5,7 +5,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -78,4 +81,58 @@ func unwrap(z *zip.Reader) (content []byte, folder string, err error) {
 	}
 	err = errors.Join(err, w.Close())
 	return out.Bytes(), folder, err
+}
+
+// replace sets the content of a file in the zip, or removes the file (nil). It takes effect in rewrite.
+func (a *Artifact) replace(name string, content []byte) {
+	if a.replaced == nil {
+		a.replaced = map[string][]byte{}
+	}
+	a.replaced[name] = content
+}
+
+// rewrite makes Content a copy of z with the replaced files, which are executable.
+func (a *Artifact) rewrite(z *zip.Reader) (err error) {
+	if len(a.replaced) == 0 {
+		return nil
+	}
+	var out bytes.Buffer
+	w := zip.NewWriter(&out)
+	for _, f := range z.File {
+		if _, ok := a.replaced[NameOf(f)]; !ok {
+			err = errors.Join(err, w.Copy(f))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.replaced)) {
+		if content := a.replaced[name]; content != nil {
+			err = errors.Join(err, write(w, name, 0o755, bytes.NewReader(content)))
+		}
+	}
+	err = errors.Join(err, w.Close())
+	a.Content = out.Bytes()
+	return err
+}
+
+// contentOf returns a file as it is, up to maxSource bytes.
+func contentOf(f *zip.File) ([]byte, error) {
+	r, err := f.Open()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Name, err)
+	}
+	defer r.Close()
+	content, err := io.ReadAll(io.LimitReader(r, maxSource))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Name, err)
+	}
+	return content, nil
+}
+
+// hasDirectory reports whether a zip has files in dir.
+func hasDirectory(names map[string]*zip.File, dir string) bool {
+	for name := range names {
+		if strings.HasPrefix(name, dir+"/") {
+			return true
+		}
+	}
+	return false
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -20,7 +21,7 @@ func (b *box) environment() ([]string, error) {
 	}
 	// If a name appears twice, the later entry counts. So functions can replace these.
 	env := []string{
-		"PATH=/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + b.seen(b.home()), "TMPDIR=" + b.seen(b.tmp()),
+		"PATH=" + b.defaultPath(), "LANG=C.UTF-8", "HOME=" + b.seen(b.home()), "TMPDIR=" + b.seen(b.tmp()),
 		"PYTHONUNBUFFERED=1", // otherwise Python keeps printed text until the end
 		"AWS_LAMBDA_LOG_GROUP_NAME=/aws/lambda/" + b.fn.Name,
 		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
@@ -73,6 +74,27 @@ func (b *box) environment() ([]string, error) {
 		"RUBATO_INPUTS="+b.seen(b.inputs.Dir())), nil
 }
 
+// systemPath has the directories of the machine's programs.
+var systemPath = []string{"/usr/local/bin", "/usr/bin", "/bin"}
+
+// defaultPath returns the value of PATH. The command of a web server gets the interpreters that handlers get, for which
+// native libraries were installed.
+func (b *box) defaultPath() string {
+	if b.fn.Web == nil {
+		return strings.Join(systemPath, ":")
+	}
+	elsewhere := slices.DeleteFunc(interpreterDirs(), func(dir string) bool { return slices.Contains(systemPath, dir) })
+	return strings.Join(append(elsewhere, systemPath...), ":")
+}
+
+// interpreterDirs returns the directories of the node's interpreters. A version manager can install them anywhere.
+func interpreterDirs() (dirs []string) {
+	for _, file := range slices.Sorted(maps.Values(runtimes.Found())) {
+		dirs = append(dirs, filepath.Dir(file))
+	}
+	return dirs
+}
+
 // paths returns what packages and layers add to variables that are lists of directories, as on AWS Lambda.
 func (b *box) paths() map[string][]string {
 	out := map[string][]string{}
@@ -84,9 +106,10 @@ func (b *box) paths() map[string][]string {
 	if root := b.prog.Root; root != "" {
 		add("LD_LIBRARY_PATH", root, filepath.Join(root, "lib"))
 		if b.fn.Web != nil {
-			add("PATH", filepath.Join(root, "node_modules/.bin"))
-			for _, file := range runtimes.Found() { // a version manager may have installed it elsewhere
-				add("PATH", filepath.Dir(file))
+			add("PATH", filepath.Join(root, "node_modules/.bin"), filepath.Join(root, "bin"))
+			add("PATH", interpreterDirs()...) // also if the function has set PATH
+			if _, err := os.Stat(filepath.Join(root, "bin")); err == nil && b.fn.Web.Command != "" {
+				add("PYTHONPATH", root) // "pip install -t ." puts programs into bin, and their modules here
 			}
 		}
 	}

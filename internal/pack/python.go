@@ -1,0 +1,84 @@
+package pack
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// djangoSettings is where manage.py names the settings, like mysite.settings.
+var djangoSettings = regexp.MustCompile(`DJANGO_SETTINGS_MODULE["']\s*,\s*["']([\w.]+)["']`)
+
+// django finds the application of a project that "django-admin startproject" made: it is beside the settings.
+func (a *Artifact) django(names map[string]*zip.File) error {
+	text, err := source(names["manage.py"])
+	if err != nil || !bytes.Contains(text, []byte("DJANGO_SETTINGS_MODULE")) {
+		return err
+	}
+	dir := "."
+	if found := djangoSettings.FindSubmatch(text); found != nil {
+		dir = strings.ReplaceAll(string(found[1]), ".", "/")
+	}
+	for ; dir != "." && dir != "/"; dir = path.Dir(dir) {
+		for _, module := range []string{dir + "/wsgi", dir + "/asgi"} {
+			if names[module+".py"] != nil {
+				a.Interpreter, a.Handler = Python, strings.ReplaceAll(module, "/", ".")+".application"
+				a.Guessed = "a Django project: python3 serves " + a.Handler
+				a.warnDjango(names)
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("%w: this Django project has no wsgi.py beside its settings: name its application, like "+
+		"--web --handler mysite.wsgi.application", ErrUnclear)
+}
+
+func (a *Artifact) warnDjango(names map[string]*zip.File) {
+	if names["django/__init__.py"] == nil {
+		a.warn("Django is not in the package. Unless a layer or the nodes have it, run: pip install django -t .")
+	}
+	if names["db.sqlite3"] != nil {
+		a.warn("db.sqlite3 is read-only in a function. With DEBUG, each node uses a temporary copy. " +
+			"To keep data, use a database server")
+	}
+}
+
+// pythonServers are the usual programs in the Procfile of a Python application. Each has the name of its package.
+var pythonServers = []string{"gunicorn", "uvicorn", "flask", "hypercorn", "daphne", "granian", "fastapi"}
+
+// pipShebang is how pip begins a program: with the path of the Python that ran pip, or with a shell that starts it.
+var pipShebang = regexp.MustCompile(`\A#!(?:/\S*/python[\d.]*\n|/bin/sh\n'''exec' .*python.*\n' '''\n)`)
+
+// pipPrograms makes the programs that "pip install -t ." has put into bin run with the node's Python.
+func (a *Artifact) pipPrograms(names map[string]*zip.File) error {
+	program := firstWord(a.Command)
+	if slices.Contains(pythonServers, program) && names["bin/"+program] == nil {
+		a.warn("%s is not in the package. Unless a layer or the nodes have it, run: pip install %[1]s -t .", program)
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		const maxScriptBytes = 1 << 20 // larger files are no scripts of pip
+		f := names[name]
+		if path.Dir(name) != "bin" || !f.Mode().IsRegular() || f.UncompressedSize64 > maxScriptBytes {
+			continue
+		}
+		text, err := contentOf(f)
+		if err != nil {
+			return err
+		}
+		const portable = "#!/usr/bin/env python3\n"
+		// pip's programs call the entry point of a package. Other scripts may mean the interpreter that they name.
+		if pipShebang.Match(text) && bytes.Contains(text, []byte("\n    sys.exit(")) {
+			text = pipShebang.ReplaceAllLiteral(text, []byte(portable))
+			a.replace(name, text)
+		}
+		if bytes.HasPrefix(text, []byte(portable)) && (name == "bin/"+program || name == path.Clean(program)) {
+			a.Interpreter = Python
+		}
+	}
+	return nil
+}
