@@ -1,4 +1,6 @@
 """A WSGI application with the routes of worker.mjs."""
+from __future__ import annotations
+
 import itertools
 import multiprocessing
 import signal
