@@ -23,9 +23,9 @@ import (
 
 // detectable returns the values that f has for these flags. A flag that does not apply to f is missing.
 func detectable(f *client.Function) map[string]string {
-	flags := map[string]string{"arch": f.Arch}
+	flags := map[string]string{"arch": f.Arch, "handler": f.Handler}
 	if f.Web == nil {
-		flags["handler"], flags["runtime"] = f.Handler, f.Interpreter
+		flags["runtime"] = f.Interpreter
 		return flags
 	}
 	flags["web"], flags["command"], flags["port"] = "true", f.Web.Command, strconv.Itoa(f.Web.Port)
@@ -83,7 +83,11 @@ func (o *deployOptions) repeatNamed(cmd *cobra.Command, g *globals, a []string) 
 	given, values := cmd.Flags().Changed, detectable(&before)
 	otherKind := o.web || given("command") || given("port")
 	if before.Web != nil {
-		otherKind = !otherKind && o.handler != "" || given("web") && !o.web
+		otherKind = !otherKind && o.handler != "" && !slices.Contains(o.namedBefore, "handler") || given("web") && !o.web
+		if o.handler != "" || o.command != "" { // a web server has only one of them
+			delete(values, "handler")
+			delete(values, "command")
+		}
 	}
 	for _, name := range o.namedBefore {
 		value, ok := values[name]

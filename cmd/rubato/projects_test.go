@@ -116,8 +116,19 @@ func TestNamedApplicationIsServed(t *testing.T) {
 	needtest.Programs(t, "python3")
 	dir := t.TempDir()
 	writeSources(t, dir, map[string]string{
-		"shop/web.py": "def site(env, start):\n    start('200 OK', [])\n    return [env['SCRIPT_NAME'].encode()]\n",
+		"shop/web.py": "def site(env, start):\n    start('200 OK', [])\n    return [env['SCRIPT_NAME'].encode()]\n" +
+			"from wsgiref.simple_server import demo_app\n",
 	})
-	deployProject(t, "named", dir, "--web", "--handler", "shop.web.site")
-	expectPage(t, "GET named/", "", " /function/named")
+	for _, c := range []struct {
+		flags []string
+		want  string
+	}{
+		{[]string{"--command", "python3 -m http.server $PORT"}, "Directory listing"},
+		{[]string{"--web", "--handler", "shop.web.site"}, " /function/named"},
+		{nil, " /function/named"}, // the next version keeps it
+		{[]string{"--handler", "shop.web:demo_app"}, "Hello world!"},
+	} {
+		deployProject(t, "named", dir, c.flags...)
+		expectPage(t, "GET named/", "", c.want)
+	}
 }

@@ -83,7 +83,8 @@ func (a *Artifact) namedApplication(names map[string]*zip.File) error {
 	handler := strings.Replace(a.Handler, ":", ".", 1)
 	name := path.Ext(handler)
 	module := strings.ReplaceAll(strings.TrimSuffix(handler, name), ".", "/")
-	if !pythonName.MatchString(name) || name == ".py" || names[module+".py"] == nil && names[module+"/__init__.py"] == nil {
+	found := names[module+".py"] != nil || names[module+"/__init__.py"] != nil
+	if !found || !pythonName.MatchString(name) || name == ".py" {
 		return fmt.Errorf("%w: --handler %s is not in the package: want MODULE.NAME of a Python application, like "+
 			"shop.web.app, or a JavaScript file with a fetch handler", ErrUnclear, a.Handler)
 	}
