@@ -44,10 +44,14 @@ func deployChecked(
 	version, warnings, err = c.DeployChecked(ctx, f, "")
 	stop()
 	e, ok := errors.AsType[*client.Error](err)
-	if !ok || !errors.Is(err, api.ErrFunction) {
+	if !ok && errors.Is(err, api.ErrDeadline) {
+		return 0, nil, fmt.Errorf("%w while the new version started (rubato versions %s shows whether it was deployed)",
+			api.ErrDeadline, f.Name)
+	}
+	if !ok || e.Code != api.CodeFunction && e.Code != api.CodeDeadline || !strings.Contains(e.Message, "not deployed") {
 		return version, warnings, err
 	}
-	message := strings.TrimPrefix(e.Message, api.ErrFunction.Error()+": ")
+	message := strings.TrimPrefix(e.Message, e.Unwrap().Error()+": ")
 	if output := strings.TrimRight(client.StartOutput(err), "\n"); output != "" {
 		fmt.Fprintf(cmd.ErrOrStderr(), "output of the new version:\n%s\n\n", output)
 		message = logExcerpt.ReplaceAllString(message, "")
