@@ -55,6 +55,8 @@ func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
 	})
 	expect(3, "was not deployed, because it did not start on node", append(deploy, "--env", "OK=")...)
 	expect(0, "shop      2", append(deploy, "--env", "OK=2")...)
+	// As gunicorn does if its workers cannot load the application.
+	expect(3, "exited right after it had begun to listen", "deploy", "shop", dir, "--command", "./server --exit")
 	stop()
 	caller.Wait()
 	expect(0, "shop      3", "rollback", "shop")

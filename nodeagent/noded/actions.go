@@ -45,7 +45,7 @@ func (d *Daemon) carryOut(a *nodeagent.Action) {
 	case nodeagent.ActPrepare:
 		d.artifactTask(nodeagent.EvPrepared, fn, d.boxes.prepare)
 	case nodeagent.ActStart:
-		d.boxes.start(a.Sandbox, fn)
+		d.boxes.start(a.Sandbox, fn, a.Run.Staged)
 	case nodeagent.ActExec:
 		d.boxes.exec(id, a.Sandbox, a.Run, a.At)
 	case nodeagent.ActStop:

@@ -58,7 +58,7 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 
 // start starts a sandbox in the background. The box exists at once, so that the sandbox can be closed meanwhile.
 // Call it on the loop.
-func (s *sandboxes) start(id uint64, fn *api.Function) {
+func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
 	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name)}
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
@@ -67,6 +67,12 @@ func (s *sandboxes) start(id uint64, fn *api.Function) {
 			output.add(text)
 			s.logs.print(fn.ID(), s.cfg.Name, printer{id, b.called.Load()}, time.Now(), text)
 		})
+		if err == nil && staged && fn.Web != nil {
+			if err = settle(s.loop.ctx, fn, sb); err != nil {
+				s.terminate(sb) // which delivers its last output
+				sb = nil
+			}
+		}
 		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
 		if text := output.take(); err != nil {
 			ev.Err, ev.Result = err.Error(), text

@@ -4,13 +4,26 @@ package main
 import (
 	"fmt"
 	"log"
+	"net"
 	"net/http"
 	"os"
 )
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "--exit" {
+		exitWhenConnected()
+	}
 	http.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "hello from %s %s\n", r.Method, r.URL.Path)
 	})
 	log.Fatal(http.ListenAndServe(":"+os.Getenv("PORT"), nil))
+}
+
+// exitWhenConnected listens, and fails as soon as somebody has noticed that.
+func exitWhenConnected() {
+	ln, err := net.Listen("tcp", ":"+os.Getenv("PORT"))
+	if err == nil {
+		_, err = ln.Accept()
+	}
+	log.Fatal("cannot load the application: ", err)
 }
