@@ -62,3 +62,15 @@ func TestStagedSandboxThatDoesNotStart(t *testing.T) {
 		t.Error("the sandbox of a canceled deployment stays")
 	}
 }
+
+func TestCallThatWasSentToAWarmServerDoesNotStartAnother(t *testing.T) {
+	b := newBed(t, func(c *Config) { c.ByUse = true })
+	b.step(Event{Kind: EvHello, Epoch: b.n.Epoch(), ByUse: true})
+	heavy := func(m *wire.Run) { m.Fn.Web, m.Share, m.WarmShare = &api.Web{}, 600, 600 }
+	b.run("first", "a", heavy)
+	sb := b.up("a")
+	b.run("second", "a", heavy, func(m *wire.Run) { m.Echo.Sandbox = api.SandboxWarm })
+	if b.want(ActExec).Sandbox != sb {
+		t.Errorf("actions %v", b.acts)
+	}
+}

@@ -10,9 +10,10 @@ import (
 // to start. Calls that take them wait on the node. So a new server starts once, and if the start fails, all its calls
 // fail together instead of one after another.
 
-// offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will.
+// offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will. Calls do
+// not join the prewarm of a further server: one that is up has a place for them much sooner.
 func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run) {
-	if f.spec.CallsPerSandbox() == 1 || !n.spec.joins {
+	if f.spec.CallsPerSandbox() == 1 || !n.spec.joins || r.prewarm && f.h.servers > 0 {
 		return
 	}
 	_, run.WarmShare = n.spec.expect(f, false)
@@ -25,11 +26,15 @@ func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run)
 // joinMs is how long a call that takes one of n's free places for f is expected to wait for a start there. It is 0
 // until a start has been measured.
 func (n *node) joinMs(now time.Time, f *function, free int) float64 {
-	if len(f.h.starting) == 0 || free == 0 || free >= n.spec.places(f) {
+	if len(f.h.starting) == 0 || free == 0 || f.spec.CallsPerSandbox() == 1 {
+		return 0
+	}
+	up := n.sandbox(f.h).servers > 0
+	if (up || !n.spec.stages) && free >= n.spec.places(f) {
 		return 0
 	}
 	for _, r := range n.running {
-		if r.h == f.h && r.cold {
+		if r.h == f.h && r.cold && !(r.prewarm && up) {
 			takesMs, _ := f.startMs(r.from)
 			return max(takesMs-n.fleet.ranMs(now, r), 0)
 		}

@@ -219,4 +219,15 @@ func TestCallWaitsForTheServerThatWasStartedWithoutCalls(t *testing.T) {
 	b.ran("first", "a")
 	b.invoke("second", "f")
 	b.ran("second", "")
+
+	// Neither do calls wait for a second server that starts beside the first.
+	f := b.z.fleet.fns["t/f"]
+	f.runMs.add(10)
+	if b.step(&Event{Kind: EvPrewarm, ID: "t/f", Count: 1}); runsOf(b.acts)[0].WarmShare != 0 || f.h.idle != 0 {
+		t.Errorf("calls can join the prewarm, which has %d places", f.h.idle)
+	}
+	b.invoke("third", "f")
+	if waitsMs := ms(b.z.calls["third"].finishAt.Sub(b.now)); waitsMs > 100 {
+		t.Errorf("the third call expects its result in %v ms", waitsMs)
+	}
 }
