@@ -103,8 +103,9 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
 			defer c.mu.Unlock()
 			switch c.views[zone] = v; {
 			case v.State == zonesched.StageFailed:
-				return detailed{fmt.Errorf("%w: the new version of %s was not deployed, because it did not start on node %s: %s",
-					api.ErrFunction, c.f.Name, v.Node, v.Reason), startFailure{zone, v.Node, v.Output}}
+				err := fmt.Errorf("%w: the new version of %s was not deployed, because it did not start on node %s: %s",
+					api.ErrFunction, c.f.Name, v.Node, v.Reason)
+				return detailed{err, startFailure{zone, v.Node, v.Output}}
 			case v.State == zonesched.StageReady && c.f.MinWarm == 0:
 				cancel()
 			}

@@ -6,8 +6,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// deploy stores a function in the catalog. Coordinators of 1a12ec2b do not read Named, and those of c1c5be32 and earlier
-// do not read Kept either, so during an upgrade the function would be rejected. It runs the same without these
+// deploy stores a function in the catalog. Coordinators of 1a12ec2b do not read Named, and those of c1c5be32 and
+// earlier do not read Kept either, so during an upgrade the function would be rejected. It runs the same without these
 // settings, so it is deployed without them then.
 func (s *Functions) deploy(ctx context.Context, f *api.Function, id string) (version uint64, err error) {
 	version, err = s.deployer.Deploy(ctx, *f, id)

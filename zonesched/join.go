@@ -10,8 +10,8 @@ import (
 // to start. Calls that take them wait on the node. So a new server starts once, and if the start fails, all its calls
 // fail together instead of one after another.
 
-// offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will. Calls do
-// not join the prewarm of a further server: one that is up has a place for them much sooner.
+// offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will.
+// Calls do not join the prewarm of a further server: one that is up has a place for them much sooner.
 func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run) {
 	if f.spec.CallsPerSandbox() == 1 || !n.spec.joins || r.prewarm && f.h.servers > 0 {
 		return

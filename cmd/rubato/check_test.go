@@ -99,7 +99,7 @@ func TestDeployThroughAnOlderGateway(t *testing.T) {
 	var out strings.Builder
 	args := []string{"deploy", "shop", dir, "--command", "sh server.sh", "--server", old.URL}
 	code := run(t.Context(), args, func(string) string { return "" }, strings.NewReader(""), &out, &out)
-	if code != 0 || !strings.Contains(out.String(), "warning: the new version was not tested: the gateway runs an older") {
+	if code != 0 || !strings.Contains(out.String(), "was not tested: the gateway runs an older release") {
 		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

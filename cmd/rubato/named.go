@@ -18,8 +18,8 @@ import (
 	"github.com/rubato-faas/rubato/client"
 )
 
-// Some settings are detected from a package or an image, unless a flag names them. A version lists those that were named
-// (api.Extras.Named). The next deployment repeats their flags, and detects the others again.
+// Some settings are detected from a package or an image, unless a flag names them. A version lists those that were
+// named (api.Extras.Named). The next deployment repeats their flags, and detects the others again.
 
 // detectable returns the values that f has for these flags. A flag that does not apply to f is missing.
 func detectable(f *client.Function) map[string]string {
@@ -91,7 +91,8 @@ func (o *deployOptions) repeatNamed(cmd *cobra.Command, g *globals, a []string) 
 	}
 	for _, name := range o.namedBefore {
 		value, ok := values[name]
-		if !ok || given(name) || otherKind && name != "arch" {
+		replaced := name == "command" && o.handler != "" || name == "handler" && o.command != ""
+		if !ok || given(name) || replaced || otherKind && name != "arch" {
 			continue
 		}
 		if err := cmd.Flags().Set(name, value); err != nil {

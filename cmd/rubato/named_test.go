@@ -129,6 +129,12 @@ func TestRedeployDetectsAgainWhatWasNotNamed(t *testing.T) {
 			t.Fatalf("%+v: %+v", step, f.Web)
 		}
 	}
+	wsgi := []string{"wsgi", filepath.Join(dir, "python")}
+	deployUnchecked(t, append(wsgi, "--command=./named")...)
+	deployUnchecked(t, append(wsgi, "--web", "--handler=app.handler")...)
+	if f := deployUnchecked(t, append(wsgi, "--handler=app.other")...); f.Web == nil || f.Handler != "app.other" {
+		t.Errorf("another application of a web server: %+v, %q", f.Web, f.Handler)
+	}
 	if f := deployUnchecked(t, "again", filepath.Join(dir, "python"), "--handler=app.other"); f.Web != nil {
 		t.Errorf("a handler is a web server: %+v", f.Web)
 	}
