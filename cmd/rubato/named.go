@@ -91,8 +91,7 @@ func (o *deployOptions) repeatNamed(cmd *cobra.Command, g *globals, a []string) 
 	}
 	for _, name := range o.namedBefore {
 		value, ok := values[name]
-		replaced := name == "command" && o.handler != "" || name == "handler" && o.command != ""
-		if !ok || given(name) || replaced || otherKind && name != "arch" {
+		if !ok || given(name) || otherKind && name != "arch" {
 			continue
 		}
 		if err := cmd.Flags().Set(name, value); err != nil {
