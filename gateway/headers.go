@@ -53,7 +53,9 @@ func (v *visit) requestHeader(r *http.Request) http.Header {
 
 // reservedHeader reports whether only Rubato may set a request header. CGI and WSGI do not tell '_' from '-'.
 func reservedHeader(name string) bool {
-	return api.IsReservedHeader(name) || strings.EqualFold(strings.ReplaceAll(name, "_", "-"), "X-Forwarded-Prefix")
+	// gunicorn puts the first two into the environment as they are, if they come from the loopback address.
+	return strings.EqualFold(name, "SCRIPT_NAME") || strings.EqualFold(name, "PATH_INFO") ||
+		api.IsReservedHeader(name) || strings.EqualFold(strings.ReplaceAll(name, "_", "-"), "X-Forwarded-Prefix")
 }
 
 // gatewaysOwn are response headers that the gateway sets.

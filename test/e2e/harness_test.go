@@ -87,7 +87,11 @@ type system struct {
 	procs map[string]*proc
 	// compilesGo: nodes compile WASM modules of Go. With the race detector, each would take half a minute.
 	compilesGo bool
+	released   map[string]string // by daemon: the program rubato of an earlier release, which runs it
 }
+
+// domain is the domain of the functions' host names.
+const domain = "fn.localhost"
 
 func newSystem(t *testing.T) *system {
 	t.Helper()
@@ -95,7 +99,7 @@ func newSystem(t *testing.T) *system {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &system{t: t, dir: dir, procs: map[string]*proc{}}
+	s := &system{t: t, dir: dir, procs: map[string]*proc{}, released: map[string]string{}}
 	if s.sub, err = servers.Start(
 		t.Context(), servers.Loopback(filepath.Join(dir, "servers")), slog.New(slog.DiscardHandler),
 	); err != nil {
@@ -131,7 +135,11 @@ func (s *system) start(name, program, yaml string) *proc {
 	if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
-	p := spawn(s.t, name, exec.Command(program, "--config", file))
+	cmd := exec.Command(program, "--config", file)
+	if old := s.released[name]; old != "" {
+		cmd = exec.Command(old, filepath.Base(program), "--config", file)
+	}
+	p := spawn(s.t, name, cmd)
 	s.procs[name] = p
 	return p
 }
@@ -189,11 +197,14 @@ func (s *system) globals(n int) {
 
 // zone starts a scheduler and returns the address of its gateway.
 func (s *system) zone(zone, tier, name string) string {
-	addr := freePort(s.t)
+	addr, hostNames := freePort(s.t), "  domain: "+domain+"\n"
+	if s.released[name] != "" {
+		hostNames = ""
+	}
 	s.start(name, progtest.Program(s.t, "cmd/zone"),
-		fmt.Sprintf("nats:\n  urls: [%q]\netcd:\n  endpoints: [%q]\nhttp:\n  listen: %s\ngateway:\n  auth: \"off\"\n"+
+		fmt.Sprintf("nats:\n  urls: [%q]\netcd:\n  endpoints: [%q]\nhttp:\n  listen: %s\ngateway:\n  auth: \"off\"\n%s"+
 			"zone:\n  zone: %s\n  tier: %s\n  region: r1\n  name: %s\n  dir: %s\n  model_every: 1s\n",
-			s.sub.NATSURL, s.etcd, addr, zone, tier, name, filepath.Join(s.dir, name)))
+			s.sub.NATSURL, s.etcd, addr, hostNames, zone, tier, name, filepath.Join(s.dir, name)))
 	return addr
 }
 
