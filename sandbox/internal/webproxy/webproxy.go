@@ -4,10 +4,8 @@ package webproxy
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +23,8 @@ const (
 // Proxy holds the connections to one server.
 type Proxy struct {
 	http1, http2 *http.Transport
+	dial         func(context.Context) (net.Conn, error)
+	known        atomic.Bool // a response or a frame has shown the server's protocol
 	http2Only    atomic.Bool
 	progress     func()
 }
@@ -40,7 +40,14 @@ func New(dial func(context.Context) (net.Conn, error), idleConns int, progress f
 	http2 := http1.Clone()
 	http2.IdleConnTimeout, http2.Protocols = 0, new(http.Protocols)
 	http2.Protocols.SetUnencryptedHTTP2(true)
-	return &Proxy{http1: http1, http2: http2, progress: progress}
+	http1.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, err := dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return newServerConn(conn), nil
+	}
+	return &Proxy{http1: http1, http2: http2, dial: dial, progress: progress}
 }
 
 // Do sends a request and puts the response into res. If the request's body is streamed, Do returns as soon as it has a
@@ -64,32 +71,6 @@ func (p *Proxy) Do(ctx context.Context, r *Request, res *sandbox.Result, done fu
 		_ = x.Close() // the response was read, or nobody needs it
 	}
 	return err
-}
-
-// roundTrip uses HTTP/1.1, except for gRPC and for a server that has shown that it speaks only HTTP/2.
-func (p *Proxy) roundTrip(ctx context.Context, r *Request) (*http.Response, error) {
-	req := r.http.WithContext(ctx)
-	if r.grpc || p.http2Only.Load() {
-		return p.http2.RoundTrip(req)
-	}
-	resp, err := p.http1.RoundTrip(req)
-	if err == nil || !isHTTP2Frame(err) {
-		return resp, err
-	}
-	p.http2Only.Store(true)
-	if r.body != nil {
-		return nil, errors.New("the server speaks only HTTP/2, which it gets from now on: send the request again")
-	}
-	if req.GetBody != nil {
-		req.Body, _ = req.GetBody() // from memory
-	}
-	return p.http2.RoundTrip(req)
-}
-
-// isHTTP2Frame recognizes the error of net/http about a response that begins with the length of a short frame. The
-// server has not processed the request then.
-func isHTTP2Frame(err error) bool {
-	return strings.Contains(err.Error(), `malformed HTTP response "\x00\x00`)
 }
 
 // CloseIdle closes the connections that are not in use.

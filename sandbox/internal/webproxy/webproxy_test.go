@@ -2,12 +2,20 @@ package webproxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
+	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/net/http2"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
@@ -52,4 +60,106 @@ func TestCallsBecomeRequests(t *testing.T) {
 			t.Errorf("%s: %q, %s, %v, done: %v", c.payload, res.Payload, res.FunctionError, err, done)
 		}
 	}
+}
+
+// greeter makes a server send its settings before it reads, as Node.js does.
+type greeter struct {
+	net.Conn
+	once    sync.Once
+	greeted chan struct{}
+}
+
+func (g *greeter) Read(p []byte) (int, error) {
+	<-g.greeted
+	return g.Conn.Read(p)
+}
+
+func (g *greeter) Write(p []byte) (int, error) {
+	defer g.once.Do(func() { close(g.greeted) })
+	return g.Conn.Write(p)
+}
+
+// A streamed body cannot be sent again after an attempt with HTTP/1.1.
+func TestFirstRequestToHTTP2ServerIsStreamed(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go new(http2.Server).ServeConn(&greeter{Conn: conn, greeted: make(chan struct{})},
+				&http2.ServeConnOpts{Handler: echo})
+		}
+	}()
+	p := New(func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+	}, 1, func() {})
+	defer p.CloseIdle()
+	head := &api.HTTPRequest{Method: http.MethodPut, Target: "/", Length: -1, Streamed: true}
+	r, err := NewRequest(&sandbox.Call{ID: "1", Payload: []byte("body"), HTTP: head}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var res sandbox.Result
+	if err := p.Do(t.Context(), r, &res, func() {}); err != nil {
+		t.Fatal(err)
+	}
+	x := res.Rest.(sandbox.Exchange)
+	defer x.Close()
+	if err := x.CloseWrite(nil); err != nil {
+		t.Fatal(err)
+	}
+	var got []byte
+	for err == nil {
+		var b []byte
+		b, err = x.Next(time.Second)
+		got = append(got, b...)
+	}
+	if !errors.Is(err, io.EOF) || string(got) != "body" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// rejecter is a server that responds to the head of a request and closes the connection. Its response can be read only
+// after a write has failed.
+type rejecter struct {
+	net.Conn
+	response io.Reader
+	once     sync.Once
+	failed   chan struct{}
+}
+
+func (c *rejecter) Write(p []byte) (int, error) {
+	c.once.Do(func() { close(c.failed) })
+	return len(p) / 2, syscall.EPIPE
+}
+
+func (c *rejecter) Read(p []byte) (int, error) {
+	<-c.failed
+	synctest.Wait() // until net/http has dealt with the write
+	return c.response.Read(p)
+}
+
+func (c *rejecter) Close() error { return nil }
+
+func TestResponseBeforeTheBodyIsRead(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := New(func(context.Context) (net.Conn, error) {
+			const response = "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno"
+			return &rejecter{response: strings.NewReader(response), failed: make(chan struct{})}, nil
+		}, 1, func() {})
+		head := &api.HTTPRequest{Method: http.MethodPut, Target: "/"}
+		r, err := NewRequest(&sandbox.Call{ID: "1", Payload: make([]byte, 100_000), HTTP: head}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var res sandbox.Result
+		if err := p.Do(t.Context(), r, &res, func() {}); err != nil || string(res.Payload) != "no" {
+			t.Errorf("%q, %v", res.Payload, err)
+		}
+	})
 }
