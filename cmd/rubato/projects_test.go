@@ -7,14 +7,15 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/needtest"
 )
 
-// deployProject deploys a directory for the tenant "projects".
-func deployProject(t *testing.T, name, dir string, flags ...string) {
+// deployProject deploys a directory for the tenant "projects". It returns the printed URL with a host name.
+func deployProject(t *testing.T, name, dir string, flags ...string) string {
 	t.Helper()
 	env := func(name string) string {
 		return map[string]string{"RUBATO_SERVER": gateway, "RUBATO_TENANT": "projects"}[name]
@@ -26,6 +27,7 @@ func deployProject(t *testing.T, name, dir string, flags ...string) {
 		}
 		t.Fatalf("exit code %d\n%s", code, out.String())
 	}
+	return regexp.MustCompile(`http://\S+\.fn\.localhost:\d+/`).FindString(out.String())
 }
 
 // expectPage sends a request, like "GET NAME/PATH", and looks for want in "STATUS CONTENT-TYPE BODY".

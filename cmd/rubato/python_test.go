@@ -3,8 +3,8 @@
 package main
 
 import (
-	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/needtest"
@@ -12,13 +12,14 @@ import (
 
 // generate makes projects with the real generators and servers. Copying stands in for "pip install -t".
 const generate = `
-micromamba create -qy -p "$PWD/env" -c conda-forge django gunicorn fastapi uvicorn \
+micromamba create -qy -p "$PWD/env" -c conda-forge django=5.2.9 gunicorn=25.3.0 fastapi=0.136.3 uvicorn=0.48.0 \
 	python="$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')"
 packages=$(env/bin/python -c 'import site; print(site.getsitepackages()[0])')
 install() { to=$1; shift; for name; do cp -r "$packages/$name" "$to"; done; }
 mkdir django
 env/bin/django-admin startproject mysite django
 env/bin/python django/manage.py migrate
+DJANGO_SUPERUSER_PASSWORD=analytical env/bin/python django/manage.py createsuperuser --noinput --username ada --email ""
 install django django asgiref sqlparse uvicorn h11 click
 
 cp -r django production
@@ -31,25 +32,31 @@ mkdir gunicorn/bin
 cp env/bin/gunicorn gunicorn/bin
 echo 'web: gunicorn mysite.wsgi' >gunicorn/Procfile
 
-install fastapi fastapi starlette pydantic pydantic_core annotated_doc annotated_types anyio idna typing_extensions.py \
-	typing_inspection uvicorn h11 click
-`
-
-func TestCompatPythonProjects(t *testing.T) {
-	t.Parallel()
-	needtest.Programs(t, "micromamba", "python3")
-	dir := t.TempDir()
-	writeSources(t, dir, map[string]string{"fastapi/main.py": `
+mkdir fastapi
+cat >fastapi/main.py <<'END'
 from fastapi import FastAPI, Request
 app = FastAPI()
 @app.get("/who")
 def who(request: Request): return [request.client.host, request.url_for("who").path]
-`})
-	sh := exec.CommandContext(t.Context(), "sh", "-ec", generate)
-	sh.Dir = dir
-	if out, err := sh.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+END
+install fastapi fastapi starlette pydantic pydantic_core annotated_doc annotated_types anyio idna typing_extensions.py \
+	typing_inspection uvicorn h11 click
+`
+
+// generating keeps parallel tests from generating the projects at once.
+var generating sync.Mutex
+
+func pythonProjects(t *testing.T) string {
+	t.Helper()
+	needtest.Programs(t, "micromamba", "python3")
+	generating.Lock()
+	defer generating.Unlock()
+	return generated(t, "python", generate)
+}
+
+func TestCompatPythonProjects(t *testing.T) {
+	t.Parallel()
+	dir := pythonProjects(t)
 	for _, name := range []string{"django", "production", "gunicorn", "fastapi"} {
 		deployProject(t, name, filepath.Join(dir, name))
 	}

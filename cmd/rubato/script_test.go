@@ -51,6 +51,14 @@ func (s suite) Run() int {
 	return code
 }
 
+func smallCluster(dir string) cluster.Options {
+	o := cluster.DefaultOptions(filepath.Join(dir, "cluster"), slog.New(slog.DiscardHandler))
+	o.Nodes, o.Schedulers, o.Coordinators = 1, 1, 1
+	o.Zone.Gateway.Auth, o.Zone.Gateway.Domain = "off", "fn.localhost"
+	o.Node.Node.Node.Slots, o.Node.Node.Node.Tags = 16, []string{"ssd"}
+	return o
+}
+
 func (s suite) run() (code int, err error) {
 	dir, err := os.MkdirTemp("", "rubato-script-*")
 	if err != nil {
@@ -62,10 +70,7 @@ func (s suite) run() (code int, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	o := cluster.DefaultOptions(filepath.Join(dir, "cluster"), slog.New(slog.DiscardHandler))
-	o.Nodes, o.Schedulers, o.Coordinators = 1, 1, 1
-	o.Zone.Gateway.Auth, o.Zone.Gateway.Domain = "off", "fn.localhost"
-	o.Node.Node.Node.Slots, o.Node.Node.Node.Tags = 16, []string{"ssd"}
+	o := smallCluster(dir)
 	cl, err := cluster.Up(ctx, o)
 	if err != nil {
 		return 0, err

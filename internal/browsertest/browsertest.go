@@ -172,6 +172,23 @@ func (p *Page) Run(script string) (string, error) {
 	return text, err
 }
 
+// Navigate runs a script that leaves the page, for example by submitting a form, and waits for the next page.
+func (p *Page) Navigate(script string) {
+	p.t.Helper()
+	if _, err := p.Run("window.leaving = true; setTimeout(() => {" + script + "\n})"); err != nil {
+		p.t.Fatal(err)
+	}
+	// A script fails when its page goes away.
+	for end := time.Now().Add(timeout); ; {
+		_, err := p.Run("await until(() => !window.leaving)")
+		if err == nil {
+			return
+		} else if time.Now().After(end) {
+			p.t.Fatal(err)
+		}
+	}
+}
+
 // Look sets the size of the page in pixels, and what the reader prefers: light or dark.
 func (p *Page) Look(width, height int, scheme string) {
 	p.t.Helper()

@@ -1,0 +1,162 @@
+//go:build compat
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/internal/browsertest"
+	"github.com/rubato-faas/rubato/internal/needtest"
+)
+
+// generated returns the directory .cache/compat/NAME, with what a shell script has made there. The script runs again
+// only if it has changed.
+func generated(t *testing.T, name, script string) string {
+	t.Helper()
+	dir, err := filepath.Abs("../../.cache/compat/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last, err := os.ReadFile(filepath.Join(dir, "script")); err == nil && string(last) == script {
+		return dir
+	}
+	sh := exec.CommandContext(t.Context(), "sh", "-ec", `rm -rf "$0"; mkdir -p "$0"; cd "$0"`+"\n"+script, dir)
+	if out, err := sh.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	writeSources(t, dir, map[string]string{"script": script})
+	return dir
+}
+
+// expectScript runs a script in a page, and compares what it returns. The browser must have reported no error,
+// except that a project has no icon.
+func expectScript(t *testing.T, p *browsertest.Page, script, want string) {
+	t.Helper()
+	got, err := p.Run(script)
+	faults := slices.DeleteFunc(p.Faults(), func(f string) bool { return strings.HasSuffix(f, "/favicon.ico") })
+	if err != nil || got != want || len(faults) > 0 {
+		t.Fatalf("%s\nreturns %q, %v; want %q; the browser reports %q", script, got, err, want, faults)
+	}
+}
+
+// Django checks the form's origin and two cookies, and redirects.
+func TestCompatDjangoAdmin(t *testing.T) {
+	t.Parallel()
+	browser := browsertest.Start(t)
+	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"))
+	p := browser.Open(url+"admin/", "")
+	expectScript(t, p, `return location.pathname + location.search`, "/admin/login/?next=/admin/")
+	p.Navigate(`const form = document.forms["login-form"];
+		form.username.value = "ada"; form.password.value = "analytical"; form.requestSubmit()`)
+	expectScript(t, p, `const header = getComputedStyle(document.getElementById("header"));
+		return [location.pathname, document.querySelector("#content h1").textContent, header.display].join()`,
+		"/admin/,Site administration,flex")
+}
+
+// nextProject is the generated project without Google's fonts, which the build would download. The added page has what
+// the first one lacks: state in the browser, and an action on the server.
+const nextProject = `
+export NEXT_TELEMETRY_DISABLED=1
+npx --yes create-next-app@16.4.3 site --js --app --no-tailwind --no-eslint --no-src-dir --use-npm --disable-git --yes
+cd site
+sed -i -e '/next\/font/d' -e 's/= Geist[_A-Za-z]*(/= (/' app/layout.js
+echo 'export default { output: "standalone" };' >next.config.mjs
+mkdir app/count
+echo '"use server"; export async function double(n) { return 2 * n; }' >app/count/double.js
+cat >app/count/page.js <<'END'
+"use client";
+import Link from "next/link";
+import { useEffect, useState } from "react";
+import { double } from "./double";
+export default function Count() {
+  const [n, set] = useState(0);
+  useEffect(() => set(21), []);
+  return <><button onClick={async () => set(await double(n))}>{n}</button><Link href="/">home</Link></>;
+}
+END
+npm run build
+`
+
+func TestCompatNextPage(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "node", "npm", "npx")
+	browser := browsertest.Start(t)
+	url := deployProject(t, "next", filepath.Join(generated(t, "next", nextProject), "site"))
+	const home = `await until(() => document.images.length && [...document.images].every(i => i.naturalWidth));
+		await until(() => document.title);
+		return document.title + " " + getComputedStyle(document.querySelector("main")).display`
+	expectScript(t, browser.Open(url, ""), home, "Create Next App flex")
+
+	p := browser.Open(url+"count", "")
+	expectScript(t, p, `const button = document.querySelector("button");
+		await until(() => button.textContent === "21");
+		button.click();
+		await until(() => button.textContent !== "21");
+		return button.textContent`, "42")
+	// The script would end if the link loaded a new document.
+	expectScript(t, p, `document.querySelector("a").click();`+home, "Create Next App flex")
+}
+
+// chatProject pings at an interval after which a connection counts as idle.
+const chatProject = `
+mkdir chat
+cd chat
+echo '{"scripts": {"start": "node server.js"}}' >package.json
+npm install --save-exact express@5.1.0 socket.io@4.8.1
+cat >server.js <<'END'
+const app = require("express")();
+const server = require("node:http").createServer(app);
+const io = require("socket.io")(server, { pingInterval: 3000 });
+app.get("/", (_, res) => res.sendFile(__dirname + "/index.html"));
+io.on("connection", (socket) => socket.on("chat", (text) => io.emit("chat", text)));
+server.listen(process.env.PORT);
+END
+cat >index.html <<'END'
+<!doctype html><script src="/socket.io/socket.io.js"></script>
+<script>
+const socket = io(), events = [];
+let pings = 0;
+socket.on("chat", (text) => events.push(text));
+socket.on("disconnect", (reason) => events.push("disconnected: " + reason));
+socket.io.on("ping", () => pings++);
+</script>
+END
+`
+
+// socket.io begins with long polling, and stays with it if the upgrade fails. Its sessions and rooms are in memory, so
+// all requests must reach one process. That takes a cluster with one node that does not count by use: others start a
+// further server as soon as the calls may need more than a core.
+func TestCompatSocketIOChat(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "node", "npm")
+	browser := browsertest.Start(t)
+	project := filepath.Join(generated(t, "chat", chatProject), "chat")
+	o := smallCluster(t.TempDir())
+	o.Zones, o.Node.Node.Node.ByUse = o.Zones[:1], false
+	cl, err := cluster.Up(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := cl.Down(); err != nil {
+			t.Error(err)
+		}
+	})
+	url := deployProject(t, "chat", project, "--server", cl.GatewayURL("edge"))
+	ada, bob := browser.Open(url, ""), browser.Open(url, "")
+	both := func(script, want string) {
+		t.Helper()
+		expectScript(t, ada, script, want)
+		expectScript(t, bob, script, want)
+	}
+	both(`return until(() => socket.connected && socket.io.engine.transport.name === "websocket")`, "true")
+	expectScript(t, ada, `socket.emit("chat", "hello"); pings = 0; return until(() => pings >= 2)`, "true")
+	expectScript(t, bob, `socket.emit("chat", "ü".repeat(200000)); return true`, "true") // several chunks
+	both(`await until(() => events.length > 1); return events.join().replace(/ü{200000}/, "long")`, "hello,long")
+}
