@@ -45,17 +45,18 @@ func expectScript(t *testing.T, p *browsertest.Page, script, want string) {
 	}
 }
 
-// Django checks the form's origin and two cookies, and redirects.
+// Django checks the form's origin and two cookies, and redirects. The session is in a node's copy of the database, and
+// the zone has one node.
 func TestCompatDjangoAdmin(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
-	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"))
+	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"), "--only-zone", "edge")
 	p := browser.Open(url+"admin/", "")
 	expectScript(t, p, `return location.pathname + location.search`, "/admin/login/?next=/admin/")
 	p.Navigate(`const form = document.forms["login-form"];
 		form.username.value = "ada"; form.password.value = "analytical"; form.requestSubmit()`)
 	expectScript(t, p, `const header = getComputedStyle(document.getElementById("header"));
-		return [location.pathname, document.querySelector("#content h1").textContent, header.display].join()`,
+		return [location.pathname, document.querySelector("#content h1")?.textContent, header.display].join()`,
 		"/admin/,Site administration,flex")
 }
 
