@@ -1,0 +1,52 @@
+package zonesched
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/record"
+)
+
+func TestZoneAccountsForAStreamUntilItsLastByte(t *testing.T) {
+	b := newBed(t, nil)
+	hb := b.report("n", 1, 1)
+	hb.HTTP = true
+	b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+	b.invoke("i1", "f", func(inv *api.Invocation) { inv.Streams = true })
+	run := find(b.acts, ActRun, "i1").Run
+	b.done("i1", "n", func(c *wire.Completion) { c.Streams, c.Exchange, c.Echo = true, run.Exchange, run.Echo })
+	if a := b.answered("i1", api.CodeOK); !a.Exchange || find(b.acts, ActSample, "") != nil {
+		t.Fatalf("answer %+v, actions %s", a, text(b.acts))
+	}
+	b.invoke("i2", "f")
+	b.ran("i2", "")
+	if b.step(&Event{Kind: EvCancel, ID: "i1"}); find(b.acts, ActCancelRun, "i1") == nil {
+		t.Errorf("the stream was not canceled: %s", text(b.acts))
+	}
+
+	b.done(wire.AfterID("i1"), "n", func(c *wire.Completion) {
+		c.Stream, c.FirstByteMs, c.RunMs, c.Echo = wire.StreamClosed, 10, 11500, run.Echo
+	})
+	b.ran("i2", "n")
+	if s := find(b.acts, ActSample, ""); s == nil || s.Sample.RunMs != 11500 {
+		t.Errorf("learned %s", text(b.acts))
+	}
+	d, _ := b.z.Decision("i1")
+	if d.Stream.State != record.StreamClosed || !strings.Contains(d.Explain(), "last byte after 11500.0 ms") {
+		t.Errorf("record %+v: %s", d.Stream, d.Explain())
+	}
+}
+
+func TestOlderNodeGetsNoHTTPRequest(t *testing.T) {
+	b := newBed(t, nil)
+	b.node("old", 1, 1)
+	b.invoke("i1", "f", func(inv *api.Invocation) { inv.HTTP = &api.HTTPRequest{Method: "GET"} })
+	b.ran("i1", "")
+	if a := b.answered("i1", api.CodeUnavailable); !a.Unsupported || !strings.Contains(a.Message, "node old") {
+		t.Errorf("answer %+v", a)
+	}
+	b.invoke("i1", "f") // as an event
+	b.ran("i1", "old")
+}
