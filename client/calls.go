@@ -152,8 +152,8 @@ type Function struct {
 	Published bool `json:"published,omitempty"`
 	// Mode is the function's own policy mode, if an operator has set one. Deploy ignores it.
 	Mode string `json:"mode,omitempty"`
-	// URL is where the function serves HTTP, and AliasURLs has the URL of each alias. Deploy ignores both, and gateways of
-	// earlier releases do not send them.
+	// URL is where the function serves HTTP, and AliasURLs has the URL of each alias. Deploy ignores both, and gateways
+	// of earlier releases do not send them.
 	URL       string            `json:"url,omitempty"`
 	AliasURLs map[string]string `json:"alias_urls,omitempty"`
 	// Arch, Accelerator and Tags are what the function needs from its node; see api.Labels.

@@ -44,7 +44,8 @@ type functionView struct {
 	Mode string `json:"mode,omitempty"`
 	// Published is set in lists of versions only.
 	Published bool `json:"published,omitempty"`
-	// URL is the function URL, and AliasURLs has that of each alias. In lists of versions, only published ones have a URL.
+	// URL is the function URL, and AliasURLs has that of each alias. In lists of versions, only published ones have a
+	// URL.
 	URL       string            `json:"url,omitempty"`
 	AliasURLs map[string]string `json:"alias_urls,omitempty"`
 }

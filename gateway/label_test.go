@@ -9,8 +9,9 @@ import (
 // Links and DNS records have these labels, so they must never change.
 func TestLabels(t *testing.T) {
 	for text, want := range map[string]string{
-		"shop": "shop", "my-shop.acme": "my-shop--acme", "shop:live.acme": "shop--live--acme", "shop:3.acme": "shop--3--acme",
-		"Shop": "shop---1", "my_shop": "my-shop---4", "My_Shop.acme": "my-shop-acme---lx",
+		"shop": "shop", "my-shop.acme": "my-shop--acme", "shop:live.acme": "shop--live--acme",
+		"shop:3.acme": "shop--3--acme",
+		"Shop":        "shop---1", "my_shop": "my-shop---4", "My_Shop.acme": "my-shop-acme---lx",
 		"shop--acme":            "shop--acme---0", // not the function shop of the tenant acme
 		strings.Repeat("a", 63): strings.Repeat("a", 63),
 		strings.Repeat("a", 64): "", strings.Repeat("A", 60): "", "xn.acme": "", "shop:live": "",

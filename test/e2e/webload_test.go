@@ -54,7 +54,8 @@ func TestLargeBodiesAndManyConnections(t *testing.T) {
 		t.Run("gateway in "+zone, func(t *testing.T) {
 			s := newSystem(t)
 			s.globals(1)
-			gateways := map[string]string{"core": s.zone("core", "core", "core-s1"), "edge": s.zone("edge", "edge", "edge-s1")}
+			gateways := map[string]string{"core": s.zone("core", "core", "core-s1"),
+				"edge": s.zone("edge", "edge", "edge-s1")}
 			s.node("core", "core-n1", 2)
 			nodesUp(t, connect(t, "default", gateways["core"]), 1)
 			deployWeb(t, []string{gateways["core"], gateways["edge"]}, "--only-zone", "core", "--run-timeout", "10m")

@@ -35,7 +35,10 @@ func TestIntegrationWebCallsDuringAnUpgrade(t *testing.T) {
 			nodesUp(t, connect(t, "default", gateways["core-s1"]), 1)
 			gateways["core-s2"], gateways["edge-s1"] = s.zone("core", "core", "core-s2"), s.zone("edge", "edge", "edge-s1")
 			addr := gateways[c.gateway]
-			until(t, "ready", func() error { return connect(t, "default", gateways["edge-s1"]).Look(t.Context(), "zone", new(any)) })
+			until(t, "ready", func() error {
+				return connect(t, "default", gateways["edge-s1"]).Look(t.Context(), "zone",
+					new(any))
+			})
 			deployWeb(t, []string{gateways["edge-s1"], addr}) // the zone edge has no node
 			v := visitor{addr: addr, base: "http://" + addr + "/function/web"}
 			for range 4 { // any scheduler of the zone may relay
