@@ -32,11 +32,11 @@ type Config struct {
 	Domain       string `koanf:"domain" doc:"each function is the root of NAME.DOMAIN, like shop.fn.example.org"`
 	DomainTenant string `koanf:"domain_tenant" doc:"tenant of NAME.DOMAIN; the others have NAME--TENANT.DOMAIN"`
 	// CustomDomains has the function of each further host name.
-	CustomDomains map[string]string `koanf:"custom_domains" doc:"functions by host name, like shop.example.org: shop.acme"`
+	CustomDomains map[string]string `koanf:"custom_domains" doc:"functions by host name: {shop.example.org: shop.acme}"`
 	// Certificates are for the host names of functions. The owner of the listener loads them.
 	Certificates map[string]string `koanf:"certificates" doc:"for host names of functions: {CERT_FILE: KEY_FILE}, as PEM"`
 	// TrustedProxies are networks in CIDR notation, or addresses. Without them, the caller is the connection's peer.
-	TrustedProxies []string `koanf:"trusted_proxies" doc:"proxies whose X-Forwarded-For names the caller, like 10.0.0.0/8"`
+	TrustedProxies []string `koanf:"trusted_proxies" doc:"proxies whose X-Forwarded-For counts, like 10.0.0.0/8"`
 	// MaxInFlight limits the requests in progress, MaxTenantInFlight those of one tenant. More get 429.
 	MaxInFlight       int64 `koanf:"max_in_flight" doc:"requests in progress at once; more get 429"`
 	MaxTenantInFlight int64 `koanf:"max_tenant_in_flight" doc:"requests of one tenant in progress at once; more get 429"`
