@@ -34,7 +34,7 @@ func (n *node) joinMs(now time.Time, f *function, free int) float64 {
 		return 0
 	}
 	for _, r := range n.running {
-		if r.h == f.h && r.cold && !(r.prewarm && up) {
+		if r.h == f.h && r.cold && (!r.prewarm || !up) {
 			takesMs, _ := f.startMs(r.from)
 			return max(takesMs-n.fleet.ranMs(now, r), 0)
 		}

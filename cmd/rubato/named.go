@@ -114,7 +114,7 @@ func (o *deployOptions) kind(a []string) (kind api.Package, ok bool) {
 	if err != nil {
 		return "", false
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }()
 	head, err := io.ReadAll(io.LimitReader(file, 4))
 	if isScript(head) || bytes.Equal(head, []byte("\x7fELF")) || bytes.Equal(head, []byte("\x00asm")) {
 		return api.PackageFile, err == nil

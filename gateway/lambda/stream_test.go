@@ -19,7 +19,7 @@ func events(t *testing.T, out *sdk.InvokeWithResponseStreamOutput) (payload stri
 	end types.InvokeWithResponseStreamCompleteEvent) {
 	t.Helper()
 	stream, completions := out.GetStream(), 0
-	defer stream.Close()
+	defer func() { _ = stream.Close() }()
 	for e := range stream.Events() {
 		switch e := e.(type) {
 		case *types.InvokeWithResponseStreamResponseEventMemberPayloadChunk:

@@ -50,7 +50,7 @@ func TestReadsAheadOnlyALittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		body := &endless{}
 		r := NewReader(io.NopCloser(body), func() {})
-		defer r.Close()
+		defer func() { _ = r.Close() }()
 		if synctest.Wait(); body.Load() > 2*MaxBytes {
 			t.Errorf("read %d bytes ahead", body.Load())
 		}

@@ -18,7 +18,7 @@ func TestWindowOrdersRequestsAndRepeatsReplies(t *testing.T) {
 			t.Fatal(err)
 		}
 		bus := hub.Connect()
-		defer bus.Close()
+		defer func() { _ = bus.Close() }()
 		conn, replies := messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler)), make(chan *wire.Chunk, 8)
 		if _, err := conn.Subscribe(messaging.On(conn, "gateway", func(c *wire.Chunk) { replies <- c })); err != nil {
 			t.Fatal(err)

@@ -26,7 +26,7 @@ func invokeStream(t *testing.T, c *lambda.Client, name, event string) (payload s
 		t.Fatal(err)
 	}
 	stream := out.GetStream()
-	defer stream.Close()
+	defer func() { _ = stream.Close() }()
 	for e := range stream.Events() {
 		switch e := e.(type) {
 		case *types.InvokeWithResponseStreamResponseEventMemberPayloadChunk:

@@ -177,7 +177,7 @@ func compareExchanges(t *testing.T, direct, proxied visitor) {
 // The caller sends each line only when the last one has come back.
 func testFullDuplex(t *testing.T, v visitor) {
 	body, send := io.Pipe()
-	defer send.Close()
+	defer func() { _ = send.Close() }()
 	resp, err := v.do(v.request(http.MethodPost, "/duplex", body))
 	if err != nil {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func testGRPC(t *testing.T, gateway string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	c, ctx := pb.NewTestServiceClient(conn), metadata.AppendToOutgoingContext(t.Context(), "color", "blue")
 	payloads := [][]byte{[]byte("short"), bytes.Repeat([]byte("long"), 500<<10), nil}
 	for _, p := range payloads {

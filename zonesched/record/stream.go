@@ -41,12 +41,12 @@ func (r *Ring) Streamed(id string, m *wire.Completion) {
 }
 
 func (d *Decision) explainStream(t *text) {
-	switch s := d.Stream; {
-	case s.State == StreamOpen:
+	switch s := d.Stream; s.State {
+	case StreamOpen:
 		t.say("Its stream is still open.")
-	case s.State == StreamIdle:
+	case StreamIdle:
 		t.say("Its stream is still open, as an idle connection without a slot.")
-	case s.State == StreamClosed:
+	case StreamClosed:
 		t.say("It streamed: first byte after %.1f ms, last byte after %.1f ms.", s.FirstByteMs, d.Timing.RunMs)
 	}
 }

@@ -107,7 +107,7 @@ func (n *Network) Dial(ctx context.Context, port int) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("socket in the function's network: %v", err) // no error of the server
 	}
-	defer s.Close()
+	defer func() { _ = s.Close() }()
 	if err := connect(ctx, int(s.Fd()), port); err != nil {
 		return nil, err
 	}

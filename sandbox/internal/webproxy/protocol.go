@@ -60,7 +60,7 @@ func (p *Proxy) probe(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the read
 	if closeWrite(conn) != nil {
 		return

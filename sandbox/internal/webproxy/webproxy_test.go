@@ -86,7 +86,7 @@ func TestFirstRequestToHTTP2ServerIsStreamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	defer func() { _ = l.Close() }()
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
@@ -108,7 +108,7 @@ func TestFirstRequestToHTTP2ServerIsStreamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := res.Rest.(sandbox.Exchange)
-	defer x.Close()
+	defer func() { _ = x.Close() }()
 	if err := x.CloseWrite(nil); err != nil {
 		t.Fatal(err)
 	}
