@@ -10,7 +10,7 @@ import (
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom, NoSketch and Named need version 4.
+// AffinityFrom, NoSketch, SingleServer and Named need version 4.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -42,6 +42,8 @@ type Extras struct {
 	AffinityFrom AffinitySource `msgpack:"afr,omitempty" json:"affinity_from,omitempty"`
 	// NoSketch keeps gateways from deriving a Sketch and a route from the function's requests.
 	NoSketch bool `msgpack:"nsk,omitempty" json:"no_sketch,omitempty"`
+	// SingleServer sends all calls of a web server to one process, for state in its memory. Sites has one zone then.
+	SingleServer bool `msgpack:"one,omitempty" json:"single_server,omitempty"`
 	// Named lists settings that the owner has chosen, although "rubato deploy" can detect them, like "command". That
 	// command keeps them in the next version, and detects the others again. Nothing else reads the list.
 	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`
@@ -218,6 +220,8 @@ func (e *Extras) validate(rt Runtime) error {
 	for _, zone := range e.Sites[:min(len(e.Sites), maxOrigins)] {
 		v.Add(CheckName("zone", zone))
 	}
+	v.Require(!e.SingleServer || e.Web != nil, "single server: only for web servers")
+	v.Require(!e.SingleServer || len(e.Sites) == 1, "single server in %d zones: want one zone", len(e.Sites))
 	v.Add(e.AffinityFrom.Validate())
 	v.Require(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)
 	kept := e.KeptBytes()

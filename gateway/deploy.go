@@ -119,6 +119,9 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 		return nil, fmt.Errorf("%w: timeout_ms and objective_deadline_ms: want at most %d", api.ErrInvalid, maxDeadlineMs)
 	}
 	f := d.function(c.Tenant, r.PathValue("name"), size)
+	if f.SingleServer && len(f.Sites) == 0 {
+		f.Sites = []string{s.zones.own}
+	}
 	if err := errors.Join(validate(&f), unsupported(&f)); err != nil {
 		return nil, err
 	}

@@ -105,6 +105,9 @@ func (z *Zone) warm(now time.Time, f *function, count int, out []Action) ([]Acti
 // free slots. Calls come first: among nodes with the same labels, prewarms take at most half of the free slots. They
 // evict no sandbox that a function asks for, and none at all without mayEvict.
 func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
+	if f.home() != nil {
+		return nil
+	}
 	var best *node
 	boxes := 0
 	look := func(n *node) {
@@ -171,7 +174,7 @@ func (z *Zone) prewarmAsked(now time.Time, id string, count int, out []Action) [
 
 // prewarmFor starts a sandbox of f on n since the policy asks for it. It does nothing in the pause after a failure.
 func (z *Zone) prewarmFor(now time.Time, f *function, n *node, out []Action) []Action {
-	if now.Before(f.warmAt) {
+	if now.Before(f.warmAt) || f.home() != nil {
 		return out
 	}
 	return z.prewarm(now, f, n, out)

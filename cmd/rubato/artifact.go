@@ -133,7 +133,7 @@ func (o *deployOptions) takeAdvice(cmd *cobra.Command, art *pack.Artifact) {
 	if !cmd.Flags().Changed("memory") {
 		o.named.MemoryMB = cmp.Or(art.MemoryMB, o.named.MemoryMB)
 	}
-	o.named.Concurrency = cmp.Or(o.named.Concurrency, art.Concurrency)
+	o.named.Concurrency, o.stateful = cmp.Or(o.named.Concurrency, art.Concurrency), art.Stateful
 }
 
 // uploadLayers stores the layers of --layer, in their order. An empty name is for a function without layers.

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/internal/browsertest"
 	"github.com/rubato-faas/rubato/internal/needtest"
 )
@@ -45,12 +44,11 @@ func expectScript(t *testing.T, p *browsertest.Page, script, want string) {
 	}
 }
 
-// Django checks the form's origin and two cookies, and redirects. The session is in a node's copy of the database, and
-// the zone has one node.
+// Django checks the form's origin and two cookies, and redirects. The session is in a node's copy of the database.
 func TestCompatDjangoAdmin(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
-	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"), "--only-zone", "edge")
+	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"), "--single-server")
 	p := browser.Open(url+"admin/", "")
 	expectScript(t, p, `return location.pathname + location.search`, "/admin/login/?next=/admin/")
 	p.Navigate(`const form = document.forms["login-form"];
@@ -131,25 +129,13 @@ END
 `
 
 // socket.io begins with long polling, and stays with it if the upgrade fails. Its sessions and rooms are in memory, so
-// all requests must reach one process. That takes a cluster with one node that does not count by use: others start a
-// further server as soon as the calls may need more than a core.
+// all requests must reach one process.
 func TestCompatSocketIOChat(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "node", "npm")
 	browser := browsertest.Start(t)
 	project := filepath.Join(generated(t, "chat", chatProject), "chat")
-	o := smallCluster(t.TempDir())
-	o.Zones, o.Node.Node.Node.ByUse = o.Zones[:1], false
-	cl, err := cluster.Up(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := cl.Down(); err != nil {
-			t.Error(err)
-		}
-	})
-	url := deployProject(t, "chat", project, "--server", cl.GatewayURL("edge"))
+	url := deployProject(t, "chat", project, "--single-server")
 	ada, bob := browser.Open(url, ""), browser.Open(url, "")
 	both := func(script, want string) {
 		t.Helper()

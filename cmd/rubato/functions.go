@@ -121,6 +121,8 @@ With --example, neither NAME nor PATH is needed: it deploys a function that come
 		"zone that may run the function; other zones forward its calls (repeatable; \"\": all zones)")
 	fl.StringVar((*string)(&f.AffinityFrom), "affinity-from", "",
 		"where a request has its affinity key: header:NAME, cookie:NAME, query:NAME, path:N or json:FIELD (\"\": nowhere)")
+	fl.BoolVar(&f.SingleServer, "single-server", false,
+		"send all calls to one process of a web server, in one zone: for sessions or rooms in its memory")
 	fl.BoolVar(&f.NoSketch, "no-sketch", false, "do not predict run times from the routes and arguments of requests")
 	fl.IntVar(
 		&f.MinWarm, "min-warm", 0,
@@ -162,6 +164,7 @@ type deployOptions struct {
 	environ, envFiles []string
 	address           api.HTTP
 	reset, noCheck    bool
+	stateful          string // see pack.Artifact
 
 	// See named.go.
 	namedBefore []string // the list of the previous version
@@ -185,6 +188,7 @@ var settings = map[string]func(to, named *client.Function){
 	"only-zone":     func(to, named *client.Function) { to.Sites = named.Sites },
 	"affinity-from": func(to, named *client.Function) { to.AffinityFrom = named.AffinityFrom },
 	"no-sketch":     func(to, named *client.Function) { to.NoSketch = named.NoSketch },
+	"single-server": func(to, named *client.Function) { to.SingleServer = named.SingleServer },
 	"min-warm":      func(to, named *client.Function) { to.MinWarm = named.MinWarm },
 	"idempotent":    func(to, named *client.Function) { to.Idempotent = named.Idempotent },
 	"network":       func(to, named *client.Function) { to.Network = named.Network },
@@ -215,6 +219,7 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 	if f.Web == nil && f.Interpreter != "" {
 		f.Concurrency = 0
 	}
+	f.SingleServer = f.SingleServer && f.Web != nil
 	for flag, set := range settings {
 		if changed(flag) {
 			set(&f, named)
@@ -313,6 +318,9 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 		return o.withRepeated(err)
 	} else if err != nil {
 		return err
+	}
+	if o.stateful != "" && !f.SingleServer {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s need one process: deploy again with --single-server\n", o.stateful)
 	}
 	tellAddress(cmd, g, &f)
 	return showDeployed(cmd, g, f)

@@ -151,6 +151,9 @@ func printScheduling(w io.Writer, f *client.Function) {
 	if len(f.Sites) > 0 {
 		lines = append(lines, "Runs only in: "+strings.Join(f.Sites, ", "))
 	}
+	if f.SingleServer {
+		lines = append(lines, "Servers: one for all calls")
+	}
 	if f.AffinityFrom != "" {
 		lines = append(lines, "Affinity key from: "+string(f.AffinityFrom))
 	}

@@ -69,7 +69,7 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 		{"python", "--handler=app.other --layer=" + filepath.Join(dir, "web")},
 		{"handlers", "--runtime=nodejs"},
 		{"ol", "--env=MODE=named"},
-		{"script", "--web --port=3000 " + arch},
+		{"script", "--web --port=3000 --single-server " + arch},
 		{"module.wasm", arch},
 		{"image.tar", ""},
 		{"image.tar", "--command=/named --port=3000 " + arch},

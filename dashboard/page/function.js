@@ -111,7 +111,7 @@ function facts(f) {
   return el("p", {class: "quiet"}, [`Version ${f.version}`, kind(f), `${memory(f.memory_mb)} of memory`,
     `time limit ${ms(f.timeout_ms)}`, f.objective_deadline_ms > 0 && `deadline ${ms(f.objective_deadline_ms)}`,
     f.sites && `only in ${f.sites.join(", ")}`, f.affinity_from && `affinity key from ${f.affinity_from}`,
-    f.no_sketch && "request sketches off", f.description].filter(Boolean).join(" · "));
+    f.single_server && "single server", f.no_sketch && "request sketches off", f.description].filter(Boolean).join(" · "));
 }
 
 async function use(path, headers, declared) {

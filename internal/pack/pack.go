@@ -44,6 +44,8 @@ type Artifact struct {
 	Guessed string
 	// Warnings say what will not work as its author may expect, and what to do.
 	Warnings []string
+	// Stateful says what fails unless all calls reach one process; empty if nothing is known to.
+	Stateful string
 	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.
 	MemoryMB, Concurrency int
 

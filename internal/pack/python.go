@@ -45,6 +45,7 @@ func (a *Artifact) warnDjango(names map[string]*zip.File) {
 	if names["db.sqlite3"] != nil {
 		a.warn("db.sqlite3 is read-only in a function. With DEBUG, each node uses a temporary copy. " +
 			"To keep data, use a database server")
+		a.Stateful = "logins with db.sqlite3"
 	}
 }
 

@@ -77,6 +77,9 @@ func (a *Artifact) lookForServer(z *zip.Reader) (err error) {
 		a.Interpreter = cmp.Or(a.Interpreter, startedBy(a.Command))
 		err = errors.Join(a.pipPrograms(names), a.nextCache(names))
 	}
+	if names["node_modules/socket.io/package.json"] != nil || names["socketio/__init__.py"] != nil {
+		a.Stateful = "socket.io's long polling, and its rooms without an adapter,"
+	}
 	if err == nil && a.Arch == "" {
 		a.Arch, err = archOf(z)
 	}

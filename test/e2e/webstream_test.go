@@ -3,10 +3,13 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptrace"
 	"os"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -143,4 +146,36 @@ type countedZeros struct{ atomic.Int64 }
 func (z *countedZeros) Read(b []byte) (int, error) {
 	z.Add(int64(len(b)))
 	return zeros{}.Read(b)
+}
+
+// A burst on a cold function would otherwise start several servers.
+func TestSingleServerGetsAllCalls(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t)
+	s.globals(1)
+	gateways := []string{s.zone("core", "core", "core-s1"), s.zone("edge", "edge", "edge-s1")}
+	s.node("core", "core-n1", 2)
+	s.node("core", "core-n2", 2)
+	s.node("edge", "edge-n1", 2)
+	nodesUp(t, connect(t, "default", gateways[0]), 2)
+	deployWeb(t, gateways, "--single-server", "--concurrency", "3")
+	rubato(t, gateways[0], "flush")
+	var instances sync.Map
+	var callers sync.WaitGroup
+	for i := range 16 {
+		callers.Go(func() {
+			for range 20 {
+				instance, err := visit(gateways[i%2]).get("/instance?ms=" + strconv.Itoa(i))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				instances.Store(instance, true)
+			}
+		})
+	}
+	callers.Wait()
+	if got := maps.Collect(instances.Range); len(got) != 1 {
+		t.Errorf("calls reached these servers: %v", got)
+	}
 }

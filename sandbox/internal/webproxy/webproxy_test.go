@@ -15,8 +15,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/net/http2"
-
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox"
 )
@@ -62,21 +60,15 @@ func TestCallsBecomeRequests(t *testing.T) {
 	}
 }
 
-// greeter makes a server send its settings before it reads, as Node.js does.
-type greeter struct {
-	net.Conn
-	once    sync.Once
-	greeted chan struct{}
-}
+// greeters makes a server send an empty SETTINGS frame before it reads, as Node.js does.
+type greeters struct{ net.Listener }
 
-func (g *greeter) Read(p []byte) (int, error) {
-	<-g.greeted
-	return g.Conn.Read(p)
-}
-
-func (g *greeter) Write(p []byte) (int, error) {
-	defer g.once.Do(func() { close(g.greeted) })
-	return g.Conn.Write(p)
+func (l greeters) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil {
+		_, _ = io.WriteString(conn, "\x00\x00\x00\x04\x00\x00\x00\x00\x00")
+	}
+	return conn, err
 }
 
 // A streamed body cannot be sent again after an attempt with HTTP/1.1.
@@ -88,12 +80,9 @@ func TestFirstRequestToHTTP2ServerIsStreamed(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			go new(http2.Server).ServeConn(&greeter{Conn: conn, greeted: make(chan struct{})},
-				&http2.ServeConnOpts{Handler: echo})
-		}
-	}()
+	server := &http.Server{Handler: echo, Protocols: new(http.Protocols)}
+	server.Protocols.SetUnencryptedHTTP2(true)
+	go func() { _ = server.Serve(greeters{l}) }()
 	p := New(func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
 	}, 1, func() {})

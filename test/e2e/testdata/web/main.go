@@ -37,7 +37,11 @@ func main() {
 	mux.HandleFunc("/events", events)
 	mux.HandleFunc("/duplex", duplex)
 	mux.HandleFunc("/socket", socket)
-	mux.HandleFunc("/instance", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, instance) })
+	mux.HandleFunc("/instance", func(w http.ResponseWriter, r *http.Request) {
+		ms, _ := strconv.Atoi(r.FormValue("ms"))
+		<-time.After(time.Duration(ms) * time.Millisecond)
+		fmt.Fprint(w, instance)
+	})
 	mux.HandleFunc("/hang", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	mux.Handle("/grpc.testing.TestService/", rpc)
 	s := http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: mux, Protocols: new(http.Protocols)}
