@@ -60,15 +60,25 @@ func TestCallsBecomeRequests(t *testing.T) {
 	}
 }
 
-// greeters makes a server send an empty SETTINGS frame before it reads, as Node.js does.
+// greeters makes a server send a SETTINGS frame on an empty connection, too, as Node.js does.
 type greeters struct{ net.Listener }
 
 func (l greeters) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	if err == nil {
-		_, _ = io.WriteString(conn, "\x00\x00\x00\x04\x00\x00\x00\x00\x00")
+	return &greeter{Conn: conn}, err
+}
+
+type greeter struct {
+	net.Conn
+	read int
+}
+
+func (g *greeter) Read(p []byte) (int, error) {
+	n, err := g.Conn.Read(p)
+	if g.read += n; g.read == 0 {
+		_, _ = io.WriteString(g.Conn, "\x00\x00\x00\x04\x00\x00\x00\x00\x00")
 	}
-	return conn, err
+	return n, err
 }
 
 // A streamed body cannot be sent again after an attempt with HTTP/1.1.
