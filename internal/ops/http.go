@@ -80,7 +80,7 @@ func DefaultLimits() Limits {
 func Serve(ctx context.Context, ln net.Listener, h http.Handler, l Limits) error {
 	base, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
-	p := parting{idle: map[net.Conn]time.Time{}}
+	p := parting{idle: map[net.Conn]bool{}}
 	srv := &http.Server{
 		Handler:           p.handler(h),
 		ConnState:         p.note,

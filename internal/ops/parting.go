@@ -13,12 +13,13 @@ const partingTime = 250 * time.Millisecond
 
 // parting closes connections so that no request is lost. If a server closes a connection that waits for the next
 // request, the client may just be sending one, and cannot know whether it ran. So a server that is about to stop first
-// asks its clients to close their connections after the next answer. It does not wait for clients that have been
-// silent for partingTime.
+// asks its clients to close their connections after the next answer. A client with a pool can take any of its
+// connections, so the server waits for all of them, unless all have been silent for partingTime.
 type parting struct {
 	leaving atomic.Bool
 	mu      sync.Mutex
-	idle    map[net.Conn]time.Time // connections without a request, and since when
+	idle    map[net.Conn]bool // connections without a request
+	usedAt  time.Time         // when a connection last changed its state, other than by closing
 }
 
 func (p *parting) handler(h http.Handler) http.Handler {
@@ -34,8 +35,11 @@ func (p *parting) handler(h http.Handler) http.Handler {
 func (p *parting) note(c net.Conn, s http.ConnState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s == http.StateIdle {
-		p.idle[c] = time.Now()
+	if s != http.StateClosed {
+		p.usedAt = time.Now()
+	}
+	if s == http.StateIdle || s == http.StateNew {
+		p.idle[c] = true
 	} else {
 		delete(p.idle, c)
 	}
@@ -54,10 +58,5 @@ func (p *parting) leave() {
 func (p *parting) expects() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, since := range p.idle {
-		if time.Since(since) < partingTime {
-			return true
-		}
-	}
-	return false
+	return len(p.idle) > 0 && time.Since(p.usedAt) < partingTime
 }

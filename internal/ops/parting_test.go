@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// A server that is about to stop waits until those clients have closed their connections that have just used them, but
-// not long. It does not wait for others.
+// A server that is about to stop waits until its clients have closed their connections, but not long. It does not wait
+// if all are silent.
 func TestLeaveWaitsForRecentClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := parting{idle: map[net.Conn]time.Time{}}
+		p := parting{idle: map[net.Conn]bool{}}
 		h := p.handler(http.NotFoundHandler())
 		asksToClose := func() bool {
 			w := httptest.NewRecorder()
@@ -34,12 +34,12 @@ func TestLeaveWaitsForRecentClients(t *testing.T) {
 		if d := took(); d != 0 {
 			t.Errorf("waits %v for a silent client", d)
 		}
-		p.note(recent, http.StateIdle)
+		p.note(recent, http.StateActive) // so its client's next request takes the old connection
 		gone := time.AfterFunc(partingTime/2, func() {
 			if !asksToClose() {
 				t.Error("does not ask a client to close its connection")
 			}
-			p.note(recent, http.StateClosed)
+			p.note(old, http.StateClosed)
 		})
 		if d := took(); gone.Stop() || d >= partingTime {
 			t.Errorf("waited %v for a client that left after %v", d, partingTime/2)
