@@ -52,7 +52,7 @@ func extrasVersion(e *api.Extras) int {
 func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.CallerHeaders) > 0 }
 
 // RunsFrom returns the oldest version whose schedulers run a function as its owner wants. They may ignore what is only
-// for people and for the function's own address, except CallerHeaders: without these, a caller could get the answer for
+// for people and for the function URL, except CallerHeaders: without these, a caller could get the response for
 // another one, and a demanded isolation. Without HoldMemory and Isolated they run it as they run all functions.
 // Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
 // AffinityFrom a function is only slower, and they make no sketches.

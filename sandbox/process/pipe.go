@@ -139,7 +139,7 @@ func (o *output) note(line string) {
 	}
 }
 
-// listen sets who hears what is printed outside of calls, if nobody did before.
+// listen sets who receives what is printed outside of calls, if nobody did before.
 func (o *output) listen(emit sandbox.Output) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -216,7 +216,7 @@ func TestTakeOverRunsNothingTwice(t *testing.T) {
 	first := ran()
 	lead.Kill()
 	b.until("the standby leads", follow.leads)
-	b.must(follow.sched.Wait(b.ctx, func() {})) // and hears: these nodes say nothing twice
+	b.must(follow.sched.Wait(b.ctx, func() {})) // and is subscribed: these nodes send nothing twice
 	for _, w := range nodes {                   // one has ended meanwhile
 		if slices.Contains(w.ran(), "a0") {
 			w.finish("a0")
