@@ -75,6 +75,9 @@ func (f *Function) Fingerprint() uint64 {
 
 // Artifacts returns the digests of the function's artifact and layers.
 func (f *Function) Artifacts() []string {
+	if f.IsModel() {
+		return nil
+	}
 	out := []string{f.Artifact}
 	for i := range f.Layers {
 		out = append(out, f.Layers[i].Artifact)
@@ -119,8 +122,10 @@ func (f *Function) Clone() Function {
 // Requires returns all that a node must offer to run the function: Needs, and the abilities that its package takes.
 func (f *Function) Requires() Labels {
 	l := f.Needs
-	l.Runs = nil
+	l.Runs, l.Models = nil, nil
 	switch {
+	case f.IsModel():
+		l.Runs, l.Models = []string{RunsModels}, []string{CanonicalModel(f.Model)}
 	case f.Package == PackageImage:
 		l.Runs = append(l.Runs, RunsImage)
 	case f.Package == PackageZip || len(f.Layers) > 0:
@@ -148,16 +153,23 @@ func (f *Function) Requires() Labels {
 	return l
 }
 
+const maxMemoryMB = 1 << 20
+
 // Validate reports all errors at once.
 func (f *Function) Validate() error {
 	var v Validator
 	v.Add(CheckName("tenant", f.Tenant), CheckFunction(f.Name))
-	v.Require(f.Runtime == RuntimeProcess || f.Runtime == RuntimeWasm,
-		"runtime %q: want process or wasm", clip(string(f.Runtime)))
-	v.Require(len(f.Artifact) == 64, "artifact %q: want the SHA-256 of the artifact in hex", clip(f.Artifact))
-	v.Require(f.ArtifactBytes > 0 && f.ArtifactBytes <= MaxArtifactBytes,
-		"artifact of %d bytes: want 1-%d", f.ArtifactBytes, int64(MaxArtifactBytes))
-	v.Require(f.MemoryMB >= 1 && f.MemoryMB <= 1<<20, "memory %d MB: want 1-1048576", f.MemoryMB)
+	if f.IsModel() {
+		f.validateModel(&v)
+	} else {
+		v.Require(f.Runtime == RuntimeProcess || f.Runtime == RuntimeWasm,
+			"runtime %q: want process or wasm", clip(string(f.Runtime)))
+		v.Require(len(f.Artifact) == 64, "artifact %q: want the SHA-256 of the artifact in hex", clip(f.Artifact))
+		v.Require(f.ArtifactBytes > 0 && f.ArtifactBytes <= MaxArtifactBytes,
+			"artifact of %d bytes: want 1-%d", f.ArtifactBytes, int64(MaxArtifactBytes))
+	}
+	v.Require(f.MemoryMB >= 1 && f.MemoryMB <= maxMemoryMB, "memory %d MB: want 1-%d", f.MemoryMB, maxMemoryMB)
+	v.Require(len(f.Needs.Models) == 0, "needs: only attached servers have models")
 	v.Require(f.Timeout >= time.Millisecond && f.Timeout <= MaxTimeout,
 		"timeout %v: want 1ms-%v", f.Timeout, MaxTimeout)
 	v.Add(f.Objective.validate())

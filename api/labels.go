@@ -24,6 +24,8 @@ type Labels struct {
 	// isolate functions (IsolationLandlock and better), and NetworkOutbound. Nodes of the first release report none, so
 	// they get only functions that are one file. What a function needs follows from its package: see Function.Requires.
 	Runs []string `msgpack:"rn,omitempty" json:"runs,omitempty"`
+	// Models are the canonical names of the models of a node with RunsModels.
+	Models []string `msgpack:"md,omitempty" json:"models,omitempty"`
 }
 
 // Abilities of nodes besides interpreters and isolation.
@@ -32,6 +34,8 @@ const (
 	RunsWeb = "web" // run web servers
 	// RunsImage: run container images.
 	RunsImage = "image"
+	// RunsModels: run the models of an attached server, and nothing else.
+	RunsModels = "models"
 )
 
 // Meet reports whether a node with these labels has everything in need.
@@ -42,7 +46,10 @@ func (l *Labels) Meet(need *Labels) bool {
 	if a := need.Accelerator; a != "" && a != l.Accelerator && !strings.HasPrefix(l.Accelerator, a+"-") {
 		return false
 	}
-	return containsAll(l.Tags, need.Tags) && containsAll(l.Runs, need.Runs)
+	if slices.Contains(l.Runs, RunsModels) && !slices.Contains(need.Runs, RunsModels) {
+		return false
+	}
+	return containsAll(l.Tags, need.Tags) && containsAll(l.Runs, need.Runs) && containsAll(l.Models, need.Models)
 }
 
 func containsAll(has, need []string) bool {
@@ -57,18 +64,18 @@ func containsAll(has, need []string) bool {
 // Equal reports whether both have the same labels, with the lists in the same order.
 func (l *Labels) Equal(o *Labels) bool {
 	return l.Arch == o.Arch && l.Accelerator == o.Accelerator && slices.Equal(l.Tags, o.Tags) &&
-		slices.Equal(l.Runs, o.Runs)
+		slices.Equal(l.Runs, o.Runs) && slices.Equal(l.Models, o.Models)
 }
 
 // IsZero reports whether there are no labels.
 func (l Labels) IsZero() bool {
-	return l.Arch == "" && l.Accelerator == "" && len(l.Tags) == 0 && len(l.Runs) == 0
+	return l.Arch == "" && l.Accelerator == "" && len(l.Tags) == 0 && len(l.Runs) == 0 && len(l.Models) == 0
 }
 
 // Clone returns a copy with sorted lists and without duplicates.
 func (l *Labels) Clone() Labels {
 	c := *l
-	for _, list := range []*[]string{&c.Tags, &c.Runs} {
+	for _, list := range []*[]string{&c.Tags, &c.Runs, &c.Models} {
 		*list = slices.Clone(*list)
 		slices.Sort(*list)
 		*list = slices.Compact(*list)
@@ -96,6 +103,8 @@ func (l *Labels) String() string {
 			s = append(s, "a network for each function")
 		case r == RunsImage:
 			s = append(s, "support of container images")
+		case r == RunsModels:
+			s = append(s, "a model server")
 		case r == RunsWeb:
 			s = append(s, "support of web servers")
 		case r != RunsZip:
@@ -124,6 +133,12 @@ func (l *Labels) Validate() error {
 	}
 	for _, r := range l.Runs {
 		errs = append(errs, CheckName("ability", r))
+	}
+	if len(l.Models) > MaxModels {
+		return errors.Join(append(errs, fmt.Errorf("%w: %d models: want at most %d", ErrInvalid, len(l.Models), MaxModels))...)
+	}
+	for _, m := range l.Models {
+		errs = append(errs, CheckModel(m))
 	}
 	return errors.Join(errs...)
 }

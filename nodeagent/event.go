@@ -15,7 +15,7 @@ type EventKind uint8
 const (
 	// EvRun: a call arrived from the zone. Run.
 	EvRun EventKind = iota
-	// EvHello: a leader announced itself. Epoch, ByUse, Sums. With Check, a standby asks for a report: Epoch.
+	// EvHello: a leader announced itself. Epoch, ByUse, Sums, Models. With Check, a standby asks for a report: Epoch.
 	EvHello
 	// EvFetched: ActFetch ended. Key, Err, and with Err also Outcome and Code (empty if the node is the cause).
 	EvFetched
@@ -57,11 +57,14 @@ const (
 	EvStreamClosed
 	// EvLoad: the CPU that a shared sandbox has used in the last Took, besides that of completed calls. Sandbox, Share.
 	EvLoad
+	// EvServer: the current state of the model server that the node stands for. It comes before any other event. Server.
+	EvServer
 )
 
 var eventNames = [...]string{
 	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
 	"deadline", "ack", "flush", "retire", "drain", "service", "tick", "stream_idle", "stream_closed", "load",
+	"server",
 }
 
 // Event is one input of Step.
@@ -93,6 +96,9 @@ type Event struct {
 	ByUse, Check bool
 	// Sums: the leader understands reports with a checksum of the cache.
 	Sums bool
+	// Models: the leader understands model servers.
+	Models bool
+	Server *api.ModelServer
 	// Out: accept no more calls.
 	Out bool
 	// Deleted: the whole function no longer exists.
@@ -166,11 +172,13 @@ const (
 	ActComplete
 	// ActReport: send a heartbeat.
 	ActReport
+	// ActAdopt: Sandbox stands for the model Key, which the server has loaded by itself. It is up at once.
+	ActAdopt
 )
 
 var actionNames = [...]string{
 	"persist_epoch", "fetch", "fetch_artifact", "prepare", "start", "exec", "stop",
-	"close", "drop_object", "drop_artifact", "deadline", "complete", "report",
+	"close", "drop_object", "drop_artifact", "deadline", "complete", "report", "adopt",
 }
 
 // Action is one output of Step.
@@ -198,7 +206,7 @@ func (a *Action) String() string {
 	switch a.Kind {
 	case ActFetch, ActDropObject:
 		return fmt.Sprintf("%s %s", name, a.Key)
-	case ActStart, ActClose:
+	case ActStart, ActClose, ActAdopt:
 		return fmt.Sprintf("%s #%d", name, a.Sandbox)
 	case ActExec, ActStop:
 		return fmt.Sprintf("%s %s #%d", name, a.ID, a.Sandbox)

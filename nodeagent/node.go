@@ -141,6 +141,9 @@ type Node struct {
 	touched    map[string]bool // function keys whose sandboxes changed
 
 	labels api.Labels
+	// server is the model server that the node stands for, or nil. leaderTakesModels is from the last hello.
+	server            *api.ModelServer
+	leaderTakesModels bool
 }
 
 // New returns a node. epoch is the highest one that the shell has on disk. boot is a number that grows with each
@@ -186,6 +189,8 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.streamClosed(now, ev, out)
 	case EvLoad:
 		out = n.loadMeasured(now, ev, out)
+	case EvServer:
+		out = n.serverChanged(now, ev.Server, out)
 	case EvMeasured:
 		out = n.measured(ev, out)
 	case EvCancel:
@@ -233,6 +238,7 @@ func (n *Node) hello(now time.Time, ev *Event, out []Action) []Action {
 			return out
 		}
 		out, n.sums, n.greeted = n.countByUse(n.cfg.ByUse && ev.ByUse, out), ev.Sums, ev.Epoch
+		n.leaderTakesModels = ev.Models
 	}
 	if ev.Epoch == n.epoch {
 		return n.report(out)
@@ -300,7 +306,10 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		Labels: n.labels, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
 		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.byUse, Joins: true, Stages: true,
-		HTTP: true, WantsHello: n.greeted != n.epoch || n.epoch.IsZero(),
+		HTTP: true, WantsHello: n.greeted != n.epoch || n.epoch.IsZero(), Server: n.server,
+	}
+	if n.server != nil && !n.leaderTakesModels {
+		hb.Draining = true
 	}
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{

@@ -164,7 +164,7 @@ func (z *Zone) checkFunctions(found *found) error {
 				return fmt.Errorf("the arrival times of %s add up to %d, counted %d", id, sum, f.lanes[i].arrived)
 			}
 		}
-		if f.h.fn != f {
+		if f.h.fn != f && (f.model == "" || f.h.fn == nil) {
 			return fmt.Errorf("the sandboxes of %s belong to another function", id)
 		}
 	}

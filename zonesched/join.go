@@ -12,12 +12,13 @@ import (
 
 // offerPlaces counts the other places of a sandbox that the dispatch r starts as free, as n's next report will.
 // Calls do not join the prewarm of a further server: one that is up has a place for them much sooner.
-func (n *node) offerPlaces(f *function, s *sandboxes, r *running, run *wire.Run) {
+func (n *node) offerPlaces(f *function, r *running, run *wire.Run) {
 	if f.spec.CallsPerSandbox() == 1 || !n.spec.joins || r.prewarm && f.h.servers > 0 {
 		return
 	}
 	_, run.WarmShare = n.spec.expect(f, false)
 	if r.cold {
+		s := n.sandbox(f.h)
 		s.memMB, s.heldMB = f.spec.ShareMB(), min(s.heldMB, f.spec.ShareMB())
 		s.setIdle(s.idle + n.spec.places(f) - 1)
 	}

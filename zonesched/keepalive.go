@@ -37,7 +37,7 @@ const (
 // report. The node also removes the files of deleted functions. Those of replaced versions stay in its cache, since the
 // new version may have the same artifact, or be rolled back.
 func (z *Zone) retire(now time.Time, n *node, out []Action) []Action {
-	if n == nil || !z.term.Leads() {
+	if n == nil || !z.term.Leads() || n.spec.server != nil { // a loaded model needs no function
 		return out
 	}
 	purge := now.Sub(n.purgedAt) >= purgeInterval

@@ -32,7 +32,7 @@ const (
 // one for the oldest call that needs it; higher classes come first.
 func (qu *queue) clearNode(now time.Time) {
 	if k := &qu.clearing; k.n != nil {
-		if !k.n.health.serves() || !k.n.fits(k.c.fn) || k.n.spec.memMB < k.c.fn.spec.MemoryMB || now.After(k.until) {
+		if !k.n.health.serves() || !k.n.fits(k.c.fn) || k.n.spec.memMB < k.c.fn.leastMB() || now.After(k.until) {
 			qu.stopClearing(now)
 		}
 		return // each call that ends there offers the node to c again
@@ -79,7 +79,7 @@ func (c *call) servedBefore(o *call) bool {
 // more than left nodes, and continues there the next time. It returns nil if the call waits for a slot and not for
 // memory: a node has room already, or will have it when the next call ends.
 func (qu *queue) nearestRoom(now time.Time, c *call, left *int) (best *node, ms float64) {
-	memMB := c.fn.spec.MemoryMB
+	memMB := c.fn.leastMB()
 	var buf [64]float64
 	total := 0
 	for _, p := range c.fn.on {

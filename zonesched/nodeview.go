@@ -39,6 +39,9 @@ type NodeView struct {
 	Slower      float64              `json:"slower,omitempty"`      // how many times as long calls take as on equal nodes
 	SlowForMs   float64              `json:"slow_for_ms,omitempty"` // as far as the leader knows; 0: it is not slow
 	Sandboxes   []wire.SandboxReport `json:"sandboxes"`
+	// Server is the model server that the node stands for, or nil. Its Sandboxes count places: Busy is the number of
+	// calls of a model.
+	Server *api.ModelServer `json:"server,omitempty"`
 	// Checkup is what the node last said about itself. It is nil for nodes of older releases.
 	Checkup *wire.Checkup `json:"-"`
 }
@@ -131,7 +134,7 @@ func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 		Class: n.spec.className, PricePerH: n.spec.price, EnergyClass: n.spec.energy,
 		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.busyMB,
 		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
-		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), Checkup: n.contact.checkup,
+		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), Checkup: n.contact.checkup, Server: n.spec.server,
 	}
 	if times, since := n.slower(); times > 0 && n.health.live {
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))

@@ -17,6 +17,9 @@ import (
 
 func (f *function) pinned() bool { return len(f.spec.Sites) > 0 }
 
+// scarce reports whether calls of f need no room in a grant. Models do not, since few zones may have their servers.
+func (f *function) scarce() bool { return f.pinned() || f.model != "" }
+
 func mayRunIn(spec *api.Function, zone string) bool {
 	return len(spec.Sites) == 0 || slices.Contains(spec.Sites, zone)
 }
@@ -33,7 +36,7 @@ func (z *Zone) elsewhere(now time.Time, c *call) *grantIn {
 		return nil
 	}
 	g := z.grant(now, c)
-	if !c.fn.pinned() {
+	if !c.fn.scarce() {
 		return g
 	}
 	c.fn.abroad.calledAt = now
@@ -41,8 +44,8 @@ func (z *Zone) elsewhere(now time.Time, c *call) *grantIn {
 		return g
 	}
 	var full pair
-	for _, zone := range c.fn.spec.Sites {
-		if g := z.peers.grants[zone]; g != nil && now.Before(g.forAll) && z.mayGo(c, g) {
+	for _, g := range z.peers.byName {
+		if now.Before(g.forAll) && z.mayGo(c, g) {
 			full.draw(z.rng, g)
 		}
 	}

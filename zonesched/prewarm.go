@@ -114,8 +114,7 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 		if !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) {
 			return
 		}
-		peakMB, _ := n.spec.expect(f, true)
-		if out, _, enough := z.fleet.victims(now, n, peakMB, nil); !enough || !n.mayPromise(f) ||
+		if out, enough := z.fleet.roomFor(now, n, f); !enough ||
 			anyAtMinWarm(out) || len(out) > 0 && !mayEvict {
 			return
 		}
@@ -138,6 +137,17 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 		}
 	}
 	return best
+}
+
+// roomFor returns the sandboxes that n evicts for one more of f, and whether it can start then.
+func (fl *fleet) roomFor(now time.Time, n *node, f *function) (victims []*holding, enough bool) {
+	if n.spec.server != nil {
+		victims, _, enough = fl.modelVictims(now, n, f)
+		return victims, enough && !n.sandbox(f.h).resident()
+	}
+	peakMB, _ := n.spec.expect(f, true)
+	victims, _, enough = fl.victims(now, n, peakMB, nil)
+	return victims, enough && n.mayPromise(f)
 }
 
 // mayPrewarm reports whether a prewarm of f may take a free slot of n. A staged version may take the last one, if no

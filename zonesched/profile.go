@@ -246,7 +246,7 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	fits := false
 	for _, p := range f.on {
 		if p.totals.slots > 0 {
-			if p.largestIn() >= f.spec.MemoryMB {
+			if p.largestIn() >= f.leastMB() {
 				return api.CodeOK, ""
 			}
 			fits = true
@@ -254,10 +254,14 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	}
 	needs := f.needs.String()
 	switch {
+	case f.model != "":
+		return api.CodeUnavailable, fmt.Sprintf("no server in service in zone %s has the model %s", fl.cfg.Zone, f.model)
 	case needs == "" && fits:
 		return api.CodeInvalid, fmt.Sprintf(
 			"function %s wants %d MB: no node in service is that large", f.spec.Name, f.spec.MemoryMB,
 		)
+	case needs == "" && fl.totals.slots > 0:
+		return api.CodeUnavailable, "zone " + fl.cfg.Zone + " has only model servers in service, which run no functions"
 	case needs == "":
 		return api.CodeUnavailable, "no node in service in zone " + fl.cfg.Zone
 	case fits:

@@ -35,8 +35,11 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 		}
 		lost = n.restart(now)
 	}
-	leaves := hb.Draining && n.health.serves()
+	leaves, profile := hb.Draining && n.health.serves(), n.profile
 	z.fleet.describe(now, n, hb)
+	if profile != n.profile && hb.Server != nil { // it may have lost the models that calls wait for
+		z.queue.nodeGone(n)
+	}
 	z.behind = n.contact.readLate(now, hb)
 	out = z.compareEpoch(now, hb, out)
 	n.saw(hb, fresh, z.term.Epoch())
@@ -223,6 +226,10 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 // reapply applies r's dispatch once more to the sandboxes and memory of n, since n had not seen it when it sent m.
 // Otherwise a sandbox that this call will use would count as idle.
 func (n *node) reapply(r *running, m *wire.Completion) {
+	if n.spec.server != nil {
+		n.reapplyModel(r, m)
+		return
+	}
 	takesMB := r.takesMB
 	if reported(m.Sandboxes, r.h.key) {
 		s := n.sandboxFor(r.h, r.memMB)
@@ -254,9 +261,11 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 			n.recharge(n.running[k], r.Share)
 		} else {
 			h, memMB := z.fleet.holdingOf(r.Function), 0
-			if s := n.sandbox(h); s != nil {
+			switch s := n.sandbox(h); {
+			case n.spec.server != nil: // its models count, not their calls
+			case s != nil:
 				memMB = max(s.memMB, 0)
-			} else if h.fn != nil {
+			case h.fn != nil:
 				memMB = h.fn.spec.MemoryMB
 			}
 			peakMB, share := memMB, api.WholeSlot

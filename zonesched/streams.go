@@ -13,8 +13,11 @@ import (
 // A streamed call completes early, and the zone has no further duty to its caller. But its slot stays occupied, and the
 // zone learns from it only when the node reports the last byte.
 
-// takes reports whether n can run c as it is. Only web servers on nodes of today's release take HTTP requests.
-func (n *node) takes(c *call) bool { return c.inv.HTTP == nil || n.spec.http && c.fn.spec.Web != nil }
+// takes reports whether n can run c as it is. Only models, and web servers on nodes of today's release, take HTTP
+// requests.
+func (n *node) takes(c *call) bool {
+	return c.inv.HTTP == nil || n.spec.http && (c.fn.spec.Web != nil || c.fn.model != "")
+}
 
 // rejectHTTP returns a call that n cannot take. Its gateway sends it again as an event, if it fits into one.
 func (z *Zone) rejectHTTP(now time.Time, c *call, n *node, out []Action) []Action {

@@ -94,10 +94,10 @@ func (z *Zone) FunctionUse(id string) (u api.FunctionUse) {
 // memory that some function needs count.
 func (z *Zone) Kinds(limit int) []api.NodeKind {
 	var asked api.NodeKind
-	tags, runs := map[string]bool{}, map[string]bool{}
+	tags, runs := map[string]bool{}, map[string]bool{api.RunsModels: true}
 	for _, f := range z.fleet.fns {
 		need := &f.needs
-		asked.MemoryMB = max(asked.MemoryMB, f.spec.MemoryMB)
+		asked.MemoryMB = max(asked.MemoryMB, f.leastMB())
 		asked.Labels.Arch, asked.Labels.Accelerator = max(asked.Labels.Arch, need.Arch), max(
 			asked.Labels.Accelerator, need.Accelerator,
 		)
@@ -111,6 +111,9 @@ func (z *Zone) Kinds(limit int) []api.NodeKind {
 	var out []api.NodeKind
 	for _, p := range z.fleet.profiles {
 		k := api.NodeKind{MemoryMB: min(p.largestIn(), asked.MemoryMB)}
+		if k.Labels.Models = p.labels.Models; slices.Contains(p.labels.Runs, api.RunsModels) {
+			k.MemoryMB = 0
+		}
 		if asked.Labels.Arch != "" {
 			k.Labels.Arch = p.labels.Arch
 		}

@@ -92,6 +92,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.flag(&to.HTTP)
 		case "wh":
 			r.flag(&to.WantsHello)
+		case "ms":
+			r.server(&to.Server)
 		default:
 			r.giveUp()
 		}
@@ -122,6 +124,8 @@ func (r *reader) labels(to *api.Labels) {
 			list(r, &to.Tags, (*reader).text)
 		case "rn":
 			list(r, &to.Runs, (*reader).text)
+		case "md":
+			list(r, &to.Models, (*reader).text)
 		default:
 			r.giveUp()
 		}
@@ -240,6 +244,50 @@ func (r *reader) remark(to *Remark) {
 			r.text(&to.Problem)
 		case "f":
 			r.text(&to.Fix)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) server(to **api.ModelServer) {
+	if *to == nil {
+		*to = new(api.ModelServer)
+	}
+	s := *to
+	for key := range r.keys {
+		switch string(key) {
+		case "u":
+			r.text(&s.URL)
+		case "k":
+			r.text(&s.Kind)
+		case "d":
+			r.text(&s.Down)
+		case "m":
+			whole(r, &s.MemoryMB)
+		case "p":
+			whole(r, &s.Parallel)
+		case "md":
+			list(r, &s.Models, (*reader).model)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) model(to *api.ServedModel) {
+	for key := range r.keys {
+		switch string(key) {
+		case "n":
+			r.text(&to.Name)
+		case "i":
+			r.text(&to.ID)
+		case "m":
+			whole(r, &to.MemoryMB)
+		case "l":
+			r.flag(&to.Loaded)
+		case "t":
+			r.float(&to.TokensPerS)
 		default:
 			r.giveUp()
 		}

@@ -11,7 +11,7 @@ import (
 // Which version of the log a command, a snapshot or a function needs. Release 9486494 reads version 1, c1c5be32 reads
 // up to 2, and 1a12ec2b up to 3. Their daemons run beside newer ones during an upgrade.
 
-// pinsFrom is the oldest version whose schedulers obey Sites.
+// pinsFrom is the oldest version whose schedulers obey Sites, and know models.
 const pinsFrom = 4
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
@@ -38,7 +38,7 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0:
+	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "":
 		return 4
 	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
 		e.Package == api.PackageImage:
@@ -57,7 +57,7 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
 // AffinityFrom a function is only slower, and they make no sketches.
 func RunsFrom(f *api.Function) int {
-	if len(f.Sites) > 0 {
+	if len(f.Sites) > 0 || f.IsModel() {
 		return pinsFrom
 	}
 	demands := f.Isolation != "" && f.Isolation != api.IsolationProcess

@@ -45,7 +45,7 @@ func (s *scheduler) carryOut(now time.Time, a *zonesched.Action) {
 		if a.Node != "" {
 			subject = wire.SubjectNode(zone, a.Node, "hello")
 		}
-		s.conn.Send(subject, &wire.Hello{Epoch: epoch, Leader: s.cfg.Name, ByUse: true, Sums: true})
+		s.conn.Send(subject, &wire.Hello{Epoch: epoch, Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true})
 	case zonesched.ActAskObjects:
 		s.askObjects(a.Node)
 	case zonesched.ActNodeLost:

@@ -1,0 +1,140 @@
+package api
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A model server, such as Ollama or vLLM, is attached as a node. Each model that it lists is a function of
+// RuntimeModel, and a loaded model is a warm sandbox. (The scheduler's own prediction model is in package learner.)
+
+// Limits of model servers.
+const (
+	// MaxModels limits the models of one server. A node ignores further ones.
+	MaxModels = 256
+	// MaxModelName limits a model's name, in bytes.
+	MaxModelName = 256
+)
+
+// The kinds of model servers.
+const (
+	// ServerOllama loads and unloads models on request.
+	ServerOllama = "ollama"
+	// ServerOpenAI is any other server with OpenAI's API. All its models count as loaded.
+	ServerOpenAI = "openai"
+)
+
+// ModelPaths are the only paths that callers can reach on a model server. Others would let them delete models.
+var ModelPaths = []string{"/v1/chat/completions", "/v1/completions", "/v1/embeddings"}
+
+// ModelServer is the state of an attached server. Nobody changes a value after it has been passed on.
+type ModelServer struct {
+	// URL has no credentials. Kind is empty until the server has responded once.
+	URL  string `msgpack:"u" json:"url"`
+	Kind string `msgpack:"k,omitempty" json:"kind,omitempty"`
+	// Down says why the server cannot take calls; empty if it can. Models is empty while it is down.
+	Down string `msgpack:"d,omitempty" json:"down,omitempty"`
+	// MemoryMB is how much its loaded models may take together.
+	MemoryMB int `msgpack:"m" json:"memory_mb"`
+	// Parallel is how many calls one loaded model runs at once.
+	Parallel int `msgpack:"p" json:"parallel"`
+	// Models are sorted by Name.
+	Models []ServedModel `msgpack:"md,omitempty" json:"models"`
+}
+
+// ServedModel is one model of a server.
+type ServedModel struct {
+	// Name is the CanonicalModel of ID, which is how the server lists it.
+	Name string `msgpack:"n" json:"name"`
+	ID   string `msgpack:"i" json:"id"`
+	// MemoryMB is what it takes on this server when loaded: measured, or estimated from its file until then.
+	MemoryMB int  `msgpack:"m" json:"memory_mb"`
+	Loaded   bool `msgpack:"l,omitempty" json:"loaded"`
+	// TokensPerS is the recent output rate of one call; 0 if it is not known.
+	TokensPerS float64 `msgpack:"t,omitempty" json:"tokens_per_s,omitempty"`
+}
+
+// Find returns the model with a canonical name, or nil.
+func (s *ModelServer) Find(name string) *ServedModel {
+	i, ok := slices.BinarySearchFunc(s.Models, name, func(m ServedModel, name string) int {
+		return strings.Compare(m.Name, name)
+	})
+	if !ok {
+		return nil
+	}
+	return &s.Models[i]
+}
+
+// NeedMB is the memory with which a model counts. One that exceeds the server's memory counts with all of it: the
+// server then runs a part of it on the CPU.
+func (s *ModelServer) NeedMB(m *ServedModel) int { return min(m.MemoryMB, s.MemoryMB) }
+
+// activeModels is how many models of one server may run their full number of calls at once.
+const activeModels = 4
+
+// Slots is how many calls the server runs at once, over all its models.
+func (s *ModelServer) Slots() int {
+	return min(max(s.Parallel, 1)*min(max(len(s.Models), 1), activeModels), MaxRunning)
+}
+
+// CanonicalModel returns the one spelling of a model's name under which all servers list it. Ollama ignores case, and
+// its default tag is "latest".
+func CanonicalModel(model string) string {
+	return strings.TrimSuffix(strings.ToLower(model), ":latest")
+}
+
+// CheckModel reports whether s can name a model.
+func CheckModel(s string) error {
+	if CanonicalModel(s) == "" || len(s) > MaxModelName || !utf8.ValidString(s) ||
+		strings.ContainsFunc(s, unicode.IsControl) {
+		return fmt.Errorf("%w: model %q: want 1-%d bytes of text", ErrInvalid, clip(s), MaxModelName)
+	}
+	return nil
+}
+
+var slugRE = regexp.MustCompile(`[a-z0-9]+`)
+
+// ModelFunction returns the name of a model's function: a readable part, and a hash that tells similar names apart.
+func ModelFunction(model string) string {
+	const maxSlug = 48
+	name := CanonicalModel(model)
+	slug := strings.Join(slugRE.FindAllString(name, -1), "-")
+	slug = strings.TrimSuffix(slug[:min(len(slug), maxSlug)], "-")
+	sum := sha256.Sum256([]byte(name))
+	return fmt.Sprintf("%s-%x", cmp.Or(slug, "model"), sum[:5])
+}
+
+// FunctionOf returns the function of a model. Its memory is only a hint: each server reports its own figure.
+func FunctionOf(tenant string, m *ServedModel) Function {
+	return Function{
+		Tenant: tenant, Name: ModelFunction(m.ID), Runtime: RuntimeModel, MemoryMB: min(max(m.MemoryMB, 1), maxMemoryMB),
+		Timeout: MaxTimeout, Extras: Extras{Model: m.ID},
+	}
+}
+
+// IsModel reports whether f is a model of attached servers.
+func (f *Function) IsModel() bool { return f.Runtime == RuntimeModel }
+
+// SandboxKey names f's sandboxes in reports. It is Key, except for models: a server has one copy of each, which may have
+// been loaded before any tenant or version existed.
+func (f *Function) SandboxKey() string {
+	if f.IsModel() {
+		return ModelKey(CanonicalModel(f.Model))
+	}
+	return f.Key()
+}
+
+// ModelKey is the SandboxKey of the model with a canonical name.
+func ModelKey(name string) string { return "model:" + name }
+
+func (f *Function) validateModel(v *Validator) {
+	v.Add(CheckModel(f.Model))
+	v.Require(f.Name == ModelFunction(f.Model), "function %s: want the name %s", clip(f.Name), ModelFunction(f.Model))
+	v.Require(f.Artifact == "" && f.ArtifactBytes == 0, "model %q with an artifact", clip(f.Model))
+}

@@ -1,0 +1,106 @@
+package nodeagent
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// A node that stands for a model server runs nothing else. A loaded model is its one sandbox there, and has no artifact.
+// The server can load and unload models by itself, so its state wins over what the node expects. It also expires them.
+
+// serverChanged takes over the server's models, memory and slots.
+func (n *Node) serverChanged(now time.Time, s *api.ModelServer, out []Action) []Action {
+	n.server = s
+	n.cfg.MemoryMB, n.cfg.Slots = s.MemoryMB, s.Slots()
+	n.labels.Models = make([]string, len(s.Models)) // a new list, since reports share the old one
+	for i := range s.Models {
+		n.labels.Models[i] = s.Models[i].Name
+	}
+	for _, sb := range slices.Clone(n.sbs) {
+		m := s.Find(sb.model)
+		if sb.idle() && (m == nil || !m.Loaded) {
+			out = n.dropSandbox(sb, out)
+		} else if m != nil {
+			sb.memMB, sb.places = s.NeedMB(m), s.Parallel
+		}
+	}
+	for i := range s.Models {
+		if m := &s.Models[i]; m.Loaded && n.loaded(m.Name) == nil {
+			sb := n.newModelSandbox(m)
+			sb.begun, sb.up, sb.idleAt = true, true, now
+			out = append(out, Action{Kind: ActAdopt, Sandbox: sb.id, Key: m.Name})
+		}
+	}
+	return out
+}
+
+// loaded returns the sandbox of a model that is loaded or loading, or nil.
+func (n *Node) loaded(model string) *sandboxState {
+	if i := slices.IndexFunc(n.sbs, func(s *sandboxState) bool { return s.model == model }); i >= 0 {
+		return n.sbs[i]
+	}
+	return nil
+}
+
+func (n *Node) newModelSandbox(m *api.ServedModel) *sandboxState {
+	sb := n.newSandbox(api.ModelKey(m.Name))
+	sb.model, sb.memMB, sb.places = m.Name, n.server.NeedMB(m), n.server.Parallel
+	return sb
+}
+
+// cannotRun says why f cannot run on this node, or returns "".
+func (n *Node) cannotRun(f *api.Function) string {
+	switch {
+	case n.server == nil && f.IsModel():
+		return "the node has no model server"
+	case n.server == nil:
+		return ""
+	case !f.IsModel():
+		return "the node runs only the models of its server"
+	case n.server.Down != "":
+		return "its model server is down: " + n.server.Down
+	case n.server.Find(api.CanonicalModel(f.Model)) == nil:
+		return "its server does not have the model"
+	}
+	return ""
+}
+
+// claimModel is claim for a model.
+func (n *Node) claimModel(r *run, out []Action) ([]Action, bool) {
+	m := n.server.Find(api.CanonicalModel(r.m.Fn.Model))
+	if m == nil {
+		return out, false
+	}
+	sb := n.loaded(m.Name)
+	switch {
+	case sb == nil && n.busyMB()+n.server.NeedMB(m) <= n.cfg.MemoryMB:
+		out = n.makeRoom(r.m.Evict, nil, n.server.NeedMB(m), out)
+		sb, r.start, r.joins = n.newModelSandbox(m), api.SandboxNone, false
+	case sb != nil && n.free(sb, 0) > 0:
+		r.start, r.joins = api.SandboxWarm, !sb.up
+	default:
+		return out, false
+	}
+	n.begin(sb, r)
+	return out, true
+}
+
+// modelReport counts places, as for a web server, but has the model's whole memory.
+func (n *Node) modelReport(now time.Time, s *sandboxState) wire.SandboxReport {
+	r := wire.SandboxReport{Function: s.fnKey, MemoryMB: s.memMB, Idle: n.free(s, 0)}
+	if s.idle() {
+		r.IdleMs = now.Sub(s.idleAt).Milliseconds()
+	} else {
+		r.Busy = max(len(s.runs)+len(s.after), 1)
+	}
+	if s.up {
+		r.Servers = 1
+	}
+	if s.asked {
+		r.Tags = []uint32{s.tag}
+	}
+	return r
+}
