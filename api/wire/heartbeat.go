@@ -94,6 +94,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.flag(&to.WantsHello)
 		case "ms":
 			r.server(&to.Server)
+		case "dn":
+			list(r, &to.Deny, (*reader).text)
 		default:
 			r.giveUp()
 		}

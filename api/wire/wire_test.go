@@ -39,6 +39,7 @@ func messages() []any {
 			Objects: []api.Object{{Key: "o"}},
 		},
 		&Hello{Epoch: epoch, Leader: "l", Sums: true},
+		&Deny{Addresses: []string{"gpu1:11434"}},
 		&Ack{Epoch: epoch, IDs: []string{"a"}}, &Cancel{Epoch: epoch, ID: "i"},
 		&Flush{Epoch: epoch}, &Retire{Epoch: epoch, Function: "t/f@1"},
 		&Invoke{

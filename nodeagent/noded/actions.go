@@ -87,6 +87,9 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 		}
 	}
 	hb.Isolation = strings.Join(iso, ",")
+	if hb.Server != nil {
+		hb.Deny = d.serverAddresses(hb.Server.URL)
+	}
 	if d.deps.Checkup != nil {
 		hb.Checkup = d.deps.Checkup()
 	}

@@ -17,6 +17,7 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 		messaging.On(c, own("run"), d.onRun), messaging.On(c, own("prewarm"), d.onRun),
 		messaging.On(c, own("cancel"), d.onCancel), messaging.On(c, own("ack"), d.onAck),
 		messaging.On(c, own("hello"), d.onHello), messaging.On(c, all("hello"), d.onHello),
+		messaging.On(c, own("deny"), d.onDeny), messaging.On(c, all("deny"), d.onDeny),
 		messaging.On(c, own("flush"), d.onFlush), messaging.On(c, all("flush"), d.onFlush),
 		messaging.On(c, own("retire"), d.onRetire), messaging.OnRequest(c, own("drain"), d.onDrain),
 		messaging.OnRequest(c, own("logs"), d.onLogs), messaging.OnRequest(c, own("profile"), d.onProfile),

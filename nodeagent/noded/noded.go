@@ -72,7 +72,9 @@ type Deps struct {
 	Runtimes map[api.Runtime]sandbox.Runtime
 	// Checkup returns what the node says about itself in each heartbeat. It must be quick. It may be nil.
 	Checkup func() *wire.Checkup
-	Log     *slog.Logger
+	// Deny receives the addresses of the zone's model servers whenever they change. It must be fast. It may be nil.
+	Deny func(addresses []string)
+	Log  *slog.Logger
 }
 
 // Daemon runs one node. It owns the core, and wires the components that carry out its actions.
@@ -91,7 +93,8 @@ type Daemon struct {
 	core   *nodeagent.Node
 	acts   []nodeagent.Action
 	timers map[string]*time.Timer // deadlines, by the call's ID
-	failed error                  // why the daemon stopped by itself
+	deny   denyList
+	failed error // why the daemon stopped by itself
 }
 
 // New prepares a daemon: its directories, the epoch from disk, and the core. Run starts it.

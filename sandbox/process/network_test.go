@@ -144,3 +144,40 @@ func TestLogExplainsARefusedConnectionToTheNode(t *testing.T) {
 		t.Errorf("%q and %d more, %v", log, len(printed), err)
 	}
 }
+
+// keepsConnection is a function that opens a connection in its first call. Later calls report what has become of it,
+// and whether a new one is possible.
+const keepsConnection = `
+import errno, socket
+kept = None
+def handler(event, context):
+    global kept
+    if not kept:
+        kept = socket.create_connection(tuple(event), 20)
+        return "open"
+    try:
+        old = kept.recv(1).decode()
+    except OSError as e:
+        old = type(e).__name__
+    return [old, errno.errorcode.get(socket.socket().connect_ex(tuple(event)), "open")]
+`
+
+func TestModelServerIsDeniedToARunningSandbox(t *testing.T) {
+	t.Parallel()
+	needs(t, api.NetworkOutbound)
+	host := address(t)
+	port := strconv.Itoa(server(t, "model", host))
+	r := newRuntime(t, func(*process.Config) {})
+	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": keepsConnection})
+	t.Cleanup(func() { r.Forget(fn.Artifact) })
+	sb, event := started(t, r, fn, file), `["`+host+`", `+port+`]`
+	if res, err := do(t, sb, event); err != nil || string(res.Payload) != `"open"` {
+		t.Fatalf("before the server is attached: %+v, %v", res, err)
+	}
+	r.DenyModelServers([]string{net.JoinHostPort(host, port)})
+	res, err := do(t, sb, event)
+	if err != nil || string(res.Payload) != `["ConnectionResetError", "ECONNREFUSED"]` ||
+		!strings.Contains(string(res.Logs), "attached model server") {
+		t.Errorf("%s, %s, %v; log: %s", res.Payload, res.FunctionError, err, res.Logs)
+	}
+}

@@ -285,6 +285,10 @@ func (r *Runtime) Unprotected() error {
 	return nil
 }
 
+// DenyModelServers replaces the addresses of model servers, each HOST:PORT, that functions with a private network do
+// not reach. It also applies to running sandboxes and their open connections.
+func (r *Runtime) DenyModelServers(addresses []string) { r.outbound.DenyModelServers(addresses) }
+
 // Capabilities returns api.RunsZip, the interpreters that this node has, and how it can isolate functions.
 func (r *Runtime) Capabilities() []string {
 	found := slices.Sorted(maps.Keys(runtimes.Found()))

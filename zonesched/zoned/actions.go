@@ -41,11 +41,7 @@ func (s *scheduler) carryOut(now time.Time, a *zonesched.Action) {
 		s.conn.Send(wire.SubjectNode(zone, a.Node, "retire"),
 			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted})
 	case zonesched.ActHello:
-		subject := wire.SubjectAllNodes(zone, "hello")
-		if a.Node != "" {
-			subject = wire.SubjectNode(zone, a.Node, "hello")
-		}
-		s.conn.Send(subject, &wire.Hello{Epoch: epoch, Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true})
+		s.greet(a.Node)
 	case zonesched.ActAskObjects:
 		s.askObjects(a.Node)
 	case zonesched.ActNodeLost:
@@ -63,6 +59,19 @@ func (s *scheduler) carryOut(now time.Time, a *zonesched.Action) {
 	case zonesched.ActBring:
 		s.sessions.Forwarder.CopyInputs(a)
 	}
+}
+
+// greet sends a hello to a node, or to all nodes if node is empty.
+func (s *scheduler) greet(node string) {
+	subject := func(kind string) string {
+		if node == "" {
+			return wire.SubjectAllNodes(s.cfg.Zone, kind)
+		}
+		return wire.SubjectNode(s.cfg.Zone, node, kind)
+	}
+	s.sendDenyList(subject("deny"))
+	s.conn.Send(subject("hello"),
+		&wire.Hello{Epoch: s.core.Epoch(), Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true})
 }
 
 // dispatch sends a call to its node. If that fails, the core gets an event as if the node had rejected it, so that no

@@ -117,9 +117,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		return err
 	}
 	unsubscribe, err := d.conn.Subscribe(slices.Concat(d.Sessions.Routes(), d.election.routes(), []messaging.Route{
-		messaging.On(d.conn, wire.SubjectHeartbeat(d.cfg.Zone), func(hb *wire.Heartbeat) {
-			d.sched.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
-		}),
+		messaging.On(d.conn, wire.SubjectHeartbeat(d.cfg.Zone), d.sched.onHeartbeat),
 		messaging.On(d.conn, wire.SubjectSamples(d.cfg.Zone), d.onBatch),
 		messaging.On(d.conn, wire.SubjectAnnounce, func(a *wire.Announce) {
 			d.Catalog.Announced(a.CatalogRev)

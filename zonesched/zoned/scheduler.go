@@ -52,12 +52,14 @@ type scheduler struct {
 	settings  settings
 	shares    shares
 	history   history
+	deny      denyList
 }
 
 func newScheduler(e *env) (*scheduler, error) {
 	core, err := zonesched.New(e.cfg.Sched)
 	s := &scheduler{env: e, mailbox: make(chan message, mailboxSize), core: core, outbox: newOutbox(e, core)}
 	s.settings.pending = map[string]*pendingSetting{}
+	s.deny.sentAt = time.Now()
 	s.stats.Store(&Stats{})
 	return s, err
 }
@@ -138,6 +140,7 @@ func (s *scheduler) fireTimers(now time.Time) {
 
 func (s *scheduler) tick() {
 	s.Step(&zonesched.Event{Kind: zonesched.EvTick})
+	s.broadcastDenyList(time.Now())
 	if c := s.core; s.leads() {
 		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Used(), c.WaitingBreaker(), c.ForestBreaker()})
 	}

@@ -39,6 +39,7 @@ const (
 // concurrent use.
 type Host struct {
 	deny      *denyList
+	models    *modelServers
 	resolvers func() []netip.AddrPort // the node's name servers
 	draining  *semaphore.Weighted
 	log       *slog.Logger
@@ -54,11 +55,16 @@ type Host struct {
 // or empty HOST stands for all addresses of this machine.
 func NewHost(denied []string, log *slog.Logger) *Host {
 	h := &Host{
-		deny: newDenyList(denied, log), resolvers: systemResolvers, draining: semaphore.NewWeighted(maxDraining), log: log,
+		deny: newDenyList(denied, log), models: newModelServers(), resolvers: systemResolvers,
+		draining: semaphore.NewWeighted(maxDraining), log: log,
 	}
 	h.ctx, h.reset = context.WithCancel(context.Background())
 	return h
 }
+
+// DenyModelServers replaces the addresses of model servers, each HOST:PORT. It resets open connections to the IP
+// addresses among them.
+func (h *Host) DenyModelServers(addresses []string) { h.models.replace(addresses) }
 
 // Close waits up to shutdownTimeout for the connections of closed proxies. Then it resets all connections.
 func (h *Host) Close() {
@@ -101,6 +107,9 @@ func (h *Host) connect(ctx context.Context, to netip.AddrPort) (s *socket, err e
 	}
 	if !h.deny.allows(ctx, to) {
 		return nil, syscall.ECONNREFUSED
+	}
+	if h.models.has(ctx, to) {
+		return nil, errModelServer
 	}
 	return dial(ctx, to)
 }

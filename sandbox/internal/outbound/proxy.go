@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -35,7 +36,8 @@ type Proxy struct {
 	raw      *net.IPConn
 	clients  *clientTable
 	hint     *loopbackHint
-	noteFull func()
+	// These add their line to the function's log once.
+	noteFull, noteModelServer func()
 
 	slots   chan struct{} // has an element for each connection
 	mu      sync.Mutex
@@ -70,6 +72,9 @@ func (h *Host) Open(s Sandbox) (*Proxy, error) {
 		noteFull: sync.OnceFunc(func() {
 			s.Note(fmt.Sprintf("rubato: a connection was refused, because this sandbox has reached its limit of %d "+
 				"outbound connections\n", maxConns))
+		}),
+		noteModelServer: sync.OnceFunc(func() {
+			s.Note("rubato: a connection to an attached model server was denied: call its models through a gateway\n")
 		}),
 		slots: make(chan struct{}, maxConns), pending: map[flow]*handshake{},
 	}
@@ -149,16 +154,18 @@ func (p *Proxy) onSYN(syn segment) {
 	p.pending[syn.flow] = h
 	p.work.Go(func() {
 		defer func() { <-p.slots }()
-		if inner, outer := p.establish(syn.flow, h); inner != nil {
-			relay(p.alive, inner, outer, func() bool { return p.open.Err() != nil || p.clients.closed(syn.flow) })
+		ctx, done := p.host.models.watch(p.alive, syn.to)
+		defer done()
+		if inner, outer := p.establish(ctx, syn.flow, h); inner != nil {
+			relay(ctx, inner, outer, func() bool { return p.open.Err() != nil || p.clients.closed(syn.flow) })
 		}
 	})
 }
 
 // establish dials the peer, and then completes or fails the function's handshake. It returns the sockets towards the
 // function and towards the peer, or neither.
-func (p *Proxy) establish(f flow, h *handshake) (inner, outer *socket) {
-	ctx, cancel := context.WithTimeout(p.alive, connectTimeout)
+func (p *Proxy) establish(ctx context.Context, f flow, h *handshake) (inner, outer *socket) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
@@ -168,6 +175,9 @@ func (p *Proxy) establish(f flow, h *handshake) (inner, outer *socket) {
 		}
 	})
 	outer, err := p.host.connect(ctx, f.to)
+	if errors.Is(err, errModelServer) {
+		p.noteModelServer()
+	}
 	if err == nil {
 		p.mu.Lock()
 		h.dialed = true

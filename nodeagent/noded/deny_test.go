@@ -1,0 +1,37 @@
+package noded
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// A new leader's list can be incomplete, so an address outlasts its removal.
+func TestDeniedAddressesExpireAfterAGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var denied []string
+		d := &Daemon{
+			deps: Deps{Deny: func(addresses []string) { denied = addresses }},
+			loop: loop{ctx: t.Context(), funcs: make(chan func())},
+		}
+		for _, step := range []struct {
+			after      time.Duration
+			list, want []string
+		}{
+			{0, []string{"a:1"}, []string{"a:1"}},
+			{denyGrace / 2, []string{"b:1"}, []string{"a:1", "b:1"}},
+			{denyGrace, []string{"b:1"}, []string{"b:1"}},
+			{2 * denyGrace, nil, nil},
+		} {
+			<-time.After(step.after)
+			go d.onDeny(&wire.Deny{Addresses: step.list})
+			(<-d.loop.funcs)()
+			if fmt.Sprint(denied) != fmt.Sprint(step.want) {
+				t.Errorf("after the list %v: denies %v, want %v", step.list, denied, step.want)
+			}
+		}
+	})
+}
