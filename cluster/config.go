@@ -28,6 +28,7 @@ import (
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
+	"github.com/rubato-faas/rubato/sandbox/attached"
 	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
@@ -231,6 +232,8 @@ type NodeConfig struct {
 	Store StoreConfig    `koanf:"store"`
 	HTTP  HTTPConfig     `koanf:"http"`
 	Node  noded.Config   `koanf:"node"`
+	// Attach makes the node stand for a model server. It then runs no functions, and needs no privileges.
+	Attach attached.Config `koanf:"attach"`
 	// CompileWorkers is how many threads compile one WASM module.
 	CompileWorkers int `koanf:"compile_workers" doc:"threads that compile one WASM module"`
 	// Closed are servers of the cluster, for isolated functions. Those of NATS.URLs are closed to them in any case.
@@ -254,8 +257,8 @@ func DefaultNodeConfig() NodeConfig {
 func (c *NodeConfig) Validate() error {
 	var v api.Validator
 	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.HTTP.validate(),
-		c.HTTP.noLinger(), c.Node.Validate(), process.CheckPaths("accelerator_devices", c.AcceleratorDevices),
-		process.CheckPaths("shared_paths", c.SharedPaths))
+		c.HTTP.noLinger(), c.Node.Validate(), c.Attach.Validate(),
+		process.CheckPaths("accelerator_devices", c.AcceleratorDevices), process.CheckPaths("shared_paths", c.SharedPaths))
 	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
 	for _, addr := range c.Closed {
 		_, port, err := net.SplitHostPort(addr)

@@ -26,6 +26,7 @@ import (
 	"github.com/rubato-faas/rubato/membership/etcdreg"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
 	"github.com/rubato-faas/rubato/sandbox"
+	"github.com/rubato-faas/rubato/sandbox/attached"
 	"github.com/rubato-faas/rubato/sandbox/process"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
@@ -256,27 +257,19 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
-	p, err := process.New(cfg.process(log))
-	if err != nil {
-		return nil, err
-	}
-	n.runtimes = append(n.runtimes, p)
-	n.conn.health.Static = health.AboutIsolation(p.Unprotected())
-	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
-	wc := wasm.DefaultConfig()
-	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), log
-	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cfg.Node.Node.Artifacts
-	w, err := wasm.New(wc)
-	if err != nil {
-		return nil, err
-	}
-	n.runtimes = append(n.runtimes, w)
-	n.Daemon, err = noded.New(cfg.Node, noded.Deps{
+	deps := noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
-		Runtimes: map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w},
-		Checkup:  n.conn.health.Result,
-	})
+		Checkup: n.conn.health.Result,
+	}
+	if cfg.Attach.Enabled() {
+		deps.Server, err = attached.New(cfg.Attach, cfg.Node.Node.KeepAlive, log.With("node", cfg.Node.Name))
+	} else {
+		deps.Runtimes, err = n.startRuntimes(&cfg)
+	}
 	if err != nil {
+		return nil, err
+	}
+	if n.Daemon, err = noded.New(cfg.Node, deps); err != nil {
 		return nil, err
 	}
 	if cfg.HTTP.Listen != "" {
@@ -285,6 +278,26 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		}
 	}
 	return n, nil
+}
+
+// startRuntimes sets up the runtimes of a node that runs functions.
+func (n *Node) startRuntimes(cfg *NodeConfig) (map[api.Runtime]sandbox.Runtime, error) {
+	p, err := process.New(cfg.process(n.log))
+	if err != nil {
+		return nil, err
+	}
+	n.runtimes = append(n.runtimes, p)
+	n.conn.health.Static = health.AboutIsolation(p.Unprotected())
+	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
+	wc := wasm.DefaultConfig()
+	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), n.log
+	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cfg.Node.Node.Artifacts
+	w, err := wasm.New(wc)
+	if err != nil {
+		return nil, err
+	}
+	n.runtimes = append(n.runtimes, w)
+	return map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w}, nil
 }
 
 // Run serves until ctx ends, and then finishes the running calls.

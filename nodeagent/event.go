@@ -160,7 +160,7 @@ const (
 	ActExec
 	// ActStop: stop call ID in Sandbox. Outcome is the reason. EvExecuted or EvStreamClosed still follows.
 	ActStop
-	// ActClose: close Sandbox.
+	// ActClose: close Sandbox. With Key, it is an eviction: also unload that model.
 	ActClose
 	// ActDropObject: delete the cached object Key.
 	ActDropObject

@@ -20,10 +20,9 @@ func (n *Node) serverChanged(now time.Time, s *api.ModelServer, out []Action) []
 		n.labels.Models[i] = s.Models[i].Name
 	}
 	for _, sb := range slices.Clone(n.sbs) {
-		m := s.Find(sb.model)
-		if sb.idle() && (m == nil || !m.Loaded) {
+		if n.unloaded(sb) {
 			out = n.dropSandbox(sb, out)
-		} else if m != nil {
+		} else if m := s.Find(sb.model); m != nil {
 			sb.memMB, sb.places = s.NeedMB(m), s.Parallel
 		}
 	}
@@ -34,8 +33,20 @@ func (n *Node) serverChanged(now time.Time, s *api.ModelServer, out []Action) []
 			out = append(out, Action{Kind: ActAdopt, Sandbox: sb.id, Key: m.Name})
 		}
 	}
-	return out
+	return n.report(out)
 }
+
+// unloaded reports whether sb is an idle model that its server no longer has in memory.
+func (n *Node) unloaded(sb *sandboxState) bool {
+	if sb.model == "" || !sb.idle() {
+		return false
+	}
+	m := n.server.Find(sb.model)
+	return m == nil || !m.Loaded
+}
+
+// LeaderLacksModels reports whether the zone's leader is of a release without model servers.
+func (n *Node) LeaderLacksModels() bool { return !n.greeted.IsZero() && !n.leaderTakesModels }
 
 // loaded returns the sandbox of a model that is loaded or loading, or nil.
 func (n *Node) loaded(model string) *sandboxState {

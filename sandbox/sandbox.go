@@ -1,7 +1,7 @@
 // Package sandbox defines how functions run on a node. There are three runtimes: process runs binaries that use the
 // AWS Lambda Runtime API, wasm runs WASI modules in wazero, and fake only waits for given times.
-// All of them pass the tests in sandboxtest. This package decides nothing: nodeagent decides, and noded
-// carries it out.
+// All of them pass the tests in sandboxtest. The models of an attached server are sandboxes without a runtime: see
+// package attached. This package decides nothing: nodeagent decides, and noded carries it out.
 package sandbox
 
 import (
@@ -72,7 +72,7 @@ type Result struct {
 	// HTTP is the head of the response to Call.HTTP. If the request is streamed, it comes later, from Rest.
 	HTTP *api.HTTPResponse
 	// Rest is what follows after Payload, or nil if that is all. Close it. Until then, the sandbox works on the call.
-	// For Call.HTTP it is an Exchange.
+	// For a request to a web server it is an Exchange.
 	Rest Stream
 	// Logs is what the call wrote to stdout and stderr. If it is longer than api.MaxLogBytes, the beginning is cut.
 	Logs []byte

@@ -14,6 +14,11 @@ import (
 
 // step gives the core an event and carries out its actions. Call it on the loop.
 func (d *Daemon) step(ev nodeagent.Event) {
+	d.syncServer()
+	d.apply(ev)
+}
+
+func (d *Daemon) apply(ev nodeagent.Event) {
 	d.acts = d.core.Step(time.Now(), &ev, d.acts[:0])
 	for i := range d.acts {
 		if d.loop.ctx.Err() != nil {
@@ -51,7 +56,11 @@ func (d *Daemon) carryOut(a *nodeagent.Action) {
 	case nodeagent.ActStop:
 		d.boxes.stop(id, a.Outcome)
 	case nodeagent.ActClose:
-		d.boxes.close(a.Sandbox)
+		if d.boxes.close(a.Sandbox); key != "" {
+			d.deps.Server.Unload(key)
+		}
+	case nodeagent.ActAdopt:
+		d.boxes.boxes[a.Sandbox] = &box{sb: d.deps.Server.Model(key)}
 	case nodeagent.ActDropObject:
 		d.files.remove(d.files.objectPath(key))
 	case nodeagent.ActDropArtifact:
@@ -92,6 +101,8 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 	}
 	if d.deps.Checkup != nil {
 		hb.Checkup = d.deps.Checkup()
+		hb.Checkup.Remarks = append(d.serverRemarks(), hb.Checkup.Remarks...)
+		hb.Checkup.Limit()
 	}
 	return hb
 }

@@ -6,6 +6,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/sandbox"
+	"github.com/rubato-faas/rubato/sandbox/attached"
 )
 
 // Config of one node daemon.
@@ -70,6 +72,8 @@ type Deps struct {
 	// Results has all other payloads above api.InlineBytes, and the results. It removes them after some time.
 	Results  objectstore.Store
 	Runtimes map[api.Runtime]sandbox.Runtime
+	// Server makes the node stand for a model server; it then needs no Runtimes. Run runs it. It may be nil.
+	Server *attached.Server
 	// Checkup returns what the node says about itself in each heartbeat. It must be quick. It may be nil.
 	Checkup func() *wire.Checkup
 	// Deny receives the addresses of the zone's model servers whenever they change. It must be fast. It may be nil.
@@ -94,7 +98,8 @@ type Daemon struct {
 	acts   []nodeagent.Action
 	timers map[string]*time.Timer // deadlines, by the call's ID
 	deny   denyList
-	failed error // why the daemon stopped by itself
+	server *api.ModelServer // the state of Deps.Server that the core has
+	failed error            // why the daemon stopped by itself
 }
 
 // New prepares a daemon: its directories, the epoch from disk, and the core. Run starts it.
@@ -105,6 +110,10 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		if a, ok := rt.(sandbox.Capabilities); ok {
 			cfg.Node.Runs = append(cfg.Node.Runs, a.Capabilities()...)
 		}
+	}
+	if deps.Server != nil { // the server's machine has the cores and the memory
+		n := &cfg.Node
+		n.Runs, n.ByUse, n.Cores, n.Class = []string{api.RunsModels}, false, 0, cmp.Or(n.Class, cfg.Name)
 	}
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("noded config: %w", err)
@@ -130,8 +139,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	}
 	d.boxes = &sandboxes{
 		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogbook(), log: log,
-		streams: &streams{conn: d.conn},
-		boxes:   map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
+		streams: &streams{conn: d.conn}, server: deps.Server,
+		boxes: map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
 	return d, nil
 }
@@ -159,6 +168,11 @@ func (d *Daemon) Run(ctx context.Context) error {
 	defer d.shutdown(unsubscribe)
 	d.log.Info("node up", "zone", d.cfg.Zone, "slots", d.cfg.Node.Slots, "drained", out)
 	d.loop.tasks.Go(func() { d.lookForLeader(leaderCheckDelay) })
+	var serverChanged <-chan struct{}
+	if s := d.deps.Server; s != nil {
+		serverChanged = s.Changed()
+		d.loop.tasks.Go(func() { s.Run(d.loop.ctx) })
+	}
 	done := ctx.Done()
 	var drainTimeout <-chan time.Time // nil until the node drains
 	for drainTimeout == nil || !d.core.Idle() {
@@ -170,6 +184,8 @@ func (d *Daemon) Run(ctx context.Context) error {
 			d.boxes.markIdle()
 		case f := <-d.loop.funcs:
 			f()
+		case <-serverChanged:
+			d.syncServer()
 		case <-done:
 			d.serving.Store(false)
 			d.step(nodeagent.Event{Kind: nodeagent.EvDrain})

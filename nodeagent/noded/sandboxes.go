@@ -10,12 +10,14 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/sandbox"
+	"github.com/rubato-faas/rubato/sandbox/attached"
 )
 
 // sandboxes starts and closes a node's sandboxes, and runs calls in them. Slow work runs in tasks of the loop.
 type sandboxes struct {
 	cfg      *Config
 	runtimes map[api.Runtime]sandbox.Runtime
+	server   *attached.Server // nil unless the node stands for one
 	loop     *loop
 	step     func(nodeagent.Event) // steps the core; call it on the loop
 	files    *files
@@ -100,14 +102,19 @@ func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
 
 // launch starts a sandbox and waits until it is up.
 func (s *sandboxes) launch(fn *api.Function, out sandbox.Output) (sandbox.Sandbox, error) {
+	timeout := max(s.cfg.StartTimeout, fn.Timeout)
+	late := fmt.Errorf("%w: the sandbox was not up within %v (start_timeout, or the function's timeout if longer)",
+		api.ErrDeadline, timeout)
+	if fn.IsModel() {
+		ctx, cancel := context.WithTimeoutCause(s.loop.ctx, timeout, late)
+		defer cancel()
+		return s.server.Load(ctx, api.CanonicalModel(fn.Model))
+	}
 	rt, err := s.runtimeFor(s.loop.ctx, fn)
 	if err != nil {
 		return nil, err
 	}
-	timeout := max(s.cfg.StartTimeout, fn.Timeout)
-	ctx, cancel := context.WithTimeoutCause(s.loop.ctx, timeout,
-		fmt.Errorf("%w: the sandbox was not up within %v (start_timeout, or the function's timeout if longer)",
-			api.ErrDeadline, timeout))
+	ctx, cancel := context.WithTimeoutCause(s.loop.ctx, timeout, late)
 	defer cancel()
 	return rt.Start(ctx, fn, s.files.artifactPath(fn.Artifact), out)
 }
