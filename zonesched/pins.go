@@ -52,6 +52,16 @@ func (z *Zone) elsewhere(now time.Time, c *call) *grantIn {
 	return z.better(now, c, full.a, full.b)
 }
 
+// Reachable returns the other zones to which a call of a model may go now, by name.
+func (z *Zone) Reachable(now time.Time) (zones []string) {
+	for _, g := range z.peers.byName {
+		if now.Before(g.forAll) && z.reachable(g, &api.Invocation{}) {
+			zones = append(zones, g.from)
+		}
+	}
+	return zones
+}
+
 // sendElsewhere forwards a waiting call that no node here can run.
 func (z *Zone) sendElsewhere(now time.Time, c *call, g *grantIn) Action {
 	p, reason := z.forecast(now, c), ""

@@ -50,6 +50,13 @@ func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function names, which is its limit", MaxFunctions)
 	}
 	old := c.anyFunction(id.key)
+	switch current := old.Current(); {
+	case current == nil:
+	case current.IsModel() && f.IsModel(): // each zone that finds a model deploys it
+		return Result{Rev: c.entries[id].Rev, Version: current.Version}
+	case current.IsModel() || f.IsModel():
+		return refuse(api.CodeExists, "function %s: a model and other code cannot share a name", id.key)
+	}
 	next := old.with(f)
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function versions, which is its limit", MaxVersions)

@@ -13,6 +13,9 @@ func (c *Catalog) changeFunction(index uint64, cmd *Command) Result {
 	if e == nil {
 		return refuse(api.CodeNotFound, "function %s/%s", cmd.Tenant, cmd.Name)
 	}
+	if e.Function.Current().IsModel() {
+		return refuse(api.CodeInvalid, "function %s is a model, which has no published versions or aliases", cmd.Name)
+	}
 	next, r := e.Function.changed(cmd)
 	if r.Code != api.CodeOK {
 		return r

@@ -50,6 +50,8 @@ type Config struct {
 	// LeaderTimeout is how long the leader may be silent before a standby replaces it (default 1s). Smaller values
 	// replace leaders that are only slow. A leader whose process has ended is replaced at once.
 	LeaderTimeout time.Duration `koanf:"leader_timeout" doc:"time without a ping reply before failover; at least 200ms"`
+	// ModelTenant owns the models of attached servers. It is the setting models.tenant, which the gateway needs, too.
+	ModelTenant string `koanf:"-"`
 }
 
 // DefaultConfig sets everything except names and the directory.
@@ -59,7 +61,7 @@ func DefaultConfig() Config {
 		ModelInterval: 30 * time.Second, ModelSeed: learner.DefaultConfig().Seed,
 		DigestInterval: time.Second, CatalogInterval: 5 * time.Second,
 		DrainTimeout: 20 * time.Second, HandOver: 10 * time.Second,
-		AsyncGiveUp: 15 * time.Minute, AskAfter: 2 * time.Second, LeaderTimeout: time.Second,
+		AsyncGiveUp: 15 * time.Minute, AskAfter: 2 * time.Second, LeaderTimeout: time.Second, ModelTenant: "default",
 	}
 }
 

@@ -48,6 +48,7 @@ type Daemon struct {
 	election *election
 	watcher  *watcher
 	queries  *queries
+	models   *discovery
 
 	// Owned by the loop.
 	term     *term     // nil unless this scheduler leads
@@ -103,7 +104,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		Catalog: d.Catalog, Admin: d.Admin,
 		Async: deps.Async, Results: deps.Results, ObjectsAt: deps.ObjectsAt, ResultsAt: deps.ResultsAt, Cuts: deps.Cuts,
 	})
-	d.sched.sessions, d.queries.admin = d.Sessions, d.Admin
+	d.models = &discovery{env: e, sched: d.sched, catalog: d.Catalog, admin: d.Admin, reported: make(chan struct{}, 1)}
+	d.sched.sessions, d.queries.admin, d.queries.models = d.Sessions, d.Admin, d.models
 	d.election = newElection(e, d.sched, d.leaderChanged)
 	d.watcher = newWatcher(e, d.sched, d.Admin)
 	return d, nil
@@ -117,7 +119,12 @@ func (d *Daemon) Run(ctx context.Context) error {
 		return err
 	}
 	unsubscribe, err := d.conn.Subscribe(slices.Concat(d.Sessions.Routes(), d.election.routes(), []messaging.Route{
-		messaging.On(d.conn, wire.SubjectHeartbeat(d.cfg.Zone), d.sched.onHeartbeat),
+		messaging.On(d.conn, wire.SubjectHeartbeat(d.cfg.Zone), func(hb *wire.Heartbeat) {
+			attached := hb.Server != nil // read first: the core owns hb afterwards
+			if d.sched.onHeartbeat(hb); attached {
+				tasks.Notify(d.models.reported)
+			}
+		}),
 		messaging.On(d.conn, wire.SubjectSamples(d.cfg.Zone), d.onBatch),
 		messaging.On(d.conn, wire.SubjectAnnounce, func(a *wire.Announce) {
 			d.Catalog.Announced(a.CatalogRev)
@@ -185,6 +192,7 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	d.sched.lead(epoch, failover, d.Model.Position())
 	d.term = &term{unsubscribe, cancel, d.Sessions.ServeQueue(ctx)}
 	d.tasks.Go(func() { d.Model.Offer(ctx, epoch) })
+	d.tasks.Go(func() { d.models.run(ctx) })
 }
 
 // stepDown ends the term. Gateways resume the calls of this scheduler at the next leader. Call it on the loop.
@@ -245,6 +253,14 @@ func (d *Daemon) Replaced() (exited, silent uint64) {
 
 // Stats returns the core's statistics as of the last tick. They are zero on a standby.
 func (d *Daemon) Stats() Stats { return *d.sched.stats.Load() }
+
+// DiscoveryProblem says why this leader cannot deploy a model of its attached servers, or returns "".
+func (d *Daemon) DiscoveryProblem() string {
+	if problem := d.models.problem.Load(); problem != nil {
+		return *problem
+	}
+	return ""
+}
 
 // Nodes returns the zone's nodes as this scheduler knows them, also if it is a standby.
 func (d *Daemon) Nodes(ctx context.Context) ([]zonesched.NodeView, error) {

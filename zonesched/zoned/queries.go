@@ -32,6 +32,7 @@ type queries struct {
 	sched   *scheduler
 	catalog *catalogcache.Cache
 	model   *model.Trainer
+	models  *discovery
 	admin   *admin.Client
 }
 
@@ -70,6 +71,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.page(ctx, kind, arg)
 	case "model":
 		return q.model.View(), nil
+	case "models":
+		return q.models.live(ctx, arg == "reachable")
 	case "hour":
 		return q.model.Hour(arg)
 	case "use":
