@@ -171,16 +171,17 @@ func (c HTTPConfig) noLinger() error {
 // ZoneConfig is the configuration of rubato-zone.
 type ZoneConfig struct {
 	// Site is the place of this scheduler, if it has NATS and etcd servers of its own behind a link to the hub.
-	Site    string         `koanf:"site" doc:"edge site of this scheduler; empty at the hub"`
-	Log     LogConfig      `koanf:"log"`
-	NATS    natsbus.Config `koanf:"nats"`
-	Near    *membus.Hub    `koanf:"-"` // set if all daemons of the cluster share a process
-	Etcd    EtcdConfig     `koanf:"etcd"`
-	Store   StoreConfig    `koanf:"store"`
-	Async   asyncq.Config  `koanf:"async"`
-	HTTP    HTTPConfig     `koanf:"http"`
-	Gateway gateway.Config `koanf:"gateway"`
-	Zone    zoned.Config   `koanf:"zone"`
+	Site    string               `koanf:"site" doc:"edge site of this scheduler; empty at the hub"`
+	Log     LogConfig            `koanf:"log"`
+	NATS    natsbus.Config       `koanf:"nats"`
+	Near    *membus.Hub          `koanf:"-"` // set if all daemons of the cluster share a process
+	Etcd    EtcdConfig           `koanf:"etcd"`
+	Store   StoreConfig          `koanf:"store"`
+	Async   asyncq.Config        `koanf:"async"`
+	HTTP    HTTPConfig           `koanf:"http"`
+	Gateway gateway.Config       `koanf:"gateway"`
+	Zone    zoned.Config         `koanf:"zone"`
+	Models  gateway.ModelsConfig `koanf:"models"`
 }
 
 // DefaultZoneConfig has defaults for everything except the names of the zone and the scheduler.
@@ -188,7 +189,7 @@ func DefaultZoneConfig() ZoneConfig {
 	return ZoneConfig{
 		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Etcd: defaultEtcd(), Store: DefaultStores(),
 		Async: asyncq.DefaultConfig(), HTTP: defaultHTTP("127.0.0.1:7070"), Gateway: gateway.DefaultConfig(),
-		Zone: zoned.DefaultConfig(),
+		Zone: zoned.DefaultConfig(), Models: gateway.DefaultConfig().Models,
 	}
 }
 
@@ -202,7 +203,7 @@ func defaultEtcd() EtcdConfig {
 func (c *ZoneConfig) Validate() error {
 	var v api.Validator
 	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.Etcd.validate(),
-		c.HTTP.validate(), c.Async.Validate(), c.Zone.Validate(), c.Gateway.Validate(),
+		c.HTTP.validate(), c.Async.Validate(), c.Zone.Validate(), c.Gateway.Validate(), c.Models.Validate(),
 		checkResults(c.Store.Results.TTL, c.Async.Keep))
 	v.Require(int64(c.HTTP.MaxConns) > c.Gateway.MaxInFlight, "http.max_conns %d: want more than gateway.max_in_flight "+
 		"(%d), so that a full gateway can still answer", c.HTTP.MaxConns, c.Gateway.MaxInFlight)

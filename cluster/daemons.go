@@ -57,6 +57,7 @@ type Hooks struct {
 
 // NewZone connects a scheduler and begins to listen for HTTP. Run serves.
 func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks) (*Zone, error) {
+	cfg.Gateway.Models, cfg.Zone.ModelTenant = cfg.Models, cfg.Models.Tenant
 	z := &Zone{host: newHost(log), cfg: cfg}
 	var err error
 	defer func() {

@@ -156,6 +156,12 @@ func (z *Zone) report(ctx context.Context) any {
 			Fix: "Correct the file before you restart the scheduler. Its log has the error.",
 		})
 	}
+	if problem := z.Daemon.DiscoveryProblem(); problem != "" {
+		r.Checkup.Remarks = append(r.Checkup.Remarks, wire.Remark{
+			Urgent: true, Problem: "cannot deploy a model of its attached servers: " + problem,
+			Fix: "Remove the cause; the scheduler retries. Until then, calls of new models get 503.",
+		})
+	}
 	return r
 }
 

@@ -204,7 +204,7 @@ func (a *adminRoutes) prewarm(r *http.Request, c Caller) (any, error) {
 	if p.Count < 1 || p.Count > api.MaxPrewarm {
 		return nil, fmt.Errorf("%w: count %d: want 1-%d", api.ErrInvalid, p.Count, api.MaxPrewarm)
 	}
-	f, err := a.finder.Find(c.Tenant, r.PathValue("name"))
+	f, err := a.finder.findAny(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +218,7 @@ func (a *adminRoutes) hour(r *http.Request, c Caller) (any, error) {
 	if first, tenant, named := strings.Cut(name, "."); named && c.Operator {
 		name, c.Tenant = first, tenant
 	}
-	f, err := a.finder.Find(c.Tenant, name)
+	f, err := a.finder.findAny(c.Tenant, name)
 	if err != nil {
 		return nil, err
 	}
@@ -228,7 +228,7 @@ func (a *adminRoutes) hour(r *http.Request, c Caller) (any, error) {
 // use serves GET /v1/functions/{name}/use: what calls of the function's newest version were measured to use, in all
 // zones together.
 func (a *adminRoutes) use(r *http.Request, c Caller) (any, error) {
-	f, err := a.finder.Find(c.Tenant, r.PathValue("name"))
+	f, err := a.finder.findAny(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +251,7 @@ const rareCalls, rareShare = 8, 100
 // routes serves GET /v1/functions/{name}/routes. Templates are text from the function's callers, so operators
 // cannot name the function of another tenant here.
 func (a *adminRoutes) routes(r *http.Request, c Caller) (any, error) {
-	f, err := a.finder.Find(c.Tenant, r.PathValue("name"))
+	f, err := a.finder.findAny(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,8 @@ type HandlerFunc func(w http.ResponseWriter, r *http.Request, c Caller) error
 type Protocol struct {
 	Authenticate func(r *http.Request) (Identity, error)
 	WriteError   func(w http.ResponseWriter, requestID string, err error)
+	// Calls: the routes are part of calling, so they accept call-only tokens.
+	Calls        bool
 	operatorOnly bool
 }
 
@@ -99,6 +101,10 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	who, err := p.Authenticate(r)
 	if err == nil {
 		err = a.auth.checkPage(r)
+	}
+	if err == nil && who.CallOnly && !p.Calls {
+		err = fmt.Errorf("%w: this token can only call functions and models, so it cannot use %s %s",
+			ErrForbidden, r.Method, r.URL.Path)
 	}
 	if err == nil && p.operatorOnly && !who.Operator {
 		err = fmt.Errorf("%w: only operators can use %s %s", ErrForbidden, r.Method, r.URL.Path)
@@ -193,22 +199,27 @@ func (m *Metered) Release() {
 
 // ReadPayload reads the body of a call. Its memory counts until the caller releases it.
 func (a *Admission) ReadPayload(r *http.Request, tenant string) ([]byte, *Metered, error) {
-	if r.ContentLength > api.MaxPayloadBytes {
-		return nil, nil, fmt.Errorf("%w: payload of %d bytes: want at most %d; "+
-			"for larger data, store an object (PUT /v1/objects) and name it in X-Input",
-			api.ErrTooLarge, r.ContentLength, api.MaxPayloadBytes)
+	return a.readBody(r, tenant, api.MaxPayloadBytes,
+		"for larger data, store an object (PUT /v1/objects) and name it in X-Input")
+}
+
+// readBody is ReadPayload with another limit. advice is for the sender of a larger body.
+func (a *Admission) readBody(r *http.Request, tenant string, limit int64, advice string) ([]byte, *Metered, error) {
+	if r.ContentLength > limit {
+		return nil, nil, fmt.Errorf("%w: payload of %d bytes: want at most %d; %s",
+			api.ErrTooLarge, r.ContentLength, limit, advice)
 	}
 	if r.ContentLength == 0 {
 		return nil, nil, nil
 	}
-	in := a.Meter(tenant, http.MaxBytesReader(nil, r.Body, api.MaxPayloadBytes))
+	in := a.Meter(tenant, http.MaxBytesReader(nil, r.Body, limit))
 	b, err := httpio.ReadAll(in, r.ContentLength)
 	if err == nil {
 		return b, in, nil
 	}
 	in.Release()
 	if httpio.IsTooLarge(err) {
-		return nil, nil, fmt.Errorf("%w: payload of more than %d bytes", api.ErrTooLarge, api.MaxPayloadBytes)
+		return nil, nil, fmt.Errorf("%w: payload of more than %d bytes", api.ErrTooLarge, limit)
 	}
 	return nil, nil, httpio.NotRead(err)
 }

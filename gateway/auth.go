@@ -25,6 +25,7 @@ var (
 type Identity struct {
 	Tenant   string
 	Operator bool
+	CallOnly bool
 }
 
 // Auth checks credentials.
@@ -73,7 +74,7 @@ func newTokenSet(tokens []Token) *tokenSet {
 		if t.AccessKey != "" {
 			c.keys[t.AccessKey] = t
 		}
-		c.tokens[sha256.Sum256([]byte(t.Token))] = Identity{t.Tenant, t.Operator}
+		c.tokens[sha256.Sum256([]byte(t.Token))] = t.Identity()
 	}
 	return c
 }
@@ -94,7 +95,7 @@ func (a *Auth) Check(r *http.Request) (Identity, error) {
 		if err := api.CheckName("tenant", tenant); err != nil {
 			return Identity{}, fmt.Errorf("header X-Tenant: %w", err)
 		}
-		return Identity{tenant, true}, nil
+		return Identity{Tenant: tenant, Operator: true}, nil
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	// RFC 9110: the scheme is not case-sensitive

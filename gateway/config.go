@@ -17,14 +17,19 @@ type Token struct {
 	Operator bool `koanf:"operator" doc:"grants operator access to all tenants and zones"`
 	// AccessKey lets AWS clients use the token: it is their access key, and the token is their secret.
 	AccessKey string `koanf:"access_key" doc:"access key for AWS clients, which use the token as the secret"`
+	// CallOnly limits the token to routes with Protocol.Calls.
+	CallOnly bool `koanf:"call_only" doc:"the token can only call functions and models"`
 }
+
+// Identity returns what the token stands for.
+func (t Token) Identity() Identity { return Identity{t.Tenant, t.Operator, t.CallOnly} }
 
 // Config of a gateway.
 type Config struct {
 	// Auth is "on" (bearer tokens) or "off" (every caller is an operator, and names its tenant in X-Tenant).
 	Auth string `koanf:"auth" doc:"on requires bearer tokens; off gives every caller full access"`
 	// TokensFile is a YAML file with a list of tokens. It keeps secrets out of the configuration.
-	TokensFile string  `koanf:"tokens_file" doc:"YAML file with a list of {token, tenant, operator, access_key}"`
+	TokensFile string  `koanf:"tokens_file" doc:"YAML list of {token, tenant, operator, access_key, call_only}"`
 	Tokens     []Token `koanf:"-"`
 	// Hosts are further names of a gateway that listens on loopback only, with auth off. See hosts.Local.
 	Hosts []string `koanf:"hosts" doc:"with auth off on loopback: additional allowed Host names, such as *.example.org"`
@@ -47,13 +52,15 @@ type Config struct {
 	// BodyGrace is how long the gateway waits for the body of a request, or for a client to read a response. Long bodies
 	// get more time.
 	BodyGrace time.Duration `koanf:"body_grace" doc:"timeout for sending or receiving a body, plus 1 s per 16 KiB"`
+	// Models has its own group in a scheduler's settings.
+	Models ModelsConfig `koanf:"-"`
 }
 
 // DefaultConfig requires tokens.
 func DefaultConfig() Config {
 	return Config{
 		Auth: "on", MaxInFlight: 16384, MaxTenantInFlight: 8192, MaxBodyBytes: 1 << 30, MaxObjectBytes: 1 << 30,
-		BodyGrace: 30 * time.Second, DomainTenant: "default",
+		BodyGrace: 30 * time.Second, DomainTenant: "default", Models: ModelsConfig{Tenant: "default"},
 	}
 }
 
@@ -81,6 +88,7 @@ func (c Config) Validate() error {
 		owner[t.Token] = t.Tenant
 		v.Require(len(t.Token) >= minToken, "token %d of tenant %s: want at least %d characters", i, t.Tenant, minToken)
 		v.Add(api.CheckName("tenant", t.Tenant))
+		v.Require(!t.Operator || !t.CallOnly, "token %d of tenant %s: want operator or call_only, not both", i, t.Tenant)
 		if t.AccessKey != "" {
 			v.Require(!keys[t.AccessKey], "access key %q belongs to two tokens: want each key once", t.AccessKey)
 			keys[t.AccessKey] = true

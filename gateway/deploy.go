@@ -92,6 +92,9 @@ const (
 func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	d := deployment{MemoryMB: DefaultMemoryMB, TimeoutMs: defaultTimeoutMs}
 	before, exists := s.finder.Function(c.Tenant + "/" + r.PathValue("name"))
+	if before.IsModel() {
+		return nil, errIsModel(&before)
+	}
 	keep, err := boolParam(r, "keep")
 	if err != nil {
 		return nil, err
@@ -107,6 +110,10 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	}
 	if err := readJSON(r, &d); err != nil {
 		return nil, err
+	}
+	if d.Runtime == api.RuntimeModel {
+		return nil, fmt.Errorf("%w: runtime model: models appear by themselves when an attached server has them",
+			api.ErrInvalid)
 	}
 	size, err := s.checkArtifacts(r.Context(), c.Tenant, &d)
 	if err != nil {

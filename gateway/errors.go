@@ -54,25 +54,30 @@ func statusOf(code api.Code) int { return cmp.Or(statuses[code], http.StatusInte
 
 // writeError responds with an error of the gateway itself.
 func writeError(w http.ResponseWriter, id string, err error) {
-	e := Error{Code: api.CodeOf(err), Message: err.Error(), RequestID: id, NotStarted: errors.As(err, new(notStarted))}
+	status, e, retryMs := describeError(w.Header(), id, err)
+	writeFailure(w, status, e, retryMs)
+}
+
+// describeError maps an error to a response, and sets the headers that its status needs.
+func describeError(h http.Header, id string, err error) (status int, e Error, retryMs int64) {
+	e = Error{Code: api.CodeOf(err), Message: err.Error(), RequestID: id, NotStarted: errors.As(err, new(notStarted))}
 	if d, ok := errors.AsType[detailed](err); ok {
 		e.Detail, _ = json.Marshal(d.detail) // without it, the message remains
 	}
-	status := statusOf(e.Code)
+	status = statusOf(e.Code)
 	switch {
 	case errors.Is(err, ErrUnauthorized):
-		w.Header().Set("WWW-Authenticate", `Bearer realm="rubato"`)
+		h.Set("WWW-Authenticate", `Bearer realm="rubato"`)
 		e.Code, status = api.CodeDenied, http.StatusUnauthorized
 	case errors.Is(err, ErrForbidden):
 		e.Code, status = api.CodeDenied, http.StatusForbidden
 	case httpio.IsTooLarge(err):
 		e.Code, status = api.CodeTooLarge, http.StatusRequestEntityTooLarge
 	}
-	retryMs := int64(0)
 	if errors.Is(err, api.ErrCutOff) {
 		retryMs = cutOffRetryMs
 	}
-	writeFailure(w, status, e, retryMs)
+	return status, e, retryMs
 }
 
 // cutOffRetryMs is when a caller should retry what needs the link to the hub. Clients that retry, like package client,

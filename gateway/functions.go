@@ -49,7 +49,7 @@ func (s *Functions) list(r *http.Request, c Caller) (any, error) {
 }
 
 func (s *Functions) get(r *http.Request, c Caller) (any, error) {
-	f, err := s.finder.Find(c.Tenant, r.PathValue("name"))
+	f, err := s.finder.findAny(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
@@ -59,6 +59,9 @@ func (s *Functions) get(r *http.Request, c Caller) (any, error) {
 // viewWithURLs describes the newest version of a function to the sender of r.
 func (s *Functions) viewWithURLs(r *http.Request, f *api.Function) functionView {
 	v := view(f)
+	if f.IsModel() {
+		return v
+	}
 	v.URL, v.AliasURLs = s.names.url(r, target{f.Name, "", f.Tenant}), map[string]string{}
 	for _, a := range s.finder.Published(f.ID()).Aliases {
 		v.AliasURLs[a.Name] = s.names.url(r, target{f.Name, a.Name, f.Tenant})
@@ -88,10 +91,16 @@ func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
 	return out, nil
 }
 
+// delete also removes a model that no server has any more.
 func (s *Functions) delete(r *http.Request, c Caller) (any, error) {
 	id, err := requestID(r, c)
 	if err != nil {
 		return nil, err
+	}
+	if f, _ := s.finder.Function(c.Tenant + "/" + r.PathValue("name")); f.IsModel() {
+		if err := s.zones.checkUnused(r.Context(), &f); err != nil {
+			return nil, err
+		}
 	}
 	return nil, s.deployer.Delete(r.Context(), c.Tenant, r.PathValue("name"), id)
 }
@@ -129,7 +138,7 @@ func (s *Functions) unpublish(r *http.Request, c Caller) (any, error) {
 
 // aliases serves GET /v1/functions/{name}/aliases.
 func (s *Functions) aliases(r *http.Request, c Caller) (any, error) {
-	f, err := s.finder.Find(c.Tenant, r.PathValue("name"))
+	f, err := s.finder.findAny(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -58,9 +59,10 @@ type Gateway struct {
 	Functions *Functions
 	Objects   *Objects
 
-	urls  *functionURLs
-	admin *adminRoutes
-	mux   *http.ServeMux
+	urls   *functionURLs
+	openAI *openAI
+	admin  *adminRoutes
+	mux    *http.ServeMux
 }
 
 // New makes a gateway.
@@ -96,8 +98,9 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		urls: &functionURLs{
 			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
 		},
-		admin: &adminRoutes{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
-		mux:   http.NewServeMux(),
+		openAI: &openAI{models: &models{cfg.Models, finder, zones}, auth: auth, admission: admission, calls: calls},
+		admin:  &adminRoutes{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
+		mux:    http.NewServeMux(),
 	}
 	g.register()
 	return g, nil
@@ -117,14 +120,21 @@ func (g *Gateway) respond(status int, op operation) HandlerFunc {
 	}
 }
 
-// routes passes each route under /v1/ to tenant or to operator. A test compares them with docs/reference/openapi.yaml.
-func (g *Gateway) routes(tenant, operator func(pattern string, h HandlerFunc)) {
+// routes passes each route under /v1/ to one of its arguments: those of OpenAI's API, those that are part of calling a
+// function, a tenant's other ones, and an operator's. A test compares them with docs/reference/openapi.yaml.
+func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h HandlerFunc)) {
 	ok := func(op operation) HandlerFunc { return g.respond(http.StatusOK, op) }
 	noContent := func(op operation) HandlerFunc { return g.respond(http.StatusNoContent, op) }
 
-	tenant("POST /v1/functions/{name}/invoke", g.Calls.invoke)
-	tenant("GET /v1/invocations/{id}", g.Calls.result)
-	tenant("DELETE /v1/invocations/{id}", g.Calls.cancel)
+	model("GET /v1/models", ok(g.openAI.models.list))
+	model("GET /v1/models/{model...}", ok(g.openAI.models.get))
+	for _, path := range api.ModelPaths {
+		model("POST "+path, g.openAI.call(path))
+	}
+
+	call("POST /v1/functions/{name}/invoke", g.Calls.invoke)
+	call("GET /v1/invocations/{id}", g.Calls.result)
+	call("DELETE /v1/invocations/{id}", g.Calls.cancel)
 
 	tenant("GET /v1/functions", ok(g.Functions.list))
 	tenant("GET /v1/functions/{name}", ok(g.Functions.get))
@@ -169,16 +179,20 @@ func (g *Gateway) routes(tenant, operator func(pattern string, h HandlerFunc)) {
 
 // register fills the mux.
 func (g *Gateway) register() {
-	handle := func(operatorOnly bool) func(string, HandlerFunc) {
-		p := Protocol{Authenticate: g.Auth.Check, WriteError: writeError, operatorOnly: operatorOnly}
+	handle := func(p Protocol) func(string, HandlerFunc) {
 		return func(pattern string, h HandlerFunc) { g.mux.Handle(pattern, g.Admission.Handler(p, h)) }
 	}
-	g.routes(handle(false), handle(true))
+	g.routes(
+		handle(Protocol{Authenticate: g.openAI.authenticate, WriteError: writeOpenAIError, Calls: true}),
+		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, Calls: true}),
+		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError}),
+		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, operatorOnly: true}),
+	)
 
 	// Without a route for /v1/objects, the mux would redirect it to /v1/objects/, an object with an empty key.
 	for _, rest := range []string{"/", "/v1/objects"} {
 		g.mux.HandleFunc(rest, func(w http.ResponseWriter, r *http.Request) {
-			writeError(w, newRequestID(w), fmt.Errorf("%w: no route %s %s (docs/reference/http.md lists them)",
+			writeRouteError(w, r, fmt.Errorf("%w: no route %s %s (docs/reference/http.md lists them)",
 				api.ErrNotFound, r.Method, r.URL.Path))
 		})
 	}
@@ -187,11 +201,15 @@ func (g *Gateway) register() {
 // Handler serves the routes under /v1/ and the function URLs. Any other path gets a JSON error.
 func (g *Gateway) Handler() http.Handler {
 	return g.Pacer.Handler(func(w http.ResponseWriter, r *http.Request) {
-		switch p := r.URL.Path; {
+		p := r.URL.Path
+		if strings.HasPrefix(p, "/v1/models/") { // a model's name may be any path; clients escape it
+			p = r.URL.EscapedPath()
+		}
+		switch {
 		case g.IsFunctionHost(r.Host) || isAddress(r):
 			g.urls.serve(w, r)
 		case path.Clean("/"+p) != p && p != "": // the mux would redirect it to a clean one, which may name another object
-			writeError(w, newRequestID(w), fmt.Errorf(
+			writeRouteError(w, r, fmt.Errorf(
 				"%w: path %.200q: want one without \"//\", \"/./\", \"/../\" or a slash at its end", api.ErrInvalid, p))
 		default:
 			g.mux.ServeHTTP(w, r)

@@ -25,7 +25,7 @@ func TestOpenAPIHasTheRoutes(t *testing.T) {
 		return func(pattern string, _ HandlerFunc) { served[strings.Replace(pattern, "...}", "}", 1)] = operator }
 	}
 	d := newFixture(t, "off")
-	d.serve(t, d.deps()).routes(collect(false), collect(true))
+	d.serve(t, d.deps()).routes(collect(false), collect(false), collect(false), collect(true))
 	for _, prefix := range urlPrefixes {
 		served[prefix] = false
 	}
@@ -55,6 +55,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zonesched.NodeView{}, "Zone": admin.ZoneView{},
 		"Policy": admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
+		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))
 	}

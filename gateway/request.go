@@ -25,7 +25,16 @@ func ParseInvocation(h http.Header, c Caller, name string) (*api.Invocation, err
 	if err != nil {
 		return nil, err
 	}
-	inv := &api.Invocation{ID: c.RequestID, Tenant: c.Tenant, Function: name, Qualifier: qualifier}
+	inv, err := parseCallHeaders(h, c)
+	if err == nil {
+		inv.Function, inv.Qualifier = name, qualifier
+	}
+	return inv, err
+}
+
+// parseCallHeaders returns an invocation without a function.
+func parseCallHeaders(h http.Header, c Caller) (*api.Invocation, error) {
+	inv := &api.Invocation{ID: c.RequestID, Tenant: c.Tenant}
 	bad := func(header, value, want string) error {
 		if len(value) > 80 {
 			value = value[:80] + "..."

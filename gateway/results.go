@@ -187,7 +187,7 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 		if err != nil {
 			return err
 		}
-		tenant = tenantOf(&e.Decision) // an operator may cancel any tenant's call
+		tenant = e.Tenant() // an operator may cancel any tenant's call
 	}
 	if err := s.invoker.Cancel(r.Context(), tenant, id); err != nil {
 		return err

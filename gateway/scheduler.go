@@ -50,8 +50,17 @@ type Deployer interface {
 // Finder finds functions and their versions.
 type Finder struct{ Catalog }
 
-// Find finds one of a tenant's functions by name.
+// Find finds one of a tenant's functions by name, to call or change it. It rejects models.
 func (c Finder) Find(tenant, name string) (api.Function, error) {
+	f, err := c.findAny(tenant, name)
+	if f.IsModel() {
+		return api.Function{}, errIsModel(&f)
+	}
+	return f, err
+}
+
+// findAny also finds models.
+func (c Finder) findAny(tenant, name string) (api.Function, error) {
 	if err := c.Ready(); err != nil { // first, because the catalogue may arrive between the two calls
 		return api.Function{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
@@ -93,7 +94,11 @@ func (c Config) TokensHash() (string, error) {
 	}
 	var lines []string
 	for _, t := range slices.Concat(c.Tokens, list) {
-		lines = append(lines, fmt.Sprintf("%q %q %v %q", t.Token, t.Tenant, t.Operator, t.AccessKey))
+		line := fmt.Sprintf("%q %q %v %q", t.Token, t.Tenant, t.Operator, t.AccessKey)
+		if t.CallOnly { // other tokens have the same hash in all releases
+			line += " call_only"
+		}
+		lines = append(lines, line)
 	}
 	slices.Sort(lines) // the order in the file does not matter
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
@@ -113,35 +118,52 @@ func (c Config) tokens() ([]Token, []byte, error) {
 	return list, text, err
 }
 
-func parseTokens(path string, text []byte) ([]Token, error) {
+// parseTokens reads a list of tokens, and after a line "---" a list of call-only ones. Releases up to 1a12ec2b read only
+// the first YAML document, and reject unknown fields there. So they accept the file, but no call-only token.
+func parseTokens(path string, text []byte) (tokens []Token, err error) {
+	nodes, strict := yaml.NewDecoder(bytes.NewReader(text)), yaml.NewDecoder(bytes.NewReader(text))
+	strict.KnownFields(true)
+	for first := true; first || bytes.Contains(text, []byte("call_only")); first = false {
+		list, err := nextTokens(nodes, strict)
+		if !first && errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("gateway tokens %s: %w: want a list of {token, tenant, operator, access_key, call_only}: %w",
+				path, api.ErrInvalid, err)
+		}
+		if i := slices.IndexFunc(list, func(t Token) bool { return t.CallOnly == first }); i >= 0 {
+			return nil, fmt.Errorf(`gateway tokens %s: %w: token %d of tenant %s: want those with "call_only: true" at the `+
+				`end, after a line "---", and all others before it`, path, api.ErrInvalid, len(tokens)+i, list[i].Tenant)
+		}
+		tokens = append(tokens, list...)
+	}
+	return tokens, nil
+}
+
+// nextTokens reads the same document from two decoders: yaml.Node.Decode would accept unknown fields.
+func nextTokens(nodes, strict *yaml.Decoder) (tokens []Token, err error) {
 	var list []struct {
 		Token     string `yaml:"token"`
 		Tenant    string `yaml:"tenant"`
 		Operator  bool   `yaml:"operator"`
 		AccessKey string `yaml:"access_key"`
+		CallOnly  bool   `yaml:"call_only"`
 	}
 	var doc yaml.Node
-	err := yaml.Unmarshal(text, &doc)
-	if err == nil {
+	if err = nodes.Decode(&doc); err == nil {
 		err = checkMappings(&doc)
 	}
 	if err == nil {
-		d := yaml.NewDecoder(bytes.NewReader(text))
-		d.KnownFields(true)
-		err = d.Decode(&list)
+		err = strict.Decode(&list)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("gateway tokens %s: %w: want a list of {token, tenant, operator, access_key}: %w",
-			path, api.ErrInvalid, err)
-	}
-	var out []Token
 	for _, t := range list {
-		out = append(out, Token(t))
+		tokens = append(tokens, Token(t))
 	}
-	return out, nil
+	return tokens, err
 }
 
-// maxTokenKeys limits the keys of one mapping in the tokens file; a token has four. Larger ones are rejected before
+// maxTokenKeys limits the keys of one mapping in the tokens file; a token has up to five. Larger ones are rejected before
 // decoding, which takes time quadratic in their size.
 const maxTokenKeys = 16
 

@@ -62,12 +62,7 @@ func (z zones) decision(ctx context.Context, c Caller, zone, id string) (admin.E
 	return e, err
 }
 
-func (c Caller) maySee(d *record.Decision) bool { return c.Operator || tenantOf(d) == c.Tenant }
-
-func tenantOf(d *record.Decision) string {
-	tenant, _, _ := strings.Cut(d.Function, "/")
-	return tenant
-}
+func (c Caller) maySee(d *record.Decision) bool { return c.Operator || d.Tenant() == c.Tenant }
 
 // placeTimeout limits how long a deployment waits for the zones' lists of nodes.
 const placeTimeout = 2 * time.Second

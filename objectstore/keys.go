@@ -79,6 +79,9 @@ func IsArtifact(key string) bool {
 // LayerKey is the key of what an owner says about a version of a layer. The layer itself is an artifact.
 func LayerKey(tenant, version string) string { return "t/" + tenant + "/l/" + version }
 
+// MaxBodyBytes limits the body of a call of a model, which may have pictures. Other calls have api.MaxPayloadBytes.
+const MaxBodyBytes = 32 << 20
+
 // BodyKey is the key of a payload or result above api.InlineBytes.
 func BodyKey(tenant, id string) string { return "t/" + tenant + "/b/" + id }
 

@@ -27,6 +27,9 @@ func (z *Zone) describe(d *record.Decision, c *call) {
 	d.From, d.PayloadBytes, d.BudgetMs, d.Priority, d.Affinity, d.Async = c.inv.Forwarded, c.inv.PayBytes,
 		c.inv.BudgetMs, c.inv.Priority, c.affinity, c.inv.Async
 	d.Sketch, d.RunMs, d.KeySavesMs = c.inv.Sketch, c.runMs, c.key.savesMs
+	if c.inv.Tenant != c.fn.spec.Tenant {
+		d.Caller = c.inv.Tenant
+	}
 	if d.BudgetMs > 0 {
 		d.BudgetMs += int64(c.inv.WaitedMs) // the budget at arrival
 	}

@@ -3,7 +3,6 @@ package zonesched
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -56,11 +55,10 @@ type TimelineCall struct {
 // tenant, it returns only calls of this tenant's functions. If there are too many, the latest ended ones stay.
 func (z *Zone) Timeline(since uint64, tenant string) (t Timeline) {
 	open, more := z.openCalls(tenant)
-	own := tenant + "/"
 	t.Calls = make([]TimelineCall, 0, len(open))
 	t.Next, t.Lost = z.records.Latest(since, timelineLook, func(d *record.Decision) {
 		switch {
-		case tenant != "" && !strings.HasPrefix(d.Function, own):
+		case tenant != "" && d.Tenant() != tenant:
 		case len(t.Calls) < timelineCalls-len(open):
 			t.Calls = append(t.Calls, endedCall(d))
 		case since != 0:

@@ -27,6 +27,7 @@ security:
 tags:
   - {name: Calls, description: Call functions and inspect calls.}
   - {name: Function URLs, description: Send plain HTTP requests to functions.}
+  - {name: Models, description: Call the models of attached servers through OpenAI's API.}
   - {name: Objects, description: Store input objects.}
   - {name: Functions, description: Deploy and inspect functions.}
   - {name: Operations, description: Operate zones and nodes.}
@@ -322,6 +323,94 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/FunctionResponse'}
 
+  /v1/models:
+    get:
+      operationId: listModels
+      tags: [Models]
+      summary: List the models that servers in service have
+      description: Includes the zones that this zone can forward to. Empty for tenants that may not call models.
+      responses:
+        '200':
+          description: The models, by name.
+          content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIModels'}}}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/models/{model}:
+    get:
+      operationId: retrieveModel
+      tags: [Models]
+      summary: Get one of these models
+      parameters:
+        - {name: model, in: path, required: true, description: May contain slashes., schema: {type: string}}
+      responses:
+        '200':
+          description: The model.
+          content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIModel'}}}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/OpenAIError', description: The list does not have it.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/chat/completions:
+    post:
+      operationId: createChatCompletion
+      tags: [Models]
+      summary: Continue a chat
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/OpenAIError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/OpenAIError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/OpenAIError', description: Throttled.}
+        '503': {$ref: '#/components/responses/OpenAIError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/completions:
+    post:
+      operationId: createCompletion
+      tags: [Models]
+      summary: Complete a prompt
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/OpenAIError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/OpenAIError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/OpenAIError', description: Throttled.}
+        '503': {$ref: '#/components/responses/OpenAIError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/embeddings:
+    post:
+      operationId: createEmbedding
+      tags: [Models]
+      summary: Compute embeddings
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/OpenAIError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/OpenAIError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/OpenAIError', description: Throttled.}
+        '503': {$ref: '#/components/responses/OpenAIError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
   /v1/objects:
     get:
       operationId: listObjects
@@ -542,6 +631,7 @@ paths:
         '204': {description: Deleted.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NoFunction'}
+        '409': {$ref: '#/components/responses/Error', description: It is a model that a server in service has.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/functions/{name}/versions:
@@ -1101,7 +1191,43 @@ components:
     X-Next: {description: 'The next `after`, if there are more objects.', schema: {type: string}}
     WWW-Authenticate: {description: '`Bearer realm="rubato"`.', schema: {type: string}}
 
+  requestBodies:
+    ModelRequest:
+      description: As OpenAI specifies it. The server receives it unchanged. `Content-Type` is ignored.
+      required: true
+      content:
+        application/json:
+          schema: {type: object, required: [model], properties: {model: {type: string}}, additionalProperties: true}
+
   responses:
+    ModelResponse:
+      description: The server's response, unchanged. A stream that fails ends with an `OpenAIError` event.
+      headers:
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        X-Zone: {$ref: '#/components/headers/X-Zone'}
+        X-Decision: {$ref: '#/components/headers/X-Decision'}
+        X-Node: {$ref: '#/components/headers/X-Node'}
+        X-Start-Type: {$ref: '#/components/headers/X-Start-Type'}
+        X-Estimate: {$ref: '#/components/headers/X-Estimate'}
+        X-Model-Version: {$ref: '#/components/headers/X-Model-Version'}
+        X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
+        X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
+      content: {application/json: {}, text/event-stream: {}}
+    OpenAIError:
+      description: An error of the gateway, or of the model server with its status.
+      headers:
+        Retry-After: {$ref: '#/components/headers/Retry-After'}
+        WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        X-Zone: {$ref: '#/components/headers/X-Zone'}
+        X-Decision: {$ref: '#/components/headers/X-Decision'}
+        X-Node: {$ref: '#/components/headers/X-Node'}
+        X-Start-Type: {$ref: '#/components/headers/X-Start-Type'}
+        X-Estimate: {$ref: '#/components/headers/X-Estimate'}
+        X-Model-Version: {$ref: '#/components/headers/X-Model-Version'}
+        X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
+        X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
+      content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIError'}}}
     Error:
       description: An error. Any operation can return 400, 403, 429, 500 or 503; http.md lists all codes.
       headers:
@@ -1177,6 +1303,37 @@ components:
         request_id: {type: string}
         detail: {description: 'The error that the function returned, or a StartFailure.'}
         not_started: {type: boolean, description: 'Nothing ran, so a retry is safe.'}
+    OpenAIError:
+      description: An error in OpenAI's form.
+      type: object
+      required: [error]
+      properties:
+        error:
+          type: object
+          required: [message]
+          properties:
+            message: {type: string}
+            type: {type: string}
+            param: {type: [string, 'null']}
+            code:
+              type: string
+              description: '`model_not_found`, `invalid_api_key`, `rate_limit_exceeded` or an `ErrorCode`.'
+    OpenAIModels:
+      description: A list of models in OpenAI's form.
+      type: object
+      required: [object, data]
+      properties:
+        object: {type: string, enum: [list]}
+        data: {type: array, items: {$ref: '#/components/schemas/OpenAIModel'}}
+    OpenAIModel:
+      description: A model of attached servers.
+      type: object
+      required: [id, object, created, owned_by]
+      properties:
+        id: {type: string, description: Its name as a server lists it.}
+        object: {type: string, enum: [model]}
+        created: {type: integer, format: int64, description: Unix time of its discovery; 0 until it is deployed.}
+        owned_by: {type: string, description: The tenant in `models.tenant`.}
     StartFailure:
       description: Where a start check failed.
       type: object
@@ -1230,8 +1387,12 @@ components:
         them from the previous version.
       type: object
       properties:
-        runtime: {type: string, enum: [process, wasm]}
-        artifact: {type: string, pattern: '^[0-9a-f]{64}$', description: SHA-256 of an uploaded artifact.}
+        runtime: {type: string, enum: [process, wasm, model], description: Only schedulers deploy models.}
+        artifact:
+          type: string
+          pattern: '^([0-9a-f]{64})?$'
+          description: SHA-256 of an uploaded artifact. Empty for a model.
+        model: {type: string, description: The name of a model of attached servers.}
         package:
           type: string
           enum: ['', zip, image]
@@ -1344,7 +1505,7 @@ components:
         modified_ms:
           type: integer
           format: int64
-          description: Unix time of a deployment through the AWS Lambda API. Ignored in requests.
+          description: Unix time of a deployment through the AWS Lambda API or of a model. Ignored in requests.
         aws_settings:
           type: object
           additionalProperties: {type: string}
@@ -1604,6 +1765,7 @@ components:
       properties:
         id: {type: string}
         function: {type: string, description: '`TENANT/NAME`.'}
+        caller: {type: string, description: 'The calling tenant, if it is not the function''s. Only for models.'}
         version: {type: integer, format: int64}
         arrived: {type: string, format: date-time}
         from: {type: string, description: The zone that forwarded the call.}
@@ -1823,6 +1985,28 @@ components:
         slower: {type: number, description: Slowdown relative to equal nodes; 2.7 can mean more. Only for slow nodes.}
         slow_for_ms: {type: number, description: How long the node has been slow.}
         sandboxes: {type: [array, 'null'], items: {$ref: '#/components/schemas/Sandboxes'}}
+        server: {$ref: '#/components/schemas/ModelServer'}
+    ModelServer:
+      description: The attached server that a node stands for.
+      type: object
+      required: [url, memory_mb, parallel, models]
+      properties:
+        url: {type: string}
+        kind: {type: string, enum: [ollama, openai], description: Missing until the server has responded.}
+        down: {type: string, description: Why it cannot take calls.}
+        memory_mb: {type: integer, description: Memory for all loaded models.}
+        parallel: {type: integer, description: Concurrent calls of one loaded model.}
+        models: {type: [array, 'null'], items: {$ref: '#/components/schemas/ServedModel'}}
+    ServedModel:
+      description: A model on one server.
+      type: object
+      required: [name, id, memory_mb, loaded]
+      properties:
+        name: {type: string, description: '`id` in lower case, without `:latest`.'}
+        id: {type: string, description: Its name as the server lists it.}
+        memory_mb: {type: integer, description: 'Memory when loaded: measured, or estimated until then.'}
+        loaded: {type: boolean}
+        tokens_per_s: {type: number, description: Recent output rate of one call.}
     Labels:
       description: What a node offers.
       type: object
@@ -1834,6 +2018,7 @@ components:
           type: array
           items: {type: string}
           description: Detected capabilities, like package formats, interpreters and isolation levels.
+        models: {type: array, items: {type: string}, description: The models of an attached server.}
     Sandboxes:
       description: The sandboxes of one function version on a node.
       type: object

@@ -168,7 +168,7 @@ func (fs *functions) list(r *request) (any, error) {
 		return nil, err
 	}
 	var all []item
-	for _, f := range fs.finder.Functions(r.Tenant) {
+	for _, f := range fs.own(r) {
 		all = append(all, versionItem(f.Name, &f, false))
 		if r.URL.Query().Get("FunctionVersion") != "ALL" {
 			continue
@@ -182,6 +182,11 @@ func (fs *functions) list(r *request) (any, error) {
 	return r.page("Functions", all)
 }
 
+// own returns the caller's functions. Models are not part of this API.
+func (fs *functions) own(r *request) []api.Function {
+	return slices.DeleteFunc(fs.finder.Functions(r.Tenant), func(f api.Function) bool { return f.IsModel() })
+}
+
 func versionItem(marker string, f *api.Function, published bool) item {
 	return item{marker, func() any { return describe(f, published) }}
 }
@@ -191,6 +196,9 @@ func versionItem(marker string, f *api.Function, published bool) item {
 func (fs *functions) delete(r *request) (any, error) {
 	name, qualifier, qualified, err := target(r.Request)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := fs.finder.Find(r.Tenant, name); errors.Is(err, api.ErrInvalid) { // a model
 		return nil, err
 	}
 	if !qualified {
@@ -260,7 +268,7 @@ func (fs *functions) account(r *request) (any, error) {
 	if err := fs.finder.Ready(); err != nil {
 		return nil, err
 	}
-	functions, stored := fs.finder.Functions(r.Tenant), map[string]int64{} // each artifact is stored once
+	functions, stored := fs.own(r), map[string]int64{} // each artifact is stored once
 	for i := range functions {
 		known := fs.finder.Published(functions[i].ID())
 		for _, f := range append([]api.Function{functions[i]}, known.Versions...) {

@@ -44,8 +44,8 @@ func isLambda(p string) bool {
 
 // routes returns the operations, and the handler of all other paths.
 func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown http.Handler) {
-	admit := func(h gateway.HandlerFunc) http.Handler {
-		return g.Admission.Handler(gateway.Protocol{Authenticate: auth.check, WriteError: writeError},
+	admit := func(calls bool, h gateway.HandlerFunc) http.Handler {
+		return g.Admission.Handler(gateway.Protocol{Authenticate: auth.check, WriteError: writeError, Calls: calls},
 			func(w http.ResponseWriter, r *http.Request, c gateway.Caller) error {
 				w.Header().Set("X-Amzn-RequestId", c.RequestID)
 				return h(w, r, c)
@@ -62,11 +62,13 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	}
 
 	mux = http.NewServeMux()
-	handle := func(pattern string, status int, op operation) { mux.Handle(pattern, admit(serve(g, status, op))) }
+	handle := func(pattern string, status int, op operation) {
+		mux.Handle(pattern, admit(false, serve(g, status, op)))
+	}
 	const ok, created, noContent = http.StatusOK, http.StatusCreated, http.StatusNoContent
 	const function = " /2015-03-31/functions/{name}"
-	mux.Handle("POST"+function+"/invocations", admit(calls.invoke))
-	mux.Handle("POST /2021-11-15/functions/{name}/response-streaming-invocations", admit(calls.invokeStream))
+	mux.Handle("POST"+function+"/invocations", admit(true, calls.invoke))
+	mux.Handle("POST /2021-11-15/functions/{name}/response-streaming-invocations", admit(true, calls.invokeStream))
 	for _, slash := range []string{"", "/{$}"} { // older clients write the slash
 		handle("POST /2015-03-31/functions"+slash, created, fs.create)
 		handle("GET /2015-03-31/functions"+slash, ok, fs.list)
@@ -98,7 +100,7 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	handle("POST /2018-10-31/layers/{name}/versions", created, ls.publish)
 	handle("GET /2018-10-31/layers/{name}/versions/{version}", ok, ls.get)
 	handle("DELETE /2018-10-31/layers/{name}/versions/{version}", noContent, ls.delete)
-	unknown = admit(serve(g, ok, unknownOperation))
+	unknown = admit(false, serve(g, ok, unknownOperation))
 	mux.Handle("/", unknown)
 	return mux, unknown
 }

@@ -64,7 +64,7 @@ func (a *signatures) check(r *http.Request) (gateway.Identity, error) {
 	if err := s.Check(r, key.Token, sum); err != nil {
 		return gateway.Identity{}, fmt.Errorf("%w: %w", gateway.ErrUnauthorized, err)
 	}
-	return gateway.Identity{Tenant: key.Tenant, Operator: key.Operator}, nil
+	return key.Identity(), nil
 }
 
 func wrongBody([]byte) error {

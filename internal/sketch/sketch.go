@@ -28,6 +28,25 @@ func (s *Salt) Of(route, query string, body []byte) *api.Sketch {
 	if route == "" && a.words == 0 && a.numbers == 0 {
 		return nil
 	}
+	return s.sketch(route, &a)
+}
+
+// Number is a quantity of a request.
+type Number struct {
+	Name  string
+	Value float64
+}
+
+// OfNumbers returns the sketch of a request whose format is known.
+func (s *Salt) OfNumbers(route string, numbers []Number) *api.Sketch {
+	var a arguments
+	for _, n := range numbers {
+		a.addNumber(hash(0, n.Name), n.Value)
+	}
+	return s.sketch(route, &a)
+}
+
+func (s *Salt) sketch(route string, a *arguments) *api.Sketch {
 	out := &struct { // one allocation for both
 		sketch api.Sketch
 		block  block

@@ -148,7 +148,7 @@ func (f *files) payload(ctx context.Context, inv *api.Invocation) ([]byte, error
 		return nil, err
 	}
 	defer r.Close()
-	if info.Bytes > api.MaxPayloadBytes {
+	if info.Bytes > objectstore.MaxBodyBytes || info.Bytes > api.MaxPayloadBytes && inv.ModelOwner == "" {
 		return nil, fmt.Errorf("%w: %d bytes", api.ErrTooLarge, info.Bytes)
 	}
 	return io.ReadAll(&limited{ctx: ctx, r: r, link: f.link})

@@ -3,6 +3,7 @@
 package record
 
 import (
+	"cmp"
 	"math"
 	"strings"
 	"time"
@@ -66,6 +67,8 @@ type Decision struct {
 	ID       string `json:"id"`
 	Function string `json:"function"`
 	Version  uint64 `json:"version"`
+	// Caller is the calling tenant if it is not the function's, as for a model. See Tenant.
+	Caller string `json:"caller,omitempty"`
 	// What is known of the call itself. Arrived is earlier by the time that the call waited in the zone From.
 	// BudgetMs is the caller's (0: none). Affinity is a hash (0: none). Inputs has at most api.MaxInputs entries.
 	Arrived      time.Time `json:"arrived"`
@@ -117,6 +120,12 @@ type Decision struct {
 	Stream       Stream      `json:"stream,omitzero"`
 	Hindsight    Hindsight   `json:"hindsight,omitzero"`
 	Hedge        Hedge       `json:"hedge,omitzero"` // its second attempt, if there was one
+}
+
+// Tenant returns the tenant that made the call. Others do not see it, not even the owner of its model.
+func (d *Decision) Tenant() string {
+	owner, _, _ := strings.Cut(d.Function, "/")
+	return cmp.Or(d.Caller, owner)
 }
 
 // Freed says why a waiting call got a freed slot before others.
