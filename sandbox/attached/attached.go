@@ -37,8 +37,12 @@ type Server struct {
 	changed   chan struct{}
 	pollNow   chan struct{}
 
-	mu       sync.Mutex
-	inv      inventory // of the last poll; only its kind while the server is down
+	mu sync.Mutex
+	// From the last poll. While the server is down, it has no models.
+	kind     string
+	slots    int
+	models   map[string]listed     // by canonical name
+	loaded   map[string]loadedCopy // by weights; never changed in place
 	down     error
 	nextPoll chan struct{} // closed when a poll that has not begun yet is in state
 	// reachable is canceled, and replaced, when the server is lost.
@@ -46,6 +50,7 @@ type Server struct {
 	lose      context.CancelFunc
 	copies    map[string]*copyState // by weights
 	limit     memoryLimit
+	unloads   int // begun so far
 	// keyRejected: the last call got HTTP 401. Some servers list their models without a key.
 	keyRejected bool
 }
@@ -118,10 +123,9 @@ func (s *Server) polled(inv inventory, err error, lost bool) {
 		s.log.Warn("model server is down; the node keeps polling it", "err", s.client.printable(err.Error()))
 	}
 	if s.down = err; err != nil {
-		s.inv = inventory{kind: s.inv.kind}
+		s.models, s.loaded = nil, nil
 	} else {
-		s.inv = inv
-		s.updateCopiesLocked()
+		s.adoptLocked(inv)
 	}
 	if lost {
 		s.lose()

@@ -29,7 +29,6 @@ type listed struct {
 }
 
 type loadedCopy struct {
-	name    string // canonical; the one under which it was loaded
 	bytes   int64
 	expires time.Time // by the server's clock
 }
@@ -91,7 +90,7 @@ func (in *inspector) ollama(ctx context.Context) (inventory, error) {
 		inv.models = append(inv.models, listed{m.Name, m.Size, cmp.Or(weights[m.Digest], m.Digest, m.Name)})
 	}
 	for _, m := range ps.Models {
-		inv.loaded[cmp.Or(weights[m.Digest], m.Digest, m.Name)] = loadedCopy{api.CanonicalModel(m.Name), m.Size, m.ExpiresAt}
+		inv.loaded[cmp.Or(weights[m.Digest], m.Digest, m.Name)] = loadedCopy{m.Size, m.ExpiresAt}
 	}
 	in.weights = weights
 	return inv, nil

@@ -31,29 +31,28 @@ func (s *Server) Load(ctx context.Context, model string) (sandbox.Sandbox, error
 	for s.unloading() && ctx.Err() == nil {
 		tasks.Sleep(ctx, unloadInterval)
 	}
+	s.refresh(ctx) // so that only this load can explain a model that is gone afterwards
 	_, release := s.use(model)
 	defer release()
 	s.mu.Lock()
-	before := s.inv
+	kind, before, unloads := s.kind, s.loaded, s.unloads
 	m, c := s.findLocked(model)
 	s.mu.Unlock()
 	var err error
-	if c != nil && before.kind == api.ServerOllama {
+	if c != nil && kind == api.ServerOllama {
 		err = s.load(ctx, m.id)
 		s.refresh(ctx)
 	}
 	if cause := cmp.Or(sandbox.StopError(ctx), s.unavailable(model)); cause != nil {
 		return nil, cause
 	}
-	switch statusOf(err) {
-	case http.StatusBadRequest, http.StatusInternalServerError:
+	switch status := statusOf(err); {
+	case status == http.StatusBadRequest, status == http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: the server cannot load the model %q: %w", api.ErrFunction, model, err)
-	default:
-		if err != nil {
-			return nil, s.failed(err)
-		}
+	case err != nil:
+		return nil, s.failed(err)
 	}
-	s.notePushedOut(before)
+	s.notePushedOut(before, unloads)
 	return s.Model(model), nil
 }
 
@@ -70,13 +69,13 @@ func (s *Server) load(ctx context.Context, id string) error {
 }
 
 // notePushedOut limits the memory if a copy has left during a load, although it was neither unloaded nor due to expire.
-func (s *Server) notePushedOut(before inventory) {
+// before and unloads are from the load's beginning.
+func (s *Server) notePushedOut(before map[string]loadedCopy, unloads int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	for weights, l := range before.loaded {
-		if _, stays := s.inv.loaded[weights]; !stays && l.expires.After(now) && s.copies[weights] != nil &&
-			s.copies[weights].holder != "" {
+	for weights, l := range before {
+		if _, stays := s.loaded[weights]; !stays && l.expires.After(now) && s.unloads == unloads {
 			s.limit.pushedOut = now
 		}
 	}
@@ -89,11 +88,12 @@ func (s *Server) Unload(model string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, c := s.findLocked(model)
-	_, loaded := s.inv.loaded[m.weights]
-	if !loaded || c.unloading || c.calls > 0 || s.State().Find(model) == nil || s.State().Find(model).MemoryMB == 0 {
+	_, loaded := s.loaded[m.weights]
+	if !loaded || c == nil || c.unloading || c.calls > 0 || c.holder != model {
 		return
 	}
-	c.unloading, c.holder = true, ""
+	c.unloading = true
+	s.unloads++
 	s.publishLocked()
 	s.tasks.Go(func() {
 		if err := s.unload(m); err != nil && s.tasks.Ctx.Err() == nil {
@@ -102,9 +102,6 @@ func (s *Server) Unload(model string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		c.unloading = false
-		if _, loaded := s.inv.loaded[m.weights]; !loaded {
-			c.holder = ""
-		}
 		s.publishLocked()
 	})
 }
@@ -119,7 +116,7 @@ func (s *Server) unload(m listed) error {
 	for range tasks.Poll(ctx, unloadInterval) {
 		s.refresh(ctx)
 		s.mu.Lock()
-		_, loaded := s.inv.loaded[m.weights]
+		_, loaded := s.loaded[m.weights]
 		s.mu.Unlock()
 		if !loaded {
 			return nil

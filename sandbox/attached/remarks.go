@@ -36,7 +36,7 @@ func (s *Server) Remarks() (out []wire.Remark) {
 			add(false, "does not report its parallelism, so each model gets 1 call at a time",
 				"Set attach.parallel to the server's OLLAMA_NUM_PARALLEL, which is 1 by default.")
 		}
-	case s.cfg.Parallel == 0 && s.inv.slots == 0:
+	case s.cfg.Parallel == 0 && s.slots == 0:
 		add(false, fmt.Sprintf("does not report its parallelism, so each model gets %d calls at a time", state.Parallel),
 			"Set attach.parallel to the calls that it runs at once, such as vLLM's --max-num-seqs.")
 	}

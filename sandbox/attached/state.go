@@ -5,7 +5,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -18,34 +17,45 @@ const defaultParallel = 8
 // copyState is what the node knows about one set of weights, which all its aliases share.
 type copyState struct {
 	measuredMB int // when it was last loaded; 0 if never
-	// holder is the alias that counts with the memory of the loaded copy: the one that was used last.
+	// holder is the alias that counts with the memory of the loaded copy: the one that was used last. The others
+	// count with none.
 	holder    string
 	calls     int  // and loads, in progress
 	unloading bool // it counts as unloaded, although the server may still list it
 	rate      rate
 }
 
-// updateCopiesLocked brings copies in line with a new inventory.
-func (s *Server) updateCopiesLocked() {
+// adoptLocked takes over a new inventory. It leaves out models with invalid or equal names, and those beyond
+// api.MaxModels.
+func (s *Server) adoptLocked(inv inventory) {
+	s.kind, s.slots, s.loaded, s.models = inv.kind, inv.slots, inv.loaded, map[string]listed{}
 	copies, totalMB := map[string]*copyState{}, 0
-	for _, m := range s.inv.models {
-		copies[m.weights] = cmp.Or(s.copies[m.weights], new(copyState))
-	}
-	for weights, l := range s.inv.loaded {
-		totalMB += megabytes(l.bytes)
-		if c := copies[weights]; c != nil {
-			c.measuredMB, c.holder = megabytes(l.bytes), cmp.Or(c.holder, l.name)
+	for _, m := range inv.models {
+		name := api.CanonicalModel(m.id)
+		if _, seen := s.models[name]; !seen && api.CheckModel(m.id) == nil && len(s.models) < api.MaxModels {
+			s.models[name], copies[m.weights] = m, cmp.Or(s.copies[m.weights], new(copyState))
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.models)) {
+		weights := s.models[name].weights
+		c := copies[weights]
+		if s.models[c.holder].weights != weights {
+			c.holder = name
+		}
+		if l, ok := inv.loaded[weights]; ok {
+			c.measuredMB = megabytes(l.bytes)
+		}
+	}
+	for _, l := range inv.loaded {
+		totalMB += megabytes(l.bytes)
 	}
 	s.copies, s.limit.peakMB = copies, max(s.limit.peakMB, totalMB)
 }
 
 // findLocked returns a model and its copy, or nil if the server does not list it.
 func (s *Server) findLocked(model string) (listed, *copyState) {
-	for _, m := range s.inv.models {
-		if api.CanonicalModel(m.id) == model {
-			return m, s.copies[m.weights]
-		}
+	if m, ok := s.models[model]; ok {
+		return m, s.copies[m.weights]
 	}
 	return listed{}, nil
 }
@@ -71,8 +81,8 @@ func (s *Server) use(model string) (c *copyState, release func()) {
 // publishLocked updates State.
 func (s *Server) publishLocked() {
 	state := &api.ModelServer{
-		URL: s.client.base, Kind: s.inv.kind, Models: s.modelsLocked(),
-		Parallel: cmp.Or(s.cfg.Parallel, s.inv.slots, defaultParallel),
+		URL: s.client.base, Kind: s.kind, Models: s.modelsLocked(),
+		Parallel: cmp.Or(s.cfg.Parallel, s.slots, defaultParallel),
 	}
 	if s.down != nil {
 		state.Down = s.client.printable(s.down.Error())
@@ -80,7 +90,7 @@ func (s *Server) publishLocked() {
 	for _, m := range state.Models {
 		state.MemoryMB += m.MemoryMB
 	}
-	if s.inv.kind != api.ServerOpenAI {
+	if s.kind != api.ServerOpenAI {
 		state.Parallel = cmp.Or(s.cfg.Parallel, 1)
 		state.MemoryMB = cmp.Or(s.cfg.MemoryMB, s.limit.estimateMB(time.Now()), state.MemoryMB)
 	}
@@ -91,31 +101,20 @@ func (s *Server) publishLocked() {
 	}
 }
 
-// modelsLocked leaves out models with invalid names, and those beyond api.MaxModels.
-func (s *Server) modelsLocked() []api.ServedModel {
-	byName, holders := map[string]api.ServedModel{}, map[*copyState]string{}
-	for _, l := range s.inv.models {
-		name, c := api.CanonicalModel(l.id), s.copies[l.weights]
-		if _, seen := byName[name]; seen || api.CheckModel(l.id) != nil || len(byName) == api.MaxModels {
-			continue
-		}
-		// Until it is measured, a fifth is added for the context and buffers.
+func (s *Server) modelsLocked() (models []api.ServedModel) {
+	for _, name := range slices.Sorted(maps.Keys(s.models)) {
+		l, c := s.findLocked(name)
+		_, loaded := s.loaded[l.weights]
 		m := api.ServedModel{
-			Name: name, ID: l.id, MemoryMB: cmp.Or(c.measuredMB, megabytes(l.bytes+l.bytes/5)), TokensPerS: c.rate.perSecond(),
+			Name: name, ID: l.id, Loaded: s.kind == api.ServerOpenAI || loaded && !c.unloading,
+			TokensPerS: c.rate.perSecond(),
 		}
-		_, loaded := s.inv.loaded[l.weights]
-		m.Loaded = s.inv.kind == api.ServerOpenAI || loaded && !c.unloading
-		if byName[name] = m; holders[c] == "" || name == c.holder {
-			holders[c] = name
+		if !m.Loaded || name == c.holder {
+			m.MemoryMB = cmp.Or(c.measuredMB, megabytes(l.bytes+l.bytes/5)) // a fifth for the context and buffers
 		}
+		models = append(models, m)
 	}
-	for _, l := range s.inv.models {
-		if m := byName[api.CanonicalModel(l.id)]; m.Loaded && m.ID == l.id && m.Name != holders[s.copies[l.weights]] {
-			m.MemoryMB = 0
-			byName[m.Name] = m
-		}
-	}
-	return slices.SortedFunc(maps.Values(byName), func(a, b api.ServedModel) int { return strings.Compare(a.Name, b.Name) })
+	return models
 }
 
 // maxModelBytes bounds what a server can claim, so that sums do not overflow.

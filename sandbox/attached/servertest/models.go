@@ -133,7 +133,12 @@ func (s *Server) decode(w http.ResponseWriter, r *http.Request) (req request, m 
 // acquire loads a model for a request, and keeps it until release. If it returns nil, the request is over.
 func (s *Server) acquire(w http.ResponseWriter, r *http.Request, m Model) (release func()) {
 	var c *loadedCopy
-	s.locked(func() { c = s.copyLocked(m) })
+	var onLoad func()
+	var running *http.Server
+	s.locked(func() { c, onLoad, running = s.copyLocked(m), s.onLoad, s.http })
+	if s.ollama && c == nil && onLoad != nil {
+		onLoad()
+	}
 	switch {
 	case m.Embedding && !strings.Contains(r.URL.Path, "/embed"):
 		fail(w, r, http.StatusBadRequest, fmt.Sprintf("%q does not support generate", m.Name))
@@ -147,9 +152,14 @@ func (s *Server) acquire(w http.ResponseWriter, r *http.Request, m Model) (relea
 		return nil
 	}
 	s.locked(func() {
-		c = s.loadLocked(m)
-		c.calls++
+		if c = nil; s.http == running { // otherwise it was killed meanwhile
+			c = s.loadLocked(m)
+			c.calls++
+		}
 	})
+	if c == nil {
+		return nil
+	}
 	return func() {
 		s.locked(func() {
 			c.calls--

@@ -1,6 +1,6 @@
 // Package servertest has fake model servers for tests: an Ollama, and a server that has only OpenAI's API. They listen
 // on loopback, and stop with their test. The contract test of package attached holds the fake Ollama to the behaviour
-// of the real one. A Server is safe for concurrent use.
+// of the real one, which RealOllama starts. A Server is safe for concurrent use.
 //
 // A completion is max_tokens times Word, or DefaultTokens times. Its system_fingerprint is the server's URL.
 package servertest
@@ -49,7 +49,6 @@ const (
 	Unloading               // the unload has its response, but the model is still listed
 	Generating              // a call has no response yet
 	Streaming               // a stream has sent its first chunk
-	Listing                 // a poll has no response yet
 	stages
 )
 
@@ -72,6 +71,7 @@ type Server struct {
 	requests []Request
 	holds    [stages]chan struct{}
 	held     [stages]int
+	onLoad   func()
 }
 
 // Ollama starts a fake Ollama with no model loaded.
@@ -117,7 +117,7 @@ func (s *Server) serve(ln net.Listener) {
 func (s *Server) admit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
-		if err != nil || r.Method == http.MethodGet && !s.pass(r.Context(), Listing) {
+		if err != nil {
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
@@ -160,6 +160,12 @@ func (s *Server) Restart() {
 	}
 	s.serve(ln)
 }
+
+// BaseURL returns URL.
+func (s *Server) BaseURL() string { return s.URL }
+
+// OnLoad makes the server call f when it begins to load a model. f may be nil.
+func (s *Server) OnLoad(f func()) { s.locked(func() { s.onLoad = f }) }
 
 // RequireKey makes the server reject requests without this API key.
 func (s *Server) RequireKey(key string) { s.locked(func() { s.key = key }) }
