@@ -265,7 +265,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	if cfg.Attach.Enabled() {
 		deps.Server, err = attached.New(cfg.Attach, cfg.Node.Node.KeepAlive, log.With("node", cfg.Node.Name))
 	} else {
-		deps.Runtimes, err = n.startRuntimes(&cfg)
+		err = n.startRuntimes(&cfg, &deps)
 	}
 	if err != nil {
 		return nil, err
@@ -281,11 +281,11 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	return n, nil
 }
 
-// startRuntimes sets up the runtimes of a node that runs functions.
-func (n *Node) startRuntimes(cfg *NodeConfig) (map[api.Runtime]sandbox.Runtime, error) {
+// startRuntimes sets up the runtimes of a node that runs functions, and adds them to deps.
+func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	p, err := process.New(cfg.process(n.log))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	n.runtimes = append(n.runtimes, p)
 	n.conn.health.Static = health.AboutIsolation(p.Unprotected())
@@ -295,10 +295,12 @@ func (n *Node) startRuntimes(cfg *NodeConfig) (map[api.Runtime]sandbox.Runtime, 
 	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cfg.Node.Node.Artifacts
 	w, err := wasm.New(wc)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	n.runtimes = append(n.runtimes, w)
-	return map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w}, nil
+	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w}
+	deps.Deny = p.DenyModelServers
+	return nil
 }
 
 // Run serves until ctx ends, and then finishes the running calls.

@@ -31,6 +31,8 @@ type Options struct {
 	Zones []ZoneSpec
 	// Nodes and Schedulers are for each zone. Coordinators is 1, 3 or 5.
 	Nodes, Schedulers, Coordinators int
+	// Attach are model servers. Each gets one more node in the first zone.
+	Attach []Attachment
 	// Site makes this the part of a cluster at a site: it has no coordinators, and connects to the hub. Leaves is the port
 	// at which a hub accepts sites; 0: none.
 	Site   string
@@ -89,8 +91,12 @@ type part struct {
 	err  error
 }
 
-// Up starts a cluster. It returns when every zone has a leader that knows all its nodes.
-func Up(ctx context.Context, o Options) (*Cluster, error) {
+// Up starts a cluster. It returns when every zone has a leader that knows all its nodes, and the models of
+// attached servers can be called. A server that is down is no error.
+func Up(ctx context.Context, o Options) (_ *Cluster, err error) {
+	if o.Attach, err = NameAttachments(o.Attach, "localhost"); err != nil {
+		return nil, err
+	}
 	lock, err := LockDir(o.Dir)
 	if err != nil {
 		return nil, err
@@ -105,6 +111,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		err = c.ready(starting, o)
 	}
 	if err == nil {
+		c.awaitModels(starting, o)
 		return c, nil
 	}
 	down := c.Down()
@@ -138,7 +145,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 		return err
 	}
 	listen := o.Listen
-	for _, z := range o.Zones {
+	for zi, z := range o.Zones {
 		for i := range o.Schedulers {
 			cfg := o.Zone
 			cfg.Site = o.Site
@@ -159,21 +166,35 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 				s.awaitLeadership(ctx)
 			}
 		}
-		for i := range o.Nodes {
-			cfg := o.Node
-			cfg.Site = o.Site
-			cfg.NATS.InProcess, cfg.Near, cfg.HTTP.Listen = c.Servers.NATS, hub, ""
-			cfg.Node.Zone, cfg.Node.Name = z.Name, fmt.Sprintf("%s-n%d", z.Name, i+1)
-			cfg.Node.Dir = filepath.Join(o.Dir, "nodes", cfg.Node.Name)
+		base := o.Node
+		base.Site, base.Node.Zone = o.Site, z.Name
+		base.NATS.InProcess, base.Near, base.HTTP.Listen = c.Servers.NATS, hub, ""
+		for _, cfg := range o.nodes(base, zi == 0) {
 			n, err := NewNode(ctx, cfg, o.Log)
 			if err != nil {
-				return err
+				return fmt.Errorf("node %s: %w", cfg.Node.Name, err)
 			}
 			c.Nodes = append(c.Nodes, n)
 			c.run("node "+cfg.Node.Name, n.Run)
 		}
 	}
 	return nil
+}
+
+// nodes returns the configurations of the nodes of base's zone.
+func (o *Options) nodes(base NodeConfig, attach bool) (nodes []NodeConfig) {
+	for i := range o.Nodes {
+		cfg := base
+		cfg.Node.Name = fmt.Sprintf("%s-n%d", base.Node.Zone, i+1)
+		cfg.Node.Dir = filepath.Join(o.Dir, "nodes", cfg.Node.Name)
+		nodes = append(nodes, cfg)
+	}
+	if attach {
+		for _, a := range o.Attach {
+			nodes = append(nodes, a.Node(base, o.Dir))
+		}
+	}
+	return nodes
 }
 
 func (c *Cluster) startGlobals(ctx context.Context, o Options) error {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/sandbox/attached"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // leadTimeout limits awaitLeadership. After it, whoever leads will do.
@@ -49,8 +51,12 @@ func (c *Cluster) notReady(ctx context.Context, o Options) string {
 		if err := z.Daemon.Ready(); err != nil {
 			return err.Error()
 		}
-		if n, err := liveNodes(ctx, z); err != nil || n < o.Nodes {
-			return fmt.Sprintf("zone %s has %d of %d nodes (%v)", z.Daemon.Zone(), n, o.Nodes, err)
+		want := o.Nodes
+		if z.Daemon.Zone() == o.Zones[0].Name {
+			want += len(o.Attach)
+		}
+		if n, err := liveNodes(ctx, z); err != nil || n < want {
+			return fmt.Sprintf("zone %s has %d of %d nodes (%v)", z.Daemon.Zone(), n, want, err)
 		}
 	}
 	return ""
@@ -66,4 +72,38 @@ func liveNodes(ctx context.Context, z *Zone) (int, error) {
 		}
 	}
 	return live, err
+}
+
+// modelsTimeout limits awaitModels. It is longer than a poll of a server that does not respond. Models that take longer
+// appear later.
+const modelsTimeout = 10 * time.Second
+
+// awaitModels waits until each attached server has been polled, and the first zone knows the functions of its models.
+func (c *Cluster) awaitModels(ctx context.Context, o Options) {
+	if len(o.Attach) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, modelsTimeout)
+	defer cancel()
+	missing := func(m api.ServedModel) bool {
+		return slices.ContainsFunc(c.Zones[:o.Schedulers], func(z *Zone) bool {
+			_, deployed := z.Daemon.Catalog.Function(o.Zone.Models.Tenant + "/" + api.ModelFunction(m.ID))
+			return !deployed
+		})
+	}
+	for range tasks.Poll(ctx, 20*time.Millisecond) {
+		nodes, err := c.AttachedNodes(ctx)
+		if err == nil && !slices.ContainsFunc(nodes, func(n zonesched.NodeView) bool {
+			return n.Server.Down == attached.NotPolled || n.Draining || slices.ContainsFunc(n.Server.Models, missing)
+		}) {
+			return
+		}
+	}
+}
+
+// AttachedNodes returns the nodes of the first zone that stand for model servers, as its leader sees them.
+func (c *Cluster) AttachedNodes(ctx context.Context) ([]zonesched.NodeView, error) {
+	first := c.Zones[0].Daemon
+	nodes, err := first.Admin.Nodes(ctx, first.Zone())
+	return slices.DeleteFunc(nodes, func(n zonesched.NodeView) bool { return n.Server == nil }), err
 }

@@ -38,6 +38,7 @@ func cutFile(data, name string) string { return filepath.Join(siteDir(data, name
 func startSite(ctx context.Context, hub cluster.Options, i int) (*edgeSite, error) {
 	o, name := hub, fmt.Sprintf("site%d", i)
 	o.Dir, o.Coordinators, o.Leaves, o.Site = siteDir(hub.Dir, name), 0, 0, name
+	o.Attach = nil
 	host, text, err := net.SplitHostPort(hub.Listen)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/hosts"
 	"github.com/rubato-faas/rubato/internal/ops"
+	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 )
 
@@ -31,7 +32,7 @@ type upOptions struct {
 	domain                          string
 	zones, nodes, slots, schedulers int
 	sites                           int
-	hosts                           []string
+	hosts, attach                   []string
 	linkMbps                        float64
 	memoryMB                        int
 }
@@ -54,16 +55,23 @@ With --sites, also start edge sites. "rubato site cut site1" disconnects the fir
 Each function has a host name, such as http://shop.fn.localhost:7070/. Browsers and curl resolve these names
 to this machine.
 
+With --attach, the first gateway serves the models of Ollama, vLLM, llama.cpp and other OpenAI-compatible
+servers at /v1/chat/completions. Each server becomes one more node of the first zone.
+
+` + attachHelp + `
+
 Authentication is off: anyone who can reach the port has full access.`,
-		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2\n" +
+			"  rubato up --attach gpu1:11434 --attach gpu2:11434,memory=24GB,parallel=4",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.data, "data", "rubato-data", "data directory, created if missing")
 	f.StringVar(&o.listen, "listen", o.listen, "listen address of the first gateway")
 	f.StringSliceVar(&o.hosts, "hosts", nil, "additional host names of the gateways, such as *.example.org")
 	f.StringVar(&o.domain, "domain", o.domain, `serve each function at the host name NAME.DOMAIN ("": off)`)
+	f.StringArrayVar(&o.attach, "attach", nil, "model server, such as http://gpu1:11434; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
@@ -132,10 +140,31 @@ func (o *upOptions) cluster(log *slog.Logger) (cluster.Options, error) {
 	opts.Zone.Zone.Sched.Policy = o.policy
 	opts.Zone.Gateway.Auth, opts.Zone.Gateway.Hosts = "off", o.hosts // the help text says so
 	opts.Zone.Gateway.Domain = o.domain
+	if err := o.addServers(&opts); err != nil {
+		return opts, err
+	}
 	if o.sites > 0 {
 		opts.Leaves, err = freeport.Port()
 	}
 	return opts, err
+}
+
+// addServers adds the model servers. All zones and sites share this machine, so all deny them to their functions.
+func (o *upOptions) addServers(opts *cluster.Options) error {
+	list, err := parseAttachments(o.attach)
+	if err != nil {
+		return err
+	}
+	if opts.Attach, err = cluster.NameAttachments(list, "localhost"); err != nil {
+		return wrong(err)
+	}
+	for _, a := range opts.Attach {
+		if err := a.Node(opts.Node, opts.Dir).Attach.Validate(); err != nil {
+			return usage("--attach %s: %v", a.URL, err)
+		}
+		opts.Node.Closed = append(opts.Node.Closed, a.Address())
+	}
+	return nil
 }
 
 func (o *upOptions) run(cmd *cobra.Command) error {
@@ -193,7 +222,12 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 		sites = append(sites, s)
 		fmt.Fprintf(cmd.OutOrStdout(), "  site %-6s %s\n", s.name, s.GatewayURLs()[0])
 	}
-	suggest(cmd.OutOrStdout(), cl)
+	servers, err := cl.AttachedNodes(cmd.Context())
+	if err != nil && cmd.Context().Err() == nil {
+		log.Warn("list the model servers", "err", err)
+	}
+	announceServers(cmd.OutOrStdout(), servers)
+	suggest(cmd.OutOrStdout(), cl.GatewayURLs()[0], servers)
 	select {
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr(), "shutting down: waiting for running calls to complete")
@@ -251,12 +285,14 @@ func announce(w io.Writer, cl *cluster.Cluster, opts cluster.Options) error {
 }
 
 // suggest says what to do with the cluster.
-func suggest(w io.Writer, cl *cluster.Cluster) {
-	server := ""
-	if first := "http://" + cl.Zones[0].Addr; first != defaultServer {
-		server = " --server " + first
+func suggest(w io.Writer, gateway string, servers []zonesched.NodeView) {
+	flag := ""
+	if gateway != defaultServer {
+		flag = " --server " + gateway
 	}
-	fmt.Fprintf(w, "leave it running (Ctrl-C stops it), and try this in another terminal:\n"+
-		"  rubato deploy --example upper%s\n"+
-		"  rubato invoke upper hello%[1]s\n", server)
+	commands := fmt.Sprintf("  rubato deploy --example upper%s\n  rubato invoke upper hello%[1]s\n", flag)
+	if len(servers) > 0 {
+		commands = firstChat(gateway, servers) + "  rubato llm" + flag + "\n"
+	}
+	fmt.Fprintf(w, "leave it running (Ctrl-C stops it), and try this in another terminal:\n%s", commands)
 }

@@ -53,5 +53,8 @@ func (s *Set) Expire(before time.Time) (changed bool) {
 	return len(s.added) < n
 }
 
+// Len returns the number of addresses.
+func (s *Set) Len() int { return len(s.added) }
+
 // List returns the addresses, sorted.
 func (s *Set) List() []string { return slices.Sorted(maps.Keys(s.added)) }

@@ -1,8 +1,10 @@
 package noded
 
 import (
+	"slices"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/denylist"
 	"github.com/rubato-faas/rubato/internal/tasks"
@@ -33,6 +35,17 @@ func (d *Daemon) onDeny(m *wire.Deny) {
 			d.deps.Deny(zone.List())
 		}
 	})
+}
+
+// denyRemarks warns if the node cannot enforce its list.
+func (d *Daemon) denyRemarks() []wire.Remark {
+	if d.deny.zone.Len() == 0 || slices.Contains(d.cfg.Node.Runs, api.NetworkOutbound) {
+		return nil
+	}
+	return []wire.Remark{{
+		Problem: "has no private networks, so its functions can reach the zone's model servers and delete models",
+		Fix:     "Let only the nodes of the model servers reach them, with a firewall, or enable isolation on this node.",
+	}}
 }
 
 // serverAddresses returns the known addresses of the node's model server. The first call starts their lookups.

@@ -32,6 +32,9 @@ func TestDeniedAddressesExpireAfterAGracePeriod(t *testing.T) {
 			if fmt.Sprint(denied) != fmt.Sprint(step.want) {
 				t.Errorf("after the list %v: denies %v, want %v", step.list, denied, step.want)
 			}
+			if warns := len(d.serverRemarks()) > 0; warns != (len(denied) > 0) { // it has no private networks
+				t.Errorf("denies %v, and warns: %v", denied, warns)
+			}
 		}
 	})
 }

@@ -17,10 +17,10 @@ func (d *Daemon) syncServer() {
 	}
 }
 
-// serverRemarks returns what the health check says about the node's model server.
+// serverRemarks returns what the health check says about the node's model server, or about those of its zone.
 func (d *Daemon) serverRemarks() []wire.Remark {
 	if d.deps.Server == nil {
-		return nil
+		return d.denyRemarks()
 	}
 	remarks := d.deps.Server.Remarks()
 	if d.core.LeaderLacksModels() {

@@ -76,7 +76,10 @@ func New(cfg Config, keepAlive time.Duration, log *slog.Logger) (*Server, error)
 	return s, nil
 }
 
-var errNotPolled = errors.New("the node has not reached it yet")
+// NotPolled is api.ModelServer.Down until the first poll has a result.
+const NotPolled = "the node has not reached it yet"
+
+var errNotPolled = errors.New(NotPolled)
 
 // State returns the current state. It includes the effect of each Load, Unload and call that has returned. The pointer
 // changes only if the state does.

@@ -105,11 +105,11 @@ func (h *Host) connect(ctx context.Context, to netip.AddrPort) (s *socket, err e
 		}
 		return s, err
 	}
-	if !h.deny.allows(ctx, to) {
-		return nil, syscall.ECONNREFUSED
-	}
 	if h.models.has(ctx, to) {
 		return nil, errModelServer
+	}
+	if !h.deny.allows(ctx, to) {
+		return nil, syscall.ECONNREFUSED
 	}
 	return dial(ctx, to)
 }
