@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
+	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/internal/ops"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
@@ -44,6 +45,9 @@ type Config struct {
 	// Class and Tags describe the node, see nodeagent.Config.
 	Class string   `koanf:"class" doc:"hardware class of equally fast nodes, such as x86-gen4"`
 	Tags  []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
+	// Attach are model servers. Each gets one more node, whatever the roles are. Key files are relative to Files.
+	Attach []cluster.Attachment `koanf:"attach" doc:"model servers, each {url, name, api_key_file, memory_mb, parallel}"`
+	Models gateway.ModelsConfig `koanf:"models"`
 	// Dir and Files are beside the configuration file by default.
 	Dir    string            `koanf:"dir" doc:"state directory (default: data, next to the config file)"`
 	Files  string            `koanf:"files" doc:"directory of certificates and credentials (default: the config file's)"`
@@ -97,7 +101,7 @@ func DefaultConfig() Config {
 		Log:   cluster.LogConfig{Level: "info", Format: "text"},
 		Ports: Ports{Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090},
 		Store: cluster.DefaultStores(), Coordinator: cluster.DefaultGlobalConfig(), Scheduler: cluster.DefaultZoneConfig(),
-		Node: cluster.DefaultNodeConfig(),
+		Node: cluster.DefaultNodeConfig(), Models: gateway.ModelsConfig{Tenant: FirstTenant},
 	}
 	// JetStream reserves these sizes, and a machine of a small site has a small disk.
 	c.Store.Objects.MaxBytes, c.Store.Results.MaxBytes, c.Store.Models.MaxBytes = 8<<30, 4<<30, 1<<30
@@ -153,7 +157,7 @@ func (c *Config) Derive(file string) error {
 	s.Log, s.Store, s.NATS.URLs, s.NATS.TLS.CA, s.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileScheduler)
 	s.Etcd.Endpoints, s.Etcd.TLS, s.Async.Replicas = etcd, tls, copies
 	s.HTTP.Listen, s.HTTP.TLS, s.Gateway.TokensFile = at(c.Listen, c.Ports.Gateway), shown, c.file(FileTokens)
-	s.Gateway.DomainTenant = FirstTenant
+	s.Gateway.DomainTenant, s.Models = FirstTenant, c.Models
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
 	s.Zone.Dir, s.Site = filepath.Join(c.Dir, "scheduler"), c.Site
 
@@ -219,7 +223,7 @@ func (c *Config) Validate() error {
 		v.Require(r == RoleScheduler || r == RoleNode, "roles: %q: want %s or %s", r, RoleScheduler, RoleNode)
 	}
 	c.checkSite(&v)
-	v.Require(len(c.Roles) > 0 || c.Serves(),
+	v.Require(len(c.Roles) > 0 || c.Serves() || len(c.Attach) > 0,
 		"roles: this machine has nothing to do: want %s, %s or both", RoleScheduler, RoleNode)
 	if err := cmp.Or(v.Err(), c.checkFiles()); err != nil {
 		return err // the daemons' own errors would repeat these
@@ -233,6 +237,7 @@ func (c *Config) Validate() error {
 	if c.Runs(RoleNode) {
 		v.Add(c.Node.Validate())
 	}
+	c.checkAttached(&v)
 	return v.Err()
 }
 
@@ -278,7 +283,7 @@ func (c *Config) checkFiles() error {
 	if c.Runs(RoleScheduler) {
 		want = append(want, FileTokens, FileScheduler)
 	}
-	if c.Runs(RoleNode) {
+	if c.Runs(RoleNode) || len(c.Attach) > 0 && !c.Runs(RoleScheduler) {
 		want = append(want, FileNode)
 	}
 	var missing []string

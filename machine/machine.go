@@ -27,8 +27,9 @@ func Program() daemon.Spec[Config] {
 	return daemon.Spec[Config]{
 		Name: "rubato-site", Prefix: "RUBATO_SITE_", Short: "Run all of this machine's daemons in one process",
 		Long: `Run this machine's daemons in one process: NATS, etcd and a coordinator if the machine is one of the
-servers, and a scheduler and a node according to its roles. Three such machines tolerate the loss of one. An edge site
-has dedicated NATS and etcd servers and no coordinator. "rubato init" generates the configuration and certificates.
+servers, a scheduler and a node according to its roles, and a node for each model server in the setting attach. Three
+such machines tolerate the loss of one. An edge site has dedicated NATS and etcd servers and no coordinator.
+"rubato init" generates the configuration and certificates.
 
 --print-config prints all settings. Each setting is also a flag.`,
 		Default: DefaultConfig(),
@@ -97,10 +98,10 @@ func (c *Config) parts(log *slog.Logger) []part {
 		}})
 	}
 	if c.Runs(RoleNode) {
-		out = append(out, part{"node", func(ctx context.Context) (func(context.Context) error, error) {
-			n, err := cluster.NewNode(ctx, c.Node, log)
-			return n.Run, err
-		}})
+		out = append(out, nodePart("node", c.Node, log))
+	}
+	if len(c.Attach) > 0 {
+		out = append(out, c.attachedPart(log))
 	}
 	if c.Runs(RoleScheduler) {
 		out = append(out, part{"scheduler", func(ctx context.Context) (func(context.Context) error, error) {
@@ -113,6 +114,13 @@ func (c *Config) parts(log *slog.Logger) []part {
 		}})
 	}
 	return out
+}
+
+func nodePart(name string, cfg cluster.NodeConfig, log *slog.Logger) part {
+	return part{name, func(ctx context.Context) (func(context.Context) error, error) {
+		n, err := cluster.NewNode(ctx, cfg, log)
+		return n.Run, err
+	}}
 }
 
 // runParts starts the parts one after another, because a node needs what a coordinator creates. It stops them in the

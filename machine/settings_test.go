@@ -46,8 +46,9 @@ func TestSettingsReference(t *testing.T) {
 	for _, s := range site {
 		siteDefaults[s.key] = s.value
 	}
-	// Config.Derive sets this one, but must not run here: it reads the host name and the memory size.
+	// Config.Derive sets these, but must not run here: it reads the host name and the memory size.
 	siteDefaults["scheduler.gateway.domain_tenant"] = formatDefault("", machine.FirstTenant)
+	siteDefaults["scheduler.models.tenant"] = siteDefaults["models.tenant"]
 
 	intro, err := os.ReadFile("testdata/settings-intro.txt")
 	must(t, err)
@@ -90,7 +91,7 @@ var (
 	// kinds maps pflag's type names to those of the reference.
 	kinds = map[string]string{
 		"string": "string", "bool": "boolean", "int64": "integer", "uint64": "integer", "float64": "number",
-		"duration": "duration", "stringSlice": "list", "stringToString": "map",
+		"duration": "duration", "stringSlice": "list", "stringArray": "list", "stringToString": "map",
 	}
 	// computedDefault matches a description that names a default which is computed at startup.
 	computedDefault = regexp.MustCompile(`^(.*) \(default: (.*)\)$`)

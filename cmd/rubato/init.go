@@ -148,7 +148,10 @@ func newInitRenew(o *initOptions) *cobra.Command {
 		Use: "renew", Short: "Renew certificates and distribute the current tokens",
 		Long: `Write new certificates and NATS users, and the tokens in admin/tokens.yaml, to the directory of
 every machine. Then copy the directories to the machines again. The changes take effect within seconds,
-without a restart.`,
+without a restart.
+
+On a machine without a scheduler, the new NATS user also permits the model servers in the setting attach of
+its site.yaml. Restart that machine after the copy.`,
 		Example: "  rubato init renew",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -4,8 +4,8 @@
 // A field is a setting if it has the tag `koanf:"name"`. Settings in nested structs have paths like "nats.url";
 // `koanf:",squash"` leaves out the name of a struct. `doc:"..."` is the help of the flag and the comment in the
 // printed file. `secret:"true"` hides the value in printed files. A setting is a string, bool, number,
-// time.Duration ("2s"), []string or map[string]string. Unknown settings are errors, so that a typing error is found at
-// the start.
+// time.Duration ("2s"), []string, map[string]string or a list of records (see records.go). Unknown settings are
+// errors, so that a typing error is found at the start.
 package conf
 
 import (
@@ -260,7 +260,9 @@ func loadFlags(ko *koanf.Koanf, fs *pflag.FlagSet, leaves []leaf) error {
 	set := map[string]any{}
 	for _, l := range leaves {
 		if f := fs.Lookup(l.path); f != nil && f.Changed {
-			set[l.path] = posflag.FlagVal(fs, f)
+			if set[l.path] = posflag.FlagVal(fs, f); l.isRecords() {
+				set[l.path] = f.Value.(pflag.SliceValue).GetSlice()
+			}
 		}
 	}
 	return merge(ko, "flags", set)
@@ -289,6 +291,7 @@ func decode(ko *koanf.Koanf, dst any) error {
 			strict,
 			mapstructure.StringToTimeDurationHookFunc(),
 			mapstructure.StringToSliceHookFunc(","),
+			mapstructure.TextUnmarshallerHookFunc(),
 		),
 	})
 	if err != nil {

@@ -46,6 +46,11 @@ func walkStruct(v reflect.Value, prefix string, out []leaf) ([]leaf, error) {
 		switch {
 		case !f.IsExported() || strings.Contains(name, "."):
 			return nil, fmt.Errorf("conf walk: field %s (%q): want an exported field, and a name without '.'", f.Name, name)
+		case l.isRecords():
+			if _, err := walkStruct(reflect.New(f.Type.Elem()).Elem(), path+".", nil); err != nil {
+				return nil, err
+			}
+			out = append(out, l)
 		case l.supported():
 			out = append(out, l)
 		case f.Type.Kind() == reflect.Struct:
@@ -80,6 +85,9 @@ func (l leaf) supported() bool {
 func (l leaf) split(value string) any {
 	switch l.value.Kind() {
 	case reflect.Slice:
+		if l.isRecords() {
+			return strings.Fields(value)
+		}
 		if value == "" {
 			return []string{}
 		}

@@ -113,6 +113,8 @@ func (l leaf) plain() any {
 	switch v := l.value; {
 	case v.Type() == durationType:
 		return time.Duration(v.Int()).String()
+	case l.isRecords():
+		return l.records()
 	case v.Kind() == reflect.Slice:
 		return append([]string{}, v.Convert(stringsType).Interface().([]string)...) // never nil
 	case v.Kind() == reflect.String:
@@ -148,6 +150,8 @@ func (l leaf) bind(fs *pflag.FlagSet) {
 		fs.String(l.path, v.String(), usage)
 	case k == reflect.Bool:
 		fs.Bool(l.path, v.Bool(), usage)
+	case l.isRecords():
+		fs.StringArray(l.path, nil, usage)
 	case k == reflect.Slice:
 		fs.StringSlice(l.path, v.Convert(stringsType).Interface().([]string), usage)
 	case k == reflect.Map:

@@ -31,17 +31,19 @@ func (b buckets) all() []string { return []string{b.objects, b.results, b.models
 // contents returns the subjects of what a bucket stores.
 func contents(stream string) string { return "$O." + strings.TrimPrefix(stream, "OBJ_") + ".>" }
 
-// nodeRights are those of one node, or of all nodes of a zone if node is "*". Answers to a user come to subjects with
-// the user's name, so that other users cannot read them.
-func nodeRights(site, zone, node, user string) *rights {
+// nodeRights are those of a machine's nodes, where "*" stands for all nodes of a zone. Replies to a user come to
+// subjects with the user's name, so that other users cannot read them.
+func nodeRights(site, zone, user string, nodes ...string) *rights {
 	z, b := "rb.z."+zone, bucketsOf(site)
 	r := &rights{
-		subscribe: []string{z + ".n." + node + ".*", z + ".all.*", "_INBOX." + user + ".>"},
+		subscribe: []string{z + ".all.*", "_INBOX." + user + ".>"},
 		publish: []string{
-			z + ".done", z + ".heartbeat", z + ".leader.query", z + ".n." + node + ".logs",
-			contents(b.results), "$JS.API.STREAM.PURGE." + b.results,
+			z + ".done", z + ".heartbeat", z + ".leader.query", contents(b.results), "$JS.API.STREAM.PURGE." + b.results,
 		},
 		answer: true,
+	}
+	for _, node := range nodes {
+		r.subscribe, r.publish = append(r.subscribe, z+".n."+node+".*"), append(r.publish, z+".n."+node+".logs")
 	}
 	for _, s := range b.all() {
 		r.publish = append(r.publish, "$JS.API.STREAM.INFO."+s, "$JS.API.STREAM.MSG.GET."+s)

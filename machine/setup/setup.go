@@ -289,11 +289,11 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 		user(machine.FileScheduler, schedulerUser(m.Zone), func(u string) *rights { return schedulerRights(place, m.Zone, u) })
 	}
 	if slices.Contains(m.Roles, machine.RoleNode) {
-		node := name
-		if m.Pool {
-			node = "*"
+		nodes, err := c.nodesOf(name)
+		if err != nil {
+			return nil, err
 		}
-		user(machine.FileNode, "node."+name, func(u string) *rights { return nodeRights(place, m.Zone, node, u) })
+		user(machine.FileNode, "node."+name, func(u string) *rights { return nodeRights(place, m.Zone, u, nodes...) })
 	}
 	return out, err
 }

@@ -1,0 +1,77 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/cluster"
+	"github.com/rubato-faas/rubato/cluster/servers"
+)
+
+// attachedNodes returns the configurations of the nodes for Attach. They run no foreign code, so they may share the
+// NATS user of the machine's scheduler, which covers all nodes of the zone. Without one, they use that of its node.
+func (c *Config) attachedNodes() ([]cluster.NodeConfig, error) {
+	list, err := cluster.NameAttachments(c.Attach, c.Name)
+	base := c.Node
+	if c.Runs(RoleScheduler) {
+		base.NATS = c.Scheduler.NATS
+	}
+	var nodes []cluster.NodeConfig
+	for _, a := range list {
+		if a.APIKeyFile != "" && !filepath.IsAbs(a.APIKeyFile) {
+			a.APIKeyFile = c.file(a.APIKeyFile)
+		}
+		nodes = append(nodes, a.Node(base, c.Dir))
+	}
+	return nodes, err
+}
+
+// checkAttached checks the nodes for Attach.
+func (c *Config) checkAttached(v *api.Validator) {
+	nodes, err := c.attachedNodes()
+	if v.Add(err); err != nil {
+		return
+	}
+	for i := range nodes {
+		n := &nodes[i]
+		name := n.Node.Name
+		if err := n.Validate(); err != nil {
+			v.Add(fmt.Errorf("server %s: %w", name, err))
+		}
+		v.Require(name != c.Node.Node.Name || !c.Runs(RoleNode), "attach: name %s: the machine's own node has it", name)
+		v.Require(c.Runs(RoleScheduler) || permitted(n), "attach: %s does not permit the node %s: add the server to "+
+			`%s/site.yaml in the directory of "rubato init", run "rubato init renew", and copy the files again`,
+			FileNode, name, c.Name)
+	}
+}
+
+// permitted reports whether a node's NATS user can receive its calls. Otherwise, the node would only look healthy.
+func permitted(n *cluster.NodeConfig) bool {
+	user, err := servers.ReadUser(n.NATS.CredsFile)
+	if err != nil {
+		return true // Validate reports a missing file, and there are other kinds of credentials
+	}
+	allowed := user.Sub.Allow
+	return len(allowed) == 0 || allowed.Contains(wire.SubjectNode(n.Node.Zone, n.Node.Name, "*")) ||
+		allowed.Contains(wire.SubjectNode(n.Node.Zone, "*", "*"))
+}
+
+// attachedPart runs the nodes for Attach. They are one part, so that they drain at the same time.
+func (c *Config) attachedPart(log *slog.Logger) part {
+	return part{"model servers", func(context.Context) (func(context.Context) error, error) {
+		nodes, err := c.attachedNodes()
+		return func(ctx context.Context) error {
+			g, ctx := errgroup.WithContext(ctx)
+			for _, n := range nodes {
+				g.Go(func() error { return runPart(ctx, nodePart("node "+n.Node.Name, n, log), log, func() {}) })
+			}
+			return g.Wait()
+		}, err
+	}}
+}
