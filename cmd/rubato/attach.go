@@ -14,13 +14,6 @@ import (
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
-// attachHelp explains the syntax of a model server.
-const attachHelp = `A server is URL[,OPTION]... with these options:
-  memory=24GB     memory for Ollama's models (default: estimated)
-  parallel=4      concurrent calls per model, such as OLLAMA_NUM_PARALLEL
-  key-file=FILE   file with the server's API key
-  name=NAME       name of its node (default: from the URL, such as gpu1-11434)`
-
 // parseAttachments reads model servers. pflag cannot do it, since its errors would repeat a misplaced key.
 func parseAttachments(servers []string) ([]cluster.Attachment, error) {
 	list := make([]cluster.Attachment, len(servers))

@@ -58,7 +58,8 @@ to this machine.
 With --attach, the first gateway serves the models of Ollama, vLLM, llama.cpp and other OpenAI-compatible
 servers at /v1/chat/completions. Each server becomes one more node of the first zone.
 
-` + attachHelp + `
+Options follow the URL, after commas: memory=24GB is Ollama's memory for models, parallel=4 the concurrent
+calls per model, key-file=FILE a file with the server's API key, and name=NAME the name of its node.
 
 Authentication is off: anyone who can reach the port has full access.`,
 		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2\n" +
@@ -71,7 +72,7 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringVar(&o.listen, "listen", o.listen, "listen address of the first gateway")
 	f.StringSliceVar(&o.hosts, "hosts", nil, "additional host names of the gateways, such as *.example.org")
 	f.StringVar(&o.domain, "domain", o.domain, `serve each function at the host name NAME.DOMAIN ("": off)`)
-	f.StringArrayVar(&o.attach, "attach", nil, "model server, such as http://gpu1:11434; repeatable")
+	f.StringArrayVar(&o.attach, "attach", nil, "URL[,OPTION]... of a model server; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
