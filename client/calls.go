@@ -342,7 +342,7 @@ func (c *Client) Objects(ctx context.Context, prefix string, limit int) ([]Objec
 	return get[[]Object](ctx, c, "/v1/objects?prefix="+url.QueryEscape(prefix)+"&limit="+strconv.Itoa(limit))
 }
 
-// Look reads a view of the cluster ("nodes", "zone", "zones", "model") or of calls ("invocations/ID/explain",
+// Look reads a view of the cluster ("nodes", "zone", "zones", "model", "llm") or of calls ("invocations/ID/explain",
 // "decisions?since=N") into out.
 func (c *Client) Look(ctx context.Context, view string, out any) error {
 	return c.get(ctx, "/v1/"+view, out)

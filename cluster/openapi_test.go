@@ -270,7 +270,7 @@ func (c *specClient) guides() {
 func (c *specClient) operations() {
 	for _, id := range []string{
 		"getZone", "listTenants", "getModel", "getHealthReport", "getFunctionMetrics", "flush", "getLiveness",
-		"getReadiness", "getMetrics",
+		"getReadiness", "getMetrics", "listModelServers",
 	} {
 		c.do(200, id, "", "")
 	}

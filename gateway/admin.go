@@ -69,6 +69,11 @@ func (a *adminRoutes) tenants(r *http.Request, _ Caller) (any, error) {
 	return a.zones.admin.Tenants(r.Context(), limit)
 }
 
+// llm serves GET /v1/llm: the model servers of all zones.
+func (a *adminRoutes) llm(r *http.Request, _ Caller) (any, error) {
+	return a.zones.admin.LLM(r.Context()), nil
+}
+
 // model serves GET /v1/model: the leader's model, or with ?here=1 that of this gateway's scheduler.
 func (a *adminRoutes) model(r *http.Request, _ Caller) (any, error) {
 	q := r.URL.Query()

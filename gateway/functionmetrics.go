@@ -33,6 +33,7 @@ type functionMetrics struct {
 	calls, phases, starts *prometheus.CounterVec
 	seconds               *prometheus.HistogramVec
 	running               *prometheus.GaugeVec
+	registry              *prometheus.Registry
 	handler               http.Handler
 
 	known  atomic.Pointer[map[functionName]*functionCounts] // replaced at each change, so that calls need no lock
@@ -72,9 +73,9 @@ func newFunctionMetrics(zone string) *functionMetrics {
 			Name: "rubato_function_in_progress", Help: "Synchronous calls that wait or run.", ConstLabels: zones,
 		}, []string{"tenant", "function"}),
 	}
-	reg := prometheus.NewRegistry()
-	reg.MustRegister(m.calls, m.phases, m.starts, m.seconds, m.running)
-	m.handler = promhttp.HandlerFor(reg, promhttp.HandlerOpts{MaxRequestsInFlight: ops.MaxScrapes})
+	m.registry = prometheus.NewRegistry()
+	m.registry.MustRegister(m.calls, m.phases, m.starts, m.seconds, m.running)
+	m.handler = promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: ops.MaxScrapes})
 	m.known.Store(&map[functionName]*functionCounts{})
 	return m
 }

@@ -75,6 +75,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	pacer, finder, zones := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog}, zones{deps.Admin, deps.Zone}
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
+	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers})
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, gauge: metrics.inFlight, log: deps.Log,
@@ -168,6 +169,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	operator("GET /v1/zone", ok(ofZone(g.admin, g.Deps.Admin.Zone)))
 	operator("GET /v1/calls", ok(g.admin.calls))
 	operator("GET /v1/model", ok(g.admin.model))
+	operator("GET /v1/llm", ok(g.admin.llm))
 	operator("GET /v1/zones", ok(g.admin.listZones))
 	operator("GET /v1/tenants", ok(g.admin.tenants))
 	operator("GET /v1/metrics", g.admin.metrics)

@@ -56,6 +56,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zonesched.NodeView{}, "Zone": admin.ZoneView{},
 		"Policy": admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
+		"ModelServers": admin.LLMView{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))
 	}

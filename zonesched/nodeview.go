@@ -136,7 +136,7 @@ func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
 		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), Checkup: n.contact.checkup, Server: n.spec.server,
 	}
-	if times, since := n.slower(); times > 0 && n.health.live {
+	if times, since := n.slower(); times > 0 && n.health.live && n.spec.server == nil { // servers are unequal by nature
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))
 	}
 	if n.health.cleared {

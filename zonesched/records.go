@@ -26,7 +26,7 @@ func (z *Zone) describe(d *record.Decision, c *call) {
 	d.Function, d.Version, d.Policy, d.Arrived = c.fn.name, c.fn.spec.Version, z.policies.configured.Name(), c.arrived
 	d.From, d.PayloadBytes, d.BudgetMs, d.Priority, d.Affinity, d.Async = c.inv.Forwarded, c.inv.PayBytes,
 		c.inv.BudgetMs, c.inv.Priority, c.affinity, c.inv.Async
-	d.Sketch, d.RunMs, d.KeySavesMs = c.inv.Sketch, c.runMs, c.key.savesMs
+	d.Sketch, d.RunMs, d.KeySavesMs, d.Model = c.inv.Sketch, c.runMs, c.key.savesMs, c.fn.model
 	if c.inv.Tenant != c.fn.spec.Tenant {
 		d.Caller = c.inv.Tenant
 	}

@@ -31,6 +31,7 @@ type Timeline struct {
 type TimelineCall struct {
 	ID       string    `json:"id"`
 	Function string    `json:"function"`
+	Model    string    `json:"model,omitempty"` // see record.Decision
 	Version  uint64    `json:"version"`
 	State    string    `json:"state"` // waiting, running or ended
 	Arrived  time.Time `json:"arrived"`
@@ -113,7 +114,7 @@ func (c *call) waits() bool { return c.state != callRunning && c.state != callFo
 func (z *Zone) openCall(c *call) TimelineCall {
 	t := TimelineCall{
 		ID: c.inv.ID, Function: c.fn.name, Version: c.fn.spec.Version, State: "waiting", Arrived: shown(c.arrived),
-		Delayed: c.kind == api.DecisionDelayed, From: c.inv.Forwarded, Async: c.inv.Async,
+		Delayed: c.kind == api.DecisionDelayed, From: c.inv.Forwarded, Async: c.inv.Async, Model: c.fn.model,
 	}
 	if c.waits() {
 		if d := z.records.At(c.rec); d != nil && t.Delayed && d.Best >= 0 {
@@ -140,6 +141,7 @@ func endedCall(d *record.Decision) TimelineCall {
 		Started: shown(d.Started), Ended: shown(d.Arrived.Add(duration(d.TotalMs))), Node: d.Timing.Node,
 		Delayed: d.Kind == api.DecisionDelayed.String(), From: d.From, FetchMs: d.Timing.FetchMs, InitMs: d.Timing.InitMs,
 		RunMs: d.Timing.RunMs, Code: cmp.Or(string(d.Code), "ok"), Message: d.Message, Late: d.Timing.Missed, Async: d.Async,
+		Model: d.Model,
 	}
 	if d.ExecMs > 0 {
 		t.Start = d.Timing.Start.StartType()

@@ -60,8 +60,8 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newDeploy(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g),
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
-		newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g), newDrain(g),
-		newDoctor(g), newDashboard(g), newProfile(g),
+		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
+		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
 	}
 	for _, c := range cmds {
 		f := c.Flags()

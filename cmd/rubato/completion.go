@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -62,7 +63,7 @@ func offer[T any](
 func (g *globals) functionNames(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return offer(g, cmd, a, "functions", func(fns []client.Function) (names []string) {
 		for i := range fns {
-			names = append(names, fns[i].Name)
+			names = append(names, nameOf(&fns[i]))
 		}
 		return names
 	})
@@ -97,7 +98,8 @@ func (g *globals) callIDs(cmd *cobra.Command, a []string, _ string) ([]string, c
 	ids, d := offer(g, cmd, a, "decisions", func(page admin.Tail) (ids []string) {
 		const most = 20
 		for i := len(page.Decisions) - 1; i >= 0 && len(ids) < most; i-- {
-			ids = append(ids, cobra.CompletionWithDesc(page.Decisions[i].ID, page.Decisions[i].Function))
+			d := &page.Decisions[i]
+			ids = append(ids, cobra.CompletionWithDesc(d.ID, cmp.Or(d.Model, d.Function)))
 		}
 		return ids
 	})

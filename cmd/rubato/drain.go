@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +44,7 @@ running, then as drained.`,
 				change = c.Undrain
 			}
 			fmt.Fprintf(out, "%s is %s: %d running calls; sandboxes: %s.\n",
-				a[0], nodeState(&nodes[i]), nodes[i].Running, sandboxes(nodes[i].Sandboxes))
+				a[0], nodeState(&nodes[i]), nodes[i].Running, sandboxes(&nodes[i]))
 			if !undo {
 				fmt.Fprintln(out, willHappen(nodes, i))
 			}
@@ -73,11 +74,27 @@ running, then as drained.`,
 
 // willHappen says what follows when the i-th node is drained.
 func willHappen(nodes []zonesched.NodeView, i int) string {
+	var others []*zonesched.NodeView
 	for k := range nodes {
-		if n := &nodes[k]; k != i && n.Live && !n.Draining {
-			return "Running calls will complete, and new calls go to other nodes. Warm sandboxes are eventually " +
-				"terminated."
+		if n := &nodes[k]; k != i && n.Live && !n.Draining && (n.Server == nil) == (nodes[i].Server == nil) {
+			others = append(others, n)
 		}
+	}
+	if s := nodes[i].Server; s != nil {
+		var only []string
+		for _, m := range s.Models {
+			if !slices.ContainsFunc(others, func(n *zonesched.NodeView) bool { return n.Server.Find(m.Name) != nil }) {
+				only = append(only, m.Name)
+			}
+		}
+		if only == nil {
+			return "Running calls will complete, and new calls go to other servers."
+		}
+		return "Running calls will complete. New calls of these models go to other zones or fail, because no other " +
+			"server in this zone has them: " + strings.Join(only, ", ") + "."
+	}
+	if others != nil {
+		return "Running calls will complete, and new calls go to other nodes. Warm sandboxes are eventually terminated."
 	}
 	return "Running calls will complete. No other node in this zone accepts calls, so new calls go to other zones or " +
 		"fail."

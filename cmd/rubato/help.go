@@ -154,7 +154,7 @@ var groups = []struct {
 	}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
-		"dashboard", "nodes", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
+		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
 	}},
 	{"Benchmark and simulate", []string{"demo", "sim", "record", "bench", "lab"}},
 	{"Run a single daemon (with external NATS and etcd)", []string{"global", "zone", "node"}},
@@ -168,7 +168,7 @@ var elsewhere = map[string]string{
 	"run": "invoke", "call": "invoke", "exec": "invoke", "remove": "delete", "undeploy": "delete",
 	"top": "nodes", "upload": "put", "download": "get", "history": "versions", "undo": "rollback",
 	"ui": "dashboard", "web": "dashboard", "gui": "dashboard", "console": "dashboard",
-	"cordon": "drain", "uncordon": "drain",
+	"cordon": "drain", "uncordon": "drain", "models": "llm", "servers": "llm",
 }
 
 // group assigns the commands to their groups.

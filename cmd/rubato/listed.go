@@ -33,7 +33,9 @@ func newFunctions(g *globals) *cobra.Command {
 
 With NAME, also show the function's measured memory and CPU usage, a lower memory setting if one would
 suffice, and the versions that run without isolation. Routes of the function URL are listed with their
-predicted warm run time.`,
+predicted warm run time.
+
+The models of attached servers are listed with the runtime "model". "rubato llm" shows their state.`,
 		Example:           "  rubato functions -o json\n  rubato functions --all\n  rubato functions wordcount",
 		ValidArgsFunction: g.functionNames,
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -67,15 +69,31 @@ predicted warm run time.`,
 const functionsHeading = "TENANT\tFUNCTION\tVERSION\tRUNTIME\tMEMORY\tTIMEOUT\tDEADLINE\tNEEDS\tMIN WARM\tSIZE\tMODE"
 
 func functionRow(f *client.Function) []any {
-	deadline := "-"
+	deadline, size := "-", console.Size(f.ArtifactBytes)
+	if f.Model != "" {
+		size = "-"
+	}
 	if f.ObjectiveDeadlineMs > 0 {
 		deadline = (time.Duration(f.ObjectiveDeadlineMs) * time.Millisecond).String()
 	}
 	return []any{
-		f.Tenant, f.Name, f.Version, runtimeOf(f), fmt.Sprintf("%d MB", f.MemoryMB),
-		time.Duration(f.TimeoutMs) * time.Millisecond, deadline, labels(needs(f)), f.MinWarm, console.Size(f.ArtifactBytes),
-		cmp.Or(f.Mode, "-"),
+		f.Tenant, nameOf(f), f.Version, runtimeOf(f), fmt.Sprintf("%d MB", f.MemoryMB),
+		time.Duration(f.TimeoutMs) * time.Millisecond, deadline, labels(needs(f)), f.MinWarm, size, cmp.Or(f.Mode, "-"),
 	}
+}
+
+// nameOf returns the name by which people know a function: for a model, the model's own.
+func nameOf(f *client.Function) string { return cmp.Or(api.CanonicalModel(f.Model), f.Name) }
+
+// findFunction returns the function with a name, or else that of the model with this name.
+func findFunction(ctx context.Context, c *client.Client, name string) (client.Function, error) {
+	f, err := c.Function(ctx, name)
+	if errors.Is(err, api.ErrNotFound) {
+		if model, err := c.Function(ctx, api.ModelFunction(name)); err == nil && model.Model != "" {
+			return model, nil
+		}
+	}
+	return f, err
 }
 
 // showFunction shows one of the functions, and what its calls use.
@@ -84,7 +102,18 @@ func (g *globals) showFunction(
 ) error {
 	i := slices.IndexFunc(fns, func(f client.Function) bool { return f.Name == name })
 	if i < 0 {
+		i = slices.IndexFunc(fns, func(f client.Function) bool { return f.Model != "" && f.Name == api.ModelFunction(name) })
+	}
+	if i < 0 {
 		return fmt.Errorf("%w: no function %q (run rubato functions to list them)", api.ErrNotFound, name)
+	}
+	if f := &fns[i]; f.Model != "" { // it has no versions, URL or measured usage
+		err := show(cmd, g.output, f, functionsHeading, oneRow(functionRow(f)...))
+		if g.output == "table" {
+			fmt.Fprintf(cmd.OutOrStdout(), "\nIn the API and in metrics, this model is the function %s.\n"+
+				"Call it through OpenAI's API. \"rubato llm\" shows its servers.\n", f.Name)
+		}
+		return err
 	}
 	one := struct {
 		client.Function

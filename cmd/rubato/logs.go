@@ -33,8 +33,8 @@ between calls. Output appears when a call completes. Up to 16 KiB is kept per ca
 					return followLogs(ctx, cmd, g, c, a[0], last)
 				}
 				lines, err := c.Logs(ctx, a[0], last)
-				if err == nil && len(lines) == 0 {
-					_, err = c.Function(ctx, a[0]) // report an unknown name, instead of printing nothing
+				if len(lines) == 0 {
+					err = cmp.Or(checkHasLogs(ctx, c, a[0]), err)
 				}
 				switch {
 				case err != nil:
@@ -58,6 +58,15 @@ between calls. Output appears when a call completes. Up to 16 KiB is kept per ca
 	return cmd
 }
 
+// checkHasLogs rejects an unknown name and a model, for which the command would print nothing.
+func checkHasLogs(ctx context.Context, c *client.Client, name string) error {
+	f, err := findFunction(ctx, c, name)
+	if f.Model != "" {
+		return fmt.Errorf("%s is a model: its servers keep its logs (rubato tail --function %[1]s shows its calls)", name)
+	}
+	return err
+}
+
 // printLog prints an output under a heading. On a terminal the text is indented, so that no line of it looks like a
 // heading.
 func printLog(w io.Writer, l *wire.LogLine) error {
@@ -79,7 +88,7 @@ const followInterval = time.Second
 // followLogs prints the last outputs, and then what is new, until ctx ends. What a function prints outside of calls can
 // be added to an output that was already shown.
 func followLogs(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, name string, last int) error {
-	if _, err := c.Function(ctx, name); err != nil {
+	if err := checkHasLogs(ctx, c, name); err != nil {
 		return err
 	}
 	var shown map[wire.LogLine]int // bytes of each output, which is named by its fields without the text

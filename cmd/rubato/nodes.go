@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -35,6 +34,9 @@ func newNodes(g *globals) *cobra.Command {
   SANDBOXES  warm and busy sandboxes; -o json lists them by function
   SLOWER     slowdown relative to equivalent nodes, and for how long;
              shown only if a node is slow
+
+A node with the label "models" stands for an attached model server, and is down if its server is.
+"rubato llm" has the details.
 
 On a terminal, a zone with more than %d nodes shows only totals and the nodes that are slow or not live.`,
 			mostNodes),
@@ -72,10 +74,13 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zonesched.NodeView) erro
 		for i := range nodes {
 			n := &nodes[i]
 			slots := fmt.Sprintf("%s/%d", strconv.FormatFloat(math.Round(10*slotsTaken(n))/10, 'f', -1, 64), n.Slots)
+			declared, objects := promised(n), fmt.Sprintf("%d (%s)", n.Objects, console.Size(n.ObjectBytes))
+			if n.Server != nil {
+				declared, objects = "-", "-"
+			}
 			row(
 				n.Name, n.Zone, nodeState(n), n.Running, slots, fmt.Sprintf("%d/%d MB", n.MemUsedMB, n.MemMB),
-				promised(n), labels(n.Labels), fmt.Sprintf("%d (%s)", n.Objects, console.Size(n.ObjectBytes)),
-				sandboxes(n.Sandboxes), console.Slowdown(n.Slower, n.SlowForMs),
+				declared, labels(n.Labels), objects, sandboxes(n), console.Slowdown(n.Slower, n.SlowForMs),
 			)
 		}
 	})
@@ -109,11 +114,14 @@ func totals(w io.Writer, nodes []zonesched.NodeView) {
 	fmt.Fprintf(w, "Nodes that are slow or not live: %d (rubato nodes --all lists every node)\n", odd)
 }
 
-// sandboxes counts a node's sandboxes: "58 warm, 2 busy".
-func sandboxes(all []wire.SandboxReport) string {
-	warm, busy := 0, 0
-	for i := range all {
-		warm, busy = warm+all[i].Idle, busy+all[i].Busy
+// sandboxes counts a node's sandboxes: "58 warm, 2 busy", or for a model server "2 of 5 models loaded".
+func sandboxes(n *zonesched.NodeView) string {
+	warm, busy, used := 0, 0, 0
+	for _, s := range n.Sandboxes {
+		warm, busy, used = warm+s.Idle, busy+s.Busy, used+min(s.Idle+s.Busy, 1)
+	}
+	if n.Server != nil {
+		return fmt.Sprintf("%d of %d models loaded", used, len(n.Server.Models))
 	}
 	return fmt.Sprintf("%d warm, %d busy", warm, busy)
 }
@@ -127,6 +135,10 @@ func nodeState(n *zonesched.NodeView) string {
 		return n.State + " " + console.Age(time.Duration(n.SeenMsAgo*float64(time.Millisecond))) + " ago"
 	case zonesched.NodeKept:
 		return "kept for " + n.KeptFor
+	case zonesched.NodeLive:
+		if n.Server != nil && n.Server.Down != "" {
+			return zonesched.ServerDown
+		}
 	case "":
 		return derivedState(n)
 	}

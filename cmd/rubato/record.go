@@ -40,7 +40,8 @@ until interrupted or for the duration of --for. To replay the calls under anothe
 use "rubato sim run --replay FILE" or "rubato sim compare --replay FILE".
 
 Payloads and results are not recorded. Object keys and affinity keys are replaced by hashes with a secret
-salt. Tenant, function, zone and node names are recorded. Requires an operator token.`,
+salt. Tenant, function, zone and node names are recorded. Model servers and the calls of models are
+left out. Requires an operator token.`,
 		Example: "  rubato record --out yesterday.jsonl.gz --for 10m\n  rubato record --out edge.jsonl --zone edge",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if out == "" {
@@ -83,7 +84,7 @@ type recording struct {
 	salt  [16]byte
 	began time.Time
 	zones []*recordedZone
-	known map[string]bool // functions in the file
+	known map[string]bool // functions that were listed
 	end   scenario.RecordEnd
 }
 
@@ -157,8 +158,8 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 			return fmt.Errorf("zone %s: %w", name, err)
 		}
 		for _, n := range nodes {
-			if !n.Live || n.Draining {
-				continue // it gets no new calls
+			if !n.Live || n.Draining || n.Server != nil {
+				continue // it gets no new calls of functions
 			}
 			l := scenario.RecordNode{Name: n.Name, Zone: name, Slots: n.Slots, MemoryMB: n.MemMB, CacheBytes: n.CacheMax,
 				LinkMbps: n.LinkMbps, Class: n.Class, Labels: n.Labels, PricePerHour: n.PricePerH, EnergyClass: n.EnergyClass}
@@ -192,7 +193,9 @@ func (r *recording) functions(ctx context.Context) error {
 		if r.known[id] {
 			continue
 		}
-		r.known[id] = true
+		if r.known[id] = true; f.Runtime == api.RuntimeModel {
+			continue
+		}
 		l := scenario.RecordFunction{
 			Tenant: f.Tenant, Name: f.Name, Version: f.Version, Runtime: string(f.Runtime), Artifact: r.hash([]byte(f.Artifact)),
 			ArtifactBytes: f.ArtifactBytes,
@@ -306,10 +309,10 @@ func (r *recording) zone(ctx context.Context, z *recordedZone) error {
 	}
 }
 
-// call writes one call, if it arrived during the recording.
+// call writes one call of a function, if it arrived during the recording.
 func (r *recording) call(z *recordedZone, d *zonesched.Decision) error {
 	at := float64(d.Arrived.Sub(z.from)) / 1e6
-	if at < 0 || r.end.DurationMs > 0 && at > r.end.DurationMs {
+	if d.Model != "" || at < 0 || r.end.DurationMs > 0 && at > r.end.DurationMs {
 		return nil
 	}
 	if !r.known[d.Function] { // deployed and deleted since the last request

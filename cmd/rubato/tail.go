@@ -55,7 +55,7 @@ With --slow, print only completed calls that took more than %g times the predict
 	f := cmd.Flags()
 	f.IntVarP(&t.n, "number", "n", 0, "number of decisions to print (0: all, then stream until interrupted)")
 	f.BoolVarP(&t.follow, "follow", "f", false, "with -n: wait until that many decisions have been printed")
-	f.StringVar(&t.pick.function, "function", "", "show only calls of this function (NAME or TENANT/NAME)")
+	f.StringVar(&t.pick.function, "function", "", "show only calls of this function (NAME or TENANT/NAME) or model")
 	f.BoolVar(&t.pick.slow, "slow", false, "show only calls that took much longer than predicted")
 	_ = cmd.RegisterFlagCompletionFunc("function", g.functionNames) // the flag exists
 	return cmd
@@ -117,8 +117,8 @@ func printDecision(cmd *cobra.Command, g *globals, d *zonesched.Decision) error 
 		node = d.Candidates[d.Best].Node
 	}
 	_, err := fmt.Fprintf(
-		cmd.OutOrStdout(), "%-26s  %-24s %-9s %-22s %-10s %9.1f %9.1f\n", d.ID, d.Function, d.Kind, d.Clause, node,
-		d.Timing.DelayMs+d.Timing.QueueMs, d.ExecMs,
+		cmd.OutOrStdout(), "%-26s  %-24s %-9s %-22s %-10s %9.1f %9.1f\n", d.ID, cmp.Or(d.Model, d.Function), d.Kind,
+		d.Clause, node, d.Timing.DelayMs+d.Timing.QueueMs, d.ExecMs,
 	)
 	return err
 }
@@ -140,7 +140,7 @@ func latestCall(ctx context.Context, c *client.Client, tenant string) (string, e
 // picker chooses the calls that "rubato tail" prints.
 type picker struct {
 	tenant   string // of a function without one; empty: any
-	function string // NAME or TENANT/NAME; empty: all
+	function string // NAME, TENANT/NAME or a model; empty: all
 	slow     bool   // only slow ones
 	running  []later
 }
@@ -165,7 +165,7 @@ const (
 func (p *picker) from(page []zonesched.Decision) (out []zonesched.Decision) {
 	for i := range page {
 		switch d := &page[i]; {
-		case !p.wants(d.Function):
+		case !p.wants(d.Function) && (d.Model == "" || d.Model != api.CanonicalModel(p.function)):
 		case !p.slow || isSlow(d):
 			out = append(out, *d)
 		case !d.Ended && len(p.running) < maxRunning:

@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
+	decisions "github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // view returns the path of a request for a zone's state, with its parameters.
@@ -60,7 +61,9 @@ include:
   TREES                trees from this zone, from other zones, and residual
   BORROWED             functions initialized from shared averages, of all shared
   ERROR OVER AVERAGES  error relative to averages; below 1 is better, 0 unknown
-  FOREST OFF           true if the forest is worse, so the zone uses averages`,
+  FOREST OFF           true if the forest is worse, so the zone uses averages
+
+For the language models of attached servers, see "rubato llm".`,
 		Args: cobra.NoArgs, Example: "  rubato model\n  rubato model --zone edge",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
 			var m admin.ModelView
@@ -113,13 +116,19 @@ The table has one row per candidate node, and * marks the chosen one. Columns in
 			if g.output == "table" {
 				fmt.Fprintln(cmd.OutOrStdout(), e.Words)
 			}
-			const heading = "NODE\tFREE\tSTART MS\tSANDBOX\tTO FETCH\tEXEC MS\tBOUND MS\tOTHERS MS\tOWNER MS\tCOST MS\t" +
+			heading := "NODE\tFREE\tSTART MS\tSANDBOX\tTO FETCH\tEXEC MS\tBOUND MS\tOTHERS MS\tOWNER MS\tCOST MS\t" +
 				"EXPECTED MS\tHINDSIGHT MS"
+			if e.Model != "" {
+				heading = strings.Replace(heading, "SANDBOX", "MODEL", 1)
+			}
 			return show(cmd, g.output, e, heading, func(row func(...any)) {
 				for i, k := range e.Candidates {
 					mark := ""
 					if i == e.Best {
 						mark = " *"
+					}
+					if e.Model != "" {
+						k.Sandbox = decisions.ModelState(k.Sandbox)
 					}
 					row(k.Node+mark, k.Free, ms(k.StartMs), k.Sandbox, console.Size(k.Missing), ms(k.ExecMs), bound(k.UpperMs),
 						ms(k.EvictMs+k.PushMs+k.FragmentMs), ms(k.PriceMs+k.MissMs), ms(k.CostMs),
@@ -207,6 +216,8 @@ func newFlush(g *globals) *cobra.Command {
 	var zone string
 	cmd := &cobra.Command{
 		Use: "flush", Short: "Clear node caches and terminate idle sandboxes in a zone", Args: cobra.NoArgs,
+		Long: `Clear the caches of a zone's nodes, and terminate their idle sandboxes. Attached Ollama servers
+unload their idle models.`,
 		Example: "  rubato flush\n  rubato flush --zone edge",
 		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, _ []string) error {
 			return c.Flush(ctx, zone)

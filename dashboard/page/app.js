@@ -7,6 +7,7 @@ const views = {
   timeline: "Timeline",
   now: "Overview",
   nodes: "Nodes",
+  llm: "Models",
   function: "Functions",
   call: "",
 };
@@ -21,6 +22,14 @@ async function nameCluster() {
   const servers = await api("");
   cluster.title = servers.join("\n");
   cluster.textContent = new URL(servers[0]).host;
+}
+
+/** Shows the link to the models once there is a server, or a model that the tenant can call. */
+async function offerModels() {
+  const a = document.querySelector('#nav a[href="#llm"]');
+  if (!a.hidden) return;
+  const found = await api("/llm").then(view => view.servers, () => api("/models").then(list => list.data, () => []));
+  if (found?.length || a.hasAttribute("aria-current")) a.hidden = false;
 }
 
 async function show() {
@@ -47,7 +56,8 @@ async function show() {
 }
 
 document.getElementById("nav").append(
-  ...Object.entries(views).filter(([, name]) => name).map(([view, name]) => el("a", {href: link(view)}, name)));
+  ...Object.entries(views).filter(([, name]) => name)
+    .map(([view, name]) => el("a", {href: link(view), hidden: view === "llm"}, name)));
 
 document.querySelector(".skip").addEventListener("click", event => {
   event.preventDefault(); // the address names the view
@@ -58,6 +68,7 @@ async function start() {
   if (await findKey()) {
     if (!cluster.textContent) await nameCluster().catch(() => {}); // the view says what is wrong
     show();
+    offerModels();
     return;
   }
   root.replaceChildren(el("div", {class: "card"},

@@ -56,7 +56,7 @@ export function phases(d) {
     {kind: "wait", name: "Queue (no free slot)", ms: t.queue_ms},
     {kind: "wait", name: "Delay (for a better node)", ms: t.delay_ms},
     {kind: "start", name: "Fetch", ms: t.fetch_ms},
-    {kind: "start", name: "Init (sandbox start)", ms: t.init_ms},
+    {kind: "start", name: d.model ? "Load (of the model)" : "Init (sandbox start)", ms: t.init_ms},
     {kind: "run", name: "Run", ms: t.run_ms},
     {kind: "net", name: "Network (scheduler to node and back)", ms: t.net_ms},
   ].filter(phase => phase.ms >= .05);
@@ -72,7 +72,7 @@ export function bars(d) {
     const chosen = i === d.best;
     return {
       node: k.node, chosen, passed: i === d.now && !chosen && d.kind === "delayed", free: k.free,
-      sandbox: k.sandbox === "none" ? "cold" : k.sandbox, missing: k.missing_bytes, lacksKey: k.lacks_key,
+      sandbox: sandbox(d, k.sandbox), missing: k.missing_bytes, lacksKey: k.lacks_key,
       wait: Math.min(k.start_ms, k.expected_ms), expected: k.expected_ms, low: k.low_ms, high: k.high_ms,
     };
   });
@@ -86,10 +86,19 @@ export function bars(d) {
   return {bars: all, came, most: Math.min(Math.max(likely, ...all.map(k => k.high)), 2 * likely) * 1.02};
 }
 
+function sandbox(d, state) {
+  if (d.model) return state === "warm" ? "loaded" : "not loaded";
+  return state === "none" ? "cold" : state;
+}
+
 /** What the state of the call's affinity key meant for the chosen sandbox; empty if it is not known to matter. */
 function keyState(d, ms) {
   const chosen = d.freed?.by ? d.freed.slot : bestOf(d);
   if (!d.key_saves_ms || !chosen) return "";
+  if (d.model) {
+    return chosen.lacks_key ? ` Its server had to process the conversation again, which takes ${ms(d.key_saves_ms)}.` :
+      ` Its server has cached the conversation, which saves ${ms(d.key_saves_ms)}.`;
+  }
   return chosen.lacks_key ? ` Its sandbox had to load the affinity key's state, which takes ${ms(d.key_saves_ms)}.` :
     ` Its sandbox holds the affinity key's state, which saves ${ms(d.key_saves_ms)}.`;
 }

@@ -11,7 +11,7 @@ export function open(root, {id, zone}) {
   root.append(el("p", {}, el("a", {href: link("timeline")}, "← Timeline")), content);
   const stop = every(1000, async () => {
     const decision = await find(id ?? "", zone);
-    const text = decision?.ended && await output(decision);
+    const text = decision?.ended && !decision.model && await output(decision);
     if (decision) content.replaceChildren(...show(decision, text));
     else content.replaceChildren(el("h1", {}, "Call ", id), el("p", {class: "notice"}, "No decision record was found " +
       "for this call. Each leader retains only its own last 4096 decisions."));
@@ -43,7 +43,7 @@ function show(d, text) {
   const wrote = text && el("section", {class: "card"}, el("h2", {}, "Logs"),
     el("pre", {class: "answer"}, text));
   return [
-    el("h1", {class: "call-title"}, functionLink(d.function), " ", state(d), " ",
+    el("h1", {class: "call-title"}, functionLink(d.function, d.model), " ", state(d), " ",
       el("small", {class: "quiet"}, since(d.arrived))),
     el("p", {class: "call-why"}, sentence(d, ms)),
     d.message && el("p", {class: "notice error"}, d.message),
@@ -70,12 +70,17 @@ function showPhases(d) {
   let before = 0;
   const rows = all.map(phase => {
     const part = piece(`call-${phase.kind}`, before, before + phase.ms, total);
-    part.style.setProperty("--tone", color(d.function));
+    part.style.setProperty("--tone", color(d.model ?? d.function));
     before += phase.ms;
     return el("li", {}, el("span", {}, phase.name), el("b", {}, ms(phase.ms)), el("div", {class: "call-bar"}, part));
   });
   return [el("ol", {class: "call-phases"}, rows), el("p", {class: "quiet"}, `${ms(total)} total`,
-    d.timing.node && ` · on ${d.timing.node}`, d.start && `, ${d.start === "none" ? "cold" : d.start} start`)];
+    d.timing.node && ` · on ${d.timing.node}`, d.start && `, ${start(d)}`)];
+}
+
+function start(d) {
+  if (d.model) return d.start === "warm" ? "already loaded" : "after loading the model";
+  return `${d.start === "none" ? "cold" : d.start} start`;
 }
 
 function showCandidates(d) {
@@ -86,7 +91,7 @@ function showCandidates(d) {
       piece("call-wait", 0, k.wait, most), piece("call-run", k.wait, k.expected, most),
       piece("call-range", k.low, k.high, most),
       came !== undefined ? piece(k.ran ? "call-came here" : "call-came", came, came, most) : "");
-    if (k.chosen) bar.style.setProperty("--tone", color(d.function));
+    if (k.chosen) bar.style.setProperty("--tone", color(d.model ?? d.function));
     const facts = [k.free ? "free" : `free in ${ms(k.wait)}`, k.sandbox,
       k.missing > 0 && `${bytes(k.missing)} to fetch`, k.lacksKey && "without the affinity key's state"];
     return el("li", {class: k.chosen ? "chosen" : ""},

@@ -32,6 +32,9 @@ const all = () => api("/functions?all=1").catch(error => {
 
 const idOf = f => `${f.tenant}/${f.name}`;
 
+/** The canonical name of a function's model, as other views have it; undefined for other functions. */
+const modelOf = f => f.model?.toLowerCase().replace(/:latest$/, "");
+
 function list(root, stops) {
   const none = el("p");
   const functions = table("Functions", columns, idOf);
@@ -49,7 +52,7 @@ const time = x => x ? ms(x) : el("span", {class: "quiet"}, "–");
 
 /** @type {import("./table.js").Column[]} */
 const columns = [
-  {name: "Function", value: idOf, show: f => functionLink(idOf(f))},
+  {name: "Function", value: f => modelOf(f) ?? idOf(f), show: f => functionLink(idOf(f), modelOf(f))},
   {name: "Version", value: f => f.version, num: true},
   {name: "Runtime", value: kind},
   {name: "Memory", value: f => f.memory_mb, num: true, show: f => memory(f.memory_mb)},
@@ -67,9 +70,8 @@ async function one(root, id, stops) {
   const [name, tenant] = id.split("/").reverse();
   const headers = tenant ? {"X-Tenant": tenant} : {}; // a gateway with tokens ignores it
   const path = "/functions/" + encodeURIComponent(name);
-  const about = el("div"), parts = el("div");
-  root.append(el("p", {}, el("a", {href: link("function")}, "All functions")),
-    el("h1", {}, swatch(id), short(id)), about, parts);
+  const about = el("div"), parts = el("div"), heading = el("h1", {}, swatch(id), short(id));
+  root.append(el("p", {}, el("a", {href: link("function")}, "All functions")), heading, about, parts);
 
   const close = new AbortController();
   stops.push(() => close.abort());
@@ -83,6 +85,10 @@ async function one(root, id, stops) {
     if (close.signal.aborted || parts.hasChildNodes()) return;
     const own = seen?.tenant === f.tenant;
     parts.append(hours(own ? name : `${name}.${f.tenant}`, headers, stops));
+    if (f.model) { // its servers have its logs, and only OpenAI's API calls it
+      patch(heading, swatch(modelOf(f)), modelOf(f));
+      return;
+    }
     if (!own) {
       parts.append(el("p", {class: "notice info"},
         `Details and test calls require a token of tenant ${f.tenant}.`));
@@ -108,6 +114,10 @@ async function one(root, id, stops) {
 }
 
 function facts(f) {
+  if (f.model) {
+    return el("p", {class: "quiet"}, `Model of attached servers · function ${f.name} · a cold start is a load · `,
+      el("a", {href: link("llm")}, "Where it is loaded"));
+  }
   return el("p", {class: "quiet"}, [`Version ${f.version}`, kind(f), `${memory(f.memory_mb)} of memory`,
     `timeout ${ms(f.timeout_ms)}`, f.objective_deadline_ms > 0 && `deadline ${ms(f.objective_deadline_ms)}`,
     f.sites && `pinned to ${f.sites.join(", ")}`, f.affinity_from && `affinity key from ${f.affinity_from}`,

@@ -85,15 +85,18 @@ function card({name, state, view, nodes}) {
     ]);
 }
 
-const stateOf = node => node.state || (node.live ? node.draining ? "draining" : "live" : "lost"); // older releases
+const stateOf = node => node.state === "live" && node.server?.down ? "down" :
+  node.state || (node.live ? node.draining ? "draining" : "live" : "lost"); // older releases
 const unusual = node => stateOf(node) !== "live" || node.slower > 0;
-const tones = {live: "good", lost: "bad", quarantined: "bad"};
-const warm = node => (node.sandboxes ?? []).reduce((n, box) => n + box.idle, 0);
+const tones = {live: "good", lost: "bad", down: "bad", quarantined: "bad"};
+const warm = node => (node.sandboxes ?? []).
+  .reduce((n, box) => n + (node.server ? Math.min(box.idle + box.busy, 1) : box.idle), 0); // a model has one sandbox
 const taken = node => node.slots_taken ?? node.running;
 
 function state(node) {
   const name = stateOf(node);
   return [badge(name, tones[name] ?? "warn"), !node.live && ` ${since(Date.now() - node.seen_ms_ago)}`,
+    node.server && [" ", el("a", {href: link("llm")}, "model server")],
     name === "kept" && ` for call ${node.kept_for}`,
     node.slower > 0 && [" ", badge("slow", "warn"), ` ${node.slower} × execution time, for ${ms(node.slow_for_ms)}`]];
 }
@@ -126,9 +129,10 @@ const columns = [
     [`${few(taken(node))} of ${node.slots}`, meter(taken(node), node.slots)]},
   {name: "Memory used", value: node => node.mem_used_mb, num: true, show: node =>
     [`${memory(node.mem_used_mb)} of ${memory(node.mem_mb)}`, meter(node.mem_used_mb, node.mem_mb)]},
-  {name: "Promised", value: node => node.promised_mb ?? 0, num: true, show: node => memory(node.promised_mb ?? 0),
-    title: "Declared memory of running calls"},
+  {name: "Promised", value: node => node.promised_mb ?? 0, num: true,
+    show: node => node.server ? "–" : memory(node.promised_mb ?? 0), title: "Declared memory of running calls"},
   {name: "Warm sandboxes", value: warm, num: true},
-  {name: "Cached objects", value: node => node.object_bytes, num: true, show: node => bytes(node.object_bytes)},
+  {name: "Cached objects", value: node => node.object_bytes, num: true,
+    show: node => node.server ? "–" : bytes(node.object_bytes)},
   {name: "Actions", value: node => String(node.draining), show: drain},
 ];

@@ -118,7 +118,7 @@ function queues(feed, view) {
   for (const call of feed.calls.values()) {
     if (call.state !== "waiting" || call.seen < feed.now) continue;
     const of = queued.get(call.function) ?? {calls: 0, oldest: call.arrived};
-    queued.set(call.function, {calls: of.calls + 1, oldest: Math.min(call.arrived, of.oldest)});
+    queued.set(call.function, {model: call.model, calls: of.calls + 1, oldest: Math.min(call.arrived, of.oldest)});
   }
   const all = view && view.load.Queued + view.load.Delayed;
   return [
@@ -126,7 +126,7 @@ function queues(feed, view) {
     feed.older && el("p", {class: "quiet"},
       "The zone's leader runs an older release, which does not report them per function."),
     queued.size > 0 && el("ul", {class: "plain"}, longest(queued).map(([name, of]) =>
-      el("li", {}, functionLink(name), ` ${of.calls}`,
+      el("li", {}, of.model ? functionLink(of.model, name) : functionLink(name), ` ${of.calls}`,
         el("span", {class: "quiet"}, `, longest wait ${ms(Math.max(0, feed.now - of.oldest))}`)))),
     !queued.size && el("p", {class: all ? null : "quiet"}, all ? count(all, "call") : "None"),
     view?.async > 0 && el("p", {}, `${count(view.async, "asynchronous call")} stored, including running ones`),

@@ -42,9 +42,12 @@ export function swatch(id) {
   return square;
 }
 
-/** A function's name with its colour, as a link to its view. @param {string} id "tenant/name" */
-export const functionLink = id =>
-  el("a", {href: link("function", {name: id}), class: "function"}, swatch(id), short(id));
+/**
+ * A function's name with its colour, as a link to its view.
+ * @param {string} id "tenant/name" @param {string} [model] that it stands for, which then names it
+ */
+export const functionLink = (id, model) =>
+  el("a", {href: link("function", {name: id}), class: "function"}, swatch(model ?? id), model ?? short(id));
 
 /** Leaves out the tenant that everybody is without tokens. @param {string} id "tenant/name" @returns {string} */
 export const short = id => id.replace(/^default\//, "");

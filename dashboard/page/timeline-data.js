@@ -4,7 +4,8 @@
 /**
  * @typedef {object} Call
  * @property {string} id
- * @property {string} function with its tenant
+ * @property {string} function with its tenant, or the name of a model
+ * @property {string} [model] the function of that model, with its tenant
  * @property {string} zone whose answer it is from
  * @property {"waiting" | "running" | "ended"} state
  * @property {number} arrived
@@ -63,7 +64,8 @@ export function merge(zone, answer) {
     const call = zone.calls.get(given.id) ?? {};
     if (call.state === "ended" && given.state !== "ended") continue;
     Object.assign(call, {
-      id: given.id, function: given.function, zone: zone.name, state: given.state, seen: now,
+      id: given.id, function: given.model ?? given.function, model: given.model && given.function,
+      zone: zone.name, state: given.state, seen: now,
       arrived: Date.parse(given.arrived), started: time(given.started), ended: time(given.ended),
       node: given.node, start: given.start, delayed: given.delayed, forwarded: given.forwarded, from: given.from,
       starting: (given.fetch_ms ?? 0) + (given.init_ms ?? 0), late: given.late, async: given.async,
@@ -137,7 +139,7 @@ export function tell(call, ms) {
   else if (call.node) {
     const took = end(call) - call.started;
     words.push(`${call.state === "running" ? "running for" : "ran"} ${ms(took)} on ${call.node}` +
-      (call.start && call.start !== "warm" ? `, ${call.start} start` : "") +
+      (call.start && call.start !== "warm" ? call.model ? ", with a load" : `, ${call.start} start` : "") +
       (call.starting >= 1 ? ` of ${ms(call.starting)}` : ""));
   }
   if (call.late) words.push("missed deadline");

@@ -41,6 +41,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A node of zone {{ $labels.zone }} has stopped sending heartbeats."}
 
+      # Needs the metrics at /v1/metrics. Drain a server's node before you switch the server off.
+      - alert: ModelServerDown
+        expr: max by (zone, server) (rubato_llm_server_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Model server {{ $labels.server }} of zone {{ $labels.zone }} is down."}
+
       - alert: StreamClosed
         expr: max(rubato_streams_closed) > 0
         labels: {severity: critical}

@@ -38,3 +38,17 @@ tests:
         exp_alerts:
           - exp_labels: {zone: edge, scheduler: s1, severity: warning}
             exp_annotations: {summary: A node of zone edge has stopped sending heartbeats.}
+
+  # gpu1 restarts, and gpu2 stays down across a failover.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_llm_server_up{zone="edge", server="gpu1", instance="s1"}', values: "1 0 0 1x10"}
+      - {series: 'rubato_llm_server_up{zone="edge", server="gpu2", instance="s1"}', values: "1 0x3 stale"}
+      - {series: 'rubato_llm_server_up{zone="edge", server="gpu2", instance="s2"}', values: "_x4 0x10"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: ModelServerDown}
+      - eval_time: 7m
+        alertname: ModelServerDown
+        exp_alerts:
+          - exp_labels: {zone: edge, server: gpu2, severity: warning}
+            exp_annotations: {summary: Model server gpu2 of zone edge is down.}

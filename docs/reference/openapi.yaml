@@ -935,6 +935,20 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/llm:
+    get:
+      operationId: listModelServers
+      tags: [Operations]
+      summary: List the model servers of all zones, their models and the queues
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: The servers.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ModelServers'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/model:
     get:
       operationId: getModel
@@ -1702,6 +1716,7 @@ components:
       properties:
         id: {type: string}
         function: {type: string, description: '`TENANT/NAME`.'}
+        model: {type: string, description: The model that the function stands for.}
         version: {type: integer, format: int64}
         state: {type: string, enum: [waiting, running, ended]}
         arrived: {type: string, format: date-time}
@@ -1766,6 +1781,7 @@ components:
         id: {type: string}
         function: {type: string, description: '`TENANT/NAME`.'}
         caller: {type: string, description: 'The calling tenant, if it is not the function''s. Only for models.'}
+        model: {type: string, description: The model that the function stands for.}
         version: {type: integer, format: int64}
         arrived: {type: string, format: date-time}
         from: {type: string, description: The zone that forwarded the call.}
@@ -2338,6 +2354,54 @@ components:
       properties:
         zone: {type: string}
         gain_permille: {type: integer, description: 'Time saved there, for the function that saves most.'}
+    ModelServers:
+      description: Attached model servers, by zone and node.
+      type: object
+      required: [servers, more, queues, missing]
+      properties:
+        servers: {type: [array, 'null'], items: {$ref: '#/components/schemas/ServerState'}}
+        more: {type: integer, description: Servers omitted.}
+        queues: {type: [array, 'null'], items: {$ref: '#/components/schemas/ModelQueue'}}
+        missing:
+          type: [array, 'null']
+          items: {type: string}
+          description: Zones that did not reply, and `coordinator` if it did not.
+    ServerState:
+      description: A model server and its load.
+      type: object
+      required: [node, zone, state, url, memory_mb, parallel, memory_used_mb, running, tokens_per_s, models]
+      properties:
+        node: {type: string}
+        zone: {type: string}
+        state: {type: string, enum: [up, down, kept, quarantined, draining, drained, lost]}
+        url: {type: string}
+        kind: {type: string, enum: [ollama, openai]}
+        down: {type: string, description: Why the server cannot take calls.}
+        memory_mb: {type: integer}
+        parallel: {type: integer, description: Calls that one model runs at once.}
+        memory_used_mb: {type: integer, description: Memory of loaded and loading models.}
+        running: {type: integer}
+        tokens_per_s: {type: number, description: Estimated output of all running calls.}
+        models: {type: [array, 'null'], items: {$ref: '#/components/schemas/ModelOnServer'}}
+    ModelOnServer:
+      description: A model of one server.
+      type: object
+      required: [name, state, memory_mb, running, tokens_per_s]
+      properties:
+        name: {type: string}
+        state: {type: string, enum: [available, loading, loaded]}
+        memory_mb: {type: integer, description: 'Measured, or estimated until its first load.'}
+        running: {type: integer, description: 'Calls, with those that wait for its load.'}
+        tokens_per_s: {type: number, description: Recent output rate of one call; 0 if unknown.}
+    ModelQueue:
+      description: The calls that wait for a model in one zone.
+      type: object
+      required: [zone, model, waiting, longest_wait_ms]
+      properties:
+        zone: {type: string}
+        model: {type: string}
+        waiting: {type: integer}
+        longest_wait_ms: {type: number}
     Tenants:
       description: Tenants by usage and rejections, highest first.
       type: object

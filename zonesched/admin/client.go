@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/messaging"
@@ -178,6 +180,28 @@ func query[T any](ctx context.Context, c *Client, zone, kind, arg string) (resul
 		return result, fmt.Errorf("%w: leader of zone %s: %w", api.ErrUnavailable, zone, err)
 	}
 	return decode[T](&reply)
+}
+
+// zoneConcurrency limits the queries of queryZones that are in flight. Further ones wait.
+const zoneConcurrency = 32
+
+// queryZones sends a query without an argument to the leaders of zones, and returns the reply or the error of each.
+func queryZones[T any](
+	ctx context.Context, c *Client, zones []string, kind string, timeout time.Duration,
+) ([]T, []error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	replies, errs := make([]T, len(zones)), make([]error, len(zones))
+	var all errgroup.Group
+	all.SetLimit(zoneConcurrency)
+	for i, zone := range zones {
+		all.Go(func() error {
+			replies[i], errs[i] = query[T](ctx, c, zone, kind, "")
+			return nil
+		})
+	}
+	_ = all.Wait() // errs has the errors
+	return replies, errs
 }
 
 func queryLocal[T any](ctx context.Context, c *Client, kind, arg string) (result T, err error) {

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -42,28 +40,14 @@ type ZoneTenants struct {
 	Rejected []wire.Refusal         `json:"refused"`
 }
 
-const (
-	// tenantsTimeout is the time that first the coordinators, and then the zones have to reply.
-	tenantsTimeout  = 3 * time.Second
-	zoneConcurrency = 32
-)
+// tenantsTimeout is the time that first the coordinators, and then the zones have to reply.
+const tenantsTimeout = 3 * time.Second
 
 // Tenants returns what tenants use in all zones: at most limit of them.
 func (c *Client) Tenants(ctx context.Context, limit int) (TenantsView, error) {
 	sum := tenantSum{}
 	zones, missing := c.deployed(ctx, sum)
-	ctx, cancel := context.WithTimeout(ctx, tenantsTimeout)
-	defer cancel()
-	replies, errs := make([]ZoneTenants, len(zones)), make([]error, len(zones))
-	var all errgroup.Group
-	all.SetLimit(zoneConcurrency)
-	for i, zone := range zones {
-		all.Go(func() error {
-			replies[i], errs[i] = query[ZoneTenants](ctx, c, zone, "tenants", "")
-			return nil
-		})
-	}
-	err := all.Wait()
+	replies, errs := queryZones[ZoneTenants](ctx, c, zones, "tenants", tenantsTimeout)
 	for i, zone := range zones {
 		if errs[i] != nil {
 			c.deps.Log.Debug("no reply about tenants", "from", zone, "err", errs[i])
@@ -75,7 +59,7 @@ func (c *Client) Tenants(ctx context.Context, limit int) (TenantsView, error) {
 	slices.Sort(missing)
 	ranked := sum.ranked()
 	shown := min(len(ranked), limit)
-	return TenantsView{Tenants: ranked[:shown], More: len(ranked) - shown, Missing: missing}, err
+	return TenantsView{Tenants: ranked[:shown], More: len(ranked) - shown, Missing: missing}, nil
 }
 
 // deployed asks the coordinators what tenants have deployed, and for the zones to ask next. Stale zones are missing.

@@ -21,8 +21,13 @@ func (t *text) say(format string, args ...any) {
 // Explain says in words why the call went where it went.
 func (d *Decision) Explain() string {
 	t := &text{}
-	t.say("Call %s of %s (version %d). Policy: %s. Model version: %d.", d.ID, d.Function, d.Version, d.Policy,
-		d.ModelVersion)
+	if d.Model == "" {
+		t.say("Call %s of %s (version %d). Policy: %s. Model version: %d.", d.ID, d.Function, d.Version, d.Policy,
+			d.ModelVersion)
+	} else {
+		t.say("Call %s of the model %s. Policy: %s.", d.ID, d.Model, d.Policy)
+		d = d.onModelServers()
+	}
 	d.explainChoice(t)
 	d.explainOthers(t)
 	d.explainRequest(t)
@@ -47,6 +52,24 @@ func (d *Decision) Explain() string {
 	return t.String()
 }
 
+// onModelServers returns a copy whose candidates describe themselves as model servers.
+func (d *Decision) onModelServers() *Decision {
+	cp := d.clone()
+	for i := range cp.Candidates {
+		cp.Candidates[i].model = true
+	}
+	cp.Freed.Slot.model = true
+	return &cp
+}
+
+// term returns the words for a function, or those for a model: its sandbox is its loaded copy on a server.
+func (d *Decision) term(function, model string) string {
+	if d.Model != "" {
+		return model
+	}
+	return function
+}
+
 // explainChoice says what was decided and why.
 func (d *Decision) explainChoice(t *text) {
 	now, best := d.at(d.Now), d.at(d.Best)
@@ -65,20 +88,21 @@ func (d *Decision) explainChoice(t *text) {
 	case d.Kind == api.DecisionForwarded.String():
 		d.explainWhyForwarded(t, now != nil)
 	case d.Kind == api.DecisionDelayed.String() && d.Clause == policy.ClauseMemory.String() && now != nil:
-		t.say("It waited because memory is low: a new sandbox on %s would evict others, at a cost of %.1f ms.", now,
-			now.EvictMs)
-		t.say("The function's calls wait up to that long in total, so that one cold start serves several (%s).",
-			d.Clause)
+		t.say("It waited because memory is low: %s on %s would evict others, at a cost of %.1f ms.",
+			d.term("a new sandbox", "a load"), now, now.EvictMs)
+		t.say("The %s's calls wait up to that long in total, so that one %s serves several (%s).",
+			d.term("function", "model"), d.term("cold start", "load"), d.Clause)
 	case d.Kind == api.DecisionDelayed.String() && now != nil && best != nil:
 		if now.Node == best.Node {
-			t.say("It waited for a sandbox on %s instead of starting immediately.", best.Node)
+			t.say("It waited for %s on %s instead of starting immediately.", d.term("a sandbox", "the model"), best.Node)
 		} else {
 			t.say("It skipped %s (free, but %s) and waited for %s.", now.Node, drawback(now, best), best.Node)
 		}
 		t.say("  Skipped: %s, cost %.1f ms.", now, now.CostMs)
 		t.say("  Chosen: %s, ready in %.1f ms, cost %.1f ms.", best, best.StartMs, best.CostMs)
 		if d.ThresholdMs < 0 {
-			t.say("  A sandbox was already starting, so a second one had to be clearly faster.")
+			t.say("  %s, so a second one had to be clearly faster.",
+				d.term("A sandbox was already starting", "A load was already in progress"))
 		} else {
 			t.say("  The expected gain of %.1f ms exceeds the threshold of %.1f ms.", now.CostMs-best.CostMs,
 				d.ThresholdMs)
@@ -100,6 +124,8 @@ func (d *Decision) explainChoice(t *text) {
 // drawback names the most visible disadvantage of the free candidate against the one that the call waited for.
 func drawback(free, best *Candidate) string {
 	switch warm := api.SandboxWarm.String(); {
+	case free.Sandbox != warm && best.Sandbox == warm && free.model:
+		return "without the model loaded"
 	case free.Sandbox != warm && best.Sandbox == warm:
 		return "cold"
 	case free.LacksKey && !best.LacksKey:
@@ -178,9 +204,11 @@ func (d *Decision) explainRequest(t *text) {
 	switch {
 	case d.KeySavesMs == 0 || k == nil:
 	case k.LacksKey:
-		t.say("The sandbox on %s lacks the affinity key's state; loading it takes %.0f ms.", k.Node, d.KeySavesMs)
+		t.say(d.term("The sandbox on %s lacks the affinity key's state; loading it takes %.0f ms.",
+			"%s has not cached the conversation's prompt; processing it takes %.0f ms."), k.Node, d.KeySavesMs)
 	default:
-		t.say("The sandbox on %s holds the affinity key's state, which saves %.0f ms.", k.Node, d.KeySavesMs)
+		t.say(d.term("The sandbox on %s holds the affinity key's state, which saves %.0f ms.",
+			"%s has cached the conversation's prompt, which saves %.0f ms."), k.Node, d.KeySavesMs)
 	}
 }
 
@@ -244,14 +272,14 @@ func (d *Decision) explainEnd(t *text) {
 		how += " on " + m.Node
 	}
 	t.say("It %s after %.1f ms%s.", how, d.TotalMs, missed)
-	t.say("  Phases: queue %.1f ms, delay %.1f ms, fetch %.1f ms, init %.1f ms, run %.1f ms.",
-		m.QueueMs, m.DelayMs, m.FetchMs, m.InitMs, m.RunMs)
+	t.say("  Phases: queue %.1f ms, delay %.1f ms, fetch %.1f ms, %s %.1f ms, run %.1f ms.",
+		m.QueueMs, m.DelayMs, m.FetchMs, d.term("init", "load"), m.InitMs, m.RunMs)
 	t.say("  Decisions: %d (last: %s).", d.Decisions, d.Final)
 }
 
 // String describes a candidate.
 func (k *Candidate) String() string {
-	s := fmt.Sprintf("%s (%s", k.Node, sandboxText(k.Sandbox))
+	s := fmt.Sprintf("%s (%s", k.Node, sandboxText(k.Sandbox, k.model))
 	if k.LacksKey {
 		s += ", without the affinity key's state"
 	}
@@ -270,7 +298,10 @@ func (k *Candidate) String() string {
 }
 
 // sandboxText describes a sandbox state by the kind of start that it means.
-func sandboxText(state string) string {
+func sandboxText(state string, model bool) string {
+	if model {
+		return ModelState(state)
+	}
 	switch state {
 	case api.SandboxNone.String():
 		return "cold"
@@ -280,6 +311,14 @@ func sandboxText(state string) string {
 		return "cold, artifact prepared"
 	}
 	return state
+}
+
+// ModelState describes the state of a model's sandbox. A model that is loading counts as loaded.
+func ModelState(sandbox string) string {
+	if sandbox == api.SandboxWarm.String() {
+		return "loaded"
+	}
+	return "not loaded"
 }
 
 func orNone(node string) string {

@@ -191,7 +191,7 @@ func (d *Decision) explainHindsight(t *text) {
 		verdict = ""
 	}
 	t.say("%s %.1f ms. The best alternative, %s (%s), would have taken %.1f ms (%s).%s",
-		took, h.CameMs, h.Node, sandboxText(h.Sandbox), h.AlternativeMs, basis, verdict)
+		took, h.CameMs, h.Node, sandboxText(h.Sandbox, d.Model != ""), h.AlternativeMs, basis, verdict)
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

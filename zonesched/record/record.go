@@ -34,6 +34,7 @@ type Candidate struct {
 
 	node    int32
 	sandbox api.SandboxState
+	model   bool // the node is a model server; set by Explain
 }
 
 // CandidateOf makes the record of a candidate on the named node.
@@ -66,6 +67,7 @@ type Input struct {
 type Decision struct {
 	ID       string `json:"id"`
 	Function string `json:"function"`
+	Model    string `json:"model,omitempty"` // of attached servers, if Function stands for one
 	Version  uint64 `json:"version"`
 	// Caller is the calling tenant if it is not the function's, as for a model. See Tenant.
 	Caller string `json:"caller,omitempty"`

@@ -73,6 +73,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.model.View(), nil
 	case "models":
 		return q.models.live(ctx, arg == "reachable")
+	case "llm":
+		return onLoop(func() any { return core.ModelServers(time.Now()) })
 	case "hour":
 		return q.model.Hour(arg)
 	case "use":

@@ -1,0 +1,193 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+func newLLM(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "llm", Short: "Show attached model servers, their models and the queue", Args: cobra.NoArgs,
+		Long: `Show the model servers of all zones, such as Ollama or vLLM, which models are loaded where, and
+the calls that wait. Without an operator token, list only the models that you can call. Columns include:
+
+  MEMORY             of loaded and loading models, and the server's total
+  PARALLEL           calls that one model runs at once on the server
+  CALLS              running calls
+  TOKENS/S           estimated output of all running calls
+  TOKENS/S PER CALL  recent output rate of the model on that server
+
+A model is loaded, loading or available. The next call or "rubato prewarm MODEL" loads an available one.
+For the scheduler's own prediction model, see "rubato model".`,
+		Example: "  rubato llm\n  rubato llm -o json",
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			var v admin.LLMView
+			err := c.Look(ctx, "llm", &v)
+			switch e, _ := errors.AsType[*client.Error](err); {
+			case e != nil && e.Status == http.StatusForbidden:
+				return g.listModels(ctx, cmd, c)
+			case errors.Is(err, api.ErrNotFound):
+				return fmt.Errorf("the gateway runs an older release, which has no model servers: %w", err)
+			case err != nil:
+				return err
+			case g.output == "json":
+				return writeJSON(cmd.OutOrStdout(), v)
+			}
+			err = printLLM(cmd.OutOrStdout(), &v.ModelServers)
+			if len(v.Missing) > 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "servers may be missing: no response from %s\n", strings.Join(v.Missing, ", "))
+			}
+			if v.More > 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "servers not listed: %d (rubato nodes lists all)\n", v.More)
+			}
+			return err
+		}),
+	}
+}
+
+// listModels prints the models that a tenant can call.
+func (g *globals) listModels(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
+	names, err := c.Models(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "servers and queues require an operator token")
+	return show(cmd, g.output, map[string]any{"models": names}, "MODEL", func(row func(...any)) {
+		for _, name := range names {
+			row(name)
+		}
+	})
+}
+
+const noServers = `No model server is attached. To attach Ollama or an OpenAI-compatible server:
+
+  rubato up --attach http://gpu1:11434 --attach http://gpu2:11434
+
+For an installed cluster, see docs/guides/models.md.
+`
+
+func printLLM(w io.Writer, v *zonesched.ModelServers) error {
+	if len(v.Servers) == 0 {
+		_, err := io.WriteString(w, noServers)
+		return err
+	}
+	err := table(w, "SERVER\tZONE\tSTATE\tKIND\tMEMORY\tPARALLEL\tCALLS\tTOKENS/S", func(row func(...any)) {
+		for i := range v.Servers {
+			s := &v.Servers[i]
+			if s.Down != "" || s.State == zonesched.NodeLost {
+				row(s.Node, s.Zone, s.State, cmp.Or(s.Kind, "-"), "-", "-", "-", "-")
+				continue
+			}
+			row(s.Node, s.Zone, s.State, s.Kind, memoryUsed(s.MemoryUsedMB, s.MemoryMB), s.Parallel, s.Running,
+				fmt.Sprintf("%.0f", s.TokensPerS))
+		}
+	})
+	for i := range v.Servers {
+		if s := &v.Servers[i]; s.Down != "" {
+			fmt.Fprintf(w, "\n%s (%s) is down: %s\n", s.Node, s.URL, strings.Join(strings.Fields(s.Down), " "))
+		}
+	}
+	fmt.Fprintln(w)
+	return errors.Join(err, printModels(w, v.Servers), printQueues(w, v.Queues))
+}
+
+// modelRow is a model on one server, or on several that have neither loaded nor measured it.
+type modelRow struct {
+	zonesched.ModelOnServer
+	servers []string
+}
+
+// modelRows returns the rows of all models, by name, and for each the fastest loaded copy first.
+func modelRows(servers []zonesched.ServerView) (rows []modelRow) {
+	unused := map[string]int{} // index of a model's shared row
+	for i := range servers {
+		name := servers[i].Node
+		if slices.ContainsFunc(servers, func(o zonesched.ServerView) bool {
+			return o.Node == name && o.Zone != servers[i].Zone
+		}) {
+			name = servers[i].Zone + "/" + name
+		}
+		for _, m := range servers[i].Models {
+			if m.State == zonesched.ModelAvailable && m.TokensPerS == 0 {
+				if at, ok := unused[m.Name]; ok {
+					rows[at].servers = append(rows[at].servers, name)
+					continue
+				}
+				unused[m.Name] = len(rows)
+			}
+			rows = append(rows, modelRow{m, []string{name}})
+		}
+	}
+	states := []string{zonesched.ModelLoaded, zonesched.ModelLoading, zonesched.ModelAvailable}
+	slices.SortStableFunc(rows, func(a, b modelRow) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), slices.Index(states, a.State)-slices.Index(states, b.State),
+			cmp.Compare(b.TokensPerS, a.TokensPerS))
+	})
+	return rows
+}
+
+// maxNamedServers is how many servers a row names. Of more, it has only their number.
+const maxNamedServers = 2
+
+func printModels(w io.Writer, servers []zonesched.ServerView) error {
+	rows := modelRows(servers)
+	if len(rows) == 0 {
+		_, err := fmt.Fprintln(w, `No server lists a model. With Ollama, run "ollama pull MODEL" on its machine.`)
+		return err
+	}
+	return table(w, "MODEL\tSERVER\tSTATE\tMEMORY\tCALLS\tTOKENS/S PER CALL", func(row func(...any)) {
+		for _, m := range rows {
+			where, rate := strings.Join(m.servers, ", "), "-"
+			if len(m.servers) > maxNamedServers {
+				where = fmt.Sprintf("%d servers", len(m.servers))
+			}
+			if m.TokensPerS > 0 {
+				rate = fmt.Sprintf("%.1f", m.TokensPerS)
+			}
+			amount, unit := inUnitOf(m.MemoryMB, m.MemoryMB)
+			row(m.Name, where, m.State, amount+" "+unit, m.Running, rate)
+		}
+	})
+}
+
+func printQueues(w io.Writer, queues []zonesched.ModelQueue) error {
+	fmt.Fprintln(w)
+	if len(queues) == 0 {
+		_, err := fmt.Fprintln(w, "No calls are waiting.")
+		return err
+	}
+	return table(w, "MODEL\tZONE\tWAITING\tLONGEST WAIT", func(row func(...any)) {
+		for _, q := range queues {
+			row(q.Model, q.Zone, q.Waiting, time.Duration(q.LongestWaitMs*1e6).Round(100*time.Millisecond))
+		}
+	})
+}
+
+// memoryUsed formats a part of a server's memory, like "9.5/24.0 GB".
+func memoryUsed(usedMB, totalMB int) string {
+	used, unit := inUnitOf(usedMB, totalMB)
+	total, _ := inUnitOf(totalMB, totalMB)
+	return used + "/" + total + " " + unit
+}
+
+// inUnitOf formats mb in the unit that suits ofMB.
+func inUnitOf(mb, ofMB int) (amount, unit string) {
+	if ofMB < 1024 {
+		return fmt.Sprint(mb), "MB"
+	}
+	return fmt.Sprintf("%.1f", float64(mb)/1024), "GB"
+}

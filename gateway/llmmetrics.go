@@ -1,0 +1,82 @@
+package gateway
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// llmMetrics collects the state of a zone's model servers. Only the leader reports it, so sums count each server once.
+type llmMetrics struct {
+	zone    string
+	servers func(context.Context) (zonesched.ModelServers, error)
+}
+
+var _ prometheus.Collector = llmMetrics{}
+
+// Describe announces no metrics, since they depend on the servers.
+func (llmMetrics) Describe(chan<- *prometheus.Desc) {}
+
+// Collect leaves out the servers of drained and lost nodes: the former may be switched off on purpose, and nothing is
+// known of the latter.
+func (m llmMetrics) Collect(out chan<- prometheus.Metric) {
+	v, err := m.servers(context.Background()) // it has a timeout
+	if err != nil {
+		return // the other metrics are still worth a response
+	}
+	gauge := func(name, help string, labels prometheus.Labels, value float64) {
+		labels["zone"] = m.zone
+		desc := prometheus.NewDesc(name, help, nil, labels)
+		if metric, err := prometheus.NewConstMetric(desc, prometheus.GaugeValue, value); err == nil {
+			out <- metric
+		}
+	}
+	waiting := map[string]int{} // also 0, so that a model's series has no gaps
+	for i := range v.Servers {
+		s := &v.Servers[i]
+		if s.State == zonesched.NodeDrained || s.State == zonesched.NodeLost {
+			continue
+		}
+		up, loaded := 1.0, 0.0
+		if s.Down != "" {
+			up = 0
+		}
+		for _, model := range s.Models {
+			if waiting[model.Name] = 0; model.State == zonesched.ModelLoaded {
+				loaded++
+			}
+		}
+		const mib = 1 << 20
+		server := prometheus.Labels{"server": s.Node}
+		gauge("rubato_llm_server_up", "1 while the model server responds.", server, up)
+		gauge("rubato_llm_server_loaded_models", "Models that are loaded.", server, loaded)
+		gauge("rubato_llm_server_running", "Running calls.", server, float64(s.Running))
+		gauge("rubato_llm_server_tokens_per_second", "Estimated output of the running calls.", server, s.TokensPerS)
+		gauge("rubato_llm_server_memory_total_bytes", "Memory for models.", server, mib*float64(s.MemoryMB))
+		gauge("rubato_llm_server_memory_used_bytes", "Memory of the models that are loaded or loading.", server,
+			mib*float64(s.MemoryUsedMB))
+	}
+	for _, q := range v.Queues {
+		waiting[q.Model] = q.Waiting
+	}
+	queue := func(model, function string, calls int) {
+		gauge("rubato_llm_model_waiting", "Calls that wait for a server.",
+			prometheus.Labels{"model": model, "function": function}, float64(calls))
+	}
+	rest := 0
+	for i, model := range slices.Sorted(maps.Keys(waiting)) {
+		if i < maxCounted {
+			queue(model, api.ModelFunction(model), waiting[model])
+		} else {
+			rest += waiting[model]
+		}
+	}
+	if len(waiting) > maxCounted {
+		queue(other, other, rest)
+	}
+}

@@ -1,0 +1,51 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+// LLMView is the response to GET /v1/llm: the model servers of all zones.
+type LLMView struct {
+	zonesched.ModelServers
+	// Missing are the zones that did not reply, and "coordinator" if the other zones are not known.
+	Missing []string `json:"missing"`
+}
+
+// llmTimeout is the time that first the coordinators, and then the zones have to reply.
+const llmTimeout = 2 * time.Second
+
+// LLM returns the model servers of all zones. A site that is cut off returns its own.
+func (c *Client) LLM(ctx context.Context) LLMView {
+	v := LLMView{Missing: []string{}}
+	v.Servers, v.Queues = []zonesched.ServerView{}, []zonesched.ModelQueue{}
+	listing, cancel := context.WithTimeout(ctx, llmTimeout)
+	defer cancel()
+	zones, err := c.OtherZones(listing)
+	if err != nil {
+		v.Missing = append(v.Missing, "coordinator")
+	}
+	zones = append(zones, c.zone)
+	slices.Sort(zones)
+	replies, errs := queryZones[zonesched.ModelServers](ctx, c, zones, "llm", llmTimeout)
+	for i, r := range replies {
+		if errs[i] != nil && !errors.Is(notFoundIfUnknown(errs[i]), api.ErrNotFound) { // older leaders have no servers
+			v.Missing = append(v.Missing, zones[i])
+		}
+		v.Servers, v.Queues, v.More = append(v.Servers, r.Servers...), append(v.Queues, r.Queues...), v.More+r.More
+	}
+	return v
+}
+
+// LedServers returns the model servers of this scheduler's zone if it leads, and none otherwise.
+func (c *Client) LedServers(ctx context.Context) (zonesched.ModelServers, error) {
+	if !c.deps.Leads() {
+		return zonesched.ModelServers{}, nil
+	}
+	return queryLocal[zonesched.ModelServers](ctx, c, "llm", "")
+}
