@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,9 +19,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/sandbox/attached/servertest"
 )
 
 const (
@@ -110,12 +111,13 @@ func TestMetricsThatAreNamedExist(t *testing.T) {
 // scraped returns all metrics of a scheduler and a coordinator.
 func scraped(ctx context.Context, t *testing.T) string {
 	t.Helper()
-	cl, c := up(ctx, t, t.TempDir())
-	if _, err := c.Deploy(ctx, client.Function{
-		Name: "f", Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, c, boardFile), MemoryMB: 64,
-	}, ""); err != nil {
-		t.Fatal(err)
-	}
+	o := cluster.DefaultOptions(t.TempDir(), slog.New(slog.DiscardHandler))
+	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
+	server := servertest.Ollama(t, servertest.Model{Name: "m"}) // its model is also a function
+	o.Attach = []cluster.Attachment{{URL: server.URL}}
+	cl, err := cluster.Up(ctx, o)
+	must(t, err)
+	defer down(t, cl)
 	w := httptest.NewRecorder()
 	promhttp.HandlerFor(cl.Globals[0].Metrics(), promhttp.HandlerOpts{}).
 		ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))

@@ -135,6 +135,8 @@ func (c *checker) remarks(where string, list []wire.Remark) {
 		severity := severityWarning
 		if r.Urgent {
 			severity = severityProblem
+		} else if r.Advice {
+			severity = severityNote
 		}
 		c.add(severity, where, r.Problem, r.Fix)
 	}

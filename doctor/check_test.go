@@ -54,6 +54,9 @@ func TestFindings(t *testing.T) {
 		{"none", func([]gatewayResponse) {}, nil, []string{
 			"FINE     3 schedulers, 1 zone, 3 nodes, 3 etcd servers, 3 NATS servers, 1 stream, 3 coordinators\n",
 		}, 0},
+		{"advice", func(g []gatewayResponse) {
+			g[b].Report.Nodes[0].Checkup.Remarks = []wire.Remark{{Advice: true, Problem: "guesses", Fix: "Set it."}}
+		}, nil, []string{"NOTE     node edge/a: guesses", "3 nodes"}, 0},
 		{"machine lost", func(g []gatewayResponse) {
 			g[2] = gatewayResponse{URL: "https://c", Err: context.DeadlineExceeded}
 			r := g[b].Report

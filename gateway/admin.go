@@ -22,6 +22,7 @@ import (
 type adminRoutes struct {
 	zones      zones
 	finder     Finder
+	models     *models
 	byFunction *functionMetrics
 	report     func(context.Context) any // see Deps
 	pacer      httpio.Pacer
@@ -196,7 +197,7 @@ func (a *adminRoutes) logs(r *http.Request, c Caller) (any, error) {
 }
 
 // prewarm serves POST /v1/functions/{name}/prewarm {"count": 1}. It starts sandboxes in this zone before calls
-// come, as many as there is capacity for.
+// come, as many as there is capacity for. The name may be that of a model.
 func (a *adminRoutes) prewarm(r *http.Request, c Caller) (any, error) {
 	p := struct {
 		Count int `json:"count"`
@@ -211,7 +212,11 @@ func (a *adminRoutes) prewarm(r *http.Request, c Caller) (any, error) {
 	}
 	f, err := a.finder.findAny(c.Tenant, r.PathValue("name"))
 	if err != nil {
-		return nil, err
+		model, ok := a.models.deployed(r.PathValue("name"))
+		if !ok || !c.Operator && !a.models.allows(c.Tenant) {
+			return nil, err
+		}
+		f = model
 	}
 	return a.zones.admin.Prewarm(r.Context(), a.zones.own, f.ID(), p.Count)
 }

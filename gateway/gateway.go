@@ -89,6 +89,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		results: deps.Results, pacer: pacer, log: deps.Log, tracer: deps.Tracer, metrics: metrics, byFunction: byFunction,
 		sketchers: sketchers{finder: finder, by: map[functionName]*sketcher{}},
 	}
+	models := &models{cfg.Models, finder, zones}
 	g := &Gateway{
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
 		Functions: &Functions{
@@ -99,9 +100,11 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		urls: &functionURLs{
 			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
 		},
-		openAI: &openAI{models: &models{cfg.Models, finder, zones}, auth: auth, admission: admission, calls: calls},
-		admin:  &adminRoutes{zones: zones, finder: finder, byFunction: byFunction, report: deps.Report, pacer: pacer},
-		mux:    http.NewServeMux(),
+		openAI: &openAI{models: models, auth: auth, admission: admission, calls: calls},
+		admin: &adminRoutes{
+			zones: zones, finder: finder, models: models, byFunction: byFunction, report: deps.Report, pacer: pacer,
+		},
+		mux: http.NewServeMux(),
 	}
 	g.register()
 	return g, nil

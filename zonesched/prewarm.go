@@ -156,7 +156,7 @@ func (n *node) mayPrewarm(f *function) bool {
 	if t := &n.profile.totals; f.staged {
 		return n.spec.stages && (t.spares() || t.warming == 0)
 	}
-	return n.profile.totals.spares()
+	return n.spec.server != nil || n.profile.totals.spares() // a server may have only one slot
 }
 
 // spares reports whether calls keep half of the free slots if one more prewarm starts.

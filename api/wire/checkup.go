@@ -24,7 +24,9 @@ type Checkup struct {
 // Remark is a fault that a daemon has found on its machine or in its configuration.
 type Remark struct {
 	// Urgent: something fails already, or will within days.
-	Urgent  bool   `msgpack:"u,omitempty" json:"urgent,omitempty"`
+	Urgent bool `msgpack:"u,omitempty" json:"urgent,omitempty"`
+	// Advice: nothing is wrong, but a setting would improve on a default. Older receivers treat it as a warning.
+	Advice  bool   `msgpack:"a,omitempty" json:"advice,omitempty"`
 	Problem string `msgpack:"p" json:"problem"`
 	Fix     string `msgpack:"f" json:"fix"`
 }

@@ -242,6 +242,8 @@ func (r *reader) remark(to *Remark) {
 		switch string(key) {
 		case "u":
 			r.flag(&to.Urgent)
+		case "a":
+			r.flag(&to.Advice)
 		case "p":
 			r.text(&to.Problem)
 		case "f":

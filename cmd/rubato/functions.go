@@ -406,15 +406,21 @@ func labels(l api.Labels) string {
 func newPrewarm(g *globals) *cobra.Command {
 	count := 1
 	cmd := &cobra.Command{
-		Use: "prewarm NAME", Short: "Start sandboxes for a function ahead of calls", Args: cobra.ExactArgs(1),
+		Use: "prewarm NAME", Short: "Start sandboxes or load a model ahead of calls", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: g.functionNames,
 		Long: `Start sandboxes in this zone now, as many as fit alongside running calls. They are evicted like
-any other idle sandbox. To keep sandboxes warm permanently, use deploy --min-warm.`,
-		Example: "  rubato prewarm wordcount --count 4",
+any other idle sandbox. To keep sandboxes warm permanently, use deploy --min-warm.
+
+If NAME is a model of attached servers, load it on --count more of them.`,
+		Example: "  rubato prewarm wordcount --count 4\n  rubato prewarm llama3.2",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
 			n, err := c.Prewarm(ctx, a[0], count)
 			if err != nil {
 				return err
+			}
+			if n == 0 {
+				fmt.Fprintln(cmd.ErrOrStderr(),
+					"nothing was started: no node of this zone has free capacity, or the model is already loaded")
 			}
 			return show(cmd, g.output, map[string]any{"name": a[0], "begun": n}, "FUNCTION\tSTARTING", oneRow(a[0], n))
 		}),
@@ -426,10 +432,15 @@ any other idle sandbox. To keep sandboxes warm permanently, use deploy --min-war
 func newDelete(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete a function", Args: cobra.ExactArgs(1), ValidArgsFunction: g.functionNames,
-		Long:    "Delete a function and all its versions. Running calls complete. Queued calls fail with not_found.",
+		Long: `Delete a function and all its versions. Running calls complete. Queued calls fail with not_found.
+A model can be deleted once no attached server has it.`,
 		Example: "  rubato delete wordcount",
 		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
-			return c.Delete(ctx, a[0])
+			err := c.Delete(ctx, a[0])
+			if function, ok := modelInstead(ctx, c, a[0], err); ok {
+				return c.Delete(ctx, function)
+			}
+			return err
 		}),
 	}
 }

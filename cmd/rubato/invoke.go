@@ -54,9 +54,14 @@ In every output format, the exit code is 3 if the function failed and 1 if the c
 			}
 			return aboutFile(a[1:], g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if async {
-					return invokeAsync(ctx, cmd, g, c, i, wait)
+					err = invokeAsync(ctx, cmd, g, c, i, wait)
+				} else {
+					err = invokeNow(ctx, cmd, g, c, i, verbose)
 				}
-				return invokeNow(ctx, cmd, g, c, i, verbose)
+				if _, ok := modelInstead(ctx, c, a[0], err); ok {
+					return fmt.Errorf("%s is a model: call it through OpenAI's API, with POST /v1/chat/completions", a[0])
+				}
+				return err
 			}))
 		},
 	}

@@ -85,17 +85,6 @@ func functionRow(f *client.Function) []any {
 // nameOf returns the name by which people know a function: for a model, the model's own.
 func nameOf(f *client.Function) string { return cmp.Or(api.CanonicalModel(f.Model), f.Name) }
 
-// findFunction returns the function with a name, or else that of the model with this name.
-func findFunction(ctx context.Context, c *client.Client, name string) (client.Function, error) {
-	f, err := c.Function(ctx, name)
-	if errors.Is(err, api.ErrNotFound) {
-		if model, err := c.Function(ctx, api.ModelFunction(name)); err == nil && model.Model != "" {
-			return model, nil
-		}
-	}
-	return f, err
-}
-
 // showFunction shows one of the functions, and what its calls use.
 func (g *globals) showFunction(
 	ctx context.Context, cmd *cobra.Command, c *client.Client, fns []client.Function, name string,

@@ -59,6 +59,19 @@ For the scheduler's own prediction model, see "rubato model".`,
 	}
 }
 
+// modelInstead returns the function of the model with this name, after a request for a function of the name has
+// failed with err because there is none.
+func modelInstead(ctx context.Context, c *client.Client, name string, err error) (function string, ok bool) {
+	if !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid) {
+		return "", false
+	}
+	if _, err := c.Function(ctx, name); err == nil {
+		return "", false
+	}
+	f, _ := c.Function(ctx, api.ModelFunction(name)) // without it, the caller reports err
+	return f.Name, f.Model != ""
+}
+
 // listModels prints the models that a tenant can call.
 func (g *globals) listModels(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	names, err := c.Models(ctx)

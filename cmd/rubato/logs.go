@@ -60,8 +60,8 @@ between calls. Output appears when a call completes. Up to 16 KiB is kept per ca
 
 // checkHasLogs rejects an unknown name and a model, for which the command would print nothing.
 func checkHasLogs(ctx context.Context, c *client.Client, name string) error {
-	f, err := findFunction(ctx, c, name)
-	if f.Model != "" {
+	f, err := c.Function(ctx, name)
+	if _, ok := modelInstead(ctx, c, name, err); ok || f.Model != "" {
 		return fmt.Errorf("%s is a model: its servers keep its logs (rubato tail --function %[1]s shows its calls)", name)
 	}
 	return err

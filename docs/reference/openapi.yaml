@@ -821,6 +821,7 @@ paths:
       operationId: prewarm
       tags: [Functions]
       summary: Start sandboxes in advance
+      description: "`name` may also be the name of a model, which `count` more servers then load."
       parameters:
         - $ref: '#/components/parameters/Name'
       requestBody:
@@ -2485,6 +2486,7 @@ components:
       required: [problem, fix]
       properties:
         urgent: {type: boolean, description: 'Something fails already, or will within days.'}
+        advice: {type: boolean, description: 'Nothing is wrong, but a setting would improve on a default.'}
         problem: {type: string}
         fix: {type: string}
     NodeHealth:

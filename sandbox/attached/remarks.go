@@ -17,6 +17,9 @@ func (s *Server) Remarks() (out []wire.Remark) {
 	add := func(urgent bool, problem, fix string) {
 		out = append(out, wire.Remark{Urgent: urgent, Problem: "model server " + state.URL + " " + problem, Fix: fix})
 	}
+	guess := func(problem, fix string) { // without the URL, so that doctor prints it once for all servers
+		out = append(out, wire.Remark{Advice: true, Problem: "its model server does not report its " + problem, Fix: fix})
+	}
 	switch {
 	case errors.Is(s.down, errNotPolled):
 	case statusOf(s.down) == http.StatusUnauthorized || s.down == nil && s.keyRejected:
@@ -29,16 +32,16 @@ func (s *Server) Remarks() (out []wire.Remark) {
 		add(false, "has no models", `Add one on its machine, for example with "ollama pull llama3.2".`)
 	case state.Kind == api.ServerOllama:
 		if s.cfg.MemoryMB == 0 {
-			add(false, "does not report its memory, so the node estimates it from evictions",
-				"Set attach.memory_mb to the memory of its GPUs, or to its free RAM if it has none.")
+			guess("memory, so the node estimates it from evictions",
+				"Set attach.memory_mb (--attach URL,memory=24GB) to the memory of its GPUs, or to its free RAM if it has none.")
 		}
 		if s.cfg.Parallel == 0 {
-			add(false, "does not report its parallelism, so each model gets 1 call at a time",
-				"Set attach.parallel to the server's OLLAMA_NUM_PARALLEL, which is 1 by default.")
+			guess("parallelism, so each model gets 1 call at a time",
+				"Set attach.parallel (--attach URL,parallel=4) to the server's OLLAMA_NUM_PARALLEL, which is 1 by default.")
 		}
 	case s.cfg.Parallel == 0 && s.slots == 0:
-		add(false, fmt.Sprintf("does not report its parallelism, so each model gets %d calls at a time", state.Parallel),
-			"Set attach.parallel to the calls that it runs at once, such as vLLM's --max-num-seqs.")
+		guess(fmt.Sprintf("parallelism, so each model gets %d calls at a time", state.Parallel),
+			"Set attach.parallel (--attach URL,parallel=4) to the calls that it runs at once, such as vLLM's --max-num-seqs.")
 	}
 	return out
 }

@@ -1,0 +1,57 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+func TestOperatorsSeeTheServersOfAllZones(t *testing.T) {
+	d := newFixture(t, "on")
+	d.want(d.do("GET", "/v1/llm", acmeToken, ""), 403, "only operators")
+	d.spread(map[string]string{"far": `{"servers":[{"node":"f"}],"more":1}`, "test": `{"more":2}`})
+	d.want(d.do("GET", "/v1/llm", opToken, ""), 200, `"more":3,"queues":[],"missing":[]`)
+	d.spread(map[string]string{"test": `{"servers":[{"node":"t"}]}`})
+	d.want(d.do("GET", "/v1/llm", opToken, ""), 200, `"missing":["far"]`)
+}
+
+func TestMetricsOfModelServers(t *testing.T) {
+	up := zonesched.ServerView{Node: "up", State: zonesched.ServerUp, TokensPerS: 80}
+	for i := range maxCounted + 1 {
+		up.Models = append(up.Models, zonesched.ModelOnServer{Name: fmt.Sprintf("m%03d", i)})
+	}
+	up.Models[0] = zonesched.ModelOnServer{Name: `a"b`, State: zonesched.ModelLoaded}
+	m := newFunctionMetrics("z")
+	m.registry.MustRegister(llmMetrics{"z", func(context.Context) (zonesched.ModelServers, error) {
+		return zonesched.ModelServers{
+			Servers: []zonesched.ServerView{
+				up, {Node: "down", State: zonesched.ServerDown, Down: "timeout"},
+				{Node: "drained", State: zonesched.NodeDrained, Down: "timeout"},
+			},
+			Queues: []zonesched.ModelQueue{{Model: `a"b`, Waiting: 2}, {Model: "unlisted", Waiting: 3}},
+		}, nil
+	}})
+	w := httptest.NewRecorder()
+	m.handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+	got := w.Body.String()
+	for _, want := range []string{
+		`rubato_llm_server_up{server="up",zone="z"} 1`, `rubato_llm_server_up{server="down",zone="z"} 0`,
+		`rubato_llm_server_loaded_models{server="up",zone="z"} 1`,
+		`rubato_llm_server_tokens_per_second{server="up",zone="z"} 80`,
+		`rubato_llm_model_waiting{function="` + api.ModelFunction(`a"b`) + `",model="a\"b",zone="z"} 2`,
+		`rubato_llm_model_waiting{function="(other)",model="(other)",zone="z"} 3`,
+	} {
+		if !strings.Contains(got, want+"\n") {
+			t.Errorf("no line %s", want)
+		}
+	}
+	if n := strings.Count(got, "rubato_llm_model_waiting{"); n != maxCounted+1 || strings.Contains(got, "drained") {
+		t.Errorf("%d models, or a drained server, in\n%.2000s", n, got)
+	}
+}
