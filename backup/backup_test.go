@@ -190,6 +190,15 @@ func (l *lost) secret() (is string) {
 	return is
 }
 
+// discover deploys a model of an attached server, as a scheduler does.
+func (l *lost) discover(model string) {
+	l.hub(func(s *site) error {
+		f := api.FunctionOf("lab", &api.ServedModel{ID: model})
+		_, err := s.change(l.t.Context(), catalog.Command{Kind: catalog.PutFunction, Function: &f})
+		return err
+	})
+}
+
 // A cluster that has lost everything, also the folder of "rubato init", comes back from a backup: functions with their
 // version numbers and aliases, objects of the hub and of a site, and keys. Nothing newer is overwritten unasked.
 func TestLostClusterComesBackFromItsBackup(t *testing.T) {
@@ -238,6 +247,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.rubato(0, hub, "alias", "echo", "stable", "1")
 	before := l.rubato(0, hub, "versions", "echo", "-o", "json")
 	l.learn()
+	l.discover("before")
 	model, secret := l.model(), l.secret()
 
 	file := filepath.Join(work, "backup.tar")
@@ -299,6 +309,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 		t.Errorf("--dry-run has written: %s", out)
 	}
 	l.share(learner.Manifest{Version: 1}) // as after the loss of all trees
+	l.discover("after")                   // the cluster still counts as empty
 	if out := l.rubato(0, hub, "restore", file, "--cluster", l.dir); !strings.Contains(out, "increase etcd.generation") {
 		t.Errorf("restored: %s", out)
 	}

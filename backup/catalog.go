@@ -68,7 +68,8 @@ type savedFunction struct {
 
 func (f *savedFunction) id() string { return f.Versions[0].ID() }
 
-// savedCatalog is what a backup has of the coordinators' state. Zones, and how they share work, are discovered again.
+// savedCatalog is what a backup has of the coordinators' state. Zones, how they share work, and the models of
+// attached servers are discovered again. So a new cluster that has found models still counts as empty.
 type savedCatalog struct {
 	Functions []savedFunction   `json:"functions"`
 	Policy    map[string]string `json:"policy"`
@@ -96,6 +97,9 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 		}
 		for i := range ch.Functions {
 			f := &ch.Functions[i]
+			if f.IsModel() {
+				continue
+			}
 			var saved savedFunction
 			if saved.Versions, err = query[[]api.Function](ctx, s, "versions", f.ID()); err != nil {
 				return nil, err

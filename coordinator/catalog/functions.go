@@ -50,14 +50,13 @@ func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function names, which is its limit", MaxFunctions)
 	}
 	old := c.anyFunction(id.key)
-	switch current := old.Current(); {
-	case current == nil:
-	case current.IsModel() && f.IsModel(): // each zone that finds a model deploys it
-		return Result{Rev: c.entries[id].Rev, Version: current.Version}
-	case current.IsModel() || f.IsModel():
+	if current := old.Current(); current != nil && current.IsModel() != f.IsModel() {
 		return refuse(api.CodeExists, "function %s: a model and other code cannot share a name", id.key)
 	}
 	next := old.with(f)
+	if next == old {
+		return Result{Rev: c.entries[id].Rev, Version: old.Last}
+	}
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function versions, which is its limit", MaxVersions)
 	}
@@ -82,8 +81,12 @@ func (c *Catalog) anyFunction(id string) *FunctionVersions {
 	return &FunctionVersions{}
 }
 
-// with returns the function with a copy of fn as its next version.
+// with returns the function with a copy of fn as its next version. For a model that exists it returns f: each zone that
+// finds a model deploys it.
 func (f *FunctionVersions) with(fn *api.Function) *FunctionVersions {
+	if fn.IsModel() && f.Current() != nil {
+		return f
+	}
 	added := fn.Clone()
 	added.Version = f.Last + 1
 	next := &FunctionVersions{

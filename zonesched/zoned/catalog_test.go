@@ -275,6 +275,7 @@ func TestCatalogueThatWasLost(t *testing.T) {
 		first.stop()
 		first.wait()
 		b.lose()
+		b.deploy(api.FunctionOf("t", &api.ServedModel{ID: "found by another zone"}))
 		again := b.scheduler("a2", at)
 		b.until("the catalogue taken", func() bool { return again.Catalog.Covers(time.Time{}) })
 		b.worker("n1", 1, again)

@@ -23,7 +23,7 @@ const (
 	discoveryPause    = 100 * time.Millisecond
 	maxDiscoveryPause = 10 * time.Second
 	discoveryInterval = 5 * time.Second
-	// peerModelsTimeout limits the wait for the models of other zones, and peerModelsTTL is how long their replies are used.
+	// peerModelsTimeout limits the wait for the models of other zones. Their replies are used for peerModelsTTL.
 	peerModelsTimeout = 500 * time.Millisecond
 	peerModelsTTL     = time.Second
 )
@@ -128,8 +128,8 @@ func (d *discovery) live(ctx context.Context, reachable bool) (admin.LiveModels,
 	return out, nil
 }
 
-// ofPeers returns the models of other zones with the same owner. A zone that does not reply in time keeps its last list:
-// if it has failed, its grant expires.
+// ofPeers returns the models of other zones with the same owner. A zone that does not reply in time keeps its last
+// list: if it has failed, its grant expires.
 func (d *discovery) ofPeers(zones []string) (models []admin.LiveModel) {
 	d.asking.Lock()
 	defer d.asking.Unlock()
@@ -143,8 +143,12 @@ func (d *discovery) ofPeers(zones []string) (models []admin.LiveModel) {
 			continue
 		}
 		all.Go(func() {
-			if reply, err := d.admin.LiveModels(ctx, zone, false); err == nil && reply.Tenant == d.cfg.ModelTenant {
+			switch reply, err := d.admin.LiveModels(ctx, zone, false); {
+			case err != nil:
+			case reply.Tenant == d.cfg.ModelTenant:
 				lists[i] = reply.Models
+			default:
+				lists[i] = nil
 			}
 		})
 	}

@@ -43,7 +43,7 @@ type bed struct {
 	quiet   func() // the coordinator falls silent
 	deploy  func(api.Function)
 	restore func() // the catalogue is what it was at first
-	lose    func() // it knows of no function
+	lose    func() // it knows only the functions of deploy
 	publish func(api.Published)
 	share   func(own []api.Share) // the zone's rows of the table
 }
@@ -105,7 +105,7 @@ func newBedOn(t *testing.T, bus membus.Config) *bed {
 		ch := wire.CatalogChanges{Rev: rev, Latest: rev, Functions: append([]api.Function{b.fn}, more...)}
 		ch.Published, ch.Shares, ch.SharesRev = published, own, rev
 		if lost {
-			ch.Functions = nil
+			ch.Functions = more
 		}
 		if p := cat.Policy(); p != nil {
 			ch.Policy, ch.PolicyRev = p, rev

@@ -86,7 +86,7 @@ type Cache struct {
 	fallback bool
 	// unconfirmed are the functions of that copy which the coordinator has not sent yet.
 	unconfirmed map[string]bool
-	received    bool // the coordinator has sent a function
+	received    bool // the coordinator has sent a function that is not a model
 }
 
 // New returns an empty cache.
@@ -297,8 +297,8 @@ func (c *Cache) useFallback(s snapshot) {
 func (c *Cache) confirm(ch *wire.CatalogChanges) {
 	for i := range ch.Functions {
 		delete(c.unconfirmed, ch.Functions[i].ID())
+		c.received = c.received || !ch.Functions[i].IsModel() // discovery adds models to a catalog that was lost, too
 	}
-	c.received = c.received || len(ch.Functions) > 0
 	if ch.More || len(c.unconfirmed) == 0 {
 		return
 	}
