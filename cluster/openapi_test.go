@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/internal/openapitest"
+	"github.com/rubato-faas/rubato/sandbox/attached/servertest"
 )
 
 const (
@@ -59,6 +60,8 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	o.Zone.Gateway.Tokens = []gateway.Token{
 		{Token: tenantToken, Tenant: "acme"}, {Token: operatorToken, Tenant: "ops", Operator: true},
 	}
+	o.Zone.Models.Tenant, o.Zone.Models.Callers = "ops", []string{"acme"}
+	o.Attach = []cluster.Attachment{{URL: servertest.Ollama(t, servertest.Model{Name: "llama"}).URL}}
 	cl, err := cluster.Up(ctx, o)
 	must(t, err)
 	defer down(t, cl)
@@ -73,6 +76,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.guides()
 	c.operations()
 	c.deletions()
+	c.models()
 	for id := range c.ops {
 		if !c.succeeded[id] {
 			t.Errorf("this test has no successful request for the operation %s", id)
@@ -265,6 +269,21 @@ func (c *specClient) guides() {
 			c.t.Errorf("%s: %v\n%s", page, err, out)
 		}
 	}
+}
+
+func (c *specClient) models() {
+	c.await("listModels", "", "llama")
+	c.do(200, "retrieveModel", "llama", "")
+	c.do(404, "retrieveModel", "missing", "")
+	for _, id := range []string{"createChatCompletion", "createCompletion", "createEmbedding"} {
+		h, _ := c.do(200, id, "", `{"model": "llama"}`, "Content-Type", "application/json")
+		c.do(200, "explainInvocation", h.Get("X-Request-Id"), "")
+		c.do(404, id, "", `{"model": "missing"}`)
+		c.do(401, id, "", "", "Authorization", "")
+	}
+	c.do(200, "createCompletion", "", `{"model": "llama", "stream": true}`, "Content-Type", "application/json")
+	c.await("getTimeline", "?since=0", "ops/llama")
+	c.do(200, "listFunctions", "?all=1", "", "Authorization", "Bearer "+operatorToken)
 }
 
 func (c *specClient) operations() {

@@ -42,6 +42,7 @@ type zone struct {
 	rest         []wire.Chunk // of answers that stream
 	uncatalogued error
 	secret       string
+	models       string   // JSON of admin.LiveModels
 	queries      []string // "TO KIND ARG"
 }
 
@@ -119,6 +120,8 @@ func (z *zone) respond(to, kind, arg string) (string, error) {
 		return `{"id":"known","function":"acme/f"}`, nil
 	case kind == "explain":
 		return "", fmt.Errorf("%w: invocation %s", api.ErrNotFound, arg)
+	case kind == "models":
+		return z.models, nil
 	case kind == "prewarm":
 		return `{"begun":1}`, nil
 	case kind == "decisions":

@@ -5,8 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
+	"regexp"
 
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 )
@@ -21,16 +20,14 @@ type openAIError struct {
 	} `json:"error"`
 }
 
-// openAIRoots follow /v1/ in the routes of OpenAI's API, also in those that are not served.
-var openAIRoots = []string{
-	"models", "chat", "completions", "embeddings", "responses", "audio", "images", "moderations", "files", "batches",
-}
+// openAIPathRE matches the paths of OpenAI's API, served or not. A base URL may lack /v1, or repeat it.
+var openAIPathRE = regexp.MustCompile(
+	`^(/+v1)*/+(models|chat|completions|embeddings|responses|audio|images|moderations|files|batches)(/|$)`)
 
 // writeRouteError responds to a request that matches no route, in the form that its client reads.
 func writeRouteError(w http.ResponseWriter, r *http.Request, err error) {
 	write := writeError
-	root, _, _ := strings.Cut(strings.TrimLeft(strings.TrimPrefix(r.URL.Path, "/v1"), "/"), "/")
-	if slices.Contains(openAIRoots, root) {
+	if openAIPathRE.MatchString(r.URL.Path) {
 		write = writeOpenAIError
 		err = fmt.Errorf("%w. Of OpenAI's API there are GET /v1/models, and POST /v1/chat/completions, /v1/completions "+
 			"and /v1/embeddings", err)

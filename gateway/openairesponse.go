@@ -44,6 +44,10 @@ func (m *modelResponse) relay(ctx context.Context) (err error) {
 	} else {
 		err = m.send(first)
 	}
+	if broken, ok := errors.AsType[*streamError](err); ok { // the node speaks of a function
+		broken.message = fmt.Sprintf("the model server of node %s: %s", a.Timing.Node,
+			strings.TrimPrefix(broken.message, api.ErrFunction.Error()+": "))
+	}
 	switch {
 	case m.head != nil && m.head.Status != http.StatusOK:
 		m.writeServerError()
@@ -110,19 +114,16 @@ func (m *modelResponse) write(data []byte, last bool) error {
 
 // writeServerError passes on an error that has OpenAI's form, and puts any other into it.
 func (m *modelResponse) writeServerError() {
-	status, server := m.head.Status, "the model server of node "+m.answer.Timing.Node
+	status := m.head.Status
 	var body struct{ Error struct{ Message string } }
-	switch {
-	case status == http.StatusUnauthorized: // it is not about the caller's key, and may quote the node's
-		writeOpenAIFailure(m.w, http.StatusBadGateway, string(api.CodeFunction),
-			server+" rejects the node's API key: check its setting attach.api_key", 0)
-	case status >= 400 && json.Unmarshal(m.held, &body) == nil && body.Error.Message != "":
+	if status >= 400 && json.Unmarshal(m.held, &body) == nil && body.Error.Message != "" {
 		httpio.WriteError(m.w, status, m.held, 0)
-	default:
-		message := fmt.Sprintf("%s responded with status %d: %.1000s", server, status, bytes.TrimSpace(m.held))
-		if status < 400 {
-			status = http.StatusBadGateway
-		}
-		writeOpenAIFailure(m.w, status, string(api.CodeFunction), message, 0)
+		return
 	}
+	message := fmt.Sprintf("the model server of node %s responded with status %d: %.1000s",
+		m.answer.Timing.Node, status, bytes.TrimSpace(m.held))
+	if status < 400 {
+		status = http.StatusBadGateway
+	}
+	writeOpenAIFailure(m.w, status, string(api.CodeFunction), message, 0)
 }

@@ -118,8 +118,8 @@ func (c Config) tokens() ([]Token, []byte, error) {
 	return list, text, err
 }
 
-// parseTokens reads a list of tokens, and after a line "---" a list of call-only ones. Releases up to 1a12ec2b read only
-// the first YAML document, and reject unknown fields there. So they accept the file, but no call-only token.
+// parseTokens reads a list of tokens, and after a line "---" a list of call-only ones. Releases up to 1a12ec2b read
+// only the first YAML document, and reject unknown fields there. So they accept the file, but no call-only token.
 func parseTokens(path string, text []byte) (tokens []Token, err error) {
 	nodes, strict := yaml.NewDecoder(bytes.NewReader(text)), yaml.NewDecoder(bytes.NewReader(text))
 	strict.KnownFields(true)
@@ -163,7 +163,7 @@ func nextTokens(nodes, strict *yaml.Decoder) (tokens []Token, err error) {
 	return tokens, err
 }
 
-// maxTokenKeys limits the keys of one mapping in the tokens file; a token has up to five. Larger ones are rejected before
+// maxTokenKeys limits the keys of one mapping in the tokens file; a token has five. Larger ones are rejected before
 // decoding, which takes time quadratic in their size.
 const maxTokenKeys = 16
 

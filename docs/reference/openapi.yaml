@@ -1218,6 +1218,8 @@ components:
     ModelResponse:
       description: The server's response, unchanged. A stream that fails ends with an `OpenAIError` event.
       headers:
+        Cache-Control: {description: '`no-cache` for a stream.', schema: {type: string}}
+        X-Accel-Buffering: {description: '`no` for a stream, so that nginx does not buffer it.', schema: {type: string}}
         Server-Timing: {$ref: '#/components/headers/Server-Timing'}
         X-Zone: {$ref: '#/components/headers/X-Zone'}
         X-Decision: {$ref: '#/components/headers/X-Decision'}

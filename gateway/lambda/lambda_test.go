@@ -166,6 +166,21 @@ func TestLambdaSignatures(t *testing.T) {
 
 const lambdaF = "/2015-03-31/functions/f/invocations"
 
+func TestCallOnlyKeyCanOnlyInvoke(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, "on")
+	d.cfg.Tokens[0].CallOnly = true
+	d.h = Handler(d.gateway())
+	c, name := d.sdk("acme-key", acmeToken), aws.String("f")
+	if _, err := c.Invoke(t.Context(), &sdk.InvokeInput{FunctionName: name}); err != nil {
+		t.Error(err)
+	}
+	_, err := c.UpdateFunctionCode(t.Context(), &sdk.UpdateFunctionCodeInput{FunctionName: name, ZipFile: []byte("x")})
+	fails[error](t, "update", err, "can only call")
+	_, err = c.GetFunction(t.Context(), &sdk.GetFunctionInput{FunctionName: name})
+	fails[error](t, "read", err, "AccessDeniedException")
+}
+
 func TestLambdaNames(t *testing.T) {
 	d := newFixture(t, "on")
 	c := d.sdk("acme-key", acmeToken)

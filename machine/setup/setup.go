@@ -83,6 +83,7 @@ func Create(dir string, p *Plan, now time.Time, life time.Duration) (*Cluster, e
 	token := make([]byte, 16)
 	_, _ = rand.Read(token) // never fails
 	c.tokens = fmt.Appendf(nil, "# {token: at least 16 characters, tenant: name, operator: true or false}\n"+
+		"# Keys for chat UIs go at the end, after a line \"---\": {token, tenant, call_only: true}\n"+
 		"- {token: %s, tenant: %s, operator: true, access_key: %s}\n",
 		hex.EncodeToString(token), machine.FirstTenant, rand.Text())
 	ca := encode("CERTIFICATE", c.ca.cert.Raw)
