@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
+	"go.yaml.in/yaml/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
@@ -30,6 +32,26 @@ func (c *Config) attachedNodes() ([]cluster.NodeConfig, error) {
 		nodes = append(nodes, a.Node(base, c.Dir))
 	}
 	return nodes, err
+}
+
+// NodesOfFile returns the names of the nodes that use FileNode on a machine with this site.yaml.
+func NodesOfFile(machine string, text []byte) ([]string, error) {
+	var c struct {
+		Roles  []string
+		Attach []cluster.Attachment
+	}
+	if err := yaml.Unmarshal(text, &c); err != nil {
+		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	names := []string{machine}
+	if slices.Contains(c.Roles, RoleScheduler) {
+		return names, nil
+	}
+	list, err := cluster.NameAttachments(c.Attach, machine)
+	for _, a := range list {
+		names = append(names, a.Name)
+	}
+	return names, err
 }
 
 // checkAttached checks the nodes for Attach.

@@ -42,10 +42,10 @@ func announceServers(w io.Writer, nodes []zonesched.NodeView) {
 		case s.Down != "":
 			state, details = "down", "warning: "+s.Down+". It joins as soon as it responds."
 			if strings.Contains(s.Down, "refused") {
-				details += " Is it running? Ollama listens only on loopback unless it is started with OLLAMA_HOST=0.0.0.0."
+				details += " Is it running? Ollama listens only on loopback unless OLLAMA_HOST=0.0.0.0 is set."
 			}
 		case nodes[i].Draining:
-			details = fmt.Sprintf(`warning: it is drained, so it gets no calls: see "rubato drain %s --undo"`, nodes[i].Name)
+			details = "warning: it is drained. To undo that: rubato drain " + nodes[i].Name + " --undo"
 		case len(models) == 0:
 			details = `warning: it has no models yet. They appear by themselves, for example after "ollama pull".`
 		}

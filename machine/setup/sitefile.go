@@ -14,7 +14,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/internal/durable"
 	"github.com/rubato-faas/rubato/machine"
 )
@@ -78,35 +77,19 @@ func (s *settings) file() ([]byte, error) {
 	return text.Bytes(), e.Close()
 }
 
-// nodesOf returns the names of the nodes that use a machine's node.creds: its own, and those of the model servers in
-// its site.yaml, unless they have a scheduler's credentials.
+// nodesOf returns the names of the nodes that use a machine's node.creds.
 func (c *Cluster) nodesOf(name string) ([]string, error) {
 	if c.Plan.Machines[name].Pool {
 		return []string{"*"}, nil
 	}
-	nodes, file := []string{name}, filepath.Join(c.Dir, name, fileSite)
+	file := filepath.Join(c.Dir, name, fileSite)
 	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nodes, nil
-	} else if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	var has struct {
-		Roles  []string
-		Attach []cluster.Attachment
-	}
-	if err := yaml.Unmarshal(text, &has); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-	}
-	if slices.Contains(has.Roles, machine.RoleScheduler) {
-		return nodes, nil
-	}
-	servers, err := cluster.NameAttachments(has.Attach, name)
+	nodes, err := machine.NodesOfFile(name, text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	for _, s := range servers {
-		nodes = append(nodes, s.Name)
 	}
 	return nodes, nil
 }
