@@ -37,7 +37,7 @@ func TestIntegrationModelServersAreShown(t *testing.T) {
 		return [document.querySelectorAll("img").length, ...[...view.querySelectorAll(".meter i")].map(i => i.style.width),
 			view.innerText].join(" ");`)
 	for _, want := range []string{"0 25% 50% Models", "no response from far", "2 servers, 1 down. 2 calls running, 3 waiting.",
-		"84\ntokens per second", "6 GB of 8 GB", "llama3.2 2 GB · 2 calls · 42 tokens/s per call",
+		"84\ntokens/s", "6 GB of 8 GB", "llama3.2 2 GB · 2 calls · 42 tokens/s per call",
 		"qwen3\t0\t3\t4.2 s\t4.9 GB\t–\tgpu1"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in:\n%s", want, got)
@@ -65,5 +65,23 @@ func TestIntegrationModelsAreOfferedOnlyIfThereAreAny(t *testing.T) {
 		(await until(() => document.querySelector('#nav [href="#llm"]:not([hidden])'))).click();`+text("llama3.2"))
 	if !strings.Contains(got, "You can call 1 model.") {
 		t.Errorf("a tenant sees\n%s", got)
+	}
+}
+
+// Other views name a model by its own name, and do not count a server that is down as healthy.
+func TestIntegrationOtherViewsKnowModels(t *testing.T) {
+	t.Parallel()
+	got := visit(t, cluster(map[string]string{
+		"/zones": `{"zones":[{"Name":"edge","State":"live"}]}`, "/zone?zone=edge": `{"zone":"edge","load":{"Slots":8}}`,
+		"/nodes?zone=edge": `[{"name":"gpu","zone":"edge","state":"live","live":true,"server":{"down":"timeout"}}]`,
+		"/functions?all=1": `[{"name":"llama3-2-0a1b","tenant":"default","runtime":"model","model":"Llama3.2:latest"}]`,
+	}, nil), "nodes", `
+		const view = document.getElementById("view");
+		await until(() => view.innerText.includes("down model server"));
+		location.hash = "function?name=default/llama3-2-0a1b";
+		await until(() => view.querySelector("h1")?.innerText === "llama3.2");
+		return view.innerText;`)
+	if !strings.Contains(got, "Where it is loaded") || strings.Contains(got, "Test call") {
+		t.Errorf("the page of a model has\n%s", got)
 	}
 }

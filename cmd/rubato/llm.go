@@ -25,7 +25,8 @@ func newLLM(g *globals) *cobra.Command {
 		Long: `Show the model servers of all zones, such as Ollama or vLLM, which models are loaded where, and
 the calls that wait. Without an operator token, list only the models that you can call. Columns include:
 
-  MEMORY             of loaded and loading models, and the server's total
+  MEMORY             of loaded and loading models, and the server's total,
+                     which is an estimate unless attach.memory_mb is set
   PARALLEL           calls that one model runs at once on the server
   CALLS              running calls
   TOKENS/S           estimated output of all running calls
@@ -105,8 +106,11 @@ func printLLM(w io.Writer, v *zonesched.ModelServers) error {
 				row(s.Node, s.Zone, s.State, cmp.Or(s.Kind, "-"), "-", "-", "-", "-")
 				continue
 			}
-			row(s.Node, s.Zone, s.State, s.Kind, memoryUsed(s.MemoryUsedMB, s.MemoryMB), s.Parallel, s.Running,
-				fmt.Sprintf("%.0f", s.TokensPerS))
+			rate := fmt.Sprintf("%.0f", s.TokensPerS)
+			if s.Running > 0 && s.TokensPerS == 0 { // not measured yet
+				rate = "-"
+			}
+			row(s.Node, s.Zone, s.State, s.Kind, memoryUsed(s.MemoryUsedMB, s.MemoryMB), s.Parallel, s.Running, rate)
 		}
 	})
 	for i := range v.Servers {

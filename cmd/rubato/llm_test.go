@@ -152,6 +152,7 @@ func TestCommandsWithAModelServer(t *testing.T) {
 		t.Errorf("the recording cannot be read: %v", err)
 	}
 
+	prints("policy --mode off --function "+model, 0, api.ModelFunction(model)+" off")
 	prints("drain gpu", 0, "no other server in this zone has them: hf.co/acme/tiny:q4.")
 	prints("drain gpu --undo", 0, "accepts calls again")
 	server.Kill()

@@ -185,7 +185,12 @@ delays everywhere, run the command for each zone in "rubato zones".`,
 			}
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				var r admin.PolicyView
-				if err := c.SetPolicy(ctx, change, &r); err != nil {
+				err := c.SetPolicy(ctx, change, &r)
+				if model, ok := modelInstead(ctx, c, function, err); ok {
+					change.Function = model
+					err = c.SetPolicy(ctx, change, &r)
+				}
+				if err != nil {
 					return err
 				}
 				var own []string
@@ -206,7 +211,7 @@ delays everywhere, run the command for each zone in "rubato zones".`,
 		&wait, "wait", 0, "delay of fixed-delay and fixed-delay-matched (default: as configured)",
 	)
 	cmd.Flags().StringVar(&mode, "mode", "", "policy mode: on, canary=SHARE, shadow, off or default")
-	cmd.Flags().StringVar(&function, "function", "", "apply --mode to this function only (NAME or TENANT/NAME)")
+	cmd.Flags().StringVar(&function, "function", "", "apply --mode to this function (NAME or TENANT/NAME) or model only")
 	complete(cmd, "mode", "on", "canary=0.05", "shadow", "off", "default")
 	_ = cmd.RegisterFlagCompletionFunc("function", g.functionNames) // the flag exists
 	return cmd

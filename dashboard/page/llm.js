@@ -55,7 +55,8 @@ async function callable() {
   /** @type {{data: {id: string}[]}} */
   const {data} = await api("/models");
   return [
-    el("p", {class: "quiet"}, `You can call ${count(data.length, "model")}. Servers and queues require an operator token.`),
+    el("p", {class: "quiet"},
+      `You can call ${count(data.length, "model")}. Servers and queues require an operator token.`),
     el("ul", {class: "plain"}, data.map(({id}) => el("li", {}, el("code", {}, id)))),
   ];
 }
@@ -96,9 +97,10 @@ function card(server) {
 /** @param {Server} server */
 function load(server) {
   const models = server.models.filter(resident);
+  const rate = server.running && !server.tokens_per_s ? null : server.tokens_per_s; // null: not measured yet
   return [
-    el("div", {class: "stats"}, stat(few(server.tokens_per_s), "tokens per second"),
-      stat(String(server.running), "running calls"), stat(String(server.parallel), "parallel calls per model")),
+    el("div", {class: "stats"}, stat(few(rate), "tokens/s"), stat(String(server.running), "calls running"),
+      stat(String(server.parallel), "parallelism")),
     el("p", {}, `Memory: ${memory(server.memory_used_mb)} of ${memory(server.memory_mb)}`),
     // The list below says the same as the bar.
     el("div", {class: "meter models", "aria-hidden": "true"}, models.map(model => {

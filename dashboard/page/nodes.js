@@ -89,7 +89,7 @@ const stateOf = node => node.state === "live" && node.server?.down ? "down" :
   node.state || (node.live ? node.draining ? "draining" : "live" : "lost"); // older releases
 const unusual = node => stateOf(node) !== "live" || node.slower > 0;
 const tones = {live: "good", lost: "bad", down: "bad", quarantined: "bad"};
-const warm = node => (node.sandboxes ?? []).
+const warm = node => (node.sandboxes ?? [])
   .reduce((n, box) => n + (node.server ? Math.min(box.idle + box.busy, 1) : box.idle), 0); // a model has one sandbox
 const taken = node => node.slots_taken ?? node.running;
 

@@ -109,7 +109,8 @@ func (d *Decision) explainChoice(t *text) {
 		}
 		t.say("  Deadline: %s.", why(d.Clause))
 	case d.Kind == api.DecisionQueued.String() && best != nil:
-		t.say("The zone had no free slot. It was queued for %s, ready in %.1f ms.", best, best.StartMs)
+		t.say("%s. It was queued for %s, ready in %.1f ms.",
+			d.term("The zone had no free slot", "All servers with the model were busy"), best, best.StartMs)
 	case best != nil:
 		t.say("It ran immediately: %s.", why(d.Clause))
 		t.say("  Chosen: %s, cost %.1f ms.", best, best.CostMs)
