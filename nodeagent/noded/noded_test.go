@@ -30,6 +30,7 @@ import (
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
 	"github.com/rubato-faas/rubato/sandbox"
+	"github.com/rubato-faas/rubato/sandbox/attached"
 	"github.com/rubato-faas/rubato/sandbox/fake"
 )
 
@@ -49,12 +50,13 @@ type bed struct {
 	results *memstore.Store
 	rt      *fake.Runtime
 	// over is what the node has in the place of rt; nil for rt itself.
-	over  sandbox.Runtime
-	fn    api.Function
-	done  chan *wire.Completion
-	beats chan *wire.Heartbeat
-	noAck bool
-	boot  uint64 // of the node's newest life
+	over   sandbox.Runtime
+	fn     api.Function
+	done   chan *wire.Completion
+	beats  chan *wire.Heartbeat
+	noAck  bool
+	server *attached.Server // nil unless the node stands for one
+	boot   uint64           // of the node's newest life
 }
 
 func newBed(t *testing.T, answer func(*api.Function, *sandbox.Call) (*sandbox.Result, error)) *bed {
@@ -151,7 +153,8 @@ func (b *bed) start() (stop, kill func() error) {
 	if rt == nil {
 		rt = b.rt
 	}
-	d, err := New(b.cfg, Deps{Bus: bus, Store: b.store, Results: b.results,
+	d, err := New(b.cfg, Deps{Bus: bus, Store: b.store, Results: b.results, Server: b.server,
+		Checkup:  func() *wire.Checkup { return &wire.Checkup{} },
 		Runtimes: map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: rt}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.t.Fatal(err)

@@ -123,7 +123,7 @@ func (s *Server) polled(inv inventory, err error, lost bool) {
 	case err == nil && s.down != nil:
 		s.log.Info("model server is up", "kind", inv.kind, "models", len(inv.models))
 	case err != nil && (s.down == nil || errors.Is(s.down, errNotPolled)):
-		s.log.Warn("model server is down; the node keeps polling it", "err", s.client.printable(err.Error()))
+		s.log.Warn("model server is down; the node keeps polling it", "err", printable(err.Error()))
 	}
 	if s.down = err; err != nil {
 		s.models, s.loaded = nil, nil
@@ -175,6 +175,6 @@ func (s *Server) unavailable(model string) error {
 }
 
 // failed returns the error of a request that another node may serve.
-func (s *Server) failed(err error) error {
-	return fmt.Errorf("%w: the model server failed: %s", api.ErrUnavailable, s.client.printable(err.Error()))
+func failed(err error) error {
+	return fmt.Errorf("%w: the model server failed: %s", api.ErrUnavailable, printable(err.Error()))
 }

@@ -53,9 +53,9 @@ func (m model) Invoke(ctx context.Context, call *sandbox.Call) (*sandbox.Result,
 	switch {
 	case cause != nil:
 	case err != nil:
-		cause = m.failed(err)
+		cause = failed(err)
 	case res.HTTP.Status == http.StatusUnauthorized: // the caller would take it for an error of its own key
-		cause = m.failed(&responseError{path: call.HTTP.Target, status: res.HTTP.Status})
+		cause = failed(&responseError{path: call.HTTP.Target, status: res.HTTP.Status})
 	default:
 		return res, nil
 	}

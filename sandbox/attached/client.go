@@ -78,18 +78,19 @@ func (c *client) fetch(ctx context.Context, path string, in, out any) (err error
 	}
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		return &responseError{path, resp.StatusCode, c.printable(cmp.Or(resp.Header.Get("Location"), messageOf(body)))}
+		message := cmp.Or(resp.Header.Get("Location"), messageOf(body))
+		if c.key != "" {
+			message = strings.ReplaceAll(message, c.key, "***")
+		}
+		return &responseError{path, resp.StatusCode, printable(message)}
 	case json.Unmarshal(body, out) != nil:
 		return &responseError{path, resp.StatusCode, "the body is not the expected JSON"}
 	}
 	return nil
 }
 
-// printable makes a server's text one short line without the key.
-func (c *client) printable(text string) string {
-	if c.key != "" {
-		text = strings.ReplaceAll(text, c.key, "***")
-	}
+// printable makes a server's text one short line.
+func printable(text string) string {
 	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 	return strings.ToValidUTF8(text[:min(len(text), maxMessageBytes)], "")
 }

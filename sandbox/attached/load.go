@@ -50,7 +50,7 @@ func (s *Server) Load(ctx context.Context, model string) (sandbox.Sandbox, error
 	case status == http.StatusBadRequest, status == http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: the server cannot load the model %q: %w", api.ErrFunction, model, err)
 	case err != nil:
-		return nil, s.failed(err)
+		return nil, failed(err)
 	}
 	s.notePushedOut(before, unloads)
 	return s.Model(model), nil
@@ -97,7 +97,7 @@ func (s *Server) Unload(model string) {
 	s.publishLocked()
 	s.tasks.Go(func() {
 		if err := s.unload(m); err != nil && s.tasks.Ctx.Err() == nil {
-			s.log.Warn("cannot unload a model", "model", model, "err", s.client.printable(err.Error()))
+			s.log.Warn("cannot unload a model", "model", model, "err", printable(err.Error()))
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

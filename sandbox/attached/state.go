@@ -85,7 +85,7 @@ func (s *Server) publishLocked() {
 		Parallel: cmp.Or(s.cfg.Parallel, s.slots, defaultParallel),
 	}
 	if s.down != nil {
-		state.Down = s.client.printable(s.down.Error())
+		state.Down = printable(s.down.Error())
 	}
 	for _, m := range state.Models {
 		state.MemoryMB += m.MemoryMB
