@@ -82,7 +82,8 @@ func RealOllama(t testing.TB, models ...Model) AnyOllama {
 	t.Cleanup(o.Kill)
 	o.Restart()
 	for _, m := range models {
-		create := object{"model": m.Name, "stream": false}
+		// Ollama's threads spin, which makes it a hundred times slower on a busy machine.
+		create := object{"model": m.Name, "stream": false, "parameters": object{"num_thread": 1}}
 		if m.From != "" {
 			create["from"], create["system"] = m.From, m.Name
 		} else {
