@@ -22,8 +22,8 @@ func TestSpellingsOfAddresses(t *testing.T) {
 	for typed, want := range map[string]string{
 		"gpu1": "http://gpu1:11434", " GPU1:8000/ ": "http://gpu1:8000", "[::1]": "http://[::1]:11434",
 		"http://gpu1:11434/v1/": "http://gpu1:11434", "http://gpu1:11434/api": "http://gpu1:11434",
-		"https://llm.example/api/v1": "https://llm.example/api",
-		"":                           "", "ftp://gpu1": "", "gpu1:99999": "", "http://me:secret@gpu1": "", "gpu1?key=secret": "", "a:secret@b c": "",
+		"https://llm.example/api/v1": "https://llm.example/api", "": "", "ftp://gpu1": "", "gpu1:99999": "",
+		"http://me:secret@gpu1": "", "gpu1?key=secret": "", "a:secret@b c": "",
 	} {
 		u, err := attached.ParseURL(typed)
 		if err != nil && (want != "" || strings.Contains(err.Error(), "secret")) || err == nil && u.String() != want {

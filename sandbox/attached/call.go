@@ -40,7 +40,8 @@ func (model) Close() error { return nil }
 // Invoke returns when the first bytes of the response's body have arrived. If the server fails before, the error wraps
 // api.ErrUnavailable, and State shows whether it is down.
 func (m model) Invoke(ctx context.Context, call *sandbox.Call) (*sandbox.Result, error) {
-	if r := call.HTTP; r == nil || r.Method != http.MethodPost || r.Duplex() || !slices.Contains(api.ModelPaths, r.Target) {
+	r := call.HTTP
+	if r == nil || r.Method != http.MethodPost || r.Duplex() || !slices.Contains(api.ModelPaths, r.Target) {
 		return nil, sandbox.Recoverable(fmt.Errorf("%w: a model takes only POST requests to %s",
 			api.ErrInvalid, strings.Join(api.ModelPaths, ", ")))
 	}
@@ -55,7 +56,7 @@ func (m model) Invoke(ctx context.Context, call *sandbox.Call) (*sandbox.Result,
 	case err != nil:
 		cause = failed(err)
 	case res.HTTP.Status == http.StatusUnauthorized: // the caller would take it for an error of its own key
-		cause = failed(&responseError{path: call.HTTP.Target, status: res.HTTP.Status})
+		cause = failed(&responseError{path: r.Target, status: res.HTTP.Status})
 	default:
 		return res, nil
 	}

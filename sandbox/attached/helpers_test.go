@@ -89,7 +89,8 @@ func (n *node) remarks() (text string) {
 }
 
 func post(path, body string) *sandbox.Call {
-	return &sandbox.Call{Payload: []byte(body), Streams: true, HTTP: &api.HTTPRequest{Method: http.MethodPost, Target: path}}
+	head := &api.HTTPRequest{Method: http.MethodPost, Target: path}
+	return &sandbox.Call{Payload: []byte(body), Streams: true, HTTP: head}
 }
 
 // chat returns a call. fields are further ones of its body, each with a leading comma.

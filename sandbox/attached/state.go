@@ -131,7 +131,7 @@ type memoryLimit struct {
 	pushedOut time.Time
 }
 
-// estimateTTL is how long an eviction limits the memory. The estimate can be too low, and only loads beyond it show that.
+// estimateTTL is how long an eviction limits the memory. It can be too low, and only loads beyond it show that.
 const estimateTTL = 15 * time.Minute
 
 // estimateMB returns 0 for no limit.

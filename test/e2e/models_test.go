@@ -63,7 +63,7 @@ func twoOllamas(t *testing.T, start func(testing.TB, ...servertest.Model) server
 	}
 	f.want("chat", "a", 5)
 	f.want("stream", "A:latest", 5)
-	if m := f.awaitIdle("gpu1", "a").Find("a"); m.TokensPerS == 0 {
+	if m := f.awaitIdle("gpu1", "a").Find("a"); m.TokensPerS <= 0 {
 		t.Errorf("no rate after two calls: %+v", m)
 	}
 	f.want("chat", "b", 5)

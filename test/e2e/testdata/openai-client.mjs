@@ -9,7 +9,10 @@ const messages = [{ role: /** @type {const} */ ('user'), content: 'hi' }]
 /** @type {Record<string, () => Promise<string | number | null>>} */
 const operations = {
   list: async () => (await client.models.list()).data.map((m) => m.id).join(' '),
-  chat: async () => (await client.chat.completions.create({ model, messages, max_tokens: 5 })).choices[0].message.content,
+  async chat() {
+    const completion = await client.chat.completions.create({ model, messages, max_tokens: 5 })
+    return completion.choices[0].message.content
+  },
   embed: async () => (await client.embeddings.create({ model, input: 'hi' })).data[0].embedding.length,
   async stream() {
     let text = ''
