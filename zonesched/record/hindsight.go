@@ -171,7 +171,7 @@ func (d *Decision) explainHindsight(t *text) {
 	}
 	switch {
 	case h.Node == "" && len(d.Candidates) > 0 && d.Candidates[0].Estimate == api.SourceNone.String():
-		t.say("%s %.1f ms; the function had no measurements yet.", took, h.CameMs)
+		t.say("%s %.1f ms; the %s had no measurements yet.", took, h.CameMs, d.term("function", "model"))
 		return
 	case h.Node == "":
 		t.say("%s %.1f ms; no alternative was recorded.", took, h.CameMs)
