@@ -36,7 +36,8 @@ func TestIntegrationModelServersAreShown(t *testing.T) {
 		await until(() => !view.querySelector(".meter .loading") && !document.querySelector("#nav [hidden]"));
 		return [document.querySelectorAll("img").length, ...[...view.querySelectorAll(".meter i")].map(i => i.style.width),
 			view.innerText].join(" ");`)
-	for _, want := range []string{"0 25% 50% Models", "no response from far", "2 servers, 1 down. 2 calls running, 3 waiting.",
+	for _, want := range []string{"0 25% 50% Models", "no response from far",
+		"2 servers, 1 down. 2 calls running, 3 waiting.",
 		"84\ntokens/s", "6 GB of 8 GB", "llama3.2 2 GB · 2 calls · 42 tokens/s per call",
 		"qwen3\t0\t3\t4.2 s\t4.9 GB\t–\tgpu1"} {
 		if !strings.Contains(got, want) {
