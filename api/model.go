@@ -83,6 +83,13 @@ func (s *ModelServer) Slots() int {
 	return min(max(s.Parallel, 1)*min(max(len(s.Models), 1), activeModels), MaxRunning)
 }
 
+// BatchCost is the assumed GPU time of each further call in one model, relative to the first call.
+const BatchCost = 0.25
+
+// Turns is how many times as long as alone calls take on a server, while it runs so many calls of so many models.
+// Models take turns on the GPU, and the calls of one model are batched.
+func Turns(models, calls int) float64 { return float64(models) + BatchCost*float64(calls-models) }
+
 // CanonicalModel returns the one spelling of a model's name under which all servers list it. Ollama ignores case, and
 // its default tag is "latest".
 func CanonicalModel(model string) string {

@@ -15,6 +15,7 @@ import (
 func (n *Node) serverChanged(now time.Time, s *api.ModelServer, out []Action) []Action {
 	n.server = s
 	n.cfg.MemoryMB, n.cfg.Slots = s.MemoryMB, s.Slots()
+	n.labels.Runs = []string{api.RunsModels}
 	n.labels.Models = make([]string, len(s.Models)) // a new list, since reports share the old one
 	for i := range s.Models {
 		n.labels.Models[i] = s.Models[i].Name
@@ -114,4 +115,31 @@ func (n *Node) modelReport(now time.Time, s *sandboxState) wire.SandboxReport {
 		r.Tags = []uint32{s.tag}
 	}
 	return r
+}
+
+// gpuClock measures the GPU time that a call gets, in ms. It runs more slowly the more calls share the GPU.
+type gpuClock struct {
+	ms float64
+	at time.Time
+}
+
+func (n *Node) advanceGPU(now time.Time) {
+	models, calls := 0, 0
+	for _, s := range n.sbs {
+		if k := len(s.runs) + len(s.after); s.up && k > 0 {
+			models, calls = models+1, calls+k
+		}
+	}
+	if calls > 0 {
+		n.gpu.ms += msBetween(n.gpu.at, now) / api.Turns(models, calls)
+	}
+	n.gpu.at = now
+}
+
+// soloMs is wire.Completion.SoloMs for a call that began at the GPU time from. head may be nil.
+func (n *Node) soloMs(from float64, head *api.HTTPResponse) float64 {
+	if head != nil && head.Status >= 400 {
+		return 0
+	}
+	return n.gpu.ms - from
 }

@@ -144,6 +144,7 @@ type Node struct {
 	// server is the model server that the node stands for, or nil. leaderTakesModels is from the last hello.
 	server            *api.ModelServer
 	leaderTakesModels bool
+	gpu               gpuClock
 }
 
 // New returns a node. epoch is the highest one that the shell has on disk. boot is a number that grows with each
@@ -165,6 +166,9 @@ func New(cfg Config, boot uint64, epoch api.Epoch) (*Node, error) {
 func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 	if n.began.IsZero() {
 		n.began = now
+	}
+	if n.server != nil {
+		n.advanceGPU(now)
 	}
 	switch ev.Kind {
 	case EvRun:

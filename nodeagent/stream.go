@@ -19,7 +19,9 @@ type stream struct {
 	slot          *run             // in sb.after and Node.order; nil for an idle connection
 	web, exchange bool             // of its function; of its dispatch
 	early         *wire.Completion // without its result
-	waits         bool             // it has been idle, even if it had to keep its slot
+	head          *api.HTTPResponse
+	gpuFrom       float64
+	waits         bool // it has been idle, even if it had to keep its slot
 }
 
 // retireGrace is how long the idle connections of a replaced version stay open. Their clients then reconnect.
@@ -31,6 +33,7 @@ func (n *Node) openStream(r *run, sb *sandboxState, c *wire.Completion) {
 	early.Result, early.HTTP = nil, nil
 	n.streams[c.ID] = &stream{
 		sb: sb, slot: n.occupyAfter(r.since, sb, r.m), web: r.m.Fn.Web != nil, exchange: r.m.Exchange, early: &early,
+		head: c.HTTP, gpuFrom: r.gpuFrom,
 	}
 	n.streams[c.ID].slot.measured = r.measured
 	sb.streams++
@@ -92,7 +95,7 @@ func (n *Node) reportStream(now time.Time, s *stream, state wire.StreamState, ev
 	c := *s.early
 	c.ID, c.Stream, c.Streams, c.Exchange = wire.AfterID(c.ID), state, false, false
 	c.Outcome, c.Code, c.Message = ev.Outcome, ev.Code, ev.Err[:min(len(ev.Err), wire.MaxMessage)]
-	c.FirstByteMs, c.RunMs = millis(ev.FirstByte), millis(ev.Took)
+	c.FirstByteMs, c.RunMs, c.SoloMs = millis(ev.FirstByte), millis(ev.Took), n.soloMs(s.gpuFrom, s.head)
 	if s.waits {
 		c.Echo = api.Echo{}
 	}

@@ -34,6 +34,8 @@ type fleet struct {
 	comeback ewma                    // share of evicted objects that are soon fetched again
 	usual    [math.MaxUint8 + 1]ewma // pace.mean of nodes that are not slow, by hardware class
 	evicting evicting
+	// serverClasses has the numbers of the hardware classes of model servers, by name.
+	serverClasses map[string]uint8
 	// nearestMs is the least distance.leastMs at the last tick.
 	nearestMs float64
 }
@@ -43,7 +45,7 @@ func newFleet(cfg *Config, rng *rand.Rand) fleet {
 		cfg: cfg, rng: rng, fns: map[string]*function{}, byName: map[string]*node{}, holdings: map[string]*holding{},
 		objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, comeback: ewma{w: .1, v: .5, n: 2},
-		nearestMs: math.Inf(1),
+		nearestMs: math.Inf(1), serverClasses: map[string]uint8{},
 	}
 }
 
@@ -99,6 +101,7 @@ func (fl *fleet) vacant(now time.Time) *node {
 		// lose has removed its calls, reservations, sandboxes and objects.
 		fl.affine.forget(n.index)
 		n.seq, n.columns, n.distance, n.pace = sequence{seen: n.seq.seen}, columns{}, distance{}, pace{}
+		n.loadSpeed = ewma{}
 		n.cache.ghosts, n.cache.fetching, n.contact.clock, n.load.usedMB = ghosts{}, time.Time{}, clock{}, 0
 		n.health.failures, n.health.quarantined, n.health.avoidUntil = 0, false, time.Time{}
 		return n

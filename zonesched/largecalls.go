@@ -20,8 +20,9 @@ type clearing struct {
 	next  time.Time // no node is cleared before this time
 }
 
-// A call counts as old after roomLeast. A node is cleared for at most roomPatience times the predicted time until there is
-// room, plus roomLeast. roomScan limits the nodes that one tick looks at.
+// A call counts as old after roomLeast, and that of a model after twice its load and run time. A node is cleared for at
+// most roomPatience times the predicted time until there is room, plus roomLeast. roomScan limits the nodes that one
+// tick looks at.
 const (
 	roomLeast    = time.Second
 	roomPatience = 4
@@ -40,13 +41,13 @@ func (qu *queue) clearNode(now time.Time) {
 	if now.Before(qu.clearing.next) {
 		return
 	}
-	old := now.Add(-roomLeast)
+	old := func(c *call) bool { return now.Sub(c.arrived) > max(roomLeast, duration(2*c.fn.scaleMs())) }
 	var last *call
 	for left := roomScan; left > 0; {
 		left -= 1 + len(qu.lanes)/16 // the cost of this search, counted in nodes
 		var c *call
 		for _, q := range qu.lanes {
-			if x := q.calls[0]; x.arrived.Before(old) && (last == nil || last.servedBefore(x)) && (c == nil ||
+			if x := q.calls[0]; old(x) && (last == nil || last.servedBefore(x)) && (c == nil ||
 				x.servedBefore(c)) {
 				c = x
 			}
@@ -89,6 +90,16 @@ func (qu *queue) nearestRoom(now time.Time, c *call, left *int) (best *node, ms 
 	look := func(n *node) (has bool) {
 		if !n.health.usable(now) || n.spec.memMB < memMB {
 			return false
+		}
+		if c.fn.avoids(now, n) {
+			return false
+		}
+		if n.spec.server != nil {
+			_, _, waitMs := n.fleet.modelVictims(now, n, c.fn)
+			if best == nil || waitMs < ms {
+				best, ms = n, waitMs
+			}
+			return waitMs == 0 || n.sandbox(c.fn.h).resident()
 		}
 		if n.fitsMemory(c.fn) {
 			return true

@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -31,49 +30,14 @@ func (n *node) modelMB(f *function) int {
 // resident reports whether the model is loaded or loading. s may be nil.
 func (s *sandboxes) resident() bool { return s != nil && s.idle+s.busy > 0 }
 
-// modelVictims chooses the idle models that n unloads to make room for f.
-func (fl *fleet) modelVictims(now time.Time, n *node, f *function) (out []*holding, priceMs float64, enough bool) {
-	short := n.modelMB(f) - n.spec.memMB
-	out = fl.evicting.chosen[:0]
-	for i := range n.holdings {
-		if s := n.holdings[i].box(); s.resident() {
-			short += s.memMB
-		}
-	}
-	for short > 0 {
-		var v *sandboxes
-		for i := range n.holdings {
-			s := n.holdings[i].box()
-			if s.idle > 0 && s.busy == 0 && !slices.Contains(out, s.h) && (v == nil || s.idleFrom.Before(v.idleFrom)) {
-				v = s
-			}
-		}
-		if v == nil {
-			return out, priceMs, false
-		}
-		out, short, priceMs = append(out, v.h), short-v.memMB, priceMs+v.h.evictMs(now, v.idle-1)
-		fl.evicting.chosen = out
-	}
-	return out, priceMs, true
-}
+func (s *sandboxes) loading() bool { return s.resident() && s.servers == 0 }
 
-// modelCandidate adds the one candidate of a model server.
-func (z *Zone) modelCandidate(now time.Time, c *call, o *options, n *node, s *sandboxes) {
-	var buf [64]float64
-	state, evictMs, room := api.SandboxWarm, 0.0, s != nil && s.idle > 0
-	if !s.resident() {
-		state = api.SandboxNone
-		_, evictMs, room = z.fleet.modelVictims(now, n, c.fn)
+// scaleMs is policy.Call.ScaleMs.
+func (f *function) scaleMs() float64 {
+	if f.model == "" {
+		return 0
 	}
-	startMs := 0.0
-	if !room || n.free() <= 0 {
-		times := n.freeTimes(now, nil, buf[:0])
-		if len(times) == 0 {
-			return
-		}
-		startMs = math.Max(times[len(times)-1], .1)
-	}
-	z.add(now, c, o, n, 0, startMs, state, evictMs, 0)
+	return f.coldMs.v + f.runMs.v
 }
 
 // occupyModel takes a place in f's sandbox on n for r. If r loads the model, it also makes room.
@@ -103,6 +67,27 @@ func (n *node) takePlace(f *function) {
 func (s *sandboxes) unload() {
 	s.setIdle(0)
 	s.setServers(0)
+}
+
+// avoidFailedLoad is how long a server on which a model has failed to load gets none of its calls, if others can.
+const avoidFailedLoad = 5 * time.Minute
+
+// loadFailed notes that f did not load on n: its file may be damaged there, or too large. It reports whether another
+// server may do better.
+func (f *function) loadFailed(now time.Time, n *node) bool {
+	if f.failedLoads == nil {
+		f.failedLoads = map[*node]time.Time{}
+	}
+	f.failedLoads[n] = now
+	return f.avoids(now, n)
+}
+
+// avoids reports whether f has failed to load on n lately, and not on all other servers too.
+func (f *function) avoids(now time.Time, n *node) bool {
+	failed := func(n *node) bool { return now.Sub(f.failedLoads[n]) < avoidFailedLoad }
+	return failed(n) && slices.ContainsFunc(f.on, func(p *profile) bool {
+		return slices.ContainsFunc(p.nodes, func(o *node) bool { return o.health.serves() && !failed(o) })
+	})
 }
 
 // Models returns the models of the servers in service, by name.
@@ -139,4 +124,26 @@ func (n *node) reapplyModel(r *running, m *wire.Completion) {
 	if reported(m.Sandboxes, r.h.key) && r.h.fn != nil {
 		n.takePlace(r.h.fn)
 	}
+}
+
+// serverClass returns the number of a model server's hardware class. Each server is its own class unless an operator
+// says otherwise, so hashes would often collide, and a slow server would pass for a fast one. Collisions are resolved
+// in order of name, so that all schedulers of the zone agree.
+func (fl *fleet) serverClass(name string) uint8 {
+	if class, ok := fl.serverClasses[name]; ok {
+		return class
+	}
+	if len(fl.serverClasses) == api.HardwareClasses {
+		return api.HardwareClass(name)
+	}
+	fl.serverClasses[name] = 0
+	var taken [api.HardwareClasses + 1]bool
+	for _, k := range sortedKeys(fl.serverClasses) {
+		class := api.HardwareClass(k)
+		for taken[class] {
+			class = class%api.HardwareClasses + 1
+		}
+		fl.serverClasses[k], taken[class] = class, true
+	}
+	return fl.serverClasses[name]
 }

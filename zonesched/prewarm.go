@@ -142,8 +142,8 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 // roomFor returns the sandboxes that n evicts for one more of f, and whether it can start then.
 func (fl *fleet) roomFor(now time.Time, n *node, f *function) (victims []*holding, enough bool) {
 	if n.spec.server != nil {
-		victims, _, enough = fl.modelVictims(now, n, f)
-		return victims, enough && !n.sandbox(f.h).resident()
+		victims, _, startMs := fl.modelVictims(now, n, f)
+		return victims, startMs == 0 && !n.sandbox(f.h).resident() && !f.avoids(now, n)
 	}
 	peakMB, _ := n.spec.expect(f, true)
 	victims, _, enough = fl.victims(now, n, peakMB, nil)
@@ -153,6 +153,9 @@ func (fl *fleet) roomFor(now time.Time, n *node, f *function) (victims []*holdin
 // mayPrewarm reports whether a prewarm of f may take a free slot of n. A staged version may take the last one, if no
 // other prewarm is under way: otherwise small zones could never check a version.
 func (n *node) mayPrewarm(f *function) bool {
+	if n.spec.server != nil { // it may have a single slot
+		return true
+	}
 	if t := &n.profile.totals; f.staged {
 		return n.spec.stages && (t.spares() || t.warming == 0)
 	}
@@ -231,6 +234,9 @@ func (z *Zone) prewarmResult(now time.Time, p prewarming, m *wire.Completion) {
 	}
 	if ok {
 		f.began(m)
+		p.node.learnLoad(f, m)
+	} else if f.model != "" && m != nil && m.Code == api.CodeFunction {
+		f.loadFailed(now, p.node)
 	}
 	if f.warmFails++; ok {
 		f.warmFails = 0

@@ -150,13 +150,17 @@ func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	fl.setLabels(n, &hb.Labels)
 	n.health.live, n.health.draining, n.health.deaf = true, hb.Draining, false
 	n.contact.lastSeen, n.seq.boot = now, hb.Boot
-	if n.spec.linkMbps != hb.LinkMbps || n.spec.class != hb.Class {
+	spec := specOf(hb)
+	if spec.server != nil && spec.className != "" {
+		spec.class = fl.serverClass(spec.className)
+	}
+	if n.spec.linkMbps != spec.linkMbps || n.spec.class != spec.class {
 		n.columns = columns{}
 	}
-	if n.spec.class != hb.Class {
+	if n.spec.class != spec.class {
 		fl.discount(n) // the next touch lists it under its new class
 	}
-	n.spec = specOf(hb)
+	n.spec = spec
 	n.cache.describe(hb)
 }
 

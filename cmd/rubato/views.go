@@ -131,7 +131,7 @@ The table has one row per candidate node, and * marks the chosen one. Columns in
 						k.Sandbox = decisions.ModelState(k.Sandbox)
 					}
 					row(k.Node+mark, k.Free, ms(k.StartMs), k.Sandbox, console.Size(k.Missing), ms(k.ExecMs), bound(k.UpperMs),
-						ms(k.EvictMs+k.PushMs+k.FragmentMs), ms(k.PriceMs+k.MissMs), ms(k.CostMs),
+						ms(k.EvictMs+k.PushMs+k.ContentionMs+k.FragmentMs), ms(k.PriceMs+k.MissMs+k.TailMs), ms(k.CostMs),
 						fmt.Sprintf("%s (%s-%s)", ms(k.ExpectedMs), ms(k.LowMs), ms(k.HighMs)), hindsight(&k))
 				}
 			})

@@ -1875,6 +1875,8 @@ components:
         affinity_ms: {type: number, description: Gain from the affinity key; negative.}
         evict_ms: {type: number, description: Cost of the sandboxes that it would evict.}
         push_ms: {type: number, description: Cost of the objects or key state that it would displace.}
+        contention_ms: {type: number, description: Time that it would add to other calls on a model server.}
+        tail_ms: {type: number, description: Weight of a model's run taking much longer than predicted.}
         strand_ms: {type: number, description: Cost of the slots that it would leave without memory.}
         price_ms: {type: number, description: From `price_weight`.}
         miss_ms: {type: number, description: From `miss_weight`.}

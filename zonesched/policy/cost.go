@@ -14,6 +14,9 @@ type Cost struct {
 	FragmentMs float64 `json:"strand_ms,omitempty"` // the slots that are left without memory meanwhile
 	PriceMs    float64 `json:"price_ms,omitempty"`  // the owner's weight of the node's price
 	MissMs     float64 `json:"miss_ms,omitempty"`   // the owner's weight of a missed deadline
+	// On model servers only.
+	ContentionMs float64 `json:"contention_ms,omitempty"` // the time that it adds to the other calls there
+	TailMs       float64 `json:"tail_ms,omitempty"`       // the weight of a run that takes much longer than predicted
 }
 
 // TotalMs is the sum of all parts.
@@ -23,7 +26,7 @@ func (c *Cost) TotalMs() float64 {
 
 // OthersMs is the part of the cost that does not make the call itself slower.
 func (c *Cost) OthersMs() float64 {
-	return c.EvictMs + c.PushMs + c.FragmentMs + c.PriceMs + c.MissMs
+	return c.EvictMs + c.PushMs + c.FragmentMs + c.PriceMs + c.MissMs + c.ContentionMs + c.TailMs
 }
 
 // Cost returns the candidate's cost, part by part.
@@ -31,7 +34,8 @@ func (c *Candidate) Cost() Cost {
 	exec := c.Est.MedianMs()
 	cost := Cost{
 		StartMs: c.StartMs, LinkMs: c.LinkMs, ExecMs: exec, LayersMs: c.LayersMs, EvictMs: c.EvictMs, PushMs: c.PushMs,
-		FragmentMs: c.Fragments * exec, PriceMs: c.PriceMs, MissMs: c.MissMs,
+		FragmentMs: c.Fragments * exec, PriceMs: c.PriceMs, MissMs: c.MissMs, ContentionMs: c.ContentionMs,
+		TailMs: c.TailMs,
 	}
 	if c.Affine {
 		cost.AffinityMs = -affinityGain * exec

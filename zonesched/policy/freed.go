@@ -35,7 +35,8 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 		share = min(max(c.FnWaiting, 1), sharedCold)
 	}
 	cost := cand.Cost()
-	needMs := math.Max(med-c.ColdMs+c.ColdMs/float64(share)+cost.EvictMs+cost.PushMs+cost.FragmentMs, leastMs)
+	needMs := math.Max(med-c.ColdMs+c.ColdMs/float64(share)+cost.EvictMs+cost.PushMs+cost.ContentionMs+cost.FragmentMs,
+		leastMs)
 	byRatio := Rank{TierOrder, (c.WaitedMs + needMs) / needMs * urgency(c, cand)}
 	if p.defersEviction(c, cand) {
 		return false, byRatio
@@ -53,7 +54,7 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 		case p.due(c, cand):
 			ageMs := c.WaitedMs
 			if cand.Sandbox >= api.SandboxPrepared {
-				ageMs += Ms(p.cfg.DelayMax) // a node that has less prepared is worse for it
+				ageMs += p.cfg.MaxDelayMs(c) // a node that has less prepared is worse for it
 			}
 			return true, Rank{TierDue, ageMs}
 		}
@@ -109,7 +110,7 @@ func (p *Rubato) due(c *Call, cand *Candidate) bool {
 	case cand.MissingBytes > 0 || evictedMs > 0:
 		needMs = StartPart * (execMs + evictedMs) / fairShare
 	}
-	return c.WaitedMs > c.ServedMs+math.Min(needMs, Ms(p.cfg.Old()))
+	return c.WaitedMs > c.ServedMs+math.Min(needMs, 4*p.cfg.MaxDelayMs(c))
 }
 
 // MostRank implements Ranker.

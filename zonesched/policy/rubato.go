@@ -127,7 +127,7 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		// estimates are wrong, so the wait need not be predicted to gain much.
 		run.ThresholdMs = thresholdBaseMs - secondStartGainMs(n)
 	}
-	delayMaxMs := Ms(p.cfg.DelayMax)
+	delayMaxMs := p.cfg.MaxDelayMs(c)
 	switch {
 	case c.DelayOff:
 		run.Clause = ClauseDelayOff
@@ -169,7 +169,7 @@ func (p *Rubato) defersEviction(c *Call, k *Candidate) bool {
 		return false // no further call is expected to share the start, and there are enough free slots
 	}
 	return !c.DelayOff && k.Sandbox != api.SandboxWarm && k.EvictMs > math.Max(c.OwedMs, Threshold(k.Est.MedianMs())) &&
-		c.WaitedMs < Ms(p.cfg.DelayMax) && LatestStart(c, k) > MinWakeMs
+		c.WaitedMs < p.cfg.MaxDelayMs(c) && LatestStart(c, k) > MinWakeMs
 }
 
 // cheapest finds the cheapest free candidate that one accepts; -1 for none. drawn is how many had the same cost.
@@ -186,7 +186,7 @@ func (p *Rubato) cheapest(cands []Candidate, rng *rand.Rand, one func(*Candidate
 // evictionWaitMs is how long the call should wait before it starts a sandbox that evicts others.
 func (p *Rubato) evictionWaitMs(c *Call, k *Candidate) float64 {
 	paid := (k.EvictMs - c.OwedMs) / float64(max(c.FnWaiting, 1))
-	return math.Max(math.Min(math.Min(paid, Ms(p.cfg.DelayMax)-c.WaitedMs), LatestStart(c, k)), MinWakeMs)
+	return math.Max(math.Min(math.Min(paid, p.cfg.MaxDelayMs(c)-c.WaitedMs), LatestStart(c, k)), MinWakeMs)
 }
 
 // LatestStart is the latest safe start: how long from now the call can wait and still meet its deadline on k, by the
