@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -48,6 +49,7 @@ type Nodes struct {
 	// MTBF is the mean time between crashes of a node (exponential); 0 means none. Repair is how long it is down.
 	MTBF   time.Duration
 	Repair time.Duration
+	Server Server
 }
 
 // Zone is one simulated zone.
@@ -125,6 +127,7 @@ type Config struct {
 	// Heartbeat is the interval between two reports of a node.
 	Heartbeat time.Duration
 	Learn     Learning
+	Router    Router
 	// Warmup is the time at the beginning whose calls are not counted.
 	Warmup time.Duration
 	// Record keeps every event of the zones' cores with its time, for a replay. Keep keeps every answer by call.
@@ -162,7 +165,7 @@ func (c *Config) Validate() error {
 		return invalid("learning one of %d samples, the first %d, forests every %v, offers every %v: want none negative",
 			c.Learn.Every, c.Learn.Eager, c.Learn.Publish, c.Learn.Exchange)
 	}
-	if err := c.Learn.Retrain.validate(); err != nil {
+	if err := cmp.Or(c.Learn.Retrain.validate(), c.Router.validate(c.Zones)); err != nil {
 		return err
 	}
 	for i := range c.Functions {
@@ -244,6 +247,9 @@ func (z *Zone) validate() error {
 	for i := range z.Nodes {
 		g := &z.Nodes[i]
 		count += max(g.Count, 0)
+		if err := g.Server.validate(); err != nil {
+			return fmt.Errorf("zone %s, nodes %d: %w", z.Core.Zone, i, err)
+		}
 		ok := g.Count >= 0 && g.Cores >= 0 && g.Drift >= 0 && g.Drift <= 2 && g.Distance >= 0 && g.StoreRTT >= 0 &&
 			g.FetchPerMB >= 0 && g.MTBF >= 0 && g.Repair >= 0 &&
 			(g.Drift == 0 || g.DriftPeriod > 0) && (g.MTBF == 0 || g.MTBF >= time.Millisecond)

@@ -22,6 +22,8 @@ type fleet struct {
 	fnAt  map[fnName]int32
 	epoch func() api.Epoch // of the zone's leader
 	rng   *rand.Rand       // for cold starts
+	// router gets the ends of computations instead of the nodes' cores. It is nil unless Config.Router is set.
+	router *router
 
 	nodes    []node
 	hardware hardware
@@ -101,12 +103,16 @@ func (f *fleet) boot(n *node) error {
 	cfg := n.group.Core
 	cfg.Cores = n.group.Cores
 	cfg.Name, cfg.Zone = fmt.Sprintf("%s-%05d", f.loop.zone, n.index), f.loop.zone
+	if n.group.Server.Parallel > 0 {
+		cfg.Class = cmp.Or(cfg.Class, cfg.Name) // as in production
+	}
 	core, err := nodeagent.New(cfg, f.boots, n.epoch)
 	if err != nil {
 		return err
 	}
 	n.core, n.up = core, true
 	n.gen++
+	f.serverChanged(n)
 	f.step(n, &nodeagent.Event{Kind: nodeagent.EvTick})
 	return nil
 }
@@ -212,7 +218,7 @@ func (f *fleet) receive(n *node, e *event, body any) {
 		f.ids[0] = body.(string)
 		f.step(n, &nodeagent.Event{Kind: nodeagent.EvAck, Epoch: f.epoch(), IDs: f.ids[:]})
 	case evHello:
-		f.step(n, &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: body.(api.Epoch), ByUse: true})
+		f.step(n, &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: body.(api.Epoch), ByUse: true, Models: true})
 	case evNode:
 		if e.gen == n.gen {
 			f.step(n, body.(*nodeagent.Event))
@@ -258,16 +264,13 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		ms := f.cold(&a.Run.Call, doPrepare, l.prepareMs, l.coldSpread)
 		f.hardware.compute(n, work{left: ms, what: doPrepare, key: a.Digest})
 	case nodeagent.ActStart:
-		n.boxes = append(n.boxes, sandbox{id: a.Sandbox})
-		l := f.truthOf(a.Fn)
-		ms := f.cold(&a.Run.Call, doStart, l.startMs, l.coldSpread)
-		f.hardware.compute(n, work{left: ms, what: doStart, sandbox: a.Sandbox})
+		f.startSandbox(n, f.truthOf(a.Fn), &a.Run.Call, a.Sandbox)
 	case nodeagent.ActExec:
 		f.exec(n, a)
 	case nodeagent.ActStop:
 		f.stop(n, a)
 	case nodeagent.ActClose:
-		n.boxes = slices.DeleteFunc(n.boxes, func(b sandbox) bool { return b.id == a.Sandbox })
+		n.closeSandbox(a.Sandbox)
 	case nodeagent.ActDeadline:
 		r := n.run(a.ID)
 		if r == nil {
@@ -287,6 +290,26 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 	case nodeagent.ActReport:
 		f.net.toZone(n, evReport, n.core.Heartbeat(f.loop.clock()))
 	}
+}
+
+func (f *fleet) startSandbox(n *node, l *truth, call *api.Invocation, id uint64) {
+	n.boxes = append(n.boxes, sandbox{id: id, of: l})
+	w := work{left: f.cold(call, doStart, l.startMs, l.coldSpread), what: doStart, sandbox: id}
+	if n.group.Server.Parallel > 0 {
+		w.kernel = KernelIO
+	}
+	f.hardware.compute(n, w)
+}
+
+func (n *node) closeSandbox(id uint64) {
+	n.boxes = slices.DeleteFunc(n.boxes, func(b sandbox) bool { return b.id == id })
+}
+
+func (n *node) sandbox(id uint64) *sandbox {
+	if i := slices.IndexFunc(n.boxes, func(b sandbox) bool { return b.id == id }); i >= 0 {
+		return &n.boxes[i]
+	}
+	return nil
 }
 
 func (f *fleet) truthOf(fn *api.Function) *truth {
@@ -338,8 +361,7 @@ func (f *fleet) endRun(n *node, id string) {
 // exec runs a call.
 func (f *fleet) exec(n *node, a *nodeagent.Action) {
 	r := n.run(a.ID)
-	box := slices.IndexFunc(n.boxes, func(b sandbox) bool { return b.id == a.Sandbox })
-	if box < 0 || r == nil || r.running {
+	if n.sandbox(a.Sandbox) == nil || r == nil || r.running {
 		f.loop.violate("node %d runs %s in a sandbox that is not up, or twice", n.index, a.ID)
 		return
 	}
@@ -352,6 +374,11 @@ func (f *fleet) exec(n *node, a *nodeagent.Action) {
 	if !generated {
 		fn = f.fnAt[fnName{a.Run.Fn.Tenant, a.Run.Fn.Name}]
 	}
+	f.compute(n, fn, call, a.Sandbox, r.serial)
+}
+
+// compute draws the work of a call, and begins it.
+func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uint64) {
 	l := &f.truths[fn]
 	z, u := noise(f.cfg.Seed, noiseKey(call.ID), call.Attempt)
 	if u < l.hang {
@@ -360,10 +387,10 @@ func (f *fleet) exec(n *node, a *nodeagent.Action) {
 	run, load := l.timesMs(requestOf(call.Payload), call.InputBytes()+call.PayBytes, z)
 	if l.state.Keep > 0 && call.Affinity != "" {
 		speed := n.speed[l.kernel]
-		run += speed * ms(n.boxes[box].use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed)))
+		run += speed * ms(n.sandbox(box).use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed)))
 	}
 	f.hardware.compute(n, work{
-		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: r.serial, sandbox: a.Sandbox,
+		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: serial, sandbox: box,
 		crashes: u < l.hang+l.crash,
 	})
 }
@@ -382,7 +409,7 @@ func (f *fleet) stop(n *node, a *nodeagent.Action) {
 	f.later(n, 1e6, &nodeagent.Event{
 		Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Outcome: a.Outcome, Code: api.CodeCanceled,
 		Err:    "stopped",
-		Broken: true,
+		Broken: n.group.Server.Parallel == 0,
 	})
 }
 
@@ -393,6 +420,10 @@ func (f *fleet) finish(n *node, ended []work) {
 		w := &ended[i]
 		if !n.up || n.gen != gen {
 			break
+		}
+		if f.router != nil {
+			f.router.finished(n, w)
+			continue
 		}
 		switch w.what {
 		case doExec:
@@ -410,6 +441,10 @@ func (f *fleet) finish(n *node, ended []work) {
 		case doPrepare:
 			f.step(n, &nodeagent.Event{Kind: nodeagent.EvPrepared, Digest: w.key})
 		case doStart:
+			if b := n.sandbox(w.sandbox); b != nil {
+				b.up = true
+			}
+			f.serverChanged(n)
 			f.step(n, &nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: w.sandbox})
 		case doFetch, doArtifact:
 			if c := n.copying(w.key); c != nil {

@@ -149,6 +149,11 @@ func (h *hardware) rateCPU(n *node) {
 	for k := range n.rates {
 		n.rates[k] = n.speed[k] * share
 	}
+	if n.group.Server.Parallel > 0 {
+		gpu, disk := n.shareServer()
+		n.rates[KernelCPU] *= gpu
+		n.rates[KernelIO] *= disk
+	}
 	h.plan(n, &n.cpu, &n.rates, evCPU)
 }
 

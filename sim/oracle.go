@@ -107,6 +107,9 @@ func (o *oracle) execMs(c *api.Candidate, l *truth, run, prepare, begin float64)
 		n := &o.fleet.nodes[nodeOf(c.Node)]
 		drift := n.drift(o.fleet.loop.now)
 		speed, cpu = n.speed[l.kernel]*drift, n.speed[KernelCPU]*drift
+		if n.group.Server.Parallel > 0 {
+			cpu = n.speed[KernelIO] * drift
+		}
 		mbps, rtt, perMB = n.group.Core.LinkMbps, ms(int64(n.group.StoreRTT)), ms(int64(n.group.FetchPerMB))/cpu
 	}
 	fetch := func(bytes int64) float64 {

@@ -60,6 +60,12 @@ func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
 	if err := s.fleet.start(z, seed); err != nil {
 		return nil, err
 	}
+	if r := w.cfg.Router; r.Kind != NoRouter {
+		s.fleet.router = &router{
+			Router: r, fleet: &s.fleet, respond: s.answered, backends: make([]backend, len(s.fleet.nodes)),
+			sticky: map[conversation]int32{}, running: map[uint64]*routed{},
+		}
+	}
 	s.generator.start(index)
 	for i := range w.cfg.Changes {
 		s.at(int64(w.cfg.Changes[i].At), event{kind: evChange, ref: int32(i)})
@@ -225,6 +231,13 @@ func (s *shard) begin(fn int32, number uint64, inv *api.Invocation, by origin) {
 func (s *shard) accept(c *caller, inv *api.Invocation) {
 	c.request = requestOf(inv.Payload)
 	s.calls.countArrival(c, inv)
+	if s.fleet.router != nil {
+		s.fleet.router.arrive(c.fn, inv)
+		return
+	}
+	if s.cfg.Functions[c.fn].Spec.IsModel() {
+		inv.ModelOwner = inv.Tenant
+	}
 	s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: inv})
 }
 

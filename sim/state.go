@@ -42,6 +42,8 @@ func (s State) missShare(rank api.KeyRank) float64 {
 // sandbox is a sandbox that runs or starts.
 type sandbox struct {
 	id   uint64
+	of   *truth
+	up   bool
 	keys []heldKey // the most recent one last
 }
 

@@ -329,7 +329,7 @@ func (s *Scenario) homeless() (names []string) {
 		if !slices.ContainsFunc(cfg.Zones, func(z sim.Zone) bool {
 			return slices.ContainsFunc(z.Nodes, func(n sim.Nodes) bool {
 				has := api.Labels{Arch: n.Core.Arch, Accelerator: n.Core.Accelerator, Tags: n.Core.Tags}
-				return n.Core.MemoryMB >= f.MemoryMB && has.Meet(&f.Needs)
+				return n.Core.MemoryMB >= f.MemoryMB && f.IsModel() == (n.Server.Parallel > 0) && has.Meet(&f.Needs)
 			})
 		}) {
 			names = append(names, f.Name)
