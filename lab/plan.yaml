@@ -7,6 +7,7 @@ tuned_on: seeds below 40000
 policies: [rubato, least-loaded, hermod, hiku, cidre, metronome, metronome=200ms, averages, oracle]
 disasters: disasters
 federation: federation
+models: models
 short: # for CI
   first_seed: 1
   seeds: 2

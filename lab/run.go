@@ -45,6 +45,11 @@ Results are cached by inputs and binary, so an interrupted run resumes where it 
 			if short {
 				r.plan = r.plan.Brief()
 			}
+			if r.page != "" {
+				if r.plan, err = r.plan.Only(r.page); err != nil {
+					return err
+				}
+			}
 			r.scenarios = filepath.Join(filepath.Dir(a[0]), "..", "scenarios")
 			show, done := h.Progress(cmd.ErrOrStderr())
 			r.progress = show
@@ -58,6 +63,7 @@ Results are cached by inputs and binary, so an interrupted run resumes where it 
 	f.StringVar(&r.cache, "cache", filepath.Join(os.TempDir(), "rubato-experiments"),
 		"cache directory for results")
 	f.BoolVar(&short, "short", false, "run the plan's short form: fewer experiments, loads, policies and seeds")
+	f.StringVar(&r.page, "page", "", "generate only this page, such as models, and not the summary")
 	_ = cmd.MarkFlagDirname("out")   // the flags exist
 	_ = cmd.MarkFlagDirname("cache") // the flags exist
 	return cmd
@@ -67,6 +73,7 @@ Results are cached by inputs and binary, so an interrupted run resumes where it 
 type runner struct {
 	plan                  *experiments.Plan
 	scenarios, out, cache string // directories
+	page                  string // the only one to write; empty for all
 	program               string // hash of this program
 	progress              bench.Progress
 	done, total           int // hundredths of a run; a disaster counts as one
@@ -115,13 +122,22 @@ func (r *runner) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.write("README", func(w io.Writer) error { return experiments.WriteSummary(w, r.plan, all) }); err != nil {
+	if r.page == "" {
+		if err := r.write("README", func(w io.Writer) error {
+			return experiments.WriteSummary(w, r.plan,
+				all)
+		}); err != nil {
+			return err
+		}
+		if err := experiments.PlotSummary(all, create); err != nil {
+			return err
+		}
+	}
+	err = pageOf(ctx, r, "federation", r.plan.Federation, experiments.RunFederation, experiments.WriteFederation)
+	if err != nil {
 		return err
 	}
-	if err := experiments.PlotSummary(all, create); err != nil {
-		return err
-	}
-	if err := r.federation(ctx); err != nil {
+	if err := pageOf(ctx, r, "models", r.plan.Models, experiments.RunFleet, experiments.WriteFleets); err != nil {
 		return err
 	}
 	if r.plan.Disasters == "" {
@@ -149,32 +165,33 @@ func (r *runner) experiment(ctx context.Context, e *experiments.Ran, inputs stri
 	return nil
 }
 
-// federation runs the scenarios in which a zone opens late, if the plan has them, and writes their page.
-func (r *runner) federation(ctx context.Context) error {
-	if r.plan.Federation == "" {
+// pageOf runs all scenarios of a directory and writes their page. It does nothing if dir is empty.
+func pageOf[T any](ctx context.Context, r *runner, page, dir string,
+	run func(context.Context, string, *scenario.Scenario, []uint64) (T, error),
+	write func(io.Writer, *experiments.Plan, []T) error) error {
+	if dir == "" {
 		return nil
 	}
-	files, err := os.ReadDir(filepath.Join(r.scenarios, r.plan.Federation))
+	files, err := os.ReadDir(filepath.Join(r.scenarios, dir))
 	if err != nil {
 		return err
 	}
-	var all []experiments.Federation
+	var all []T
 	for _, file := range files {
-		name := path.Join(r.plan.Federation, file.Name())
+		name := path.Join(dir, file.Name())
 		s, inputs, err := r.load(name)
 		if err != nil {
 			return err
 		}
-		r.progress(r.done, r.total, name)
+		r.progress(r.done, max(r.total, 1), name)
 		seeds := r.plan.SeedList()
-		f, err := cached(r, fmt.Sprint(inputs, name, seeds),
-			func() (experiments.Federation, error) { return experiments.RunFederation(ctx, name, s, seeds) })
+		result, err := cached(r, fmt.Sprint(inputs, name, seeds), func() (T, error) { return run(ctx, name, s, seeds) })
 		if err != nil {
 			return err
 		}
-		all = append(all, f)
+		all = append(all, result)
 	}
-	return r.write("federation", func(w io.Writer) error { return experiments.WriteFederation(w, r.plan, all) })
+	return r.write(page, func(w io.Writer) error { return write(w, r.plan, all) })
 }
 
 // disasters runs all disasters and writes their page.

@@ -209,6 +209,10 @@ func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 			"table uses each workload's load nearest to 0.6."))
 	writeWhere(&b, all)
 	writeForest(&b, all)
+	if p.Models != "" {
+		b.WriteString("\n## Model servers\n\n" +
+			"[Model servers](models.md) compares Rubato with routers on fleets of unequal GPU machines.\n")
+	}
 	if p.Federation != "" {
 		b.WriteString("\n## Federation\n\n" +
 			"[Federation](federation.md) measures what a new zone gains from the shared model.\n")

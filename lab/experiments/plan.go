@@ -30,7 +30,9 @@ type Plan struct {
 	Disasters string `yaml:"disasters"`
 	// Federation is the same for the scenarios in which a zone opens late.
 	Federation string `yaml:"federation"`
-	Short      Short  `yaml:"short"`
+	// Models is the same for the scenarios with model servers.
+	Models string `yaml:"models"`
+	Short  Short  `yaml:"short"`
 }
 
 // Short is what a quick run takes instead.
@@ -102,12 +104,12 @@ func (p *Plan) validate() error {
 		v.Require(len(list) >= 2 && !isVariant(list[1]), "policies %.200q: want Rubato's, then an alternative", list)
 		policies(list)
 	}
-	v.Require(p.Disasters == "" || api.CheckName("directory", p.Disasters) == nil,
-		"disasters %.60q: want the name of a directory", p.Disasters)
-	v.Require(p.Federation == "" || api.CheckName("directory", p.Federation) == nil,
-		"federation %.60q: want the name of a directory", p.Federation)
+	for _, dir := range [][2]string{{"disasters", p.Disasters}, {"federation", p.Federation}, {"models", p.Models}} {
+		v.Require(dir[1] == "" || api.CheckName("directory", dir[1]) == nil,
+			"%s %.60q: want the name of a directory", dir[0], dir[1])
+	}
 	v.Require(len(p.Experiments) > 0, "no experiments")
-	names := map[string]bool{"readme": true, "disasters": true, "federation": true} // pages of their own
+	names := map[string]bool{"readme": true, "disasters": true, "federation": true, "models": true} // pages of their own
 	for i := range p.Experiments {
 		e := &p.Experiments[i]
 		v.Require(api.CheckName("experiment", e.Name) == nil && !names[e.Name],
@@ -134,7 +136,7 @@ func (p *Plan) validate() error {
 // Brief is the plan in its short form.
 func (p *Plan) Brief() *Plan {
 	b := *p
-	b.Federation = ""
+	b.Federation, b.Models = "", ""
 	b.FirstSeed, b.Seeds, b.Policies, b.Disasters, b.Experiments = p.Short.FirstSeed, p.Short.Seeds, p.Short.Policies, "",
 		nil
 	for _, e := range p.Experiments {
@@ -144,6 +146,23 @@ func (p *Plan) Brief() *Plan {
 		}
 	}
 	return &b
+}
+
+// Only returns the part of the plan that one page needs.
+func (p *Plan) Only(page string) (*Plan, error) {
+	o := *p
+	o.Experiments = slices.DeleteFunc(slices.Clone(p.Experiments), func(e Experiment) bool { return e.Name != page })
+	for name, dir := range map[string]*string{"disasters": &o.Disasters, "federation": &o.Federation,
+		"models": &o.Models} {
+		if name != page {
+			*dir = ""
+		}
+	}
+	if len(o.Experiments) == 0 && o.Disasters+o.Federation+o.Models == "" {
+		return nil, fmt.Errorf("%w: page %.60q: want the name of an experiment, or disasters, federation or models",
+			api.ErrInvalid, page)
+	}
+	return &o, nil
 }
 
 // PoliciesOf are those that an experiment compares.

@@ -1,0 +1,62 @@
+package experiments
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/sim/scenario"
+)
+
+// One fleet of the page, for a shorter time and with one seed. The others must be valid.
+func TestRubatoBeatsRoutersOnModelServers(t *testing.T) {
+	files, err := filepath.Glob("../../scenarios/models/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	byName := map[string]*scenario.Scenario{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := scenario.Read(strings.NewReader(string(text)))
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		byName[s.Name] = s
+	}
+	s := byName["eight"]
+	s.Duration = scenario.Duration(40 * time.Minute)
+	f, err := RunFleet(t.Context(), "models/eight.yaml", s, []uint64{1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var page strings.Builder
+	if err := WriteFleets(&page, &Plan{FirstSeed: 1, Seeds: 1}, []Fleet{f}); err != nil {
+		t.Fatal(err)
+	}
+	for c := 1; c < len(modelColumns); c++ {
+		if f.best(0).MeanMs >= f.best(c).MeanMs {
+			t.Errorf("%s has a lower mean:\n%s", modelColumns[c].title, &page)
+		}
+	}
+	if !strings.Contains(page.String(), "| [8 servers](../../scenarios/models/eight.yaml) |") {
+		t.Errorf("no row:\n%s", &page)
+	}
+}
+
+func TestOnlyKeepsOnePage(t *testing.T) {
+	p := &Plan{Experiments: []Experiment{{Name: "a"}, {Name: "b"}}, Models: "m", Federation: "f"}
+	if o, err := p.Only("models"); err != nil || o.Models != "m" || o.Federation != "" || len(o.Experiments) != 0 {
+		t.Errorf("models: %+v, %v", o, err)
+	}
+	if o, err := p.Only("b"); err != nil || o.Models != "" || len(o.Experiments) != 1 || o.Experiments[0].Name != "b" {
+		t.Errorf("b: %+v, %v", o, err)
+	}
+	if _, err := p.Only("disasters"); err == nil {
+		t.Error("no error for a page that the plan lacks")
+	}
+}

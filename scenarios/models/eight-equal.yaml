@@ -1,0 +1,24 @@
+# Eight equal machines, so only what is loaded matters.
+name: eight-equal
+about: 8 equal servers
+duration: 90m
+warmup: 15m
+scheduler: {node_timeout: 60s}
+network: {heartbeat: 10s}
+learn: {publish: 10s}
+runtimes: {model: {spread: 0.3}}
+functions:
+  - {name: small, runtime: model, count: 10, zipf: 1, memory_mb: 3000, start: 4s, run: 2.5s, spread: 0.8,
+     calls: {per_s: 0.052, burst: 6, burst_for: 1m, burst_every: 10m}}
+  - {name: medium, runtime: model, count: 13, zipf: 1, memory_mb: 6000, start: 7s, run: 3.5s, spread: 0.8,
+     calls: {per_s: 0.19, burst: 6, burst_for: 1m, burst_every: 10m}}
+  - {name: large, runtime: model, count: 8, zipf: 1, memory_mb: 12000, start: 13s, run: 5.5s, spread: 0.8,
+     calls: {per_s: 0.088, burst: 6, burst_for: 1m, burst_every: 10m}}
+  - {name: larger, runtime: model, count: 6, zipf: 1, memory_mb: 20000, start: 20s, run: 8s, spread: 0.8,
+     calls: {per_s: 0.05, burst: 6, burst_for: 1m, burst_every: 10m}}
+  - {name: huge, runtime: model, count: 3, zipf: 1, memory_mb: 40000, start: 40s, run: 15s, spread: 0.8,
+     calls: {per_s: 0.022, burst: 6, burst_for: 1m, burst_every: 10m}}
+zones:
+  - name: fleet
+    nodes:
+      - {count: 8, model_server: {parallel: 4}, memory_mb: 48000, speed: {cpu: 1, io: 1.2}}
