@@ -54,7 +54,7 @@ func TestPopularModelMovesToTheFastServer(t *testing.T) {
 func TestBusyModelDoesNotStarveAnother(t *testing.T) {
 	cfg := modelWorld([]Function{modelOf("a", 18, 5*time.Second), modelOf("b", 10, 2*time.Second)}, serversOf(1, 24, 4, 1))
 	cfg.Streams = []Stream{callersOf(0, 12, 0), callersOf(1, 1, time.Minute)}
-	cfg.Streams[1].From = time.Minute
+	cfg.Streams[0].From, cfg.Streams[1].From = time.Second, time.Minute
 	stats := advance(t, cfg, 30*time.Minute).FunctionStats()
 	if a, b := &stats[0], &stats[1]; b.Answered < 5 || b.Latency.Quantile(1) > 5*60e3 || a.Answered < 400 ||
 		a.Failed+a.Refused+b.Failed+b.Refused > 0 {

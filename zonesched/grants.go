@@ -46,8 +46,9 @@ type grantIn struct {
 	priced     bool
 	load       float64 // share of its slots that are busy
 	link       link
-	copies     copies // those at that site
-	resumed    bool   // the zone has the call already
+	copies     copies   // those at that site
+	models     []uint64 // see wire.Grant
+	resumed    bool     // the zone has the call already
 	// silent: this leader has asked which calls of its zone that one has, and has no answer yet. unsure: it may have others
 	// than it has named.
 	silent, unsure bool
@@ -95,7 +96,7 @@ func (z *Zone) grantReceived(now time.Time, g *wire.Grant) {
 	if !g.InputsOnly { // also by a grant of nothing: calls of pinned functions need no room
 		in.forAll = expires
 	}
-	in.load = g.Load
+	in.load, in.models = g.Load, g.Models
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return
 	}
@@ -164,6 +165,11 @@ func (z *Zone) hasRoom(now time.Time, c *call, g *grantIn) bool {
 
 // mayGo reports whether a zone could run the call, and has not rejected it.
 func (z *Zone) mayGo(c *call, g *grantIn) bool {
+	if c.fn.model != "" {
+		if _, has := slices.BinarySearch(g.models, api.Hash(c.fn.model)); !has {
+			return false
+		}
+	}
 	return mayRunIn(c.fn.spec, g.from) && !slices.Contains(c.asked, g.from) && z.reachable(g, c.inv)
 }
 
@@ -270,7 +276,7 @@ func (z *Zone) allRoom(now time.Time) wire.Grant {
 	return wire.Grant{
 		From: z.cfg.Zone, Site: z.cfg.Site, Epoch: z.term.Epoch(), TTLMs: z.cfg.GrantTTL.Milliseconds(),
 		Slots: max(free+int(float64(free+busy)*callsPerSlot(meanMs))-z.queue.waitingFor()-began, 0),
-		Load:  float64(busy) / float64(max(busy+free, 1)), MeanMs: meanMs, Price: &price,
+		Load:  float64(busy) / float64(max(busy+free, 1)), MeanMs: meanMs, Price: &price, Models: z.fleet.modelHashes(),
 	}
 }
 

@@ -114,6 +114,18 @@ func (z *Zone) Models() []api.ServedModel {
 	return models
 }
 
+// modelHashes returns wire.Grant.Models.
+func (fl *fleet) modelHashes() (hashes []uint64) {
+	for _, p := range fl.profiles {
+		for i := 0; i < len(p.labels.Models) && p.totals.slots > 0; i++ {
+			hashes = append(hashes, api.Hash(p.labels.Models[i]))
+		}
+	}
+	slices.Sort(hashes)
+	hashes = slices.Compact(hashes)
+	return hashes[:min(len(hashes), wire.MaxGrantModels)]
+}
+
 // reapplyModel is reapply for a model server.
 func (n *node) reapplyModel(r *running, m *wire.Completion) {
 	for _, key := range r.evict {

@@ -130,3 +130,20 @@ func TestModelThatFailsToLoadIsTriedOnEachServerOnce(t *testing.T) {
 		t.Error("the caller does not get the server's message")
 	}
 }
+
+func TestCallsGoOnlyToZonesWithTheirModel(t *testing.T) {
+	b := newBed(t, nil)
+	b.discover("t")
+	b.attach("gpu", llama)
+	b.chat("1", "t")
+	b.step(&Event{Kind: EvGrant, Grant: &wire.Grant{ID: 1, From: "cpus", To: "z", Slots: 9, TTLMs: 1000}})
+	if acts := b.chat("2", "t"); find(acts, ActForward, "2") != nil {
+		t.Fatalf("forwarded to a zone without servers: %s", text(acts))
+	}
+	full := &wire.Grant{From: "gpus", To: "z", TTLMs: 1000, Models: b.z.allRoom(b.now).Models}
+	b.step(&Event{Kind: EvGrant, Grant: full})
+	b.attach("gpu")
+	if a := find(b.acts, ActForward, "2"); a == nil || a.To != "gpus" {
+		t.Errorf("not forwarded to the only zone with the model: %s", text(b.acts))
+	}
+}
