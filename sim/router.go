@@ -17,7 +17,7 @@ const (
 	NoRouter RouterKind = iota
 	// LeastConnections takes the server with the fewest open calls.
 	LeastConnections
-	// PreferLoaded does so among the servers that have the model loaded, if there are any.
+	// PreferLoaded does so among the servers that have the model loaded with a free place, if there are any.
 	PreferLoaded
 	// Weighted takes the server with the least (open calls + 1 + penalty) / speed. Only servers that would have to load
 	// the model get the penalty. The score is halved for the server that had the call's affinity key last.
@@ -92,6 +92,19 @@ func (b *backend) find(fn int32) *resident {
 	return nil
 }
 
+// callsOf counts a model's open calls.
+func (b *backend) callsOf(fn int32) (calls int) {
+	if m := b.find(fn); m != nil {
+		calls = m.calls
+	}
+	for _, c := range b.waiting {
+		if c.fn == fn {
+			calls++
+		}
+	}
+	return calls
+}
+
 func (r *router) memoryMB(fn int32) int { return r.fleet.cfg.Functions[fn].Spec.MemoryMB }
 
 // arrive sends a call to the server with the lowest score. Equal scores are drawn.
@@ -129,7 +142,7 @@ func (r *router) score(n *node, fn int32, key string) float64 {
 	score := float64(b.open + 1)
 	loaded := b.find(fn) != nil || slices.ContainsFunc(b.waiting, func(c *routed) bool { return c.fn == fn })
 	switch {
-	case r.Kind == LeastConnections, r.Kind == PreferLoaded && loaded:
+	case r.Kind == LeastConnections, r.Kind == PreferLoaded && loaded && b.callsOf(fn) < n.group.Server.Parallel:
 		return score
 	case r.Kind == PreferLoaded:
 		return score + math.MaxInt32
