@@ -135,7 +135,8 @@ func (l *Labels) Validate() error {
 		errs = append(errs, CheckName("ability", r))
 	}
 	if len(l.Models) > MaxModels {
-		return errors.Join(append(errs, fmt.Errorf("%w: %d models: want at most %d", ErrInvalid, len(l.Models), MaxModels))...)
+		return errors.Join(append(errs, fmt.Errorf("%w: %d models: want at most %d", ErrInvalid, len(l.Models),
+			MaxModels))...)
 	}
 	for _, m := range l.Models {
 		errs = append(errs, CheckModel(m))

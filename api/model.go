@@ -128,8 +128,8 @@ func FunctionOf(tenant string, m *ServedModel) Function {
 // IsModel reports whether f is a model of attached servers.
 func (f *Function) IsModel() bool { return f.Runtime == RuntimeModel }
 
-// SandboxKey names f's sandboxes in reports. It is Key, except for models: a server has one copy of each, which may have
-// been loaded before any tenant or version existed.
+// SandboxKey names f's sandboxes in reports. It is Key, except for models: a server has one copy of each, which may
+// have been loaded before any tenant or version existed.
 func (f *Function) SandboxKey() string {
 	if f.IsModel() {
 		return ModelKey(CanonicalModel(f.Model))

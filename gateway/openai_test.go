@@ -205,7 +205,8 @@ func TestOtherRoutesLeaveModelsAlone(t *testing.T) {
 	for _, route := range []string{
 		"PUT /v1/functions/NAME", "POST /v1/functions/NAME/versions", "PUT /v1/functions/NAME/aliases/a",
 		"POST /v1/functions/NAME/invoke", "GET /function/NAME/api/delete", "POST /async-function/NAME", "POST /run/NAME",
-		"POST /2015-03-31/functions/NAME/invocations", "GET /2015-03-31/functions/NAME", "DELETE /2015-03-31/functions/NAME",
+		"POST /2015-03-31/functions/NAME/invocations", "GET /2015-03-31/functions/NAME",
+		"DELETE /2015-03-31/functions/NAME",
 		"PUT /2015-03-31/functions/NAME/configuration", "POST /2015-03-31/functions/NAME/versions",
 	} {
 		if w := do(route, "{}"); w.Code != 400 || !strings.Contains(w.Body.String(), "POST /v1/chat/completions") {

@@ -129,8 +129,9 @@ func parseTokens(path string, text []byte) (tokens []Token, err error) {
 			break
 		}
 		if err != nil {
-			return nil, fmt.Errorf("gateway tokens %s: %w: want a list of {token, tenant, operator, access_key, call_only}: %w",
-				path, api.ErrInvalid, err)
+			return nil,
+				fmt.Errorf("gateway tokens %s: %w: want a list of {token, tenant, operator, access_key, call_only}: %w",
+					path, api.ErrInvalid, err)
 		}
 		if i := slices.IndexFunc(list, func(t Token) bool { return t.CallOnly == first }); i >= 0 {
 			return nil, fmt.Errorf(`gateway tokens %s: %w: token %d of tenant %s: want those with "call_only: true" at the `+

@@ -61,7 +61,8 @@ func TestMachinesAttachModelServers(t *testing.T) {
 	long := strings.Repeat("x", 300_000) // too large for a message
 	for model, addr := range map[string]string{"m": "127.0.0.1", "gpu": "127.0.0.1", "till": "127.0.0.3"} {
 		gateway := connect(t, dir, "https://"+net.JoinHostPort(addr, fmt.Sprint(values["ports.gateway"])))
-		body := fmt.Appendf(nil, `{"model": %q, "stream": true, "messages": [{"role": "user", "content": %q}]}`, model, long)
+		body := fmt.Appendf(nil, `{"model": %q, "stream": true, "messages": [{"role": "user", "content": %q}]}`, model,
+			long)
 		eventually(t, "chat with "+model, func() error {
 			res, err := gateway.Do(t.Context(), http.MethodPost, "/v1/chat/completions", nil, body)
 			if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// A node that stands for a model server runs nothing else. A loaded model is its one sandbox there, and has no artifact.
+// A node that stands for a model server runs nothing else. A loaded model is its one sandbox there, and has no
+// artifact.
 // The server can load and unload models by itself, so its state wins over what the node expects. It also expires them.
 
 // serverChanged takes over the server's models, memory and slots.

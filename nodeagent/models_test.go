@@ -12,7 +12,8 @@ import (
 // serves reports a server of 10 GB with the models a and b of 4 GB, and c of 30 GB.
 func (b *bed) serves(loaded ...string) {
 	s := &api.ModelServer{MemoryMB: 10000, Parallel: 2}
-	for _, m := range []api.ServedModel{{ID: "a", MemoryMB: 4000}, {ID: "b", MemoryMB: 4000}, {ID: "c", MemoryMB: 30000}} {
+	for _, m := range []api.ServedModel{{ID: "a", MemoryMB: 4000}, {ID: "b", MemoryMB: 4000},
+		{ID: "c", MemoryMB: 30000}} {
 		m.Name, m.Loaded = m.ID, slices.Contains(loaded, m.ID)
 		s.Models = append(s.Models, m)
 	}

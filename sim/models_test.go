@@ -52,7 +52,8 @@ func TestPopularModelMovesToTheFastServer(t *testing.T) {
 
 // A server that schedules itself never evicts a model that always has calls.
 func TestBusyModelDoesNotStarveAnother(t *testing.T) {
-	cfg := modelWorld([]Function{modelOf("a", 18, 5*time.Second), modelOf("b", 10, 2*time.Second)}, serversOf(1, 24, 4, 1))
+	cfg := modelWorld([]Function{modelOf("a", 18, 5*time.Second), modelOf("b", 10, 2*time.Second)},
+		serversOf(1, 24, 4, 1))
 	cfg.Streams = []Stream{callersOf(0, 12, 0), callersOf(1, 1, time.Minute)}
 	cfg.Streams[0].From, cfg.Streams[1].From = time.Second, time.Minute
 	stats := advance(t, cfg, 30*time.Minute).FunctionStats()

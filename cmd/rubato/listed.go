@@ -91,7 +91,8 @@ func (g *globals) showFunction(
 ) error {
 	i := slices.IndexFunc(fns, func(f client.Function) bool { return f.Name == name })
 	if i < 0 {
-		i = slices.IndexFunc(fns, func(f client.Function) bool { return f.Model != "" && f.Name == api.ModelFunction(name) })
+		i = slices.IndexFunc(fns,
+			func(f client.Function) bool { return f.Model != "" && f.Name == api.ModelFunction(name) })
 	}
 	if i < 0 {
 		return fmt.Errorf("%w: no function %q (run rubato functions to list them)", api.ErrNotFound, name)

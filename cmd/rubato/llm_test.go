@@ -42,7 +42,8 @@ func TestLLMOutput(t *testing.T) {
 			"servers and queues require an operator token\nMODEL\nllama3.2:latest\n"},
 		"fleet": {200, `{"servers": [
 			{"node": "g1", "zone": "core", "state": "up", "kind": "ollama", "memory_mb": 512, "parallel": 1, ` + idle + `},
-			{"node": "g1", "zone": "edge", "state": "drained", "kind": "ollama", "memory_mb": 512, "parallel": 1, ` + idle + `},
+			{"node": "g1", "zone": "edge", "state": "drained", "kind": "ollama", "memory_mb": 512, "parallel": 1,
+				` + idle + `},
 			{"node": "g2", "zone": "edge", "state": "down", "url": "http://g2", "down": "two\nlines"},
 			{"node": "g3", "zone": "edge", "state": "up", "kind": "ollama", "memory_mb": 8192, "memory_used_mb": 2048,
 				"parallel": 4, "running": 2, "tokens_per_s": 84.2,

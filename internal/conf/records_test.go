@@ -31,7 +31,8 @@ func TestListsOfRecords(t *testing.T) {
 		t.Helper()
 		cfg.Servers = nil
 		file, flags := filepath.Join(t.TempDir(), "c.yaml"), pflag.NewFlagSet("", pflag.ContinueOnError)
-		for _, err := range []error{os.WriteFile(file, []byte(yaml), 0o600), conf.BindFlags(flags, &cfg), flags.Parse(args)} {
+		for _, err := range []error{os.WriteFile(file, []byte(yaml), 0o600), conf.BindFlags(flags, &cfg),
+			flags.Parse(args)} {
 			if err != nil {
 				t.Fatal(err)
 			}

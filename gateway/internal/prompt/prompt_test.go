@@ -22,7 +22,8 @@ var accepted = map[string]Request{
 		Model: "m", TextBytes: 10 + 5 + 3 + 5, Beginning: []byte(`:[` + system + `,` + user),
 	},
 	`{"model":"m","messages":[1,{"content":[{"text":"123"},{"image_url":{"url":"data:AAAA"}}]}]}`: {
-		Model: "m", TextBytes: 1 + 5, Beginning: []byte(`:[1,{"content":[{"text":"123"},{"image_url":{"url":"data:AAAA"}}]}`),
+		Model: "m", TextBytes: 1 + 5,
+		Beginning: []byte(`:[1,{"content":[{"text":"123"},{"image_url":{"url":"data:AAAA"}}]}`),
 	},
 	`{"model":"m","prompt":"` + strings.Repeat("a", 998) + `","max_tokens":7}`: {
 		Model: "m", TextBytes: 1000, MaxTokens: 7, Beginning: []byte(`:"` + strings.Repeat("a", beginningBytes-2)),
