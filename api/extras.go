@@ -10,7 +10,7 @@ import (
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom, NoSketch, SingleServer, Named and Model need version 4.
+// AffinityFrom, NoSketch, SingleServer, Named, Model and S3 need version 4.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -47,6 +47,8 @@ type Extras struct {
 	// Named lists settings that the owner has chosen, although "rubato deploy" can detect them, like "command". That
 	// command keeps them in the next version, and detects the others again. Nothing else reads the list.
 	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`
+	// S3 names a store in the nodes' settings. The function reaches it through their caching proxy.
+	S3 string `msgpack:"s3,omitempty" json:"s3,omitempty"`
 	// Model is the name of the model of a function of RuntimeModel, as the first server listed it.
 	Model string `msgpack:"mdl,omitempty" json:"model,omitempty"`
 	// Description, Role and Tags are the owner's. Rubato stores them and does not use them.
@@ -225,6 +227,9 @@ func (e *Extras) validate(rt Runtime) error {
 	v.Require(!e.SingleServer || e.Web != nil, "single server: only for web servers")
 	v.Require(!e.SingleServer || len(e.Sites) == 1, "single server in %d zones: want one zone", len(e.Sites))
 	v.Add(e.AffinityFrom.Validate())
+	if e.S3 != "" {
+		v.Add(CheckName("s3 store", e.S3))
+	}
 	v.Require(e.Model == "" || rt == RuntimeModel, "model: only attached servers have models")
 	v.Require(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)
 	kept := e.KeptBytes()

@@ -7,6 +7,8 @@ type FunctionUse struct {
 	HeldMB int `json:"held_mb"`       // by an idle sandbox
 	PeakMB int `json:"peak_mb"`       // the most that a sandbox has held
 	Share  int `json:"core_permille"` // of a core that a call uses, in thousandths
+	// S3 sums the reads through the caching proxy.
+	S3 S3Use `json:"s3,omitzero"`
 	// AdvisedMB is the Advice for the declared memory. Only a gateway's answer has it.
 	AdvisedMB int `json:"advised_mb,omitempty"`
 	// Silent are zones that have not answered. Calls there may have used more.
@@ -16,6 +18,7 @@ type FunctionUse struct {
 // Add adds what another zone has measured: its calls, and values that are higher.
 func (u *FunctionUse) Add(o *FunctionUse) {
 	u.Calls += o.Calls
+	u.S3.Add(o.S3)
 	u.HeldMB, u.PeakMB, u.Share = max(u.HeldMB, o.HeldMB), max(u.PeakMB, o.PeakMB), max(u.Share, o.Share)
 	u.Silent = append(u.Silent, o.Silent...)
 }

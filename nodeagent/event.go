@@ -15,7 +15,8 @@ type EventKind uint8
 const (
 	// EvRun: a call arrived from the zone. Run.
 	EvRun EventKind = iota
-	// EvHello: a leader announced itself. Epoch, ByUse, Sums, Models. With Check, a standby asks for a report: Epoch.
+	// EvHello: a leader announced itself. Epoch, ByUse, Sums, Models, Hints.
+	// With Check, a standby asks for a report: Epoch.
 	EvHello
 	// EvFetched: ActFetch ended. Key, Err, and with Err also Outcome and Code (empty if the node is the cause).
 	EvFetched
@@ -26,7 +27,7 @@ const (
 	// EvStarted: ActStart ended. Sandbox, Err, and with Err also Outcome, Code and Result (its last output).
 	EvStarted
 	// EvExecuted: ActExec ended. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams,
-	// Broken, NotDelivered, Took, Body.
+	// Broken, NotDelivered, Took, Body, S3, Download.
 	EvExecuted
 	// EvWorking: the function answered a call some time ago, but still works. Sandbox, Run (that call).
 	// EvReady follows.
@@ -59,12 +60,15 @@ const (
 	EvLoad
 	// EvServer: the current state of the model server that the node stands for. It comes before any other event. Server.
 	EvServer
+	// EvCached: the S3 proxy has used an entry, or is about to fill it. Bytes is the space that it needs from now on; 0
+	// if it is gone. Key, Bytes, Upload.
+	EvCached
 )
 
 var eventNames = [...]string{
 	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
 	"deadline", "ack", "flush", "retire", "drain", "service", "tick", "stream_idle", "stream_closed", "load",
-	"server",
+	"server", "cached",
 }
 
 // Event is one input of Step.
@@ -98,7 +102,16 @@ type Event struct {
 	Sums bool
 	// Models: the leader understands model servers.
 	Models bool
-	Server *api.ModelServer
+	// Hints: the leader understands announcements of cached objects.
+	Hints bool
+	// Bytes is the size of an entry of the S3 proxy. Upload: a function has written it.
+	Bytes  int64
+	Upload bool
+	// S3 counts the sandbox's reads through the proxy since its last EvExecuted. Download is the time for which at least
+	// one miss was in progress.
+	S3       api.S3Use
+	Download time.Duration
+	Server   *api.ModelServer
 	// Out: accept no more calls.
 	Out bool
 	// Deleted: the whole function no longer exists.
@@ -162,7 +175,7 @@ const (
 	ActStop
 	// ActClose: close Sandbox. With Key, it is an eviction: also unload that model.
 	ActClose
-	// ActDropObject: delete the cached object Key.
+	// ActDropObject: delete the cached object Key. If api.IsS3Key, the S3 proxy has it.
 	ActDropObject
 	// ActDropArtifact: delete artifact Digest, and what was prepared from it.
 	ActDropArtifact

@@ -98,10 +98,10 @@ func (c *Config) labels() api.Labels {
 
 // Node owns the slots and caches of one node.
 type Node struct {
-	cfg   Config
-	boot  uint64
-	began time.Time // time of the first step
-	epoch api.Epoch // the highest so far; the shell has saved it on disk
+	cfg        Config
+	boot       uint64
+	began, now time.Time // times of the first step and of this one
+	epoch      api.Epoch // the highest so far; the shell has saved it on disk
 	// greeted is the epoch of the last leader whose hello has come.
 	greeted api.Epoch
 
@@ -145,6 +145,7 @@ type Node struct {
 	server            *api.ModelServer
 	leaderTakesModels bool
 	gpu               gpuClock
+	leaderTakesHints  bool // from the last hello, see announce
 }
 
 // New returns a node. epoch is the highest one that the shell has on disk. boot is a number that grows with each
@@ -164,7 +165,7 @@ func New(cfg Config, boot uint64, epoch api.Epoch) (*Node, error) {
 
 // Step handles one event, and appends the actions to out. Carry them out in this order.
 func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
-	if n.began.IsZero() {
+	if n.now = now; n.began.IsZero() {
 		n.began = now
 	}
 	if n.server != nil {
@@ -195,6 +196,8 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.loadMeasured(now, ev, out)
 	case EvServer:
 		out = n.serverChanged(now, ev.Server, out)
+	case EvCached:
+		out = n.cached(ev, out)
 	case EvMeasured:
 		out = n.measured(ev, out)
 	case EvCancel:
@@ -242,7 +245,7 @@ func (n *Node) hello(now time.Time, ev *Event, out []Action) []Action {
 			return out
 		}
 		out, n.sums, n.greeted = n.countByUse(n.cfg.ByUse && ev.ByUse, out), ev.Sums, ev.Epoch
-		n.leaderTakesModels = ev.Models
+		n.leaderTakesModels, n.leaderTakesHints = ev.Models, ev.Hints
 	}
 	if ev.Epoch == n.epoch {
 		return n.report(out)

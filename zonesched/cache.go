@@ -104,13 +104,12 @@ func (n *node) holdOnly(keys map[uint64]bool) {
 func (ca *cache) missing(c *call, holds int) int64 {
 	var b int64
 	for i, o := range c.inputs {
-		if i+1 == holds {
-			continue
-		}
-		if ca.filter.lacks(o.key) {
+		switch {
+		case i+1 == holds && !o.hint:
+		case ca.filter.lacks(o.key):
 			b += o.bytes
-		} else if _, ok := ca.objects[o.key]; !ok {
-			b += o.bytes
+		default: // of a hinted object, it may have only some ranges
+			b += max(o.bytes-ca.objects[o.key], 0)
 		}
 	}
 	return b

@@ -53,7 +53,7 @@ func (z *Zone) recordEnd(now time.Time, c *call, a *wire.Answer) {
 		if c.run.node != nil {
 			node, since = c.run.node.index, c.run.at
 		}
-		d.LookBackCut(now, &c.fn.history, node, since, c.inv.InputBytes())
+		d.LookBackCut(now, &c.fn.history, node, since, c.inputBytes)
 	}
 	d.Ended, d.Code, d.Timing, d.TotalMs = true, a.Code, a.Timing, ms(now.Sub(c.arrived))
 	d.Message = record.Brief(a.Message)

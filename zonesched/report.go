@@ -205,6 +205,20 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 	for i := range m.Sandboxes {
 		n.setSandbox(now, &m.Sandboxes[i])
 	}
+	n.applyObjects(m)
+	n.load.usedMB = m.MemUsedMB
+	if m.SeenSeq == 0 || m.Epoch != epoch {
+		return
+	}
+	for _, r := range n.running {
+		if r.seq > m.SeenSeq && !r.adopted {
+			n.reapply(r, m)
+		}
+	}
+}
+
+// applyObjects applies the changes of n's cache.
+func (n *node) applyObjects(m *wire.Completion) {
 	for i := range m.Objects {
 		key := api.Hash(m.Objects[i].Key)
 		n.hold(key, m.Objects[i].Bytes)
@@ -214,15 +228,6 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 		key := api.Hash(k)
 		if bytes := n.unhold(key); bytes > 0 {
 			n.cache.ghosts.evicted(key, bytes, n.cache.bytes, &n.fleet.comeback)
-		}
-	}
-	n.load.usedMB = m.MemUsedMB
-	if m.SeenSeq == 0 || m.Epoch != epoch {
-		return
-	}
-	for _, r := range n.running {
-		if r.seq > m.SeenSeq && !r.adopted {
-			n.reapply(r, m)
 		}
 	}
 }

@@ -85,6 +85,7 @@ func (z *Zone) FunctionUse(id string) (u api.FunctionUse) {
 		m, places := &f.h.use, f.spec.CallsPerSandbox()
 		u = api.FunctionUse{
 			Calls: m.calls, HeldMB: places * m.heldMB, PeakMB: places * m.mostMB, Share: int(math.Ceil(m.share.v)),
+			S3: m.s3,
 		}
 	}
 	return u

@@ -38,7 +38,7 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "":
+	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "":
 		return 4
 	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
 		e.Package == api.PackageImage:
@@ -55,7 +55,7 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // for people and for the function URL, except CallerHeaders: without these, a caller could get the response for
 // another one, and a demanded isolation. Without HoldMemory and Isolated they run it as they run all functions.
 // Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
-// AffinityFrom a function is only slower, and they make no sketches.
+// AffinityFrom and S3 a function is only slower, and they make no sketches.
 func RunsFrom(f *api.Function) int {
 	if len(f.Sites) > 0 || f.IsModel() {
 		return pinsFrom
@@ -68,7 +68,7 @@ func RunsFrom(f *api.Function) int {
 	e := f.Extras
 	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
 	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch, e.Named = nil, false, "", "", "", false, nil
-	if e.Used() {
+	if e.S3 = ""; e.Used() {
 		return 2
 	}
 	return nameVersion(f.Name)

@@ -71,7 +71,7 @@ func (s *scheduler) greet(node string) {
 	}
 	s.sendDenyList(subject("deny"))
 	s.conn.Send(subject("hello"),
-		&wire.Hello{Epoch: s.core.Epoch(), Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true})
+		&wire.Hello{Epoch: s.core.Epoch(), Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true, Hints: true})
 }
 
 // dispatch sends a call to its node. If that fails, the core gets an event as if the node had rejected it, so that no
