@@ -42,6 +42,8 @@ type NodeView struct {
 	// Server is the model server that the node stands for, or nil. Its Sandboxes count places: Busy is the number of
 	// calls of a model.
 	Server *api.ModelServer `json:"server,omitempty"`
+	// S3Stores are as in wire.Heartbeat.
+	S3Stores []wire.S3Store `json:"s3_stores,omitempty"`
 	// Checkup is what the node last said about itself. It is nil for nodes of older releases.
 	Checkup *wire.Checkup `json:"-"`
 }
@@ -135,6 +137,7 @@ func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.busyMB,
 		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
 		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), Checkup: n.contact.checkup, Server: n.spec.server,
+		S3Stores: n.s3Stores,
 	}
 	if times, since := n.slower(); times > 0 && n.health.live && n.spec.server == nil { // servers are unequal by nature
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))

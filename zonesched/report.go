@@ -149,7 +149,7 @@ func (n *node) restart(now time.Time) (lost []*running) {
 func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	fl.setLabels(n, &hb.Labels)
 	n.health.live, n.health.draining, n.health.deaf = true, hb.Draining, false
-	n.contact.lastSeen, n.seq.boot = now, hb.Boot
+	n.contact.lastSeen, n.seq.boot, n.s3Stores = now, hb.Boot, hb.S3Stores
 	spec := specOf(hb)
 	if spec.server != nil && spec.className != "" {
 		spec.class = fl.serverClass(spec.className)

@@ -96,6 +96,21 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.server(&to.Server)
 		case "dn":
 			list(r, &to.Deny, (*reader).text)
+		case "s3":
+			list(r, &to.S3Stores, (*reader).store)
+		default:
+			r.giveUp()
+		}
+	}
+}
+
+func (r *reader) store(to *S3Store) {
+	for key := range r.keys {
+		switch string(key) {
+		case "n":
+			r.text(&to.Name)
+		case "t":
+			list(r, &to.Tenants, (*reader).text)
 		default:
 			r.giveUp()
 		}

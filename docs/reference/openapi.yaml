@@ -2007,6 +2007,14 @@ components:
         slow_for_ms: {type: number, description: How long the node has been slow.}
         sandboxes: {type: [array, 'null'], items: {$ref: '#/components/schemas/Sandboxes'}}
         server: {$ref: '#/components/schemas/ModelServer'}
+        s3_stores: {type: array, items: {$ref: '#/components/schemas/S3Store'}}
+    S3Store:
+      description: An S3 store in a node's settings.
+      type: object
+      required: [name, tenants]
+      properties:
+        name: {type: string}
+        tenants: {type: [array, 'null'], items: {type: string}, description: 'Who may use it; `*` stands for all.'}
     ModelServer:
       description: The attached server that a node stands for.
       type: object
