@@ -54,7 +54,7 @@ var layers = []place{
 	{"messaging/natsbus", layerAdapters}, {"messaging/membus", layerAdapters},
 	{"membership/etcdreg", layerAdapters}, {"membership/memreg", layerAdapters},
 	{"sandbox/process", layerAdapters}, {"sandbox/wasm", layerAdapters},
-	{"sandbox/fake", layerAdapters}, {"sandbox/attached", layerAdapters},
+	{"sandbox/fake", layerAdapters}, {"sandbox/attached", layerAdapters}, {"sandbox/s3cache", layerAdapters},
 	{"objectstore/jsstore", layerAdapters},
 	{"objectstore/memstore", layerAdapters}, {"objectstore/sitestore", layerAdapters},
 	{"objectstore/tidy", layerAdapters},
