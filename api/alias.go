@@ -1,6 +1,9 @@
 package api
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"regexp"
 	"slices"
@@ -39,6 +42,12 @@ func (p *Published) Choose(qualifier string, draw int) (version uint64, ok bool)
 		}
 	}
 	return 0, false
+}
+
+// Draw returns the call's draw for Choose. A retry with the same idempotency key has the same one.
+func (i *Invocation) Draw() int {
+	sum := sha256.Sum256([]byte(cmp.Or(i.IdemKey, i.ID)))
+	return int(binary.BigEndian.Uint32(sum[:]) % MaxPermille)
 }
 
 // Empty reports whether there is nothing to keep.

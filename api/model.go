@@ -42,11 +42,19 @@ type ModelServer struct {
 	Down string `msgpack:"d,omitempty" json:"down,omitempty"`
 	// MemoryMB is how much its loaded models may take together.
 	MemoryMB int `msgpack:"m" json:"memory_mb"`
+	// MemoryBasis is MemoryEstimated or MemoryUnknown; empty if an operator has set MemoryMB.
+	MemoryBasis string `msgpack:"mb,omitempty" json:"memory_basis,omitempty"`
 	// Parallel is how many calls one loaded model runs at once.
 	Parallel int `msgpack:"p" json:"parallel"`
 	// Models are sorted by Name.
 	Models []ServedModel `msgpack:"md,omitempty" json:"models"`
 }
+
+// Values of ModelServer.MemoryBasis.
+const (
+	MemoryEstimated = "estimated" // from evictions
+	MemoryUnknown   = "unknown"   // MemoryMB is the sum of all models, so it limits nothing
+)
 
 // ServedModel is one model of a server.
 type ServedModel struct {

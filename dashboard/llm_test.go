@@ -16,7 +16,7 @@ func TestIntegrationModelServersAreShown(t *testing.T) {
 	view := func(state string) http.Handler {
 		return cluster(map[string]string{"/llm": fmt.Sprintf(`{"more":0,"missing":["far"],"servers":[
 			{"node":"gpu1","zone":"edge","state":"up","url":"http://gpu1:11434","kind":"ollama","memory_mb":8192,
-				"memory_used_mb":6144,"parallel":4,"running":2,"tokens_per_s":84,"models":[
+				"memory_basis":"estimated","memory_used_mb":6144,"parallel":4,"running":2,"tokens_per_s":84,"models":[
 				{"name":"llama3.2","state":"loaded","memory_mb":2048,"running":2,"tokens_per_s":42},
 				{"name":%q,"state":%q,"memory_mb":4096,"running":0,"tokens_per_s":0},
 				{"name":"qwen3","state":"available","memory_mb":5000,"running":0,"tokens_per_s":0}]},
@@ -38,7 +38,7 @@ func TestIntegrationModelServersAreShown(t *testing.T) {
 			view.innerText].join(" ");`)
 	for _, want := range []string{"0 25% 50% Models", "no response from far",
 		"2 servers, 1 down. 2 calls running, 3 waiting.",
-		"84\ntokens/s", "6 GB of 8 GB", "llama3.2 2 GB · 2 calls · 42 tokens/s per call",
+		"84\ntokens/s", "6 GB of 8 GB (estimated)", "llama3.2 2 GB · 2 calls · 42 tokens/s per call",
 		"qwen3\t0\t3\t4.2 s\t4.9 GB\t–\tgpu1"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in:\n%s", want, got)

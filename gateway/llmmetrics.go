@@ -57,7 +57,9 @@ func (m llmMetrics) Collect(out chan<- prometheus.Metric) {
 		gauge("rubato_llm_server_loaded_models", "Models that are loaded.", server, loaded)
 		gauge("rubato_llm_server_running", "Running calls.", server, float64(s.Running))
 		gauge("rubato_llm_server_tokens_per_second", "Estimated output of the running calls.", server, s.TokensPerS)
-		gauge("rubato_llm_server_memory_total_bytes", "Memory for models.", server, mib*float64(s.MemoryMB))
+		if s.MemoryBasis != api.MemoryUnknown {
+			gauge("rubato_llm_server_memory_total_bytes", "Memory for models.", server, mib*float64(s.MemoryMB))
+		}
 		gauge("rubato_llm_server_memory_used_bytes", "Memory of the models that are loaded or loading.", server,
 			mib*float64(s.MemoryUsedMB))
 	}

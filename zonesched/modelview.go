@@ -23,12 +23,13 @@ type ServerView struct {
 	Zone string `json:"zone"`
 	// State is ServerUp or ServerDown, or the state of its node if that is not NodeLive.
 	State string `json:"state"`
-	// URL, Kind, Down, MemoryMB and Parallel are those of api.ModelServer.
-	URL      string `json:"url"`
-	Kind     string `json:"kind,omitempty"`
-	Down     string `json:"down,omitempty"`
-	MemoryMB int    `json:"memory_mb"`
-	Parallel int    `json:"parallel"`
+	// URL, Kind, Down, MemoryMB, MemoryBasis and Parallel are those of api.ModelServer.
+	URL         string `json:"url"`
+	Kind        string `json:"kind,omitempty"`
+	Down        string `json:"down,omitempty"`
+	MemoryMB    int    `json:"memory_mb"`
+	MemoryBasis string `json:"memory_basis,omitempty"`
+	Parallel    int    `json:"parallel"`
 	// MemoryUsedMB is what the models take that are loaded or loading.
 	MemoryUsedMB int `json:"memory_used_mb"`
 	Running      int `json:"running"` // calls
@@ -98,7 +99,7 @@ func (z *Zone) serverView(n *node) ServerView {
 	s := n.spec.server
 	v := ServerView{
 		Node: n.name, Zone: z.cfg.Zone, State: n.state(), URL: s.URL, Kind: s.Kind, MemoryMB: s.MemoryMB,
-		Parallel: s.Parallel, Models: []ModelOnServer{},
+		MemoryBasis: s.MemoryBasis, Parallel: s.Parallel, Models: []ModelOnServer{},
 	}
 	if !n.health.live { // its last report is stale
 		return v

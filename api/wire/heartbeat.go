@@ -284,6 +284,8 @@ func (r *reader) server(to **api.ModelServer) {
 			r.text(&s.Down)
 		case "m":
 			whole(r, &s.MemoryMB)
+		case "mb":
+			r.text(&s.MemoryBasis)
 		case "p":
 			whole(r, &s.Parallel)
 		case "md":

@@ -25,8 +25,8 @@ func newLLM(g *globals) *cobra.Command {
 		Long: `Show the model servers of all zones, such as Ollama or vLLM, which models are loaded where, and
 the calls that wait. Without an operator token, list only the models that you can call. Columns include:
 
-  MEMORY             of loaded and loading models, and the server's total,
-                     which is an estimate unless attach.memory_mb is set
+  MEMORY             of loaded and loading models, and the server's total:
+                     unknown (?) or estimated (~) without attach.memory_mb
   PARALLEL           calls that one model runs at once on the server
   CALLS              running calls
   TOKENS/S           estimated output of all running calls
@@ -73,6 +73,16 @@ func modelInstead(ctx context.Context, c *client.Client, name string, err error)
 	return f.Name, f.Model != ""
 }
 
+// versionsOf lists the versions of a function. It rejects a model, by its own name or by that of its function.
+func versionsOf(ctx context.Context, c *client.Client, name string) ([]client.Function, error) {
+	known, err := c.Versions(ctx, name)
+	if _, ok := modelInstead(ctx, c, name, err); ok || len(known) > 0 && known[0].Model != "" {
+		return nil, fmt.Errorf("%s is a model, which has no versions: its servers decide which weights it has "+
+			"(rubato llm lists them)", name)
+	}
+	return known, err
+}
+
 // listModels prints the models that a tenant can call.
 func (g *globals) listModels(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	names, err := c.Models(ctx)
@@ -110,7 +120,7 @@ func printLLM(w io.Writer, v *zonesched.ModelServers) error {
 			if s.Running > 0 && s.TokensPerS == 0 { // not measured yet
 				rate = "-"
 			}
-			row(s.Node, s.Zone, s.State, s.Kind, memoryUsed(s.MemoryUsedMB, s.MemoryMB), s.Parallel, s.Running, rate)
+			row(s.Node, s.Zone, s.State, s.Kind, serverMemory(s), s.Parallel, s.Running, rate)
 		}
 	})
 	for i := range v.Servers {
@@ -194,10 +204,16 @@ func printQueues(w io.Writer, queues []zonesched.ModelQueue) error {
 	})
 }
 
-// memoryUsed formats a part of a server's memory, like "9.5/24.0 GB".
-func memoryUsed(usedMB, totalMB int) string {
-	used, unit := inUnitOf(usedMB, totalMB)
-	total, _ := inUnitOf(totalMB, totalMB)
+// serverMemory formats the used and the total memory of a server, like "9.5/24.0 GB".
+func serverMemory(s *zonesched.ServerView) string {
+	used, unit := inUnitOf(s.MemoryUsedMB, s.MemoryMB)
+	total, _ := inUnitOf(s.MemoryMB, s.MemoryMB)
+	switch s.MemoryBasis {
+	case api.MemoryUnknown:
+		total = "?"
+	case api.MemoryEstimated:
+		total = "~" + total
+	}
 	return used + "/" + total + " " + unit
 }
 

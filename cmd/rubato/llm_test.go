@@ -43,7 +43,7 @@ func TestLLMOutput(t *testing.T) {
 		"fleet": {200, `{"servers": [
 			{"node": "g1", "zone": "core", "state": "up", "kind": "ollama", "memory_mb": 512, "parallel": 1, ` + idle + `},
 			{"node": "g1", "zone": "edge", "state": "drained", "kind": "ollama", "memory_mb": 512, "parallel": 1,
-				` + idle + `},
+				"memory_basis": "estimated", ` + idle + `},
 			{"node": "g2", "zone": "edge", "state": "down", "url": "http://g2", "down": "two\nlines"},
 			{"node": "g3", "zone": "edge", "state": "up", "kind": "ollama", "memory_mb": 8192, "memory_used_mb": 2048,
 				"parallel": 4, "running": 2, "tokens_per_s": 84.2,
@@ -51,7 +51,7 @@ func TestLLMOutput(t *testing.T) {
 			"queues": [{"zone": "edge", "model": "a", "waiting": 3, "longest_wait_ms": 4210}]}`,
 			`SERVER ZONE STATE KIND MEMORY PARALLEL CALLS TOKENS/S
 g1 core up ollama 0/512 MB 1 0 0
-g1 edge drained ollama 0/512 MB 1 0 0
+g1 edge drained ollama 0/~512 MB 1 0 0
 g2 edge down - - - - -
 g3 edge up ollama 2.0/8.0 GB 4 2 84
 
@@ -116,9 +116,12 @@ func TestCommandsWithAModelServer(t *testing.T) {
 	}
 
 	prints("llm", 0, "hf.co/acme/tiny:q4 gpu available")
+	prints("llm", 0, "/? ")
 	prints("functions", 0, "default hf.co/acme/tiny:q4 1 model")
 	prints("functions "+model, 0, "this model is the function "+api.ModelFunction(model))
 	prints("logs "+model, 1, "its servers keep its logs")
+	prints("versions "+model, 1, "is a model, which has no versions")
+	prints("rollback "+model, 1, "is a model, which has no versions")
 	prints("invoke "+model, 1, "/v1/chat/completions")
 	prints("delete "+model, 1, "remove it there first")
 	await("doctor", "NOTE node edge/gpu: its model server does not report its memory")

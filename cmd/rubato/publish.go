@@ -22,7 +22,7 @@ func newVersions(g *globals) *cobra.Command {
 without a version or alias run the latest one.`,
 		Example: "  rubato versions thumb",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
-			known, err := c.Versions(ctx, a[0])
+			known, err := versionsOf(ctx, c, a[0])
 			if err != nil {
 				return err
 			}
@@ -190,7 +190,7 @@ on the version they started with. A second rollback reverts the first. As with d
 on a node before it receives calls.`,
 		Example: "  rubato rollback wordcount",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
-			known, err := c.Versions(ctx, a[0])
+			known, err := versionsOf(ctx, c, a[0])
 			if err != nil {
 				return err
 			}

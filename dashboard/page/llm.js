@@ -13,7 +13,8 @@ const pollInterval = 1000;
  * The response to /v1/llm; docs/reference/openapi.yaml describes its fields.
  * @typedef {{name: string, state: string, memory_mb: number, running: number, tokens_per_s: number}} Model
  * @typedef {{node: string, zone: string, state: string, url: string, kind?: string, down?: string, memory_mb: number,
- *   memory_used_mb: number, parallel: number, running: number, tokens_per_s: number, models: Model[]}} Server
+ *   memory_basis?: string, memory_used_mb: number, parallel: number, running: number, tokens_per_s: number,
+ *   models: Model[]}} Server
  * @typedef {{model: string, waiting: number, longest_wait_ms: number}} Queue
  * @typedef {{servers: Server[], more: number, queues: Queue[], missing: string[]}} View
  */
@@ -98,12 +99,15 @@ function card(server) {
 function load(server) {
   const models = server.models.filter(resident);
   const rate = server.running && !server.tokens_per_s ? null : server.tokens_per_s; // null: not measured yet
+  const unknown = server.memory_basis === "unknown";
+  const total = unknown ? " in use, total unknown" :
+    ` of ${memory(server.memory_mb)}${server.memory_basis ? " (estimated)" : ""}`;
   return [
     el("div", {class: "stats"}, stat(few(rate), "tokens/s"), stat(String(server.running), "calls running"),
       stat(String(server.parallel), "parallelism")),
-    el("p", {}, `Memory: ${memory(server.memory_used_mb)} of ${memory(server.memory_mb)}`),
+    el("p", {}, `Memory: ${memory(server.memory_used_mb)}${total}`),
     // The list below says the same as the bar.
-    el("div", {class: "meter models", "aria-hidden": "true"}, models.map(model => {
+    !unknown && el("div", {class: "meter models", "aria-hidden": "true"}, models.map(model => {
       const part = el("i", {class: model.state, title: model.name});
       part.style.width = `${100 * model.memory_mb / Math.max(server.memory_mb, server.memory_used_mb, 1)}%`;
       part.style.backgroundColor = color(model.name);

@@ -2024,6 +2024,10 @@ components:
         kind: {type: string, enum: [ollama, openai], description: Missing until the server has responded.}
         down: {type: string, description: Why it cannot take calls.}
         memory_mb: {type: integer, description: Memory for all loaded models.}
+        memory_basis:
+          type: string
+          enum: [estimated, unknown]
+          description: Absent if `memory_mb` is configured. If it is unknown, `memory_mb` is the sum of all models.
         parallel: {type: integer, description: Concurrent calls of one loaded model.}
         models: {type: [array, 'null'], items: {$ref: '#/components/schemas/ServedModel'}}
     ServedModel:
@@ -2391,6 +2395,7 @@ components:
         kind: {type: string, enum: [ollama, openai]}
         down: {type: string, description: Why the server cannot take calls.}
         memory_mb: {type: integer}
+        memory_basis: {type: string, enum: [estimated, unknown], description: As in ModelServer.}
         parallel: {type: integer, description: Calls that one model runs at once.}
         memory_used_mb: {type: integer, description: Memory of loaded and loading models.}
         running: {type: integer}

@@ -117,7 +117,7 @@ func TestRemarksNameGuessedSettings(t *testing.T) {
 		t.Error("without settings: ", r)
 	}
 	n := attach(t, attached.Config{URL: o.URL, MemoryMB: 500, Parallel: 2})
-	if s := n.State(); n.remarks() != "" || s.MemoryMB != 500 || s.Parallel != 2 {
+	if s := n.State(); n.remarks() != "" || s.MemoryMB != 500 || s.MemoryBasis != "" || s.Parallel != 2 {
 		t.Errorf("with settings: %+v, %s", s, n.remarks())
 	}
 }

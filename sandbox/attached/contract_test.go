@@ -149,7 +149,7 @@ func learnsMemory(t *testing.T, n *node, _ servertest.AnyOllama) {
 		t.Fatalf("a limit of %d MB before any eviction, with %d MB loaded", limit, full)
 	}
 	n.load("a")
-	if _, now := n.loaded(); n.State().MemoryMB != max(full, now) {
+	if _, now := n.loaded(); n.State().MemoryMB != max(full, now) || n.State().MemoryBasis != api.MemoryEstimated {
 		t.Errorf("a limit of %d MB, after %d MB and %d MB were loaded", n.State().MemoryMB, full, now)
 	}
 }

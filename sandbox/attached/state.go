@@ -82,7 +82,7 @@ func (s *Server) use(model string) (c *copyState, release func()) {
 func (s *Server) publishLocked() {
 	state := &api.ModelServer{
 		URL: s.client.base, Kind: s.kind, Models: s.modelsLocked(),
-		Parallel: cmp.Or(s.cfg.Parallel, s.slots, defaultParallel),
+		Parallel: cmp.Or(s.cfg.Parallel, s.slots, defaultParallel), MemoryBasis: api.MemoryUnknown,
 	}
 	if s.down != nil {
 		state.Down = printable(s.down.Error())
@@ -92,7 +92,11 @@ func (s *Server) publishLocked() {
 	}
 	if s.kind != api.ServerOpenAI {
 		state.Parallel = cmp.Or(s.cfg.Parallel, 1)
-		state.MemoryMB = cmp.Or(s.cfg.MemoryMB, s.limit.estimateMB(time.Now()), state.MemoryMB)
+		if s.cfg.MemoryMB > 0 {
+			state.MemoryMB, state.MemoryBasis = s.cfg.MemoryMB, ""
+		} else if mb := s.limit.estimateMB(time.Now()); mb > 0 {
+			state.MemoryMB, state.MemoryBasis = mb, api.MemoryEstimated
+		}
 	}
 	state.MemoryMB = max(state.MemoryMB, 1)
 	if !reflect.DeepEqual(state, s.state.Load()) {

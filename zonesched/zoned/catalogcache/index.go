@@ -2,8 +2,6 @@ package catalogcache
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"iter"
 	"slices"
@@ -62,10 +60,8 @@ func (x *Index) Resolve(inv *api.Invocation) (*api.Invocation, error) {
 	if _, ok := x.Function(inv.FunctionID()); !ok {
 		return nil, fmt.Errorf("%w: no function %q", api.ErrNotFound, inv.Function)
 	}
-	// A retry with the same idempotency key gets the same one of an alias' two versions.
-	sum := sha256.Sum256([]byte(cmp.Or(inv.IdemKey, inv.ID)))
 	published := x.Published(inv.FunctionID())
-	version, ok := published.Choose(inv.Qualifier, int(binary.BigEndian.Uint32(sum[:])%api.MaxPermille))
+	version, ok := published.Choose(inv.Qualifier, inv.Draw())
 	if !ok {
 		return nil, fmt.Errorf("%w: function %s has no published version or alias %q", api.ErrNotFound,
 			inv.Function, inv.Qualifier)
