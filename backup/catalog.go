@@ -187,7 +187,8 @@ func (s *site) change(ctx context.Context, cmd catalog.Command) (uint64, error) 
 	if err != nil {
 		return 0, err
 	}
-	r, err := request[wire.Reply](ctx, s, wire.SubjectControl, &wire.Control{RequestID: cmd.RequestID, Command: b})
+	control := &wire.Control{RequestID: cmd.RequestID, Command: b, Reads: catalog.LogVersion}
+	r, err := request[wire.Reply](ctx, s, wire.SubjectControl, control)
 	if err != nil {
 		return 0, err
 	}

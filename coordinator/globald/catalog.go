@@ -30,7 +30,7 @@ type catalogService struct {
 // onControl commits a change.
 func (s *catalogService) onControl(c *wire.Control, replyTo string) {
 	s.self.spawn(requestTimeout, func(ctx context.Context) {
-		r, err := s.apply(ctx, c.Command)
+		r, err := s.apply(ctx, c)
 		if err != nil {
 			r = catalog.Result{Code: api.CodeOf(err), Message: err.Error()}
 		}
@@ -39,8 +39,8 @@ func (s *catalogService) onControl(c *wire.Control, replyTo string) {
 }
 
 // apply commits an encoded command, if its tenant may have what the command adds.
-func (s *catalogService) apply(ctx context.Context, raw []byte) (catalog.Result, error) {
-	cmd, err := catalog.DecodeCommand(raw)
+func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Result, error) {
+	cmd, err := catalog.DecodeCommand(c.Command)
 	if err != nil {
 		return catalog.Result{}, err
 	}
@@ -51,6 +51,9 @@ func (s *catalogService) apply(ctx context.Context, raw []byte) (catalog.Result,
 	defer release()
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.self.raft.Apply(ctx, cmd)
+	}
+	if err := s.checkKeepsS3(cmd.Function, c.Reads); err != nil {
+		return catalog.Result{}, err
 	}
 	s.artifacts.Naming.RLock()
 	defer s.artifacts.Naming.RUnlock()

@@ -45,6 +45,25 @@ func deploy(ctx context.Context, log *slog.Logger, cmd catalog.Command,
 	return apply(ctx, cmd)
 }
 
+// checkKeepsS3 rejects a new version from a gateway of 1a12ec2b or earlier, if the function has an S3 store. That
+// gateway does not see the setting, so it would remove it without its owner's knowledge.
+func (s *catalogService) checkKeepsS3(f *api.Function, senderReads int) error {
+	if senderReads > 0 {
+		return nil
+	}
+	store := ""
+	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {
+		if known := c.Function(f.Tenant, f.Name); known != nil && known.Current() != nil {
+			store = known.Current().S3
+		}
+	})
+	if err == nil && store != "" {
+		err = fmt.Errorf("%w: function %s has the S3 store %s, which this gateway would remove, because it runs an "+
+			"older release. Deploy through an upgraded gateway", api.ErrInvalid, f.Name, store)
+	}
+	return err
+}
+
 // upgradeSecret gives a secret to a catalogue that has functions from releases up to 1a12ec2b. An empty catalogue gets
 // it with its first function, so that it is still empty for "rubato restore".
 func (s *catalogService) upgradeSecret() {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
@@ -51,5 +53,27 @@ func TestNewFunctionsAreHeldAndIsolated(t *testing.T) {
 				t.Errorf("stored %+v, %v; want held %v, isolated %v", stored, err, tt.held, tt.isolated)
 			}
 		})
+	}
+}
+
+func TestOlderGatewaysCannotRemoveAnS3Store(t *testing.T) {
+	b := newBed(t, 1, quick, nil)
+	b.artifact(function("f"))
+	deploy := func(id, store string, reads int) wire.Reply {
+		f := function("f")
+		f.S3 = store
+		raw, err := catalog.EncodeCommand(catalog.Command{Kind: catalog.PutFunction, RequestID: id, Function: f})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return request[wire.Reply](b, wire.SubjectControl, &wire.Control{RequestID: id, Command: raw, Reads: reads})
+	}
+	deploy("a", "minio", catalog.LogVersion)
+	if r := deploy("b", "", 0); r.Code != api.CodeInvalid || !strings.Contains(r.Message, "S3 store minio") {
+		t.Errorf("an older gateway got %+v", r)
+	}
+	deploy("c", "", catalog.LogVersion)
+	if r := deploy("d", "", 0); r.Version != 3 {
+		t.Errorf("after the store was removed, an older gateway got %+v", r)
 	}
 }

@@ -96,7 +96,7 @@ func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (r wire.Reply
 	if err := cmd.Validate(); err != nil {
 		return r, err
 	}
-	request := &wire.Control{RequestID: cmd.RequestID}
+	request := &wire.Control{RequestID: cmd.RequestID, Reads: catalog.LogVersion}
 	if request.Command, err = catalog.EncodeCommand(cmd); err != nil {
 		return r, err
 	}
