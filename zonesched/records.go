@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -36,6 +37,14 @@ func (z *Zone) describe(d *record.Decision, c *call) {
 	for i := range c.inv.Inputs[:min(len(c.inv.Inputs), api.MaxInputs)] {
 		o := &c.inv.Inputs[i]
 		d.Inputs = append(d.Inputs, record.Input{Hash: api.Hash(o.Key), Bytes: o.Bytes})
+	}
+	d.S3 = c.fn.spec.S3
+	for _, o := range c.inv.Hints[:min(len(c.inv.Hints), api.MaxInputs)] {
+		hint := record.Input{Hash: api.Hash(o.Key)}
+		if i := slices.IndexFunc(c.inputs, func(in input) bool { return in.key == hint.Hash }); i >= 0 {
+			hint.Bytes = c.inputs[i].bytes
+		}
+		d.Hints = append(d.Hints, hint)
 	}
 }
 

@@ -326,7 +326,7 @@ func (r *recording) call(z *recordedZone, d *zonesched.Decision) error {
 		Sketch: d.Sketch, KeyRank: d.KeyRank,
 		Code: d.Code, Decision: d.Kind, Node: t.Node, Start: d.Start, DelayMs: t.DelayMs, QueueMs: t.QueueMs,
 		FetchMs: t.FetchMs, InitMs: t.InitMs, RunMs: t.RunMs, NetMs: t.NetMs,
-		TotalMs: d.TotalMs, FetchedBytes: t.FetchedBytes,
+		TotalMs: d.TotalMs, FetchedBytes: t.FetchedBytes, S3: t.S3,
 		Policy: d.Policy, Share: d.Share, Clause: d.Clause, Mode: d.Mode, Model: d.ModelVersion, Propensity: d.Propensity,
 	}
 	if t.Zone != z.name && t.Zone != "" {

@@ -121,6 +121,9 @@ The table has one row per candidate node, and * marks the chosen one. Columns in
 			if e.Model != "" {
 				heading = strings.Replace(heading, "SANDBOX", "MODEL", 1)
 			}
+			if len(e.Hints) > 0 {
+				heading = strings.Replace(heading, "TO FETCH", "NOT CACHED", 1)
+			}
 			return show(cmd, g.output, e, heading, func(row func(...any)) {
 				for i, k := range e.Candidates {
 					mark := ""

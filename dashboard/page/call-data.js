@@ -43,6 +43,30 @@ export function sentence(d, ms) {
   return `It ran immediately on ${best.node} (predicted ${ms(best.expected_ms)}${than}).${moved}${came}`;
 }
 
+/**
+ * Says what the call's S3 hints were, and what it read through its node's proxy.
+ * @param {object} d the decision about a call of a function with an S3 store
+ * @param {(x: number) => string} bytes
+ * @returns {string}
+ */
+export function s3Summary(d, bytes) {
+  const size = (d.hints ?? []).reduce((sum, hint) => sum + hint.bytes, 0), use = d.timing.s3;
+  const hints = d.hints ? `placement hints: ${d.hints.length} (${size ? bytes(size) : "small or not cached"})` :
+    "no placement hints";
+  const reads = use ? s3Reads(use, bytes) : d.timing.run_ms > 0 && "no reads through the proxy";
+  return [`S3 store ${d.s3}`, hints, reads].filter(Boolean).join(" · ");
+}
+
+/**
+ * @param {{hits: number, misses: number, saved_bytes: number, downloaded_bytes: number}} use
+ * @param {(x: number) => string} bytes
+ * @returns {string}
+ */
+export function s3Reads(use, bytes) {
+  return `cache hits: ${use.hits}, misses: ${use.misses}, saved: ${bytes(use.saved_bytes)}, ` +
+    `downloaded: ${bytes(use.downloaded_bytes)}`;
+}
+
 const others = d => d.candidates.filter((_, i) => i !== d.best);
 
 /**
@@ -55,7 +79,7 @@ export function phases(d) {
   return [
     {kind: "wait", name: "Queue (no free slot)", ms: t.queue_ms},
     {kind: "wait", name: "Delay (for a better node)", ms: t.delay_ms},
-    {kind: "start", name: "Fetch", ms: t.fetch_ms},
+    {kind: "start", name: t.s3?.misses && !d.inputs ? "Fetch (the function's S3 reads)" : "Fetch", ms: t.fetch_ms},
     {kind: "start", name: d.model ? "Load (of the model)" : "Init (sandbox start)", ms: t.init_ms},
     {kind: "run", name: "Run", ms: t.run_ms},
     {kind: "net", name: "Network (scheduler to node and back)", ms: t.net_ms},

@@ -1,6 +1,6 @@
 // One call: why it ran where it ran, and whether that was right.
 import {api, bytes, color, el, every, link, ms, since} from "./lib.js";
-import {bars, phases, sentence} from "./call-data.js";
+import {bars, phases, s3Summary, sentence} from "./call-data.js";
 import {allZones, functionLink} from "./parts.js";
 
 export const title = "Call";
@@ -46,6 +46,7 @@ function show(d, text) {
     el("h1", {class: "call-title"}, functionLink(d.function, d.model), " ", state(d), " ",
       el("small", {class: "quiet"}, since(d.arrived))),
     el("p", {class: "call-why"}, sentence(d, ms)),
+    d.s3 && el("p", {class: "quiet"}, s3Summary(d, bytes)),
     d.message && el("p", {class: "notice error"}, d.message),
     d.code && wrote,
     el("div", {class: "cards call-cards"},
@@ -93,7 +94,8 @@ function showCandidates(d) {
       came !== undefined ? piece(k.ran ? "call-came here" : "call-came", came, came, most) : "");
     if (k.chosen) bar.style.setProperty("--tone", color(d.model ?? d.function));
     const facts = [k.free ? "free" : `free in ${ms(k.wait)}`, k.sandbox,
-      k.missing > 0 && `${bytes(k.missing)} to fetch`, k.lacksKey && "without the affinity key's state"];
+      k.missing > 0 && `${bytes(k.missing)} ${d.hints ? "not cached" : "to fetch"}`,
+      k.lacksKey && "without the affinity key's state"];
     return el("li", {class: k.chosen ? "chosen" : ""},
       el("span", {}, el("strong", {}, k.node), " ",
         k.chosen && el("span", {class: "badge info"}, "chosen"), k.passed && el("span", {class: "badge"}, "skipped"),

@@ -1,7 +1,8 @@
 // One function: its last hour, what it uses, its routes, versions and output, and a form that calls it. Without a name,
 // a list.
-import {api, el, every, link, ms} from "./lib.js";
+import {api, bytes, el, every, link, ms} from "./lib.js";
 import {badge, change, confirmed, count, denied, functionLink, memory, short, swatch} from "./parts.js";
+import {s3Reads} from "./call-data.js";
 import {callForm} from "./callform.js";
 import {hours} from "./hour.js";
 import {patch} from "./patch.js";
@@ -121,7 +122,8 @@ function facts(f) {
   return el("p", {class: "quiet"}, [`Version ${f.version}`, kind(f), `${memory(f.memory_mb)} of memory`,
     `timeout ${ms(f.timeout_ms)}`, f.objective_deadline_ms > 0 && `deadline ${ms(f.objective_deadline_ms)}`,
     f.sites && `pinned to ${f.sites.join(", ")}`, f.affinity_from && `affinity key from ${f.affinity_from}`,
-    f.single_server && "single server", f.no_sketch && "request sketches off", f.description].filter(Boolean).join(" · "));
+    f.single_server && "single server", f.no_sketch && "request sketches off", f.s3 && `S3 store ${f.s3}`,
+    f.description].filter(Boolean).join(" · "));
 }
 
 async function use(path, headers, declared) {
@@ -131,6 +133,7 @@ async function use(path, headers, declared) {
     el("p", {}, `Peak memory: ${memory(got.peak_mb)} of ${memory(declared)} declared. ` +
       `Idle sandbox: ${memory(got.held_mb)}.`),
     got.core_permille > 0 && el("p", {}, `CPU per call: ${got.core_permille / 10} % of a core.`),
+    got.s3 && el("p", {}, `S3 ${s3Reads(got.s3, bytes)}.`),
     got.advised_mb > 0 && el("p", {class: "notice info"}, `Recommended memory: ${memory(got.advised_mb)}. `,
       el("code", {}, `rubato deploy --memory ${got.advised_mb}`)),
     el("p", {class: "quiet"}, `Based on ${count(got.calls, "call")}.`,
@@ -154,7 +157,7 @@ async function rollBack(path, headers, f, again) {
   if (!await confirmed(`Roll back to version ${f.version}?`, `This redeploys the code and settings of version ` +
     `${f.version} as a new version. Running calls complete on the version that they started with. ` +
     "You can return to the current version in the same way.", "Roll back")) return;
-  const {name, tenant, version, artifact_bytes, mode, published, ...settings} = f; // the gateway sets these itself
+  const {name, tenant, version, artifact_bytes, mode, published, url, ...settings} = f; // the gateway sets these
   await change(`Cannot roll back ${name}`, path, {method: "PUT", headers, body: settings});
   await again();
 }

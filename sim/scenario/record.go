@@ -136,6 +136,9 @@ type RecordCall struct {
 	NetMs        float64  `json:"net_ms"`
 	TotalMs      float64  `json:"total_ms"`
 	FetchedBytes int64    `json:"fetched,omitempty"`
+	// S3 counts the call's reads through the caching proxy. Its downloads are part of FetchedBytes, and may be part of
+	// FetchMs.
+	S3 api.S3Use `json:"s3,omitzero"`
 
 	// These fields explain the decision, for analyses that weigh calls by their probability. Replays ignore them. Share
 	// is the share of calls that the policy decided. Propensity is the probability with which the policy made this

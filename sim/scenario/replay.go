@@ -44,6 +44,10 @@ func (r *Record) Replay() (*Scenario, error) {
 	if n := r.fold(); n > 0 {
 		s.note("%d records of calls that were refused and retried are merged with those of their last tries", n)
 	}
+	if n := r.foldS3(); n > 0 {
+		s.note("%d calls read from S3 through the proxy: their downloads count as run time, so the replay does not show "+
+			"how placement changes cache hits", n)
+	}
 	if r.cut > 0 {
 		s.note("the %d calls that ended last are left out: a replay has at most %d (use --from to begin later)", r.cut,
 			MaxCalls)
@@ -221,6 +225,26 @@ func transferMs(bytes int64, mbps float64) float64 {
 		return 0
 	}
 	return float64(bytes) * 8 / (mbps * 1000)
+}
+
+// foldS3 moves the time of S3 downloads into the run time, since a replay fetches only inputs. It returns how many
+// calls read from S3.
+func (r *Record) foldS3() (calls int) {
+	link := r.links()
+	for i := range r.Calls {
+		c := &r.Calls[i]
+		if c.S3.IsZero() {
+			continue
+		}
+		calls++
+		c.FetchedBytes, c.S3.DownloadedBytes = max(c.FetchedBytes-c.S3.DownloadedBytes, 0), 0
+		inputsMs := 0.0
+		if len(c.Inputs) > 0 {
+			inputsMs = min(transferMs(c.FetchedBytes, link[c.place()]), c.FetchMs)
+		}
+		c.FetchMs, c.RunMs = inputsMs, c.RunMs+c.FetchMs-inputsMs
+	}
+	return calls
 }
 
 // storeRTT returns the median time of a fetch beyond the transfer over the node's link. It ignores calls that also

@@ -98,3 +98,15 @@ func TestRecordRejectsAnUnknownKeyRank(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+func TestReplayCountsS3DownloadsAsRunTime(t *testing.T) {
+	s, _ := replayOf(t, func(int, float64) string {
+		return `"fetch_ms":400,"run_ms":100,"fetched":5000000,"s3":{"misses":1,"downloaded_bytes":5000000}`
+	})
+	if run := s.replay.functions[0].Run.Seconds(); math.Abs(run-.5) > .01 {
+		t.Errorf("a run time of %.3f s, want 0.5", run)
+	}
+	if notes := strings.Join(s.notes, "\n"); !strings.Contains(notes, "400 calls read from S3") {
+		t.Errorf("notes: %s", notes)
+	}
+}

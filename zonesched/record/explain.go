@@ -26,11 +26,12 @@ func (d *Decision) Explain() string {
 			d.ModelVersion)
 	} else {
 		t.say("Call %s of the model %s. Policy: %s.", d.ID, d.Model, d.Policy)
-		d = d.onModelServers()
 	}
+	d = d.forText()
 	d.explainChoice(t)
 	d.explainOthers(t)
 	d.explainRequest(t)
+	d.explainHints(t)
 	d.explainMode(t)
 	if d.DeadlineMs >= 0 {
 		t.say("Time to its deadline: %.0f ms.", d.DeadlineMs)
@@ -39,6 +40,7 @@ func (d *Decision) Explain() string {
 	switch {
 	case d.Ended:
 		d.explainEnd(t)
+		d.explainS3(t)
 		d.explainStream(t)
 		d.explainHindsight(t)
 	case d.Timing.Node != "":
@@ -52,13 +54,13 @@ func (d *Decision) Explain() string {
 	return t.String()
 }
 
-// onModelServers returns a copy whose candidates describe themselves as model servers.
-func (d *Decision) onModelServers() *Decision {
-	cp := d.clone()
+// forText returns a copy whose candidates know which words fit the call.
+func (d *Decision) forText() *Decision {
+	cp, model, hinted := d.clone(), d.Model != "", len(d.Hints) > 0
 	for i := range cp.Candidates {
-		cp.Candidates[i].model = true
+		cp.Candidates[i].model, cp.Candidates[i].hinted = model, hinted
 	}
-	cp.Freed.Slot.model = true
+	cp.Freed.Slot.model, cp.Freed.Slot.hinted = model, hinted
 	return &cp
 }
 
@@ -131,6 +133,8 @@ func drawback(free, best *Candidate) string {
 		return "cold"
 	case free.LacksKey && !best.LacksKey:
 		return "without the affinity key's state"
+	case free.Missing > best.Missing && free.hinted:
+		return "with less of the data cached"
 	case free.Missing > best.Missing:
 		return "with more data to fetch"
 	case free.ExpectedMs > best.ExpectedMs:
@@ -284,7 +288,9 @@ func (k *Candidate) String() string {
 	if k.LacksKey {
 		s += ", without the affinity key's state"
 	}
-	if k.Missing > 0 {
+	if k.Missing > 0 && k.hinted {
+		s += fmt.Sprintf(", %.1f MB not cached", float64(k.Missing)/1e6)
+	} else if k.Missing > 0 {
 		s += fmt.Sprintf(", %.1f MB to fetch", float64(k.Missing)/1e6)
 	}
 	source := "from " + k.Estimate
