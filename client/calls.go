@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,7 +21,7 @@ import (
 type Invocation struct {
 	Function string
 	Payload  []byte
-	// Inputs are keys of stored objects.
+	// Inputs are keys of stored objects. An entry like s3://BUCKET/KEY is only a hint for the call's placement.
 	Inputs []string
 	// Deadline is the time left for the whole call. 0 leaves only the function's own timeout.
 	Deadline time.Duration
@@ -39,7 +40,13 @@ func (i *Invocation) header() http.Header {
 			h.Set(k, v)
 		}
 	}
-	set("X-Input", strings.Join(i.Inputs, ","))
+	inputs := slices.Clone(i.Inputs)
+	for n, name := range inputs {
+		if scheme, path, isURL := strings.Cut(name, "://"); isURL { // S3 keys may have commas, and any other byte
+			inputs[n] = scheme + "://" + strings.ReplaceAll(url.PathEscape(path), "%2F", "/")
+		}
+	}
+	set("X-Input", strings.Join(inputs, ","))
 	set("Idempotency-Key", i.IdempotencyKey)
 	set("X-Affinity-Key", i.Affinity)
 	if i.Priority != 0 {
@@ -242,9 +249,12 @@ func (c *Client) deploy(ctx context.Context, f Function, idempotencyKey, query s
 		h.Set("Idempotency-Key", idempotencyKey)
 	}
 	r := request{method: http.MethodPut, path: functionPath(f.Name, query), header: h, again: idempotencyKey != ""}
-	if err = c.sendJSON(ctx, r, in, &out); len(f.Named) > 0 && rejectsNamed(err) {
-		f.Named = nil
+	if err = c.sendJSON(ctx, r, in, &out); len(f.Named) > 0 && rejectsField(err, "named") {
+		f.Named = nil // the function runs the same without it
 		return c.deploy(ctx, f, idempotencyKey, query)
+	}
+	if rejectsField(err, "s3") {
+		err = fmt.Errorf("the gateway runs an older release, which has no S3 stores: upgrade it: %w", err)
 	}
 	return out, err
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// rejectsNamed reports whether a gateway of 1a12ec2b or earlier has rejected a deployment because it does not know
-// api.Extras.Named. The function runs the same without it.
-func rejectsNamed(err error) bool {
-	return errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), `unknown field "named"`)
+// rejectsField reports whether a gateway has rejected a deployment because it does not know a field. Those of 1a12ec2b
+// and earlier know neither api.Extras.Named nor S3.
+func rejectsField(err error, name string) bool {
+	return errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), `unknown field "`+name+`"`)
 }

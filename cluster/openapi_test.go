@@ -213,6 +213,17 @@ func (c *specClient) calls() {
 	c.do(502, "invoke", "sleep:live", `{"ms": -1}`)
 	c.do(504, "invoke", "sleep", "{}", "X-Deadline-Ms", "0")
 
+	const event = `{"Records": [{"eventName": "s3:ObjectCreated:Put", "eventTime": "2026-01-02T03:04:05.678Z",
+		"s3": {"bucket": {"name": "b"}, "object": {"key": "in%2Fa"}}}]}`
+	asJSON := []string{"Content-Type", "application/json"}
+	_, queued := c.do(200, "queueS3Events", "sleep?prefix=in/", event, asJSON...)
+	id := regexp.MustCompile(`s3-\w+`).FindString(queued)
+	c.await("getInvocation", id, `"done"`)
+	if _, again := c.do(200, "queueS3Events", "sleep", event, asJSON...); !strings.Contains(again, `"duplicate"`) {
+		c.t.Errorf("a repeated event got %s after %s", again, queued)
+	}
+	c.do(400, "queueS3Events", "sleep", "{}")
+
 	h, _ = c.do(202, "invoke", "wordcount", "{}", "X-Input", "books/a", "Prefer", "respond-async")
 	c.await("getInvocation", h.Get("X-Request-Id"), `"done"`)
 	c.do(200, "getInvocation", h.Get("X-Request-Id"), "", "Accept", "application/octet-stream")

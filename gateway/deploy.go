@@ -192,7 +192,7 @@ func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID strin
 }
 
 func validate(f *api.Function) error {
-	return errors.Join(f.Validate(), api.CheckEnv(f.Env), api.CheckReservedEnv(f.Runtime, f.Env))
+	return errors.Join(f.Validate(), api.CheckEnv(f.Env), api.CheckReservedEnv(f.Runtime, f.Env), checkS3(f))
 }
 
 // unsupported rejects settings that the catalogue can store, but that no part carries out. An owner would rely on them.

@@ -31,6 +31,7 @@ const other = "(other)"
 // only for operators.
 type functionMetrics struct {
 	calls, phases, starts *prometheus.CounterVec
+	s3Reads, s3Bytes      *prometheus.CounterVec
 	seconds               *prometheus.HistogramVec
 	running               *prometheus.GaugeVec
 	registry              *prometheus.Registry
@@ -50,8 +51,12 @@ type functionCounts struct {
 	phases     [5]prometheus.Counter
 	starts     starts
 	running    prometheus.Gauge
-	called     atomic.Int64 // time of the last call, in Unix seconds
+	s3         func() *s3Counts // creates them, since most functions have no store
+	called     atomic.Int64     // time of the last call, in Unix seconds
 }
+
+// s3Counts has the metrics of a function's reads through the S3 proxy.
+type s3Counts struct{ hits, misses, saved, downloaded prometheus.Counter }
 
 func newFunctionMetrics(zone string) *functionMetrics {
 	zones := prometheus.Labels{"zone": zone}
@@ -63,7 +68,10 @@ func newFunctionMetrics(zone string) *functionMetrics {
 		calls: counter("rubato_function_calls_total", "Calls by outcome.", "code"),
 		phases: counter("rubato_function_phase_seconds_total", "Time that calls spent in each phase.",
 			"phase"),
-		starts: counter("rubato_function_starts_total", "Successful calls by start: cold, prepared or warm.", "start"),
+		starts:  counter("rubato_function_starts_total", "Successful calls by start: cold, prepared or warm.", "start"),
+		s3Reads: counter("rubato_function_s3_reads_total", "Reads through the S3 proxy: hit or miss.", "result"),
+		s3Bytes: counter("rubato_function_s3_read_bytes_total", "Bytes read through the S3 proxy, from cache or store.",
+			"source"),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "rubato_function_seconds", Help: "Time of synchronous calls in total, and run time of all calls.",
 			ConstLabels: zones,
@@ -74,7 +82,7 @@ func newFunctionMetrics(zone string) *functionMetrics {
 		}, []string{"tenant", "function"}),
 	}
 	m.registry = prometheus.NewRegistry()
-	m.registry.MustRegister(m.calls, m.phases, m.starts, m.seconds, m.running)
+	m.registry.MustRegister(m.calls, m.phases, m.starts, m.seconds, m.running, m.s3Reads, m.s3Bytes)
 	m.handler = promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: ops.MaxScrapes})
 	m.known.Store(&map[functionName]*functionCounts{})
 	return m
@@ -89,6 +97,10 @@ func (m *functionMetrics) counts(f functionName) *functionCounts {
 		run:      m.seconds.WithLabelValues(f.tenant, f.name, "run"),
 		starts:   newStarts(m.starts.MustCurryWith(labels).WithLabelValues),
 		running:  m.running.WithLabelValues(f.tenant, f.name),
+		s3: sync.OnceValue(func() *s3Counts {
+			reads, bytes := m.s3Reads.MustCurryWith(labels).WithLabelValues, m.s3Bytes.MustCurryWith(labels).WithLabelValues
+			return &s3Counts{hits: reads("hit"), misses: reads("miss"), saved: bytes("cache"), downloaded: bytes("store")}
+		}),
 	}
 	for i, p := range phaseNames {
 		c.phases[i] = m.phases.WithLabelValues(f.tenant, f.name, p)
@@ -151,11 +163,18 @@ func (m *functionMetrics) tidy(now time.Time, deployed []api.Function) {
 		m.starts.DeletePartialMatch(labels)
 		m.seconds.DeletePartialMatch(labels)
 		m.running.DeletePartialMatch(labels)
+		m.s3Reads.DeletePartialMatch(labels)
+		m.s3Bytes.DeletePartialMatch(labels)
 		return true
 	})
 	for f := range exists {
 		if known[f] == nil && len(known) < maxCounted {
 			known[f] = m.counts(f)
+		}
+	}
+	for i := range deployed {
+		if c := known[functionName{deployed[i].Tenant, deployed[i].Name}]; c != nil && deployed[i].S3 != "" {
+			c.s3()
 		}
 	}
 	m.known.Store(&known)
@@ -177,5 +196,12 @@ func (c *functionCounts) ended(a *wire.Answer) {
 		if seconds > 0 {
 			c.phases[i].Add(seconds)
 		}
+	}
+	if u := a.Timing.S3; !u.IsZero() { // a counter panics at a negative number, and these come from a node
+		s3 := c.s3()
+		s3.hits.Add(float64(max(u.Hits, 0)))
+		s3.misses.Add(float64(max(u.Misses, 0)))
+		s3.saved.Add(float64(max(u.SavedBytes, 0)))
+		s3.downloaded.Add(float64(max(u.DownloadedBytes, 0)))
 	}
 }

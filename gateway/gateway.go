@@ -137,6 +137,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	}
 
 	call("POST /v1/functions/{name}/invoke", g.Calls.invoke)
+	call("POST /v1/functions/{name}/s3-events", ok(g.Calls.s3Events))
 	call("GET /v1/invocations/{id}", g.Calls.result)
 	call("DELETE /v1/invocations/{id}", g.Calls.cancel)
 

@@ -105,19 +105,13 @@ func (s *Calls) read(r *http.Request, c Caller) (*api.Invocation, error) {
 	return inv, s.Attach(r, inv, payload)
 }
 
-// ResolveInputs looks up the objects that X-Input names.
+// ResolveInputs looks up the stored objects that X-Input names.
 func (s *Calls) ResolveInputs(ctx context.Context, inv *api.Invocation, h http.Header) error {
-	header := strings.Join(h.Values("X-Input"), ",")
-	if header == "" {
-		return nil
-	}
-	keys := strings.Split(header, ",")
-	if len(keys) > api.MaxInputs {
-		return fmt.Errorf("%w: header X-Input names %d objects: want at most %d",
-			api.ErrInvalid, len(keys), api.MaxInputs)
+	keys, _, err := inputsOf(h)
+	if err != nil {
+		return err
 	}
 	for _, k := range keys {
-		k = strings.TrimSpace(k)
 		if err := api.CheckInput(k); err != nil {
 			return fmt.Errorf("header X-Input: %w", err)
 		}
@@ -135,10 +129,27 @@ func (s *Calls) ResolveInputs(ctx context.Context, inv *api.Invocation, h http.H
 	return nil
 }
 
-// Attach gives an invocation the request's body as its payload, and the sketch of it.
+// Attach gives an invocation the request's body as its payload, and describes it.
 func (s *Calls) Attach(r *http.Request, inv *api.Invocation, body []byte) error {
-	s.sketchers.describe(inv, r, "", body)
+	s.describe(inv, r, nil, body)
 	return s.setPayload(r.Context(), inv, body)
+}
+
+// describe gives a call what the scheduler may know of its request. v is nil unless it came to a function URL: the
+// method, path and query of other routes are not for the function.
+func (s *Calls) describe(inv *api.Invocation, r *http.Request, v *visit, body []byte) {
+	newest, exists := s.finder.Function(inv.FunctionID())
+	if !exists {
+		return
+	}
+	var path, query string
+	if v != nil {
+		path, query = v.path, r.URL.RawQuery
+	}
+	s.sketchers.describe(inv, newest, r, path, body)
+	if v == nil || !v.anonymous { // the public may not choose nodes, or learn from latencies what they have cached
+		s.addHints(inv, &newest, r.Header, query, body)
+	}
 }
 
 // setPayload puts a payload above api.InlineBytes into a store. The invocation then has only its key.

@@ -18,6 +18,7 @@ type metrics struct {
 	starts   starts
 	missed   prometheus.Counter
 	inFlight prometheus.Gauge
+	s3Events *prometheus.CounterVec
 }
 
 var phaseNames = [5]string{"queue", "delay", "fetch", "init", "run"}
@@ -51,11 +52,18 @@ func newMetrics(reg prometheus.Registerer, zone string) *metrics {
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "rubato_requests_in_flight", Help: "Requests in progress at the gateway.", ConstLabels: labels,
 		}),
+		s3Events: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "rubato_s3_events_total", Help: "Records of bucket notifications: queued, duplicate or filtered.",
+			ConstLabels: labels,
+		}, []string{"state"}),
+	}
+	for _, state := range []string{eventQueued, eventDuplicate, eventFiltered} {
+		m.s3Events.WithLabelValues(state)
 	}
 	for i, p := range phaseNames {
 		m.phases[i] = seconds.WithLabelValues(p)
 	}
-	reg.MustRegister(calls, seconds, starts, m.missed, m.inFlight)
+	reg.MustRegister(calls, seconds, starts, m.missed, m.inFlight, m.s3Events)
 	return m
 }
 

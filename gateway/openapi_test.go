@@ -56,7 +56,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zonesched.NodeView{}, "Zone": admin.ZoneView{},
 		"Policy": admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
-		"ModelServers": admin.LLMView{},
+		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))
 	}

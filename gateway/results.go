@@ -47,6 +47,10 @@ func TimingHeaders(h http.Header, a *wire.Answer) {
 		h.Set("X-Function-Version", strconv.FormatUint(t.Version, 10))
 		h.Set("X-Fetched-Bytes", strconv.FormatInt(t.FetchedBytes, 10))
 	}
+	if u := t.S3; !u.IsZero() {
+		h.Set("X-S3-Cache", fmt.Sprintf("hits=%d, misses=%d, saved-bytes=%d, downloaded-bytes=%d",
+			u.Hits, u.Misses, u.SavedBytes, u.DownloadedBytes))
+	}
 }
 
 // NeverRan reports whether it is certain that no part of a call ran. A rejection proves it only for calls that are

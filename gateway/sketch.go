@@ -49,17 +49,12 @@ func (s *sketchers) of(fn *api.Function, secret string) *sketcher {
 	return k
 }
 
-// describe gives a call its affinity key, its sketch and its route. path is what follows the function URL, and empty
-// for the other ways of calling: their method and query are not for the function.
-func (s *sketchers) describe(inv *api.Invocation, r *http.Request, path string, body []byte) {
-	id := inv.FunctionID()
-	fn, exists := s.finder.Function(id)
-	if !exists {
-		return
-	}
+// describe gives a call its affinity key, its sketch and its route. fn is the newest version. path is what follows the
+// function URL, and empty for the other ways of calling.
+func (s *sketchers) describe(inv *api.Invocation, fn api.Function, r *http.Request, path string, body []byte) {
 	k := s.of(&fn, s.finder.SketchSecret())
 	if inv.Qualifier != "" {
-		fn, _ = s.finder.version(id, inv.Qualifier) // the zone rejects a call of an unknown version
+		fn, _ = s.finder.version(fn.ID(), inv.Qualifier) // the zone rejects a call of an unknown version
 	}
 	if inv.Affinity == "" {
 		if key := affinityKey(fn.AffinityFrom, r, path, body); key != "" {

@@ -81,9 +81,9 @@ func (x *webCall) attach(inv *api.Invocation) error {
 	inv.HTTP, inv.Streams, inv.IdemKey, inv.Event = x.head, true, "", false
 	inv.Payload, inv.PayBytes = x.body, int64(len(x.body))
 	if x.head.Streamed {
-		x.calls.sketchers.describe(inv, r, x.v.path, nil)
+		x.calls.describe(inv, r, x.v, nil)
 	} else {
-		x.calls.sketchers.describe(inv, r, x.v.path, x.body)
+		x.calls.describe(inv, r, x.v, x.body)
 	}
 	return nil
 }

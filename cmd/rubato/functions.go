@@ -48,6 +48,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			"  rubato deploy render bin/functions/htmlrender.wasm --min-warm 2\n" +
 			"  rubato deploy shop ./shop --public --cors-origin https://www.example.org\n" +
 			"  rubato deploy crm ./crm --affinity-from header:X-Customer --only-zone core\n" +
+			"  rubato deploy thumbnail ./thumbnail --s3 minio\n" +
 			"  rubato deploy infer bin/functions/infer --accelerator gpu --tag ssd\n" +
 			"  rubato deploy mail bin/mail --env-file secrets.env",
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -57,6 +58,9 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			}
 			if err := o.named.AffinityFrom.Validate(); err != nil { // before the upload
 				return err
+			}
+			if s3 := o.named.S3; s3 != "" && api.CheckName("store", s3) != nil {
+				return usage("--s3: want the name of a store in the nodes' setting s3_stores, such as minio, not a URL or bucket")
 			}
 			if err := o.repeatNamed(cmd, g, a); err != nil {
 				return err
@@ -149,6 +153,9 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 		"network access of a process function: outbound (TCP to other machines), none, or host (the node's network) "+
 			"(default: outbound, if the node supports it)")
 	complete(cmd, "network", api.NetworkOutbound, api.NetworkNone, api.NetworkHost)
+	fl.StringVar(&f.S3, "s3", "",
+		`read and write this S3 store through the nodes' cache, and run calls where their objects are cached; a name `+
+			`from the nodes' setting s3_stores ("": none)`)
 	fl.StringArrayVar(&o.environ, "env", nil, "environment variable, as NAME=VALUE (repeatable)")
 	fl.StringArrayVar(&o.envFiles, "env-file", nil,
 		"file of NAME=VALUE lines; use it for secrets, because --env is visible in the process list; # after a space "+
@@ -202,6 +209,7 @@ var settings = map[string]func(to, named *client.Function){
 	"idempotent":    func(to, named *client.Function) { to.Idempotent = named.Idempotent },
 	"network":       func(to, named *client.Function) { to.Network = named.Network },
 	"isolation":     func(to, named *client.Function) { to.Isolation = named.Isolation },
+	"s3":            func(to, named *client.Function) { to.S3 = named.S3 },
 	"concurrency":   func(to, named *client.Function) { to.Concurrency = named.Concurrency },
 }
 

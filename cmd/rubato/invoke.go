@@ -67,7 +67,8 @@ In every output format, the exit code is 3 if the function failed and 1 if the c
 	}
 	f := cmd.Flags()
 	f.StringVarP(&file, "file", "f", "", "read the payload from this file (-: standard input)")
-	f.StringSliceVar(&i.Inputs, "input", nil, "keys of input objects (repeatable, comma-separated)")
+	f.StringSliceVar(&i.Inputs, "input", nil,
+		"keys of input objects, or s3://BUCKET/KEY as a placement hint (repeatable, comma-separated)")
 	f.BoolVar(&async, "async", false, "print the call ID instead of waiting for the result")
 	f.BoolVar(&wait, "wait", false, "with --async: wait for the result")
 	f.DurationVar(&i.Deadline, "deadline", 0,
@@ -95,6 +96,12 @@ func invokeNow(
 		h := res.Header
 		fmt.Fprintf(cmd.ErrOrStderr(), "id %s\n%s on %s/%s, start %s\n%s\n", res.ID,
 			h.Get("X-Decision"), h.Get("X-Zone"), h.Get("X-Node"), h.Get("X-Start-Type"), phases(h.Get("Server-Timing")))
+		var u api.S3Use
+		if _, err := fmt.Sscanf(h.Get("X-S3-Cache"), "hits=%d, misses=%d, saved-bytes=%d, downloaded-bytes=%d",
+			&u.Hits, &u.Misses, &u.SavedBytes, &u.DownloadedBytes); err == nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "s3 cache: hits %d, misses %d, saved %s, downloaded %s\n",
+				u.Hits, u.Misses, console.Size(u.SavedBytes), console.Size(u.DownloadedBytes))
+		}
 	}
 	if g.output == "json" {
 		s := client.State{ID: res.ID, State: "done"}

@@ -33,7 +33,7 @@ func newFunctions(g *globals) *cobra.Command {
 
 With NAME, also show the function's measured memory and CPU usage, a lower memory setting if one would
 suffice, and the versions that run without isolation. Routes of the function URL are listed with their
-predicted warm run time.
+predicted warm run time. With an S3 store, show the cache hits and misses of the latest version.
 
 The models of attached servers are listed with the runtime "model". "rubato llm" shows their state.`,
 		Example:           "  rubato functions -o json\n  rubato functions --all\n  rubato functions wordcount",
@@ -141,10 +141,22 @@ func (g *globals) showFunction(
 	if err := printRoutes(cmd.OutOrStdout(), &one.FunctionRoutes); err != nil {
 		return err
 	}
+	if one.S3 != "" && one.Use != nil {
+		if err := printS3(cmd.OutOrStdout(), one.S3, use.S3); err != nil {
+			return err
+		}
+	}
 	if use.PeakMB == 0 { // nothing was measured
 		return nil
 	}
 	return printUse(cmd.OutOrStdout(), fns[i].MemoryMB, &use)
+}
+
+// printS3 prints what a function has read from its store through the nodes' proxies.
+func printS3(w io.Writer, store string, u api.S3Use) error {
+	fmt.Fprintln(w)
+	return table(w, "S3 STORE\tCACHE HITS\tMISSES\tSAVED\tDOWNLOADED",
+		oneRow(store, u.Hits, u.Misses, console.Size(u.SavedBytes), console.Size(u.DownloadedBytes)))
 }
 
 // printUse prints what calls of a function use, and whether less memory would do.

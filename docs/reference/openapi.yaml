@@ -72,6 +72,7 @@ paths:
             X-Model-Version: {$ref: '#/components/headers/X-Model-Version'}
             X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
             X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
+            X-S3-Cache: {$ref: '#/components/headers/X-S3-Cache'}
           content: {application/json: {}, application/octet-stream: {}}
         '202': {$ref: '#/components/responses/Accepted'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -90,6 +91,53 @@ paths:
           description: No leader or suitable node, or one failed during the call.
         '504': {$ref: '#/components/responses/CallError', description: The deadline or the function's timeout passed.}
         default: {$ref: '#/components/responses/CallError'}
+
+  /v1/functions/{name}/s3-events:
+    post:
+      operationId: queueS3Events
+      tags: [Calls]
+      summary: Queue a call for each record of a bucket notification
+      description: >-
+        The webhook for S3 stores such as MinIO. Each call gets one record, in the form of AWS. A record
+        whose call is pending or still has a result is a duplicate, so the store may retry after any error.
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: '`NAME` for the newest version, `NAME:VERSION` or `NAME:ALIAS`.'
+          schema: {type: string}
+        - name: prefix
+          in: query
+          description: Only keys that begin with one of these.
+          schema: {type: array, items: {type: string}}
+        - name: suffix
+          in: query
+          description: Only keys that end with one of these.
+          schema: {type: array, items: {type: string}}
+        - name: event
+          in: query
+          description: Only events whose name begins with one of these, like `ObjectCreated`.
+          schema: {type: array, items: {type: string}}
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Records: {type: array, items: {type: object}, maxItems: 1000}
+      responses:
+        '200':
+          description: The calls of all records that pass the filters are stored on disk.
+          content: {application/json: {schema: {$ref: '#/components/schemas/S3EventOutcomes'}}}
+        '400': {$ref: '#/components/responses/Error', description: 'Another format, or an invalid filter.'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: 'No such function, version or alias.'}
+        '413': {$ref: '#/components/responses/Error', description: 'Above 1 MiB, 1000 records, or 32 KiB in a record.'}
+        default: {$ref: '#/components/responses/Error'}
 
   /v1/invocations/{id}:
     parameters:
@@ -114,6 +162,7 @@ paths:
             X-Model-Version: {$ref: '#/components/headers/X-Model-Version'}
             X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
             X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
+            X-S3-Cache: {$ref: '#/components/headers/X-S3-Cache'}
           content: {application/json: {schema: {$ref: '#/components/schemas/Invocation'}}, application/octet-stream: {}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404':
@@ -1144,7 +1193,9 @@ components:
     Input:
       name: X-Input
       in: header
-      description: Keys of input objects; `SITE:KEY` for an edge site. May be repeated.
+      description: >-
+        Keys of input objects; `SITE:KEY` for an edge site. `s3://BUCKET/KEY`, percent-encoded, is only
+        a placement hint. May be repeated.
       schema: {type: array, items: {type: string}, maxItems: 16}
     Deadline:
       name: X-Deadline-Ms
@@ -1197,6 +1248,9 @@ components:
     X-Model-Version: {description: Version of the model., schema: {type: integer, format: int64}}
     X-Function-Version: {description: The version that ran., schema: {type: integer, format: int64}}
     X-Fetched-Bytes: {description: Bytes that the node fetched., schema: {type: integer, format: int64}}
+    X-S3-Cache:
+      description: Reads through the node's S3 proxy; absent if there were none.
+      schema: {type: string, examples: ['hits=1, misses=0, saved-bytes=5000000, downloaded-bytes=0']}
     X-Call-Id: {description: 'The caller''s `X-Call-Id`, or else the call''s ID.', schema: {type: string}}
     X-Start-Time: {description: 'Arrival of the request, in Unix nanoseconds.', schema: {type: integer, format: int64}}
     Location: {description: Path of the result., schema: {type: string}}
@@ -1274,6 +1328,7 @@ components:
         X-Model-Version: {$ref: '#/components/headers/X-Model-Version'}
         X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
         X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
+        X-S3-Cache: {$ref: '#/components/headers/X-S3-Cache'}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     Accepted:
       description: The asynchronous call is stored on disk.
@@ -1299,6 +1354,7 @@ components:
         X-Model-Version: {$ref: '#/components/headers/X-Model-Version'}
         X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
         X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
+        X-S3-Cache: {$ref: '#/components/headers/X-S3-Cache'}
       content: {'*/*': {}}
 
   schemas:
@@ -1386,7 +1442,7 @@ components:
       properties:
         queue_ms: {type: number, description: Waiting for a free slot.}
         delay_ms: {type: number, description: Waiting for a better node.}
-        fetch_ms: {type: number, description: Fetching inputs.}
+        fetch_ms: {type: number, description: 'Fetching inputs, and S3 downloads of a call with hints.'}
         init_ms: {type: number, description: Starting the sandbox.}
         net_ms: {type: number, description: Messages between scheduler and node.}
         run_ms: {type: number}
@@ -1398,6 +1454,29 @@ components:
         model_version: {type: integer, format: int64}
         version: {type: integer, format: int64, description: Of the function.}
         missed: {type: boolean, description: The call missed its deadline.}
+        s3: {$ref: '#/components/schemas/S3Use'}
+    S3Use:
+      description: Reads through the nodes' S3 proxies. Each request is a hit or a miss, also for a range.
+      type: object
+      required: [hits, misses, saved_bytes, downloaded_bytes]
+      properties:
+        hits: {type: integer, format: int64}
+        misses: {type: integer, format: int64}
+        saved_bytes: {type: integer, format: int64, description: Read from the cache.}
+        downloaded_bytes: {type: integer, format: int64, description: Read from the store.}
+    S3EventOutcomes:
+      description: What became of each record of a bucket notification, in their order.
+      type: object
+      required: [records]
+      properties:
+        records: {type: [array, 'null'], items: {$ref: '#/components/schemas/S3EventOutcome'}}
+    S3EventOutcome:
+      description: What became of one record.
+      type: object
+      required: [state]
+      properties:
+        state: {type: string, enum: [queued, duplicate, filtered]}
+        id: {type: string, description: 'Of the call, unless the record was filtered.'}
     Deployment:
       description: >-
         The settings of a function. `runtime` and `artifact` are required unless `keep=true` takes
@@ -1491,6 +1570,9 @@ components:
           description: >-
             Where requests carry their affinity key: `header:NAME`, `cookie:NAME`, `query:NAME`, `path:N` or
             `json:FIELD`.
+        s3:
+          type: string
+          description: A store in the nodes' `s3_stores`, which the function reaches through their caching proxy.
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:
           type: string
@@ -1649,6 +1731,7 @@ components:
         held_mb: {type: integer, description: Memory of an idle sandbox.}
         peak_mb: {type: integer, description: Peak memory of a sandbox.}
         core_permille: {type: integer, description: 'CPU per call, in thousandths of a core.'}
+        s3: {$ref: '#/components/schemas/S3Use'}
         advised_mb: {type: integer, description: A lower `memory_mb` that would suffice.}
         silent_zones: {type: array, items: {type: string}, description: Zones that did not reply within 1 s.}
     FunctionRoutes:
@@ -1790,6 +1873,11 @@ components:
         from: {type: string, description: The zone that forwarded the call.}
         payload_bytes: {type: integer, format: int64}
         inputs: {type: array, items: {$ref: '#/components/schemas/Input'}}
+        s3: {type: string, description: The function's S3 store.}
+        hints:
+          type: array
+          items: {$ref: '#/components/schemas/Input'}
+          description: S3 objects that the request names. Those with 0 bytes did not count for placement.
         budget_ms: {type: integer, format: int64, description: The caller's deadline.}
         priority: {type: integer}
         affinity: {type: string, description: Hash of the affinity key.}
@@ -1833,7 +1921,7 @@ components:
         hindsight: {$ref: '#/components/schemas/Hindsight'}
         hedge: {$ref: '#/components/schemas/Hedge'}
     Input:
-      description: An input of a call. The key is hashed.
+      description: An input or a hint of a call. The key is hashed.
       type: object
       required: [hash, bytes]
       properties:
@@ -1865,7 +1953,7 @@ components:
         sandbox:
           type: string
           description: 'State of the function there: `none`, `fetched`, `prepared`, `warm` or `busy`.'
-        missing_bytes: {type: integer, format: int64, description: Data that the node would have to fetch.}
+        missing_bytes: {type: integer, format: int64, description: Inputs and hinted objects that the node lacks.}
         lacks_key: {type: boolean, description: The sandbox lacks the state of the affinity key.}
         estimate: {type: string, description: As in `X-Estimate`.}
         start_ms: {type: number, description: Wait for a slot.}
