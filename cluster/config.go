@@ -30,6 +30,7 @@ import (
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/sandbox/attached"
 	"github.com/rubato-faas/rubato/sandbox/process"
+	"github.com/rubato-faas/rubato/sandbox/s3cache"
 	"github.com/rubato-faas/rubato/sandbox/wasm"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
@@ -243,6 +244,8 @@ type NodeConfig struct {
 	AcceleratorDevices []string `koanf:"accelerator_devices" doc:"devices for functions that request an accelerator"`
 	// SharedPaths is process.Config.SharedPaths.
 	SharedPaths []string `koanf:"shared_paths" doc:"paths or globs that isolated functions can read; not for images"`
+	// S3Stores are for functions that opt in with api.Extras.S3.
+	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache for functions, each {name, url, ca_file, tenants}"`
 }
 
 // DefaultNodeConfig has defaults for everything except the names of the zone and the node.
@@ -260,12 +263,25 @@ func (c *NodeConfig) Validate() error {
 	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.HTTP.validate(),
 		c.HTTP.noLinger(), c.Node.Validate(), c.Attach.Validate(),
 		process.CheckPaths("accelerator_devices", c.AcceleratorDevices), process.CheckPaths("shared_paths", c.SharedPaths))
+	v.Add(invalid("s3_stores", CheckS3Stores(c.S3Stores)))
 	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
 	for _, addr := range c.Closed {
 		_, port, err := net.SplitHostPort(addr)
 		v.Require(err == nil && port != "", "closed %q: want HOST:PORT, like 10.0.0.1:2379", addr)
 	}
 	return v.Err()
+}
+
+// CheckS3Stores also reads the stores' CA files.
+func CheckS3Stores(stores []s3cache.Store) error {
+	errs := []error{s3cache.ValidateStores(stores)}
+	for _, s := range stores {
+		if s.CAFile != "" {
+			_, err := s.Roots()
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // process returns the configuration of the node's process runtime.

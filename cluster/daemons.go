@@ -299,7 +299,7 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	}
 	n.runtimes = append(n.runtimes, w)
 	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w}
-	deps.Deny = p.DenyModelServers
+	deps.Deny, deps.S3Stores = p.DenyModelServers, cfg.S3Stores
 	return nil
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/internal/ops"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
+	"github.com/rubato-faas/rubato/sandbox/s3cache"
 )
 
 // Config is one machine's configuration. Most installations need only the settings above Log.
@@ -48,6 +49,8 @@ type Config struct {
 	// Attach are model servers. Each gets one more node, whatever the roles are. Key files are relative to Files.
 	Attach []cluster.Attachment `koanf:"attach" doc:"model servers, each {url, name, api_key_file, memory_mb, parallel}"`
 	Models gateway.ModelsConfig `koanf:"models"`
+	// S3Stores are node.s3_stores. CA files are relative to Files.
+	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache for functions, each {name, url, ca_file, tenants}"`
 	// Dir and Files are beside the configuration file by default.
 	Dir    string            `koanf:"dir" doc:"state directory (default: data, next to the config file)"`
 	Files  string            `koanf:"files" doc:"directory of certificates and credentials (default: the config file's)"`
@@ -169,6 +172,12 @@ func (c *Config) Derive(file string) error {
 	n.Store.Wait = true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
+	n.S3Stores = slices.Clone(c.S3Stores)
+	for i, store := range n.S3Stores {
+		if store.CAFile != "" && !filepath.IsAbs(store.CAFile) {
+			n.S3Stores[i].CAFile = c.file(store.CAFile)
+		}
+	}
 
 	for _, to := range []*natsbus.Config{&g.NATS, &s.NATS, &n.NATS} {
 		to.Inbox = ""

@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/hosts"
 	"github.com/rubato-faas/rubato/internal/ops"
+	"github.com/rubato-faas/rubato/sandbox/s3cache"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 )
@@ -32,7 +33,7 @@ type upOptions struct {
 	domain                          string
 	zones, nodes, slots, schedulers int
 	sites                           int
-	hosts, attach                   []string
+	hosts, attach, s3               []string
 	linkMbps                        float64
 	memoryMB                        int
 }
@@ -61,9 +62,13 @@ servers at /v1/chat/completions. Each server becomes one more node of the first 
 Options follow the URL, after commas: memory=24GB is Ollama's memory for models, parallel=4 the concurrent
 calls per model, key-file=FILE a file with the server's API key, and name=NAME the name of its node.
 
+With --s3, nodes cache what functions read from an S3 store, if these are deployed with --s3 NAME. Options
+follow the URL, after commas: ca-file=FILE is the store's CA, and each tenant=NAME allows one tenant (default: all).
+
 Authentication is off: anyone who can reach the port has full access.`,
 		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2\n" +
-			"  rubato up --attach gpu1:11434 --attach gpu2:11434,memory=24GB,parallel=4",
+			"  rubato up --attach gpu1:11434 --attach gpu2:11434,memory=24GB,parallel=4\n" +
+			"  rubato up --s3 minio=http://127.0.0.1:9000",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
@@ -73,6 +78,7 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringSliceVar(&o.hosts, "hosts", nil, "additional host names of the gateways, such as *.example.org")
 	f.StringVar(&o.domain, "domain", o.domain, `serve each function at the host name NAME.DOMAIN ("": off)`)
 	f.StringArrayVar(&o.attach, "attach", nil, "URL[,OPTION]... of a model server; repeatable")
+	f.StringArrayVar(&o.s3, "s3", nil, "NAME=URL[,OPTION]... of an S3 store; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
@@ -144,6 +150,9 @@ func (o *upOptions) cluster(log *slog.Logger) (cluster.Options, error) {
 	if err := o.addServers(&opts); err != nil {
 		return opts, err
 	}
+	if opts.Node.S3Stores, err = parseStores(o.s3); err != nil {
+		return opts, err
+	}
 	if o.sites > 0 {
 		opts.Leaves, err = freeport.Port()
 	}
@@ -166,6 +175,23 @@ func (o *upOptions) addServers(opts *cluster.Options) error {
 		opts.Node.Closed = append(opts.Node.Closed, a.Address())
 	}
 	return nil
+}
+
+// parseStores reads S3 stores. pflag cannot do it, since its errors would repeat a misplaced key.
+func parseStores(flags []string) ([]s3cache.Store, error) {
+	stores := make([]s3cache.Store, len(flags))
+	for i, text := range flags {
+		if err := stores[i].UnmarshalText([]byte(text)); err != nil {
+			return nil, usage("--s3: %v", err)
+		}
+		if stores[i].Tenants == nil {
+			stores[i].Tenants = []string{s3cache.AllTenants}
+		}
+	}
+	if err := cluster.CheckS3Stores(stores); err != nil {
+		return nil, usage("--s3: %v", err)
+	}
+	return stores, nil
 }
 
 func (o *upOptions) run(cmd *cobra.Command) error {
@@ -280,6 +306,11 @@ func announce(w io.Writer, cl *cluster.Cluster, opts cluster.Options) error {
 		}
 		if err == nil {
 			_, err = fmt.Fprintf(w, "  zone %-6s http://%s (%s)\n", z.Daemon.Zone(), z.Addr, role)
+		}
+	}
+	for _, s := range opts.Node.S3Stores {
+		if err == nil {
+			_, err = fmt.Fprintf(w, "  S3 store %s %s (deploy functions with --s3 %[1]s)\n", s.Name, s.URL)
 		}
 	}
 	return err

@@ -62,7 +62,11 @@ func (d *Daemon) carryOut(a *nodeagent.Action) {
 	case nodeagent.ActAdopt:
 		d.boxes.boxes[a.Sandbox] = &box{sb: d.deps.Server.Model(key)}
 	case nodeagent.ActDropObject:
-		d.files.remove(d.files.objectPath(key))
+		if api.IsS3Key(key) {
+			d.stores.cache.Drop(key)
+		} else {
+			d.files.remove(d.files.objectPath(key))
+		}
 	case nodeagent.ActDropArtifact:
 		for _, rt := range d.deps.Runtimes {
 			rt.Forget(a.Digest)
@@ -95,7 +99,7 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 			iso = append(iso, rt.Isolation())
 		}
 	}
-	hb.Isolation = strings.Join(iso, ",")
+	hb.Isolation, hb.S3Stores = strings.Join(iso, ","), d.stores.report()
 	if hb.Server != nil {
 		hb.Deny = d.serverAddresses(hb.Server.URL)
 	}

@@ -193,6 +193,7 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 	b.called.Store(began.UnixNano())
 	res, err := b.sb.Invoke(ctx, &call)
 	ev.Took = time.Since(began)
+	ev.S3, ev.Download = b.s3.Take()
 	if res != nil && len(res.Logs) > 0 {
 		s.logs.add(m.Fn.ID(), began, wire.LogLine{ID: m.Call.ID, Node: s.cfg.Name, Text: string(res.Logs)})
 	}

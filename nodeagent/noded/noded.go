@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/attached"
+	"github.com/rubato-faas/rubato/sandbox/s3cache"
 )
 
 // Config of one node daemon.
@@ -74,6 +75,8 @@ type Deps struct {
 	Runtimes map[api.Runtime]sandbox.Runtime
 	// Server makes the node stand for a model server; it then needs no Runtimes. Run runs it. It may be nil.
 	Server *attached.Server
+	// S3Stores are those that functions can reach through the node's cache.
+	S3Stores []s3cache.Store
 	// Checkup returns what the node says about itself in each heartbeat. It must be quick. It may be nil.
 	Checkup func() *wire.Checkup
 	// Deny receives the addresses of the zone's model servers whenever they change. It must be fast. It may be nil.
@@ -90,6 +93,7 @@ type Daemon struct {
 	loop    loop
 	cancel  context.CancelFunc // of loop.ctx
 	files   *files
+	stores  *stores
 	boxes   *sandboxes
 	serving atomic.Bool // Run accepts calls, or would if no operator had drained the node
 
@@ -135,11 +139,11 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d := &Daemon{
 		cfg: cfg, deps: deps, log: log, conn: messaging.NewConn(ctx, deps.Bus, log), cancel: cancel, files: files,
 		loop: loop{ctx: ctx, mail: make(chan nodeagent.Event, mailboxSize), funcs: make(chan func())},
-		core: core, timers: map[string]*time.Timer{},
+		core: core, timers: map[string]*time.Timer{}, stores: &stores{all: deps.S3Stores},
 	}
 	d.boxes = &sandboxes{
 		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogbook(), log: log,
-		streams: &streams{conn: d.conn}, server: deps.Server,
+		streams: &streams{conn: d.conn}, server: deps.Server, stores: d.stores,
 		boxes: map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
 	return d, nil
@@ -156,6 +160,11 @@ func (d *Daemon) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	closeCache, err := d.openCache()
+	if err != nil {
+		return fmt.Errorf("noded %w", err)
+	}
+	defer closeCache()
 	unsubscribe, err := d.subscribe()
 	if err != nil {
 		return fmt.Errorf("noded %w", err)

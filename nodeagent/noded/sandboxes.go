@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/attached"
+	"github.com/rubato-faas/rubato/sandbox/s3cache"
 )
 
 // sandboxes starts and closes a node's sandboxes, and runs calls in them. Slow work runs in tasks of the loop.
@@ -21,6 +22,7 @@ type sandboxes struct {
 	loop     *loop
 	step     func(nodeagent.Event) // steps the core; call it on the loop
 	files    *files
+	stores   *stores
 	logs     *logbook
 	streams  *streams
 	log      *slog.Logger
@@ -38,6 +40,7 @@ type box struct {
 	called    atomic.Int64    // when its last call began, in ns since 1970
 	readiness *readiness      // after its last result; nil if there was none, or if the sandbox cannot tell
 	meter     meter
+	s3        s3cache.Meter
 	load      *loadMeter // set with sb, if that can have several calls or connections
 	oom       oomState
 }
@@ -65,7 +68,7 @@ func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
 		var output startOutput
-		sb, err := s.launch(fn, func(text []byte) {
+		sb, err := s.launch(fn, &b.s3, func(text []byte) {
 			output.add(text)
 			s.logs.print(fn.ID(), s.cfg.Name, printer{id, b.called.Load()}, time.Now(), text)
 		})
@@ -101,7 +104,7 @@ func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
 }
 
 // launch starts a sandbox and waits until it is up.
-func (s *sandboxes) launch(fn *api.Function, out sandbox.Output) (sandbox.Sandbox, error) {
+func (s *sandboxes) launch(fn *api.Function, meter *s3cache.Meter, out sandbox.Output) (sandbox.Sandbox, error) {
 	timeout := max(s.cfg.StartTimeout, fn.Timeout)
 	late := fmt.Errorf("%w: the sandbox was not up within %v (start_timeout, or the function's timeout if longer)",
 		api.ErrDeadline, timeout)
@@ -116,7 +119,7 @@ func (s *sandboxes) launch(fn *api.Function, out sandbox.Output) (sandbox.Sandbo
 	}
 	ctx, cancel := context.WithTimeoutCause(s.loop.ctx, timeout, late)
 	defer cancel()
-	return rt.Start(ctx, fn, s.files.artifactPath(fn.Artifact), out)
+	return s.stores.start(ctx, rt, fn, s.files.artifactPath(fn.Artifact), out, meter)
 }
 
 // close closes a sandbox in the background. Call it on the loop.

@@ -25,8 +25,8 @@ import (
 const (
 	// apiPort is the port of the Runtime API in a private network.
 	apiPort = 9001
-	// webAPIPort replaces it for web servers, which do not use it, and may listen on any other port.
-	webAPIPort = 61000
+	// otherAPIPort replaces it for web servers, which may listen on any other port, and if an S3 store has it.
+	otherAPIPort = 61000
 	// killTimeout is how long Invoke waits for a process that it stops; package sandbox allows 200 ms. SIGKILL follows
 	// SIGTERM after two thirds of it. Close waits without a limit, since a killed process always exits.
 	killTimeout = 150 * time.Millisecond
@@ -42,6 +42,7 @@ type box struct {
 	user     int             // see isolation.newUser
 	port     int             // of a web server
 	env      []string        // with which the process was started
+	s3       storeAccess
 	inputs   *stage.InputDir
 	listener runtimeapi.Listener // a *netns.Network if the network is private
 	server   *runtimeapi.Server
@@ -64,8 +65,8 @@ var (
 	_ sandbox.OOMAdjuster   = (*box)(nil)
 )
 
-func newBox(r *Runtime, fn *api.Function, p *program) (*box, error) {
-	b := &box{rt: r, fn: fn, prog: p, dir: filepath.Join(r.runDir(), strconv.FormatUint(r.serial.Add(1), 10))}
+func newBox(r *Runtime, fn *api.Function, p *program, s3 storeAccess) (*box, error) {
+	b := &box{rt: r, fn: fn, prog: p, s3: s3, dir: filepath.Join(r.runDir(), strconv.FormatUint(r.serial.Add(1), 10))}
 	var err error
 	if b.inputs, err = stage.NewInputDir(filepath.Join(b.dir, "inputs")); err != nil {
 		return nil, err
@@ -75,7 +76,7 @@ func newBox(r *Runtime, fn *api.Function, p *program) (*box, error) {
 		err = os.Mkdir(p.Root, 0o755)
 	}
 	if err == nil {
-		err = b.isolate()
+		err = errors.Join(b.isolate(), b.mountTrust())
 	}
 	if err == nil {
 		err = b.listen()
@@ -93,10 +94,13 @@ func newBox(r *Runtime, fn *api.Function, p *program) (*box, error) {
 func (b *box) listen() (err error) {
 	switch private, web := b.rt.isolation.network(b.fn) != api.NetworkHost, b.fn.Web; {
 	case private && web != nil:
-		b.port, b.listener = cmp.Or(web.Port, webPort), netns.New(webAPIPort)
+		b.port, b.listener = cmp.Or(web.Port, webPort), netns.New(otherAPIPort, b.s3.proxy)
+		return nil
+	case private && b.s3.proxy.LoopbackPort() == apiPort:
+		b.listener = netns.New(otherAPIPort, b.s3.proxy)
 		return nil
 	case private:
-		b.listener = netns.New(apiPort)
+		b.listener = netns.New(apiPort, b.s3.proxy)
 		return nil
 	case web != nil:
 		if b.port, err = hostPort(web); err != nil {

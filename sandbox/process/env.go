@@ -31,6 +31,7 @@ func (b *box) environment() ([]string, error) {
 	for _, k := range slices.Sorted(maps.Keys(b.fn.Env)) {
 		env = append(env, k+"="+b.fn.Env[k])
 	}
+	env = append(env, b.trustEnv()...)
 	if b.mounts != nil && b.fn.Interpreter != "" {
 		env = append(env, "RUBATO_CACHE="+cacheDir, "NODE_COMPILE_CACHE="+cacheDir)
 		if b.fn.Web != nil && b.fn.Web.Command != "" {
@@ -69,6 +70,9 @@ func (b *box) defaultEnv(image []string) []string {
 		"AWS_REGION=" + region, "AWS_DEFAULT_REGION=" + region,
 		"AWS_LAMBDA_LOG_GROUP_NAME=/aws/lambda/" + b.fn.Name,
 		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
+	}
+	if b.s3.endpoint != "" {
+		env = append(env, "AWS_ENDPOINT_URL_S3="+b.s3.endpoint)
 	}
 	if b.fn.HoldMemory {
 		// Go's garbage collector works harder before the function reaches its limit.

@@ -61,7 +61,7 @@ var findIsolation = sync.OnceValue(func() *isolation {
 	}
 	if i.noExit == nil {
 		var n *prepare.Network
-		if n, i.noExit = netns.New(apiPort).Spec(true); i.noExit == nil {
+		if n, i.noExit = netns.New(apiPort, nil).Spec(true); i.noExit == nil {
 			i.noExit = i.try(i.newUser(), n)
 		}
 	}

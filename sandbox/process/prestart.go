@@ -59,7 +59,7 @@ func (r *Runtime) startInterpreter(ctx context.Context, placeholder *api.Functio
 	if err := p.useInterpreter(placeholder, r.runtimesDir()); err != nil {
 		return nil, err
 	}
-	b, err := newBox(r, placeholder, p)
+	b, err := newBox(r, placeholder, p, storeAccess{})
 	if err != nil {
 		return nil, err
 	}

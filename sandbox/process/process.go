@@ -104,6 +104,7 @@ type Runtime struct {
 var (
 	_ sandbox.Runtime      = (*Runtime)(nil)
 	_ sandbox.Capabilities = (*Runtime)(nil)
+	_ sandbox.StoreStarter = (*Runtime)(nil)
 )
 
 // New returns a runtime that uses the directory cfg.Dir. It removes old executables, since a power failure can
@@ -221,6 +222,12 @@ func (r *Runtime) prepare(ctx context.Context, fn *api.Function, artifact string
 // sandbox.ErrCrashed if the process exited, or reported that it cannot start.
 func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 	out sandbox.Output) (sandbox.Sandbox, error) {
+	return r.StartWithStore(ctx, fn, artifact, out, nil)
+}
+
+// StartWithStore is Start for a function with an S3 store. Only a private network has a proxy for it.
+func (r *Runtime) StartWithStore(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
+	store *sandbox.Store) (sandbox.Sandbox, error) {
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
@@ -229,7 +236,7 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 	if b != nil {
 		err = b.assign(ctx, out)
 	} else if err = r.isolation.allows(fn); err == nil {
-		if b, err = newBox(r, fn, p); err == nil {
+		if b, err = newBox(r, fn, p, r.accessTo(ctx, store, fn, p, out)); err == nil {
 			err = b.run(ctx, out)
 		}
 	}

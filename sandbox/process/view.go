@@ -24,6 +24,7 @@ const (
 	inputsDir  = "/var/inputs"
 	runtimeDir = "/var/runtime"
 	cacheDir   = "/var/cache" // what interpreters have compiled, for the next sandbox of the function
+	certsDir   = "/var/certs" // see trustFiles
 	tmpDir     = "/tmp"
 	varTmpDir  = "/var/tmp"
 	// imageCache is where Python in an image keeps what it has compiled. Its own directories are not kept.

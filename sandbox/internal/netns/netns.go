@@ -23,17 +23,18 @@ type Network struct {
 	once     sync.Once
 	listener net.Listener
 	sockets  *socketSource
+	store    *outbound.Store
 	proxy    *outbound.Proxy // nil if the function reaches nothing
 }
 
-// New returns a network that listens on a port.
-func New(port int) *Network {
-	return &Network{port: port, ready: make(chan struct{})}
+// New returns a network that listens on a port. Its proxy intercepts requests to store, which can be nil.
+func New(port int, store *outbound.Store) *Network {
+	return &Network{port: port, store: store, ready: make(chan struct{})}
 }
 
 // Spec returns what the process must set up. With a proxy, it reaches other hosts.
 func (n *Network) Spec(proxy bool) (*prepare.Network, error) {
-	setup, err := outbound.NewSetup()
+	setup, err := outbound.NewSetup(n.store)
 	spec := &prepare.Network{Port: n.port, Sockets: 2, Routes: setup.Address} // see socketSource
 	if proxy {
 		spec.Routes, spec.Proxy = slices.Concat(setup.Address, setup.Route), setup.Proxy
@@ -49,7 +50,7 @@ func (n *Network) Attach(in *launch.Inside, host *outbound.Host, webPort int, no
 		n.listener, err = net.FileListener(in.Listener)
 		n.sockets = &socketSource{listener: in.Sockets[0], client: in.Sockets[1]}
 		if len(in.Proxy) > 0 && err == nil {
-			n.proxy, err = host.Open(outbound.Sandbox{Sockets: in.Proxy, WebPort: webPort, Note: note})
+			n.proxy, err = host.Open(outbound.Sandbox{Sockets: in.Proxy, WebPort: webPort, Store: n.store, Note: note})
 		}
 		for _, f := range append(in.Proxy, in.Listener) {
 			err = errors.Join(err, f.Close())

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,7 +18,7 @@ const listenersMaxAge = time.Second
 // loopbackHint notices when a function takes its private loopback for the node's: its connection is refused, and a
 // server of the node listens on that port. It says so in the function's log, once. It is safe for concurrent use.
 type loopbackHint struct {
-	own  int // see Sandbox.WebPort
+	own  []int // ports that are refused for other reasons
 	note func(line string)
 
 	mu        sync.Mutex
@@ -35,7 +36,7 @@ func (h *loopbackHint) observe(tcp []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	refused := int(binary.BigEndian.Uint16(tcp))
-	if h.noted || refused == h.own || refused == dnsPort {
+	if h.noted || slices.Contains(h.own, refused) {
 		return
 	}
 	if time.Since(h.listed) > listenersMaxAge {

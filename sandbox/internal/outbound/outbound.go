@@ -11,6 +11,10 @@
 //
 // Nothing leaves a sandbox except through sockets that the proxy dials. So the rules in the sandbox only make
 // connections work; the deny list does not depend on them.
+//
+// A sandbox can have an S3 store. Connections to its port are established like others. If the function then names the
+// store, by SNI or Host, the proxy closes its connection to the peer, terminates TLS, and passes the requests to the
+// store's handler.
 package outbound
 
 import (

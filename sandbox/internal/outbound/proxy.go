@@ -25,6 +25,8 @@ type Sandbox struct {
 	Sockets []*os.File
 	// WebPort is that of the function's web server, to which the node itself connects before it is open; or 0.
 	WebPort int
+	// Store is the one that the network was set up for, or nil.
+	Store *Store
 	// Note adds a line to the function's log.
 	Note func(line string)
 }
@@ -36,8 +38,10 @@ type Proxy struct {
 	raw      *net.IPConn
 	clients  *clientTable
 	hint     *loopbackHint
+	store    *Store // can be nil
 	// These add their line to the function's log once.
 	noteFull, noteModelServer func()
+	noteTLS                   func(error)
 
 	slots   chan struct{} // has an element for each connection
 	mu      sync.Mutex
@@ -66,9 +70,10 @@ func (h *Host) Open(s Sandbox) (*Proxy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("outbound proxy: %w", err)
 	}
+	var tlsNoted sync.Once
 	p := &Proxy{
 		host: h, listener: in.listener, raw: in.raw, clients: &clientTable{diag: in.diag},
-		hint: &loopbackHint{own: s.WebPort, note: s.Note},
+		store: s.Store, hint: &loopbackHint{own: []int{dnsPort, s.WebPort, s.Store.LoopbackPort()}, note: s.Note},
 		noteFull: sync.OnceFunc(func() {
 			s.Note(fmt.Sprintf("rubato: a connection was refused, because this sandbox has reached its limit of %d "+
 				"outbound connections\n", maxConns))
@@ -76,6 +81,12 @@ func (h *Host) Open(s Sandbox) (*Proxy, error) {
 		noteModelServer: sync.OnceFunc(func() {
 			s.Note("rubato: a connection to an attached model server was denied: call its models through a gateway\n")
 		}),
+		noteTLS: func(err error) {
+			tlsNoted.Do(func() {
+				s.Note(fmt.Sprintf("rubato: TLS with the node's proxy for the S3 store failed (%v). Let the client trust the "+
+					"file $SSL_CERT_FILE, or deploy without --s3\n", err))
+			})
+		},
 		slots: make(chan struct{}, maxConns), pending: map[flow]*handshake{},
 	}
 	p.alive, p.reset = context.WithCancel(h.ctx)
@@ -115,8 +126,8 @@ func (p *Proxy) release() {
 }
 
 // proxied reports whether the rules send a TCP connection to the proxy.
-func proxied(to netip.AddrPort) bool {
-	return to.Addr() != address && (!to.Addr().IsLoopback() || to.Port() == dnsPort)
+func (p *Proxy) proxied(to netip.AddrPort) bool {
+	return to.Addr() != address && (!to.Addr().IsLoopback() || to.Port() == dnsPort || p.store.isLoopback(to))
 }
 
 // onPacket handles a packet from the raw IPv4 socket.
@@ -124,7 +135,7 @@ func (p *Proxy) onPacket(packet []byte) {
 	s, ok := parseSegment(packet)
 	switch {
 	case !ok:
-	case s.isSYN() && proxied(s.to):
+	case s.isSYN() && p.proxied(s.to):
 		p.onSYN(s)
 	case s.from.Addr().IsLoopback():
 		p.hint.observe(s.header)
@@ -157,9 +168,29 @@ func (p *Proxy) onSYN(syn segment) {
 		ctx, done := p.host.models.watch(p.alive, syn.to)
 		defer done()
 		if inner, outer := p.establish(ctx, syn.flow, h); inner != nil {
-			relay(ctx, inner, outer, func() bool { return p.open.Err() != nil || p.clients.closed(syn.flow) })
+			p.carry(ctx, syn.flow, inner, outer)
 		}
 	})
+}
+
+// carry relays or intercepts an established connection until it is over.
+func (p *Proxy) carry(ctx context.Context, f flow, inner, outer *socket) {
+	closed := func() bool { return p.open.Err() != nil || p.clients.closed(f) }
+	if !p.store.claims(ctx, f.to, inner, outer) {
+		relay(ctx, inner, outer, closed)
+		return
+	}
+	_ = outer.conn.SetLinger(-1) // servers log resets
+	outer.close()
+	(&intercepted{store: p.store, inner: inner, closed: closed, log: p.host.log, noteTLS: p.noteTLS}).serve(ctx)
+}
+
+// connect dials the destination of a function's connection, if that is allowed.
+func (p *Proxy) connect(ctx context.Context, to netip.AddrPort) (*socket, error) {
+	if p.store.isLoopback(to) {
+		return p.store.dial(ctx)
+	}
+	return p.host.connect(ctx, to)
 }
 
 // establish dials the peer, and then completes or fails the function's handshake. It returns the sockets towards the
@@ -174,7 +205,7 @@ func (p *Proxy) establish(ctx context.Context, f flow, h *handshake) (inner, out
 			cancel()
 		}
 	})
-	outer, err := p.host.connect(ctx, f.to)
+	outer, err := p.connect(ctx, f.to)
 	if errors.Is(err, errModelServer) {
 		p.noteModelServer()
 	}

@@ -38,8 +38,17 @@ type Setup struct {
 	Proxy          *prepare.Proxy
 }
 
-// NewSetup returns the setup, which is the same for all sandboxes. Do not change it.
-var NewSetup = sync.OnceValues(func() (s Setup, err error) {
+// NewSetup returns the setup for a sandbox with this store, which can be nil. Do not change it.
+func NewSetup(store *Store) (Setup, error) {
+	if store.LoopbackPort() != 0 {
+		return newSetup(store.Port)
+	}
+	return usualSetup()
+}
+
+var usualSetup = sync.OnceValues(func() (Setup, error) { return newSetup(0) })
+
+func newSetup(storePort uint16) (s Setup, err error) {
 	s.Proxy = &prepare.Proxy{Port: port, Backlog: maxConns, Mark: mark}
 	// ip address add ADDRESS/32 dev lo
 	s.Address, err = create(unix.RTM_NEWADDR,
@@ -53,13 +62,13 @@ var NewSetup = sync.OnceValues(func() (s Setup, err error) {
 			netlink.Attribute{Type: unix.RTA_PREFSRC, Data: address.AsSlice()})
 	}
 	if err == nil {
-		s.Proxy.Rules, err = rules()
+		s.Proxy.Rules, err = rules(storePort)
 	}
 	if err != nil {
 		err = fmt.Errorf("messages for the sandbox's network: %w", err)
 	}
 	return s, err
-})
+}
 
 func native(n uint32) []byte { return binaryutil.NativeEndian.PutUint32(n) }
 
@@ -78,7 +87,7 @@ func create(kind netlink.HeaderType, header []byte, attributes ...netlink.Attrib
 //
 //	chain proxy { type filter hook prerouting priority mangle
 //		ip daddr ADDRESS accept
-//		ip daddr 127.0.0.0/8 th dport != 53 accept
+//		ip daddr 127.0.0.0/8 th dport != 53 [th dport != STOREPORT] accept
 //		meta l4proto tcp tcp flags & (syn|ack) == syn meta mark != MARK meta pkttype set other accept
 //		meta l4proto tcp tproxy to 127.0.0.1:PORT }
 //	chain rest { type filter hook output priority filter
@@ -88,7 +97,7 @@ func create(kind netlink.HeaderType, header []byte, attributes ...netlink.Attrib
 //
 // TCP ignores a packet of the type "other", but raw sockets receive it. DNS over UDP needs no rule: the default route
 // delivers it to the proxy's socket on port 53.
-func rules() ([]byte, error) {
+func rules(storePort uint16) ([]byte, error) {
 	var sent []netlink.Message
 	// The library has no other way to hand out its messages.
 	c, err := nftables.New(nftables.WithTestDial(func(m []netlink.Message) ([]netlink.Message, error) {
@@ -114,7 +123,11 @@ func rules() ([]byte, error) {
 	tcp, udp := meta(expr.MetaKeyL4PROTO, is, unix.IPPROTO_TCP), meta(expr.MetaKeyL4PROTO, is, unix.IPPROTO_UDP)
 	accept := []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
 	add(proxy, daddr(is, address.AsSlice()...), accept)
-	add(proxy, daddr(is, 127), dport(isNot, dnsPort), accept)
+	private := slices.Concat(daddr(is, 127), dport(isNot, dnsPort))
+	if storePort != 0 {
+		private = append(private, dport(isNot, storePort)...)
+	}
+	add(proxy, private, accept)
 	add(proxy, tcp, meta(expr.MetaKeyMARK, isNot, native(mark)...), []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsOffset, Len: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{flagSYN | flagACK}, Xor: []byte{0}},

@@ -24,5 +24,6 @@ func Fits(placeholder, fn *api.Function) bool {
 // Eligible reports whether fn's settings allow a pre-started interpreter, which has the default variables and mounts.
 // No variable is known to be harmless: the loader, the interpreter and each of its libraries can read any at the start.
 func Eligible(fn *api.Function) bool {
-	return fn.Interpreter != "" && fn.Web == nil && len(fn.Env) == 0 && len(fn.Layers) == 0 && fn.Needs.Accelerator == ""
+	return fn.Interpreter != "" && fn.Web == nil && len(fn.Env) == 0 && len(fn.Layers) == 0 &&
+		fn.Needs.Accelerator == "" && fn.S3 == ""
 }
