@@ -216,10 +216,10 @@ func (c *specClient) calls() {
 	const event = `{"Records": [{"eventName": "s3:ObjectCreated:Put", "eventTime": "2026-01-02T03:04:05.678Z",
 		"s3": {"bucket": {"name": "b"}, "object": {"key": "in%2Fa"}}}]}`
 	asJSON := []string{"Content-Type", "application/json"}
-	_, queued := c.do(200, "queueS3Events", "sleep?prefix=in/", event, asJSON...)
+	_, queued := c.do(200, "queueS3Events", "wordcount?prefix=in/", event, asJSON...)
 	id := regexp.MustCompile(`s3-\w+`).FindString(queued)
 	c.await("getInvocation", id, `"done"`)
-	if _, again := c.do(200, "queueS3Events", "sleep", event, asJSON...); !strings.Contains(again, `"duplicate"`) {
+	if _, again := c.do(200, "queueS3Events", "wordcount", event, asJSON...); !strings.Contains(again, `"duplicate"`) {
 		c.t.Errorf("a repeated event got %s after %s", again, queued)
 	}
 	c.do(400, "queueS3Events", "sleep", "{}")

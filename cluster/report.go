@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // Report is the answer to GET /v1/doctor: what a scheduler knows of itself and of the parts that it works with. It has
@@ -43,6 +44,8 @@ type Report struct {
 	// for that. UnisolatedOnRequest are those with the isolation "process".
 	Unisolated          VersionList `json:"unisolated,omitzero"`
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
+	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
+	S3 []S3Report `json:"s3,omitempty"`
 	// Errors says what could not be asked, by the name of the field. "link" is that between a site and its hub.
 	Errors map[string]string `json:"errors,omitempty"`
 }
@@ -56,12 +59,44 @@ type VersionList struct {
 
 const maxListed = 1000
 
-// addUnisolated adds a function's callable versions that run without isolation.
-func (r *Report) addUnisolated(newest *api.Function, published api.Published) {
-	versions := published.Versions
-	if !published.Has(newest.Version) {
-		versions = append(slices.Clone(versions), *newest)
+// callable returns the newest and the published versions of a function.
+func callable(newest *api.Function, published api.Published) []api.Function {
+	if published.Has(newest.Version) {
+		return published.Versions
 	}
+	return append(slices.Clone(published.Versions), *newest)
+}
+
+// S3Report counts the zone's live nodes that can run a version, and those of them that have a proxy for its S3 store.
+type S3Report struct {
+	Version string `json:"version"` // TENANT/NAME:VERSION
+	Store   string `json:"store"`
+	Nodes   int    `json:"nodes"`
+	Proxies int    `json:"proxies"`
+}
+
+// addS3 adds up to maxListed versions that have an S3 store.
+func (r *Report) addS3(versions []api.Function, nodes []zonesched.NodeView) {
+	for i := range versions {
+		f := &versions[i]
+		if f.S3 == "" || len(f.Sites) > 0 && !slices.Contains(f.Sites, r.Zone) || len(r.S3) == maxListed {
+			continue
+		}
+		s, required := S3Report{Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Store: f.S3}, f.Requires()
+		for n := range nodes {
+			if nodes[n].Live && nodes[n].Labels.Meet(&required) {
+				s.Nodes++
+				if stores, proxied := nodes[n].StoresFor(f.Tenant); proxied && slices.Contains(stores, f.S3) {
+					s.Proxies++
+				}
+			}
+		}
+		r.S3 = append(r.S3, s)
+	}
+}
+
+// addUnisolated adds the versions that run without isolation.
+func (r *Report) addUnisolated(versions []api.Function) {
 	for i := range versions {
 		f, list := &versions[i], &r.Unisolated
 		unisolated, requested := f.Unisolated(f.Runtime)
@@ -114,9 +149,11 @@ func (z *Zone) report(ctx context.Context) any {
 		Streams: z.streams(), Errors: map[string]string{},
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
+	var versions []api.Function
 	for _, f := range z.Daemon.Catalog.Functions("") {
-		r.addUnisolated(&f, z.Daemon.Catalog.Published(f.ID()))
+		versions = append(versions, callable(&f, z.Daemon.Catalog.Published(f.ID()))...)
 	}
+	r.addUnisolated(versions)
 	for _, e := range z.cfg.Etcd.Endpoints {
 		r.Etcd = append(r.Etcd, EtcdReport{Endpoint: e})
 	}
@@ -134,7 +171,7 @@ func (z *Zone) report(ctx context.Context) any {
 	var candidates, nodes, coordinators error
 	asking.Go(func() { r.Candidates, candidates = z.elector.Candidates(ctx) })
 	asking.Go(func() { coordinators = z.askCoordinators(ctx, r) })
-	asking.Go(func() { r.Nodes, nodes = z.nodeReports(ctx) })
+	asking.Go(func() { nodes = z.askNodes(ctx, r, versions) })
 	asking.Wait()
 	for name, err := range map[string]error{
 		"candidates": candidates, "coordinators": coordinators, "nodes": nodes,
@@ -240,10 +277,11 @@ type NodeReport struct {
 	Checkup *wire.Checkup `json:"checkup,omitempty"`
 }
 
-func (z *Zone) nodeReports(ctx context.Context) (reports []NodeReport, err error) {
+func (z *Zone) askNodes(ctx context.Context, r *Report, versions []api.Function) error {
 	nodes, err := z.Daemon.Nodes(ctx)
 	for _, n := range nodes {
-		reports = append(reports, NodeReport{n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, n.Checkup})
+		r.Nodes = append(r.Nodes, NodeReport{n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, n.Checkup})
 	}
-	return reports, err
+	r.addS3(versions, nodes)
+	return err
 }

@@ -65,6 +65,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 		c.zone(zones[name])
 		c.isolation(zones[name].Report)
 	}
+	c.s3Stores(zones)
 	c.tokens()
 	c.shared(zones)
 	c.sync(zones, nats)

@@ -169,7 +169,7 @@ func (s *Functions) commit(ctx context.Context, f *api.Function, id string, chec
 	if err != nil {
 		return out, err
 	}
-	out.Name, out.Warnings = f.Name, s.zones.unknownZones(ctx, f.Sites)
+	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, f)...)
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
 	}

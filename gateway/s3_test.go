@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
 func hintOf(store, key string, bytes int64) []api.Object {
@@ -188,6 +189,32 @@ func TestS3NeedsAProxy(t *testing.T) {
 		`"runtime": "process", "isolation": "process"`:  "with isolation process",
 	} {
 		d.want(d.do("PUT", "/v1/functions/g", "", `{"s3": "minio", "artifact": "`+code+`", `+settings+`}`), 400, want)
+	}
+}
+
+func TestDeployWarnsOfAStoreWithoutAProxy(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, "off")
+	d.admin = admintest.New("test", func(to, kind, arg string) (string, error) {
+		if kind != "nodes" || arg == "largest" {
+			return d.z.respond(to, kind, arg)
+		}
+		const nodes = `[{"s3_stores": [{"name": "plain", "tenants": ["*"]}]}, {"labels": {"runs": ["outbound"]},
+			"s3_stores": [{"name": "minio", "tenants": ["default"]}, {"name": "private", "tenants": ["other"]}]}]`
+		if arg == "" {
+			return nodes, nil
+		}
+		return `{"nodes": ` + nodes + `}`, nil
+	})
+	d.rewire(t)
+	code := d.put("code")
+	for store, want := range map[string]string{
+		"minio": `}`, "private": `or use one of: minio, plain"`, "plain": "cannot give sandboxes a private network",
+	} {
+		w := d.do("PUT", "/v1/functions/g", "", `{"s3": "`+store+`", "runtime": "process", "artifact": "`+code+`"}`)
+		if d.want(w, 200, want); strings.Contains(w.Body.String(), "warnings") == (store == "minio") {
+			t.Errorf("store %s: %s", store, w.Body)
+		}
 	}
 }
 

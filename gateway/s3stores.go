@@ -1,7 +1,10 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -25,4 +28,46 @@ func checkS3(f *api.Function) error {
 	}
 	return fmt.Errorf(`%w: s3 store %s: no caching proxy is possible: %s. Change that, or remove the store (--s3 "")`,
 		api.ErrInvalid, f.S3, why)
+}
+
+// unproxied returns a warning if no node that can run a function has a proxy for its S3 store. That is no error: the
+// function reaches the store directly, and operators may add it later. If a zone does not reply, there is no warning.
+func (z zones) unproxied(ctx context.Context, f *api.Function) (warnings []string) {
+	if f.S3 == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	names := f.Sites
+	if len(names) == 0 {
+		others, err := z.admin.OtherZones(ctx)
+		if err != nil {
+			return nil
+		}
+		names = append([]string{z.own}, others...)
+	}
+	var offered []string
+	required := f.Requires()
+	for _, zone := range names {
+		nodes, err := z.admin.Nodes(ctx, zone)
+		if err != nil {
+			return nil
+		}
+		for i := range nodes {
+			if stores, proxied := nodes[i].StoresFor(f.Tenant); nodes[i].Labels.Meet(&required) {
+				if proxied && slices.Contains(stores, f.S3) {
+					return nil
+				}
+				offered = append(offered, stores...)
+			}
+		}
+	}
+	why := "Add the store and this tenant to the nodes' setting s3_stores"
+	if slices.Contains(offered, f.S3) {
+		why = "The nodes that have the store cannot give sandboxes a private network; rubato doctor says why"
+	} else if slices.Sort(offered); len(offered) > 0 {
+		why += ", or use one of: " + strings.Join(slices.Compact(offered), ", ")
+	}
+	return []string{fmt.Sprintf("no node that can run %s offers the S3 store %s to tenant %s, so nothing is cached. %s",
+		f.Name, f.S3, f.Tenant, why)}
 }

@@ -128,7 +128,7 @@ paths:
             schema:
               type: object
               properties:
-                Records: {type: array, items: {type: object}, maxItems: 1000}
+                Records: {type: array, items: {type: object, additionalProperties: true}, maxItems: 1000}
       responses:
         '200':
           description: The calls of all records that pass the filters are stored on disk.
@@ -2572,6 +2572,7 @@ components:
         unisolated_on_request:
           $ref: '#/components/schemas/VersionList'
           description: Those deployed with the isolation `process`.
+        s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         errors:
           type: object
           additionalProperties: {type: string}
@@ -2636,6 +2637,15 @@ components:
       properties:
         name: {type: string}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
+    S3Health:
+      description: A newest or published version that has an S3 store.
+      type: object
+      required: [version, store, nodes, proxies]
+      properties:
+        version: {type: string, description: '`TENANT/NAME:VERSION`.'}
+        store: {type: string}
+        nodes: {type: integer, description: Live nodes of the zone that can run it.}
+        proxies: {type: integer, description: Those of them that have a proxy for the store.}
     VersionList:
       description: Function versions as `TENANT/NAME:VERSION`.
       type: object

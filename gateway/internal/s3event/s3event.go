@@ -88,7 +88,7 @@ func (r *Record) parse(raw []byte) error {
 	err := dec.Decode(&record)
 	target := record.child("s3").child("object")
 	r.Name = strings.TrimPrefix(record.text("eventName"), "s3:")
-	r.Bucket, r.Key = record.child("s3").child("bucket").text("name"), DecodeKey(target.text("key"))
+	r.Bucket, r.Key = record.child("s3").child("bucket").text("name"), decodeKey(target.text("key"))
 	if err != nil || r.Name == "" || r.Bucket == "" || r.Key == "" {
 		return errors.New("want an S3 event, with eventName, s3.bucket.name and s3.object.key")
 	}
@@ -116,9 +116,9 @@ func (r *Record) parse(raw []byte) error {
 	return err
 }
 
-// DecodeKey decodes the object key of an event, which is URL-encoded with + for a space. A key that is not validly
+// decodeKey decodes the object key of an event, which is URL-encoded with + for a space. A key that is not validly
 // encoded is returned as it is.
-func DecodeKey(encoded string) string {
+func decodeKey(encoded string) string {
 	key, err := url.QueryUnescape(encoded)
 	if err != nil {
 		return encoded

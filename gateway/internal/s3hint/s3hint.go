@@ -11,7 +11,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/gateway/internal/s3event"
 )
 
 // Limits of the search. What lies beyond them is ignored.
@@ -118,7 +117,9 @@ func (s *siblings) note(r role, text string) {
 }
 
 func (l *List) addSiblings(s *siblings) {
-	l.Add(Object{s.bucket, s3event.DecodeKey(s.event.Key), s.event.Bytes})
+	if key, err := url.QueryUnescape(s.event.Key); err == nil {
+		l.Add(Object{s.bucket, key, s.event.Bytes})
+	}
 	for _, key := range s.keys {
 		l.Add(Object{Bucket: s.bucket, Key: key})
 	}

@@ -36,7 +36,7 @@ var bodies = map[string]string{
 	`{"detail-type": "Object Created", "detail": ` + s3 + `}`:                     decoded,
 	`{"detail-type": "Object Deleted", "detail": ` + s3 + `}`:                     "",
 	`["s3://b/k", {"s3": ` + s3 + `, "eventName": "s3:ObjectRemoved:Delete"}]`:    "b/k",
-	`{"bucket": {"name": "b"}, "object": {"key": "100%"}}`:                        "b/100%",
+	`{"bucket": {"name": "b"}, "object": {"key": "100%"}}`:                        "",
 	`{"bucket": "b", "key": "a+b%20//../\u00e4", "size": 256}`:                    "b/a+b%20//../ä",
 	`{"Key": "k", "Bucket": "b"}`:                                                 "b/k",
 	`{"srcBucket": "b", "src_key": "k", "dstBucket": "c", "dstKey": "l"}`:         "b/k",
