@@ -141,7 +141,10 @@ func (p *proxy) send(r *request, set ...string) (*http.Response, error) {
 	if path := rawPath(r.URL); !strings.HasPrefix(path, "//") { // which would be read as a host
 		u.Opaque = path
 	}
-	out := &http.Request{Method: r.Method, URL: u, Host: r.Host, Header: r.Header.Clone(), Trailer: r.Trailer}
+	out := &http.Request{
+		Method: r.Method, URL: u, Host: r.Host, Header: r.Header.Clone(), Trailer: r.Trailer,
+		ProtoMajor: 1, ProtoMinor: 1, // or net/http does not wait for 100 Continue
+	}
 	for _, name := range hopByHop {
 		if !r.signs(strings.ToLower(name)) {
 			out.Header.Del(name)
