@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/gateway/internal/s3event"
 )
@@ -80,7 +82,8 @@ func (s *Calls) queueEvent(r *http.Request, c Caller, record *s3event.Record, i 
 	if event == "" {
 		event = fmt.Sprint(c.RequestID, "/", i)
 	}
-	inv.ID = "s3-" + api.SHA256(fmt.Appendf(nil, "%s/%s:%s %s", inv.Tenant, inv.Function, inv.Qualifier, event))[:32]
+	sum := api.SHA256(fmt.Appendf(nil, "%s:%s %s", inv.FunctionID(), inv.Qualifier, event))
+	inv.ID = ("s3-" + sum)[:ulid.EncodedSize]           // as long as other IDs, for tables
 	inv.Async, inv.IdemKey, inv.Event = true, "", false // a key of the request would be the same for all records
 	if known, err := s.isKnown(r.Context(), inv); known || err != nil {
 		return eventOutcome{eventDuplicate, inv.ID}, err

@@ -60,7 +60,8 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 				return err
 			}
 			if s3 := o.named.S3; s3 != "" && api.CheckName("store", s3) != nil {
-				return usage("--s3: want the name of a store in the nodes' setting s3_stores, such as minio, not a URL or bucket")
+				return usage("--s3: want the name of a store in the nodes' setting s3_stores, such as minio: " +
+					"in lower case, and not a URL")
 			}
 			if err := o.repeatNamed(cmd, g, a); err != nil {
 				return err

@@ -27,8 +27,8 @@ func (d *Decision) explainS3(t *text) {
 	case !u.IsZero():
 		t.say("  S3 cache: hits %d, misses %d, saved %.1f MB, downloaded %.1f MB.", u.Hits, u.Misses,
 			float64(u.SavedBytes)/1e6, float64(u.DownloadedBytes)/1e6)
-		if u.Misses > 0 && d.Timing.FetchMs > 0 && len(d.Inputs) == 0 {
-			t.say("  The fetch phase is the time of the function's own downloads.")
+		if u.Misses > 0 && d.Timing.FetchMs > 0 && len(d.Hints) > 0 {
+			t.say("  The fetch phase includes the function's own downloads.")
 		}
 	case d.S3 != "" && d.Timing.RunMs > 0:
 		t.say("  S3 cache: no reads of store %s passed through a proxy on %s.", d.S3, d.Timing.Node)
