@@ -39,13 +39,16 @@ func TestReportListsVersionsWithoutIsolation(t *testing.T) {
 }
 
 func TestReportCountsS3Proxies(t *testing.T) {
-	private, store := api.Labels{Runs: []string{api.NetworkOutbound}}, []wire.S3Store{{Name: "a", Tenants: []string{"t"}}}
+	private := api.Labels{Runs: []string{api.NetworkOutbound}}
+	store := []wire.S3Store{{Name: "a", Tenants: []string{"t"}}}
 	r := Report{Zone: "edge"}
 	r.addS3([]api.Function{
 		{Tenant: "t", Name: "f", Extras: api.Extras{S3: "a"}}, {Tenant: "u", Name: "f", Extras: api.Extras{S3: "a"}},
-		{Tenant: "t", Name: "pinned", Extras: api.Extras{S3: "a", Sites: []string{"core"}}}, {Tenant: "t", Name: "plain"},
+		{Tenant: "t", Name: "pinned", Extras: api.Extras{S3: "a", Sites: []string{"core"}}},
+		{Tenant: "t", Name: "plain"},
 	}, []zonesched.NodeView{
-		{Live: true, Labels: private, S3Stores: store}, {Live: true, S3Stores: store}, {Live: true, Labels: private}, {},
+		{Live: true, Labels: private, S3Stores: store}, {Live: true, S3Stores: store},
+		{Live: true, Labels: private}, {},
 	})
 	if want := []S3Report{{"t/f:0", "a", 3, 1}, {"u/f:0", "a", 3, 0}}; !slices.Equal(r.S3, want) {
 		t.Errorf("got %v, want %v", r.S3, want)

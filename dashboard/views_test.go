@@ -188,11 +188,12 @@ func TestIntegrationCallIsFoundInAnyZone(t *testing.T) {
 func TestIntegrationCallShowsS3HintsAndHits(t *testing.T) {
 	t.Parallel()
 	got := visit(t, cluster(map[string]string{
-		"/invocations/a/explain?zone=core": `{"id":"a","function":"acme/f","arrived":"2026-01-01T00:00:00Z","kind":"run",
-			"ended":true,"total_ms":7,"s3":"minio","hints":[{"bytes":5000000}],"best":0,"timing":{"node":"n1","run_ms":7,
-			"s3":{"hits":2,"misses":1,"saved_bytes":4000000,"downloaded_bytes":1000000}},
+		"/invocations/a/explain?zone=core": `{"id":"a","function":"acme/f","arrived":"2026-01-01T00:00:00Z",
+			"kind":"run","ended":true,"total_ms":7,"s3":"minio","hints":[{"bytes":5000000}],"best":0,
+			"timing":{"node":"n1","run_ms":7,"s3":{"hits":2,"misses":1,"saved_bytes":4e6,"downloaded_bytes":1e6}},
 			"candidates":[{"node":"n1","free":true,"sandbox":"warm","missing_bytes":1000000,"expected_ms":9}]}`,
-	}, nil), "call?id=a&zone=core", text("S3 store minio", "placement hints: 1", "cache hits: 2, misses: 1", "not cached"))
+	}, nil), "call?id=a&zone=core",
+		text("S3 store minio", "placement hints: 1", "cache hits: 2, misses: 1", "not cached"))
 	if strings.Contains(got, "to fetch") {
 		t.Errorf("the page says:\n%s", got)
 	}

@@ -88,8 +88,9 @@ func TestFindings(t *testing.T) {
 				{Version: "t/f:1", Store: "a", Nodes: 2}, {Version: "t/g:1", Store: "b", Nodes: 2, Proxies: 1},
 				{Version: "t/h:1", Store: "c", Nodes: 2, Proxies: 2},
 			}
-		}, nil, []string{"WARNING  function t/f:1: caches nothing: none", "NOTE     function t/g:1: caches nothing on some"},
-			1},
+		}, nil, []string{
+			"WARNING  function t/f:1: caches nothing: none", "NOTE     function t/g:1: caches nothing on some",
+		}, 1},
 		{"older node", func(g []gatewayResponse) { g[b].Report.Nodes[0].Checkup = nil }, nil,
 			[]string{"WARNING  node edge/a: runs an older release"}, 1},
 		{"older gateway", func(g []gatewayResponse) {

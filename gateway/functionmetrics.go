@@ -98,8 +98,9 @@ func (m *functionMetrics) counts(f functionName) *functionCounts {
 		starts:   newStarts(m.starts.MustCurryWith(labels).WithLabelValues),
 		running:  m.running.WithLabelValues(f.tenant, f.name),
 		s3: sync.OnceValue(func() *s3Counts {
-			reads, bytes := m.s3Reads.MustCurryWith(labels).WithLabelValues, m.s3Bytes.MustCurryWith(labels).WithLabelValues
-			return &s3Counts{hits: reads("hit"), misses: reads("miss"), saved: bytes("cache"), downloaded: bytes("store")}
+			reads := m.s3Reads.MustCurryWith(labels).WithLabelValues
+			bytes := m.s3Bytes.MustCurryWith(labels).WithLabelValues
+			return &s3Counts{reads("hit"), reads("miss"), bytes("cache"), bytes("store")}
 		}),
 	}
 	for i, p := range phaseNames {

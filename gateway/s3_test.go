@@ -65,7 +65,8 @@ func TestHintsAreForTheVersionThatRuns(t *testing.T) {
 	d.z.published["acme/f"] = published
 	for i := range 20 {
 		inv := d.invocation("POST", "/function/f:live", acmeToken, "s3://b/k", fmt.Sprint("Idempotency-Key: ", i))
-		if version, _ := published.Choose("live", inv.Draw()); !slices.Equal(inv.Hints, hintOf(stores[version], "k", 0)) {
+		version, _ := published.Choose("live", inv.Draw())
+		if !slices.Equal(inv.Hints, hintOf(stores[version], "k", 0)) {
 			t.Errorf("a call of version %d has the hints %v", version, inv.Hints)
 		}
 	}

@@ -48,8 +48,8 @@ type NodeView struct {
 	Checkup *wire.Checkup `json:"-"`
 }
 
-// StoresFor returns the names of the S3 stores that the node offers to a tenant. proxied is false if it has no proxy for
-// them, because it cannot give sandboxes a private network.
+// StoresFor returns the names of the S3 stores that the node offers to a tenant. proxied is false if it has no proxy
+// for them, because it cannot give sandboxes a private network.
 func (v *NodeView) StoresFor(tenant string) (names []string, proxied bool) {
 	for _, s := range v.S3Stores {
 		if slices.Contains(s.Tenants, tenant) || slices.Contains(s.Tenants, "*") {

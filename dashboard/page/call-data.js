@@ -79,7 +79,7 @@ export function phases(d) {
   return [
     {kind: "wait", name: "Queue (no free slot)", ms: t.queue_ms},
     {kind: "wait", name: "Delay (for a better node)", ms: t.delay_ms},
-    {kind: "start", name: t.s3?.misses && d.hints ? "Fetch (with the function's S3 downloads)" : "Fetch", ms: t.fetch_ms},
+    {kind: "start", name: t.s3?.misses && d.hints ? "Fetch (with S3 downloads)" : "Fetch", ms: t.fetch_ms},
     {kind: "start", name: d.model ? "Load (of the model)" : "Init (sandbox start)", ms: t.init_ms},
     {kind: "run", name: "Run", ms: t.run_ms},
     {kind: "net", name: "Network (scheduler to node and back)", ms: t.net_ms},

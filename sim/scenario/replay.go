@@ -45,8 +45,8 @@ func (r *Record) Replay() (*Scenario, error) {
 		s.note("%d records of calls that were refused and retried are merged with those of their last tries", n)
 	}
 	if n := r.foldS3(); n > 0 {
-		s.note("%d calls read from S3 through the proxy: their downloads count as run time, so the replay does not show "+
-			"how placement changes cache hits", n)
+		s.note("%d calls read from S3 through the proxy: their downloads count as run time, so the replay does not "+
+			"show how placement changes cache hits", n)
 	}
 	if r.cut > 0 {
 		s.note("the %d calls that ended last are left out: a replay has at most %d (use --from to begin later)", r.cut,

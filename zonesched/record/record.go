@@ -57,7 +57,8 @@ const (
 	mostSpread = 8
 )
 
-// Input is an input or a hint of a recorded call. It has a hash instead of the key, since a key could reveal a tenant's data.
+// Input is an input or a hint of a recorded call. It has a hash instead of the key, since a key could reveal a
+// tenant's data.
 type Input struct {
 	Hash  uint64 `json:"hash,string"`
 	Bytes int64  `json:"bytes"`
@@ -82,8 +83,8 @@ type Decision struct {
 	Priority     uint8     `json:"priority,omitempty"`
 	Affinity     uint64    `json:"affinity,string,omitempty"`
 	Async        bool      `json:"async,omitempty"`
-	// S3 is the function's store. Hints are the objects there that the request names. Those with 0 bytes did not count for
-	// the placement: they are small, or their size was not known.
+	// S3 is the function's store. Hints are the objects there that the request names. Those with 0 bytes did not count
+	// for the placement: they are small, or their size was not known.
 	S3    string  `json:"s3,omitempty"`
 	Hints []Input `json:"hints,omitempty"`
 	// Sketch is what the call asked for. KeyRank is the rank of its affinity key in the sandbox that ran it.

@@ -24,8 +24,8 @@ const (
 type Record struct {
 	// Name is in AWS' form, like ObjectCreated:Put. Key is decoded.
 	Name, Bucket, Key string
-	// Digest is the same for each delivery of an event, and differs between events. It is empty if the record has neither
-	// a time nor a sequencer, since equal records may be different events then.
+	// Digest is the same for each delivery of an event, and differs between events. It is empty if the record has
+	// neither a time nor a sequencer, since equal records may be different events then.
 	Digest string
 	// Payload is a notification in AWS' form with only this record.
 	Payload []byte

@@ -17,8 +17,8 @@ import (
 const (
 	maxBodyBytes = 64 << 10
 	maxDepth     = 32
-	// maxWrappers is how often JSON may be wrapped in a string: an S3 event in an SNS message in an SQS message. So a byte
-	// is read at most three times.
+	// maxWrappers is how often JSON may be wrapped in a string: an S3 event in an SNS message in an SQS message. So
+	// a byte is read at most three times.
 	maxWrappers = 2
 	// The longest names that S3 allows.
 	maxBucketBytes = 255
@@ -135,7 +135,8 @@ type scanner struct {
 
 func (l *List) addJSON(doc []byte, wrappers int) {
 	// A bytes.Buffer is read in place.
-	dec := jsontext.NewDecoder(bytes.NewBuffer(doc), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	dec := jsontext.NewDecoder(bytes.NewBuffer(doc),
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	(&scanner{List: l, dec: dec, wrappers: wrappers}).value(roleNone, &siblings{})
 }
 

@@ -24,7 +24,7 @@ func (l List) String() string {
 }
 
 const (
-	s3      = `{"object": {"size": 900, "key": "in%2Fa+b%2B%C3%A4.jpg"}, "bucket": {"name": "b", "arn": "arn:aws:s3:::b"}}`
+	s3      = `{"object": {"size": 900, "key": "in%2Fa+b%2B%C3%A4.jpg"}, "bucket": {"name": "b"}}`
 	event   = `{"Key": "b/in/a b+ä.jpg", "Records": [{"eventName": "ObjectCreated:Put", "s3": ` + s3 + `}]}`
 	decoded = "b/in/a b+ä.jpg:900"
 )
