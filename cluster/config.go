@@ -245,7 +245,7 @@ type NodeConfig struct {
 	// SharedPaths is process.Config.SharedPaths.
 	SharedPaths []string `koanf:"shared_paths" doc:"paths or globs that isolated functions can read; not for images"`
 	// S3Stores are for functions that opt in with api.Extras.S3.
-	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache for functions, each {name, url, ca_file, tenants}"`
+	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache, each {name, url, ca_file, tenants}"`
 }
 
 // DefaultNodeConfig has defaults for everything except the names of the zone and the node.

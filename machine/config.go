@@ -50,7 +50,7 @@ type Config struct {
 	Attach []cluster.Attachment `koanf:"attach" doc:"model servers, each {url, name, api_key_file, memory_mb, parallel}"`
 	Models gateway.ModelsConfig `koanf:"models"`
 	// S3Stores are node.s3_stores. CA files are relative to Files.
-	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache for functions, each {name, url, ca_file, tenants}"`
+	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache, each {name, url, ca_file, tenants}"`
 	// Dir and Files are beside the configuration file by default.
 	Dir    string            `koanf:"dir" doc:"state directory (default: data, next to the config file)"`
 	Files  string            `koanf:"files" doc:"directory of certificates and credentials (default: the config file's)"`

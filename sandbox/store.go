@@ -22,8 +22,8 @@ type Store struct {
 
 // StoreStarter is a Runtime that can pass a sandbox's requests to an S3 store to a handler.
 type StoreStarter interface {
-	// StartWithStore is Start with a store, which can be nil. If the function's requests cannot be intercepted, it still
-	// starts, and out receives the reason.
+	// StartWithStore is Start with a store, which can be nil. If the function's requests cannot be intercepted, it
+	// still starts, and out receives the reason.
 	StartWithStore(ctx context.Context, fn *api.Function, artifact string, out Output, store *Store) (Sandbox, error)
 }
 

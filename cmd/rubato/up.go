@@ -62,8 +62,8 @@ servers at /v1/chat/completions. Each server becomes one more node of the first 
 Options follow the URL, after commas: memory=24GB is Ollama's memory for models, parallel=4 the concurrent
 calls per model, key-file=FILE a file with the server's API key, and name=NAME the name of its node.
 
-With --s3, nodes cache what functions read from an S3 store, if these are deployed with --s3 NAME. Options
-follow the URL, after commas: ca-file=FILE is the store's CA, and each tenant=NAME allows one tenant (default: all).
+With --s3, nodes cache the objects of an S3 store for functions that are deployed with --s3 NAME. Options follow
+the URL, after commas: ca-file=FILE is the store's CA, and each tenant=NAME allows one tenant (default: all).
 
 Authentication is off: anyone who can reach the port has full access.`,
 		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2\n" +

@@ -61,7 +61,7 @@ func (s *stores) start(ctx context.Context, rt sandbox.Runtime, fn *api.Function
 func (s *stores) storeOf(fn *api.Function, meter *s3cache.Meter) (*sandbox.Store, error) {
 	i := slices.IndexFunc(s.all, func(store s3cache.Store) bool { return store.Name == fn.S3 })
 	if i < 0 {
-		return nil, errors.New("this node has no such store. Operators name stores in s3_stores, or with rubato up --s3")
+		return nil, errors.New("this node has no such store. Operators name it in s3_stores, or with rubato up --s3")
 	}
 	store := s.all[i]
 	if !store.Allows(fn.Tenant) {

@@ -160,7 +160,8 @@ func TestOtherHostsOnTheStoresPortPassUntouched(t *testing.T) {
 
 	store, at = newStore(t, address(t), true)
 	s, _ = startWithStore(t, store, nil)
-	wantResult(t, s, at, `result = [ask(open_to(*peer, h), h) for h in (peer[0], "example.com")]`, "['proxied', 'direct']")
+	wantResult(t, s, at, `result = [ask(open_to(*peer, h), h) for h in (peer[0], "example.com")]`,
+		"['proxied', 'direct']")
 }
 
 func TestUploadToAStoreOutlivesItsSandbox(t *testing.T) {
@@ -200,12 +201,29 @@ result = ([open(os.environ[name]).read().endswith("# mine\n") for name in ("SSL_
 		"([True, True], '', False, 'proxied')")
 }
 
+func TestRuntimeAPILeavesItsPortToAStore(t *testing.T) {
+	t.Parallel()
+	needs(t, api.NetworkOutbound)
+	s, _ := startWithStore(t, &sandbox.Store{Hosts: []string{"127.0.0.1"}, Port: 9001}, nil)
+	wantResult(t, s, netip.AddrPort{}, `result = os.environ["AWS_LAMBDA_RUNTIME_API"].endswith(":9001")`, "False")
+}
+
+func TestEndpointOfAStoreSuitsSDKs(t *testing.T) {
+	t.Parallel()
+	for host, want := range map[string]string{"s3.test": "https://s3.test", "s3.eu-west-1.amazonaws.com": "None"} {
+		s, _ := startWithStore(t, &sandbox.Store{TLS: true, Hosts: []string{host}, Port: 443}, func(fn *api.Function) {
+			fn.Network = api.NetworkHost // so the name is not looked up
+		})
+		wantResult(t, s, netip.AddrPort{}, `result = os.environ.get("AWS_ENDPOINT_URL_S3")`, want)
+	}
+}
+
 func TestLogSaysWhyAStoreHasNoProxy(t *testing.T) {
 	t.Parallel()
 	store, at := newStore(t, "127.0.0.1", true)
 	for want, change := range map[string]func(*api.Function){
-		"this sandbox has host":      func(fn *api.Function) { fn.Network = api.NetworkHost },
-		"AWS_CA_BUNDLE names a file": func(fn *api.Function) { fn.Env = map[string]string{"AWS_CA_BUNDLE": store.CAFile} },
+		"sandbox has host":    func(fn *api.Function) { fn.Network = api.NetworkHost },
+		"AWS_CA_BUNDLE names": func(fn *api.Function) { fn.Env = map[string]string{"AWS_CA_BUNDLE": store.CAFile} },
 	} {
 		s, out := startWithStore(t, store, change)
 		wantResult(t, s, at, `result = "SSL_CERT_FILE" in os.environ, os.environ["AWS_ENDPOINT_URL_S3"]`,
@@ -224,7 +242,9 @@ func TestIsolatedFunctionsInImagesTrustTheProxyOfTheirStore(t *testing.T) {
 	fn, file := configured(t, `for f in $SSL_CERT_FILE $AWS_CA_BUNDLE; do
 			read first <$f; while read line; do last=$line; done <$f; echo $first $last
 		done`, map[string]any{"Env": []string{"PATH=/bin", "LD_LIBRARY_PATH=/lib", "SSL_CERT_FILE=/own.pem"}},
-		append(shell(t), layerFile{"own.pem", "own\n", 0o644}, layerFile{"etc/ssl/cert.pem", "roots\n", 0o644}))
+		append(shell(t), layerFile{"own.pem", "own\n", 0o644}, layerFile{"etc/ssl/cert.pem", "roots\n", 0o644},
+			layerFile{"etc/ssl/certs/ca-certificates.crt", "removed\n", 0o644}),
+		[]layerFile{{"etc/ssl/certs/.wh.ca-certificates.crt", "", 0o644}, {"etc/ssl/ca-bundle.pem", store.CAFile, 0}})
 	t.Cleanup(func() { r.Forget(fn.Artifact) })
 	_, err := r.StartWithStore(t.Context(), fn, file, out.add, store)
 	if want := "-----BEGIN CERTIFICATE----- own\n-----BEGIN CERTIFICATE----- roots\n"; out.String() != want {

@@ -52,8 +52,8 @@ func (r *Runtime) trustFiles(s *outbound.Store, fn *api.Function, p *program) (m
 			if trusted = r.readOwn(p, file); trusted == nil && slices.Contains(systemBundles, file) {
 				trusted = roots
 			} else if trusted == nil {
-				return nil, fmt.Errorf("%s names a file outside of the function's code, layers and image, so the node cannot "+
-					"add its CA. Remove the variable: the node supplies the store's CA, too", name)
+				return nil, fmt.Errorf("%s names a file outside of the function's code, layers and image,"+
+					" so the node cannot add its CA. Remove the variable: the node supplies the store's CA, too", name)
 			}
 		case name != extraRoots:
 			trusted = roots
@@ -99,11 +99,12 @@ func (r *Runtime) readOwn(p *program, file string) []byte {
 	}
 	for prefix, dir := range dirs {
 		if rest, ok := strings.CutPrefix(file, prefix); ok && dir != "" {
-			return readInside(dir, rest)
+			content, _ := readInside(dir, rest)
+			return content
 		}
 	}
 	for _, layer := range p.ImageLayers {
-		if content := readInside(filepath.Join(r.store.Dir(), layer), file[1:]); content != nil {
+		if content, exists := readInside(filepath.Join(r.store.Dir(), layer), file[1:]); exists {
 			return content
 		}
 	}
@@ -111,16 +112,16 @@ func (r *Runtime) readOwn(p *program, file string) []byte {
 }
 
 // readInside returns the content of a regular file, or nil. The function has made the links in dir, so none may lead
-// out of it.
-func readInside(dir, name string) []byte {
+// out of it. exists is also true for such a link, and for a whiteout.
+func readInside(dir, name string) (content []byte, exists bool) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil
+		return nil, false
 	}
 	defer func() { _ = root.Close() }()
-	if st, err := root.Stat(name); err != nil || !st.Mode().IsRegular() || st.Size() > maxBundleBytes {
-		return nil
+	if st, err := root.Stat(name); err == nil && st.Mode().IsRegular() && st.Size() <= maxBundleBytes {
+		content, _ = root.ReadFile(name) // nil after an error
 	}
-	content, _ := root.ReadFile(name) // nil after an error
-	return content
+	_, err = root.Lstat(name)
+	return content, err == nil
 }

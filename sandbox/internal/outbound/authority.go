@@ -34,7 +34,7 @@ func newAuthority(hosts []string) (*authority, error) {
 	c.IsCA, c.MaxPathLenZero, c.PermittedDNSDomainsCritical = true, true, true
 	for _, host := range hosts {
 		if ip := parseIP(host); ip != nil {
-			c.PermittedIPRanges = append(c.PermittedIPRanges, &net.IPNet{IP: ip, Mask: net.CIDRMask(8*len(ip), 8*len(ip))})
+			c.PermittedIPRanges = append(c.PermittedIPRanges, only(ip))
 		} else {
 			c.PermittedDNSDomains = append(c.PermittedDNSDomains, host)
 		}
@@ -44,7 +44,7 @@ func newAuthority(hosts []string) (*authority, error) {
 		c.PermittedDNSDomains = []string{"invalid"}
 	}
 	if c.PermittedIPRanges == nil {
-		c.PermittedIPRanges = []*net.IPNet{{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(32, 32)}}
+		c.PermittedIPRanges = []*net.IPNet{only(net.IPv4zero.To4())}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
 	if err != nil {
@@ -73,6 +73,9 @@ func template(organization string, usage x509.KeyUsage) *x509.Certificate {
 		KeyUsage: usage, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true,
 	}
 }
+
+// only returns the network that has just this address.
+func only(ip net.IP) *net.IPNet { return &net.IPNet{IP: ip, Mask: net.CIDRMask(8*len(ip), 8*len(ip))} }
 
 // parseIP returns an address in its shortest form, or nil.
 func parseIP(host string) net.IP {

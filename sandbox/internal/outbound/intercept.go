@@ -46,9 +46,9 @@ func (c *intercepted) serve(parent context.Context) {
 			return
 		}
 	}
+	handle := func(w http.ResponseWriter, r *http.Request) { c.handle(ctx, reset, w, r) }
 	server := &http.Server{
-		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.handle(ctx, reset, w, r) }),
-		BaseContext:       func(net.Listener) context.Context { return ctx },
+		Handler: http.HandlerFunc(handle), BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: headTimeout, MaxHeaderBytes: maxHeadBytes, Protocols: new(http.Protocols),
 		ErrorLog: slog.NewLogLogger(c.log.Handler(), slog.LevelWarn),
 	}
@@ -86,10 +86,10 @@ func (c *intercepted) handshake(ctx context.Context, plain net.Conn) net.Conn {
 // handle passes a request on to the store's handler. alive is the context of the connection, and reset cancels it.
 func (c *intercepted) handle(alive context.Context, reset func(), w http.ResponseWriter, r *http.Request) {
 	if !c.store.has(r.Host) || r.Method == http.MethodConnect {
-		http.Error(w, "rubato: this connection leads only to the S3 store "+c.store.Hosts[0], http.StatusMisdirectedRequest)
+		http.Error(w, "rubato: this connection leads only to "+c.store.Hosts[0], http.StatusMisdirectedRequest)
 		return
 	}
-	// net/http cancels a request when the function closes its connection. But a write that it has sent must be delivered.
+	// net/http cancels a request when the function closes its connection. But a write must still be delivered.
 	ctx := r.Context()
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		ctx = context.WithoutCancel(ctx)

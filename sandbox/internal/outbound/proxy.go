@@ -83,8 +83,8 @@ func (h *Host) Open(s Sandbox) (*Proxy, error) {
 		}),
 		noteTLS: func(err error) {
 			tlsNoted.Do(func() {
-				s.Note(fmt.Sprintf("rubato: TLS with the node's proxy for the S3 store failed (%v). Let the client trust the "+
-					"file $SSL_CERT_FILE, or deploy without --s3\n", err))
+				s.Note(fmt.Sprintf("rubato: TLS with the node's proxy for the S3 store failed (%v). "+
+					"Let the client trust the file $SSL_CERT_FILE, or deploy without --s3\n", err))
 			})
 		},
 		slots: make(chan struct{}, maxConns), pending: map[flow]*handshake{},

@@ -19,8 +19,8 @@ import (
 const (
 	// maxHeadBytes limits the head of a request to a store. A longer first one passes untouched, others get 431.
 	maxHeadBytes = 64 << 10
-	// sniffTimeout is how long a function has for its first head or ClientHello after the first byte. Then its connection
-	// passes untouched.
+	// sniffTimeout is how long a function has for its first head or ClientHello after the first byte. Then its
+	// connection passes untouched.
 	sniffTimeout = time.Second
 	// tlsHandshake is the first byte of TLS.
 	tlsHandshake = 0x16
@@ -97,7 +97,7 @@ func (c *peekConn) Read(b []byte) (int, error) {
 
 func (*peekConn) Write([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
-// peek waits until more than offset bytes are unread, and copies those after them. It sees a FIN only if there are none.
+// peek waits until more than offset bytes are unread, and copies those after them. It sees a FIN only at offset 0.
 func (s *socket) peek(b []byte, offset int) (n int, err error) {
 	closed := s.raw.Read(func(fd uintptr) bool {
 		chunk := chunks.Get().(*[chunkBytes]byte)
