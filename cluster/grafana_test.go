@@ -19,6 +19,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/sandbox/attached/servertest"
@@ -108,16 +110,32 @@ func TestMetricsThatAreNamedExist(t *testing.T) {
 	}
 }
 
+// deployWithS3 deploys a function with an S3 store, since only these have the metrics of the proxy.
+func deployWithS3(ctx context.Context, t *testing.T, url string) {
+	t.Helper()
+	const code = "#!/bin/sh\n"
+	f := client.Function{
+		Name: "f", Runtime: api.RuntimeProcess, Artifact: api.SHA256([]byte(code)), Extras: api.Extras{S3: "minio"},
+	}
+	c, err := client.New([]string{url})
+	must(t, err)
+	open := func() (io.Reader, error) { return strings.NewReader(code), nil }
+	must(t, c.PutArtifact(ctx, f.Artifact, int64(len(code)), open))
+	_, err = c.Deploy(ctx, f, "")
+	must(t, err)
+}
+
 // scraped returns all metrics of a scheduler and a coordinator.
 func scraped(ctx context.Context, t *testing.T) string {
 	t.Helper()
 	o := cluster.DefaultOptions(t.TempDir(), slog.New(slog.DiscardHandler))
 	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
 	server := servertest.Ollama(t, servertest.Model{Name: "m"}) // its model is also a function
-	o.Attach = []cluster.Attachment{{URL: server.URL}}
+	o.Attach = []cluster.Attachment{{URL: server.URL, MemoryMB: 1024}}
 	cl, err := cluster.Up(ctx, o)
 	must(t, err)
 	defer down(t, cl)
+	deployWithS3(ctx, t, cl.GatewayURL("edge"))
 	w := httptest.NewRecorder()
 	promhttp.HandlerFor(cl.Globals[0].Metrics(), promhttp.HandlerOpts{}).
 		ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
