@@ -116,6 +116,13 @@ func sameWrite(now, earlier http.Header) bool {
 		(id == "" || id == earlier.Get("X-Amz-Version-Id"))
 }
 
+// settled reports whether any later write will change a response's Last-Modified, which counts whole seconds.
+func settled(h http.Header) bool {
+	now, _ := http.ParseTime(h.Get("Date")) // zero if it is missing
+	modified, err := http.ParseTime(h.Get("Last-Modified"))
+	return err == nil && now.After(modified)
+}
+
 // drain closes a response. It reads a short one first, so that its connection is kept.
 func drain(resp *http.Response) {
 	_, _ = io.CopyN(io.Discard, resp.Body, minCharge)
@@ -225,8 +232,8 @@ const (
 )
 
 // metadataRE matches the headers that change only when an object is written, and are the same for all readers.
-var metadataRE = regexp.MustCompile(`^(Accept-Ranges|Cache-Control|Content-(Disposition|Language|Type)|Expires|` +
-	`Last-Modified|X-Amz-(Meta-.*|Server-Side-Encryption.*|Storage-Class|Version-Id|Website-Redirect-Location))$`)
+var metadataRE = regexp.MustCompile(`^(Accept-Ranges|Cache-Control|Content-(Disposition|Encoding|Language|Type)|` +
+	`Expires|Last-Modified|X-Amz-(Meta-.*|Server-Side-Encryption.*|Storage-Class|Version-Id|Website-Redirect-Location))$`)
 
 // remember notes that the store has sent these headers of a version to the request's access key.
 func (c *Cache) remember(r *request, v version, header http.Header) {
@@ -243,10 +250,11 @@ func (c *Cache) remember(r *request, v version, header http.Header) {
 		return
 	}
 	o := e.content
-	if !sameWrite(metadata, o.header) || size > maxMetadataBytes {
+	usable := size <= maxMetadataBytes && settled(header)
+	if !usable || !sameWrite(metadata, o.header) {
 		o.readers = nil
 	}
-	if size > maxMetadataBytes {
+	if !usable {
 		return
 	}
 	if o.header = metadata; r.accessKey != "" && !slices.Contains(o.readers, r.accessKey) {

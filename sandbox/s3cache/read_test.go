@@ -158,6 +158,27 @@ func TestHitHasTheCurrentMetadata(t *testing.T) {
 	r.wantUse(3, 0)
 }
 
+func TestRangeHasTheMetadataOfAWriteInTheSameSecond(t *testing.T) {
+	r, a := warm(t)
+	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) {
+		out.Header().Set("Date", "Sun, 01 Mar 2026 12:00:00 GMT")
+		out.Header().Set("Last-Modified", out.Header().Get("Date"))
+	})
+	for _, note := range []string{"first", "second"} {
+		r.direct.ok("PUT", "/bucket/a", a, "X-Amz-Meta-Note", note)
+		if got := r.get("/bucket/a", a, "Range", "bytes=0-"); !strings.Contains(got.String(), note) {
+			t.Errorf("%v, want the note %q", got, note)
+		}
+	}
+}
+
+func TestObjectsOfChunkedUploadsToSeaweedFSAreCached(t *testing.T) {
+	r, a := warm(t)
+	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) { out.Header().Set("Content-Encoding", "aws-chunked") })
+	r.get("/bucket/a", a)
+	r.wantUse(1, 0)
+}
+
 func TestRangesAreChargedForWhatTheyHold(t *testing.T) {
 	t.Parallel()
 	r, a := newRig(t, 16*big), data(1, 9*big)

@@ -56,6 +56,7 @@ func describe(target string, resp *http.Response) (v version, got span, ok bool)
 	case resp.StatusCode == http.StatusPartialContent && m != nil:
 		v.size, got = number(m[3]), span{number(m[1]), number(m[2]) + 1}
 	}
+	encoding := resp.Header.Get("Content-Encoding") // SeaweedFS keeps aws-chunked from the upload, but sends plain bytes
 	return v, got, got.length() > 0 && got.length() == resp.ContentLength && got.end <= v.size &&
-		strongETagRE.MatchString(v.etag) && resp.Header.Get("Content-Encoding") == ""
+		strongETagRE.MatchString(v.etag) && (encoding == "" || encoding == "aws-chunked")
 }
