@@ -3,8 +3,6 @@
 package main
 
 import (
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,26 +10,8 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/browsertest"
 	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
-
-// generated returns the directory .cache/compat/NAME, with what a shell script has made there. The script runs again
-// only if it has changed.
-func generated(t *testing.T, name, script string) string {
-	t.Helper()
-	dir, err := filepath.Abs("../../.cache/compat/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if last, err := os.ReadFile(filepath.Join(dir, "script")); err == nil && string(last) == script {
-		return dir
-	}
-	sh := exec.CommandContext(t.Context(), "sh", "-ec", `rm -rf "$0"; mkdir -p "$0"; cd "$0"`+"\n"+script, dir)
-	if out, err := sh.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	writeSources(t, dir, map[string]string{"script": script})
-	return dir
-}
 
 // expectScript runs a script in a page, and compares what it returns. The browser must have reported no error,
 // except that a project has no icon.
@@ -86,7 +66,7 @@ func TestCompatNextPage(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "node", "npm", "npx")
 	browser := browsertest.Start(t)
-	url := deployProject(t, "next", filepath.Join(generated(t, "next", nextProject), "site"))
+	url := deployProject(t, "next", filepath.Join(progtest.Generated(t, "next", nextProject), "site"))
 	const home = `await until(() => document.images.length && [...document.images].every(i => i.naturalWidth));
 		await until(() => document.title);
 		return document.title + " " + getComputedStyle(document.querySelector("main")).display`
@@ -134,7 +114,7 @@ func TestCompatSocketIOChat(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "node", "npm")
 	browser := browsertest.Start(t)
-	project := filepath.Join(generated(t, "chat", chatProject), "chat")
+	project := filepath.Join(progtest.Generated(t, "chat", chatProject), "chat")
 	url := deployProject(t, "chat", project, "--single-server")
 	ada, bob := browser.Open(url, ""), browser.Open(url, "")
 	both := func(script, want string) {

@@ -4,10 +4,10 @@ package main
 
 import (
 	"path/filepath"
-	"sync"
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
 // generate makes projects with the real generators and servers. Copying stands in for "pip install -t".
@@ -43,15 +43,10 @@ install fastapi fastapi starlette pydantic pydantic_core annotated_doc annotated
 	typing_inspection uvicorn h11 click
 `
 
-// generating keeps parallel tests from generating the projects at once.
-var generating sync.Mutex
-
 func pythonProjects(t *testing.T) string {
 	t.Helper()
 	needtest.Programs(t, "micromamba", "python3")
-	generating.Lock()
-	defer generating.Unlock()
-	return generated(t, "python", generate)
+	return progtest.Generated(t, "python", generate)
 }
 
 func TestCompatPythonProjects(t *testing.T) {

@@ -116,6 +116,24 @@ func Release(t testing.TB, commit string) string {
 	})
 }
 
+// Generated returns the directory .cache/compat/NAME, with the outside software that a shell script has installed
+// there. The script runs again only if it has changed.
+func Generated(t testing.TB, name, script string) string {
+	t.Helper()
+	return once(t, "compat/"+name, func(root string) (string, error) {
+		dir := filepath.Join(root, ".cache", "compat", name)
+		return dir, locked(dir, func() error {
+			if last, err := os.ReadFile(filepath.Join(dir, "script")); err == nil && string(last) == script {
+				return nil
+			}
+			if _, err := run(root, "sh", "-ec", `exec >&2; rm -rf "$0"; mkdir "$0"; cd "$0"`+"\n"+script, dir); err != nil {
+				return err
+			}
+			return os.WriteFile(filepath.Join(dir, "script"), []byte(script), 0o644)
+		})
+	})
+}
+
 // builds has a func() (string, error) for each program that a test has asked for.
 var builds sync.Map
 
