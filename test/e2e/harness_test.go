@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -154,6 +155,26 @@ func spawn(t *testing.T, name string, cmd *exec.Cmd) *proc {
 	}
 	go func() { defer close(p.done); _ = cmd.Wait() }()
 	return p
+}
+
+// up runs "rubato up" with one zone and one scheduler, and returns the address of its gateway when it is ready.
+func up(t *testing.T, flags ...string) (string, *proc) {
+	t.Helper()
+	addr := freePort(t)
+	args := []string{"up", "--zones", "1", "--schedulers", "1", "--listen", addr, "--data", t.TempDir()}
+	p := spawn(t, "up", exec.Command(progtest.Rubato(t), append(args, flags...)...))
+	t.Cleanup(func() {
+		if p.stop(); t.Failed() {
+			t.Log(tail(p.log.String(), 4000))
+		}
+	})
+	until(t, "started", func() error {
+		if log := p.log.String(); !strings.Contains(log, "http://"+addr) {
+			return errors.New(log)
+		}
+		return nil
+	})
+	return addr, p
 }
 
 // kill sends SIGKILL. stop sends SIGTERM, and SIGKILL if the process does not end in time.

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,15 +36,8 @@ func twoOllamas(t *testing.T, start func(testing.TB, ...servertest.Model) server
 	gpu1 := start(t, model{Name: "a"}, model{Name: "b"}, model{Name: "both"})
 	gpu2 := start(t, model{Name: "both"}, model{Name: "broken", Broken: true}, model{Name: "embed", Embedding: true})
 	gpu1.Load("b") // before the node starts
-	addr := freePort(t)
-	up := spawn(t, "up", exec.Command(progtest.Rubato(t), "up", "--zones", "1", "--nodes", "1", "--schedulers", "1",
-		"--listen", addr, "--data", t.TempDir(),
-		"--attach", gpu1.BaseURL()+",name=gpu1,memory=1MB", "--attach", gpu2.BaseURL()+",name=gpu2"))
-	t.Cleanup(func() {
-		if up.stop(); t.Failed() {
-			t.Log(tail(up.log.String(), 4000))
-		}
-	})
+	addr, cluster := up(t, "--nodes", "1",
+		"--attach", gpu1.BaseURL()+",name=gpu1,memory=1MB", "--attach", gpu2.BaseURL()+",name=gpu2")
 	f := &fleet{t, "http://" + addr + "/v1", call, connect(t, "default", addr),
 		map[string]servertest.AnyOllama{"gpu1": gpu1, "gpu2": gpu2}}
 	until(t, "listed", func() error {
@@ -81,7 +73,7 @@ func twoOllamas(t *testing.T, start func(testing.TB, ...servertest.Model) server
 	f.killInLoad()
 
 	before := slices.Concat(gpu1.Loaded(), gpu2.Loaded())
-	up.stop()
+	cluster.stop()
 	if after := slices.Concat(gpu1.Loaded(), gpu2.Loaded()); len(before) == 0 || !slices.Equal(before, after) {
 		t.Errorf("loaded before the shutdown: %v; after it: %v", before, after)
 	}
