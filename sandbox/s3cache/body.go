@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// requestBody is the body of a function's request. The transport reads it in a goroutine of its own, and may go on after
+// requestBody is the body of a function's request. The transport reads it in another goroutine, and may go on after
 // the store's response.
 type requestBody struct {
 	from     io.Reader

@@ -30,8 +30,8 @@ type Config struct {
 // Deps is what a Cache needs from its node. All are optional.
 type Deps struct {
 	// Changed reports the size of an entry, whose key is an api.S3Key: before a transfer with the space that it will
-	// need, on each hit, and with 0 when it is gone (also after Drop). upload is set for an entry that is being uploaded,
-	// or just was. Calls do not overlap, and are in the order of the changes. Changed may block briefly, and call Drop.
+	// need, on each hit, and with 0 when it is gone (also after Drop). upload is set during and at the end of an
+	// upload. Calls do not overlap, and are in the order of the changes. Changed may block briefly, and call Drop.
 	Changed func(key string, bytes int64, upload bool)
 	// Link limits the bytes per second from stores.
 	Link *rate.Limiter

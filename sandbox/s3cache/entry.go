@@ -15,7 +15,7 @@ const (
 	entryShare = 2
 	// partialShare applies instead to an object that can never fit, so that reading all its ranges evicts little.
 	partialShare = 16
-	// overdraft: all entries get at most overdraft*MaxBytes. The node evicts only after an entry has reserved its space.
+	// overdraft: all entries get at most overdraft*MaxBytes. The node evicts only after a reservation.
 	overdraft = 2
 	// maxSegments limits the ranges of an entry, and the parts of an upload.
 	maxSegments = 1024

@@ -10,15 +10,16 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// A hit may read along with another request's download. It waits for the store as long as that request does, but only
-// for maxPauses samples in which that request's function is not reading. Then it downloads for itself.
+// A hit may read along with another request's download. It downloads for itself if a block takes blockTimeout, or
+// after maxPauses samples in which that request's function was not reading.
 const (
+	blockTimeout  = 10 * time.Second
 	pauseInterval = 20 * time.Millisecond
 	maxPauses     = 25
 )
 
 var (
-	// errAbandoned: the download that a hit reads along with has failed, or its function reads too slowly.
+	// errAbandoned: the download that a hit reads along with has failed, or is too slow.
 	errAbandoned = errors.New("the shared download does not advance")
 	// errOverwritten: a hit cannot go on from the store, which does not send the same version any more.
 	errOverwritten = errors.New("the object has changed during the response")
@@ -103,12 +104,13 @@ func (h *hit) await(s *segment, block int64) (uint32, error) {
 	if written {
 		return sum, nil
 	}
-	defer h.proxy.meter.downloading(time.Now())() // the function waits for the link, as in a miss
+	start := time.Now()
+	defer h.proxy.meter.downloading(start)() // the function waits for the link, as in a miss
 	if h.ticker == nil {
 		h.ticker = time.NewTicker(pauseInterval)
 	}
 	for ; !written; sum, written, changed = s.sum(block) {
-		if changed == nil || h.pauses >= maxPauses {
+		if changed == nil || h.pauses >= maxPauses || time.Since(start) >= blockTimeout {
 			return 0, errAbandoned
 		}
 		select {

@@ -104,7 +104,8 @@ func FuzzChunks(f *testing.F) {
 		if split, splitDone := decode(b, int(step)+1); !bytes.Equal(split, whole) || done != splitDone {
 			t.Errorf("%q in steps, but %q at once", split, whole)
 		}
-		if got, done := decode(encodeChunks(b, int(step)+1, ";chunk-signature=0f", "a:b\r\n"), 7); !done || !bytes.Equal(got, b) {
+		encoded := encodeChunks(b, int(step)+1, ";chunk-signature=0f", "a:b\r\n")
+		if got, done := decode(encoded, 7); !done || !bytes.Equal(got, b) {
 			t.Errorf("decoded %q", got)
 		}
 	})

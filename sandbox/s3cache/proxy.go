@@ -97,7 +97,7 @@ func (c *Cache) transport(store Store) (*http.Transport, error) {
 func (p *proxy) ServeHTTP(w http.ResponseWriter, in *http.Request) {
 	path := rawPath(in.URL)
 	if !strings.HasPrefix(path, "/") || in.Host == "" || in.Method == http.MethodConnect {
-		writeError(w, http.StatusBadRequest, "InvalidURI", "Rubato's S3 proxy wants a Host and a path that begins with /")
+		writeError(w, http.StatusBadRequest, "InvalidURI", "Rubato's S3 proxy: want a Host and an absolute path")
 		return
 	}
 	r := &request{Request: in, target: in.Host + path, body: &requestBody{from: in.Body}}

@@ -37,13 +37,14 @@ func TestRequestsArriveUnchanged(t *testing.T) {
 		arrived <- fmt.Sprint(in.Method, in.RequestURI, in.Host, in.Header, in.TransferEncoding, body, in.Trailer)
 		http.Redirect(w, in, "/elsewhere", http.StatusTemporaryRedirect)
 	})
-	const signed = "Authorization: AWS4-HMAC-SHA256 Credential=a/b, SignedHeaders=connection;content-length, Signature=0\r\n"
+	const signed = "Authorization: AWS4-HMAC-SHA256 Credential=a/b, " +
+		"SignedHeaders=connection;content-length, Signature=0\r\n"
 	for _, text := range []string{
 		"GET /b/a%2fb+c%7E/../\"é\"//?b=1;a=%zz&a HTTP/1.1\r\nHost: B.Store.Test:80\r\nX-Forwarded-For: a\r\n\r\n",
 		"GET //b//a%20? HTTP/1.1\r\nHost: store.test\r\nUser-Agent: sdk\r\nAccept-Encoding: identity\r\n\r\n",
 		"DELETE /b/a HTTP/1.1\r\nHost: s\r\nContent-Length: 0\r\nConnection: keep-alive\r\n" + signed + "\r\n",
 		"PUT /b/a HTTP/1.1\r\nHost: s\r\nContent-Length: 0\r\n\r\n",
-		"PUT /b/a HTTP/1.1\r\nHost: s\r\nTransfer-Encoding: chunked\r\nTrailer: Sum\r\n\r\n1\r\na\r\n0\r\nSum: 5\r\n\r\n",
+		"PUT /b/a HTTP/1.1\r\nHost: s\r\nTransfer-Encoding: chunked\r\nTrailer: A\r\n\r\n1\r\na\r\n0\r\nA: 5\r\n\r\n",
 	} {
 		var got [2]string
 		for i, url := range []string{r.direct.url, r.url} {
@@ -85,12 +86,14 @@ func TestResponseHeadersKeepTheSpellingOfS3(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 64<<20)
 	r.intercept(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header()["x-amz-meta-note"], w.Header()["ETag"], w.Header()["Content-Type"] = []string{"a"}, []string{"b"}, nil
+		h := w.Header()
+		h["x-amz-meta-note"], h["ETag"], h["Content-Type"] = []string{"a"}, []string{"b"}, nil
 		fmt.Fprint(w, "<html>")
 	})
 	_, in := dial(t, r.url, "GET /b/a HTTP/1.1\r\nHost: s\r\nConnection: close\r\n\r\n")
 	got := string(must(io.ReadAll(in)))
-	if !strings.Contains(got, "x-amz-meta-note: a") || !strings.Contains(got, "ETag: b") || strings.Contains(got, "Type") {
+	if !strings.Contains(got, "x-amz-meta-note: a") || !strings.Contains(got, "ETag: b") ||
+		strings.Contains(got, "Type") {
 		t.Error(got)
 	}
 }
@@ -146,7 +149,8 @@ func TestDropNeverWaitsForChanged(t *testing.T) {
 		<-reports
 	}}))
 	defer func() { _ = c.Close() }()
-	server := httptest.NewServer(must(c.Handler("acme", Store{Name: "store", URL: store.URL, Tenants: []string{"*"}}, nil)))
+	settings := Store{Name: "store", URL: store.URL, Tenants: []string{"*"}}
+	server := httptest.NewServer(must(c.Handler("acme", settings, nil)))
 	defer server.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -176,7 +180,8 @@ func TestStoreSettings(t *testing.T) {
 		`tenant "acme,two"`: {"a", "http://a", "", []string{"acme,two"}},
 	} {
 		err := ValidateStores([]Store{s})
-		if got := fmt.Sprint(err); (err == nil) != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "secret") {
+		got := fmt.Sprint(err)
+		if (err == nil) != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("%v: %v, want %q", s, err, want)
 		}
 	}

@@ -55,12 +55,12 @@ func (p *proxy) lookup(r *request) *hit {
 	}
 	o := e.content
 	want, ok := parseRange(r.Header.Get("Range"), o.size)
-	// MinIO ignores If-Match beside a matching If-None-Match.
+	// MinIO can send 304 beside a wrong If-Match.
 	if match := r.Header.Get("If-Match"); !ok || match != "" && match != o.etag && `"`+match+`"` != o.etag {
 		return nil
 	}
 	// A probe must not add a signed header: that could make a signature valid which allows only the probe.
-	if r.signs("range") && (r.Header.Get("Range") == "" || r.signs("if-none-match") ||
+	if r.signs("range") && (r.Header.Get("Range") == "" || r.signs("if-modified-since") ||
 		!slices.Contains(o.readers, r.accessKey)) {
 		return nil
 	}
@@ -93,14 +93,15 @@ func (p *proxy) validate(r *request, h *hit) (*http.Response, error) {
 // revalidate is for a signed Range, which the proxy cannot change. A 304 is weaker than a byte of the object: some
 // releases of MinIO send it before they check permissions, and it lacks the metadata. So it counts only for an access
 // key to which the store has sent the object's headers, and only if the object has not been written since.
+// If-None-Match would not tell that: the 304 of SeaweedFS has an ETag, but no Last-Modified.
 func (p *proxy) revalidate(r *request, h *hit) (*http.Response, error) {
-	resp, err := p.send(r, "If-None-Match", h.etag)
+	resp, err := p.send(r, "If-Modified-Since", h.header.Get("Last-Modified"))
 	if err != nil || resp.StatusCode == http.StatusPartialContent {
 		return resp, err
 	}
 	drain(resp)
 	if resp.StatusCode != http.StatusNotModified || resp.Header.Get("Etag") != h.etag ||
-		!sameWrite(resp.Header, h.header) {
+		rewritten(resp.Header, h.header) {
 		return nil, nil
 	}
 	header := h.header.Clone()
@@ -109,11 +110,10 @@ func (p *proxy) revalidate(r *request, h *hit) (*http.Response, error) {
 	return h.respond(header), nil
 }
 
-// sameWrite reports whether a response is about the same write of an object as an earlier one.
-func sameWrite(now, earlier http.Header) bool {
-	modified, id := now.Get("Last-Modified"), now.Get("X-Amz-Version-Id")
-	return modified != "" && modified == earlier.Get("Last-Modified") &&
-		(id == "" || id == earlier.Get("X-Amz-Version-Id"))
+// rewritten reports whether a response shows that an object has been written since an earlier one.
+func rewritten(now, earlier http.Header) bool {
+	differs := func(name string) bool { return now.Get(name) != "" && now.Get(name) != earlier.Get(name) }
+	return differs("Last-Modified") || differs("X-Amz-Version-Id")
 }
 
 // settled reports whether any later write will change a response's Last-Modified, which counts whole seconds.
@@ -233,7 +233,7 @@ const (
 
 // metadataRE matches the headers that change only when an object is written, and are the same for all readers.
 var metadataRE = regexp.MustCompile(`^(Accept-Ranges|Cache-Control|Content-(Disposition|Encoding|Language|Type)|` +
-	`Expires|Last-Modified|X-Amz-(Meta-.*|Server-Side-Encryption.*|Storage-Class|Version-Id|Website-Redirect-Location))$`)
+	`Expires|Last-Modified|X-Amz-(Meta-.*|Server-Side-Encryption.*|Storage-Class|Version-Id|Website-Redirect.*))$`)
 
 // remember notes that the store has sent these headers of a version to the request's access key.
 func (c *Cache) remember(r *request, v version, header http.Header) {
@@ -250,12 +250,12 @@ func (c *Cache) remember(r *request, v version, header http.Header) {
 		return
 	}
 	o := e.content
-	usable := size <= maxMetadataBytes && settled(header)
-	if !usable || !sameWrite(metadata, o.header) {
-		o.readers = nil
-	}
-	if !usable {
+	if size > maxMetadataBytes || !settled(header) {
+		o.header, o.readers = nil, nil
 		return
+	}
+	if rewritten(metadata, o.header) { // its permissions may have changed, too
+		o.readers = nil
 	}
 	if o.header = metadata; r.accessKey != "" && !slices.Contains(o.readers, r.accessKey) {
 		o.readers = append(o.readers[max(0, len(o.readers)+1-maxReaders):], r.accessKey)

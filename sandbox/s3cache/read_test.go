@@ -2,6 +2,7 @@ package s3cache
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/sandbox/s3cache/s3test"
@@ -69,9 +72,10 @@ func TestStoreAuthorizesEachHit(t *testing.T) {
 			in.Header.Del("Range")
 		},
 		"signed for a condition": func(in *http.Request) {
-			in.Header.Set("If-None-Match", r.direct.ok("HEAD", "/bucket/a", nil).header.Get("Etag"))
+			in.Header.Set("Range", "bytes=5-9")
+			in.Header.Set("If-Modified-Since", r.direct.ok("HEAD", "/bucket/a", nil).header.Get("Last-Modified"))
 			s3test.Root.Sign(in)
-			in.Header.Del("If-None-Match")
+			in.Header.Del("If-Modified-Since")
 		},
 	} {
 		for _, header := range [][]string{nil, {"Range", "bytes=5-9"}} {
@@ -86,7 +90,7 @@ func TestNotModifiedAloneAuthorizesNobody(t *testing.T) {
 	r, _ := warm(t)
 	header := r.direct.ok("HEAD", "/bucket/a", nil).header
 	r.rewrite(func(in *http.Request, out *httptest.ResponseRecorder) {
-		if in.Header.Get("If-None-Match") != "" {
+		if in.Header.Get("If-Modified-Since") != "" {
 			out.Code, out.Header()["Etag"], out.Header()["Last-Modified"] = 304, header["Etag"], header["Last-Modified"]
 		}
 	})
@@ -172,11 +176,29 @@ func TestRangeHasTheMetadataOfAWriteInTheSameSecond(t *testing.T) {
 	}
 }
 
-func TestObjectsOfChunkedUploadsToSeaweedFSAreCached(t *testing.T) {
+func TestHitsWithTheResponsesOfSeaweedFS(t *testing.T) {
 	r, a := warm(t)
-	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) { out.Header().Set("Content-Encoding", "aws-chunked") })
+	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) {
+		if out.Header().Set("Content-Encoding", "aws-chunked"); out.Code == http.StatusNotModified {
+			out.Header().Del("Last-Modified")
+		}
+	})
 	r.get("/bucket/a", a)
-	r.wantUse(1, 0)
+	r.get("/bucket/a", a[:10], "Range", "bytes=0-9")
+	r.wantUse(2, 0)
+}
+
+// Two writes within a second have one Last-Modified.
+func TestNotModifiedWithAnotherETagIsNoHit(t *testing.T) {
+	r, _ := warm(t)
+	b, header := data(2, big), r.direct.ok("HEAD", "/bucket/a", nil).header
+	r.store.Put("bucket", "a", b)
+	r.rewrite(func(in *http.Request, out *httptest.ResponseRecorder) {
+		if out.Header()["Last-Modified"] = header["Last-Modified"]; in.Header.Get("If-Modified-Since") != "" {
+			out.Code = http.StatusNotModified
+		}
+	})
+	r.get("/bucket/a", b[:10], "Range", "bytes=0-9")
 }
 
 func TestRangesAreChargedForWhatTheyHold(t *testing.T) {
@@ -275,6 +297,34 @@ func TestStalledReaderDelaysOthersOnlyBriefly(t *testing.T) {
 	r.get("/bucket/a", a)
 	close(w.proceed)
 	wg.Wait()
+}
+
+func TestStalledStoreEndsTheSharing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &hit{proxy: &proxy{meter: &Meter{}}, request: &request{Request: &http.Request{}}}
+		_, err := h.await(newSegment("", big), 0)
+		if _, waited := h.proxy.meter.Take(); !errors.Is(err, errAbandoned) || waited != blockTimeout {
+			t.Errorf("%v after %v", err, waited)
+		}
+	})
+}
+
+func TestOverlappingMissesCountOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m Meter
+		start := time.Now()
+		<-time.After(time.Second)
+		first, second := m.downloading(start), m.downloading(start)
+		<-time.After(time.Second)
+		first()
+		_, before := m.Take()
+		<-time.After(time.Second)
+		second()
+		<-time.After(time.Second)
+		if _, after := m.Take(); before != 2*time.Second || after != time.Second {
+			t.Errorf("%v, then %v", before, after)
+		}
+	})
 }
 
 func TestRequestsSurviveTheDisk(t *testing.T) {

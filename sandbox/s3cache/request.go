@@ -64,11 +64,11 @@ func objectName(host, path string, names []string) (bucket, key string) {
 // harmlessRE matches the headers and query parameters, in lower case, that change neither which object is meant nor its
 // bytes. SDKs move headers into the query of presigned URLs.
 var harmlessRE = regexp.MustCompile(`^(` +
-	`x-id|awsaccesskeyid|signature|expires|content-type|if-match|x-request-id|x-amzn-trace-id|x-(b3|datadog)-.*|x-amz-(` +
-	`algorithm|credential|date|expires|signedheaders|signature|security-token|s3session-token|content-sha256|` +
-	`user-agent|api-version|request-payer|expected-bucket-owner|(sdk-)?checksum-.*|decoded-content-length|trailer|` +
-	`meta-.*|acl|grant-.*|tagging|storage-class|object-lock-.*|website-redirect-location|mp-object-size|` +
-	`server-side-encryption(-aws-kms-key-id|-context|-bucket-key-enabled)?))$`)
+	`x-id|awsaccesskeyid|signature|expires|content-type|if-match|x-request-id|x-amzn-trace-id|x-(b3|datadog)-.*|` +
+	`x-amz-(algorithm|credential|date|expires|signedheaders|signature|security-token|s3session-token|` +
+	`content-sha256|user-agent|api-version|request-payer|expected-bucket-owner|(sdk-)?checksum-.*|` +
+	`decoded-content-length|trailer|meta-.*|acl|grant-.*|tagging|storage-class|object-lock-.*|mp-object-size|` +
+	`website-redirect-location|server-side-encryption(-aws-kms-key-id|-context|-bucket-key-enabled)?))$`)
 
 // parse fills in what the query and the headers say.
 func (r *request) parse() {

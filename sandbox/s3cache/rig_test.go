@@ -102,7 +102,8 @@ func (r result) String() string {
 		return fmt.Sprint(r.status, r.err)
 	}
 	s := fmt.Sprintf("%d %v: %d bytes, crc %x", r.status, r.err, len(r.body), crc32.ChecksumIEEE(r.body))
-	for name := range strings.FieldsSeq("Etag Content-Length Content-Range Content-Type Content-Encoding X-Amz-Meta-Note") {
+	const names = "Etag Content-Length Content-Range Content-Type Content-Encoding X-Amz-Meta-Note"
+	for name := range strings.FieldsSeq(names) {
 		s += fmt.Sprintf(", %s %s", name, r.header.Get(name))
 	}
 	return s
@@ -184,7 +185,8 @@ func (c client) create(path string) *multipart {
 
 func (c client) part(m *multipart, number int, b []byte) {
 	c.t.Helper()
-	m.etags[number] = c.ok("PUT", fmt.Sprintf("%s?partNumber=%d&uploadId=%s", m.path, number, m.id), b).header.Get("Etag")
+	target := fmt.Sprintf("%s?partNumber=%d&uploadId=%s", m.path, number, m.id)
+	m.etags[number] = c.ok("PUT", target, b).header.Get("Etag")
 }
 
 func (c client) complete(m *multipart, numbers ...int) result {
@@ -224,13 +226,14 @@ func newRig(t testing.TB, maxBytes int64) *rig {
 
 func (r *rig) start(t testing.TB, url string, maxBytes int64) {
 	r.settings, r.direct = Store{Name: "store", URL: url, Tenants: []string{"*"}}, newClient(t, url, url)
-	r.cache = must(New(Config{Dir: t.TempDir(), MaxBytes: maxBytes}, Deps{Changed: func(key string, n int64, upload bool) {
+	changed := func(key string, n int64, upload bool) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.sizes[key], r.uploads[key] = n, upload; n == 0 {
 			delete(r.sizes, key)
 		}
-	}}))
+	}
+	r.cache = must(New(Config{Dir: t.TempDir(), MaxBytes: maxBytes}, Deps{Changed: changed}))
 	t.Cleanup(func() {
 		r.audit()
 		if err := r.cache.Close(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
+	"strings"
 )
 
 // span is the bytes of an object from start up to, but without, end.
@@ -47,7 +48,8 @@ func parseRange(header string, size int64) (s span, ok bool) {
 }
 
 // describe returns which bytes of which version a response has. It fails if the response does not say that exactly.
-// Bodies with a Content-Encoding may have been compressed on their way, so they are not the object's bytes.
+// Bodies with a Content-Encoding may have been compressed on their way, so they are not the object's bytes. But
+// SeaweedFS keeps the "aws-chunked" of an upload that it has decoded.
 func describe(target string, resp *http.Response) (v version, got span, ok bool) {
 	v = version{target: target, etag: resp.Header.Get("Etag")}
 	switch m := contentRangeRE.FindStringSubmatch(resp.Header.Get("Content-Range")); {
@@ -56,7 +58,7 @@ func describe(target string, resp *http.Response) (v version, got span, ok bool)
 	case resp.StatusCode == http.StatusPartialContent && m != nil:
 		v.size, got = number(m[3]), span{number(m[1]), number(m[2]) + 1}
 	}
-	encoding := resp.Header.Get("Content-Encoding") // SeaweedFS keeps aws-chunked from the upload, but sends plain bytes
+	encoding := strings.Join(resp.Header.Values("Content-Encoding"), ",")
 	return v, got, got.length() > 0 && got.length() == resp.ContentLength && got.end <= v.size &&
 		strongETagRE.MatchString(v.etag) && (encoding == "" || encoding == "aws-chunked")
 }

@@ -52,7 +52,9 @@ func (c *Cache) begin(r *request, id string) *upload {
 		c.abandonLocked(c.multiparts[0])
 	}
 	e := c.entryLocked(r.key)
-	u := &upload{entry: e, target: r.target, id: id, parts: map[int]*part{}, used: time.Now(), done: make(chan struct{})}
+	u := &upload{
+		entry: e, target: r.target, id: id, parts: map[int]*part{}, used: time.Now(), done: make(chan struct{}),
+	}
 	if e.uploads = append(e.uploads, u); id != "" {
 		c.multiparts = append(c.multiparts, u)
 	}

@@ -115,7 +115,8 @@ func (p *proxy) putPart(r *request, u *upload, number int) (resp *http.Response,
 	}
 	resp, err = p.send(r)
 	r.body.unwatch()
-	if err != nil || resp.StatusCode != http.StatusOK || !f.complete() || seen != length || r.chunked() && !chunks.done {
+	copied := f.complete() && seen == length && (chunks.done || !r.chunked())
+	if err != nil || resp.StatusCode != http.StatusOK || !copied {
 		return resp, "", err
 	}
 	if etag = resp.Header.Get("Etag"); !strongETagRE.MatchString(etag) {

@@ -115,11 +115,15 @@ func TestMultipartUploads(t *testing.T) {
 		want   []byte
 		cached bool
 	}{
-		"all parts":      {func(*rig, *multipart) {}, []int{1, 2}, slices.Concat(one, two), true},
-		"part left out":  {func(*rig, *multipart) {}, []int{1}, one, true},
-		"too small":      {func(*rig, *multipart) {}, []int{2}, two, false},
-		"part again":     {func(r *rig, m *multipart) { r.part(m, 2, other) }, []int{1, 2}, slices.Concat(one, other), true},
-		"part elsewhere": {func(r *rig, m *multipart) { r.direct.part(m, 3, two) }, []int{1, 3}, slices.Concat(one, two), false},
+		"all parts":     {func(*rig, *multipart) {}, []int{1, 2}, slices.Concat(one, two), true},
+		"part left out": {func(*rig, *multipart) {}, []int{1}, one, true},
+		"too small":     {func(*rig, *multipart) {}, []int{2}, two, false},
+		"part again": {
+			func(r *rig, m *multipart) { r.part(m, 2, other) }, []int{1, 2}, slices.Concat(one, other), true,
+		},
+		"part elsewhere": {
+			func(r *rig, m *multipart) { r.direct.part(m, 3, two) }, []int{1, 3}, slices.Concat(one, two), false,
+		},
 		"part again elsewhere": {
 			func(r *rig, m *multipart) { r.direct.part(m, 2, other) }, []int{1, 2}, slices.Concat(one, other), false,
 		},

@@ -1,6 +1,6 @@
 // Package s3test is a fake S3 server for tests, and signs requests to it. It keeps objects in memory, checks Signature
-// Version 4, and knows ranges, conditions, copies, aws-chunked and multipart uploads. Every bucket exists. A Host of the
-// form BUCKET.NAME, where NAME is Server.Domain, is virtual-host style. TestCompatFake in s3cache compares it with MinIO.
+// Version 4, and knows ranges, conditions, copies, aws-chunked and multipart uploads. Every bucket exists. make compat
+// compares it with MinIO.
 package s3test
 
 import (
@@ -26,7 +26,7 @@ import (
 type Server struct {
 	// URL is on 127.0.0.1. CAFile has its certificate, if it uses TLS.
 	URL, CAFile string
-	// Domain enables virtual-host style. Set it before the first request.
+	// Domain enables virtual-host style: a Host of the form BUCKET.Domain. Set it before the first request.
 	Domain string
 	// Requests counts requests, and Sent the bytes of objects in responses.
 	Requests, Sent atomic.Int64
@@ -152,7 +152,8 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, o *object) {
 	h := w.Header()
 	h.Set("Etag", o.etag)
 	h.Set("Last-Modified", o.modified.UTC().Format(http.TimeFormat))
-	if r.Header.Get("If-None-Match") == o.etag { // like MinIO: before If-Match, and without metadata
+	since, _ := http.ParseTime(r.Header.Get("If-Modified-Since"))
+	if r.Header.Get("If-None-Match") == o.etag || !since.Before(o.modified) { // like MinIO: first, and without metadata
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
