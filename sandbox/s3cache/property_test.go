@@ -99,7 +99,7 @@ func TestConcurrentReadsNeverMixVersions(t *testing.T) {
 					got := r.do("GET", "/bucket/a", nil, header...)
 					b := byETag[got.header.Get("Etag")]
 					want, ok := parseRange(header[1], int64(len(b)))
-					if got.err != nil || got.status != 416 && !(ok && bytes.Equal(got.body, b[want.start:want.end])) {
+					if got.err != nil || got.status != 416 && (!ok || !bytes.Equal(got.body, b[want.start:want.end])) {
 						t.Errorf("%q: %v", header, got)
 					}
 				}

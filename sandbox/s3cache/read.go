@@ -60,8 +60,7 @@ func (p *proxy) lookup(r *request) *hit {
 		return nil
 	}
 	// A probe must not add a signed header: that could make a signature valid which allows only the probe.
-	if r.signs("range") && (r.Header.Get("Range") == "" || r.signs("if-modified-since") ||
-		!slices.Contains(o.readers, r.accessKey)) {
+	if r.signs("range") && (r.signs("if-modified-since") || !slices.Contains(o.readers, r.accessKey)) {
 		return nil
 	}
 	segments := c.pinLocked(o, want)

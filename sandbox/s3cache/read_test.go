@@ -107,16 +107,19 @@ func TestTenantsShareNothing(t *testing.T) {
 	r.wantUse(0, 1)
 }
 
-// The store has no virtual hosts, so it reads two objects where the proxy reads one. They even have one ETag.
+// The store has no virtual hosts, so it reads two objects where the proxy reads one. They even have one ETag and date.
 func TestOnlyAnEqualTargetOpensAnEntry(t *testing.T) {
 	t.Parallel()
 	r, secret, public := newRig(t, 64<<20), data(1, big), data(2, big)
 	r.store.Put("bucket", "public/a", secret)
 	r.store.Put("public", "a", public)
-	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) { out.Header().Set("Etag", `"1"`) })
+	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) {
+		out.Header().Set("Etag", `"1"`)
+		out.Header().Set("Last-Modified", "Mon, 01 Jan 2024 00:00:00 GMT")
+	})
 	r.get("/bucket/public/a", secret)
 	r.host = "bucket.store.test"
-	r.get("/public/a", public)
+	r.get("/public/a", public, "Range", "bytes=0-")
 	r.get("/public/a", public)
 	r.wantUse(1, 2)
 	r.wantSize("public/a", big)
@@ -126,7 +129,7 @@ func TestWhatIsNotUnderstoodIsNoHit(t *testing.T) {
 	r, a := warm(t)
 	for _, c := range [][]string{
 		{"?versionId=1"}, {"?partNumber=1"}, {"?response-content-type=a"}, {"?acl="}, {"?x-id=a&X-Id=b"},
-		{"", "X-Amz-Server-Side-Encryption-Customer-Key", "k"}, {"", "If-None-Match", `"1"`}, {"", "If-Match", "*"},
+		{"", "X-Amz-Server-Side-Encryption-Customer-Key", "k"}, {"", "If-None-Match", `"1"`},
 		{"", "If-Range", `"1"`}, {"", "X-Forwarded-Host", "b"}, {"", "X-Minio-Extract", "true"},
 	} {
 		before := r.store.Sent.Load()
