@@ -169,8 +169,12 @@ func (c *Config) Validate() error {
 		return err
 	}
 	for i := range c.Functions {
-		if err := c.Functions[i].validate(); err != nil {
+		f := &c.Functions[i]
+		if err := f.validate(); err != nil {
 			return err
+		}
+		if err := f.S3.validate(i, len(c.Functions)); err != nil {
+			return fmt.Errorf("function %s: %w", f.Spec.ID(), err)
 		}
 	}
 	for i := range c.Zones {

@@ -22,6 +22,8 @@ type fleet struct {
 	fnAt  map[fnName]int32
 	epoch func() api.Epoch // of the zone's leader
 	rng   *rand.Rand       // for cold starts
+	// begin gives the zone the call that an upload's event starts, see generator.
+	begin func(fn int32, number uint64, inv *api.Invocation, by origin)
 	// router gets the ends of computations instead of the nodes' cores. It is nil unless Config.Router is set.
 	router *router
 
@@ -46,6 +48,7 @@ type node struct {
 	gen   uint32    // number of its process; events for earlier processes are void
 	runs  []run     // accepted, but not completed
 	boxes []sandbox // sandboxes that run or start
+	s3    map[string]*s3Entry
 
 	speed [kernels]float64
 	phase float64 // phase of its drift
@@ -135,7 +138,7 @@ func (f *fleet) crash(i int32) {
 		}
 	}
 	clear(n.runs)
-	n.runs, n.boxes = n.runs[:0], n.boxes[:0]
+	n.runs, n.boxes, n.s3 = n.runs[:0], n.boxes[:0], nil
 	for _, r := range []*shared{&n.cpu, &n.link} {
 		if r.due != 0 {
 			f.loop.void++
@@ -272,6 +275,8 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		f.stop(n, a)
 	case nodeagent.ActClose:
 		n.closeSandbox(a.Sandbox)
+	case nodeagent.ActDropObject:
+		delete(n.s3, a.Key)
 	case nodeagent.ActDeadline:
 		r := n.run(a.ID)
 		if r == nil {
@@ -385,15 +390,20 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 	if u < l.hang {
 		return // it hangs until it is stopped
 	}
-	run, load := l.timesMs(requestOf(call.Payload), call.InputBytes()+call.PayBytes, z)
+	run, load := l.timesMs(requestOf(call.Payload), call.InputBytes()+objectOf(call).Bytes+call.PayBytes, z)
 	if l.state.Keep > 0 && call.Affinity != "" {
 		speed := n.speed[l.kernel]
 		run += speed * ms(n.sandbox(box).use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed)))
 	}
-	f.hardware.compute(n, work{
+	w := work{
 		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: serial, sandbox: box,
 		crashes: u < l.hang+l.crash,
-	})
+	}
+	if objectOf(call).Bytes > 0 {
+		f.readS3(n, call, w)
+		return
+	}
+	f.hardware.compute(n, w)
 }
 
 func (f *fleet) stop(n *node, a *nodeagent.Action) {
@@ -428,17 +438,14 @@ func (f *fleet) finish(n *node, ended []work) {
 		}
 		switch w.what {
 		case doExec:
-			for k := range n.runs {
-				if n.runs[k].serial == w.serial {
-					ev := nodeagent.Event{Kind: nodeagent.EvExecuted, ID: n.runs[k].id, Sandbox: w.sandbox, Result: okResult}
-					if w.crashes {
-						ev.Outcome, ev.Code, ev.Err, ev.Broken, ev.Result = api.OutcomeCrash, api.CodeFunction, "crashed", true, nil
-					}
-					f.step(n, &ev)
-					f.measure(n, w)
-					break
-				}
+			if w.s3 == nil {
+				f.executed(n, w)
+				break
 			}
+			computed := *w // ended is reused
+			f.writeS3(n, w, func() { f.executed(n, &computed) })
+		case doS3:
+			w.done()
 		case doPrepare:
 			f.step(n, &nodeagent.Event{Kind: nodeagent.EvPrepared, Digest: w.key})
 		case doStart:
@@ -461,6 +468,23 @@ func (f *fleet) finish(n *node, ended []work) {
 	}
 	clear(ended)
 	f.ended = ended[:0]
+}
+
+// executed tells a node's core that a call has returned, unless it was stopped.
+func (f *fleet) executed(n *node, w *work) {
+	i := slices.IndexFunc(n.runs, func(r run) bool { return r.serial == w.serial })
+	if i < 0 {
+		return
+	}
+	ev := nodeagent.Event{Kind: nodeagent.EvExecuted, ID: n.runs[i].id, Sandbox: w.sandbox, Result: okResult}
+	if w.s3 != nil {
+		ev.S3, ev.Download = w.s3.use, w.s3.download
+	}
+	if w.crashes {
+		ev.Outcome, ev.Code, ev.Err, ev.Broken, ev.Result = api.OutcomeCrash, api.CodeFunction, "crashed", true, nil
+	}
+	f.step(n, &ev)
+	f.measure(n, w)
 }
 
 // measure tells a node what a sandbox uses after a call.

@@ -24,8 +24,10 @@ type work struct {
 	crashes bool
 	serial  uint64 // serial number of the run, for executions
 	sandbox uint64
-	key     string // of the object or the artifact
-	then    what   // for a copy: the finished transfer that waits for it; doExec: none yet
+	key     string  // of the object or the artifact
+	then    what    // for a copy: the finished transfer that waits for it; doExec: none yet
+	s3      *s3Call // of an execution that has read from S3, or nil
+	done    func()  // of doS3
 }
 
 type what uint8
@@ -37,6 +39,7 @@ const (
 	doFetch
 	doArtifact
 	doCopy // CPU work of a fetch
+	doS3   // a function's own download or upload
 )
 
 // shared is a resource that several jobs use at the same time. Rates change only when a job starts or ends, so one
@@ -186,7 +189,7 @@ func (h *hardware) plan(n *node, r *shared, rates *[kernels]float64, k kind) {
 
 // transfer starts a transfer over the node's link, and its work on the node's cores. Transfers share the link equally.
 func (h *hardware) transfer(n *node, w work) {
-	if per := n.group.FetchPerMB; per > 0 && w.left > 0 {
+	if per := n.group.FetchPerMB; per > 0 && w.left > 0 && w.what != doS3 {
 		h.compute(n, work{left: w.left / 1e6 * ms(int64(per)), what: doCopy, key: w.key})
 	}
 	rates := n.linkRates()

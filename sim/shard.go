@@ -81,7 +81,7 @@ func (s *shard) wire(seed uint64) {
 	loop, cfg, rng := &s.eventLoop, s.cfg, rand.New(rand.NewPCG(seed, 0xda3e39cb94b95bdb))
 	epoch := func() api.Epoch { return s.core.Epoch() }
 	s.net = network{loop: loop, w: s.w, zone: s.index, rng: rng, leaves: make([]int64, len(cfg.Zones))}
-	s.fleet = fleet{loop: loop, net: &s.net, cfg: cfg, fnAt: s.w.fnAt, epoch: epoch, rng: rng}
+	s.fleet = fleet{loop: loop, net: &s.net, cfg: cfg, fnAt: s.w.fnAt, epoch: epoch, rng: rng, begin: s.begin}
 	s.calls = callTable{loop: loop, cfg: cfg, zone: s.index, named: map[string]int32{}}
 	s.generator = generator{loop: loop, w: s.w, begin: s.begin, repeated: make([]uint64, len(cfg.Functions))}
 	s.model = model{loop: loop, cfg: cfg, install: s.install}
