@@ -8,6 +8,7 @@ policies: [rubato, least-loaded, hermod, hiku, cidre, metronome, metronome=200ms
 disasters: disasters
 federation: federation
 models: models
+s3: s3
 short: # for CI
   first_seed: 1
   seeds: 2

@@ -140,6 +140,9 @@ func (r *runner) run(ctx context.Context) error {
 	if err := pageOf(ctx, r, "models", r.plan.Models, experiments.RunFleet, experiments.WriteFleets); err != nil {
 		return err
 	}
+	if err := pageOf(ctx, r, "s3", r.plan.S3, experiments.RunS3, experiments.WriteS3); err != nil {
+		return err
+	}
 	if r.plan.Disasters == "" {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package experiments
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -25,13 +26,9 @@ type Ran struct {
 func RunCell(ctx context.Context, s *scenario.Scenario, p *Plan, e *Experiment, load float64,
 	progress func(done, total int, doing string)) (Cell, error) {
 	c := Cell{Load: load}
-	var policies []scenario.Policy
-	for _, name := range p.PoliciesOf(e) {
-		policy, err := scenario.ParsePolicy(name)
-		if err != nil {
-			return c, err
-		}
-		policies = append(policies, policy)
+	policies, err := parsePolicies(p.PoliciesOf(e))
+	if err != nil {
+		return c, err
 	}
 	w, err := e.World(s)
 	if err != nil {
@@ -46,6 +43,33 @@ func RunCell(ctx context.Context, s *scenario.Scenario, p *Plan, e *Experiment, 
 	c.Result, err = scenario.Compare(ctx, w, policies, p.SeedList(), progress)
 	return c, err
 }
+
+func parsePolicies(names []string) (policies []scenario.Policy, err error) {
+	for _, name := range names {
+		policy, err := scenario.ParsePolicy(name)
+		if err != nil {
+			return nil, err
+		}
+		policies = append(policies, policy)
+	}
+	return policies, nil
+}
+
+// overall runs a scenario as it is, and returns a row of all functions for each policy.
+func overall(ctx context.Context, s *scenario.Scenario, names []string, seeds []uint64) ([]scenario.Row, error) {
+	policies, err := parsePolicies(names)
+	if err != nil {
+		return nil, err
+	}
+	r, err := scenario.Compare(ctx, s, policies, seeds, nil)
+	if err != nil {
+		return nil, err
+	}
+	rows, _ := scenario.Overall(r)
+	return rows, nil
+}
+
+func byMean(a, b scenario.Row) int { return cmp.Compare(a.MeanMs, b.MeanMs) }
 
 // Variants are Rubato's own policy with other predictions. They show what the forest is worth and are no alternatives.
 const (

@@ -1,10 +1,7 @@
 package experiments
 
 import (
-	"bytes"
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,29 +10,9 @@ import (
 	"github.com/rubato-faas/rubato/sim/scenario"
 )
 
-func federationScenarios(t *testing.T) (all []*scenario.Scenario) {
-	t.Helper()
-	files, err := filepath.Glob("../../scenarios/federation/*")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no scenarios: %v", err)
-	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		s, err := scenario.Read(bytes.NewReader(text))
-		if err != nil {
-			t.Fatalf("%s: %v", file, err)
-		}
-		all = append(all, s)
-	}
-	return all
-}
-
 // The first workload of the page, with a shorter warm-up, fewer calls and one seed.
 func TestSharedAveragesSpeedUpANewZone(t *testing.T) {
-	s := federationScenarios(t)[0]
+	s := scenariosIn(t, "federation")["unequal"]
 	s.Warmup, s.Rate, s.Learn.Trees = scenario.Duration(25*time.Second), .6, 4
 	s.Zones[0].Closes, s.Zones[1].Opens = s.Warmup-scenario.Duration(time.Second), s.Warmup
 	f, err := RunFederation(t.Context(), "federation/x.yaml", s, []uint64{1})

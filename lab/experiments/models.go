@@ -40,21 +40,14 @@ func RunFleet(ctx context.Context, file string, s *scenario.Scenario, seeds []ui
 			f.Servers += n.Count
 		}
 	}
-	var policies []scenario.Policy
+	var policies []string
 	for _, c := range modelColumns {
-		for _, name := range c.policies {
-			p, err := scenario.ParsePolicy(name)
-			if err != nil {
-				return f, err
-			}
-			policies = append(policies, p)
-		}
+		policies = append(policies, c.policies...)
 	}
-	r, err := scenario.Compare(ctx, s, policies, seeds, nil)
-	if err != nil {
+	var err error
+	if f.Rows, err = overall(ctx, s, policies, seeds); err != nil {
 		return f, fmt.Errorf("%s: %w", file, err)
 	}
-	f.Rows, _ = scenario.Overall(r)
 	return f, nil
 }
 
@@ -63,7 +56,7 @@ func (f *Fleet) best(column int) scenario.Row {
 	rows := slices.DeleteFunc(slices.Clone(f.Rows), func(r scenario.Row) bool {
 		return !slices.Contains(modelColumns[column].policies, r.Policy)
 	})
-	best := slices.MinFunc(rows, func(a, b scenario.Row) int { return cmp.Compare(a.MeanMs, b.MeanMs) })
+	best := slices.MinFunc(rows, byMean)
 	best.P99Ms = slices.MinFunc(rows, func(a, b scenario.Row) int { return cmp.Compare(a.P99Ms, b.P99Ms) }).P99Ms
 	return best
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/rubato-faas/rubato/sim/scenario"
 )
 
-// One fleet of the page, for a shorter time and with one seed. The others must be valid.
-func TestRubatoBeatsRoutersOnModelServers(t *testing.T) {
-	files, err := filepath.Glob("../../scenarios/models/*")
-	if err != nil {
-		t.Fatal(err)
+// scenariosIn reads all scenarios of a directory, by name.
+func scenariosIn(t *testing.T, dir string) map[string]*scenario.Scenario {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join("../../scenarios", dir, "*"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no scenarios: %v", err)
 	}
 	byName := map[string]*scenario.Scenario{}
 	for _, file := range files {
@@ -28,7 +29,12 @@ func TestRubatoBeatsRoutersOnModelServers(t *testing.T) {
 		}
 		byName[s.Name] = s
 	}
-	s := byName["eight"]
+	return byName
+}
+
+// One fleet of the page, for a shorter time and with one seed.
+func TestRubatoBeatsRoutersOnModelServers(t *testing.T) {
+	s := scenariosIn(t, "models")["eight"]
 	s.Duration = scenario.Duration(40 * time.Minute)
 	f, err := RunFleet(t.Context(), "models/eight.yaml", s, []uint64{1})
 	if err != nil {

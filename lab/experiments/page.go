@@ -213,6 +213,9 @@ func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 		b.WriteString("\n## Model servers\n\n" +
 			"[Model servers](models.md) compares Rubato with routers on fleets of unequal GPU machines.\n")
 	}
+	if p.S3 != "" {
+		b.WriteString("\n## S3\n\n[Functions that read from S3](s3.md) measures what placement adds to a cache.\n")
+	}
 	if p.Federation != "" {
 		b.WriteString("\n## Federation\n\n" +
 			"[Federation](federation.md) measures what a new zone gains from the shared model.\n")

@@ -30,8 +30,9 @@ type Plan struct {
 	Disasters string `yaml:"disasters"`
 	// Federation is the same for the scenarios in which a zone opens late.
 	Federation string `yaml:"federation"`
-	// Models is the same for the scenarios with model servers.
+	// Models and S3 are the same for the scenarios with model servers, and with functions that read from S3.
 	Models string `yaml:"models"`
+	S3     string `yaml:"s3"`
 	Short  Short  `yaml:"short"`
 }
 
@@ -85,6 +86,17 @@ func ReadPlan(r io.Reader) (*Plan, error) {
 	return p, nil
 }
 
+// pageDirectory is a page that is made from all scenarios of a directory.
+type pageDirectory struct {
+	page string
+	dir  *string
+}
+
+func (p *Plan) directories() []pageDirectory {
+	return []pageDirectory{{"disasters", &p.Disasters}, {"federation", &p.Federation}, {"models", &p.Models},
+		{"s3", &p.S3}}
+}
+
 func (p *Plan) validate() error {
 	v := api.Validator{Prefix: "plan: "}
 	line := func(what, text string) {
@@ -104,12 +116,13 @@ func (p *Plan) validate() error {
 		v.Require(len(list) >= 2 && !isVariant(list[1]), "policies %.200q: want Rubato's, then an alternative", list)
 		policies(list)
 	}
-	for _, dir := range [][2]string{{"disasters", p.Disasters}, {"federation", p.Federation}, {"models", p.Models}} {
-		v.Require(dir[1] == "" || api.CheckName("directory", dir[1]) == nil,
-			"%s %.60q: want the name of a directory", dir[0], dir[1])
+	names := map[string]bool{"readme": true}
+	for _, d := range p.directories() {
+		v.Require(*d.dir == "" || api.CheckName("directory", *d.dir) == nil,
+			"%s %.60q: want the name of a directory", d.page, *d.dir)
+		names[d.page] = true
 	}
 	v.Require(len(p.Experiments) > 0, "no experiments")
-	names := map[string]bool{"readme": true, "disasters": true, "federation": true, "models": true} // pages of their own
 	for i := range p.Experiments {
 		e := &p.Experiments[i]
 		v.Require(api.CheckName("experiment", e.Name) == nil && !names[e.Name],
@@ -136,7 +149,7 @@ func (p *Plan) validate() error {
 // Brief is the plan in its short form.
 func (p *Plan) Brief() *Plan {
 	b := *p
-	b.Federation, b.Models = "", ""
+	b.Federation, b.Models, b.S3 = "", "", ""
 	b.FirstSeed, b.Seeds, b.Policies, b.Disasters, b.Experiments = p.Short.FirstSeed, p.Short.Seeds, p.Short.Policies, "",
 		nil
 	for _, e := range p.Experiments {
@@ -152,14 +165,15 @@ func (p *Plan) Brief() *Plan {
 func (p *Plan) Only(page string) (*Plan, error) {
 	o := *p
 	o.Experiments = slices.DeleteFunc(slices.Clone(p.Experiments), func(e Experiment) bool { return e.Name != page })
-	for name, dir := range map[string]*string{"disasters": &o.Disasters, "federation": &o.Federation,
-		"models": &o.Models} {
-		if name != page {
-			*dir = ""
+	found := len(o.Experiments) > 0
+	for _, d := range o.directories() {
+		if d.page != page {
+			*d.dir = ""
 		}
+		found = found || *d.dir != ""
 	}
-	if len(o.Experiments) == 0 && o.Disasters+o.Federation+o.Models == "" {
-		return nil, fmt.Errorf("%w: page %.60q: want the name of an experiment, or disasters, federation or models",
+	if !found {
+		return nil, fmt.Errorf("%w: page %.60q: want the name of an experiment, or disasters, federation, models or s3",
 			api.ErrInvalid, page)
 	}
 	return &o, nil

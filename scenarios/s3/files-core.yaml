@@ -1,0 +1,16 @@
+# Each call reads one of 50 files. They fit into the caches of the zone, but not into that of one node.
+name: files-core
+about: repeated reads of 50 MB, data center
+duration: 5m
+warmup: 1m
+learn: {publish: 1s}
+objects:
+  - {name: files, count: 50, size: 50MB, spread: 0.3, zipf: 0.5}
+functions:
+  - {name: read, artifact: 100kB, timeout: 15m, run: 20ms, per_mb: 4ms, spread: 0.2, s3: {},
+     calls: {per_s: 4, objects: files}}
+zones:
+  - name: core
+    tier: core
+    nodes:
+      - {count: 8, slots: 4, cores: 4, link_mbps: 1000, store_rtt: 1ms}
