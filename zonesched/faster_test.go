@@ -256,3 +256,18 @@ func TestComparingZonesAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+// A faster zone does not pay if it has to download a call's S3 object first.
+func TestHintedDownloadCountsAgainstAnotherZone(t *testing.T) {
+	for bytes, leave := range map[int64]bool{1 << 20: true, 100 << 20: false} {
+		w := newTwoZones(t, .5, nil)
+		for range 200 {
+			w.call(400, func(inv *api.Invocation) {
+				inv.Hints = []api.Object{{Key: api.S3Key("t", "store", "bucket", "video"), Bytes: bytes}}
+			})
+		}
+		if n := w.z.counters.ForwardedOut; (n > 100) != leave {
+			t.Errorf("with an object of %d bytes, %d of 200 calls were forwarded", bytes, n)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
@@ -34,6 +35,16 @@ func (fl *fleet) appendHints(to []input, inv *api.Invocation) (_ []input, bytes 
 // maxHintBytes limits the size of a hint, which comes from a payload. A function seldom reads all of a larger object,
 // and its predicted time would get other calls rejected.
 const maxHintBytes = 1 << 30
+
+// downloadAbroadMs is how long another zone needs to download a call's hinted objects. Its caches and links are
+// unknown: it is assumed to lack them, and to have the link of this zone's first node, or else a fast one.
+func (fl *fleet) downloadAbroadMs(c *call) float64 {
+	if len(c.inv.Hints) == 0 || len(fl.nodes) == 0 {
+		return 0
+	}
+	bytes := c.inputBytes - c.inv.InputBytes()
+	return cmp.Or(fl.nodes[0].spec.transferMs(bytes), float64(bytes)/1e6*firstPerMB)
+}
 
 // cacheChanged applies what a node announces of its cache between completions.
 func (z *Zone) cacheChanged(m *wire.Completion) {
