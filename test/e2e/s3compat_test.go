@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -254,9 +253,6 @@ func accessKeys(c comparison) {
 func (c comparison) awaitRangeHit(body *content) {
 	c.Helper()
 	c.getRange(hit, body, 5, 280_000)
-	if !strings.HasPrefix(c.store.name, "minio") { // SeaweedFS' 304 lacks Last-Modified, so it is never enough
-		return
-	}
 	until(c.T, "a hit for a short range", func() error {
 		if _, use := c.call(c.proxied, "GetObject", fields{"Range": "bytes=5-99"}, nil); use.Hits == 0 {
 			return fmt.Errorf("%+v", use)

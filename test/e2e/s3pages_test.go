@@ -11,9 +11,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/internal/progtest"
 )
@@ -40,12 +42,21 @@ export RUN=$PWD PATH=$PWD/bin:$PATH MC_CONFIG_DIR=$PWD/mc MINIO_UPDATE=off
 export npm_config_cache=$SOFTWARE/npm-cache npm_config_offline=true npm_config_audit=false
 `
 
-// moreLogs sends 20 more logs through the pipeline, two at a time.
-const moreLogs = `
-for i in $(seq 10); do
-	for name in "$i a" "$i+b"; do mc cp --quiet $RUN/access.log "local/logs/incoming/$name"; done
-	for name in "$i a" "$i+b"; do until mc cat "local/logs/reports/$name" 2>/dev/null; do sleep 0.2; done; done
-done
+// warmUp sends a burst of logs, after which the steps have sandboxes on all nodes. Until then, a download is often
+// faster than a cold start beside the object, since the functions' packages are larger than these logs.
+const warmUp = `
+mkdir $RUN/burst; for i in {1..16}; do ln $RUN/access.log $RUN/burst/$i; done
+mc cp --quiet $RUN/burst/* local/logs/incoming/
+until [ $(mc ls local/logs/reports/ | wc -l) = 17 ]; do sleep 0.5; done
+`
+
+// countedLogs is how many logs steadyLoad sends.
+const countedLogs = 20
+
+// steadyLoad sends the logs whose downloads are counted.
+const steadyLoad = `
+for name in {0..9}{' a',+b}; do mc cp --quiet $RUN/access.log "local/logs/incoming/$name"; sleep 0.6; done
+for name in {0..9}{' a',+b}; do until mc cat "local/logs/reports/$name" 2>/dev/null; do sleep 0.5; done; done
 `
 
 // tracing returns when MinIO's trace of requests has all earlier ones.
@@ -54,7 +65,7 @@ mark=$RANDOM-mark; until grep -q $mark $RUN/trace; do mc stat local/logs/$mark 2
 `
 
 // The test follows docs/guides/s3.md and then examples/pipeline/README.md, in a private network, where their ports are
-// free. By MinIO's own count, the pipeline downloads each input once, and under a tenth of its own outputs.
+// free. By MinIO's own count, the warm pipeline downloads each input once, and under a tenth of its own outputs.
 func TestCompatS3GuideAndPipeline(t *testing.T) {
 	private := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"} // also terminates the servers
 	if err := exec.Command("unshare", append(private, "true")...).Run(); err != nil {
@@ -68,40 +79,64 @@ func TestCompatS3GuideAndPipeline(t *testing.T) {
 	guide, readme := commandsOf(t, "../../docs/guides/s3.md"), commandsOf(t, example+"/README.md")
 	script := offline + strings.ReplaceAll(guide[0], "\n", " >>servers.log 2>&1 &\n") +
 		"until grep -q 'S3 store' servers.log && grep -q API: servers.log; do sleep 0.1; done\n" +
-		strings.Join(guide[1:], "") + "cd $EXAMPLE\n" + readme[0] +
-		"mc admin trace --json local >$RUN/trace &" + tracing +
-		strings.ReplaceAll(readme[1], "/tmp/", "$RUN/") + moreLogs + tracing + "kill %2; wait %2"
+		strings.Join(guide[1:], "") + "cd $EXAMPLE\n" + strings.ReplaceAll(strings.Join(readme, ""), "/tmp/", "$RUN/") +
+		warmUp + "mc admin trace --json local >$RUN/trace &\nrubato tail -o json >$RUN/calls &" +
+		tracing + steadyLoad + tracing + "kill %2; wait %2"
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // it may have to compile the SDK
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", append(private, "bash", "-c", script)...)
-	cmd.Dir = t.TempDir()
+	cmd.Dir, cmd.SysProcAttr = t.TempDir(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Env = append(os.Environ(), "RUBATO="+progtest.Rubato(t), "SOFTWARE="+s3Software(t), "EXAMPLE="+example)
 	out, err := cmd.CombinedOutput()
-	if err != nil || !bytes.Contains(out, []byte("S3 cache: hits 1, misses 0, saved 20.0 MB")) ||
-		bytes.Count(out, []byte(`{"200":25000}`)) != 21 {
+	if err != nil || !bytes.Contains(out, []byte("S3 cache: hits 1, misses 0, saved 2.0 MB")) ||
+		bytes.Count(out, []byte(`{"200":25000}`)) != 1+countedLogs {
 		log, _ := os.ReadFile(filepath.Join(cmd.Dir, "servers.log"))
 		t.Fatalf("%v\n%s\n%s", err, out, log)
 	}
 	checkDownloads(t, filepath.Join(cmd.Dir, "trace"))
+	checkSpread(t, filepath.Join(cmd.Dir, "calls"))
+}
+
+// checkSpread reads the output of "rubato tail". If all counted calls ran on one node, their hits would prove nothing.
+func checkSpread(t *testing.T, tail string) {
+	t.Helper()
+	calls, nodes := jsonLines[struct{ Timing wire.Timing }](t, tail), map[string]int{}
+	for _, call := range calls[max(0, len(calls)-3*countedLogs):] {
+		if node := call.Timing.Node; node != "" {
+			nodes[node]++
+		}
+	}
+	if len(nodes) < 2 {
+		t.Errorf("calls by node: %v", nodes)
+	}
+}
+
+// jsonLines reads a file whose writer was killed, so the last line may be incomplete.
+func jsonLines[T any](t *testing.T, file string) (all []T) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range bytes.Lines(text) {
+		var value T
+		if json.Unmarshal(line, &value) == nil {
+			all = append(all, value)
+		}
+	}
+	return all
 }
 
 // checkDownloads reads the output of "mc admin trace".
 func checkDownloads(t *testing.T, trace string) {
 	t.Helper()
-	text, err := os.ReadFile(trace)
-	if err != nil {
-		t.Fatal(err)
+	type traced struct {
+		API, Path string
+		CallStats struct{ Rx, Tx float64 }
 	}
 	written, read := map[string]float64{}, map[string]float64{}
-	for line := range bytes.Lines(text) {
-		var request struct {
-			API, Path string
-			CallStats struct{ Rx, Tx float64 }
-		}
-		if json.Unmarshal(line, &request) != nil {
-			continue // the last line may be incomplete
-		}
+	for _, request := range jsonLines[traced](t, trace) {
 		switch request.API {
 		case "s3.PutObject":
 			written[request.Path] += request.CallStats.Rx
@@ -122,7 +157,7 @@ func checkDownloads(t *testing.T, trace string) {
 		}
 	}
 	t.Logf("%d inputs; downloaded %.1f of %.1f MB of outputs", inputs, downloadedBytes/1e6, outputBytes/1e6)
-	if inputs != 21 || downloadedBytes >= outputBytes/10 {
-		t.Error("want 21 inputs, and downloads of under a tenth of the outputs")
+	if inputs != countedLogs || downloadedBytes >= outputBytes/10 {
+		t.Errorf("want %d inputs, and downloads of under a tenth of the outputs", countedLogs)
 	}
 }
