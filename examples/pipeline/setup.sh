@@ -8,7 +8,8 @@ queues=${QUEUE_DIR:-/tmp/minio-events} # on MinIO's machine
 build=$(mktemp -d)
 trap 'rm -rf "$build"' EXIT
 cp -r "$(dirname "$0")/." "$build"
-printf 'AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n' "$AWS_ACCESS_KEY_ID" "$AWS_SECRET_ACCESS_KEY" >"$build/keys.env"
+printf 'AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n' \
+	"$AWS_ACCESS_KEY_ID" "$AWS_SECRET_ACCESS_KEY" >"$build/keys.env"
 
 (cd "$build/parse" && pip install --quiet -r requirements.txt -t .)
 (cd "$build/anonymize" && npm install --silent)

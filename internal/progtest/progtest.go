@@ -126,7 +126,8 @@ func Generated(t testing.TB, name, script string) string {
 			if last, err := os.ReadFile(filepath.Join(dir, "script")); err == nil && string(last) == script {
 				return nil
 			}
-			if _, err := run(root, "sh", "-ec", `exec >&2; rm -rf "$0"; mkdir "$0"; cd "$0"`+"\n"+script, dir); err != nil {
+			const enter = `exec >&2; rm -rf "$0"; mkdir "$0"; cd "$0"` + "\n"
+			if _, err := run(root, "sh", "-ec", enter+script, dir); err != nil {
 				return err
 			}
 			return os.WriteFile(filepath.Join(dir, "script"), []byte(script), 0o644)

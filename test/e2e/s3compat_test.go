@@ -140,7 +140,8 @@ func multipart(c comparison) {
 	}
 	c.get(whatever, body)
 	c.call(c.proxied, "CompleteMultipartUpload", fields{
-		"UploadId": created["UploadId"], "MultipartUpload": fields{"Parts": []fields{{"PartNumber": 2, "ETag": etags[1]}}},
+		"UploadId":        created["UploadId"],
+		"MultipartUpload": fields{"Parts": []fields{{"PartNumber": 2, "ETag": etags[1]}}},
 	}, nil)
 	c.get(hit, parts[1])
 }

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/needtest"
 	"github.com/rubato-faas/rubato/internal/progtest"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // commandsOf returns the bash blocks of a page.
@@ -101,14 +101,14 @@ func TestCompatS3GuideAndPipeline(t *testing.T) {
 // checkSpread reads the output of "rubato tail". If all counted calls ran on one node, their hits would prove nothing.
 func checkSpread(t *testing.T, tail string) {
 	t.Helper()
-	calls, nodes := jsonLines[struct{ Timing wire.Timing }](t, tail), map[string]int{}
+	calls, nodes := jsonLines[record.Decision](t, tail), map[string]int{}
 	for _, call := range calls[max(0, len(calls)-3*countedLogs):] {
-		if node := call.Timing.Node; node != "" {
-			nodes[node]++
+		if call.Best >= 0 && call.Best < len(call.Candidates) {
+			nodes[call.Candidates[call.Best].Node]++
 		}
 	}
-	if len(nodes) < 2 {
-		t.Errorf("calls by node: %v", nodes)
+	if t.Log("calls by node:", nodes); len(nodes) < 2 {
+		t.Error("want calls on several nodes")
 	}
 }
 

@@ -94,7 +94,8 @@ func (f sdkFunction) call(t *testing.T, r s3Request) (out fields, use api.S3Use,
 	}
 	if header := result.Header.Get("X-S3-Cache"); header != "" {
 		const format = "hits=%d, misses=%d, saved-bytes=%d, downloaded-bytes=%d"
-		if _, err := fmt.Sscanf(header, format, &use.Hits, &use.Misses, &use.SavedBytes, &use.DownloadedBytes); err != nil {
+		_, err := fmt.Sscanf(header, format, &use.Hits, &use.Misses, &use.SavedBytes, &use.DownloadedBytes)
+		if err != nil {
 			return nil, use, err
 		}
 	}
@@ -186,14 +187,17 @@ func (c comparison) read(cache cacheUse, op string, params, want fields) fields 
 	got, use := c.call(c.proxied, op, params, nil)
 	direct, _ := c.call(c.direct, op, params, nil)
 	what := fmt.Sprintf("%s %q %v", op, c.key, params)
-	if cache == hit && (use.Hits == 0 || use.DownloadedBytes >= api.LocalityBytes) || cache == miss && use.SavedBytes > 0 {
+	if cache == hit && (use.Hits == 0 || use.DownloadedBytes >= api.LocalityBytes) ||
+		cache == miss && use.SavedBytes > 0 {
 		c.Errorf("%s: want a %s, got %+v", what, []string{"miss", "hit"}[cache], use)
 	}
 	if use.Hits > 0 { // the one difference, which the guide names: a hit may lack the store's checksum
 		maps.DeleteFunc(direct, func(name string, _ any) bool {
 			return strings.HasPrefix(name, "Checksum") && (got[name] == nil || got[name] == "")
 		})
-		maps.DeleteFunc(got, func(name string, value any) bool { return strings.HasPrefix(name, "Checksum") && value == "" })
+		maps.DeleteFunc(got, func(name string, value any) bool {
+			return strings.HasPrefix(name, "Checksum") && value == ""
+		})
 	}
 	c.compare(what, got, direct, want)
 	return got

@@ -71,7 +71,8 @@ func loopbackCertificate(t *testing.T) string {
 		t.Fatal(err)
 	}
 	for name, block := range map[string]*pem.Block{
-		"public.crt": {Type: "CERTIFICATE", Bytes: server.Certificate().Raw}, "private.key": {Type: "PRIVATE KEY", Bytes: key},
+		"public.crt":  {Type: "CERTIFICATE", Bytes: server.Certificate().Raw},
+		"private.key": {Type: "PRIVATE KEY", Bytes: key},
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
@@ -100,7 +101,8 @@ func startMinIO(t *testing.T, name, certs string) s3Store {
 		scheme, certs = "http://", t.TempDir()
 	}
 	startStore(t, name, exec.Command(bin+"/minio", "server", "data", "--address", addr, "--certs-dir", certs),
-		"MINIO_ROOT_USER="+string(s3Root), "MINIO_ROOT_PASSWORD="+s3Root.secret(), "MINIO_UPDATE=off", "MINIO_BROWSER=off")
+		"MINIO_ROOT_USER="+string(s3Root), "MINIO_ROOT_PASSWORD="+s3Root.secret(),
+		"MINIO_UPDATE=off", "MINIO_BROWSER=off")
 	admin := func(t *testing.T, args ...string) {
 		t.Helper()
 		shell(t, `export MC_HOST_store="$1" MC_INSECURE=true MC_CONFIG_DIR="$2"; shift 2; "$@"`, append([]string{

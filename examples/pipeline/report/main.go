@@ -49,6 +49,7 @@ func report(ctx context.Context, client *s3.Client, bucket, key string) error {
 		return err
 	}
 	key = "reports/" + strings.TrimPrefix(key, "anonymous/")
-	_, err = client.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(append(text, '\n'))})
+	body := bytes.NewReader(append(text, '\n'))
+	_, err = client.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: body})
 	return err
 }

@@ -123,7 +123,8 @@ func fetch(method, url string, header http.Header, body io.Reader) (result, erro
 	if response.StatusCode >= 300 {
 		return result{"Status": response.StatusCode}, err
 	}
-	return result{"Body": sum, "ETag": response.Header.Get("ETag"), "ContentType": response.Header.Get("Content-Type")}, err
+	h := response.Header
+	return result{"Body": sum, "ETag": h.Get("ETag"), "ContentType": h.Get("Content-Type")}, err
 }
 
 func readDigest(body io.ReadCloser) (string, error) {

@@ -1,5 +1,6 @@
 // @ts-check
-// Runs one S3 operation with the SDK for Node.js. The type s3Request in s3sdk_test.go describes the event and the result.
+// Runs one S3 operation with the SDK for Node.js. The type s3Request in s3sdk_test.go describes the event and the
+// result.
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import * as sdk from "@aws-sdk/client-s3";
@@ -15,7 +16,7 @@ function connect({ Endpoint, KeyID, Secret, Op }) {
   const credentials = { accessKeyId: KeyID, secretAccessKey: Secret };
   const config = { endpoint: Endpoint, credentials, forcePathStyle: true, maxAttempts: 1, requestChecksumCalculation };
   const id = JSON.stringify(config);
-  if (!clients.has(id)) clients.set(id, new sdk.S3Client(config));
+  if (!clients.has(id)) clients.set(id, new sdk.S3(config));
   return clients.get(id);
 }
 
@@ -49,7 +50,7 @@ async function run(s3, op, params, body) {
   for (const name of ["IfModifiedSince", "IfUnmodifiedSince"]) params[name] &&= new Date(params[name]);
   // The SDK sends a stream as aws-chunked.
   if (body) Object.assign(params, { Body: body.length ? Readable.from([body]) : body, ContentLength: body.length });
-  const { $metadata, ...result } = await s3.send(new sdk[`${op}Command`](params));
+  const { $metadata, ...result } = await s3[op[0].toLowerCase() + op.slice(1)](params);
   if (result.Body) result.Body = digest(await result.Body.transformToByteArray());
   return result;
 }
