@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -53,14 +52,6 @@ func TestBucketEventsRunWhereTheirObjectIsCached(t *testing.T) {
 	for _, id := range calls {
 		nodes = append(nodes, timingOf(t, c, id).Node)
 	}
-	store.Put("data", "small", []byte("x"))
-	until(t, "measured", func() error { // without an estimate, all warm nodes cost the same
-		result, err := c.Invoke(t.Context(), client.Invocation{Function: "step", Payload: bucketEvent("small", 1)})
-		if err == nil && result.Header.Get("X-Estimate") == api.SourceNone.String() {
-			err = errors.New("no estimate")
-		}
-		return err
-	})
 	for i, key := range slices.Backward(keys) {
 		id := notify(t, c, key+".next", size)
 		got := timingOf(t, c, id)
@@ -89,17 +80,13 @@ func needOutbound(t *testing.T, c *client.Client) {
 	}
 }
 
-// bucketEvent returns MinIO's event of a new object.
-func bucketEvent(key string, size int) []byte {
-	return fmt.Appendf(nil, `{"Records": [{"eventSource": "minio:s3", "eventName": "s3:ObjectCreated:Put",
-		"s3": {"bucket": {"name": "data"}, "object": {"key": %q, "size": %d, "sequencer": "1"}}}]}`,
-		url.QueryEscape(key), size)
-}
-
-// notify sends a bucketEvent to the function step, and returns the ID of its call.
+// notify sends MinIO's event of a new object to the function step, and returns the ID of its call.
 func notify(t *testing.T, c *client.Client, key string, size int) string {
 	t.Helper()
-	resp, err := c.Do(t.Context(), http.MethodPost, "/v1/functions/step/s3-events", nil, bucketEvent(key, size))
+	event := fmt.Appendf(nil, `{"Records": [{"eventSource": "minio:s3", "eventName": "s3:ObjectCreated:Put",
+		"s3": {"bucket": {"name": "data"}, "object": {"key": %q, "size": %d, "sequencer": "1"}}}]}`,
+		url.QueryEscape(key), size)
+	resp, err := c.Do(t.Context(), http.MethodPost, "/v1/functions/step/s3-events", nil, event)
 	if err != nil {
 		t.Fatal(err)
 	}
