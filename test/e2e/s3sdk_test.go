@@ -134,6 +134,10 @@ func (c comparison) request(op string, params fields, body *content) s3Request {
 func (c comparison) call(f sdkFunction, op string, params fields, body *content) (fields, api.S3Use) {
 	c.Helper()
 	out, use, err := f.call(c.T, c.request(op, params, body))
+	if out["Code"] == "ServiceUnavailable" { // MinIO rarely resets a connection. The SDKs' own retries are off.
+		c.Logf("%s: retrying %s %q after a 503", f.name, op, c.key)
+		out, use, err = f.call(c.T, c.request(op, params, body))
+	}
 	if err != nil {
 		c.Fatalf("%s: %s %q %v: %v", f.name, op, c.key, params, err)
 	}
