@@ -22,11 +22,12 @@ type Alias struct {
 	Description string `msgpack:"d,omitempty" json:"description,omitempty"`
 }
 
-// Published are the versions of a function that are kept, and its aliases.
+// Published is what a function has beside its newest version: the versions that are kept, aliases and controls.
 type Published struct {
 	// Versions are in order. The newest version of the function is among them only if it is published.
 	Versions []Function `msgpack:"v,omitempty" json:"versions,omitempty"`
 	Aliases  []Alias    `msgpack:"a,omitempty" json:"aliases,omitempty"` // in order of name
+	Controls Controls   `msgpack:"c,omitempty" json:"controls,omitzero"`
 }
 
 // Choose returns the version that a qualifier means: a number or an alias. 0 is the newest version. draw is a random
@@ -51,7 +52,9 @@ func (i *Invocation) Draw() int {
 }
 
 // Empty reports whether there is nothing to keep.
-func (p *Published) Empty() bool { return len(p.Versions)+len(p.Aliases) == 0 }
+func (p *Published) Empty() bool {
+	return len(p.Versions)+len(p.Aliases) == 0 && p.Controls == Controls{}
+}
 
 // Has reports whether a version is published.
 func (p *Published) Has(version uint64) bool {

@@ -10,7 +10,7 @@ import (
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom, NoSketch, SingleServer, Named, Model and S3 need version 4.
+// AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -49,6 +49,10 @@ type Extras struct {
 	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`
 	// S3 names a store in the nodes' settings. The function reaches it through their caching proxy.
 	S3 string `msgpack:"s3,omitempty" json:"s3,omitempty"`
+	// Secrets maps environment variables to the names of the tenant's secrets that they get.
+	Secrets map[string]string `msgpack:"sec,omitempty" json:"secrets,omitempty"`
+	// App names the file of "rubato apply" that deployed this version. That command prunes only its own functions.
+	App string `msgpack:"app,omitempty" json:"app,omitempty"`
 	// Model is the name of the model of a function of RuntimeModel, as the first server listed it.
 	Model string `msgpack:"mdl,omitempty" json:"model,omitempty"`
 	// Description, Role and Tags are the owner's. Rubato stores them and does not use them.
@@ -156,7 +160,10 @@ const (
 	maxKept            = 2048
 )
 
-var handlerRE = regexp.MustCompile(`^[A-Za-z0-9_./-]+$`)
+var (
+	handlerRE  = regexp.MustCompile(`^[A-Za-z0-9_./-]+$`)
+	variableRE = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+)
 
 // Used reports whether any of the settings is set. It is not called IsZero, because Function would get that method,
 // too, and encoders would leave functions out.
@@ -229,6 +236,15 @@ func (e *Extras) validate(rt Runtime) error {
 	v.Add(e.AffinityFrom.Validate())
 	if e.S3 != "" {
 		v.Add(CheckName("s3 store", e.S3))
+	}
+	if e.App != "" {
+		v.Add(CheckName("app", e.App))
+	}
+	v.Require(len(e.Secrets) <= MaxSecrets, "%d secrets: want at most %d", len(e.Secrets), MaxSecrets)
+	for _, k := range slices.Sorted(maps.Keys(e.Secrets)) {
+		v.Require(len(k) <= maxText && variableRE.MatchString(k),
+			"variable %q for a secret: want letters, digits and '_', not beginning with a digit", clip(k))
+		v.Add(CheckResourceName(KindSecret, e.Secrets[k]))
 	}
 	v.Require(e.Model == "" || rt == RuntimeModel, "model: only attached servers have models")
 	v.Require(len(e.Tags) <= maxOwnTags, "%d tags: want at most %d", len(e.Tags), maxOwnTags)

@@ -104,7 +104,7 @@ func (f *Function) Clone() Function {
 	c := *f
 	c.Env, c.Needs = maps.Clone(f.Env), f.Needs.Clone()
 	c.Layers, c.Sites, c.Tags = slices.Clone(f.Layers), slices.Clone(f.Sites), maps.Clone(f.Tags)
-	c.Kept, c.Named = maps.Clone(f.Kept), slices.Clone(f.Named)
+	c.Kept, c.Named, c.Secrets = maps.Clone(f.Kept), slices.Clone(f.Named), maps.Clone(f.Secrets)
 	if f.Web != nil {
 		w := *f.Web
 		c.Web = &w
@@ -146,6 +146,9 @@ func (f *Function) Requires() Labels {
 	}
 	if f.Web != nil {
 		l.Runs = append(l.Runs, RunsWeb)
+	}
+	if len(f.Secrets) > 0 {
+		l.Runs = append(l.Runs, RunsSecrets)
 	}
 	if f.Network == NetworkOutbound || f.Network == "" && f.Web != nil { // or everybody could reach the server
 		l.Runs = append(l.Runs, NetworkOutbound)

@@ -32,6 +32,8 @@ type Labels struct {
 const (
 	RunsZip = "zip" // unpack packages and layers
 	RunsWeb = "web" // run web servers
+	// RunsSecrets: pass secrets to functions.
+	RunsSecrets = "secrets"
 	// RunsImage: run container images.
 	RunsImage = "image"
 	// RunsModels: run the models of an attached server, and nothing else.
@@ -105,6 +107,8 @@ func (l *Labels) String() string {
 			s = append(s, "support of container images")
 		case r == RunsModels:
 			s = append(s, "a model server")
+		case r == RunsSecrets:
+			s = append(s, "support of secrets")
 		case r == RunsWeb:
 			s = append(s, "support of web servers")
 		case r != RunsZip:

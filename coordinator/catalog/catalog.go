@@ -1,5 +1,5 @@
-// Package catalog is the replicated state of the coordinator: tenants, functions, zones, the manifest of the shared
-// model, the table of shares and the policy settings. It holds decisions, and not who is alive. It is not a database:
+// Package catalog is the replicated state of the coordinator: tenants, functions, resources, zones, the shared
+// model's manifest, the table of shares and the policy settings. It holds decisions, and not who is alive. It is not a database:
 // one command changes one entry. The raft log applies commands to it, and zones copy it with Changes.
 //
 // Apply depends only on the state and the command. It uses no time, no randomness, no floating point and no map
@@ -28,13 +28,13 @@ const (
 	MaxFunctionBytes = 16 << 10
 	// MaxVersions limits the versions of all functions together.
 	MaxVersions = 100_000
-	// MaxFunctions limits the function names ever used. A deleted name keeps its last version number for ever.
+	// MaxFunctions limits the names of functions and resources ever used. A deleted name keeps its entry for ever.
 	MaxFunctions = 200_000
 	// MaxTenants limits tenants, including deleted ones.
 	MaxTenants = 10_000
 	// MaxZoneNames limits the zone names ever used. At most api.MaxZones zones can exist at a time.
 	MaxZoneNames = 4 * api.MaxZones
-	// MaxCatalogBytes limits the records of all functions together, and so memory and snapshots.
+	// MaxCatalogBytes limits the records of all functions and resources together, and so memory and snapshots.
 	MaxCatalogBytes = 256 << 20
 	// KeepVersions is how many versions of a function are kept, since calls of an older one can still be on their
 	// way.
@@ -192,8 +192,10 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putShares(index, cmd.Shares)
 	case PutPolicy:
 		return c.putPolicy(index, cmd.Policy)
-	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias:
+	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync:
 		return c.changeFunction(index, cmd)
+	case SetResource:
+		return c.setResource(index, cmd.Resource.Clone())
 	}
 	return refuse(api.CodeInvalid, "%v", cmd.Kind)
 }

@@ -20,11 +20,12 @@ const (
 	PoolEntry     EntryKind = 4
 	SharesEntry   EntryKind = 5
 	PolicyEntry   EntryKind = 6
+	ResourceEntry EntryKind = 7
 
-	numEntryKinds = 7
+	numEntryKinds = 8
 )
 
-var entryKinds = [numEntryKinds]string{"", "function", "zone", "tenant", "pool", "shares", "policy"}
+var entryKinds = [numEntryKinds]string{"", "function", "zone", "tenant", "pool", "shares", "policy", "resource"}
 
 func (k EntryKind) String() string {
 	if k > 0 && k < numEntryKinds {
@@ -38,7 +39,7 @@ func (k EntryKind) String() string {
 const MaxPageBytes = 512 << 10
 
 // Entry is one item of the catalogue. Rev is the index of the command that last changed it.
-// Exactly one of the values is set. After deletion only Function is, since it keeps the last version number.
+// Exactly one of the values is set. After deletion only Function and Resource are, which keep their names.
 type Entry struct {
 	Rev      uint64            `msgpack:"r"`
 	Kind     EntryKind         `msgpack:"k"`
@@ -50,6 +51,7 @@ type Entry struct {
 	Pool     *Pool             `msgpack:"p,omitempty"`
 	Shares   []api.Share       `msgpack:"s,omitempty"`
 	Policy   map[string]string `msgpack:"o,omitempty"`
+	Resource *api.Resource     `msgpack:"rs,omitempty"`
 }
 
 type entryID struct {
@@ -64,6 +66,9 @@ func (e *Entry) size() int {
 	n := 32 + len(e.Key)
 	if e.Function != nil {
 		n += e.Function.size()
+	}
+	if e.Resource != nil {
+		n += len(e.Key) + resourceUsage(e.Resource).Bytes
 	}
 	if e.Pool != nil {
 		n += len(e.Pool.Manifest) + 128
@@ -120,6 +125,11 @@ func (c *Catalog) count(e *Entry, by int) {
 		c.bytes += by * e.Function.size()
 		of := e.Function.Tenant
 		c.usage[of] = c.usage[of].add(e.Function.usage(), by)
+	}
+	if e.Kind == ResourceEntry {
+		u, of := resourceUsage(e.Resource), e.Resource.Tenant
+		c.bytes += by * u.Bytes
+		c.usage[of] = c.usage[of].add(u, by)
 	}
 }
 

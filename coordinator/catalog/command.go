@@ -44,6 +44,12 @@ const (
 	PutAlias Kind = 13
 	// DeleteAlias removes the alias with the name of Alias.
 	DeleteAlias Kind = 14
+	// SetMaxRunning and SetAsync each copy their part of Controls to Tenant/Name. They are two commands, so that
+	// concurrent changes of both parts do not undo each other.
+	SetMaxRunning Kind = 15
+	SetAsync      Kind = 16
+	// SetResource adds or changes Resource, or deletes it if it has no value.
+	SetResource Kind = 17
 )
 
 var kinds = [...]string{
@@ -52,6 +58,7 @@ var kinds = [...]string{
 	PutShares: "put-shares", PutPolicy: "put-policy",
 	PublishVersion: "publish-version", UnpublishVersion: "unpublish-version",
 	PutAlias: "put-alias", DeleteAlias: "delete-alias",
+	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
 }
 
 func (k Kind) String() string {
@@ -104,6 +111,8 @@ type Command struct {
 	Shares    []api.Share       `msgpack:"s,omitempty"`
 	Policy    map[string]string `msgpack:"o,omitempty"`
 	Alias     *api.Alias        `msgpack:"a,omitempty"`
+	Controls  *api.Controls     `msgpack:"c,omitempty"`
+	Resource  *api.Resource     `msgpack:"r,omitempty"`
 }
 
 func (c Command) String() string {
@@ -112,7 +121,11 @@ func (c Command) String() string {
 		if c.Function != nil {
 			return fmt.Sprintf("%v %s", c.Kind, c.Function.ID())
 		}
-	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias:
+	case SetResource:
+		if c.Resource != nil {
+			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
+		}
+	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
 		if c.Zone != nil {
@@ -173,6 +186,16 @@ func (c *Command) Validate() error {
 			return errors.Join(c.validateName(), c.Alias.Validate())
 		}
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
+	case SetMaxRunning, SetAsync:
+		if c.Controls == nil {
+			return fmt.Errorf("%w: no controls", api.ErrInvalid)
+		}
+		return errors.Join(c.validateName(), c.Controls.Validate())
+	case SetResource:
+		if c.Resource == nil {
+			return fmt.Errorf("%w: no resource", api.ErrInvalid)
+		}
+		return c.Resource.Validate()
 	}
 	return fmt.Errorf("%w: %v", api.ErrInvalid, c.Kind)
 }
@@ -302,8 +325,10 @@ func extraBytes(e *api.Extras) int {
 			n += len(s) + 2
 		}
 	}
-	for k, v := range e.Tags { // a sum does not depend on the order
-		n += len(k) + len(v) + 4
+	for _, m := range []map[string]string{e.Tags, e.Secrets} {
+		for k, v := range m { // a sum does not depend on the order
+			n += len(k) + len(v) + 4
+		}
 	}
 	return n
 }

@@ -11,12 +11,15 @@ import (
 // Which version of the log a command, a snapshot or a function needs. Release 9486494 reads version 1, c1c5be32 reads
 // up to 2, and 1a12ec2b up to 3. Their daemons run beside newer ones during an upgrade.
 
-// pinsFrom is the oldest version whose schedulers obey Sites, and know models.
+// pinsFrom is the oldest version whose schedulers obey Sites, and know models and secrets.
 const pinsFrom = 4
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
 // commands that do not need more.
 func (c *Command) Version() int {
+	if c.Kind >= SetMaxRunning && c.Kind <= SetResource || c.Controls != nil || c.Resource != nil {
+		return 4
+	}
 	v := 1
 	if c.Kind > PutPolicy || c.Alias != nil {
 		v = 2
@@ -38,7 +41,8 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "":
+	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "" ||
+		len(e.Secrets) > 0 || e.App != "":
 		return 4
 	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
 		e.Package == api.PackageImage:
@@ -57,7 +61,7 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
 // AffinityFrom and S3 a function is only slower, and they make no sketches.
 func RunsFrom(f *api.Function) int {
-	if len(f.Sites) > 0 || f.IsModel() {
+	if len(f.Sites) > 0 || f.IsModel() || len(f.Secrets) > 0 {
 		return pinsFrom
 	}
 	demands := f.Isolation != "" && f.Isolation != api.IsolationProcess
@@ -68,7 +72,7 @@ func RunsFrom(f *api.Function) int {
 	e := f.Extras
 	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
 	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch, e.Named = nil, false, "", "", "", false, nil
-	if e.S3 = ""; e.Used() {
+	if e.S3, e.App = "", ""; e.Used() {
 		return 2
 	}
 	return nameVersion(f.Name)
@@ -103,6 +107,9 @@ func (s *Snapshot) version() byte {
 
 // version returns the oldest version of snapshots that has everything in the entry.
 func (e *Entry) version() int {
+	if e.Resource != nil || e.Function != nil && e.Function.Controls != (api.Controls{}) {
+		return 4
+	}
 	if e.Function == nil {
 		return 1
 	}

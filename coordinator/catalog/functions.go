@@ -19,7 +19,8 @@ type FunctionVersions struct {
 	// Published are the numbers of the published versions, in order.
 	Published []uint64 `msgpack:"p,omitempty" json:"published,omitempty"`
 	// Aliases are in order of name.
-	Aliases []api.Alias `msgpack:"a,omitempty" json:"aliases,omitempty"`
+	Aliases  []api.Alias  `msgpack:"a,omitempty" json:"aliases,omitempty"`
+	Controls api.Controls `msgpack:"c,omitempty" json:"controls,omitzero"`
 }
 
 // Current returns the version for new calls, or nil after deletion.
@@ -38,7 +39,7 @@ func (f *FunctionVersions) size() int {
 	for i := range f.Aliases {
 		n += len(f.Aliases[i].Name) + len(f.Aliases[i].Description) + 32
 	}
-	return n + 8*len(f.Published)
+	return n + 8*len(f.Published) + len(f.Controls.Async.OnSuccess) + len(f.Controls.Async.OnFailure)
 }
 
 func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
@@ -46,7 +47,7 @@ func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
 		return refuse(api.CodeNotFound, "tenant %s", f.Tenant)
 	}
 	id := entryID{FunctionEntry, f.ID()}
-	if c.entries[id] == nil && c.names[FunctionEntry] >= MaxFunctions {
+	if c.entries[id] == nil && c.Usage("").Names >= MaxFunctions {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function names, which is its limit", MaxFunctions)
 	}
 	old := c.anyFunction(id.key)
@@ -91,6 +92,7 @@ func (f *FunctionVersions) with(fn *api.Function) *FunctionVersions {
 	added.Version = f.Last + 1
 	next := &FunctionVersions{
 		Tenant: fn.Tenant, Name: fn.Name, Last: added.Version, Published: f.Published, Aliases: f.Aliases,
+		Controls: f.Controls,
 	}
 	next.Versions = append(slices.Clone(f.Versions), added)
 	next.trim()

@@ -7,14 +7,14 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// changeFunction publishes versions of a function, and changes its aliases.
+// changeFunction publishes versions of a function, and changes its aliases and controls.
 func (c *Catalog) changeFunction(index uint64, cmd *Command) Result {
 	e := c.get(FunctionEntry, cmd.Tenant+"/"+cmd.Name)
 	if e == nil {
 		return refuse(api.CodeNotFound, "function %s/%s", cmd.Tenant, cmd.Name)
 	}
 	if e.Function.Current().IsModel() {
-		return refuse(api.CodeInvalid, "function %s is a model, which has no published versions or aliases", cmd.Name)
+		return refuse(api.CodeInvalid, "function %s is a model, which has no versions, aliases or limits", cmd.Name)
 	}
 	next, r := e.Function.changed(cmd)
 	if r.Code != api.CodeOK {
@@ -44,6 +44,13 @@ func (f *FunctionVersions) changed(cmd *Command) (*FunctionVersions, Result) {
 			return nil, refuse(api.CodeNotFound, "alias %s of function %s", cmd.Alias.Name, cmd.Name)
 		}
 		next.Aliases = slices.Delete(next.Aliases, i, i+1)
+	case SetMaxRunning:
+		next.Controls.MaxRunning = nil
+		if n := cmd.Controls.MaxRunning; n != nil {
+			next.Controls.MaxRunning = new(*n)
+		}
+	case SetAsync:
+		next.Controls.Async = cmd.Controls.Async
 	}
 	if r.Code != api.CodeOK {
 		return nil, r
@@ -117,12 +124,12 @@ func (f *FunctionVersions) alias(name string) (at int, ok bool) {
 	})
 }
 
-// Releases returns the published versions and the aliases.
+// Releases returns the published versions, the aliases and the controls.
 func (f *FunctionVersions) Releases() (p api.Published) {
 	for _, v := range f.Published {
 		p.Versions = append(p.Versions, *f.Version(v))
 	}
-	p.Aliases = f.Aliases
+	p.Aliases, p.Controls = f.Aliases, f.Controls
 	return p
 }
 

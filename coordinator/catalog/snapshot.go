@@ -181,6 +181,8 @@ func (c *Catalog) admit(e *Entry) error {
 	case FunctionEntry:
 		ok = ok && e.Function != nil && e.Deleted == (len(e.Function.Versions) == 0) &&
 			e.Function.wellFormed()
+	case ResourceEntry:
+		ok = ok && e.Resource != nil && e.Deleted == e.Resource.Deleted() && e.Key == e.Resource.Key()
 	case ZoneEntry:
 		ok = ok && e.Deleted == (e.Zone == nil)
 	case TenantEntry:

@@ -9,7 +9,7 @@ import (
 // Usage is what functions take of the catalogue: one, those of a tenant, or all.
 type Usage struct {
 	Functions int `json:"functions"`
-	// Names also counts deleted functions, see MaxFunctions.
+	// Names also counts deleted functions, and resources: see MaxFunctions.
 	Names    int `json:"names"`
 	Versions int `json:"versions"`
 	Bytes    int `json:"settings_bytes"` // of the versions' settings, not of their code
@@ -42,7 +42,8 @@ func (c *Catalog) Usage(tenant string) Usage {
 		return c.usage[tenant]
 	}
 	return Usage{
-		Functions: c.live[FunctionEntry], Names: c.names[FunctionEntry], Versions: c.versions, Bytes: c.bytes,
+		Functions: c.live[FunctionEntry], Names: c.names[FunctionEntry] + c.names[ResourceEntry],
+		Versions: c.versions, Bytes: c.bytes,
 	}
 }
 
@@ -62,6 +63,8 @@ func (c *Catalog) Growth(cmd *Command) (tenant string, by Usage) {
 	case PutFunction:
 		old := c.anyFunction(cmd.Function.ID())
 		return cmd.Function.Tenant, old.with(cmd.Function).usage().Minus(old.usage())
+	case SetResource:
+		return cmd.Resource.Tenant, c.resourceGrowth(cmd.Resource)
 	case PublishVersion, PutAlias:
 		if old := c.Function(cmd.Tenant, cmd.Name); old != nil {
 			if next, r := old.changed(cmd); r.Code == api.CodeOK {

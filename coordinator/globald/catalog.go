@@ -118,7 +118,7 @@ func (s *catalogService) ensureSecret(ctx context.Context) {
 	}
 }
 
-// onPull tells a zone which functions, policy settings and shares of its own changed since its revision.
+// onPull tells a zone which functions, resources, policy settings and shares of its own changed since its revision.
 // Announcements carry the rest.
 func (s *catalogService) onPull(p *wire.CatalogPull, replyTo string) {
 	s.self.tasks.Go(func() {
@@ -140,6 +140,8 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 		case catalog.SharesEntry:
 			others := func(s api.Share) bool { return s.From != p.Zone && s.To != p.Zone }
 			ch.Shares, ch.SharesRev = slices.DeleteFunc(slices.Clone(e.Shares), others), e.Rev
+		case catalog.ResourceEntry:
+			ch.Resources = append(ch.Resources, *e.Resource)
 		case catalog.FunctionEntry:
 			newest := e.Function.ForReader(p.Reads)
 			if newest == nil {

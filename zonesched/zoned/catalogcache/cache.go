@@ -34,6 +34,8 @@ type Listener interface {
 	FunctionsChanged(functions, published []api.Function, deleted []string)
 	// SettingsChanged gets the settings of all zones. The revision is 0 if they come from a file or another scheduler.
 	SettingsChanged(all map[string]string, revision uint64)
+	// ResourcesChanged gets the schedules and secrets that were set or deleted. After a start it gets them all.
+	ResourcesChanged(changed []api.Resource)
 	// SharesChanged gets the rows of the table of shares that name this zone.
 	SharesChanged(own []api.Share)
 }
@@ -86,13 +88,16 @@ type Cache struct {
 	fallback bool
 	// unconfirmed are the functions of that copy which the coordinator has not sent yet.
 	unconfirmed map[string]bool
-	received    bool // the coordinator has sent a function that is not a model
+	// unconfirmedResources is the same for resources, by key.
+	unconfirmedResources map[string]api.Resource
+	received             bool // the coordinator has sent a function that is not a model
 }
 
 // New returns an empty cache.
 func New(cfg Config, deps Deps) *Cache {
 	c := &Cache{
 		cfg: cfg, deps: deps, refresh: make(chan struct{}, 1), loaded: make(chan struct{}), unconfirmed: map[string]bool{},
+		unconfirmedResources: map[string]api.Resource{},
 	}
 	c.settings.Store(&map[string]string{})
 	c.file = newFile(cfg.Dir, deps.Log, c.snapshot)
@@ -268,6 +273,7 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	}
 	c.confirm(&ch)
 	c.since = ch.Rev
+	c.changeResources(ch.Resources) // first, so that a function never lacks its secret
 	c.change(ch.Functions, ch.Published, ch.Deleted)
 	c.revision.Store(c.since)
 	if ch.PolicyRev > 0 {
@@ -288,27 +294,39 @@ func (c *Cache) useFallback(s snapshot) {
 	for i := range s.Functions {
 		c.unconfirmed[s.Functions[i].ID()] = true
 	}
+	for _, r := range s.Resources {
+		c.unconfirmedResources[r.Key()] = r
+	}
+	c.changeResources(s.Resources)
 	c.change(s.Functions, s.Published, nil)
 	c.changeSettings(s.Policy, 0)
 	c.fallback = true
 }
 
-// confirm adds to the last page of a pull, as deleted, the fallback's functions that the coordinator does not know.
+// confirm adds to the last page of a pull, as deleted, what the fallback has and the coordinator does not know.
 func (c *Cache) confirm(ch *wire.CatalogChanges) {
 	for i := range ch.Functions {
 		delete(c.unconfirmed, ch.Functions[i].ID())
 		c.received = c.received || !ch.Functions[i].IsModel() // discovery adds models to a catalog that was lost, too
 	}
-	if ch.More || len(c.unconfirmed) == 0 {
+	for i := range ch.Resources {
+		delete(c.unconfirmedResources, ch.Resources[i].Key())
+	}
+	if ch.More || len(c.unconfirmed)+len(c.unconfirmedResources) == 0 {
 		return
 	}
 	if c.received {
 		ch.Deleted = append(ch.Deleted, slices.Sorted(maps.Keys(c.unconfirmed))...)
+		for _, key := range slices.Sorted(maps.Keys(c.unconfirmedResources)) {
+			r := c.unconfirmedResources[key]
+			ch.Resources = append(ch.Resources, api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name})
+		}
 	} else { // most likely the coordinator has lost its data: keep what runs
 		c.deps.Log.Error("the coordinator has no functions, so the local copy stays in use: "+
 			"restore the coordinator from a backup, or deploy the functions again", "functions", len(c.unconfirmed))
 	}
 	clear(c.unconfirmed)
+	clear(c.unconfirmedResources)
 }
 
 // detectRestore logs an error if the coordinator's catalog is older than this copy several times in a row. Once is

@@ -24,6 +24,7 @@ type noListener struct{}
 
 func (noListener) FunctionsChanged(_, _ []api.Function, _ []string) {}
 func (noListener) SettingsChanged(map[string]string, uint64)        {}
+func (noListener) ResourcesChanged([]api.Resource)                  {}
 func (noListener) SharesChanged([]api.Share)                        {}
 
 // newCache returns a cache that has not been started, and its log.

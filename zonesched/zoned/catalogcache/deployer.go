@@ -82,6 +82,29 @@ func (d Deployer) DeleteAlias(ctx context.Context, tenant, name, alias, requestI
 	return err
 }
 
+// SetMaxRunning limits a function's running calls in each zone. nil removes the limit.
+func (d Deployer) SetMaxRunning(ctx context.Context, tenant, name string, limit *int, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.SetMaxRunning, RequestID: requestID, Tenant: tenant, Name: name,
+		Controls: &api.Controls{MaxRunning: limit},
+	})
+	return err
+}
+
+// SetAsync replaces a function's policy for asynchronous calls.
+func (d Deployer) SetAsync(ctx context.Context, tenant, name string, p api.AsyncPolicy, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.SetAsync, RequestID: requestID, Tenant: tenant, Name: name, Controls: &api.Controls{Async: p},
+	})
+	return err
+}
+
+// SetResource adds or changes a resource, or deletes it if it has no value.
+func (d Deployer) SetResource(ctx context.Context, r api.Resource, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{Kind: catalog.SetResource, RequestID: requestID, Tenant: r.Tenant, Resource: &r})
+	return err
+}
+
 // change commits a command, and waits until the cache has its revision.
 func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint64, err error) {
 	r, err := d.Commit(ctx, cmd)

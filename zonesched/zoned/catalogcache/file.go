@@ -26,6 +26,7 @@ type snapshot struct {
 	Functions []api.Function           `json:"functions"`
 	Published map[string]api.Published `json:"published,omitempty"`
 	Policy    map[string]string        `json:"policy,omitempty"`
+	Resources []api.Resource           `json:"resources,omitempty"`
 }
 
 // A write takes longer the more functions there are. So the next one waits saveBackoff times as long as the last one
@@ -79,6 +80,11 @@ func parse(b []byte) (s snapshot, err error) {
 	}
 	for f := range allVersions(s.Functions, s.Published) {
 		if err := f.Validate(); err != nil {
+			return s, err
+		}
+	}
+	for i := range s.Resources {
+		if err := s.Resources[i].Validate(); err != nil {
 			return s, err
 		}
 	}

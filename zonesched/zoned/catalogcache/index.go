@@ -16,6 +16,7 @@ import (
 type Index struct {
 	functions sync.Map // ID -> *api.Function, which is never modified
 	published sync.Map // ID -> *api.Published, likewise
+	resources sync.Map // key -> api.Resource
 	settings  atomic.Pointer[map[string]string]
 }
 
@@ -40,7 +41,7 @@ func (x *Index) Functions(tenant string) []api.Function {
 	return out
 }
 
-// Published returns a function's published versions and aliases.
+// Published returns a function's published versions, aliases and controls.
 func (x *Index) Published(id string) api.Published {
 	if p, ok := x.published.Load(id); ok {
 		return *p.(*api.Published)
@@ -113,7 +114,7 @@ func (x *Index) publish(id string, p *api.Published) (withdrawn []string) {
 // snapshot returns the content in the format of the file.
 func (x *Index) snapshot() snapshot {
 	s := snapshot{Version: 1, Functions: x.Functions(""), Published: map[string]api.Published{},
-		Policy: *x.settings.Load()}
+		Policy: *x.settings.Load(), Resources: x.Resources("", "")}
 	for i := range s.Functions {
 		if p := x.Published(s.Functions[i].ID()); !p.Empty() {
 			s.Published[s.Functions[i].ID()] = p

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -26,6 +27,11 @@ const (
 	pageTimeout  = time.Second
 	// maxPageBytes limits a page, unless it has a single function.
 	maxPageBytes = wire.MaxMessageBytes / 2
+	// resourceCursor, followed by a key, asks for the resources after that one. It sorts after all IDs of functions, so
+	// a scheduler of an older release replies with an empty page.
+	resourceCursor = "~"
+	// resourcesPerPage keeps a page of the largest resources below maxPageBytes.
+	resourcesPerPage = 24
 )
 
 // servePeers serves the catalog to other schedulers, once this one has it.
@@ -52,6 +58,10 @@ func (c *Cache) servePeers(ctx context.Context) {
 // page returns the functions whose IDs come after the given one, in order, and the settings. It leaves out functions
 // that need a newer log version than the peer reads.
 func (x *Index) page(after string, reads int) *wire.CatalogChanges {
+	if key, ok := strings.CutPrefix(after, resourceCursor); ok {
+		rest := slices.DeleteFunc(x.Resources("", ""), func(r api.Resource) bool { return r.Key() <= key })
+		return &wire.CatalogChanges{Resources: rest[:min(len(rest), resourcesPerPage)], More: len(rest) > resourcesPerPage}
+	}
 	var ids []string
 	for id, f := range x.functions.Range {
 		if id := id.(string); id > after && catalog.RunsFrom(f.(*api.Function)) <= max(reads, 1) {
@@ -87,7 +97,7 @@ func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 // copy already, it only adds missing functions and newer versions, since the peer's copy may be the older one.
 func (c *Cache) loadFromPeer(ctx context.Context) bool {
 	s := snapshot{Published: map[string]api.Published{}}
-	for after, more := "", true; more; {
+	for after := ""; ; {
 		ch, err := c.requestPage(ctx, after)
 		if err != nil {
 			if !errors.Is(err, messaging.ErrNoResponders) && ctx.Err() == nil {
@@ -95,9 +105,16 @@ func (c *Cache) loadFromPeer(ctx context.Context) bool {
 			}
 			return false
 		}
+		if strings.HasPrefix(after, resourceCursor) {
+			if s.Resources = append(s.Resources, ch.Resources...); !ch.More || len(ch.Resources) == 0 {
+				break
+			}
+			after = resourceCursor + s.Resources[len(s.Resources)-1].Key()
+			continue
+		}
 		s.Functions, s.Policy = append(s.Functions, ch.Functions...), ch.Policy
 		maps.Copy(s.Published, ch.Published)
-		if more = ch.More && len(ch.Functions) > 0; more {
+		if after = resourceCursor; ch.More && len(ch.Functions) > 0 {
 			after = ch.Functions[len(ch.Functions)-1].ID()
 		}
 	}
@@ -106,6 +123,10 @@ func (c *Cache) loadFromPeer(ctx context.Context) bool {
 		s.Functions = slices.DeleteFunc(s.Functions, func(other api.Function) bool {
 			own, ok := c.Function(other.ID())
 			return ok && own.Version >= other.Version
+		})
+		s.Resources = slices.DeleteFunc(s.Resources, func(other api.Resource) bool {
+			own, ok := c.Resource(other.Kind, other.Tenant, other.Name)
+			return ok && own.Rev >= other.Rev
 		})
 	}
 	c.useFallback(s)

@@ -1,0 +1,67 @@
+package api
+
+import (
+	"strings"
+	"time"
+)
+
+// Controls are the settings of a function that hold for all its versions. Changing them deploys nothing. They are
+// deleted with the function.
+type Controls struct {
+	// MaxRunning limits the function's running calls in each zone. 0 lets none run; nil means no limit.
+	MaxRunning *int `msgpack:"mr,omitempty" json:"max_running,omitempty"`
+	// Async is the zero value unless the owner has set a policy.
+	Async AsyncPolicy `msgpack:"as,omitempty" json:"async,omitzero"`
+}
+
+// AsyncPolicy says what follows an asynchronous call.
+type AsyncPolicy struct {
+	// Retries is how often a call is retried after a function error or a timeout.
+	Retries int `msgpack:"r,omitempty" json:"retries,omitempty"`
+	// RetryDelayMs is the wait before the first retry. It doubles with each further one. 0 means the default.
+	RetryDelayMs int64 `msgpack:"d,omitempty" json:"retry_delay_ms,omitempty"`
+	// MaxAgeMs is how long after its acceptance a call may still start; 0 means no limit.
+	MaxAgeMs int64 `msgpack:"a,omitempty" json:"max_age_ms,omitempty"`
+	// OnSuccess and OnFailure are functions of the same tenant to call next, as NAME or NAME:QUALIFIER.
+	OnSuccess string `msgpack:"s,omitempty" json:"on_success,omitempty"`
+	OnFailure string `msgpack:"f,omitempty" json:"on_failure,omitempty"`
+}
+
+// Limits of Controls. They are part of the log's format.
+const (
+	MaxMaxRunning = 1_000_000
+	MaxRetries    = 20
+	MaxRetryDelay = time.Hour
+	MaxAsyncAge   = 14 * 24 * time.Hour
+)
+
+// Validate reports all errors at once.
+func (c *Controls) Validate() error {
+	var v Validator
+	if n := c.MaxRunning; n != nil {
+		v.Require(*n >= 0 && *n <= MaxMaxRunning, "max_running %d: want 0-%d", *n, MaxMaxRunning)
+	}
+	a := &c.Async
+	v.Require(a.Retries >= 0 && a.Retries <= MaxRetries, "retries %d: want 0-%d", a.Retries, MaxRetries)
+	v.Require(a.RetryDelayMs >= 0 && a.RetryDelayMs <= MaxRetryDelay.Milliseconds(),
+		"retry delay of %d ms: want at most %v", a.RetryDelayMs, MaxRetryDelay)
+	v.Require(a.MaxAgeMs >= 0 && a.MaxAgeMs <= MaxAsyncAge.Milliseconds(),
+		"maximum age of %d ms: want at most %v", a.MaxAgeMs, MaxAsyncAge)
+	for _, next := range []string{a.OnSuccess, a.OnFailure} {
+		if next != "" {
+			v.Add(CheckTarget(next))
+		}
+	}
+	return v.Err()
+}
+
+// CheckTarget reports whether s names a function to call: NAME, NAME:VERSION or NAME:ALIAS.
+func CheckTarget(s string) error {
+	name, qualifier, qualified := strings.Cut(s, ":")
+	if _, isVersion := ParseVersion(qualifier); qualified && (!isVersion || len(qualifier) > MaxNameLen) {
+		if err := CheckAlias(qualifier); err != nil {
+			return err
+		}
+	}
+	return CheckFunction(name)
+}

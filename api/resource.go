@@ -1,0 +1,119 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+)
+
+// ResourceKind is the type of a Resource.
+type ResourceKind string
+
+// The kinds of resources.
+const (
+	KindSchedule ResourceKind = "schedule"
+	KindSecret   ResourceKind = "secret"
+)
+
+// Resource is something that a tenant keeps in the catalog beside its functions. It has the value of its kind, or none
+// after its deletion.
+type Resource struct {
+	Kind   ResourceKind `msgpack:"k" json:"kind"`
+	Tenant string       `msgpack:"t" json:"tenant"`
+	Name   string       `msgpack:"n" json:"name"`
+	// Rev is the catalog's revision of the last change. The catalog assigns it.
+	Rev      uint64    `msgpack:"r,omitempty" json:"rev,omitempty"`
+	Schedule *Schedule `msgpack:"sc,omitempty" json:"schedule,omitempty"`
+	Secret   *Secret   `msgpack:"se,omitempty" json:"secret,omitempty"`
+}
+
+// Schedule calls a function at the times of a cron expression.
+type Schedule struct {
+	// Cron and TimeZone are parsed by schedulers only: replicas with different parsers must agree on the log.
+	Cron     string `msgpack:"c" json:"cron"`
+	TimeZone string `msgpack:"tz,omitempty" json:"time_zone,omitempty"`
+	// Function is NAME or NAME:QUALIFIER.
+	Function string `msgpack:"f" json:"function"`
+	Payload  string `msgpack:"p,omitempty" json:"payload,omitempty"`
+	// Zone is the zone whose leader fires the schedule.
+	Zone string `msgpack:"z" json:"zone"`
+	// Overlap lets a tick start although the previous one has not completed.
+	Overlap bool `msgpack:"o,omitempty" json:"overlap,omitempty"`
+	// SinceMs is the Unix time after which ticks are due.
+	SinceMs int64 `msgpack:"s,omitempty" json:"since_ms,omitempty"`
+	// App is as in Extras.
+	App string `msgpack:"a,omitempty" json:"app,omitempty"`
+}
+
+// Secret is an encrypted value. Only schedulers have the key.
+type Secret struct {
+	Ciphertext []byte `msgpack:"c" json:"ciphertext"`
+	// KeyID is the fingerprint of the key.
+	KeyID      string `msgpack:"k" json:"key_id"`
+	ModifiedMs int64  `msgpack:"m,omitempty" json:"modified_ms,omitempty"`
+}
+
+// Limits of resources. They are part of the log's format.
+const (
+	MaxSchedulePayload = 16 << 10
+	// MaxSecretBytes limits a secret's value, and MaxSecrets the secrets of one function.
+	MaxSecretBytes = 16 << 10
+	MaxSecrets     = 16
+	maxCiphertext  = MaxSecretBytes + 256
+)
+
+// ResourceKey names a resource in the catalog.
+func ResourceKey(kind ResourceKind, tenant, name string) string {
+	return string(kind) + "/" + tenant + "/" + name
+}
+
+// Key returns the resource's ResourceKey.
+func (r *Resource) Key() string { return ResourceKey(r.Kind, r.Tenant, r.Name) }
+
+// Deleted reports whether the resource has no value.
+func (r *Resource) Deleted() bool { return r.Schedule == nil && r.Secret == nil }
+
+// Clone returns a copy that shares nothing with r.
+func (r *Resource) Clone() Resource {
+	c := *r
+	if r.Schedule != nil {
+		c.Schedule = new(*r.Schedule)
+	}
+	if r.Secret != nil {
+		c.Secret = new(*r.Secret)
+		c.Secret.Ciphertext = slices.Clone(r.Secret.Ciphertext)
+	}
+	return c
+}
+
+// CheckResourceName reports whether s can name a resource. The rules are those of functions, so DB_PASSWORD is a name.
+func CheckResourceName(kind ResourceKind, s string) error {
+	if CheckFunction(s) != nil {
+		return fmt.Errorf("%w: %s %q: want 1-%d letters, digits, '-' and '_', beginning and ending with a letter or "+
+			"digit", ErrInvalid, kind, clip(s), MaxNameLen)
+	}
+	return nil
+}
+
+// Validate reports all errors at once.
+func (r *Resource) Validate() error {
+	if !(r.Kind == KindSchedule && r.Secret == nil || r.Kind == KindSecret && r.Schedule == nil) {
+		return fmt.Errorf("%w: resource of kind %q: want a schedule or a secret", ErrInvalid, clip(string(r.Kind)))
+	}
+	var v Validator
+	v.Add(CheckName("tenant", r.Tenant), CheckResourceName(r.Kind, r.Name))
+	if s := r.Schedule; s != nil {
+		v.Add(CheckTarget(s.Function), CheckName("zone", s.Zone))
+		v.Require(s.Cron != "" && len(s.Cron) <= maxText, "cron expression of %d bytes: want 1-%d", len(s.Cron), maxText)
+		v.Require(len(s.TimeZone) <= MaxNameLen, "time zone %q: want a name like Europe/Berlin", clip(s.TimeZone))
+		v.Require(len(s.Payload) <= MaxSchedulePayload,
+			"payload of %d bytes: want at most %d", len(s.Payload), MaxSchedulePayload)
+		if s.App != "" {
+			v.Add(CheckName("app", s.App))
+		}
+	}
+	if s := r.Secret; s != nil {
+		v.Require(len(s.Ciphertext) > 0 && len(s.Ciphertext) <= maxCiphertext && len(s.KeyID) <= MaxNameLen,
+			"secret: want a value of at most %d bytes", MaxSecretBytes)
+	}
+	return v.Err()
+}

@@ -1,0 +1,47 @@
+package catalog
+
+import (
+	"reflect"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// resourceUsage counts a deleted resource as a name, like a deleted function: its entry stays.
+func resourceUsage(r *api.Resource) Usage {
+	u := Usage{Names: 1}
+	if s := r.Schedule; s != nil {
+		u.Bytes = 256 + len(s.Cron) + len(s.Function) + len(s.Payload)
+	}
+	if s := r.Secret; s != nil {
+		u.Bytes = 256 + len(s.Ciphertext)
+	}
+	return u
+}
+
+// resourceGrowth returns what r adds to its tenant's usage.
+func (c *Catalog) resourceGrowth(r *api.Resource) Usage {
+	if old := c.entries[entryID{ResourceEntry, r.Key()}]; old != nil {
+		return resourceUsage(r).Minus(resourceUsage(old.Resource))
+	}
+	return resourceUsage(r)
+}
+
+// setResource adds, changes or deletes a resource.
+func (c *Catalog) setResource(index uint64, r api.Resource) Result {
+	old := c.get(ResourceEntry, r.Key())
+	if old == nil && r.Deleted() {
+		return refuse(api.CodeNotFound, "%s %s", r.Kind, r.Name)
+	}
+	if old != nil {
+		if r.Rev = old.Rev; reflect.DeepEqual(old.Resource, &r) {
+			return Result{Rev: old.Rev}
+		}
+	}
+	if after := c.Usage("").Plus(c.resourceGrowth(&r)); after.Names > MaxFunctions || after.Bytes > MaxCatalogBytes {
+		return refuse(api.CodeOverloaded, "the catalog is full: it holds %d names and %d bytes",
+			MaxFunctions, MaxCatalogBytes)
+	}
+	r.Rev = index
+	c.set(&Entry{Rev: index, Kind: ResourceEntry, Key: r.Key(), Deleted: r.Deleted(), Resource: &r})
+	return Result{Rev: index}
+}

@@ -1,0 +1,75 @@
+package catalog
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// restored returns the catalog after a round trip through a snapshot.
+func (s *script) restored(t *testing.T) *Catalog {
+	t.Helper()
+	var b bytes.Buffer
+	if _, err := s.c.Snapshot().WriteTo(&b); err != nil {
+		t.Fatal(err)
+	}
+	c, err := Restore(&b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestControlsOutliveVersionsButNotTheFunction(t *testing.T) {
+	s := newScript(t)
+	put := Command{Kind: PutFunction, Function: function("acme", "f")}
+	limit := Command{Kind: SetMaxRunning, Tenant: "acme", Name: "f", Controls: &api.Controls{MaxRunning: new(0)}}
+	policy := api.AsyncPolicy{Retries: 2, OnFailure: "alert:live"}
+	s.refused(api.CodeNotFound, limit)
+	s.ok(put)
+	s.ok(limit)
+	s.ok(Command{Kind: SetAsync, Tenant: "acme", Name: "f", Controls: &api.Controls{Async: policy}})
+	s.refused(api.CodeInvalid, Command{
+		Kind: SetAsync, Tenant: "acme", Name: "f", Controls: &api.Controls{Async: api.AsyncPolicy{OnSuccess: "other/f"}},
+	})
+	s.ok(put)
+	c := s.restored(t)
+	if got := c.Function("acme", "f").Releases().Controls; got.MaxRunning == nil || *got.MaxRunning != 0 ||
+		got.Async != policy || c.Version() != 4 {
+		t.Errorf("controls %+v in a snapshot of version %d", got, c.Version())
+	}
+	s.ok(Command{Kind: DeleteFunction, Tenant: "acme", Name: "f"})
+	s.ok(put)
+	if got := s.c.Function("acme", "f").Controls; got != (api.Controls{}) {
+		t.Errorf("a new function has the controls %+v", got)
+	}
+}
+
+func TestResourcesReachZonesAndCountForTheirTenant(t *testing.T) {
+	s := newScript(t)
+	gone := api.Resource{Kind: api.KindSchedule, Tenant: "acme", Name: "nightly"}
+	r := gone
+	r.Schedule = &api.Schedule{Cron: "0 3 * * *", Function: "f", Zone: "core"}
+	set, remove := Command{Kind: SetResource, Resource: &r}, Command{Kind: SetResource, Resource: &gone}
+	s.refused(api.CodeNotFound, remove)
+	_, growth := s.c.Growth(&set)
+	rev := s.ok(set).Rev
+	if again := s.ok(set).Rev; again != rev {
+		t.Errorf("setting the same value moved the revision from %d to %d", rev, again)
+	}
+	c := s.restored(t)
+	r.Rev = rev
+	if entries, _, _ := c.Changes(rev-1, 10); len(entries) != 1 || !reflect.DeepEqual(*entries[0].Resource, r) {
+		t.Errorf("changes %+v", entries)
+	}
+	if got := c.Usage("acme"); got != growth || got.Names != 1 || got.Bytes == 0 {
+		t.Errorf("usage %+v after a growth of %+v", got, growth)
+	}
+	s.ok(remove)
+	c = s.restored(t)
+	if entries, _, _ := c.Changes(rev, 10); len(entries) != 1 || !entries[0].Resource.Deleted() || c.Usage("").Bytes != 0 {
+		t.Errorf("after the deletion: changes %+v, usage %+v", entries, c.Usage(""))
+	}
+}
