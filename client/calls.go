@@ -163,6 +163,11 @@ type Function struct {
 	// of earlier releases do not send them.
 	URL       string            `json:"url,omitempty"`
 	AliasURLs map[string]string `json:"alias_urls,omitempty"`
+	// Controls hold for all versions. Deploy ignores them, and lists of versions do not have them.
+	Controls api.Controls `json:"controls,omitzero"`
+	// WithMaxRunning is only for Deploy: it sets the concurrency limit in the same change, so that the version never runs
+	// without it. Gateways of earlier releases ignore it, and fail at SetMaxRunning.
+	WithMaxRunning *int `json:"-"`
 	// Arch, Accelerator and Tags are what the function needs from its node; see api.Labels.
 	Arch        string   `json:"arch,omitempty"`
 	Accelerator string   `json:"accelerator,omitempty"`
@@ -201,7 +206,7 @@ func (c *Client) Deploy(ctx context.Context, f Function, idempotencyKey string) 
 func (c *Client) DeployWithWarnings(
 	ctx context.Context, f Function, idempotencyKey string,
 ) (version uint64, warnings []string, err error) {
-	out, err := c.deploy(ctx, f, idempotencyKey, "")
+	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{})
 	return out.Version, out.Warnings, err
 }
 
@@ -211,7 +216,7 @@ func (c *Client) DeployWithWarnings(
 func (c *Client) DeployChecked(
 	ctx context.Context, f Function, idempotencyKey string,
 ) (version uint64, warnings []string, err error) {
-	out, err := c.deploy(ctx, f, idempotencyKey, "?check=true")
+	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{"check": {"true"}})
 	if err == nil && out.Checked == nil {
 		out.Warnings = append(out.Warnings, "the new version was not tested: the gateway runs an older release")
 	}
@@ -236,10 +241,16 @@ type deployed struct {
 	Warnings []string `json:"warnings"`
 }
 
-func (c *Client) deploy(ctx context.Context, f Function, idempotencyKey, query string) (out deployed, err error) {
+func (c *Client) deploy(
+	ctx context.Context, f Function, idempotencyKey string, query url.Values,
+) (out deployed, err error) {
 	body := f
 	body.Name, body.Tenant, body.Version, body.ArtifactBytes, body.Mode, body.Published = "", "", 0, 0, "", false
-	body.URL, body.AliasURLs = "", nil
+	body.URL, body.AliasURLs, body.Controls = "", nil, api.Controls{}
+	if f.WithMaxRunning != nil {
+		query.Set("max_running", strconv.Itoa(*f.WithMaxRunning))
+	}
+	path := strings.TrimSuffix(functionPath(f.Name, "?"+query.Encode()), "?")
 	in := struct {
 		Function
 		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway rejects here
@@ -248,7 +259,7 @@ func (c *Client) deploy(ctx context.Context, f Function, idempotencyKey, query s
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
 	}
-	r := request{method: http.MethodPut, path: functionPath(f.Name, query), header: h, again: idempotencyKey != ""}
+	r := request{method: http.MethodPut, path: path, header: h, again: idempotencyKey != ""}
 	if err = c.sendJSON(ctx, r, in, &out); len(f.Named) > 0 && rejectsField(err, "named") {
 		f.Named = nil // the function runs the same without it
 		return c.deploy(ctx, f, idempotencyKey, query)

@@ -176,6 +176,15 @@ func (c *specClient) deployments() {
 	c.do(404, "publishVersion", "sleep", `{"version": 9}`)
 	c.do(200, "putAlias", "sleep live", `{"version": 1, "other": 2, "other_permille": 100}`)
 	c.do(409, "unpublishVersion", "sleep 1", "")
+	c.do(200, "deployFunction", "orders?keep=true&max_running=3", `{}`)
+	if _, body := c.do(200, "getFunction", "orders", ""); !strings.Contains(body, `"max_running":3`) {
+		c.t.Errorf("the deployment did not set the limit: %s", body)
+	}
+	c.do(400, "deployFunction", "orders?keep=true&max_running=-1", `{}`)
+	c.do(400, "putMaxRunning", "orders", `{}`)
+	c.do(200, "putMaxRunning", "orders", `{"max_running": 0}`)
+	c.do(200, "getMaxRunning", "orders", "")
+	c.do(204, "deleteMaxRunning", "orders", "")
 	c.do(200, "listAliases", "sleep", "")
 	c.do(200, "listVersions", "sleep", "")
 	c.do(200, "getFunction", "sleep", "")

@@ -42,6 +42,8 @@ type functionView struct {
 	ArtifactBytes int64 `json:"artifact_bytes"`
 	// Mode is the function's own policy mode, if an operator has set one.
 	Mode string `json:"mode,omitempty"`
+	// Controls hold for all versions, so lists of versions do not have them.
+	Controls api.Controls `json:"controls,omitzero"`
 	// Published is set in lists of versions only.
 	Published bool `json:"published,omitempty"`
 	// URL is the function URL, and AliasURLs has that of each alias. In lists of versions, only published ones have a
@@ -88,7 +90,7 @@ const (
 
 // put serves PUT /v1/functions/{name}. The body describes the whole function. With ?keep=true it has only the
 // fields to change, and its env is added to the function's environment. With ?check=true the version is deployed only
-// if it starts.
+// if it starts. ?max_running=N sets the concurrency limit in the same change.
 func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	d := deployment{MemoryMB: DefaultMemoryMB, TimeoutMs: defaultTimeoutMs}
 	before, exists := s.finder.Function(c.Tenant + "/" + r.PathValue("name"))
@@ -101,6 +103,9 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	}
 	check, err := boolParam(r, "check")
 	if err != nil {
+		return nil, err
+	}
+	if s, err = s.withLimit(r); err != nil {
 		return nil, err
 	}
 	if keep = keep && exists; keep {

@@ -13,6 +13,7 @@ import (
 // Functions deploys, lists and deletes functions, their versions and their aliases.
 type Functions struct {
 	deployer Deployer
+	limiter  Limiter
 	finder   Finder
 	store    objectstore.Store // has the artifacts
 	zones    zones
@@ -63,7 +64,9 @@ func (s *Functions) viewWithURLs(r *http.Request, f *api.Function) functionView 
 		return v
 	}
 	v.URL, v.AliasURLs = s.names.url(r, target{f.Name, "", f.Tenant}), map[string]string{}
-	for _, a := range s.finder.Published(f.ID()).Aliases {
+	known := s.finder.Published(f.ID())
+	v.Controls = known.Controls
+	for _, a := range known.Aliases {
 		v.AliasURLs[a.Name] = s.names.url(r, target{f.Name, a.Name, f.Tenant})
 	}
 	return v

@@ -30,6 +30,7 @@ type Deps struct {
 	Invoker  Invoker
 	Catalog  Catalog
 	Deployer Deployer
+	Limiter  Limiter
 	Admin    *admin.Client
 	Objects  objectstore.Store // inputs, artifacts, payloads of asynchronous calls
 	// Results has payloads of synchronous calls, and results, if they are above api.InlineBytes. It deletes them by age.
@@ -75,7 +76,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	pacer, finder, zones := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog}, zones{deps.Admin, deps.Zone}
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
-	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers})
+	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, gauge: metrics.inFlight, log: deps.Log,
@@ -94,7 +95,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
 		Functions: &Functions{
 			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
-			checking: make(chan struct{}, maxContentChecks),
+			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter,
 		},
 		Objects: objects,
 		urls: &functionURLs{
@@ -151,6 +152,9 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/functions/{name}/aliases", ok(g.Functions.aliases))
 	tenant("PUT /v1/functions/{name}/aliases/{alias}", ok(g.Functions.putAlias))
 	tenant("DELETE /v1/functions/{name}/aliases/{alias}", noContent(g.Functions.deleteAlias))
+	tenant("GET /v1/functions/{name}/max-running", ok(g.Functions.getMaxRunning))
+	tenant("PUT /v1/functions/{name}/max-running", ok(g.Functions.putMaxRunning))
+	tenant("DELETE /v1/functions/{name}/max-running", noContent(g.Functions.deleteMaxRunning))
 
 	tenant("PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
 	tenant("GET /v1/artifacts/{digest}", g.Objects.statArtifact)

@@ -54,7 +54,8 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"LogLine": wire.LogLine{}, "FunctionUse": api.FunctionUse{}, "FunctionRoutes": api.FunctionRoutes{},
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zonesched.NodeView{}, "Zone": admin.ZoneView{},
-		"Policy": admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
+		"ConcurrencyLimit": limitView{},
+		"Policy":           admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},
 	} {

@@ -1,7 +1,6 @@
 package nodeagent
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -159,7 +158,7 @@ func (n *Node) chargeIdleConns(now time.Time, sb *sandboxState, share int) bool 
 	}
 	n.vacate(sb.connLoad)
 	if sb.connLoad = nil; share > 0 {
-		id := wire.AfterID(fmt.Sprintf("connections-%s-%d", n.cfg.Name, sb.id))
+		id := wire.ConnectionsID(n.cfg.Name, sb.id)
 		sb.connLoad = &run{
 			fnKey: sb.fnKey, phase: phaseIdleConns, accepted: now,
 			m: &wire.Run{Call: api.Invocation{ID: id}, Share: share},

@@ -36,6 +36,7 @@ const (
 	EvModel
 	// EvFunctions: functions were deployed or deleted. Functions has the newest versions, and Published all published
 	// versions of the same functions. Deleted has ids of functions, and keys of versions that are not published any more.
+	// MaxRunning has the concurrency limits of those Functions that have one, by id.
 	EvFunctions
 	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone had a leader
 	// before.
@@ -93,6 +94,7 @@ type Event struct {
 	Functions  []api.Function
 	Published  []api.Function
 	Deleted    []string
+	MaxRunning map[string]int
 	Epoch      api.Epoch
 	Shares     []api.Share
 	Grant      *wire.Grant

@@ -29,6 +29,7 @@ type fleet struct {
 	profiles []*profile          // by id; the first one has no labels
 	totals   totals
 	affine   affinities
+	limits   limits
 	linkMs   ewma                    // dispatch overhead in ms: time to the answer without the execution
 	linkP99  tail                    // 99th percentile of the same
 	comeback ewma                    // share of evicted objects that are soon fetched again
@@ -45,7 +46,7 @@ func newFleet(cfg *Config, rng *rand.Rand) fleet {
 		cfg: cfg, rng: rng, fns: map[string]*function{}, byName: map[string]*node{}, holdings: map[string]*holding{},
 		objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, comeback: ewma{w: .1, v: .5, n: 2},
-		nearestMs: math.Inf(1), serverClasses: map[string]uint8{},
+		nearestMs: math.Inf(1), serverClasses: map[string]uint8{}, limits: limits{byName: map[string]*limit{}},
 	}
 }
 
@@ -117,6 +118,7 @@ type holding struct {
 	boxes []sandboxes // their sandboxes, in the same order; a pointer into it is valid until a node is added or removed
 	idle  int         // idle warm sandboxes on all nodes
 	refs  int         // running calls
+	limit *limit      // of its function, or nil
 	loss  loss        // see lossMs
 	art   uint64      // hash of its artifact's digest; 0 if the version was never in the catalogue
 	// servers is the sum of sandboxes.servers.
@@ -153,7 +155,7 @@ func (s *holdingRef) box() *sandboxes { return &s.h.boxes[s.at] }
 func (fl *fleet) holdingOf(key string) *holding {
 	h := fl.holdings[key]
 	if h == nil {
-		h = &holding{key: key}
+		h = &holding{key: key, limit: fl.limits.of(key)}
 		fl.holdings[key] = h
 	}
 	return h

@@ -64,6 +64,9 @@ func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed
 	if n := z.fleet.nodes[k.Node]; !n.takes(c) {
 		return z.rejectHTTP(now, c, n, out)
 	}
+	if z.overMax(now, c, true) { // calls were adopted, or a stream has become active again
+		return z.hold(now, c, out)
+	}
 	why.Waiting = len(z.queue.waiting)
 	c.account(now)
 	z.rememberOnly(now, c, k, policy.ClauseFreed)

@@ -57,6 +57,9 @@ func (z *Zone) trySecond(now time.Time, c *call, out []Action) ([]Action, bool) 
 	if !z.mayHedge(c) || left < time.Millisecond {
 		return out, false
 	}
+	if l := c.fn.h.limit; l != nil && !(l.hasRoom() && z.countsAll(now)) {
+		return out, false
+	}
 	o := z.gather(now, c, nil)
 	best := -1
 	for i := range o.cands {

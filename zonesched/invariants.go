@@ -34,6 +34,7 @@ func (z *Zone) Check() error {
 	}
 	return cmp.Or(
 		z.checkProfiles(), z.checkFunctions(&found), z.checkObjects(&found), z.checkTenants(), z.checkReservations(),
+		z.checkLimits(),
 	)
 }
 
@@ -304,6 +305,39 @@ func (z *Zone) checkReservations() error {
 				)
 			}
 		}
+	}
+	return nil
+}
+
+// checkLimits checks the counts of the concurrency limits, and the held calls.
+func (z *Zone) checkLimits() error {
+	want, held := map[*limit]*limit{}, 0
+	for _, l := range z.fleet.limits.byName {
+		want[l] = &limit{}
+	}
+	for _, n := range z.fleet.nodes {
+		for _, r := range n.running {
+			want[z.fleet.limits.of(r.h.key)].count(n, r, 1)
+		}
+	}
+	for _, c := range z.calls {
+		switch w := want[z.fleet.limits.byName[c.fn.name]]; {
+		case c.state == callWaiting:
+			w.enqueue(1)
+		case c.state == callHeld && (w == nil || !slices.Contains(z.fleet.limits.holding, c.heldBy)):
+			return fmt.Errorf("call %s is held by no limit", c.inv.ID)
+		case c.state == callHeld:
+			w.held, held = append(w.held, c), held+1
+		}
+	}
+	for name, l := range z.fleet.limits.byName {
+		if w := want[l]; w.running != l.running || w.queued != l.queued || len(w.held) != len(l.held) {
+			return fmt.Errorf("%s has %d running, %d queued and %d held calls; counted %d, %d, %d", name,
+				w.running, w.queued, len(w.held), l.running, l.queued, len(l.held))
+		}
+	}
+	if held != z.fleet.limits.held {
+		return fmt.Errorf("%d calls are held, counted %d", held, z.fleet.limits.held)
 	}
 	return nil
 }

@@ -28,6 +28,8 @@ type prewarming struct {
 }
 
 const (
+	// prewarmPrefix begins the ID of a prewarm, by which later leaders tell it from a call.
+	prewarmPrefix = "prewarm-"
 	// warmStep is how many sandboxes fillMinWarm starts in one tick.
 	warmStep = 8
 	// warmLook is how many nodes are looked at for one prewarm.
@@ -105,7 +107,7 @@ func (z *Zone) warm(now time.Time, f *function, count int, out []Action) ([]Acti
 // free slots. Calls come first: among nodes with the same labels, prewarms take at most half of the free slots. They
 // evict no sandbox that a function asks for, and none at all without mayEvict.
 func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
-	if f.home() != nil {
+	if f.home() != nil || !f.mayWarm() {
 		return nil
 	}
 	var best *node
@@ -216,7 +218,7 @@ func (z *Zone) addPrewarm(p prewarming) string {
 	z.prewarms.seq++
 	z.counters.Prewarmed++
 	epoch := z.term.Epoch()
-	id := fmt.Sprintf("prewarm-%d-%d-%d", epoch.Generation, epoch.Revision, z.prewarms.seq)
+	id := fmt.Sprintf(prewarmPrefix+"%d-%d-%d", epoch.Generation, epoch.Revision, z.prewarms.seq)
 	z.prewarms.underWay[id] = p
 	return id
 }

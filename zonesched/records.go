@@ -56,7 +56,7 @@ func (z *Zone) recordEnd(now time.Time, c *call, a *wire.Answer) {
 		d = z.record(c)
 		d.At, d.Kind = now, c.kind.String()
 	}
-	d.Forward, d.Copied, d.KeyRank = c.sent, c.copied, c.rank
+	d.Forward, d.Copied, d.KeyRank, d.Limit = c.sent, c.copied, c.rank, c.limited
 	if a.Code == api.CodeDeadline {
 		node, since := int32(-1), now
 		if c.run.node != nil {

@@ -79,6 +79,7 @@ func (n *node) begin(r *running) {
 	r.perMs = math.Exp(-r.mu)
 	n.load.add(r, 1)
 	r.h.refs++
+	r.h.limit.count(n, r, 1)
 	if end := r.start.Add(duration(r.fetchMs) + 1); r.fetchMs > 0 && end.After(n.cache.fetching) {
 		n.cache.fetching = end
 	}
@@ -113,6 +114,7 @@ func (n *node) end(now time.Time, i int) {
 		r.tagged.calls--
 	}
 	r.h.refs--
+	r.h.limit.count(n, r, -1)
 	n.fleet.release(r.h)
 	n.fleet.touch(n)
 }

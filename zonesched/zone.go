@@ -144,7 +144,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}
-	return z.settle(now, out)
+	return z.settle(now, z.releaseAll(now, z.settle(now, out)))
 }
 
 // tick finds silent nodes. If the zone leads, it also offers free slots again, keeps sandboxes warm and grants room

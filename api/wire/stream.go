@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -80,3 +81,16 @@ func AfterID(id string) string { return id + afterSuffix }
 func CallID(afterID string) string { return strings.TrimSuffix(afterID, afterSuffix) }
 
 const afterSuffix = "/after"
+
+// ConnectionsID names, in reports, the share of a slot that the idle connections of a sandbox take. It is no call.
+func ConnectionsID(node string, sandbox uint64) string {
+	return AfterID(fmt.Sprintf("%s%s-%d", connectionsPrefix, node, sandbox))
+}
+
+// IsConnections reports whether id is a ConnectionsID of the node.
+func IsConnections(id, node string) bool {
+	rest, ok := strings.CutPrefix(id, connectionsPrefix)
+	return ok && strings.HasPrefix(rest, node) && strings.HasSuffix(rest, afterSuffix)
+}
+
+const connectionsPrefix = "connections-"

@@ -57,7 +57,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	root.AddCommand(newExamples()) // the only one that needs no gateway
 	g := &globals{getenv: getenv}
 	cmds := []*cobra.Command{
-		newDeploy(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g),
+		newDeploy(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g),
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),

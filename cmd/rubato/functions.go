@@ -106,6 +106,8 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 	fl.IntVar(&f.Concurrency, "concurrency", 0,
 		fmt.Sprintf("concurrent calls per sandbox, up to %d; for web servers (default %d) and programs built with "+
 			"aws-lambda-go 1.55 or later", api.MaxConcurrency, api.DefaultConcurrency))
+	fl.Var(&o.maxRunning, "max-running",
+		"limit on running calls per zone, across all versions; further calls wait (0: no call runs; see rubato limit)")
 	fl.StringArrayVar(&o.layers, "layer", nil,
 		`directory or zip to add as an AWS Lambda layer (repeatable; "": none)`)
 	f.MemoryMB = 128
@@ -176,6 +178,7 @@ type deployOptions struct {
 	picture           *image.Image // of image
 	web               bool
 	port              int
+	maxRunning        limitFlag
 	layers            []string // files and folders
 	timeout, deadline time.Duration
 	environ, envFiles []string
@@ -327,7 +330,7 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 			f.Arch = o.named.Arch // of the flag or of the content
 		}
 	}
-	f.Named = o.namedFlags(&f)
+	f.Named, f.WithMaxRunning = o.namedFlags(&f), o.maxRunning.limit
 	setAddress(&f, o.address, cmd.Flags().Changed)
 	if err := o.uploadAll(ctx, cmd, c, &f, art); err != nil {
 		return err
@@ -336,6 +339,9 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 	if f, err = deployVersion(ctx, cmd, c, f, !o.noCheck && (exists || f.Web != nil)); errors.Is(err, api.ErrFunction) {
 		return o.withRepeated(err)
 	} else if err != nil {
+		return err
+	}
+	if err := o.maxRunning.apply(cmd, c, &f); err != nil {
 		return err
 	}
 	if o.stateful != "" && !f.SingleServer {

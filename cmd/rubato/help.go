@@ -149,7 +149,7 @@ var groups = []struct {
 }{
 	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
 	{"Deploy and call functions", []string{
-		"examples", "deploy", "functions", "invoke", "result", "cancel", "logs", "prewarm", "versions", "publish",
+		"examples", "deploy", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions", "publish",
 		"alias", "rollback", "delete",
 	}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},

@@ -107,10 +107,11 @@ func (g *globals) showFunction(
 	}
 	one := struct {
 		client.Function
-		Use *api.FunctionUse `json:"use,omitempty"`
+		Use   *api.FunctionUse `json:"use,omitempty"`
+		Limit *client.Limit    `json:"limit,omitempty"`
 		api.FunctionRoutes
 		Unisolated []unisolatedVersion `json:"unisolated,omitempty"`
-	}{Function: fns[i]}
+	}{Function: fns[i], Limit: limitOf(ctx, cmd, c, &fns[i])}
 	versions, err := c.Versions(ctx, name)
 	if err != nil {
 		versions = fns[i : i+1]
@@ -137,6 +138,13 @@ func (g *globals) showFunction(
 	}
 	g.printURLs(cmd.OutOrStdout(), &fns[i])
 	printScheduling(cmd.OutOrStdout(), &fns[i])
+	if one.Limit != nil {
+		fmt.Fprintln(cmd.OutOrStdout())
+		printLimit(cmd.OutOrStdout(), one.Limit)
+		if err := printLimitUsage(cmd.OutOrStdout(), one.Limit); err != nil {
+			return err
+		}
+	}
 	printUnisolated(cmd.OutOrStdout(), one.Unisolated)
 	if err := printRoutes(cmd.OutOrStdout(), &one.FunctionRoutes); err != nil {
 		return err

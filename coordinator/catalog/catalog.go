@@ -170,7 +170,7 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 func (c *Catalog) change(index uint64, cmd *Command) Result {
 	switch cmd.Kind {
 	case PutFunction:
-		return c.putFunction(index, cmd.Function)
+		return c.putFunction(index, cmd.Function, cmd.Controls)
 	case DeleteFunction:
 		return c.deleteFunction(index, cmd.Tenant, cmd.Name)
 	case PutZone:

@@ -15,7 +15,7 @@ type Kind uint8
 
 // The kinds of commands.
 const (
-	// PutFunction adds Function as the next version of its name.
+	// PutFunction adds Function as the next version of its name. If Controls has MaxRunning, it sets that, too.
 	PutFunction Kind = 1
 	// DeleteFunction removes every version of Tenant/Name.
 	DeleteFunction Kind = 2
@@ -153,6 +153,9 @@ func (c *Command) Validate() error {
 	}
 	switch c.Kind {
 	case PutFunction:
+		if c.Controls != nil {
+			return errors.Join(c.validateFunction(), c.Controls.Validate())
+		}
 		return c.validateFunction()
 	case DeleteFunction, PublishVersion:
 		return c.validateName()

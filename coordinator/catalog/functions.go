@@ -42,7 +42,7 @@ func (f *FunctionVersions) size() int {
 	return n + 8*len(f.Published) + len(f.Controls.Async.OnSuccess) + len(f.Controls.Async.OnFailure)
 }
 
-func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
+func (c *Catalog) putFunction(index uint64, f *api.Function, limit *api.Controls) Result {
 	if c.get(TenantEntry, f.Tenant) == nil {
 		return refuse(api.CodeNotFound, "tenant %s", f.Tenant)
 	}
@@ -60,6 +60,9 @@ func (c *Catalog) putFunction(index uint64, f *api.Function) Result {
 	}
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return refuse(api.CodeOverloaded, "the catalogue has %d function versions, which is its limit", MaxVersions)
+	}
+	if limit != nil && limit.MaxRunning != nil {
+		next.Controls.MaxRunning = new(*limit.MaxRunning)
 	}
 	return c.setFunction(index, id.key, old, next, next.Last)
 }

@@ -635,6 +635,10 @@ paths:
             Run the start check first, for up to 5 minutes. Closing the connection cancels the deployment.
             Without it, as in the AWS Lambda API, the version is deployed immediately and starts cold.
           schema: {type: boolean, default: false}
+        - name: max_running
+          in: query
+          description: Set the concurrency limit in the same change. Without it, the function keeps its limit.
+          schema: {type: integer, minimum: 0, maximum: 1000000}
         - $ref: '#/components/parameters/ChangeKey'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Deployment'}}}}
       responses:
@@ -787,6 +791,56 @@ paths:
         '204': {description: Deleted.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such function or alias.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/functions/{name}/max-running:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+    get:
+      operationId: getMaxRunning
+      tags: [Functions]
+      summary: Get the concurrency limit and its state in each zone
+      responses:
+        '200':
+          description: The limit.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ConcurrencyLimit'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: putMaxRunning
+      tags: [Functions]
+      summary: Limit the running calls in each zone
+      description: The limit holds for all versions, and takes effect without a deployment. With 0, no call runs.
+      parameters:
+        - $ref: '#/components/parameters/ChangeKey'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [max_running]
+              properties:
+                max_running: {type: integer, minimum: 0, maximum: 1000000}
+      responses:
+        '200':
+          description: The limit.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ConcurrencyLimit'}}}
+        '400': {$ref: '#/components/responses/Error', description: 'An invalid limit, or a coordinator is too old.'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteMaxRunning
+      tags: [Functions]
+      summary: Remove the concurrency limit
+      parameters:
+        - $ref: '#/components/parameters/ChangeKey'
+      responses:
+        '204': {description: The function has no limit.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/functions/{name}/logs:
@@ -1662,6 +1716,7 @@ components:
             artifact_bytes: {type: integer, format: int64}
             mode: {type: string, description: 'The policy mode, if an operator has set one for this function.'}
             published: {type: boolean, description: Only in lists of versions.}
+            controls: {$ref: '#/components/schemas/Controls'}
             url:
               type: string
               description: >-
@@ -1669,6 +1724,54 @@ components:
                 `/function/`, with the scheme and port of your request. In lists of versions, only published
                 ones have it.
             alias_urls: {type: object, additionalProperties: {type: string}, description: The URL of each alias.}
+    Controls:
+      description: Settings that hold for all versions of a function. Lists of versions do not have them.
+      type: object
+      properties:
+        max_running: {type: integer, description: 'The concurrency limit in each zone, if there is one.'}
+        async: {$ref: '#/components/schemas/AsyncPolicy'}
+    AsyncPolicy:
+      description: What follows an asynchronous call.
+      type: object
+      properties:
+        retries: {type: integer}
+        retry_delay_ms: {type: integer, format: int64}
+        max_age_ms: {type: integer, format: int64}
+        on_success: {type: string}
+        on_failure: {type: string}
+    ConcurrencyLimit:
+      description: A function's concurrency limit.
+      type: object
+      required: [zones]
+      properties:
+        max_running: {type: integer, description: The limit in each zone. Absent if there is none.}
+        total: {type: integer, description: Its sum over `zones`.}
+        zones: {type: array, items: {type: string}, description: Where the newest or a published version may run.}
+        outdated_zones: {type: array, items: {type: string}, description: Their leaders are too old to enforce it.}
+        silent_zones:
+          type: array
+          items: {type: string}
+          description: Those that did not reply, and `coordinator` if the other zones are not known.
+        usage: {type: array, items: {$ref: '#/components/schemas/LimitUsage'}}
+        warnings: {type: array, items: {type: string}}
+    LimitUsage:
+      description: The state of a concurrency limit in one zone.
+      type: object
+      properties:
+        zone: {type: string}
+        function: {type: string, description: As TENANT/NAME.}
+        max_running: {type: integer}
+        running: {type: integer}
+        waiting: {type: integer, description: 'Calls that wait because of the limit, also asynchronous ones.'}
+        throttled: {type: integer, format: int64, description: Synchronous calls that this leader has rejected.}
+    LimitWait:
+      description: Present if the call found its function at the concurrency limit.
+      type: object
+      properties:
+        reached: {type: boolean}
+        max_running: {type: integer}
+        waited_ms: {type: number}
+        rejected: {type: boolean}
     Deployed:
       description: The outcome of a deployment.
       type: object
@@ -1904,6 +2007,7 @@ components:
         waited_ms: {type: number}
         propensity: {type: number, description: Probability of this choice.}
         model_version: {type: integer, format: int64}
+        limit: {$ref: '#/components/schemas/LimitWait'}
         copied: {$ref: '#/components/schemas/Copied'}
         forward: {$ref: '#/components/schemas/Forward'}
         freed: {$ref: '#/components/schemas/Freed'}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/sigv4"
@@ -53,22 +54,24 @@ func writeError(w http.ResponseWriter, id string, err error) {
 	case errors.Is(err, gateway.ErrForbidden):
 		e = awsError{status: http.StatusForbidden, kind: "AccessDeniedException"}
 	}
-	writeFailure(w, id, e, err.Error(), 0)
+	writeFailure(w, id, e, &wire.Answer{Message: err.Error()})
 }
 
-func writeFailure(w http.ResponseWriter, id string, e awsError, message string, retryMs int64) {
+func writeFailure(w http.ResponseWriter, id string, e awsError, a *wire.Answer) {
 	h := w.Header()
 	h.Set("X-Amzn-RequestId", id)
 	h.Set("X-Amzn-ErrorType", e.kind)
-	doc := map[string]string{"Type": "User", "Message": message}
+	doc := map[string]string{"Type": "User", "Message": a.Message}
 	switch {
+	case a.Limited:
+		doc["Reason"] = "ReservedFunctionConcurrentInvocationLimitExceeded"
 	case e.status == http.StatusTooManyRequests:
 		doc["Reason"] = "ConcurrentInvocationLimitExceeded"
 	case e.status >= 500:
 		doc["Type"] = "Service"
 	}
 	b, _ := json.Marshal(doc) // cannot fail: it has only strings
-	httpio.WriteError(w, e.status, b, retryMs)
+	httpio.WriteError(w, e.status, b, a.RetryMs)
 }
 
 // checkRevision fails if a request names another revision than the current one of a function or alias.

@@ -149,11 +149,11 @@ func (fs *functions) get(r *request) (any, error) {
 		kept(&f, keptCodeKey, "", &key)
 		code[keptCodeKey] = key
 	}
-	return map[string]any{
-		"Configuration": describe(&f, published),
-		"Code":          code,
-		"Tags":          f.Tags,
-	}, nil
+	out := map[string]any{"Configuration": describe(&f, published), "Code": code, "Tags": f.Tags}
+	if c := fs.concurrencyOf(&f); c.ReservedConcurrentExecutions != nil {
+		out["Concurrency"] = c
+	}
+	return out, nil
 }
 
 func (fs *functions) getConfiguration(r *request) (any, error) {

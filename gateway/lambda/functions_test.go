@@ -296,9 +296,6 @@ func TestLambdaLayersAndTags(t *testing.T) {
 	if err != nil || len(tags.Tags) != 1 || tags.Tags["b"] != "2" {
 		t.Errorf("tags %v, %v", tags, err)
 	}
-	_, err = c.PutFunctionConcurrency(t.Context(), &sdk.PutFunctionConcurrencyInput{
-		FunctionName: name, ReservedConcurrentExecutions: aws.Int32(1)})
-	fails[*types.InvalidParameterValueException](t, "concurrency", err, "limit")
 	if _, err := c.GetFunctionCodeSigningConfig(t.Context(),
 		&sdk.GetFunctionCodeSigningConfigInput{FunctionName: name}); err != nil {
 		t.Error(err)

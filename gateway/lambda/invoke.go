@@ -160,7 +160,7 @@ func writeRetryable(w http.ResponseWriter, c gateway.Caller, a *wire.Answer, inv
 	again := inv.Retryable() && (a.Code == api.CodeUnavailable || a.Code == api.CodeOverloaded)
 	e, ok := errorTypes[a.Code]
 	if ok = ok && (again || gateway.NeverRan(inv, a)); ok {
-		writeFailure(w, c.RequestID, e, a.Message, a.RetryMs)
+		writeFailure(w, c.RequestID, e, a)
 	}
 	return ok
 }

@@ -91,10 +91,9 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	handle("DELETE /2017-03-31/tags/{name}", noContent, fs.untag)
 	handle("GET /2020-06-30/functions/{name}/code-signing-config", ok, fs.onLatest(getSigning))
 	handle("DELETE /2020-06-30/functions/{name}/code-signing-config", noContent, fs.onLatest(fs.deleteSigning))
-	handle("GET /2019-09-30/functions/{name}/concurrency", ok, fs.onLatest(noSetting))
-	handle("DELETE /2017-10-31/functions/{name}/concurrency", noContent, fs.onLatest(noSetting))
-	handle("PUT /2017-10-31/functions/{name}/concurrency", ok,
-		unsupported("ReservedConcurrentExecutions: functions have no limit of their own here: leave it out"))
+	handle("GET /2019-09-30/functions/{name}/concurrency", ok, fs.onLatest(fs.getConcurrency))
+	handle("DELETE /2017-10-31/functions/{name}/concurrency", noContent, fs.onLatest(fs.deleteConcurrency))
+	handle("PUT /2017-10-31/functions/{name}/concurrency", ok, fs.onLatest(fs.putConcurrency))
 	handle("PUT /2019-09-30/functions/{name}/provisioned-concurrency", ok,
 		unsupported("ProvisionedConcurrentExecutions: deploy the function with min_warm instead"))
 	handle("POST /2018-10-31/layers/{name}/versions", created, ls.publish)
@@ -116,6 +115,3 @@ func unknownOperation(r *request) (any, error) {
 func unsupported(why string) operation {
 	return func(*request) (any, error) { return nil, fmt.Errorf("%w: %s", api.ErrInvalid, why) }
 }
-
-// noSetting serves settings that no function has here. Clients ask for them to compare them with what they want.
-func noSetting(*request, *api.Function) (any, error) { return struct{}{}, nil }

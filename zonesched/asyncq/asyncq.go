@@ -216,6 +216,7 @@ type Item struct {
 	msg      jetstream.Msg
 	at       time.Time // of the delivery
 	accepted time.Time
+	freeRoom func() // from then on, the call does not count in Config.MaxRunning
 }
 
 // Accepted is when the call entered the queue, by the clock here, within some milliseconds.
@@ -318,13 +319,7 @@ func (i *Item) Return(delay time.Duration) {
 		tries = md.NumDelivered
 	}
 	// Calls that were refused together must not come back together.
-	delay = time.Duration(float64(backOff(delay, tries)) * (.75 + .5*rand.Float64()))
-	if left := time.Duration(i.Call.BudgetMs)*time.Millisecond - time.Since(i.at); i.Call.BudgetMs > 0 && !i.Late {
-		delay = min(delay, max(left, 0))
-	}
-	if err := i.msg.NakWithDelay(delay); err != nil {
-		i.q.log.Debug("cannot return a call to the queue", "id", i.Call.ID, "err", err)
-	}
+	i.Postpone(time.Duration(float64(backOff(delay, tries)) * (.75 + .5*rand.Float64())))
 }
 
 // maxReturn is the longest delay between two tries, about, unless the scheduler asked for a longer one.

@@ -39,7 +39,8 @@ func (q *Queue) Serve(ctx context.Context, handle func(*Item)) {
 		serving.Go(func() {
 			q.serveLane(ctx, lane, room, func(item *Item) {
 				working.Go(func() {
-					defer room.leave(lane, 1)
+					item.freeRoom = sync.OnceFunc(func() { room.leave(lane, 1) })
+					defer item.freeRoom()
 					defer q.alive(item.msg)()
 					handle(item)
 				})

@@ -28,7 +28,9 @@ func (d *Decision) Explain() string {
 		t.say("Call %s of the model %s. Policy: %s.", d.ID, d.Model, d.Policy)
 	}
 	d = d.forText()
-	d.explainChoice(t)
+	if !d.explainLimit(t) {
+		d.explainChoice(t)
+	}
 	d.explainOthers(t)
 	d.explainRequest(t)
 	d.explainHints(t)
@@ -110,11 +112,15 @@ func (d *Decision) explainChoice(t *text) {
 				d.ThresholdMs)
 		}
 		t.say("  Deadline: %s.", why(d.Clause))
-	case d.Kind == api.DecisionQueued.String() && best != nil:
+	case d.Kind == api.DecisionQueued.String() && best != nil && !(d.Limit.Reached && best.Free):
 		t.say("%s. It was queued for %s, ready in %.1f ms.",
 			d.term("The zone had no free slot", "All servers with the model were busy"), best, best.StartMs)
 	case best != nil:
-		t.say("It ran immediately: %s.", why(d.Clause))
+		start := "It ran immediately"
+		if d.Limit.Reached {
+			start = "Then it ran"
+		}
+		t.say("%s: %s.", start, why(d.Clause))
 		t.say("  Chosen: %s, cost %.1f ms.", best, best.CostMs)
 		if d.ThresholdMs != 0 {
 			t.say("  Threshold: waiting for a busy node had to save at least %.1f ms.", d.ThresholdMs)

@@ -112,6 +112,7 @@ type Decision struct {
 	WaitedMs     float64     `json:"waited_ms"`
 	Propensity   float64     `json:"propensity"`
 	ModelVersion uint64      `json:"model_version"`
+	Limit        Limit       `json:"limit,omitzero"`
 	Copied       Copied      `json:"copied,omitzero"`
 	Forward      Forward     `json:"forward,omitzero"`
 	Freed        Freed       `json:"freed,omitzero"` // the freed slot that it got, if it waited for one

@@ -91,6 +91,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Listener: d.sched, Leads: e.leader.Mine,
 		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked,
 	})
+	d.sched.controls = func(function string) api.Controls { return d.Catalog.Published(function).Controls }
 	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, model: d.Model}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{
 		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,

@@ -79,6 +79,14 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.model.Hour(arg)
 	case "use":
 		return onLoop(func() any { return core.FunctionUse(arg) })
+	case "limits":
+		return onLoop(func() any {
+			limits := core.Limits(arg)
+			for i := range limits {
+				limits[i].Waiting += callers.Parked(limits[i].Function)
+			}
+			return limits
+		})
 	case "routes":
 		return onLoop(func() any { return core.Routes(arg) })
 	case "policy":
@@ -187,7 +195,10 @@ func (q *queries) zone(ctx context.Context) (admin.ZoneView, error) {
 func (q *queries) explain(ctx context.Context, id string) (admin.Explanation, error) {
 	var found bool
 	e, err := read(ctx, q.sched, func() (e admin.Explanation) {
-		if e.Decision, found = q.sched.core.Decision(id); found {
+		if e.Decision, found = q.sched.core.Backlogged(id, q.sched.sessions.Callers.ParkedFunction(id)); !found {
+			e.Decision, found = q.sched.core.Decision(id)
+		}
+		if found {
 			e.Words = e.Explain()
 		}
 		return e

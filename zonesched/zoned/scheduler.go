@@ -40,6 +40,7 @@ type Stats struct {
 type scheduler struct {
 	*env
 	sessions *session.Manager
+	controls func(function string) api.Controls
 	mailbox  chan message
 	stats    atomic.Pointer[Stats]
 
@@ -108,7 +109,15 @@ func (s *scheduler) Step(ev *zonesched.Event) {
 func (s *scheduler) Ack(node, id string) { s.outbox.ack(node, id) }
 
 func (s *scheduler) FunctionsChanged(functions, published []api.Function, deleted []string) {
-	s.post(zonesched.Event{Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted})
+	limits := map[string]int{}
+	for i := range functions {
+		if limit := s.controls(functions[i].ID()).MaxRunning; limit != nil {
+			limits[functions[i].ID()] = *limit
+		}
+	}
+	s.post(zonesched.Event{
+		Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted, MaxRunning: limits,
+	})
 }
 
 func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }

@@ -28,12 +28,23 @@ func (c *Cache) Deployer() Deployer { return Deployer{c} }
 
 // Deploy adds a new version of a function, and returns its number.
 func (d Deployer) Deploy(ctx context.Context, fn api.Function, requestID string) (uint64, error) {
-	r, err := d.Commit(ctx, catalog.Command{Kind: catalog.PutFunction, RequestID: requestID, Function: &fn})
+	return d.deploy(ctx, catalog.Command{Kind: catalog.PutFunction, RequestID: requestID, Function: &fn})
+}
+
+// DeployLimited is Deploy and SetMaxRunning in one change, so that no zone has the version without the limit.
+func (d Deployer) DeployLimited(ctx context.Context, fn api.Function, limit int, requestID string) (uint64, error) {
+	return d.deploy(ctx, catalog.Command{
+		Kind: catalog.PutFunction, RequestID: requestID, Function: &fn, Controls: &api.Controls{MaxRunning: &limit},
+	})
+}
+
+func (d Deployer) deploy(ctx context.Context, cmd catalog.Command) (uint64, error) {
+	r, err := d.Commit(ctx, cmd)
 	if err != nil {
 		return 0, err
 	}
 	return r.Version, d.cache.await(ctx, func() bool {
-		f, ok := d.cache.Function(fn.ID())
+		f, ok := d.cache.Function(cmd.Function.ID())
 		return ok && f.Version >= r.Version
 	})
 }

@@ -58,7 +58,7 @@ func (m *Manager) ServeQueue(term context.Context) (stopFetching func()) {
 	fetching, stopFetching := context.WithCancel(term)
 	if m.env.Async != nil {
 		m.async.lost.reset()
-		m.env.Tasks.Go(func() { m.env.Async.Serve(fetching, func(it *asyncq.Item) { m.async.run(term, it) }) })
+		m.serveBacklog(term, fetching)
 	}
 	return stopFetching
 }
@@ -104,6 +104,8 @@ func (r *asyncRunner) run(term context.Context, it *asyncq.Item) {
 		last.Message = fmt.Sprintf("given up %v after it was accepted, and after at least %d tries: %s",
 			age.Round(time.Second), minLostAttempts, a.Message)
 		r.record(it, &last)
+	case a.Limited: // without a back-off: the backlog parks it when it returns
+		it.Postpone(delay)
 	default:
 		it.Return(delay)
 	}

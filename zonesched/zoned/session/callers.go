@@ -23,6 +23,8 @@ type Callers struct {
 	// lookups are the asynchronous calls whose record is being looked up, at most asyncq.Config.MaxRunning. The value is
 	// true if the call was canceled meanwhile.
 	lookups map[*asyncq.Item]bool
+	// backlog is that of the last term; nil before the first one, and without a queue.
+	backlog *asyncq.Backlog
 }
 
 func newCallers(e *env) *Callers {
@@ -120,6 +122,9 @@ func (c *Callers) cancel(id, reason string) {
 		if it.Call.ID == id {
 			c.lookups[it] = true
 		}
+	}
+	if c.backlog != nil {
+		c.backlog.Forget(id)
 	}
 	c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: id, Reason: reason})
 }

@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// Limiter changes the concurrency limits of functions. Its methods return when Catalog has the change.
+type Limiter interface {
+	// SetMaxRunning limits a function's running calls in each zone. nil removes the limit.
+	SetMaxRunning(ctx context.Context, tenant, name string, limit *int, requestID string) error
+	// DeployLimited is Deployer.Deploy and SetMaxRunning in one change.
+	DeployLimited(ctx context.Context, fn api.Function, limit int, requestID string) (version uint64, err error)
+}
+
+// limitView is the response of the routes of /v1/functions/{name}/max-running.
+type limitView struct {
+	// MaxRunning holds in each zone, and Total is its sum over Zones. Both are missing without a limit.
+	MaxRunning *int `json:"max_running,omitempty"`
+	Total      *int `json:"total,omitempty"`
+	zoneSurvey
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+func (s *Functions) getMaxRunning(r *http.Request, c Caller) (any, error) {
+	f, err := s.finder.Find(c.Tenant, r.PathValue("name"))
+	if err != nil {
+		return nil, err
+	}
+	return s.limitOf(r.Context(), &f), nil
+}
+
+func (s *Functions) putMaxRunning(r *http.Request, c Caller) (any, error) {
+	var body struct {
+		MaxRunning *int `json:"max_running"`
+	}
+	if err := readJSON(r, &body); err != nil {
+		return nil, err
+	}
+	if body.MaxRunning == nil {
+		return nil, fmt.Errorf("%w: body: want max_running; DELETE removes the limit", api.ErrInvalid)
+	}
+	f, id, err := s.toChange(r, c)
+	if err != nil {
+		return nil, err
+	}
+	return s.SetMaxRunning(r.Context(), &f, body.MaxRunning, id)
+}
+
+func (s *Functions) deleteMaxRunning(r *http.Request, c Caller) (any, error) {
+	f, id, err := s.toChange(r, c)
+	if err != nil {
+		return nil, err
+	}
+	return s.SetMaxRunning(r.Context(), &f, nil, id)
+}
+
+// SetMaxRunning changes a function's concurrency limit, or with nil removes it. It returns the limit as a value for
+// JSON, and logs the zones in which it has no effect.
+func (s *Functions) SetMaxRunning(ctx context.Context, f *api.Function, limit *int, requestID string) (any, error) {
+	if err := (&api.Controls{MaxRunning: limit}).Validate(); err != nil {
+		return nil, err
+	}
+	if limit == nil && s.finder.Published(f.ID()).Controls.MaxRunning == nil {
+		return limitView{}, nil // older coordinators reject the command, and Terraform sends it for each function
+	}
+	if err := s.limiter.SetMaxRunning(ctx, f.Tenant, f.Name, limit, requestID); err != nil || limit == nil {
+		return limitView{}, err
+	}
+	v := s.limitOf(ctx, f)
+	if len(v.Outdated) > 0 {
+		s.log.Warn("a concurrency limit has no effect in zones of an older release", "function", f.ID(), "zones", v.Outdated)
+	}
+	return v, nil
+}
+
+// limitOf describes the limit in all zones where a callable version of f may run.
+func (s *Functions) limitOf(ctx context.Context, f *api.Function) limitView {
+	known := s.finder.Published(f.ID())
+	var only []string
+	for _, version := range append([]api.Function{*f}, known.Versions...) {
+		if only = append(only, version.Sites...); len(version.Sites) == 0 {
+			only = nil
+			break
+		}
+	}
+	v := limitView{MaxRunning: known.Controls.MaxRunning, zoneSurvey: s.zones.survey(ctx, f.ID(), only)}
+	if v.MaxRunning != nil {
+		v.Total, v.Warnings = new(*v.MaxRunning*len(v.Zones)), outdatedWarnings(v.Outdated, "the limit has no effect")
+	}
+	return v
+}
+
+// withLimit returns s, or for ?max_running=N a copy whose deployments also set that limit.
+func (s *Functions) withLimit(r *http.Request) (*Functions, error) {
+	if !r.URL.Query().Has("max_running") {
+		return s, nil
+	}
+	text := r.URL.Query().Get("max_running")
+	limit, err := strconv.Atoi(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: max_running=%.40q: want a number", api.ErrInvalid, text)
+	}
+	limited := *s
+	limited.deployer = limitedDeployer{s.deployer, s.limiter, limit}
+	return &limited, (&api.Controls{MaxRunning: &limit}).Validate()
+}
+
+// limitedDeployer sets a limit with each deployment.
+type limitedDeployer struct {
+	Deployer
+	limiter Limiter
+	limit   int
+}
+
+func (d limitedDeployer) Deploy(ctx context.Context, fn api.Function, requestID string) (uint64, error) {
+	return d.limiter.DeployLimited(ctx, fn, d.limit, requestID)
+}

@@ -1,0 +1,316 @@
+package zonesched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/record"
+	"github.com/rubato-faas/rubato/zonesched/term"
+)
+
+// limit is api.Controls.MaxRunning of a function, for all its versions. Calls beyond it are held outside the queue, so
+// they reserve no node, start no sandbox, are not forwarded, and do not make the zone look overloaded.
+type limit struct {
+	max     int
+	running int     // calls that have a slot, changed by node.begin and node.end
+	queued  int     // calls in the queue, changed by queue.join and queue.leave
+	held    []*call // in order of arrival
+	async   int     // how many of held are asynchronous
+	// throttled counts the synchronous calls that were rejected.
+	throttled uint64
+}
+
+// limits are those of all functions.
+type limits struct {
+	byName  map[string]*limit // by "tenant/name"
+	holding []*limit          // those with held calls; the order depends on events only
+	held    int               // all their calls; at most Config.MaxWaiting
+}
+
+const (
+	// maxHeld limits the held calls of a function. Further ones are rejected.
+	maxHeld = 1000
+	// maxHeldAsync limits the asynchronous ones among them. Further ones return to their queue, where they take no
+	// capacity from other functions.
+	maxHeldAsync = 64
+	// limitRetryMs is the Retry-After of a call that a limit has rejected.
+	limitRetryMs = 1000
+)
+
+// hasRoom reports whether one more call may join the queue or start. A nil limit always has room.
+func (l *limit) hasRoom() bool { return l == nil || l.running+l.queued < l.max }
+
+// count counts a dispatch once more (sign 1) or once less (-1).
+func (l *limit) count(n *node, r *running, sign int) {
+	if l != nil && !strings.HasPrefix(r.id, prewarmPrefix) && !wire.IsConnections(r.id, n.name) {
+		l.running += sign
+	}
+}
+
+// enqueue counts a call in the queue once more (sign 1) or once less (-1).
+func (l *limit) enqueue(sign int) {
+	if l != nil {
+		l.queued += sign
+	}
+}
+
+// of returns the limit for the sandboxes with this key, or nil.
+func (ls *limits) of(key string) *limit {
+	name, _, _ := strings.Cut(key, "@")
+	return ls.byName[name]
+}
+
+// setLimits takes over the limits of EvFunctions.
+func (z *Zone) setLimits(now time.Time, ev *Event, out []Action) []Action {
+	var changed []*limit
+	for i := range ev.Functions {
+		name := ev.Functions[i].ID()
+		most, limited := ev.MaxRunning[name]
+		changed = z.fleet.limits.set(name, most, limited, changed)
+	}
+	for _, id := range ev.Deleted {
+		changed = z.fleet.limits.set(id, 0, false, changed)
+	}
+	if len(changed) == 0 {
+		return out
+	}
+	z.recount()
+	for _, c := range z.queue.waiting {
+		if l := c.fn.h.limit; l != nil && l.running+l.queued > l.max {
+			z.queue.decideAgain(c)
+		}
+	}
+	for _, l := range changed {
+		for l.max == 0 && len(l.held) > 0 { // they are rejected, or run without a limit
+			out = z.release(now, l.held[0], out)
+		}
+	}
+	return out
+}
+
+// set changes or removes a limit, and appends it to changed if it differs. A removed one has the maximum 0.
+func (ls *limits) set(name string, most int, limited bool, changed []*limit) []*limit {
+	l := ls.byName[name]
+	switch {
+	case l == nil && !limited, l != nil && limited && l.max == most:
+		return changed
+	case l == nil:
+		l = &limit{}
+		ls.byName[name] = l
+	case !limited:
+		delete(ls.byName, name)
+	}
+	l.max = most
+	return append(changed, l)
+}
+
+// recount gives all versions their limits, and counts their calls from scratch.
+func (z *Zone) recount() {
+	for _, l := range z.fleet.limits.byName {
+		l.running, l.queued = 0, 0
+	}
+	for key, h := range z.fleet.holdings {
+		h.limit = z.fleet.limits.of(key)
+	}
+	for _, n := range z.fleet.nodes {
+		for _, r := range n.running {
+			r.h.limit.count(n, r, 1)
+		}
+	}
+	for _, c := range z.queue.waiting {
+		c.fn.h.limit.enqueue(1)
+	}
+}
+
+// countsAll reports whether this leader knows what runs. A new one does not until its nodes have reported or are lost.
+func (z *Zone) countsAll(now time.Time) bool {
+	if z.term.LedFor(now) < term.ReportsWithin && !z.term.KnowsNodes(now) {
+		return false
+	}
+	return z.term.Silent() == 0 || !slices.ContainsFunc(z.fleet.nodes, func(n *node) bool { return n.health.silent })
+}
+
+// overMax reports whether a call in the queue must be held. starts: it has a slot, so it goes before the other calls in
+// the queue.
+func (z *Zone) overMax(now time.Time, c *call, starts bool) bool {
+	l := c.fn.h.limit
+	return l != nil && (l.running >= l.max || !starts && l.running+l.queued > l.max || !z.countsAll(now))
+}
+
+// hold takes a call out of the queue until its limit has room, or rejects it.
+func (z *Zone) hold(now time.Time, c *call, out []Action) []Action {
+	l, ls := c.fn.h.limit, &z.fleet.limits
+	c.account(now)
+	c.limited.MaxRunning, c.limited.Reached = l.max, true
+	until := c.heldUntil()
+	switch {
+	case l.max == 0:
+		return z.throttle(now, c, l, "no call may run", out)
+	case len(l.held) >= maxHeld || c.inv.Async && l.async >= maxHeldAsync || ls.held >= z.cfg.MaxWaiting:
+		return z.throttle(now, c, l, "too many calls are waiting", out)
+	case !now.Before(until):
+		return z.throttle(now, c, l, "the call has no time to wait", out)
+	}
+	z.queue.leave(now, c, callHeld)
+	c.heldBy, c.delayed, c.lacksSandbox = l, false, false
+	if c.kind == api.DecisionRun {
+		c.kind = api.DecisionQueued
+		z.counters.Queued++
+	}
+	if len(l.held) == 0 {
+		ls.holding = append(ls.holding, l)
+	}
+	l.held = inOrder(l.held, c, arrivedBefore)
+	if ls.held++; c.inv.Async {
+		l.async++
+	}
+	d := z.records.At(c.rec)
+	if d == nil {
+		d = z.record(c)
+		d.At, d.Kind = now, c.kind.String()
+	}
+	d.Limit = c.limited
+	return append(out, c.wakeAt(until))
+}
+
+// heldUntil is when a held call is rejected. With a budget, that is when the rest of it is too short to run.
+func (c *call) heldUntil() time.Time {
+	until := c.arrived.Add(maxWait)
+	switch {
+	case c.hard.IsZero() && !c.inv.Async:
+		return c.arrived.Add(c.fn.spec.Timeout)
+	case c.hard.IsZero():
+		return until
+	case c.inv.Async: // it would only return from its queue
+		return slices.MinFunc([]time.Time{until, c.hard}, time.Time.Compare)
+	}
+	return slices.MinFunc([]time.Time{until, c.hard.Add(-duration(c.takesMs()))}, time.Time.Compare)
+}
+
+// unhold removes a call from the held ones.
+func (z *Zone) unhold(now time.Time, c *call) {
+	l, ls := c.heldBy, &z.fleet.limits
+	c.limited.WaitedMs += ms(now.Sub(c.since))
+	c.account(now)
+	c.heldBy, c.state = nil, callEnded
+	if l.held = without(l.held, c); len(l.held) == 0 {
+		ls.holding = removeUnordered(ls.holding, l)
+	}
+	if ls.held--; c.inv.Async {
+		l.async--
+	}
+}
+
+// release lets a held call decide again.
+func (z *Zone) release(now time.Time, c *call, out []Action) []Action {
+	z.unhold(now, c)
+	if d := z.records.At(c.rec); d != nil {
+		d.Limit = c.limited
+	}
+	out, ok := z.renew(now, c, "the call waited", out)
+	if !ok {
+		return out
+	}
+	z.queue.join(now, c)
+	return z.decide(now, c, out)
+}
+
+// releaseAll releases held calls, the oldest first, as far as their limits have room. It runs after each step.
+func (z *Zone) releaseAll(now time.Time, out []Action) []Action {
+	ls := &z.fleet.limits
+	for i := len(ls.holding) - 1; i >= 0; i-- { // backwards, since the last one replaces a removed one
+		l := ls.holding[i]
+		for len(l.held) > 0 && l.hasRoom() && z.countsAll(now) {
+			out = z.release(now, l.held[0], out)
+		}
+	}
+	return out
+}
+
+// heldTooLong handles the timer of a held call.
+func (z *Zone) heldTooLong(now time.Time, c *call, out []Action) []Action {
+	if z.term.Knows(c.inv.ID) { // a node has reported meanwhile that an earlier leader started it
+		return z.release(now, c, out)
+	}
+	why := fmt.Sprintf("the call waited for %v", now.Sub(c.arrived).Round(time.Millisecond))
+	return z.throttle(now, c, c.heldBy, why, out)
+}
+
+// throttle rejects a call because of its limit.
+func (z *Zone) throttle(now time.Time, c *call, l *limit, why string, out []Action) []Action {
+	if !c.inv.Async {
+		l.throttled++
+	}
+	c.limited.MaxRunning, c.limited.Rejected = l.max, true
+	return z.answerLimited(now, c, fmt.Sprintf("function %s is at its concurrency limit in zone %s (max-running %d): %s",
+		c.fn.spec.Name, z.cfg.Zone, l.max, why), out)
+}
+
+// answerLimited rejects a call for a limit in this zone or in another one.
+func (z *Zone) answerLimited(now time.Time, c *call, message string, out []Action) []Action {
+	if c.losses == 0 {
+		c.kind = api.DecisionRefused
+		if d := z.records.At(c.rec); d != nil {
+			d.Kind = c.kind.String()
+		}
+	}
+	return z.answer(now, c, &wire.Answer{
+		ID: c.inv.ID, Code: api.CodeOverloaded, Message: message, RetryMs: limitRetryMs, Limited: true,
+		Refused: c.losses == 0 && !c.resumed,
+	}, out)
+}
+
+// mayWarm reports whether f's limit lets calls use one more sandbox. A staged version needs one to be checked.
+func (f *function) mayWarm() bool {
+	l := f.h.limit
+	if l == nil {
+		return true
+	}
+	most := l.max
+	if f.staged {
+		most = max(most, 1)
+	}
+	return f.boxes(most) < most
+}
+
+// LimitView is the state of a function's concurrency limit in one zone.
+type LimitView struct {
+	Zone       string `json:"zone"`
+	Function   string `json:"function"` // "tenant/name"
+	MaxRunning int    `json:"max_running"`
+	Running    int    `json:"running"`
+	// Waiting counts the calls that wait because of the limit.
+	Waiting int `json:"waiting"`
+	// Throttled counts the synchronous calls that this scheduler has rejected since the limit was set.
+	Throttled uint64 `json:"throttled"`
+}
+
+// Limits returns the limit of "tenant/name" if it has one, or with "" all limits in order of name.
+func (z *Zone) Limits(function string) []LimitView {
+	names, out := []string{function}, []LimitView{}
+	if function == "" {
+		names = sortedKeys(z.fleet.limits.byName)
+	}
+	for _, name := range names {
+		if l := z.fleet.limits.byName[name]; l != nil {
+			out = append(out, LimitView{z.cfg.Zone, name, l.max, l.running, len(l.held), l.throttled})
+		}
+	}
+	return out
+}
+
+// Backlogged returns the record of an asynchronous call that is still in its queue because of its function's limit.
+func (z *Zone) Backlogged(id, function string) (record.Decision, bool) {
+	f := z.fleet.fns[function]
+	if f == nil || f.h.limit == nil {
+		return record.Decision{}, false
+	}
+	d := record.New(id)
+	d.Function, d.Version, d.Policy, d.Async = f.name, f.spec.Version, z.policies.configured.Name(), true
+	d.Kind, d.Limit = api.DecisionQueued.String(), record.Limit{MaxRunning: f.h.limit.max, Reached: true}
+	return d, true
+}
