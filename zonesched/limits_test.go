@@ -268,7 +268,7 @@ func (w *limitWorld) failover() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.z, w.wakes = next, map[string]Action{}
+	w.z, w.wakes, next.counters.Accepted = next, map[string]Action{}, 1000 // a budget for hedges
 	w.do(&Event{Kind: EvModel, Predictor: times{1.5}})
 	w.deploy(f.Version)
 	for _, n := range w.nodes {
@@ -299,7 +299,7 @@ func TestRunningNeverExceedsTheLimit(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := &limitWorld{
-				bed: newBed(t, func(c *Config) { c.HedgeBudget, c.NodeTimeout, c.Records = 1, time.Hour, 64 }),
+				bed: newBed(t, func(c *Config) { c.HedgeBudget, c.NodeTimeout, c.Records = .1, time.Hour, 64 }),
 				rng: rand.New(rand.NewPCG(seed, 0)), most: 3, wakes: map[string]Action{},
 				nodes: []*limitNode{{name: "a"}, {name: "b"}, {name: "c"}},
 			}
