@@ -31,6 +31,7 @@ import (
 	"github.com/rubato-faas/rubato/sandbox/wasm"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
+	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 )
 
 // Zone is a scheduler with its gateway.
@@ -106,6 +107,10 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
+		Schedules: struct {
+			*catalogcache.Index
+			catalogcache.Deployer
+		}{&z.Daemon.Catalog.Index, z.Daemon.Catalog.Deployer()},
 	})
 	if err == nil {
 		err = z.addCertificates(gw)

@@ -66,7 +66,17 @@ func (z *Zone) collect(m metrics) {
 	f := z.Daemon.Stats()
 	m.calls(&f)
 	m.breakers(&f)
+	m.schedules(z.Daemon.Ticker.Stats())
 	m.retired()
+}
+
+func (m metrics) schedules(n int, ticks map[string]uint64) {
+	m.gauge("rubato_zone_schedules", "Schedules that this scheduler fires; 0 on a standby.", float64(n))
+	for outcome, n := range ticks { // the registry sorts them
+		with := metrics{m.out, maps.Clone(m.labels)}
+		with.labels["outcome"] = outcome
+		with.counter("rubato_schedule_ticks_total", "Ticks of schedules, by what became of them.", n)
+	}
 }
 
 func (m metrics) model(s learner.Stats) {

@@ -75,6 +75,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.functionURLs()
 	c.guides()
 	c.operations()
+	c.schedules()
 	c.deletions()
 	c.models()
 	for id := range c.ops {
@@ -328,6 +329,15 @@ func (c *specClient) operations() {
 	c.do(200, "drainNode", nodes[0].Name, "")
 	c.do(200, "undrainNode", nodes[0].Name, "")
 	c.do(404, "drainNode", "missing", "")
+}
+
+func (c *specClient) schedules() {
+	c.do(200, "putSchedule", "nightly", `{"cron": "0 3 * * *", "time_zone": "Europe/Berlin", "function": "sleep"}`)
+	c.do(400, "putSchedule", "nightly", `{"cron": "0 3", "function": "sleep"}`)
+	c.do(200, "listSchedules", "", "")
+	c.do(200, "getSchedule", "nightly", "")
+	c.do(204, "deleteSchedule", "nightly", "")
+	c.do(404, "getSchedule", "nightly", "")
 }
 
 func (c *specClient) deletions() {

@@ -45,6 +45,8 @@ type Deps struct {
 	Report func(context.Context) any
 	// Loopback: only this machine reaches the gateway.
 	Loopback bool
+	// Schedules is Catalog and Deployer for schedules.
+	Schedules ScheduleStore
 }
 
 // Gateway wires the components that serve the HTTP API of one scheduler. Its exported fields are for further APIs, such
@@ -155,6 +157,12 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/functions/{name}/max-running", ok(g.Functions.getMaxRunning))
 	tenant("PUT /v1/functions/{name}/max-running", ok(g.Functions.putMaxRunning))
 	tenant("DELETE /v1/functions/{name}/max-running", noContent(g.Functions.deleteMaxRunning))
+
+	schedules := &schedules{g.Deps.Schedules, g.Finder, g.admin.zones}
+	tenant("GET /v1/schedules", ok(schedules.list))
+	tenant("GET /v1/schedules/{name}", ok(schedules.get))
+	tenant("PUT /v1/schedules/{name}", ok(schedules.put))
+	tenant("DELETE /v1/schedules/{name}", noContent(schedules.delete))
 
 	tenant("PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
 	tenant("GET /v1/artifacts/{digest}", g.Objects.statArtifact)

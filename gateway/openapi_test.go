@@ -58,6 +58,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"Policy":           admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},
+		"Schedule": scheduleView{}, "ScheduleSettings": api.Schedule{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))
 	}

@@ -62,8 +62,10 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
+		newSchedule(g), newSchedules(g),
 	}
-	for _, c := range cmds {
+	root.AddCommand(cmds...)
+	for _, c := range runnable(cmds) {
 		f := c.Flags()
 		f.StringVar(
 			&g.server, "server", cmp.Or(getenv("RUBATO_SERVER"), defaultServer),
@@ -83,8 +85,19 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 			_ = f.SetAnnotation(name, reaches, nil) // the flag exists
 		}
 		addOutput(c, &g.output)
-		root.AddCommand(c)
 	}
+}
+
+// runnable returns the commands and those below them, except for those that only group others.
+func runnable(cmds []*cobra.Command) (all []*cobra.Command) {
+	for _, top := range cmds {
+		each(top, func(c *cobra.Command) {
+			if c.Runnable() {
+				all = append(all, c)
+			}
+		})
+	}
+	return all
 }
 
 // watches marks commands that run until they are interrupted, or as long as a function takes. They have no time limit

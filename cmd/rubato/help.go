@@ -152,6 +152,7 @@ var groups = []struct {
 		"examples", "deploy", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions", "publish",
 		"alias", "rollback", "delete",
 	}},
+	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
 		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
@@ -169,6 +170,7 @@ var elsewhere = map[string]string{
 	"top": "nodes", "upload": "put", "download": "get", "history": "versions", "undo": "rollback",
 	"ui": "dashboard", "web": "dashboard", "gui": "dashboard", "console": "dashboard",
 	"cordon": "drain", "uncordon": "drain", "models": "llm", "servers": "llm",
+	"cron": "schedule", "crontab": "schedules",
 }
 
 // group assigns the commands to their groups.

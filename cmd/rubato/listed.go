@@ -145,6 +145,7 @@ func (g *globals) showFunction(
 			return err
 		}
 	}
+	printSchedulesOf(ctx, cmd, c, name)
 	printUnisolated(cmd.OutOrStdout(), one.Unisolated)
 	if err := printRoutes(cmd.OutOrStdout(), &one.FunctionRoutes); err != nil {
 		return err

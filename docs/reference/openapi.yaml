@@ -30,6 +30,7 @@ tags:
   - {name: Models, description: Call the models of attached servers through OpenAI's API.}
   - {name: Objects, description: Store input objects.}
   - {name: Functions, description: Deploy and inspect functions.}
+  - {name: Schedules, description: Call functions at fixed times.}
   - {name: Operations, description: Operate zones and nodes.}
   - {name: Health, description: Probes and metrics.}
 
@@ -948,6 +949,60 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/schedules:
+    get:
+      operationId: listSchedules
+      tags: [Schedules]
+      summary: List schedules
+      responses:
+        '200':
+          description: The tenant's schedules of all zones, by name.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Schedule'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/schedules/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+    get:
+      operationId: getSchedule
+      tags: [Schedules]
+      summary: Get a schedule
+      responses:
+        '200':
+          description: The schedule.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: putSchedule
+      tags: [Schedules]
+      summary: Add or replace a schedule
+      parameters: [{$ref: '#/components/parameters/ChangeKey'}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleSettings'}}}
+      responses:
+        '200':
+          description: The schedule.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}
+        '400': {$ref: '#/components/responses/Error', description: 'Invalid expression, time zone or zone.'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: 'No such function, version or alias.'}
+        '429': {$ref: '#/components/responses/Error', description: Too many schedules.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteSchedule
+      tags: [Schedules]
+      summary: Delete a schedule
+      parameters: [{$ref: '#/components/parameters/ChangeKey'}]
+      responses:
+        '204': {description: Deleted. Queued calls still run.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/nodes:
     get:
       operationId: listNodes
@@ -1794,6 +1849,49 @@ components:
         other: {type: integer, format: int64, description: The second version.}
         other_permille: {type: integer, description: How many of 1000 calls run `other`.}
         description: {type: string}
+    ScheduleSettings:
+      description: When to call which function.
+      type: object
+      required: [cron, function]
+      properties:
+        cron: {type: string, description: 'Five fields, `@hourly` and the like, or `@every 30s`.'}
+        time_zone: {type: string, description: 'An IANA name. Default: UTC.'}
+        function: {type: string, description: '`NAME`, `NAME:VERSION` or `NAME:ALIAS`.'}
+        payload: {type: string, description: 'Up to 16 KiB. Default: an EventBridge scheduled event.'}
+        zone:
+          type: string
+          description: "The zone whose leader fires it. Default: unchanged, the function's only zone, or the gateway's."
+        overlap: {type: boolean, description: Start a run even if the previous one has not completed.}
+        since_ms:
+          type: integer
+          format: int64
+          description: Only later ticks fire. The gateway sets it when `cron`, `time_zone` or `zone` changes.
+        app: {type: string, description: The application of `rubato apply` that owns it.}
+    Schedule:
+      description: A schedule's settings and state.
+      allOf:
+        - $ref: '#/components/schemas/ScheduleSettings'
+        - type: object
+          required: [name, next, missed, overlapped]
+          properties:
+            name: {type: string}
+            next: {type: array, items: {type: string, format: date-time}, description: The next three ticks.}
+            last: {$ref: '#/components/schemas/ScheduleRun'}
+            running: {$ref: '#/components/schemas/ScheduleRun'}
+            missed: {type: integer, format: int64, description: Ticks skipped after a long outage.}
+            overlapped: {type: integer, format: int64, description: Ticks skipped during the previous run.}
+            problem: {type: string, description: Why ticks do not run now.}
+            state_error: {type: string, description: Why the runs and counts are unknown.}
+            warnings: {type: array, items: {type: string}, description: Only in the response to PUT.}
+    ScheduleRun:
+      description: The asynchronous call of a tick.
+      type: object
+      required: [id, tick]
+      properties:
+        id: {type: string}
+        tick: {type: string, format: date-time}
+        result: {type: string, description: '`ok`, an error code or `unknown`. Absent until the call has completed.'}
+        message: {type: string}
     Artifact:
       description: A stored artifact.
       type: object

@@ -66,7 +66,7 @@ var layers = []place{
 	{"zonesched", layerCores}, {"zonesched/policy", layerCores}, {"zonesched/baseline", layerCores},
 	{"zonesched/breaker", layerCores}, {"zonesched/hour", layerCores}, {"zonesched/record", layerCores},
 	{"zonesched/takeover", layerCores}, {"zonesched/callers", layerCores}, {"zonesched/courier", layerCores},
-	{"zonesched/term", layerCores},
+	{"zonesched/term", layerCores}, {"zonesched/schedule", layerCores},
 	{"coordinator", layerCores}, {"coordinator/catalog", layerCores}, {"nodeagent", layerCores},
 	{"messaging", layerCores}, {"membership", layerCores}, {"sandbox", layerCores}, {"objectstore", layerCores},
 	{"sandbox/process/runtimes", layerCores},
@@ -146,7 +146,7 @@ var never = [][3]string{
 var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker", "zonesched/hour",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/courier",
-	"coordinator", "coordinator/catalog", "nodeagent", "learner",
+	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

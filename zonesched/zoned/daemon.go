@@ -1,6 +1,6 @@
 // Package zoned is the shell of a zone's scheduler. It runs the core zonesched in one goroutine, the loop, takes part
-// in the zone's election, and wires four components: session (calls and their callers), catalogcache (functions and
-// settings), model (training) and admin (the operator's API). It decides nothing about calls.
+// in the zone's election, and wires five components: session (calls and their callers), catalogcache (functions and
+// settings), model (training), ticker (schedules) and admin (the operator's API). It decides nothing about calls.
 //
 // Only the leader schedules. Standbys receive the same heartbeats and samples, so that a failover starts with current
 // data. Run owns all goroutines and returns when they have exited.
@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 	"github.com/rubato-faas/rubato/zonesched/zoned/model"
 	"github.com/rubato-faas/rubato/zonesched/zoned/session"
+	"github.com/rubato-faas/rubato/zonesched/zoned/ticker"
 )
 
 // env is what the parts of this package share.
@@ -42,6 +43,7 @@ type Daemon struct {
 	Catalog  *catalogcache.Cache
 	Model    *model.Trainer
 	Admin    *admin.Client
+	Ticker   *ticker.Ticker
 
 	*env
 	sched    *scheduler
@@ -56,7 +58,7 @@ type Daemon struct {
 }
 
 // term has what a leader must stop when it steps down.
-type term struct{ unsubscribe, cancel, stopFetching func() }
+type term struct{ unsubscribe, cancel, stopFetching, stopTicks func() }
 
 // New prepares a scheduler; Run starts it.
 func New(cfg Config, deps Deps) (*Daemon, error) {
@@ -107,6 +109,11 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	})
 	d.models = &discovery{env: e, sched: d.sched, catalog: d.Catalog, admin: d.Admin, reported: make(chan struct{}, 1)}
 	d.sched.sessions, d.queries.admin, d.queries.models = d.Sessions, d.Admin, d.models
+	d.Ticker = ticker.New(cfg.Zone, ticker.Deps{
+		Log: deps.Log, Queue: d.Sessions, Objects: deps.Objects, Changed: d.sched.schedulesChanged,
+		Schedules: func() []api.Resource { return d.Catalog.Resources(api.KindSchedule, "") },
+	})
+	d.queries.ticker = d.Ticker
 	d.election = newElection(e, d.sched, d.leaderChanged)
 	d.watcher = newWatcher(e, d.sched, d.Admin)
 	return d, nil
@@ -191,7 +198,9 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	}
 	ctx, cancel := context.WithCancel(d.tasks.Ctx)
 	d.sched.lead(epoch, failover, d.Model.Position())
-	d.term = &term{unsubscribe, cancel, d.Sessions.ServeQueue(ctx)}
+	ticking, stopTicks := context.WithCancel(ctx)
+	d.term = &term{unsubscribe, cancel, d.Sessions.ServeQueue(ctx), stopTicks}
+	d.tasks.Go(func() { d.Ticker.Run(ticking) })
 	d.tasks.Go(func() { d.Model.Offer(ctx, epoch) })
 	d.tasks.Go(func() { d.models.run(ctx) })
 }

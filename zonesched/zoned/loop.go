@@ -85,6 +85,7 @@ func (d *Daemon) drain() {
 	d.tasks.Go(func() { d.HandOver(d.tasks.Ctx) })
 	if d.term != nil {
 		d.term.stopFetching()
+		d.term.stopTicks()
 	}
 	d.life.draining.Store(true)
 }

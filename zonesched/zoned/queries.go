@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 	"github.com/rubato-faas/rubato/zonesched/zoned/model"
+	"github.com/rubato-faas/rubato/zonesched/zoned/ticker"
 )
 
 const (
@@ -33,6 +34,7 @@ type queries struct {
 	catalog *catalogcache.Cache
 	model   *model.Trainer
 	models  *discovery
+	ticker  *ticker.Ticker
 	admin   *admin.Client
 }
 
@@ -73,6 +75,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.model.View(), nil
 	case "models":
 		return q.models.live(ctx, arg == "reachable")
+	case "schedules":
+		return q.ticker.Statuses(arg)
 	case "llm":
 		return onLoop(func() any { return core.ModelServers(time.Now()) })
 	case "hour":

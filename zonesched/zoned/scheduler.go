@@ -43,6 +43,8 @@ type scheduler struct {
 	controls func(function string) api.Controls
 	mailbox  chan message
 	stats    atomic.Pointer[Stats]
+	// schedulesChanged is ticker.Deps.Changed.
+	schedulesChanged chan struct{}
 
 	// Owned by the loop.
 	core      *zonesched.Zone
@@ -61,6 +63,7 @@ func newScheduler(e *env) (*scheduler, error) {
 	s := &scheduler{env: e, mailbox: make(chan message, mailboxSize), core: core, outbox: newOutbox(e, core)}
 	s.settings.pending = map[string]*pendingSetting{}
 	s.deny.sentAt = time.Now()
+	s.schedulesChanged = make(chan struct{}, 1)
 	s.stats.Store(&Stats{})
 	return s, err
 }

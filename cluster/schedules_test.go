@@ -1,0 +1,43 @@
+package cluster_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/zonesched/schedule"
+)
+
+func TestScheduleRunsEveryTickAcrossARestart(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	dir := t.TempDir()
+	cl, c := up(ctx, t, dir)
+	wordcount(ctx, t, c)
+	added, err := c.PutSchedule(ctx, "s", api.Schedule{Cron: "@every 1s", Function: "wordcount", Overlap: true})
+	must(t, err)
+	resultAfter := func(c *client.Client, after time.Time) client.Schedule {
+		for range tasks.Poll(ctx, 50*time.Millisecond) {
+			if s, err := c.Schedule(ctx, "s"); err == nil && s.Last != nil && s.Last.Tick.After(after) {
+				return s
+			}
+		}
+		t.Fatal("no run has completed")
+		return client.Schedule{}
+	}
+	resultAfter(c, time.Time{})
+	down(t, cl)
+
+	_, c = up(ctx, t, dir)
+	s := resultAfter(c, time.Now())
+	for tick := time.Unix(added.SinceMs/1000+1, 0); !tick.After(s.Last.Tick); tick = tick.Add(time.Second) {
+		finished(ctx, t, c, schedule.CallID("default", "s", tick.UnixMilli()))
+	}
+	if s.Missed+s.Overlapped > 0 {
+		t.Errorf("skipped ticks: %+v", s)
+	}
+}

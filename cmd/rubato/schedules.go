@@ -1,0 +1,264 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+)
+
+func newSchedule(g *globals) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "schedule", Short: "Call a function at fixed times",
+		Long:    `Add or delete a schedule. "rubato schedules" lists them.`,
+		Example: "  rubato schedule add cleanup \"*/5 * * * *\" --function sweep\n  rubato schedule delete cleanup",
+	}
+	cmd.AddCommand(newScheduleAdd(g), &cobra.Command{
+		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a schedule", Args: cobra.ExactArgs(1),
+		Long:    "Delete a schedule. Calls that it has already queued still run.",
+		Example: "  rubato schedule delete cleanup", ValidArgsFunction: g.scheduleNames,
+		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
+			return c.DeleteSchedule(ctx, a[0])
+		}),
+	})
+	return cmd
+}
+
+func newScheduleAdd(g *globals) *cobra.Command {
+	var s api.Schedule
+	var file string
+	cmd := &cobra.Command{
+		Use: "add NAME EXPRESSION --function FUNCTION", Short: "Add or replace a schedule",
+		Long: `Call a function asynchronously at the times of a cron expression, and print the next three ticks. A
+schedule with the same name is replaced. EXPRESSION is one of:
+
+  "MINUTE HOUR DAY MONTH WEEKDAY"   with *, lists, ranges, steps and names
+  @hourly, @daily, @weekly, @monthly, @yearly
+  "@every 30s"                      a fixed interval of at least 1s
+
+A tick is skipped if the previous run has not completed, unless --overlap is set. After an outage, the missed
+ticks run if none is more than 5 minutes late; otherwise only the latest runs.
+
+Without a payload, the function receives an EventBridge scheduled event. In a payload,
+<aws.scheduler.scheduled-time> is replaced by the time of the tick.`,
+		Example: "  rubato schedule add cleanup \"*/5 * * * *\" --function sweep\n" +
+			"  rubato schedule add report \"0 9 * * MON-FRI\" --function mail:live \\\n" +
+			"    --time-zone Europe/Berlin --payload '{\"to\": \"sales\"}'",
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Args: func(cmd *cobra.Command, a []string) error {
+			if len(a) > 2 {
+				return usage(`got %d arguments: put the expression in quotes, such as "*/5 * * * *"`, len(a))
+			}
+			return cobra.ExactArgs(2)(cmd, a)
+		},
+		RunE: func(cmd *cobra.Command, a []string) (err error) {
+			if s.Cron = a[1]; s.Function == "" {
+				return usage("--function is required: the function to call")
+			}
+			if s.Payload, err = schedulePayload(cmd.InOrStdin(), s.Payload, file); err != nil {
+				return err
+			}
+			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+				added, err := c.PutSchedule(ctx, a[0], s)
+				if err != nil {
+					return err
+				}
+				for _, w := range added.Warnings {
+					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+				}
+				return showText(cmd, g.output, added, fmt.Sprintf("Schedule %s calls %s in zone %s.\n%s",
+					added.Name, added.Function, added.Zone, nextTicks(&added)))
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&s.Function, "function", "", "function to call: NAME, NAME:VERSION or NAME:ALIAS")
+	f.StringVar(&s.TimeZone, "time-zone", "", "IANA time zone, such as Europe/Berlin (default UTC)")
+	f.StringVar(&s.Payload, "payload", "", "payload of each call, up to 16 KiB of text")
+	f.StringVar(&file, "payload-file", "", `read the payload from a file ("-": standard input)`)
+	f.BoolVar(&s.Overlap, "overlap", false, "start a run even if the previous one has not completed")
+	f.StringVar(&s.Zone, "zone", "",
+		"zone whose leader fires it (default: unchanged, the function's only zone, or the gateway's)")
+	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		if name == "timezone" || name == "tz" {
+			name = "time-zone"
+		}
+		return pflag.NormalizedName(name)
+	})
+	_ = cmd.RegisterFlagCompletionFunc("zone", g.zoneNames) // the flags exist
+	_ = cmd.RegisterFlagCompletionFunc("function",
+		func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
+			return g.functionNames(cmd, nil, begun)
+		})
+	return cmd
+}
+
+// schedulePayload returns the text of --payload or of --payload-file.
+func schedulePayload(stdin io.Reader, text, file string) (string, error) {
+	if file != "" {
+		if text != "" {
+			return "", usage("both --payload and --payload-file are set: use only one")
+		}
+		b, err := readFile(stdin, file, api.MaxSchedulePayload)
+		if err != nil {
+			return "", fmt.Errorf("read payload: %w", err)
+		}
+		text = string(bytes.TrimPrefix(b, []byte("\uFEFF")))
+	}
+	if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
+		return "", usage("the payload is binary or UTF-16: want UTF-8 text")
+	}
+	return text, nil
+}
+
+func newSchedules(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "schedules [NAME]", Short: "List schedules with their last result and next tick",
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: g.scheduleNames,
+		Long: `List the schedules of all zones. Times are in each schedule's time zone. Columns include:
+
+  LAST TICK  the tick of the last completed run
+  RESULT     its result: ok or an error code; "?" if the zone did not reply
+  SKIPPED    ticks missed in a long outage, and ticks that would have
+             overlapped the previous run
+
+With NAME, also show the payload, the IDs of the calls, and the last error.`,
+		Example: "  rubato schedules\n  rubato schedules cleanup",
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			if len(a) == 0 {
+				all, err := c.Schedules(ctx)
+				if err != nil {
+					return err
+				}
+				return showSchedules(cmd, g.output, all, all...)
+			}
+			s, err := c.Schedule(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			if err = showSchedules(cmd, g.output, s, s); g.output == "table" {
+				printSchedule(cmd.OutOrStdout(), &s)
+			}
+			return err
+		}),
+	}
+}
+
+func (g *globals) scheduleNames(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return offer(g, cmd, a, "schedules", func(all []client.Schedule) (names []string) {
+		for i := range all {
+			names = append(names, all[i].Name)
+		}
+		return names
+	})
+}
+
+func tickTime(t time.Time) string { return t.Format("2006-01-02 15:04:05 -07:00") }
+
+// showSchedules prints v as JSON, or all as a table.
+func showSchedules(cmd *cobra.Command, output string, v any, all ...client.Schedule) error {
+	var notes []string
+	heading := "SCHEDULE\tEXPRESSION\tTIME ZONE\tFUNCTION\tZONE\tLAST TICK\tRESULT\tSKIPPED\tNEXT TICK"
+	err := show(cmd, output, v, heading, func(row func(...any)) {
+		for i := range all {
+			s := &all[i]
+			last, result, skipped := scheduleState(s)
+			next := "-"
+			if len(s.Next) > 0 {
+				next = s.Next[0].Format(time.DateTime)
+			}
+			row(s.Name, oneLine(s.Cron), cmp.Or(s.TimeZone, "UTC"), s.Function, s.Zone, last, result, skipped, next)
+			if s.Problem != "" {
+				notes = append(notes, fmt.Sprintf("schedule %s cannot run: %s", s.Name, s.Problem))
+			}
+			note := fmt.Sprintf("results in zone %s are unknown: %s", s.Zone, s.StateError)
+			if s.StateError != "" && !slices.Contains(notes, note) {
+				notes = append(notes, note)
+			}
+		}
+	})
+	for _, note := range notes {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", note)
+	}
+	return err
+}
+
+func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// scheduleState returns the cells that the schedule's leader knows.
+func scheduleState(s *client.Schedule) (last, result, skipped string) {
+	if s.StateError != "" {
+		return "?", "?", "?"
+	}
+	last, result = "-", "-"
+	switch {
+	case s.Last != nil:
+		if last, result = s.Last.Tick.Format(time.DateTime), s.Last.Result; s.Running != nil {
+			result += " (next running)"
+		}
+	case s.Running != nil:
+		last, result = s.Running.Tick.Format(time.DateTime), "running"
+	}
+	var counts []string
+	if s.Missed > 0 {
+		counts = append(counts, fmt.Sprint(s.Missed, " missed"))
+	}
+	if s.Overlapped > 0 {
+		counts = append(counts, fmt.Sprint(s.Overlapped, " overlapped"))
+	}
+	return last, result, cmp.Or(strings.Join(counts, ", "), "0")
+}
+
+func printSchedule(w io.Writer, s *client.Schedule) {
+	fmt.Fprintln(w)
+	if s.Payload != "" {
+		fmt.Fprintln(w, "Payload:", strings.TrimSpace(s.Payload))
+	}
+	if s.Overlap {
+		fmt.Fprintln(w, "Runs may overlap.")
+	}
+	if r := s.Running; r != nil {
+		fmt.Fprintf(w, "Running: call %s, for %s\n", r.ID, tickTime(r.Tick))
+	}
+	if r := s.Last; r != nil {
+		fmt.Fprintf(w, "Last run: call %s, %s\n", r.ID, cmp.Or(r.Message, r.Result))
+	}
+	fmt.Fprint(w, nextTicks(s))
+}
+
+func nextTicks(s *client.Schedule) string {
+	text := fmt.Sprintf("Next ticks (%s):\n", cmp.Or(s.TimeZone, "UTC"))
+	for _, t := range s.Next {
+		text += fmt.Sprintf("  %s %s\n", t.Format("Mon"), tickTime(t))
+	}
+	return text
+}
+
+// printSchedulesOf names the schedules that call a function.
+func printSchedulesOf(ctx context.Context, cmd *cobra.Command, c *client.Client, function string) {
+	all, err := c.Schedules(ctx)
+	if err != nil && !errors.Is(err, api.ErrNotFound) { // older gateways do not have the route
+		fmt.Fprintf(cmd.ErrOrStderr(), "schedules are unavailable: %v\n", err)
+	}
+	var found []string
+	for i := range all {
+		if name, _, _ := strings.Cut(all[i].Function, ":"); name == function {
+			found = append(found, fmt.Sprintf("%s (%s)", all[i].Name, oneLine(all[i].Cron)))
+		}
+	}
+	if found != nil {
+		fmt.Fprintf(cmd.OutOrStdout(), "\nSchedules: %s\n", strings.Join(found, ", "))
+	}
+}

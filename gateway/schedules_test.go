@@ -1,0 +1,82 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
+)
+
+// scheduleMap is a ScheduleStore.
+type scheduleMap map[string]api.Resource
+
+func (m scheduleMap) Resource(kind api.ResourceKind, tenant, name string) (api.Resource, bool) {
+	r, ok := m[api.ResourceKey(kind, tenant, name)]
+	return r, ok
+}
+
+func (m scheduleMap) Resources(_ api.ResourceKind, tenant string) []api.Resource {
+	return slices.DeleteFunc(slices.Collect(maps.Values(m)), func(r api.Resource) bool { return r.Tenant != tenant })
+}
+
+func (m scheduleMap) SetResource(_ context.Context, r api.Resource, _ string) error {
+	m[r.Key()] = r
+	return nil
+}
+
+func newScheduleFixture(t *testing.T) (*fixture, scheduleMap) {
+	d, store := newFixture(t, "off"), scheduleMap{}
+	deps := d.deps()
+	deps.Schedules, deps.Admin = store, admintest.New("test", func(to, _, _ string) (string, error) {
+		switch to {
+		case "coordinator":
+			return `{"zones": [{"name": "far"}, {"name": "old"}]}`, nil
+		case "old":
+			return "", fmt.Errorf("%w: unknown query", api.ErrInvalid)
+		case "far":
+			return "", fmt.Errorf("%w: no link", api.ErrUnavailable)
+		}
+		return `{}`, nil
+	})
+	d.serve(t, deps)
+	return d, store
+}
+
+func TestSinceChangesOnlyWithTheTicksOrTheZone(t *testing.T) {
+	t.Parallel()
+	d, store := newScheduleFixture(t)
+	for body, restarts := range map[string]bool{
+		`"cron": "@daily"`: false, `"cron": "@daily", "payload": "x", "overlap": true, "since_ms": 5`: false,
+		`"cron": "@hourly"`: true, `"cron": "@daily", "time_zone": "Asia/Tokyo"`: true,
+		`"cron": "@daily", "zone": "far"`: true,
+	} {
+		const key = "schedule/default/s"
+		store[key] = api.Resource{Schedule: &api.Schedule{Cron: "@daily", Function: "f", Zone: "test", SinceMs: 1}}
+		d.want(d.do("PUT", "/v1/schedules/s", "", `{"function": "f", `+body+`}`), 200, `"next":["`)
+		if since := store[key].Schedule.SinceMs; (since != 1) != restarts {
+			t.Errorf("%s: since_ms is %d", body, since)
+		}
+	}
+}
+
+func TestSchedulesAreListedWithoutTheirZoneAndLimited(t *testing.T) {
+	t.Parallel()
+	d, store := newScheduleFixture(t)
+	const body = `{"function": "f", "cron": "@daily", "zone": "far"}`
+	d.want(d.do("PUT", "/v1/schedules/s", "", body), 200, `"warnings"`)
+	d.want(d.do("GET", "/v1/schedules", "", ""), 200, `"state_error":"unavailable: no link"`)
+	d.want(d.do("GET", "/v1/schedules/s", "", "", "X-Tenant: acme"), 404, "no schedule")
+	d.want(d.do("PUT", "/v1/schedules/s", "", strings.Replace(body, "far", "old", 1)), 200,
+		"cannot run now: upgrade the schedulers of zone old")
+	for i := range maxSchedules - 1 {
+		store[fmt.Sprint(i)] = api.Resource{Tenant: "default"}
+	}
+	d.want(d.do("PUT", "/v1/schedules/more", "", body), 429, "1000 schedules")
+	d.want(d.do("PUT", "/v1/schedules/s", "", body), 200, "")
+	d.want(d.do("PUT", "/v1/schedules/more", "", body, "X-Tenant: acme"), 200, "")
+}

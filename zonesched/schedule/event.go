@@ -1,0 +1,113 @@
+package schedule
+
+import (
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/cron"
+)
+
+// Definition is a schedule of this zone.
+type Definition struct {
+	Tenant, Name string
+	api.Schedule
+	// Expr is nil if this release cannot parse the expression. Invalid then says why.
+	Expr    *cron.Expr
+	Invalid error
+}
+
+func (d *Definition) key() string { return d.Tenant + "/" + d.Name }
+
+// EventKind is the type of an Event.
+type EventKind uint8
+
+const (
+	// EvWake only tells the time.
+	EvWake EventKind = iota
+	// EvDefinitions has all schedules of the zone.
+	EvDefinitions
+	// EvDone is the outcome of an action. ActCount has none.
+	EvDone
+)
+
+// Event is an input of Core.Step.
+type Event struct {
+	Kind        EventKind
+	Definitions []Definition
+
+	Action *Action
+	Err    error
+	// Found is the first of ActLookUp's ticks whose call the queue knows, or 0. Result is nil while it is pending.
+	Found  int64
+	Result *wire.Answer
+}
+
+// ActionKind is the type of an Action.
+type ActionKind uint8
+
+const (
+	// ActFire queues Call, for the tick in Ticks.
+	ActFire ActionKind = iota
+	// ActLookUp looks up the calls of Ticks in order, until the queue knows one.
+	ActLookUp
+	// ActSave replaces the stored states with States.
+	ActSave
+	// ActCount reports that Count ticks had Outcome.
+	ActCount
+)
+
+// Outcome is what became of a tick.
+type Outcome uint8
+
+// The outcomes of ticks.
+const (
+	Queued     Outcome = iota
+	Missed             // in an outage longer than MaxCatchUp
+	Overlapped         // the previous run had not completed
+	Rejected           // the function, version or alias does not exist
+	Outcomes           // their number
+)
+
+func (o Outcome) String() string { return [...]string{"queued", "missed", "overlapped", "rejected"}[o] }
+
+// Action is an output of Core.Step. The core does not change it afterwards.
+type Action struct {
+	Kind         ActionKind
+	Tenant, Name string
+	Ticks        []int64 // in Unix ms
+	Call         *api.Invocation
+	States       map[string]State
+	Outcome      Outcome
+	Count        uint64
+
+	entry *entry
+}
+
+// State is what outlives a leader. Its JSON is a stored format. Times are Unix ms.
+type State struct {
+	// SinceMs is the definition's. The counts restart when it changes.
+	SinceMs int64 `json:"since_ms"`
+	// ThroughMs is the time up to which all ticks were queued or skipped.
+	ThroughMs int64 `json:"through_ms"`
+	// Pending are the oldest and the newest run that are not known to have completed.
+	Pending    []Run  `json:"pending,omitempty"`
+	Last       *Run   `json:"last,omitempty"` // the last completed run; never modified
+	Missed     uint64 `json:"missed,omitempty"`
+	Overlapped uint64 `json:"overlapped,omitempty"`
+}
+
+// Run is the call of a tick.
+type Run struct {
+	ID       string `json:"id"`
+	TickMs   int64  `json:"tick_ms"`
+	QueuedMs int64  `json:"queued_ms,omitempty"`
+	// Result is "ok", an error code, or "unknown" if the record expired unseen. It is empty while the run is pending.
+	Result  string `json:"result,omitempty"`
+	Message string `json:"message,omitempty"`
+}
+
+// Status is a schedule as its leader sees it.
+type Status struct {
+	State
+	// Problem says why ticks are delayed, or is empty.
+	Problem string `json:"problem,omitempty"`
+}

@@ -1,0 +1,199 @@
+// Package schedule decides when a zone's leader fires its schedules. It is a plain state machine: no goroutines, no
+// clock, no I/O. Package ticker is its shell. Not safe for concurrent use.
+//
+// A tick is first queued as an asynchronous call with a derived ID, and stored later. So a crash loses no tick, and the
+// next leader finds those in the queue that were not stored. That lets one write cover many ticks of all schedules.
+// Times are wall-clock times, without a monotonic reading.
+package schedule
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/internal/timerheap"
+)
+
+const (
+	// MaxCatchUp is how late a tick may be queued. If one is later, only the latest due tick runs.
+	MaxCatchUp = 5 * time.Minute
+	// maxRewind is how far the clock may go back without repeating ticks. Beyond it, the old time counts as wrong:
+	// otherwise a clock that was once years ahead would stop all schedules for years.
+	maxRewind = time.Hour
+	// failoverGrace is how long a new leader waits for a pending run before it skips ticks. The queue needs
+	// async.ack_wait to redeliver a run, and nodes need time to report.
+	failoverGrace = 10 * time.Second
+	retryDelay    = time.Second
+
+	// saveInterval is the least time between two writes. After a long outage the queue has forgotten its results, and
+	// only the stored state keeps the latest tick from running again. So urgentSaveInterval applies to a tick that stays
+	// the latest for longer than MaxCatchUp.
+	saveInterval       = 10 * time.Second
+	urgentSaveInterval = 2 * time.Second
+	// refreshInterval is the longest time between two writes. A replaced leader may have overwritten the states.
+	refreshInterval = 10 * time.Minute
+	// orphanTTL is how long a stored state without a schedule is kept, since this leader's catalog may be behind.
+	orphanTTL = time.Hour
+)
+
+// Core has the schedules of one leader's term.
+type Core struct {
+	entries map[string]*entry
+	orphans map[string]State
+	timers  timerheap.Heap // by key; entries with an action in progress have none
+	out     []Action
+
+	started, now    time.Time
+	savedAt, saveAt time.Time // saveAt is zero if no write is planned
+	dirty, saving   bool
+}
+
+// New returns a core without schedules. stored are the states of the last ActSave, by any leader.
+func New(now time.Time, stored map[string]State) *Core {
+	c := &Core{entries: map[string]*entry{}, orphans: maps.Clone(stored), started: now, now: now}
+	if len(stored) > 0 {
+		c.saveAt = now.Add(refreshInterval)
+	}
+	return c
+}
+
+// Step handles an event, and appends the resulting actions to out.
+func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
+	rewound := now.Before(c.now)
+	c.now, c.out = now, out
+	if rewound {
+		c.rewind()
+	}
+	switch {
+	case ev.Kind == EvDefinitions:
+		c.define(ev.Definitions)
+	case ev.Kind == EvDone && ev.Action.Kind == ActSave:
+		if c.saving = false; ev.Err != nil {
+			c.changed(urgentSaveInterval)
+		}
+	case ev.Kind == EvDone:
+		if e := ev.Action.entry; c.entries[e.key()] == e { // otherwise it was deleted meanwhile
+			c.done(e, ev)
+		}
+	}
+	for t := range c.timers.Expired(now) {
+		c.advance(c.entries[t.ID])
+	}
+	if !c.saving && !c.saveAt.IsZero() && !now.Before(c.saveAt) {
+		c.save()
+	}
+	out, c.out = c.out, nil
+	return out
+}
+
+// Until returns how long the core can do without an event.
+func (c *Core) Until(now time.Time) time.Duration {
+	if c.saving || c.saveAt.IsZero() {
+		return c.timers.Until(now)
+	}
+	return min(c.timers.Until(now), max(c.saveAt.Sub(now), 0))
+}
+
+// wake has advance called in this step.
+func (c *Core) wake(e *entry) {
+	if !e.busy {
+		c.timers.Set(e.key(), 0, c.now)
+	}
+}
+
+// rewind plans again after the clock has gone back.
+func (c *Core) rewind() {
+	c.started = earlier(c.started, c.now)
+	if c.savedAt = earlier(c.savedAt, c.now); !c.saveAt.IsZero() {
+		c.saveAt = earlier(c.saveAt, c.now.Add(saveInterval))
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.entries)) {
+		e := c.entries[key]
+		e.checkedAt, e.retryAt = time.Time{}, time.Time{}
+		c.wake(e)
+	}
+}
+
+func (c *Core) define(all []Definition) {
+	gone := maps.Clone(c.entries)
+	for _, d := range all {
+		key := d.key()
+		delete(gone, key)
+		e := c.entries[key]
+		if e == nil {
+			e = &entry{state: c.orphans[key], unsure: true}
+			c.entries[key] = e
+			delete(c.orphans, key)
+		}
+		if e.Definition = d; e.state.SinceMs != d.SinceMs {
+			e.state.SinceMs, e.state.Missed, e.state.Overlapped = d.SinceMs, 0, 0
+		}
+		c.wake(e)
+	}
+	for key := range gone {
+		delete(c.entries, key)
+		c.timers.Remove(key)
+		c.changed(urgentSaveInterval)
+	}
+}
+
+// changed plans a write, at the given interval after the last one.
+func (c *Core) changed(interval time.Duration) {
+	if at := c.savedAt.Add(interval); c.saveAt.IsZero() || at.Before(c.saveAt) {
+		c.saveAt = at
+	}
+	c.dirty = true
+}
+
+func (c *Core) save() {
+	if c.now.Sub(c.started) >= orphanTTL {
+		c.orphans = nil
+	}
+	states := c.states()
+	c.saving, c.dirty, c.savedAt, c.saveAt = true, false, c.now, time.Time{}
+	if len(states) > 0 {
+		c.saveAt = c.now.Add(refreshInterval)
+	}
+	c.out = append(c.out, Action{Kind: ActSave, States: states})
+}
+
+func (c *Core) states() map[string]State {
+	states := make(map[string]State, len(c.entries))
+	maps.Copy(states, c.orphans)
+	for key, e := range c.entries {
+		if e.state.ThroughMs != 0 {
+			states[key] = e.snapshot()
+		}
+	}
+	return states
+}
+
+// Unsaved returns the states, and whether they may differ from the stored ones. It is for the end of a term.
+func (c *Core) Unsaved() (map[string]State, bool) { return c.states(), c.dirty || c.saving }
+
+// Len returns the number of schedules.
+func (c *Core) Len() int { return len(c.entries) }
+
+// Statuses returns a tenant's schedules by name.
+func (c *Core) Statuses(tenant string) map[string]Status {
+	out := map[string]Status{}
+	for _, e := range c.entries {
+		if e.Tenant != tenant {
+			continue
+		}
+		s := Status{State: e.snapshot()}
+		if err := cmp.Or(e.Invalid, e.problem); err != nil {
+			s.Problem = clip(err.Error())
+		}
+		out[e.Name] = s
+	}
+	return out
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,52 @@
+package ticker
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/zonesched/schedule"
+)
+
+// stored is the content of the object.
+type stored struct {
+	Schedules map[string]schedule.State `json:"schedules"` // by "tenant/name"
+}
+
+func (t *Ticker) load(ctx context.Context) (map[string]schedule.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
+	defer cancel()
+	body, _, err := t.deps.Objects.Get(ctx, objectstore.ZoneSchedulesKey(t.zone))
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }()
+	b, err := io.ReadAll(body)
+	if err != nil {
+		return nil, err
+	}
+	var s stored
+	if err := json.Unmarshal(b, &s); err != nil { // a retry would not help
+		t.deps.Log.Error("the stored last ticks are unreadable: each schedule may repeat its latest tick", "err", err)
+		return nil, nil
+	}
+	return s.Schedules, nil
+}
+
+func (t *Ticker) save(ctx context.Context, states map[string]schedule.State) error {
+	key := objectstore.ZoneSchedulesKey(t.zone)
+	if len(states) == 0 {
+		return t.deps.Objects.Delete(ctx, key)
+	}
+	b, err := json.Marshal(stored{states})
+	if err == nil {
+		_, err = t.deps.Objects.Put(ctx, key, bytes.NewReader(b))
+	}
+	return err
+}

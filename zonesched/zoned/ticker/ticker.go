@@ -1,0 +1,237 @@
+// Package ticker fires the schedules of a zone while this scheduler leads. It is the shell of package schedule: it
+// queues calls, looks up their results, and stores the states of all schedules in one object of the zone's site. It
+// decides nothing. zoned calls it. Ticker is safe for concurrent use.
+package ticker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/cron"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/zonesched/schedule"
+)
+
+const (
+	// maxRequests limits concurrent actions on the queue. Further ones wait.
+	maxRequests = 32
+	// actionTimeout limits one action, and flushTimeout the write at the end of a term.
+	actionTimeout = 15 * time.Second
+	flushTimeout  = 2 * time.Second
+	// clockInterval is the longest time without a look at the wall clock, since timers do not notice when it is set.
+	clockInterval = time.Second
+	// maxPause is the time without a step after which the states are read again: another leader may have fired ticks.
+	maxPause = time.Minute
+	// loadInterval is the time between attempts to read the states. No tick fires until that succeeds.
+	loadInterval = 500 * time.Millisecond
+)
+
+// Queue has the zone's asynchronous calls.
+type Queue interface {
+	// InvokeAsync stores a call. A call that it gets twice runs once.
+	InvokeAsync(ctx context.Context, inv *api.Invocation) error
+	// Result returns api.ErrNotFound for a call that is neither pending nor has a record.
+	Result(ctx context.Context, tenant, id string) (a *wire.Answer, pending bool, err error)
+}
+
+// Deps are what a Ticker uses of its scheduler.
+type Deps struct {
+	Log     *slog.Logger
+	Queue   Queue
+	Objects objectstore.Store // of this site
+	// Schedules returns those of all zones. Changed has a value after they may have changed.
+	Schedules func() []api.Resource
+	Changed   <-chan struct{}
+}
+
+// Ticker fires the schedules of one zone.
+type Ticker struct {
+	zone     string
+	deps     Deps
+	running  chan struct{} // semaphore of Run
+	requests chan struct{} // semaphore; see maxRequests
+	ticks    [schedule.Outcomes]atomic.Uint64
+	warnings rate.Sometimes
+	parsed   map[[2]string]schedule.Definition // by expression and time zone; owned by Run
+
+	mu   sync.Mutex
+	core *schedule.Core // nil unless Run has read the states
+}
+
+// New returns a Ticker that does not run yet.
+func New(zone string, deps Deps) *Ticker {
+	return &Ticker{
+		zone: zone, deps: deps, running: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests),
+		warnings: rate.Sometimes{Interval: time.Minute},
+	}
+}
+
+// Run fires schedules until ctx is done, and then stores what is unsaved. It first waits for an earlier Run.
+func (t *Ticker) Run(ctx context.Context) {
+	if !tasks.Send(ctx, t.running, struct{}{}) {
+		return
+	}
+	defer func() { <-t.running }()
+	for ctx.Err() == nil {
+		stored, err := t.load(ctx)
+		if err != nil {
+			t.warn(ctx, "cannot read the last ticks of schedules, so none fires; retrying", err)
+			tasks.Sleep(ctx, loadInterval)
+			continue
+		}
+		core := schedule.New(wallClock(), stored)
+		paused := t.loop(ctx, core)
+		t.mu.Lock()
+		t.core = nil
+		t.mu.Unlock()
+		if states, unsaved := core.Unsaved(); unsaved && !paused {
+			flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
+			if err := t.save(flush, states); err != nil {
+				t.deps.Log.Warn("cannot store the last ticks of schedules", "err", err)
+			}
+			cancel()
+		}
+	}
+}
+
+func wallClock() time.Time { return time.Now().Round(0) }
+
+// loop steps the core until ctx is done, or until it finds that the process was paused.
+func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	var actions sync.WaitGroup
+	timer, outcomes := time.NewTimer(clockInterval), make(chan schedule.Event)
+	defer func() { timer.Stop(); cancel(); actions.Wait() }()
+	for ev, last := t.definitions(), wallClock(); ; {
+		now := wallClock()
+		if paused = now.Sub(last) > maxPause; paused || ctx.Err() != nil {
+			return paused
+		}
+		t.mu.Lock()
+		out := core.Step(now, &ev, nil)
+		t.core, last = core, now
+		t.mu.Unlock()
+		for _, a := range out {
+			if a.Kind == schedule.ActCount {
+				t.count(&a)
+			} else {
+				actions.Go(func() { tasks.Send(ctx, outcomes, t.carryOut(ctx, &a)) })
+			}
+		}
+		timer.Reset(min(core.Until(wallClock()), clockInterval))
+		select {
+		case ev = <-outcomes:
+		case <-t.deps.Changed:
+			ev = t.definitions()
+		case <-timer.C:
+			ev = schedule.Event{Kind: schedule.EvWake}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// definitions reads the zone's schedules from the catalog. It parses only new expressions.
+func (t *Ticker) definitions() schedule.Event {
+	ev, parsed := schedule.Event{Kind: schedule.EvDefinitions}, map[[2]string]schedule.Definition{}
+	for _, r := range t.deps.Schedules() {
+		if r.Schedule.Zone != t.zone {
+			continue
+		}
+		key := [2]string{r.Schedule.Cron, r.Schedule.TimeZone}
+		d, known := t.parsed[key]
+		if !known {
+			d, known = parsed[key]
+		}
+		if !known {
+			d.Expr, d.Invalid = cron.Parse(key[0], key[1])
+		}
+		parsed[key] = d
+		d.Tenant, d.Name, d.Schedule = r.Tenant, r.Name, *r.Schedule
+		ev.Definitions = append(ev.Definitions, d)
+	}
+	t.parsed = parsed
+	return ev
+}
+
+func (t *Ticker) carryOut(ctx context.Context, a *schedule.Action) schedule.Event {
+	ev := schedule.Event{Kind: schedule.EvDone, Action: a}
+	if a.Kind != schedule.ActSave {
+		if !tasks.Send(ctx, t.requests, struct{}{}) {
+			ev.Err = ctx.Err()
+			return ev
+		}
+		defer func() { <-t.requests }()
+	}
+	limited, cancel := context.WithTimeout(ctx, actionTimeout)
+	defer cancel()
+	switch a.Kind {
+	case schedule.ActFire:
+		ev.Err = t.deps.Queue.InvokeAsync(limited, a.Call)
+		t.warn(ctx, "cannot queue the tick of a schedule", ev.Err, "tenant", a.Tenant, "schedule", a.Name)
+	case schedule.ActLookUp:
+		ev.Found, ev.Result, ev.Err = t.lookUp(limited, a)
+	default:
+		ev.Err = t.save(limited, a.States)
+		t.warn(ctx, "cannot store the last ticks of schedules; retrying", ev.Err)
+	}
+	return ev
+}
+
+func (t *Ticker) lookUp(ctx context.Context, a *schedule.Action) (found int64, _ *wire.Answer, _ error) {
+	for _, tick := range a.Ticks {
+		result, _, err := t.deps.Queue.Result(ctx, a.Tenant, schedule.CallID(a.Tenant, a.Name, tick))
+		if !errors.Is(err, api.ErrNotFound) {
+			return tick, result, err
+		}
+	}
+	return 0, nil, nil
+}
+
+func (t *Ticker) warn(ctx context.Context, message string, err error, args ...any) {
+	if err != nil && ctx.Err() == nil {
+		t.warnings.Do(func() { t.deps.Log.Warn(message, append(args, "err", err)...) })
+	}
+}
+
+func (t *Ticker) count(a *schedule.Action) {
+	t.ticks[a.Outcome].Add(a.Count)
+	if a.Outcome == schedule.Missed {
+		t.deps.Log.Warn("a schedule has missed ticks; only the latest runs",
+			"tenant", a.Tenant, "schedule", a.Name, "missed", a.Count)
+	}
+}
+
+// Statuses returns a tenant's schedules in this zone, by name.
+func (t *Ticker) Statuses(tenant string) (map[string]schedule.Status, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.core == nil {
+		return nil, fmt.Errorf("%w: the leader of zone %s is starting or stopping, or cannot read its object store",
+			api.ErrUnavailable, t.zone)
+	}
+	return t.core.Statuses(tenant), nil
+}
+
+// Stats returns how many schedules this scheduler fires now, and its ticks since it started, by outcome.
+func (t *Ticker) Stats() (schedules int, ticks map[string]uint64) {
+	ticks = map[string]uint64{}
+	for o := range schedule.Outcomes {
+		ticks[o.String()] = t.ticks[o].Load()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.core != nil {
+		schedules = t.core.Len()
+	}
+	return schedules, ticks
+}

@@ -1,0 +1,99 @@
+package ticker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/objectstore/memstore"
+)
+
+// zone is a catalog, a store, and a queue whose calls complete at once.
+type zone struct {
+	store *memstore.Store
+
+	mu        sync.Mutex
+	schedules []api.Resource
+	calls     map[string]bool
+}
+
+func (z *zone) InvokeAsync(_ context.Context, inv *api.Invocation) error {
+	z.locked(func() { z.calls[inv.ID] = true })
+	return nil
+}
+
+func (z *zone) Result(_ context.Context, _, id string) (a *wire.Answer, _ bool, err error) {
+	err = api.ErrNotFound
+	z.locked(func() {
+		if z.calls[id] {
+			a, err = &wire.Answer{ID: id}, nil
+		}
+	})
+	return a, false, err
+}
+
+func (z *zone) locked(f func()) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	f()
+}
+
+// lead runs a Ticker until stop is called.
+func (z *zone) lead(t *testing.T, changed chan struct{}) (_ *Ticker, stop func()) {
+	ticker := New("z", Deps{
+		Log: slog.New(slog.DiscardHandler), Queue: z, Objects: z.store, Changed: changed,
+		Schedules: func() (all []api.Resource) { z.locked(func() { all = z.schedules }); return all },
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { ticker.Run(ctx) })
+	return ticker, func() { cancel(); running.Wait() }
+}
+
+func TestLeadersShareTicksAndRemoveTheirObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := &zone{store: memstore.New(1 << 20), calls: map[string]bool{}}
+		for name, s := range map[string]api.Schedule{
+			"here": {Zone: "z", Cron: "@every 1s"}, "elsewhere": {Zone: "y", Cron: "@every 1s"},
+			"newer": {Zone: "z", Cron: "@sunrise"},
+		} {
+			s.Function, s.SinceMs = "f", time.Now().UnixMilli()
+			z.schedules = append(z.schedules, api.Resource{Tenant: "t", Name: name, Schedule: &s})
+		}
+		_, stopFirst := z.lead(t, nil)
+		tasks.Sleep(t.Context(), 2500*time.Millisecond)
+		_, stopSecond := z.lead(t, nil)
+		tasks.Sleep(t.Context(), 3*time.Second)
+		stopFirst()
+		stopSecond()
+		if len(z.calls) != 5 {
+			t.Errorf("two leaders at once queued %d calls, want 5", len(z.calls))
+		}
+
+		clear(z.calls) // only the stored state remains
+		tasks.Sleep(t.Context(), 2*time.Second)
+		changed := make(chan struct{})
+		third, stop := z.lead(t, changed)
+		defer stop()
+		tasks.Sleep(t.Context(), 300*time.Millisecond)
+		all, err := third.Statuses("t")
+		if n, ticks := third.Stats(); err != nil || n != 2 || ticks["queued"] != 2 || all["newer"].Problem == "" {
+			t.Errorf("%d schedules, ticks %v, statuses %+v: %v", n, ticks, all, err)
+		}
+
+		z.locked(func() { z.schedules = nil })
+		changed <- struct{}{}
+		tasks.Sleep(t.Context(), 3*time.Second)
+		if _, err := z.store.Stat(t.Context(), objectstore.ZoneSchedulesKey("z")); !errors.Is(err, api.ErrNotFound) {
+			t.Errorf("the object remains without schedules: %v", err)
+		}
+	})
+}
