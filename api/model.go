@@ -137,10 +137,13 @@ func FunctionOf(tenant string, m *ServedModel) Function {
 func (f *Function) IsModel() bool { return f.Runtime == RuntimeModel }
 
 // SandboxKey names f's sandboxes in reports. It is Key, except for models: a server has one copy of each, which may
-// have been loaded before any tenant or version existed.
+// have been loaded before any tenant or version existed. With secrets, "~" and SecretsStamp follow the Key.
 func (f *Function) SandboxKey() string {
 	if f.IsModel() {
 		return ModelKey(CanonicalModel(f.Model))
+	}
+	if f.SecretsStamp != 0 {
+		return fmt.Sprintf("%s~%x", f.Key(), f.SecretsStamp)
 	}
 	return f.Key()
 }

@@ -241,7 +241,14 @@ type deployed struct {
 	Warnings []string `json:"warnings"`
 }
 
-func (c *Client) deploy(
+func (c *Client) deploy(ctx context.Context, f Function, idempotencyKey string, query url.Values) (deployed, error) {
+	if f.Secrets == nil {
+		f.Secrets = map[string]string{} // tells the gateway that this client knows secrets, and wants none
+	}
+	return c.putFunction(ctx, f, idempotencyKey, query)
+}
+
+func (c *Client) putFunction(
 	ctx context.Context, f Function, idempotencyKey string, query url.Values,
 ) (out deployed, err error) {
 	body := f
@@ -254,7 +261,9 @@ func (c *Client) deploy(
 	in := struct {
 		Function
 		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway rejects here
-	}{Function: body}
+		// Secrets is also sent if it is empty.
+		Secrets map[string]string `json:"secrets,omitzero"`
+	}{Function: body, Secrets: f.Secrets}
 	h := http.Header{}
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
@@ -262,7 +271,14 @@ func (c *Client) deploy(
 	r := request{method: http.MethodPut, path: path, header: h, again: idempotencyKey != ""}
 	if err = c.sendJSON(ctx, r, in, &out); len(f.Named) > 0 && rejectsField(err, "named") {
 		f.Named = nil // the function runs the same without it
-		return c.deploy(ctx, f, idempotencyKey, query)
+		return c.putFunction(ctx, f, idempotencyKey, query)
+	}
+	if rejectsField(err, "secrets") {
+		if f.Secrets == nil || len(f.Secrets) > 0 {
+			return out, withoutSecrets(err)
+		}
+		f.Secrets = nil
+		return c.putFunction(ctx, f, idempotencyKey, query)
 	}
 	if rejectsField(err, "s3") {
 		err = fmt.Errorf("the gateway runs an older release, which has no S3 stores: upgrade it: %w", err)

@@ -85,6 +85,7 @@ var beside = [][3]string{
 	{"internal/daemon", "internal/conf", "all commands share its flags and configuration"},
 	{"internal/daemon", "internal/ops", "all commands share its logging and signals"},
 	{"internal/sketch", "api", "it makes an api.Sketch"},
+	{"internal/keyring", "internal/durable", "a lost key file would make all secrets unreadable"},
 	{"internal/pack", "api", "it enforces the limits of artifacts"},
 	{"internal/profile", "api", "its errors are answers of daemons"},
 	{"internal/etcdtest", "internal/freeport", "an etcd that restarts needs the same port again"},
