@@ -103,7 +103,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	at, tcp := z.ln.Addr().(*net.TCPAddr)
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
 		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Deployer: z.Daemon.Catalog.Deployer(),
-		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(),
+		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(), Vault: z.Daemon.Vault,
 		Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),

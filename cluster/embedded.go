@@ -101,6 +101,9 @@ func Up(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := o.ensureSecretsKey(); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
 	c := &Cluster{log: o.Log, lock: lock}
 	if c.Servers, err = servers.Start(ctx, o.servers(), o.Log); err != nil {
 		return nil, errors.Join(err, lock.Close())

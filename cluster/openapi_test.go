@@ -70,6 +70,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 		succeeded: map[string]bool{},
 	}
 	c.deployments()
+	c.secrets()
 	c.objects()
 	c.calls()
 	c.functionURLs()
@@ -195,6 +196,18 @@ func (c *specClient) deployments() {
 	c.do(403, "listFunctions", "?all=1", "")
 	c.do(401, "listFunctions", "", "", "Authorization", "")
 	c.do(202, "prewarm", "sleep", `{"count": 1}`)
+}
+
+func (c *specClient) secrets() {
+	c.do(200, "setSecret", "db", "hunter2")
+	c.do(400, "setSecret", "db", "a\x00")
+	c.do(413, "setSecret", "db", strings.Repeat("x", 20_000))
+	c.do(200, "deployFunction", "orders?keep=true", `{"secrets": {"PASSWORD": "db"}}`)
+	c.do(200, "listSecrets", "", "")
+	c.do(409, "deleteSecret", "db", "")
+	c.do(200, "deployFunction", "orders?keep=true", `{"secrets": {"PASSWORD": ""}}`)
+	c.do(204, "deleteSecret", "db", "")
+	c.do(404, "deleteSecret", "db", "")
 }
 
 func (c *specClient) objects() {

@@ -46,6 +46,8 @@ type Report struct {
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
 	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
 	S3 []S3Report `json:"s3,omitempty"`
+	// Secrets is nil from releases without secrets.
+	Secrets *SecretsReport `json:"secrets,omitempty"`
 	// Errors says what could not be asked, by the name of the field. "link" is that between a site and its hub.
 	Errors map[string]string `json:"errors,omitempty"`
 }
@@ -146,7 +148,7 @@ func (z *Zone) report(ctx context.Context) any {
 	defer cancel()
 	r := &Report{
 		Site: z.cfg.Site, Zone: z.cfg.Zone.Zone, Scheduler: z.cfg.Zone.Name, Embedded: z.cfg.NATS.InProcess != nil,
-		Streams: z.streams(), Errors: map[string]string{},
+		Streams: z.streams(), Secrets: z.secretsReport(), Errors: map[string]string{},
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
 	var versions []api.Function

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -31,6 +32,8 @@ type deployment struct {
 	// Extras have the JSON names of package api, except for their tags: that name means labels of nodes here.
 	api.Extras
 	OwnerTags map[string]string `json:"owner_tags,omitempty"`
+	// Secrets replaces that of Extras, to tell an empty object from a missing one.
+	Secrets map[string]string `json:"secrets,omitzero"`
 }
 
 // functionView is a function as callers see it.
@@ -61,7 +64,7 @@ func view(f *api.Function) functionView {
 			PriceWeight: f.Objective.PriceWeight, MissWeight: f.Objective.MissWeight,
 			DelayOff: f.DelayOff, Idempotent: f.Idempotent, Env: f.Env,
 			Arch: f.Needs.Arch, Accelerator: f.Needs.Accelerator, Tags: f.Needs.Tags, MinWarm: f.MinWarm,
-			Extras: f.Extras, OwnerTags: f.Tags,
+			Extras: f.Extras, OwnerTags: f.Tags, Secrets: f.Secrets,
 		},
 	}
 }
@@ -69,6 +72,11 @@ func view(f *api.Function) functionView {
 func (d *deployment) function(tenant, name string, artifactBytes int64) api.Function {
 	extras := d.Extras
 	extras.Tags, extras.ModifiedMs = d.OwnerTags, 0 // not that of the version before
+	extras.Secrets = maps.Clone(d.Secrets)
+	maps.DeleteFunc(extras.Secrets, func(_, secret string) bool { return secret == "" })
+	if len(extras.Secrets) == 0 {
+		extras.Secrets = nil
+	}
 	return api.Function{
 		Tenant: tenant, Name: name, Runtime: d.Runtime, Artifact: d.Artifact, ArtifactBytes: artifactBytes,
 		MemoryMB: d.MemoryMB, Timeout: time.Duration(d.TimeoutMs) * time.Millisecond,
@@ -116,6 +124,9 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	if err := readJSON(r, &d); err != nil {
 		return nil, err
 	}
+	if err := checkKnowsSecrets(&d, &before, keep); err != nil {
+		return nil, err
+	}
 	if d.Runtime == api.RuntimeModel {
 		return nil, fmt.Errorf("%w: runtime model: models appear by themselves when an attached server has them",
 			api.ErrInvalid)
@@ -134,7 +145,7 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	if f.SingleServer && len(f.Sites) == 0 {
 		f.Sites = []string{s.zones.own}
 	}
-	if err := errors.Join(validate(&f), unsupported(&f)); err != nil {
+	if err := errors.Join(s.validate(&f), unsupported(&f)); err != nil {
 		return nil, err
 	}
 	if err := s.checkContent(r.Context(), &f); err != nil {
@@ -183,7 +194,7 @@ func (s *Functions) commit(ctx context.Context, f *api.Function, id string, chec
 
 // Deploy validates a function, checks that a node can run it, and makes it the newest version. It sets f.Version.
 func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID string) (err error) {
-	if err := validate(f); err != nil {
+	if err := s.validate(f); err != nil {
 		return err
 	}
 	if err := s.checkContent(ctx, f); err != nil {
@@ -196,8 +207,13 @@ func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID strin
 	return err
 }
 
-func validate(f *api.Function) error {
-	return errors.Join(f.Validate(), api.CheckEnv(f.Env), api.CheckReservedEnv(f.Runtime, f.Env), checkS3(f))
+func (s *Functions) validate(f *api.Function) error {
+	err := errors.Join(f.Validate(), api.CheckEnv(f.Env), api.CheckReservedEnv(f.Runtime, f.Env), checkS3(f),
+		f.CheckSecretVariables())
+	if err != nil {
+		return err
+	}
+	return s.secrets.checkExist(f)
 }
 
 // unsupported rejects settings that the catalogue can store, but that no part carries out. An owner would rely on them.

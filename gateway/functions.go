@@ -17,6 +17,7 @@ type Functions struct {
 	finder   Finder
 	store    objectstore.Store // has the artifacts
 	zones    zones
+	secrets  *secrets
 	names    *hostNames
 	log      *slog.Logger
 	checking chan struct{} // has a token for each running checkContent
@@ -86,6 +87,9 @@ func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
 	published := s.finder.Published(c.Tenant + "/" + r.PathValue("name"))
 	for i := range known {
 		v := view(&known[i])
+		if v.Secrets == nil && len(known[len(known)-1].Secrets) > 0 {
+			v.Secrets = map[string]string{} // so that a rollback can send it back, see checkKnowsSecrets
+		}
 		if v.Published = published.Has(v.Version); v.Published {
 			v.URL = s.names.url(r, target{v.Name, strconv.FormatUint(v.Version, 10), v.Tenant})
 		}

@@ -31,6 +31,7 @@ type Deps struct {
 	Catalog  Catalog
 	Deployer Deployer
 	Limiter  Limiter
+	Vault    Vault
 	Admin    *admin.Client
 	Objects  objectstore.Store // inputs, artifacts, payloads of asynchronous calls
 	// Results has payloads of synchronous calls, and results, if they are above api.InlineBytes. It deletes them by age.
@@ -97,7 +98,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
 		Functions: &Functions{
 			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
-			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter,
+			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter, secrets: &secrets{deps.Vault, finder, zones},
 		},
 		Objects: objects,
 		urls: &functionURLs{
@@ -163,6 +164,10 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/schedules/{name}", ok(schedules.get))
 	tenant("PUT /v1/schedules/{name}", ok(schedules.put))
 	tenant("DELETE /v1/schedules/{name}", noContent(schedules.delete))
+
+	tenant("GET /v1/secrets", ok(g.Functions.secrets.list))
+	tenant("PUT /v1/secrets/{name}", ok(g.Functions.secrets.put))
+	tenant("DELETE /v1/secrets/{name}", noContent(g.Functions.secrets.delete))
 
 	tenant("PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
 	tenant("GET /v1/artifacts/{digest}", g.Objects.statArtifact)

@@ -51,6 +51,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 	for schema, v := range map[string]any{
 		"Error": Error{}, "StartFailure": startFailure{}, "Invocation": state{}, "ObjectPage": objectPage{},
 		"Deployment": deployment{}, "Deployed": deployed{}, "Function": functionView{}, "Alias": api.Alias{},
+		"Secret":  secretView{},
 		"LogLine": wire.LogLine{}, "FunctionUse": api.FunctionUse{}, "FunctionRoutes": api.FunctionRoutes{},
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zonesched.NodeView{}, "Zone": admin.ZoneView{},

@@ -20,7 +20,7 @@ const (
 	EvHello
 	// EvFetched: ActFetch ended. Key, Err, and with Err also Outcome and Code (empty if the node is the cause).
 	EvFetched
-	// EvArtifact: ActFetchArtifact ended. Digest, Err, Outcome and Code as above, and with Err also Key (Fn.Key).
+	// EvArtifact: ActFetchArtifact ended. Digest, Err, Outcome and Code as above, and with Err also Key (SandboxKey).
 	EvArtifact
 	// EvPrepared: ActPrepare ended. The same fields.
 	EvPrepared
@@ -44,7 +44,7 @@ const (
 	EvAck
 	// EvFlush: empty all caches.
 	EvFlush
-	// EvRetire: a function version was replaced or deleted. Key (Function.Key), Epoch, Deleted.
+	// EvRetire: a function version was replaced or deleted. Key (Function.SandboxKey), Epoch, Deleted.
 	EvRetire
 	// EvDrain: accept no more calls, since the node stops.
 	EvDrain

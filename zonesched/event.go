@@ -64,12 +64,14 @@ const (
 	// EvStage: start sandboxes of a version that is about to be deployed; Zone.Staged has the outcome. Repeat it until
 	// then. ID names the deployment, and Functions has the version. Without Functions, the deployment was given up.
 	EvStage
+	// EvSecrets: secrets were set or deleted, or this scheduler's keys have changed. Secrets.
+	EvSecrets
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought", "stage",
+	"brought", "stage", "secrets",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
@@ -95,6 +97,7 @@ type Event struct {
 	Published  []api.Function
 	Deleted    []string
 	MaxRunning map[string]int
+	Secrets    []SecretState
 	Epoch      api.Epoch
 	Shares     []api.Share
 	Grant      *wire.Grant

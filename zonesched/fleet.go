@@ -17,6 +17,8 @@ type fleet struct {
 	rng *rand.Rand
 	// fns are the newest versions, by "tenant/name", and older ones that are published, by Function.Key.
 	fns map[string]*function
+	// secrets are those of all tenants, by their IDs.
+	secrets map[string]SecretState
 	// nodes are live and lost ones. A node's index is its place here. A new node takes the place of one that was lost
 	// long ago.
 	nodes []*node
@@ -47,6 +49,7 @@ func newFleet(cfg *Config, rng *rand.Rand) fleet {
 		objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, comeback: ewma{w: .1, v: .5, n: 2},
 		nearestMs: math.Inf(1), serverClasses: map[string]uint8{}, limits: limits{byName: map[string]*limit{}},
+		secrets: map[string]SecretState{},
 	}
 }
 

@@ -234,7 +234,7 @@ func (z *Zone) checkProfiles() error {
 	for _, f := range z.fleet.fns {
 		on := 0
 		for id, p := range z.fleet.profiles {
-			meets := p.labels.Meet(&f.needs) && mayRunIn(f.spec, z.cfg.Zone)
+			meets := p.labels.Meet(&f.needs) && mayRunIn(f.spec, z.cfg.Zone) && f.locked == ""
 			if f.fits[id] != meets || meets && (on >= len(f.on) || f.on[on] != p) {
 				return fmt.Errorf(
 					"function %s that needs %s and profile %d of %s: fits %v", f.id, &f.needs, id, &p.labels,

@@ -161,8 +161,12 @@ func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 		if s.h.fn != nil {
 			places = s.h.fn.spec.CallsPerSandbox()
 		}
+		key, _, stamped := strings.Cut(s.h.key, "~")
+		if stamped && s.h.fn == nil && s.idle+s.busy == 0 { // of earlier values of its secrets
+			continue
+		}
 		v.Sandboxes = append(v.Sandboxes, wire.SandboxReport{
-			Function: s.h.key, State: s.state, Idle: s.idle / places, MemoryMB: places * s.memMB,
+			Function: key, State: s.state, Idle: s.idle / places, MemoryMB: places * s.memMB,
 			Busy: api.ShareOf(s.idle+s.busy, places) - s.idle/places,
 		})
 	}

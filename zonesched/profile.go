@@ -102,7 +102,9 @@ func (fl *fleet) profileOf(l *api.Labels) *profile {
 	return p
 }
 
-func (f *function) suits(p *profile) bool { return !f.excluded && p.labels.Meet(&f.needs) }
+func (f *function) suits(p *profile) bool {
+	return !f.excluded && f.locked == "" && p.labels.Meet(&f.needs)
+}
 
 // meet checks whether f fits a new profile.
 func (f *function) meet(all []*profile, p *profile) {
@@ -242,6 +244,9 @@ func (p *profile) largestIn() int {
 func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	if f.excluded {
 		return api.CodeUnavailable, f.whyPinned(fl.cfg.Zone)
+	}
+	if f.locked != "" {
+		return api.CodeUnavailable, f.locked
 	}
 	fits := false
 	for _, p := range f.on {

@@ -118,14 +118,15 @@ func (z *Zone) newStage(now time.Time, id string, spec api.Function) *stage {
 		coldMs: ewma{w: .2}, prepMs: ewma{w: .2}, freshMs: ewma{w: .2},
 	}
 	s := &stage{id: id, f: f, want: max(spec.MinWarm, 1), beganAt: now, view: StageView{State: StageStarting}}
+	f.locked = z.fleet.stampSecrets(&spec)
 	current := z.fleet.fns[f.name]
 	if spec.Version = 1; current != nil {
 		spec.Version = current.spec.Version + 1
 	}
-	for z.fleet.holdingOf(spec.Key()).fn != nil {
+	for z.fleet.holdingOf(spec.SandboxKey()).fn != nil {
 		spec.Version++
 	}
-	f.key = spec.Key()
+	f.key = spec.SandboxKey()
 	f.h = z.fleet.holdingOf(f.key)
 	f.h.fn, f.h.art, f.h.layers = f, api.Hash(spec.Artifact), layersOf(&spec)
 	if current != nil {
@@ -180,7 +181,7 @@ func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 
 // lacksNode says why no node can stage f, however long it waits. It is empty if one can.
 func (f *function) lacksNode() string {
-	why := "no suitable node is live"
+	why := cmp.Or(f.locked, "no suitable node is live")
 	for _, p := range f.on {
 		for _, n := range p.nodes {
 			switch {

@@ -109,6 +109,9 @@ func (z *Zone) Kinds(limit int) []api.NodeKind {
 			runs[r] = true
 		}
 	}
+	if z.fleet.lacksKey() { // so the coordinator connects this zone with one that has the key
+		delete(runs, api.RunsSecrets)
+	}
 	var out []api.NodeKind
 	for _, p := range z.fleet.profiles {
 		k := api.NodeKind{MemoryMB: min(p.largestIn(), asked.MemoryMB)}

@@ -123,6 +123,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.models++
 	case EvFunctions:
 		out = z.functions(now, ev, out)
+	case EvSecrets:
+		z.secretsChanged(ev.Secrets)
 	case EvLead:
 		out = z.lead(now, ev.Epoch, ev.Resumed, out)
 	case EvDepose:

@@ -125,13 +125,13 @@ func (e *Entry) version() int {
 
 // ForReader returns the newest version that a scheduler runs rightly if it reads this version of the log; nil if there
 // is none. So zones with older schedulers keep what they can run. But they get no version from before a pin: it would
-// run in a zone that the owner has excluded.
+// run in a zone that the owner has excluded. Nor one from before secrets, which may have a password that was replaced.
 func (f *FunctionVersions) ForReader(reads int) *api.Function {
 	for i := len(f.Versions) - 1; i >= 0; i-- {
 		if RunsFrom(&f.Versions[i]) <= max(reads, 1) {
 			return &f.Versions[i]
 		}
-		if len(f.Versions[i].Sites) > 0 {
+		if len(f.Versions[i].Sites)+len(f.Versions[i].Secrets) > 0 {
 			break
 		}
 	}

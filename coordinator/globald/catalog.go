@@ -52,7 +52,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.self.raft.Apply(ctx, cmd)
 	}
-	if err := s.checkKeepsS3(cmd.Function, c.Reads); err != nil {
+	if err := s.checkKeepsSettings(cmd.Function, c.Reads); err != nil {
 		return catalog.Result{}, err
 	}
 	s.artifacts.Naming.RLock()

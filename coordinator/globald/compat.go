@@ -45,21 +45,28 @@ func deploy(ctx context.Context, log *slog.Logger, cmd catalog.Command,
 	return apply(ctx, cmd)
 }
 
-// checkKeepsS3 rejects a new version from a gateway of 1a12ec2b or earlier, if the function has an S3 store. That
-// gateway does not see the setting, so it would remove it without its owner's knowledge.
-func (s *catalogService) checkKeepsS3(f *api.Function, senderReads int) error {
+// checkKeepsSettings rejects a new version from a gateway of 1a12ec2b or earlier, if the function has an S3 store or
+// secrets. That gateway does not see these settings, so it would remove them without their owner's knowledge.
+func (s *catalogService) checkKeepsSettings(f *api.Function, senderReads int) error {
 	if senderReads > 0 {
 		return nil
 	}
-	store := ""
+	var lost []string
 	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {
-		if known := c.Function(f.Tenant, f.Name); known != nil && known.Current() != nil {
-			store = known.Current().S3
+		known := c.Function(f.Tenant, f.Name)
+		if known == nil || known.Current() == nil {
+			return
+		}
+		if store := known.Current().S3; store != "" {
+			lost = append(lost, "the S3 store "+store)
+		}
+		if len(known.Current().Secrets) > 0 {
+			lost = append(lost, "secrets")
 		}
 	})
-	if err == nil && store != "" {
-		err = fmt.Errorf("%w: function %s has the S3 store %s, which this gateway would remove, because it runs an "+
-			"older release. Deploy through an upgraded gateway", api.ErrInvalid, f.Name, store)
+	if err == nil && len(lost) > 0 {
+		err = fmt.Errorf("%w: function %s has %s, which this gateway would remove, because it runs an older release. "+
+			"Deploy through an upgraded gateway", api.ErrInvalid, f.Name, strings.Join(lost, " and "))
 	}
 	return err
 }

@@ -56,12 +56,13 @@ func TestNewFunctionsAreHeldAndIsolated(t *testing.T) {
 	}
 }
 
-func TestOlderGatewaysCannotRemoveAnS3Store(t *testing.T) {
+func TestOlderGatewaysCannotRemoveSettings(t *testing.T) {
+	var secrets map[string]string
 	b := newBed(t, 1, quick, nil)
 	b.artifact(function("f"))
 	deploy := func(id, store string, reads int) wire.Reply {
 		f := function("f")
-		f.S3 = store
+		f.S3, f.Secrets = store, secrets
 		raw, err := catalog.EncodeCommand(catalog.Command{Kind: catalog.PutFunction, RequestID: id, Function: f})
 		if err != nil {
 			t.Fatal(err)
@@ -75,5 +76,15 @@ func TestOlderGatewaysCannotRemoveAnS3Store(t *testing.T) {
 	deploy("c", "", catalog.LogVersion)
 	if r := deploy("d", "", 0); r.Version != 3 {
 		t.Errorf("after the store was removed, an older gateway got %+v", r)
+	}
+	secrets = map[string]string{"A": "a"}
+	deploy("e", "", catalog.LogVersion)
+	secrets = nil
+	if r := deploy("f", "", 0); r.Code != api.CodeInvalid || !strings.Contains(r.Message, "has secrets") {
+		t.Errorf("an older gateway got %+v", r)
+	}
+	pull := &wire.CatalogPull{Zone: "z", Reads: 3}
+	if ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, pull); len(ch.Functions) > 0 {
+		t.Errorf("an older scheduler got %+v", ch.Functions)
 	}
 }

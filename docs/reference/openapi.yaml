@@ -31,6 +31,7 @@ tags:
   - {name: Objects, description: Store input objects.}
   - {name: Functions, description: Deploy and inspect functions.}
   - {name: Schedules, description: Call functions at fixed times.}
+  - {name: Secrets, description: Store passwords and keys for functions.}
   - {name: Operations, description: Operate zones and nodes.}
   - {name: Health, description: Probes and metrics.}
 
@@ -1001,6 +1002,57 @@ paths:
         '204': {description: Deleted. Queued calls still run.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+
+  /v1/secrets:
+    get:
+      operationId: listSecrets
+      tags: [Secrets]
+      summary: List secrets, without their values
+      responses:
+        '200':
+          description: The tenant's secrets, by name.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Secret'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/secrets/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+    put:
+      operationId: setSecret
+      tags: [Secrets]
+      summary: Add a secret or change its value
+      description: >-
+        A new value restarts the sandboxes that use it. The response waits up to 3 s until the leaders
+        of all zones have it.
+      parameters:
+        - name: force
+          in: query
+          description: Store it although the gateway's key decrypts none of the stored secrets.
+          schema: {type: boolean, default: false}
+      requestBody:
+        required: true
+        description: The value, which is stored unchanged. Up to 16 KiB of UTF-8 without NUL.
+        content: {'*/*': {}}
+      responses:
+        '200': {description: Stored., content: {application/json: {schema: {$ref: '#/components/schemas/Secret'}}}}
+        '400':
+          $ref: '#/components/responses/Error'
+          description: The name or value is invalid, or the gateway's key is missing or different.
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '413': {$ref: '#/components/responses/Error', description: The value is too large.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteSecret
+      tags: [Secrets]
+      summary: Delete a secret
+      parameters:
+        - $ref: '#/components/parameters/ChangeKey'
+      responses:
+        '204': {description: Deleted.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such secret.}
+        '409': {$ref: '#/components/responses/Error', description: A newest or published version uses it.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/nodes:
@@ -1682,6 +1734,14 @@ components:
         s3:
           type: string
           description: A store in the nodes' `s3_stores`, which the function reaches through their caching proxy.
+        secrets:
+          type: [object, 'null']
+          additionalProperties: {type: string}
+          maxProperties: 16
+          description: >-
+            The name of a secret for each environment variable. If the function has secrets, an update
+            must send this field (`{}` removes them) or use `keep=true`, which merges it; there, an empty
+            name removes one, and `null` all.
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:
           type: string
@@ -1892,6 +1952,22 @@ components:
         tick: {type: string, format: date-time}
         result: {type: string, description: '`ok`, an error code or `unknown`. Absent until the call has completed.'}
         message: {type: string}
+    Secret:
+      description: A secret. No response has its value.
+      type: object
+      required: [name, modified_ms, key_id, used_by]
+      properties:
+        name: {type: string}
+        modified_ms: {type: integer, format: int64, description: Unix time at which the value was stored.}
+        key_id: {type: string, description: Fingerprint of the key that encrypts it.}
+        used_by:
+          type: array
+          items: {type: string}
+          description: Functions whose newest version uses it, and older published versions as `NAME:VERSION`.
+        warnings:
+          type: array
+          items: {type: string}
+          description: After a change, the zones that lack the key, run an older release or have not confirmed it.
     Artifact:
       description: A stored artifact.
       type: object
@@ -2775,6 +2851,7 @@ components:
           $ref: '#/components/schemas/VersionList'
           description: Those deployed with the isolation `process`.
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
+        secrets: {$ref: '#/components/schemas/SecretsHealth'}
         errors:
           type: object
           additionalProperties: {type: string}
@@ -2839,6 +2916,14 @@ components:
       properties:
         name: {type: string}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
+    SecretsHealth:
+      description: Fingerprints of the keys for secrets.
+      type: object
+      required: [keys]
+      properties:
+        keys: {type: array, items: {type: string}, description: The scheduler's keys. The first one encrypts.}
+        error: {type: string, description: Why its key file cannot be read.}
+        stored: {type: object, additionalProperties: {type: integer}, description: Number of stored secrets by key.}
     S3Health:
       description: A newest or published version that has an S3 store.
       type: object

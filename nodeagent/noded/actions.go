@@ -50,7 +50,7 @@ func (d *Daemon) carryOut(a *nodeagent.Action) {
 	case nodeagent.ActPrepare:
 		d.artifactTask(nodeagent.EvPrepared, fn, d.boxes.prepare)
 	case nodeagent.ActStart:
-		d.boxes.start(a.Sandbox, fn, a.Run.Staged)
+		d.boxes.start(a.Sandbox, a.Run)
 	case nodeagent.ActExec:
 		d.boxes.exec(id, a.Sandbox, a.Run, a.At)
 	case nodeagent.ActStop:
@@ -87,7 +87,8 @@ func (d *Daemon) carryOut(a *nodeagent.Action) {
 func (d *Daemon) artifactTask(kind nodeagent.EventKind, fn *api.Function,
 	work func(context.Context, *api.Function) error) {
 	d.loop.tasks.Go(func() {
-		d.loop.post(withError(nodeagent.Event{Kind: kind, Key: fn.Key(), Digest: fn.Artifact}, work(d.loop.ctx, fn)))
+		ev := nodeagent.Event{Kind: kind, Key: fn.SandboxKey(), Digest: fn.Artifact}
+		d.loop.post(withError(ev, work(d.loop.ctx, fn)))
 	})
 }
 

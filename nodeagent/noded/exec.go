@@ -195,20 +195,20 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 	ev.Took = time.Since(began)
 	ev.S3, ev.Download = b.s3.Take()
 	if res != nil && len(res.Logs) > 0 {
-		s.logs.add(m.Fn.ID(), began, wire.LogLine{ID: m.Call.ID, Node: s.cfg.Name, Text: string(res.Logs)})
+		s.logs.add(m.Fn.ID(), began, wire.LogLine{ID: m.Call.ID, Node: s.cfg.Name, Text: b.mask.text(string(res.Logs))})
 	}
 	switch {
 	case err != nil:
 		ev.Outcome, ev.Code = classify(err)
-		ev.Err, ev.Broken = err.Error(), !sandbox.IsRecoverable(err)
+		ev.Err, ev.Broken = b.mask.text(err.Error()), !sandbox.IsRecoverable(err)
 		ev.NotDelivered = errors.Is(err, sandbox.ErrNotDelivered)
 		if res != nil {
-			ev.Result = res.FunctionError
+			ev.Result = b.mask.document(res.FunctionError)
 		}
 		return ev, nil
 	case res.FunctionError != nil:
 		ev.Outcome, ev.Code, ev.Err = api.OutcomeFunctionError, api.CodeFunction, "the function returned an error"
-		ev.Result = res.FunctionError
+		ev.Result = b.mask.document(res.FunctionError)
 	case res.Rest != nil:
 		ev.Result, ev.HTTP, ev.Streams = res.Payload, res.HTTP, true
 		return ev, res.Rest

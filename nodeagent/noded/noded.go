@@ -109,7 +109,7 @@ type Daemon struct {
 // New prepares a daemon: its directories, the epoch from disk, and the core. Run starts it.
 func New(cfg Config, deps Deps) (*Daemon, error) {
 	cfg.Node.Zone, cfg.Node.Name = cfg.Zone, cfg.Name
-	cfg.Node.Runs = nil
+	cfg.Node.Runs = []string{api.RunsSecrets}
 	for _, rt := range deps.Runtimes {
 		if a, ok := rt.(sandbox.Capabilities); ok {
 			cfg.Node.Runs = append(cfg.Node.Runs, a.Capabilities()...)

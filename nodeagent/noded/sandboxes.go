@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/nodeagent"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/attached"
@@ -39,6 +40,7 @@ type box struct {
 	closed    bool            // closed before it had started
 	called    atomic.Int64    // when its last call began, in ns since 1970
 	readiness *readiness      // after its last result; nil if there was none, or if the sandbox cannot tell
+	mask      mask
 	meter     meter
 	s3        s3cache.Meter
 	load      *loadMeter // set with sb, if that can have several calls or connections
@@ -63,16 +65,18 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 
 // start starts a sandbox in the background. The box exists at once, so that the sandbox can be closed meanwhile.
 // Call it on the loop.
-func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
-	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name)}
+func (s *sandboxes) start(id uint64, run *wire.Run) {
+	fn := &run.Fn
+	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets)}
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
 		var output startOutput
-		sb, err := s.launch(fn, &b.s3, func(text []byte) {
+		sb, err := s.launch(run, &b.s3, func(text []byte) {
+			text = b.mask.bytes(text)
 			output.add(text)
 			s.logs.print(fn.ID(), s.cfg.Name, printer{id, b.called.Load()}, time.Now(), text)
 		})
-		if err == nil && staged && fn.Web != nil {
+		if err == nil && run.Staged && fn.Web != nil {
 			if err = settle(s.loop.ctx, fn, sb); err != nil {
 				s.terminate(sb) // which delivers its last output
 				sb = nil
@@ -80,7 +84,7 @@ func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
 		}
 		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
 		if text := output.take(); err != nil {
-			ev.Err, ev.Result = err.Error(), text
+			ev.Err, ev.Result = b.mask.text(err.Error()), text
 			ev.Outcome, ev.Code = classifyStart(err)
 		}
 		running := s.loop.do(func() {
@@ -104,7 +108,11 @@ func (s *sandboxes) start(id uint64, fn *api.Function, staged bool) {
 }
 
 // launch starts a sandbox and waits until it is up.
-func (s *sandboxes) launch(fn *api.Function, meter *s3cache.Meter, out sandbox.Output) (sandbox.Sandbox, error) {
+func (s *sandboxes) launch(run *wire.Run, meter *s3cache.Meter, out sandbox.Output) (sandbox.Sandbox, error) {
+	fn, err := withSecrets(run)
+	if err != nil {
+		return nil, err
+	}
 	timeout := max(s.cfg.StartTimeout, fn.Timeout)
 	late := fmt.Errorf("%w: the sandbox was not up within %v (start_timeout, or the function's timeout if longer)",
 		api.ErrDeadline, timeout)

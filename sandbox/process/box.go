@@ -122,6 +122,7 @@ func (b *box) run(ctx context.Context, out sandbox.Output) error {
 	if b.out, w, err = newOutput(out); err != nil {
 		return err
 	}
+	b.out.tail.Private = len(b.fn.Secrets) > 0
 	for {
 		cmd := &exec.Cmd{
 			Path: b.prog.path, Args: b.prog.args, Env: env, Dir: b.root(), Stdout: w, Stderr: w,

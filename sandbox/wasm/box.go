@@ -86,6 +86,7 @@ func newBox(r *Runtime, p *program, fn *api.Function) (*box, error) {
 		rt: r, prog: p, fn: fn, dir: dir, inputs: inputs, logs: stage.NewTail(api.MaxLogBytes),
 		calls: make(chan struct{}, 1), replies: make(chan reply, 1), finished: make(chan struct{}),
 	}
+	b.logs.Private = len(fn.Secrets) > 0
 	b.memory.limit = uint64(fn.MemoryMB) << 20
 	b.ctx, b.cancel = context.WithCancel(experimental.WithMemoryAllocator(context.Background(), &b.memory))
 	return b, nil

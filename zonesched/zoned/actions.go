@@ -81,10 +81,11 @@ func (s *scheduler) dispatch(a *zonesched.Action) {
 	if a.Run.Prewarm {
 		subject = wire.SubjectNode(s.cfg.Zone, a.Node, "prewarm")
 	}
-	if s.conn.SendLocal(subject, a.Run) {
+	run := s.secrets.withValues(a.Run)
+	if s.conn.SendLocal(subject, run) {
 		return
 	}
-	b, err := wire.Encode(a.Run)
+	b, err := wire.Encode(run)
 	if err == nil {
 		bounce := fmt.Sprintf("%s.%s.%d.%s", wire.SubjectUnheard(s.cfg.Zone), a.Node, a.Run.Call.Attempt, a.ID)
 		err = s.deps.Bus.Send(subject, bounce, b)

@@ -24,6 +24,8 @@ type Config struct {
 	// Dir keeps the copy of the catalog, so that the zone can restart without the coordinator.
 	Dir   string           `koanf:"dir" doc:"directory for the cached catalog; required"`
 	Sched zonesched.Config `koanf:"scheduler"`
+	// SecretsKeyFile may appear or change while the scheduler runs. Without it, functions with secrets cannot run here.
+	SecretsKeyFile string `koanf:"secrets_key_file" doc:"file with the keys that encrypt secrets; equal on all schedulers"`
 	// SampleFlush is the longest time that a sample waits until its batch is published.
 	SampleFlush time.Duration `koanf:"sample_flush" doc:"maximum delay before a training sample is published"`
 	// ModelInterval is how often the leader offers trees to the coordinator.

@@ -44,6 +44,7 @@ type Daemon struct {
 	Model    *model.Trainer
 	Admin    *admin.Client
 	Ticker   *ticker.Ticker
+	Vault    *Vault
 
 	*env
 	sched    *scheduler
@@ -94,6 +95,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked,
 	})
 	d.sched.controls = func(function string) api.Controls { return d.Catalog.Published(function).Controls }
+	d.Vault = &Vault{env: e, sched: d.sched, catalog: d.Catalog}
 	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, model: d.Model}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{
 		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,
@@ -123,6 +125,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 // returns.
 func (d *Daemon) Run(ctx context.Context) error {
 	defer d.tasks.Close()
+	d.Vault.start()
 	if err := d.Catalog.Load(); err != nil {
 		return err
 	}

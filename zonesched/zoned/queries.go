@@ -103,6 +103,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.prewarm(ctx, arg)
 	case "stage":
 		return q.stage(ctx, arg)
+	case "secret":
+		return q.awaitSecret(ctx, arg)
 	case "flush":
 		return onLoop(func() any {
 			q.conn.Send(wire.SubjectAllNodes(q.cfg.Zone, "flush"), &wire.Flush{Epoch: core.Epoch()})

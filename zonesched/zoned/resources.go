@@ -6,4 +6,7 @@ import (
 )
 
 // ResourcesChanged implements catalogcache.Listener.
-func (s *scheduler) ResourcesChanged([]api.Resource) { tasks.Notify(s.schedulesChanged) }
+func (s *scheduler) ResourcesChanged(changed []api.Resource) {
+	s.Do(func() { s.secretsChanged(changed) })
+	tasks.Notify(s.schedulesChanged)
+}

@@ -56,12 +56,14 @@ type scheduler struct {
 	shares    shares
 	history   history
 	deny      denyList
+	secrets   sealedSecrets
 }
 
 func newScheduler(e *env) (*scheduler, error) {
 	core, err := zonesched.New(e.cfg.Sched)
 	s := &scheduler{env: e, mailbox: make(chan message, mailboxSize), core: core, outbox: newOutbox(e, core)}
 	s.settings.pending = map[string]*pendingSetting{}
+	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt = time.Now()
 	s.schedulesChanged = make(chan struct{}, 1)
 	s.stats.Store(&Stats{})

@@ -12,6 +12,9 @@ const cut = "[earlier output was cut]\n"
 // Tail keeps the last bytes written to it, up to its limit, and tells if there were more.
 // It keeps the end, since there a failing function prints the reason.
 type Tail struct {
+	// Private keeps the output out of Excerpt, whose cut could leave a part of a secret that cannot be masked.
+	Private bool
+
 	mu    sync.Mutex
 	limit int
 	buf   []byte // grows up to limit, then it is a ring
@@ -72,6 +75,9 @@ func (t *Tail) Excerpt() string {
 	log := t.Bytes()
 	if len(log) == 0 {
 		return ""
+	}
+	if t.Private {
+		return ` (it uses secrets, so only "rubato logs" shows its output)`
 	}
 	return fmt.Sprintf(" (log ends in %q)", log[max(0, len(log)-shown):])
 }

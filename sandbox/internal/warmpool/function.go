@@ -25,5 +25,5 @@ func Fits(placeholder, fn *api.Function) bool {
 // No variable is known to be harmless: the loader, the interpreter and each of its libraries can read any at the start.
 func Eligible(fn *api.Function) bool {
 	return fn.Interpreter != "" && fn.Web == nil && len(fn.Env) == 0 && len(fn.Layers) == 0 &&
-		fn.Needs.Accelerator == "" && fn.S3 == ""
+		fn.Needs.Accelerator == "" && fn.S3 == "" && len(fn.Secrets) == 0
 }

@@ -1,0 +1,182 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// Vault stores secrets, and never returns a value. Its changes return when its own copy of the catalog has them.
+type Vault interface {
+	Secrets(tenant string) []api.Resource
+	Secret(tenant, name string) (api.Resource, bool)
+	// SetSecret needs force if the scheduler's key decrypts none of the stored secrets.
+	SetSecret(ctx context.Context, tenant, name, value string, force bool, requestID string) error
+	DeleteSecret(ctx context.Context, tenant, name, requestID string) error
+}
+
+// secrets serves /v1/secrets.
+type secrets struct {
+	vault  Vault // nil if the gateway has none
+	finder Finder
+	zones  zones
+}
+
+// secretView is a secret as callers see it.
+type secretView struct {
+	Name       string   `json:"name"`
+	ModifiedMs int64    `json:"modified_ms"`
+	KeyID      string   `json:"key_id"`
+	UsedBy     []string `json:"used_by"`
+	Warnings   []string `json:"warnings,omitempty"`
+}
+
+func viewSecret(r *api.Resource, users map[string][]string) secretView {
+	return secretView{
+		Name: r.Name, ModifiedMs: r.Secret.ModifiedMs, KeyID: r.Secret.KeyID, UsedBy: append([]string{}, users[r.Name]...),
+	}
+}
+
+func (s *secrets) ready() error {
+	if s.vault == nil {
+		return fmt.Errorf("%w: this gateway stores no secrets", api.ErrInvalid)
+	}
+	return s.finder.Ready()
+}
+
+// users returns the callable versions that use each of a tenant's secrets: NAME for the newest, and NAME:VERSION for
+// older ones that are published.
+func (s *secrets) users(tenant string) map[string][]string {
+	users := map[string][]string{}
+	for _, f := range s.finder.Functions(tenant) {
+		for _, name := range f.SecretNames() {
+			users[name] = append(users[name], f.Name)
+		}
+		for _, v := range s.finder.Published(f.ID()).Versions {
+			for _, name := range v.SecretNames() {
+				if v.Version != f.Version {
+					users[name] = append(users[name], fmt.Sprintf("%s:%d", v.Name, v.Version))
+				}
+			}
+		}
+	}
+	return users
+}
+
+// list serves GET /v1/secrets.
+func (s *secrets) list(_ *http.Request, c Caller) (any, error) {
+	if err := s.ready(); err != nil {
+		return nil, err
+	}
+	out, users := []secretView{}, s.users(c.Tenant)
+	for _, r := range s.vault.Secrets(c.Tenant) {
+		out = append(out, viewSecret(&r, users))
+	}
+	return out, nil
+}
+
+// put serves PUT /v1/secrets/{name}. The body is the value. It is not JSON, whose syntax errors would quote parts of it.
+func (s *secrets) put(r *http.Request, c Caller) (any, error) {
+	name := r.PathValue("name")
+	force, err := boolParam(r, "force")
+	if err := errors.Join(err, api.CheckResourceName(api.KindSecret, name), s.ready()); err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, api.MaxSecretBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
+	}
+	if err := api.CheckSecretValue(string(body)); err != nil {
+		return nil, err
+	}
+	// Not the Idempotency-Key: a retry has another ciphertext, and the request is idempotent without one.
+	if err := s.vault.SetSecret(r.Context(), c.Tenant, name, string(body), force, c.RequestID); err != nil {
+		return nil, err
+	}
+	stored, ok := s.vault.Secret(c.Tenant, name)
+	if !ok {
+		return nil, fmt.Errorf("%w: another request has deleted the secret %s", api.ErrNotFound, name)
+	}
+	v := viewSecret(&stored, s.users(c.Tenant))
+	v.Warnings = s.awaitZones(r.Context(), &stored)
+	return v, nil
+}
+
+// secretTimeout limits the wait until all zones have a secret.
+const secretTimeout = 3 * time.Second
+
+// awaitZones waits until the leaders of all zones have a secret, and returns a warning for each that cannot use it.
+func (s *secrets) awaitZones(ctx context.Context, r *api.Resource) []string {
+	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	const stale = "functions there get the previous value until it arrives"
+	names, err := s.zones.admin.OtherZones(ctx)
+	names = append(names, s.zones.own)
+	slices.Sort(names)
+	warnings := make([]string, len(names))
+	if err != nil {
+		warnings = append(warnings, "other zones have not confirmed the change: "+stale)
+	}
+	var all errgroup.Group
+	all.SetLimit(checkZones)
+	for i, zone := range names {
+		all.Go(func() error {
+			switch v, err := s.zones.admin.AwaitSecret(ctx, zone, r); {
+			case errors.Is(err, api.ErrNotFound):
+				warnings[i] = fmt.Sprintf("zone %s runs no functions with secrets until its schedulers are upgraded", zone)
+			case err != nil:
+				warnings[i] = fmt.Sprintf("zone %s has not confirmed the change: %s", zone, stale)
+			case v.Problem != "":
+				warnings[i] = fmt.Sprintf("zone %s cannot run functions with this secret: %s", zone, v.Problem)
+			}
+			return nil
+		})
+	}
+	_ = all.Wait() // errors have become warnings
+	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+}
+
+// maxUsersNamed limits the functions that an error names.
+const maxUsersNamed = 10
+
+// delete serves DELETE /v1/secrets/{name}.
+func (s *secrets) delete(r *http.Request, c Caller) (any, error) {
+	name := r.PathValue("name")
+	id, err := requestID(r, c)
+	if err := errors.Join(err, api.CheckResourceName(api.KindSecret, name), s.ready()); err != nil {
+		return nil, err
+	}
+	if users := s.users(c.Tenant)[name]; len(users) > 0 {
+		if more := len(users) - maxUsersNamed; more > 0 {
+			users = append(users[:maxUsersNamed], fmt.Sprintf("and %d more", more))
+		}
+		return nil, fmt.Errorf("%w: secret %s is used by %s. First deploy these functions without it (--secret "+
+			"VARIABLE=), and unpublish such versions", api.ErrExists, name, strings.Join(users, ", "))
+	}
+	return nil, s.vault.DeleteSecret(r.Context(), c.Tenant, name, id)
+}
+
+// checkExist rejects a function that names a secret which its tenant does not have.
+func (s *secrets) checkExist(f *api.Function) error {
+	if len(f.Secrets) == 0 {
+		return nil
+	}
+	if err := s.ready(); err != nil {
+		return err
+	}
+	var v api.Validator
+	for _, name := range f.SecretNames() {
+		_, ok := s.vault.Secret(f.Tenant, name)
+		v.Require(ok, `tenant %s has no secret %s: set it first with "rubato secret set %[2]s"`, f.Tenant, name)
+	}
+	return v.Err()
+}
