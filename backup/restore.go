@@ -52,6 +52,9 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 		return nil, fmt.Errorf("the restore is incomplete: run the command again, and add --overwrite if it then "+
 			"lists functions from this backup: %w", err)
 	}
+	if err := o.restoreKeys(f, ix); err != nil {
+		return nil, fmt.Errorf("the restore lacks only the key for secrets: %w", err)
+	}
 	s.File, s.Created = name, ix.Created
 	fmt.Fprintf(o.Progress, "If etcd also lost its data, increase etcd.generation on all schedulers (currently %d) "+
 		`and restart them. With "rubato site", the setting is scheduler.etcd.generation in `+

@@ -67,6 +67,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 	}
 	c.s3Stores(zones)
 	c.tokens()
+	c.secrets()
 	c.shared(zones)
 	c.sync(zones, nats)
 	c.versions()

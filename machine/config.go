@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/gateway"
+	"github.com/rubato-faas/rubato/internal/keyring"
 	"github.com/rubato-faas/rubato/internal/ops"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 	"github.com/rubato-faas/rubato/sandbox/s3cache"
@@ -160,7 +161,7 @@ func (c *Config) Derive(file string) error {
 	s.Log, s.Store, s.NATS.URLs, s.NATS.TLS.CA, s.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileScheduler)
 	s.Etcd.Endpoints, s.Etcd.TLS, s.Async.Replicas = etcd, tls, copies
 	s.HTTP.Listen, s.HTTP.TLS, s.Gateway.TokensFile = at(c.Listen, c.Ports.Gateway), shown, c.file(FileTokens)
-	s.Gateway.DomainTenant, s.Models = FirstTenant, c.Models
+	s.Gateway.DomainTenant, s.Models, s.Zone.SecretsKeyFile = FirstTenant, c.Models, c.file(keyring.File)
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
 	s.Zone.Dir, s.Site = filepath.Join(c.Dir, "scheduler"), c.Site
 

@@ -41,6 +41,9 @@ zone:
   region: city
   name: edge-s1   # unique in the zone
   dir: /var/lib/rubato/zone
+  # The key for secrets, the same on all schedulers and on no other machine. Secrets are off until
+  # the file exists. Create it once: (umask 077; openssl rand -base64 32 > secrets.key)
+  secrets_key_file: /etc/rubato/secrets.key
   scheduler:
     policy: rubato      # or another one from docs/reference/baselines.md
     mode: "on"          # on, canary, shadow or off; "rubato policy --mode" overrides it

@@ -29,6 +29,8 @@ type Plan struct {
 	// SiteHosts has those of each edge site. See also Wildcard.
 	Hosts     []string            `yaml:"hosts,omitempty"`
 	SiteHosts map[string][]string `yaml:"site_hosts,omitempty"`
+	// SecretSites are the edge sites whose schedulers get the key for secrets.
+	SecretSites []string `yaml:"secret_sites,omitempty,flow"`
 }
 
 // Zone is a group of machines near each other.

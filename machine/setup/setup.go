@@ -44,6 +44,9 @@ type Cluster struct {
 	// new names in their certificates, which need no restart. ByHand need the setting ports.sites, but their site.yaml is
 	// not here.
 	New, Changed, Renamed, ByHand []string
+	// NewKey: the key for secrets was just created. Keyless are the machines whose directories have lost it.
+	NewKey  bool
+	Keyless []string
 
 	hub    []string // addresses for the servers of new sites
 	ca     *authority
@@ -91,6 +94,9 @@ func Create(dir string, p *Plan, now time.Time, life time.Duration) (*Cluster, e
 		machine.FileCA: ca, fileCAKey: key, fileAccount: seed, fileOperator: operator, machine.FileAccounts: accounts,
 		machine.FileTokens: c.tokens,
 	}); err != nil {
+		return nil, err
+	}
+	if err := c.ensureKey(); err != nil {
 		return nil, err
 	}
 	if err := c.machines(p.names(), true); err != nil {
@@ -211,8 +217,13 @@ func (c *Cluster) addHosts(place string, hosts []string) error {
 }
 
 // Renew makes new certificates and NATS users for all machines, and gives them the tokens of the folder "admin". Their
-// configuration stays as it is.
-func (c *Cluster) Renew() error { return c.machines(c.Plan.names(), false) }
+// configuration stays as it is. A cluster without a key for secrets gets one.
+func (c *Cluster) Renew() error {
+	if err := c.ensureKey(); err != nil {
+		return err
+	}
+	return c.machines(c.Plan.names(), false)
+}
 
 // StaleClient reports whether the token in client.env is none of the folder "admin" any more.
 func (c *Cluster) StaleClient() bool {
@@ -248,6 +259,9 @@ func (c *Cluster) machines(names []string, configure bool) error {
 			}
 		}
 		if err := c.write(name, files); err != nil {
+			return err
+		}
+		if _, err := c.placeKey(name); err != nil {
 			return err
 		}
 	}

@@ -11,9 +11,10 @@ output "machines" {
     roles     = setunion(m.roles, m.server ? ["server"] : [])
     site_yaml = yamlencode(local.sites[name])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
-      name = name
-      site = yamlencode(local.sites[name])
-      disk = var.data_disk
+      name      = name
+      site      = yamlencode(local.sites[name])
+      disk      = var.data_disk
+      schedules = contains(m.roles, "scheduler")
     }))
   } }
 }
@@ -23,9 +24,10 @@ output "pools" {
   value = { for zone, networks in var.pools : zone => {
     site_yaml = yamlencode(local.pool_sites[zone])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
-      name = "pool-${zone}"
-      site = yamlencode(local.pool_sites[zone])
-      disk = null
+      name      = "pool-${zone}"
+      site      = yamlencode(local.pool_sites[zone])
+      disk      = null
+      schedules = false
     }))
   } }
 }
