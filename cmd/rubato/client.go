@@ -63,6 +63,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
 		newSchedule(g), newSchedules(g),
+		newSecret(g), newSecrets(g),
 	}
 	root.AddCommand(cmds...)
 	for _, c := range runnable(cmds) {

@@ -50,10 +50,13 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			"  rubato deploy crm ./crm --affinity-from header:X-Customer --only-zone core\n" +
 			"  rubato deploy thumbnail ./thumbnail --s3 minio\n" +
 			"  rubato deploy infer bin/functions/infer --accelerator gpu --tag ssd\n" +
-			"  rubato deploy mail bin/mail --env-file secrets.env",
+			"  rubato deploy mail bin/mail --env-file mail.env --secret SMTP_PASSWORD",
 		RunE: func(cmd *cobra.Command, a []string) error {
 			env, err := environment(cmd.InOrStdin(), o.envFiles, o.environ)
 			if err != nil {
+				return err
+			}
+			if err := o.secrets.check(env); err != nil {
 				return err
 			}
 			if err := o.named.AffinityFrom.Validate(); err != nil { // before the upload
@@ -161,8 +164,10 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			`from the nodes' setting s3_stores ("": none)`)
 	fl.StringArrayVar(&o.environ, "env", nil, "environment variable, as NAME=VALUE (repeatable)")
 	fl.StringArrayVar(&o.envFiles, "env-file", nil,
-		"file of NAME=VALUE lines; use it for secrets, because --env is visible in the process list; # after a space "+
-			"starts a comment (repeatable; -: standard input)")
+		"file of NAME=VALUE lines; # after a space starts a comment (repeatable; -: standard input)")
+	fl.StringArrayVar(&o.secrets.args, "secret", nil,
+		`environment variable with a secret from "rubato secret set", as VARIABLE=NAME, or as NAME if both are equal `+
+			`(repeatable; VARIABLE=: remove it; "": remove all)`)
 	addressFlags(cmd, &o.address)
 	fl.BoolVar(&o.reset, "reset", false, "do not inherit settings from the previous version")
 	addNoCheck(cmd, &o.noCheck)
@@ -182,6 +187,7 @@ type deployOptions struct {
 	layers            []string // files and folders
 	timeout, deadline time.Duration
 	environ, envFiles []string
+	secrets           secretFlags
 	address           api.HTTP
 	reset, noCheck    bool
 	stateful          string // see pack.Artifact
@@ -330,6 +336,9 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 			f.Arch = o.named.Arch // of the flag or of the content
 		}
 	}
+	if err := o.secrets.apply(&f); err != nil {
+		return err
+	}
 	f.Named, f.WithMaxRunning = o.namedFlags(&f), o.maxRunning.limit
 	setAddress(&f, o.address, cmd.Flags().Changed)
 	if err := o.uploadAll(ctx, cmd, c, &f, art); err != nil {
@@ -382,7 +391,7 @@ func deployVersion(
 func showDeployed(cmd *cobra.Command, g *globals, f client.Function) error {
 	return show(cmd, g.output, f, "FUNCTION\tVERSION\tRUNTIME\tARTIFACT\tMEMORY\tNEEDS\tENVIRONMENT",
 		oneRow(f.Name, f.Version, runtimeOf(&f), short(f.Artifact), fmt.Sprintf("%d MB", f.MemoryMB),
-			labels(needs(&f)), masked(f.Env)))
+			labels(needs(&f)), masked(variablesOf(&f))))
 }
 
 // runtimeOf says what runs a function: web, python3, nodejs, process or wasm.
@@ -411,7 +420,7 @@ func masked(env map[string]string) string {
 func labels(l api.Labels) string {
 	var s []string
 	for _, v := range slices.Concat([]string{l.Arch, l.Accelerator}, l.Tags, l.Runs) {
-		if v != "" && v != api.RunsZip && !slices.Contains(api.Isolations, v) { // most nodes have these
+		if v != "" && v != api.RunsZip && v != api.RunsSecrets && !slices.Contains(api.Isolations, v) { // most nodes have these
 			s = append(s, v)
 		}
 	}

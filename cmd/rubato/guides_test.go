@@ -44,6 +44,7 @@ def app(environ, start_response):
 			`rubato deploy hello .; curl -H X-Tenant:$RUBATO_TENANT "$RUBATO_SERVER/function/hello?name=Ada"`,
 			"GET from Ada",
 		},
+		"secrets": {"unused", "", firstSnippet(t, "guides/secrets.md", "bash"), "PGPASSWORD=***"},
 		"upload": { // above the limit of a payload
 			"app.py", countBytes,
 			"rubato deploy shop . --network host; truncate -s 7000000 video.mp4; " + upload, "received 7000000 bytes",

@@ -153,6 +153,7 @@ var groups = []struct {
 		"alias", "rollback", "delete",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
+	{"Manage secrets", []string{"secret", "secrets"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
 		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",

@@ -27,7 +27,40 @@ type initOptions struct {
 	servers, hosts []string
 	pool, site     string
 	domain         string
+	secrets        bool
 }
+
+// secretsFlag adds --secrets.
+func (o *initOptions) secretsFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.secrets, "secrets", false,
+		"give the site's schedulers the key that decrypts the secrets of all tenants")
+}
+
+// checkSecrets rejects --secrets before anything is written.
+func (o *initOptions) checkSecrets(c *setup.Cluster) error {
+	switch {
+	case o.secrets && o.site == "":
+		return usage("--secrets needs --site: the hub's schedulers always get the key")
+	case o.secrets && !c.HasKey():
+		return usage(`--secrets: the cluster has no key for secrets yet: run "rubato init renew" first`)
+	}
+	return nil
+}
+
+// shareKey carries out --secrets. It returns the machines that need their files again only because of that.
+func (o *initOptions) shareKey(c *setup.Cluster) ([]string, error) {
+	if !o.secrets {
+		return nil, nil
+	}
+	keyed, err := c.ShareKey(o.site)
+	c.Keyless = slices.DeleteFunc(c.Keyless, func(name string) bool { return slices.Contains(keyed, name) })
+	listed := slices.Concat(c.New, c.Changed, c.Renamed)
+	return slices.DeleteFunc(keyed, func(name string) bool { return slices.Contains(listed, name) }), wrong(err)
+}
+
+// keyOwner is for machines that get the key while they run. scp keeps the owner of files that exist, but not of new ones.
+const keyOwner = "Running schedulers load the new file secrets.key without a restart, once they can read it:\n" +
+	"  chown rubato /etc/rubato/secrets.key\n"
 
 // domainFlag adds --domain, which is the only way to give a wildcard.
 func (o *initOptions) domainFlag(cmd *cobra.Command) {
@@ -67,7 +100,7 @@ With --domain fn.example.com, each function gets a host name such as shop.fn.exa
 certificates cover. Point the DNS record *.fn.example.com at the gateways. Browsers trust the cluster's CA
 only after you import it. To use certificates from a public CA, set scheduler.gateway.certificates.
 
-Keep the "admin" directory private: anyone who has it can add machines.`,
+Keep the "admin" directory private: anyone who has it can add machines and decrypt secrets.`,
 		Example: "  rubato init\n  rubato init a=10.0.0.1 b=10.0.0.2 c=10.0.0.3\n" +
 			"  rubato init edge/a=10.0.0.1 core/b=10.1.0.1 --host rubato.example.com",
 		Args: cobra.ArbitraryArgs,
@@ -98,7 +131,9 @@ first machine of a new site runs its NATS and etcd servers, or the first three i
 the first site sets ports.sites on the hub's servers: copy their files again and restart them.
 
 With --host, the gateways of the site, or otherwise of the hub, get additional host names, and existing
-machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".`,
+machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".
+
+An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add --pool edge\n" +
 			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
@@ -108,6 +143,7 @@ machines get new certificates. --domain sets the domain for function host names 
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with dedicated NATS and etcd servers")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
 	o.domainFlag(cmd)
+	o.secretsFlag(cmd)
 	return cmd
 }
 
@@ -119,7 +155,7 @@ hub. The machines keep their names, addresses and settings. Asynchronous calls a
 complete first.
 
 The new certificates omit the host names that "rubato init --host" gave to all gateways. Set the site's host
-names with --host and --domain.`,
+names with --host and --domain. The machines keep the key for secrets only with --secrets.`,
 		Example: "  rubato init move edge --site shop\n  rubato init move edge --site shop --host shop.example.com",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
@@ -127,8 +163,14 @@ names with --host and --domain.`,
 			if err != nil {
 				return err
 			}
+			if err := o.checkSecrets(c); err != nil {
+				return err
+			}
 			if err := c.Move(a[0], o.site, o.names()...); err != nil {
 				return wrong(err)
+			}
+			if _, err := o.shareKey(c); err != nil {
+				return err
 			}
 			if err := o.next(cmd.OutOrStdout(), c, nil); err != nil {
 				return err
@@ -139,6 +181,7 @@ names with --host and --domain.`,
 	cmd.Flags().StringVar(&o.site, "site", "", "name of the new edge site")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "host names of the site's gateways")
 	o.domainFlag(cmd)
+	o.secretsFlag(cmd)
 	_ = cmd.MarkFlagRequired("site") // the flag exists
 	return cmd
 }
@@ -148,7 +191,7 @@ func newInitRenew(o *initOptions) *cobra.Command {
 		Use: "renew", Short: "Renew certificates and distribute the current tokens",
 		Long: `Write new certificates and NATS users, and the tokens in admin/tokens.yaml, to the directory of
 every machine. Then copy the directories to the machines again. The changes take effect within seconds,
-without a restart.
+without a restart. A cluster without a key for secrets gets one, in admin/secrets.key and for its schedulers.
 
 On a machine without a scheduler, the new NATS user also permits the model servers in the setting attach of
 its site.yaml. Restart that machine after the copy.`,
@@ -175,6 +218,9 @@ its site.yaml. Restart that machine after the copy.`,
 func (o *initOptions) aboutTokens(w io.Writer, c *setup.Cluster) error {
 	text := "Running machines load new certificates and tokens within seconds of the copy, without a restart.\n" +
 		"A removed token stays valid until every gateway has the new files: check with \"rubato doctor\".\n"
+	if c.NewKey {
+		text += "The cluster now has a key for secrets. Take a new backup.\n" + keyOwner
+	}
 	if c.StaleClient() {
 		text += fmt.Sprintf("%s contains a token that is no longer in %s: replace it\n",
 			filepath.Join(o.out, setup.Client), filepath.Join(o.out, "admin", machine.FileTokens))
@@ -246,11 +292,21 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
+	if err := o.checkSecrets(c); err != nil {
+		return err
+	}
 	if err := c.Add(o.site, machines, o.pool, o.names()...); err != nil {
 		return wrong(err)
 	}
-	if err := o.next(cmd.OutOrStdout(), c, c.New); err != nil {
+	keyed, err := o.shareKey(c)
+	if err != nil {
 		return err
+	}
+	if err := o.next(cmd.OutOrStdout(), c, slices.Concat(c.New, keyed)); err != nil {
+		return err
+	}
+	if len(keyed) > 0 {
+		fmt.Fprint(cmd.OutOrStdout(), keyOwner)
 	}
 	if o.site != "" {
 		return o.useSite(cmd, c)
@@ -327,6 +383,10 @@ func (o *initOptions) next(w io.Writer, c *setup.Cluster, machines []string) err
 	if len(c.ByHand) > 0 {
 		fmt.Fprintf(&out, "Add this line to /etc/rubato/site.yaml on %s, and restart them one at a time:\n"+
 			"  ports: {sites: %d}\n", strings.Join(c.ByHand, ", "), setup.SitesPort)
+	}
+	if len(c.Keyless) > 0 {
+		fmt.Fprintf(&out, "Delete /etc/rubato/secrets.key on %s: only the hub's schedulers and sites with --secrets "+
+			"get it\n", strings.Join(c.Keyless, ", "))
 	}
 	local, remote = o.steps(c, machines, "")
 	say("Start it", local)

@@ -185,7 +185,7 @@ func printUse(w io.Writer, declaredMB int, u *api.FunctionUse) error {
 	return err
 }
 
-// printScheduling prints the settings for zones, affinity keys and sketches, if the function has any.
+// printScheduling prints the settings for zones, affinity keys, secrets and sketches, if the function has any.
 func printScheduling(w io.Writer, f *client.Function) {
 	var lines []string
 	if len(f.Sites) > 0 {
@@ -196,6 +196,9 @@ func printScheduling(w io.Writer, f *client.Function) {
 	}
 	if f.AffinityFrom != "" {
 		lines = append(lines, "Affinity key from: "+string(f.AffinityFrom))
+	}
+	if len(f.Secrets) > 0 {
+		lines = append(lines, "Secrets: "+describeSecrets(f))
 	}
 	if f.NoSketch {
 		lines = append(lines, "Request sketches: off")

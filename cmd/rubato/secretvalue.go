@@ -1,0 +1,91 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+	"unicode/utf16"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/console"
+)
+
+// maxSecretInput limits what is read for a secret. It is larger than any valid value, also in UTF-16 with CRLF.
+const maxSecretInput = 1 << 20
+
+// readSecret reads the value of the secret name from a file, standard input or a prompt.
+func readSecret(cmd *cobra.Command, name, file string, raw bool) (value string, err error) {
+	var b []byte
+	if tty, ok := cmd.InOrStdin().(*os.File); ok && file == stdio && console.IsTerminal(tty) {
+		b, err = promptSecret(cmd.Context(), tty, cmd.ErrOrStderr(), name)
+	} else if b, err = readFile(cmd.InOrStdin(), file, maxSecretInput); errors.Is(err, api.ErrTooLarge) {
+		err = usage("the secret's value has more than %d bytes", api.MaxSecretBytes)
+	}
+	if err != nil {
+		return "", err
+	}
+	if value = string(b); !raw {
+		value = cleanSecret(b)
+	}
+	return value, wrong(api.CheckSecretValue(value))
+}
+
+// cleanSecret removes what editors and shells add to a text.
+func cleanSecret(b []byte) string {
+	text := string(b)
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(b) >= 2 && len(b)%2 == 0 && order.Uint16(b) == '\ufeff' {
+			units := make([]uint16, len(b)/2)
+			for i := range units {
+				units[i] = order.Uint16(b[2*i:])
+			}
+			text = string(utf16.Decode(units))
+		}
+	}
+	text = strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
+	return strings.TrimSuffix(text, "\n")
+}
+
+const (
+	// promptTimeout is how long a prompt waits for a value.
+	promptTimeout = 10 * time.Minute
+	// pasteInterval is the time within which the next line of a pasted text arrives.
+	pasteInterval = 100 * time.Millisecond
+)
+
+// promptSecret reads one line from a terminal, without its echo and its newline.
+func promptSecret(ctx context.Context, tty *os.File, stderr io.Writer, name string) (line []byte, err error) {
+	restore, err := console.HideInput(tty)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		fmt.Fprintln(stderr)
+		err = errors.Join(err, restore())
+	}()
+	fmt.Fprintf(stderr, "Value of %s (not shown): ", name)
+	if typed, err := readable(ctx, tty, promptTimeout); err != nil {
+		return nil, err
+	} else if !typed {
+		return nil, fmt.Errorf("no value within %v", promptTimeout)
+	}
+	line = make([]byte, console.MaxTypedLine+1)
+	n, err := tty.Read(line)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	line = bytes.TrimSuffix(line[:n], []byte("\n"))
+	more, err := readable(ctx, tty, pasteInterval)
+	if more || len(line) >= console.MaxTypedLine {
+		return nil, usage("the prompt takes one line of less than %d bytes: use --file", console.MaxTypedLine)
+	}
+	return line, err
+}
