@@ -186,6 +186,9 @@ func (s *Functions) commit(ctx context.Context, f *api.Function, id string, chec
 		return out, err
 	}
 	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, f)...)
+	if len(f.Secrets) > 0 {
+		out.Warnings = append(out.Warnings, outdatedWarnings(s.zones.outdated(ctx, f.Sites), withoutSecrets)...)
+	}
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
 	}

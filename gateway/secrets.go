@@ -111,6 +111,9 @@ func (s *secrets) put(r *http.Request, c Caller) (any, error) {
 	return v, nil
 }
 
+// withoutSecrets is the effect of an older release, for outdatedWarnings.
+const withoutSecrets = "functions with secrets do not exist"
+
 // secretTimeout limits the wait until all zones have a secret.
 const secretTimeout = 3 * time.Second
 
@@ -132,7 +135,7 @@ func (s *secrets) awaitZones(ctx context.Context, r *api.Resource) []string {
 		all.Go(func() error {
 			switch v, err := s.zones.admin.AwaitSecret(ctx, zone, r); {
 			case errors.Is(err, api.ErrNotFound):
-				warnings[i] = fmt.Sprintf("zone %s runs no functions with secrets until its schedulers are upgraded", zone)
+				warnings[i] = outdatedWarnings([]string{zone}, withoutSecrets)[0]
 			case err != nil:
 				warnings[i] = fmt.Sprintf("zone %s has not confirmed the change: %s", zone, stale)
 			case v.Problem != "":

@@ -1002,6 +1002,7 @@ paths:
         '204': {description: Deleted. Queued calls still run.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        default: {$ref: '#/components/responses/Error'}
 
   /v1/secrets:
     get:
