@@ -24,7 +24,7 @@ func TestChangedSecretReplacesSandboxes(t *testing.T) {
 	}
 	report := func(boxes ...wire.SandboxReport) {
 		hb := b.report("a", 8, 0)
-		hb.Labels.Runs, hb.Sandboxes = []string{api.RunsSecrets}, boxes
+		hb.Labels.Runs, hb.Sandboxes, hb.SeenSeq = []string{api.RunsSecrets}, boxes, 100*b.boot["a"] // after all calls
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 	}
 	published := func(i *api.Invocation) { i.Qualifier, i.Version = "live", v1.Version }
@@ -57,13 +57,14 @@ func TestChangedSecretReplacesSandboxes(t *testing.T) {
 		slices.Contains(before, after[1]) {
 		t.Errorf("sandboxes %v after the change, %v before", after, before)
 	}
-	for _, key := range before {
-		if report(wire.SandboxReport{Function: key, Idle: 1, MemoryMB: 100}); find(b.acts, ActRetire, key) == nil {
-			t.Errorf("%s is not retired: %s", key, text(b.acts))
-		}
+	for _, id := range []string{"newest", "published", "newest 2", "published 2"} {
+		b.done(id, "a")
+		b.answered(id, api.CodeOK)
 	}
-	b.done("newest", "a")
-	b.answered("newest", api.CodeOK)
+	report(wire.SandboxReport{Function: before[0], Idle: 1}, wire.SandboxReport{Function: before[1], Idle: 1})
+	if find(b.acts, ActRetire, before[0]) == nil || find(b.acts, ActRetire, before[1]) == nil {
+		t.Errorf("%v are not retired: %s", before, text(b.acts))
+	}
 
 	set(2, "it has no key")
 	rejected("no key", "needs the secret db, but it has no key")

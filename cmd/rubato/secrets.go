@@ -172,7 +172,7 @@ func (s *secretFlags) apply(f *client.Function) error {
 	for _, variable := range s.plain {
 		if name, ok := secrets[variable]; ok {
 			return usage("variable %s gets the secret %s, and a value from --env or --env-file: remove the value, or "+
-				"remove the secret with --secret %[1]s=", variable, name)
+				"remove the secret with --secret %s=", variable, name, variable)
 		}
 	}
 	maps.DeleteFunc(f.Env, func(variable, _ string) bool { return secrets[variable] != "" })
