@@ -2,11 +2,14 @@ package cluster_test
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
@@ -17,8 +20,15 @@ func TestScheduleRunsEveryTickAcrossARestart(t *testing.T) {
 	defer cancel()
 	dir := t.TempDir()
 	cl, c := up(ctx, t, dir)
-	wordcount(ctx, t, c)
-	added, err := c.PutSchedule(ctx, "s", api.Schedule{Cron: "@every 1s", Function: "wordcount", Overlap: true})
+	example, err := functions.Find("upper")
+	must(t, err)
+	file := filepath.Join(t.TempDir(), "upper")
+	must(t, os.WriteFile(file, example.Script(), 0o600))
+	_, err = c.Deploy(ctx, client.Function{
+		Name: "upper", Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, c, file), MemoryMB: 256,
+	}, "")
+	must(t, err)
+	added, err := c.PutSchedule(ctx, "s", api.Schedule{Cron: "@every 1s", Function: "upper", Overlap: true})
 	must(t, err)
 	resultAfter := func(c *client.Client, after time.Time) client.Schedule {
 		for range tasks.Poll(ctx, 50*time.Millisecond) {

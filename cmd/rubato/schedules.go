@@ -22,10 +22,13 @@ import (
 func newSchedule(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "schedule", Short: "Call a function at fixed times",
-		Long:    `Add or delete a schedule. "rubato schedules" lists them.`,
+		Long:    `Add, list or delete schedules.`,
 		Example: "  rubato schedule add cleanup \"*/5 * * * *\" --function sweep\n  rubato schedule delete cleanup",
 	}
-	cmd.AddCommand(newScheduleAdd(g), &cobra.Command{
+	list := newSchedules(g)
+	list.Use, list.Aliases, list.Example = "list [NAME]", []string{"ls"}, "  rubato schedule list"
+	list.Long = `The same as "rubato schedules".`
+	cmd.AddCommand(newScheduleAdd(g), list, &cobra.Command{
 		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a schedule", Args: cobra.ExactArgs(1),
 		Long:    "Delete a schedule. Calls that it has already queued still run.",
 		Example: "  rubato schedule delete cleanup", ValidArgsFunction: g.scheduleNames,

@@ -21,6 +21,7 @@ func TestNext(t *testing.T) {
 	for _, c := range []struct{ expression, zone, after, want string }{
 		{"*/5 * * * *", "", friday, "01-01 00:05:00Z, 01-01 00:10:00Z"},
 		{" @Hourly\r\n", "utc", friday, "01-01 01:00:00Z"},
+		{"*/60 */24 * * mon, tue", "", friday, "01-04 00:00:00Z, 01-05 00:00:00Z"},
 		{"@weekly", "", friday, "01-03 00:00:00Z"},
 		{"0 9 * * 7", "", friday, "01-03 09:00:00Z, 01-10 09:00:00Z"},
 		{"0 9 ? * Sat-Sun", "", friday, "01-02 09:00:00Z, 01-03 09:00:00Z, 01-09 09:00:00Z"},
@@ -75,7 +76,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 		{"0 24 * * *", "", "hour (0-23): "},
 		{"*/90 * * * *", "", "minute (0-59): step"},
 		{"0 0 * * someday", "", `day of week (0-7 or SUN-SAT): cannot read "someday"`},
-		{", * * * *", "", "minute (0-59): cannot read"},
+		{"* * * * ,", "", `cannot read ","`},
 		{"0 0 30 2 *", "", "never fires"},
 		{"* 2 * 3 SUN#L", "Europe/Berlin", "never fires"},
 		{"@daily", "Local", "IANA"},

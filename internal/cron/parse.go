@@ -3,6 +3,7 @@
 package cron
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -41,7 +42,7 @@ func Parse(expression, timeZone string) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := parse(strings.Fields(strings.ToLower(expression)), loc)
+	e, err := parse(strings.Fields(strings.ReplaceAll(strings.ToLower(expression), ", ", ",")), loc)
 	if err == nil && e.Next(time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		err = errors.New("it never fires, because no such date or time exists")
 	}
@@ -106,9 +107,14 @@ var fieldNames = [...]string{
 	"minute (0-59)", "hour (0-23)", "day of month (1-31)", "month (1-12 or JAN-DEC)", "day of week (0-7 or SUN-SAT)",
 }
 
+// wholeSteps are steps as long as their field's range, which the library rejects. They match the first value.
+var wholeSteps = [...]map[string]string{{"*/60": "0"}, {"*/24": "0"}, nil, {"*/12": "1"}, nil}
+
 func parseFields(fields []string, loc *time.Location) (*Expr, error) {
+	fixed := fields[0][0] != '*' && fields[1][0] != '*'
 	for i, field := range fields { // one at a time, since the library's errors do not name the field
-		fields[i] = longName.ReplaceAllStringFunc(field, func(name string) string { return name[:3] })
+		short := longName.ReplaceAllStringFunc(field, func(name string) string { return name[:3] })
+		fields[i] = cmp.Or(wholeSteps[i][field], short)
 		alone := []string{"*", "*", "*", "*", "*"}
 		alone[i] = fields[i]
 		_, err := parser.Parse(strings.Join(alone, " "))
@@ -122,5 +128,5 @@ func parseFields(fields []string, loc *time.Location) (*Expr, error) {
 		}
 	}
 	spec, err := parser.Parse(strings.Join(fields, " "))
-	return &Expr{spec: spec, loc: loc, fixed: fields[0][0] != '*' && fields[1][0] != '*'}, err
+	return &Expr{spec: spec, loc: loc, fixed: fixed}, err
 }

@@ -148,10 +148,11 @@ func (a *Artifact) openLambda(names map[string]*zip.File) error {
 	if entry == "f" {
 		a.Concurrency = 1 // it takes one call at a time, so more calls need more sandboxes
 	}
-	for _, kind := range []string{"cron", "kafka"} {
-		if _, ok := doc.Triggers[kind]; ok {
-			a.Guessed += ", without its trigger " + kind + ", which Rubato does not support"
-		}
+	if _, ok := doc.Triggers["cron"]; ok {
+		a.Guessed += ", without its trigger cron (use rubato schedule add)"
+	}
+	if _, ok := doc.Triggers["kafka"]; ok {
+		a.Guessed += ", without its trigger kafka, which Rubato does not support"
 	}
 	return nil
 }
