@@ -171,7 +171,8 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 	known, err := s.zones.admin.OtherZones(ctx)
 	if err == nil && !slices.Contains(known, zone) {
 		known = slices.Sorted(slices.Values(append(known, s.zones.own)))
-		err = fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone, strings.Join(known, ", "))
+		err = fmt.Errorf("%w: there is no zone %.80q; the zones are %s",
+			api.ErrInvalid, zone, strings.Join(known, ", "))
 	}
 	return zone, err
 }
@@ -205,8 +206,8 @@ func (s *schedules) views(ctx context.Context, tenant string, all ...api.Resourc
 			out[i].Problem = err.Error()
 		}
 		if errors.Is(reply.err, api.ErrNotFound) { // the leader does not know the query
-			out[i].Problem = fmt.Sprintf("upgrade the schedulers of zone %s: they run an older release, which fires no "+
-				"schedules", r.Schedule.Zone)
+			out[i].Problem = fmt.Sprintf("upgrade the schedulers of zone %s: they run an older release, "+
+				"which fires no schedules", r.Schedule.Zone)
 		} else if reply.err != nil {
 			out[i].StateError = reply.err.Error()
 		}

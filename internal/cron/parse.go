@@ -82,7 +82,8 @@ func parse(fields []string, loc *time.Location) (*Expr, error) {
 	case strings.HasPrefix(text, "tz=") || strings.HasPrefix(text, "cron_tz="):
 		return nil, errors.New("set the time zone separately (--time-zone, or time_zone)")
 	case len(fields) == 6 || len(fields) == 7:
-		return nil, fmt.Errorf("%d fields, but seconds, years and commands are not supported: %s", len(fields), wantFields)
+		return nil, fmt.Errorf("%d fields, but seconds, years and commands are not supported: %s",
+			len(fields), wantFields)
 	case len(fields) != 5:
 		return nil, errors.New(wantFields)
 	}

@@ -27,8 +27,8 @@ const (
 	retryDelay    = time.Second
 
 	// saveInterval is the least time between two writes. After a long outage the queue has forgotten its results, and
-	// only the stored state keeps the latest tick from running again. So urgentSaveInterval applies to a tick that stays
-	// the latest for longer than MaxCatchUp.
+	// only the stored state keeps the latest tick from running again. So urgentSaveInterval applies to a tick that
+	// stays the latest for longer than MaxCatchUp.
 	saveInterval       = 10 * time.Second
 	urgentSaveInterval = 2 * time.Second
 	// refreshInterval is the longest time between two writes. A replaced leader may have overwritten the states.
