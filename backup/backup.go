@@ -40,7 +40,7 @@ type Summary struct {
 	Created   time.Time `json:"created"`
 	Functions int       `json:"functions"`
 	Settings  int       `json:"policy_settings"`
-	Objects   int       `json:"objects"` // also artifacts
+	Objects   int       `json:"objects"` // also artifacts and dead letters
 	Models    int       `json:"model_parts"`
 	Bytes     int64     `json:"bytes"`
 	Sites     []string  `json:"sites"`

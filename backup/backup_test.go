@@ -250,6 +250,12 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.discover("before")
 	model, secret := l.model(), l.secret()
 
+	l.rubato(3, hub, "invoke", "echo", "fail for good", "--async", "--wait")
+	var letters string
+	for !strings.Contains(letters, "for good") && !t.Failed() { // it is stored right after the result
+		letters = l.rubato(0, hub, "dead-letters", "-o", "json")
+	}
+
 	file := filepath.Join(work, "backup.tar")
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
 	l.rubato(2, hub, "backup", file, "--cluster", l.dir) // it does not replace a file
@@ -317,6 +323,9 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.until(hub, "invoke", "echo:stable", "again")
 	if after := l.rubato(0, hub, "versions", "echo", "-o", "json"); after != before {
 		t.Errorf("versions were\n%s\nand are now\n%s", before, after)
+	}
+	if again := l.rubato(0, hub, "dead-letters", "-o", "json"); again != letters {
+		t.Errorf("dead letters were %s, and are now %s", letters, again)
 	}
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)

@@ -78,7 +78,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 			if e := entries[[2]string{s.name, i.Key}]; e != nil && e.Digest == i.Digest {
 				delete(plan.objects, e)
 				plan.same++
-			} else if !objectstore.IsArtifact(i.Key) { // without a function, an artifact is deleted after a day
+			} else if !objectstore.IsArtifact(i.Key) && !objectstore.Expires(i.Key) { // these are deleted in time
 				plan.others = append(plan.others, "object "+strings.Replace(strings.TrimPrefix(i.Key, "t/"), "/o/", "/", 1))
 			}
 		}

@@ -136,10 +136,11 @@ func dial(
 	return s, nil
 }
 
-// list returns the objects of a site. Artifacts at an edge site are copies of those at the hub.
+// list returns the objects of a site. Artifacts at an edge site are copies of those at the hub. Claims on
+// dead letters belong to the queues, which are not saved.
 func (s *site) list(ctx context.Context) (out []objectstore.Info, err error) {
 	err = s.objects.Each(ctx, "t/", func(i objectstore.Info) {
-		if s.name == "" || !objectstore.IsArtifact(i.Key) {
+		if (s.name == "" || !objectstore.IsArtifact(i.Key)) && !objectstore.IsResent(i.Key) {
 			out = append(out, i)
 		}
 	})

@@ -95,7 +95,10 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if z.Daemon, err = zoned.New(cfg.Zone, deps); err != nil {
 		return nil, err
 	}
-	register(z.reg, prometheus.Labels{"zone": cfg.Zone.Zone, "scheduler": cfg.Zone.Name}, z.collect)
+	register(z.reg, prometheus.Labels{"zone": cfg.Zone.Zone, "scheduler": cfg.Zone.Name}, func(m metrics) {
+		z.collect(m)
+		m.followUps(&deps.Async.Counters)
+	})
 	if err = z.listen(cfg.HTTP); err != nil {
 		return nil, err
 	}
@@ -106,6 +109,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(), Vault: z.Daemon.Vault,
 		Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
+		Async: z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
 		Schedules: struct {
 			*catalogcache.Index

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/learner"
+	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
@@ -77,6 +78,13 @@ func (m metrics) schedules(n int, ticks map[string]uint64) {
 		with.labels["outcome"] = outcome
 		with.counter("rubato_schedule_ticks_total", "Ticks of schedules, by what became of them.", n)
 	}
+}
+
+func (m metrics) followUps(c *asyncq.Counters) {
+	m.counter("rubato_async_retries_total", "Retries of asynchronous calls after function errors.", c.Retries.Load())
+	m.counter("rubato_async_destination_calls_total", "Calls queued for destinations.", c.Destinations.Load())
+	m.counter("rubato_dead_letters_total", "Dead letters stored.", c.DeadLetters.Load())
+	m.counter("rubato_dead_letters_dropped_total", "Failed calls that could not be kept.", c.Dropped.Load())
 }
 
 func (m metrics) model(s learner.Stats) {

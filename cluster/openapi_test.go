@@ -73,6 +73,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.secrets()
 	c.objects()
 	c.calls()
+	c.deadLetters()
 	c.functionURLs()
 	c.guides()
 	c.operations()
@@ -208,6 +209,30 @@ func (c *specClient) secrets() {
 	c.do(200, "deployFunction", "orders?keep=true", `{"secrets": {"PASSWORD": ""}}`)
 	c.do(204, "deleteSecret", "db", "")
 	c.do(404, "deleteSecret", "db", "")
+}
+
+func (c *specClient) deadLetters() {
+	c.do(400, "putAsyncPolicy", "wordcount", `{"retries": 21}`)
+	c.do(200, "putAsyncPolicy", "wordcount", `{"retries": 1, "on_success": "later"}`)
+	var ids []string
+	for range 2 {
+		c.do(202, "invoke", "wordcount", "", "X-Input", "books/a", "Prefer", "respond-async")
+	}
+	c.await("listDeadLetters", "?limit=1&function=later", `"next"`)
+	_, page := c.do(200, "listDeadLetters", "?function=later", "")
+	for _, m := range regexp.MustCompile(`"id": ?"(\w+)"`).FindAllStringSubmatch(page, -1) {
+		ids = append(ids, m[1])
+	}
+	c.do(200, "getDeadLetter", ids[0], "")
+	c.do(200, "getDeadLetterPayload", ids[0], "")
+	c.do(404, "resendDeadLetter", ids[0], "")
+	c.do(204, "deleteDeadLetter", ids[0], "")
+	c.do(404, "deleteDeadLetter", ids[0], "")
+	c.do(204, "deleteAsyncPolicy", "wordcount", "")
+	c.do(200, "deployFunction", "later",
+		fmt.Sprintf(`{"runtime": "process", "artifact": "%x"}`, sha256.Sum256(c.script("wordcount"))))
+	c.do(202, "resendDeadLetter", ids[1], "")
+	c.do(204, "deleteFunction", "later", "")
 }
 
 func (c *specClient) objects() {

@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -38,6 +39,9 @@ type Deps struct {
 	Results  objectstore.Store
 	Log      *slog.Logger
 	Registry prometheus.Registerer
+	// Async and DeadLetters are for what follows asynchronous calls.
+	Async       AsyncSetter
+	DeadLetters *deadletter.Store
 	// Tracer makes spans of calls. It is nil if traces are off.
 	Tracer trace.Tracer
 	// Linked fails with api.ErrCutOff while this site does not reach the hub. It is nil at the hub.
@@ -168,6 +172,14 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/secrets", ok(g.Functions.secrets.list))
 	tenant("PUT /v1/secrets/{name}", ok(g.Functions.secrets.put))
 	tenant("DELETE /v1/secrets/{name}", noContent(g.Functions.secrets.delete))
+
+	tenant("PUT /v1/functions/{name}/async", ok(g.putAsync))
+	tenant("DELETE /v1/functions/{name}/async", noContent(g.deleteAsync))
+	tenant("GET /v1/dead-letters", ok(g.listLetters))
+	tenant("GET /v1/dead-letters/{id}", ok(g.getLetter))
+	tenant("GET /v1/dead-letters/{id}/payload", g.getLetterPayload)
+	tenant("POST /v1/dead-letters/{id}/resend", g.respond(http.StatusAccepted, g.resendLetter))
+	tenant("DELETE /v1/dead-letters/{id}", noContent(g.deleteLetter))
 
 	tenant("PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
 	tenant("GET /v1/artifacts/{digest}", g.Objects.statArtifact)

@@ -57,6 +57,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zonesched.NodeView{}, "Zone": admin.ZoneView{},
 		"ConcurrencyLimit": limitView{},
 		"Policy":           admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
+		"AsyncPolicySet": asyncView{}, "DeadLetterPage": letterPage{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},
 		"Schedule": scheduleView{}, "ScheduleSettings": api.Schedule{},

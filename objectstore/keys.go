@@ -85,6 +85,31 @@ const MaxBodyBytes = 32 << 20
 // BodyKey is the key of a payload or result above api.InlineBytes.
 func BodyKey(tenant, id string) string { return "t/" + tenant + "/b/" + id }
 
+// DeadLetterPrefix is the beginning of the keys of a tenant's dead letters.
+func DeadLetterPrefix(tenant string) string { return "t/" + tenant + "/d/" }
+
+// DeadLetterKey is the key of an asynchronous call that has failed for good.
+func DeadLetterKey(tenant, id, function string) string {
+	return DeadLetterPrefix(tenant) + id + "/" + function
+}
+
+// ResentKey is the key of a zone's claim to resend a dead letter.
+func ResentKey(tenant, id string) string { return "t/" + tenant + "/r/" + id }
+
+// HandoffDir is the beginning of the names of inputs that hold a large payload for a destination.
+const HandoffDir = "rubato-handoff/"
+
+// IsDeadLetter reports whether a key is a DeadLetterKey.
+func IsDeadLetter(key string) bool { return strings.HasPrefix(key, DeadLetterPrefix(TenantOf(key))) }
+
+// IsResent reports whether a key is a ResentKey.
+func IsResent(key string) bool { return strings.HasPrefix(key, ResentKey(TenantOf(key), "")) }
+
+// Expires reports whether asynchronous calls leave this key behind, for a limited time.
+func Expires(key string) bool {
+	return IsDeadLetter(key) || IsResent(key) || strings.HasPrefix(key, ObjectKey(TenantOf(key), HandoffDir))
+}
+
 // ModelKey is the key of a part of a model (a tree, a scorecard or a checkpoint), by its SHA-256.
 func ModelKey(digest string) string { return "m/" + digest }
 

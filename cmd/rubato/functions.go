@@ -66,6 +66,9 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 				return usage("--s3: want the name of a store in the nodes' setting s3_stores, such as minio: " +
 					"in lower case, and not a URL")
 			}
+			if err := o.async.check(cmd); err != nil {
+				return err
+			}
 			if err := o.repeatNamed(cmd, g, a); err != nil {
 				return err
 			}
@@ -169,6 +172,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 		`environment variable with a secret from "rubato secret set", as VARIABLE=NAME, or as NAME if both are equal `+
 			`(repeatable; VARIABLE=: remove it; "": remove all)`)
 	addressFlags(cmd, &o.address)
+	o.async.add(cmd)
 	fl.BoolVar(&o.reset, "reset", false, "do not inherit settings from the previous version")
 	addNoCheck(cmd, &o.noCheck)
 	return cmd
@@ -189,6 +193,7 @@ type deployOptions struct {
 	environ, envFiles []string
 	secrets           secretFlags
 	address           api.HTTP
+	async             asyncFlags
 	reset, noCheck    bool
 	stateful          string // see pack.Artifact
 
@@ -352,6 +357,11 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 	}
 	if err := o.maxRunning.apply(cmd, c, &f); err != nil {
 		return err
+	}
+	setting, cancelSetting := g.withTimeout(cmd.Context()) // the check may have outlasted ctx
+	defer cancelSetting()
+	if err := o.async.set(setting, cmd, c, f.Name); err != nil {
+		return fmt.Errorf("version %d is deployed, but its retries and destinations are unchanged: %w", f.Version, err)
 	}
 	if o.stateful != "" && !f.SingleServer {
 		fmt.Fprintf(cmd.ErrOrStderr(),

@@ -138,6 +138,9 @@ func (g *globals) showFunction(
 	}
 	g.printURLs(cmd.OutOrStdout(), &fns[i])
 	printScheduling(cmd.OutOrStdout(), &fns[i])
+	if err := printAsync(cmd.OutOrStdout(), one.Controls.Async); err != nil {
+		return err
+	}
 	if one.Limit != nil {
 		fmt.Fprintln(cmd.OutOrStdout())
 		printLimit(cmd.OutOrStdout(), one.Limit)

@@ -163,7 +163,7 @@ func scripts(t *testing.T, files ...string) {
 			return err
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"rb": rb, "exits": exits, "process": process, "id": id, "isjson": isJSON,
+			"rb": rb, "exits": exits, "process": process, "id": id, "isjson": isJSON, "eventually": eventually,
 		},
 	})
 }
@@ -182,6 +182,24 @@ func command(ts *testscript.TestScript, args []string) int {
 func rb(ts *testscript.TestScript, _ bool, args []string) {
 	if code := command(ts, args); code != 0 {
 		ts.Fatalf("exit code %d, want 0", code)
+	}
+}
+
+// eventually PATTERN ARG... repeats a command until its output matches.
+func eventually(ts *testscript.TestScript, _ bool, args []string) {
+	pattern, timeout := regexp.MustCompile(args[0]), time.After(time.Minute)
+	for {
+		var out strings.Builder
+		run(context.Background(), args[1:], ts.Getenv, strings.NewReader(""), &out, &out)
+		if pattern.MatchString(out.String()) {
+			fmt.Fprint(ts.Stdout(), out.String())
+			return
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-timeout:
+			ts.Fatalf("no match for %s in: %s", args[0], out.String())
+		}
 	}
 }
 

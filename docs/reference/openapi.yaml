@@ -845,6 +845,103 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/async:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    put:
+      operationId: putAsyncPolicy
+      tags: [Functions]
+      summary: Set retries and destinations
+      description: Replaces the policy for asynchronous calls of all versions.
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/AsyncPolicy'}}}}
+      responses:
+        '200':
+          description: The policy.
+          content: {application/json: {schema: {$ref: '#/components/schemas/AsyncPolicySet'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such function.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteAsyncPolicy
+      tags: [Functions]
+      summary: Remove retries and destinations
+      responses:
+        '204': {description: Removed.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such function.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/dead-letters:
+    get:
+      operationId: listDeadLetters
+      tags: [Calls]
+      summary: List the site's dead letters
+      parameters:
+        - {name: function, in: query, description: Only those of this function., schema: {type: string}}
+        - {name: after, in: query, description: Continue after this ID., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        '200':
+          description: A page, in order of IDs.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterPage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/dead-letters/{id}:
+    parameters:
+      - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
+    get:
+      operationId: getDeadLetter
+      tags: [Calls]
+      summary: Get a dead letter
+      responses:
+        '200':
+          description: The dead letter.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetter'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteDeadLetter
+      tags: [Calls]
+      summary: Delete a dead letter
+      responses:
+        '204': {description: Deleted.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/dead-letters/{id}/payload:
+    get:
+      operationId: getDeadLetterPayload
+      tags: [Calls]
+      summary: Get the payload of a dead letter
+      parameters:
+        - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
+      responses:
+        '200': {description: The payload., content: {application/octet-stream: {}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/dead-letters/{id}/resend:
+    post:
+      operationId: resendDeadLetter
+      tags: [Calls]
+      summary: Queue the call of a dead letter again
+      description: Deletes the dead letter. Repeating the request within an hour returns the same call.
+      parameters:
+        - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
+      responses:
+        '202':
+          description: The new call.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Invocation'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter or function.}
+        '409': {$ref: '#/components/responses/Error', description: Another zone has begun to resend it.}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/logs:
     get:
       operationId: getLogs
@@ -1850,11 +1947,11 @@ components:
       description: What follows an asynchronous call.
       type: object
       properties:
-        retries: {type: integer}
-        retry_delay_ms: {type: integer, format: int64}
-        max_age_ms: {type: integer, format: int64}
-        on_success: {type: string}
-        on_failure: {type: string}
+        retries: {type: integer, maximum: 20, description: Retries after a function error or timeout.}
+        retry_delay_ms: {type: integer, format: int64, description: 'Doubles with each retry; default 1000.'}
+        max_age_ms: {type: integer, format: int64, description: Age after which no attempt starts; default none.}
+        on_success: {type: string, description: 'The function to call next, as NAME or NAME:QUALIFIER.'}
+        on_failure: {type: string, description: The same after the last failed attempt.}
     ConcurrencyLimit:
       description: A function's concurrency limit.
       type: object
@@ -1901,6 +1998,33 @@ components:
             With `check=true`: whether the version started. If false, no node could test it, and `warnings`
             says why. Gateways of older releases omit it and deploy untested.
         warnings: {type: array, items: {type: string}, description: 'For example, `sites` names an unknown zone.'}
+    AsyncPolicySet:
+      allOf:
+        - $ref: '#/components/schemas/AsyncPolicy'
+        - type: object
+          properties:
+            warnings: {type: array, items: {type: string}, description: What keeps the policy from working.}
+    DeadLetter:
+      type: object
+      required: [id, function, zone, failed_ms, attempts, code, reason, payload_bytes]
+      properties:
+        id: {type: string, description: ID of the failed call.}
+        function: {type: string}
+        qualifier: {type: string, description: The version or alias that was called.}
+        zone: {type: string, description: The zone that had queued the call.}
+        failed_ms: {type: integer, description: Unix time.}
+        attempts: {type: integer, description: 0 if the call never started.}
+        code: {type: string, description: An error code.}
+        reason: {type: string}
+        response: {type: string, description: The first 4 KiB of what the function returned last.}
+        payload_bytes: {type: integer}
+        inputs: {type: array, items: {type: string}, description: Keys of input objects.}
+    DeadLetterPage:
+      type: object
+      required: [dead_letters]
+      properties:
+        dead_letters: {type: array, items: {$ref: '#/components/schemas/DeadLetter'}}
+        next: {type: string, description: The value of `after` for the next page. Absent on the last one.}
     Alias:
       description: A name for one published version, or a traffic split between two.
       type: object

@@ -96,6 +96,12 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	handle("PUT /2017-10-31/functions/{name}/concurrency", ok, fs.onLatest(fs.putConcurrency))
 	handle("PUT /2019-09-30/functions/{name}/provisioned-concurrency", ok,
 		unsupported("ProvisionedConcurrentExecutions: deploy the function with min_warm instead"))
+	async, config := eventInvoke{g.Finder, g.Deps.Async}, " /2019-09-25/functions/{name}/event-invoke-config"
+	handle("PUT"+config, ok, async.onFunction(async.put))
+	handle("POST"+config, ok, async.existing(async.update))
+	handle("GET"+config, ok, async.existing(async.get))
+	handle("GET"+config+"/list", ok, async.onFunction(async.list))
+	handle("DELETE"+config, noContent, async.existing(async.delete))
 	handle("POST /2018-10-31/layers/{name}/versions", created, ls.publish)
 	handle("GET /2018-10-31/layers/{name}/versions/{version}", ok, ls.get)
 	handle("DELETE /2018-10-31/layers/{name}/versions/{version}", noContent, ls.delete)

@@ -57,7 +57,7 @@ var layers = []place{
 	{"sandbox/fake", layerAdapters}, {"sandbox/attached", layerAdapters}, {"sandbox/s3cache", layerAdapters},
 	{"objectstore/jsstore", layerAdapters},
 	{"objectstore/memstore", layerAdapters}, {"objectstore/sitestore", layerAdapters},
-	{"objectstore/tidy", layerAdapters},
+	{"objectstore/tidy", layerAdapters}, {"objectstore/deadletter", layerAdapters},
 	{"cluster/health", layerAdapters},
 	{"coordinator/raftlog", layerAdapters}, {"zonesched/asyncq", layerAdapters}, {"zonesched/admin", layerAdapters},
 	{"cluster/servers", layerAdapters}, {"client", layerAdapters}, {"dashboard", layerAdapters},
@@ -67,6 +67,7 @@ var layers = []place{
 	{"zonesched/breaker", layerCores}, {"zonesched/hour", layerCores}, {"zonesched/record", layerCores},
 	{"zonesched/takeover", layerCores}, {"zonesched/callers", layerCores}, {"zonesched/courier", layerCores},
 	{"zonesched/term", layerCores}, {"zonesched/schedule", layerCores},
+	{"zonesched/followup", layerCores},
 	{"coordinator", layerCores}, {"coordinator/catalog", layerCores}, {"nodeagent", layerCores},
 	{"messaging", layerCores}, {"membership", layerCores}, {"sandbox", layerCores}, {"objectstore", layerCores},
 	{"sandbox/process/runtimes", layerCores},
@@ -93,6 +94,8 @@ var beside = [][3]string{
 	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
 	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
 	{"gateway", "zonesched/admin", "its routes for operators serve the admin API"},
+	{"gateway", "objectstore/deadletter", "it lists, resends and deletes dead letters"},
+	{"zonesched/asyncq", "objectstore/deadletter", "calls that fail for good become dead letters"},
 	{"gateway", "sandbox/wasm", "it rejects modules that no node can run"},
 	{"zonesched/baseline", "zonesched/policy", "baselines are policies"},
 	{"zonesched/record", "zonesched/policy", "records contain candidates and clauses"},
@@ -148,6 +151,7 @@ var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker", "zonesched/hour",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/courier",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule",
+	"zonesched/followup",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

@@ -1,10 +1,11 @@
 // Package asyncq keeps a zone's accepted asynchronous calls in JetStream. A call stays in a work-queue stream until
-// its final record is written. The records are in a bucket where keys are only created, never changed.
+// its final record is written. The records are in a bucket where they are only created, never changed.
 // The HTTP answer 202 means that the call is on disk. To survive a power failure, the server needs sync_interval
 // "always".
 //
 // The zone's leader serves the queue. The gateways of all its schedulers accept calls and look up results.
-// This package does not decide where calls run.
+// This package does not decide where calls run. It carries out the retries, destinations and dead letters that package
+// followup decides.
 package asyncq
 
 import (
@@ -14,6 +15,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -25,6 +27,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/fair"
 	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/objectstore/deadletter"
 )
 
 // Config of one zone's queue.
@@ -48,13 +51,15 @@ type Config struct {
 	MaxRunning int `koanf:"max_running" doc:"maximum calls handled concurrently (per tenant: 7 times what is free)"`
 	// AckWait is how long the queue waits for a sign of progress before it delivers a call again.
 	AckWait time.Duration `koanf:"ack_wait" doc:"time without progress before a call is redelivered"`
+	// DeadLetters limits what failed calls leave in the site's object bucket.
+	DeadLetters deadletter.Config `koanf:"dead_letters"`
 }
 
 // DefaultConfig is for a single server.
 func DefaultConfig() Config {
 	return Config{
 		Replicas: 1, Keep: time.Hour, MaxBytes: 4 << 30, MaxRecordBytes: 4 << 30,
-		MaxPending: 100_000, MaxRunning: 256, AckWait: 5 * time.Second,
+		MaxPending: 100_000, MaxRunning: 256, AckWait: 5 * time.Second, DeadLetters: deadletter.DefaultConfig(),
 	}
 }
 
@@ -69,6 +74,7 @@ func (c *Config) Validate() error {
 	v.Require(c.MaxPending > 0, want, "max_pending")
 	v.Require(c.MaxRunning > 0, want, "max_running")
 	v.Require(c.AckWait > 0, want, "ack_wait")
+	v.Add(c.DeadLetters.Validate())
 	return v.Err()
 }
 
@@ -85,6 +91,11 @@ type Queue struct {
 	level   *fair.Level    // of the records
 	asking  sync.Mutex     // held while tally is updated
 	late    rate.Sometimes // for warnings that the bus is away, since each lane notices once a second
+	// blocked and dropping limit the log entries about follow-ups, of which there can be one for each call.
+	blocked, dropping rate.Sometimes
+	// Letters are the dead letters of the zone's site.
+	Letters  *deadletter.Store
+	Counters Counters
 	// Ended, if set, is called once for each call whose final record Item.Done has written, after the record. Set it before
 	// the queue is used.
 	Ended func(*api.Invocation, *wire.Answer)
@@ -98,6 +109,8 @@ func Open(
 		return nil, fmt.Errorf("asyncq open: %w", err)
 	}
 	q := &Queue{cfg: cfg, js: js, bodies: bodies, log: log, late: rate.Sometimes{Interval: time.Minute}}
+	q.blocked.Interval, q.dropping.Interval = time.Minute, time.Second
+	q.Letters = deadletter.New(cfg.DeadLetters, cfg.Zone, bodies)
 	q.level = fair.NewLevel(q.recordsFull)
 	var err error
 	q.stream, err = stream(ctx, js, jetstream.StreamConfig{
@@ -181,7 +194,16 @@ func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 	if err := q.share(ctx, inv.Tenant, len(b)); err != nil {
 		return fmt.Errorf("asyncq accept: %w", err)
 	}
+	_, err = q.publish(ctx, inv, b, 0)
+	return err
+}
+
+// publish writes a call, which is encoded in b, to the stream. added is false if the stream has just had it.
+func (q *Queue) publish(ctx context.Context, inv *api.Invocation, b []byte, depth int) (added bool, err error) {
 	m := &nats.Msg{Subject: q.subject(inv.Tenant, inv.ID), Data: b}
+	if depth > 0 {
+		m.Header = nats.Header{depthHeader: {strconv.Itoa(depth)}}
+	}
 	ack, err := retryWrite(ctx, func(ctx context.Context) (*jetstream.PubAck, error) {
 		return q.js.PublishMsg(ctx, m, jetstream.WithMsgID(inv.ID))
 	})
@@ -189,15 +211,15 @@ func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 		var no *jetstream.APIError
 		if errors.As(err, &no) &&
 			(no.Description == "maximum messages exceeded" || no.Description == "maximum bytes exceeded") {
-			return fmt.Errorf("asyncq accept: %w: the queue is full (limits: %d calls and %d bytes)",
+			return false, fmt.Errorf("asyncq accept: %w: the queue is full (limits: %d calls and %d bytes)",
 				api.ErrOverloaded, q.cfg.MaxPending, q.cfg.MaxBytes)
 		}
-		return fmt.Errorf("asyncq accept: %w: %w", api.ErrUnavailable, err)
+		return false, fmt.Errorf("asyncq accept: %w: %w", api.ErrUnavailable, err)
 	}
 	if !ack.Duplicate {
 		q.accepted(inv.Tenant, len(b))
 	}
-	return nil
+	return !ack.Duplicate, nil
 }
 
 // Digest returns the SHA-256, in hex, of a payload that travels by reference.
@@ -206,17 +228,28 @@ func (q *Queue) Digest(ctx context.Context, inv *api.Invocation) (string, error)
 	return info.Digest, err
 }
 
-// Item is one delivered call. One of these ends it: Done, Return, or Ended if it returns true.
+// Item is one delivered call. One of these ends it: Done, Return, Ended if it returns true, or Due if it
+// returns false.
 type Item struct {
 	// Call is the call as it was accepted. Only its budget is different: it is what is left now.
 	Call *api.Invocation
 	// Late: the budget is used up. Such a call must not run.
-	Late     bool
-	q        *Queue
-	msg      jetstream.Msg
-	at       time.Time // of the delivery
-	accepted time.Time
-	freeRoom func() // from then on, the call does not count in Config.MaxRunning
+	Late bool
+	// Catalog and Results, the store of large results, are for retries and destinations. Whoever handles the call sets
+	// them first. Without them, no function has a policy.
+	Catalog Catalog
+	Results objectstore.Store
+
+	q           *Queue
+	msg         jetstream.Msg
+	at          time.Time // of the delivery
+	accepted    time.Time
+	clock       stamp
+	redelivered bool
+	budget      time.Duration // as accepted
+	depth       int           // see followup.Call
+	retries     int           // before this attempt; Due and Ended set it
+	freeRoom    func()        // from then on, the call does not count in Config.MaxRunning
 }
 
 // Accepted is when the call entered the queue, by the clock here, within some milliseconds.
@@ -235,7 +268,7 @@ func (i *Item) spend(s stamp) {
 		return
 	}
 	waited := max(s.server.Add(i.at.Sub(s.here)).Sub(md.Timestamp), 0)
-	i.accepted = i.at.Add(-waited)
+	i.accepted, i.redelivered = i.at.Add(-waited), md.NumDelivered > 1
 	if i.Call.BudgetMs > 0 {
 		left := i.Call.BudgetMs - waited.Milliseconds()
 		i.Late, i.Call.BudgetMs = left <= 0, max(left, 1)
@@ -257,20 +290,27 @@ func (q *Queue) item(msg jetstream.Msg, s stamp) *Item {
 		}
 		return nil
 	}
-	item := &Item{Call: &m.Call, q: q, msg: msg, at: time.Now()}
+	item := &Item{Call: &m.Call, q: q, msg: msg, at: time.Now(), clock: s}
+	item.budget = time.Duration(m.Call.BudgetMs) * time.Millisecond
+	item.depth, _ = strconv.Atoi(msg.Headers().Get(depthHeader)) // 0 without the header
 	item.spend(s)
 	return item
 }
 
-// Ended reports whether the call already has its final record, and then removes it from the queue.
-// That happens if it was canceled while it waited, or if its acknowledgement was lost.
+// Ended reports whether the call already has its final record, and then finishes what follows it.
+// That happens if it was canceled while it waited, or if an earlier delivery did not get to its acknowledgement.
 // The call must not run then, nor if Ended returns an error.
 func (i *Item) Ended(ctx context.Context) (bool, error) {
-	a, err := i.q.record(ctx, i.Call.Tenant, i.Call.ID)
+	a, written, err := i.q.record(ctx, i.Call.Tenant, i.Call.ID)
 	if a == nil || err != nil {
 		return false, err
 	}
-	if err := i.leave(ctx); err != nil {
+	b, err := i.loadBackoff(ctx)
+	if err != nil {
+		return false, err
+	}
+	i.retries = b.Retries
+	if err := i.finish(ctx, a, i.serverNow().Sub(written)); err != nil {
 		i.q.log.Warn("cannot remove an ended call from the queue", "id", i.Call.ID, "err", err)
 	}
 	return true, nil
@@ -333,16 +373,24 @@ func backOff(delay time.Duration, tries uint64) time.Duration {
 	return max(min(grown, maxReturn), delay)
 }
 
-// Done writes the final record and removes the call from the queue. If there is a record already, that one stays.
+// Done stores the result of an attempt: as a pending retry, or as the final record, after which it finishes what
+// follows. If there is a record already, that one counts. After nil, this attempt does not run again.
 func (i *Item) Done(ctx context.Context, a *wire.Answer) error {
+	if delay, ok := i.facts().Retry(a); ok {
+		return i.retry(ctx, delay)
+	}
 	written, err := i.q.end(ctx, i.Call.Tenant, i.Call.ID, a)
 	if err != nil {
 		return err
 	}
-	if written && i.q.Ended != nil {
+	if !written {
+		_, err := i.Ended(ctx)
+		return err
+	}
+	if i.q.Ended != nil {
 		i.q.Ended(i.Call, a)
 	}
-	return i.leave(ctx)
+	return i.finish(ctx, a, 0)
 }
 
 // end writes a final record unless there is one.
@@ -371,7 +419,7 @@ func (q *Queue) Cancel(ctx context.Context, tenant, id string, a *wire.Answer) e
 	if _, pending, err := q.Result(ctx, tenant, id); err != nil || !pending {
 		return err
 	}
-	if _, err := q.end(ctx, tenant, id, a); err != nil {
+	if written, err := q.end(ctx, tenant, id, a); !written { // a call that has just ended stays for its follow-up
 		return err
 	}
 	if err := q.remove(ctx, tenant, id); err != nil { // even if this fails, the record keeps the call from running
@@ -419,7 +467,7 @@ func (q *Queue) Result(ctx context.Context, tenant, id string) (a *wire.Answer, 
 	// The record is written before the call leaves the stream. So if neither is found, the record may have come
 	// between the two look-ups: look once more.
 	for range 2 {
-		if a, err := q.record(ctx, tenant, id); a != nil || err != nil {
+		if a, _, err := q.record(ctx, tenant, id); a != nil || err != nil {
 			return a, false, err
 		}
 		if _, err := q.stream.GetLastMsgForSubject(ctx, q.subject(tenant, id)); err == nil {
@@ -431,17 +479,18 @@ func (q *Queue) Result(ctx context.Context, tenant, id string) (a *wire.Answer, 
 	return nil, false, fmt.Errorf("%w: invocation %s", api.ErrNotFound, id)
 }
 
-func (q *Queue) record(ctx context.Context, tenant, id string) (*wire.Answer, error) {
+// record returns a call's final record or nil, and its time by the server's clock.
+func (q *Queue) record(ctx context.Context, tenant, id string) (a *wire.Answer, written time.Time, err error) {
 	e, err := q.records.Get(ctx, recordKey(tenant, id))
 	switch {
 	case errors.Is(err, jetstream.ErrKeyNotFound):
-		return nil, nil
+		return nil, written, nil
 	case err != nil:
-		return nil, fmt.Errorf("asyncq look up %s: %w: %w", id, api.ErrUnavailable, err)
+		return nil, written, fmt.Errorf("asyncq look up %s: %w: %w", id, api.ErrUnavailable, err)
 	}
-	a := &wire.Answer{}
+	a = &wire.Answer{}
 	if err := wire.Decode(e.Value(), a); err != nil {
-		return nil, fmt.Errorf("asyncq record %s: %w", id, err)
+		return nil, written, fmt.Errorf("asyncq record %s: %w", id, err)
 	}
-	return a, nil
+	return a, e.Created(), nil
 }

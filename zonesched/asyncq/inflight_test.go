@@ -215,7 +215,7 @@ func TestWritesInFlightAreWaitedFor(t *testing.T) {
 		if written, err := q.end(t.Context(), "t", "i1", &wire.Answer{ID: "i1"}); written || err != nil {
 			t.Fatalf("written %v, %v: want the first record to win", written, err)
 		}
-		if a, err := q.record(t.Context(), "t", "i1"); a == nil || a.Code != api.CodeCanceled {
+		if a, _, err := q.record(t.Context(), "t", "i1"); a == nil || a.Code != api.CodeCanceled {
 			t.Errorf("the call would leave the queue before it has a record: %+v, %v", a, err)
 		}
 	})

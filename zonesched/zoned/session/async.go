@@ -59,6 +59,7 @@ func (m *Manager) ServeQueue(term context.Context) (stopFetching func()) {
 	if m.env.Async != nil {
 		m.async.lost.reset()
 		m.serveBacklog(term, fetching)
+		m.env.Tasks.Go(func() { m.env.Async.Sweep(fetching) })
 	}
 	return stopFetching
 }
@@ -76,6 +77,7 @@ type asyncRunner struct {
 func (r *asyncRunner) run(term context.Context, it *asyncq.Item) {
 	r.active.Add(1)
 	defer r.active.Add(-1)
+	defer r.Loop.Do(func() { delete(r.callers.retries, it) })
 	result := make(chan *wire.Answer, 1)
 	if !r.accept(term, it, func(a *wire.Answer) { result <- a }) {
 		return
@@ -95,7 +97,7 @@ func (r *asyncRunner) run(term context.Context, it *asyncq.Item) {
 	if disposition == callers.Duplicate {
 		return
 	}
-	defer r.callers.post(callers.Event{Kind: callers.EvSettled, ID: it.Call.ID})
+	defer r.callers.post(callers.Event{Kind: callers.EvSettled, ID: it.Attempt().ID})
 	switch age := time.Since(it.Accepted()); {
 	case disposition == callers.Final:
 		r.record(it, a)
@@ -119,10 +121,11 @@ func (r *asyncRunner) accept(term context.Context, it *asyncq.Item, respond func
 	if !r.Loop.Do(func() { r.callers.lookups[it] = false }) {
 		return false
 	}
-	completed, err := it.Ended(term)
-	if !completed && err == nil {
-		r.identify(term, it.Call)
-		return r.Loop.Do(func() { r.submit(term, it, respond) })
+	due, err := it.Due(term)
+	if due {
+		attempt := it.Attempt()
+		r.identify(term, attempt)
+		return r.Loop.Do(func() { r.submit(term, it, attempt, respond) })
 	}
 	r.Loop.Do(func() { delete(r.callers.lookups, it) })
 	if err != nil {
@@ -132,8 +135,10 @@ func (r *asyncRunner) accept(term context.Context, it *asyncq.Item, respond func
 	return false
 }
 
-// submit gives the core a call that has no record yet, unless the call was canceled meanwhile. Call it on the loop.
-func (r *asyncRunner) submit(term context.Context, it *asyncq.Item, respond func(*wire.Answer)) {
+// submit gives the core an attempt of a call, unless the call was canceled meanwhile. Call it on the loop.
+func (r *asyncRunner) submit(
+	term context.Context, it *asyncq.Item, attempt *api.Invocation, respond func(*wire.Answer),
+) {
 	canceled := r.callers.lookups[it]
 	delete(r.callers.lookups, it)
 	switch {
@@ -144,11 +149,14 @@ func (r *asyncRunner) submit(term context.Context, it *asyncq.Item, respond func
 		respond(&wire.Answer{ID: it.Call.ID, Code: api.CodeDeadline,
 			Message: "the deadline passed while the call was queued"})
 	default:
-		r.callers.arrive(&callers.Arrival{Call: it.Call, Async: true, Tell: respond})
+		if attempt.ID != it.Call.ID {
+			r.callers.retries[it] = attempt.ID
+		}
+		r.callers.arrive(&callers.Arrival{Call: attempt, Async: true, Tell: respond})
 	}
 }
 
-// record writes the final record of a call. Without it, the call may run again. So record retries even after the term
+// record stores the result of an attempt. Without that, it may run again. So record retries even after the term
 // has ended, and a scheduler that shuts down waits for it until its drain timeout.
 func (r *asyncRunner) record(it *asyncq.Item, a *wire.Answer) {
 	for {

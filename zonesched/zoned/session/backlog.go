@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"time"
 
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
@@ -14,11 +13,16 @@ func (m *Manager) serveBacklog(term, fetching context.Context) {
 		return catalog.Published(function).Controls.MaxRunning
 	})
 	m.Callers.backlog = backlog
-	tooOld := func(it *asyncq.Item) bool {
-		most := catalog.Published(it.Call.FunctionID()).Controls.Async.MaxAgeMs
-		return most > 0 && time.Since(it.Accepted()).Milliseconds() > most
+	over := func(it *asyncq.Item) bool {
+		it.Catalog = catalog
+		return catalog.Published(it.Call.FunctionID()).Controls.MaxRunning != nil && it.Over(fetching)
 	}
-	m.env.Tasks.Go(func() { backlog.Serve(fetching, tooOld, func(it *asyncq.Item) { m.async.run(term, it) }) })
+	m.env.Tasks.Go(func() {
+		backlog.Serve(fetching, over, func(it *asyncq.Item) {
+			it.Catalog, it.Results = catalog, m.env.Results
+			m.async.run(term, it)
+		})
+	})
 }
 
 // Parked returns how many asynchronous calls of "tenant/name" are in the queue because of its concurrency limit.

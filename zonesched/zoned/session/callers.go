@@ -25,10 +25,12 @@ type Callers struct {
 	lookups map[*asyncq.Item]bool
 	// backlog is that of the last term; nil before the first one, and without a queue.
 	backlog *asyncq.Backlog
+	// retries has the IDs under which the core knows retries in progress, at most as many.
+	retries map[*asyncq.Item]string
 }
 
 func newCallers(e *env) *Callers {
-	return &Callers{env: e, Core: callers.New(), lookups: map[*asyncq.Item]bool{}}
+	return &Callers{env: e, Core: callers.New(), lookups: map[*asyncq.Item]bool{}, retries: map[*asyncq.Item]string{}}
 }
 
 // UntilTimer returns the time until FireTimers has something to do.
@@ -125,6 +127,11 @@ func (c *Callers) cancel(id, reason string) {
 	}
 	if c.backlog != nil {
 		c.backlog.Forget(id)
+	}
+	for it, attempt := range c.retries {
+		if it.Call.ID == id {
+			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: attempt, Reason: reason})
+		}
 	}
 	c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: id, Reason: reason})
 }

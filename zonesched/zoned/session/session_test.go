@@ -61,7 +61,7 @@ func TestDeliveryOfAnEarlierTermIsDropped(t *testing.T) {
 		if ended {
 			end()
 		}
-		m.async.submit(term, &asyncq.Item{Call: invocation()}, func(*wire.Answer) {})
+		m.async.submit(term, &asyncq.Item{Call: invocation()}, invocation(), func(*wire.Answer) {})
 		if started := m.Callers.Core.Knows("i1"); started == ended {
 			t.Errorf("the term has ended: %t; the call has started: %t", ended, started)
 		}
@@ -77,7 +77,7 @@ func TestCancelWhileTheRecordIsLookedUp(t *testing.T) {
 	m.Callers.lookups[it] = false
 	m.Callers.onCancel(&wire.Cancel{ID: "i1"})
 	var got *wire.Answer
-	m.async.submit(t.Context(), it, func(a *wire.Answer) { got = a })
+	m.async.submit(t.Context(), it, it.Call, func(a *wire.Answer) { got = a })
 	if got == nil || got.Code != api.CodeCanceled {
 		t.Errorf("result %+v", got)
 	}

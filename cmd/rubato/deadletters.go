@@ -1,0 +1,184 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/console"
+)
+
+func newDeadLetters(g *globals) *cobra.Command {
+	function, after, limit := "", "", 100
+	cmd := &cobra.Command{
+		Use: "dead-letters", Short: "List, resend or delete failed asynchronous calls", Args: known,
+		Long: `List the asynchronous calls that failed their last attempt, oldest first. Each is kept with its
+payload for 14 days by default. An edge site has its own dead letters: use one of its gateways.`,
+		Example: "  rubato dead-letters\n  rubato dead-letters --function charge -o json\n" +
+			"  rubato dead-letters resend --function charge",
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			if limit < 0 {
+				return usage("--limit %d: want 0 or more", limit)
+			}
+			letters, next, err := listLetters(ctx, c, function, after, limit)
+			if err != nil {
+				return err
+			}
+			err = show(cmd, g.output, letters, "ID\tFUNCTION\tFAILED\tATTEMPTS\tCODE\tREASON", func(row func(...any)) {
+				for i := range letters {
+					l := &letters[i]
+					reason := fmt.Sprintf("%.100s", withoutControls(l.Reason))
+					row(l.ID, letterTarget(l), failedAt(l), l.Attempts, l.Code, reason)
+				}
+			})
+			if err == nil && next != "" {
+				fmt.Fprintf(cmd.ErrOrStderr(),
+					"more dead letters exist: use --after %s to continue, or --limit 0 to list all\n", next)
+			}
+			return err
+		}),
+	}
+	cmd.Flags().StringVar(&function, "function", "", "list only the dead letters of this function")
+	cmd.Flags().StringVar(&after, "after", "", "list only IDs that sort after this one")
+	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to list (0: all)")
+	cmd.AddCommand(newShowLetter(g), newResendLetters(g), newDeleteLetters(g))
+	return cmd
+}
+
+// listLetters returns at most limit letters; 0 means all. If there are more, next is the last ID of the list.
+func listLetters(
+	ctx context.Context, c *client.Client, function, after string, limit int,
+) (letters []client.DeadLetter, next string, err error) {
+	letters = []client.DeadLetter{}
+	for next = after; ; {
+		var page []client.DeadLetter
+		if page, next, err = c.DeadLetters(ctx, function, next); err != nil {
+			return nil, "", err
+		}
+		if letters = append(letters, page...); limit > 0 && len(letters) > limit {
+			return letters[:limit], letters[limit-1].ID, nil
+		}
+		if next == "" || limit > 0 && len(letters) == limit {
+			return letters, next, nil
+		}
+	}
+}
+
+func letterTarget(l *client.DeadLetter) string {
+	return strings.TrimSuffix(l.Function+":"+l.Qualifier, ":")
+}
+
+func failedAt(l *client.DeadLetter) string { return time.UnixMilli(l.FailedMs).Format(time.DateTime) }
+
+// withoutControls replaces the control characters in a function's text, which a terminal would interpret.
+func withoutControls(s string) string { return strings.Join(strings.FieldsFunc(s, unicode.IsControl), " ") }
+
+func newShowLetter(g *globals) *cobra.Command {
+	var payload bool
+	cmd := &cobra.Command{
+		Use: "show ID", Short: "Show a dead letter or its payload", Args: cobra.ExactArgs(1),
+		Example: "  rubato dead-letters show 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
+			"  rubato dead-letters show 01k5x3v0c8m2q7r9t4w6y8z0ab --payload > order.json",
+		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			if payload {
+				b, err := c.DeadLetterPayload(ctx, a[0])
+				if err == nil {
+					_, err = cmd.OutOrStdout().Write(b)
+				}
+				return err
+			}
+			l, err := c.DeadLetter(ctx, a[0])
+			if err != nil {
+				return err
+			}
+			var text strings.Builder
+			for _, field := range [][2]string{
+				{"function", letterTarget(&l)}, {"failed", failedAt(&l) + " in zone " + l.Zone},
+				{"attempts", fmt.Sprint(l.Attempts)}, {"code", string(l.Code)}, {"reason", l.Reason},
+				{"response", l.Response}, {"inputs", strings.Join(l.Inputs, ", ")},
+				{"payload", console.Size(l.PayloadBytes) + " (--payload prints it)"},
+			} {
+				if field[1] != "" {
+					fmt.Fprintf(&text, "%-9s %s\n", field[0], withoutControls(field[1]))
+				}
+			}
+			return showText(cmd, g.output, l, text.String())
+		}),
+	}
+	cmd.Flags().BoolVar(&payload, "payload", false, "print only the payload, as it was sent")
+	return cmd
+}
+
+func newResendLetters(g *globals) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "resend [ID...]", Short: "Queue the calls of dead letters again",
+		Long: `Queue the calls of dead letters again, and delete the letters. Each call gets a new ID and all its
+retries, and runs the version that its function's name or alias means now. It is safe to repeat.`,
+		Example: "  rubato dead-letters resend 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
+			"  rubato dead-letters resend --function charge",
+	}
+	const heading = "RESENT\tNEW CALL"
+	return forLetters(g, cmd, heading, func(ctx context.Context, c *client.Client, id string) (string, error) {
+		return c.ResendDeadLetter(ctx, id)
+	})
+}
+
+func newDeleteLetters(g *globals) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "delete [ID...]", Short: "Delete dead letters",
+		Example: "  rubato dead-letters delete 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
+			"  rubato dead-letters delete --function charge",
+	}
+	return forLetters(g, cmd, "DELETED", func(ctx context.Context, c *client.Client, id string) (string, error) {
+		return "", c.DeleteDeadLetter(ctx, id)
+	})
+}
+
+// forLetters makes cmd call do for the letters that it names. do may return the ID of a new call. The letters of a
+// function are listed first, so that a resent call that fails again is not resent again.
+func forLetters(
+	g *globals, cmd *cobra.Command, heading string, do func(context.Context, *client.Client, string) (string, error),
+) *cobra.Command {
+	function := cmd.Flags().String("function", "", "all dead letters of this function, instead of IDs")
+	cmd.Annotations = map[string]string{watches: "yes"} // thousands of letters take minutes
+	cmd.Args = func(cmd *cobra.Command, ids []string) error {
+		if (*function == "") == (len(ids) == 0) {
+			return usage("want either IDs or --function (see %s --help)", cmd.CommandPath())
+		}
+		return nil
+	}
+	cmd.RunE = g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, ids []string) (err error) {
+		if *function != "" {
+			letters, _, err := listLetters(ctx, c, *function, "", 0)
+			if err != nil {
+				return err
+			}
+			for i := range letters {
+				ids = append(ids, letters[i].ID)
+			}
+		}
+		type outcome struct {
+			ID   string `json:"id"`
+			Call string `json:"call,omitempty"`
+		}
+		done := []outcome{}
+		for _, id := range ids {
+			call, err := do(ctx, c, id)
+			if err != nil {
+				return fmt.Errorf("dead letter %s, after %d of %d were done: %w", id, len(done), len(ids), err)
+			}
+			done = append(done, outcome{id, call})
+		}
+		return show(cmd, g.output, done, heading, func(row func(...any)) {
+			for _, o := range done {
+				row(o.ID, o.Call)
+			}
+		})
+	})
+	return cmd
+}

@@ -1,0 +1,61 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// AsyncSetter replaces a function's policy for asynchronous calls. It returns when Catalog has the change.
+type AsyncSetter interface {
+	SetAsync(ctx context.Context, tenant, name string, p api.AsyncPolicy, requestID string) error
+}
+
+// asyncView is a policy that has just been set.
+type asyncView struct {
+	api.AsyncPolicy
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// putAsync serves PUT /v1/functions/{name}/async. A destination need not exist yet, so that functions can be deployed
+// in any order.
+func (g *Gateway) putAsync(r *http.Request, c Caller) (any, error) {
+	var out asyncView
+	if err := readJSON(r, &out.AsyncPolicy); err != nil {
+		return nil, err
+	}
+	if err := g.setAsync(r, c, out.AsyncPolicy); err != nil {
+		return nil, err
+	}
+	if out.AsyncPolicy != (api.AsyncPolicy{}) {
+		out.Warnings = outdatedWarnings(g.Functions.zones.outdated(r.Context(), nil),
+			"retries, destinations and dead letters do not exist")
+	}
+	for _, destination := range []string{out.OnSuccess, out.OnFailure} {
+		name, qualifier, _ := strings.Cut(destination, ":")
+		if _, _, err := g.Finder.Resolve(c.Tenant, name, qualifier); destination != "" && err != nil {
+			out.Warnings = append(out.Warnings,
+				fmt.Sprintf("destination %s does not exist: until it does, its calls become dead letters", destination))
+		}
+	}
+	return out, nil
+}
+
+// deleteAsync serves DELETE /v1/functions/{name}/async.
+func (g *Gateway) deleteAsync(r *http.Request, c Caller) (any, error) {
+	return nil, g.setAsync(r, c, api.AsyncPolicy{})
+}
+
+func (g *Gateway) setAsync(r *http.Request, c Caller, p api.AsyncPolicy) error {
+	if err := (&api.Controls{Async: p}).Validate(); err != nil {
+		return err
+	}
+	f, id, err := g.Functions.toChange(r, c)
+	if err != nil {
+		return err
+	}
+	return g.Deps.Async.SetAsync(r.Context(), f.Tenant, f.Name, p, id)
+}

@@ -1,0 +1,136 @@
+// Package followup decides what follows the result of an asynchronous call: a retry, a dead letter, or a call of a
+// destination. It also derives their IDs, and formats the record that a destination receives. Its functions are pure:
+// package asyncq carries out the decisions, and repeats them after a crash.
+package followup
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+const (
+	// DefaultRetryDelay is the wait before the first retry if the policy names none.
+	DefaultRetryDelay = time.Second
+	// MaxDepth limits the destinations that follow one another. A further one becomes a dead letter, which stops cycles.
+	MaxDepth = 16
+)
+
+// Call is what the decisions depend on, beside the result.
+type Call struct {
+	ID      string
+	Policy  api.AsyncPolicy
+	Retries int           // so far
+	Depth   int           // destinations that led to this call
+	Age     time.Duration // since its acceptance
+	Budget  time.Duration // the caller's deadline, counted from the acceptance; 0 means none
+	// AtMostOnce and Web are settings of the function.
+	AtMostOnce, Web bool
+}
+
+// Expired reports whether the call is too old to start.
+func (c *Call) Expired() bool {
+	return c.Policy.MaxAgeMs > 0 && c.Age.Milliseconds() > c.Policy.MaxAgeMs
+}
+
+// Retry reports whether the call runs again after this result, and after what delay. The delay doubles with each
+// retry. The ID adds up to a quarter, so that calls that failed together do not return together.
+func (c *Call) Retry(a *wire.Answer) (delay time.Duration, ok bool) {
+	code, _ := c.failure(a)
+	timedOut := code == api.CodeDeadline && !tooLate(a)
+	if code != api.CodeFunction && !timedOut || c.Retries >= c.Policy.Retries || c.AtMostOnce {
+		return 0, false
+	}
+	if delay = time.Duration(c.Policy.RetryDelayMs) * time.Millisecond; delay == 0 {
+		delay = DefaultRetryDelay
+	}
+	delay = min(delay<<c.Retries, api.MaxRetryDelay) // the limits of a policy rule out an overflow
+	delay += delay / 4 / 256 * time.Duration(api.Hash(c.ID)%256)
+	then := *c
+	if then.Age += delay; then.Expired() || c.Budget > 0 && then.Age >= c.Budget {
+		return 0, false
+	}
+	return delay, true
+}
+
+// Plan is what follows a final result.
+type Plan struct {
+	// Code and Reason say why the call has failed. Unless Code is api.CodeOK, the call becomes a dead letter.
+	Code   api.Code
+	Reason string
+	// Destination is the function to call next, or "". If TooDeep, that call becomes a dead letter instead.
+	Destination string
+	TooDeep     bool
+}
+
+// After returns what follows the call's final result. Nothing follows a cancellation.
+func (c *Call) After(a *wire.Answer) (p Plan) {
+	switch p.Code, p.Reason = c.failure(a); p.Code {
+	case api.CodeCanceled:
+		return Plan{}
+	case api.CodeOK:
+		p.Destination = c.Policy.OnSuccess
+	default:
+		p.Destination = c.Policy.OnFailure
+	}
+	p.TooDeep = p.Destination != "" && c.Depth >= MaxDepth
+	return p
+}
+
+// Attempts returns how often the call has started, if a is its final result.
+func (c *Call) Attempts(a *wire.Answer) int {
+	if a.Refused || tooLate(a) {
+		return c.Retries
+	}
+	return c.Retries + 1
+}
+
+// tooLate reports whether a call's time was over before it could start.
+func tooLate(a *wire.Answer) bool { return a.Code == api.CodeDeadline && a.Timing.RunMs == 0 }
+
+// failure returns how a call has failed. A web server cannot return an error, so its status counts.
+func (c *Call) failure(a *wire.Answer) (api.Code, string) {
+	var response struct {
+		Status int `json:"statusCode"`
+	}
+	if a.Code == api.CodeOK && c.Web && json.Unmarshal(a.Result, &response) == nil &&
+		(response.Status == 429 || response.Status >= 500) {
+		return api.CodeFunction, fmt.Sprintf("the web server responded with status %d", response.Status)
+	}
+	return a.Code, a.Message
+}
+
+// The form of IDs, which are ULIDs in lower case.
+const (
+	idLen   = 26
+	timeLen = 10
+)
+
+var idEncoding = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz")
+
+// DeriveID returns the same new ID for the same ID and purpose. It keeps the ID's time, so that IDs sort by the start
+// of their chains.
+func DeriveID(id, purpose string) string {
+	sum := sha256.Sum256([]byte(purpose + "/" + id))
+	derived := idEncoding.EncodeToString(sum[:])[:idLen]
+	if len(id) == idLen {
+		return id[:timeLen] + derived[timeLen:]
+	}
+	return derived
+}
+
+// Again returns a copy of a call that runs although the call has run: nodes remember results by ID, and schedulers by
+// idempotency key. Calls that shared a key still share one.
+func Again(inv *api.Invocation, purpose string) *api.Invocation {
+	again := *inv
+	again.ID, again.Keyed = DeriveID(inv.ID, purpose), nil
+	if inv.IdemKey != "" {
+		again.IdemKey = api.SHA256([]byte(purpose + "/" + inv.IdemKey))
+	}
+	return &again
+}

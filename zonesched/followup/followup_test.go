@@ -1,0 +1,107 @@
+package followup
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+var (
+	failed   = &wire.Answer{Code: api.CodeFunction, Message: "boom"}
+	timedOut = &wire.Answer{Code: api.CodeDeadline, Timing: wire.Timing{RunMs: 3000}}
+	late     = &wire.Answer{Code: api.CodeDeadline}
+	canceled = &wire.Answer{Code: api.CodeCanceled}
+	http503  = &wire.Answer{Result: []byte(`{"statusCode":503}`)}
+)
+
+func TestRetry(t *testing.T) {
+	three, longest := api.AsyncPolicy{Retries: 3}, api.AsyncPolicy{Retries: 20, RetryDelayMs: 3.6e6}
+	for name, c := range map[string]struct {
+		call Call
+		a    *wire.Answer
+		want time.Duration // without jitter; 0: no retry
+	}{
+		"no policy":        {Call{}, failed, 0},
+		"first":            {Call{Policy: three}, failed, time.Second},
+		"third":            {Call{Policy: three, Retries: 2}, failed, 4 * time.Second},
+		"exhausted":        {Call{Policy: three, Retries: 3}, failed, 0},
+		"capped":           {Call{Policy: longest, Retries: 19}, failed, time.Hour},
+		"timeout":          {Call{Policy: three}, timedOut, time.Second},
+		"never started":    {Call{Policy: three}, late, 0},
+		"canceled":         {Call{Policy: three}, canceled, 0},
+		"deleted":          {Call{Policy: three}, &wire.Answer{Code: api.CodeNotFound}, 0},
+		"at most once":     {Call{Policy: three, AtMostOnce: true}, failed, 0},
+		"web server":       {Call{Policy: three, Web: true}, http503, time.Second},
+		"client's error":   {Call{Policy: three, Web: true}, &wire.Answer{Result: []byte(`{"statusCode":404}`)}, 0},
+		"handler's 503":    {Call{Policy: three}, http503, 0},
+		"within budget":    {Call{Policy: three, Budget: 2 * time.Second}, failed, time.Second},
+		"beyond budget":    {Call{Policy: three, Budget: 2 * time.Second, Age: time.Second}, failed, 0},
+		"would be too old": {Call{Policy: api.AsyncPolicy{Retries: 3, MaxAgeMs: 1500}, Age: time.Second}, failed, 0},
+	} {
+		c.call.ID = name
+		if got, ok := c.call.Retry(c.a); ok != (c.want > 0) || got < c.want || got > c.want*5/4 {
+			t.Errorf("%s: %v %t, want %v", name, got, ok, c.want)
+		}
+	}
+}
+
+func TestAfter(t *testing.T) {
+	p := api.AsyncPolicy{OnSuccess: "good", OnFailure: "bad"}
+	for name, c := range map[string]struct {
+		call Call
+		a    *wire.Answer
+		want Plan
+	}{
+		"success":   {Call{Policy: p, Depth: MaxDepth - 1}, &wire.Answer{}, Plan{Destination: "good"}},
+		"too deep":  {Call{Policy: p, Depth: MaxDepth}, &wire.Answer{}, Plan{Destination: "good", TooDeep: true}},
+		"last step": {Call{Depth: MaxDepth}, &wire.Answer{}, Plan{}},
+		"failure":   {Call{Policy: p}, failed, Plan{Code: api.CodeFunction, Reason: "boom", Destination: "bad"}},
+		"no policy": {Call{}, late, Plan{Code: api.CodeDeadline}},
+		"canceled":  {Call{Policy: p}, canceled, Plan{}},
+		"web server": {Call{Web: true}, http503,
+			Plan{Code: api.CodeFunction, Reason: "the web server responded with status 503"}},
+	} {
+		if got := c.call.After(c.a); got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// Leaders of different releases must derive the same IDs.
+func TestDerivedIDs(t *testing.T) {
+	const id = "01k5x3v0c8m2q7r9t4w6y8z0ab"
+	if got := DeriveID(id, "next"); got != "01k5x3v0c803vvpx96am85xcrf" {
+		t.Errorf("the derivation has changed: %s", got)
+	}
+	if got := DeriveID("short", "next"); !regexp.MustCompile(`^[0-9a-z]{26}$`).MatchString(got) {
+		t.Errorf("of a short ID: %s", got)
+	}
+	a := Again(&api.Invocation{ID: "a", IdemKey: "k"}, "retry1")
+	b := Again(&api.Invocation{ID: "b", IdemKey: "k"}, "retry1")
+	if a.ID == b.ID || a.IdemKey == "k" || a.IdemKey != b.IdemKey {
+		t.Errorf("retries of calls with one key: %+v and %+v", a, b)
+	}
+}
+
+// Whatever is inline, the record is JSON and fits into a message.
+func FuzzRecord(f *testing.F) {
+	for _, s := range []string{"", `{"a":1}`, "text", "\xff", strings.Repeat("\x01", MaxInlineBytes/2),
+		`"` + strings.Repeat("<", MaxInlineBytes-2) + `"`} {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		r := (&Call{ID: "i"}).NewRecord(time.Unix(0, 0), "arn", "$LATEST", late)
+		r.RequestPayload, _ = Inline(payload)
+		r.ResponsePayload = r.RequestPayload
+		b := r.Encode()
+		if !json.Valid(b) || len(b) > api.InlineBytes || !bytes.Contains(b, []byte("EventAgeExceeded")) {
+			t.Errorf("%d bytes: %.300s", len(b), b)
+		}
+	})
+}

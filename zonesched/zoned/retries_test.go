@@ -1,0 +1,30 @@
+package zoned
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// The retry of a call with an idempotency key runs, although the first error is cached. The call's ID cancels it.
+func TestCancelStopsARunningRetry(t *testing.T) {
+	t.Parallel() // NATS needs real time
+	b := newBed(t)
+	b.publish(api.Published{Controls: api.Controls{Async: api.AsyncPolicy{Retries: 2, RetryDelayMs: 1}}})
+	q := b.queue(nil)
+	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Async = q })
+	w := b.worker("n1", 1, s)
+	w.mu.Lock()
+	w.hold = func(r *wire.Run) bool { return r.Call.ID != "i1" }
+	w.ends = func(c *wire.Completion) { c.Outcome, c.Code = api.OutcomeFunctionError, api.CodeFunction }
+	w.mu.Unlock()
+	b.must(s.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async, i.IdemKey = true, "k" })))
+	b.until("the retry runs", func() bool { return len(w.ran()) == 2 })
+	b.must(s.Sessions.Cancel(b.ctx, "t", "i1"))
+	b.until("the retry is stopped", func() bool { return slices.Contains(w.canceled(), w.ran()[1]) })
+	if a := b.ended(s, "i1"); a.Code != api.CodeCanceled {
+		t.Errorf("result %+v", a)
+	}
+}
