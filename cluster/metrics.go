@@ -68,6 +68,8 @@ func (z *Zone) collect(m metrics) {
 	m.calls(&f)
 	m.breakers(&f)
 	m.schedules(z.Daemon.Ticker.Stats())
+	m.gauge("rubato_zone_secrets_without_key", "Stored secrets whose key this scheduler lacks.",
+		float64(z.secretsReport().withoutKey()))
 	m.retired()
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/rubato-faas/rubato/internal/keyring"
 )
@@ -24,6 +25,16 @@ func (z *Zone) secretsReport() *SecretsReport {
 		r.Stored[s.Secret.KeyID]++
 	}
 	return r
+}
+
+// withoutKey counts the stored secrets that the scheduler cannot decrypt.
+func (r *SecretsReport) withoutKey() (n int) {
+	for key, count := range r.Stored {
+		if !slices.Contains(r.Keys, key) {
+			n += count
+		}
+	}
+	return n
 }
 
 // ensureSecretsKey gives the schedulers of an embedded hub the key file in its directory, and creates it if needed.

@@ -186,6 +186,7 @@ func (b *secretsBed) otherKeys(file string) {
 	if _, err := b.c.SetSecret(b.ctx, "db", "x"); err == nil || !strings.Contains(err.Error(), "different key") {
 		b.t.Errorf("set with another key: %v", err)
 	}
+	metricsTell(b.ctx, b.t, b.url, map[string]float64{"rubato_zone_secrets_without_key": 1})
 	for range tasks.Poll(b.ctx, 50*time.Millisecond) { // until the leader has read the file
 		if status, text := b.send("POST", "/v1/functions/f/invoke", `"echo"`); status != http.StatusOK {
 			if status != http.StatusServiceUnavailable || !strings.Contains(text, "different key") {

@@ -115,6 +115,12 @@ run "cloud_init" {
     error_message = "Only machines with a fixed address have a disk for the state."
   }
   assert {
+    condition = alltrue([
+      for m in output.machines : strcontains(m.cloud_init, "--exclude=secrets.key") != contains(m.roles, "scheduler")
+    ])
+    error_message = "Only schedulers get the key for secrets."
+  }
+  assert {
     condition     = length(output.machines.a.cloud_init) < 16000
     error_message = "AWS takes at most 16 KiB."
   }
