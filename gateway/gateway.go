@@ -102,7 +102,8 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
 		Functions: &Functions{
 			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
-			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter, secrets: &secrets{deps.Vault, finder, zones},
+			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter,
+			secrets: &secrets{deps.Vault, finder, zones},
 		},
 		Objects: objects,
 		urls: &functionURLs{

@@ -84,7 +84,7 @@ func (s *secrets) list(_ *http.Request, c Caller) (any, error) {
 	return out, nil
 }
 
-// put serves PUT /v1/secrets/{name}. The body is the value. It is not JSON, whose syntax errors would quote parts of it.
+// put serves PUT /v1/secrets/{name}. The body is the value. It is not JSON, whose errors would quote it.
 func (s *secrets) put(r *http.Request, c Caller) (any, error) {
 	name := r.PathValue("name")
 	force, err := boolParam(r, "force")

@@ -58,7 +58,7 @@ func (o *initOptions) shareKey(c *setup.Cluster) ([]string, error) {
 	return slices.DeleteFunc(keyed, func(name string) bool { return slices.Contains(listed, name) }), wrong(err)
 }
 
-// keyOwner is for machines that get the key while they run. scp keeps the owner of files that exist, but not of new ones.
+// keyOwner is for machines that get the key while they run. scp keeps the owner only of files that exist.
 const keyOwner = "Running schedulers load the new file secrets.key without a restart, once they can read it:\n" +
 	"  chown rubato /etc/rubato/secrets.key\n"
 

@@ -10,7 +10,8 @@ import (
 func TestSecretFromAnyEditor(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
-		"ä\nb", "ä\nb\n", "\ufeffä\r\nb\r\n", "\xff\xfe\xe4\x00\r\x00\n\x00b\x00\r\x00\n\x00", "\xfe\xff\x00\xe4\x00\n\x00b",
+		"ä\nb", "ä\nb\n", "\ufeffä\r\nb\r\n", "\xff\xfe\xe4\x00\r\x00\n\x00b\x00\r\x00\n\x00",
+		"\xfe\xff\x00\xe4\x00\n\x00b",
 	} {
 		if got := cleanSecret([]byte(text)); got != "ä\nb" {
 			t.Errorf("%q became %q", text, got)

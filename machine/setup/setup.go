@@ -44,7 +44,7 @@ type Cluster struct {
 	// new names in their certificates, which need no restart. ByHand need the setting ports.sites, but their site.yaml is
 	// not here.
 	New, Changed, Renamed, ByHand []string
-	// NewKey: the key for secrets was just created. Keyless are the machines whose directories have lost it.
+	// NewKey: the key for secrets was just created. Keyless are the machines that must no longer have it.
 	NewKey  bool
 	Keyless []string
 

@@ -25,7 +25,7 @@ type Config struct {
 	Dir   string           `koanf:"dir" doc:"directory for the cached catalog; required"`
 	Sched zonesched.Config `koanf:"scheduler"`
 	// SecretsKeyFile may appear or change while the scheduler runs. Without it, functions with secrets cannot run here.
-	SecretsKeyFile string `koanf:"secrets_key_file" doc:"file with the keys that encrypt secrets; equal on all schedulers"`
+	SecretsKeyFile string `koanf:"secrets_key_file" doc:"key file for secrets, equal on all schedulers"`
 	// SampleFlush is the longest time that a sample waits until its batch is published.
 	SampleFlush time.Duration `koanf:"sample_flush" doc:"maximum delay before a training sample is published"`
 	// ModelInterval is how often the leader offers trees to the coordinator.

@@ -120,5 +120,6 @@ func (v *Vault) SetSecret(ctx context.Context, tenant, name, value string, force
 
 // DeleteSecret removes a secret. It needs no key.
 func (v *Vault) DeleteSecret(ctx context.Context, tenant, name, requestID string) error {
-	return v.catalog.Deployer().SetResource(ctx, api.Resource{Kind: api.KindSecret, Tenant: tenant, Name: name}, requestID)
+	r := api.Resource{Kind: api.KindSecret, Tenant: tenant, Name: name}
+	return v.catalog.Deployer().SetResource(ctx, r, requestID)
 }
