@@ -250,6 +250,8 @@ type Item struct {
 	depth       int           // see followup.Call
 	retries     int           // before this attempt; Due and Ended set it
 	freeRoom    func()        // from then on, the call does not count in Config.MaxRunning
+	// consumer is that of its lane, as it was when this leader began to serve it.
+	consumer *jetstream.ConsumerInfo
 }
 
 // Accepted is when the call entered the queue, by the clock here, within some milliseconds.

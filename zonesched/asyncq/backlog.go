@@ -14,7 +14,8 @@ import (
 //
 // The server delivers calls in order, so a call that must wait is parked: it is returned with a delay, and only the
 // subject for its acknowledgement stays in memory. When its turn comes, a second negative acknowledgement makes the
-// server deliver it at once. The delay only matters if this leader crashes.
+// server deliver it at once. The delay only matters if that is lost, or until the next leader has found the
+// call.
 //
 // A Backlog serves one term of a leader, and is safe for concurrent use.
 type Backlog struct {
@@ -24,8 +25,8 @@ type Backlog struct {
 	mu      sync.Mutex
 	lines   map[string]*line   // by "tenant/name"
 	tickets map[string]*ticket // by call ID; at most Config.MaxPending
+	active  map[string]int     // deliveries that count in line.active, by call ID
 	extra   int                // sum of line.extra
-	stopped bool
 }
 
 // line has the calls of one function.
@@ -62,16 +63,27 @@ const (
 
 // NewBacklog returns an empty backlog. limitOf returns the present limit of "tenant/name", or nil.
 func (q *Queue) NewBacklog(limitOf func(function string) *int) *Backlog {
-	return &Backlog{q: q, limitOf: limitOf, lines: map[string]*line{}, tickets: map[string]*ticket{}}
+	return &Backlog{
+		q: q, limitOf: limitOf, lines: map[string]*line{}, tickets: map[string]*ticket{}, active: map[string]int{},
+	}
 }
 
 // Serve is Queue.Serve with limits. A call for which expired returns true goes to handle at once, as a late one does.
-// When ctx ends, all parked calls are recalled for the next leader.
 func (b *Backlog) Serve(ctx context.Context, expired func(*Item) bool, handle func(*Item)) {
-	var refilling sync.WaitGroup
-	defer refilling.Wait()
-	refilling.Go(func() { b.refillUntil(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { b.refillUntil(ctx) })
+	var inherited [lanes]sync.Once
 	b.q.Serve(ctx, func(it *Item) {
+		if lane := laneOf(it.Call.Tenant); b.limitOf(it.Call.FunctionID()) != nil {
+			inherited[lane].Do(func() {
+				background.Go(func() {
+					if err := b.inherit(ctx, it); err != nil && ctx.Err() == nil {
+						b.q.log.Warn("cannot list the parked calls; they return within a minute", "lane", lane, "err", err)
+					}
+				})
+			})
+		}
 		if it.Late || expired(it) {
 			b.Forget(it.Call.ID)
 			handle(it)
@@ -85,14 +97,13 @@ func (b *Backlog) Serve(ctx context.Context, expired func(*Item) bool, handle fu
 func (b *Backlog) refillUntil(ctx context.Context) {
 	tick := time.NewTicker(refillInterval)
 	defer tick.Stop()
-	for stopped := false; !stopped; {
+	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			stopped = true
+			return
 		}
 		b.mu.Lock()
-		b.stopped = stopped
 		for _, l := range b.lines {
 			b.refillLocked(l)
 		}
@@ -119,15 +130,11 @@ func (b *Backlog) enter(it *Item) (leave func()) {
 	window, lookahead := b.window(function)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	l := b.lines[function]
-	if l == nil {
-		if window == math.MaxInt {
-			return func() {}
-		}
-		l = &line{function: function}
-		b.lines[function] = l
+	if b.lines[function] == nil && window == math.MaxInt {
+		return func() {}
 	}
-	t := b.tickets[it.Call.ID]
+	id, l := it.Call.ID, b.lineLocked(function)
+	t := b.tickets[id]
 	recalled := t != nil && !t.recalledAt.IsZero()
 	if recalled {
 		b.removeLocked(t)
@@ -142,25 +149,38 @@ func (b *Backlog) enter(it *Item) (leave func()) {
 		it.freeRoom()
 	}
 	l.active, l.extra, b.extra = l.active+1, l.extra+extra, b.extra+extra
+	b.active[id]++
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
+		if b.active[id]--; b.active[id] == 0 {
+			delete(b.active, id)
+		}
 		l.active, l.extra, b.extra = l.active-1, l.extra-extra, b.extra-extra
 		b.refillLocked(l)
 	}
 }
 
+func (b *Backlog) lineLocked(function string) *line {
+	if b.lines[function] == nil {
+		b.lines[function] = &line{function: function}
+	}
+	return b.lines[function]
+}
+
+// ticketLocked returns a call's ticket. A new one is the last in its line.
+func (b *Backlog) ticketLocked(l *line, id string) *ticket {
+	t := b.tickets[id]
+	if t == nil {
+		t = &ticket{id: id, line: l}
+		b.tickets[id], t.at = t, l.parked.PushBack(t)
+	}
+	return t
+}
+
 // parkLocked returns a call to the queue. One that was parked before keeps its place. first: it goes to the front.
 func (b *Backlog) parkLocked(l *line, it *Item, first bool) {
-	if b.stopped {
-		b.q.pass(it.msg)
-		return
-	}
-	t := b.tickets[it.Call.ID]
-	if t == nil {
-		t = &ticket{id: it.Call.ID, line: l}
-		b.tickets[t.id], t.at = t, l.parked.PushBack(t)
-	}
+	t := b.ticketLocked(l, it.Call.ID)
 	if t.reply = it.msg.Reply(); first {
 		l.parked.MoveToFront(t.at)
 	}
@@ -178,7 +198,7 @@ func (b *Backlog) refillLocked(l *line) {
 		b.removeLocked(t)
 	}
 	window, _ := b.window(l.function)
-	for l.parked.Len() > 0 && (b.stopped || l.active+l.recalled.Len() < window) {
+	for l.parked.Len() > 0 && l.active+l.recalled.Len() < window {
 		t := l.parked.Remove(l.parked.Front()).(*ticket)
 		t.at, t.recalledAt = l.recalled.PushBack(t), time.Now()
 		// The client library acknowledges a message only once.

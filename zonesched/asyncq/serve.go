@@ -108,6 +108,7 @@ func (q *Queue) serve(ctx context.Context, lane int, room *rooms, begin func(*It
 		start := func(msg jetstream.Msg) {
 			if item := q.item(msg, told); item != nil {
 				begun++
+				item.consumer = cons.CachedInfo()
 				begin(item)
 			}
 		}
