@@ -110,12 +110,13 @@ func TestMetricsThatAreNamedExist(t *testing.T) {
 	}
 }
 
-// deployWithS3 deploys a function with an S3 store, since only these have the metrics of the proxy.
+// deployWithS3 deploys a function with an S3 store and a concurrency limit, since only these have all metrics.
 func deployWithS3(ctx context.Context, t *testing.T, url string) {
 	t.Helper()
 	const code = "#!/bin/sh\n"
 	f := client.Function{
 		Name: "f", Runtime: api.RuntimeProcess, Artifact: api.SHA256([]byte(code)), Extras: api.Extras{S3: "minio"},
+		WithMaxRunning: new(1),
 	}
 	c, err := client.New([]string{url})
 	must(t, err)
