@@ -45,6 +45,11 @@ def app(environ, start_response):
 			"GET from Ada",
 		},
 		"secrets": {"unused", "", firstSnippet(t, "guides/secrets.md", "bash"), "PGPASSWORD=***"},
+		"destination": {
+			"app.py", firstSnippet(t, "guides/retries.md", "python"),
+			`rubato deploy ship .; echo '[1, 2, 3]' | rubato put response -; printf 'items: '
+			rubato invoke ship '{"responsePayloadRef": {"file": "00-response"}}' --input response`, "items: 3",
+		},
 		"upload": { // above the limit of a payload
 			"app.py", countBytes,
 			"rubato deploy shop . --network host; truncate -s 7000000 video.mp4; " + upload, "received 7000000 bytes",

@@ -48,6 +48,11 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Model server {{ $labels.server }} of zone {{ $labels.zone }} is down."}
 
+      - alert: DeadLettersDropped
+        expr: sum by (zone) (increase(rubato_dead_letters_dropped_total[10m])) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Zone {{ $labels.zone }} drops failed asynchronous calls: a tenant's quota is full."}
+
       - alert: StreamClosed
         expr: max(rubato_streams_closed) > 0
         labels: {severity: critical}

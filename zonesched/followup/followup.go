@@ -93,10 +93,15 @@ func (c *Call) Attempts(a *wire.Answer) int {
 // tooLate reports whether a call's time was over before it could start.
 func tooLate(a *wire.Answer) bool { return a.Code == api.CodeDeadline && a.Timing.RunMs == 0 }
 
-// failure returns how a call has failed. A web server cannot return an error, so its status counts.
+// failure returns how a call has failed, in the function's words if it has any. A web server cannot return an error,
+// so its status counts.
 func (c *Call) failure(a *wire.Answer) (api.Code, string) {
 	var response struct {
-		Status int `json:"statusCode"`
+		Status  int    `json:"statusCode"`
+		Message string `json:"errorMessage"`
+	}
+	if a.Code == api.CodeFunction && json.Unmarshal(a.Result, &response) == nil && response.Message != "" {
+		return a.Code, response.Message
 	}
 	if a.Code == api.CodeOK && c.Web && json.Unmarshal(a.Result, &response) == nil &&
 		(response.Status == 429 || response.Status >= 500) {

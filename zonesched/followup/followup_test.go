@@ -64,6 +64,8 @@ func TestAfter(t *testing.T) {
 		"failure":   {Call{Policy: p}, failed, Plan{Code: api.CodeFunction, Reason: "boom", Destination: "bad"}},
 		"no policy": {Call{}, late, Plan{Code: api.CodeDeadline}},
 		"canceled":  {Call{Policy: p}, canceled, Plan{}},
+		"error document": {Call{}, &wire.Answer{Code: api.CodeFunction, Result: []byte(`{"errorMessage":"declined"}`)},
+			Plan{Code: api.CodeFunction, Reason: "declined"}},
 		"web server": {Call{Web: true}, http503,
 			Plan{Code: api.CodeFunction, Reason: "the web server responded with status 503"}},
 	} {
