@@ -210,10 +210,14 @@ func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID strin
 	return err
 }
 
-func (s *Functions) validate(f *api.Function) error {
-	err := errors.Join(f.Validate(), api.CheckEnv(f.Env), api.CheckReservedEnv(f.Runtime, f.Env), checkS3(f),
+// Validate makes those checks of a new version that do not depend on the cluster. Clients can make them in advance.
+func Validate(f *api.Function) error {
+	return errors.Join(f.Validate(), api.CheckEnv(f.Env), api.CheckReservedEnv(f.Runtime, f.Env), checkS3(f),
 		f.CheckSecretVariables())
-	if err != nil {
+}
+
+func (s *Functions) validate(f *api.Function) error {
+	if err := Validate(f); err != nil {
 		return err
 	}
 	return s.secrets.checkExist(f)

@@ -108,19 +108,40 @@ func (o *deployOptions) open(cmd *cobra.Command, path, interpreter string) (*pac
 	return nil, err
 }
 
-// uploadAll stores the artifact and the new layers, and names them in f.
-func (o *deployOptions) uploadAll(
-	ctx context.Context, cmd *cobra.Command, c *client.Client, f *client.Function, art []byte,
-) (err error) {
+// setDigests names the artifact and the new layers in f. An empty --layer is for a function without layers.
+func (o *deployOptions) setDigests(cmd *cobra.Command, f *client.Function) error {
+	f.Artifact, f.ArtifactBytes = digestOf(o.content), int64(len(o.content))
 	if o.picture != nil {
-		f.Layers, err = uploadImage(ctx, cmd, c, o.picture)
+		f.Layers = imageLayers(o.picture)
 	} else if cmd.Flags().Changed("layer") {
-		f.Layers, err = uploadLayers(ctx, cmd, c, o.layers)
+		f.Layers = nil
+		for _, path := range filled(o.layers) {
+			content, err := pack.Layer(path)
+			if errors.Is(err, os.ErrNotExist) {
+				return fmt.Errorf("--layer: %w", err)
+			} else if err != nil {
+				return err
+			}
+			l := api.Layer{Artifact: digestOf(content), Bytes: int64(len(content)), Name: filepath.Base(path)}
+			f.Layers, o.layerContents = append(f.Layers, l), append(o.layerContents, content)
+		}
 	}
-	if err == nil {
-		f.Artifact, err = upload(ctx, cmd, c, f.Name, art)
+	return nil
+}
+
+// uploadAll stores what setDigests has named in f.
+func (o *deployOptions) uploadAll(ctx context.Context, cmd *cobra.Command, c *client.Client, f *client.Function) error {
+	if o.picture != nil {
+		if err := uploadImage(ctx, cmd, c, o.picture); err != nil {
+			return err
+		}
 	}
-	return err
+	for i, content := range o.layerContents {
+		if err := upload(ctx, cmd, c, f.Layers[i].Name, f.Layers[i].Artifact, content); err != nil {
+			return fmt.Errorf("layer %s: %w", f.Layers[i].Name, err)
+		}
+	}
+	return upload(ctx, cmd, c, f.Name, f.Artifact, o.content)
 }
 
 // takeAdvice prints the warnings about a package, and uses its defaults. Flags and kept settings replace these.
@@ -134,33 +155,17 @@ func (o *deployOptions) takeAdvice(cmd *cobra.Command, art *pack.Artifact) {
 	o.named.Concurrency, o.stateful = cmp.Or(o.named.Concurrency, art.Concurrency), art.Stateful
 }
 
-// uploadLayers stores the layers of --layer, in their order. An empty name is for a function without layers.
-func uploadLayers(ctx context.Context, cmd *cobra.Command, c *client.Client, paths []string) ([]api.Layer, error) {
-	var out []api.Layer
-	for _, path := range paths {
-		if path == "" {
-			continue
-		}
-		content, err := pack.Layer(path)
-		if err != nil {
-			return nil, err
-		}
-		l := api.Layer{Bytes: int64(len(content)), Name: filepath.Base(path)}
-		if l.Artifact, err = upload(ctx, cmd, c, l.Name, content); err != nil {
-			return nil, fmt.Errorf("layer %s: %w", path, err)
-		}
-		out = append(out, l)
-	}
-	return out, nil
+func digestOf(content []byte) string {
+	sum := sha256.Sum256(content)
+	return hex.EncodeToString(sum[:])
 }
 
-// upload stores an artifact, and returns its digest.
-func upload(ctx context.Context, cmd *cobra.Command, c *client.Client, name string, content []byte) (string, error) {
-	sum := sha256.Sum256(content)
-	digest, size := hex.EncodeToString(sum[:]), int64(len(content))
+// upload stores an artifact.
+func upload(ctx context.Context, cmd *cobra.Command, c *client.Client, name, digest string, content []byte) error {
+	size := int64(len(content))
 	bar := console.NewTransfer(cmd.ErrOrStderr(), "uploading "+name, size)
 	defer bar.Done()
-	return digest, c.PutArtifact(ctx, digest, size, func() (io.Reader, error) {
+	return c.PutArtifact(ctx, digest, size, func() (io.Reader, error) {
 		return bar.Reader(bytes.NewReader(content)), nil
 	})
 }

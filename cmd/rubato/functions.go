@@ -19,8 +19,10 @@ import (
 	"github.com/rubato-faas/rubato/internal/image"
 )
 
-func newDeploy(g *globals) *cobra.Command {
-	var o deployOptions
+func newDeploy(g *globals) *cobra.Command { return new(deployOptions).newCommand(g) }
+
+// newCommand returns "rubato deploy" with its flags bound to o. They are also the keys of "rubato apply".
+func (o *deployOptions) newCommand(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "deploy NAME [PATH]", Short: "Deploy a new function or version", Args: o.args,
 		Long: `Upload a file, directory or zip as the latest version of a function. Running calls complete on
@@ -52,42 +54,16 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			"  rubato deploy infer bin/functions/infer --accelerator gpu --tag ssd\n" +
 			"  rubato deploy mail bin/mail --env-file mail.env --secret SMTP_PASSWORD",
 		RunE: func(cmd *cobra.Command, a []string) error {
-			env, err := environment(cmd.InOrStdin(), o.envFiles, o.environ)
-			if err != nil {
+			defer o.close()
+			if err := o.prepare(cmd, g, a); err != nil {
 				return err
-			}
-			if err := o.secrets.check(env); err != nil {
-				return err
-			}
-			if err := o.named.AffinityFrom.Validate(); err != nil { // before the upload
-				return err
-			}
-			if s3 := o.named.S3; s3 != "" && api.CheckName("store", s3) != nil {
-				return usage("--s3: want the name of a store in the nodes' setting s3_stores, such as minio: " +
-					"in lower case, and not a URL")
-			}
-			if err := o.async.check(cmd); err != nil {
-				return err
-			}
-			if err := o.repeatNamed(cmd, g, a); err != nil {
-				return err
-			}
-			o.noteGiven(cmd)
-			o.named.Runtime, o.named.Env, o.named.Sites = api.Runtime(o.runtime), env, filled(o.named.Sites)
-			o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
-			art, err := o.artifact(cmd, a)
-			if o.picture != nil {
-				defer func() { _ = o.picture.Close() }()
-			}
-			if err != nil {
-				return o.withRepeated(err)
 			}
 			if given := cmd.Flags().Changed; given("timeout") && !given("run-timeout") {
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"--timeout applies to this command; use --run-timeout to set the function's timeout")
 			}
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				return deploy(ctx, cmd, g, c, &o, art)
+				return deploy(ctx, cmd, g, c, o)
 			})
 		},
 	}
@@ -178,6 +154,44 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 	return cmd
 }
 
+// prepare checks the flags, and reads or packs the code.
+func (o *deployOptions) prepare(cmd *cobra.Command, g *globals, a []string) error {
+	env, err := environment(cmd.InOrStdin(), o.envFiles, o.environ)
+	if err != nil {
+		return err
+	}
+	if err := o.secrets.check(env); err != nil {
+		return err
+	}
+	if err := o.named.AffinityFrom.Validate(); err != nil { // before the upload
+		return err
+	}
+	if s3 := o.named.S3; s3 != "" && api.CheckName("store", s3) != nil {
+		return usage("--s3: want the name of a store in the nodes' setting s3_stores, such as minio: " +
+			"in lower case, and not a URL")
+	}
+	if err := o.async.check(cmd); err != nil {
+		return err
+	}
+	if err := o.repeatNamed(cmd, g, a); err != nil {
+		return err
+	}
+	o.noteGiven(cmd)
+	o.named.Runtime, o.named.Env, o.named.Sites = api.Runtime(o.runtime), env, filled(o.named.Sites)
+	o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
+	if o.content, err = o.artifact(cmd, a); err != nil {
+		return o.withRepeated(err)
+	}
+	return nil
+}
+
+// close releases what prepare has opened.
+func (o *deployOptions) close() {
+	if o.picture != nil {
+		_ = o.picture.Close()
+	}
+}
+
 // deployOptions are the settings from the command line.
 type deployOptions struct {
 	named             client.Function
@@ -196,6 +210,9 @@ type deployOptions struct {
 	async             asyncFlags
 	reset, noCheck    bool
 	stateful          string // see pack.Artifact
+
+	content       []byte   // of the artifact
+	layerContents [][]byte // of layers
 
 	// See named.go.
 	namedBefore []string // the list of the previous version
@@ -324,8 +341,7 @@ func beforeComment(s string) string {
 	return s
 }
 
-func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, o *deployOptions,
-	art []byte) error {
+func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, o *deployOptions) error {
 	f := o.named
 	before, err := c.Function(ctx, f.Name)
 	exists := err == nil
@@ -333,7 +349,7 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 		return err
 	}
 	if exists && !o.reset {
-		if !isScript(art) && f.Runtime != api.RuntimeWasm || f.Runtime != before.Runtime {
+		if !isScript(o.content) && f.Runtime != api.RuntimeWasm || f.Runtime != before.Runtime {
 			before.Arch = "" // the new program determines it
 		}
 		f = updated(&before, &f, cmd.Flags().Changed)
@@ -341,19 +357,16 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 			f.Arch = o.named.Arch // of the flag or of the content
 		}
 	}
-	if err := o.secrets.apply(&f); err != nil {
+	f.App = before.App // also with --reset: it is no setting
+	if err := o.finish(cmd, &f); err != nil {
 		return err
 	}
-	f.Named, f.WithMaxRunning = o.namedFlags(&f), o.maxRunning.limit
-	setAddress(&f, o.address, cmd.Flags().Changed)
-	if err := o.uploadAll(ctx, cmd, c, &f, art); err != nil {
+	if f, err = o.deploy(ctx, cmd, c, f, exists); err != nil {
 		return err
 	}
-	// The first version of another function replaces nothing, and its first call shows the same error.
-	if f, err = deployVersion(ctx, cmd, c, f, !o.noCheck && (exists || f.Web != nil)); errors.Is(err, api.ErrFunction) {
-		return o.withRepeated(err)
-	} else if err != nil {
-		return err
+	if f.App != "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s belongs to the application %s: rubato apply will reset it to that file\n",
+			f.Name, f.App)
 	}
 	if err := o.maxRunning.apply(cmd, c, &f); err != nil {
 		return err
@@ -363,12 +376,39 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 	if err := o.async.set(setting, cmd, c, f.Name); err != nil {
 		return fmt.Errorf("version %d is deployed, but its retries and destinations are unchanged: %w", f.Version, err)
 	}
+	tellAddress(cmd, g, &f)
+	return showDeployed(cmd, g, f)
+}
+
+// finish adds to f what is neither copied from a flag nor inherited as it is. It uploads nothing.
+func (o *deployOptions) finish(cmd *cobra.Command, f *client.Function) error {
+	if err := o.secrets.apply(f); err != nil {
+		return err
+	}
+	f.Named, f.WithMaxRunning = o.namedFlags(f), o.maxRunning.limit
+	setAddress(f, o.address, cmd.Flags().Changed)
+	return o.setDigests(cmd, f)
+}
+
+// deploy uploads the code of a finished f, and deploys it as deployVersion does. exists: it replaces a version.
+func (o *deployOptions) deploy(
+	ctx context.Context, cmd *cobra.Command, c *client.Client, f client.Function, exists bool,
+) (client.Function, error) {
+	if err := o.uploadAll(ctx, cmd, c, &f); err != nil {
+		return f, err
+	}
+	// The first version of another function replaces nothing, and its first call shows the same error.
+	f, err := deployVersion(ctx, cmd, c, f, !o.noCheck && (exists || f.Web != nil))
+	if errors.Is(err, api.ErrFunction) {
+		return f, o.withRepeated(err)
+	} else if err != nil {
+		return f, err
+	}
 	if o.stateful != "" && !f.SingleServer {
 		fmt.Fprintf(cmd.ErrOrStderr(),
 			"warning: %s need a single process: deploy again with --single-server\n", o.stateful)
 	}
-	tellAddress(cmd, g, &f)
-	return showDeployed(cmd, g, f)
+	return f, nil
 }
 
 // deployVersion deploys f, and returns it with the fields that the gateway and the coordinators set. With check, f

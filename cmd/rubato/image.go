@@ -86,21 +86,27 @@ func (o *deployOptions) imagePort(stderr io.Writer, named bool) (int, error) {
 	return port, nil
 }
 
-// uploadImage stores the layers that are not stored yet.
-func uploadImage(ctx context.Context, cmd *cobra.Command, c *client.Client, i *image.Image) ([]api.Layer, error) {
-	var out []api.Layer
+func imageLayers(i *image.Image) (out []api.Layer) {
 	for n, l := range i.Layers {
 		name := fmt.Sprintf("layer %d of %d", n+1, len(i.Layers))
 		out = append(out, api.Layer{Artifact: l.Digest, Bytes: l.Bytes, Name: name})
+	}
+	return out
+}
+
+// uploadImage stores the layers that are not stored yet.
+func uploadImage(ctx context.Context, cmd *cobra.Command, c *client.Client, i *image.Image) error {
+	for n, named := range imageLayers(i) {
+		l, name := i.Layers[n], named.Name
 		has, err := c.HasArtifact(ctx, l.Digest)
 		if err == nil && !has {
 			err = uploadImageLayer(ctx, c, l, console.NewTransfer(cmd.ErrOrStderr(), "uploading "+name, l.Bytes))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return out, nil
+	return nil
 }
 
 func uploadImageLayer(ctx context.Context, c *client.Client, l image.Layer, bar *console.Bar) error {

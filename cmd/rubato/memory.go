@@ -20,7 +20,7 @@ func (m memory) String() string {
 
 func (m memory) Type() string { return "MB" }
 
-var memoryPattern = regexp.MustCompile(`(?i)^([0-9]{1,9})(?:([mg])i?b?)?$`)
+var memoryPattern = regexp.MustCompile(`(?i)^([0-9]{1,9})(?: ?([mg])i?b?)?$`)
 
 func (m memory) Set(s string) error {
 	found := memoryPattern.FindStringSubmatch(s)

@@ -197,7 +197,9 @@ on a node before it receives calls.`,
 			if len(known) < 2 {
 				return fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, a[0])
 			}
-			f, err := deployVersion(ctx, cmd, c, known[len(known)-2], !noCheck)
+			previous := known[len(known)-2]
+			previous.App = known[len(known)-1].App // an application may have adopted the function since
+			f, err := deployVersion(ctx, cmd, c, previous, !noCheck)
 			if err != nil {
 				return err
 			}

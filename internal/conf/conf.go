@@ -341,16 +341,21 @@ func fits(v, to reflect.Value) bool {
 
 // unknown returns an error for an unknown name. It suggests the most similar known one.
 func unknown(what, name string, known []string) error {
+	if best := Similar(name, known); best != "" {
+		return fmt.Errorf("%w: %s (did you mean %s?)", ErrUnknown, what, best)
+	}
+	return fmt.Errorf("%w: %s", ErrUnknown, what)
+}
+
+// Similar returns the known name that name is probably a misspelling of, or "".
+func Similar(name string, known []string) string {
 	best, dist := "", len(name)/3+1 // names with more differences are not similar
 	for _, k := range slices.Sorted(slices.Values(known)) {
 		if d := distance(name, k); d < dist {
 			best, dist = k, d
 		}
 	}
-	if best == "" {
-		return fmt.Errorf("%w: %s", ErrUnknown, what)
-	}
-	return fmt.Errorf("%w: %s (did you mean %s?)", ErrUnknown, what, best)
+	return best
 }
 
 // distance returns the number of letters to insert, remove or change to turn a into b.

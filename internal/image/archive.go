@@ -38,6 +38,20 @@ func localPath(ref string) (path, tag string, ok bool) {
 	return path, tag, pathLike.MatchString(path) || isLayout(path)
 }
 
+// RelativeTo returns the reference for Open that means what ref means in the directory dir.
+func RelativeTo(dir, ref string) string {
+	path, _, _ := strings.Cut(ref, ":")
+	joined, err := filepath.Abs(filepath.Join(dir, ref))
+	if err != nil || ref == "" || filepath.IsAbs(ref) {
+		return ref
+	}
+	if st, err := os.Stat(joined); err == nil && !st.IsDir() || ref == "-" || pathLike.MatchString(path) ||
+		isLayout(joined) || isLayout(filepath.Join(dir, path)) {
+		return joined
+	}
+	return ref
+}
+
 func isLayout(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, layoutMarker))
 	return err == nil
