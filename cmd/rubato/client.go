@@ -57,7 +57,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	root.AddCommand(newExamples()) // the only one that needs no gateway
 	g := &globals{getenv: getenv}
 	cmds := []*cobra.Command{
-		newDeploy(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
+		newDeploy(g), newApply(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g),
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
@@ -165,9 +165,14 @@ func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *
 	if err != nil {
 		return err
 	}
+	return g.within(cmd, func(ctx context.Context) error { return f(ctx, c) })
+}
+
+// within runs f with the time limit of --timeout.
+func (g *globals) within(cmd *cobra.Command, f func(ctx context.Context) error) (err error) {
 	ctx, cancel := g.withTimeout(explainWait(cmd.Context(), cmd.ErrOrStderr()))
 	defer cancel()
-	if err = f(ctx, c); errors.Is(err, api.ErrDeadline) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if err = f(ctx); errors.Is(err, api.ErrDeadline) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("no response within --timeout %v (0 disables it): %w", g.timeout, err)
 	}
 	return err

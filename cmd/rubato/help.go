@@ -149,7 +149,7 @@ var groups = []struct {
 }{
 	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
 	{"Deploy and call functions", []string{
-		"examples", "deploy", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions", "publish",
+		"examples", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions", "publish",
 		"alias", "rollback", "delete",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
@@ -167,7 +167,7 @@ var groups = []struct {
 var elsewhere = map[string]string{
 	"start": "up", "dev": "up", "serve": "up", "status": "doctor", "health": "doctor", "check": "doctor",
 	"ls": "functions", "list": "functions", "ps": "functions", "function": "functions", "describe": "functions",
-	"create": "deploy", "update": "deploy", "apply": "deploy", "push": "deploy",
+	"create": "deploy", "update": "deploy", "push": "deploy",
 	"run": "invoke", "call": "invoke", "exec": "invoke", "remove": "delete", "undeploy": "delete",
 	"top": "nodes", "upload": "put", "download": "get", "history": "versions", "undo": "rollback",
 	"ui": "dashboard", "web": "dashboard", "gui": "dashboard", "console": "dashboard",

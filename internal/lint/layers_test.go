@@ -46,6 +46,7 @@ var layers = []place{
 
 	{"cluster", layerSystems}, {"machine", layerSystems}, {"machine/*", layerSystems}, {"bench", layerSystems},
 	{"sim/scenario", layerSystems}, {"backup", layerSystems}, {"doctor", layerSystems},
+	{"cmd/rubato/internal/manifest", layerSystems},
 
 	{"zonesched/zoned/*", layerShells},
 	{"zonesched/zoned", layerShells}, {"coordinator/globald", layerShells}, {"nodeagent/noded", layerShells},

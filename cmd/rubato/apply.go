@@ -1,0 +1,296 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/cmd/rubato/internal/manifest"
+	"github.com/rubato-faas/rubato/internal/console"
+)
+
+// appFile is the file that apply reads by default, and in a directory.
+const appFile = "app.yaml"
+
+// applier is one run of "rubato apply".
+type applier struct {
+	g                                   *globals
+	file                                string
+	dryRun, prune, yes, noCheck, schema bool
+
+	cmd    *cobra.Command
+	client *client.Client
+	builds map[string]*build // by function
+}
+
+func newApply(g *globals) *cobra.Command {
+	a := &applier{g: g, builds: map[string]*build{}}
+	cmd := &cobra.Command{
+		Use: "apply [-f FILE]", Short: "Make functions and schedules match a file", Args: cobra.NoArgs,
+		Long: `Deploy an application that one YAML file describes. A function's keys are the flags of "rubato
+deploy", and path is its code. Paths are relative to the file.
+
+  app: shop
+  functions:
+    charge:
+      path: ./charge
+      memory: 256MB
+      secret: PAYMENT_KEY
+      retries: 2
+  schedules:
+    nightly:
+      cron: "0 3 * * *"
+      function: charge
+
+The command validates the file, prints its plan and, on a terminal, asks for confirmation. Settings that the
+file does not name are reset to their defaults. Nothing is deleted without --prune. After a failure, run it
+again to complete the plan. --timeout applies to each step.`,
+		Example: "  rubato apply -f app.yaml\n  rubato apply --dry-run\n  rubato apply --prune --yes\n" +
+			"  rubato apply --schema >app.schema.json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.cmd = cmd
+			if a.schema {
+				return printSchema(cmd.OutOrStdout(), g)
+			}
+			return a.run()
+		},
+	}
+	fl := cmd.Flags()
+	fl.StringVarP(&a.file, "file", "f", appFile, "the application's file, or its directory (-: standard input)")
+	fl.BoolVar(&a.dryRun, "dry-run", false, "print the plan and change nothing")
+	fl.BoolVar(&a.prune, "prune", false,
+		"delete the application's functions and schedules that are no longer in the file")
+	fl.BoolVarP(&a.yes, "yes", "y", false, "do not ask for confirmation")
+	fl.BoolVar(&a.schema, "schema", false, "print the file's JSON Schema, for editors")
+	addNoCheck(cmd, &a.noCheck)
+	return cmd
+}
+
+func printSchema(w io.Writer, g *globals) error {
+	schema, err := manifest.Schema(newDeploy(g).Flags())
+	if err == nil {
+		_, err = w.Write(schema)
+	}
+	return err
+}
+
+func (a *applier) run() (err error) {
+	if a.client, err = a.g.client(); err != nil {
+		return err
+	}
+	defer func() {
+		for _, b := range a.builds {
+			b.close()
+		}
+	}()
+	file, err := a.read()
+	if err != nil {
+		return err
+	}
+	plan, err := a.plan(file)
+	if err != nil {
+		return err
+	}
+	out := a.cmd.OutOrStdout()
+	if a.g.output == "json" {
+		out = a.cmd.ErrOrStderr()
+		defer func() { err = errors.Join(err, writeJSON(a.cmd.OutOrStdout(), plan)) }() // with what is done
+	}
+	if _, err := fmt.Fprint(out, plan); err != nil || a.dryRun || len(plan.Changes) == 0 {
+		return err
+	}
+	if err := a.confirm(); err != nil {
+		return err
+	}
+	for i := range plan.Changes {
+		c := &plan.Changes[i]
+		if err := a.carryOut(c); err != nil {
+			return fmt.Errorf("%v: %w\n%s\nrun the command again to complete the plan", c, err, plan.Progress())
+		}
+		c.Done = true
+		fmt.Fprintf(out, "done: %v\n", c)
+	}
+	return nil
+}
+
+// step runs f with the time limit of --timeout.
+func (a *applier) step(f func(context.Context) error) error { return a.g.within(a.cmd, f) }
+
+// read parses the file and packs its functions. Errors in the file are left in it.
+func (a *applier) read() (*manifest.File, error) {
+	name := a.file
+	if info, err := os.Stat(name); err == nil && info.IsDir() && name != stdio {
+		name = filepath.Join(name, appFile)
+	}
+	content, err := readFile(a.cmd.InOrStdin(), name, manifest.MaxBytes)
+	if errors.Is(err, os.ErrNotExist) && !a.cmd.Flags().Changed("file") {
+		return nil, usage("no %s in this directory: name a file with -f (see rubato apply --help)", appFile)
+	} else if err != nil {
+		return nil, err
+	}
+	dir := filepath.Dir(name)
+	if name == stdio {
+		name = "stdin"
+	}
+	file := manifest.Parse(name, content, newDeploy(a.g).Flags())
+	for _, fn := range file.Functions {
+		if err := a.cmd.Context().Err(); err != nil {
+			return nil, err
+		}
+		a.builds[fn.Name] = newBuild(a.cmd.Context(), a.g, dir, file, fn)
+	}
+	for _, s := range file.Schedules {
+		path := located(dir, "payload-file", s.Value("payload-file"))
+		if s.Spec.Payload, err = schedulePayload(nil, s.Spec.Payload, path); err != nil {
+			file.Reject(&s.Entry, s.LineOf("payload-file", "payload"), "%s", withoutKind(err))
+		}
+	}
+	file.Check()
+	return file, nil
+}
+
+// stateTimeout limits the search for more errors in a file that already has some. It lets people validate a file
+// without a cluster.
+const stateTimeout = 2 * time.Second
+
+func (a *applier) plan(file *manifest.File) (*manifest.Plan, error) {
+	var state *manifest.State
+	invalid := file.Err()
+	err := a.step(func(ctx context.Context) (err error) {
+		if invalid != nil {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, stateTimeout)
+			defer cancel()
+		}
+		state, err = readState(ctx, a.client)
+		return err
+	})
+	switch {
+	case err == nil:
+		return file.Plan(state, a.prune)
+	case invalid != nil:
+		return nil, invalid
+	}
+	return nil, err
+}
+
+func readState(ctx context.Context, c *client.Client) (*manifest.State, error) {
+	s := &manifest.State{Functions: map[string]client.Function{}, Schedules: map[string]api.Schedule{}}
+	functions, err := c.Functions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range functions {
+		s.Functions[f.Name] = f
+	}
+	schedules, err := c.Schedules(ctx)
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, errors.New("the gateway runs an older release, which has no applications: upgrade it")
+	} else if err != nil {
+		return nil, err
+	}
+	for _, sc := range schedules {
+		s.Schedules[sc.Name] = sc.Schedule
+	}
+	secrets, err := c.Secrets(ctx)
+	for _, secret := range secrets {
+		s.Secrets = append(s.Secrets, secret.Name)
+	}
+	return s, err
+}
+
+// confirm asks the user, if there is one.
+func (a *applier) confirm() error {
+	in, ok := a.cmd.InOrStdin().(*os.File)
+	if a.yes || !ok || !console.IsTerminal(in) {
+		return nil
+	}
+	fmt.Fprint(a.cmd.ErrOrStderr(), "Apply this plan? [y/N] ")
+	if _, err := readable(a.cmd.Context(), in, math.MaxInt64); err != nil { // an interrupt does not abort a read
+		return err
+	}
+	line, _ := bufio.NewReader(in).ReadString('\n') // an error is no consent
+	if !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(line))) {
+		return errors.New("canceled; nothing was changed")
+	}
+	return nil
+}
+
+func (a *applier) carryOut(c *manifest.Change) error {
+	if c.Function != nil {
+		return a.applyFunction(c)
+	}
+	return a.step(func(ctx context.Context) error {
+		if c.Schedule != nil {
+			stored, err := a.client.PutSchedule(ctx, c.Name, c.Schedule.Spec)
+			a.warn(stored.Warnings)
+			return err
+		}
+		remove := a.client.Delete
+		if c.Kind == manifest.KindSchedule {
+			remove = a.client.DeleteSchedule
+		}
+		if err := remove(ctx, c.Name); !errors.Is(err, api.ErrNotFound) { // or somebody else was faster
+			return err
+		}
+		return nil
+	})
+}
+
+func (a *applier) applyFunction(c *manifest.Change) (err error) {
+	fn, stderr := c.Function, a.cmd.ErrOrStderr()
+	if c.Deploy {
+		err = a.step(func(ctx context.Context) error { return a.deploy(ctx, c) })
+	}
+	if err == nil && c.SetMaxRunning {
+		err = a.step(func(ctx context.Context) error {
+			limit, err := a.client.SetMaxRunning(ctx, fn.Name, fn.Controls.MaxRunning)
+			if err == nil {
+				warnLimit(stderr, &limit)
+				printLimit(stderr, &limit)
+			}
+			return err
+		})
+	}
+	if err == nil && c.SetAsync {
+		err = a.step(func(ctx context.Context) error {
+			warnings, err := a.client.SetAsyncWithWarnings(ctx, fn.Name, fn.Controls.Async)
+			a.warn(warnings)
+			return err
+		})
+	}
+	return err
+}
+
+func (a *applier) deploy(ctx context.Context, c *manifest.Change) error {
+	b := a.builds[c.Name]
+	for note := range strings.Lines(b.notes.String()) {
+		if !strings.Contains(note, "override with") { // the plan shows what was detected
+			fmt.Fprintf(a.cmd.ErrOrStderr(), "%s: %s", c.Name, strings.TrimPrefix(note, c.Name+": "))
+		}
+	}
+	b.noCheck = b.noCheck || a.noCheck
+	f, err := b.deploy(ctx, a.cmd, a.client, c.Function.Spec, c.Action != manifest.Create)
+	if err == nil && (f.Web != nil || f.HTTP != nil) {
+		tellAddress(a.cmd, a.g, &f)
+	}
+	return err
+}
+
+func (a *applier) warn(warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(a.cmd.ErrOrStderr(), "warning:", w)
+	}
+}

@@ -1,0 +1,64 @@
+package manifest
+
+import (
+	"encoding/json"
+
+	"github.com/spf13/pflag"
+)
+
+type object = map[string]any
+
+// Schema returns the JSON Schema of the file, for editors. flags are as for Parse. It checks keys and types, and
+// leaves values to "rubato apply".
+func Schema(flags *pflag.FlagSet) ([]byte, error) {
+	function, schedule := entrySchema(functionKeys(flags)), entrySchema(scheduleKeys)
+	function["oneOf"] = []object{
+		{"required": []string{Path}}, {"required": []string{"image"}}, {"required": []string{"example"}},
+	}
+	schedule["required"] = []string{"cron", "function"}
+	entries := func(about string, entry object) object {
+		return object{"description": about, "type": []string{"object", "null"}, "additionalProperties": entry}
+	}
+	b, err := json.MarshalIndent(object{
+		"$schema":  "http://json-schema.org/draft-07/schema#",
+		"title":    "Rubato application",
+		"type":     "object",
+		"required": []string{"app"},
+		"properties": object{
+			"app":       object{"description": "name of the application, which owns what it applies", "type": "string"},
+			"functions": entries(`functions by name; their keys are the flags of "rubato deploy"`, function),
+			"schedules": entries("schedules by name", schedule),
+		},
+		"patternProperties":    object{"^x-": object{"description": "ignored; a place for YAML anchors"}},
+		"additionalProperties": false,
+	}, "", "  ")
+	return append(b, '\n'), err
+}
+
+func entrySchema(keys []key) object {
+	properties := object{}
+	for _, k := range keys {
+		s := object{"description": k.about}
+		switch k.kind {
+		case kindText:
+			s["type"] = "string"
+		case kindBool:
+			s["type"] = "boolean"
+		case "int":
+			s["type"] = "integer"
+		case "float64":
+			s["type"] = "number"
+		case kindList:
+			s["type"], s["items"] = []string{"string", "array", "null"}, object{"type": "string"}
+		case kindPairs:
+			s["type"], s["items"] = []string{"object", "string", "array", "null"}, object{"type": "string"}
+			s["additionalProperties"] = object{"type": []string{"string", "number", "boolean"}}
+		case kindJSON:
+			s["type"] = []string{"string", "object", "array", "number", "boolean"}
+		default: // a number that can have a unit, such as 256 and 1GB, or 0 and 30s
+			s["type"] = []string{"string", "integer"}
+		}
+		properties[k.name] = s
+	}
+	return object{"type": "object", "properties": properties, "additionalProperties": false}
+}
