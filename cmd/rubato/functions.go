@@ -470,7 +470,8 @@ func masked(env map[string]string) string {
 func labels(l api.Labels) string {
 	var s []string
 	for _, v := range slices.Concat([]string{l.Arch, l.Accelerator}, l.Tags, l.Runs) {
-		if v != "" && v != api.RunsZip && v != api.RunsSecrets && !slices.Contains(api.Isolations, v) { // most nodes have these
+		usual := v == api.RunsZip || v == api.RunsSecrets || slices.Contains(api.Isolations, v) // most nodes have these
+		if v != "" && !usual {
 			s = append(s, v)
 		}
 	}
