@@ -24,7 +24,7 @@ import (
 // model under numbers, and then index.json, which says what the numbers are and has everything else. The last file is
 // the SHA-256 of the index. What the index does not name does not count: an object that changed while it was read.
 const (
-	archiveVersion = 1
+	archiveVersion = 2
 	dirPrefix      = "rubato-cluster/"
 	indexName      = "index.json"
 	checksumName   = "index.sha256"
@@ -66,7 +66,7 @@ type archive struct {
 
 func newArchive(w io.Writer) *archive {
 	now := time.Now().UTC().Truncate(time.Second)
-	return &archive{tar: tar.NewWriter(w), index: index{Version: archiveVersion, Created: now}}
+	return &archive{tar: tar.NewWriter(w), index: index{Version: 1, Created: now}}
 }
 
 func (a *archive) add(e entry, content []byte) error {
@@ -222,8 +222,8 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*index, 
 	if err := json.Unmarshal(text.Bytes(), ix); err != nil {
 		return nil, fmt.Errorf("%w: %w", errBroken, err)
 	}
-	if ix.Version != archiveVersion {
-		return nil, fmt.Errorf("%w: backup format version %d is not supported: this release reads version %d",
+	if ix.Version < 1 || ix.Version > archiveVersion {
+		return nil, fmt.Errorf("%w: backup format version %d is not supported: this release reads 1-%d",
 			api.ErrInvalid, ix.Version, archiveVersion)
 	}
 	for _, e := range ix.Entries {

@@ -1,6 +1,7 @@
-// Package backup saves a running cluster to a tar file, and restores it: functions, policy settings, objects, the
-// shared model, and the directory of "rubato init". It connects to NATS as a user who may do everything, and does not
-// use the gateways. "rubato backup" and "rubato restore" call it, and its messages name their flags.
+// Package backup saves a running cluster to a tar file, and restores it: functions, schedules, secrets, policy
+// settings, objects, the shared model, and the directory of "rubato init". It connects to NATS as a user who may do
+// everything, and does not use the gateways. "rubato backup" and "rubato restore" call it, and its messages name their
+// flags.
 package backup
 
 import (
@@ -12,6 +13,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/objectstore"
 )
@@ -39,11 +41,20 @@ type Summary struct {
 	File      string    `json:"file"`
 	Created   time.Time `json:"created"`
 	Functions int       `json:"functions"`
+	Schedules int       `json:"schedules"`
+	Secrets   int       `json:"secrets"`
 	Settings  int       `json:"policy_settings"`
 	Objects   int       `json:"objects"` // also artifacts and dead letters
 	Models    int       `json:"model_parts"`
 	Bytes     int64     `json:"bytes"`
 	Sites     []string  `json:"sites"`
+}
+
+func newSummary(c *savedCatalog, all sites) *Summary {
+	return &Summary{
+		Functions: len(c.Functions), Schedules: c.Resources.count(api.KindSchedule),
+		Secrets: c.Resources.count(api.KindSecret), Settings: countSettings(c.Policy), Sites: all.edges(),
+	}
 }
 
 func (s *Summary) count(e *entry) {
@@ -104,7 +115,7 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if err != nil {
 		return nil, err
 	}
-	to.index.savedCatalog = *saved
+	to.index.savedCatalog, to.index.Version = *saved, saved.version()
 	var objects []entry
 	var bytes int64
 	for _, s := range all {
@@ -126,10 +137,8 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if err := all.hub().saveModel(ctx, to, bar); err != nil {
 		return nil, err
 	}
-	s := &Summary{
-		Created: to.index.Created, Functions: len(saved.Functions), Settings: countSettings(saved.Policy),
-		Sites: all.edges(),
-	}
+	s := newSummary(saved, all)
+	s.Created = to.index.Created
 	for i := range to.index.Entries {
 		s.count(&to.index.Entries[i])
 	}

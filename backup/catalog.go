@@ -64,6 +64,7 @@ type savedFunction struct {
 	Versions  []api.Function `json:"versions"`
 	Published []uint64       `json:"published,omitempty"`
 	Aliases   []api.Alias    `json:"aliases,omitempty"`
+	Controls  api.Controls   `json:"controls,omitzero"`
 }
 
 func (f *savedFunction) id() string { return f.Versions[0].ID() }
@@ -73,6 +74,7 @@ func (f *savedFunction) id() string { return f.Versions[0].ID() }
 type savedCatalog struct {
 	Functions []savedFunction   `json:"functions"`
 	Policy    map[string]string `json:"policy"`
+	Resources savedResources    `json:"resources,omitempty"`
 }
 
 // countSettings counts the policy settings that operators have made.
@@ -85,7 +87,7 @@ func countSettings(policy map[string]string) int {
 
 // functions reads the coordinators' state.
 func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
-	out := &savedCatalog{Functions: []savedFunction{}, Policy: map[string]string{}}
+	out := &savedCatalog{Functions: []savedFunction{}, Policy: map[string]string{}, Resources: savedResources{}}
 	for since, more := uint64(0), true; more; {
 		ch, err := request[wire.CatalogChanges](ctx, s, wire.SubjectCatalog,
 			&wire.CatalogPull{Since: since, Reads: catalog.LogVersion})
@@ -108,12 +110,13 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 				continue
 			}
 			published := ch.Published[f.ID()]
-			saved.Aliases = published.Aliases
+			saved.Aliases, saved.Controls = published.Aliases, published.Controls
 			for j := range published.Versions {
 				saved.Published = append(saved.Published, published.Versions[j].Version)
 			}
 			out.Functions = append(out.Functions, saved)
 		}
+		out.Resources.apply(ch.Resources)
 		maps.Copy(out.Policy, ch.Policy)
 		since, more = ch.Rev, ch.More
 	}

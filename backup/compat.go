@@ -3,9 +3,20 @@ package backup
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 )
+
+// version returns the oldest format that has everything. Release 1a12ec2b reads only version 1, and would silently drop
+// resources and controls.
+func (c *savedCatalog) version() int {
+	controlled := func(f savedFunction) bool { return f.Controls != api.Controls{} }
+	if len(c.Resources) > 0 || slices.ContainsFunc(c.Functions, controlled) {
+		return archiveVersion
+	}
+	return 1
+}
 
 // keepUnisolated lets a version that releases 9486494 and c1c5be32 stored without isolation run as before. The
 // coordinators would isolate it, like each new deployment.

@@ -20,9 +20,10 @@ type restorePlan struct {
 	bytes     int64
 	functions []savedFunction
 	replaced  map[string]bool // functions that exist with other code or settings
+	resources savedResources
 	policy    map[string]string
 	pool      bool
-	same      int      // objects and functions that are there already
+	same      int      // objects, functions and resources that are there already
 	others    []string // what the cluster has besides, or with other content
 	skipped   []string // sites that are left out
 }
@@ -32,6 +33,10 @@ func (r *restorePlan) String() string {
 	fmt.Fprintf(&b,
 		"to write: functions %d, objects and model parts %d (%s), policy settings %d; already present: %d\n",
 		len(r.functions), len(r.objects), console.Size(r.bytes), countSettings(r.policy), r.same)
+	if len(r.resources) > 0 {
+		fmt.Fprintf(&b, "also to write: schedules %d, which fire no past ticks; secrets %d\n",
+			r.resources.count(api.KindSchedule), r.resources.count(api.KindSecret))
+	}
 	if len(r.others) > 0 {
 		fmt.Fprintf(&b, "only in the cluster, or different there: %s\n", some(r.others))
 	}
@@ -122,6 +127,7 @@ func (r *restorePlan) compareFunctions(ctx context.Context, hub *site, ix *index
 	for _, id := range slices.Sorted(maps.Keys(there)) {
 		r.others = append(r.others, "function "+id)
 	}
+	r.compareResources(now.Resources, ix.Resources)
 	for _, k := range slices.Sorted(maps.Keys(now.Policy)) {
 		if now.Policy[k] != ix.Policy[k] && k != catalog.SketchSecret {
 			r.others = append(r.others, "policy setting "+k)
@@ -139,7 +145,7 @@ func (r *restorePlan) compareFunctions(ctx context.Context, hub *site, ix *index
 	return err
 }
 
-// equal compares all versions and aliases.
+// equal compares all versions, aliases and controls.
 func (f *savedFunction) equal(other *savedFunction) bool {
 	encoded := func(f savedFunction) string {
 		f.Versions = slices.Clone(f.Versions)

@@ -105,15 +105,21 @@ func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 	return err
 }
 
-// write carries out a plan. Functions come last, so that each finds its code.
+// write carries out a plan. Functions follow their code and secrets, and schedules follow their functions.
 func (all sites) write(
 	ctx context.Context, f io.ReadSeeker, ix *index, plan *restorePlan, progress io.Writer,
 ) (*Summary, error) {
-	s := &Summary{Functions: len(plan.functions), Settings: countSettings(plan.policy), Sites: all.edges()}
+	s := newSummary(&savedCatalog{Functions: plan.functions, Policy: plan.policy, Resources: plan.resources}, all)
 	if err := all.store(ctx, f, ix, plan, s, progress); err != nil {
 		return nil, err
 	}
+	if err := all.hub().setResources(ctx, plan.resources, api.KindSecret); err != nil {
+		return nil, err
+	}
 	if err := all.hub().deployAll(ctx, plan, progress); err != nil {
+		return nil, err
+	}
+	if err := all.hub().setResources(ctx, plan.resources, api.KindSchedule); err != nil {
 		return nil, err
 	}
 	if len(plan.policy) > 0 {
@@ -210,5 +216,5 @@ func (s *site) deploy(ctx context.Context, f *savedFunction, replace bool) error
 			return err
 		}
 	}
-	return nil
+	return s.setControls(ctx, f)
 }

@@ -39,8 +39,8 @@ func (o *backupFlags) run(do func(cmd *cobra.Command, file string) (*backup.Summ
 		if err != nil || s == nil {
 			return err
 		}
-		return show(cmd, o.output, s, "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE",
-			oneRow(s.Functions, s.Objects, s.Models, s.Settings, console.Size(s.Bytes)))
+		return show(cmd, o.output, s, "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE\tSCHEDULES\tSECRETS",
+			oneRow(s.Functions, s.Objects, s.Models, s.Settings, console.Size(s.Bytes), s.Schedules, s.Secrets))
 	}
 }
 
@@ -52,8 +52,9 @@ func newBackup() *cobra.Command {
 		Long: `Back up a running cluster to FILE, or to standard output if FILE is "-". Run it where the
 cluster directory of "rubato init" is, and restore with "rubato restore".
 
-The backup contains functions (code, versions and aliases), policy settings, input objects including those of
-edge sites, the shared model, and the cluster directory with its keys. It does not contain asynchronous calls.
+The backup contains functions (code, versions, aliases and limits), schedules, secrets, dead letters, policy
+settings, input objects including those of edge sites, the shared model, and the cluster directory with its keys.
+It does not contain asynchronous calls.
 
 Protect FILE like the cluster directory: it grants full access to the cluster.`,
 		Example: "  rubato backup rubato-$(date +%F).tar\n  rubato backup rubato.tar --without shop\n" +

@@ -1,0 +1,81 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+)
+
+// savedResources are schedules and encrypted secrets, by key.
+type savedResources map[string]api.Resource
+
+// apply adds a page of the catalog's changes. It clears what a restore assigns again, so that a resource equals its
+// restored copy.
+func (s savedResources) apply(changes []api.Resource) {
+	for _, r := range changes {
+		if r.Rev = 0; r.Schedule != nil {
+			r.Schedule.SinceMs = 0
+		}
+		if s[r.Key()] = r; r.Deleted() {
+			delete(s, r.Key())
+		}
+	}
+}
+
+func (s savedResources) count(kind api.ResourceKind) (n int) {
+	for _, r := range s {
+		if r.Kind == kind {
+			n++
+		}
+	}
+	return n
+}
+
+func (r *restorePlan) compareResources(there, saved savedResources) {
+	r.resources = maps.Clone(saved)
+	for _, key := range slices.Sorted(maps.Keys(there)) {
+		if old := there[key]; reflect.DeepEqual(old, saved[key]) {
+			delete(r.resources, key)
+			r.same++
+		} else {
+			r.others = append(r.others, fmt.Sprintf("%s %s/%s", old.Kind, old.Tenant, old.Name))
+		}
+	}
+}
+
+// setResources restores the resources of one kind. Schedules begin now, so that no past tick fires.
+func (s *site) setResources(ctx context.Context, all savedResources, kind api.ResourceKind) error {
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		r := all[key]
+		if r.Kind != kind {
+			continue
+		}
+		if r = r.Clone(); r.Schedule != nil {
+			r.Schedule.SinceMs = time.Now().UnixMilli()
+		}
+		if _, err := s.change(ctx, catalog.Command{Kind: catalog.SetResource, Resource: &r}); err != nil {
+			return fmt.Errorf("%s %s/%s: %w", r.Kind, r.Tenant, r.Name, err)
+		}
+	}
+	return nil
+}
+
+// setControls restores a function's concurrency limit and its policy for asynchronous calls.
+func (s *site) setControls(ctx context.Context, f *savedFunction) error {
+	if f.Controls == (api.Controls{}) { // coordinators of older releases would reject the commands
+		return nil
+	}
+	for _, kind := range []catalog.Kind{catalog.SetMaxRunning, catalog.SetAsync} {
+		cmd := catalog.Command{Kind: kind, Tenant: f.Versions[0].Tenant, Name: f.Versions[0].Name, Controls: &f.Controls}
+		if _, err := s.change(ctx, cmd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
