@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -17,12 +18,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/conf"
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/natstest"
 	"github.com/rubato-faas/rubato/internal/progtest"
+	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/machine"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -199,6 +202,40 @@ func (l *lost) discover(model string) {
 	})
 }
 
+// checkGuarded checks that the function "guarded" has its secret and controls, and that its schedule has fired exactly
+// the ticks after the restore.
+func (l *lost) checkGuarded(host string, restored time.Time) {
+	l.t.Helper()
+	l.until(host, "invoke", "guarded", "x")
+	if out := l.rubato(3, host, "invoke", "guarded", "fail (some text)"); !strings.Contains(out, "(***)") {
+		l.t.Errorf("the node does not know the secret's value, since it did not mask it: %s", out)
+	}
+	l.hub(func(s *site) error {
+		saved, err := s.functions(l.t.Context())
+		if err != nil {
+			return err
+		}
+		if c := saved.Functions[1].Controls; c.MaxRunning == nil || *c.MaxRunning != 3 || c.Async.Retries != 2 {
+			l.t.Errorf("the controls are %+v", c)
+		}
+		return nil
+	})
+	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
+	defer cancel()
+	var all []client.Schedule
+	for range tasks.Poll(ctx, 200*time.Millisecond) {
+		if err := json.Unmarshal([]byte(l.rubato(0, host, "schedules", "-o", "json")), &all); err != nil || len(all) != 1 {
+			l.t.Fatalf("schedules %+v: %v", all, err)
+		}
+		if all[0].Last != nil {
+			break
+		}
+	}
+	if s := all[0]; s.SinceMs < restored.UnixMilli() || s.Last == nil || s.Last.Tick.Before(restored) || s.Missed > 0 {
+		l.t.Errorf("after a restore at %v, the schedule is %+v with the run %+v", restored, s, s.Last)
+	}
+}
+
 // A cluster that has lost everything, also the folder of "rubato init", comes back from a backup: functions with their
 // version numbers and aliases, objects of the hub and of a site, and keys. Nothing newer is overwritten unasked.
 func TestLostClusterComesBackFromItsBackup(t *testing.T) {
@@ -246,6 +283,9 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	l.rubato(0, hub, "alias", "echo", "stable", "1")
 	before := l.rubato(0, hub, "versions", "echo", "-o", "json")
+	l.rubato(0, hub, "secret", "set", "PASSWORD", "--file", text)
+	l.rubato(0, hub, "deploy", "guarded", function, "--secret", "PASSWORD", "--max-running", "3", "--retries", "2")
+	l.rubato(0, hub, "schedule", "add", "often", "@every 1s", "--function", "guarded")
 	l.learn()
 	l.discover("before")
 	model, secret := l.model(), l.secret()
@@ -316,6 +356,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	l.share(learner.Manifest{Version: 1}) // as after the loss of all trees
 	l.discover("after")                   // the cluster still counts as empty
+	restored := time.Now()
 	if out := l.rubato(0, hub, "restore", file, "--cluster", l.dir); !strings.Contains(out, "increase etcd.generation") {
 		t.Errorf("restored: %s", out)
 	}
@@ -327,6 +368,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	if again := l.rubato(0, hub, "dead-letters", "-o", "json"); again != letters {
 		t.Errorf("dead letters were %s, and are now %s", letters, again)
 	}
+	l.checkGuarded(hub, restored)
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)
 	}
