@@ -285,7 +285,9 @@ func (d *Decision) explainEnd(t *text) {
 	t.say("It %s after %.1f ms%s.", how, d.TotalMs, missed)
 	t.say("  Phases: queue %.1f ms, delay %.1f ms, fetch %.1f ms, %s %.1f ms, run %.1f ms.",
 		m.QueueMs, m.DelayMs, m.FetchMs, d.term("init", "load"), m.InitMs, m.RunMs)
-	t.say("  Decisions: %d (last: %s).", d.Decisions, d.Final)
+	if d.Decisions > 0 { // a throttled call has none
+		t.say("  Decisions: %d (last: %s).", d.Decisions, d.Final)
+	}
 }
 
 // String describes a candidate.
