@@ -22,6 +22,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/keyring"
 	"github.com/rubato-faas/rubato/internal/progtest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -48,6 +49,7 @@ type options struct {
 	site    bool   // one zone on three machines that run "rubato site"
 	apart   bool   // each scheduler of the first zone is on a machine of its own
 	small   bool   // the disk of NATS is small
+	secrets bool   // the schedulers have a key for secrets
 	full    bool   // the first zone has more calls than slots, so it forwards some to the second one
 	// nodesLive: no node fails in this test. So schedulers wait longer for one: on a busy machine, a node could be silent for
 	// so long that its calls run again elsewhere.
@@ -187,6 +189,10 @@ func (c *cluster) startDaemons() error {
 	)); err != nil {
 		return err
 	}
+	key := filepath.Join(c.dir, "secrets.key")
+	if err := keyring.Generate().Write(key); err != nil {
+		return err
+	}
 	for _, name := range []string{"edge", "core"} {
 		z := newZone(name, nil)
 		c.zones = append(c.zones, z)
@@ -202,6 +208,9 @@ func (c *cluster) startDaemons() error {
 			yaml := fmt.Sprintf("etcd:\n  endpoints: [%q]\ngateway:\n  auth: \"off\"\n"+
 				"zone:\n  zone: %s\n  tier: %[2]s\n  region: r1\n  name: %s\n  dir: %s\n",
 				c.etcd, name, id, filepath.Join(c.dir, id))
+			if c.secrets {
+				yaml += "  secrets_key_file: " + key + "\n"
+			}
 			scheduler := ""
 			if c.nodesLive {
 				scheduler += "    node_timeout: 15s\n"
