@@ -136,7 +136,8 @@ func (c *cluster) command(t *testing.T, stdin io.Reader, args ...string) []byte 
 	return out
 }
 
-// applyShop applies a copy of the example with the test's addresses, and a tick each second.
+// applyShop applies a copy of the example with the test's addresses and a tick each second. It pins the last step, so
+// that some of its calls are forwarded.
 func (c *cluster) applyShop(t *testing.T, gateway, ledger string) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "app.yaml")
@@ -150,6 +151,7 @@ func (c *cluster) applyShop(t *testing.T, gateway, ledger string) {
 	changed := strings.NewReplacer(
 		"GATEWAY_URL: http://127.0.0.1:7070", "GATEWAY_URL: "+gateway, `LEDGER_URL: ""`, "LEDGER_URL: "+ledger,
 		`cron: "*/5 * * * *"`, "cron: \"@every 1s\"\n    overlap: true",
+		"handler: ship.handler", "handler: ship.handler\n    only-zone: core",
 	).Replace(string(text))
 	if strings.Contains(changed, "127.0.0.1:7070") {
 		t.Fatal("the example still calls the default gateway")
@@ -185,7 +187,7 @@ func TestIntegrationShopSurvivesKilledLeaders(t *testing.T) {
 	faults, turn := &load{c: c}, 0
 	err := every(1300*time.Millisecond, 8, func() error { // not in step with the ticks
 		turn++
-		return killLeaders(faults, c.zones[:1+turn%2]...) // the schedule is in the first zone
+		return killLeaders(faults, c.zones[turn%2])
 	})
 	stop()
 	customers.Wait()

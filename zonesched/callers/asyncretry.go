@@ -54,3 +54,13 @@ func Forgets(a *wire.Answer, zone string) (node string) {
 	}
 	return a.Timing.Node
 }
+
+// KeyedByID returns a copy of an asynchronous call with its ID as an idempotency key, for forwarding. The other zone's
+// node forgets a result before the record is written here. With a key, the schedulers of both zones keep it, so the
+// call does not run again if this leader fails.
+func KeyedByID(inv *api.Invocation) *api.Invocation {
+	keyed := *inv
+	keyed.IdemKey = "id\n" + inv.ID // no header can have this value
+	keyed.Keyed = api.NewKeyed(&api.Invocation{Tenant: inv.Tenant, Function: inv.Function, IdemKey: keyed.IdemKey})
+	return &keyed
+}

@@ -131,6 +131,11 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 		return tell(&wire.Answer{ID: inv.ID, Code: api.CodeUnavailable, Moved: true, RetryMs: 100,
 			Message: "the zone has another leader"})
 	}
+	if ar.Async && inv.Keyed == nil { // an earlier leader may have forwarded it
+		if before, ok := c.ended.get(KeyedByID(inv).Keyed.Key, now); ok {
+			return tell(before.ans)
+		}
+	}
 	if inv.Keyed != nil {
 		switch a, p := c.earlier(now, inv); {
 		case a != nil:

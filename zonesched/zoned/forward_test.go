@@ -10,7 +10,9 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/membership"
 	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
 
 // far is another zone that takes one call and grants room under an epoch.
@@ -116,4 +118,36 @@ func TestForwardedCallGoesOnAtTheNextLeaderThere(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 	})
+}
+
+// A forwarded asynchronous call completes, but its leader fails before it writes the record. The next leader has the
+// result from the other zone, and does not run the call again.
+func TestForwardedAsyncCallRunsOnce(t *testing.T) {
+	t.Parallel() // NATS needs real time
+	b := newBed(t)
+	b.fn.Sites = []string{"far"}
+	q := b.queue(func(c *asyncq.Config) { c.AckWait = 200 * time.Millisecond })
+	withQueue := func(_ *Config, d *Deps) { d.Async = q }
+	lead := b.scheduler("a", withQueue)
+	standby := b.scheduler("b", withQueue)
+	f := newFar(b)
+	b.must(lead.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
+	var sent wire.Invoke
+	b.until("the call is forwarded", func() bool {
+		f.grant(1)
+		select {
+		case sent = <-f.calls:
+		default:
+		}
+		return sent.Call.ID != ""
+	})
+	b.send(b.bus, wire.SubjectForwardKept("z"), &wire.Kept{
+		Call: sent.Call.Keyed, Answer: &wire.Answer{ID: "i1", Result: []byte("kept")},
+	})
+	name, epoch, _ := lead.Leader()
+	_, err := standby.deps.Elector.Depose(b.ctx, membership.Leadership{Leader: name, Epoch: epoch})
+	b.must(err)
+	if a := b.ended(standby, "i1"); string(a.Result) != "kept" {
+		t.Errorf("result %+v", a)
+	}
 }

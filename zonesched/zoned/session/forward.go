@@ -9,6 +9,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/courier"
 )
 
@@ -33,6 +34,9 @@ func (f *Forwarder) Forward(a *zonesched.Action, epoch api.Epoch) {
 	to.template = wire.Invoke{GrantID: a.GrantID, GrantEpoch: a.Epoch, Sender: epoch}
 	ctx, cancel := context.WithCancelCause(f.env.Tasks.Ctx)
 	id, call, resumed := a.ID, a.Call, a.Resumed
+	if call.Async && call.IdemKey == "" {
+		call = callers.KeyedByID(call)
+	}
 	f.inFlight[id] = cancel
 	f.env.Tasks.Go(func() {
 		defer cancel(nil)
