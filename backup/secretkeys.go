@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/keyring"
 	"github.com/rubato-faas/rubato/machine/setup"
 )
@@ -11,7 +12,7 @@ import (
 // restoreKeys adds the backup's keys for secrets to the cluster directory, if that has others: the restored secrets
 // need them. The cluster's own key remains the one that encrypts.
 func (o *Options) restoreKeys(f io.ReadSeeker, ix *index) error {
-	if len(o.NATS) > 0 {
+	if len(o.NATS) > 0 || ix.Resources.count(api.KindSecret) == 0 {
 		return nil
 	}
 	var saved keyring.Ring

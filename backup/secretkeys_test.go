@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/keyring"
 	"github.com/rubato-faas/rubato/machine/setup"
 )
@@ -30,6 +31,7 @@ func TestRestoreAddsTheKeyForSecrets(t *testing.T) {
 	defer func() { _ = f.Close() }()
 	a := newArchive(f)
 	check(a.addDir(withKey(saved)))
+	a.index.Resources = savedResources{"secret/t/s": {Kind: api.KindSecret}}
 	check(a.close())
 	o := &Options{Dir: withKey(own), Progress: io.Discard}
 	check(o.restoreKeys(f, &a.index))
