@@ -96,7 +96,7 @@ func CheckResourceName(kind ResourceKind, s string) error {
 
 // Validate reports all errors at once.
 func (r *Resource) Validate() error {
-	if !(r.Kind == KindSchedule && r.Secret == nil || r.Kind == KindSecret && r.Schedule == nil) {
+	if (r.Kind != KindSchedule || r.Secret != nil) && (r.Kind != KindSecret || r.Schedule != nil) {
 		return fmt.Errorf("%w: resource of kind %q: want a schedule or a secret", ErrInvalid, clip(string(r.Kind)))
 	}
 	var v Validator

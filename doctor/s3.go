@@ -19,9 +19,9 @@ func (c *checker) s3Stores(zones map[string]*gatewayResponse) {
 	const fix = "Add the store and the function's tenant to the setting s3_stores of these nodes. They also need " +
 		"private networks for sandboxes. \"rubato nodes -o json\" shows the stores of each node."
 	for _, version := range slices.Sorted(maps.Keys(sums)) {
-		switch s := sums[version]; {
-		case s.Proxies == s.Nodes:
-		case s.Proxies == 0:
+		switch s := sums[version]; s.Proxies {
+		case s.Nodes:
+		case 0:
 			c.add(severityWarning, "function "+version,
 				"caches nothing: none of its nodes has a proxy for its S3 store "+s.Store, fix)
 		default:

@@ -188,9 +188,10 @@ type limitNode struct {
 
 func (w *limitWorld) do(ev *Event) {
 	for _, a := range w.step(ev) {
-		if a.Kind == ActWake {
+		switch a.Kind {
+		case ActWake:
 			w.wakes[a.ID] = a
-		} else if a.Kind == ActRun {
+		case ActRun:
 			w.start(w.nodes[a.Node[0]-'a'], *a.Run)
 		}
 	}

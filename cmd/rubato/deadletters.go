@@ -76,7 +76,9 @@ func letterTarget(l *client.DeadLetter) string {
 func failedAt(l *client.DeadLetter) string { return time.UnixMilli(l.FailedMs).Format(time.DateTime) }
 
 // withoutControls replaces the control characters in a function's text, which a terminal would interpret.
-func withoutControls(s string) string { return strings.Join(strings.FieldsFunc(s, unicode.IsControl), " ") }
+func withoutControls(s string) string {
+	return strings.Join(strings.FieldsFunc(s, unicode.IsControl), " ")
+}
 
 func newShowLetter(g *globals) *cobra.Command {
 	var payload bool

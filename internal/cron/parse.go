@@ -22,7 +22,7 @@ const wantFields = `want five fields (minute, hour, day of month, month, day of 
 	`@hourly, @daily, @weekly, @monthly, @yearly, or an interval such as "@every 30s"`
 
 var (
-	parser = gocron.NewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow |
+	parser = gocron.MustNewParser(gocron.Minute | gocron.Hour | gocron.Dom | gocron.Month | gocron.Dow |
 		gocron.DowOrDom | gocron.Extended).WithMaxSearchYears(searchYears)
 
 	macros = map[string]string{

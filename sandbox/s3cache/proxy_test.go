@@ -34,7 +34,7 @@ func TestRequestsArriveUnchanged(t *testing.T) {
 	r, arrived := newRig(t, 64<<20), make(chan string, 1)
 	r.intercept(func(w http.ResponseWriter, in *http.Request) {
 		body := must(io.ReadAll(in.Body))
-		arrived <- fmt.Sprint(in.Method, in.RequestURI, in.Host, in.Header, in.TransferEncoding, body, in.Trailer)
+		arrived <- fmt.Sprint(in.Method, in.RequestURI, in.Host, in.Header, in.TransferEncoding, string(body), in.Trailer)
 		http.Redirect(w, in, "/elsewhere", http.StatusTemporaryRedirect)
 	})
 	const signed = "Authorization: AWS4-HMAC-SHA256 Credential=a/b, " +

@@ -112,7 +112,7 @@ func (d *Decision) explainChoice(t *text) {
 				d.ThresholdMs)
 		}
 		t.say("  Deadline: %s.", why(d.Clause))
-	case d.Kind == api.DecisionQueued.String() && best != nil && !(d.Limit.Reached && best.Free):
+	case d.Kind == api.DecisionQueued.String() && best != nil && (!d.Limit.Reached || !best.Free):
 		t.say("%s. It was queued for %s, ready in %.1f ms.",
 			d.term("The zone had no free slot", "All servers with the model were busy"), best, best.StartMs)
 	case best != nil:
