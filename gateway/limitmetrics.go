@@ -29,7 +29,8 @@ func (m limitMetrics) Collect(out chan<- prometheus.Metric) {
 		tenant, function, _ := strings.Cut(l.Function, "/")
 		labels := prometheus.Labels{"zone": l.Zone, "tenant": tenant, "function": function}
 		add := func(name, help string, kind prometheus.ValueType, value float64) {
-			if metric, err := prometheus.NewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind, value); err == nil {
+			if metric, err := prometheus.NewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind,
+				value); err == nil {
 				out <- metric
 			}
 		}

@@ -73,7 +73,8 @@ func (s *Functions) SetMaxRunning(ctx context.Context, f *api.Function, limit *i
 	}
 	v := s.limitOf(ctx, f)
 	if len(v.Outdated) > 0 {
-		s.log.Warn("a concurrency limit has no effect in zones of an older release", "function", f.ID(), "zones", v.Outdated)
+		s.log.Warn("a concurrency limit has no effect in zones of an older release", "function", f.ID(), "zones",
+			v.Outdated)
 	}
 	return v, nil
 }

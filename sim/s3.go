@@ -29,7 +29,8 @@ func (s S3) validate(self, functions int) error {
 	return nil
 }
 
-// nameObject makes a call of f read an object from S3, if f uses a store. Its context carries the ground truth to the node.
+// nameObject makes a call of f read an object from S3, if f uses a store. Its context carries the ground truth to the
+// node.
 func (f *Function) nameObject(inv *api.Invocation, name string, bytes int64) {
 	o := api.Object{Key: api.S3Key(f.Spec.Tenant, f.Spec.S3, "sim", name), Bytes: bytes}
 	if f.Spec.S3 == "" {

@@ -57,7 +57,7 @@ func (z *Zone) trySecond(now time.Time, c *call, out []Action) ([]Action, bool) 
 	if !z.mayHedge(c) || left < time.Millisecond {
 		return out, false
 	}
-	if l := c.fn.h.limit; l != nil && (!l.hasRoom() || !z.countsAll(now)) {
+	if l := c.fn.h.limit; l != nil && (!l.hasCapacity() || !z.countsAll(now)) {
 		return out, false
 	}
 	o := z.gather(now, c, nil)

@@ -41,8 +41,8 @@ const (
 	limitRetryMs = 1000
 )
 
-// hasRoom reports whether one more call may join the queue or start. A nil limit always has room.
-func (l *limit) hasRoom() bool { return l == nil || l.running+l.queued < l.max }
+// hasCapacity reports whether one more call may join the queue or start. A nil limit always allows it.
+func (l *limit) hasCapacity() bool { return l == nil || l.running+l.queued < l.max }
 
 // count counts a dispatch once more (sign 1) or once less (-1).
 func (l *limit) count(n *node, r *running, sign int) {
@@ -141,7 +141,7 @@ func (z *Zone) overMax(now time.Time, c *call, starts bool) bool {
 	return l != nil && (l.running >= l.max || !starts && l.running+l.queued > l.max || !z.countsAll(now))
 }
 
-// hold takes a call out of the queue until its limit has room, or rejects it.
+// hold takes a call out of the queue until its limit allows it, or rejects it.
 func (z *Zone) hold(now time.Time, c *call, out []Action) []Action {
 	l, ls := c.fn.h.limit, &z.fleet.limits
 	c.account(now)
@@ -219,12 +219,12 @@ func (z *Zone) release(now time.Time, c *call, out []Action) []Action {
 	return z.decide(now, c, out)
 }
 
-// releaseAll releases held calls, the oldest first, as far as their limits have room. It runs after each step.
+// releaseAll releases held calls, the oldest first, as far as their limits allow. It runs after each step.
 func (z *Zone) releaseAll(now time.Time, out []Action) []Action {
 	ls := &z.fleet.limits
 	for i := len(ls.holding) - 1; i >= 0; i-- { // backwards, since the last one replaces a removed one
 		l := ls.holding[i]
-		for len(l.held) > 0 && l.hasRoom() && z.countsAll(now) {
+		for len(l.held) > 0 && l.hasCapacity() && z.countsAll(now) {
 			out = z.release(now, l.held[0], out)
 		}
 	}

@@ -149,7 +149,8 @@ var groups = []struct {
 }{
 	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
 	{"Deploy and call functions", []string{
-		"examples", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions", "publish",
+		"examples", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions",
+		"publish",
 		"alias", "rollback", "delete",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},

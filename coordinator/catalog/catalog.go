@@ -1,6 +1,6 @@
 // Package catalog is the replicated state of the coordinator: tenants, functions, resources, zones, the shared
-// model's manifest, the table of shares and the policy settings. It holds decisions, and not who is alive. It is not a database:
-// one command changes one entry. The raft log applies commands to it, and zones copy it with Changes.
+// model's manifest, the table of shares and the policy settings. It holds decisions, and not who is alive. It is not a
+// database: one command changes one entry. The raft log applies commands to it, and zones copy it with Changes.
 //
 // Apply depends only on the state and the command. It uses no time, no randomness, no floating point and no map
 // order, so that all replicas agree to the bit. Chain shows whether they do.

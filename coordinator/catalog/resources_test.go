@@ -69,7 +69,8 @@ func TestResourcesReachZonesAndCountForTheirTenant(t *testing.T) {
 	}
 	s.ok(remove)
 	c = s.restored(t)
-	if entries, _, _ := c.Changes(rev, 10); len(entries) != 1 || !entries[0].Resource.Deleted() || c.Usage("").Bytes != 0 {
+	if entries, _, _ := c.Changes(rev,
+		10); len(entries) != 1 || !entries[0].Resource.Deleted() || c.Usage("").Bytes != 0 {
 		t.Errorf("after the deletion: changes %+v, usage %+v", entries, c.Usage(""))
 	}
 }

@@ -1832,6 +1832,9 @@ components:
         s3:
           type: string
           description: A store in the nodes' `s3_stores`, which the function reaches through their caching proxy.
+        app:
+          type: string
+          description: The application whose file deployed this version. `rubato apply --prune` deletes only its own.
         secrets:
           type: [object, 'null']
           additionalProperties: {type: string}

@@ -67,10 +67,10 @@ func WriteS3(w io.Writer, p *Plan, all []S3Workload) error {
 		"Mean latency in ms / MB downloaded, per call:\n\n| workload |",
 		fill("Any cache on the nodes saves downloads. What does it add to [place each call](../guides/s3.md) where its "+
 			"object is cached?"),
-		fill(fmt.Sprintf("**Setup.** Each node has 1 GiB of cache. The data center has 8 nodes with 1 Gbit/s each, and the "+
-			"edge site 4 nodes with 25 Mbit/s each, 30 ms from the store. Downloads and uploads share a node's link. A "+
-			"cache also keeps uploads, and each hit costs a round trip. In a pipeline, each upload starts the next "+
-			"function, and every step counts as a call. The fixed wait is the best of three, in hindsight. "+
+		fill(fmt.Sprintf("**Setup.** Each node has 1 GiB of cache. The data center has 8 nodes with 1 Gbit/s each, "+
+			"and the edge site 4 nodes with 25 Mbit/s each, 30 ms from the store. Downloads and uploads share a node's "+
+			"link. A cache also keeps uploads, and each hit costs a round trip. In a pipeline, each upload starts the "+
+			"next function, and every step counts as a call. The fixed wait is the best of three, in hindsight. "+
 			"A warm-up, which fills the caches, is not measured. `make experiments` simulates this, with %s.", p.seeds())))
 	for _, c := range s3Columns {
 		fmt.Fprintf(&b, " %s |", c.title)

@@ -188,7 +188,7 @@ func (b *Backlog) parkLocked(l *line, it *Item, first bool) {
 	it.Postpone(most/10 + rand.N(most*9/10))
 }
 
-// refillLocked recalls parked calls as far as the window has room, and removes an empty line.
+// refillLocked recalls parked calls as far as the window allows, and removes an empty line.
 func (b *Backlog) refillLocked(l *line) {
 	for e := l.recalled.Front(); e != nil; e = l.recalled.Front() {
 		t := e.Value.(*ticket)

@@ -49,16 +49,17 @@ func TestBacklogRecallsTheCallsOfAnEarlierLeader(t *testing.T) {
 	done := map[string]bool{}
 	second, stop := context.WithCancel(ctx)
 	defer stop()
-	q.NewBacklog(func(string) *int { return new(limit) }).Serve(second, func(*Item) bool { return false }, func(it *Item) {
-		if err := it.Done(ctx, &wire.Answer{ID: it.Call.ID}); err != nil {
-			t.Error(err)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if done[it.Call.ID] = true; len(done) == calls+1 {
-			stop()
-		}
-	})
+	q.NewBacklog(func(string) *int { return new(limit) }).Serve(second, func(*Item) bool { return false },
+		func(it *Item) {
+			if err := it.Done(ctx, &wire.Answer{ID: it.Call.ID}); err != nil {
+				t.Error(err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if done[it.Call.ID] = true; len(done) == calls+1 {
+				stop()
+			}
+		})
 	if len(done) != calls+1 {
 		t.Errorf("%d of %d calls were delivered", len(done), calls+1)
 	}

@@ -112,7 +112,8 @@ func (d Deployer) SetAsync(ctx context.Context, tenant, name string, p api.Async
 
 // SetResource adds or changes a resource, or deletes it if it has no value.
 func (d Deployer) SetResource(ctx context.Context, r api.Resource, requestID string) error {
-	_, err := d.change(ctx, catalog.Command{Kind: catalog.SetResource, RequestID: requestID, Tenant: r.Tenant, Resource: &r})
+	_, err := d.change(ctx, catalog.Command{Kind: catalog.SetResource, RequestID: requestID, Tenant: r.Tenant,
+		Resource: &r})
 	return err
 }
 
