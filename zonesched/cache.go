@@ -108,8 +108,12 @@ func (ca *cache) missing(c *call, holds int) int64 {
 		case i+1 == holds && !o.hint:
 		case ca.filter.lacks(o.key):
 			b += o.bytes
-		default: // of a hinted object, it may have only some ranges
+		case o.hint: // the node may have only some ranges
 			b += max(o.bytes-ca.objects[o.key], 0)
+		default:
+			if _, ok := ca.objects[o.key]; !ok {
+				b += o.bytes
+			}
 		}
 	}
 	return b
