@@ -21,8 +21,13 @@ func (s span) contentRange(size int64) string {
 var (
 	rangeRE        = regexp.MustCompile(`^bytes=(\d{0,18})-(\d{0,18})$`)
 	contentRangeRE = regexp.MustCompile(`^bytes (\d{1,18})-(\d{1,18})/(\d{1,18})$`)
-	strongETagRE   = regexp.MustCompile(`^"[!#-~]{1,128}"$`)
+	strongETagRE   = regexp.MustCompile(`^"[!#-~]+"$`)
 )
+
+// maxETag limits an entity tag, with its quotes.
+const maxETag = 130
+
+func isStrongETag(s string) bool { return len(s) <= maxETag && strongETagRE.MatchString(s) }
 
 func number(digits string) int64 {
 	n, _ := strconv.ParseInt(digits, 10, 64) // 0 without digits
@@ -60,5 +65,5 @@ func describe(target string, resp *http.Response) (v version, got span, ok bool)
 	}
 	encoding := strings.Join(resp.Header.Values("Content-Encoding"), ",")
 	return v, got, got.length() > 0 && got.length() == resp.ContentLength && got.end <= v.size &&
-		strongETagRE.MatchString(v.etag) && (encoding == "" || encoding == "aws-chunked")
+		isStrongETag(v.etag) && (encoding == "" || encoding == "aws-chunked")
 }

@@ -119,7 +119,7 @@ func (p *proxy) putPart(r *request, u *upload, number int) (resp *http.Response,
 	if err != nil || resp.StatusCode != http.StatusOK || !copied {
 		return resp, "", err
 	}
-	if etag = resp.Header.Get("Etag"); !strongETagRE.MatchString(etag) {
+	if etag = resp.Header.Get("Etag"); !isStrongETag(etag) {
 		return resp, "", nil
 	}
 	c.acceptPart(u, part, etag)
