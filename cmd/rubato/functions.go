@@ -376,6 +376,7 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 	if err := o.async.set(setting, cmd, c, f.Name); err != nil {
 		return fmt.Errorf("version %d is deployed, but its retries and destinations are unchanged: %w", f.Version, err)
 	}
+	f.Controls.Async = o.async.over(cmd, f.Controls.Async)
 	tellAddress(cmd, g, &f)
 	return showDeployed(cmd, g, f)
 }

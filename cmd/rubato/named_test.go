@@ -61,6 +61,10 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 	dir := t.TempDir()
 	writeSources(t, dir, projects)
 	writeImage(t, filepath.Join(dir, "image.tar"), []byte("#!/bin/sh\n"))
+	if _, errs, code := asTenant(t, "named", "secret", "set", "named-key", "--file",
+		filepath.Join(dir, "vars.env")); code != 0 {
+		t.Fatal(errs)
+	}
 	arch, tested := "--arch="+runtime.GOARCH, map[string]bool{}
 	for i, c := range []struct{ source, flags string }{
 		{"web", "--command=./named"},
@@ -71,6 +75,8 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 		{"handlers", "--runtime=nodejs"},
 		{"ol", "--env=MODE=named"},
 		{"script", "--web --port=3000 --single-server " + arch},
+		{"script", "--max-running=3 --retries=2 --retry-delay=5s --max-age=1h --on-success=f0 --on-failure=f1"},
+		{"script", "--secret=KEY=named-key --s3=minio"},
 		{"module.wasm", arch},
 		{"image.tar", ""},
 		{"image.tar", "--web=false"},
