@@ -193,7 +193,7 @@ func (o *deployOptions) useExample(cmd *cobra.Command, a []string) ([]byte, erro
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s: call it with %s%s\n", s.Name, exampleCall(&s, f.Name), input)
 	given := cmd.Flags().Changed
 	if !given("memory") {
-		f.MemoryMB = s.MemoryMB
+		f.MemoryMB = max(s.MemoryMB, minExampleMB)
 	}
 	if !given("run-timeout") {
 		f.TimeoutMs = s.TimeoutMs

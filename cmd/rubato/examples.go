@@ -47,3 +47,7 @@ func exampleNames() (names []string) {
 	}
 	return names
 }
+
+// minExampleMB is the least memory limit of a built-in example. It runs as this whole program, which needs more than
+// the example's own module.
+const minExampleMB = 64
