@@ -40,7 +40,8 @@ func TestModelHasOneCopyWithItsServersPlaces(t *testing.T) {
 	b.serves("a")
 	b.step(Event{Kind: EvStarted, Sandbox: sb})
 	b.want(ActReport)
-	if r := b.n.Heartbeat(b.now).Sandboxes; len(r) != 1 || r[0].Function != "model:a" || r[0].Busy != 2 || r[0].Servers != 1 {
+	if r := b.n.Heartbeat(b.now).Sandboxes; len(r) != 1 || r[0].Function != "model:a" ||
+		r[0].Busy != 2 || r[0].Servers != 1 {
 		t.Errorf("report %+v", r)
 	}
 }

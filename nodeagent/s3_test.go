@@ -37,7 +37,8 @@ func TestProxyEntriesAreAnnouncedAsTheyGrow(t *testing.T) {
 		t.Errorf("a hit causes %v", b.acts)
 	}
 	b.cached("a", 0, false)
-	if hb := b.n.Heartbeat(b.now); len(b.want(ActComplete).Completion.Evicted) != 1 || hb.ObjectSum+uint64(hb.CacheBytes) != 0 {
+	if hb := b.n.Heartbeat(b.now); len(b.want(ActComplete).Completion.Evicted) != 1 ||
+		hb.ObjectSum+uint64(hb.CacheBytes) != 0 {
 		t.Errorf("after its removal: %+v", hb)
 	}
 	b = s3Bed(t, false)

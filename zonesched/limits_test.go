@@ -261,7 +261,7 @@ func (w *limitWorld) deploy(version uint64) {
 	w.do(&Event{Kind: EvFunctions, Functions: []api.Function{f}, MaxRunning: map[string]int{"t/f": w.most}})
 }
 
-// failover makes a scheduler lead that has heard of all nodes, but not of what they run now.
+// failover makes a scheduler lead that knows all nodes, but not what they run now.
 func (w *limitWorld) failover() {
 	f, _ := w.z.Function("t/f")
 	epoch, calls := w.z.Epoch(), w.z.calls
