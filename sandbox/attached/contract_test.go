@@ -1,7 +1,9 @@
 package attached_test
 
 import (
+	"errors"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -156,7 +158,9 @@ func learnsMemory(t *testing.T, n *node, _ servertest.AnyOllama) {
 
 func reportsBrokenModel(t *testing.T, n *node, _ servertest.AnyOllama) {
 	_, err := n.Load(t.Context(), "broken")
-	wantError(t, err, api.ErrFunction, "error loading model")
+	if !errors.Is(err, api.ErrFunction) || !regexp.MustCompile(servertest.LoadFailure).MatchString(err.Error()) {
+		t.Fatalf("got %v, want Ollama's message", err)
+	}
 	if down := n.State().Down; down != "" {
 		t.Error("down: ", down)
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -53,6 +54,10 @@ func twoOllamas(t *testing.T, start func(testing.TB, ...servertest.Model) server
 	if m := f.awaitIdle("gpu1", "a").Find("a"); m.TokensPerS != 0 {
 		t.Errorf("the canceled stream was read to its end: %+v", m)
 	}
+	// An unload waits for the generation, so this shows that it has stopped. It also frees Ollama's slot, which
+	// 0.24 leaks if a token is ready at the moment of the disconnect, as it often is with a tiny model.
+	gpu1.Unload("a")
+	f.awaitIdle("gpu1")
 	f.want("chat", "a", 5)
 	f.want("stream", "A:latest", 5)
 	if m := f.awaitIdle("gpu1", "a").Find("a"); m.TokensPerS <= 0 {
@@ -65,8 +70,8 @@ func twoOllamas(t *testing.T, start func(testing.TB, ...servertest.Model) server
 	f.awaitIdle("gpu1")
 	f.want("stream", "b", 5)
 	f.want("embed", "embed", 1)
-	for model, want := range map[string]string{"broken": "error loading model", "missing": "404"} {
-		if _, err := call(f.base, "chat", model); err == nil || !strings.Contains(err.Error(), want) {
+	for model, want := range map[string]string{"broken": servertest.LoadFailure, "missing": "404"} {
+		if _, err := call(f.base, "chat", model); err == nil || !regexp.MustCompile(want).MatchString(err.Error()) {
 			t.Errorf("%s: %v, want %q", model, err, want)
 		}
 	}

@@ -42,6 +42,10 @@ var _, _ AnyOllama = (*Server)(nil), (*realOllama)(nil)
 // MaxLoaded is how many models a real Ollama keeps loaded.
 const MaxLoaded = 3
 
+// LoadFailure is a regular expression for Ollama's error about a broken model. The text depends on whether Ollama
+// first notices its runner's exit or its runner's message.
+const LoadFailure = "error loading model|model failed to load"
+
 // installOllama installs the CPU build into the module's cache, and returns the program.
 var installOllama = sync.OnceValues(func() (string, error) {
 	out, err := exec.Command("sh", "-ec", `
