@@ -71,6 +71,10 @@ func messages() []any {
 			Classes: []api.ClassLoad{{}}, Kinds: []api.NodeKind{{Labels: api.Labels{Arch: "arm64"}, MemoryMB: 5}},
 			Policy: "rubato", Mode: "on", Guarded: true, Distrusted: true, FallbackDecides: true,
 		},
+		&Activity{
+			Scheduler: "s", Functions: []FunctionTally{{"t", "t/f", Tally{Calls: 2, First: 9, Buckets: []uint32{1, 0, 1}}}},
+			Failures: []CallSummary{{ID: "i", Status: CallFailed, DurationMs: 1.5}},
+		},
 		&Refusals{List: []Refusal{{Tenant: "t", Code: api.CodeOverloaded, Count: 2, Message: "m"}}},
 		&LogsPull{Function: "t/f", Last: 3}, &Logs{Lines: []LogLine{{ID: "i", Node: "n", UnixMs: 1, Text: "x"}}},
 		&Heartbeat{

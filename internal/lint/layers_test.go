@@ -65,6 +65,7 @@ var layers = []place{
 	{"gateway", layerAdapters}, {"gateway/lambda", layerAdapters}, {"gateway/internal/*", layerCores},
 
 	{"zonesched", layerCores}, {"zonesched/policy", layerCores}, {"zonesched/baseline", layerCores},
+	{"zonesched/activity", layerCores},
 	{"zonesched/breaker", layerCores}, {"zonesched/hour", layerCores}, {"zonesched/record", layerCores},
 	{"zonesched/takeover", layerCores}, {"zonesched/callers", layerCores}, {"zonesched/courier", layerCores},
 	{"zonesched/term", layerCores}, {"zonesched/schedule", layerCores},
@@ -152,7 +153,7 @@ var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker", "zonesched/hour",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/courier",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule",
-	"zonesched/followup",
+	"zonesched/followup", "zonesched/activity",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

@@ -1,0 +1,99 @@
+// Package activity keeps what a zone's callers have seen in the last hour: counts and latency histograms per function
+// and minute, and each tenant's failed and rejected calls. Each gateway counts its calls in a Recorder. Every scheduler
+// of the zone merges all their reports into its History, so the data outlives a leader. It decides nothing. Pure; not
+// safe for concurrent use. Durations are in milliseconds.
+package activity
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+const (
+	// maxFunctions limits the functions that are counted separately. Further ones count as their tenant's function "".
+	// At twice the limit, further tenants are not counted.
+	maxFunctions = 2048
+	// A Recorder keeps so many failures between two reports: of one list, and in all. It only counts further ones.
+	pendingPerList, maxPending = 100, 2000
+	// reportEntries limits the functions and the failures in one message.
+	reportEntries = 200
+	// maxText limits each text of a failure, in bytes.
+	maxText = 500
+)
+
+type functionKey struct{ tenant, function string }
+
+func compareKeys(a, b functionKey) int {
+	return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.function, b.function))
+}
+
+// entry finds or adds a function's entry, within maxFunctions. It may return nil.
+func entry[T any](m map[functionKey]*T, k functionKey) *T {
+	if m[k] == nil && len(m) >= maxFunctions {
+		k.function = ""
+	}
+	if m[k] == nil && len(m) < 2*maxFunctions {
+		m[k] = new(T)
+	}
+	return m[k]
+}
+
+// listKey names a list of failures. Rejections have their own, so that a flood of them does not hide failed calls.
+type listKey struct {
+	tenant string
+	status wire.CallStatus
+}
+
+// Recorder counts a gateway's calls until they are reported. The zero value is empty.
+type Recorder struct {
+	tallies  map[functionKey]*wire.Tally
+	failures []wire.CallSummary
+	lengths  map[listKey]int
+}
+
+// Add counts a completed call.
+func (r *Recorder) Add(c *wire.CallSummary) {
+	if r.tallies == nil {
+		r.tallies, r.lengths = map[functionKey]*wire.Tally{}, map[listKey]int{}
+	}
+	if t := entry(r.tallies, functionKey{c.Tenant, c.Function}); t != nil {
+		count(t, c)
+	}
+	k := listKey{c.Tenant, c.Status}
+	if !isFailure(c.Status) || r.lengths[k] >= pendingPerList || len(r.failures) >= maxPending {
+		return
+	}
+	r.lengths[k]++
+	kept := *c
+	kept.Message, kept.Error, kept.Route = shorten(c.Message), shorten(c.Error), shorten(c.Route)
+	r.failures = append(r.failures, kept)
+}
+
+func isFailure(s wire.CallStatus) bool { return s == wire.CallFailed || s == wire.CallRejected }
+
+func shorten(text string) string {
+	if len(text) > maxText {
+		text = text[:maxText-3] + "..."
+	}
+	return strings.ToValidUTF8(text, "?")
+}
+
+// Take empties the recorder, and returns its content as reports of a scheduler.
+func (r *Recorder) Take(scheduler string) (reports []*wire.Activity) {
+	keys, failures := slices.SortedFunc(maps.Keys(r.tallies), compareKeys), r.failures
+	for len(keys)+len(failures) > 0 {
+		report := &wire.Activity{Scheduler: scheduler, Failures: failures[:min(len(failures), reportEntries)]}
+		for _, k := range keys[:min(len(keys), reportEntries)] {
+			report.Functions = append(report.Functions,
+				wire.FunctionTally{Tenant: k.tenant, Function: k.function, Tally: *r.tallies[k]})
+		}
+		keys, failures = keys[len(report.Functions):], failures[len(report.Failures):]
+		reports = append(reports, report)
+	}
+	*r = Recorder{}
+	return reports
+}
