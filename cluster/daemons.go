@@ -122,7 +122,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err != nil {
 		return nil, errors.Join(err, z.ln.Close())
 	}
-	deps.Async.Ended = gw.AsyncEnded
+	deps.Async.Attempted = gw.AsyncAttempted
 	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.ready, z.conn.remark), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()

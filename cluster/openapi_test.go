@@ -364,6 +364,12 @@ func (c *specClient) operations() {
 	var nodes []struct{ Name string }
 	_, list := c.do(200, "listNodes", "", "")
 	must(c.t, json.Unmarshal([]byte(list), &nodes))
+	c.do(200, "getNode", nodes[0].Name, "")
+	c.do(404, "getNode", "missing", "")
+	c.do(200, "getActivity", "?minutes=5", "")
+	c.await("searchCalls", "?status=failed,rejected", `"failed"`)
+	c.do(200, "searchCalls", "", "")
+	c.do(400, "searchCalls", "?status=slow", "")
 	c.do(200, "drainNode", nodes[0].Name, "")
 	c.do(200, "undrainNode", nodes[0].Name, "")
 	c.do(404, "drainNode", "missing", "")

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/profile"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -51,6 +52,10 @@ func sinceParam(r *http.Request) (uint64, error) {
 // drain serves PUT and DELETE /v1/nodes/{node}/drain. It responds with the node's new state.
 func (a *adminRoutes) drain(r *http.Request, _ Caller) (any, error) {
 	return a.zones.admin.Drain(r.Context(), a.zoneOf(r), r.PathValue("node"), r.Method == http.MethodDelete)
+}
+
+func (a *adminRoutes) node(r *http.Request, _ Caller) (any, error) {
+	return a.zones.admin.Node(r.Context(), a.zoneOf(r), r.PathValue("node"))
 }
 
 func (a *adminRoutes) doctor(r *http.Request, _ Caller) (any, error) {
@@ -187,13 +192,21 @@ const (
 	maxLogs     = 1000
 )
 
-// logs serves GET /v1/functions/{name}/logs?last=N.
+// logs serves GET /v1/functions/{name}/logs?last=N, and ?id=ID&node=NODE for one call.
 func (a *adminRoutes) logs(r *http.Request, c Caller) (any, error) {
+	function := c.Tenant + "/" + r.PathValue("name")
+	if q := r.URL.Query(); q.Has("id") {
+		if err := cmp.Or(checkID(q.Get("id")), api.CheckName("node", q.Get("node"))); err != nil {
+			return nil, err
+		}
+		return a.zones.admin.CallLog(r.Context(), a.zoneOf(r),
+			admin.CallRef{Function: function, ID: q.Get("id"), Node: q.Get("node")})
+	}
 	last, err := countParam(r, "last", DefaultLogs, maxLogs)
 	if err != nil {
 		return nil, err
 	}
-	return a.zones.admin.Logs(r.Context(), c.Tenant+"/"+r.PathValue("name"), last)
+	return a.zones.admin.Logs(r.Context(), function, last)
 }
 
 // prewarm serves POST /v1/functions/{name}/prewarm {"count": 1}. It starts sandboxes in this zone before calls

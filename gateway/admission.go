@@ -43,10 +43,11 @@ type Protocol struct {
 type Admission struct {
 	maxInFlight, maxTenantInFlight, maxBytes int64 // see Config
 
-	auth   *Auth
-	report func(tenant string, code api.Code, why string) // see admin.Client.Rejected
-	gauge  prometheus.Gauge                               // of requests in progress
-	log    *slog.Logger
+	auth     *Auth
+	report   func(tenant string, code api.Code, why string) // see admin.Client.Rejected
+	gauge    prometheus.Gauge                               // of requests in progress
+	log      *slog.Logger
+	recorder *recorder
 
 	total   load
 	tenants sync.Map // tenant -> *load
@@ -110,6 +111,9 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		err = fmt.Errorf("%w: only operators can use %s %s", ErrForbidden, r.Method, r.URL.Path)
 	}
 	if err != nil {
+		if who.Tenant != "" && errors.Is(err, api.ErrNotFound) { // a function URL
+			a.recorder.rejected(r, Caller{who, id, began}, nil, err)
+		}
 		p.WriteError(w, id, notStarted{err})
 		return
 	}
@@ -117,6 +121,8 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	if err == nil {
 		defer a.leave(own)
 		err = h(w, r, Caller{who, id, began})
+	} else if p.Calls {
+		a.recorder.rejected(r, Caller{who, id, began}, nil, err)
 	}
 	if err != nil {
 		a.rejected(who.Tenant, api.CodeOf(err), err.Error())

@@ -19,8 +19,8 @@ func TestOnlyOperatorsSeeMetricsOfFunctions(t *testing.T) {
 	deps.Registry = open
 	g := d.serve(t, deps)
 	d.want(d.do("POST", invokeF, acmeToken, ""), 200, "")
-	g.AsyncEnded(&api.Invocation{Tenant: "acme", Function: "f"},
-		&wire.Answer{Code: api.CodeFunction, Timing: wire.Timing{QueueMs: 6e5, RunMs: 2000}})
+	g.AsyncAttempted(&api.Invocation{Tenant: "acme", Function: "f"},
+		&wire.Answer{Code: api.CodeFunction, Timing: wire.Timing{QueueMs: 6e5, RunMs: 2000}}, true)
 
 	d.want(d.do("GET", "/v1/metrics", "", ""), 401, "Bearer TOKEN")
 	d.want(d.do("GET", "/v1/metrics", acmeToken, ""), 403, "only operators")

@@ -12,13 +12,11 @@ import (
 	"net/http"
 	"path"
 	"strings"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/deadletter"
@@ -84,9 +82,10 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	pacer, finder, zones := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog}, zones{deps.Admin, deps.Zone}
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
+	recorder := &recorder{deps.Zone, finder, deps.Admin.Activity.Record}
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
-		auth: auth, report: deps.Admin.Rejected, gauge: metrics.inFlight, log: deps.Log,
+		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,
 	}
 	objects := &Objects{
 		store: deps.Objects, linked: deps.Linked, maxBytes: cfg.MaxObjectBytes, pacer: pacer,
@@ -95,7 +94,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	calls := &Calls{
 		invoker: deps.Invoker, finder: finder, zones: zones, admission: admission, objects: objects,
 		results: deps.Results, pacer: pacer, log: deps.Log, tracer: deps.Tracer, metrics: metrics, byFunction: byFunction,
-		sketchers: sketchers{finder: finder, by: map[functionName]*sketcher{}},
+		sketchers: sketchers{finder: finder, by: map[functionName]*sketcher{}}, recorder: recorder,
 	}
 	models := &models{cfg.Models, finder, zones}
 	g := &Gateway{
@@ -197,7 +196,10 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/invocations/{id}/explain", ok(g.admin.explain))
 	tenant("GET /v1/decisions", ok(g.admin.decisions))
 	tenant("GET /v1/timeline", ok(g.admin.timeline))
+	tenant("GET /v1/activity", ok(g.getActivity))
+	tenant("GET /v1/activity/calls", ok(g.listCalls))
 	operator("GET /v1/nodes", ok(ofZone(g.admin, g.Deps.Admin.Nodes)))
+	operator("GET /v1/nodes/{node}", ok(g.admin.node))
 	operator("PUT /v1/nodes/{node}/drain", ok(g.admin.drain))
 	operator("DELETE /v1/nodes/{node}/drain", ok(g.admin.drain))
 	operator("GET /v1/zone", ok(ofZone(g.admin, g.Deps.Admin.Zone)))
@@ -256,8 +258,3 @@ func (g *Gateway) Handler() http.Handler {
 // IsFunctionHost reports whether a header Host, or a TLS server name, is reserved for a function. Every path there is
 // the function's, so whoever serves further paths must pass such requests to Handler.
 func (g *Gateway) IsFunctionHost(host string) bool { return g.urls.names.has(host) }
-
-// AsyncEnded counts an asynchronous call. The scheduler that has written its final record calls it.
-func (g *Gateway) AsyncEnded(inv *api.Invocation, a *wire.Answer) {
-	g.Calls.byFunction.of(inv, time.Now()).ended(a)
-}

@@ -33,6 +33,7 @@ type Calls struct {
 	metrics    *metrics
 	byFunction *functionMetrics
 	sketchers  sketchers
+	recorder   *recorder
 }
 
 // Serve runs the call of a request, or queues it if it is asynchronous. read turns the request into an invocation, with
@@ -59,24 +60,31 @@ func (s *Calls) serve(w http.ResponseWriter, r *http.Request, c Caller,
 	inv, err := read(r, c)
 	switch {
 	case err != nil:
+		s.recorder.rejected(r, c, inv, err)
 		return notStarted{err}
 	case inv == nil:
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	case inv.Async:
 		if err := s.queue(r.Context(), inv); err != nil {
+			s.recorder.rejected(r, c, inv, err)
 			return err
 		}
 		return respond(w, r, c, nil, inv)
 	}
 	a, err := s.run(r.Context(), inv, c.Began, asEvent)
 	if err != nil {
+		s.recorder.rejected(r, c, inv, err)
 		return err
 	}
-	if inv.IdemKey == "" { // with an idempotency key, other callers may still ask for the result
+	o := s.recorder.completed(inv, a, time.Since(c.Began).Seconds()*1000)
+	defer s.recorder.finish(o) // also if respond aborts the request
+	if inv.IdemKey == "" {     // with an idempotency key, other callers may still ask for the result
 		defer s.discard(s.results, a.ResultRef)
 	}
-	return respond(w, r, c, a, inv)
+	err = respond(w, r.WithContext(context.WithValue(r.Context(), outcomeKey{}, o)), c, a, inv)
+	o.broke(err)
+	return err
 }
 
 // invoke serves POST /v1/functions/{name}/invoke.

@@ -53,6 +53,7 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 	if err != nil {
 		return err
 	}
+	outcomeOf(r.Context()).responded(p.status)
 	h := w.Header()
 	v.copyResponseHeader(h, p.header)
 	if p.status == http.StatusNoContent || p.status == http.StatusNotModified { // they have no body

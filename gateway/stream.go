@@ -83,9 +83,16 @@ func (s *Calls) pull(ctx context.Context, a *wire.Answer, first *wire.Chunk, sen
 	for err == nil {
 		got := <-pending[0]
 		if pending = pending[1:]; got.err != nil {
-			return cmp.Or(context.Cause(ctx), got.err)
+			err = cmp.Or(context.Cause(ctx), got.err)
+			if ctx.Err() == nil || errors.Is(err, api.ErrDeadline) { // otherwise the caller has left
+				outcomeOf(ctx).broke(err)
+			}
+			return err
 		}
 		c := got.chunk
+		if c.Head != nil {
+			outcomeOf(ctx).responded(c.Head.Status)
+		}
 		// Idle connections ask less often. A bulk transfer keeps several chunks in flight.
 		if wait = min(2*wait, wire.MaxPullWait); len(c.Data) > 0 {
 			wait = wire.MinPullWait
@@ -98,7 +105,9 @@ func (s *Calls) pull(ctx context.Context, a *wire.Answer, first *wire.Chunk, sen
 			if len(c.Data) > 0 || c.Head != nil {
 				_ = send(&wire.Chunk{Head: c.Head, Data: c.Data}) // the stream fails either way
 			}
-			return &streamError{cmp.Or(c.Code, api.CodeFunction), c.Err}
+			err = &streamError{cmp.Or(c.Code, api.CodeFunction), c.Err}
+			outcomeOf(ctx).broke(err)
+			return err
 		case c.End:
 			return send(c)
 		case len(c.Data) > 0 || c.Head != nil:

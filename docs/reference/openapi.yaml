@@ -949,9 +949,17 @@ paths:
       summary: Get the output of recent calls
       description: >-
         Collected from the zone's nodes that reply within 1 s. A node keeps the output of the last
-        64 calls of each function.
+        64 calls of each function, and of its last 64 failed calls.
       parameters:
         - $ref: '#/components/parameters/Name'
+        - name: id
+          in: query
+          description: >-
+            Only this call. It needs `node`, and `zone` if that is not the gateway's. A failed call
+            of a web server has all that its sandbox printed meanwhile.
+          schema: {type: string}
+        - {name: node, in: query, description: The node that ran the call `id`., schema: {type: string}}
+        - $ref: '#/components/parameters/Zone'
         - name: last
           in: query
           description: Number of calls.
@@ -1153,6 +1161,53 @@ paths:
         '409': {$ref: '#/components/responses/Error', description: A newest or published version uses it.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/activity:
+    get:
+      operationId: getActivity
+      tags: [Operations]
+      summary: Get rates, errors and latencies of all zones
+      description: >-
+        Tenants see their own calls, operators those of all tenants. A zone counts 2048 functions
+        separately, and further ones under the name `""`.
+      parameters:
+        - $ref: '#/components/parameters/Minutes'
+        - $ref: '#/components/parameters/CalledFunction'
+      responses:
+        '200':
+          description: The statistics.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Activity'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: All leaders run an older release.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/activity/calls:
+    get:
+      operationId: searchCalls
+      tags: [Operations]
+      summary: List calls of all zones, newest first
+      description: >-
+        A zone keeps its last 4096 calls, and for one hour each tenant's last 500 failed and 500
+        rejected calls, up to 20,000 in all. A gateway adds at most 100 per second to each list.
+        Tenants see their own calls, operators those of all tenants.
+      parameters:
+        - $ref: '#/components/parameters/Minutes'
+        - $ref: '#/components/parameters/CalledFunction'
+        - {name: status, in: query, description: 'Statuses, separated by commas.', schema: {type: string}}
+        - {name: id, in: query, schema: {type: string}}
+        - {name: zone, in: query, schema: {type: string}}
+        - {name: node, in: query, schema: {type: string}}
+        - {name: min_ms, in: query, description: Least duration., schema: {type: number, minimum: 0}}
+        - {name: async, in: query, description: Only asynchronous calls., schema: {type: boolean}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 500, default: 100}}
+      responses:
+        '200':
+          description: The calls.
+          content: {application/json: {schema: {$ref: '#/components/schemas/CallList'}}}
+        '400': {$ref: '#/components/responses/Error', description: A parameter is invalid.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: All leaders run an older release.}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/nodes:
     get:
       operationId: listNodes
@@ -1167,6 +1222,24 @@ paths:
           content: {application/json: {schema: {type: [array, 'null'], items: {$ref: '#/components/schemas/Node'}}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/nodes/{node}:
+    get:
+      operationId: getNode
+      tags: [Operations]
+      summary: Get a node with its sandboxes
+      security: [{operatorToken: []}]
+      parameters:
+        - {name: node, in: path, required: true, schema: {type: string}}
+        - $ref: '#/components/parameters/Zone'
+      responses:
+        '200':
+          description: The node.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Node'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: 'No such node, or the leader runs an older release.'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/nodes/{node}/drain:
@@ -1420,6 +1493,16 @@ components:
       description: 'An operator''s token. With `auth: off`, every caller is an operator.'
 
   parameters:
+    Minutes:
+      name: minutes
+      in: query
+      description: The range, of which the current minute is the last.
+      schema: {type: integer, minimum: 1, maximum: 60, default: 60}
+    CalledFunction:
+      name: function
+      in: query
+      description: Only this function, as `NAME` or `TENANT/NAME`.
+      schema: {type: string}
     Name:
       name: name
       in: path
@@ -2159,6 +2242,96 @@ components:
         calls: {type: integer, format: int64}
         run_ms: {type: number, description: 'Predicted run time in a warm sandbox; with affinity keys, after a hit.'}
         key_miss_ms: {type: number, description: The same after an affinity miss.}
+    CallStats:
+      description: >-
+        Counts completed calls, and each attempt of asynchronous ones. Latency is the gateway's time
+        until the response begins; for an asynchronous call, its execution time. Percentiles omit
+        rejected and canceled calls, are accurate to 5 %, and are 0 without calls.
+      type: object
+      required: [calls, per_second, failed, rejected, cold, late, p50_ms, p99_ms]
+      properties:
+        calls: {type: integer}
+        per_second: {type: number}
+        failed: {type: integer, description: Includes HTTP responses with a status of 500 or more.}
+        rejected: {type: integer}
+        cold: {type: integer, description: Calls that started a sandbox.}
+        late: {type: integer, description: Calls that missed their deadline.}
+        p50_ms: {type: number}
+        p99_ms: {type: number}
+    Coverage:
+      type: object
+      required: [missing, outdated]
+      properties:
+        missing:
+          type: array
+          items: {type: string}
+          description: Zones that did not reply, and `coordinator` if the other zones are not known.
+        outdated: {type: array, items: {type: string}, description: Zones whose leader runs an older release.}
+    Activity:
+      allOf:
+        - $ref: '#/components/schemas/Coverage'
+        - type: object
+          required: [since_ms, now_ms, total, minutes, functions, zones]
+          properties:
+            since_ms: {type: integer, description: 'Start of the range, or of the data if that is later.'}
+            now_ms: {type: integer}
+            total: {$ref: '#/components/schemas/CallStats'}
+            minutes:
+              type: array
+              description: Every minute, oldest first.
+              items:
+                allOf:
+                  - $ref: '#/components/schemas/CallStats'
+                  - {type: object, required: [unix_ms], properties: {unix_ms: {type: integer}}}
+            functions:
+              type: array
+              description: '`TENANT/NAME`, or `""` for requests that name no deployed function.'
+              items:
+                allOf:
+                  - $ref: '#/components/schemas/CallStats'
+                  - {type: object, required: [function], properties: {function: {type: string}}}
+            zones:
+              type: array
+              description: By the zone whose gateway received the call.
+              items:
+                allOf:
+                  - $ref: '#/components/schemas/CallStats'
+                  - type: object
+                    required: [zone, since_ms]
+                    properties: {zone: {type: string}, since_ms: {type: integer}}
+    CallList:
+      allOf:
+        - $ref: '#/components/schemas/Coverage'
+        - type: object
+          required: [calls, more, since_ms, failures_since_ms]
+          properties:
+            calls: {type: array, items: {$ref: '#/components/schemas/CallSummary'}}
+            more: {type: integer, description: Further calls that match.}
+            since_ms: {type: integer, description: All calls from this time on are known.}
+            failures_since_ms: {type: integer, description: The same for failed and rejected calls.}
+    CallSummary:
+      type: object
+      required: [id, tenant, function, unix_ms, duration_ms, status, zone]
+      properties:
+        id: {type: string}
+        tenant: {type: string, description: The caller's.}
+        function: {type: string, description: '`TENANT/NAME`, or `""` if the request names no deployed function.'}
+        model: {type: string}
+        unix_ms: {type: integer, description: 'When it completed, or else when it arrived.'}
+        duration_ms: {type: number}
+        status: {type: string, enum: [waiting, running, succeeded, failed, rejected, canceled]}
+        code: {type: string, description: As in errors.}
+        http_status: {type: integer, description: Of the function's response.}
+        message: {type: string}
+        error: {type: string, description: The function's own message. Only its tenant sees it.}
+        route: {type: string, description: Method and path template. Only its tenant sees it.}
+        zone: {type: string}
+        node: {type: string}
+        cold: {type: boolean}
+        late: {type: boolean}
+        async: {type: boolean}
+        retried: {type: boolean, description: Another attempt follows.}
+        dead_letter: {type: string, description: 'ID of its dead letter, if this gateway can resend it.'}
     Hour:
       description: Per-minute statistics of a function in one zone.
       type: object

@@ -41,7 +41,9 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		ev, ready := notDelivered, last.wait(ctx)
 		var body sandbox.Stream
 		if ready {
+			began := time.Now()
 			ev, body = s.invoke(ctx, m, b, deadline)
+			s.keepIfFailed(m, boxID, began, &ev)
 		}
 		ev.ID, ev.Sandbox = callID, boxID
 		next, usable := last, ready && !ev.Broken

@@ -77,5 +77,9 @@ func (d *Daemon) onProfile(p *wire.ProfilePull, replyTo string) {
 }
 
 func (d *Daemon) onLogs(p *wire.LogsPull, replyTo string) {
+	if p.ID != "" {
+		d.conn.Send(replyTo, &wire.Logs{Lines: d.boxes.logs.ofCall(p.Function, p.ID)})
+		return
+	}
 	d.conn.Send(replyTo, &wire.Logs{Lines: d.boxes.logs.last(p.Function, p.Last)})
 }

@@ -120,10 +120,15 @@ func (s *Store) Add(ctx context.Context, inv *api.Invocation, payload []byte, l 
 
 // Has reports whether a call is a dead letter, or was one and has been resent recently.
 func (s *Store) Has(ctx context.Context, inv *api.Invocation) (bool, error) {
-	if has, err := s.exists(ctx, objectstore.DeadLetterKey(inv.Tenant, inv.ID, inv.Function)); has || err != nil {
+	if has, err := s.Stored(ctx, inv.Tenant, inv.Function, inv.ID); has || err != nil {
 		return has, err
 	}
 	return s.exists(ctx, objectstore.ResentKey(inv.Tenant, inv.ID))
+}
+
+// Stored reports whether a letter is there to be resent.
+func (s *Store) Stored(ctx context.Context, tenant, function, id string) (bool, error) {
+	return s.exists(ctx, objectstore.DeadLetterKey(tenant, id, function))
 }
 
 func (s *Store) exists(ctx context.Context, key string) (bool, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/activity"
 )
 
 // Timeout limits one query.
@@ -29,8 +30,9 @@ const Timeout = 5 * time.Second
 
 // Deps are what a Client uses of its scheduler.
 type Deps struct {
-	Conn *messaging.Conn
-	Log  *slog.Logger
+	Scheduler string // its name
+	Conn      *messaging.Conn
+	Log       *slog.Logger
 	// Leads reports whether the scheduler leads its zone. Then queries for that zone go to Local instead of the bus.
 	Leads func() bool
 	// Local serves a wire.Query, and returns the type that the Client's method does.
@@ -45,6 +47,7 @@ type Deps struct {
 type Client struct {
 	// Rejections are the requests that the scheduler's gateway has rejected, and at the leader those of all gateways.
 	Rejections Rejections
+	Activity   *Activity
 
 	zone string
 	deps Deps
@@ -53,7 +56,11 @@ type Client struct {
 
 // New returns the client of a scheduler of zone.
 func New(zone string, deps Deps) *Client {
-	return &Client{zone: zone, deps: deps, logs: newLogLimiter()}
+	return &Client{
+		Activity: &Activity{zone: zone, scheduler: deps.Scheduler, conn: deps.Conn,
+			history: activity.NewHistory(time.Now())},
+		zone: zone, deps: deps, logs: newLogLimiter(),
+	}
 }
 
 // Zone returns the leader's state and settings.
@@ -185,9 +192,9 @@ func query[T any](ctx context.Context, c *Client, zone, kind, arg string) (resul
 // zoneConcurrency limits the queries of queryZones that are in flight. Further ones wait.
 const zoneConcurrency = 32
 
-// queryZones sends a query without an argument to the leaders of zones, and returns the reply or the error of each.
+// queryZones sends a query to the leaders of zones, and returns the reply or the error of each.
 func queryZones[T any](
-	ctx context.Context, c *Client, zones []string, kind string, timeout time.Duration,
+	ctx context.Context, c *Client, zones []string, kind, arg string, timeout time.Duration,
 ) ([]T, []error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -196,7 +203,7 @@ func queryZones[T any](
 	all.SetLimit(zoneConcurrency)
 	for i, zone := range zones {
 		all.Go(func() error {
-			replies[i], errs[i] = query[T](ctx, c, zone, kind, "")
+			replies[i], errs[i] = query[T](ctx, c, zone, kind, arg)
 			return nil
 		})
 	}

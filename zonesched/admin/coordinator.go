@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -41,6 +43,21 @@ func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+// allZonesTimeout is the time that first the coordinators, and then the zones have to reply.
+const allZonesTimeout = 2 * time.Second
+
+// allZones returns the sorted names of all zones. If only this one is known, missing has "coordinator".
+func (c *Client) allZones(ctx context.Context) (zones, missing []string) {
+	ctx, cancel := context.WithTimeout(ctx, allZonesTimeout)
+	defer cancel()
+	missing = []string{}
+	zones, err := c.OtherZones(ctx)
+	if err != nil {
+		missing = append(missing, "coordinator")
+	}
+	return slices.Sorted(slices.Values(append(zones, c.zone))), missing
 }
 
 // Shares returns the coordinator's whole table of shares.

@@ -3,8 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"slices"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -17,22 +15,12 @@ type LLMView struct {
 	Missing []string `json:"missing"`
 }
 
-// llmTimeout is the time that first the coordinators, and then the zones have to reply.
-const llmTimeout = 2 * time.Second
-
 // LLM returns the model servers of all zones. A site that is cut off returns its own.
 func (c *Client) LLM(ctx context.Context) LLMView {
-	v := LLMView{Missing: []string{}}
+	zones, missing := c.allZones(ctx)
+	v := LLMView{Missing: missing}
 	v.Servers, v.Queues = []zonesched.ServerView{}, []zonesched.ModelQueue{}
-	listing, cancel := context.WithTimeout(ctx, llmTimeout)
-	defer cancel()
-	zones, err := c.OtherZones(listing)
-	if err != nil {
-		v.Missing = append(v.Missing, "coordinator")
-	}
-	zones = append(zones, c.zone)
-	slices.Sort(zones)
-	replies, errs := queryZones[zonesched.ModelServers](ctx, c, zones, "llm", llmTimeout)
+	replies, errs := queryZones[zonesched.ModelServers](ctx, c, zones, "llm", "", allZonesTimeout)
 	for i, r := range replies {
 		if errs[i] != nil && !errors.Is(notFoundIfUnknown(errs[i]), api.ErrNotFound) { // older leaders have no servers
 			v.Missing = append(v.Missing, zones[i])

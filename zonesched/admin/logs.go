@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,7 +47,10 @@ func (c *Client) Logs(ctx context.Context, function string, last int) ([]wire.Lo
 	lines := []wire.LogLine{}
 	for _, node := range nodes {
 		all.Go(func() error {
-			page := c.nodeLogs(ctx, node, &wire.LogsPull{Function: function, Last: last})
+			page, err := c.nodeLogs(ctx, node, &wire.LogsPull{Function: function, Last: last})
+			if err != nil {
+				c.deps.Log.Debug("logs", "node", node, "err", err)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if lines = append(lines, page...); last > 0 && len(lines) > 2*last {
@@ -59,14 +63,51 @@ func (c *Client) Logs(ctx context.Context, function string, last int) ([]wire.Lo
 	return newest(lines, last), err
 }
 
-func (c *Client) nodeLogs(ctx context.Context, node string, pull *wire.LogsPull) []wire.LogLine {
+// CallRef names a call and the node that ran it.
+type CallRef struct {
+	Function string `json:"function"` // "tenant/name"
+	ID       string `json:"id"`
+	Node     string `json:"node"`
+}
+
+// CallLog returns the output of one call that ran in a zone, or no lines if its node no longer has it.
+func (c *Client) CallLog(ctx context.Context, zone string, call CallRef) ([]wire.LogLine, error) {
+	if zone == c.zone {
+		return c.PullCallLog(ctx, call)
+	}
+	arg, err := json.Marshal(call)
+	if err != nil {
+		return nil, err
+	}
+	lines, err := query[[]wire.LogLine](ctx, c, zone, "log", string(arg))
+	return lines, notFoundIfUnknown(err)
+}
+
+// PullCallLog is CallLog for this zone.
+func (c *Client) PullCallLog(ctx context.Context, call CallRef) ([]wire.LogLine, error) {
+	if err := api.CheckName("node", call.Node); err != nil { // the name becomes part of a subject
+		return nil, err
+	}
+	tenant, _, _ := strings.Cut(call.Function, "/")
+	release, err := c.logs.acquire(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	lines, err := c.nodeLogs(ctx, call.Node, &wire.LogsPull{Function: call.Function, ID: call.ID})
+	if err != nil {
+		return nil, fmt.Errorf("%w: node %s does not respond: %w", api.ErrUnavailable, call.Node, err)
+	}
+	lines = slices.DeleteFunc(lines, func(l wire.LogLine) bool { return l.ID != call.ID }) // older nodes send all
+	return append([]wire.LogLine{}, lines...), nil
+}
+
+func (c *Client) nodeLogs(ctx context.Context, node string, pull *wire.LogsPull) ([]wire.LogLine, error) {
 	ctx, cancel := context.WithTimeout(ctx, logNodeTimeout)
 	defer cancel()
 	var l wire.Logs
-	if err := c.deps.Conn.Request(ctx, wire.SubjectNode(c.zone, node, "logs"), pull, &l); err != nil {
-		c.deps.Log.Debug("logs", "node", node, "err", err)
-	}
-	return l.Lines
+	err := c.deps.Conn.Request(ctx, wire.SubjectNode(c.zone, node, "logs"), pull, &l)
+	return l.Lines, err
 }
 
 // newest sorts lines by time and keeps the last ones; 0 keeps all.

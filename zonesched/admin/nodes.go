@@ -30,6 +30,12 @@ func (c *Client) Nodes(ctx context.Context, zone string) ([]zonesched.NodeView, 
 	}
 }
 
+// Node returns one node of a zone.
+func (c *Client) Node(ctx context.Context, zone, name string) (zonesched.NodeView, error) {
+	n, err := query[zonesched.NodeView](ctx, c, zone, "node", name)
+	return n, notFoundIfUnknown(err)
+}
+
 // LargestNodes returns the node with the most memory for each set of labels. The result may have other nodes, too.
 func (c *Client) LargestNodes(ctx context.Context, zone string) ([]zonesched.NodeView, error) {
 	return query[[]zonesched.NodeView](ctx, c, zone, "nodes", "largest")

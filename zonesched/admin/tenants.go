@@ -47,7 +47,7 @@ const tenantsTimeout = 3 * time.Second
 func (c *Client) Tenants(ctx context.Context, limit int) (TenantsView, error) {
 	sum := tenantSum{}
 	zones, missing := c.deployed(ctx, sum)
-	replies, errs := queryZones[ZoneTenants](ctx, c, zones, "tenants", tenantsTimeout)
+	replies, errs := queryZones[ZoneTenants](ctx, c, zones, "tenants", "", tenantsTimeout)
 	for i, zone := range zones {
 		if errs[i] != nil {
 			c.deps.Log.Debug("no reply about tenants", "from", zone, "err", errs[i])

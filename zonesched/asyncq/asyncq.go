@@ -96,9 +96,9 @@ type Queue struct {
 	// Letters are the dead letters of the zone's site.
 	Letters  *deadletter.Store
 	Counters Counters
-	// Ended, if set, is called once for each call whose final record Item.Done has written, after the record. Set it before
-	// the queue is used.
-	Ended func(*api.Invocation, *wire.Answer)
+	// Attempted, if set, is called when Item.Done has stored the result of an attempt: with final once for each call,
+	// after its record. Set it before the queue is used.
+	Attempted func(inv *api.Invocation, a *wire.Answer, final bool)
 }
 
 // Open creates the stream and the bucket if they do not exist. bodies stores the large payloads of calls.
@@ -379,7 +379,11 @@ func backOff(delay time.Duration, tries uint64) time.Duration {
 // follows. If there is a record already, that one counts. After nil, this attempt does not run again.
 func (i *Item) Done(ctx context.Context, a *wire.Answer) error {
 	if delay, ok := i.facts().Retry(a); ok {
-		return i.retry(ctx, delay)
+		err := i.retry(ctx, delay)
+		if err == nil && i.q.Attempted != nil {
+			i.q.Attempted(i.Call, a, false)
+		}
+		return err
 	}
 	written, err := i.q.end(ctx, i.Call.Tenant, i.Call.ID, a)
 	if err != nil {
@@ -389,8 +393,8 @@ func (i *Item) Done(ctx context.Context, a *wire.Answer) error {
 		_, err := i.Ended(ctx)
 		return err
 	}
-	if i.q.Ended != nil {
-		i.q.Ended(i.Call, a)
+	if i.q.Attempted != nil {
+		i.q.Attempted(i.Call, a, true)
 	}
 	return i.finish(ctx, a, 0)
 }

@@ -138,7 +138,9 @@ func TestFirstTerminalRecordWins(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, nil)
 	var ended []string
-	b.q.Ended = func(inv *api.Invocation, a *wire.Answer) { ended = append(ended, inv.ID+" "+string(a.Result)) }
+	b.q.Attempted = func(inv *api.Invocation, a *wire.Answer, _ bool) {
+		ended = append(ended, inv.ID+" "+string(a.Result))
+	}
 	b.accept("i1")
 	items, stop := b.serve()
 	defer stop()

@@ -4,6 +4,7 @@
 package followup
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base32"
 	"encoding/json"
@@ -96,18 +97,36 @@ func tooLate(a *wire.Answer) bool { return a.Code == api.CodeDeadline && a.Timin
 // failure returns how a call has failed, in the function's words if it has any. A web server cannot return an error,
 // so its status counts.
 func (c *Call) failure(a *wire.Answer) (api.Code, string) {
-	var response struct {
-		Status  int    `json:"statusCode"`
+	if c.Web {
+		if status := WebFailure(a); status != 0 {
+			return api.CodeFunction, fmt.Sprintf("the web server responded with status %d", status)
+		}
+	}
+	return a.Code, cmp.Or(ErrorMessage(a), a.Message)
+}
+
+// ErrorMessage returns the message in a function's error document, or "".
+func ErrorMessage(a *wire.Answer) string {
+	if a.Code != api.CodeFunction {
+		return ""
+	}
+	var document struct {
 		Message string `json:"errorMessage"`
 	}
-	if a.Code == api.CodeFunction && json.Unmarshal(a.Result, &response) == nil && response.Message != "" {
-		return a.Code, response.Message
+	_ = json.Unmarshal(a.Result, &document) // any other result has no message
+	return document.Message
+}
+
+// WebFailure returns the status with which a web server has failed an asynchronous call, or 0.
+func WebFailure(a *wire.Answer) int {
+	var response struct {
+		Status int `json:"statusCode"`
 	}
-	if a.Code == api.CodeOK && c.Web && json.Unmarshal(a.Result, &response) == nil &&
-		(response.Status == 429 || response.Status >= 500) {
-		return api.CodeFunction, fmt.Sprintf("the web server responded with status %d", response.Status)
+	if a.Code != api.CodeOK || json.Unmarshal(a.Result, &response) != nil ||
+		response.Status != 429 && response.Status < 500 {
+		return 0
 	}
-	return a.Code, a.Message
+	return response.Status
 }
 
 // The form of IDs, which are ULIDs in lower case.

@@ -99,7 +99,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, model: d.Model}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{
 		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,
-		Functions: d.Catalog.Functions,
+		Functions: d.Catalog.Functions, Scheduler: cfg.Name,
 	})
 	d.Sessions = session.New(session.Config{
 		Zone: cfg.Zone, Site: cfg.Sched.Site, AskAfter: cfg.AskAfter, AsyncGiveUp: cfg.AsyncGiveUp,
@@ -137,6 +137,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 			}
 		}),
 		messaging.On(d.conn, wire.SubjectSamples(d.cfg.Zone), d.onBatch),
+		d.Admin.Activity.Route(),
 		messaging.On(d.conn, wire.SubjectAnnounce, func(a *wire.Announce) {
 			d.Catalog.Announced(a.CatalogRev)
 			d.sched.sharesAnnounced(a)
@@ -159,6 +160,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 			}
 		})
 	})
+	d.tasks.Go(func() { tasks.Every(d.tasks.Ctx, activityInterval, d.Admin.Activity.Flush) })
 	d.loop(ctx)
 	return nil
 }

@@ -63,6 +63,10 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.zone(ctx)
 	case "nodes":
 		return q.nodes(ctx, arg)
+	case "node":
+		return q.node(ctx, arg)
+	case "activity", "search", "log":
+		return q.activity(ctx, kind, arg)
 	case "drain", "undrain":
 		return q.drain(ctx, arg, kind == "undrain")
 	case "printers":
