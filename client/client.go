@@ -156,6 +156,8 @@ type request struct {
 	size int64
 	// again: the request is always safe to repeat.
 	again bool
+	// raw: the response is returned whatever its status.
+	raw bool
 	// deadline is that of a call. Each try tells the gateway how much time is left.
 	deadline time.Time
 }
@@ -331,12 +333,15 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 	if c.tenant != "" {
 		req.Header.Set("X-Tenant", c.tenant)
 	}
-	resp, err := c.http.Do(req)
+	resp, err := c.httpClient(&r).Do(req)
 	switch {
 	case err == nil:
 		c.answered(at)
 		if resp.StatusCode < http.StatusInternalServerError {
 			c.gateway.Store(int64(at))
+		}
+		if r.raw {
+			return resp, nil
 		}
 		return checked(resp)
 	case isDial(err):

@@ -22,13 +22,17 @@ func TestMain(m *testing.M) {
 // evil is text of a function or caller that wants to be markup.
 const evil = `<img src=x onerror="document.title='owned'">`
 
+func open(t *testing.T, cluster http.Handler, view string) *browsertest.Page {
+	t.Helper()
+	base, key, _ := strings.Cut(serve(t, cluster).URL(), "#key=")
+	return browsertest.Start(t).Open(base+"#"+view, fmt.Sprintf("sessionStorage.setItem('rubato-key', %q)", key))
+}
+
 // visit opens a view ("nodes", "call?id=a") in Chromium, and returns what the script returns there: see
 // browsertest.Page.Run. The test fails if the page reports faults.
 func visit(t *testing.T, cluster http.Handler, view, script string) string {
 	t.Helper()
-	d := serve(t, cluster)
-	base, key, _ := strings.Cut(d.URL(), "#key=")
-	page := browsertest.Start(t).Open(base+"#"+view, fmt.Sprintf("sessionStorage.setItem('rubato-key', %q)", key))
+	page := open(t, cluster, view)
 	got, err := page.Run(script)
 	if err != nil {
 		t.Error(err)

@@ -36,20 +36,25 @@ const keyHeader = "X-Rubato-Key"
 // policy is the content security policy: the page uses its own files only, and no other page can frame it.
 const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// Dashboard is a server for one cluster.
-type Dashboard struct {
-	cluster *client.Client
-	servers []string
-	key     string
-	ln      net.Listener
-	log     *slog.Logger
+// Deps are what a dashboard shows.
+type Deps struct {
+	Cluster *client.Client
+	// Servers are the addresses that Cluster has. The page names the cluster by them.
+	Servers []string
+	// Diagnose returns what "rubato doctor" finds, as a value for JSON.
+	Diagnose func(context.Context) any
+	Log      *slog.Logger
 }
 
-// Listen opens addr, whose host must be localhost or a loopback address. Port 0 takes a free one. The page names the
-// cluster by servers, the addresses that the client has.
-func Listen(
-	ctx context.Context, addr string, cluster *client.Client, servers []string, log *slog.Logger,
-) (*Dashboard, error) {
+// Dashboard is a server for one cluster.
+type Dashboard struct {
+	Deps
+	key string
+	ln  net.Listener
+}
+
+// Listen opens addr, whose host must be localhost or a loopback address. Port 0 takes a free one.
+func Listen(ctx context.Context, addr string, deps Deps) (*Dashboard, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("%w: address %q: want host:port", api.ErrInvalid, addr)
@@ -62,7 +67,7 @@ func Listen(
 	if err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
-	return &Dashboard{cluster: cluster, servers: servers, key: rand.Text(), ln: ln, log: log}, nil
+	return &Dashboard{Deps: deps, key: rand.Text(), ln: ln}, nil
 }
 
 // URL is the page's address with its key. Browsers do not send what follows "#".
@@ -74,7 +79,7 @@ const grace = time.Second
 // Serve answers requests until ctx ends.
 func (d *Dashboard) Serve(ctx context.Context) error {
 	limits := ops.DefaultLimits()
-	limits.Grace, limits.Log = grace, d.log
+	limits.Grace, limits.Log = grace, d.Log
 	return ops.Serve(ctx, d.ln, d.handler(), limits)
 }
 
@@ -87,8 +92,12 @@ func (d *Dashboard) handler() http.Handler {
 	mux.Handle("/", http.FileServerFS(files))
 	mux.HandleFunc("/api/", d.guard(d.ask))
 	mux.HandleFunc("/api", d.guard(func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, http.StatusOK, d.servers)
+		answer(w, http.StatusOK, d.Servers)
 	}))
+	mux.HandleFunc("GET /api/diagnosis", d.guard(func(w http.ResponseWriter, r *http.Request) {
+		answer(w, http.StatusOK, d.Diagnose(r.Context()))
+	}))
+	mux.HandleFunc("POST /api/request", d.guard(d.testRequest))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		maps.Copy(w.Header(), http.Header{
 			"Content-Security-Policy":      {policy},
@@ -136,7 +145,7 @@ func (d *Dashboard) ask(w http.ResponseWriter, r *http.Request) {
 	}
 	header := r.Header.Clone()
 	maps.DeleteFunc(header, func(name string, _ []string) bool { return !passes(name) })
-	resp, err := d.cluster.Do(r.Context(), r.Method, path, header, body)
+	resp, err := d.Cluster.Do(r.Context(), r.Method, path, header, body)
 	if err != nil {
 		refused(w, err)
 		return
@@ -168,11 +177,14 @@ func sameOrigin(r *http.Request) error {
 // refused passes on an error of the cluster, or says that no gateway answers.
 func refused(w http.ResponseWriter, err error) {
 	var e *client.Error
-	if !errors.As(err, &e) {
+	switch {
+	case errors.As(err, &e):
+		answer(w, e.Status, e)
+	case errors.Is(err, api.ErrInvalid):
+		fail(w, http.StatusBadRequest, api.CodeInvalid, err.Error())
+	default:
 		fail(w, http.StatusBadGateway, api.CodeOf(err), err.Error())
-		return
 	}
-	answer(w, e.Status, e)
 }
 
 func fail(w http.ResponseWriter, status int, code api.Code, message string) {

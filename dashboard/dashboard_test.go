@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -15,6 +16,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/pagetest"
 )
 
+const diagnosis = `{"findings": [{"severity": "note", "where": ["node edge/n2"], "problem": "runs calls slower",
+	"fix": "Check its machine."}], "examined": [{"kind": "node", "count": 2, "fine": 2}]}`
+
 // serve starts a dashboard in front of a cluster that answers /v1/... as h does.
 func serve(t *testing.T, h http.Handler) *Dashboard {
 	t.Helper()
@@ -24,7 +28,10 @@ func serve(t *testing.T, h http.Handler) *Dashboard {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := Listen(t.Context(), "127.0.0.1:0", c, []string{cluster.URL}, slog.New(slog.DiscardHandler))
+	d, err := Listen(t.Context(), "127.0.0.1:0", Deps{
+		Cluster: c, Servers: []string{cluster.URL}, Log: slog.New(slog.DiscardHandler),
+		Diagnose: func(context.Context) any { return json.RawMessage(diagnosis) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +118,7 @@ func TestRequestsOfForeignPagesAreRefused(t *testing.T) {
 func TestOnlyThisMachineReachesIt(t *testing.T) {
 	t.Parallel()
 	for _, addr := range []string{"0.0.0.0:0", ":0", "[::]:0", "192.0.2.1:0", "example.org:0", "127.0.0.1"} {
-		if _, err := Listen(t.Context(), addr, nil, nil, nil); !errors.Is(err, api.ErrInvalid) {
+		if _, err := Listen(t.Context(), addr, Deps{}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%s: %v", addr, err)
 		}
 	}

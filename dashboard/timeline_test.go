@@ -142,6 +142,39 @@ It was forwarded to zone core (predicted 240 ms there, 600 ms locally). That zon
 	}
 }
 
+// A link restores a paused timeline. On a phone, the chart is on the first screen.
+func TestIntegrationTimelineIsRestored(t *testing.T) {
+	t.Parallel()
+	page := open(t, &zone{}, fmt.Sprintf("timeline?span=4000&at=%d&call=waited", time.Now().UnixMilli()))
+	page.Look(400, 640, "light")
+	got, err := page.Run(`
+		const text = selector => document.querySelector(selector)?.textContent ?? "";
+		await until(() => text(".line-detail").includes("It skipped n1"));
+		const top = document.querySelector(".line").getBoundingClientRect().top;
+		return [text(".line-pause"), text(".line-span"), top < innerHeight / 2].join(" ");`)
+	if got != "Resume 4 s true" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// Some of these names have the same hash, so the order of their first use decides.
+func TestIntegrationColorsSurviveAReload(t *testing.T) {
+	t.Parallel()
+	page := open(t, &zone{}, "call")
+	const colors = `
+		const {color} = await import("./lib.js"), names = ["a", "q", "A", "Q"];
+		names%s.forEach(color);
+		return [new Set(names.map(color)).size, names.map(color)].join(" ");`
+	before, err := page.Run(fmt.Sprintf(colors, ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	page.Navigate("location.reload()")
+	if after, err := page.Run(fmt.Sprintf(colors, ".toReversed()")); after != before || before[0] != '4' {
+		t.Errorf("before: %s\nafter: %s, %v", before, after, err)
+	}
+}
+
 // A page that is open all day must cost little. Its clock is six minutes ahead, as if nobody had used it meanwhile.
 func TestIntegrationTimelineMovesOnlyWhileItIsWatched(t *testing.T) {
 	t.Parallel()

@@ -39,50 +39,98 @@ func text(words ...string) string {
 		return text();`, strings.Join(words, "|"))
 }
 
-// A zone without a leader, and one whose leader is of an older release, do not hide the others.
-func TestIntegrationNowShowsEachZone(t *testing.T) {
-	t.Parallel()
-	at := func(ago time.Duration) string { return time.Now().Add(-ago).UTC().Format(time.RFC3339Nano) }
-	view := `{"zone":"edge","leader":"edge-s1","policy":"rubato","mode":"on","epoch":{"generation":1,"revision":2},
-		"guard":{"calls":50,"ratio":0.6,"doubt":1.1},"load":{"Slots":8,"Busy":1,"Queued":1,"Delayed":0},
-		"used":{"running":2,"mem_mb":4096,"mem_used_mb":512,"promised_mb":256,"slots_taken":1.5},
-		"counters":{"Answered":7},"async":3}`
-	call := func(state, more string) string {
-		return fmt.Sprintf(`{"id":%q,"function":"acme/resize","state":%q,"arrived":%q,%s}`, state+more, state,
-			at(5*time.Second), more)
+// activity is a response of /v1/activity with 100 calls in this minute.
+func activity(coverage string) string {
+	const stats = `"calls":100,"per_second":2.5,"failed":7,"rejected":1,"cold":4,"late":0,"p50_ms":12,"p99_ms":777`
+	now := time.Now().UnixMilli()
+	return fmt.Sprintf(`{"since_ms":%d,"now_ms":%[1]d,"total":{%[2]s},"minutes":[{"unix_ms":%[3]d,%[2]s}],
+		"functions":[{"function":"acme/f",%[2]s}],"zones":[],%[4]s}`, now, stats, now/60_000*60_000, coverage)
+}
+
+const allCovered = `"missing":[],"outdated":[]`
+
+// callList is a response of /v1/activity/calls. Each call is a list of fields.
+func callList(calls ...string) string {
+	for i := range calls {
+		calls[i] = fmt.Sprintf(`{"id":"c%d","tenant":"acme","function":"acme/f","unix_ms":1,"zone":"edge",%s}`, i, calls[i])
 	}
-	ended := fmt.Sprintf(`"ended":%q,"start":"cold"`, at(3*time.Second))
+	return fmt.Sprintf(`{"calls":[%s],"more":0,"since_ms":62000,"failures_since_ms":1000,%s}`, strings.Join(calls, ","),
+		allCovered)
+}
+
+// A zone without a leader, and one whose leader is of an older release, do not hide the others.
+func TestIntegrationOverviewShowsEachZone(t *testing.T) {
+	t.Parallel()
 	got := visit(t, cluster(map[string]string{
-		"/zones": `{"leader":"g1","zones":[{"Name":"edge","State":"live"},{"Name":"gone","State":"lost"},` +
-			`{"Name":"old","State":"live"}]}`,
-		"/zone?zone=edge": view, "/zone?zone=old": strings.Replace(view, "edge-s1", "old-s1", 1),
-		"/zone?zone=gone": `503 {"code":"unavailable","message":"zone gone has no leader now"}`,
-		"/timeline?since=0&zone=edge": fmt.Sprintf(`{"ring":"a","next":3,"now":%q,"calls":[%s,%s,%s]}`, at(0),
-			call("ended", ended+`,"code":"ok"`), call("ended", ended+`,"code":"function_error"`), call("waiting", `"delayed":true`)),
-		"/timeline?since=3&zone=edge": fmt.Sprintf(`{"ring":"a","next":3,"now":%q,"calls":[]}`, at(0)),
-		"/calls?since=0&zone=old":     `{"ring":"b","next":9,"calls":[]}`,
-		"/calls?since=1&zone=old": fmt.Sprintf(`{"ring":"b","next":9,"now":%q,"calls":[{"id":"o","function":"acme/resize",
-			"arrived":%q,"total_ms":777,"timing":{},"start":"warm"}]}`, at(0), at(2*time.Second)),
-	}, nil), "now", text("acme/resize", "no leader now", "777 ms"))
-	for _, want := range []string{"Leader: edge-s1", "50 %\nfailed", "100 %\ncold starts", "40 % less time",
-		"1.5 of 8 in use, 2 calls running",
-		"512 MB of 4 GB used, 256 MB promised", "3 asynchronous calls", "older release"} {
+		"/zones": `{"leader":"g1","zones":[{"Name":"edge","State":"live"},{"Name":"gone","State":"lost"}]}`,
+		"/zone?zone=edge": `{"zone":"edge","leader":"edge-s1","policy":"rubato","mode":"on","async":3,
+			"guard":{"calls":50,"ratio":0.6,"doubt":1.1},"load":{"Slots":8,"Busy":1,"Queued":1,"Delayed":0},
+			"used":{"running":2,"mem_mb":4096,"mem_used_mb":512,"promised_mb":256,"slots_taken":1.5}}`,
+		"/zone?zone=gone":                          `503 {"code":"unavailable","message":"zone gone has no leader now"}`,
+		"/activity?minutes=5":                      activity(`"missing":["gone"],"outdated":["old"]`),
+		"/activity/calls?status=waiting&limit=500": callList(`"status":"waiting","duration_ms":5000`),
+	}, nil), "overview?minutes=5", `await until(() => document.querySelectorAll(".plot").length === 3 &&
+		document.querySelector('a[href="#node?name=n2&zone=edge"]') &&
+		document.querySelector('a[href="#calls?status=failed&minutes=5"]'));`+text("no leader now"))
+	for _, want := range []string{
+		"Leader: edge-s1", "7\nfailed\n7 % of calls", "777 ms", "40 % less time", "acme/f 8 (8 %)",
+		"acme/f 1, longest wait 5 s",
+		"1.5 of 8 in use, 2 calls running", "512 MB of 4 GB used", "3 asynchronous calls", "does not respond: gone",
+		"older release: old", "node edge/n2 runs calls slower",
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in:\n%s", want, got)
 		}
 	}
 }
 
+// The URL has the filters, and restores them. The list says how far back it reaches.
+func TestIntegrationCallsAreFiltered(t *testing.T) {
+	t.Parallel()
+	got := visit(t, cluster(map[string]string{
+		"/activity/calls?node=n1&minutes=60": callList(),
+		"/activity/calls?status=failed&node=n1&minutes=60": callList(
+			fmt.Sprintf(`"status":"failed","error":%q,"route":%[1]q`, evil), `"status":"failed","http_status":503`),
+	}, nil), "calls?node=n1&minutes=60", `
+		const view = document.getElementById("view"), field = name => view.querySelector("[name=" + name + "]");
+		await until(() => /No matching calls since .*:02; failed and rejected calls reach back to .*:01/
+			.test(view.innerText));
+		field("status").value = "failed";
+		field("status").dispatchEvent(new Event("change"));
+		await until(() => view.innerText.includes("2 calls since"));
+		const url = location.hash;
+		view.querySelector("tbody td").click();
+		await until(() => location.hash === "#call?id=c0" && !field("status"));
+		history.back();
+		await until(() => view.innerText.includes("HTTP 503"));
+		return [url, field("status").value, field("node").value, document.images.length, view.innerText].join(" ");`)
+	if !strings.HasPrefix(got, "#calls?node=n1&minutes=60&status=failed failed n1 0 ") || strings.Count(got, evil) != 2 {
+		t.Errorf("the page has\n%s", got)
+	}
+}
+
+func TestIntegrationViewsSayWhyTheyAreEmpty(t *testing.T) {
+	t.Parallel()
+	visit(t, cluster(map[string]string{"/functions?all=1": `500 {"code":"internal","message":"it is broken"}`}, nil),
+		"overview", `
+		for (const [view, want] of [["overview", "older release"], ["calls", "older release"],
+			["function", "it is broken"], ["function?name=f", "it is broken"], ["node?name=n", "not found"],
+			["call?id=a", "was not found"]]) {
+			document.getElementById("view").append("stale");
+			location.hash = view + (view.includes("?") ? "&" : "?") + "minutes=5";
+			await until(() => !/stale|Loading/.test(document.getElementById("view").innerText) &&
+				document.getElementById("view").innerText.includes(want));
+		}`)
+}
+
 func TestIntegrationTenantsSeeTheirCalls(t *testing.T) {
 	t.Parallel()
 	denied := `403 {"code":"denied","message":"this route is for operators"}`
 	got := visit(t, cluster(map[string]string{
-		"/zones": denied, "/zone": denied, "/timeline?since=0": `{"ring":"a","next":1,"now":"2026-01-01T00:00:00Z","calls":[]}`,
-		"/timeline?since=1": `{"ring":"a","next":1,"now":"2026-01-01T00:00:00Z","calls":[]}`,
-		"/nodes":            denied,
-	}, nil), "now", `
+		"/zones": denied, "/zone": denied, "/nodes": denied, "/activity?minutes=15": activity(allCovered),
+	}, nil), "overview", `
 		const view = document.getElementById("view");
-		await until(() => view.innerText.includes("Your calls"));
+		await until(() => view.innerText.includes("Your queue") && !view.innerText.includes("Loading"));
 		const said = view.innerText;
 		location.hash = "nodes"; // they can change nothing there
 		await until(() => view.innerText.includes("requires an operator token"));
@@ -90,7 +138,8 @@ func TestIntegrationTenantsSeeTheirCalls(t *testing.T) {
 	if strings.Contains(got, "button") {
 		t.Errorf("tenants see buttons of operators:\n%s", got)
 	}
-	if !strings.Contains(got, "you see only your own calls") || strings.Contains(got, "for operators") {
+	if !strings.Contains(got, "you see only your own calls") || strings.Contains(got, "for operators") ||
+		strings.Contains(got, "Health") {
 		t.Errorf("the page says:\n%s", got)
 	}
 }
@@ -143,21 +192,25 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 		"/zones":                    `{"zones":[{"Name":"edge","State":"live"},{"Name":"old","State":"live"}]}`,
 		"/functions/f/hour?zone=edge": fmt.Sprintf(`{"zone":"edge","minutes":[{"at":%q,"calls":12,"cold":1,"mean_ms":9,"p50_ms":8,
 			"p99_ms":20,"predicted_ms":9.5}]}`, time.Now().UTC().Format(time.RFC3339)),
+		"/activity?minutes=15&function=acme%2Ff":                                        activity(allCovered),
+		"/activity/calls?minutes=15&function=acme%2Ff&status=failed%2Crejected&limit=5": callList(),
+		"/schedules":               `[{"name":"nightly","cron":"@daily","function":"f:live"},{"name":"x","cron":"@hourly","function":"g"}]`,
 		"POST /functions/f/invoke": fmt.Sprintf(`502 {"code":"function_error","message":%q}`, evil),
 		"PUT /functions/f":         `503 {"code":"unavailable","message":"no coordinator"}`,
 	}, sent), "function?name=acme/f", `
 		const view = document.getElementById("view"), button = name => [...document.querySelectorAll("button")]
 			.find(b => b.textContent === name);
-		await until(() => button("Roll back to version 1") && view.querySelector("pre") && view.querySelector(".plot") &&
+		await until(() => button("Roll back to version 1") && view.querySelector("pre") &&
+			view.querySelectorAll(".plot").length === 4 && view.innerText.includes("@daily") &&
 			view.innerText.includes("Recommended memory: 192 MB") && view.innerText.includes("800 ms"));
 		view.querySelector("textarea").value = "hello";
-		button("Invoke").click();
+		button("Send").click();
 		await until(() => view.querySelector(".notice.error"));
 		button("Roll back to version 1").click();
 		await until(() => button("Roll back")).then(b => b.click());
 		const failed = await until(() => document.getElementById("notices").innerText);
 		return [document.querySelectorAll("img").length, document.title, view.innerText, failed].join("\n");`)
-	if !strings.HasPrefix(got, "0\nFunctions") || strings.Count(got, evil) != 4 ||
+	if !strings.HasPrefix(got, "0\nFunctions") || strings.Count(got, evil) != 4 || strings.Contains(got, "@hourly") ||
 		!strings.Contains(got, "in zone old: not found") || !strings.Contains(got, "roll back f: no coordinator") {
 		t.Errorf("the page has\n%s", got)
 	}
@@ -176,9 +229,10 @@ func TestIntegrationCallIsFoundInAnyZone(t *testing.T) {
 	got := visit(t, cluster(map[string]string{
 		"/zones": `{"zones":[{"Name":"edge","State":"live"},{"Name":"core","State":"live"}]}`,
 		"/invocations/a/explain?zone=core": fmt.Sprintf(`{"id":"a","function":"acme/f","arrived":"2026-01-01T00:00:00Z",
-			"kind":"run","ended":true,"code":"function_error","message":%q,"timing":{"node":"core-n1","run_ms":7},
+			"kind":"run","ended":true,"code":"function_error","message":%q,"timing":{"node":"core-n1","zone":"core"},
 			"candidates":[],"words":"It ran immediately."}`, "error: "+evil),
-		"/functions/f/logs?last=100": fmt.Sprintf(`[{"id":"b","text":"not this"},{"id":"a","text":%q}]`, "output: "+evil),
+		"/functions/f/logs?id=a&node=core-n1&zone=core": fmt.Sprintf(
+			`[{"id":"b","text":"not this"},{"id":"a","text":%q}]`, "output: "+evil),
 	}, nil), "call?id=a", text("core-n1"))
 	if !strings.Contains(got, "error: "+evil) || !strings.Contains(got, "output: "+evil) || strings.Contains(got, "not this") {
 		t.Errorf("the page says:\n%s", got)

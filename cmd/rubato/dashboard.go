@@ -1,25 +1,27 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
 	"runtime"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/dashboard"
+	"github.com/rubato-faas/rubato/doctor"
 )
 
 func newDashboard(g *globals) *cobra.Command {
 	listen, open := "127.0.0.1:0", false
 	cmd := &cobra.Command{
 		Use: "dashboard", Short: "Serve the web dashboard",
-		Long: `Serve a web dashboard that shows live calls, nodes, and why each call was placed where it was.
+		Long: `Serve a web dashboard with rates, errors, latencies, failed calls, nodes and scheduling decisions.
 The command prints the URL and runs until interrupted. "rubato up" starts a dashboard automatically.
 
 The dashboard has the permissions of your token. It listens on loopback only and requires the full URL,
@@ -38,7 +40,7 @@ including the key after "#". For remote access, forward the port and open the UR
 			}
 			ctx, cancel := g.withTimeout(cmd.Context())
 			defer cancel()
-			d, err := dashboard.Listen(ctx, listen, c, strings.Split(g.server, ","), slog.New(slog.DiscardHandler))
+			d, err := listenDashboard(ctx, listen, c, g.doctorOptions())
 			if errors.Is(err, api.ErrInvalid) {
 				return usage("--listen: %v", err)
 			}
@@ -62,6 +64,16 @@ including the key after "#". For remote access, forward the port and open the UR
 	cmd.Flags().StringVar(&listen, "listen", listen, "loopback address to listen on; port 0 picks a free port")
 	cmd.Flags().BoolVar(&open, "open", false, "open the dashboard in a browser")
 	return cmd
+}
+
+// listenDashboard opens a dashboard for the cluster that both c and o name.
+func listenDashboard(
+	ctx context.Context, addr string, c *client.Client, o *doctor.Options,
+) (*dashboard.Dashboard, error) {
+	return dashboard.Listen(ctx, addr, dashboard.Deps{
+		Cluster: c, Servers: o.Gateways, Log: slog.New(slog.DiscardHandler),
+		Diagnose: func(ctx context.Context) any { return doctor.Run(ctx, o) },
+	})
 }
 
 // openPage opens an address in the user's browser. Other users can read the arguments of programs, so the browser gets a

@@ -10,6 +10,12 @@ import (
 	"github.com/rubato-faas/rubato/internal/console"
 )
 
+// doctorOptions names the cluster of the flags, which g.client must have checked.
+func (g *globals) doctorOptions() *doctor.Options {
+	roots, _ := g.roots()
+	return &doctor.Options{Gateways: strings.Split(g.server, ","), Token: g.bearer(), Tenant: g.tenant, Roots: roots}
+}
+
 func newDoctor(g *globals) *cobra.Command {
 	var nats []string
 	cmd := &cobra.Command{
@@ -25,12 +31,11 @@ problem or a warning.`,
 			if _, err := g.client(); err != nil { // checks the flags
 				return err
 			}
-			roots, _ := g.roots() // client has checked it
+			o := g.doctorOptions()
+			o.NATS = nats
 			ctx, cancel := g.withTimeout(cmd.Context())
 			defer cancel()
-			d := doctor.Run(ctx, &doctor.Options{
-				Gateways: strings.Split(g.server, ","), Token: g.bearer(), Tenant: g.tenant, Roots: roots, NATS: nats,
-			})
+			d := doctor.Run(ctx, o)
 			if err := showText(cmd, g.output, d, d.Text(console.Width(cmd.OutOrStdout()))); err != nil {
 				return err
 			}

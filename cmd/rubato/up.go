@@ -19,7 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster"
-	"github.com/rubato-faas/rubato/dashboard"
+	"github.com/rubato-faas/rubato/doctor"
 	"github.com/rubato-faas/rubato/internal/freeport"
 	"github.com/rubato-faas/rubato/internal/hosts"
 	"github.com/rubato-faas/rubato/internal/ops"
@@ -274,7 +274,7 @@ func showPage(cmd *cobra.Command, cl *cluster.Cluster) (end func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := dashboard.Listen(cmd.Context(), "127.0.0.1:0", c, cl.GatewayURLs(), slog.New(slog.DiscardHandler))
+	d, err := listenDashboard(cmd.Context(), "127.0.0.1:0", c, &doctor.Options{Gateways: cl.GatewayURLs()})
 	if err != nil {
 		return nil, err
 	}

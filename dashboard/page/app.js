@@ -1,16 +1,19 @@
 // Opens the view that the address names after "#": "#call?id=01k9&zone=edge" is call.js with these parameters.
 import {findKey} from "./key.js";
-import {api, el, link} from "./lib.js";
+import {api, currentView, el, link, notice} from "./lib.js";
 
 // The views in the order of the navigation. Those without a name are reached by links.
 const views = {
-  timeline: "Timeline",
-  now: "Overview",
+  overview: "Overview",
+  calls: "Calls",
+  function: "Functions",
   nodes: "Nodes",
   llm: "Models",
-  function: "Functions",
+  timeline: "Timeline",
   call: "",
+  node: "",
 };
+const sections = {call: "calls", node: "nodes"};
 
 const root = document.getElementById("view");
 let close = () => {};
@@ -33,13 +36,14 @@ async function offerModels() {
 }
 
 async function show() {
-  const [name, query] = location.hash.slice(1).split(/\?(.*)/s);
-  const view = Object.hasOwn(views, name) ? name : "timeline";
+  const [name, parameters] = currentView();
+  const view = Object.hasOwn(views, name) ? name : "overview";
   const turn = ++latest;
   close();
   close = () => {};
+  notice("", "resend");
   for (const a of document.querySelectorAll("#nav a")) {
-    if (a.hash === link(view)) a.setAttribute("aria-current", "page");
+    if (a.hash === link(sections[view] ?? view)) a.setAttribute("aria-current", "page");
     else a.removeAttribute("aria-current");
   }
   root.replaceChildren(el("p", {class: "quiet"}, "Loading …"));
@@ -48,7 +52,7 @@ async function show() {
     if (turn !== latest) return; // another view has been opened meanwhile
     document.title = [module.title, cluster.textContent, "Rubato"].filter(Boolean).join(" · ");
     root.replaceChildren();
-    close = module.open(root, Object.fromEntries(new URLSearchParams(query))) ?? close;
+    close = module.open(root, parameters) ?? close;
   } catch (error) {
     if (turn !== latest) return;
     root.replaceChildren(el("p", {class: "notice error"}, `Cannot load this view: ${error.message}`));

@@ -1,69 +1,113 @@
-// One call: why it ran where it ran, and whether that was right.
-import {api, bytes, color, el, every, link, ms, since} from "./lib.js";
+// One call: its outcome and log, why it ran where it ran, and whether that was right.
+import {api, bytes, color, el, every, link, ms, query, time} from "./lib.js";
+import {readActivity} from "./activity.js";
 import {bars, phases, s3Summary, sentence} from "./call-data.js";
+import {fromLetter, reason, resendButton, statusBadges, tenantHeader} from "./call-list.js";
+import {card, facts} from "./panel.js";
 import {allZones, functionLink} from "./parts.js";
 
 export const title = "Call";
 
-/** @param {HTMLElement} root @param {{id: string, zone?: string}} parameters @returns {() => void} */
-export function open(root, {id, zone}) {
+/** How often a completed call is loaded. Its gateway's record and its log can arrive a second after it. */
+const finalLoads = 3;
+
+/**
+ * @param {HTMLElement} root
+ * @param {{id: string, zone?: string, tenant?: string}} parameters tenant: of a dead letter
+ * @returns {() => void}
+ */
+export function open(root, {id = "", zone, tenant}) {
   const content = el("div", {}, el("p", {class: "quiet"}, "Loading …"));
-  root.append(el("p", {}, el("a", {href: link("timeline")}, "← Timeline")), content);
-  const stop = every(1000, async () => {
-    const decision = await find(id ?? "", zone);
-    const text = decision?.ended && !decision.model && await output(decision);
-    if (decision) content.replaceChildren(...show(decision, text));
-    else content.replaceChildren(el("h1", {}, "Call ", id), el("p", {class: "notice"}, "No decision record was found " +
-      "for this call. Each leader retains only its own last 4096 decisions."));
-    if (!decision || decision.ended) stop();
-  });
+  root.append(el("p", {}, el("a", {href: link("calls")}, "All calls")), content);
+  let shown = "", loads = 0;
+  const load = async () => {
+    const [decision, summary] = await Promise.allSettled([find(id, zone), summaryOf(id, tenant)]);
+    const d = decision.value, call = summary.value ?? (d && fromDecision(d));
+    if (!call && decision.reason) {
+      if (!shown) content.replaceChildren(); // the top of the page has the error
+      throw decision.reason;
+    }
+    const done = !["waiting", "running"].includes(call?.status);
+    const log = call?.node && done && !call.model && await output(call);
+    const state = JSON.stringify([call, d, log]);
+    if (state !== shown) content.replaceChildren(...call ? show(call, d, log, load) : notFound(id));
+    shown = state;
+    if (done && ++loads >= finalLoads) stop();
+  };
+  const stop = every(1000, load);
   return stop;
 }
+
+const notFound = id => [el("h1", {}, "Call ", id), el("p", {class: "notice"}, "This call was not found. A zone keeps " +
+  "its last 4096 calls, and failed calls for up to an hour. A queued asynchronous call appears when it is scheduled.")];
 
 /** Asks the zone that decided about a call. If it is not known, as for output of calls, it asks all. */
 async function find(id, zone) {
   const zones = zone ? [{name: zone}] : (await allZones()).zones;
   const answers = await Promise.allSettled(zones.map(({name}) =>
-    api(`/invocations/${encodeURIComponent(id)}/explain${name && `?zone=${encodeURIComponent(name)}`}`)));
-  const found = answers.find(answer => answer.value)?.value;
+    api(`/invocations/${encodeURIComponent(id)}/explain${query({zone: name})}`)));
+  const all = answers.map(answer => answer.value).filter(Boolean);
+  const found = all.find(d => !d.from) ?? all[0];
   const failed = answers.find(answer => answer.reason && answer.reason.code !== "not_found");
   if (!found && failed) throw failed.reason;
   return found ?? null;
 }
 
-/** What the call has written, if it is among the function's last ones. */
-async function output(d) {
-  const [name, tenant] = d.function.split("/").reverse();
-  const last = await api(`/functions/${encodeURIComponent(name)}/logs?last=100`,
-    {headers: tenant ? {"X-Tenant": tenant} : {}}).catch(() => null);
-  return last?.find(line => line.id === d.id)?.text.trimEnd();
+/** The call as the list has it. A dead letter has the ID of its first attempt, and outlives the list. */
+async function summaryOf(id, tenant) {
+  const call = await readActivity("/calls", {id}).then(list => list.calls[0], () => null);
+  if (call && !call.retried) return call;
+  const owner = call?.tenant ?? tenant ?? "";
+  const letter = await api(`/dead-letters/${encodeURIComponent(id)}`, {headers: tenantHeader(owner)}).catch(() => null);
+  return letter ? {...fromLetter(letter, owner), ...call, dead_letter: id} : call;
 }
 
-function show(d, text) {
-  const wrote = text && el("section", {class: "card"}, el("h2", {}, "Logs"),
-    el("pre", {class: "answer"}, text));
+function fromDecision(d) {
+  const ended = d.code === "canceled" ? d.code : d.kind === "refused" ? "rejected" : d.code ? "failed" : "succeeded";
+  return {
+    id: d.id, function: d.function, model: d.model, unix_ms: Date.parse(d.arrived) + (d.total_ms ?? 0),
+    duration_ms: d.ended ? d.total_ms : NaN, status: d.ended ? ended : d.timing.node ? "running" : "waiting",
+    code: d.code, message: d.message, zone: d.timing.zone, node: d.timing.node, late: d.timing.missed, async: d.async,
+  };
+}
+
+/** What the call has written, or why that is not known. */
+async function output({id, function: fn, node, zone}) {
+  const [name, tenant] = fn.split("/").reverse();
+  return api(`/functions/${encodeURIComponent(name)}/logs${query({id, node, zone})}`, {headers: tenantHeader(tenant)})
+    .then(lines => ({text: lines.find(line => line.id === id)?.text.trimEnd()}), error => ({error: error.message}));
+}
+
+function show(call, d, log, reload) {
+  const failed = call.status === "failed" || call.status === "rejected";
+  const wrote = log && card("Log", log.text ? el("pre", {class: "answer log"}, log.text) : el("p", {class: "quiet"},
+    log.error ? `Unavailable: ${log.error}` :
+      "The call printed nothing, its node no longer has the output, or it belongs to another tenant."));
   return [
-    el("h1", {class: "call-title"}, functionLink(d.function, d.model), " ", state(d), " ",
-      el("small", {class: "quiet"}, since(d.arrived))),
-    el("p", {class: "call-why"}, sentence(d, ms)),
-    d.s3 && el("p", {class: "quiet"}, s3Summary(d, bytes)),
-    d.message && el("p", {class: "notice error"}, d.message),
-    d.code && wrote,
-    el("div", {class: "cards call-cards"},
-      el("section", {class: "card"}, el("h2", {}, "Latency breakdown"), ...showPhases(d)),
-      el("section", {class: "card"}, el("h2", {}, "Candidate nodes"), ...showCandidates(d))),
-    !d.code && wrote,
-    el("details", {class: "card"}, el("summary", {}, "Full explanation"), el("pre", {}, d.words)),
-    el("p", {class: "quiet mono"}, d.id),
-  ].filter(Boolean);
+    el("h1", {class: "call-title"}, call.function ? functionLink(call.function, call.model) : "Call", " ",
+      statusBadges(call)),
+    facts([
+      ["Time", time(call.unix_ms)], ["Duration", call.duration_ms >= 0 && ms(call.duration_ms)],
+      ["Request", call.route && el("code", {}, call.route)], ["HTTP status", call.http_status], ["Code", call.code],
+      ["Node", call.node && el("a", {href: link("node", {name: call.node, zone: call.zone})}, call.node)],
+      ["Zone", call.zone], ["ID", el("code", {}, call.id)],
+    ]),
+    reason(call) && el("p", {class: failed ? "notice error" : "notice"}, reason(call)),
+    call.dead_letter && el("div", {class: "row"}, resendButton(call, reload)),
+    failed && wrote,
+    d ? decision(d) : call.node && el("p", {class: "quiet"},
+      "The scheduling decision is no longer kept: a leader has those of its last 4096 calls."),
+    !failed && log?.text && wrote,
+    d && el("details", {class: "card"}, el("summary", {}, "Full explanation"), el("pre", {}, d.words)),
+  ].flat().filter(Boolean);
 }
 
-function state(d) {
-  if (!d.ended) return el("span", {class: "badge"}, d.timing.node ? "running" : "waiting");
-  if (d.code) return el("span", {class: "badge bad"}, d.code);
-  return d.timing.missed ? el("span", {class: "badge warn"}, "missed deadline") :
-    el("span", {class: "badge good"}, "succeeded");
-}
+const decision = d => [
+  el("p", {class: "call-why"}, sentence(d, ms)),
+  d.s3 && el("p", {class: "quiet"}, s3Summary(d, bytes)),
+  el("div", {class: "cards call-cards"},
+    card("Latency breakdown", showPhases(d)), card("Candidate nodes", showCandidates(d))),
+];
 
 function showPhases(d) {
   const all = phases(d), total = all.reduce((sum, phase) => sum + phase.ms, 0);
@@ -114,7 +158,7 @@ function showCandidates(d) {
 /** What the best alternative would have taken. */
 function hindsight(d) {
   const h = d.hindsight;
-  if (!d.ended || !h?.node) return [];
+  if (!d.ended || d.code || !h?.node) return [];
   const gain = -h.regret_ms;
   const same = h.node === d.timing.node ? `${h.node} with a different start` : h.node;
   return [el("p", {}, `The best alternative, ${same}, would have taken ${ms(h.alternative_ms)} (${h.basis}). `,

@@ -1,10 +1,10 @@
 // A small chart of lines over time. Its text does not shrink with it, so it is readable on a phone, too.
-import {el, svg} from "./lib.js";
+import {clock, el, svg} from "./lib.js";
 
 /**
  * @typedef {object} Line
  * @property {string} name
- * @property {"main" | "second" | "dashed" | "bars" | "bars cold"} kind how it is drawn
+ * @property {"main" | "second" | "dashed" | "bars failed" | "bars rejected"} kind how it is drawn
  * @property {(number | null)[]} values one for each time; null for none
  */
 
@@ -14,10 +14,11 @@ import {el, svg} from "./lib.js";
  * @param {Date[]} times at least one, the oldest first
  * @param {Line[]} lines
  * @param {(x: number) => string} text writes a value
+ * @param {number} [least] end of the scale
  * @returns {HTMLElement}
  */
-export function chart(label, times, lines, text) {
-  const {most, step} = scale(Math.max(0, ...lines.flatMap(line => line.values)));
+export function chart(label, times, lines, text, least = 0) {
+  const {most, step} = scale(Math.max(least, ...lines.flatMap(line => line.values)));
   const slot = 100 / times.length, x = i => (i + .5) * slot, y = value => 100 - 100 * value / most;
   const marks = [];
   for (let value = 0; value < most + step / 2; value += step) marks.push(value);
@@ -30,9 +31,11 @@ export function chart(label, times, lines, text) {
     el("div", {class: "marks", "aria-hidden": "true"}, marks.reverse().map(value => el("span", {}, text(value)))),
     svg("svg", {class: "plot", viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": label},
       marks.map(value => svg("path", {class: "grid", d: `M0 ${y(value)}H100`})),
-      lines.map(({kind, values}) => kind.startsWith("bars") ?
-        values.map((value, i) => value > 0 && svg("rect",
-          {class: kind, x: x(i) - .4 * slot, width: .8 * slot, y: y(value), height: 100 - y(value)})) :
+      lines.map(({kind, values}, n) => kind.startsWith("bars") ?
+        values.map((value, i) => value > 0 && svg("rect", { // side by side
+          class: kind, x: x(i) + (n / lines.length - .5) * .8 * slot, width: .8 * slot / lines.length,
+          y: Math.min(y(value), 98), height: Math.max(100 - y(value), 2),
+        })) :
         paths(kind, values.map((value, i) => value == null ? null : [x(i), y(value)]))),
       times.map((_, i) => svg("rect", {class: "hint", x: i * slot, width: slot, height: 100},
         svg("title", {}, hint(i))))),
@@ -57,5 +60,3 @@ function scale(max) {
   const step = [.2, .5, 1, 2, 5].map(f => f * power).find(step => max / step <= 4) ?? 5 * power;
   return {most: Math.ceil(max / step - 1e-9) * step, step};
 }
-
-const clock = time => time.toLocaleTimeString([], {hour: "2-digit", minute: "2-digit"});

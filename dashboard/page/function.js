@@ -1,13 +1,17 @@
-// One function: its last hour, what it uses, its routes, versions and output, and a form that calls it. Without a name,
-// a list.
-import {api, bytes, el, every, link, ms} from "./lib.js";
-import {badge, change, confirmed, count, denied, functionLink, memory, short, swatch} from "./parts.js";
+// One function: its settings, rates, errors, routes, schedules, versions and output, and a form that calls it. Without
+// a name, a list.
+import {api, bytes, el, link, time} from "./lib.js";
+import {badge, change, confirmed, count, memory, short, swatch} from "./parts.js";
+import {failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {s3Reads} from "./call-data.js";
-import {callForm} from "./callform.js";
+import {callList, tenantHeader} from "./call-list.js";
+import {schedules, settings} from "./function-facts.js";
+import {allFunctions, functionList, kind} from "./function-list.js";
 import {hours} from "./hour.js";
+import {card, closer, live, titleBar} from "./panel.js";
 import {patch} from "./patch.js";
+import {requestForm} from "./request-form.js";
 import {routes} from "./routes.js";
-import {table} from "./table.js";
 
 export const title = "Functions";
 
@@ -15,115 +19,60 @@ const soon = 5000, later = 10_000;
 
 /**
  * @param {HTMLElement} root
- * @param {{name?: string}} parameters name: "NAME", or "TENANT/NAME"
+ * @param {{name?: string, minutes?: string}} parameters name: "NAME", or "TENANT/NAME"
  * @returns {() => void} closes the view
  */
-export function open(root, {name}) {
+export function open(root, parameters) {
   const stops = [];
-  if (name) one(root, name, stops);
-  else list(root, stops);
-  return () => stops.splice(0).forEach(stop => stop());
+  if (parameters.name) one(root, parameters.name, minutesOf(parameters), stops);
+  else functionList(root, minutesOf(parameters), stops);
+  return closer(stops);
 }
 
-/** Lists the functions of all tenants for operators, else the caller's. */
-const all = () => api("/functions?all=1").catch(error => {
-  if (denied(error)) return api("/functions");
-  throw error;
-});
-
-const idOf = f => `${f.tenant}/${f.name}`;
-
-/** The canonical name of a function's model, as other views have it; undefined for other functions. */
-const modelOf = f => f.model?.toLowerCase().replace(/:latest$/, "");
-
-function list(root, stops) {
-  const none = el("p");
-  const functions = table("Functions", columns, idOf);
-  root.append(el("h1", {}, title), none, functions.element);
-  stops.push(every(soon, async () => {
-    const found = await all();
-    functions.element.hidden = !found.length;
-    patch(none, !found.length && ["No functions yet. Deploy an example: ",
-      el("code", {}, "rubato deploy --example upper")]);
-    functions.update(found);
-  }));
-}
-
-const time = x => x ? ms(x) : el("span", {class: "quiet"}, "–");
-
-/** @type {import("./table.js").Column[]} */
-const columns = [
-  {name: "Function", value: f => modelOf(f) ?? idOf(f), show: f => functionLink(idOf(f), modelOf(f))},
-  {name: "Version", value: f => f.version, num: true},
-  {name: "Runtime", value: kind},
-  {name: "Memory", value: f => f.memory_mb, num: true, show: f => memory(f.memory_mb)},
-  {name: "Timeout", value: f => f.timeout_ms, num: true, show: f => time(f.timeout_ms)},
-  {name: "Deadline", value: f => f.objective_deadline_ms, num: true, show: f => time(f.objective_deadline_ms),
-    title: "Latency objective of each call"},
-  {name: "Description", value: f => f.description ?? "", wrap: true},
-];
-
-function kind(f) {
-  return f.interpreter || (f.runtime === "wasm" ? "WebAssembly" : f.runtime);
-}
-
-async function one(root, id, stops) {
+function one(root, id, minutes, stops) {
   const [name, tenant] = id.split("/").reverse();
-  const headers = tenant ? {"X-Tenant": tenant} : {}; // a gateway with tokens ignores it
-  const path = "/functions/" + encodeURIComponent(name);
-  const about = el("div"), parts = el("div"), heading = el("h1", {}, swatch(id), short(id));
-  root.append(el("p", {}, el("a", {href: link("function")}, "All functions")), heading, about, parts);
-
+  const headers = tenantHeader(tenant), path = "/functions/" + encodeURIComponent(name);
+  const parts = el("div"), heading = el("span", {}, swatch(id), short(id));
   const close = new AbortController();
   stops.push(() => close.abort());
-  stops.push(every(later, async () => {
-    const f = (await all()).find(f => f.name === name && (!tenant || f.tenant === tenant));
-    if (close.signal.aborted) return;
-    patch(about, f ? facts(f) :
-      el("p", {class: "notice error"}, "Function not found. It may have been deleted."));
-    if (!f || parts.hasChildNodes()) return;
-    const seen = await api(path, {headers}).catch(() => null);
-    if (close.signal.aborted || parts.hasChildNodes()) return;
-    const own = seen?.tenant === f.tenant;
-    parts.append(hours(own ? name : `${name}.${f.tenant}`, headers, stops));
-    if (f.model) { // its servers have its logs, and only OpenAI's API calls it
-      patch(heading, swatch(modelOf(f)), modelOf(f));
-      return;
+  const about = live(stops, later, async () => {
+    const f = (await allFunctions()).find(f => f.name === name && (!tenant || f.tenant === tenant));
+    if (!f) return el("p", {class: "notice error"}, "Function not found. It may have been deleted.");
+    const own = parts.hasChildNodes() || (await api(path, {headers}).catch(() => null))?.tenant === f.tenant;
+    if (!close.signal.aborted && !parts.hasChildNodes()) {
+      patch(heading, swatch(f.model ?? id), f.label);
+      parts.append(...cards(f, own));
     }
+    return settings(f);
+  });
+  root.append(el("p", {}, el("a", {href: link("function")}, "All functions")),
+    titleBar(heading, rangePicker("function", minutes)), about.element, parts);
+
+  function cards(f, own) {
+    const scope = {minutes, function: f.id};
+    const part = (heading, pause, read) => card(heading, live(stops, pause, read).element);
+    const prediction = hours(own ? name : `${name}.${f.tenant}`, headers, stops);
+    const common = [
+      el("section", {class: "card"},
+        live(stops, soon, async () => totalsAndCharts(await readActivity("", scope), scope)).element),
+      card(["Recent errors ", el("a", {href: failuresLink(scope), class: "more"}, "All errors"), " ",
+        el("a", {href: link("calls", scope), class: "more"}, "All calls")],
+      callList(stops, () => ({...scope, status: "failed,rejected", limit: 5}), ["Function"]).element),
+    ];
+    if (f.model) return [...common, prediction]; // its servers have its logs, and only OpenAI's API calls it
     if (!own) {
-      parts.append(el("p", {class: "notice info"},
-        `Details and test calls require a token of tenant ${f.tenant}.`));
-      return;
+      return [...common, prediction,
+        el("p", {class: "notice info"}, `Details and test calls require a token of tenant ${f.tenant}.`)];
     }
-    parts.append(
-      el("div", {class: "cards"},
-        callForm(path, headers, close.signal),
-        part("Resource usage", later, () => use(path, headers, f.memory_mb))),
+    return [...common, el("div", {class: "cards halves"},
+      requestForm(f, headers, close.signal),
       part("Routes", later, () => routes(path, headers)),
-      part("Versions", later, again => versions(path, headers, again)),
-      part("Recent logs", soon, () => logs(path, headers)));
-  }));
-
-  /** Makes a card that shows what read returns, or why that is not known. */
-  function part(heading, pause, read) {
-    const body = el("div");
-    const look = async () => patch(body, await read(look).catch(error =>
-      el("p", {class: "quiet"}, `Unavailable: ${error.message}`)));
-    stops.push(every(pause, look));
-    return el("section", {class: "card"}, el("h2", {}, heading), body);
+      part("Schedules", later, () => schedules(name, headers)),
+      part("Resource usage", later, () => use(path, headers, f.memory_mb)),
+      prediction,
+      part("Versions", later, again => versions(path, headers, again))),
+    part("Recent logs", soon, () => logs(path, headers))];
   }
-}
-
-function facts(f) {
-  if (f.model) {
-    return el("p", {class: "quiet"}, `Model of attached servers · function ${f.name} · a cold start is a load · `,
-      el("a", {href: link("llm")}, "Where it is loaded"));
-  }
-  return el("p", {class: "quiet"}, [`Version ${f.version}`, kind(f), `${memory(f.memory_mb)} of memory`,
-    `timeout ${ms(f.timeout_ms)}`, f.objective_deadline_ms > 0 && `deadline ${ms(f.objective_deadline_ms)}`,
-    f.sites && `pinned to ${f.sites.join(", ")}`, f.affinity_from && `affinity key from ${f.affinity_from}`,
-    f.single_server && "single server", f.no_sketch && "request sketches off", f.s3 && `S3 store ${f.s3}`,
-    f.description].filter(Boolean).join(" · "));
 }
 
 async function use(path, headers, declared) {
@@ -148,7 +97,8 @@ async function versions(path, headers, again) {
     el("b", {}, `Version ${f.version}`), f === newest && badge("latest", "good"), f.published && badge("published"),
     el("span", {class: "quiet"}, `${kind(f)}, ${memory(f.memory_mb)}, artifact `,
       el("code", {}, f.artifact.slice(0, 12))),
-    f !== newest && el("button", {type: "button", onclick: () => rollBack(path, headers, f, again)},
+    f !== newest && el("button",
+      {type: "button", onclick: () => rollBack(path, headers, {...f, app: newest.app}, again)},
       `Roll back to version ${f.version}`))));
 }
 
@@ -167,7 +117,7 @@ async function logs(path, headers) {
   if (!lines?.length) return el("p", {class: "quiet"}, "No logs from recent calls.");
   return el("ol", {class: "plain logs"}, lines.toReversed().map(line =>
     el("li", {"data-key": `${line.id} ${line.unix_ms}`},
-    el("span", {class: "quiet"}, `${new Date(line.unix_ms).toLocaleTimeString()} on ${line.node} `,
+    el("span", {class: "quiet"}, `${time(line.unix_ms)} on ${line.node} `,
       line.id && el("a", {href: link("call", {id: line.id})}, "View call")),
     el("pre", {}, line.text.trimEnd()))));
 }

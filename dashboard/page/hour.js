@@ -1,4 +1,4 @@
-// Charts of a function's last hour in one zone.
+// A function's measured and predicted execution time in the last hour, in one zone.
 import {api, el, every, ms} from "./lib.js";
 import {chart} from "./chart.js";
 import {allZones, count} from "./parts.js";
@@ -14,7 +14,7 @@ const pause = 10_000, minute = 60_000, minutes = 60;
  * @returns {HTMLElement}
  */
 export function hours(name, headers, stops) {
-  const body = el("div", {class: "hour"});
+  const body = el("div", {class: "hour"}, el("p", {class: "quiet"}, "Loading …"));
   let chosen = null, zones = [];
   const draw = () => {
     const known = zones.filter(zone => zone.minutes);
@@ -34,7 +34,7 @@ export function hours(name, headers, stops) {
     zones = await Promise.all((await allZones()).zones.map(zone => read(name, zone.name, headers)));
     draw();
   }));
-  return el("section", {class: "card"}, el("h2", {}, "Last hour"), body);
+  return el("section", {class: "card"}, el("h2", {}, "Prediction in the last hour"), body);
 }
 
 async function read(name, zone, headers) {
@@ -57,11 +57,6 @@ function charts(zone) {
   const times = slots.map(slot => new Date(slot * minute));
   const values = field => slots.map(slot => by.get(slot)?.[field] ?? null);
   const line = (name, kind, field) => ({name, kind, values: values(field)});
-  return el("div", {class: "cards charts"},
-    chart("Execution time", times, [line("p99", "second", "p99_ms"),
-      line("p50", "main", "p50_ms")], ms),
-    chart("Mean execution time", times, [line("measured", "main", "mean_ms"),
-      line("predicted", "dashed", "predicted_ms")], ms),
-    chart("Calls per minute", times,
-      [line("calls", "bars", "calls"), line("cold starts", "bars cold", "cold")], String));
+  return chart("Mean execution time", times, [line("measured", "main", "mean_ms"),
+    line("predicted", "dashed", "predicted_ms")], ms);
 }

@@ -1,5 +1,5 @@
 // Who leads a zone, since when, and what callers felt when the leader changed.
-import {el, ms} from "./lib.js";
+import {el, link, ms, time} from "./lib.js";
 import {badge, count} from "./parts.js";
 
 /** How many changes are listed, the last ones. */
@@ -27,12 +27,8 @@ function felt(f) {
   if (!f) return el("span", {class: "quiet"}, "impact unknown, because its term was too short.");
   if (!f.calls) return "no calls were affected.";
   return [`${count(f.calls, "call")} resumed, delayed by at most ${ms(f.waited_ms)}. `,
-    f.late > 0 && [badge(`${f.late} late`, "warn"), " "], f.failed > 0 && badge(`${f.failed} failed`, "bad"),
+    f.late > 0 && [badge(`${f.late} late`, "warn"), " "],
+    f.failed > 0 && el("a", {href: link("calls", {status: "failed,rejected", minutes: 60})},
+      badge(`${f.failed} failed`, "bad")),
     !f.late && !f.failed && "None failed or missed a deadline."];
-}
-
-/** The clock, with the date if it is not today's. */
-function time(text) {
-  const date = new Date(text), clock = date.toLocaleTimeString();
-  return date.toDateString() === new Date().toDateString() ? clock : `${date.toLocaleDateString()} ${clock}`;
 }

@@ -67,7 +67,8 @@ export async function api(path, {method = "GET", body, headers, raw, signal} = {
   if (!response.ok) {
     const e = await response.json().catch(() => ({}));
     const detail = e.detail ? ": " + (typeof e.detail === "string" ? e.detail : JSON.stringify(e.detail)) : "";
-    throw new Failure((e.message || response.statusText) + detail, e.code ?? "internal", response.status);
+    const failure = new Failure((e.message || response.statusText) + detail, e.code ?? "internal", response.status);
+    throw Object.assign(failure, {id: e.request_id});
   }
   if (raw) return response;
   const text = await response.text();
@@ -127,10 +128,12 @@ export function notice(text, subject = "", kind = "error") {
 }
 
 const colors = 16; // eight hues, each dark and light
+const remembered = 64; // names
 const colorOf = new Map();
 
 /**
- * Returns the colour of a function, which is readable in light and dark. Red is left for errors.
+ * Returns the color of a function, which is readable in light and dark. Red is left for errors. A name gets the first
+ * free color from its hash on, and the browser remembers that.
  * @param {string} functionName
  * @returns {string} for CSS, SVG and canvas
  */
@@ -138,16 +141,23 @@ export function color(functionName) {
   functionName = functionName.slice(functionName.lastIndexOf("/") + 1); // some answers have the tenant before it
   let n = colorOf.get(functionName);
   if (n === undefined) {
-    n = 0;
-    for (const c of functionName) n = (n * 31 + c.codePointAt(0)) % 65521;
-    const taken = new Set(colorOf.values());
-    for (let i = 0; i < colors && taken.has(n % colors); i++) n += 3; // prime to colors, so it reaches all of them
-    colorOf.set(functionName, n %= colors);
+    const stored = new Map(JSON.parse(localStorage.getItem("rubato-colors")) ?? []);
+    n = stored.get(functionName) ?? freeColor(functionName, new Set(stored.values()));
+    colorOf.set(functionName, n);
+    stored.delete(functionName);
+    localStorage.setItem("rubato-colors", JSON.stringify([...stored, [functionName, n]].slice(-remembered)));
   }
   return `oklch(${n < 8 ? 0.56 : 0.74} 0.13 ${60 + n % 8 * 38})`;
 }
 
-/** Milliseconds as a short text: "0.8 ms", "12 ms", "1.24 s", "3 min 5 s". @param {number} x @returns {string} */
+function freeColor(name, taken) {
+  let n = 0;
+  for (const c of name) n = (n * 31 + c.codePointAt(0)) % 65521;
+  for (let i = 0; i < colors && taken.has(n % colors); i++) n += 3; // prime to colors, so it reaches all of them
+  return n % colors;
+}
+
+/** Milliseconds as a short text: "0.8 ms", "12 ms", "1.24 s", "3 min 5 s". @param {number?} x @returns {string} */
 export function ms(x) {
   if (x == null || Number.isNaN(x)) return "–";
   const size = Math.abs(x);
@@ -159,15 +169,19 @@ export function ms(x) {
   return `${sign}${Math.floor(s / 3600)} h ${Math.floor(s % 3600 / 60)} min`;
 }
 
-/** How long ago it was: "now", "12 s ago". @param {string | number | Date} date @returns {string} */
-export function since(date) {
-  const s = Math.floor((Date.now() - new Date(date)) / 1000);
-  if (Number.isNaN(s)) return "–";
-  if (s < 1) return "now";
-  if (s < 60) return `${s} s ago`;
-  if (s < 3600) return `${Math.floor(s / 60)} min ago`;
-  if (s < 48 * 3600) return `${Math.floor(s / 3600)} h ago`;
-  return `${Math.floor(s / 86400)} days ago`;
+const two = n => String(n).padStart(2, "0");
+
+/** The local time of day: "14:03:22". @param {Date} date @returns {string} */
+export const clock = date => [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(":");
+
+/**
+ * The local time, with the date unless it is today: "2026-03-01 14:03:22".
+ * @param {string | number | Date} at @returns {string}
+ */
+export function time(at) {
+  const date = new Date(at);
+  if (date.toDateString() === new Date().toDateString()) return clock(date);
+  return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())} ${clock(date)}`;
 }
 
 /** A number of bytes as a short text: "12 B", "1.5 MiB". @param {number} n @returns {string} */
@@ -185,10 +199,25 @@ export function bytes(n) {
  * @param {Object<string, string | number | null | undefined>} [parameters] those without a value are left out
  * @returns {string}
  */
-export function link(view, parameters = {}) {
+export const link = (view, parameters = {}) => "#" + view + query(parameters);
+
+/** Returns "?a=1&b=2" for the parameters with a value, or "". @param {Object<string, any>} parameters */
+export function query(parameters) {
   const given = Object.entries(parameters).filter(([, value]) => value != null && value !== "");
-  const query = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
-  return "#" + view + (query && "?" + query);
+  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  return text && "?" + text;
+}
+
+/** Returns the name and the parameters of the view in the URL. @returns {[string, Object<string, string>]} */
+export function currentView() {
+  const [view, rest] = location.hash.slice(1).split(/\?(.*)/s);
+  return [view, Object.fromEntries(new URLSearchParams(rest))];
+}
+
+/** Changes parameters in the URL, without reopening the view. @param {Object<string, any>} changes */
+export function remember(changes) {
+  const [view, parameters] = currentView(), next = link(view, {...parameters, ...changes});
+  if (next !== location.hash) history.replaceState(null, "", next);
 }
 
 /**

@@ -1,5 +1,5 @@
 // The nodes of all zones and who leads them: states, slots, memory, and nodes that are slower than others.
-import {api, bytes, el, every, link, ms, since} from "./lib.js";
+import {api, bytes, el, every, link, ms, remember, time} from "./lib.js";
 import {leaders} from "./leaders.js";
 import {modes} from "./modes.js";
 import {allZones, badge, change, confirmed, count, denied, few, memory, meter, partOfSlot} from "./parts.js";
@@ -15,18 +15,23 @@ const many = 50;
 
 /**
  * @param {HTMLElement} root
- * @param {{zone?: string}} parameters zone: only its nodes
+ * @param {{zone?: string, all?: string}} parameters zone: only its nodes; all: also healthy ones, if there are many
  * @returns {() => void} closes the view
  */
-export function open(root, {zone: only}) {
-  const about = el("div"), cards = el("div", {class: "cards"}), rest = el("div");
-  const list = table("Nodes", columns, node => `${node.zone}/${node.name}`);
+export function open(root, {zone: only, all}) {
+  const about = el("div", {}, el("p", {class: "quiet"}, "Loading …"));
+  const cards = el("div", {class: "cards"}), rest = el("div");
+  const list = table("Nodes", columns, node => `${node.zone}/${node.name}`, {href: nodeLink});
+  list.element.hidden = true;
   root.append(only ? el("p", {}, el("a", {href: link("nodes")}, "All nodes")) : "",
-    el("h1", {}, only ? `Nodes in ${only}` : title), cards, about, list.element, rest);
-  let all = false, closed = false, nodes = [], missing = [], note = "";
+    el("h1", {}, only ? `Nodes in ${only}` : title), about, list.element, rest, cards);
+  let closed = false, nodes = [], missing = [], note = "";
 
   const stop = every(pause, async () => {
-    const found = await allZones();
+    const found = await allZones().catch(error => {
+      if (!nodes.length) patch(about); // the top of the page has the error
+      throw error;
+    });
     const zones = found.zones.filter(zone => !only || zone.name === only);
     if (only && !zones.length) zones.push({name: only, state: ""});
     const looks = await Promise.all(zones.map(look));
@@ -44,12 +49,14 @@ export function open(root, {zone: only}) {
     patch(about,
       note && el("p", {class: "quiet"}, note),
       missing.map(({name, error}) => el("p", {class: "notice error"}, name && `Zone ${name}: `, error)),
+      !nodes.length && !missing.length && el("p", {}, "No nodes yet. A node appears when it starts."),
       nodes.length > 0 && el("p", {}, count(nodes.length, "node"), ", ",
         odd.length ? `${odd.length} slow or not live.` : "all healthy."));
     list.element.hidden = !nodes.length || cut && !odd.length;
     list.update([...odd, ...cut ? [] : nodes.filter(node => !unusual(node))]);
     patch(rest, nodes.length > many && el("button", {type: "button", onclick: () => {
-      all = !all;
+      all = all ? "" : "1";
+      remember({all});
       draw();
     }}, all ? "Hide healthy nodes" : `Show all ${nodes.length} nodes`));
   }
@@ -91,18 +98,19 @@ const unusual = node => stateOf(node) !== "live" || node.slower > 0;
 const tones = {live: "good", lost: "bad", down: "bad", quarantined: "bad"};
 const warm = node => (node.sandboxes ?? [])
   .reduce((n, box) => n + (node.server ? Math.min(box.idle + box.busy, 1) : box.idle), 0); // a model has one sandbox
-const taken = node => node.slots_taken ?? node.running;
+const nodeLink = ({name, zone}) => link("node", {name, zone});
+export const taken = node => node.slots_taken ?? node.running;
 
-function state(node) {
+export function state(node) {
   const name = stateOf(node);
-  return [badge(name, tones[name] ?? "warn"), !node.live && ` ${since(Date.now() - node.seen_ms_ago)}`,
+  return [badge(name, tones[name] ?? "warn"), !node.live && ` since ${time(Date.now() - node.seen_ms_ago)}`,
     node.server && [" ", el("a", {href: link("llm")}, "model server")],
     name === "kept" && ` for call ${node.kept_for}`,
     node.slower > 0 && [" ", badge("slow", "warn"), ` ${node.slower} × execution time, for ${ms(node.slow_for_ms)}`]];
 }
 
 /** A button that takes a node out of service, or back into it. */
-function drain(node) {
+export function drain(node) {
   if (!node.live) return "";
   const undo = node.draining;
   return el("button", {type: "button", "data-key": String(undo), onclick: () => ask(node, undo)},
@@ -121,7 +129,7 @@ async function ask({name, zone}, undo) {
 
 /** @type {import("./table.js").Column[]} */
 const columns = [
-  {name: "Node", value: node => node.name},
+  {name: "Node", value: node => node.name, show: node => el("a", {href: nodeLink(node)}, node.name)},
   {name: "Zone", value: node => node.zone},
   {name: "State", value: stateOf, show: state},
   {name: "Calls", value: node => node.running, num: true, title: "Running calls"},
@@ -129,7 +137,7 @@ const columns = [
     [`${few(taken(node))} of ${node.slots}`, meter(taken(node), node.slots)]},
   {name: "Memory used", value: node => node.mem_used_mb, num: true, show: node =>
     [`${memory(node.mem_used_mb)} of ${memory(node.mem_mb)}`, meter(node.mem_used_mb, node.mem_mb)]},
-  {name: "Promised", value: node => node.promised_mb ?? 0, num: true,
+  {name: "Reserved", value: node => node.promised_mb ?? 0, num: true,
     show: node => node.server ? "–" : memory(node.promised_mb ?? 0), title: "Declared memory of running calls"},
   {name: "Warm sandboxes", value: warm, num: true},
   {name: "Cached objects", value: node => node.object_bytes, num: true,

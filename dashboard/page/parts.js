@@ -57,7 +57,8 @@ let last = null;
 
 /**
  * Returns the zones that the page can ask, or only the gateway's own for those who may not see all.
- * @returns {Promise<{zones: {name: string, state: string}[], note?: string}>} note says what is missing
+ * @returns {Promise<{zones: {name: string, state: string}[], note?: string, denied?: boolean}>} note says what is
+ *   missing, and denied that the token is not an operator's
  */
 export async function allZones() {
   try {
@@ -66,7 +67,7 @@ export async function allZones() {
     return {zones: last};
   } catch (error) {
     const zones = [{name: "", state: ""}];
-    if (denied(error)) return {zones, note: "Without an operator token, you see only your own calls."};
+    if (denied(error)) return {zones, denied: true, note: "Without an operator token, you see only your own calls."};
     if (!error.status || error.status === 502) throw error; // the dashboard or the gateway does not answer
     if (last) return {zones: last, note: `Zone states may be stale: ${error.message}`};
     return {zones, note: `Showing only the gateway's zone: ${error.message}`};

@@ -1,5 +1,5 @@
 // A table that people sort by its headings.
-import {el} from "./lib.js";
+import {currentView, el, remember} from "./lib.js";
 import {patch} from "./patch.js";
 
 /**
@@ -13,21 +13,30 @@ import {patch} from "./patch.js";
  */
 
 /**
- * Makes a table. Rows keep the order in which they come until somebody chooses a heading.
+ * Makes a table. Rows keep the order in which they come until somebody chooses a heading. The URL has that choice.
  * @param {string} label what the table has, for those who cannot see it
  * @param {Column[]} columns the first one names the row
  * @param {(row: any) => string} key tells rows apart
+ * @param {{href?: (row: any) => string, fixed?: boolean}} [options] href is opened by a click on the row; fixed
+ *   tables cannot be sorted
  * @returns {{element: HTMLElement, update: (rows: any[]) => void}}
  */
-export function table(label, columns, key) {
+export function table(label, columns, key, {href, fixed} = {}) {
   let rows = [], by = null, down = false;
-  const body = el("tbody");
+  const body = el("tbody", {onclick: ({target}) => {
+    const to = target.closest("tr")?.dataset.href;
+    if (to && !target.closest("a, button") && getSelection().isCollapsed) location.hash = to;
+  }});
   const heads = columns.map(column => el("th", {scope: "col", class: kind(column), title: column.title},
-    el("button", {type: "button", class: "sort", onclick: () => sortBy(column)}, column.name)));
+    fixed ? column.name : el("button", {type: "button", class: "sort", onclick: () => {
+      sortBy(column, by === column ? !down : !!column.num);
+      remember({sort: (down ? "-" : "") + column.name});
+    }}, column.name)));
+  const [, minus, name] = /^(-?)(.*)/s.exec(currentView()[1].sort ?? "");
+  if (!fixed) sortBy(columns.find(column => column.name === name), !!minus);
 
-  function sortBy(column) {
-    down = by === column ? !down : !!column.num;
-    by = column;
+  function sortBy(column, descending) {
+    [by, down] = [column, descending];
     columns.forEach((c, i) => {
       if (c === by) heads[i].setAttribute("aria-sort", down ? "descending" : "ascending");
       else heads[i].removeAttribute("aria-sort");
@@ -37,8 +46,9 @@ export function table(label, columns, key) {
 
   function draw() {
     const sorted = by ? [...rows].sort((a, b) => (down ? -1 : 1) * compare(by.value(a), by.value(b))) : rows;
-    patch(body, sorted.map(row => el("tr", {"data-key": key(row)}, columns.map((column, i) =>
-      el(i ? "td" : "th", {scope: i ? null : "row", class: kind(column)}, (column.show ?? column.value)(row))))));
+    patch(body, sorted.map(row => el("tr", {"data-key": key(row), "data-href": href?.(row)},
+      columns.map((column, i) => el(i ? "td" : "th", {scope: i ? null : "row", class: kind(column)},
+        (column.show ?? column.value)(row))))));
   }
 
   return {

@@ -60,8 +60,10 @@ function drawGround({c, theme, width, height, x, to}, {rows, from}) {
     c.fillStyle = theme.surface;
     c.fillRect(0, row.y + 1, width, row.height - 2);
     if (row.state && row.state !== "live") {
-      c.fillStyle = hatch(c, row.state === "lost" ? theme.bad : theme.warn, .25);
+      c.fillStyle = row.state === "lost" ? theme.bad : theme.warn;
+      c.globalAlpha = .14;
       c.fillRect(0, row.y + 1, width, row.height - 2);
+      c.globalAlpha = 1;
     }
   }
   for (const tick of ticks(from, to, width / 110)) {
@@ -171,12 +173,10 @@ function drawEvent({c, theme, x, width}, rows, {at, text, zone, node, bad}) {
 
 const hatches = new Map();
 
-/** Stripes of a colour. They are kept, as each call that starts cold needs them. */
-function hatch(c, tone, alpha = 1) {
-  const key = `${tone} ${alpha}`;
-  if (!hatches.has(key)) {
+/** Stripes of a color, which mean "starting or fetching" and nothing else. They are cached. */
+function hatch(c, tone) {
+  if (!hatches.has(tone)) {
     const tile = new OffscreenCanvas(6, 6), t = tile.getContext("2d");
-    t.globalAlpha = alpha;
     t.strokeStyle = tone;
     t.lineWidth = 1.8;
     t.beginPath();
@@ -185,7 +185,7 @@ function hatch(c, tone, alpha = 1) {
       t.lineTo(shift + 7, -1);
     }
     t.stroke();
-    hatches.set(key, c.createPattern(tile, "repeat"));
+    hatches.set(tone, c.createPattern(tile, "repeat"));
   }
-  return hatches.get(key);
+  return hatches.get(tone);
 }

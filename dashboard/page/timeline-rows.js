@@ -1,4 +1,5 @@
 // Where things are on the time line: rows, lanes in them, and times from left to right. Nothing here draws.
+import {clock} from "./lib.js";
 import {end} from "./timeline-data.js";
 
 /** With more nodes than this, zones are closed: they show their calls in one row, and unusual nodes below it. */
@@ -154,10 +155,7 @@ export function ticks(from, to, most) {
   const step = steps.find(s => (to - from) / s <= most) ?? 300e3;
   const out = [];
   for (let at = Math.ceil(from / step) * step; at <= to; at += step) {
-    const date = new Date(at);
-    const clock = [date.getHours(), date.getMinutes(), date.getSeconds()]
-      .map(n => String(n).padStart(2, "0")).join(":");
-    out.push({at, label: step < 1000 ? `${clock}.${String(at % 1000).padStart(3, "0")}` : clock});
+    out.push({at, label: clock(new Date(at)) + (step < 1000 ? `.${String(at % 1000).padStart(3, "0")}` : "")});
   }
   return out;
 }

@@ -83,11 +83,10 @@ export class Stage {
     this.#behind = Math.min(Math.max(this.#behind + lacks, this.#behind * .9), mostBehind);
   }
 
-  /** What restore needs to show the same again. */
-  place() { return {span: this.span, live: this.live, at: this.#at, selected: this.live ? null : this.selected}; }
-
-  restore(place) {
-    ({span: this.span, live: this.live, at: this.#at, selected: this.selected} = place);
+  /** Sets the width, and pauses at a right edge. Each may be NaN. */
+  restore(span, at) {
+    if (at > 0) [this.live, this.#at] = [false, at];
+    if (span > 0) this.span = Math.min(Math.max(span, this.live ? leastLive : leastSpan), mostSpan);
   }
 
   stop(at = this.edge()) {

@@ -1,5 +1,5 @@
 // The time line: what each node does, as it happens.
-import {api, el, every, go, link, ms, notice} from "./lib.js";
+import {api, el, every, go, link, ms, notice, remember} from "./lib.js";
 import {sentence} from "./call-data.js";
 import {ask} from "./feed.js";
 import {short, swatch} from "./parts.js";
@@ -15,19 +15,28 @@ const chips = 8;
 /** The gateway that the command line asks by itself. */
 const usual = "http://127.0.0.1:7070";
 
-/** What was shown last. Who looks at a call and comes back finds the time line as it was. */
-let zones = new Map(), place = null, left = 0;
+/** The calls that were shown last, for those who look at one and come back. */
+let zones = new Map(), left = 0;
 
-/** @param {HTMLElement} root @returns {() => void} */
-export function open(root) {
-  const opened = new Set();
-  if (Date.now() - left > keepMs) [zones, place] = [new Map(), null];
-  let filter = "", chosen = "", drawn = -Infinity, focus = null, quiet = false;
+/**
+ * @param {HTMLElement} root
+ * @param {{span?: string, at?: string, call?: string, function?: string, search?: string, open?: string}} parameters
+ *   at: the right edge in Unix ms, if it is paused; open: the expanded zones
+ * @returns {() => void}
+ */
+export function open(root, parameters) {
+  const opened = new Set(parameters.open?.split(","));
+  if (Date.now() - left > keepMs) zones = new Map();
+  let filter = parameters.search ?? "", chosen = parameters.function ?? "", wanted = parameters.call;
+  let drawn = -Infinity, focus = null, quiet = false, closed = false, saving = 0;
 
   const stage = new Stage({
     changed: controls,
     select: describe,
-    open: call => go("call", {id: call.id, zone: call.zone}),
+    open(call) {
+      save();
+      go("call", {id: call.id, zone: call.zone});
+    },
     openZone(name) {
       if (!opened.delete(name)) opened.add(name);
       refresh();
@@ -37,7 +46,7 @@ export function open(root) {
   const width = el("span", {class: "line-span"});
   const functions = el("span", {class: "line-functions", role: "group", "aria-label": "Filter by function"});
   const search = el("input", {
-    type: "search", placeholder: "Search functions", "aria-label": "Search functions", hidden: true,
+    type: "search", placeholder: "Search functions", "aria-label": "Search functions", hidden: true, value: filter,
     oninput: () => only(search.value.trim(), ""),
   });
   const detail = el("p", {class: "line-detail", "aria-live": "polite"});
@@ -48,20 +57,38 @@ export function open(root) {
     const to = server === usual ? "" : ` --server ${server}`;
     commands.textContent = `rubato deploy --example upper${to}\nrubato invoke upper hello${to}`;
   }, () => {}); // the view says what is wrong
-  root.append(
+  root.append(el("div", {class: "line-view"},
     el("p", {class: "quiet line-intro"}, "Each row is a node, each block a call. Rubato may skip a free node " +
       "and briefly delay a call for one that will complete it sooner."),
-    el("div", {class: "row"}, pause,
+    el("div", {class: "row line-controls"}, pause,
       el("span", {class: "line-zoom"},
         el("button", {onclick: () => stage.zoom(2), "aria-label": "Zoom out"}, "−"), width,
         el("button", {onclick: () => stage.zoom(1 / 2), "aria-label": "Zoom in"}, "+")),
       el("button", {onclick: showWait}, "Show a delayed call")),
-    legend(), el("div", {class: "row"}, functions, search), empty, detail, stage.element);
+    legend(), el("div", {class: "row line-filters"}, functions, search), empty, detail, stage.element));
+
+  /** Puts the state into the URL. */
+  function save() {
+    if (closed || !location.hash.startsWith("#timeline")) return;
+    remember({
+      span: Math.round(stage.span), at: stage.live ? "" : Math.round(stage.edge()), function: chosen, search: filter,
+      call: stage.live ? "" : stage.selected?.id ?? wanted, open: [...opened].join(","),
+    });
+  }
+
+  /** Browsers limit how often a page may change its URL. */
+  function saveSoon() {
+    saving ||= setTimeout(() => {
+      saving = 0;
+      save();
+    }, 400);
+  }
 
   function controls() {
     pause.textContent = stage.live ? "Pause" : "Resume";
     pause.classList.toggle("primary", !stage.live);
     width.textContent = ms(stage.span);
+    saveSoon();
   }
 
   function only(text, exact) {
@@ -84,8 +111,14 @@ export function open(root) {
     };
     const known = Math.max(0, ...all.map(zone => zone.now));
     if (stage.live && known) stage.keepUp(known);
-    showFunctions(calls); // before they are drawn: so they get the same colours each time, in the order of their names
+    const restored = wanted && calls.find(call => call.id === wanted);
+    if (restored) {
+      wanted = undefined;
+      stage.select(restored);
+    }
+    showFunctions();
     stage.draw();
+    saveSoon();
     empty.hidden = calls.length > 0 || !all.some(zone => zone.now);
     detail.hidden = !empty.hidden;
     const before = quiet, begin = stage.edge() - stage.span;
@@ -97,14 +130,15 @@ export function open(root) {
       : "", zones, "info");
   }
 
-  function showFunctions(calls) {
-    const names = busiest(calls, chips + 1);
-    search.hidden = names.length <= chips && !filter;
+  function showFunctions() {
+    const names = busiest(stage.scene.calls, chips);
+    search.hidden = stage.scene.calls.every(call => names.includes(call.function)) && !filter;
+    for (const name of [chosen, stage.selected?.function]) if (name && !names.includes(name)) names.push(name);
     const key = JSON.stringify([names, chosen]);
     if (functions.dataset.key === key) return;
     functions.dataset.key = key;
     const focused = functions.contains(document.activeElement) && document.activeElement.title;
-    functions.replaceChildren(...names.slice(0, chips).map(name => el("button", {
+    functions.replaceChildren(...names.map(name => el("button", {
       title: name, "aria-pressed": String(name === chosen), onclick: () => only("", name === chosen ? "" : name),
     }, swatch(name), short(name))));
     [...functions.children].find(chip => focused && chip.title === focused)?.focus();
@@ -112,6 +146,8 @@ export function open(root) {
 
   /** Says what the chosen call did. For one that waited, it also shows the free node that it let pass. */
   async function describe(call) {
+    showFunctions();
+    saveSoon();
     if (!call) {
       const hint = "Select a call to see its scheduling decision: click it, or use the arrow keys and Enter.";
       detail.replaceChildren(el("span", {class: "quiet"}, quiet ? `No calls in this ${ms(stage.span)} window.` : hint));
@@ -179,15 +215,15 @@ export function open(root) {
       takeNodes(zone, await api(`/nodes?zone=${encodeURIComponent(zone.name)}`).catch(() => null))));
   }
 
-  if (place) stage.restore(place);
+  stage.restore(+parameters.span, +parameters.at);
   controls();
-  describe(stage.selected);
+  describe(null);
   const stops = [every(5000, lookAround), every(1000, follow)];
   return () => {
     for (const stop of stops) stop();
     notice("", stage);
     notice("", zones);
-    [place, left] = [stage.place(), Date.now()];
+    [closed, left] = [true, Date.now()];
     stage.close();
   };
 }

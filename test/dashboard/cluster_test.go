@@ -25,6 +25,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/dashboard"
+	"github.com/rubato-faas/rubato/doctor"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/browsertest"
 )
@@ -34,8 +35,9 @@ const evil = `<img src=x onerror="document.title='owned'">`
 
 func TestMain(m *testing.M) {
 	functions.Serve(os.Args[1:]) // the nodes are in this process, so it is the program that runs the functions
-	if len(os.Args) > 1 && os.Args[1] == "evil" {
-		lambda.Start(func() error { return errors.New(evil) })
+	handlers := map[string]any{"evil": func() error { return errors.New(evil) }, "flaky": flaky, "uneven": uneven}
+	if len(os.Args) > 1 && handlers[os.Args[1]] != nil {
+		lambda.Start(handlers[os.Args[1]])
 	}
 	os.Exit(browsertest.Main(m))
 }
@@ -68,7 +70,10 @@ func start(t *testing.T, change func(*cluster.Options)) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := dashboard.Listen(ctx, "127.0.0.1:0", c, cl.GatewayURLs(), o.Log)
+	d, err := dashboard.Listen(ctx, "127.0.0.1:0", dashboard.Deps{
+		Cluster: c, Servers: cl.GatewayURLs(), Log: o.Log,
+		Diagnose: func(ctx context.Context) any { return doctor.Run(ctx, &doctor.Options{Gateways: cl.GatewayURLs()}) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,6 +112,7 @@ type job struct {
 	startMs string // how long a sandbox takes to start
 	payload string
 	every   time.Duration // mean time between calls
+	program string        // a handler of TestMain; by default the example "sleep"
 }
 
 // work deploys the functions of the jobs, and calls them until the test ends or stop is called.
@@ -115,7 +121,11 @@ func (w *world) work(t *testing.T, jobs []job) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for _, j := range jobs {
-		w.deploy(t, j.name, functions.Spec{Name: "sleep"}.Script(), j.startMs)
+		artifact := functions.Spec{Name: "sleep"}.Script()
+		if j.program != "" {
+			artifact = []byte("#!/proc/self/exe " + j.program + "\n")
+		}
+		w.deploy(t, j.name, artifact, j.startMs)
 		all.Go(func() {
 			for {
 				select {
@@ -141,4 +151,35 @@ func (w *world) work(t *testing.T, jobs []job) (stop func()) {
 func (w *world) view(name string) (url, key string) {
 	base, key, _ := strings.Cut(w.url, "#key=")
 	return base + "#" + name, "sessionStorage.setItem('rubato-key', '" + key + "')"
+}
+
+// helpers are for the scripts of tests.
+const helpers = `
+	const text = () => document.querySelector("main").innerText;
+	const open = view => { location.hash = view; };
+	const press = (element, key) => element.dispatchEvent(new KeyboardEvent("keydown", {key, bubbles: true}));
+	const click = async label => (await until(() => [...document.querySelectorAll("a, button")]
+		.find(e => e.checkVisibility() && label.test(e.innerText)))).click();`
+
+// open opens a view, and returns a function that runs a script there. The test fails if the page reports errors.
+func (w *world) open(t *testing.T, view string) (see func(what, script string) string) {
+	t.Helper()
+	page := browsertest.Start(t).Open(w.view(view))
+	page.Look(1280, 800, "light")
+	t.Cleanup(func() {
+		for _, fault := range page.Faults() {
+			if !strings.Contains(fault, "/api/") { // the page itself shows what the cluster rejects
+				t.Errorf("the page reports: %s", fault)
+			}
+		}
+	})
+	return func(what, script string) string {
+		t.Helper()
+		got, err := page.Run(helpers + script)
+		if err != nil {
+			shown, _ := page.Run(helpers + "return text()")
+			t.Fatalf("%s: %v\n%s", what, err, shown)
+		}
+		return got
+	}
 }

@@ -20,10 +20,11 @@ const width, height = 1280, 400
 
 // day is what the cluster on the pictures does: functions of different length, which start more slowly than they run.
 var day = []job{
-	{"checkout", "400", `{"ms": 120}`, 250 * time.Millisecond},
-	{"thumbnail", "900", `{"ms": 400}`, 600 * time.Millisecond},
-	{"price", "300", `{"ms": 60}`, 180 * time.Millisecond},
-	{"render", "1200", `{"ms": 1500}`, 4 * time.Second},
+	{"checkout", "400", `{"ms": 120}`, 250 * time.Millisecond, ""},
+	{"thumbnail", "900", `{"ms": 400}`, 600 * time.Millisecond, ""},
+	{"price", "300", `{"ms": 60}`, 180 * time.Millisecond, ""},
+	{"render", "1200", `{"ms": 1500}`, 4 * time.Second, ""},
+	{"orders", "", `{"id": 7}`, 15 * time.Second, "flaky"},
 }
 
 // pictures are taken one after another, each when its script has ended.
@@ -41,6 +42,8 @@ var pictures = []struct{ name, script string }{
 	{"call", `
 		document.querySelector(".line-window").dispatchEvent(new KeyboardEvent("keydown", {key: "Enter"}));
 		await until(() => document.querySelector(".call-cards"));`},
+	{"overview", `open("overview?minutes=5"); await until(() => /Errors by function[^]*checked[^]*Slots/.test(text()));`},
+	{"calls", `await click(/failed/); await until(() => text().includes("out of stock"));`},
 }
 
 func TestIntegrationPictures(t *testing.T) {
@@ -56,11 +59,13 @@ func TestIntegrationPictures(t *testing.T) {
 	url, key := w.view("timeline")
 	page := browsertest.Start(t).Open(url, key)
 	page.Look(width, height, "light")
-	if _, err := page.Run(`await new Promise(r => setTimeout(r, 40000)) // until all functions are warm`); err != nil {
-		t.Fatal(err)
+	for range 8 { // until all functions are warm, and the charts have some minutes
+		if _, err := page.Run(`await new Promise(r => setTimeout(r, 30000))`); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, p := range pictures {
-		if _, err := page.Run(p.script); err != nil {
+		if _, err := page.Run(helpers + p.script); err != nil {
 			t.Fatalf("%s: %v", p.name, err)
 		}
 		for _, scheme := range []string{"light", "dark"} {

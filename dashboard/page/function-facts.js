@@ -1,0 +1,54 @@
+// @ts-check
+// The settings and schedules of one function.
+import {kind} from "./function-list.js";
+import {api, el, link, ms, time} from "./lib.js";
+import {facts} from "./panel.js";
+import {badge, count, memory} from "./parts.js";
+
+/** @param {any} f as allFunctions() returns it */
+export function settings(f) {
+  if (f.model) {
+    return el("p", {class: "quiet"}, `Model of attached servers · function ${f.name} · a cold start is a load · `,
+      el("a", {href: link("llm")}, "Where it is loaded"));
+  }
+  const {max_running: limit, async: policy = {}} = f.controls ?? {};
+  return [
+    f.description && el("p", {}, f.description),
+    facts([
+      ["Kind", kind(f)],
+      ["URL", f.url && [webLink(f.url), " ", badge(f.http?.public ? "public" : "private")]],
+      ["Version", String(f.version)],
+      ["Memory", memory(f.memory_mb)],
+      ["Timeout", ms(f.timeout_ms)],
+      ["Deadline", f.objective_deadline_ms > 0 && ms(f.objective_deadline_ms)],
+      ["Concurrency limit", limit === 0 ? badge("0: no calls run", "warn") : limit && String(limit)],
+      ["Async retries", policy.retries && String(policy.retries)],
+      ["On success", policy.on_success],
+      ["On failure", policy.on_failure],
+      ["Secrets", Object.keys(f.secrets ?? {}).join(", ")],
+      ["Zones", f.sites?.join(", ")],
+      ["Affinity key", f.affinity_from],
+      ["Single server", f.single_server && "yes"],
+      ["Request sketches", f.no_sketch && "off"],
+      ["S3 store", f.s3],
+      ["Application", f.app],
+    ]),
+  ];
+}
+
+/** @param {string} url */
+const webLink = url => /^https?:\/\//.test(url) ? el("a", {href: url, target: "_blank", rel: "noreferrer"}, url) : url;
+
+/** @param {string} name of the function @param {object} headers */
+export async function schedules(name, headers) {
+  const all = await api("/schedules", {headers});
+  const own = all.filter((/** @type {any} */ s) => s.function.split(":")[0] === name);
+  if (!own.length) return el("p", {class: "quiet"}, "None. ", el("code", {}, "rubato schedule add"), " adds one.");
+  return el("ul", {class: "plain spaced"}, own.map((/** @type {any} */ s) => el("li", {"data-key": s.name},
+    el("b", {}, s.name), " ", el("code", {}, s.cron), ` ${s.time_zone || "UTC"}`,
+    el("div", {class: "quiet"}, s.next?.length > 0 && `Next: ${time(s.next[0])}. `,
+      s.last && ["Last: ", el("a", {href: link("call", {id: s.last.id})}, time(s.last.tick)), " ",
+        s.last.result && badge(s.last.result, s.last.result === "ok" ? "good" : "bad"), " "],
+      s.missed + s.overlapped > 0 && `${count(s.missed + s.overlapped, "tick")} skipped.`),
+    (s.problem || s.state_error) && el("p", {class: "notice warn"}, s.problem || s.state_error))));
+}

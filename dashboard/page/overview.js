@@ -1,0 +1,80 @@
+// @ts-check
+// The first page: rates, errors and latencies, the findings of doctor, and each zone's capacity and queue.
+import {errors, errorsCell, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
+import {api, el, link} from "./lib.js";
+import {card, closer, live, titleBar} from "./panel.js";
+import {allZones, badge, count, denied, functionLink} from "./parts.js";
+import {zoneCards} from "./zone-card.js";
+
+export const title = "Overview";
+
+/** How many functions with errors are named, and how many places of one finding. */
+const mostFunctions = 5, mostPlaces = 8;
+
+/** @param {HTMLElement} root @param {{minutes?: string}} parameters */
+export function open(root, parameters) {
+  /** @type {import("./panel.js").Stops} */
+  const stops = [];
+  const minutes = minutesOf(parameters);
+  const health = card("Health", live(stops, 30_000, async () => {
+    const {denied: tenant} = await allZones();
+    health.hidden = !!tenant;
+    return tenant ? null : findings(await api("/diagnosis"));
+  }).element);
+  root.append(
+    titleBar(title, rangePicker("overview", minutes)),
+    el("section", {class: "card"}, live(stops, 5000, async () => {
+      const a = await readActivity("", {minutes});
+      return [totalsAndCharts(a, {minutes}), a.total.calls ? failing(a, minutes) : await firstSteps()];
+    }).element),
+    health,
+    live(stops, 3000, zoneCards).element);
+  return closer(stops);
+}
+
+/** @param {import("./activity.js").Activity} a @param {number} minutes */
+function failing(a, minutes) {
+  const worst = a.functions.filter(f => f.function && errors(f)).sort((x, y) => errors(y) - errors(x));
+  return worst.length > 0 && el("div", {class: "row failing"}, el("b", {}, "Errors by function"),
+    worst.slice(0, mostFunctions).map(f =>
+      el("span", {}, functionLink(f.function), " ", errorsCell(f, {minutes, function: f.function}))),
+    worst.length > mostFunctions &&
+      el("a", {href: link("function", {minutes, sort: "-Errors"})}, `${worst.length - mostFunctions} more`));
+}
+
+/** Says how to make a first call, if nothing is deployed. */
+async function firstSteps() {
+  const functions = await api("/functions?all=1").catch(error => denied(error) ? api("/functions") : [error]);
+  if (functions.length) return null;
+  const [server] = await api("");
+  const to = server === "http://127.0.0.1:7070" ? "" : ` --server ${server}`;
+  return [el("p", {}, "Deploy and invoke an example:"),
+    el("pre", {class: "answer"}, `rubato deploy --example upper${to}\nrubato invoke upper hello${to}`)];
+}
+
+/** @type {Object<string, string>} */
+const tones = {problem: "bad", warning: "warn"};
+
+/**
+ * @param {{findings: {severity: string, where: string[], problem: string, fix: string}[] | null,
+ *   examined: {kind: string, count: number}[] | null}} diagnosis
+ */
+function findings(diagnosis) {
+  const all = diagnosis.findings ?? [];
+  const checked = (diagnosis.examined ?? []).map(part => count(part.count, part.kind)).join(", ");
+  return [
+    el("ul", {class: "plain findings"}, all.map(f => el("li", {}, badge(f.severity, tones[f.severity]),
+      el("div", {}, places(f.where), ` ${f.problem}`, el("div", {class: "quiet"}, f.fix))))),
+    el("p", {class: "quiet"}, !all.some(f => tones[f.severity]) && [badge("no problems", "good"), " "],
+      el("code", {}, "rubato doctor"), checked && ` checked ${checked}`, "."),
+  ];
+}
+
+/** @param {string[]} where like "node edge/n1" */
+function places(where) {
+  const shown = where.slice(0, mostPlaces).map((place, i) => {
+    const [, zone, name] = /^node ([^/ ]+)\/(\S+)$/.exec(place) ?? [];
+    return [i > 0 && ", ", name ? el("a", {href: link("node", {name, zone})}, place) : place];
+  });
+  return el("b", {}, shown, where.length > mostPlaces && ` and ${where.length - mostPlaces} more`);
+}
