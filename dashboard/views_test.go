@@ -194,7 +194,8 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 			"p99_ms":20,"predicted_ms":9.5}]}`, time.Now().UTC().Format(time.RFC3339)),
 		"/activity?minutes=15&function=acme%2Ff":                                        activity(allCovered),
 		"/activity/calls?minutes=15&function=acme%2Ff&status=failed%2Crejected&limit=5": callList(),
-		"/schedules":               `[{"name":"nightly","cron":"@daily","function":"f:live"},{"name":"x","cron":"@hourly","function":"g"}]`,
+		"/schedules": `[{"name":"nightly","cron":"@daily","function":"f:live"},
+			{"name":"x","cron":"@hourly","function":"g"}]`,
 		"POST /functions/f/invoke": fmt.Sprintf(`502 {"code":"function_error","message":%q}`, evil),
 		"PUT /functions/f":         `503 {"code":"unavailable","message":"no coordinator"}`,
 	}, sent), "function?name=acme/f", `

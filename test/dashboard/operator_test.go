@@ -26,7 +26,7 @@ func uneven() {
 	if strings.Contains(string(mounts)+dir, slowNode) {
 		work *= 10
 	}
-	time.Sleep(work)
+	<-time.After(work) // stands for the function's work
 }
 
 // flaky is a function that logs each order, and fails for some.

@@ -1,0 +1,54 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+func TestCallsCountAsTheirCallersSeeThem(t *testing.T) {
+	t.Parallel()
+	const url, head = "/function/f", `{"statusCode":200}` + api.StreamSeparator
+	for _, c := range []struct {
+		path, token string
+		answer      wire.Answer
+		want        string
+	}{
+		{invokeF, acmeToken, wire.Answer{Result: []byte(`{"statusCode":500}`)}, "[succeeded acme/f  0 ]"},
+		{invokeF, acmeToken, wire.Answer{Code: api.CodeFunction, Result: []byte(`{"errorMessage":"why"}`)},
+			"[failed acme/f function_error 0 why]"},
+		{invokeF, acmeToken, wire.Answer{Code: api.CodeOverloaded, Refused: true}, "[rejected acme/f overloaded 0 ]"},
+		{invokeF, acmeToken, wire.Answer{Code: api.CodeCanceled}, "[canceled acme/f canceled 0 ]"},
+		{invokeF, "", wire.Answer{}, "[]"},
+		{"/v1/functions/typo/invoke", acmeToken, wire.Answer{}, "[rejected  not_found 0 ]"},
+		{"/function/typo", acmeToken, wire.Answer{}, "[rejected  not_found 0 ]"},
+		{"/function/f.default", acmeToken, wire.Answer{}, "[]"},
+		{url, acmeToken, wire.Answer{Result: []byte(`{"statusCode":404}`)}, "[succeeded acme/f  404 ]"},
+		{url, acmeToken, wire.Answer{Result: []byte(`{"statusCode":503}`)}, "[failed acme/f  503 ]"},
+		{url, acmeToken, wire.Answer{Result: []byte(`{"statusCode":7}`)}, "[failed acme/f function_error 0 ]"},
+		{url, acmeToken, wire.Answer{Result: []byte(head), Streams: true}, "[failed acme/f unavailable 200 ]"},
+	} {
+		d := newFixture(t, "on")
+		d.z.answer = func(context.Context, *api.Invocation) *wire.Answer { return &c.answer }
+		d.z.rest = []wire.Chunk{{End: true, Code: api.CodeUnavailable, Err: "it exited"}}
+		var got []string
+		d.serve(t, d.deps()).Calls.recorder.record = func(s *wire.CallSummary) {
+			got = append(got, fmt.Sprintf("%s %s %s %d %s", s.Status, s.Function, s.Code, s.HTTPStatus, s.Error))
+		}
+		func() {
+			defer func() {
+				if v := recover(); v != nil && v != http.ErrAbortHandler {
+					panic(v)
+				}
+			}()
+			d.do(http.MethodPost, c.path, c.token, "")
+		}()
+		if fmt.Sprint(got) != c.want {
+			t.Errorf("%s with %s: %s, want %s", c.path, c.answer.Result, got, c.want)
+		}
+	}
+}
