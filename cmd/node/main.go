@@ -7,9 +7,13 @@ import (
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/daemon"
+	"github.com/rubato-faas/rubato/internal/pid1"
 )
 
 func main() {
 	functions.Serve(os.Args[1:])
+	if code, supervised := pid1.Supervise(os.Stderr); supervised {
+		os.Exit(code)
+	}
 	os.Exit(daemon.Main(cluster.NodeProgram(), os.Args[1:], os.Stdout, os.Stderr))
 }

@@ -19,11 +19,15 @@ import (
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/daemon"
 	"github.com/rubato-faas/rubato/internal/ops"
+	"github.com/rubato-faas/rubato/internal/pid1"
 	"github.com/rubato-faas/rubato/machine"
 )
 
 func main() {
 	functions.Serve(os.Args[1:])
+	if code, supervised := pid1.Supervise(os.Stderr); supervised {
+		os.Exit(code)
+	}
 	os.Exit(run(context.Background(), os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr))
 }
 

@@ -75,14 +75,26 @@ func moveSelf(dir, required string) error {
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	err := os.WriteFile(filepath.Join(leaf, "cgroup.procs"), []byte("0"), 0)
+	err := moveTo(leaf)
 	if err == nil {
 		if err = delegate(dir, required); err == nil {
 			return nil
 		}
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0))
+		err = errors.Join(err, moveTo(dir))
 	}
 	return errors.Join(fmt.Errorf("%s has other programs, too: %w", dir, err), os.Remove(leaf))
+}
+
+// moveTo moves this program into a group, with its parent if that is the same program as PID 1 (package pid1).
+func moveTo(dir string) error {
+	procs := filepath.Join(dir, "cgroup.procs")
+	self, _ := os.Stat("/proc/self/exe")
+	if first, err := os.Stat("/proc/1/exe"); err == nil && os.Getppid() == 1 && os.SameFile(self, first) {
+		if err := set(procs, 1); err != nil {
+			return err
+		}
+	}
+	return set(procs, 0)
 }
 
 // clones checks that this program can make a group in dir and processes in it. It starts a program that does not exist.
