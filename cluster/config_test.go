@@ -172,7 +172,7 @@ func TestNodeSaysWhetherItIsReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.ready(); err == nil {
+	if err := n.Ready(); err == nil {
 		t.Error("ready before it runs")
 	}
 	runCtx, stop := context.WithCancel(ctx)
@@ -183,7 +183,7 @@ func TestNodeSaysWhetherItIsReady(t *testing.T) {
 		tick := time.NewTicker(5 * time.Millisecond)
 		defer tick.Stop()
 		for {
-			err := n.ready()
+			err := n.Ready()
 			if ok(err) {
 				return
 			}
@@ -222,7 +222,7 @@ func TestDaemonsEndWithTheirBus(t *testing.T) {
 	go func() { ended <- n.Run(t.Context()) }()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for n.ready() != nil { // it has subscribed: nothing tells it any more
+	for n.Ready() != nil { // it has subscribed: nothing tells it any more
 		select {
 		case <-tick.C:
 		case err := <-ended:

@@ -41,12 +41,13 @@ type Zone struct {
 	// Addr is the address of the gateway.
 	Addr string
 
-	cfg     ZoneConfig
-	etcd    *clientv3.Client
-	elector *etcdreg.Registry
-	handler http.Handler
-	leaving atomic.Bool
-	traces  *traces
+	cfg      ZoneConfig
+	etcd     *clientv3.Client
+	elector  *etcdreg.Registry
+	handler  http.Handler
+	leaving  atomic.Bool
+	traces   *traces
+	released chan struct{}
 }
 
 // Hooks let tests change daemons. They are empty in production.
@@ -59,7 +60,7 @@ type Hooks struct {
 // NewZone connects a scheduler and begins to listen for HTTP. Run serves.
 func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks) (*Zone, error) {
 	cfg.Gateway.Models, cfg.Zone.ModelTenant = cfg.Models, cfg.Models.Tenant
-	z := &Zone{host: newHost(log), cfg: cfg}
+	z := &Zone{host: newHost(log), cfg: cfg, released: make(chan struct{})}
 	var err error
 	defer func() {
 		if err != nil {
@@ -123,7 +124,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		return nil, errors.Join(err, z.ln.Close())
 	}
 	deps.Async.Attempted = gw.AsyncAttempted
-	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.ready, z.conn.remark), gw.IsFunctionHost)
+	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.Ready, z.conn.remark), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()
 	return z, nil
@@ -186,8 +187,8 @@ func split(api, state http.Handler, isFunctionHost func(string) bool) http.Handl
 	})
 }
 
-// ready fails without a connection to NATS, because the scheduler then reaches neither nodes nor a leader.
-func (z *Zone) ready() error { return errors.Join(z.conn.connected(), z.Daemon.Ready()) }
+// Ready fails without a connection to NATS, because the scheduler then reaches neither nodes nor a leader.
+func (z *Zone) Ready() error { return errors.Join(z.conn.connected(), z.Daemon.Ready()) }
 
 // Run serves until ctx ends, and then stops in these steps:
 //  1. /readyz returns 503, for http.linger. A leader resigns if there is a standby.
@@ -217,6 +218,10 @@ func (z *Zone) run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() {
 		err := ops.Serve(gatewayCtx, z.ln, z.lingering(), z.limits)
+		if errors.Is(err, context.DeadlineExceeded) { // streams may never end by themselves
+			z.log.Warn("closing the requests that are still open after zone.drain_timeout")
+			err = nil
+		}
 		stopDaemon()
 		served <- err
 	}()
@@ -229,10 +234,30 @@ func (z *Zone) run(ctx context.Context) error {
 		case <-gatewayCtx.Done():
 		}
 		closeGateway()
+		z.awaitEmptyQueue(daemonCtx)
 	}()
 	err := z.Daemon.Run(daemonCtx)
 	closeGateway()
 	return errors.Join(err, <-served)
+}
+
+// Released is closed during a shutdown, when requests are still open but no call here waits for a node any more.
+func (z *Zone) Released() <-chan struct{} { return z.released }
+
+// lastRequests is how long after a gateway has closed its last requests may still become calls.
+const lastRequests = time.Second
+
+func (z *Zone) awaitEmptyQueue(ctx context.Context) {
+	z.Daemon.StopFetching()
+	if !tasks.Sleep(ctx, lastRequests) {
+		return
+	}
+	for range tasks.Poll(ctx, 50*time.Millisecond) {
+		if load := z.Daemon.Stats().Load; load.Queued+load.Delayed == 0 {
+			close(z.released)
+			return
+		}
+	}
 }
 
 func (z *Zone) close() {
@@ -267,6 +292,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	n.conn.health.Ephemeral = cfg.Ephemeral
 	deps := noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
 		Checkup: n.conn.health.Result,
@@ -282,6 +308,9 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	if n.Daemon, err = noded.New(cfg.Node, deps); err != nil {
 		return nil, err
 	}
+	n.reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "rubato_node_busy_seconds_total", Help: "Time weighted by the share of slots or memory that calls take.",
+	}, func() float64 { return n.Daemon.Busy().Seconds() }))
 	if cfg.HTTP.Listen != "" {
 		if err = n.listen(cfg.HTTP); err != nil {
 			return nil, err
@@ -315,11 +344,11 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 // Run serves until ctx ends, and then finishes the running calls.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.close()
-	return n.serve(ctx, n.ready, n.Daemon.Run)
+	return n.serve(ctx, n.Ready, n.Daemon.Run)
 }
 
-// ready fails without a connection to NATS, because the node then gets no calls and cannot send results.
-func (n *Node) ready() error { return errors.Join(n.conn.connected(), n.Daemon.Ready()) }
+// Ready fails without a connection to NATS, because the node then gets no calls and cannot send results.
+func (n *Node) Ready() error { return errors.Join(n.conn.connected(), n.Daemon.Ready()) }
 
 func (n *Node) close() {
 	for _, rt := range n.runtimes {

@@ -31,6 +31,9 @@ type host struct {
 
 func newHost(log *slog.Logger) host { return host{reg: ops.NewRegistry(), log: log} }
 
+// Metrics returns what the daemon serves at /metrics.
+func (h *host) Metrics() prometheus.Gatherer { return h.reg }
+
 // connect connects to NATS, by this name unless cfg has one.
 func (h *host) connect(ctx context.Context, cfg natsbus.Config, name string, stores StoreConfig) (err error) {
 	cfg.Name = cmp.Or(cfg.Name, name)

@@ -112,6 +112,10 @@ func TestFindings(t *testing.T) {
 			"WARNING  node edge/a: the disk is full", "NOTE     node edge/a: is drained, so it accepts no calls",
 			"NOTE     node edge/b: runs calls slower than comparable nodes: 1.8x for 12m", "1 of 2 nodes",
 		}, 1},
+		{"a node of a pool is gone", func(g []gatewayResponse) {
+			n := &g[b].Report.Nodes[0]
+			n.State, n.Live, n.Checkup.Ephemeral = zonesched.NodeLost, false, true
+		}, nil, []string{"NOTE     node edge/a: has left its pool", "1 zone, 2 nodes"}, 0},
 		{"all drained", func(g []gatewayResponse) {
 			for i := range g[b].Report.Nodes {
 				g[b].Report.Nodes[i].State, g[b].Report.Nodes[i].Live = zonesched.NodeDrained, true

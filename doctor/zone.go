@@ -36,7 +36,10 @@ func (c *checker) zone(g *gatewayResponse) {
 			c.daemon(where, n.Checkup, g.Ahead)
 			continue
 		case zonesched.NodeLost:
-			if n.SeenMs > float64(removedAfter/time.Millisecond) {
+			if n.Checkup != nil && n.Checkup.Ephemeral {
+				c.add(severityNote, "node "+r.Zone+"/"+n.Name, "has left its pool without draining",
+					"If the pool has replaced it, no action is needed.")
+			} else if n.SeenMs > float64(removedAfter/time.Millisecond) {
 				c.add(severityNote, "node "+r.Zone+"/"+n.Name, "was lost more than a day ago",
 					"If it was removed, no action is needed.")
 			} else if where := c.part("node", r.Zone+"/"+n.Name); c.onlyCutOff(n.Name) {

@@ -85,15 +85,15 @@ func permitted(n *cluster.NodeConfig) bool {
 }
 
 // attachedPart runs the nodes for Attach. They are one part, so that they drain at the same time.
-func (c *Config) attachedPart(log *slog.Logger) part {
-	return part{"model servers", func(context.Context) (func(context.Context) error, error) {
+func (c *Config) attachedPart(log *slog.Logger) *part {
+	return &part{name: "model servers", takesCalls: true, start: func(context.Context) (*instance, error) {
 		nodes, err := c.attachedNodes()
-		return func(ctx context.Context) error {
+		return &instance{run: func(ctx context.Context) error {
 			g, ctx := errgroup.WithContext(ctx)
 			for _, n := range nodes {
 				g.Go(func() error { return runPart(ctx, nodePart("node "+n.Node.Name, n, log), log, func() {}) })
 			}
 			return g.Wait()
-		}, err
+		}}, err
 	}}
 }

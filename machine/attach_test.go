@@ -39,7 +39,7 @@ func TestMachinesAttachModelServers(t *testing.T) {
 	port, err := freeport.Port()
 	must(t, err)
 	appendTo(t, file("m"), "ports: {sites: %d}", port)
-	must(t, c.Add("shop", []setup.Named{{Name: "till", Address: "127.0.0.3"}}, ""))
+	must(t, c.Add("shop", []setup.Named{{Name: "till", Address: "127.0.0.3"}}, setup.Pools{}))
 
 	servers := map[string]*servertest.Server{}
 	for _, name := range []string{"m", "gpu", "till"} {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,8 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/cluster"
@@ -30,7 +27,7 @@ import (
 // Config is one machine's configuration. Most installations need only the settings above Log.
 type Config struct {
 	Name    string            `koanf:"name" doc:"machine name; cannot change (default: the host name)"`
-	Address string            `koanf:"address" doc:"address at which other machines reach this one; cannot change"`
+	Address string            `koanf:"address" doc:"fixed address for peers (default: from servers, or 127.0.0.1)"`
 	Servers map[string]string `koanf:"servers" doc:"addresses of the 1, 3 or 5 servers by name; cannot change"`
 	Zone    string            `koanf:"zone" doc:"zone of this machine"`
 	Tier    string            `koanf:"tier" doc:"tier of the zone: edge or core"`
@@ -74,6 +71,7 @@ type Ports struct {
 	Gateway         int `koanf:"gateway" doc:"gateway port, for callers"`
 	CoordinatorHTTP int `koanf:"coordinator_http" doc:"health check and metrics port of the coordinator"`
 	NodeHTTP        int `koanf:"node_http" doc:"health check and metrics port of the node"`
+	Health          int `koanf:"health" doc:"plain HTTP port for the whole machine's health checks and metrics; 0 is off"`
 }
 
 // The names of roles.
@@ -101,7 +99,7 @@ const (
 // DefaultConfig is for one machine that is alone and reachable from itself only.
 func DefaultConfig() Config {
 	c := Config{
-		Address: "127.0.0.1", Zone: "main", Tier: "core", Region: "local", Roles: []string{RoleScheduler, RoleNode},
+		Zone: "main", Tier: "core", Region: "local", Roles: []string{RoleScheduler, RoleNode},
 		Log:   cluster.LogConfig{Level: "info", Format: "text"},
 		Ports: Ports{Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090},
 		Store: cluster.DefaultStores(), Coordinator: cluster.DefaultGlobalConfig(), Scheduler: cluster.DefaultZoneConfig(),
@@ -133,7 +131,8 @@ func at(host string, port int) string { return net.JoinHostPort(host, strconv.It
 
 // Derive sets what follows from the settings of the machine. file is the configuration file, or empty.
 func (c *Config) Derive(file string) error {
-	if err := c.place(file); err != nil {
+	pooled, err := c.place(file)
+	if err != nil {
 		return err
 	}
 	copies := min(len(c.Servers), 3)
@@ -169,7 +168,7 @@ func (c *Config) Derive(file string) error {
 	n.Log, n.Store, n.NATS.URLs, n.NATS.TLS.CA, n.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileNode)
 	n.HTTP.Listen, n.HTTP.TLS = at(c.Listen, c.Ports.NodeHTTP), shown
 	n.Node.Zone, n.Node.Name, n.Node.Dir = c.Zone, c.Name, filepath.Join(c.Dir, "node")
-	n.Site, n.Closed = c.Site, closed
+	n.Site, n.Closed, n.Ephemeral = c.Site, closed, pooled
 	n.Store.Wait = true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
@@ -189,16 +188,19 @@ func (c *Config) Derive(file string) error {
 	return nil
 }
 
-// place sets the names, addresses and directories that are not set.
-func (c *Config) place(file string) error {
+// place sets the names, addresses and directories that are not set. pooled means that the machine is one of many with
+// the same files.
+func (c *Config) place(file string) (pooled bool, err error) {
 	dir := filepath.Dir(file) // "." without a file
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return fmt.Errorf("name: %w", err)
+			return false, fmt.Errorf("name: %w", err)
 		}
-		c.Name, _, _ = strings.Cut(strings.ToLower(host), ".")
+		c.Name = c.nameOn(host)
 	}
+	pooled = c.Address == "" && len(c.Servers) > 0 && !c.Serves()
+	c.Address = cmp.Or(c.Address, c.Servers[c.Name], "127.0.0.1")
 	c.Files, c.Dir = cmp.Or(c.Files, dir), cmp.Or(c.Dir, filepath.Join(dir, "data"))
 	if c.Listen == "" {
 		if c.Listen = c.Address; net.ParseIP(c.Address) == nil {
@@ -214,7 +216,7 @@ func (c *Config) place(file string) error {
 	if c.MemoryMB == 0 {
 		c.MemoryMB = memoryMB() * 3 / 4
 	}
-	return nil
+	return pooled, nil
 }
 
 // Validate reports all errors at once.
@@ -229,6 +231,7 @@ func (c *Config) Validate() error {
 	v.Require(!c.Serves() || c.Servers[c.Name] == c.Address,
 		"address %s: servers has %s for this machine", c.Address, c.Servers[c.Name])
 	v.Require(net.ParseIP(c.Listen) != nil, "listen %q: want an IP address, like 0.0.0.0 for all", c.Listen)
+	v.Require(c.Ports.Health >= 0 && c.Ports.Health <= 65535, "ports.health %d: want 0-65535", c.Ports.Health)
 	for _, r := range c.Roles {
 		v.Require(r == RoleScheduler || r == RoleNode, "roles: %q: want %s or %s", r, RoleScheduler, RoleNode)
 	}
@@ -307,23 +310,4 @@ func (c *Config) checkFiles() error {
 			api.ErrInvalid, c.Files, strings.Join(missing, ", "))
 	}
 	return nil
-}
-
-// limits are the files with the memory limit of a container, of cgroup v2 and v1.
-var limits = []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"}
-
-// memoryMB returns the machine's memory, or the limit of the container if that is less.
-func memoryMB() int {
-	bytes := uint64(math.MaxUint64)
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) == nil {
-		bytes = uint64(info.Totalram) * uint64(info.Unit)
-	}
-	for _, file := range limits {
-		b, err := os.ReadFile(file)
-		if n, perr := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err == nil && perr == nil {
-			bytes = min(bytes, n)
-		}
-	}
-	return int(bytes >> 20)
 }

@@ -6,19 +6,14 @@ package machine
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/cluster"
 	"github.com/rubato-faas/rubato/cluster/servers"
 	"github.com/rubato-faas/rubato/internal/daemon"
-	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -38,13 +33,6 @@ such machines tolerate the loss of one. An edge site has dedicated NATS and etcd
 	}
 }
 
-// part is a daemon of this machine.
-type part struct {
-	name string
-	// start connects the daemon. run serves until its context ends.
-	start func(context.Context) (run func(context.Context) error, err error)
-}
-
 // Run runs all parts of this machine until ctx ends.
 func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	lock, err := cluster.LockDir(cfg.Dir)
@@ -52,6 +40,14 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
+	state := &health{stopping: ctx.Done()}
+	if cfg.Ports.Health != 0 {
+		stop, err := state.serve(at(cfg.Listen, cfg.Ports.Health), log)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
 	var broken <-chan struct{}
 	if cfg.Serves() {
 		sc := servers.Config{
@@ -77,24 +73,34 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 			c.InProcess, c.URLs, c.TLS = s.NATS, nil, natsbus.TLSFiles{} // nothing leaves the process
 		}
 	}
-	return runParts(ctx, broken, cfg.parts(log), log)
+	parts := cfg.parts(log)
+	state.parts.Store(&parts)
+	drain := max(cfg.Scheduler.Zone.DrainTimeout, cfg.Node.Node.DrainTimeout)
+	return runParts(ctx, broken, parts, cfg.Scheduler.HTTP.Linger+drain+stopMargin, log)
 }
 
+// stopMargin is the time that a shutdown may take beyond http.linger and the longest drain timeout. It covers a
+// leader's handover, and web servers that ignore SIGTERM.
+const stopMargin = 15 * time.Second
+
 // parts returns the daemons in the order of their start. They stop in the opposite order: the scheduler before the
-// node, which still has to finish its calls.
-func (c *Config) parts(log *slog.Logger) []part {
-	var out []part
+// node, which still has to run its queued calls.
+func (c *Config) parts(log *slog.Logger) []*part {
+	var out []*part
 	if c.Coordinates() {
-		out = append(out, part{"coordinator", func(ctx context.Context) (func(context.Context) error, error) {
+		out = append(out, &part{name: "coordinator", start: func(ctx context.Context) (*instance, error) {
 			g, err := cluster.NewGlobal(ctx, c.Coordinator, log, nil, cluster.Hooks{})
-			return g.Run, err
+			if err != nil {
+				return nil, err
+			}
+			return &instance{run: g.Run, ready: g.Daemon.Ready, metrics: g.Metrics()}, nil
 		}})
 	} else if c.Serves() && c.Runs(RoleScheduler) {
-		out = append(out, part{"buckets", func(ctx context.Context) (func(context.Context) error, error) {
-			return func(ctx context.Context) error {
+		out = append(out, &part{name: "buckets", start: func(ctx context.Context) (*instance, error) {
+			return &instance{run: func(ctx context.Context) error {
 				<-ctx.Done()
 				return nil
-			}, cluster.MakeBuckets(ctx, c.Scheduler, log)
+			}}, cluster.MakeBuckets(ctx, c.Scheduler, log)
 		}})
 	}
 	if c.Runs(RoleNode) {
@@ -104,87 +110,24 @@ func (c *Config) parts(log *slog.Logger) []part {
 		out = append(out, c.attachedPart(log))
 	}
 	if c.Runs(RoleScheduler) {
-		out = append(out, part{"scheduler", func(ctx context.Context) (func(context.Context) error, error) {
+		out = append(out, &part{name: "scheduler", takesCalls: true, start: func(ctx context.Context) (*instance, error) {
 			z, err := cluster.NewZone(ctx, c.Scheduler, log, cluster.Hooks{})
 			if err != nil {
 				return nil, err
 			}
 			log.Info("gateway is listening", "zone", c.Zone, "url", "https://"+at(c.Address, c.Ports.Gateway))
-			return z.Run, nil
+			return &instance{run: z.Run, ready: z.Ready, metrics: z.Metrics(), released: z.Released()}, nil
 		}})
 	}
 	return out
 }
 
-func nodePart(name string, cfg cluster.NodeConfig, log *slog.Logger) part {
-	return part{name, func(ctx context.Context) (func(context.Context) error, error) {
+func nodePart(name string, cfg cluster.NodeConfig, log *slog.Logger) *part {
+	return &part{name: name, takesCalls: true, start: func(ctx context.Context) (*instance, error) {
 		n, err := cluster.NewNode(ctx, cfg, log)
-		return n.Run, err
+		if err != nil {
+			return nil, err
+		}
+		return &instance{run: n.Run, ready: n.Ready, metrics: n.Metrics()}, nil
 	}}
-}
-
-// runParts starts the parts one after another, because a node needs what a coordinator creates. It stops them in the
-// opposite order when ctx ends, broken is closed, or a part cannot start.
-func runParts(ctx context.Context, broken <-chan struct{}, parts []part, log *slog.Logger) (err error) {
-	ctx, cancel := tasks.CancelOn(ctx, broken)
-	defer cancel()
-	for _, p := range parts {
-		own, stop := context.WithCancel(context.WithoutCancel(ctx))
-		started, done := make(chan struct{}), make(chan error, 1)
-		go func() {
-			done <- runPart(own, p, log, sync.OnceFunc(func() { close(started) }))
-			cancel() // it was stopped, or cannot start
-		}()
-		defer func() {
-			stop()
-			err = errors.Join(err, <-done)
-		}()
-		select {
-		case <-started:
-		case <-ctx.Done():
-		}
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	<-ctx.Done()
-	return nil
-}
-
-// pause is the time before a part starts again.
-const pause = 2 * time.Second
-
-// runPart runs a part until ctx ends. After an error it starts the part again, because the cause may be on another
-// machine. It gives up if the part never ran and the cause is on this machine.
-func runPart(ctx context.Context, p part, log *slog.Logger, started func()) error {
-	ran := false
-	for {
-		run, err := p.start(ctx)
-		if err == nil {
-			ran = true
-			started()
-			err = run(ctx)
-		}
-		if ctx.Err() != nil {
-			if err != nil && ran {
-				log.Warn("stopped with an error", "part", p.name, "err", err)
-			}
-			return nil
-		}
-		if err != nil && !ran && ours(err) {
-			return fmt.Errorf("%s: %w", p.name, err)
-		}
-		log.Warn("starting again", "part", p.name, "in", pause, "err", err)
-		tasks.Sleep(ctx, pause)
-	}
-}
-
-// ours reports whether only somebody at this machine can remove the cause of an error.
-func ours(err error) bool {
-	for _, e := range []error{api.ErrInvalid, syscall.EADDRINUSE, syscall.EADDRNOTAVAIL, fs.ErrPermission} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
 }

@@ -52,7 +52,7 @@ func TestEdgeSiteGoesOnWithoutItsHub(t *testing.T) {
 	must(t, os.WriteFile(file("m"), fmt.Appendf(text, "ports: {sites: %d}\n", port), 0o600)) // instead of the usual port
 	c, err := setup.Open(dir, time.Now(), life)
 	must(t, err)
-	must(t, c.Add("shop", []setup.Named{{Name: "till", Address: "127.0.0.2"}}, ""))
+	must(t, c.Add("shop", []setup.Named{{Name: "till", Address: "127.0.0.2"}}, setup.Pools{}))
 	hub := start(t, file("m"), values)
 	till, here := start(t, file("till"), values), gateway("127.0.0.2")
 

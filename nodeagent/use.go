@@ -76,6 +76,16 @@ func (n *Node) busyMB() (mb int) {
 	return mb
 }
 
+// Utilization returns the share of the slots or of the memory that calls take, whichever is larger: 0 to 1.
+func (n *Node) Utilization() float64 {
+	taken := 0
+	for _, r := range n.order {
+		taken += n.share(r.m)
+	}
+	slots := float64(taken) / float64(max(n.cfg.Slots, 1)*api.WholeSlot)
+	return min(max(slots, float64(n.busyMB())/float64(max(n.cfg.MemoryMB, 1))), 1)
+}
+
 // makeRoom evicts idle sandboxes until needMB of memory are free: first those that the zone has named, then those that
 // were unused for the longest time. It leaves keep alone.
 func (n *Node) makeRoom(named []string, keep *sandboxState, needMB int, out []Action) []Action {

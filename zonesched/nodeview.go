@@ -89,7 +89,7 @@ func (n *node) state() string {
 
 // NodePage returns nodes in order of name, beginning with the name from. next is where the next page begins, and empty
 // after the last one. A page has about size entries: each node is one, and so is each function that it has. Drained
-// nodes are left out after forgetNode.
+// nodes, and lost ones of a pool, are left out after forgetNode.
 func (z *Zone) NodePage(now time.Time, from string, size int) (page []NodeView, next string) {
 	for _, n := range z.fleet.sorted[z.fleet.place(from):] {
 		if size <= 0 {
@@ -103,7 +103,8 @@ func (z *Zone) NodePage(now time.Time, from string, size int) (page []NodeView, 
 }
 
 func (n *node) forgotten(now time.Time) bool {
-	return n.state() == NodeDrained && now.Sub(n.contact.lastSeen) >= forgetNode
+	replaced := !n.health.live && n.contact.checkup != nil && n.contact.checkup.Ephemeral
+	return (n.state() == NodeDrained || replaced) && now.Sub(n.contact.lastSeen) >= forgetNode
 }
 
 // Nodes returns all nodes in order of name. In a large zone that takes long: daemons use NodePage.

@@ -19,6 +19,8 @@ type Checkup struct {
 	Remarks []Remark `msgpack:"r,omitempty" json:"remarks,omitempty"`
 	// LogVersion is the newest version of the replicated log that a coordinator reads. 0 means 1.
 	LogVersion int `msgpack:"lv,omitempty" json:"log_version,omitempty"`
+	// Ephemeral: the node is one of a pool, which replaces it under another name when it fails.
+	Ephemeral bool `msgpack:"ep,omitempty" json:"ephemeral,omitempty"`
 }
 
 // Remark is a fault that a daemon has found on its machine or in its configuration.

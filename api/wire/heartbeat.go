@@ -246,6 +246,8 @@ func (r *reader) checkup(to **Checkup) {
 			list(r, &c.Remarks, (*reader).remark)
 		case "lv":
 			whole(r, &c.LogVersion)
+		case "ep":
+			r.flag(&c.Ephemeral)
 		default:
 			r.giveUp()
 		}

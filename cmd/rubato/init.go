@@ -25,7 +25,8 @@ type initOptions struct {
 	out            string
 	days           int
 	servers, hosts []string
-	pool, site     string
+	pools          setup.Pools
+	site           string
 	domain         string
 	secrets        bool
 }
@@ -116,7 +117,7 @@ Keep the "admin" directory private: anyone who has it can add machines and decry
 	f.StringSliceVar(&o.hosts, "host", nil,
 		"additional host names at which callers and edge sites reach the machines, such as a load balancer")
 	o.domainFlag(cmd)
-	cmd.AddCommand(newInitAdd(o), newInitMove(o), newInitRenew(o))
+	cmd.AddCommand(newInitAdd(o), newInitMove(o), newInitRenew(o), newInitKubernetes(o))
 	return cmd
 }
 
@@ -125,6 +126,7 @@ func newInitAdd(o *initOptions) *cobra.Command {
 		Use: "add [[ZONE/]NAME=ADDRESS]...", Short: "Add machines to a cluster",
 		Long: `Generate directories for additional machines. Existing machines need no change. With --pool, one
 directory serves any number of machines that only run functions, each identified by its host name.
+--gateway-pool does the same for machines that only run a gateway with its scheduler.
 
 With --site, the machines belong to an edge site, which keeps working when disconnected from the hub. The
 first machine of a new site runs its NATS and etcd servers, or the first three if there are that many. Adding
@@ -139,7 +141,8 @@ An edge site runs functions with secrets only if you add it with --secrets. That
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
 		RunE: func(cmd *cobra.Command, a []string) error { return o.add(cmd, a) },
 	}
-	cmd.Flags().StringVar(&o.pool, "pool", "", "zone to create a pool of interchangeable nodes for")
+	cmd.Flags().StringVar(&o.pools.Nodes, "pool", "", "zone to create a pool of interchangeable nodes for")
+	cmd.Flags().StringVar(&o.pools.Gateways, "gateway-pool", "", "zone to create a pool of interchangeable gateways for")
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with dedicated NATS and etcd servers")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
 	o.domainFlag(cmd)
@@ -280,7 +283,7 @@ func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
 }
 
 func (o *initOptions) add(cmd *cobra.Command, a []string) error {
-	if len(a) == 0 && o.pool == "" && o.site == "" && len(o.names()) == 0 {
+	if len(a) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 {
 		return usage("nothing to add: specify a machine such as d=10.0.0.4, --pool ZONE, --host NAME or --domain " +
 			"DOMAIN")
 	}
@@ -295,7 +298,7 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err := o.checkSecrets(c); err != nil {
 		return err
 	}
-	if err := c.Add(o.site, machines, o.pool, o.names()...); err != nil {
+	if err := c.Add(o.site, machines, o.pools, o.names()...); err != nil {
 		return wrong(err)
 	}
 	keyed, err := o.shareKey(c)
@@ -394,9 +397,13 @@ func (o *initOptions) next(w io.Writer, c *setup.Cluster, machines []string) err
 		fmt.Fprintf(&out, "Then start each machine: systemctl enable --now rubato\n")
 	}
 	for _, name := range slices.Concat(c.Changed, machines) {
-		if c.Plan.Machines[name].Pool {
+		if m := c.Plan.Machines[name]; m.Pool && m.Release == "" {
 			fmt.Fprintf(&out, "%s is shared by all machines of the pool\n", filepath.Join(o.out, name))
 		}
+	}
+	for _, release := range c.Plan.ReleasesOf(slices.Concat(c.Changed, c.Renamed, machines)) {
+		fmt.Fprintf(&out, "Update the Secrets: rubato init kubernetes %s --out %s | kubectl apply --server-side -f -\n",
+			release, o.out)
 	}
 	_, err := io.WriteString(w, out.String())
 	return err
@@ -408,7 +415,7 @@ func (o *initOptions) steps(c *setup.Cluster, machines []string, then string) (l
 	for _, name := range machines {
 		m := c.Plan.Machines[name]
 		switch dir := filepath.Join(o.out, name); {
-		case m.Pool:
+		case m.Pool || m.Release != "":
 		case setup.Loopback(m.Address):
 			local = append(local, fmt.Sprintf("  rubato site -c %s", filepath.Join(dir, "site.yaml")))
 		default:

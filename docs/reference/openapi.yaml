@@ -3166,6 +3166,7 @@ components:
         ahead_ms: {type: integer, format: int64, description: How far its clock is ahead of the scheduler's.}
         remarks: {type: array, items: {$ref: '#/components/schemas/Remark'}}
         log_version: {type: integer, description: The newest version of the replicated log that a coordinator reads.}
+        ephemeral: {type: boolean, description: The node is one of a pool.}
     Remark:
       description: A problem that a daemon has found.
       type: object

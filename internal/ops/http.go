@@ -23,9 +23,10 @@ const MaxScrapes = 4
 // Handler serves /metrics, /healthz and /readyz. /healthz answers 200 while the process runs. /readyz answers 503
 // and the reason if ready returns an error, so that load balancers stop sending requests. If remark returns a text,
 // /readyz answers 200 with it: a fault that the daemon can work with.
-func Handler(reg *prometheus.Registry, ready func() error, remark func() string) http.Handler {
+func Handler(metrics prometheus.Gatherer, ready func() error, remark func() string) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(reg,
+	reg, _ := metrics.(prometheus.Registerer) // for the handler's own errors
+	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics,
 		promhttp.HandlerOpts{Registry: reg, MaxRequestsInFlight: MaxScrapes}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {

@@ -3,7 +3,6 @@ package setup
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -63,7 +62,7 @@ func (c *Cluster) configureDomain(machines []string) (changed []string, err erro
 		if !slices.Contains(c.Plan.Machines[name].Roles, machine.RoleScheduler) {
 			continue
 		}
-		file := filepath.Join(c.Dir, name, fileSite)
+		file := c.path(name, fileSite)
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err

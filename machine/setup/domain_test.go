@@ -36,18 +36,18 @@ func TestPlacesHaveDomains(t *testing.T) {
 		t.Errorf("gateways %v", urls)
 	}
 
-	must(t, c.Add("", nil, "", "*.apps.example.com"))
+	must(t, c.Add("", nil, Pools{}, "*.apps.example.com"))
 	want("b", "apps.example.com")
 	if !slices.Equal(c.Changed, []string{"a", "b"}) || len(c.Renamed) > 0 {
 		t.Errorf("%v must restart, and %v need not", c.Changed, c.Renamed)
 	}
-	must(t, c.Add("shop", machines(t, "till=10.1.0.1"), "", "*.shop.example.com"))
+	must(t, c.Add("shop", machines(t, "till=10.1.0.1"), Pools{}, "*.shop.example.com"))
 	want("till", "shop.example.com")
 	must(t, c.Move("edge", "depot"))
 	want("b", "")
 	want("a", "apps.example.com")
 
-	if err := c.Add("", nil, "", "rb.apps.example.com"); !errors.Is(err, api.ErrInvalid) {
+	if err := c.Add("", nil, Pools{}, "rb.apps.example.com"); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("a name of the API in the domain: %v", err)
 	}
 	for _, host := range []string{"*.example.com", "*.*.example.org"} {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -64,7 +63,7 @@ func (p *Plan) move(zone, place string) (machines []string, err error) {
 			return nil, fmt.Errorf("%w: %s is one of the hub's servers and cannot be moved", api.ErrInvalid, name)
 		}
 		machines = append(machines, name)
-		if slices.Contains(m.Roles, machine.RoleScheduler) {
+		if !m.Pool && slices.Contains(m.Roles, machine.RoleScheduler) {
 			own = append(own, Named{Name: name, Address: m.Address})
 		}
 	}
@@ -78,7 +77,7 @@ func (p *Plan) move(zone, place string) (machines []string, err error) {
 
 // moveFile changes the configuration of a machine whose zone has moved.
 func (c *Cluster) moveFile(name string) error {
-	file := filepath.Join(c.Dir, name, fileSite)
+	file := c.path(name, fileSite)
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err

@@ -31,6 +31,8 @@ type Plan struct {
 	SiteHosts map[string][]string `yaml:"site_hosts,omitempty"`
 	// SecretSites are the edge sites whose schedulers get the key for secrets.
 	SecretSites []string `yaml:"secret_sites,omitempty,flow"`
+	// Releases are the installations in Kubernetes, by their names in Helm.
+	Releases map[string]Release `yaml:"releases,omitempty"`
 }
 
 // Zone is a group of machines near each other.
@@ -41,12 +43,15 @@ type Zone struct {
 	Site string `yaml:"site,omitempty"`
 }
 
-// Machine is one machine, or a pool: any number of machines with the same files, which only run a node.
+// Machine is one machine, or a pool: any number of machines with the same files, which run either a node or a
+// scheduler.
 type Machine struct {
 	Address string   `yaml:"address,omitempty"`
 	Zone    string   `yaml:"zone"`
 	Roles   []string `yaml:"roles,flow"`
 	Pool    bool     `yaml:"pool,omitempty"`
+	// Release is set for pods of the Helm chart.
+	Release string `yaml:"release,omitempty"`
 }
 
 // schedulersPerZone is how many machines of a zone get a scheduler: a leader and two standbys.
@@ -125,6 +130,9 @@ func (p *Plan) Add(place string, machines []Named) error {
 			return err
 		}
 		for name, other := range p.Machines {
+			if other.Release != "" && p.directory(name) == m.Name {
+				return fmt.Errorf("%w: release %s has a directory named %s", api.ErrInvalid, other.Release, m.Name)
+			}
 			// Two sites may use the same private addresses. All sites must reach the hub.
 			at, there := p.Zones[zone].Site, p.place(name)
 			if other.Address == m.Address && (at == there || at == "" || there == "") {
@@ -161,17 +169,23 @@ func (p *Plan) newSite(place string, machines []Named) error {
 	return nil
 }
 
-// AddPool adds a pool of nodes to a zone and returns its name.
-func (p *Plan) AddPool(zone string) (string, error) {
+// Pools names the zones that get a pool of nodes, and one of gateways. Both may be empty.
+type Pools struct{ Nodes, Gateways string }
+
+// AddPool adds a pool of machines with one role to a zone, and returns its name.
+func (p *Plan) AddPool(zone, role string) (string, error) {
 	if _, ok := p.Zones[zone]; !ok {
 		return "", fmt.Errorf("%w: zone %q: want one of %s", api.ErrInvalid, zone,
 			strings.Join(slices.Sorted(maps.Keys(p.Zones)), ", "))
 	}
 	name := "pool-" + zone
-	if _, ok := p.Machines[name]; ok {
-		return "", fmt.Errorf("%w: zone %s already has a pool", api.ErrInvalid, zone)
+	if role == machine.RoleScheduler {
+		name = "gateways-" + zone
 	}
-	p.Machines[name] = Machine{Zone: zone, Roles: []string{machine.RoleNode}, Pool: true}
+	if _, ok := p.Machines[name]; ok {
+		return "", fmt.Errorf("%w: zone %s already has a pool, %s", api.ErrInvalid, zone, p.directory(name))
+	}
+	p.Machines[name] = Machine{Zone: zone, Roles: []string{role}, Pool: true}
 	return name, nil
 }
 
@@ -262,7 +276,7 @@ func (p *Plan) place(name string) string { return p.Zones[p.Machines[name].Zone]
 
 func (p *Plan) schedulers(zone string) (n int) {
 	for _, m := range p.Machines {
-		if m.Zone == zone && slices.Contains(m.Roles, machine.RoleScheduler) {
+		if m.Zone == zone && !m.Pool && slices.Contains(m.Roles, machine.RoleScheduler) {
 			n++
 		}
 	}
@@ -287,11 +301,15 @@ func (p *Plan) Gateways(place string) (urls []string) {
 		return rank(a) - rank(b)
 	})
 	for _, name := range names {
-		if m := p.Machines[name]; slices.Contains(m.Roles, machine.RoleScheduler) && p.place(name) == place {
+		switch m := p.Machines[name]; {
+		case m.Pool || !slices.Contains(m.Roles, machine.RoleScheduler) || p.place(name) != place:
+		case m.Release != "":
+			urls = append(urls, at("localhost")) // for kubectl port-forward
+		default:
 			urls = append(urls, at(m.Address))
 		}
 	}
-	return urls
+	return slices.Compact(urls)
 }
 
 func readPlan(text []byte) (*Plan, error) {

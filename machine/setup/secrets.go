@@ -29,7 +29,7 @@ func (c *Cluster) ensureKey() error {
 		return err
 	}
 	for _, name := range c.Plan.names() {
-		found, err := keyring.Read(filepath.Join(c.Dir, name, keyring.File))
+		found, err := keyring.Read(c.path(name, keyring.File))
 		if err != nil {
 			return err
 		}
@@ -74,9 +74,9 @@ func (c *Cluster) placeKey(name string) (has bool, err error) {
 	if err != nil || len(ring) == 0 {
 		return false, err
 	}
-	path := filepath.Join(c.Dir, name, keyring.File)
+	path := c.path(name, keyring.File)
 	if site := c.Plan.place(name); c.schedules(name) && (site == "" || slices.Contains(c.Plan.SecretSites, site)) {
-		return true, c.write(name, map[string][]byte{keyring.File: ring.Text()})
+		return true, c.write(c.Plan.directory(name), map[string][]byte{keyring.File: ring.Text()})
 	}
 	if err = os.Remove(path); err == nil {
 		c.Keyless = append(c.Keyless, name)
@@ -89,7 +89,7 @@ func (c *Cluster) placeKey(name string) (has bool, err error) {
 // schedules reports whether a machine runs a scheduler. Its operator may have removed that role from its site.yaml.
 func (c *Cluster) schedules(name string) bool {
 	var edited struct{ Roles *[]string }
-	text, err := os.ReadFile(filepath.Join(c.Dir, name, fileSite))
+	text, err := os.ReadFile(c.path(name, fileSite))
 	if err == nil && yaml.Unmarshal(text, &edited) == nil && edited.Roles != nil &&
 		!slices.Contains(*edited.Roles, machine.RoleScheduler) {
 		return false

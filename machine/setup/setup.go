@@ -56,9 +56,20 @@ type Cluster struct {
 	tokens []byte
 }
 
+// Exists reports whether dir has a cluster.
+func Exists(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, admin, filePlan))
+	return err == nil
+}
+
+// path returns the path of one of a machine's files.
+func (c *Cluster) path(name, file string) string {
+	return filepath.Join(c.Dir, c.Plan.directory(name), file)
+}
+
 // Create makes the files of a new cluster in dir. Machines' certificates are valid for life.
 func Create(dir string, p *Plan, now time.Time, life time.Duration) (*Cluster, error) {
-	if _, err := os.Stat(filepath.Join(dir, admin, filePlan)); err == nil {
+	if Exists(dir) {
 		return nil, fmt.Errorf(`%w: %s already contains a cluster: use "rubato init add" to add `+
 			"machines", api.ErrInvalid, dir)
 	}
@@ -138,10 +149,10 @@ func Open(dir string, now time.Time, life time.Duration) (*Cluster, error) {
 	return c, nil
 }
 
-// Add adds machines to the cluster: to an edge site, or where their zones are if place is empty. If pool names a zone,
-// it also makes the files for any number of nodes there. hosts are further names of the gateways at that place. Other
-// machines keep their files, unless a site or hosts need a change.
-func (c *Cluster) Add(place string, machines []Named, pool string, hosts ...string) error {
+// Add adds machines to the cluster: to an edge site, or where their zones are if place is empty. It also adds pools.
+// hosts are further names of the gateways at that place. Other machines keep their files, unless a site or hosts need a
+// change.
+func (c *Cluster) Add(place string, machines []Named, pools Pools, hosts ...string) error {
 	servers := slices.Clone(c.Plan.Sites[place])
 	zones := len(c.Plan.zonesOf(place))
 	c.New, c.Changed, c.Renamed, c.ByHand = nil, nil, nil, nil
@@ -149,13 +160,20 @@ func (c *Cluster) Add(place string, machines []Named, pool string, hosts ...stri
 		return err
 	}
 	for _, m := range machines {
+		if release := c.Plan.releaseAt(c.Plan.place(m.Name)); release != "" {
+			return fmt.Errorf("%w: %s cannot reach the pods of release %s: add it to another edge site, with --site",
+				api.ErrInvalid, m.Name, release)
+		}
 		c.New = append(c.New, m.Name)
 	}
 	if err := errors.Join(c.addHosts(place, hosts), c.Plan.checkDomains()); err != nil {
 		return err
 	}
-	if pool != "" {
-		name, err := c.Plan.AddPool(pool)
+	for _, pool := range [][2]string{{pools.Nodes, machine.RoleNode}, {pools.Gateways, machine.RoleScheduler}} {
+		if pool[0] == "" {
+			continue
+		}
+		name, err := c.Plan.AddPool(pool[0], pool[1])
 		if err != nil {
 			return err
 		}
@@ -258,7 +276,7 @@ func (c *Cluster) machines(names []string, configure bool) error {
 				return err
 			}
 		}
-		if err := c.write(name, files); err != nil {
+		if err := c.write(c.Plan.directory(name), files); err != nil {
 			return err
 		}
 		if _, err := c.placeKey(name); err != nil {
@@ -274,6 +292,11 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 	place := c.Plan.place(name)
 	serves, schedules := slices.Contains(c.Plan.serversOf(place), name), slices.Contains(m.Roles, machine.RoleScheduler)
 	hosts := []string{m.Address, name, "localhost", "127.0.0.1", "::1"}
+	for _, h := range c.Plan.serviceNames(name) {
+		if !slices.Contains(hosts, h) {
+			hosts = append(hosts, h)
+		}
+	}
 	if c.Plan.named(name) {
 		hosts = append(hosts, c.Plan.hostsOf(place)...)
 	}

@@ -145,7 +145,7 @@ func TestMachinesHaveAllFiles(t *testing.T) {
 	}
 	c, err := Open(dir, now, time.Hour)
 	must(t, err)
-	must(t, c.Add("", machines(t, "edge/d=10.0.0.4", "edge/e=10.0.0.5"), "edge"))
+	must(t, c.Add("", machines(t, "edge/d=10.0.0.4", "edge/e=10.0.0.5"), Pools{Nodes: "edge"}))
 	const pool = "pool-edge"
 	roles := map[string]string{"a": "sn", "b": "sn", "c": "sn", "d": "sn", "e": "n", pool: "n"}
 	for name, want := range roles {

@@ -27,7 +27,7 @@ func TestSitesHaveServersOfTheirOwn(t *testing.T) {
 	must(t, os.WriteFile(file("b"), []byte("# of b\nname: b\naddress: 10.0.0.2\n"+
 		"servers: {a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3}\nports: {sites: 7000} # ours\n"), 0o600))
 	must(t, os.Remove(file("c")))
-	must(t, c.Add("shop", machines(t, "p=10.1.0.1", "q=10.1.0.2", "r=10.1.0.3", "s=10.1.0.4"), "shop"))
+	must(t, c.Add("shop", machines(t, "p=10.1.0.1", "q=10.1.0.2", "r=10.1.0.3", "s=10.1.0.4"), Pools{Nodes: "shop"}))
 	if !slices.Equal(c.Changed, []string{"a"}) || !slices.Equal(c.ByHand, []string{"c"}) {
 		t.Errorf("changed: %v, to be changed by hand: %v", c.Changed, c.ByHand)
 	}
@@ -69,19 +69,19 @@ func TestSitesHaveServersOfTheirOwn(t *testing.T) {
 	// The site's link must let through what is for a new zone, so its servers get new credentials.
 	again, err := Open(dir, now, time.Hour)
 	must(t, err)
-	must(t, again.Add("shop", machines(t, "kitchen/t=10.1.0.5"), ""))
+	must(t, again.Add("shop", machines(t, "kitchen/t=10.1.0.5"), Pools{}))
 	if !slices.Equal(again.Changed, []string{"p", "q", "r"}) || load("t").Site != "shop" {
 		t.Errorf("changed with another zone: %v", again.Changed)
 	}
 	last, err := Open(dir, now, time.Hour)
 	must(t, err)
-	must(t, last.Add("", machines(t, "kitchen/u=10.1.0.6"), ""))
+	must(t, last.Add("", machines(t, "kitchen/u=10.1.0.6"), Pools{}))
 	if len(last.Changed) > 0 || load("u").Site != "shop" {
 		t.Errorf("changed with another machine: %v", last.Changed)
 	}
-	must(t, last.Add("farm", machines(t, "barn=10.1.0.1"), "")) // as p: sites may use the same private addresses
+	must(t, last.Add("farm", machines(t, "barn=10.1.0.1"), Pools{})) // as p: sites may use the same private addresses
 	for _, same := range []string{"x=10.1.0.1", "x=10.0.0.1"} {
-		if err := last.Add("shop", machines(t, same), ""); !errors.Is(err, api.ErrInvalid) {
+		if err := last.Add("shop", machines(t, same), Pools{}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%s at the site of p: %v", same, err)
 		}
 	}
@@ -95,16 +95,16 @@ func TestPlacesHaveNames(t *testing.T) {
 	must(t, err)
 	c, err := Create(dir, plan, now, time.Hour)
 	must(t, err)
-	must(t, c.Add("shop", machines(t, "p=10.1.0.1"), "", "shop.example.com"))
-	must(t, c.Add("", machines(t, "shop/q=10.1.0.2"), "", "q.example.com", "shop.example.com"))
+	must(t, c.Add("shop", machines(t, "p=10.1.0.1"), Pools{}, "shop.example.com"))
+	must(t, c.Add("", machines(t, "shop/q=10.1.0.2"), Pools{}, "q.example.com", "shop.example.com"))
 	if !slices.Equal(c.Renamed, []string{"p"}) {
 		t.Errorf("new certificates for %v", c.Renamed)
 	}
-	must(t, c.Add("", nil, "", "rubato.example.com"))
+	must(t, c.Add("", nil, Pools{}, "rubato.example.com"))
 	if want := []string{"a", "b", "c", "d"}; !slices.Equal(c.Renamed, want) { // d has no gateway, but sites connect to it
 		t.Errorf("new certificates for %v, want %v", c.Renamed, want)
 	}
-	must(t, c.Add("", machines(t, "shop/r=10.1.0.3"), ""))
+	must(t, c.Add("", machines(t, "shop/r=10.1.0.3"), Pools{}))
 	for host, at := range map[string]string{
 		"shop.example.com": "pqr", "q.example.com": "pqr", "rubato.example.com": "abcd",
 	} {
@@ -122,7 +122,7 @@ func TestPlacesHaveNames(t *testing.T) {
 		t.Errorf("gateways of the site: %v", got)
 	}
 	for _, bad := range []string{"", "https://x", "x:7070", "a.*.example.com", "10.0.0.256"} {
-		err := c.Add("shop", nil, "", bad)
+		err := c.Add("shop", nil, Pools{}, bad)
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "want a name") {
 			t.Errorf("host %q: %v", bad, err)
 		}
@@ -136,7 +136,7 @@ func TestZoneBecomesASite(t *testing.T) {
 	must(t, err)
 	c, err := Create(dir, plan, now, time.Hour)
 	must(t, err)
-	must(t, c.Add("", nil, "edge"))
+	must(t, c.Add("", nil, Pools{Nodes: "edge"}))
 	file := func(name string) string { return filepath.Join(dir, name, fileSite) }
 	text, err := os.ReadFile(file("d"))
 	must(t, err)

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -33,6 +32,10 @@ type settings struct {
 	Region  string            `yaml:"region"`
 	Roles   []string          `yaml:"roles,flow"`
 	ByUse   bool              `yaml:"by_use,omitempty"`
+	Listen  string            `yaml:"listen,omitempty"`
+	Ports   struct {
+		Sites int `yaml:"sites"`
+	} `yaml:"ports,omitempty"`
 	// Scheduler has only what differs from the defaults.
 	Scheduler struct {
 		Gateway struct {
@@ -51,8 +54,14 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	if slices.Contains(m.Roles, machine.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
 	}
-	if !m.Pool { // machines of a pool use their host names
+	switch { // machines that share their files use their host names
+	case m.Release != "" || m.Pool && slices.Contains(m.Roles, machine.RoleScheduler):
+		s.Listen = "0.0.0.0"
+	case !m.Pool:
 		s.Name, s.Address = name, m.Address
+	}
+	if m.Release != "" && slices.Contains(p.Servers, name) { // only a Service exposes it, and sites then need no restart
+		s.Ports.Sites = SitesPort
 	}
 	for _, server := range p.serversOf(z.Site) {
 		s.Servers[server] = p.Machines[server].Address
@@ -82,7 +91,7 @@ func (c *Cluster) nodesOf(name string) ([]string, error) {
 	if c.Plan.Machines[name].Pool {
 		return []string{"*"}, nil
 	}
-	file := filepath.Join(c.Dir, name, fileSite)
+	file := c.path(name, fileSite)
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -101,8 +110,15 @@ const SitesPort = 7422
 // port. Other settings of the files stay.
 func (c *Cluster) openHub() error {
 	c.hub = nil
+	if release := c.Plan.releaseAt(""); release != "" {
+		hosts, err := c.Plan.sitesHosts(release)
+		for _, host := range hosts {
+			c.hub = append(c.hub, net.JoinHostPort(host, strconv.Itoa(SitesPort)))
+		}
+		return err
+	}
 	for _, name := range c.Plan.Servers {
-		file, port := filepath.Join(c.Dir, name, fileSite), SitesPort
+		file, port := c.path(name, fileSite), SitesPort
 		text, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			c.ByHand = append(c.ByHand, name)

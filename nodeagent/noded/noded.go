@@ -95,7 +95,8 @@ type Daemon struct {
 	files   *files
 	stores  *stores
 	boxes   *sandboxes
-	serving atomic.Bool // Run accepts calls, or would if no operator had drained the node
+	serving atomic.Bool  // Run accepts calls, or would if no operator had drained the node
+	busy    atomic.Int64 // see Busy
 
 	// Owned by the loop.
 	core   *nodeagent.Node
@@ -191,6 +192,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		case <-beat.C:
 			d.step(nodeagent.Event{Kind: nodeagent.EvTick})
 			d.boxes.markIdle()
+			d.busy.Add(int64(d.core.Utilization() * float64(d.cfg.Heartbeat)))
 		case f := <-d.loop.funcs:
 			f()
 		case <-serverChanged:
@@ -268,6 +270,9 @@ func (d *Daemon) Ready() error {
 	}
 	return nil
 }
+
+// Busy returns the node's uptime, weighted by its utilization at each heartbeat.
+func (d *Daemon) Busy() time.Duration { return time.Duration(d.busy.Load()) }
 
 // Kill stops the daemon at once, as a crash would, without draining or telling anybody. It is for chaos tests.
 func (d *Daemon) Kill() { d.cancel() }

@@ -234,6 +234,15 @@ func (d *Daemon) endTerm() {
 // standby takes over if there is one. Calls that still arrive are served. It returns early if ctx is done.
 func (d *Daemon) HandOver(ctx context.Context) { d.election.handOver(ctx) }
 
+// StopFetching leaves further asynchronous calls in their queue, for the rest of the term.
+func (d *Daemon) StopFetching() {
+	d.sched.Do(func() {
+		if d.term != nil {
+			d.term.stopFetching()
+		}
+	})
+}
+
 // Kill stops the scheduler at once, as a crash would, without draining or telling anybody. It is for chaos tests.
 func (d *Daemon) Kill() { d.tasks.Stop() }
 
