@@ -12,7 +12,7 @@ out=$(cd "$out" && pwd)
 cd "$(dirname "$0")"
 go=${GO:-go}
 ARCHES=${ARCHES:-amd64 arm64}
-KINDS=${KINDS:-deb rpm tar image sbom}
+KINDS=${KINDS:-deb rpm tar image runtimes sbom}
 COMMIT=${COMMIT:-}
 # The times in packages are the commit's, so that a commit always gives the same packages.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
@@ -31,7 +31,10 @@ esac
 for kind in $KINDS; do
 	case $kind in
 	deb | rpm | tar | image | sbom) ;;
-	*) echo "package: KINDS=$kind: want some of deb, rpm, tar, image and sbom" >&2 && exit 2 ;;
+	runtimes)
+		command -v apt-get >/dev/null || { echo "package: runtimes needs Debian: omit it from KINDS" >&2 && exit 2; }
+		;;
+	*) echo "package: KINDS=$kind: want some of deb, rpm, tar, image, runtimes and sbom" >&2 && exit 2 ;;
 	esac
 done
 
@@ -81,10 +84,15 @@ archive() { # ARCH
 	gzip -9nf "$out/$name.tar"
 }
 
-image() { # ARCH
+image() { # ARCH [VARIANT BASE]
 	"$go" run ./cmd/image -program "$tmp/$1/rubato" -license ../../LICENSE -licenses "$tmp/licenses.gz" -arch "$1" \
-		-tag "rubato:$(echo "$VERSION" | tr '~+' '--')" -version "$VERSION" -commit "${COMMIT%%,*}" \
-		-epoch "$SOURCE_DATE_EPOCH" -out "$out/rubato_${VERSION}_linux_$1.image.tar"
+		-tag "rubato:$(echo "$VERSION" | tr '~+' '--')${2:+-$2}" -version "$VERSION" -commit "${COMMIT%%,*}" \
+		-base "${3:-}" -epoch "$SOURCE_DATE_EPOCH" -out "$out/rubato_${VERSION}_linux_$1${2:+.$2}.image.tar"
+}
+
+runtimes() { # ARCH: the image with Python and Node.js
+	sh runtimes.sh "$1" "$tmp/debian"
+	image "$1" runtimes "$tmp/debian/$1.tar"
 }
 
 bill() { # ARCH: the bill of materials
@@ -99,6 +107,7 @@ for arch in $ARCHES; do
 		deb | rpm) system "$arch" "$kind" ;;
 		tar) archive "$arch" ;;
 		image) image "$arch" ;;
+		runtimes) runtimes "$arch" ;;
 		sbom) bill "$arch" ;;
 		esac
 	done

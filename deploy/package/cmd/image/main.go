@@ -1,5 +1,5 @@
-// Command image writes a container image with rubato, as a file for "docker load" and "podman load". The image has no
-// other program, and runs as a user without rights.
+// Command image writes a container image with rubato, as a file for "docker load" and "podman load". It runs as an
+// unprivileged user, and has no other program unless -base adds some.
 package main
 
 import (
@@ -22,13 +22,14 @@ import (
 const user = 65532
 
 type options struct {
-	program, license, licenses, arch, tag, version, commit, out string
+	base, program, license, licenses, arch, tag, version, commit, out string
 
 	epoch int64
 }
 
 func main() {
 	var o options
+	flag.StringVar(&o.base, "base", "", "tar archive for a layer below rubato's")
 	flag.StringVar(&o.program, "program", "", "the program rubato")
 	flag.StringVar(&o.license, "license", "", "its licence")
 	flag.StringVar(&o.licenses, "licenses", "", "the licences of what it contains")
@@ -60,7 +61,15 @@ func write(o options) error {
 	if err != nil {
 		return err
 	}
-	image, err := mutate.AppendLayers(empty.Image, content)
+	layers := []v1.Layer{content}
+	if o.base != "" {
+		base, err := tarball.LayerFromFile(o.base)
+		if err != nil {
+			return err
+		}
+		layers = []v1.Layer{base, content}
+	}
+	image, err := mutate.AppendLayers(empty.Image, layers...)
 	if err != nil {
 		return err
 	}
