@@ -70,7 +70,8 @@ integration: tools ## the other tests: chaos, upgrades, packages, Terraform, bro
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
 
 compat: ## tests with large outside software, which they install; not in CI (needs micromamba and root)
-	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' $(call tagged,compat)
+	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' $(filter-out ./test/kubernetes/,$(call tagged,compat))
+	$(TEST) -count=1 -tags compat ./test/kubernetes
 
 soak: ## the long forms of tests: many seeds, long simulations, measurements of live clusters
 	RUBATO_SOAK=1 RAPID_CHECKS=1000 $(GO) test -count=1 -timeout 3h $$(grep -rlE --include='*_test.go' 'internal/soaktest|pgregory.net/rapid' . | xargs -n1 dirname | sort -u)

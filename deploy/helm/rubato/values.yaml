@@ -1,0 +1,100 @@
+# First create the Secrets with "rubato init kubernetes". See docs/guides/kubernetes.md.
+
+# The image that you have pushed, such as registry.example.com/rubato:1.2.3-runtimes. Required.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Settings for all pods, by their flags' names: {log.format: json, models.callers: [alice]}.
+settings: {}
+
+shutdown:
+  # A gateway is unready at once, but accepts requests for this long, until Services have noticed.
+  delaySeconds: 5
+  # Running calls and open streams then have this long. A pod exits within 20 s more.
+  drainSeconds: 20
+
+# Three pods with NATS, etcd, a coordinator and a gateway each. They run no functions.
+servers:
+  # The streams' default limits add up to 15 GiB. The size cannot change with "helm upgrade".
+  storage: 32Gi
+  storageClassName: ""
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 2Gi}
+  # Gateways and pools also take the following values.
+  settings: {}
+  env: []
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  # By default, the pods prefer different hosts.
+  affinity: {}
+  priorityClassName: ""
+
+# Further gateways, without state. Each is also a standby scheduler.
+gateways:
+  replicas: 0
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+    limits: {memory: 2Gi}
+
+# Pools of nodes, by name. Each overrides poolDefaults. "default: null" removes this one.
+pools:
+  default: {replicas: 2}
+
+poolDefaults:
+  replicas: 1
+  # How functions are isolated: landlock, userNamespaces or privileged.
+  profile: landlock
+  # Hardware class of equally fast nodes. The default is the pool's name.
+  class: ""
+  # A label such as gpu-a100. Also request the device in resources.
+  accelerator: ""
+  tags: []
+  # A node has a slot for each CPU of its limit, and 75 % of its memory limit for sandboxes.
+  resources:
+    limits: {cpu: 2, memory: 4Gi}
+  # Limit of the local disk for code, images and cached objects.
+  storage: 20Gi
+  # Needs the metric rubato_node_utilization from a custom metrics adapter.
+  autoscaling:
+    enabled: false
+    minReplicas: 1
+    maxReplicas: 10
+    targetPercent: 60
+
+# Profiles on each host, for pools with the profile userNamespaces.
+userNamespaces:
+  # Where you have copied seccomp/rubato.json, below the kubelet's seccomp directory.
+  seccompProfile: rubato.json
+  # On hosts with AppArmor: a loaded profile that allows mounts.
+  appArmorProfile: ""
+
+# The gateways, over HTTPS on port 7070.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# At the hub: port 7422, to which edge sites connect.
+sites:
+  enabled: false
+  type: LoadBalancer
+  annotations: {}
+
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}
+  # The API's host name, such as rubato.example.com.
+  host: ""
+  # Functions get the host names NAME.DOMAIN.
+  domain: ""
+  # A Secret with a certificate for host and *.DOMAIN.
+  tlsSecretName: ""
+
+# For the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}

@@ -1,0 +1,105 @@
+//go:build compat
+
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// render returns the chart's manifests with these values.
+func (c *controlPlane) render(values string) (string, error) {
+	path, err := filepath.Abs(chart)
+	if err != nil {
+		return "", err
+	}
+	return c.try(values, fmt.Sprintf("helm template rubato %q --set image=rubato -f -", path))
+}
+
+const everything = `
+gateways: {replicas: 2}
+pools:
+  default: null
+  landlock: {autoscaling: {enabled: true}, tags: [ssd], settings: {log.format: json}}
+  userns: {profile: userNamespaces, replicas: 0}
+  privileged: {profile: privileged, accelerator: gpu-a100, resources: {limits: {nvidia.com/gpu: 1}}}
+userNamespaces: {appArmorProfile: rubato}
+sites: {enabled: true}
+ingress: {enabled: true, host: rubato.example.com, domain: fn.example.com, tlsSecretName: wildcard}
+`
+
+func TestCompatPodSecurity(t *testing.T) {
+	c := startControlPlane(t)
+	manifests, err := c.render(everything)
+	must(t, err)
+	_, err = c.try(manifests, "kubectl apply --dry-run=server --validate=strict -f -")
+	must(t, err)
+	levels := []string{"privileged", "baseline", "restricted"}
+	for _, level := range levels {
+		c.sh(fmt.Sprintf("kubectl create namespace %s; kubectl label namespace %[1]s %s=%[1]s", level,
+			"pod-security.kubernetes.io/enforce"))
+		eventually(t, "a service account", func() error {
+			return c.do(http.MethodGet, "/api/v1/namespaces/"+level+"/serviceaccounts/default", nil, nil)
+		})
+	}
+	strictest := map[string]string{
+		"rubato-server": "restricted", "rubato-gateway": "restricted", "rubato-node-landlock": "restricted",
+		"rubato-node-privileged": "privileged",
+		// Before 1.35, the feature gate allows procMount at both levels. From 1.35 on, this is "baseline".
+		"rubato-node-userns": "restricted",
+	}
+	for d := yaml.NewDecoder(strings.NewReader(manifests)); ; {
+		var workload struct {
+			Metadata struct{ Name string }
+			Spec     struct{ Template struct{ Spec object } }
+		}
+		if err := d.Decode(&workload); errors.Is(err, io.EOF) {
+			break
+		} else {
+			must(t, err)
+		}
+		name, spec := workload.Metadata.Name, workload.Spec.Template.Spec
+		if spec == nil {
+			continue
+		}
+		if name == "rubato-server" { // as the StatefulSet controller does
+			spec["volumes"] = append(spec["volumes"].([]any),
+				object{"name": "data", "persistentVolumeClaim": object{"claimName": "data"}})
+		}
+		for i, level := range levels {
+			var admitted struct{ Spec podSpec }
+			err := c.do(http.MethodPost, "/api/v1/namespaces/"+level+"/pods?dryRun=All",
+				object{"metadata": object{"name": name}, "spec": spec}, &admitted)
+			switch want := i <= slices.Index(levels, strictest[name]); {
+			case want && err != nil, !want && !strings.Contains(fmt.Sprint(err), "violates PodSecurity"):
+				t.Errorf("%s under %s: %v", name, level, err)
+			case want && len(admitted.Spec.Volumes) != 3:
+				t.Errorf("%s has got a service account token: %+v", name, admitted.Spec.Volumes)
+			}
+		}
+		delete(strictest, name)
+	}
+	if len(strictest) > 0 {
+		t.Errorf("not rendered: %v", strictest)
+	}
+
+	for values, want := range map[string]string{
+		"pools: {a: {profile: root}}": "profile", "pools: {A_B: {}}": "A_B", "servers: {replicas: 5}": "replicas",
+		"ingress: {enabled: true}": "set host, domain or both", "settings: {log: {level: debug}}": "log",
+	} {
+		if _, err := c.render(values); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want an error about %s", values, err, want)
+		}
+	}
+	if out, err := c.render("serviceMonitor: {enabled: true}"); !strings.Contains(out, "kind: ServiceMonitor") {
+		t.Errorf("no ServiceMonitor: %v", err)
+	}
+}
