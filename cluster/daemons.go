@@ -219,7 +219,7 @@ func (z *Zone) run(ctx context.Context) error {
 	go func() {
 		err := ops.Serve(gatewayCtx, z.ln, z.lingering(), z.limits)
 		if errors.Is(err, context.DeadlineExceeded) { // streams may never end by themselves
-			z.log.Warn("closing the requests that are still open after zone.drain_timeout")
+			z.log.Warn("closing the requests that are still open after zone.drain_timeout", "err", err)
 			err = nil
 		}
 		stopDaemon()

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/rubato-faas/rubato/api"
@@ -138,8 +139,10 @@ func scraped(ctx context.Context, t *testing.T) string {
 	defer down(t, cl)
 	deployWithS3(ctx, t, cl.GatewayURL("edge"))
 	w := httptest.NewRecorder()
-	promhttp.HandlerFor(cl.Globals[0].Metrics(), promhttp.HandlerOpts{}).
-		ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	for _, daemon := range []prometheus.Gatherer{cl.Globals[0].Metrics(), cl.Nodes[0].Metrics()} {
+		promhttp.HandlerFor(daemon, promhttp.HandlerOpts{}).
+			ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	}
 	text := w.Body.String()
 	for _, path := range []string{"/metrics", "/v1/metrics"} {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, cl.GatewayURL("edge")+path, nil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -171,6 +172,8 @@ func TestDoorWaitsAsLongAsItIsTold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var log strings.Builder
+	z.log = slog.New(slog.NewTextHandler(&log, nil))
 	running, let := make(chan struct{}), make(chan struct{})
 	z.handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(running); <-let })
 	ctx, stop := context.WithCancel(s.ctx)
@@ -182,8 +185,8 @@ func TestDoorWaitsAsLongAsItIsTold(t *testing.T) {
 	}()
 	<-running
 	stop()
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "still ran after 50ms") {
-		t.Errorf("stopped with %v", err)
+	if err := <-ended; err != nil || !strings.Contains(log.String(), "still ran after 50ms") {
+		t.Errorf("stopped with %v, and logged %q", err, &log)
 	}
 	close(let)
 	<-asked

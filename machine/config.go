@@ -80,6 +80,8 @@ const (
 	RoleNode      = "node"
 )
 
+const defaultAddress = "127.0.0.1"
+
 // FirstTenant is the tenant of the token that `rubato init` makes.
 const FirstTenant = "main"
 
@@ -192,6 +194,7 @@ func (c *Config) Derive(file string) error {
 // the same files.
 func (c *Config) place(file string) (pooled bool, err error) {
 	dir := filepath.Dir(file) // "." without a file
+	pooled = c.Name == "" && c.Address == "" && len(c.Servers) > 0
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -199,8 +202,7 @@ func (c *Config) place(file string) (pooled bool, err error) {
 		}
 		c.Name = c.nameOn(host)
 	}
-	pooled = c.Address == "" && len(c.Servers) > 0 && !c.Serves()
-	c.Address = cmp.Or(c.Address, c.Servers[c.Name], "127.0.0.1")
+	c.Address = cmp.Or(c.Address, c.Servers[c.Name], defaultAddress)
 	c.Files, c.Dir = cmp.Or(c.Files, dir), cmp.Or(c.Dir, filepath.Join(dir, "data"))
 	if c.Listen == "" {
 		if c.Listen = c.Address; net.ParseIP(c.Address) == nil {
@@ -216,7 +218,7 @@ func (c *Config) place(file string) (pooled bool, err error) {
 	if c.MemoryMB == 0 {
 		c.MemoryMB = memoryMB() * 3 / 4
 	}
-	return pooled, nil
+	return pooled && !c.Serves(), nil
 }
 
 // Validate reports all errors at once.

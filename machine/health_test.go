@@ -70,7 +70,9 @@ func TestPoolsOfNodesAndGateways(t *testing.T) {
 		own := ports(t)
 		values["name"], values["listen"] = "one-of-"+pool, "127.0.0.1"
 		values["ports.gateway"], values["ports.node_http"] = own["ports.gateway"], own["ports.node_http"]
-		if m := start(t, filepath.Join(dir, pool, "site.yaml"), values); !m.cfg.Node.Ephemeral {
+		file := filepath.Join(dir, pool, "site.yaml")
+		start(t, file, values)
+		if cfg, _ := load(file, nil); !cfg.Node.Ephemeral {
 			t.Errorf("%s does not count as a pool", pool)
 		}
 		await("/readyz", "200 ok")

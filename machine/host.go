@@ -17,9 +17,9 @@ import (
 // nameOn returns the default name of this machine on a host.
 func (c *Config) nameOn(host string) string {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
-	if c.Address != "" || len(c.Servers) == 0 { // its state and its NATS user are bound to the name
-		name, _, _ := strings.Cut(host, ".")
-		return name
+	short, _, _ := strings.Cut(host, ".")
+	if c.Address != "" || len(c.Servers) == 0 || c.Servers[short] == defaultAddress {
+		return short // its state and its NATS user are bound to this name
 	}
 	// Machines that share their files must differ in their names.
 	name := strings.ReplaceAll(host, ".", "-")

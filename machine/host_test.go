@@ -20,6 +20,7 @@ func TestDefaultNames(t *testing.T) {
 		{pool, "a.other.example", "a-other-example"},
 		{pool, "a", "a"},
 		{&Config{Servers: servers, Address: "10.0.0.1"}, "a.example.org", "a"},
+		{&Config{Servers: map[string]string{"a": "127.0.0.1"}}, "a.example.org", "a"},
 		{&Config{}, "laptop.local", "laptop"},
 	} {
 		if got := c.cfg.nameOn(c.host); got != c.want {

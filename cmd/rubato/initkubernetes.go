@@ -34,7 +34,7 @@ prints the Secrets with the current tokens. Running pods load certificates and t
 
 Keep the cluster directory private, and back it up: it has the keys that sign.`,
 		Example: "  rubato init kubernetes --create-namespace | kubectl apply --server-side -f -\n" +
-			"  rubato init kubernetes --site shop | kubectl --context shop apply --server-side -f -",
+			"  rubato init kubernetes --site shop | kubectl apply --server-side -f -",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
 			if console.IsTerminal(cmd.OutOrStdout()) {
