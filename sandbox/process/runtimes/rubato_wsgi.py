@@ -5,6 +5,7 @@ import http.server
 import io
 import os
 import re
+import selectors
 import signal
 import socket
 import socketserver
@@ -243,6 +244,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         """Rubato records the calls, so the log is the application's."""
 
 
+def block_sigterm() -> None:
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+
+
+def unblock_sigterm() -> None:
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+
+
 class Server(socketserver.ThreadingTCPServer):
     """Listens on a port. Create it in the main thread."""
     allow_reuse_address = daemon_threads = True
@@ -257,8 +266,14 @@ class Server(socketserver.ThreadingTCPServer):
         self.changed = threading.Condition()
         self.stopping = False
         signal.signal(signal.SIGTERM, self.stop)
-        # A process that the application forks shares the socket, and must not shut it down.
+        # Only the main thread runs that handler, and it does not wake up if another thread receives the signal.
+        self.signaled, self.notify = socket.socketpair()
+        self.notify.setblocking(False)
+        signal.set_wakeup_fd(self.notify.fileno())
+        # A process that the application forks shares the socket, and must not shut it down. Until its handler is
+        # reset, SIGTERM stays blocked, or it would be lost.
         os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+        os.register_at_fork(before=block_sigterm, after_in_parent=unblock_sigterm, after_in_child=unblock_sigterm)
 
     def stop(self, *_: object) -> None:
         if not self.stopping:
@@ -272,8 +287,14 @@ class Server(socketserver.ThreadingTCPServer):
 
     def run(self) -> None:
         """Serves until SIGTERM, and then until the running requests are complete."""
-        while not self.stopping:
-            self.handle_request()
+        with selectors.PollSelector() as selector:
+            selector.register(self.socket, selectors.EVENT_READ)
+            selector.register(self.signaled, selectors.EVENT_READ)
+            while not self.stopping:
+                if all(key.fileobj is self.socket for key, _ in selector.select()):
+                    self.handle_request()
+                else:
+                    self.signaled.recv(64)
         with self.changed:
             self.changed.wait_for(lambda: self.running == 0)
 

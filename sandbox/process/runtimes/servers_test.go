@@ -167,6 +167,25 @@ func TestBodiesStreamBothWays(t *testing.T) {
 	})
 }
 
+// The kernel may deliver a signal to any thread, but Python handles it only in the main one.
+func TestWSGIServerStopsIfAnotherThreadGetsTheSignal(t *testing.T) {
+	t.Parallel()
+	s := start(t, "python3", "wsgi.app")
+	c := s.dial(t)
+	c.send("POST /echo", "ab", "Content-Length: 2")
+	_, err := io.ReadAll(c.head(http.MethodPost).Body)
+	must(t, err)
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", s.Process.Pid))
+	must(t, err)
+	for _, thread := range threads {
+		if id, _ := strconv.Atoi(thread.Name()); id != s.Process.Pid {
+			_ = syscall.Tgkill(s.Process.Pid, id, syscall.SIGTERM) // it may have exited
+		}
+	}
+	defer time.AfterFunc(patience, func() { _ = s.Process.Kill() }).Stop()
+	must(t, s.Wait())
+}
+
 func TestBrokenBodiesDoNotLookComplete(t *testing.T) {
 	forEachServer(t, func(t *testing.T, s *server) {
 		c := s.dial(t)
