@@ -78,6 +78,6 @@ func TestIntegrationFromTheOverviewToTheCause(t *testing.T) {
 		await click(/^Nodes$/);
 		(await until(() => /slow/.test(document.querySelector("tbody tr")?.innerText) &&
 			document.querySelector("tbody tr"))).click();
-		await until(() => document.querySelector("h1").innerText === "`+slowNode+`" &&
+		await until(() => document.querySelector("h1")?.innerText === "`+slowNode+`" &&
 			/times as long[^]*Sandboxes[^]*uneven[^]*Recent calls[^]*succeeded/.test(text()));`)
 }

@@ -182,8 +182,10 @@ func TestWSGIServerStopsIfAnotherThreadGetsTheSignal(t *testing.T) {
 			_ = syscall.Tgkill(s.Process.Pid, id, syscall.SIGTERM) // it may have exited
 		}
 	}
-	defer time.AfterFunc(patience, func() { _ = s.Process.Kill() }).Stop()
-	must(t, s.Wait())
+	hung := time.AfterFunc(patience, func() { _ = s.Process.Kill() })
+	if err := s.Wait(); !hung.Stop() { // a second thread's signal may end it during its exit
+		t.Errorf("it has ignored the signal: %v", err)
+	}
 }
 
 func TestBrokenBodiesDoNotLookComplete(t *testing.T) {
