@@ -39,10 +39,12 @@ type kubelet struct {
 	*controlPlane
 	root   string // for the image, volumes and runc's state
 	config v1.Config
-	serial atomic.Int32
 	// ips has the latest address of each pod, by name. killed has the names of pods whose death the test has caused.
 	ips, killed sync.Map
 }
+
+// podSerial numbers the pods of all tests, since the kernel removes a pod's network devices only some time after it.
+var podSerial atomic.Int32
 
 func imageFile() string {
 	return os.Getenv(cacheVariable) + "/build/package/rubato_1.0.0_linux_" + runtime.GOARCH + ".runtimes.image.tar"
@@ -102,7 +104,7 @@ func (k *kubelet) runPod(wanted context.Context, p *pod) error {
 	if err := k.do(http.MethodPost, p.path()+"/binding", binding, nil); err != nil {
 		return err
 	}
-	c, err := k.start(p, int(k.serial.Add(1)))
+	c, err := k.start(p, int(podSerial.Add(1)))
 	defer c.remove()
 	if err != nil {
 		return err
