@@ -9,29 +9,25 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/zonesched/activity"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // activityInterval is how often a gateway's calls are reported to the zone's schedulers.
 const activityInterval = time.Second
 
-// activity serves the queries whose argument is JSON.
-func (q *queries) activity(ctx context.Context, kind, arg string) (any, error) {
-	var f activity.Filter
-	var call admin.CallRef
-	into := any(&f)
-	if kind == "log" {
-		into = &call
+// withJSON serves a query whose argument is JSON.
+func withJSON[A, R any](ctx context.Context, arg string, serve func(context.Context, A) (R, error)) (any, error) {
+	var a A
+	if err := json.Unmarshal([]byte(arg), &a); err != nil {
+		return nil, fmt.Errorf("%w: argument of the query: %w", api.ErrInvalid, err)
 	}
-	if err := json.Unmarshal([]byte(arg), into); err != nil {
-		return nil, fmt.Errorf("%w: query %s: %w", api.ErrInvalid, kind, err)
-	}
-	switch kind {
-	case "log":
-		return q.admin.PullCallLog(ctx, call)
-	case "activity":
-		return q.admin.Activity.Tallies(f.Scope), nil
-	}
+	return serve(ctx, a)
+}
+
+func (q *queries) tallies(_ context.Context, scope activity.Scope) (activity.Tallies, error) {
+	return q.admin.Activity.Tallies(scope), nil
+}
+
+func (q *queries) search(ctx context.Context, f activity.Filter) (activity.Calls, error) {
 	type recent struct {
 		calls []wire.CallSummary
 		since time.Time
@@ -42,7 +38,7 @@ func (q *queries) activity(ctx context.Context, kind, arg string) (any, error) {
 		return r
 	})
 	if err != nil {
-		return nil, err
+		return activity.Calls{}, err
 	}
 	return q.admin.Activity.Search(&f, r.calls, r.since), nil
 }

@@ -65,8 +65,12 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.nodes(ctx, arg)
 	case "node":
 		return q.node(ctx, arg)
-	case "activity", "search", "log":
-		return q.activity(ctx, kind, arg)
+	case "activity":
+		return withJSON(ctx, arg, q.tallies)
+	case "search":
+		return withJSON(ctx, arg, q.search)
+	case "log":
+		return withJSON(ctx, arg, q.admin.PullCallLog)
 	case "drain", "undrain":
 		return q.drain(ctx, arg, kind == "undrain")
 	case "printers":
