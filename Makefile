@@ -69,7 +69,7 @@ integration: tools ## the other tests: chaos, upgrades, packages, Terraform, bro
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' $(filter-out ./test/chaos/,$(call tagged,integration))
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
 
-compat: ## tests with large outside software, which they install; not in CI (needs micromamba and root)
+compat: ## tests with large outside software, which they install; not in CI (needs micromamba, and root on Debian)
 	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' $(filter-out ./test/kubernetes/,$(call tagged,compat))
 	$(TEST) -count=1 -tags compat ./test/kubernetes
 
