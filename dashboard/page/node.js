@@ -82,5 +82,6 @@ const columns = [
   {name: "Function", value: idOf, show: box => box.function.includes("@") ? functionLink(idOf(box)) : box.function},
   {name: "Busy", value: box => box.busy, num: true},
   {name: "Idle", value: box => box.idle, num: true},
-  {name: "Memory limit", value: box => box.memory_mb, num: true, show: box => memory(box.memory_mb)},
+  {name: "Memory", value: box => box.memory_mb, num: true, title: "What the scheduler counts for one sandbox",
+    show: box => memory(box.memory_mb)},
 ];

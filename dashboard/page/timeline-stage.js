@@ -17,6 +17,7 @@ const watched = 5 * 60_000;
 const mostBehind = 3000;
 
 const still = matchMedia("(prefers-reduced-motion: reduce)");
+const dark = matchMedia("(prefers-color-scheme: dark)");
 const uses = ["pointermove", "pointerdown", "keydown"];
 
 export class Stage {
@@ -34,6 +35,7 @@ export class Stage {
   #names = "";
   #used = performance.now();
   #use = () => { this.#used = performance.now(); };
+  #redraw = () => this.draw();
   #stands = null; // the right edge of a live picture that steps
 
   /**
@@ -52,13 +54,15 @@ export class Stage {
       onwheel: e => this.#wheel(e),
     }, this.canvas);
     this.element = el("div", {class: "line"}, this.labels, this.window);
-    this.watch = new ResizeObserver(() => this.draw());
+    this.watch = new ResizeObserver(this.#redraw);
+    dark.addEventListener("change", this.#redraw);
     this.watch.observe(this.window);
     for (const event of uses) addEventListener(event, this.#use);
   }
 
   close() {
     this.watch.disconnect();
+    dark.removeEventListener("change", this.#redraw);
     this.#motion?.cancel();
     for (const event of uses) removeEventListener(event, this.#use);
   }
