@@ -211,7 +211,7 @@ func TestIntegrationTimelineWithLess(t *testing.T) {
 func TestIntegrationTimelineComputes(t *testing.T) {
 	t.Parallel()
 	got := visit(t, &zone{}, "timeline", `
-		const {merge, newZone, takeNodes, keepMs} = await import("./timeline-data.js");
+		const {failed, merge, newZone, takeNodes, keepMs} = await import("./timeline-data.js");
 		const {Lanes, pieces, rowsOf, stack, ticks} = await import("./timeline-rows.js");
 		const faults = [];
 		const same = (what, got, want) => {
@@ -243,6 +243,9 @@ func TestIntegrationTimelineComputes(t *testing.T) {
 		same("another leader counts anew", [zone.next, zone.events.map(e => e.text)], [0, ["new leader: s2"]]);
 		take(keepMs + 250, 2, [], "s2 2");
 		same("old calls are forgotten", zone.calls.size, 0);
+		const web = newZone("w");
+		merge(web, {now: at(9), calls: [404, 500].map(http_status => call(http_status, 0, 1, 2, {http_status}))});
+		same("HTTP 500 is a failure", [...web.calls.values()].map(failed), [false, true]);
 		takeNodes(zone, [{name: "n1", state: "live", slots: 2, running: 5, slower: 1.4}]);
 		same("a slow node with many calls",
 			rowsOf([zone], new Set()).slice(-1).map(row => [row.state, row.lanes]), [["slow", 7]]);

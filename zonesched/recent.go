@@ -10,9 +10,13 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
-// Recent appends a tenant's calls (with "", those of all) to out: the oldest ones in progress, and the completed ones
-// that still have a record. It has all calls that completed after since. A forwarded call is listed by the zone that
-// received it first.
+// requeuedTimeout is how long a call that went back to the asynchronous queue is listed as waiting. The queue
+// redelivers it sooner, unless it was canceled or waits for a concurrency limit.
+const requeuedTimeout = 2 * time.Minute
+
+// Recent appends a tenant's calls (with "", those of all) to out: the oldest ones in progress, and then the completed
+// ones that still have a record, newest first. It has all calls that completed after since. A call that arrived several
+// times has several entries. A forwarded call is listed by the zone that received it first.
 func (z *Zone) Recent(now time.Time, tenant string, out []wire.CallSummary) (_ []wire.CallSummary, since time.Time) {
 	open, _ := z.openCalls(tenant)
 	for _, c := range open {
@@ -27,17 +31,29 @@ func (z *Zone) Recent(now time.Time, tenant string, out []wire.CallSummary) (_ [
 	oldest := now
 	ends, _ := z.records.Latest(0, timelineLook, func(d *record.Decision) {
 		oldest = d.Arrived.Add(duration(d.TotalMs))
-		if d.From == "" && (tenant == "" || d.Tenant() == tenant) {
-			out = append(out, wire.CallSummary{
-				ID: d.ID, Tenant: d.Tenant(), Function: d.Function, Model: d.Model, UnixMs: oldest.UnixMilli(),
-				DurationMs: d.TotalMs, Status: activity.StatusOf(d.Code, d.Kind == api.DecisionRefused.String()),
-				Code: d.Code, Message: d.Message, Zone: cmp.Or(d.Timing.Zone, z.cfg.Zone), Node: d.Timing.Node,
-				Cold: d.Timing.Cold(), Late: d.Timing.Missed, Async: d.Async,
-			})
+		stale := d.Requeued && now.Sub(oldest) > requeuedTimeout
+		if d.From == "" && (tenant == "" || d.Tenant() == tenant) && !stale {
+			out = append(out, z.summaryOf(d, oldest))
 		}
 	})
 	if ends <= uint64(min(timelineLook, z.cfg.Records)) { // none was overwritten
 		oldest = now.Add(-z.term.LedFor(now))
 	}
 	return out, oldest
+}
+
+func (z *Zone) summaryOf(d *record.Decision, completed time.Time) wire.CallSummary {
+	c := wire.CallSummary{
+		ID: d.ID, Tenant: d.Tenant(), Function: d.Function, Model: d.Model, UnixMs: completed.UnixMilli(),
+		DurationMs: d.TotalMs, Status: activity.StatusOf(d.Code, d.Kind == api.DecisionRefused.String()),
+		Code: d.Code, HTTPStatus: d.HTTPStatus, Message: d.Message, Zone: cmp.Or(d.Timing.Zone, z.cfg.Zone),
+		Node: d.Timing.Node, Cold: d.Timing.Cold(), Late: d.Timing.Missed, Async: d.Async,
+	}
+	switch {
+	case d.Requeued:
+		c.Status = wire.CallWaiting
+	case d.HTTPStatus >= 500:
+		c.Status = wire.CallFailed
+	}
+	return c
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
@@ -66,6 +67,13 @@ func (z *Zone) recordEnd(now time.Time, c *call, a *wire.Answer) {
 	}
 	d.Ended, d.Code, d.Timing, d.TotalMs = true, a.Code, a.Timing, ms(now.Sub(c.arrived))
 	d.Message = record.Brief(a.Message)
+	if a.HTTP != nil {
+		d.HTTPStatus = a.HTTP.Status
+	}
+	if c.inv.Async {
+		disposition, _ := callers.DispositionOf(a, false, false)
+		d.Requeued = disposition != callers.Final
+	}
 	if c.run.node != nil || c.state == callForwarded {
 		d.Started = c.run.at
 	}

@@ -50,6 +50,8 @@ type TimelineCall struct {
 	Message   string  `json:"message,omitempty"`
 	Late      bool    `json:"late"` // it missed its deadline
 	Async     bool    `json:"async"`
+	// HTTPStatus is as in record.Decision.
+	HTTPStatus int `json:"http_status,omitempty"`
 }
 
 // Timeline returns the calls that ended from the since-th end on (0: the last ones), and those that wait or run. With a
@@ -141,7 +143,7 @@ func endedCall(d *record.Decision) TimelineCall {
 		Started: shown(d.Started), Ended: shown(d.Arrived.Add(duration(d.TotalMs))), Node: d.Timing.Node,
 		Delayed: d.Kind == api.DecisionDelayed.String(), From: d.From, FetchMs: d.Timing.FetchMs, InitMs: d.Timing.InitMs,
 		RunMs: d.Timing.RunMs, Code: cmp.Or(string(d.Code), "ok"), Message: d.Message, Late: d.Timing.Missed, Async: d.Async,
-		Model: d.Model,
+		Model: d.Model, HTTPStatus: d.HTTPStatus,
 	}
 	if d.ExecMs > 0 {
 		t.Start = d.Timing.Start.StartType()

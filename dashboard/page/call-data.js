@@ -11,6 +11,7 @@ const bestOf = d => d.candidates?.[d.best], freeOf = d => d.candidates?.[d.now];
  * @returns {string}
  */
 export function sentence(d, ms) {
+  if (d.requeued) return "It is back in the queue, and will be retried.";
   const best = bestOf(d), free = freeOf(d), t = d.timing;
   const waited = t.queue_ms + t.delay_ms;
   const took = !d.ended ? "" : d.code ? ` It failed after ${ms(d.total_ms)}.` : ` It took ${ms(d.total_ms)}.`;

@@ -20,6 +20,7 @@
  * @property {number} starting ms that it fetched its data and started its sandbox
  * @property {string} [code] "ok" or an error's
  * @property {string} [message]
+ * @property {number} [status] of a web server's response
  * @property {boolean} late
  * @property {boolean} async
  */
@@ -69,7 +70,7 @@ export function merge(zone, answer) {
       arrived: Date.parse(given.arrived), started: time(given.started), ended: time(given.ended),
       node: given.node, start: given.start, delayed: given.delayed, forwarded: given.forwarded, from: given.from,
       starting: (given.fetch_ms ?? 0) + (given.init_ms ?? 0), late: given.late, async: given.async,
-      code: given.code, message: given.message,
+      code: given.code, message: given.message, status: given.http_status,
     });
     zone.calls.set(call.id, call);
     const waited = (call.started ?? now) - call.arrived;
@@ -143,12 +144,12 @@ export function tell(call, ms) {
       (call.starting >= 1 ? ` of ${ms(call.starting)}` : ""));
   }
   if (call.late) words.push("missed deadline");
-  if (failed(call)) words.push(`failed: ${call.message || call.code}`);
+  if (failed(call)) words.push(`failed: ${call.status >= 500 ? `HTTP ${call.status}` : call.message || call.code}`);
   return words.join(" · ");
 }
 
 /** @param {Call} call @returns {boolean} */
-export const failed = call => call.state === "ended" && call.code !== "ok" && call.code !== "";
+export const failed = call => call.state === "ended" && (call.code !== "ok" && call.code !== "" || call.status >= 500);
 
 /**
  * Takes in an answer to GET /v1/nodes, or null if there is none: then the nodes are those that had calls.

@@ -2401,6 +2401,7 @@ components:
         message:
           type: string
           description: 'The first 200 bytes of the error. Functions control it: never render it as HTML.'
+        http_status: {type: integer, description: Of a web server's response.}
         late: {type: boolean, description: It missed its deadline.}
         async: {type: boolean}
     CallPage:
@@ -2491,6 +2492,8 @@ components:
         ended: {type: boolean}
         code: {type: string, description: 'The error code, or empty.'}
         message: {type: string}
+        http_status: {type: integer, description: Of a web server's response.}
+        requeued: {type: boolean, description: The error is not final. The call went back to the asynchronous queue.}
         started: {type: string, format: date-time, description: 'When it got its last slot, or was forwarded.'}
         exec_ms: {type: number}
         total_ms: {type: number}

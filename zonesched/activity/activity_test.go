@@ -106,7 +106,7 @@ func TestSearch(t *testing.T) {
 	report(t, h, now, call("http500", "a/f", wire.CallFailed, 50), call("other", "b/f", wire.CallRejected, 0))
 	recent := []wire.CallSummary{
 		call("http500", "a/f", wire.CallSucceeded, 50), call("fine", "a/g", wire.CallSucceeded, 900),
-		call("long", "a/g", wire.CallRunning, 6e5),
+		call("long", "a/g", wire.CallRunning, 6e5), call("fine", "a/g", wire.CallRejected, 0), // an earlier arrival
 	}
 	recent[0].UnixMs, recent[1].UnixMs, recent[1].Node, recent[1].Async = now.UnixMilli(), now.UnixMilli(), "n1", true
 	for want, f := range map[string]Filter{

@@ -128,7 +128,7 @@ func (h *History) Tallies(now time.Time, scope Scope) Tallies {
 }
 
 // Search returns the calls that match a filter: the failures here, and those of recent, which are the leader's records
-// from recentSinceMs on.
+// from recentSinceMs on. Of several records of a call, the first one counts.
 func (h *History) Search(now time.Time, f *Filter, recent []wire.CallSummary, recentSinceMs int64) Calls {
 	from := RangeStart(now, f.Minutes)
 	out := Calls{SinceMs: max(from, recentSinceMs), FailuresSinceMs: max(from, h.startMs)}
@@ -146,10 +146,11 @@ func (h *History) Search(now time.Time, f *Filter, recent []wire.CallSummary, re
 			}
 		}
 	}
-	for i := range recent { // the leader takes an HTTP 500 for a success, so the gateway's record counts
+	for i := range recent { // the gateway's record counts, since the leader does not see every failure
 		if !known[recent[i].ID] && f.matches(&recent[i], from) {
 			out.Calls = append(out.Calls, recent[i])
 		}
+		known[recent[i].ID] = true
 	}
 	out.Sort(f.Limit)
 	return out

@@ -276,6 +276,9 @@ func (d *Decision) explainEnd(t *text) {
 	if d.Code != api.CodeOK {
 		how = "failed (" + string(d.Code) + ")"
 	}
+	if d.Requeued {
+		how = "went back to the queue (" + string(d.Code) + ")"
+	}
 	if m.Missed {
 		missed = ", past its deadline"
 	}

@@ -120,8 +120,10 @@ type Decision struct {
 	Final        string      `json:"final"`          // clause of the last decision
 	Ended        bool        `json:"ended"`
 	Code         api.Code    `json:"code"`
-	Message      string      `json:"message,omitempty"` // of its error, at most MaxMessage bytes
-	Started      time.Time   `json:"started,omitzero"`  // when it got its last slot, or went to another zone
+	Message      string      `json:"message,omitempty"`     // of its error, at most MaxMessage bytes
+	HTTPStatus   int         `json:"http_status,omitempty"` // of a web server's response, unless the request was streamed
+	Requeued     bool        `json:"requeued,omitempty"`    // Code is not final: the call went back to the asynchronous queue
+	Started      time.Time   `json:"started,omitzero"`      // when it got its last slot, or went to another zone
 	ExecMs       float64     `json:"exec_ms"`
 	TotalMs      float64     `json:"total_ms"`
 	Start        string      `json:"start,omitempty"` // state of the sandbox when the call started, if it ran
