@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,12 +15,8 @@ import (
 )
 
 // render returns the chart's manifests with these values.
-func (c *controlPlane) render(values string) (string, error) {
-	path, err := filepath.Abs(chart)
-	if err != nil {
-		return "", err
-	}
-	return c.try(values, fmt.Sprintf("helm template rubato %q --set image=rubato -f -", path))
+func render(values string) (string, error) {
+	return run(values, nil, "helm", "template", "rubato", chart, "--namespace=default", "--set=image=rubato", "-f", "-")
 }
 
 const everything = `
@@ -36,9 +31,23 @@ sites: {enabled: true}
 ingress: {enabled: true, host: rubato.example.com, domain: fn.example.com, tlsSecretName: wildcard}
 `
 
+// Only the level that admits the profile userNamespaces depends on the version.
 func TestCompatPodSecurity(t *testing.T) {
-	c := startControlPlane(t)
-	manifests, err := c.render(everything)
+	t.Run("1.35", func(t *testing.T) {
+		checkAdmission(t, startControlPlane(t, "kube-apiserver-1.35"), "baseline")
+	})
+	t.Run("1.34", func(t *testing.T) {
+		checkAdmission(t, startControlPlane(t, "kube-apiserver"), "privileged")
+	})
+	t.Run("1.34 with the feature gate", func(t *testing.T) {
+		const gate = "--feature-gates=UserNamespacesPodSecurityStandards=true"
+		checkAdmission(t, startControlPlane(t, "kube-apiserver", gate), "restricted")
+	})
+}
+
+// checkAdmission checks that each pod is admitted up to its strictest level, and rejected at stricter ones.
+func checkAdmission(t *testing.T, c *controlPlane, userNamespacesLevel string) {
+	manifests, err := render(everything)
 	must(t, err)
 	_, err = c.try(manifests, "kubectl apply --dry-run=server --validate=strict -f -")
 	must(t, err)
@@ -52,9 +61,7 @@ func TestCompatPodSecurity(t *testing.T) {
 	}
 	strictest := map[string]string{
 		"rubato-server": "restricted", "rubato-gateway": "restricted", "rubato-node-landlock": "restricted",
-		"rubato-node-privileged": "privileged",
-		// Before 1.35, the feature gate allows procMount at both levels. From 1.35 on, this is "baseline".
-		"rubato-node-userns": "restricted",
+		"rubato-node-userns": userNamespacesLevel, "rubato-node-privileged": "privileged",
 	}
 	for d := yaml.NewDecoder(strings.NewReader(manifests)); ; {
 		var workload struct {
@@ -90,16 +97,21 @@ func TestCompatPodSecurity(t *testing.T) {
 	if len(strictest) > 0 {
 		t.Errorf("not rendered: %v", strictest)
 	}
+}
 
+func TestCompatValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"pools: {a: {profile: root}}": "profile", "pools: {A_B: {}}": "A_B", "servers: {replicas: 5}": "replicas",
 		"ingress: {enabled: true}": "set host, domain or both", "settings: {log: {level: debug}}": "log",
 	} {
-		if _, err := c.render(values); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := render(values); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want an error about %s", values, err, want)
 		}
 	}
-	if out, err := c.render("serviceMonitor: {enabled: true}"); !strings.Contains(out, "kind: ServiceMonitor") {
+	if out, err := render("serviceMonitor: {enabled: true}"); !strings.Contains(out, "kind: ServiceMonitor") {
 		t.Errorf("no ServiceMonitor: %v", err)
+	}
+	if out, err := render("pools: {default: {replicas: 0}}"); !strings.Contains(out, "replicas: 0") {
+		t.Errorf("a pool cannot be empty: %v", err)
 	}
 }

@@ -29,7 +29,7 @@ type controlPlane struct {
 	http *http.Client
 }
 
-func startControlPlane(t *testing.T) *controlPlane {
+func startControlPlane(t *testing.T, apiServer string, flags ...string) *controlPlane {
 	t.Helper()
 	c := &controlPlane{t: t, dir: t.TempDir()}
 	c.env = []string{"KUBECONFIG=" + filepath.Join(c.dir, "kubeconfig"), "HOME=" + c.dir}
@@ -45,11 +45,11 @@ func startControlPlane(t *testing.T) *controlPlane {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cert)
 	c.http = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
-	c.daemon("kube-apiserver", "--etcd-servers="+etcdtest.Start(t), "--bind-address="+hostIP,
+	c.daemon(apiServer, append(flags, "--etcd-servers="+etcdtest.Start(t), "--bind-address="+hostIP,
 		"--advertise-address="+hostIP, "--tls-cert-file=api.pem", "--tls-private-key-file=api.key",
 		"--token-auth-file=tokens.csv", "--service-account-issuer=test", "--service-account-key-file=api.pem",
 		"--service-account-signing-key-file=api.key", "--service-cluster-ip-range=10.96.0.0/16", "--allow-privileged",
-		"--feature-gates=UserNamespacesPodSecurityStandards=true")
+	)...)
 	eventually(t, "the API server is ready", func() error { return c.do(http.MethodGet, "/readyz", nil, nil) })
 	c.daemon("kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0",
 		"--controllers=deployment,replicaset,statefulset,endpointslice,serviceaccount,disruption")

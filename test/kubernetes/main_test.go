@@ -47,6 +47,7 @@ func prepareAndEnter() error {
 	prepare := exec.Command("sh", "-ec", `
 		[ -x "$0/bin/runc" ] || micromamba create -qy -p "$0" -c conda-forge kubernetes-server=1.34.3 \
 			kubernetes-client=1.34.3 kubernetes-helm=4.2.0 runc=1.4.1
+		[ -x "$0/bin/kube-apiserver-1.35" ] || ./apiserver.sh 1.35.4 "$0/bin/kube-apiserver-1.35"
 		make -sC ../.. package BIN="$0/build" KINDS=runtimes ARCHES="$1" VERSION=1.0.0`, cache, runtime.GOARCH)
 	if out, err := prepare.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)

@@ -33,7 +33,7 @@ type release struct {
 
 func install(t *testing.T, values string) *release {
 	t.Helper()
-	c := startControlPlane(t)
+	c := startControlPlane(t, "kube-apiserver")
 	c.serveDNS()
 	r := &release{kubelet: c.startKubelet()}
 	here, err := os.Getwd()
