@@ -88,7 +88,9 @@ type system struct {
 	procs map[string]*proc
 	// compilesGo: nodes compile WASM modules of Go. With the race detector, each would take half a minute.
 	compilesGo bool
-	released   map[string]string // by daemon: the program rubato of an earlier release, which runs it
+	// keepsLeaders: a stall of a busy host causes no failover, so the scheduler that starts first stays the leader.
+	keepsLeaders bool
+	released     map[string]string // by daemon: the program rubato of an earlier release, which runs it
 }
 
 // domain is the domain of the functions' host names.
@@ -218,14 +220,18 @@ func (s *system) globals(n int) {
 
 // zone starts a scheduler and returns the address of its gateway.
 func (s *system) zone(zone, tier, name string) string {
-	addr, hostNames := freePort(s.t), "  domain: "+domain+"\n"
+	addr, hostNames, ttl, timeout := freePort(s.t), "  domain: "+domain+"\n", "", ""
 	if s.released[name] != "" {
 		hostNames = ""
 	}
+	if s.keepsLeaders {
+		ttl, timeout = "  ttl: 30s\n", "  leader_timeout: 30s\n"
+	}
 	s.start(name, progtest.Program(s.t, "cmd/zone"),
-		fmt.Sprintf("nats:\n  urls: [%q]\netcd:\n  endpoints: [%q]\nhttp:\n  listen: %s\ngateway:\n  auth: \"off\"\n%s"+
-			"zone:\n  zone: %s\n  tier: %s\n  region: r1\n  name: %s\n  dir: %s\n  model_every: 1s\n",
-			s.sub.NATSURL, s.etcd, addr, hostNames, zone, tier, name, filepath.Join(s.dir, name)))
+		fmt.Sprintf("nats:\n  urls: [%q]\netcd:\n  endpoints: [%q]\n%s"+
+			"http:\n  listen: %s\ngateway:\n  auth: \"off\"\n%s"+
+			"zone:\n  zone: %s\n  tier: %s\n  region: r1\n  name: %s\n  dir: %s\n  model_every: 1s\n%s",
+			s.sub.NATSURL, s.etcd, ttl, addr, hostNames, zone, tier, name, filepath.Join(s.dir, name), timeout))
 	return addr
 }
 

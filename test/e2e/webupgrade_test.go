@@ -26,6 +26,7 @@ func TestIntegrationWebCallsDuringAnUpgrade(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSystem(t)
+			s.keepsLeaders = true
 			for _, daemon := range c.old {
 				s.released[daemon] = progtest.Release(t, "1a12ec2b")
 			}
