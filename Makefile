@@ -37,7 +37,8 @@ RACE ?=
 # These compute much and have hardly any goroutines. They never run under the race detector, which would make them ten
 # times slower. The scripts of cmd/rubato run the goroutines of sim and bench under it.
 COMPUTING = ./sim/... ./lab/disasters ./bench ./learner ./zonesched ./lab/experiments ./nodeagent ./api/... \
-	./coordinator ./coordinator/catalog ./internal/lint ./zonesched/baseline ./zonesched/breaker ./zonesched/policy
+	./coordinator ./coordinator/catalog ./internal/lint ./zonesched/activity ./zonesched/baseline ./zonesched/breaker \
+	./zonesched/policy
 # These take longest, so they start first.
 SLOW = ./test/e2e ./cmd/rubato ./backup ./cluster/... ./machine ./sandbox/...
 # Most other tests wait for processes and timers, so more of them run at once than there are cores. Under the race

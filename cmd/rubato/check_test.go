@@ -11,14 +11,12 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
 func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	if _, err := buildFunction(dir, "server"); err != nil {
-		t.Fatal(err)
-	}
+	shop := progtest.Zip(t, "server", progtest.Function(t, "cmd/rubato/testdata/server"))
 	expect := func(code int, want string, args ...string) {
 		t.Helper()
 		if out, errs, got := asTenant(t, "check", args...); got != code || !strings.Contains(out+errs, want) ||
@@ -27,7 +25,8 @@ func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
 		}
 	}
 	// The versions differ only in a variable, so that nothing but their settings tells their sandboxes apart.
-	deploy := []string{"deploy", "shop", dir, "--command", `test "$OK" || { echo no database; exit 1; }; exec ./server`}
+	const command = `test "$OK" || { echo no database; exit 1; }; exec ./server`
+	deploy := []string{"deploy", "shop", shop, "--command", command}
 	expect(3, "output of the new version:\nno database\n", deploy...)
 	expect(1, "no function", "functions", "shop")
 	expect(0, "shop      1", append(deploy, "--env", "OK=1")...)
@@ -56,7 +55,7 @@ func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
 	expect(3, "was not deployed, because it did not start on node", append(deploy, "--env", "OK=")...)
 	expect(0, "shop      2", append(deploy, "--env", "OK=2")...)
 	// As gunicorn does if its workers cannot load the application.
-	expect(3, "exited right after it had begun to listen", "deploy", "shop", dir, "--command", "./server --exit")
+	expect(3, "exited right after it had begun to listen", "deploy", "shop", shop, "--command", "./server --exit")
 	stop()
 	caller.Wait()
 	expect(0, "shop      3", "rollback", "shop")

@@ -1,17 +1,12 @@
 package e2e
 
 import (
-	"archive/zip"
 	"bufio"
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -33,7 +28,8 @@ func webProgram(t *testing.T) string {
 // deployWeb deploys testdata/web, and waits until it responds at each gateway.
 func deployWeb(t *testing.T, gateways []string, flags ...string) {
 	t.Helper()
-	args := []string{"deploy", "web", webPackage(t), "--command", "./server", "--memory", "256"}
+	server := progtest.Zip(t, "server", webProgram(t))
+	args := []string{"deploy", "web", server, "--command", "./server", "--memory", "256"}
 	rubato(t, gateways[0], append(args, flags...)...)
 	for _, g := range gateways {
 		until(t, "serving at "+g, func() error {
@@ -41,27 +37,6 @@ func deployWeb(t *testing.T, gateways []string, flags ...string) {
 			return err
 		})
 	}
-}
-
-// webPackage returns a zip with the server. It is not compressed, which takes 8 s with the race detector.
-func webPackage(t *testing.T) string {
-	t.Helper()
-	program, err := os.ReadFile(webProgram(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var packed bytes.Buffer
-	z, header := zip.NewWriter(&packed), &zip.FileHeader{Name: "server", Method: zip.Store}
-	header.SetMode(0o755)
-	w, err := z.CreateHeader(header)
-	if err == nil {
-		_, err = w.Write(program)
-	}
-	file := filepath.Join(t.TempDir(), "web.zip")
-	if err := errors.Join(err, z.Close(), os.WriteFile(file, packed.Bytes(), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }
 
 // visitor calls a web server at an address, whatever the host of a URL is.
