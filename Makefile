@@ -57,7 +57,7 @@ test: ## the tests that need only Go, with real NATS, etcd, raft and functions (
 ifeq ($(RACE),)
 	$(TEST) $(SLOW) $(COMPUTING) ./...
 else
-	$(TEST) $(COMPUTING)
+	GOGC=400 $(TEST) $(COMPUTING)
 	$(TEST) $(RACE) $$($(GO) list $(SLOW) ./... | grep -vxF "$$($(GO) list $(COMPUTING))")
 endif
 
@@ -141,12 +141,11 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (30 minutes; 
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-# Linters and experiments only compute, so they get the CPU time that the tests leave while they wait.
-ci: tools ## what CI runs
-	$(GO) build ./...
-	@mkdir -p $(BIN)
-	nice -n 19 $(MAKE) lint experiments-short >$(BIN)/background.log 2>&1 & \
-	$(MAKE) test integration demo-short RACE=-race TEST_FLAGS='-shuffle=on -vet=off'; tests=$$?; \
+# The demo and many tests wait. The CPU time that they leave goes to compiling for later tests, linters and experiments.
+ci: tools build ## what CI runs
+	nice -n 19 sh -c '$(GO) list -race -export ./cmd/rubato >/dev/null && $(MAKE) lint experiments-short' \
+		>$(BIN)/background.log 2>&1 & \
+	$(MAKE) demo-short test integration RACE=-race TEST_FLAGS='-shuffle=on -vet=off'; tests=$$?; \
 	wait $$!; background=$$?; cat $(BIN)/background.log; [ $$tests = 0 ] && [ $$background = 0 ]
 
 package: ## .deb, .rpm, .tar.gz and container images into bin/package/, for example VERSION=1.2.3 ARCHES=amd64
