@@ -16,7 +16,7 @@ var releases = []string{"c1c5be32", "1a12ec2b"}
 func TestIntegrationRollingUpgrade(t *testing.T) {
 	for name, order := range map[string][]int{"leader first": {0, 1, 2}, "leader last": {1, 2, 0}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			// Not in parallel: with the race detector, two such clusters overload two slow cores.
 			c := newCluster(t, options{release: releases[len(releases)-1], site: true})
 			l := startLoad(c, 40*time.Millisecond, time.Minute)
 			if err := upgradeMachines(c, l, order); err != nil {
