@@ -138,6 +138,8 @@ func (e *election) handOver(ctx context.Context) {
 	for started := time.Now(); e.leader.Mine(); {
 		resign, retry := e.askStandby(ctx).Resigns(time.Since(started))
 		if resign {
+			// Nodes ignore acknowledgements of an earlier term. If this fails, they resend to the next leader.
+			_ = e.sched.Wait(ctx, e.sched.outbox.flushAcks)
 			e.resign()
 		}
 		if !retry || !tasks.Sleep(ctx, takeover.AskAgain) {

@@ -1,12 +1,14 @@
 package zoned
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/takeover"
 )
 
@@ -35,6 +37,36 @@ func TestStoppingLeaderHandsOver(t *testing.T) {
 		lead.wait()
 		if n := len(w.ran()); n != 5 {
 			t.Errorf("%d dispatches, want 5", n)
+		}
+	})
+}
+
+// A leader acknowledges completions before it resigns, because nodes ignore an earlier leader. Otherwise a node that
+// stops with its zone would wait for its whole drain timeout.
+func TestStoppingLeaderAcknowledgesInItsTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
+		lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
+		w := b.worker("n1", 2, lead, follow)
+		acks := make(chan *wire.Ack, 4)
+		w.on(wire.SubjectNode("z", "n1", "ack"), func(m *messaging.Msg) {
+			a := &wire.Ack{}
+			b.must(wire.Decode(m.Data, a))
+			acks <- a
+		})
+		b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
+		term := lead.leader.Load().Epoch
+		w.holdAll()
+		b.ask(b.ctx, follow, invocation("runs")) // keeps the leader from exiting at once
+		ended := b.ask(b.ctx, lead, invocation("ended"))
+		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		w.finish("ended")
+		b.answer(ended)
+		lead.stop()
+		b.until("an acknowledgement", func() bool { return len(acks) > 0 })
+		if a := <-acks; a.Epoch != term || !slices.Equal(a.IDs, []string{"ended"}) {
+			t.Errorf("acknowledgement %+v, want one of epoch %v", a, term)
 		}
 	})
 }
