@@ -13,19 +13,15 @@ import (
 var releases = []string{"c1c5be32", "1a12ec2b"}
 
 // Three machines are upgraded from the last release under load. No call with a key fails, and no call runs twice.
+// With the leader first, each release leads the other once. make chaos tries all orders.
 func TestIntegrationRollingUpgrade(t *testing.T) {
-	for name, order := range map[string][]int{"leader first": {0, 1, 2}, "leader last": {1, 2, 0}} {
-		t.Run(name, func(t *testing.T) {
-			// Not in parallel: with the race detector, two such clusters overload two slow cores.
-			c := newCluster(t, options{release: releases[len(releases)-1], site: true})
-			l := startLoad(c, 40*time.Millisecond, time.Minute)
-			if err := upgradeMachines(c, l, order); err != nil {
-				t.Error(err)
-			}
-			if v := finish(t, l); v.keyed == 0 || v.late > 0 {
-				t.Errorf("%d of %d calls with a key failed", v.late, v.keyed)
-			}
-		})
+	c := newCluster(t, options{release: releases[len(releases)-1], site: true})
+	l := startLoad(c, 40*time.Millisecond, time.Minute)
+	if err := upgradeMachines(c, l, []int{0, 1, 2}); err != nil {
+		t.Error(err)
+	}
+	if v := finish(t, l); v.keyed == 0 || v.late > 0 {
+		t.Errorf("%d of %d calls with a key failed", v.late, v.keyed)
 	}
 }
 
