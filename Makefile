@@ -37,8 +37,8 @@ RACE ?=
 # These compute much and have hardly any goroutines. They never run under the race detector, which would make them ten
 # times slower. The scripts of cmd/rubato run the goroutines of sim and bench under it.
 COMPUTING = ./sim/... ./lab/disasters ./bench ./learner ./zonesched ./lab/experiments ./nodeagent ./api/... \
-	./coordinator ./coordinator/catalog ./internal/lint ./zonesched/activity ./zonesched/baseline ./zonesched/breaker \
-	./zonesched/policy
+	./coordinator ./coordinator/catalog ./internal/conf ./internal/lint ./zonesched/activity ./zonesched/baseline \
+	./zonesched/breaker ./zonesched/policy
 # These take longest, so they start first.
 SLOW = ./test/e2e ./cmd/rubato ./backup ./cluster/... ./machine ./sandbox/...
 # Most other tests wait for processes and timers, so more of them run at once than there are cores. Under the race
@@ -64,10 +64,12 @@ endif
 race: ## make test with the race detector
 	$(MAKE) test RACE=-race
 
-# Chaos tests run alone: after a failover, nodes have only half a second to report their calls.
+# Chaos tests run alone: after a failover, nodes have only half a second to report their calls. Of the
+# others, test/install takes longest, so it starts first.
 integration: tools ## the other tests: chaos, upgrades, packages, Terraform, browser, npm (as root; see CONTRIBUTING.md)
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/chaos
-	$(TEST) $(RACE) -tags integration -run '^TestIntegration' $(filter-out ./test/chaos/,$(call tagged,integration))
+	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/install/ \
+		$(filter-out ./test/chaos/ ./test/install/,$(call tagged,integration))
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
 
 compat: ## tests with large outside software, which they install; not in CI (needs micromamba, and root on Debian)
@@ -92,6 +94,8 @@ $(TOOLS)/installed: .ci/install-tools
 	sh $< $(TOOLS)
 	touch $@
 
+# A shared cache would report findings under the paths of another clone, where //nolint comments are not found.
+lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/.cache/lint
 lint: tools law ## golangci-lint, the checks of the code, and the checks of Python and JavaScript
 	GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run
 	for module in deploy/package deploy/terraform/aws-schema; do \
