@@ -65,7 +65,8 @@ type stream struct {
 	id            string
 	body          sandbox.Stream
 	web           bool
-	timeout       time.Duration // without progress
+	secrets       map[string]string // to mask in its error
+	timeout       time.Duration     // without progress
 	cancel        context.CancelCauseFunc
 	pulls, pushes window
 
@@ -84,7 +85,7 @@ func (all *streams) open(m *wire.Run, ev *nodeagent.Event, body sandbox.Stream,
 	cancel context.CancelCauseFunc) *stream {
 	s := &stream{
 		id: m.Call.ID, body: body, web: m.Fn.Web != nil, timeout: max(m.Fn.Timeout, minProgressTimeout), cancel: cancel,
-		started: time.Now().Add(-ev.Took), hasHead: m.Call.HTTP == nil || ev.HTTP != nil,
+		started: time.Now().Add(-ev.Took), hasHead: m.Call.HTTP == nil || ev.HTTP != nil, secrets: m.Secrets,
 	}
 	s.pulls.init(all.conn)
 	s.pushes.init(all.conn)
@@ -123,7 +124,7 @@ func (s *stream) serve(ctx context.Context, isIdle bool, idle func(nodeagent.Eve
 	s.last.End = true
 	if err := context.Cause(ctx); !errors.Is(err, errComplete) {
 		ev.Outcome, ev.Code = classify(err)
-		ev.Err = err.Error()
+		ev.Err = newMask(s.secrets).text(err.Error())
 		s.last.Err, s.last.Code = ev.Err, ev.Code
 	}
 	return ev
