@@ -26,20 +26,56 @@ func TestEnvironmentFiles(t *testing.T) {
 			t.Errorf("%q: %q, %v", same, env, err)
 		}
 	}
-	// Comments behind values are those of docker compose.
-	commented := "A=5 # days\nB=\"abc\" # from the \"vault\"\nC=a#b\nD=\"x # y\"\nE= # none\n" +
-		"F='it's' \t# odd\nG=#1\nH=\"a\nI=\"a\"b\n"
-	want = map[string]string{
-		"A": "5", "B": "abc", "C": "a#b", "D": "x # y", "E": "", "F": "it's", "G": "#1", "H": `"a`, "I": `"a"b`,
-	}
-	if env, err := read(commented); err != nil || !maps.Equal(env, want) {
-		t.Errorf("with comments: %q, %v, want %q", env, err, want)
-	}
 	for bad, why := range map[string]string{
-		"CITY=Z\xfcrich\n": "not valid UTF-8", "\xff\xfeA\x00=\x00": "not valid UTF-8", "A=1\r\n\r\nB\r\n": "line 3",
+		"CITY=Z\xfcrich\n": "not valid UTF-8", "\xff\xfeA\x00=\x00": "not valid UTF-8", "A\x00=\x00": "not valid UTF-8",
+		"A=1\r\n\r\nsecret\r\n": "line 3: want", "A='1\n2'\n=secret": "line 3: want",
+		"A=1\nB=\"secret\nC=2\n": "line 2: the value has no closing quote",
+		"A=\"secret\nB=\"2\"\n":  "line 1: the value has no closing quote",
 	} {
-		if env, err := read(bad); err == nil || !strings.Contains(err.Error(), why) {
+		if env, err := read(bad); err == nil || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %q, %v", bad, env, err)
 		}
 	}
+}
+
+// envValues are files that set only A.
+var envValues = map[string]string{
+	// As in Docker Compose.
+	"A=5 # days": "5", `A="abc" # from the "vault"`: "abc", "A=a#b": "a#b", `A="x # y"`: "x # y", "A=#1": "#1",
+	"A = 'x'#y": "x", "A: a=b": "a=b", "A:1": "1", `A="1" A=2`: "2", `A=a\nb`: `a\nb`,
+	"A=\"host=db\r\n# user\r\n\r\nB=2 \"": "host=db\n# user\n\nB=2 ",
+	"A='1\n2'":                            "1\n2",
+	`A="{\"a\": 1}\n\t\\n\$\d\0101"`:      "{\"a\": 1}\n\t\\n$\\dA",
+	`A='it\'s \n \\'`:                     `it's \n \\`,
+	// Compose would expand these.
+	"A=$HOME": "$HOME", `A="${B:-1} $$"`: "${B:-1} $$",
+	// Compose would keep these comments.
+	"A= # none": "", "A=1\t# one": "1",
+	// Compose cannot read these.
+	"A='it's' \t# odd": "it's", `A="{"a": 1}"`: `{"a": 1}`, `A="a"b`: `"a"b`, `A='C:\new\'`: `C:\new\`,
+}
+
+func TestEnvironmentValues(t *testing.T) {
+	for text, want := range envValues {
+		env := map[string]string{}
+		err := parseEnvFile(text+"\nLog:Level='x'", env)
+		if err != nil || !maps.Equal(env, map[string]string{"A": want, "Log:Level": "x"}) {
+			t.Errorf("%q: %q, %v, want %q", text, env, err, want)
+		}
+	}
+}
+
+// No text makes the parser panic, and any text survives as a quoted value.
+func FuzzEnvFile(f *testing.F) {
+	for text := range envValues {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		env := map[string]string{}
+		_ = parseEnvFile(text, env)
+		quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\r", `\r`).Replace(text)
+		if err := parseEnvFile(`A="`+quoted+`"`, env); err != nil || env["A"] != text {
+			t.Errorf("%q: %q, %v", text, env["A"], err)
+		}
+	})
 }

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +32,8 @@ the version they started with. The runtime is detected from the content:
   --image           a web server or Lambda function in a container image
 
 A new version inherits every setting that you do not specify, and --env and --env-file add to its environment.
-Detected settings are detected again. With --reset, nothing is inherited.
+Detected settings are detected again. An inherited --handler or --command that does not apply to the new code is
+dropped. With --reset, nothing is inherited.
 
 An update of an existing function, and any web server, is first started on a node and receives no calls until
 it is ready. If it fails to start, or no node can run it, the deployment fails and the previous version keeps
@@ -62,9 +61,12 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"--timeout applies to this command; use --run-timeout to set the function's timeout")
 			}
-			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				return deploy(ctx, cmd, g, c, o)
-			})
+			attempt := func(ctx context.Context, c *client.Client) error { return deploy(ctx, cmd, g, c, o) }
+			err := g.withClient(cmd, attempt)
+			if errors.Is(err, api.ErrFunction) && o.dropInherited(cmd, a, o.inapplicable()) {
+				return g.withClient(cmd, attempt)
+			}
+			return err
 		},
 	}
 	fl, f := cmd.Flags(), &o.named
@@ -143,7 +145,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			`from the nodes' setting s3_stores ("": none)`)
 	fl.StringArrayVar(&o.environ, "env", nil, "environment variable, as NAME=VALUE (repeatable)")
 	fl.StringArrayVar(&o.envFiles, "env-file", nil,
-		"file of NAME=VALUE lines; # after a space starts a comment (repeatable; -: standard input)")
+		"file of variables in the format of Docker Compose, but $ is literal (repeatable; -: standard input)")
 	fl.StringArrayVar(&o.secrets.args, "secret", nil,
 		`environment variable with a secret from "rubato secret set", as VARIABLE=NAME, or as NAME if both are equal `+
 			`(repeatable; VARIABLE=: remove it; "": remove all)`)
@@ -176,13 +178,9 @@ func (o *deployOptions) prepare(cmd *cobra.Command, g *globals, a []string) erro
 	if err := o.repeatNamed(cmd, g, a); err != nil {
 		return err
 	}
-	o.noteGiven(cmd)
-	o.named.Runtime, o.named.Env, o.named.Sites = api.Runtime(o.runtime), env, filled(o.named.Sites)
+	o.named.Env, o.named.Sites = env, filled(o.named.Sites)
 	o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
-	if o.content, err = o.artifact(cmd, a); err != nil {
-		return o.withRepeated(err)
-	}
-	return nil
+	return o.readCode(cmd, a)
 }
 
 // close releases what prepare has opened.
@@ -214,11 +212,7 @@ type deployOptions struct {
 	content       []byte   // of the artifact
 	layerContents [][]byte // of layers
 
-	// See named.go.
-	namedBefore []string // the list of the previous version
-	repeated    []string // flags that were set because of it, with their values
-	given       []string // names of all flags that have a value
-	overridden  []string // entries for variables
+	inheritance
 }
 
 // settings copies the value of each flag to a function.
@@ -281,66 +275,6 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 	return f
 }
 
-// environment reads NAME=VALUE from files, then from arguments. A later value replaces an earlier one.
-func environment(stdin io.Reader, files, args []string) (map[string]string, error) {
-	env := map[string]string{}
-	for _, path := range files {
-		b, err := readFile(stdin, path, maxTextBytes)
-		if err != nil {
-			return nil, fmt.Errorf("read --env-file: %w", err)
-		}
-		if !utf8.Valid(b) {
-			return nil, usage("--env-file %s: not valid UTF-8: save the file as UTF-8", path)
-		}
-		n := 0
-		text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(b), "\ufeff"))
-		for line := range strings.SplitSeq(text, "\n") {
-			n++
-			if t := strings.TrimSpace(line); t == "" || t[0] == '#' {
-				continue
-			}
-			k, v, ok := strings.Cut(line, "=")
-			if k = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(k), "export ")); !ok || k == "" {
-				// Do not print the line: it may be a secret.
-				return nil, usage("--env-file %s, line %d: want NAME=VALUE, a # comment or an empty line",
-					path, n)
-			}
-			env[k] = settingValue(v)
-		}
-	}
-	for _, kv := range args {
-		k, v, ok := strings.Cut(kv, "=")
-		if !ok {
-			return nil, usage("--env %q: want NAME=VALUE", kv)
-		}
-		env[k] = v
-	}
-	return env, nil
-}
-
-// settingValue returns the value in the rest of a line after "=", as shells and docker compose read it: without quotes
-// around it, and without a comment. A comment begins with # after a space.
-func settingValue(rest string) string {
-	v := strings.TrimSpace(rest)
-	if v != "" && (v[0] == '"' || v[0] == '\'') {
-		for i := 1; i < len(v); i++ {
-			if v[i] == v[0] && strings.TrimSpace(beforeComment(v[i+1:])) == "" {
-				return v[1:i]
-			}
-		}
-	}
-	return strings.TrimSpace(beforeComment(rest))
-}
-
-func beforeComment(s string) string {
-	for i := 1; i < len(s); i++ {
-		if s[i] == '#' && (s[i-1] == ' ' || s[i-1] == '\t') {
-			return s[:i]
-		}
-	}
-	return s
-}
-
 func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, o *deployOptions) error {
 	f := o.named
 	before, err := c.Function(ctx, f.Name)
@@ -357,6 +291,7 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 			f.Arch = o.named.Arch // of the flag or of the content
 		}
 	}
+	o.reportDropped(cmd, &f)
 	f.App = before.App // also with --reset: it is no setting
 	if err := o.finish(cmd, &f); err != nil {
 		return err

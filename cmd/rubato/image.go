@@ -25,11 +25,13 @@ func (o *deployOptions) openImage(cmd *cobra.Command, fnName string) ([]byte, er
 		return nil, usage("conflicting flags: --handler and --web=false are for Lambda images; --web, --command and " +
 			"--port are for web servers")
 	}
-	i, err := image.Open(cmd.Context(), o.image, cmp.Or(f.Arch, runtime.GOARCH), cmd.InOrStdin())
-	if err != nil {
-		return nil, err
+	var err error
+	if o.picture == nil { // standard input can be read only once
+		if o.picture, err = image.Open(cmd.Context(), o.image, cmp.Or(f.Arch, runtime.GOARCH), cmd.InOrStdin()); err != nil {
+			return nil, err
+		}
 	}
-	o.picture = i
+	i := new(*o.picture) // SetHandler changes it
 	if err := checkImage(i, o.command); err != nil {
 		return nil, usage("image %s: %v", o.image, err)
 	}

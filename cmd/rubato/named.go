@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -16,10 +17,23 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/pack"
 )
 
 // Some settings are detected from a package or an image, unless a flag names them. A version lists those that were
 // named (api.Extras.Named). The next deployment repeats their flags, and detects the others again.
+// It drops them if they do not apply to the new code, but only if it would fail otherwise: detection can be wrong,
+// which is why they were named.
+
+// inheritance is the part of deployOptions that deals with those settings.
+type inheritance struct {
+	namedBefore []string          // the list of the previous version
+	repeated    map[string]string // flags that were set because of it, with their values
+	dropped     map[string]string // those that were cleared again
+	given       []string          // names of all flags that have a value
+	overridden  []string          // entries for variables
+	undetected  client.Function   // the settings before detection
+}
 
 // detectable returns the values that f has for these flags. A flag that does not apply to f is missing.
 func detectable(f *client.Function) map[string]string {
@@ -53,13 +67,103 @@ func (o *deployOptions) namedFlags(f *client.Function) []string {
 	return named
 }
 
-// noteGiven remembers the flags that have a value, before detection fills in others.
-func (o *deployOptions) noteGiven(cmd *cobra.Command) {
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if f.Value.String() != f.DefValue || f.Name == "web" { // --web=false is a choice, too
+// readCode reads or packs the code, and detects the settings that no flag names.
+func (o *deployOptions) readCode(cmd *cobra.Command, a []string) error {
+	o.undetected = o.named
+	err := o.detect(cmd, a)
+	if err == nil || errors.Is(err, errUsage) && o.dropInherited(cmd, a, startFlags) {
+		return nil
+	}
+	return o.withRepeated(err)
+}
+
+func (o *deployOptions) detect(cmd *cobra.Command, a []string) (err error) {
+	o.given, o.overridden, o.layerContents = nil, nil, nil
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && (f.Value.String() != f.DefValue || f.Name == "web") { // --web=false is a choice, too
 			o.given = append(o.given, f.Name)
 		}
 	})
+	o.named.Runtime, o.named.Env = api.Runtime(o.runtime), maps.Clone(o.named.Env)
+	o.content, err = o.artifact(cmd, a)
+	return err
+}
+
+// startFlags say together how code starts. If one was meant for other code, so were the others.
+var startFlags = []string{"command", "handler", "port", "runtime", "web"}
+
+// dropInherited clears those of flags that were inherited, and reads the code again. It reports whether there were
+// any, and the code can be deployed without them.
+func (o *deployOptions) dropInherited(cmd *cobra.Command, a, flags []string) bool {
+	o.named, o.dropped = o.undetected, map[string]string{}
+	for _, name := range flags {
+		if value, ok := o.repeated[name]; ok {
+			f := cmd.Flags().Lookup(name)
+			_ = f.Value.Set(f.DefValue) // a default is valid
+			f.Changed, o.dropped[name] = false, value
+		}
+	}
+	if len(o.dropped) == 0 || o.detect(cmd, a) != nil {
+		return false
+	}
+	maps.DeleteFunc(o.repeated, func(name, _ string) bool { return slices.Contains(flags, name) })
+	return true
+}
+
+// inapplicable returns the inherited flags that the code contradicts, after it has failed to start. There are none if
+// the code merely has a bug.
+func (o *deployOptions) inapplicable() []string {
+	if o.picture != nil {
+		return o.inapplicableToImage()
+	}
+	var flags []string
+	if arch := pack.ArchIn(o.content); arch != "" && arch != o.named.Arch {
+		flags = []string{"arch"}
+	}
+	if pack.LacksHandler(o.content, o.repeated["handler"]) || pack.NamesIn(o.content).Lack(o.repeated["command"]) {
+		flags = append(flags, startFlags...)
+	}
+	return flags
+}
+
+func (o *deployOptions) inapplicableToImage() []string {
+	if command := o.repeated["command"]; command != "" {
+		names := pack.Names{}
+		if o.picture.Files(names.Add) == nil && (names.Lack(command) || names.LackProgram(command)) {
+			return startFlags
+		}
+		return nil
+	}
+	if o.picture.Lambda() == (o.named.Web != nil) {
+		return startFlags
+	}
+	if port, _, _ := o.picture.Port(); port != 0 && !o.picture.Exposes(o.port) {
+		return []string{"port"}
+	}
+	return nil
+}
+
+// reportDropped prints the inherited settings that the new version f has lost.
+func (o *deployOptions) reportDropped(cmd *cobra.Command, f *client.Function) {
+	// A bootstrap does not say whether it is a web server, so it stays one, even with a command that was detected.
+	if o.named.Web == nil && f.Web != nil && pack.NamesIn(o.content).Lack(f.Web.Command) {
+		o.dropped = map[string]string{"command": f.Web.Command}
+		f.Web.Command = ""
+	}
+	now := detectable(f)
+	maps.DeleteFunc(o.dropped, func(name, value string) bool { return now[name] == value })
+	if len(o.dropped) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "dropped inherited settings that do not apply to the new code:",
+			formatFlags(o.dropped))
+	}
+}
+
+func formatFlags(flags map[string]string) string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(flags)) {
+		all = append(all, fmt.Sprintf("--%s=%q", name, flags[name]))
+	}
+	return strings.Join(all, " ")
 }
 
 // repeatNamed sets the flags that were named for the previous version, unless the command contradicts them or deploys
@@ -79,7 +183,7 @@ func (o *deployOptions) repeatNamed(cmd *cobra.Command, g *globals, a []string) 
 	if err != nil || before.Package != kind {
 		return err
 	}
-	o.namedBefore = before.Named
+	o.namedBefore, o.repeated = before.Named, map[string]string{}
 	if kind == api.PackageImage && before.Web != nil && before.Web.Command != "" { // it is never detected
 		o.namedBefore = append(o.namedBefore, "command")
 	}
@@ -100,7 +204,7 @@ func (o *deployOptions) repeatNamed(cmd *cobra.Command, g *globals, a []string) 
 		if err := cmd.Flags().Set(name, value); err != nil {
 			return err
 		}
-		o.repeated = append(o.repeated, fmt.Sprintf("--%s=%q", name, value))
+		o.repeated[name] = value
 	}
 	return nil
 }
@@ -142,5 +246,5 @@ func (o *deployOptions) withRepeated(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w\ninherited from the previous version: %s (clear a setting with an empty value or --reset)",
-		err, strings.Join(o.repeated, " "))
+		err, formatFlags(o.repeated))
 }

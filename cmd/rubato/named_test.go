@@ -147,9 +147,60 @@ func TestRedeployDetectsAgainWhatWasNotNamed(t *testing.T) {
 	if f := deployUnchecked(t, "again", filepath.Join(dir, "python"), "--handler=app.other"); f.Web != nil {
 		t.Errorf("a handler is a web server: %+v", f.Web)
 	}
-	_, errs, code := asTenant(t, "named", "deploy", "again", filepath.Join(dir, "web"))
+	_, errs, code := asTenant(t, "named", "deploy", "again", filepath.Join(dir, "vars.env"))
 	if code == 0 || !strings.Contains(errs, `inherited from the previous version: --handler="app.other"`) {
 		t.Errorf("exit code %d, want an error that names the kept flag: %s", code, errs)
+	}
+}
+
+// A script that deploys other code under the same name need not clear the flags of the previous deployment.
+func TestRedeployDropsWhatDoesNotApply(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	const server = "require('http').createServer((_, r) => r.end()).listen(process.env.PORT)\n"
+	writeSources(t, dir, map[string]string{
+		"python/app.py":  "def handler(event, context): pass\n",
+		"node/index.js":  "exports.handler = async () => {}\n",
+		"buggy/app.py":   "def handler(event, context): pass\ndef run(event, context): pass\nraise Exception()\n",
+		"crash/prod.js":  "process.exit(1)\n",
+		"crash/dev.js":   server,
+		"crash/Procfile": "web: node dev.js\n",
+		"star/app.py":    "from lib import *\ndef handler(event, context): pass\n",
+		"star/lib.py":    "def run(event, context): pass\n",
+		"web/Procfile":   "web: node prod.js\n",
+		"boot/bootstrap": "#!/bin/sh\n",
+		"first/app.py":   "",
+		"first/Procfile": "web: ./detected\n",
+	})
+	for i, c := range []struct {
+		first, second string
+		code          int
+		dropped       string
+	}{
+		{"first --handler=app.run", "node", 0, `--handler="app.run"`},
+		{"python --runtime=python3", "node", 0, `--runtime="python3"`},
+		{"first --handler=app.run", "python", 0, `--handler="app.run"`},
+		{"first --web --handler=app.wsgi", "node", 0, `--handler="app.wsgi" --web="true"`},
+		{"first --command=./prod.js", "python", 0, `--command="./prod.js"`},
+		{"web", "boot --no-check", 0, `--command="node prod.js"`},
+		{"first --handler=app.run", "star", 0, ""},
+		{"first --handler=app.run", "buggy", 3, ""},
+		{"first --command=node\tprod.js", "crash", 3, ""},
+		{"python --runtime=python3", "node --handler=app.run", 2, ""},
+	} {
+		t.Run(c.first+", "+c.second, func(t *testing.T) {
+			args := func(line string) []string {
+				words := strings.Split(line, " ")
+				return append([]string{"dropped" + strconv.Itoa(i), filepath.Join(dir, words[0])}, words[1:]...)
+			}
+			deployUnchecked(t, args(c.first)...)
+			defer asTenant(t, "named", "delete", args(c.first)[0])
+			_, errs, code := asTenant(t, "named", append([]string{"deploy"}, args(c.second)...)...)
+			_, dropped, _ := strings.Cut(errs, "do not apply to the new code: ")
+			if dropped, _, _ = strings.Cut(dropped, "\n"); code != c.code || dropped != c.dropped {
+				t.Errorf("exit code %d, want %d and to drop %q:\n%s", code, c.code, c.dropped, errs)
+			}
+		})
 	}
 }
 

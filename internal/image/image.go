@@ -3,13 +3,17 @@
 package image
 
 import (
+	"archive/tar"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"github.com/rubato-faas/rubato/internal/decompress"
 )
 
 // Image is what is stored of a container image.
@@ -52,6 +56,38 @@ func (i *Image) Close() error {
 		return nil
 	}
 	return i.archive.Close()
+}
+
+// Files calls visit with the path of each file in each layer, including those that a higher layer deletes.
+func (i *Image) Files(visit func(path string)) error {
+	for _, l := range i.Layers {
+		if err := l.files(visit); err != nil {
+			return fmt.Errorf("layer %s: %w", l.Digest, err)
+		}
+	}
+	return nil
+}
+
+func (l Layer) files(visit func(path string)) error {
+	compressed, err := l.Open()
+	if err != nil {
+		return err
+	}
+	defer compressed.Close()
+	plain, err := decompress.NewReader(compressed)
+	if err != nil {
+		return err
+	}
+	defer plain.Close()
+	for r := tar.NewReader(plain); ; {
+		h, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		visit(h.Name)
+	}
 }
 
 func newImage(config []byte, layers []Layer) (*Image, error) {

@@ -75,17 +75,10 @@ func (i *Image) Port() (port int, reason string, err error) {
 	if value, ok := i.env("PORT"); ok && parsePort(value) != 0 {
 		return parsePort(value), "from the image's PORT variable", nil
 	}
-	var exposed []int
-	for p := range i.settings.ExposedPorts {
-		if n := parsePort(strings.TrimSuffix(strings.ToLower(p), "/tcp")); n != 0 {
-			exposed = append(exposed, n)
-		}
-	}
+	exposed := i.exposed()
 	if len(exposed) == 0 {
 		return 0, "", nil
 	}
-	slices.Sort(exposed)
-	exposed = slices.Compact(exposed)
 	reason = "the image exposes " + strings.ReplaceAll(strings.Trim(fmt.Sprint(exposed), "[]"), " ", ", ")
 	for _, fits := range []func(int) bool{
 		func(p int) bool { return p == 80 },
@@ -97,6 +90,23 @@ func (i *Image) Port() (port int, reason string, err error) {
 		}
 	}
 	return 0, "", errors.New(reason + ": select the plain HTTP port with --port")
+}
+
+// Exposes reports whether the image names a TCP port, with EXPOSE or in its PORT variable.
+func (i *Image) Exposes(port int) bool {
+	value, _ := i.env("PORT")
+	return parsePort(value) == port || slices.Contains(i.exposed(), port)
+}
+
+// exposed returns the TCP ports of EXPOSE in ascending order.
+func (i *Image) exposed() (ports []int) {
+	for p := range i.settings.ExposedPorts {
+		if n := parsePort(strings.TrimSuffix(strings.ToLower(p), "/tcp")); n != 0 {
+			ports = append(ports, n)
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
 }
 
 // parsePort returns 0 if s is no port.

@@ -172,17 +172,11 @@ func checkJSON(f *zip.File) error {
 
 // check looks for the file of the handler that the user named. The function in it is checked when it is loaded.
 func (a *Artifact) check(names map[string]*zip.File) error {
-	dir, last := path.Split(a.Handler)
-	at := strings.Index(last, ".")
-	if at <= 0 {
+	files := handlerFiles(a.Handler)
+	if files == nil {
 		return fmt.Errorf("%w: --handler %s: want FILE.FUNCTION, such as app.handler", ErrUnclear, a.Handler)
 	}
-	script := dir + last[:at]
-	module := strings.ReplaceAll(a.Handler[:strings.LastIndex(a.Handler, ".")], ".", "/") // Python also takes a.b.handler
-	for _, file := range []string{
-		module + ".py", module + "/__init__.py", script + ".js", script + ".mjs", script + ".cjs",
-		script + "/index.js", script + "/index.mjs", script + "/index.cjs",
-	} {
+	for _, file := range files {
 		by := languageOf(file)
 		if names[file] != nil && (a.Interpreter == "" || a.Interpreter == by) {
 			if a.Interpreter == "" {
@@ -193,7 +187,22 @@ func (a *Artifact) check(names map[string]*zip.File) error {
 		}
 	}
 	return fmt.Errorf("%w: --handler %s: there is no %s file %s", ErrUnclear, a.Handler,
-		cmp.Or(a.Interpreter, "Python or JavaScript"), module)
+		cmp.Or(a.Interpreter, "Python or JavaScript"), strings.TrimSuffix(files[0], ".py"))
+}
+
+// handlerFiles returns the files that can have a handler, or nil if it is not FILE.FUNCTION.
+func handlerFiles(handler string) []string {
+	dir, last := path.Split(handler)
+	at := strings.Index(last, ".")
+	if at <= 0 {
+		return nil
+	}
+	script := dir + last[:at]
+	module := strings.ReplaceAll(handler[:strings.LastIndex(handler, ".")], ".", "/") // Python also takes a.b.handler
+	return []string{
+		module + ".py", module + "/__init__.py", script + ".js", script + ".mjs", script + ".cjs",
+		script + "/index.js", script + "/index.mjs", script + "/index.cjs",
+	}
 }
 
 // nothing explains what is missing.
