@@ -167,7 +167,7 @@ var technology = []struct {
 	},
 	{"github.com/nats-io/nats.go", []string{
 		"messaging/natsbus", "objectstore/jsstore", "zonesched/asyncq", "cluster", "cluster/servers", "machine/setup",
-		"backup", "bench", "internal/natstest", "cmd/*", "test/*",
+		"backup", "bench", "internal/dedup", "internal/natstest", "cmd/*", "test/*",
 	}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},
 	{"github.com/vmihailenco/msgpack/v5", []string{"api/wire", "learner", "coordinator/catalog", "test/releases"}},

@@ -13,6 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/rubato-faas/rubato/internal/dedup"
+	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
 // An upload sends one chunk after another, and then the record that describes them. The client library's Put is not
@@ -77,19 +80,31 @@ func (s *Store) record(oi *jetstream.ObjectInfo) (*nats.Msg, error) {
 	return m, err
 }
 
-// publish stores a message. It sends it again while the stream has no leader or does not answer. The server stores a
-// message with the same id only once.
+// publish stores a message. It retries while the stream has no leader, does not reply, or has not committed an earlier
+// attempt. The server stores a message with the same id only once.
 func (s *Store) publish(ctx context.Context, m *nats.Msg, id string) error {
 	for range publishTries {
-		within, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout)
-		_, err := s.js.PublishMsg(within, m, jetstream.WithMsgID(id),
-			jetstream.WithRetryWait(leaderless), jetstream.WithRetryAttempts(int(s.cfg.OpTimeout/leaderless)))
-		cancel()
-		if err == nil || rejected(err) || ctx.Err() != nil {
+		if err := s.tryPublish(ctx, m, id); err == nil || rejected(err) || ctx.Err() != nil {
 			return err
 		}
 	}
 	return jetstream.ErrNoStreamResponse
+}
+
+// tryPublish waits up to OpTimeout for the outcome of a write.
+func (s *Store) tryPublish(ctx context.Context, m *nats.Msg, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout)
+	defer cancel()
+	for {
+		_, err := dedup.Publish(ctx, s.js, m, id,
+			jetstream.WithRetryWait(leaderless), jetstream.WithRetryAttempts(int(s.cfg.OpTimeout/leaderless)))
+		if !errors.Is(err, dedup.ErrInFlight) {
+			return err
+		}
+		if tasks.Sleep(ctx, leaderless); ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
 }
 
 // A failed leader of a stream is replaced after some seconds. With the default OpTimeout, that is within three tries.

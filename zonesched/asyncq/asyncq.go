@@ -25,6 +25,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/dedup"
 	"github.com/rubato-faas/rubato/internal/fair"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/deadletter"
@@ -205,7 +206,7 @@ func (q *Queue) publish(ctx context.Context, inv *api.Invocation, b []byte, dept
 		m.Header = nats.Header{depthHeader: {strconv.Itoa(depth)}}
 	}
 	ack, err := retryWrite(ctx, func(ctx context.Context) (*jetstream.PubAck, error) {
-		return q.js.PublishMsg(ctx, m, jetstream.WithMsgID(inv.ID))
+		return dedup.Publish(ctx, q.js, m, inv.ID)
 	})
 	if err != nil {
 		var no *jetstream.APIError

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"net/url"
 	"slices"
@@ -219,6 +220,38 @@ func TestWritesInFlightAreWaitedFor(t *testing.T) {
 			t.Errorf("the call would leave the queue before it has a record: %+v, %v", a, err)
 		}
 	})
+}
+
+// uncommitted replies to the first publishes as NATS 2.10 does if it knows their message ID, but has stored nothing.
+type uncommitted struct {
+	jetstream.JetStream
+	times int
+}
+
+func (u *uncommitted) PublishMsg(
+	ctx context.Context, m *nats.Msg, opts ...jetstream.PublishOpt,
+) (*jetstream.PubAck, error) {
+	if u.times--; u.times >= 0 {
+		return &jetstream.PubAck{Duplicate: true}, nil
+	}
+	return u.JetStream.PublishMsg(ctx, m, opts...)
+}
+
+func TestDuplicateWithoutASequenceIsNotAccepted(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, nil)
+	js := &uncommitted{b.q.js, 2}
+	b.q.js = js
+	b.accept("i1")
+	if _, pending, err := b.q.Result(b.ctx, "t", "i1"); !pending {
+		t.Errorf("an accepted call is not in the queue: %v", err)
+	}
+	js.times = math.MaxInt
+	ctx, cancel := context.WithTimeout(b.ctx, 3*retryInterval)
+	defer cancel()
+	if err := b.q.Accept(ctx, call("i2")); !errors.Is(err, api.ErrUnavailable) {
+		t.Errorf("a call that is never committed: %v", err)
+	}
 }
 
 // The leader of the stream stores a call and fails before its reply. An election follows.

@@ -18,9 +18,6 @@ const (
 	retryInterval  = 50 * time.Millisecond
 )
 
-// codeDuplicateInFlight is "duplicate message id is in process". The client library has no name for it.
-const codeDuplicateInFlight jetstream.ErrorCode = 10158
-
 // retryWrite retries an idempotent write until the servers have committed or rejected it.
 func retryWrite[T any](ctx context.Context, write func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
@@ -43,9 +40,9 @@ func retryWrite[T any](ctx context.Context, write func(context.Context) (T, erro
 // undecided reports whether an error leaves the outcome of a write open.
 func undecided(err error) bool {
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok {
-		// An earlier write of the same message ID or key waits for its quorum. The stream either commits it, or drops it
-		// when its leader changes.
-		return e.ErrorCode == codeDuplicateInFlight || e.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequenceConstant
+		// An earlier write of the same key waits for its quorum. The stream either commits it, or drops it when its
+		// leader changes.
+		return e.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequenceConstant
 	}
 	return err != nil && !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, nats.ErrMaxPayload) &&
 		!errors.Is(err, jetstream.ErrInvalidKey)
