@@ -63,6 +63,8 @@ type StoreConfig struct {
 	Models  jsstore.Config `koanf:"models"`
 	// Wait for the buckets until another daemon has made them. Nodes of `rubato site` may not do it.
 	Wait bool `koanf:"-"`
+	// NoRepair leaves the discard policy of Results as it is. Nodes lack the permission to change it.
+	NoRepair bool `koanf:"-"`
 }
 
 func (c *StoreConfig) validate() error {
@@ -252,8 +254,10 @@ type NodeConfig struct {
 
 // DefaultNodeConfig has defaults for everything except the names of the zone and the node.
 func DefaultNodeConfig() NodeConfig {
+	stores := DefaultStores()
+	stores.NoRepair = true
 	return NodeConfig{
-		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Store: DefaultStores(),
+		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Store: stores,
 		HTTP: defaultHTTP("127.0.0.1:7090"), Node: noded.DefaultConfig(), CompileWorkers: wasm.DefaultConfig().CompileWorkers,
 		AcceleratorDevices: process.DefaultConfig().AcceleratorDevices,
 	}

@@ -148,6 +148,7 @@ func TestShippedConfigurations(t *testing.T) {
 			t.Errorf("%s: %v", file, err)
 		}
 	}
+	node.Store.NoRepair = false // no setting
 	if zone.Store != node.Store || zone.Store != global.Store {
 		t.Errorf(
 			"daemons open the same buckets by other settings:\nzone   %+v\nnode   %+v\nglobal %+v", zone.Store, node.Store,

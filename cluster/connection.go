@@ -108,21 +108,24 @@ func (c *connection) open(ctx context.Context, cfg StoreConfig, log *slog.Logger
 		return err
 	}
 	c.js = newStores(js)
+	open := jsstore.New
+	if cfg.Wait {
+		open = jsstore.Open
+	}
 	for _, b := range []struct {
 		store **jsstore.Store
 		cfg   jsstore.Config
 	}{{&c.objects, cfg.Objects}, {&c.results, cfg.Results}, {&c.models, cfg.Models}} {
-		again := false
 		if err := settle(ctx, log, "bucket "+b.cfg.Bucket, func(ctx context.Context) (err error) {
-			if cfg.Wait {
-				*b.store, err = jsstore.Open(ctx, c.js, b.cfg)
-				return err
-			}
-			*b.store, err = bucket(ctx, c.js, b.cfg, again)
-			again = true
+			*b.store, err = open(ctx, c.js, b.cfg)
 			return err
 		}); err != nil {
 			return err
+		}
+	}
+	if !cfg.NoRepair {
+		if err := c.results.Repair(ctx); err != nil { // the bucket works until it is full
+			log.Warn("cannot set the discard policy of the results bucket", "err", err)
 		}
 	}
 	return nil

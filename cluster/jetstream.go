@@ -105,28 +105,6 @@ func AwaitBucket(
 	return store, err
 }
 
-// bucket opens a bucket, or creates it if it is missing. After a failed try, again is true: that try may have created
-// the bucket without the setting DropOldest, which needs a second request. bucket then adds it.
-func bucket(ctx context.Context, js jetstream.JetStream, cfg jsstore.Config, again bool) (*jsstore.Store, error) {
-	b, err := jsstore.New(ctx, js, cfg)
-	if err != nil || !again || !cfg.DropOldest {
-		return b, err
-	}
-	s, err := js.Stream(ctx, "OBJ_"+cfg.Bucket)
-	if err != nil {
-		return nil, err
-	}
-	as := s.CachedInfo().Config
-	if as.Discard == jetstream.DiscardOld {
-		return b, nil
-	}
-	as.Discard = jetstream.DiscardOld
-	if _, err := js.UpdateStream(ctx, as); err != nil {
-		return b, nil // nodes do not have this permission; connect logs what the bucket lacks
-	}
-	return jsstore.New(ctx, js, cfg)
-}
-
 // logInterval is how often a daemon logs that JetStream does not answer.
 const logInterval = 10 * time.Second
 

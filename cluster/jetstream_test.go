@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/url"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -66,6 +67,73 @@ func TestFirstStartOnThreeServers(t *testing.T) {
 	for _, s := range []*jsstore.Store{z.conn.objects, z.conn.results, z.conn.models} {
 		if lacks := s.Lacks(); lacks != "" {
 			t.Error(lacks)
+		}
+	}
+}
+
+// noUpdates fails every change of a stream, like a start that is interrupted after its first request.
+type noUpdates struct{ jetstream.JetStream }
+
+func (noUpdates) UpdateStream(context.Context, jetstream.StreamConfig) (jetstream.Stream, error) {
+	return nil, nats.ErrConnectionClosed
+}
+
+func TestResultsBucketIsCreatedInOneStep(t *testing.T) {
+	t.Parallel()
+	s, err := jsstore.New(t.Context(), noUpdates{natstest.JetStream(t)}, DefaultStores().Results)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if lacks := s.Lacks(); lacks != "" {
+		t.Error(lacks)
+	}
+}
+
+func TestStartRepairsOnlyTheDiscardPolicy(t *testing.T) {
+	t.Parallel()
+	bus, stores := natsbus.DefaultConfig(), DefaultStores()
+	srv := natstest.Start(t)
+	bus.InProcess = srv
+	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(natstest.StartTimeout))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// An earlier release was interrupted, and an operator has raised the limits since.
+	if _, err := js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{
+		Bucket: stores.Results.Bucket, MaxBytes: 2 * stores.Results.MaxBytes, TTL: 2 * stores.Results.TTL,
+	}); err != nil {
+		t.Fatal(err)
+	}
+	settings := func() jetstream.StreamConfig {
+		s, err := js.Stream(t.Context(), "OBJ_"+stores.Results.Bucket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s.CachedInfo().Config
+	}
+	want := settings()
+	stores.Results.Replicas = 3 // a single server would reject it
+	for _, stores.NoRepair = range []bool{true, false} {
+		c, err := connect(t.Context(), bus, stores, quiet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !stores.NoRepair {
+			want.Discard = jetstream.DiscardOld
+		}
+		if got := settings(); !reflect.DeepEqual(got, want) {
+			t.Errorf("NoRepair %v: got %+v, want %+v", stores.NoRepair, got, want)
+		}
+		if lacks := c.results.Lacks(); strings.Contains(lacks, "--discard") != stores.NoRepair {
+			t.Errorf("NoRepair %v: the log says %q", stores.NoRepair, lacks)
+		}
+		if err := c.bus.Close(); err != nil {
+			t.Error(err)
 		}
 	}
 }

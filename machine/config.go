@@ -171,7 +171,7 @@ func (c *Config) Derive(file string) error {
 	n.HTTP.Listen, n.HTTP.TLS = at(c.Listen, c.Ports.NodeHTTP), shown
 	n.Node.Zone, n.Node.Name, n.Node.Dir = c.Zone, c.Name, filepath.Join(c.Dir, "node")
 	n.Site, n.Closed, n.Ephemeral = c.Site, closed, pooled
-	n.Store.Wait = true
+	n.Store.Wait, n.Store.NoRepair = true, true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
 	n.S3Stores = slices.Clone(c.S3Stores)

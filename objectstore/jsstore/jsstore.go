@@ -153,32 +153,47 @@ func (s *Store) made() string {
 		s.cfg.Bucket, has.Replicas, has.MaxBytes, has.Name, flags)
 }
 
-// create creates the bucket if it is missing.
+// create creates the bucket if it is missing. The stream is that of the library's CreateObjectStore, which cannot set
+// the discard policy.
 func create(ctx context.Context, js jetstream.JetStream, cfg Config) error {
 	if _, err := js.ObjectStore(ctx, cfg.Bucket); !errors.Is(err, jetstream.ErrBucketNotFound) {
 		return err
 	}
-	storage := jetstream.FileStorage
-	if cfg.InMemory {
-		storage = jetstream.MemoryStorage
+	stream := jetstream.StreamConfig{
+		Name: "OBJ_" + cfg.Bucket, Subjects: []string{"$O." + cfg.Bucket + ".C.>", "$O." + cfg.Bucket + ".M.>"},
+		Replicas: cfg.Replicas, MaxBytes: cfg.MaxBytes, MaxAge: cfg.TTL, Discard: jetstream.DiscardNew,
+		AllowRollup: true, AllowDirect: true,
 	}
-	_, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{
-		Bucket: cfg.Bucket, Replicas: cfg.Replicas, MaxBytes: cfg.MaxBytes, TTL: cfg.TTL, Storage: storage,
-	})
-	if errors.Is(err, jetstream.ErrBucketExists) { // another daemon was faster, and has another configuration
+	if cfg.InMemory {
+		stream.Storage = jetstream.MemoryStorage
+	}
+	if cfg.DropOldest {
+		stream.Discard = jetstream.DiscardOld
+	}
+	_, err := js.CreateStream(ctx, stream)
+	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) { // another daemon was faster, with another configuration
 		return nil
 	}
-	if err != nil || !cfg.DropOldest {
-		return err
-	}
-	s, err := js.Stream(ctx, "OBJ_"+cfg.Bucket)
-	if err != nil {
-		return err
-	}
-	as := s.CachedInfo().Config
-	as.Discard = jetstream.DiscardOld // the library cannot create a bucket with this setting
-	_, err = js.UpdateStream(ctx, as)
 	return err
+}
+
+// Repair gives the bucket the policy of Config.DropOldest, if it lacks that. Releases up to 0.4.0 set it in a second
+// request, which an interrupted start omits. All other settings stay, since operators change them by hand. Call it
+// before the store is used.
+func (s *Store) Repair(ctx context.Context) error {
+	has := s.stream.CachedInfo().Config
+	if !s.cfg.DropOldest || has.Discard == jetstream.DiscardOld {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout)
+	defer cancel()
+	has.Discard = jetstream.DiscardOld
+	stream, err := s.js.UpdateStream(ctx, has)
+	if err != nil {
+		return wrap("repair", s.cfg.Bucket, err)
+	}
+	s.stream = stream
+	return nil
 }
 
 // Put implements objectstore.Store. If two callers put the same key at the same time, both succeed, and the last

@@ -101,7 +101,7 @@ func (s *Store) tryPublish(ctx context.Context, m *nats.Msg, id string) error {
 		if !errors.Is(err, dedup.ErrInFlight) {
 			return err
 		}
-		if tasks.Sleep(ctx, leaderless); ctx.Err() != nil {
+		if !tasks.Sleep(ctx, leaderless) {
 			return ctx.Err()
 		}
 	}
