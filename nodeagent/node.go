@@ -115,6 +115,7 @@ type Node struct {
 	objs      map[string]*object     // by object key
 	used      *list.List             // objects, least recently used first
 	popular   popularity
+	failures  startFailures
 	byUse     bool // it counts by use now: Config.ByUse, and the leader understands it
 	sums      bool // the leader understands reports with a checksum of the cache
 	// objectSum is that checksum.
@@ -159,7 +160,7 @@ func New(cfg Config, boot uint64, epoch api.Epoch) (*Node, error) {
 		cfg: cfg, labels: labels.Clone(), boot: boot, epoch: epoch, told: 1,
 		runs: map[string]*run{}, arts: map[string]*artifact{}, artsOf: map[string][]*artifact{},
 		objs: map[string]*object{}, used: list.New(), popular: popularity{counts: map[string]uint32{}},
-		touched: map[string]bool{}, streams: map[string]*stream{},
+		touched: map[string]bool{}, streams: map[string]*stream{}, failures: startFailures{},
 	}, nil
 }
 
@@ -229,6 +230,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.out = ev.Out
 		out = n.report(out)
 	case EvTick:
+		n.failures.expire(now)
 		out = n.expire(now, out)
 		out = n.resend(now, out)
 		out = n.report(out)
