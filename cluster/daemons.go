@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -45,6 +46,7 @@ type Zone struct {
 	etcd     *clientv3.Client
 	elector  *etcdreg.Registry
 	handler  http.Handler
+	starting atomic.Bool // the rest of its embedded cluster is not up yet
 	leaving  atomic.Bool
 	traces   *traces
 	released chan struct{}
@@ -188,7 +190,13 @@ func split(api, state http.Handler, isFunctionHost func(string) bool) http.Handl
 }
 
 // Ready fails without a connection to NATS, because the scheduler then reaches neither nodes nor a leader.
-func (z *Zone) Ready() error { return errors.Join(z.conn.connected(), z.Daemon.Ready()) }
+// It waits for nodes only in an embedded cluster: other zones may have none, and still forward and queue calls.
+func (z *Zone) Ready() error {
+	if z.starting.Load() {
+		return fmt.Errorf("%w: the cluster is starting, and not all nodes have registered", api.ErrUnavailable)
+	}
+	return errors.Join(z.conn.connected(), z.Daemon.Ready())
+}
 
 // Run serves until ctx ends, and then stops in these steps:
 //  1. /readyz returns 503, for http.linger. A leader resigns if there is a standby.

@@ -92,7 +92,7 @@ type part struct {
 }
 
 // Up starts a cluster. It returns when every zone has a leader that knows all its nodes, and the models of
-// attached servers can be called. A server that is down is no error.
+// attached servers can be called. A server that is down is no error. Until then, /readyz of its gateways fails.
 func Up(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if o.Attach, err = NameAttachments(o.Attach, "localhost"); err != nil {
 		return nil, err
@@ -115,6 +115,9 @@ func Up(ctx context.Context, o Options) (_ *Cluster, err error) {
 	}
 	if err == nil {
 		c.awaitModels(starting, o)
+		for _, z := range c.Zones {
+			z.starting.Store(false)
+		}
 		return c, nil
 	}
 	down := c.Down()
@@ -163,6 +166,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 			if err != nil {
 				return err
 			}
+			s.starting.Store(true)
 			c.Zones = append(c.Zones, s)
 			c.run("zone "+cfg.Zone.Name, s.Run)
 			if i == 0 && o.Schedulers > 1 {
