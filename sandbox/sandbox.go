@@ -32,7 +32,8 @@ type Runtime interface {
 
 // Capabilities is implemented by a Runtime that can do more on some nodes than on others.
 type Capabilities interface {
-	// Capabilities returns what its node can report in api.Labels.Runs. The list never changes.
+	// Capabilities returns what its node can report in api.Labels.Runs. The list can grow. It must be fast:
+	// each heartbeat calls it.
 	Capabilities() []string
 }
 

@@ -103,6 +103,8 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 	hb.Isolation, hb.S3Stores = strings.Join(iso, ","), d.stores.report()
 	if hb.Server != nil {
 		hb.Deny = d.serverAddresses(hb.Server.URL)
+	} else {
+		hb.Labels.Runs = capabilities(d.deps.Runtimes) // an interpreter can be found late
 	}
 	if d.deps.Checkup != nil {
 		hb.Checkup = d.deps.Checkup()

@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -110,12 +111,7 @@ type Daemon struct {
 // New prepares a daemon: its directories, the epoch from disk, and the core. Run starts it.
 func New(cfg Config, deps Deps) (*Daemon, error) {
 	cfg.Node.Zone, cfg.Node.Name = cfg.Zone, cfg.Name
-	cfg.Node.Runs = []string{api.RunsSecrets}
-	for _, rt := range deps.Runtimes {
-		if a, ok := rt.(sandbox.Capabilities); ok {
-			cfg.Node.Runs = append(cfg.Node.Runs, a.Capabilities()...)
-		}
-	}
+	cfg.Node.Runs = capabilities(deps.Runtimes)
 	if deps.Server != nil { // the server's machine has the cores and the memory
 		n := &cfg.Node
 		n.Runs, n.ByUse, n.Cores, n.Class = []string{api.RunsModels}, false, 0, cmp.Or(n.Class, cfg.Name)
@@ -148,6 +144,18 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		boxes: map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
 	return d, nil
+}
+
+// capabilities returns api.Labels.Runs for a node with these runtimes.
+func capabilities(runtimes map[api.Runtime]sandbox.Runtime) []string {
+	runs := []string{api.RunsSecrets}
+	for _, rt := range runtimes {
+		if c, ok := rt.(sandbox.Capabilities); ok {
+			runs = append(runs, c.Capabilities()...)
+		}
+	}
+	slices.Sort(runs)
+	return slices.Compact(runs)
 }
 
 // Run serves until ctx is done. Then it rejects new calls, waits for running ones (DrainTimeout)

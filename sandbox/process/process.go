@@ -130,6 +130,9 @@ func New(cfg Config) (*Runtime, error) {
 	if err != nil {
 		return nil, fmt.Errorf("process new: %w", err)
 	}
+	if err := runtimes.Problem(); err != nil {
+		cfg.Log.Warn("the node starts without an installed interpreter", "reason", err)
+	}
 	r.openGroups()
 	if r.isolation = findIsolation(); r.isolation.why != nil {
 		cfg.Log.Warn("functions are isolated less than they could be", "isolation", r.isolation.level,

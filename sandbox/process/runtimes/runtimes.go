@@ -5,19 +5,12 @@
 package runtimes
 
 import (
-	"context"
-	"debug/elf"
 	"embed"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
-	"sync"
-	"time"
 )
 
 // kinds are the interpreters, by their names in api.Interpreters.
@@ -54,7 +47,7 @@ func Write(dir string) error {
 // Command returns the arguments that run a handler, or an application as a web server, beginning with the interpreter's
 // path. dir is the folder of Write. ok is false if this machine has no such interpreter.
 func Command(interpreter, dir string, memoryMB int, web bool) (args []string, ok bool) {
-	path, ok := find()[interpreter]
+	path, ok := Found()[interpreter]
 	args = []string{path}
 	if interpreter == "nodejs" { // by default, it ends when its heap has about half of the memory
 		args = append(args, "--max-old-space-size="+strconv.Itoa(memoryMB))
@@ -64,47 +57,4 @@ func Command(interpreter, dir string, memoryMB int, web bool) (args []string, ok
 		p = kinds[interpreter].server
 	}
 	return append(args, filepath.Join(dir, p)), ok
-}
-
-// Found returns the interpreters of this machine: those that a shell would find.
-func Found() map[string]string { return maps.Clone(find()) }
-
-// find looks once, because nodes that share a process have the same interpreters.
-var find = sync.OnceValue(func() map[string]string {
-	found := map[string]string{}
-	for name, k := range kinds {
-		if path := resolve(k.command, k.ask); path != "" {
-			found[name] = path
-		}
-	}
-	return found
-})
-
-// askTimeout limits the time in which a script must say which interpreter it starts.
-const askTimeout = 10 * time.Second
-
-// resolve returns the path of an interpreter, or "" if there is none that works. Version managers put a script in its
-// place, which would cost each cold start up to half a second. Such a script is asked for the interpreter's path.
-func resolve(command string, ask []string) string {
-	path, err := exec.LookPath(command)
-	if err != nil {
-		return ""
-	}
-	if path, err = filepath.Abs(path); err != nil {
-		return ""
-	}
-	if f, err := elf.Open(path); err == nil {
-		_ = f.Close() // opened only for reading
-		return path
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, path, ask...).Output()
-	if err != nil {
-		return ""
-	}
-	if path = strings.TrimSpace(string(out)); !filepath.IsAbs(path) {
-		return ""
-	}
-	return path
 }
