@@ -1,7 +1,6 @@
 package s3cache
 
 import (
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -36,15 +35,29 @@ type version struct {
 	target string // see request.target
 	etag   string
 	size   int64
+	// modified is Last-Modified in Unix seconds, or 0. SeaweedFS keeps the ETag of an object that is changed in place.
+	modified int64
 }
 
 // content is what is cached of one version.
 type content struct {
 	version
 	segments []*segment // sorted and disjoint; some may still be written
-	// header describes the object, and readers are the access keys to which the store has sent it. See revalidate.
-	header  http.Header
-	readers []string
+	// uploaded: modified is only an upper bound, the Date of the response to an upload, which has no Last-Modified.
+	uploaded bool
+}
+
+// confirm reports whether o is the version that the store has described. After an upload, the first match tells o its
+// Last-Modified.
+func (o *content) confirm(v version) bool {
+	own := o.version
+	if o.uploaded {
+		own.modified = min(own.modified, v.modified)
+	}
+	if own == v {
+		o.version, o.uploaded = v, false
+	}
+	return own == v
 }
 
 // covering returns the segments that hold all of want, or nil.
@@ -179,7 +192,16 @@ func (c *Cache) removeLocked(e *entry, which func(*segment) bool) {
 	})
 }
 
-// pinLocked returns the segments that hold all of want, or nil. The caller must release them.
+// pin returns the segments that hold the bytes want of version v, or nil. The caller must release them.
+func (c *Cache) pin(key string, v version, want span) []*segment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[key]; e != nil && e.content != nil && e.content.confirm(v) {
+		return c.pinLocked(e.content, want)
+	}
+	return nil
+}
+
 func (c *Cache) pinLocked(o *content, want span) []*segment {
 	segments := o.covering(want)
 	if segments == nil || c.transfers >= maxTransfers {
@@ -198,7 +220,7 @@ func (c *Cache) admit(key string, v version, got span) (held []*segment, fill *s
 	c.mu.Lock()
 	e := c.entryLocked(key)
 	before := e.bytes
-	if e.content == nil || e.content.version != v {
+	if e.content == nil || !e.content.confirm(v) {
 		c.setContentLocked(e, &content{version: v})
 	}
 	if gap := e.content.missing(got); gap.length() > 0 {

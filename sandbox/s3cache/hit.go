@@ -3,7 +3,6 @@ package s3cache
 import (
 	"errors"
 	"io"
-	"net/http"
 	"os"
 	"time"
 
@@ -31,8 +30,7 @@ type hit struct {
 	request *request
 	version
 	want     span
-	segments []*segment  // pinned; they hold want
-	header   http.Header // see content.header
+	segments []*segment // pinned; they hold want
 
 	sent    int64
 	current int      // index of the segment that is being read

@@ -100,6 +100,11 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, in *http.Request) {
 		writeError(w, http.StatusBadRequest, "InvalidURI", "Rubato's S3 proxy: want a Host and an absolute path")
 		return
 	}
+	// net/http sends 100 Continue when the body is read, so never for an empty one. Without it, botocore misreads the
+	// next response on the connection.
+	if in.ContentLength == 0 && in.ProtoAtLeast(1, 1) && strings.EqualFold(in.Header.Get("Expect"), "100-continue") {
+		w.WriteHeader(http.StatusContinue)
+	}
 	r := &request{Request: in, target: in.Host + path, body: &requestBody{from: in.Body}}
 	defer r.body.detach()
 	r.parse()

@@ -82,6 +82,19 @@ func TestStoreDecidesAboutContinue(t *testing.T) {
 	}
 }
 
+func TestEmptyUploadGetsItsContinue(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 64<<20)
+	r.intercept(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusContinue) })
+	const put = "PUT /b/a HTTP/1.1\r\nHost: s\r\nContent-Length: 0\r\n"
+	_, in := dial(t, r.url, put+"Expect: 100-continue\r\n\r\n"+put+"\r\n")
+	for _, want := range []int{http.StatusContinue, http.StatusOK, http.StatusOK} {
+		if got := readAll(http.ReadResponse(in, nil)); got.status != want {
+			t.Fatalf("%v, want %d", got, want)
+		}
+	}
+}
+
 func TestResponseHeadersKeepTheSpellingOfS3(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 64<<20)

@@ -4,8 +4,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,12 +20,14 @@ func (p *proxy) read(r *request) (*http.Response, error) {
 	start := time.Now()
 	var resp *http.Response
 	var err error
-	if cacheable && r.Method == http.MethodGet {
-		if h := p.lookup(r); h != nil {
-			if resp, err = p.validate(r, h); resp != nil && resp.Body == io.ReadCloser(h) {
+	// A request that signs Range is sent unchanged, and learn replaces the response's body. A conditional request would
+	// be cheaper, but some stores send 304 before they check permissions.
+	if cacheable && r.Method == http.MethodGet && !r.signs("range") && p.cache.holds(r) {
+		// One byte comes with all of the object's headers. A store that ignores ranges sends 200, which is relayed.
+		if resp, err = p.send(r, "Range", "bytes=0-0"); err == nil && resp.StatusCode != http.StatusOK {
+			if resp = p.fromCache(r, resp); resp != nil {
 				return resp, nil
 			}
-			_ = h.Close()
 		}
 	}
 	if resp == nil && err == nil {
@@ -36,7 +36,7 @@ func (p *proxy) read(r *request) (*http.Response, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case cacheable:
+	case cacheable && !hasAppendedMD5(resp):
 		p.learn(r, resp, start)
 	default:
 		p.countMiss(r, resp, start)
@@ -44,102 +44,45 @@ func (p *proxy) read(r *request) (*http.Response, error) {
 	return resp, nil
 }
 
-// lookup returns the cached bytes that a request asks for, or nil. They are not yet authorized.
-func (p *proxy) lookup(r *request) *hit {
-	c := p.cache
+// holds reports whether the bytes that a request asks for are cached, of any version.
+func (c *Cache) holds(r *request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[r.key]
 	if e == nil || e.content == nil || e.content.target != r.target {
+		return false
+	}
+	want, ok := parseRange(r.Header.Get("Range"), e.content.size)
+	return ok && e.content.covering(want) != nil
+}
+
+// fromCache consumes the store's response to a probe. It returns a hit if the store has sent a byte of the cached
+// version, and otherwise nil.
+func (p *proxy) fromCache(r *request, probe *http.Response) *http.Response {
+	_, _ = io.CopyN(io.Discard, probe.Body, minCharge) // so that the connection is kept
+	_ = probe.Body.Close()
+	v, _, described := describe(r.target, probe)
+	want, satisfiable := parseRange(r.Header.Get("Range"), v.size)
+	if !described || !satisfiable {
 		return nil
 	}
-	o := e.content
-	want, ok := parseRange(r.Header.Get("Range"), o.size)
-	// MinIO can send 304 beside a wrong If-Match.
-	if match := r.Header.Get("If-Match"); !ok || match != "" && match != o.etag && `"`+match+`"` != o.etag {
-		return nil
-	}
-	// A probe must not add a signed header: that could make a signature valid which allows only the probe.
-	if r.signs("range") && (r.signs("if-modified-since") || !slices.Contains(o.readers, r.accessKey)) {
-		return nil
-	}
-	segments := c.pinLocked(o, want)
+	segments := p.cache.pin(r.key, v, want)
 	if segments == nil {
 		return nil
 	}
-	return &hit{proxy: p, request: r, version: o.version, want: want, segments: segments, header: o.header}
-}
-
-// validate asks the store whether the request may have h. It returns a response with h as its body, or the store's own
-// response to the request, or nil if the request must be sent unchanged.
-func (p *proxy) validate(r *request, h *hit) (*http.Response, error) {
-	if r.signs("range") {
-		return p.revalidate(r, h)
+	p.cache.report(r.key, false)
+	resp := &http.Response{
+		StatusCode: http.StatusOK, Header: probe.Header, ContentLength: want.length(),
+		Body: &hit{proxy: p, request: r, version: v, want: want, segments: segments},
 	}
-	// One byte comes with all of the object's current headers, which a 304 lacks.
-	resp, err := p.send(r, "Range", "bytes=0-0")
-	if err != nil || resp.StatusCode == http.StatusOK { // the store ignores ranges
-		return resp, err
-	}
-	drain(resp)
-	if v, _, ok := describe(r.target, resp); !ok || v != h.version {
-		return nil, nil
-	}
-	p.cache.remember(r, h.version, resp.Header)
-	return h.respond(resp.Header), nil
-}
-
-// revalidate is for a signed Range, which the proxy cannot change. A 304 is weaker than a byte of the object: some
-// releases of MinIO send it before they check permissions, and it lacks the metadata. So it counts only for an access
-// key to which the store has sent the object's headers, and only if the object has not been written since.
-// If-None-Match would not tell that: the 304 of SeaweedFS has an ETag, but no Last-Modified.
-func (p *proxy) revalidate(r *request, h *hit) (*http.Response, error) {
-	resp, err := p.send(r, "If-Modified-Since", h.header.Get("Last-Modified"))
-	if err != nil || resp.StatusCode == http.StatusPartialContent {
-		return resp, err
-	}
-	drain(resp)
-	if resp.StatusCode != http.StatusNotModified || resp.Header.Get("Etag") != h.etag ||
-		rewritten(resp.Header, h.header) {
-		return nil, nil
-	}
-	header := h.header.Clone()
-	resp.Header.Del("Content-Type") // if there is one, it is not the object's
-	maps.Copy(header, resp.Header)
-	return h.respond(header), nil
-}
-
-// rewritten reports whether a response shows that an object has been written since an earlier one.
-func rewritten(now, earlier http.Header) bool {
-	differs := func(name string) bool { return now.Get(name) != "" && now.Get(name) != earlier.Get(name) }
-	return differs("Last-Modified") || differs("X-Amz-Version-Id")
-}
-
-// settled reports whether any later write will change a response's Last-Modified, which counts whole seconds.
-func settled(h http.Header) bool {
-	now, _ := http.ParseTime(h.Get("Date")) // zero if it is missing
-	modified, err := http.ParseTime(h.Get("Last-Modified"))
-	return err == nil && now.After(modified)
-}
-
-// drain closes a response. It reads a short one first, so that its connection is kept.
-func drain(resp *http.Response) {
-	_, _ = io.CopyN(io.Discard, resp.Body, minCharge)
-	_ = resp.Body.Close()
-}
-
-// respond returns the response of a hit, given the store's headers for other bytes of the object.
-func (h *hit) respond(header http.Header) *http.Response {
-	maps.DeleteFunc(header, func(name string, _ []string) bool {
+	maps.DeleteFunc(resp.Header, func(name string, _ []string) bool {
 		return name == "Content-Range" || name == "Content-Md5" || strings.HasPrefix(name, "X-Amz-Checksum-")
 	})
-	resp := &http.Response{StatusCode: http.StatusOK, Header: header, ContentLength: h.want.length(), Body: h}
-	header.Set("Content-Length", strconv.FormatInt(resp.ContentLength, 10))
-	if h.request.Header.Get("Range") != "" {
+	resp.Header.Set("Content-Length", strconv.FormatInt(resp.ContentLength, 10))
+	if r.Header.Get("Range") != "" {
 		resp.StatusCode = http.StatusPartialContent
-		header.Set("Content-Range", h.want.contentRange(h.size))
+		resp.Header.Set("Content-Range", want.contentRange(v.size))
 	}
-	h.proxy.cache.report(h.request.key, false)
 	return resp
 }
 
@@ -149,17 +92,12 @@ func (p *proxy) learn(r *request, resp *http.Response, start time.Time) {
 	v, got, ok := describe(r.target, resp)
 	if !ok || v.size < api.LocalityBytes || r.Method == http.MethodHead {
 		if s := resp.StatusCode; ok || s == http.StatusOK || s == http.StatusNotFound {
-			c.forget(r.key, func(o *content) bool { return o.version == v })
-		}
-		// With KMS, a HEAD needs fewer permissions than a GET.
-		if ok && !strings.HasPrefix(resp.Header.Get("X-Amz-Server-Side-Encryption"), "aws:kms") {
-			c.remember(r, v, resp.Header)
+			c.forget(r.key, func(o *content) bool { return o.confirm(v) })
 		}
 		p.countMiss(r, resp, start)
 		return
 	}
 	held, fill := c.admit(r.key, v, got)
-	c.remember(r, v, resp.Header)
 	if held != nil { // the store has begun to send what is here, or what another request is downloading
 		_ = resp.Body.Close()
 		resp.Body = &hit{proxy: p, request: r, version: v, want: got, segments: held}
@@ -220,43 +158,5 @@ func (d *download) finish() {
 			f.cache.discard(d.key, f.segment)
 		}
 		d.filler = nil
-	}
-}
-
-const (
-	// maxReaders limits the access keys that an entry remembers. The oldest goes.
-	maxReaders = 8
-	// maxMetadataBytes limits the headers that an entry remembers. With more, signed ranges are not validated by 304.
-	maxMetadataBytes = 8 << 10
-)
-
-// metadataRE matches the headers that change only when an object is written, and are the same for all readers.
-var metadataRE = regexp.MustCompile(`^(Accept-Ranges|Cache-Control|Content-(Disposition|Encoding|Language|Type)|` +
-	`Expires|Last-Modified|X-Amz-(Meta-.*|Server-Side-Encryption.*|Storage-Class|Version-Id|Website-Redirect.*))$`)
-
-// remember notes that the store has sent these headers of a version to the request's access key.
-func (c *Cache) remember(r *request, v version, header http.Header) {
-	metadata, size := http.Header{}, 0
-	for name, values := range header {
-		if metadataRE.MatchString(name) {
-			metadata[name], size = slices.Clone(values), size+len(name)+len(strings.Join(values, ","))
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	e := c.entries[r.key]
-	if e == nil || e.content == nil || e.content.version != v {
-		return
-	}
-	o := e.content
-	if size > maxMetadataBytes || !settled(header) {
-		o.header, o.readers = nil, nil
-		return
-	}
-	if rewritten(metadata, o.header) { // its permissions may have changed, too
-		o.readers = nil
-	}
-	if o.header = metadata; r.accessKey != "" && !slices.Contains(o.readers, r.accessKey) {
-		o.readers = append(o.readers[max(0, len(o.readers)+1-maxReaders):], r.accessKey)
 	}
 }

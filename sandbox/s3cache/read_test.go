@@ -2,13 +2,16 @@ package s3cache
 
 import (
 	"bytes"
+	"crypto/md5"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -32,18 +35,27 @@ func warm(t *testing.T) (*rig, []byte) {
 	return r, a
 }
 
-func TestHitCostsOneRequestAndAtMostOneByte(t *testing.T) {
+func TestHitCostsOneRequestAndOneByte(t *testing.T) {
 	r, a := warm(t)
 	r.get("/bucket/a", a)
 	r.with(s3test.Root.Presign).get("/bucket/a?x-id=GetObject", a)
 	r.with(unsignedRange).get("/bucket/a", a[big-10:], "Range", "bytes=-10")
-	r.get("/bucket/a", a[70000:70010], "Range", rangeOf(70000, 70010))
+	r.with(unsignedRange).get("/bucket/a", a[70000:70010], "Range", rangeOf(70000, 70010))
 	use, download := r.meter.Take()
 	if use != (api.S3Use{Hits: 4, SavedBytes: 2*big + 20}) || download != 0 {
 		t.Errorf("hits count as %+v in %v", use, download)
 	}
-	if requests, sent := r.store.Requests.Load(), r.store.Sent.Load(); requests != 5 || sent != big+3 {
+	if requests, sent := r.store.Requests.Load(), r.store.Sent.Load(); requests != 5 || sent != big+4 {
 		t.Errorf("the store got %d requests and sent %d bytes", requests, sent)
+	}
+}
+
+func TestSignedRangeNeedsOnlyTheHeadersOfTheStore(t *testing.T) {
+	r, a := warm(t)
+	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) { out.Body.Reset() })
+	r.get("/bucket/a", a[5:], "Range", "bytes=5-")
+	if r.wantUse(1, 0); r.store.Requests.Load() != 2 {
+		t.Errorf("%d requests, want 2", r.store.Requests.Load())
 	}
 }
 
@@ -86,19 +98,86 @@ func TestStoreAuthorizesEachHit(t *testing.T) {
 	}
 }
 
-func TestNotModifiedAloneAuthorizesNobody(t *testing.T) {
-	r, _ := warm(t)
+// MinIO checked conditions before permissions until May 2024.
+func TestNotModifiedAuthorizesNobody(t *testing.T) {
+	r, a := warm(t)
 	header := r.direct.ok("HEAD", "/bucket/a", nil).header
+	revoked := s3test.Key{ID: "revoked", Secret: "secret"}
+	r.store.Grant(revoked)
+	r.with(revoked.Sign).get("/bucket/a", a)
+	r.store.Revoke(revoked)
 	r.rewrite(func(in *http.Request, out *httptest.ResponseRecorder) {
-		if in.Header.Get("If-Modified-Since") != "" {
+		if in.Header.Get("If-Modified-Since")+in.Header.Get("If-None-Match") != "" {
 			out.Code, out.Header()["Etag"], out.Header()["Last-Modified"] = 304, header["Etag"], header["Last-Modified"]
 		}
 	})
-	for _, sign := range []func(*http.Request){s3test.Key{ID: "stranger"}.Sign, func(*http.Request) {}} {
+	for _, sign := range []func(*http.Request){revoked.Sign, s3test.Key{ID: "stranger"}.Sign, func(*http.Request) {}} {
 		if got := r.with(sign).do("GET", "/bucket/a", nil, "Range", "bytes=0-"); got.status != http.StatusForbidden {
 			t.Error(got)
 		}
 	}
+}
+
+// SeaweedFS keeps the ETag after a write through its filer, which can also set an earlier time.
+func TestObjectThatChangesUnderItsETagIsReadAgain(t *testing.T) {
+	const before, first, after = "11:00:00", "12:00:00", "12:00:01"
+	for name, c := range map[string]struct {
+		methods  []string
+		modified string
+	}{
+		"downloaded":                {[]string{"GET"}, after},
+		"downloaded, backdated":     {[]string{"GET"}, before},
+		"uploaded":                  {[]string{"PUT"}, after},
+		"uploaded, read, backdated": {[]string{"PUT", "GET"}, before},
+	} {
+		for _, header := range [][]string{nil, {"Range", "bytes=0-"}} {
+			t.Run(fmt.Sprint(name, header), func(t *testing.T) {
+				t.Parallel()
+				r, a, b := newRig(t, 64<<20), data(1, big), data(2, big)
+				at := func(clock string) {
+					r.rewrite(func(in *http.Request, out *httptest.ResponseRecorder) {
+						out.Header().Set("Etag", `"1"`)
+						if out.Header().Set("Date", "Sun, 01 Mar 2026 "+clock+" GMT"); in.Method == "GET" {
+							out.Header().Set("Last-Modified", out.Header().Get("Date"))
+						}
+					})
+				}
+				at(first)
+				r.store.Put("bucket", "a", a)
+				for _, method := range c.methods {
+					r.ok(method, "/bucket/a", map[string][]byte{"PUT": a}[method])
+				}
+				r.wantSize("a", big)
+				r.meter.Take()
+				at(c.modified)
+				r.store.Put("bucket", "a", b)
+				r.get("/bucket/a", b, header...)
+				r.get("/bucket/a", b, header...)
+				r.wantUse(1, 1)
+			})
+		}
+	}
+}
+
+func TestAppendMD5(t *testing.T) {
+	r, a := warm(t)
+	header := []string{"X-Amz-Te", "append-md5"}
+	r.get("/bucket/a", a, header...)
+	r.wantUse(1, 0)
+
+	r.rewrite(func(in *http.Request, out *httptest.ResponseRecorder) { // unlike MinIO, AWS honors it
+		if in.Header.Get("X-Amz-Te") != "" {
+			sum := md5.Sum(out.Body.Bytes())
+			out.Body.Write(sum[:])
+			out.Header().Set("X-Amz-Transfer-Encoding", "append-md5")
+			out.Header().Set("Content-Length", fmt.Sprint(out.Body.Len()))
+		}
+	})
+	sum := md5.Sum(a)
+	r.get("/bucket/a", slices.Concat(a, sum[:]), header...)
+	r.wantSize("a", big)
+	r.get("/bucket/a", a)
+	r.wantUse(1, 1)
 }
 
 func TestTenantsShareNothing(t *testing.T) {
@@ -151,57 +230,43 @@ func TestUncertainResponsesAreNotKept(t *testing.T) {
 	}
 }
 
+// sameSecond gives all writes one Last-Modified.
+func sameSecond(_ *http.Request, out *httptest.ResponseRecorder) {
+	out.Header().Set("Last-Modified", "Sun, 01 Mar 2026 12:00:00 GMT")
+}
+
 func TestHitHasTheCurrentMetadata(t *testing.T) {
-	r, a := warm(t)
-	for i, header := range [][]string{nil, {"Range", "bytes=0-"}, {"Range", "bytes=0-"}} {
-		if i < 2 {
-			r.direct.ok("PUT", "/bucket/a", a, "X-Amz-Meta-Note", fmt.Sprint(i), "Content-Type", fmt.Sprint("text/", i))
-		}
+	t.Parallel()
+	r, a := newRig(t, 64<<20), data(1, big)
+	r.rewrite(sameSecond)
+	for i, header := range [][]string{nil, nil, {"Range", "bytes=0-"}} {
+		r.direct.ok("PUT", "/bucket/a", a, "X-Amz-Meta-Note", fmt.Sprint(i), "Content-Type", fmt.Sprint("text/", i))
 		got, want := r.get("/bucket/a", a, header...), r.direct.get("/bucket/a", a, header...)
 		if got.String() != want.String() {
 			t.Errorf("%v, want %v", got, want)
 		}
 	}
-	r.wantUse(3, 0)
+	r.wantUse(2, 1)
 }
 
-func TestRangeHasTheMetadataOfAWriteInTheSameSecond(t *testing.T) {
-	r, a := warm(t)
-	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) {
-		out.Header().Set("Date", "Sun, 01 Mar 2026 12:00:00 GMT")
-		out.Header().Set("Last-Modified", out.Header().Get("Date"))
-	})
-	for _, note := range []string{"first", "second"} {
-		r.direct.ok("PUT", "/bucket/a", a, "X-Amz-Meta-Note", note)
-		if got := r.get("/bucket/a", a, "Range", "bytes=0-"); !strings.Contains(got.String(), note) {
-			t.Errorf("%v, want the note %q", got, note)
-		}
+func TestAnotherETagInTheSameSecondIsNoHit(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 64<<20)
+	r.rewrite(sameSecond)
+	for i, header := range [][]string{nil, nil, {"Range", "bytes=0-"}} {
+		b := data(byte(i), big)
+		r.store.Put("bucket", "a", b)
+		r.get("/bucket/a", b, header...)
 	}
 }
 
-func TestHitsWithTheResponsesOfSeaweedFS(t *testing.T) {
+func TestHitWithTheContentEncodingOfSeaweedFS(t *testing.T) {
 	r, a := warm(t)
 	r.rewrite(func(_ *http.Request, out *httptest.ResponseRecorder) {
-		if out.Header().Set("Content-Encoding", "aws-chunked"); out.Code == http.StatusNotModified {
-			out.Header().Del("Last-Modified")
-		}
+		out.Header().Set("Content-Encoding", "aws-chunked")
 	})
 	r.get("/bucket/a", a)
-	r.get("/bucket/a", a[:10], "Range", "bytes=0-9")
-	r.wantUse(2, 0)
-}
-
-// Two writes within a second have one Last-Modified.
-func TestNotModifiedWithAnotherETagIsNoHit(t *testing.T) {
-	r, _ := warm(t)
-	b, header := data(2, big), r.direct.ok("HEAD", "/bucket/a", nil).header
-	r.store.Put("bucket", "a", b)
-	r.rewrite(func(in *http.Request, out *httptest.ResponseRecorder) {
-		if out.Header()["Last-Modified"] = header["Last-Modified"]; in.Header.Get("If-Modified-Since") != "" {
-			out.Code = http.StatusNotModified
-		}
-	})
-	r.get("/bucket/a", b[:10], "Range", "bytes=0-9")
+	r.wantUse(1, 0)
 }
 
 func TestRangesAreChargedForWhatTheyHold(t *testing.T) {
@@ -215,7 +280,7 @@ func TestRangesAreChargedForWhatTheyHold(t *testing.T) {
 		r.get("/bucket/a", a[c.start:c.end], "Range", rangeOf(c.start, c.end))
 		r.wantSize("a", c.size)
 	}
-	r.get("/bucket/a", a[9:39999], "Range", rangeOf(9, 39999))
+	r.with(unsignedRange).get("/bucket/a", a[9:39999], "Range", rangeOf(9, 39999))
 	r.wantUse(1, 6)
 }
 
@@ -235,10 +300,10 @@ func TestParallelRangesMakeAWholeObject(t *testing.T) {
 
 // gate lets the store's next response stop after its first bytes. The returned channel continues it, or breaks it.
 func (r *rig) gate(b []byte) chan<- bool {
-	proceed, etag := make(chan bool), r.direct.ok("HEAD", "/bucket/a", nil).header["Etag"]
+	proceed, header := make(chan bool), r.direct.ok("HEAD", "/bucket/a", nil).header
 	r.intercept(func(w http.ResponseWriter, _ *http.Request) {
 		r.intercept(r.store.ServeHTTP)
-		w.Header()["Etag"], w.Header()["Content-Length"] = etag, []string{fmt.Sprint(len(b))}
+		maps.Copy(w.Header(), header)
 		_, _ = w.Write(b[:100000])
 		if w.(http.Flusher).Flush(); <-proceed {
 			_, _ = w.Write(b[100000:])

@@ -28,9 +28,8 @@ type request struct {
 	query     url.Values
 	// plain is set if no header changes the meaning of the request in a way that the proxy does not know.
 	plain bool
-	// accessKey and signed, the names of the signed headers, are empty without Signature Version 4.
-	accessKey string
-	signed    []string
+	// signed has the names of the signed headers. It is empty without Signature Version 4.
+	signed []string
 }
 
 // rawPath returns the path as it was sent. EscapedPath alone would escape some characters again.
@@ -104,6 +103,8 @@ func (r *request) knows(name string, values []string) bool {
 		return len(values) == 1 && values[0] == "aws-chunked" && r.chunked()
 	case "if-none-match":
 		return r.Method == http.MethodPut || r.Method == http.MethodPost
+	case "x-amz-te": // of the AWS SDK for Java 2, until 2.29
+		return len(values) == 1 && values[0] == "append-md5" && r.Method == http.MethodGet
 	case "content-range", "forwarded":
 		return false
 	}
@@ -116,14 +117,13 @@ func (r *request) chunked() bool {
 }
 
 var (
-	version4RE = regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=([^, ]+), ?SignedHeaders=([^, ]+), ?Signature=\w+$`)
+	version4RE = regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=[^, ]+, ?SignedHeaders=([^, ]+), ?Signature=\w+$`)
 	version2RE = regexp.MustCompile(`^AWS [^:, ]+:[\w+/=]+$`)
 	signedRE   = regexp.MustCompile(`^[a-z0-9_.;-]+$`)
 )
 
 // parseSignature reports whether it is certain which headers are signed. Version 2 signs neither Range nor conditions.
 func (r *request) parseSignature(query map[string]string) bool {
-	credential := query["x-amz-credential"]
 	names, presigned := query["x-amz-signedheaders"]
 	auth := r.Header.Get("Authorization")
 	switch m := version4RE.FindStringSubmatch(auth); {
@@ -131,16 +131,12 @@ func (r *request) parseSignature(query map[string]string) bool {
 	case presigned:
 		return false
 	case m != nil:
-		credential, names = m[1], m[2]
+		names = m[1]
 	default:
 		return auth == "" || version2RE.MatchString(auth)
 	}
-	id, _, _ := strings.Cut(credential, "/")
-	r.accessKey, r.signed = strings.Clone(id), strings.Split(names, ";")
-	return signedRE.MatchString(names) && len(id) <= maxAccessKeyBytes
+	r.signed = strings.Split(names, ";")
+	return signedRE.MatchString(names)
 }
-
-// maxAccessKeyBytes limits the access keys that entries remember.
-const maxAccessKeyBytes = 256
 
 func (r *request) signs(header string) bool { return slices.Contains(r.signed, header) }

@@ -56,7 +56,7 @@ func parseRange(header string, size int64) (s span, ok bool) {
 // Bodies with a Content-Encoding may have been compressed on their way, so they are not the object's bytes. But
 // SeaweedFS keeps the "aws-chunked" of an upload that it has decoded.
 func describe(target string, resp *http.Response) (v version, got span, ok bool) {
-	v = version{target: target, etag: resp.Header.Get("Etag")}
+	v = version{target: target, etag: resp.Header.Get("Etag"), modified: unixTime(resp.Header.Get("Last-Modified"))}
 	switch m := contentRangeRE.FindStringSubmatch(resp.Header.Get("Content-Range")); {
 	case resp.StatusCode == http.StatusOK && resp.Header.Get("Content-Range") == "":
 		v.size, got = resp.ContentLength, span{0, resp.ContentLength}
@@ -65,5 +65,20 @@ func describe(target string, resp *http.Response) (v version, got span, ok bool)
 	}
 	encoding := strings.Join(resp.Header.Values("Content-Encoding"), ",")
 	return v, got, got.length() > 0 && got.length() == resp.ContentLength && got.end <= v.size &&
-		isStrongETag(v.etag) && (encoding == "" || encoding == "aws-chunked")
+		isStrongETag(v.etag) && (encoding == "" || encoding == "aws-chunked") && !hasAppendedMD5(resp)
+}
+
+// hasAppendedMD5 reports whether a store has honored "x-amz-te: append-md5", as AWS does. Then the body is longer than
+// the object.
+func hasAppendedMD5(resp *http.Response) bool {
+	return resp.Header.Get("X-Amz-Transfer-Encoding") != ""
+}
+
+// unixTime returns the seconds of an HTTP date, or 0 if it is missing or malformed.
+func unixTime(date string) int64 {
+	t, err := http.ParseTime(date)
+	if err != nil {
+		return 0
+	}
+	return t.Unix()
 }

@@ -116,15 +116,22 @@ func (c *Cache) setSent(u *upload, sent bool) {
 	u.sent = sent
 }
 
-// finish ends an upload. If the store has accepted it with this ETag and all listed parts are here, they become the
-// entry's content. list is nil for an upload that has failed.
-func (c *Cache) finish(u *upload, list []listedPart, etag string) {
+// accepted is what the store says about a complete upload.
+type accepted struct {
+	list []listedPart
+	etag string
+	date string // of its response
+}
+
+// finish ends an upload. If the store has accepted it and all listed parts are here, they become the entry's content.
+// a is nil for an upload that has failed.
+func (c *Cache) finish(u *upload, a *accepted) {
 	c.mu.Lock()
 	e, before := u.entry, u.entry.bytes
 	var o *content
 	if !u.ended() {
-		if list != nil {
-			o = u.join(list, etag)
+		if a != nil {
+			o = u.join(a.list, a.etag, unixTime(a.date))
 			c.setContentLocked(e, o)
 		}
 		c.endLocked(u)
@@ -138,8 +145,8 @@ func (c *Cache) finish(u *upload, list []listedPart, etag string) {
 
 // join takes the listed parts out of the upload. It returns nil unless they are certainly the object with this ETag:
 // another node may have uploaded a part again, and not every store compares the ETags in the list.
-func (u *upload) join(list []listedPart, etag string) *content {
-	o := &content{version: version{target: u.target, etag: etag}}
+func (u *upload) join(list []listedPart, etag string, date int64) *content {
+	o := &content{version: version{target: u.target, etag: etag, modified: date}, uploaded: true}
 	sums := md5.New()
 	for i, listed := range list {
 		p := u.parts[listed.PartNumber]

@@ -37,7 +37,7 @@ func (p *proxy) write(r *request) (*http.Response, error) {
 		return p.overwrite(r)
 	case op == "DELETE uploadId":
 		if u := p.cache.multipart(r); u != nil {
-			p.cache.finish(u, nil, "")
+			p.cache.finish(u, nil)
 		}
 	}
 	return p.send(r)
@@ -82,10 +82,10 @@ func (p *proxy) putObject(r *request) (*http.Response, error) {
 	u := p.cache.begin(r, "")
 	resp, etag, err := p.putPart(r, u, 1)
 	if etag != "" {
-		p.cache.finish(u, []listedPart{{1, etag}}, etag)
+		p.cache.finish(u, &accepted{[]listedPart{{1, etag}}, etag, resp.Header.Get("Date")})
 		return resp, nil
 	}
-	p.cache.finish(u, nil, "")
+	p.cache.finish(u, nil)
 	if err == nil && resp.StatusCode/100 == 2 {
 		p.cache.forget(r.key, nil)
 	}
@@ -105,7 +105,7 @@ func (p *proxy) putPart(r *request, u *upload, number int) (resp *http.Response,
 	chunks := dechunker{out: func(b []byte) {
 		f.write(b)
 		if seen += int64(len(b)); f.failed() {
-			c.finish(u, nil, "")
+			c.finish(u, nil)
 		} else if seen == length && u.id == "" {
 			c.setSent(u, true)
 		}
@@ -164,9 +164,9 @@ func (p *proxy) completeMultipart(r *request, u *upload) (*http.Response, error)
 		case received.decode(&result) != nil:
 			p.cache.setSent(u, false)
 		case sent.decode(&list) != nil || !r.plain:
-			p.cache.finish(u, nil, "")
+			p.cache.finish(u, nil)
 		default:
-			p.cache.finish(u, list.Part, `"`+strings.Trim(result.ETag, `"`)+`"`)
+			p.cache.finish(u, &accepted{list.Part, `"` + strings.Trim(result.ETag, `"`) + `"`, resp.Header.Get("Date")})
 		}
 	}}
 	return resp, nil

@@ -24,9 +24,9 @@ func TestUploadsAreCached(t *testing.T) {
 	for _, key := range []string{"plain", "presigned", "signed", "trailer"} {
 		r.wantSize(key, big)
 		r.ok("HEAD", "/bucket/"+key, nil)
-		r.get("/bucket/"+key, a[1:], "Range", "bytes=1-")
+		r.with(unsignedRange).get("/bucket/"+key, a[1:], "Range", "bytes=1-")
 	}
-	if r.wantUse(4, 0); r.store.Sent.Load() != 0 {
+	if r.wantUse(4, 0); r.store.Sent.Load() != 4 {
 		t.Errorf("the store sent %d bytes", r.store.Sent.Load())
 	}
 }

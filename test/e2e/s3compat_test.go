@@ -200,7 +200,7 @@ func overwrites(c comparison) {
 	for _, contentType := range []string{"text/plain", "text/csv"} {
 		c.outside("PutObject", fields{"ContentType": contentType, "Metadata": fields{"type": contentType}}, body)
 		c.getRange(whatever, body, 0, 280_000)
-		c.read(hit, "GetObject", nil, fields{"ContentType": contentType})
+		c.read(whatever, "GetObject", nil, fields{"ContentType": contentType})
 	}
 
 	body = c.at("overwrites-source").cached()
@@ -242,25 +242,12 @@ func accessKeys(c comparison) {
 	writer.fails(403)
 
 	reader.get(hit, body)
-	reader.awaitRangeHit(body)
+	reader.getRange(hit, body, 5, 280_000)
 	c.store.revoke(c.T, reader.signer)
 	reader.await(403)
 	reader.read(miss, "GetObject", fields{"Range": "bytes=5-99999"}, fields{"Status": 403})
 	reader.fails(403)
 	c.get(hit, body)
-}
-
-// awaitRangeHit reads a range until the store's 304 is enough for a hit, which takes an object that is a second old.
-func (c comparison) awaitRangeHit(body *content) {
-	c.Helper()
-	c.getRange(hit, body, 5, 280_000)
-	until(c.T, "a hit for a short range", func() error {
-		if _, use := c.call(c.proxied, "GetObject", fields{"Range": "bytes=5-99"}, nil); use.Hits == 0 {
-			return fmt.Errorf("%+v", use)
-		}
-		return nil
-	})
-	c.getRange(hit, body, 5, 100)
 }
 
 // tenants share no entry, even if they have the same access key.
