@@ -24,6 +24,7 @@ const checkInterval = 1024
 //
 // All additions are last in their lists, so that no index changes. Positions do: information for debuggers is dropped.
 func (m *module) addChecks() ([]byte, error) {
+	m.limitTables()
 	s := m.sections
 	if s.size(memorySection) == 0 {
 		s.add(memorySection, []byte{1, 0, 0}) // check needs a memory
@@ -58,7 +59,7 @@ const (
 	customSection, typeSection, importSection, functionSection = 0, 1, 2, 3
 	memorySection, globalSection, exportSection, startSection  = 5, 6, 7, 8
 	elementSection, codeSection, dataSection                   = 9, 10, 11
-	dataCountSection, tagSection                               = 12, 13
+	tableSection, dataCountSection, tagSection                 = 4, 12, 13
 
 	i32                                              = 0x7f
 	opUnreachable, opLoop, opIf, opEnd, opCall, drop = 0x00, 0x03, 0x04, 0x0b, 0x10, 0x1a

@@ -10,7 +10,7 @@ import (
 // Limits of a module. wazero allocates whatever a module declares, so larger ones are rejected.
 const (
 	maxItems  = 1_000_000 // types, functions, exports or segments, as in browsers
-	maxLocals = 1 << 27   // local variables of all functions together
+	maxLocals = 1 << 20   // local variables of all functions together, beyond one for each byte of the module
 )
 
 // module is a parsed module that has an entry point, and imports only what nodes provide.
@@ -23,6 +23,9 @@ type module struct {
 	functions []uint64          // their types, the imported ones first
 	entries   map[string]uint64 // the exported functions that a node may call
 	cost      cost
+
+	tables                 []table
+	tableEntries, elements uint64 // of all tables at the start; of all element segments
 }
 
 // signature has the encoded types of a function's parameters and results.
@@ -30,7 +33,7 @@ type signature struct{ params, results string }
 
 // cost has what the time and memory of a validation grow with, beside the module's size.
 type cost struct {
-	items, locals uint64 // entries of sections and tables; local variables
+	items, locals uint64 // entries of sections; local variables
 	body, arity   int    // the longest function, in bytes; the longest list of parameters or results
 }
 
@@ -46,8 +49,11 @@ func parse(bin []byte) (*module, error) {
 			return nil, err
 		}
 	}
-	if m.cost.locals > maxLocals {
-		return nil, unfit("has more than %d local variables", maxLocals)
+	if limit := maxLocals + uint64(len(bin)); m.cost.locals > limit {
+		return nil, unfit("has more than %d local variables", limit)
+	}
+	if max(m.tableEntries, m.elements) > maxTableEntries {
+		return nil, unfit("has more than %d table entries", maxTableEntries)
 	}
 	return m, m.findEntry()
 }
@@ -80,13 +86,13 @@ func (m *module) readSection(x section) error {
 			return err
 		}
 	}
-	if r.bad {
+	if r.bad || r.more() { // wazero would take the rest for the first item that addChecks adds
 		return errMalformed
 	}
 	return nil
 }
 
-// readItem reads one entry of a section's list. Tables and global variables have nothing of interest.
+// readItem reads one entry of a section's list.
 func (m *module) readItem(id byte, r *reader) error {
 	switch id {
 	case typeSection:
@@ -98,15 +104,21 @@ func (m *module) readItem(id byte, r *reader) error {
 		return m.readImport(r)
 	case functionSection:
 		m.functions = append(m.functions, r.number())
+	case tableSection:
+		m.readTable(r)
 	case memorySection:
 		return m.readMemory(r)
+	case globalSection:
+		r.skipType()
+		r.byte() // whether it is mutable
+		r.skipExpression()
 	case exportSection:
 		name, kind, index := string(r.bytes(r.number())), r.byte(), r.number()
 		if kind == 0 && (name == commandExport || name == initExport || name == handleExport) {
 			m.entries[name] = index
 		}
 	case elementSection:
-		m.cost.items += r.skipElements()
+		m.elements += r.skipElements()
 	case codeSection:
 		m.readLocals(r)
 	case dataSection:

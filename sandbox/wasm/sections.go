@@ -30,7 +30,7 @@ type section struct {
 // sections is a module that can get more items.
 type sections []section
 
-// split returns the sections of a module, without information for debuggers.
+// split returns the sections of a module. Of the custom ones, it keeps only names: wazero trusts the counts in them.
 func split(module []byte) (sections, error) {
 	r := reader{all: module}
 	switch head := string(r.bytes(uint64(len(magic)))); {
@@ -43,15 +43,16 @@ func split(module []byte) (sections, error) {
 			"Programs and scripts have the runtime process", api.ErrInvalid)
 	}
 	var s sections
-	for seen := [256]bool{}; r.more() && !r.bad; {
+	for seen, n := [256]bool{}, 0; r.more() && !r.bad; n++ {
 		id := r.byte()
-		r.bad = seen[id] && id != customSection || len(s) == maxSections
-		seen[id] = true
+		r.bad = seen[id] && id != customSection || n == maxSections
 		body := r.bytes(r.number())
-		name := reader{all: body}
-		if id != customSection || !bytes.HasPrefix(name.bytes(name.number()), []byte(".debug_")) {
-			s = append(s, section{id, body})
+		if id == customSection {
+			if body = traceNames(body); body == nil || seen[id] {
+				continue
+			}
 		}
+		s, seen[id] = append(s, section{id, body}), true
 	}
 	if r.bad {
 		return nil, errMalformed
@@ -158,7 +159,9 @@ func (r *reader) skipNumber() {
 func (r *reader) skipType() {
 	first := r.at
 	r.skipNumber()
-	if !r.bad && (r.all[first] == 0x63 || r.all[first] == 0x64) {
+	if !r.bad && isTypedReference(r.all[first]) {
 		r.skipNumber()
 	}
 }
+
+func isTypedReference(first byte) bool { return first == 0x63 || first == 0x64 }

@@ -3,7 +3,6 @@ package wasm
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"sync"
 
@@ -32,11 +31,10 @@ func Validate(bin []byte, memoryMB int) error {
 	if err := checkMemory(m.pages, memoryMB); err != nil {
 		return err
 	}
-	if c := m.cost; len(bin) > maxValidatedBytes || c.body > maxValidatedBody || c.items > maxValidatedItems ||
-		c.locals > maxValidatedLocals || c.arity > maxValidatedArity {
+	if c := m.cost; len(bin) > maxValidatedBytes || c.body > maxValidatedBody ||
+		c.items+m.elements > maxValidatedItems || c.locals > maxValidatedLocals || c.arity > maxValidatedArity {
 		return nil
 	}
-	m.sections = slices.DeleteFunc(m.sections, func(x section) bool { return x.id == customSection })
 	bin, err = m.addChecks()
 	if err != nil {
 		return err

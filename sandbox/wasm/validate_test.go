@@ -49,10 +49,13 @@ func unfitModules() map[string][]byte {
 		"return_call":              reactor(nil, slices.Concat(same, []byte{0x12, 2})),
 		"is invalid":               reactor([]byte{0x6a}, same), // adds nothing to nothing
 		// wazero would allocate gigabytes for these.
-		"local variables": with(10, []byte{1, 8, 1}, huge, []byte{0x7f, 0x0b}),
-		"malformed":       with(9, []byte{1, 1, 0}, huge),
-		"is malformed":    with(11, []byte{1, 1}, huge),
-		"malformed or":    with(6, huge),
+		"local variables":    with(10, []byte{1, 8, 1}, huge, []byte{0x7f, 0x0b}),
+		"malformed":          with(9, []byte{1, 1, 0}, huge),
+		"is malformed":       with(11, []byte{1, 1}, huge),
+		"malformed or":       with(6, huge),
+		"or truncated":       with(7, []byte{0}, huge), // after the last item
+		"has more than 1048": with(10, []byte{1, 7, 1, 0xff, 0xff, 0xff, 0x3f, 0x7f, 0x0b}),
+		"table entries":      with(4, []byte{2}, bytes.Repeat([]byte{0x70, 0, 0x80, 0x80, 0x80, 0x04}, 2)),
 	}
 }
 
@@ -92,17 +95,88 @@ func TestFitModules(t *testing.T) {
 	}
 }
 
+// names returns a name section.
+func names(subsections ...[]byte) []byte {
+	return section(0, append([]byte("\x04name"), slices.Concat(subsections...)...)...)
+}
+
+// handleName is the subsection that names the handle of a reactor.
+var handleName = section(1, []byte("\x01\x01\x07culprit")...)
+
+// oddCustomSections returns custom sections for which wazero would allocate 400 MB or more, or that it would reject.
+func oddCustomSections() map[string][]byte {
+	large := []byte{0xff, 0xff, 0xff, 0xbf, 0x01}
+	many := []byte{0xff, 0xff, 0xff, 0x0f}
+	return map[string][]byte{
+		"section name":  section(0, large...),
+		"module name":   names(section(0, large...)),
+		"functions":     names(section(1, many...)),
+		"function name": names(section(1, append([]byte{1, 0}, large...)...)),
+		"locals":        names(section(2, append([]byte{1, 0}, many...)...)),
+		"hidden":        names(section(0, append([]byte{0}, section(1, many...)...)...)),
+		"truncated":     names([]byte{1, 99}, many),
+		"not UTF-8":     names(section(0, 1, 0xff)),
+		"twice":         slices.Concat(names(handleName), names(handleName)),
+	}
+}
+
+// allocated returns the bytes that the process allocates during f. Its callers must not be parallel.
+func allocated(f func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestOddCustomSectionsAreIgnored(t *testing.T) {
+	r := newRuntime(t, t.TempDir())
+	defer closeRuntime(t, r)
+	for name, custom := range oddCustomSections() {
+		module := append(fibReactor(1), custom...)
+		file := writeModule(t, module)
+		fn := sandboxtest.Function(t, api.RuntimeWasm, file)
+		var err error
+		n := allocated(func() { err = errors.Join(wasm.Validate(module, 64), r.Prepare(t.Context(), fn, file)) })
+		if err != nil || n > 50<<20 {
+			t.Errorf("%s: %v; allocated %d bytes", name, err, n)
+		}
+	}
+}
+
+func TestStackTracesHaveNames(t *testing.T) {
+	t.Parallel()
+	r := newRuntime(t, t.TempDir())
+	defer closeRuntime(t, r)
+	module := slices.Concat(reactor([]byte{0}, same), section(0, 1, 'a'),
+		names(section(0, 1, 'm'), handleName, section(2, 0)))
+	_, err := start(t, r, writeModule(t, module)).Invoke(t.Context(), &sandbox.Call{})
+	if err == nil || !strings.Contains(err.Error(), "m.culprit") {
+		t.Errorf("got %v, want a trap in m.culprit", err)
+	}
+}
+
+func TestTablesGrowWithinALimit(t *testing.T) {
+	t.Parallel()
+	r := newRuntime(t, t.TempDir())
+	defer closeRuntime(t, r)
+	grow := func(want byte, by ...byte) []byte { // traps unless table.grow returns want
+		return slices.Concat([]byte{0xd0, 0x70, 0x41}, by, []byte{0xfc, 15, 0, 0x41, want, 0x47, 0x04, 0x40, 0, 0x0b})
+	}
+	const failed = 0x7f
+	code := slices.Concat(grow(1, 0x80, 0x08), grow(failed, 0x80, 0x80, 0x80, 0x08)) // 1024 entries, then 16 million
+	if _, err := start(t, r, writeModule(t, reactor(code, same))).Invoke(t.Context(), &sandbox.Call{}); err != nil {
+		t.Error(err)
+	}
+}
+
 // Compiling takes seconds, and allocates far more. It is not parallel, to count allocations.
 func TestValidateCompilesNothing(t *testing.T) {
 	module, err := os.ReadFile(built.command)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	err = wasm.Validate(module, 64)
-	runtime.ReadMemStats(&after)
-	if n := after.TotalAlloc - before.TotalAlloc; err != nil || n > 20*uint64(len(module)) {
+	if n := allocated(func() { err = wasm.Validate(module, 64) }); err != nil || n > 20*uint64(len(module)) {
 		t.Errorf("%v; allocated %d bytes for a module of %d", err, n, len(module))
 	}
 }
@@ -112,9 +186,14 @@ func FuzzValidate(f *testing.F) {
 	for _, module := range unfitModules() {
 		f.Add(module)
 	}
+	for _, custom := range oddCustomSections() {
+		f.Add(append(fibReactor(3), custom...))
+	}
 	f.Fuzz(func(t *testing.T, module []byte) {
-		if err := wasm.Validate(module, 64); err != nil && !errors.Is(err, api.ErrInvalid) {
-			t.Error(err)
+		var err error
+		n := allocated(func() { err = wasm.Validate(module, 64) })
+		if err != nil && !errors.Is(err, api.ErrInvalid) || n > 50<<20+1000*uint64(len(module)) {
+			t.Errorf("%v; allocated %d bytes", err, n)
 		}
 	})
 }
