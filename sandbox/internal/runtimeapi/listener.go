@@ -3,13 +3,12 @@ package runtimeapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"net/netip"
 	"os"
 	"strconv"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/rubato-faas/rubato/sandbox/internal/sockdiag"
 )
@@ -42,34 +41,44 @@ func (owned) Dial(ctx context.Context, port int) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", "127.0.0.1:"+strconv.Itoa(port))
 }
 
-// Accept closes the connections of other users.
+// Accept closes the connections of other users, and marks those whose user is unknown.
 func (o owned) Accept() (net.Conn, error) {
 	for {
 		c, err := o.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		// If the kernel does not tell, because it was built without sock_diag, everybody can connect.
-		user, err := userOf(c)
-		if err != nil || user == o.user || user == uint32(os.Getuid()) {
+		switch user, ok := sockdiag.Owner(addrPort(c.RemoteAddr()), addrPort(c.LocalAddr())); {
+		case !ok:
+			return anonymous{c}, nil
+		case user == o.user || user == uint32(os.Getuid()):
 			return c, nil
 		}
 		_ = c.Close() // nobody reads it
 	}
 }
 
-// userOf asks the kernel which user has the other end of a connection on loopback. It takes some 20 µs.
-func userOf(c net.Conn) (uint32, error) {
-	here, ok1 := c.LocalAddr().(*net.TCPAddr)
-	there, ok2 := c.RemoteAddr().(*net.TCPAddr)
-	if !ok1 || !ok2 {
-		return 0, errors.ErrUnsupported
+func addrPort(a net.Addr) netip.AddrPort { return a.(*net.TCPAddr).AddrPort() }
+
+// anonymous is a connection of an unknown user, usually because the client has closed it already. A function may post
+// its result and exit without waiting for the response. So such a connection can do that, for which it needs the
+// invocation's ID, and nothing else.
+type anonymous struct{ net.Conn }
+
+// markAnonymous is an http.Server's ConnContext.
+func markAnonymous(ctx context.Context, c net.Conn) context.Context {
+	_, is := c.(anonymous)
+	return context.WithValue(ctx, anonymous{}, is)
+}
+
+// identified rejects the requests of anonymous connections.
+func identified(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if is, _ := r.Context().Value(anonymous{}).(bool); is {
+			reject(w, http.StatusForbidden, "Forbidden",
+				"the node cannot tell which user has connected: it needs the kernel module tcp_diag, or /proc/net/tcp")
+			return
+		}
+		h(w, r)
 	}
-	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
-	if err != nil {
-		return 0, os.NewSyscallError("socket", err)
-	}
-	defer func() { _ = unix.Close(s) }()
-	other, err := sockdiag.Lookup(s, there.AddrPort(), here.AddrPort())
-	return other.UID, err
 }

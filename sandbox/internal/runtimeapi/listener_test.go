@@ -1,9 +1,12 @@
 package runtimeapi
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"syscall"
@@ -71,6 +74,68 @@ func TestOnlyItsUserReachesARuntimeAPI(t *testing.T) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: as, Gid: as}}
 		if out, err := cmd.CombinedOutput(); (err == nil) != (as == user) {
 			t.Errorf("user %d: %v, %s", as, err, out)
+		}
+	}
+}
+
+// The kernel does not tell the user of a closed socket, so anybody could have sent its request. It is not parallel:
+// a fork would keep the sockets open.
+func TestClosedConnectionCanOnlyPostAResult(t *testing.T) {
+	for _, linger := range []int{-1, 0} { // a FIN, or a reset
+		ln, err := Listen(0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []string{"init/error", "invocation/1/response"} {
+			c, err := net.DialTCP("tcp", nil, ln.Addr().(*net.TCPAddr))
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = io.WriteString(c, "POST /2018-06-01/runtime/"+path+" HTTP/1.0\r\nContent-Length: 2\r\n\r\n42")
+			if err = errors.Join(err, c.SetLinger(linger), c.Close()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		inv, release := &Invocation{Done: make(chan Outcome, 1)}, make(chan struct{})
+		s := Serve(delayed{ln, release}, &api.Function{}, 64)
+		s.calls.update(func(c *calls) { c.current["1"] = inv })
+		close(release)
+		if got := <-inv.Done; string(got.Payload) != "42" {
+			t.Errorf("linger %d: the outcome is %+v", linger, got)
+		}
+		if s.Drain(t.Context()); len(s.InitErrors) > 0 {
+			t.Errorf("linger %d: an unknown user has failed the start", linger)
+		}
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// delayed accepts no connection before release is closed.
+type delayed struct {
+	Listener
+	release <-chan struct{}
+}
+
+func (d delayed) Accept() (net.Conn, error) {
+	<-d.release
+	return d.Listener.Accept()
+}
+
+func TestUnknownUserGetsNoInvocation(t *testing.T) {
+	t.Parallel()
+	s := serve(t, 0)
+	s.calls.update(func(c *calls) { c.current["1"] = &Invocation{Done: make(chan Outcome, 1)} })
+	ctx, cancel := context.WithCancel(markAnonymous(t.Context(), anonymous{}))
+	cancel() // or an accepted poll would wait
+	for path, method := range map[string]string{
+		"invocation/next": "GET", "function": "GET", "invocation/1/response": "POST",
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, method, "/2018-06-01/runtime/"+path, nil)
+		r.Header.Set(thenNext, "1")
+		if s.routes().ServeHTTP(w, r); w.Code != http.StatusForbidden {
+			t.Errorf("%s: status %d", path, w.Code)
 		}
 	}
 }

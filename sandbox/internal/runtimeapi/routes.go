@@ -28,15 +28,15 @@ const (
 // routes returns the handlers. They ignore errors of writes, which mean that the process has exited.
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /2018-06-01/runtime/invocation/next", s.next)
-	mux.HandleFunc("GET /2018-06-01/runtime/function", s.assignment)
+	mux.HandleFunc("GET /2018-06-01/runtime/invocation/next", identified(s.next))
+	mux.HandleFunc("GET /2018-06-01/runtime/function", identified(s.assignment))
 	mux.HandleFunc("POST /2018-06-01/runtime/invocation/{id}/response", s.response)
 	mux.HandleFunc("POST /2018-06-01/runtime/invocation/{id}/error", s.invocationError)
-	mux.HandleFunc("POST /2018-06-01/runtime/init/error", s.initError)
-	mux.HandleFunc("POST /2020-01-01/extension/register", s.register)
-	mux.HandleFunc("GET /2020-01-01/extension/event/next", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST /2018-06-01/runtime/init/error", identified(s.initError))
+	mux.HandleFunc("POST /2020-01-01/extension/register", identified(s.register))
+	mux.HandleFunc("GET /2020-01-01/extension/event/next", identified(func(w http.ResponseWriter, r *http.Request) {
 		longPoll[struct{}](s, w, r, nil) // there are no events
-	})
+	}))
 	return mux
 }
 
@@ -157,7 +157,7 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request, res sandbox.Resu
 	case !s.calls.finish(r.PathValue("id"), Outcome{Result: res}):
 		rejectUnknown(w)
 	case r.Header.Get(thenNext) != "":
-		s.next(w, r)
+		identified(s.next)(w, r)
 	default:
 		accepted(w)
 	}

@@ -55,7 +55,7 @@ func Serve(ln Listener, fn *api.Function, limit int64) *Server {
 	s.fn.Store(fn)
 	s.http = &http.Server{
 		Handler: s.guard(s.routes()), ConnState: s.countConns, ReadHeaderTimeout: 10 * time.Second,
-		MaxHeaderBytes: 2 << 20,
+		MaxHeaderBytes: 2 << 20, ConnContext: markAnonymous,
 	}
 	s.running.RLock()
 	go func() {

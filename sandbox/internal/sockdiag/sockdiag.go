@@ -1,5 +1,6 @@
 // Package sockdiag asks the kernel about the socket at the other end of a TCP connection on this machine, with
-// sock_diag(7). Packages runtimeapi and outbound use it. A lookup takes a few microseconds.
+// sock_diag(7). Packages runtimeapi and outbound use it. A lookup takes a few microseconds. Owner also
+// works on kernels that lack it.
 package sockdiag
 
 import (
