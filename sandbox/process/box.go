@@ -76,7 +76,7 @@ func newBox(r *Runtime, fn *api.Function, p *program, s3 storeAccess) (*box, err
 		err = os.Mkdir(p.Root, 0o755)
 	}
 	if err == nil {
-		err = errors.Join(b.isolate(), b.mountTrust())
+		err = errors.Join(b.isolate(), b.mountTrust(), b.mountResolvConf())
 	}
 	if err == nil {
 		err = b.listen()

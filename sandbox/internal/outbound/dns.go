@@ -122,10 +122,16 @@ func (h *Host) nameServers(to netip.AddrPort) []netip.AddrPort {
 	return all
 }
 
+const resolvConfFile = "/etc/resolv.conf"
+
 // systemResolvers returns the node's name servers, at least one.
-func systemResolvers() (found []netip.AddrPort) {
-	text, _ := os.ReadFile("/etc/resolv.conf") // as without the file
-	for line := range strings.Lines(string(text)) {
+func systemResolvers() []netip.AddrPort {
+	text, _ := os.ReadFile(resolvConfFile) // as without the file
+	return parseResolvers(text)
+}
+
+func parseResolvers(resolvConf []byte) (found []netip.AddrPort) {
+	for line := range strings.Lines(string(resolvConf)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
 			if a, err := netip.ParseAddr(f[1]); err == nil {
 				found = append(found, netip.AddrPortFrom(a, dnsPort))
@@ -136,4 +142,29 @@ func systemResolvers() (found []netip.AddrPort) {
 		return []netip.AddrPort{netip.AddrPortFrom(localhost, dnsPort)}
 	}
 	return found
+}
+
+// maxClientResolvers is how many name servers glibc, musl and Go read from resolv.conf.
+const maxClientResolvers = 3
+
+// ResolvConf returns the resolv.conf for a sandbox with a proxy, or nil if the node's will do. Only queries over IPv4
+// reach the proxy. So if clients would find no such name server, the proxy's address takes the place of the node's.
+func ResolvConf() []byte {
+	text, _ := os.ReadFile(resolvConfFile) // as without the file
+	return resolvConfFor(text)
+}
+
+func resolvConfFor(node []byte) []byte {
+	servers := parseResolvers(node)
+	isIPv4 := func(a netip.AddrPort) bool { return a.Addr().Is4() }
+	if slices.ContainsFunc(servers[:min(len(servers), maxClientResolvers)], isIPv4) {
+		return nil
+	}
+	text := []byte("nameserver " + localhost.String() + "\n")
+	for line := range bytes.Lines(node) {
+		if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("nameserver")) {
+			text = append(text, line...)
+		}
+	}
+	return text
 }

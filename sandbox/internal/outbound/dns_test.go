@@ -139,3 +139,16 @@ func TestDNSOverTCPReachesTheNodesNameServer(t *testing.T) {
 		t.Errorf("connected to %v, want %v", got, server)
 	}
 }
+
+func TestResolvConfIsReplacedOnlyWithoutIPv4(t *testing.T) {
+	t.Parallel()
+	const v4, v6, proxy = "nameserver 192.0.2.1\n", "nameserver 2001:db8::1\n", "nameserver 127.0.0.1\n"
+	for _, c := range []struct{ node, want string }{
+		{"", ""}, {v4, ""}, {v6 + v6 + v4, ""}, {v6 + v6 + v6 + v4, proxy}, {"#" + v4 + v6, proxy + "#" + v4},
+		{"search a.test\nnameserver\tfe80::1%eth0\noptions ndots:5", proxy + "search a.test\noptions ndots:5"},
+	} {
+		if got := resolvConfFor([]byte(c.node)); string(got) != c.want {
+			t.Errorf("%q: got %q, want %q", c.node, got, c.want)
+		}
+	}
+}
