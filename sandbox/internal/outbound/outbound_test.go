@@ -1,12 +1,16 @@
 package outbound
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"net/netip"
+	"runtime"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -17,7 +21,7 @@ import (
 
 // The tests with a real sandbox are in package process.
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +36,7 @@ func hostWith(t *testing.T, resolvers ...netip.AddrPort) *Host {
 	return h
 }
 
-func listen(t *testing.T) *net.TCPListener {
+func listen(t testing.TB) *net.TCPListener {
 	t.Helper()
 	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: localhost.AsSlice()})
 	must(t, err)
@@ -41,7 +45,7 @@ func listen(t *testing.T) *net.TCPListener {
 }
 
 // pair returns the proxy's end of a new connection, and the other one.
-func pair(t *testing.T) (*socket, *net.TCPConn) {
+func pair(t testing.TB) (*socket, *net.TCPConn) {
 	t.Helper()
 	ln := listen(t)
 	s, err := dial(t.Context(), addrPort(ln.Addr()))
@@ -76,10 +80,12 @@ func TestResetIsNoEOFAfterAWriteHasSeenIt(t *testing.T) {
 	t.Parallel()
 	s, peer := pair(t)
 	must(t, errors.Join(peer.SetLinger(0), peer.Close()))
-	for s.write([]byte("x"), func() {}) == nil {
-		must(t, t.Context().Err())
+	from, function := pair(t)
+	for s.copyFrom(from, func() {}) == nil {
+		_, err := function.Write([]byte("x"))
+		must(t, errors.Join(err, from.await()))
 	}
-	if _, _, err := s.read(); !errors.Is(err, syscall.ECONNRESET) {
+	if err := s.await(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got %v, want a reset", err)
 	}
 }
@@ -141,4 +147,64 @@ func TestDrainsOfANodeAreLimited(t *testing.T) {
 		h.Close()
 		wantReset(last, start, shutdownTimeout)
 	})
+}
+
+// relayed returns the function's and the peer's end of a relayed connection, and the proxy's socket towards the peer.
+func relayed(t testing.TB) (function, peer *net.TCPConn, outer *socket) {
+	t.Helper()
+	inner, function := pair(t)
+	outer, peer = pair(t)
+	var relaying sync.WaitGroup
+	t.Cleanup(relaying.Wait)
+	relaying.Go(func() { relay(t.Context(), inner.limitBuffers(), outer, func() bool { return false }) })
+	return function, peer, outer
+}
+
+// It is not parallel, to measure the heap.
+func TestStalledConnectionsHoldNoChunks(t *testing.T) {
+	const conns = 20
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.GC() // a pool keeps its items for one more cycle
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	sent := make([]byte, 200_000)
+	_, _ = rand.Read(sent) // it cannot fail
+	before := heap()
+	var peers []*net.TCPConn
+	for range conns {
+		function, peer, outer := relayed(t)
+		must(t, errors.Join(outer.conn.SetWriteBuffer(4096), function.SetWriteBuffer(1<<20)))
+		_, err := function.Write(sent)
+		must(t, errors.Join(err, function.CloseWrite()))
+		poll(t.Context(), func() bool { return outer.queued(unix.SIOCOUTQNSD) > 0 })
+		peers = append(peers, peer)
+	}
+	if each := (heap() - before) / conns; each > chunkBytes/4 {
+		t.Errorf("each stalled connection holds %d bytes", each)
+	}
+	must(t, peers[0].SetReadBuffer(1<<20))
+	if got, err := io.ReadAll(peers[0]); err != nil || !bytes.Equal(got, sent) {
+		t.Errorf("after the stall: %d of %d bytes, %v", len(got), len(sent), err)
+	}
+}
+
+func BenchmarkRelay(b *testing.B) {
+	for _, direction := range []string{"upload", "download"} {
+		b.Run(direction, func(b *testing.B) {
+			from, to, _ := relayed(b)
+			if direction == "download" {
+				from, to = to, from
+			}
+			sent, received := make([]byte, 16<<20), make([]byte, 16<<20)
+			b.SetBytes(int64(len(sent)))
+			for b.Loop() {
+				go func() { _, _ = from.Write(sent) }() // the read reports a failure
+				_, err := io.ReadFull(to, received)
+				must(b, err)
+			}
+		})
+	}
 }

@@ -50,7 +50,7 @@ func relay(ctx context.Context, inner, outer *socket, closed func() bool) {
 // forward copies one direction, including its FIN or reset. It calls waiting before it waits for the receiver.
 func (l *link) forward(to, from *socket, waiting func()) {
 	for {
-		chunk, n, err := from.read()
+		err := from.await()
 		if errors.Is(err, io.EOF) {
 			waiting()
 			to.finish(l.ctx)
@@ -62,9 +62,7 @@ func (l *link) forward(to, from *socket, waiting func()) {
 			l.close()
 			return
 		}
-		err = to.write(chunk[:n], waiting)
-		chunks.Put(chunk)
-		if err != nil { // the other direction can still have data, such as an error response
+		if to.copyFrom(from, waiting) != nil { // the other direction can still have data, such as an error response
 			l.closeAfter(resetTimeout, nil)
 			return
 		}

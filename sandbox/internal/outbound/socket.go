@@ -1,6 +1,7 @@
 package outbound
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -18,8 +19,8 @@ import (
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 9}
 
 const (
-	// chunkBytes is how much is copied at a time. Each direction holds one chunk while its receiver stalls, and none
-	// while it is idle. 64 KiB take 60 % more CPU.
+	// chunkBytes is how much is copied at a time. A connection holds no chunk while it is idle or stalled. 64 KiB take
+	// 60 % more CPU.
 	chunkBytes = 256 << 10
 	// innerBufferBytes limits each kernel buffer towards the function, where there is no latency to make up for.
 	innerBufferBytes = 256 << 10
@@ -62,51 +63,65 @@ func (s *socket) limitBuffers() *socket {
 
 func (s *socket) close() { _ = s.conn.Close() }
 
-// read waits for data, and returns it in a chunk from the pool. The error is io.EOF only after a FIN.
-func (s *socket) read() (chunk *[chunkBytes]byte, n int, err error) {
-	closed := s.raw.Read(func(fd uintptr) bool {
-		chunk = chunks.Get().(*[chunkBytes]byte)
-		if n, err = unix.Read(int(fd), chunk[:]); n <= 0 {
-			chunks.Put(chunk)
-		}
-		return !errors.Is(err, unix.EAGAIN)
-	})
-	switch {
-	case closed != nil:
-		return nil, 0, closed
-	case err != nil:
-		return nil, 0, err
-	case n > 0:
-		return chunk, n, nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.broken != nil {
-		return nil, 0, s.broken
-	}
-	return nil, 0, io.EOF
-}
-
-// write writes all of b. It calls waiting before it waits for the receiver.
-func (s *socket) write(b []byte, waiting func()) (err error) {
-	closed := s.raw.Write(func(fd uintptr) bool {
+// await waits until there is data to read. The error is io.EOF only after a FIN.
+func (s *socket) await() error {
+	_, err := s.peek(make([]byte, 1), 0)
+	if errors.Is(err, io.EOF) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for err = nil; len(b) > 0 && err == nil; {
-			var n int
-			n, err = unix.Write(int(fd), b)
-			b = b[max(n, 0):]
+		return cmp.Or(s.broken, err)
+	}
+	return err
+}
+
+// copyFrom moves up to one chunk of the data that from has received. It calls waiting before it waits for the receiver.
+//
+// Data stays in the kernel's buffer of from until it is written. So a stalled connection takes none of the heap.
+func (s *socket) copyFrom(from *socket, waiting func()) (err error) {
+	closed := s.raw.Write(func(fd uintptr) bool {
+		chunk := chunks.Get().(*[chunkBytes]byte)
+		defer chunks.Put(chunk)
+		var written int
+		if written, err = s.write(int(fd), from.receive(chunk[:], unix.MSG_PEEK)); written > 0 {
+			from.receive(chunk[:written], unix.MSG_TRUNC) // discards without copying
 		}
-		if errors.Is(err, unix.EAGAIN) {
+		stalled := errors.Is(err, unix.EAGAIN)
+		if stalled {
 			waiting()
-			return false
 		}
-		if !errors.Is(err, unix.EPIPE) { // which follows a FIN, or an error that a read has got
-			s.broken = err
-		}
-		return true
+		return !stalled
 	})
 	return errors.Join(closed, err)
+}
+
+// receive returns the part of b that recv has filled, without waiting. The next await reports an error.
+func (s *socket) receive(b []byte, flags int) []byte {
+	var n int
+	_ = s.raw.Control(func(fd uintptr) {
+		var err error
+		if n, _, err = unix.Recvfrom(int(fd), b, flags); err != nil && !errors.Is(err, unix.EAGAIN) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.broken = err
+		}
+	})
+	return b[:max(n, 0)]
+}
+
+// write writes b to the socket's descriptor, until that fails or would block.
+func (s *socket) write(fd int, b []byte) (written int, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for written < len(b) && err == nil {
+		var n int
+		n, err = unix.Write(fd, b[written:])
+		written += max(n, 0)
+	}
+	// EPIPE follows a FIN, or an error that a read has got.
+	if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EPIPE) {
+		s.broken = err
+	}
+	return written, err
 }
 
 // finish sends a FIN, and waits until the receiver has acknowledged all data. Closing the socket earlier would leave

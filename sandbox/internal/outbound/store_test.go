@@ -82,7 +82,7 @@ func TestResetIsNoEOFAfterSniffing(t *testing.T) {
 	outer, peer := pair(t)
 	must(t, errors.Join(peer.SetLinger(0), peer.Close()))
 	sniff(t.Context(), inner, outer, false)
-	if _, _, err := outer.read(); !errors.Is(err, syscall.ECONNRESET) {
+	if err := outer.await(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got %v, want a reset", err)
 	}
 }
