@@ -696,6 +696,23 @@ func TestCancelAsync(t *testing.T) {
 	}
 }
 
+func TestReservedKeysAreRejectedUnlessTheyExist(t *testing.T) {
+	d := newFixture(t, "on")
+	d.want(d.do("PUT", "/v1/objects/rubato-handoff/new", acmeToken, "one"), 400, "reserved")
+	d.want(d.do("PUT", "/v1/objects/rubato-handoff%2Fnew", acmeToken, "one"), 400, "reserved")
+	d.want(d.do("PUT", "/v1/objects/rubato-handoffs/new", acmeToken, "one"), 201, "")
+
+	const old = "rubato-handoff/old" // stored with an earlier release
+	if _, err := d.store.Put(t.Context(), objectstore.ObjectKey("acme", old), strings.NewReader("one")); err != nil {
+		t.Fatal(err)
+	}
+	d.want(d.do("PUT", "/v1/objects/"+old, acmeToken, "one"), 200, "")
+	d.want(d.do("GET", "/v1/objects/"+old, acmeToken, ""), 200, "one")
+	d.want(d.do("GET", "/v1/objects?prefix=rubato-handoff/", acmeToken, ""), 200, old)
+	d.want(d.do("POST", invokeF, acmeToken, "", "X-Input: "+old), 200, "result")
+	d.want(d.do("DELETE", "/v1/objects/"+old, acmeToken, ""), 204, "")
+}
+
 func TestObjectsAreImmutable(t *testing.T) {
 	d := newFixture(t, "on")
 	d.want(d.do("PUT", "/v1/objects/a/b.txt", acmeToken, "one"), 201, `"bytes":3`)

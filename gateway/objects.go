@@ -146,6 +146,9 @@ func (o *Objects) put(w http.ResponseWriter, r *http.Request, c Caller) error {
 	if err := api.CheckKey(name); err != nil {
 		return err
 	}
+	if err := o.checkReserved(r.Context(), c.Tenant, name); err != nil {
+		return err
+	}
 	if r.ContentLength > o.maxBytes {
 		return fmt.Errorf("%w: object of %d bytes: want at most %d", api.ErrTooLarge, r.ContentLength, o.maxBytes)
 	}
@@ -168,6 +171,20 @@ func (o *Objects) put(w http.ResponseWriter, r *http.Request, c Caller) error {
 			api.ErrExists, name)
 	}
 	return o.pacer.JSON(w, http.StatusOK, objectView{name, info.Bytes, info.Digest})
+}
+
+// checkReserved rejects a new object among the payloads for destinations. The upload of an existing one may be
+// repeated, since it changes nothing.
+func (o *Objects) checkReserved(ctx context.Context, tenant, name string) error {
+	if !strings.HasPrefix(name, objectstore.HandoffDir) {
+		return nil
+	}
+	_, err := o.store.Stat(ctx, objectstore.ObjectKey(tenant, name))
+	if errors.Is(err, api.ErrNotFound) {
+		return fmt.Errorf("%w: object key %q: keys that begin with %s are reserved; use another key",
+			api.ErrInvalid, name, objectstore.HandoffDir)
+	}
+	return err
 }
 
 // get serves GET and HEAD.

@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -96,8 +97,15 @@ func DeadLetterKey(tenant, id, function string) string {
 // ResentKey is the key of a zone's claim to resend a dead letter.
 func ResentKey(tenant, id string) string { return "t/" + tenant + "/r/" + id }
 
-// HandoffDir is the beginning of the names of inputs that hold a large payload for a destination.
+// HandoffDir is the beginning of the names of inputs that hold a large payload for a destination. Gateways reject new
+// objects there, but those of releases up to 0.4.0 did not.
 const HandoffDir = "rubato-handoff/"
+
+// handoffKey has the ID of the destination's call, which followup.DeriveID makes.
+var handoffKey = regexp.MustCompile(`^t/[^/]+/o/` + HandoffDir + `[^/]{10}[0-9a-hjkmnp-tv-z]{16}/(request|response)$`)
+
+// IsHandoff reports whether a key is that of a payload for a destination. Other keys in HandoffDir belong to users.
+func IsHandoff(key string) bool { return handoffKey.MatchString(key) }
 
 // IsDeadLetter reports whether a key is a DeadLetterKey.
 func IsDeadLetter(key string) bool { return strings.HasPrefix(key, DeadLetterPrefix(TenantOf(key))) }
@@ -106,9 +114,7 @@ func IsDeadLetter(key string) bool { return strings.HasPrefix(key, DeadLetterPre
 func IsResent(key string) bool { return strings.HasPrefix(key, ResentKey(TenantOf(key), "")) }
 
 // Expires reports whether asynchronous calls leave this key behind, for a limited time.
-func Expires(key string) bool {
-	return IsDeadLetter(key) || IsResent(key) || strings.HasPrefix(key, ObjectKey(TenantOf(key), HandoffDir))
-}
+func Expires(key string) bool { return IsDeadLetter(key) || IsResent(key) || IsHandoff(key) }
 
 // ModelKey is the key of a part of a model (a tree, a scorecard or a checkpoint), by its SHA-256.
 func ModelKey(digest string) string { return "m/" + digest }

@@ -507,6 +507,9 @@ paths:
           description: The key already has this content.
           content: {application/json: {schema: {$ref: '#/components/schemas/Object'}}}
         '201': {description: Created., content: {application/json: {schema: {$ref: '#/components/schemas/Object'}}}}
+        '400':
+          $ref: '#/components/responses/Error'
+          description: The key is invalid, or is new and has the reserved prefix `rubato-handoff/`.
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Error', description: The key has different content. Delete it first.}
         '413': {$ref: '#/components/responses/Error', description: Larger than `max_object_bytes` (1 GiB).}

@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/memstore"
+	"github.com/rubato-faas/rubato/zonesched/followup"
 )
 
 func add(t *testing.T, s *Store, tenant, id, function string, payload []byte) error {
@@ -123,12 +124,37 @@ func TestSweep(t *testing.T) {
 	s := New(DefaultConfig(), "z", objects)
 	must(t, errors.Join(add(t, s, "t", "a", "f", nil), add(t, s, "t", "b", "f", nil)))
 	_, resend := s.Resend(ctx, &queue{}, "t", "b")
-	_, handoff := s.Handoff(ctx, &api.Invocation{ID: "c", Tenant: "t"}, "response", []byte("x"))
+	_, handoff := s.Handoff(ctx, &api.Invocation{ID: followup.DeriveID("c", "next"), Tenant: "t"}, "response",
+		[]byte("x"))
 	_, input := objects.Put(ctx, objectstore.ObjectKey("t", "d/input"), strings.NewReader("x"))
 	must(t, errors.Join(resend, handoff, input))
 	for want, age := range []time.Duration{time.Minute, 2 * claimTTL, 2 * s.cfg.Keep} {
 		if n, err := s.Sweep(ctx, time.Now().Add(age)); n != want || err != nil {
 			t.Errorf("after %v: %d deleted, want %d; %v", age, n, want, err)
 		}
+	}
+}
+
+// Earlier releases let users store objects beside the payloads for destinations.
+func TestObjectsOfUsersAreNoHandoffs(t *testing.T) {
+	ctx, objects, cfg := t.Context(), memstore.New(1<<20), DefaultConfig()
+	cfg.MaxHandoffBytes = 2
+	s, id := New(cfg, "z", objects), followup.DeriveID("01kd9w3c5e7g9j1m3p5r7t9w1y", "next")
+	names := []string{"notes.txt", "2026/request", id + "/request.json", "old/" + id + "/request"}
+	for _, name := range names {
+		_, err := objects.Put(ctx, handoffPrefix("t")+name, strings.NewReader("mine"))
+		must(t, err)
+	}
+	for _, name := range []string{"request", "response"} {
+		if _, err := s.Handoff(ctx, &api.Invocation{ID: id, Tenant: "t"}, name, []byte("x")); err != nil {
+			t.Errorf("they count for the quota: %v", err)
+		}
+	}
+	if n, err := s.Sweep(ctx, time.Now().Add(2*cfg.Keep)); n != 2 || err != nil {
+		t.Errorf("%d deleted, want the two handoffs; %v", n, err)
+	}
+	for _, name := range names {
+		_, err := objects.Stat(ctx, handoffPrefix("t")+name)
+		must(t, err)
 	}
 }

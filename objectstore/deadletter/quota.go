@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -72,6 +73,7 @@ func (u *usage) reserve(ctx context.Context, objects objectstore.Store, q quota,
 		if err != nil {
 			return err
 		}
+		infos = slices.DeleteFunc(infos, func(i objectstore.Info) bool { return !objectstore.Expires(i.Key) }) // of users
 		used = &sum{count: len(infos), expires: time.Now().Add(max(sumTTL, sumCost*time.Since(start)))}
 		for _, info := range infos {
 			used.bytes += info.Bytes
