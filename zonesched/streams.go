@@ -7,7 +7,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // A streamed call completes early, and the zone has no further duty to its caller. But its slot stays occupied, and the
@@ -74,7 +73,7 @@ func (z *Zone) streamReported(now time.Time, m *wire.Completion, out []Action) [
 // cancelStream stops the stream of a call that has completed, if its record says that it is open on a node of this
 // zone.
 func (z *Zone) cancelStream(id string, out []Action) []Action {
-	if d, ok := z.records.Get(id); ok && d.Stream.State != "" && d.Stream.State != record.StreamClosed {
+	if d, ok := z.records.Get(id); ok && d.Stream.Open() {
 		out = append(out, Action{Kind: ActCancelRun, ID: id, Node: d.Timing.Node})
 	}
 	return out

@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -36,6 +37,37 @@ func TestZoneAccountsForAStreamUntilItsLastByte(t *testing.T) {
 	d, _ := b.z.Decision("i1")
 	if d.Stream.State != record.StreamClosed || !strings.Contains(d.Explain(), "last byte after 11500.0 ms") {
 		t.Errorf("record %+v: %s", d.Stream, d.Explain())
+	}
+}
+
+func TestStreamIsCanceledAfterItsRecordWasOverwritten(t *testing.T) {
+	for _, idle := range []bool{false, true} {
+		b := newBed(t, func(c *Config) { c.Records = 4 })
+		hb := b.report("n", 2, 1)
+		hb.HTTP = true
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+		b.invoke("s", "f", func(inv *api.Invocation) { inv.Streams = true })
+		b.done("s", "n", func(c *wire.Completion) { c.Streams, c.Exchange = true, true })
+		was, _ := b.z.Decision("s")
+		for i := range 8 {
+			b.invoke(fmt.Sprint("i", i), "f")
+			b.done(fmt.Sprint("i", i), "n")
+		}
+		if idle {
+			b.done(wire.AfterID("s"), "n", func(c *wire.Completion) { c.Stream = wire.StreamIdle })
+		}
+		// The gateway looks up the tenant first.
+		if d, ok := b.z.Decision("s"); !ok || d.Tenant() != was.Tenant() || !strings.Contains(d.Explain(), "still open") {
+			t.Errorf("idle %v: found %v: %s", idle, ok, d.Explain())
+		}
+		b.step(&Event{Kind: EvCancel, ID: "s"})
+		if a := find(b.acts, ActCancelRun, "s"); a == nil || a.Node != "n" {
+			t.Errorf("idle %v: the stream was not canceled: %s", idle, text(b.acts))
+		}
+		b.done(wire.AfterID("s"), "n", func(c *wire.Completion) { c.Stream = wire.StreamClosed })
+		if _, ok := b.z.Decision("s"); ok {
+			t.Errorf("idle %v: the record outlasts its stream", idle)
+		}
 	}
 }
 

@@ -1,6 +1,9 @@
 package record
 
-// Ring keeps the last decisions, one for each call, and the order in which calls ended.
+import "container/list"
+
+// Ring keeps the last decisions, one for each call, and the order in which calls ended. The record of an open
+// stream outlasts its slot, see openStreams.
 type Ring struct {
 	slots []Decision
 	next  uint64
@@ -8,12 +11,15 @@ type Ring struct {
 
 	ends    []uint64 // a ring of record numbers, in the order in which calls ended
 	nextEnd uint64
+
+	open openStreams
 }
 
 // NewRing makes a ring of n records.
 func NewRing(n int) Ring {
 	return Ring{
 		slots: make([]Decision, n), byID: make(map[string]uint64, n), next: 1, ends: make([]uint64, n), nextEnd: 1,
+		open: openStreams{byID: map[string]*list.Element{}, order: list.New()},
 	}
 }
 
@@ -27,6 +33,7 @@ func (r *Ring) Add(id string) (*Decision, uint64) {
 	d := &r.slots[seq%uint64(len(r.slots))]
 	if d.ID != "" && r.byID[d.ID]+uint64(len(r.slots)) == seq {
 		delete(r.byID, d.ID)
+		r.open.keep(d)
 	}
 	candidates, inputs := d.Candidates[:0], d.Inputs[:0]
 	*d = New(id)
@@ -52,10 +59,18 @@ func (r *Ring) End(seq uint64) {
 // Len is how many calls have a record.
 func (r *Ring) Len() int { return len(r.byID) }
 
+// find returns the record of a call, or nil.
+func (r *Ring) find(id string) *Decision {
+	if d := r.At(r.byID[id]); d != nil && d.ID == id {
+		return d
+	}
+	return r.open.find(id)
+}
+
 // Get returns a copy of the record of a call.
 func (r *Ring) Get(id string) (Decision, bool) {
-	d := r.At(r.byID[id])
-	if d == nil || d.ID != id {
+	d := r.find(id)
+	if d == nil {
 		return Decision{}, false
 	}
 	return d.clone(), true

@@ -1,6 +1,10 @@
 package record
 
-import "github.com/rubato-faas/rubato/api/wire"
+import (
+	"container/list"
+
+	"github.com/rubato-faas/rubato/api/wire"
+)
 
 // Stream describes a call whose request or response went on after its completion. Once it has closed, the decision's
 // times include all of it.
@@ -19,15 +23,56 @@ const (
 	StreamClosed = "closed"
 )
 
+// Open reports whether the call has a stream that has not closed.
+func (s *Stream) Open() bool { return s.State == StreamOpen || s.State == StreamIdle }
+
+// maxOpenStreams limits openStreams, at about 1 KiB each. Above it the oldest is forgotten, and can no longer be
+// canceled by its ID. That also removes the streams of failed nodes, whose ends are never reported.
+const maxOpenStreams = 32 << 10
+
+// openStreams keeps the records of open streams that the ring has overwritten. A stream can last for days, and its
+// cancellation needs the record: the gateway checks its tenant, and the zone finds its node.
+type openStreams struct {
+	byID  map[string]*list.Element
+	order *list.List // of *Decision, oldest first
+}
+
+// keep keeps a record if its stream is open, without the reasons for its decision.
+func (o *openStreams) keep(d *Decision) {
+	if !d.Stream.Open() {
+		return
+	}
+	if o.forget(d.ID); o.order.Len() == maxOpenStreams {
+		o.forget(o.order.Front().Value.(*Decision).ID)
+	}
+	k := *d
+	k.Clause, k.Now, k.Best, k.Candidates, k.Hindsight = "", -1, -1, nil, Hindsight{}
+	k.Inputs, k.Hints, k.Sketch = nil, nil, nil
+	o.byID[d.ID] = o.order.PushBack(&k)
+}
+
+func (o *openStreams) find(id string) *Decision {
+	if e := o.byID[id]; e != nil {
+		return e.Value.(*Decision)
+	}
+	return nil
+}
+
+func (o *openStreams) forget(id string) {
+	if e := o.byID[id]; e != nil {
+		o.order.Remove(e)
+		delete(o.byID, id)
+	}
+}
+
 // Streamed adds a node's report about a stream to the record of its call. The call counts as ended when its slot is
 // free.
 func (r *Ring) Streamed(id string, m *wire.Completion) {
-	seq := r.byID[id]
-	d := r.At(seq)
-	if d == nil || d.ID != id || d.Stream.State == "" {
+	d := r.find(id)
+	if d == nil || d.Stream.State == "" {
 		return
 	}
-	if d.Stream.State == StreamOpen {
+	if seq, inRing := r.byID[id]; inRing && d.Stream.State == StreamOpen {
 		r.End(seq)
 	}
 	more := m.RunMs - d.Timing.RunMs
@@ -38,6 +83,7 @@ func (r *Ring) Streamed(id string, m *wire.Completion) {
 		return
 	}
 	d.Stream.State, d.Code, d.Message = StreamClosed, m.Code, Brief(m.Message)
+	r.open.forget(id)
 }
 
 func (d *Decision) explainStream(t *text) {
