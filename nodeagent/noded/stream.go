@@ -31,27 +31,31 @@ var (
 	errCallerLeft = fmt.Errorf("%w: the caller went away", api.ErrCanceled)
 )
 
-// streams finds the open streams for the requests of gateways. It is safe for concurrent use.
+// streams finds the streams for the requests of gateways. It is safe for concurrent use.
 type streams struct {
-	conn *messaging.Conn
-	byID sync.Map // the call's ID -> *stream
+	conn   *messaging.Conn
+	byID   sync.Map // the call's ID -> *stream, while it is open
+	closed closedStreams
 }
 
 // onPull passes a request on to its stream. It never blocks.
 func (all *streams) onPull(p *wire.Pull, replyTo string) {
-	found, open := all.byID.Load(p.ID)
-	if !open {
+	var w *windows
+	if found, open := all.byID.Load(p.ID); open {
+		s := found.(*stream)
+		if w = s.windows; p.Stop {
+			s.cancel(errCallerLeft)
+		}
+	} else if w = all.closed.find(p.ID); w == nil {
 		all.conn.Send(replyTo, &wire.Chunk{End: true, Err: "the stream is closed", Code: api.CodeUnavailable})
 		return
 	}
-	s := found.(*stream)
-	requests := &s.pulls
+	requests := &w.pulls
 	if p.Push {
-		requests = &s.pushes
+		requests = &w.pushes
 	}
 	switch {
 	case p.Stop:
-		s.cancel(errCallerLeft)
 		all.conn.Send(replyTo, &wire.Chunk{End: true})
 	case p.Probe:
 		all.conn.Send(replyTo, &wire.Chunk{Pending: requests.holds(p.N)})
@@ -62,13 +66,13 @@ func (all *streams) onPull(p *wire.Pull, replyTo string) {
 
 // stream is the rest of a call after its completion.
 type stream struct {
-	id            string
-	body          sandbox.Stream
-	web           bool
-	secrets       map[string]string // to mask in its error
-	timeout       time.Duration     // without progress
-	cancel        context.CancelCauseFunc
-	pulls, pushes window
+	id      string
+	body    sandbox.Stream
+	web     bool
+	secrets map[string]string // to mask in its error
+	timeout time.Duration     // without progress
+	cancel  context.CancelCauseFunc
+	*windows
 
 	// Times since started.
 	started             time.Time
@@ -87,8 +91,7 @@ func (all *streams) open(m *wire.Run, ev *nodeagent.Event, body sandbox.Stream,
 		id: m.Call.ID, body: body, web: m.Fn.Web != nil, timeout: max(m.Fn.Timeout, minProgressTimeout), cancel: cancel,
 		started: time.Now().Add(-ev.Took), hasHead: m.Call.HTTP == nil || ev.HTTP != nil, secrets: m.Secrets,
 	}
-	s.pulls.init(all.conn)
-	s.pushes.init(all.conn)
+	s.windows = newWindows(all.conn)
 	s.lastByte.Store(int64(ev.Took))
 	s.nextPullBy.Store(int64(ev.Took + gatewayTimeout))
 	if s.hasHead {
@@ -101,9 +104,10 @@ func (all *streams) open(m *wire.Run, ev *nodeagent.Event, body sandbox.Stream,
 // finish sends the last chunk. Call it when the core knows of the end, so that the caller's next call finds a free
 // slot.
 func (all *streams) finish(s *stream) {
-	all.byID.CompareAndDelete(s.id, s)
 	s.pulls.close(s.last)
 	s.pushes.close(&wire.Chunk{End: true})
+	all.closed.add(s.id, s.windows)
+	all.byID.CompareAndDelete(s.id, s)
 }
 
 // serve moves chunks until the response is complete, or ctx is canceled. It calls idle at most once, when the stream

@@ -28,6 +28,16 @@ type request struct {
 	replyTo string
 }
 
+// windows are both directions of a stream.
+type windows struct{ pulls, pushes window }
+
+func newWindows(conn *messaging.Conn) *windows {
+	w := &windows{}
+	w.pulls.init(conn)
+	w.pushes.init(conn)
+	return w
+}
+
 func (w *window) init(conn *messaging.Conn) { w.conn, w.added = conn, make(chan struct{}, 1) }
 
 // add queues a request, or replies to it if that was done before.
@@ -35,7 +45,7 @@ func (w *window) add(p *wire.Pull, replyTo string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case w.final != nil:
+	case w.final != nil && p.N >= w.n:
 		w.conn.Send(replyTo, w.finalReply(p.N))
 	case p.N < max(w.n-wire.StreamWindow, 0) || p.N >= w.n+wire.StreamWindow:
 		w.conn.Send(replyTo, &wire.Chunk{End: true, Err: "a chunk outside the stream's window was requested"})
@@ -88,14 +98,25 @@ func (w *window) close(final *wire.Chunk) {
 			w.conn.Send(r.replyTo, w.finalReply(r.N))
 		}
 	}
+	clear(w.waiting[:])
 }
 
 func (w *window) finalReply(n int) *wire.Chunk {
-	switch {
-	case n == w.n:
+	if n == w.n {
 		return w.final
-	case n > w.n:
-		return &wire.Chunk{End: true}
 	}
-	return &wire.Chunk{End: true, Err: "the stream is closed"}
+	return &wire.Chunk{End: true}
+}
+
+// bytes returns the size of the data that a closed window keeps.
+func (w *window) bytes() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := cap(w.final.Data)
+	for _, c := range w.replied {
+		if c != nil {
+			n += cap(c.Data)
+		}
+	}
+	return n
 }
