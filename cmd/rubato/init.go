@@ -277,8 +277,12 @@ func (o *initOptions) use(cmd *cobra.Command) error {
 
 // useSite says how to use the site of --site.
 func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "Use the site from this machine:\n  . %s\n  export RUBATO_SERVER=%s\n",
-		filepath.Join(o.out, setup.Client), strings.Join(c.Plan.Gateways(o.site), ","))
+	urls, err := c.Gateways(o.site)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Use the site from this machine:\n  . %s\n  export RUBATO_SERVER=%s\n",
+		filepath.Join(o.out, setup.Client), strings.Join(urls, ","))
 	return err
 }
 

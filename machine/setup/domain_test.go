@@ -32,7 +32,7 @@ func TestPlacesHaveDomains(t *testing.T) {
 	c, err := Create(dir, p, time.Now(), time.Hour)
 	must(t, err)
 	want("a", "fn.example.com")
-	if urls := p.Gateways(""); len(urls) != 2 {
+	if urls, _ := c.Gateways(""); len(urls) != 2 {
 		t.Errorf("gateways %v", urls)
 	}
 

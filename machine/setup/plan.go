@@ -286,32 +286,6 @@ func (p *Plan) schedulers(zone string) (n int) {
 // names returns the names of all machines and pools, sorted.
 func (p *Plan) names() []string { return slices.Sorted(maps.Keys(p.Machines)) }
 
-// Gateways returns the URLs for callers at a site, or at the hub: first of its further names, then of all gateways, and
-// of these first those of the servers. A name may not lead anywhere yet, and "rubato doctor" asks each gateway itself.
-func (p *Plan) Gateways(place string) (urls []string) {
-	at := func(host string) string { return "https://" + net.JoinHostPort(host, "7070") }
-	for _, h := range p.hostsOf(place) {
-		if !isWildcard(h) {
-			urls = append(urls, at(h))
-		}
-	}
-	names := p.names()
-	slices.SortStableFunc(names, func(a, b string) int {
-		rank := func(name string) int { return slices.Index(append(slices.Clone(p.serversOf(place)), name), name) }
-		return rank(a) - rank(b)
-	})
-	for _, name := range names {
-		switch m := p.Machines[name]; {
-		case m.Pool || !slices.Contains(m.Roles, machine.RoleScheduler) || p.place(name) != place:
-		case m.Release != "":
-			urls = append(urls, at("localhost")) // for kubectl port-forward
-		default:
-			urls = append(urls, at(m.Address))
-		}
-	}
-	return slices.Compact(urls)
-}
-
 func readPlan(text []byte) (*Plan, error) {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)

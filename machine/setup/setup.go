@@ -245,19 +245,19 @@ func (c *Cluster) Renew() error {
 
 // StaleClient reports whether the token in client.env is none of the folder "admin" any more.
 func (c *Cluster) StaleClient() bool {
-	token := c.clientToken()
+	token := c.clientSetting("RUBATO_TOKEN")
 	return token != "" && !strings.Contains(string(c.tokens), token)
 }
 
-// clientToken returns the token in client.env, or "" if somebody removed the file.
-func (c *Cluster) clientToken() string {
+// clientSetting returns a variable of client.env, or "" if somebody removed the file.
+func (c *Cluster) clientSetting(name string) string {
 	text, err := os.ReadFile(filepath.Join(c.Dir, Client))
 	if err != nil {
 		return ""
 	}
-	_, token, _ := strings.Cut(string(text), "export RUBATO_TOKEN=")
-	token, _, _ = strings.Cut(token, "\n")
-	return token
+	_, value, _ := strings.Cut(string(text), "export "+name+"=")
+	value, _, _ = strings.Cut(value, "\n")
+	return value
 }
 
 // machines writes the folders of machines, with site.yaml only if configure is set.
@@ -368,10 +368,14 @@ func (c *Cluster) saveClient(token string) error {
 		if _, err := os.Stat(filepath.Join(c.Dir, Client)); err != nil {
 			return nil // somebody removed it
 		}
-		token = c.clientToken()
+		token = c.clientSetting("RUBATO_TOKEN")
+	}
+	urls, err := c.Gateways("")
+	if err != nil {
+		return err
 	}
 	env := fmt.Sprintf("export RUBATO_SERVER=%s\nexport RUBATO_TOKEN=%s\n%s\n",
-		strings.Join(c.Plan.Gateways(""), ","), token, ca)
+		strings.Join(urls, ","), token, ca)
 	return c.write(".", map[string][]byte{Client: []byte(env)})
 }
 

@@ -118,7 +118,7 @@ func TestPlacesHaveNames(t *testing.T) {
 		"https://shop.example.com:7070", "https://q.example.com:7070", // and all gateways, in case a name leads nowhere
 		"https://10.1.0.1:7070", "https://10.1.0.2:7070", "https://10.1.0.3:7070",
 	}
-	if got := c.Plan.Gateways("shop"); !slices.Equal(got, want) {
+	if got, _ := c.Gateways("shop"); !slices.Equal(got, want) {
 		t.Errorf("gateways of the site: %v", got)
 	}
 	for _, bad := range []string{"", "https://x", "x:7070", "a.*.example.com", "10.0.0.256"} {
