@@ -3,7 +3,6 @@ package noded
 import (
 	"context"
 	"io"
-	"log/slog"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/messaging"
-	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/nodeagent"
 )
 
@@ -31,16 +28,7 @@ func (*chunkList) Close() error { return nil }
 
 func TestClosedStreamRepeatsItsLastReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub, err := membus.NewHub(membus.DefaultConfig())
-		if err != nil {
-			t.Fatal(err)
-		}
-		bus := hub.Connect()
-		defer func() { _ = bus.Close() }()
-		conn, replies := messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler)), make(chan *wire.Chunk, 1)
-		if _, err := conn.Subscribe(messaging.On(conn, "gateway", func(c *wire.Chunk) { replies <- c })); err != nil {
-			t.Fatal(err)
-		}
+		conn, replies := gatewayInbox(t)
 		all := &streams{conn: conn}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		s := all.open(&wire.Run{Call: api.Invocation{ID: "i"}}, &nodeagent.Event{}, &chunkList{"first", "", "last"}, cancel)

@@ -11,18 +11,24 @@ import (
 	"github.com/rubato-faas/rubato/messaging/membus"
 )
 
+// gatewayInbox returns a connection, and the chunks that are sent on it to the subject "gateway".
+func gatewayInbox(t *testing.T) (*messaging.Conn, <-chan *wire.Chunk) {
+	hub, err := membus.NewHub(membus.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	bus := hub.Connect()
+	t.Cleanup(func() { _ = bus.Close() })
+	conn, replies := messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler)), make(chan *wire.Chunk, 8)
+	if _, err := conn.Subscribe(messaging.On(conn, "gateway", func(c *wire.Chunk) { replies <- c })); err != nil {
+		t.Fatal(err)
+	}
+	return conn, replies
+}
+
 func TestWindowOrdersRequestsAndRepeatsReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub, err := membus.NewHub(membus.DefaultConfig())
-		if err != nil {
-			t.Fatal(err)
-		}
-		bus := hub.Connect()
-		defer func() { _ = bus.Close() }()
-		conn, replies := messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler)), make(chan *wire.Chunk, 8)
-		if _, err := conn.Subscribe(messaging.On(conn, "gateway", func(c *wire.Chunk) { replies <- c })); err != nil {
-			t.Fatal(err)
-		}
+		conn, replies := gatewayInbox(t)
 		var w window
 		w.init(conn)
 		request := func(numbers ...int) {
