@@ -10,7 +10,7 @@ import (
 )
 
 // releases are the commits whose clusters can be upgraded to this version while they run, the oldest first.
-var releases = []string{"c1c5be32", "1a12ec2b"}
+var releases = []string{"c1c5be32", "1a12ec2b", "85664995"}
 
 // Three machines are upgraded from the last release under load. No call with a key fails, and no call runs twice.
 // With the leader first, each release leads the other once. make chaos tries all orders.

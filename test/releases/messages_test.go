@@ -27,6 +27,7 @@ var messages = []any{
 	&wire.Chunk{}, &wire.ProfilePull{}, &wire.Pull{}, &wire.Query{}, &wire.QueryReply{}, &wire.Record{}, &wire.Refusal{},
 	&wire.Refusals{}, &wire.Remark{}, &wire.Reply{}, &wire.Retire{}, &wire.Run{}, &wire.RunningReport{},
 	&wire.SandboxReport{}, &wire.Timing{},
+	&wire.Activity{}, &wire.CallSummary{}, &wire.Deny{}, &wire.FunctionTally{}, &wire.S3Store{}, &wire.Tally{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.

@@ -55,6 +55,11 @@ fi
 if ./rubato deploy --help | grep -q caller-header; then # log version 3
 	./rubato deploy public noop.wasm --public --caller-header X-User
 fi
+if has secret; then # log version 4
+	printf hunter2 | ./rubato secret set PASSWORD
+	./rubato deploy limited noop.wasm --secret PASSWORD --max-running 2 --retries 3 --only-zone edge
+	./rubato schedule add yearly @yearly --function limited
+fi
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!
 for _ in 1 2 3; do

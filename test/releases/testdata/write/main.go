@@ -106,6 +106,14 @@ const commands = `
 {"Kind": 13, "Tenant": "acme", "Name": "thumb", "Alias": {"name": "live", "version": 1}}
 {"Kind": 13, "Tenant": "acme", "Name": "thumb", "Alias": {"name": "gone", "version": 2}}
 {"Kind": 14, "Tenant": "acme", "Name": "thumb", "Alias": {"name": "gone"}}
+{"Kind": 1, "Function": {FUNCTION, "name": "crm", "affinity_from": "path:1", "no_sketch": true, "named": ["arch"],
+	"s3": "minio", "secrets": {"PASSWORD": "db"}, "app": "office"}}
+{"Kind": 15, "Tenant": "acme", "Name": "crm", "Controls": {"max_running": 2}}
+{"Kind": 16, "Tenant": "acme", "Name": "crm", "Controls": {"async": {"retries": 3, "on_failure": "thumb"}}}
+{"Kind": 17, "Resource": {"kind": "secret", "tenant": "acme", "name": "db",
+	"secret": {"ciphertext": "c2VhbGVk", "key_id": "k1"}}}
+{"Kind": 17, "Resource": {"kind": "schedule", "tenant": "acme", "name": "nightly",
+	"schedule": {"cron": "0 3 * * *", "time_zone": "Europe/Oslo", "function": "crm", "zone": "edge"}}}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalogue after them.
