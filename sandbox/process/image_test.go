@@ -174,8 +174,10 @@ func TestImagesBehaveAsUnderRunc(t *testing.T) {
 	file := func(name, content string) layerFile { return layerFile{name, content, 0o644} }
 	env := func(more ...string) []string { return append(more, "PATH=/bin", "LD_LIBRARY_PATH=/lib") }
 	users := [][]layerFile{{
-		{"etc/passwd", "/etc/users", 0}, file("etc/users", "root:x:0:0::/root:/bin/sh\napp:x:1000:1000::/home/app:\n"),
+		{"etc/passwd", "/etc/users", 0}, file("etc/users", "root:x:0:0::/root:/bin/sh\napp:x:1000:1000::/home/app:\n"+
+			"null:x:1:1::/dev/null:\nproc:x:2:2::/proc:\nfile:x:3:3::/bin/sh:\n"),
 	}}
+	const useHome = "echo >$HOME/.cache && echo $HOME"
 	repeated := []layerFile{file("d/a", "first\n"), file("d/.wh.b", "")}
 	var many [][]layerFile
 	for i := range api.MaxImageLayers - 1 {
@@ -206,10 +208,13 @@ func TestImagesBehaveAsUnderRunc(t *testing.T) {
 		"opaque root": {
 			nil, [][]layerFile{{file("old", "")}, append(shell(t), file(".wh..wh..opq", ""))}, "echo /ol*", "/ol*",
 		},
-		"home of root":       {nil, users, "echo $HOME", "/root"},
-		"home by name":       {settings{"User": "app:staff"}, users, "echo $HOME", "/home/app"},
-		"home by number":     {settings{"User": "1000"}, users, "echo $HOME", "/home/app"},
-		"home of a stranger": {settings{"User": "7"}, users, "echo $HOME", "/"},
+		"home of root":       {nil, users, useHome, "/root"},
+		"home by name":       {settings{"User": "app:staff"}, users, useHome, "/home/app"},
+		"home by number":     {settings{"User": "1000"}, users, useHome, "/home/app"},
+		"home of a stranger": {settings{"User": "7"}, users, useHome, "/"},
+		"home is a device":   {settings{"User": "null"}, users, useHome, "/tmp"},
+		"home is a mount":    {settings{"User": "proc"}, users, useHome, "/tmp"},
+		"home is a file":     {settings{"User": "file"}, users, useHome, "/tmp"},
 		"variables": {
 			settings{"Env": env("HOME=/h", "AWS_DEFAULT_REGION=eu-west-1", "LAMBDA_TASK_ROOT=/code", "_HANDLER=a.b")}, users,
 			"echo $HOME $AWS_REGION $AWS_DEFAULT_REGION $LAMBDA_TASK_ROOT $_HANDLER $AWS_LAMBDA_LOG_GROUP_NAME",

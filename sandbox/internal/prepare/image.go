@@ -23,11 +23,12 @@ func (s *Spec) buildImage() error {
 		return err
 	}
 	defer func() { _ = root.Close() }()
-	if s.getenv("HOME") == "" { // an empty one, too, as in runc
-		s.Env = append(slices.DeleteFunc(s.Env, func(kv string) bool { return kv == "HOME=" }),
-			"HOME="+homeOf(readPasswd(root), s.ImageUser))
-	}
 	// All is created before anything is mounted: the image's links could lead into a mount, and so to the node's files.
+	if s.getenv("HOME") == "" { // an empty one, too, as in runc
+		home := homeOf(readPasswd(root), s.ImageUser)
+		_, _ = rootfs.MkdirAll(root, home, s.User) // system users have homes like /nonexistent
+		defer s.setHome(root, home)                // after the mounts, which may replace it
+	}
 	for _, dir := range s.Volumes {
 		_, _ = rootfs.MkdirAll(root, dir, s.User) // some images name a file as their volume
 	}
@@ -59,6 +60,19 @@ func (s *Spec) buildImage() error {
 		}
 	}
 	return nil
+}
+
+// setHome sets HOME to home, or to /tmp if that is not a writable directory, like /dev/null.
+func (s *Spec) setHome(root *os.Root, home string) {
+	var st os.FileInfo
+	dir, err := rootfs.Resolve(root, home)
+	if err == nil {
+		st, err = root.Stat(dir)
+	}
+	if err != nil || !st.IsDir() || st.Mode()&0o200 == 0 {
+		home = "/tmp"
+	}
+	s.Env = append(slices.DeleteFunc(s.Env, func(kv string) bool { return kv == "HOME=" }), "HOME="+home)
 }
 
 // mountImage shows the layers at s.Root, with changes in memory. The kernel takes one page of mount options, which
