@@ -63,10 +63,11 @@ func NewRequest(c *sandbox.Call, inputsDir string) (_ *Request, err error) {
 		e.Context.HTTP.Method != "":
 		r.form = formEvent
 		body, err = e.apply(r.http)
-	case json.Valid(body):
-		header.Set("Content-Type", "application/json")
 	default:
-		header.Set("Content-Type", "application/octet-stream")
+		header.Del("User-Agent") // this request is the node's own, and some applications require the header
+		if header.Set("Content-Type", "application/octet-stream"); json.Valid(body) {
+			header.Set("Content-Type", "application/json")
+		}
 	}
 	if err != nil {
 		return nil, err
