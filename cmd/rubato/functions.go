@@ -123,6 +123,9 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 		`source of the affinity key: header:NAME, cookie:NAME, query:NAME, path:N or json:FIELD ("": none)`)
 	fl.BoolVar(&f.SingleServer, "single-server", false,
 		"route all calls to one web server process in one zone, for in-memory state such as sessions")
+	fl.BoolVar(&f.PathPrefix, "path-prefix", false,
+		"show a WSGI or ASGI application the prefix /function/NAME, so that its links work there; an access check that "+
+			`compares the request's whole path with "/admin" then lets /function/NAME/admin pass`)
 	fl.BoolVar(&f.NoSketch, "no-sketch", false, "do not use request routes and arguments to predict run times")
 	fl.IntVar(
 		&f.MinWarm, "min-warm", 0,
@@ -230,6 +233,7 @@ var settings = map[string]func(to, named *client.Function){
 	"only-zone":     func(to, named *client.Function) { to.Sites = named.Sites },
 	"affinity-from": func(to, named *client.Function) { to.AffinityFrom = named.AffinityFrom },
 	"no-sketch":     func(to, named *client.Function) { to.NoSketch = named.NoSketch },
+	"path-prefix":   func(to, named *client.Function) { to.PathPrefix = named.PathPrefix },
 	"single-server": func(to, named *client.Function) { to.SingleServer = named.SingleServer },
 	"min-warm":      func(to, named *client.Function) { to.MinWarm = named.MinWarm },
 	"idempotent":    func(to, named *client.Function) { to.Idempotent = named.Idempotent },

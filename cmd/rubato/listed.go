@@ -197,6 +197,9 @@ func printScheduling(w io.Writer, f *client.Function) {
 	if f.SingleServer {
 		lines = append(lines, "Servers: one for all calls")
 	}
+	if f.PathPrefix {
+		lines = append(lines, "Path prefix: visible to the application")
+	}
 	if f.AffinityFrom != "" {
 		lines = append(lines, "Affinity key from: "+string(f.AffinityFrom))
 	}

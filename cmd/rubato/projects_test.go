@@ -46,7 +46,8 @@ func expectPage(t *testing.T, request, body, want string) {
 	}
 	defer resp.Body.Close()
 	page, err := io.ReadAll(resp.Body)
-	got := fmt.Sprintf("%d %s %s", resp.StatusCode, resp.Header.Get("Content-Type"), page)
+	got := fmt.Sprintf("%d %s %s\nLocation: %s", resp.StatusCode, resp.Header.Get("Content-Type"), page,
+		resp.Header.Get("Location"))
 	if err != nil || !strings.Contains(got, want) {
 		t.Errorf("%s: %.2000s, %v; want %s", request, got, err, want)
 	}
@@ -118,16 +119,17 @@ func TestNamedApplicationIsServed(t *testing.T) {
 	needtest.Programs(t, "python3")
 	dir := t.TempDir()
 	writeSources(t, dir, map[string]string{
-		"shop/web.py": "def site(env, start):\n    start('200 OK', [])\n    return [env['SCRIPT_NAME'].encode()]\n" +
-			"from wsgiref.simple_server import demo_app\n",
+		"shop/web.py": "def site(env, start):\n    start('200 OK', [])\n" +
+			"    return [b'<%s>' % env['SCRIPT_NAME'].encode()]\nfrom wsgiref.simple_server import demo_app\n",
 	})
 	for _, c := range []struct {
 		flags []string
 		want  string
 	}{
 		{[]string{"--command", "python3 -m http.server $PORT"}, "Directory listing"},
-		{[]string{"--web", "--handler", "shop.web.site"}, " /function/named"},
-		{nil, " /function/named"}, // the next version keeps it
+		{[]string{"--web", "--handler", "shop.web.site"}, " <>"},
+		{[]string{"--path-prefix"}, " </function/named>"},
+		{nil, " </function/named>"}, // the next version keeps it
 		{[]string{"--handler", "shop.web:demo_app"}, "Hello world!"},
 	} {
 		deployProject(t, "named", dir, c.flags...)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/needtest"
@@ -34,10 +35,15 @@ echo 'web: gunicorn mysite.wsgi' >gunicorn/Procfile
 
 mkdir fastapi
 cat >fastapi/main.py <<'END'
-from fastapi import FastAPI, Request
+from fastapi import FastAPI, Request, Response
 app = FastAPI()
 @app.get("/who")
 def who(request: Request): return [request.client.host, request.url_for("who").path]
+@app.get("/admin/users")
+def users(): return "secret"
+@app.middleware("http")
+async def guard(request, proceed):
+    return Response("denied", 401) if request.url.path.startswith("/admin") else await proceed(request)
 END
 install fastapi fastapi starlette pydantic pydantic_core annotated_doc annotated_types anyio idna typing_extensions.py \
 	typing_inspection uvicorn h11 click
@@ -53,9 +59,9 @@ func TestCompatPythonProjects(t *testing.T) {
 	t.Parallel()
 	dir := pythonProjects(t)
 	for _, name := range []string{"django", "production", "gunicorn", "fastapi"} {
-		deployProject(t, name, filepath.Join(dir, name))
+		deployProject(t, name, filepath.Join(dir, name), "--path-prefix")
 	}
-	deployProject(t, "asgi", filepath.Join(dir, "django"), "--web", "--handler", "mysite.asgi:application")
+	deployProject(t, "asgi", filepath.Join(dir, "django"), "--path-prefix", "--web", "--handler", "mysite.asgi:application")
 	for _, name := range []string{"django", "production", "asgi"} {
 		expectPage(t, "GET "+name+"/admin/login/", "", `<form action="/function/`+name+`/admin/login/"`)
 		expectPage(t, "GET "+name+"/static/admin/css/base.css", "", "200 text/css")
@@ -63,4 +69,19 @@ func TestCompatPythonProjects(t *testing.T) {
 	}
 	expectPage(t, "GET gunicorn/", "", "The install worked successfully")
 	expectPage(t, "GET fastapi/who", "", `["127.0.0.1","/function/fastapi/who"]`)
+
+	// By default, applications see no prefix.
+	for _, name := range []string{"django", "asgi", "fastapi"} {
+		deployProject(t, name, filepath.Join(dir, strings.Replace(name, "asgi", "django", 1)), "--path-prefix=false")
+	}
+	for _, name := range []string{"django", "asgi"} {
+		expectPage(t, "GET "+name+"/admin/", "", "Location: /function/"+name+"/admin/login/?next=/admin/")
+		expectPage(t, "GET "+name+"/static/admin/css/base.css", "", "200 text/css")
+	}
+	expectPage(t, "GET fastapi/who/", "", "Location: "+gateway+"/function/fastapi/who")
+	for _, path := range []string{"admin/users", "%61dmin/users", "admin%2Fusers"} {
+		expectPage(t, "GET fastapi/"+path, "", "401 text/plain; charset=utf-8 denied")
+	}
+	expectPage(t, "GET fastapi//admin/users", "", "404 ")
+	expectPage(t, "GET fastapi/who/%2e%2e/admin/users", "", "400 ")
 }

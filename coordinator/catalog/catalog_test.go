@@ -221,7 +221,7 @@ func TestUnreadableCommandChangesNothing(t *testing.T) {
 // not known is one too: a replica that skipped it would become another catalogue.
 func TestVersions(t *testing.T) {
 	newest := function("t", "f")
-	newest.NoSketch = true
+	newest.PathPrefix = true
 	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest})
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 // Which version of the log a command, a snapshot or a function needs. Release 9486494 reads version 1, c1c5be32 reads
-// up to 2, and 1a12ec2b up to 3. Their daemons run beside newer ones during an upgrade.
+// up to 2, 1a12ec2b up to 3, and 85664995 up to 4. Their daemons run beside newer ones during an upgrade.
 
 // pinsFrom is the oldest version whose schedulers obey Sites, and know models and secrets.
 const pinsFrom = 4
@@ -17,11 +17,11 @@ const pinsFrom = 4
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
 // commands that do not need more.
 func (c *Command) Version() int {
-	if c.Kind >= SetMaxRunning && c.Kind <= SetResource || c.Controls != nil || c.Resource != nil {
-		return 4
-	}
 	v := 1
-	if c.Kind > PutPolicy || c.Alias != nil {
+	switch {
+	case c.Kind >= SetMaxRunning && c.Kind <= SetResource || c.Controls != nil || c.Resource != nil:
+		v = 4
+	case c.Kind > PutPolicy || c.Alias != nil:
 		v = 2
 	}
 	if c.Function != nil {
@@ -41,8 +41,10 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
+	case e.PathPrefix:
+		return 5
 	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "" ||
-		len(e.Secrets) > 0 || e.App != "":
+		len(e.Secrets) > 0 || e.App != "" || e.SingleServer:
 		return 4
 	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
 		e.Package == api.PackageImage:
@@ -53,13 +55,20 @@ func extrasVersion(e *api.Extras) int {
 	return 1
 }
 
+func controlsVersion(c *api.Controls) int {
+	if *c != (api.Controls{}) {
+		return 4
+	}
+	return 1
+}
+
 func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.CallerHeaders) > 0 }
 
 // RunsFrom returns the oldest version whose schedulers run a function as its owner wants. They may ignore what is only
 // for people and for the function URL, except CallerHeaders: without these, a caller could get the response for
 // another one, and a demanded isolation. Without HoldMemory and Isolated they run it as they run all functions.
 // Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
-// AffinityFrom and S3 a function is only slower, and they make no sketches.
+// AffinityFrom and S3 a function is only slower, and they make no sketches. Without PathPrefix only its links differ.
 func RunsFrom(f *api.Function) int {
 	if len(f.Sites) > 0 || f.IsModel() || len(f.Secrets) > 0 {
 		return pinsFrom
@@ -72,7 +81,7 @@ func RunsFrom(f *api.Function) int {
 	e := f.Extras
 	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
 	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch, e.Named = nil, false, "", "", "", false, nil
-	if e.S3, e.App = "", ""; e.Used() {
+	if e.S3, e.App, e.PathPrefix = "", "", false; e.Used() {
 		return 2
 	}
 	return nameVersion(f.Name)
@@ -107,15 +116,15 @@ func (s *Snapshot) version() byte {
 
 // version returns the oldest version of snapshots that has everything in the entry.
 func (e *Entry) version() int {
-	if e.Resource != nil || e.Function != nil && e.Function.Controls != (api.Controls{}) {
+	if e.Resource != nil {
 		return 4
 	}
 	if e.Function == nil {
 		return 1
 	}
-	v := nameVersion(e.Function.Name)
+	v := max(nameVersion(e.Function.Name), controlsVersion(&e.Function.Controls))
 	if len(e.Function.Published)+len(e.Function.Aliases) > 0 {
-		v = 2
+		v = max(v, 2)
 	}
 	for i := range e.Function.Versions {
 		v = max(v, versionOf(&e.Function.Versions[i]))
@@ -136,6 +145,25 @@ func (f *FunctionVersions) ForReader(reads int) *api.Function {
 		}
 	}
 	return nil
+}
+
+// SavedFrom returns the oldest version whose backup and restore lose nothing of the entry. No backup has deleted
+// entries or models, which are discovered again. Named does not count either: without it, the next deployment detects
+// these settings again, as releases without it do.
+func (e *Entry) SavedFrom() int {
+	if e.Resource != nil && !e.Resource.Deleted() {
+		return e.version()
+	}
+	if e.Function == nil || len(e.Function.Versions) == 0 || e.Function.Versions[0].IsModel() {
+		return 1
+	}
+	v := controlsVersion(&e.Function.Controls)
+	for i := range e.Function.Versions {
+		extras := e.Function.Versions[i].Extras
+		extras.Named = nil
+		v = max(v, extrasVersion(&extras))
+	}
+	return v
 }
 
 // ReplyError returns the error in the coordinators' reply to the command, or nil. A leader of an older release rejects

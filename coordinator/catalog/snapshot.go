@@ -18,8 +18,8 @@ import (
 // At the end is the SHA-256 of everything before it.
 const (
 	snapshotMagic = "RBTOCTLG"
-	// snapshotVersion is the newest version. It has everything that commands of version 4 can make.
-	snapshotVersion = 4
+	// snapshotVersion is the newest version. It has everything that commands can make.
+	snapshotVersion = LogVersion
 	oldestSnapshot  = 1
 	// maxRecordBytes limits one record: a function with all its versions, a manifest, or the table of shares.
 	maxRecordBytes = 512 << 10

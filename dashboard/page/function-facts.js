@@ -29,6 +29,7 @@ export function settings(f) {
       ["Zones", f.sites?.join(", ")],
       ["Affinity key", f.affinity_from],
       ["Single server", f.single_server && "yes"],
+      ["Path prefix", f.path_prefix && "visible to the application"],
       ["Request sketches", f.no_sketch && "off"],
       ["S3 store", f.s3],
       ["Application", f.app],

@@ -1929,6 +1929,11 @@ components:
             The name of a secret for each environment variable. If the function has secrets, an update
             must send this field (`{}` removes them) or use `keep=true`, which merges it; there, an empty
             name removes one, and `null` all.
+        path_prefix:
+          type: boolean
+          description: >-
+            Show a WSGI or ASGI application the prefix `/function/NAME`. An access check that compares the
+            whole path with `/admin` then lets `/function/NAME/admin` pass.
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:
           type: string

@@ -43,6 +43,9 @@ func (b *box) environment() ([]string, error) {
 		env = append(env, "RUBATO_OPT="+b.seen(b.prog.Opt))
 	}
 	if b.fn.Web != nil {
+		if b.fn.PathPrefix {
+			env = append(env, "RUBATO_PATH_PREFIX=1")
+		}
 		revision := b.fn.Name + "-" + strconv.FormatUint(b.fn.Version, 10)
 		return append(env, "PORT="+strconv.Itoa(b.port), "_HANDLER="+cmp.Or(b.fn.Handler, lookup(image, "_HANDLER")),
 			"K_SERVICE="+b.fn.Name, "K_CONFIGURATION="+b.fn.Name, "K_REVISION="+revision,

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -22,6 +23,9 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
+
+// logVersions has the newest version of the log that each release reads.
+var logVersions = map[string]int{"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4}
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -52,6 +56,27 @@ func TestLogAndSnapshot(t *testing.T) {
 			var got bytes.Buffer
 			if _, err := c.Snapshot().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
 				t.Errorf("the snapshot of the %s catalogue differs from the release's: %v", how, err)
+			}
+		}
+	})
+}
+
+// A setting that a release lacks needs a newer version of the log. Otherwise that release's coordinators would stop at
+// it, and its "rubato backup" would omit it without an error.
+func TestNewSettingsNeedANewerLog(t *testing.T) {
+	var all api.Extras
+	Fill(&all)
+	eachRelease(t, func(t *testing.T, dir string) {
+		released := releasedKeys(t, dir)
+		for _, field := range encodedFields(reflect.TypeOf(all)) {
+			f := api.Function{Name: "f"}
+			reflect.ValueOf(&f.Extras).Elem().FieldByIndex(field.Index).Set(reflect.ValueOf(all).FieldByIndex(field.Index))
+			cmd := catalog.Command{Kind: catalog.PutFunction, Function: &f}
+			known := slices.ContainsFunc(released, func(k Key) bool {
+				return k.Struct == "api.Function" && k.Name == keyOf(field)
+			})
+			if !known && cmd.Version() <= logVersions[filepath.Base(dir)] {
+				t.Errorf("this release lacks %s, but reads its log version %d", field.Name, cmd.Version())
 			}
 		}
 	})
@@ -163,12 +188,32 @@ func checkContent(t *testing.T, cl *cluster.Cluster, dir string) {
 		t.Errorf("noop has the versions %+v, want two", versions)
 	}
 	names := []string{"noop"}
-	if filepath.Base(dir) != "9486494" { // it had neither aliases nor capitals in names
+	if logVersions[filepath.Base(dir)] >= 2 { // version 1 had neither aliases nor capitals in names
 		names = append(names, "noop:live", "Capital")
+	}
+	if logVersions[filepath.Base(dir)] >= 4 {
+		checkVersion4(ctx, t, c)
 	}
 	for _, name := range names {
 		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// checkVersion4 checks the settings and resources that log version 4 added.
+func checkVersion4(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+	f, err := c.Function(ctx, "limited")
+	check(t, err)
+	if limit := f.Controls.MaxRunning; limit == nil || *limit != 2 || f.Controls.Async.Retries != 3 ||
+		f.Secrets["PASSWORD"] != "PASSWORD" || !slices.Equal(f.Sites, []string{"edge"}) {
+		t.Errorf("limited has lost settings: %+v", f)
+	}
+	if schedules, err := c.Schedules(ctx); err != nil || len(schedules) != 1 {
+		t.Errorf("got the schedules %+v, %v; want one", schedules, err)
+	}
+	if secrets, err := c.Secrets(ctx); err != nil || len(secrets) != 1 {
+		t.Errorf("got the secrets %+v, %v; want one", secrets, err)
 	}
 }

@@ -7,6 +7,8 @@ import urllib.parse
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
+import rubato_prefix
+
 if TYPE_CHECKING:
     Application = Callable[[dict[str, Any], Any, Any], Awaitable[None]]
 
@@ -19,6 +21,19 @@ def path_has_prefix() -> bool:
     """ASGI's path begins with root_path. Starlette (FastAPI) before 0.33 expects it without."""
     version = getattr(sys.modules.get("starlette"), "__version__", "1.0")
     return [int(part) for part in version.split(".")[:2]] >= [0, 33]
+
+
+def relocating(send: Any, prefix: bytes, host: bytes) -> Any:
+    """Returns a send that adds the prefix to redirects."""
+    def relocate(location: bytes) -> bytes:
+        return rubato_prefix.relocate(*(b.decode("latin-1") for b in (location, prefix, host))).encode("latin-1")
+
+    async def adapted(message: dict[str, Any]) -> None:
+        if message["type"] == "http.response.start":
+            message = {**message, "headers": [(name, relocate(value) if name.lower() == b"location" else value)
+                                              for name, value in message.get("headers", ())]}
+        await send(message)
+    return adapted
 
 
 def behind_gateway(application: Application) -> Application:
@@ -39,9 +54,12 @@ def behind_gateway(application: Application) -> Application:
         if headers.get(b"x-forwarded-proto", b"").lower().startswith((b"https", b"wss")):
             scope["scheme"] = "https" if scope["type"] == "http" else "wss"
         prefix = headers.get(b"x-forwarded-prefix", b"").rstrip(b"/")
-        scope["root_path"] = urllib.parse.unquote(prefix.decode("latin-1"))
-        if prepend:
-            scope["path"], scope["raw_path"] = scope["root_path"] + scope["path"], prefix + scope["raw_path"]
+        if rubato_prefix.VISIBLE:
+            scope["root_path"] = urllib.parse.unquote(prefix.decode("latin-1"))
+            if prepend:
+                scope["path"], scope["raw_path"] = scope["root_path"] + scope["path"], prefix + scope["raw_path"]
+        elif prefix:
+            send = relocating(send, prefix, headers.get(b"host", b""))
         return await application(scope, receive, send)
     return adapted
 

@@ -14,6 +14,8 @@ import threading
 import traceback
 import urllib.parse
 
+import rubato_prefix
+
 TYPE_CHECKING = False  # type checkers take it for true; importing typing would slow down cold starts
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -84,8 +86,8 @@ class Body(io.RawIOBase):
 class Response:
     """Frames what an application returns."""
 
-    def __init__(self, connection: socket.socket, head_only: bool) -> None:
-        self.connection, self.head_only = connection, head_only
+    def __init__(self, connection: socket.socket, head_only: bool, prefix: str = "", host: str = "") -> None:
+        self.connection, self.head_only, self.prefix, self.host = connection, head_only, prefix, host
         self.status = ""
         self.lines: list[str] = []
         self.left: int | None = None  # bytes that Content-Length still promises
@@ -95,6 +97,9 @@ class Response:
         """The start_response of WSGI."""
         if exc_info and self.sent:
             raise exc_info[1].with_traceback(exc_info[2])
+        if self.prefix:
+            headers = [(name, rubato_prefix.relocate(value, self.prefix, self.host) if name.lower() == "location"
+                        else value) for name, value in headers]
         lines = [f"{name}: {value}" for name, value in headers if name.lower() not in HOP_BY_HOP]
         if not STATUS.fullmatch(status) or not all(map(HEADER_LINE.fullmatch, lines)):
             raise ValueError(f"invalid status or header in the response {status!r}")
@@ -177,9 +182,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             body.drain()
 
     def respond(self, body: Body) -> None:
-        response = Response(self.connection, self.command == "HEAD")
+        prefix = self.headers.get("X-Forwarded-Prefix", "").rstrip("/")
+        response = Response(self.connection, self.command == "HEAD", prefix, self.headers.get("Host", ""))
         try:
-            env = self.environ()
+            env = self.environ(prefix if rubato_prefix.VISIBLE else "")
             env["wsgi.input"] = stream = self.open_input(body, env)
             with stream:
                 chunks = self.server.application(env, response.start)
@@ -210,17 +216,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         spool.seek(0)
         return spool
 
-    def environ(self) -> dict[str, Any]:
+    def environ(self, prefix: str) -> dict[str, Any]:
         header = self.headers.get
-        path, _, query = self.requestline.split(" ")[1].partition("?")  # self.path has lost leading slashes
+        path, _, query = self.path.partition("?")
+        # Flask and Bottle route //admin and /%2Fadmin as /admin, so middleware must see them like that, too.
+        path = "/" + urllib.parse.unquote(path, "latin-1").lstrip("/")
         scheme = "https" if header("X-Forwarded-Proto", "").lower().startswith("https") else "http"
         host, colon, port = header("Host", "localhost").rpartition(":")
         if not colon or not port.isdigit():
             host, port = host + colon + port, "443" if scheme == "https" else "80"
         env: dict[str, Any] = {
             "REQUEST_METHOD": self.command, "SERVER_PROTOCOL": self.request_version,
-            "SCRIPT_NAME": urllib.parse.unquote(header("X-Forwarded-Prefix", ""), "latin-1").rstrip("/"),
-            "PATH_INFO": urllib.parse.unquote(path, "latin-1"), "QUERY_STRING": query,
+            "SCRIPT_NAME": urllib.parse.unquote(prefix, "latin-1"), "PATH_INFO": path, "QUERY_STRING": query,
             "SERVER_NAME": host, "SERVER_PORT": port,
             "REMOTE_ADDR": header("X-Rubato-Remote-Addr") or self.client_address[0],
             "CONTENT_TYPE": header("Content-Type", ""),

@@ -2,10 +2,12 @@ package runtimes_test
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -257,11 +259,48 @@ func TestWSGIEnvironment(t *testing.T) {
 	c.send("GET /env?SCRIPT_NAME,PATH_INFO,REMOTE_ADDR,wsgi.url_scheme,HTTP_X_RUBATO_REMOTE_ADDR,HTTP_COOKIE", "",
 		"X-Forwarded-Prefix: /function/shop%3Alive", "X-Rubato-Remote-Addr: 192.0.2.1", "X_Rubato_Remote_Addr: x",
 		"X-Forwarded-For: 203.0.113.9", "X-Forwarded-Proto: https", "Cookie: a=1", "Cookie: b=2")
-	c.expect("200 /function/shop:live|/env|192.0.2.1|https|192.0.2.1|a=1; b=2")
+	c.expect("200 |/env|192.0.2.1|https|192.0.2.1|a=1; b=2")
 	c.send("POST /env?CONTENT_LENGTH", "2\r\nhi\r\n0\r\n\r\n", chunked) // Django reads no body without it
 	c.expect("200 2")
 	c.send("GET /header?a%0D%0AInjected:1", "")
 	c.expect(failed)
+}
+
+// Middleware that guards /admin must see the path as the router does, at every URL.
+func TestWSGIApplicationsSeeThePrefixOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{"": "", "1": "/function/shop:live"} {
+		c := start(t, "python3", "wsgi.app", "RUBATO_PATH_PREFIX="+setting).dial(t)
+		for _, path := range []string{"/env", "//env", "/%2Fenv", "/%2f/%65nv"} {
+			c.send("GET "+path+"?SCRIPT_NAME,PATH_INFO,HTTP_X_FORWARDED_PREFIX", "",
+				"X-Forwarded-Prefix: /function/shop%3Alive")
+			c.expect("200 " + want + "|/env|/function/shop%3Alive")
+		}
+	}
+}
+
+func TestWSGIRedirectsStayInTheFunction(t *testing.T) {
+	t.Parallel()
+	hidden := start(t, "python3", "wsgi.app").dial(t)
+	visible := start(t, "python3", "wsgi.app", "RUBATO_PATH_PREFIX=1").dial(t)
+	for location, prefixed := range map[string]string{
+		"/": "/run/shop/", "/login?next=/a#b": "/run/shop/login?next=/a#b", "/run/shopping": "/run/shop/run/shopping",
+		"http://shop/a/": "http://shop/run/shop/a/", "HTTPS://Shop/a": "HTTPS://Shop/run/shop/a",
+		"//shop/a": "//shop/run/shop/a",
+		// These are relative, lead to another host, or name a function.
+		"a/b": "", "?a=/b": "", "//other/a": "", `/\other/a`: "", "https://shop:8443/a": "", "https://other/a": "",
+		"/run/shop": "", "/run/shop?a": "", "http://shop/run/shop/a": "", "/function/other/a": "",
+	} {
+		for _, c := range []struct {
+			*conn
+			prefix, want string
+		}{{hidden, "/run/shop", cmp.Or(prefixed, location)}, {hidden, "", location}, {visible, "/run/shop", location}} {
+			c.send("HEAD /redirect?"+url.PathEscape(location), "", "X-Forwarded-Prefix: "+c.prefix)
+			if got := c.head(http.MethodHead).Header.Get("Location"); got != c.want {
+				t.Errorf("%s with the prefix %q: got %s, want %s", location, c.prefix, got, c.want)
+			}
+		}
+	}
 }
 
 func TestWSGIApplicationsCanTerminateTheirChildren(t *testing.T) {

@@ -15,6 +15,9 @@ def broken() -> Iterator[bytes]:
 
 def app(env: dict, start: Callable) -> Iterable[bytes]:
     path, query, body = env["PATH_INFO"], urllib.parse.unquote(env["QUERY_STRING"]), env["wsgi.input"]
+    if path == "/redirect":
+        start("302 Found", [("location", query)])
+        return []
     start("200 OK", [("X-Query", query)])
     if path == "/count":
         return [b"%d" % sum(map(len, iter(lambda: body.read(1 << 16), b"")))]
