@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/objectstore"
 )
@@ -24,7 +25,7 @@ import (
 // model under numbers, and then index.json, which says what the numbers are and has everything else. The last file is
 // the SHA-256 of the index. What the index does not name does not count: an object that changed while it was read.
 const (
-	archiveVersion = 2
+	archiveVersion = catalog.LogVersion - logBeforeArchives
 	dirPrefix      = "rubato-cluster/"
 	indexName      = "index.json"
 	checksumName   = "index.sha256"

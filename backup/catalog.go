@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -92,7 +93,7 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 		ch, err := request[wire.CatalogChanges](ctx, s, wire.SubjectCatalog,
 			&wire.CatalogPull{Since: since, Reads: catalog.LogVersion})
 		if err == nil {
-			err = ch.Code.Err("the coordinators cannot read their functions")
+			err = ch.Code.Err(cmp.Or(ch.Message, "the coordinators cannot read their functions"))
 		}
 		if err != nil {
 			return nil, err

@@ -3,19 +3,26 @@ package backup
 import (
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
-// version returns the oldest format that has everything. Release 1a12ec2b reads only version 1, and would silently drop
-// resources and controls.
+// logBeforeArchives is how far the version of backups trails that of the log: their first came with log version 3.
+const logBeforeArchives = 2
+
+// version returns the oldest format that has everything. So an older release rejects a backup if its restore would drop
+// something.
 func (c *savedCatalog) version() int {
-	controlled := func(f savedFunction) bool { return f.Controls != api.Controls{} }
-	if len(c.Resources) > 0 || slices.ContainsFunc(c.Functions, controlled) {
-		return archiveVersion
+	log := logBeforeArchives + 1
+	for _, r := range c.Resources {
+		log = max(log, (&catalog.Entry{Resource: &r}).SavedFrom())
 	}
-	return 1
+	for _, f := range c.Functions {
+		saved := &catalog.FunctionVersions{Versions: f.Versions, Controls: f.Controls}
+		log = max(log, (&catalog.Entry{Function: saved}).SavedFrom())
+	}
+	return log - logBeforeArchives
 }
 
 // keepUnisolated lets a version that releases 9486494 and c1c5be32 stored without isolation run as before. The

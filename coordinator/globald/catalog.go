@@ -134,6 +134,9 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 	entries, rev, more := c.Changes(p.Since, wire.MaxChanges)
 	ch := wire.CatalogChanges{Rev: rev, More: more, Latest: c.Revision()}
 	for _, e := range entries {
+		if p.Zone == "" && e.SavedFrom() > max(p.Reads, 1) {
+			return rejectBackup(p, &e)
+		}
 		switch e.Kind {
 		case catalog.PolicyEntry:
 			ch.Policy, ch.PolicyRev = e.Policy, e.Rev
@@ -163,6 +166,9 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 // versions replies with the versions of a function that the catalogue keeps, oldest first.
 // There are none after its deletion.
 func (s *catalogService) versions(q *wire.Query) *wire.QueryReply {
+	if lost, rejected := strings.CutPrefix(q.Arg, rejectionTenant+"/"); rejected {
+		return wire.NewQueryReply(q, nil, errOldCommand(lost))
+	}
 	b := []byte("[]")
 	var jerr error
 	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {

@@ -71,6 +71,33 @@ func (s *catalogService) checkKeepsSettings(f *api.Function, senderReads int) er
 	return err
 }
 
+// errOldCommand is for a backup or a restore that does not know all that the catalog holds.
+func errOldCommand(lost string) error {
+	return fmt.Errorf("%w: this rubato command is older than the cluster, and would omit %s. Upgrade the command",
+		api.ErrInvalid, lost)
+}
+
+// rejectionTenant is not a valid name, so it has no functions.
+const rejectionTenant = "(rejected)"
+
+// rejectBackup returns the reply to a pull whose sender would lose something of e.
+//
+// The commands of 1a12ec2b and 85664995 do not read CatalogChanges.Message. But they query the versions of each
+// function, and print that error. So they get one function, whose query fails with the reason. If that query reaches an
+// older leader, which finds no versions, More makes them pull the same page again.
+func rejectBackup(p *wire.CatalogPull, e *catalog.Entry) wire.CatalogChanges {
+	lost := "settings of the function " + e.Key
+	if r := e.Resource; r != nil {
+		lost = fmt.Sprintf("the %s %s/%s", r.Kind, r.Tenant, r.Name)
+	}
+	if p.Reads <= 4 {
+		reason := api.Function{Tenant: rejectionTenant, Name: lost}
+		return wire.CatalogChanges{Rev: p.Since, More: true, Functions: []api.Function{reason}}
+	}
+	err := errOldCommand(lost)
+	return wire.CatalogChanges{Code: api.CodeOf(err), Message: err.Error()}
+}
+
 // upgradeSecret gives a secret to a catalogue that has functions from releases up to 1a12ec2b. An empty catalogue gets
 // it with its first function, so that it is still empty for "rubato restore".
 func (s *catalogService) upgradeSecret() {
@@ -88,7 +115,7 @@ const (
 )
 
 // checkReaders returns an error that names the replicas which do not say that they read a version of the log. Replicas
-// of 1a12ec2b read up to version 3, those of c1c5be32 up to 2, and those of 9486494 do not reply at all.
+// of 9486494 do not reply at all.
 func (p *peers) checkReaders(ctx context.Context, version int, replicas []string) error {
 	ctx, cancel := context.WithTimeout(ctx, readersTimeout)
 	defer cancel()

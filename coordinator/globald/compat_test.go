@@ -88,3 +88,51 @@ func TestOlderGatewaysCannotRemoveSettings(t *testing.T) {
 		t.Errorf("an older scheduler got %+v", ch.Functions)
 	}
 }
+
+// Whatever the release of a backup command, it gets all that the catalog holds, or an error that says what it lacks.
+func TestBackupsAreCompleteOrRejected(t *testing.T) {
+	with := func(extras api.Extras) catalog.Command {
+		f := function("f")
+		f.Extras = extras
+		return catalog.Command{Kind: catalog.PutFunction, Function: f}
+	}
+	setSecret := func(s *api.Secret) catalog.Command {
+		r := api.Resource{Kind: api.KindSecret, Tenant: function("f").Tenant, Name: "db", Secret: s}
+		return catalog.Command{Kind: catalog.SetResource, Resource: &r}
+	}
+	secret, plain := &api.Secret{Ciphertext: []byte("sealed"), KeyID: "k"}, with(api.Extras{})
+	limit := catalog.Command{
+		Kind: catalog.SetMaxRunning, Tenant: plain.Function.Tenant, Name: "f", Controls: &api.Controls{MaxRunning: new(1)},
+	}
+	for name, c := range map[string]struct {
+		commands []catalog.Command
+		needs    int
+	}{
+		"a function":              {[]catalog.Command{plain}, 3},
+		"named settings":          {[]catalog.Command{with(api.Extras{Named: []string{"arch"}})}, 3},
+		"a deleted secret":        {[]catalog.Command{setSecret(secret), setSecret(nil)}, 3},
+		"a secret":                {[]catalog.Command{setSecret(secret)}, 4},
+		"a limit":                 {[]catalog.Command{plain, limit}, 4},
+		"a pin of an old version": {[]catalog.Command{with(api.Extras{Sites: []string{"edge"}}), plain}, 4},
+		"a path prefix":           {[]catalog.Command{with(api.Extras{PathPrefix: true})}, 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			held := catalog.New()
+			held.Apply(1, catalog.Command{Kind: catalog.PutTenant, Tenant: plain.Function.Tenant})
+			for i, cmd := range c.commands {
+				if err := held.Apply(uint64(i+2), cmd).Err(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for reads := 3; reads <= catalog.LogVersion; reads++ {
+				ch := changesFor(held, &wire.CatalogPull{Reads: reads})
+				if rejected := ch.Rev == 0; rejected != (reads < c.needs) {
+					t.Errorf("a command that reads version %d got %+v", reads, ch)
+				}
+				if ch := changesFor(held, &wire.CatalogPull{Reads: reads, Zone: "z"}); ch.Rev != held.Revision() {
+					t.Errorf("a scheduler that reads version %d got %+v", reads, ch)
+				}
+			}
+		})
+	}
+}
