@@ -1,0 +1,204 @@
+//go:build integration
+
+package releases
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/freeport"
+	"github.com/rubato-faas/rubato/internal/progtest"
+	"github.com/rubato-faas/rubato/internal/tasks"
+)
+
+// volatile matches what differs between any two calls or sandboxes. It must still be there after an upgrade.
+var volatile = regexp.MustCompile(`(?i)(request.?id|call.id|\.time(Epoch)?|STREAM_NAME|RUNTIME_API|[._]PORT)(\.0)?$`)
+
+// intended has, for each release, what its functions see differently today.
+var intended = map[string]*regexp.Regexp{
+	// Web servers find the node's interpreters first, images get their user's home, and Python applications the real
+	// names of server and client. A PATH keeps all its directories, and a HOME stays writable: these have other keys.
+	"1a12ec2b": regexp.MustCompile(`^(server|command|wsgi|asgi|openlambda|fetch) \w+\.env\.PATH$|image \w+\.env\.HOME$|` +
+		`^(wsgi|asgi) \w+\.request\.(SERVER_NAME|REMOTE_ADDR|client)$`),
+	// The prefix /function/NAME defeated access checks, and needs --path-prefix.
+	"85664995": regexp.MustCompile(`^(wsgi|asgi) url\.request\.(SCRIPT_NAME|root_path|raw_path|path)$`),
+}
+
+// A release deploys a function of each kind. After the upgrade, each sees all that it saw before: the same request,
+// environment and files. It may see more.
+func TestIntegrationFunctionsSeeTheSameAfterAnUpgrade(t *testing.T) {
+	current, functions := progtest.WithoutRace(t, "cmd/rubato"), probes(t)
+	for release, differs := range intended {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			old, m := progtest.Release(t, release), newMachine(t)
+			stop := m.up(old)
+			m.must(old, "put", "notes.txt", filepath.Join(directory(t, files{}), "own.txt"))
+			for name, args := range functions {
+				m.must(old, append([]string{"deploy", name, "--env", "GREETING=hello"}, args...)...)
+			}
+			before := m.look(slices.Sorted(maps.Keys(functions)))
+			stop()
+			defer m.up(current)()
+			after := m.look(slices.Sorted(maps.Keys(functions)))
+			for _, key := range slices.Sorted(maps.Keys(before)) {
+				got, exists := after[key]
+				if (!exists || got != before[key] && !volatile.MatchString(key)) && !differs.MatchString(key) {
+					t.Errorf("%s was %q, and is %q", key, before[key], got)
+				}
+			}
+			m.checkOldBackup(old, current, functions["asgi"][0])
+		})
+	}
+}
+
+// checkOldBackup checks that the command of a release makes backups until the cluster has something that it would lose.
+func (m *machine) checkOldBackup(old, current, application string) {
+	log := read(m.t, m.dir, "log")
+	urls := regexp.MustCompile(`nats://[0-9.:]+`).FindAll(log, -1)
+	nats := string(urls[len(urls)-1])
+	m.must(old, "backup", "complete.tar", "--nats", nats)
+	m.must(current, "deploy", "asgi", application, "--path-prefix")
+	out, err := m.run(old, "backup", "incomplete.tar", "--nats", nats)
+	if err == nil || !strings.Contains(out, "would omit settings of the function default/asgi. Upgrade the command") {
+		m.t.Errorf("the old backup: %v\n%s", err, out)
+	}
+	m.must(current, "backup", "current.tar", "--nats", nats)
+}
+
+// machine runs "rubato up" of several releases, one after another, on the same data.
+type machine struct {
+	t           *testing.T
+	dir, listen string
+	client      *client.Client
+}
+
+func newMachine(t *testing.T) *machine {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "rubato-upgrade-*") // short, for the paths of sockets
+	check(t, err)
+	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
+	listen, err := freeport.Address()
+	check(t, err)
+	c, err := client.New([]string{"http://" + listen})
+	check(t, err)
+	return &machine{t, dir, listen, c}
+}
+
+func (m *machine) command(program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(m.t.Context(), program, args...)
+	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "RUBATO_SERVER=http://"+m.listen)
+	return cmd
+}
+
+func (m *machine) run(program string, args ...string) (string, error) {
+	out, err := m.command(program, args...).CombinedOutput()
+	return string(out), err
+}
+
+func (m *machine) must(program string, args ...string) {
+	m.t.Helper()
+	if out, err := m.run(program, args...); err != nil {
+		m.t.Fatalf("%q: %v\n%s", args, err, out)
+	}
+}
+
+// up starts the cluster, and waits for its node.
+func (m *machine) up(program string) (stop func()) {
+	m.t.Helper()
+	log, err := os.Create(filepath.Join(m.dir, "log"))
+	check(m.t, err)
+	cmd := m.command(program, "up", "--data", "data", "--listen", m.listen, "--zones=1", "--nodes=1", "--schedulers=1")
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	check(m.t, cmd.Start())
+	stopped := false
+	stop = func() {
+		if !stopped {
+			stopped = true
+			_, _, _ = cmd.Cancel(), cmd.Wait(), log.Close() // a failure shows in the next start
+		}
+	}
+	m.t.Cleanup(stop)
+	ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Minute)
+	defer cancel()
+	for range tasks.Poll(ctx, 50*time.Millisecond) {
+		var nodes []struct{ Live bool }
+		if m.client.Look(ctx, "nodes", &nodes) == nil && len(nodes) == 1 && nodes[0].Live &&
+			strings.Contains(string(read(m.t, m.dir, "log")), "nats://") {
+			return stop
+		}
+	}
+	m.t.Fatalf("%s does not start:\n%s", program, read(m.t, m.dir, "log"))
+	return nil
+}
+
+// look calls each function in each way, and returns all that they report, with keys like "wsgi url.env.HOME".
+func (m *machine) look(functions []string) map[string]string {
+	m.t.Helper()
+	seen := map[string]string{}
+	for _, name := range functions {
+		for way, path := range map[string]string{
+			"invoke": "/v1/functions/" + name + "/invoke", "url": "/function/" + name + "/admin/a%20b%2Fc//d?x=1&x=%C3%A9",
+		} {
+			r, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, "http://"+m.listen+path,
+				strings.NewReader(`{"text":"héllo"}`))
+			check(m.t, err)
+			r.Header = http.Header{
+				"Content-Type": {"application/json"}, "Cookie": {"a=1; b=2"}, "X-Shop": {"7"}, "X-Input": {"notes.txt"},
+			}
+			resp, err := http.DefaultTransport.RoundTrip(r)
+			check(m.t, err)
+			body, err := io.ReadAll(resp.Body)
+			check(m.t, resp.Body.Close())
+			var report any
+			if err != nil || json.Unmarshal(body, &report) != nil {
+				m.t.Fatalf("%s %s: %s %s, %v", name, way, resp.Status, body, err)
+			}
+			key := name + " " + way
+			flatten(seen, key, report)
+			if _, isServer := seen[key+".env.PORT"]; isServer != servers.MatchString(name) ||
+				seen[key+".env.GREETING"] != "hello" {
+				m.t.Fatalf("%s %s: %s %s", name, way, resp.Status, body)
+			}
+		}
+	}
+	return seen
+}
+
+func flatten(to map[string]string, key string, value any) {
+	switch v := value.(type) {
+	case map[string]any:
+		for k, element := range v {
+			flatten(to, key+"."+k, element)
+		}
+	case []any:
+		for i, element := range v {
+			flatten(to, fmt.Sprint(key, ".", i), element)
+		}
+	default:
+		to[key] = numberedDir.ReplaceAllString(fmt.Sprint(v), "/$1/N")
+		if strings.HasSuffix(key, ".env.PATH") {
+			for _, dir := range filepath.SplitList(to[key]) {
+				to[key+" has "+dir] = "true"
+			}
+		}
+	}
+}
+
+// numberedDir matches the directories of sandboxes without isolation, and those of a web server's inputs.
+var numberedDir = regexp.MustCompile(`/(run|inputs)/\d+`)
