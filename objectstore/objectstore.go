@@ -23,7 +23,8 @@ type Info struct {
 	Stored time.Time `json:"-"`
 }
 
-// Store stores objects. It is safe for concurrent use. A missing key is the error api.ErrNotFound.
+// Store stores objects. It is safe for concurrent use. A missing key is the error api.ErrNotFound. Put, Create
+// and the reader of Get report their progress to the context; limit them with stall.WithTimeout.
 type Store interface {
 	// Put stores all bytes of r under key.
 	Put(ctx context.Context, key string, r io.Reader) (Info, error)
@@ -31,7 +32,7 @@ type Store interface {
 	// get api.ErrExists and the Info of the existing object, and may have read all, some or nothing of r.
 	Create(ctx context.Context, key string, r io.Reader) (Info, error)
 	// Get opens an object. The caller closes it. A reader that reaches the end checks the digest and fails if it is
-	// wrong.
+	// wrong. After api.ErrUnavailable or api.ErrDeadline, the next Read resumes at the same byte.
 	Get(ctx context.Context, key string) (io.ReadCloser, Info, error)
 	Stat(ctx context.Context, key string) (Info, error)
 	// Delete removes a key. It is no error if the key does not exist.

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
@@ -25,7 +26,7 @@ import (
 type files struct {
 	dir            string
 	store, results objectstore.Store // see Deps
-	timeout        time.Duration     // of one fetch
+	timeout        time.Duration     // of a fetch without progress
 	link           *rate.Limiter     // in bytes, shared by all fetches; nil if there is no limit
 	log            *slog.Logger
 	freeing        sync.WaitGroup // see remove
@@ -177,9 +178,14 @@ const (
 // download writes a stored object to path. Its digest must begin with the given one. The file appears only when it is
 // complete.
 func (f *files) download(ctx context.Context, from objectstore.Store, key, digest, path string,
-	mode os.FileMode) error {
-	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	mode os.FileMode) (err error) {
+	ctx, cancel := stall.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	defer func() {
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			err = fmt.Errorf("%w: no progress for %v (fetch_timeout): %w", api.ErrDeadline, f.timeout, err)
+		}
+	}()
 	r, info, err := get(ctx, from, key)
 	if err != nil {
 		return err
@@ -216,6 +222,7 @@ func (l *limited) Read(p []byte) (int, error) {
 		if werr := l.link.WaitN(l.ctx, n); werr != nil {
 			return n, werr
 		}
+		stall.Progress(l.ctx) // a chunk of the store can take several waits
 	}
 	return n, err
 }

@@ -36,8 +36,8 @@ type Config struct {
 	// Heartbeat is the interval of reports to the zone.
 	Heartbeat time.Duration    `koanf:"heartbeat" doc:"interval of heartbeats to the scheduler, 10ms-1m"`
 	Node      nodeagent.Config `koanf:"node"`
-	// FetchTimeout limits one fetch of an object or artifact.
-	FetchTimeout time.Duration `koanf:"fetch_timeout" doc:"timeout for fetching one object or artifact"`
+	// FetchTimeout limits how long the fetch of an object or artifact may go without progress.
+	FetchTimeout time.Duration `koanf:"fetch_timeout" doc:"timeout for a download that makes no progress"`
 	// StartTimeout limits the start of a sandbox, after its function is prepared. If the function's own timeout is
 	// longer, that one counts: the first call waits for the start, and has that much time.
 	StartTimeout time.Duration `koanf:"start_timeout" doc:"sandbox start timeout, or the function's timeout if longer"`

@@ -2,14 +2,17 @@ package jsstore_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/natstest"
 	"github.com/rubato-faas/rubato/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/objectstore/storetest"
@@ -90,5 +93,36 @@ func TestReadersGetSeveralChunksAtOnce(t *testing.T) {
 				t.Errorf("100 chunks took %d requests, want at most %d", n, c.requests)
 			}
 		})
+	}
+}
+
+func TestReadResumesAfterATimeout(t *testing.T) {
+	t.Parallel()
+	var cut atomic.Bool
+	s := between(t, dial(t, natstest.Start(t).ClientURL()).Conn(), func(*nats.Msg) func(*nats.Msg) bool {
+		return func(*nats.Msg) bool { return !cut.Load() }
+	})
+	want := storetest.Bytes(1, 100<<10)
+	if _, err := s.Put(t.Context(), "k", bytes.NewReader(want)); err != nil {
+		t.Fatal(err)
+	}
+	r, _, err := s.Get(t.Context(), "k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	var got bytes.Buffer
+	if _, err := io.CopyN(&got, r, 10_000); err != nil {
+		t.Fatal(err)
+	}
+	cut.Store(true)
+	timeout := s.SetOpTimeout(10 * time.Millisecond)
+	if _, err := io.Copy(&got, r); !errors.Is(err, api.ErrDeadline) {
+		t.Fatalf("without a link: %v", err)
+	}
+	cut.Store(false)
+	s.SetOpTimeout(timeout)
+	if _, err := io.Copy(&got, r); err != nil || !bytes.Equal(got.Bytes(), want) {
+		t.Errorf("read %d of %d bytes, %v", got.Len(), len(want), err)
 	}
 }

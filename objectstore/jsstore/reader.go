@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
@@ -112,10 +113,11 @@ func (r *reader) fill() error {
 		return r.err
 	}
 	if len(r.ahead) == 0 {
-		if r.err = r.fetch(); r.err != nil {
-			return r.err
+		if err := r.fetch(); err != nil {
+			return err // not final: the next call requests the same chunk again
 		}
 	}
+	stall.Progress(r.ctx)
 	m := r.ahead[0]
 	r.ahead = r.ahead[1:]
 	if len(m.Data) == 0 || int64(len(m.Data)) > r.left {

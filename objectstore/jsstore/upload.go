@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rubato-faas/rubato/internal/stall"
 
 	"github.com/rubato-faas/rubato/internal/dedup"
 	"github.com/rubato-faas/rubato/internal/tasks"
@@ -52,6 +53,7 @@ func (s *Store) chunks(ctx context.Context, oi *jetstream.ObjectInfo, r io.Reade
 			if err := s.publish(ctx, m, fmt.Sprintf("%s/%d", oi.NUID, oi.Chunks)); err != nil {
 				return err
 			}
+			stall.Progress(ctx)
 			sum.Write(m.Data)
 			oi.Size, oi.Chunks = oi.Size+uint64(n), oi.Chunks+1
 		}

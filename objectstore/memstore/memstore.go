@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
@@ -61,7 +62,7 @@ func (s *Store) store(ctx context.Context, key string, r io.Reader, fresh bool) 
 		return objectstore.Info{}, err
 	}
 	// one byte more than maxBytes shows that the object is too large
-	data, err := io.ReadAll(io.LimitReader(r, s.maxBytes+1))
+	data, err := io.ReadAll(io.LimitReader(stall.Reader(ctx, io.NopCloser(r)), s.maxBytes+1))
 	if err != nil {
 		return objectstore.Info{}, err
 	}
@@ -85,7 +86,7 @@ func (s *Store) Get(ctx context.Context, key string) (io.ReadCloser, objectstore
 	if err != nil {
 		return nil, objectstore.Info{}, fmt.Errorf("memstore get %s: %w", key, err)
 	}
-	return &reader{ctx: ctx, r: bytes.NewReader(o.data)}, o.info, nil
+	return stall.Reader(ctx, &reader{ctx: ctx, r: bytes.NewReader(o.data)}), o.info, nil
 }
 
 // Stat implements objectstore.Store.

@@ -45,6 +45,7 @@ func Run(t *testing.T, open func(t *testing.T) objectstore.Store) {
 		{"a reader closed early leaves nothing running", earlyClose},
 		{"a reader ends with its context", readerContext},
 		{"a canceled context is refused", canceled},
+		{"transfers report their progress", progress},
 	} {
 		t.Run(p.name, func(t *testing.T) {
 			s := open(t)

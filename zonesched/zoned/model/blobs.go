@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/objectstore"
 )
 
 const (
 	maxObjectBytes = 8 << 20
-	storeTimeout   = 10 * time.Second
+	// storeTimeout limits a request, and the time that a transfer goes without progress.
+	storeTimeout = 10 * time.Second
 )
 
 // blobs stores parts of models under their SHA-256.
@@ -27,7 +29,7 @@ func digestOf(b []byte) string {
 }
 
 func (s blobs) put(ctx context.Context, b []byte) (digest string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	digest = digestOf(b)
 	if _, err = s.store.Stat(ctx, objectstore.ModelKey(digest)); err != nil {

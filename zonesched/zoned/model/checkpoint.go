@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
@@ -42,7 +43,7 @@ func (t *Trainer) persist(ctx context.Context) {
 // load replaces the untrained learner by the stored one, or else the leader's. It returns false if the store does not
 // respond: then there may be a model, which must not be overwritten.
 func (t *Trainer) load(ctx context.Context) (done bool) {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	log := t.deps.Log
 	b, err := read(ctx, t.deps.Site, objectstore.ZoneModelKey(t.cfg.Zone))
@@ -109,7 +110,7 @@ func (t *Trainer) save(ctx context.Context, saved *uint64) error {
 	if checkpoint == nil || err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	if _, err = t.deps.Site.Put(ctx, objectstore.ZoneModelKey(t.cfg.Zone), bytes.NewReader(checkpoint)); err == nil {
 		_, err = t.deps.Site.Put(ctx, objectstore.ZoneTablesKey(t.cfg.Zone), bytes.NewReader(tables))

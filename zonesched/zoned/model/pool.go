@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/learner"
 )
@@ -42,7 +43,7 @@ func (t *Trainer) Announced(version uint64, digest string) {
 
 // adopt loads and checks a whole shared model, and then predicts with it.
 func (t *Trainer) adopt(version uint64, digest string) {
-	ctx, cancel := context.WithTimeout(t.deps.Tasks.Ctx, storeTimeout)
+	ctx, cancel := stall.WithTimeout(t.deps.Tasks.Ctx, storeTimeout)
 	defer cancel()
 	p, err := t.fetchPool(ctx, digest)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/callers"
@@ -21,7 +22,7 @@ const (
 	minLostAttempts = 5
 	// maxLostCalls limits the calls whose attempts are counted. At the limit, all counts restart from zero.
 	maxLostCalls = 100_000
-	// recordTimeout limits one attempt to write a final record.
+	// recordTimeout limits one attempt to write a final record. Copying a large payload or result restarts it.
 	recordTimeout = 5 * time.Second
 )
 
@@ -160,7 +161,7 @@ func (r *asyncRunner) submit(
 // has ended, and a scheduler that shuts down waits for it until its drain timeout.
 func (r *asyncRunner) record(it *asyncq.Item, a *wire.Answer) {
 	for {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Tasks.Ctx), recordTimeout) // also during shutdown
+		ctx, cancel := stall.WithTimeout(context.WithoutCancel(r.Tasks.Ctx), recordTimeout) // also during shutdown
 		err := it.Done(ctx, a)
 		cancel()
 		if err == nil {
