@@ -26,6 +26,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/stall"
 )
 
 // Client calls one gateway, or one of several that serve the same cluster.
@@ -324,6 +325,9 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 	if r.size > 0 {
 		req.ContentLength = r.size
 	}
+	if req.Body != nil && req.Body != http.NoBody {
+		req.Body = stall.Reader(ctx, req.Body)
+	}
 	if r.size > askFirst {
 		req.Header.Set("Expect", "100-continue")
 	}
@@ -337,6 +341,7 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 	switch {
 	case err == nil:
 		c.answered(at)
+		resp.Body = stall.Reader(ctx, resp.Body)
 		if resp.StatusCode < http.StatusInternalServerError {
 			c.gateway.Store(int64(at))
 		}

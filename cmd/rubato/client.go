@@ -20,13 +20,16 @@ import (
 	"github.com/rubato-faas/rubato/internal/console"
 	"github.com/rubato-faas/rubato/internal/daemon"
 	"github.com/rubato-faas/rubato/internal/pack"
+	"github.com/rubato-faas/rubato/internal/stall"
 )
 
 // globals are the flags that all commands share that talk to a gateway.
 type globals struct {
 	server, token, tenant, ca, output string
-	timeout                           time.Duration
 	getenv                            func(string) string
+	// timeout limits the whole command if --timeout was given, and otherwise its time without progress.
+	timeout      time.Duration
+	timeoutGiven bool
 }
 
 // runFunc is the type of cobra.Command.RunE.
@@ -34,6 +37,9 @@ type runFunc = func(cmd *cobra.Command, args []string) error
 
 // defaultServer is the first gateway of rubato up.
 const defaultServer = "http://127.0.0.1:7070"
+
+// defaultTimeout is how long a command waits without sending or receiving anything.
+const defaultTimeout = time.Minute
 
 // errUsage marks wrong usage. The exit code is then 2.
 var errUsage = daemon.ErrUsage
@@ -68,26 +74,34 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	}
 	root.AddCommand(cmds...)
 	for _, c := range runnable(cmds) {
-		f := c.Flags()
-		f.StringVar(
-			&g.server, "server", cmp.Or(getenv("RUBATO_SERVER"), defaultServer),
-			"comma-separated gateway URLs; the first reachable one is used (env RUBATO_SERVER)",
-		)
-		f.StringVar(&g.token, "token", "", "bearer token (env RUBATO_TOKEN)")
-		f.StringVar(&g.tenant, "tenant", getenv("RUBATO_TENANT"),
-			"tenant, if authentication is off (env RUBATO_TENANT)")
-		f.StringVar(&g.ca, "ca", getenv("RUBATO_CA"),
-			"CA certificate (PEM) of the gateways (env RUBATO_CA; default: system roots)")
-		limit := time.Minute
-		if c.Annotations[watches] != "" {
-			limit = 0
-		}
-		f.DurationVar(&g.timeout, "timeout", limit, "timeout for the whole command (0: none)")
-		for _, name := range []string{"server", "token", "tenant", "ca", "timeout"} {
-			_ = f.SetAnnotation(name, reaches, nil) // the flag exists
-		}
-		addOutput(c, &g.output)
+		g.addFlags(c)
 	}
+}
+
+// addFlags adds the flags of globals to a command.
+func (g *globals) addFlags(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(
+		&g.server, "server", cmp.Or(g.getenv("RUBATO_SERVER"), defaultServer),
+		"comma-separated gateway URLs; the first reachable one is used (env RUBATO_SERVER)",
+	)
+	f.StringVar(&g.token, "token", "", "bearer token (env RUBATO_TOKEN)")
+	f.StringVar(&g.tenant, "tenant", g.getenv("RUBATO_TENANT"),
+		"tenant, if authentication is off (env RUBATO_TENANT)")
+	f.StringVar(&g.ca, "ca", g.getenv("RUBATO_CA"),
+		"CA certificate (PEM) of the gateways (env RUBATO_CA; default: system roots)")
+	limit := defaultTimeout
+	if c.Annotations[watches] != "" {
+		limit = 0
+	}
+	// Not bound to g.timeout, or all commands would get the default of the last one.
+	timeout := f.Duration("timeout", limit,
+		"timeout for the whole command (0: none); if unset, only time without progress counts")
+	c.PreRun = func(*cobra.Command, []string) { g.timeout, g.timeoutGiven = *timeout, f.Changed("timeout") }
+	for _, name := range []string{"server", "token", "tenant", "ca", "timeout"} {
+		_ = f.SetAnnotation(name, reaches, nil) // the flag exists
+	}
+	addOutput(c, &g.output)
 }
 
 // runnable returns the commands and those below them, except for those that only group others.
@@ -133,10 +147,13 @@ func (g *globals) bearer() string { return cmp.Or(g.token, g.getenv("RUBATO_TOKE
 
 // withTimeout applies --timeout.
 func (g *globals) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if g.timeout == 0 {
+	switch {
+	case g.timeout == 0:
 		return ctx, func() {}
+	case g.timeoutGiven:
+		return context.WithTimeout(ctx, g.timeout)
 	}
-	return context.WithTimeout(ctx, g.timeout)
+	return stall.WithTimeout(ctx, g.timeout)
 }
 
 // roots returns the authorities of --ca, or nil for the system's.
@@ -172,7 +189,11 @@ func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *
 func (g *globals) within(cmd *cobra.Command, f func(ctx context.Context) error) (err error) {
 	ctx, cancel := g.withTimeout(explainWait(cmd.Context(), cmd.ErrOrStderr()))
 	defer cancel()
-	if err = f(ctx); errors.Is(err, api.ErrDeadline) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	switch err = f(ctx); {
+	case !errors.Is(ctx.Err(), context.DeadlineExceeded):
+	case !g.timeoutGiven && errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("no progress for %v (--timeout 0 waits indefinitely): %w", g.timeout, err)
+	case errors.Is(err, api.ErrDeadline):
 		return fmt.Errorf("no response within --timeout %v (0 disables it): %w", g.timeout, err)
 	}
 	return err
