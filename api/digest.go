@@ -86,6 +86,8 @@ type Digest struct {
 	Distrusted bool   `msgpack:"ft,omitempty" json:"distrusted,omitempty"`
 	// Link is the load of the link between the zone's site and the hub. It is nil at the hub, and where it is not known.
 	Link *LinkLoad `msgpack:"lk,omitempty" json:"link,omitempty"`
+	// Copying is the number of functions that wait for their code to be copied to the zone's site.
+	Copying int `msgpack:"cp,omitempty" json:"copying,omitempty"`
 	// Pins are the other zones that functions are pinned to, the most recently needed first. Speeds are the zones that
 	// this one has measured, the fastest first. Probing means that it has calls that are long enough to measure others.
 	Pins    []string    `msgpack:"pi,omitempty" json:"pins,omitempty"`
@@ -120,7 +122,7 @@ func (d *Digest) Validate() error {
 	v.Require(len(d.Site) <= MaxNameLen, "site of %d bytes: want at most %d", len(d.Site), MaxNameLen)
 	v.Require(len(d.Policy) <= MaxNameLen && len(d.Mode) <= MaxNameLen,
 		"policy and mode of %d and %d bytes: want at most %d", len(d.Policy), len(d.Mode), MaxNameLen)
-	for _, n := range [...]int{d.Slots, d.Busy, d.Queued, d.Delayed} {
+	for _, n := range [...]int{d.Slots, d.Busy, d.Queued, d.Delayed, d.Copying} {
 		v.Require(n >= 0 && n <= maxDigestCount, "count %d: want 0-%d", n, maxDigestCount)
 	}
 	if l := d.Link; l != nil {

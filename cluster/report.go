@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 )
 
 // Report is the answer to GET /v1/doctor: what a scheduler knows of itself and of the parts that it works with. It has
@@ -46,6 +47,8 @@ type Report struct {
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
 	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
 	S3 []S3Report `json:"s3,omitempty"`
+	// Pending are the functions that wait for their code to be copied to the site, at most maxListed.
+	Pending []catalogcache.Pending `json:"pending,omitempty"`
 	// Secrets is nil from releases without secrets.
 	Secrets *SecretsReport `json:"secrets,omitempty"`
 	// Errors says what could not be asked, by the name of the field. "link" is that between a site and its hub.
@@ -156,6 +159,8 @@ func (z *Zone) report(ctx context.Context) any {
 		versions = append(versions, callable(&f, z.Daemon.Catalog.Published(f.ID()))...)
 	}
 	r.addUnisolated(versions)
+	r.Pending = z.Daemon.Catalog.Pending()
+	r.Pending = r.Pending[:min(len(r.Pending), maxListed)]
 	for _, e := range z.cfg.Etcd.Endpoints {
 		r.Etcd = append(r.Etcd, EtcdReport{Endpoint: e})
 	}

@@ -64,6 +64,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 	for _, name := range slices.Sorted(maps.Keys(zones)) {
 		c.zone(zones[name])
 		c.isolation(zones[name].Report)
+		c.pending(zones[name].Report)
 	}
 	c.s3Stores(zones)
 	c.tokens()

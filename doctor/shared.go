@@ -52,6 +52,7 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 			switch at := z.Digest.Site; {
 			case z.State == coordinator.ZoneLive:
 				c.skipped("zone %s. Add one of its gateways to --server.", z.Name)
+				c.pendingElsewhere(z)
 			case at != "" && at != g.Report.Site:
 				c.add(severityProblem, c.part("zone", z.Name),
 					"is silent: the coordinators receive no reports from its site, "+at,

@@ -3016,6 +3016,7 @@ components:
         guarded: {type: boolean, description: The circuit breaker has stopped delays.}
         distrusted: {type: boolean, description: Averages replace the forest.}
         link: {$ref: '#/components/schemas/LinkLoad'}
+        copying: {type: integer, description: Functions whose code is being copied to the zone's site.}
         pins: {type: array, items: {type: string}, description: Other zones that functions are pinned to.}
         speeds: {type: array, items: {$ref: '#/components/schemas/ZoneSpeed'}}
         probing: {type: boolean, description: The zone has calls long enough to measure other zones.}
@@ -3163,6 +3164,7 @@ components:
           $ref: '#/components/schemas/VersionList'
           description: Those deployed with the isolation `process`.
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
+        pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
         errors:
           type: object
@@ -3246,6 +3248,17 @@ components:
         store: {type: string}
         nodes: {type: integer, description: Live nodes of the zone that can run it.}
         proxies: {type: integer, description: Those of them that have a proxy for the store.}
+    PendingFunction:
+      description: A function whose code is being copied to the scheduler's edge site.
+      type: object
+      required: [function, version, bytes, copied_bytes, waited_ms]
+      properties:
+        function: {type: string, description: '`TENANT/NAME`.'}
+        version: {type: integer}
+        bytes: {type: integer, description: Size of the artifacts that the site lacked.}
+        copied_bytes: {type: integer, description: Known only to the scheduler that copies them.}
+        waited_ms: {type: integer}
+        error: {type: string, description: Why the last attempt failed.}
     VersionList:
       description: Function versions as `TENANT/NAME:VERSION`.
       type: object

@@ -2,8 +2,8 @@
 //
 //   - An input belongs to the site where it was put. "SITE:KEY" names it at another site. A plain "KEY" means this site,
 //     and then the hub.
-//   - Artifacts of functions live at the hub. A site copies them when it reads them, and keeps the copies. So it needs
-//     the link only once.
+//   - Artifacts of functions live at the hub. A site copies them when it writes or reads them, and keeps the copies.
+//     So they cross the link only once.
 //   - Parts of models are written to both, so that a site without a link can still use its own.
 package sitestore
 
@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/objectstore"
@@ -23,6 +24,7 @@ type Store struct {
 	objectstore.Store
 	site string
 	open objectstore.Opener
+	turn chan struct{} // semaphore; see Fetch
 }
 
 var _ objectstore.Store = (*Store)(nil)
@@ -30,7 +32,7 @@ var _ objectstore.Store = (*Store)(nil)
 // New makes the store of a site (api.HubName for the hub) from what the site itself stores. open is
 // called for each use.
 func New(site string, own objectstore.Store, open objectstore.Opener) *Store {
-	return &Store{own, site, open}
+	return &Store{own, site, open, make(chan struct{}, 1)}
 }
 
 func isModel(key string) bool { return strings.HasPrefix(key, objectstore.ModelKey("")) }
@@ -60,7 +62,7 @@ func (s *Store) Create(ctx context.Context, key string, r io.Reader) (objectstor
 			return objectstore.Info{}, fmt.Errorf("%w: this site has no link to the hub, which keeps all functions: %w",
 				api.ErrUnavailable, err)
 		}
-		return hub.Create(ctx, key, r)
+		return s.createAtBoth(ctx, hub, key, r)
 	}
 	info, err := s.Store.Create(ctx, key, r)
 	if !s.atHub(key) || err != nil && !errors.Is(err, api.ErrExists) {
@@ -72,10 +74,25 @@ func (s *Store) Create(ctx context.Context, key string, r io.Reader) (objectstor
 	return info, err
 }
 
+// createAtBoth creates an object at the hub, and keeps a copy if that succeeds. A copy that fails is fetched later.
+func (s *Store) createAtBoth(ctx context.Context, hub objectstore.Store, key string,
+	r io.Reader) (objectstore.Info, error) {
+	copied, tee := io.Pipe()
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	copying.Go(func() {
+		_, _ = s.Store.Create(ctx, key, copied)
+		_, _ = io.Copy(io.Discard, copied)
+	})
+	info, err := hub.Create(ctx, key, io.TeeReader(r, tee))
+	tee.CloseWithError(err)
+	return info, err
+}
+
 // Get implements objectstore.Store. The key in Info names the site if the object is at another one.
 func (s *Store) Get(ctx context.Context, key string) (body io.ReadCloser, info objectstore.Info, err error) {
 	if s.atHub(key) {
-		if err := s.Fetch(ctx, key); err != nil {
+		if err := s.copyFromHub(ctx, key, nil); err != nil {
 			return nil, info, err
 		}
 		return s.Store.Get(ctx, key)
@@ -138,14 +155,17 @@ func (s *Store) Delete(ctx context.Context, key string) error {
 	return s.Store.Delete(ctx, there)
 }
 
-// Fetch makes sure that an artifact or a part of a model is here.
-func (s *Store) Fetch(ctx context.Context, key string) error {
+// copyFromHub makes sure that an artifact or a part of a model is here. Unless report is nil, it is that of Fetch.
+func (s *Store) copyFromHub(ctx context.Context, key string, report func(copied int64, err error)) error {
 	if _, err := s.Store.Stat(ctx, key); !errors.Is(err, api.ErrNotFound) {
 		return err
 	}
 	hub, err := s.open(ctx, api.HubName)
 	if err != nil {
 		return missing(err)
+	}
+	if report != nil {
+		hub = resumingStore{hub, s.turn, report}
 	}
 	return Copy(ctx, hub, s.Store, key, key)
 }

@@ -74,12 +74,12 @@ func TestWithoutALink(t *testing.T) {
 	if !has(t, s, used) || !has(t, s, pool) || !has(t, s, far) || has(t, s.own, far) || has(t, s.hub, input) {
 		t.Error("objects are not where they belong")
 	}
-	if err := s.Fetch(t.Context(), fetched); err != nil {
+	if err := s.Fetch(t.Context(), fetched, nil); err != nil {
 		t.Fatal(err)
 	}
 	gone := objectstore.ArtifactKey("t", "7")
 	put(t, s.hub, gone)
-	if err := errors.Join(s.Fetch(t.Context(), gone), s.hub.Delete(t.Context(), gone)); err != nil {
+	if err := errors.Join(s.Fetch(t.Context(), gone, nil), s.hub.Delete(t.Context(), gone)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Stat(t.Context(), gone); !errors.Is(err, api.ErrNotFound) || !has(t, s, gone) {

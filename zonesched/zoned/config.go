@@ -95,8 +95,8 @@ type Deps struct {
 	Store objectstore.Store // parts of models
 	// Objects has the objects of this site: the zone's model, and what Fetch has copied.
 	Objects objectstore.Store
-	// Fetch copies an artifact to the site of this scheduler, if it has a link to the hub between. Otherwise it is nil.
-	Fetch func(ctx context.Context, key string) error
+	// Fetch copies an artifact from the hub to this edge site, as sitestore.Store.Fetch does. It is nil at the hub.
+	Fetch func(ctx context.Context, key string, report func(copied int64, err error)) error
 	// Linked fails with api.ErrCutOff while this site does not reach the hub. It is nil at the hub.
 	Linked func(ctx context.Context) error
 	// LinkLoad returns what crosses the link to the hub, or nil if that is not known. It is called on the loop, and may

@@ -95,6 +95,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked,
 	})
 	d.sched.controls = func(function string) api.Controls { return d.Catalog.Published(function).Controls }
+	d.sched.copying = d.Catalog.PendingCount
 	d.Vault = &Vault{env: e, sched: d.sched, catalog: d.Catalog}
 	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, model: d.Model}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{

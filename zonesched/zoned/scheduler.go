@@ -41,6 +41,7 @@ type scheduler struct {
 	*env
 	sessions *session.Manager
 	controls func(function string) api.Controls
+	copying  func() int // see api.Digest
 	mailbox  chan message
 	stats    atomic.Pointer[Stats]
 	// schedulesChanged is ticker.Deps.Changed.
@@ -172,7 +173,7 @@ func (s *scheduler) sendDigest() {
 		Epoch: c.Epoch(), Seq: s.digestSeq,
 		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
-		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(),
+		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})

@@ -2,28 +2,23 @@ package catalogcache
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/objectstore/tidy"
 )
 
 const (
-	// fetchTimeout limits the copy of one artifact to this site.
-	fetchTimeout = time.Minute
 	// A copy is deleted after one to two hours without a function that needs it. The time is for deployments in
 	// progress, and for calls of the previous version.
 	sweepInterval = time.Hour
 	sweepTimeout  = time.Minute
 )
 
-// artifacts keeps copies of functions' artifacts at a site, so that functions still start if the site loses its link,
-// and after a restart without it. At the hub it does nothing.
+// artifacts deletes a site's copies of artifacts when no function needs them. At the hub it does nothing.
 type artifacts struct {
 	deps   *Deps
 	copies *tidy.Shelf
@@ -33,27 +28,6 @@ func newArtifacts(deps *Deps, inUse func(context.Context) (map[string]bool, erro
 	return &artifacts{deps, &tidy.Shelf{
 		Store: deps.Objects, Prefix: "t/", Ours: objectstore.IsArtifact, Named: inUse, Keep: sweepInterval / 2,
 	}}
-}
-
-// fetch copies the artifacts of changed functions, before the functions can be called here.
-func (a *artifacts) fetch(ctx context.Context, ch *wire.CatalogChanges) error {
-	if a.deps.Fetch == nil {
-		return nil
-	}
-	for f := range allVersions(ch.Functions, ch.Published) {
-		for _, digest := range f.Artifacts() {
-			ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-			err := a.deps.Fetch(ctx, objectstore.ArtifactKey(f.Tenant, digest))
-			cancel()
-			if errors.Is(err, api.ErrNotFound) {
-				a.deps.Log.Error("the artifact of a function is not at the hub: deploy the function again",
-					"function", f.ID(), "version", f.Version)
-			} else if err != nil {
-				return fmt.Errorf("fetch function %s: %w", f.ID(), err)
-			}
-		}
-	}
-	return nil
 }
 
 // collect deletes unused copies at an interval, whenever allowed reports true.
@@ -72,13 +46,14 @@ func (a *artifacts) collect(ctx context.Context, allowed func() bool) {
 	})
 }
 
-// artifactsInUse returns the keys of the artifacts of all functions and published versions. Without a link, the catalog
-// may be out of date: then it fails, and all copies stay.
+// artifactsInUse returns the keys of the artifacts of all functions, published versions and pending changes. Without a
+// link, the catalog may be out of date: then it fails, and all copies stay.
 func (c *Cache) artifactsInUse(context.Context) (map[string]bool, error) {
 	if !c.fresh() {
 		return nil, fmt.Errorf("%w: the coordinator does not answer", api.ErrUnavailable)
 	}
-	s, keys := c.snapshot(), map[string]bool{}
+	keys := c.copier.artifacts() // first, since a change reaches the Index before it stops being pending
+	s := c.snapshot()
 	for f := range allVersions(s.Functions, s.Published) {
 		for _, digest := range f.Artifacts() {
 			keys[objectstore.ArtifactKey(f.Tenant, digest)] = true

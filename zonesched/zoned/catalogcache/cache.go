@@ -48,7 +48,7 @@ type Deps struct {
 	Listener Listener
 	Leads    func() bool
 	Objects  objectstore.Store
-	Fetch    func(ctx context.Context, key string) error
+	Fetch    func(ctx context.Context, key string, report func(copied int64, err error)) error
 	Linked   func(ctx context.Context) error
 }
 
@@ -60,7 +60,10 @@ const (
 	startupInterval = 100 * time.Millisecond
 	// warnAfter is when a scheduler logs that it still has no catalog.
 	warnAfter = 10 * time.Second
-	clockSkew = time.Second
+	// firstCopiesTimeout is how long a site that starts without a catalog waits for pending functions. It then takes
+	// calls of the others.
+	firstCopiesTimeout = 8 * time.Second
+	clockSkew          = time.Second
 )
 
 // Cache keeps an Index up to date.
@@ -70,6 +73,7 @@ type Cache struct {
 	deps      Deps
 	file      *file
 	artifacts *artifacts
+	copier    *copier
 	refresh   chan struct{}
 	loaded    chan struct{}
 	// asOf: the copy has everything that the coordinator had at this time.
@@ -80,6 +84,7 @@ type Cache struct {
 
 	// Owned by follow.
 
+	firstPull time.Time // when the first one was complete
 	// since is 0 at startup, so that the first pull fetches everything: the catalog may have been restored from a backup.
 	since  uint64
 	behind int // consecutive pulls that found the catalog below since
@@ -102,6 +107,7 @@ func New(cfg Config, deps Deps) *Cache {
 	c.settings.Store(&map[string]string{})
 	c.file = newFile(cfg.Dir, deps.Log, c.snapshot)
 	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse)
+	c.copier = newCopier(&c.deps, func() bool { return !c.isLoaded() || deps.Leads() })
 	return c
 }
 
@@ -123,6 +129,7 @@ func (c *Cache) Start() {
 	c.deps.Tasks.Go(func() { c.follow(ctx) })
 	c.deps.Tasks.Go(func() { c.file.keepSaved(ctx) })
 	c.deps.Tasks.Go(func() { c.servePeers(ctx) })
+	c.deps.Tasks.Go(func() { c.copier.logProgress(ctx) })
 	c.deps.Tasks.Go(func() { c.artifacts.collect(ctx, func() bool { return c.deps.Leads() && c.fresh() }) })
 }
 
@@ -159,10 +166,11 @@ func (c *Cache) Announced(revision uint64) {
 	}
 }
 
-// Covers reports whether the copy has everything that the coordinator had at a time. If not, it starts a pull.
+// Covers reports whether the copy has everything that the coordinator had at a time, and nothing is pending. If the
+// copy is older, it starts a pull.
 func (c *Cache) Covers(at time.Time) bool {
 	if t := c.asOf.Load(); t != nil && t.After(at.Add(clockSkew)) {
-		return true
+		return c.copier.count() == 0
 	}
 	tasks.Notify(c.refresh)
 	return false
@@ -174,16 +182,18 @@ func (c *Cache) fresh() bool {
 	return t != nil && time.Since(*t) < 3*c.cfg.Interval
 }
 
-// await pulls until done reports true.
-func (c *Cache) await(ctx context.Context, done func() bool) error {
+// await pulls until done reports true. id is the function that it waits for, or "".
+func (c *Cache) await(ctx context.Context, id string, done func() bool) error {
 	t := time.NewTicker(5 * time.Millisecond)
 	defer t.Stop()
-	for !done() {
+	for first := true; !done(); first = false {
 		if c.restored.Load() {
 			return fmt.Errorf("%w: the coordinator's catalogue is older than that of zone %s: "+
 				"if it was restored from a backup, restart the zone's schedulers", api.ErrUnavailable, c.cfg.Zone)
 		}
-		tasks.Notify(c.refresh)
+		if first || !c.copier.isPending(id) { // pulls would only slow down the copy
+			tasks.Notify(c.refresh)
+		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -212,21 +222,34 @@ func (c *Cache) follow(ctx context.Context) {
 			}
 			close(c.loaded)
 		}
-		var retry <-chan time.Time
-		if !c.isLoaded() {
-			retry = time.After(startupInterval)
+		if !c.idle(ctx, t.C, warn) {
+			return
 		}
+	}
+}
+
+// idle applies completed copies until the next pull is due. It returns false if ctx is done first.
+func (c *Cache) idle(ctx context.Context, interval, warn <-chan time.Time) bool {
+	var retry <-chan time.Time
+	if !c.isLoaded() {
+		retry = time.After(startupInterval)
+	}
+	for {
 		select {
+		case a := <-c.copier.finished:
+			c.copied(a)
+			continue
 		case <-c.refresh:
 		case <-retry:
-		case <-t.C:
+		case <-interval:
 		case <-warn:
 			if err := c.Ready(); err != nil {
 				c.deps.Log.Warn("the zone takes no calls yet", "err", err)
 			}
 		case <-ctx.Done():
-			return
+			return false
 		}
+		return true
 	}
 }
 
@@ -238,7 +261,10 @@ func (c *Cache) pullAll(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if !c.isLoaded() {
+	if c.firstPull.IsZero() {
+		c.firstPull = time.Now()
+	}
+	if !c.isLoaded() && (c.fallback || c.copier.count() == 0 || time.Since(c.firstPull) > firstCopiesTimeout) {
 		c.file.markDirty()
 		close(c.loaded)
 	}
@@ -268,13 +294,14 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	}
 	c.artifacts.copies.Naming.RLock() // so that no copy is deleted just before it is needed
 	defer c.artifacts.copies.Naming.RUnlock()
-	if err := c.artifacts.fetch(ctx, &ch); err != nil {
+	missing, err := c.missingArtifacts(ctx, &ch)
+	if err != nil {
 		return false, err
 	}
 	c.confirm(&ch)
 	c.since = ch.Rev
 	c.changeResources(ch.Resources) // first, so that a function never lacks its secret
-	c.change(ch.Functions, ch.Published, ch.Deleted)
+	c.changeFunctions(&ch, missing)
 	c.revision.Store(c.since)
 	if ch.PolicyRev > 0 {
 		c.changeSettings(ch.Policy, ch.PolicyRev)

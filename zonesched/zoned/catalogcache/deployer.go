@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -43,7 +44,7 @@ func (d Deployer) deploy(ctx context.Context, cmd catalog.Command) (uint64, erro
 	if err != nil {
 		return 0, err
 	}
-	return r.Version, d.cache.await(ctx, func() bool {
+	return r.Version, d.cache.await(ctx, cmd.Function.ID(), func() bool {
 		f, ok := d.cache.Function(cmd.Function.ID())
 		return ok && f.Version >= r.Version
 	})
@@ -55,7 +56,7 @@ func (d Deployer) Delete(ctx context.Context, tenant, name, requestID string) er
 	if _, err := d.Commit(ctx, cmd); err != nil {
 		return err
 	}
-	return d.cache.await(ctx, func() bool {
+	return d.cache.await(ctx, "", func() bool {
 		_, ok := d.cache.Function(tenant + "/" + name)
 		return !ok
 	})
@@ -117,13 +118,27 @@ func (d Deployer) SetResource(ctx context.Context, r api.Resource, requestID str
 	return err
 }
 
-// change commits a command, and waits until the cache has its revision.
+// change commits a command, and waits until the cache has its revision. At a site, a published version or an alias
+// may also have to wait for its artifacts.
 func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint64, err error) {
 	r, err := d.Commit(ctx, cmd)
 	if err != nil {
 		return 0, err
 	}
-	return r.Version, d.cache.await(ctx, func() bool { return d.cache.revision.Load() >= r.Revision })
+	if err := d.cache.await(ctx, "", func() bool { return d.cache.revision.Load() >= r.Revision }); err != nil {
+		return r.Version, err
+	}
+	id := cmd.Tenant + "/" + cmd.Name
+	return r.Version, d.cache.await(ctx, id, func() bool {
+		switch p := d.cache.Published(id); {
+		case !d.cache.copier.isPending(id):
+		case cmd.Kind == catalog.PublishVersion:
+			return p.Has(r.Version)
+		case cmd.Kind == catalog.PutAlias:
+			return slices.Contains(p.Aliases, *cmd.Alias)
+		}
+		return true
+	})
 }
 
 // Commit asks the coordinator's leader to commit a command.

@@ -1,0 +1,237 @@
+package catalogcache
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/bits"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/tasks"
+)
+
+const (
+	// copyRetryDelay is the pause after an attempt to copy has failed.
+	copyRetryDelay = time.Second
+	// standbyPollDelay is the pause after a standby has not found the leader's copy.
+	standbyPollDelay = 100 * time.Millisecond
+	// The oldest maxLogged pending functions are logged after each logInterval.
+	logInterval = 30 * time.Second
+	maxLogged   = 10
+	// sizeClasses is the number of concurrent copies: one below 512 KiB, one below 4 MiB, and so on. So an artifact
+	// only waits for others of a similar size.
+	sizeClasses = 5
+)
+
+func sizeClass(bytes int64) int { return min(bits.Len64(uint64(bytes)>>17)/3, sizeClasses-1) }
+
+// copier copies the artifacts of pending changes from the hub. Each artifact is copied once, however many changes need
+// it, and only as long as one does.
+type copier struct {
+	deps *Deps
+	// active reports whether this scheduler copies. Otherwise it waits for the leader's copy, which spares the link.
+	active func() bool
+	lanes  [sizeClasses]chan struct{} // semaphores
+	// finished has the copies for complete.
+	finished chan *artifactCopy
+
+	// Only Cache.follow changes the maps and their values, except for the progress of a copy. So it reads without mu.
+	mu      sync.Mutex
+	pending map[string]*pendingChange // by function ID
+	running map[string]*artifactCopy  // by key
+}
+
+// artifactCopy is the copy of one artifact.
+type artifactCopy struct {
+	key    string
+	bytes  int64
+	users  map[string]bool // IDs of pending functions
+	cancel context.CancelFunc
+	done   bool
+
+	copied int64
+	err    error // of the last attempt
+}
+
+func newCopier(deps *Deps, active func() bool) *copier {
+	c := &copier{
+		deps: deps, active: active, finished: make(chan *artifactCopy),
+		pending: map[string]*pendingChange{}, running: map[string]*artifactCopy{},
+	}
+	for i := range c.lanes {
+		c.lanes[i] = make(chan struct{}, 1)
+	}
+	return c
+}
+
+// add makes a function's change pending, in place of an earlier one. Copies that both need continue.
+func (c *copier) add(f *api.Function, published api.Published, missing map[string]int64) *pendingChange {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := &pendingChange{function: *f, published: published, copies: map[string]*artifactCopy{}, since: time.Now()}
+	var total int64
+	for key, bytes := range missing {
+		if c.running[key] == nil {
+			ctx, cancel := context.WithCancel(c.deps.Tasks.Ctx)
+			a := &artifactCopy{key: key, bytes: bytes, users: map[string]bool{}, cancel: cancel}
+			c.running[key] = a
+			c.deps.Tasks.Go(func() { c.run(ctx, a) })
+		}
+		p.copies[key], total = c.running[key], total+bytes
+		p.copies[key].users[f.ID()] = true
+	}
+	if old := c.pending[f.ID()]; old != nil {
+		p.since = old.since
+		c.releaseLocked(old, p.copies)
+	}
+	c.pending[f.ID()] = p
+	c.deps.Log.Info("function pending until its code is at this site", "function", f.ID(), "version", f.Version,
+		"bytes", total)
+	return p
+}
+
+// remove drops a function's pending change, if it has one.
+func (c *copier) remove(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.pending[id]; p != nil {
+		delete(c.pending, id)
+		c.releaseLocked(p, nil)
+	}
+}
+
+// releaseLocked cancels the copies that only p needs, except for those in keep.
+func (c *copier) releaseLocked(p *pendingChange, keep map[string]*artifactCopy) {
+	for key, a := range p.copies {
+		if a.done || keep[key] == a {
+			continue
+		}
+		if delete(a.users, p.function.ID()); len(a.users) == 0 {
+			a.cancel()
+			delete(c.running, key)
+		}
+	}
+}
+
+// complete takes a copy from finished, and returns the changes that have waited for it.
+func (c *copier) complete(a *artifactCopy) (changes []*pendingChange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running[a.key] != a { // it was canceled at the last moment
+		return nil
+	}
+	a.cancel()
+	a.done, a.copied, a.err = true, a.bytes, nil
+	delete(c.running, a.key)
+	for _, id := range slices.Sorted(maps.Keys(a.users)) {
+		changes = append(changes, c.pending[id])
+	}
+	return changes
+}
+
+// run retries until the artifact is at the site or ctx is done. It holds its lane during a pause, which limits the rate
+// of attempts however many artifacts are missing.
+func (c *copier) run(ctx context.Context, a *artifactCopy) {
+	lane := c.lanes[sizeClass(a.bytes)]
+	for ctx.Err() == nil && tasks.Send(ctx, lane, struct{}{}) {
+		pause := c.attempt(ctx, a)
+		tasks.Sleep(ctx, pause)
+		<-lane
+		if pause == 0 {
+			tasks.Send(ctx, c.finished, a)
+			return
+		}
+	}
+}
+
+// attempt returns the pause before the next attempt, or 0 if none is needed.
+func (c *copier) attempt(ctx context.Context, a *artifactCopy) time.Duration {
+	report := func(copied int64, err error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		a.copied, a.err = copied, err
+	}
+	if !c.active() {
+		if _, err := c.deps.Objects.Stat(ctx, a.key); err != nil {
+			return standbyPollDelay
+		}
+		return 0
+	}
+	err := c.deps.Fetch(ctx, a.key, report)
+	if errors.Is(err, api.ErrNotFound) {
+		c.mu.Lock()
+		functions := slices.Sorted(maps.Keys(a.users))
+		c.mu.Unlock()
+		c.deps.Log.Error("the artifact of a function is not at the hub: deploy the function again",
+			"functions", functions, "artifact", a.key)
+	} else if err != nil {
+		report(0, err)
+		return copyRetryDelay
+	}
+	return 0
+}
+
+func (c *copier) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.pending)
+}
+
+func (c *copier) isPending(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.pending[id] != nil
+}
+
+// artifacts returns the keys of all artifacts that pending changes need, including those that are at the site.
+func (c *copier) artifacts() map[string]bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	keys := map[string]bool{}
+	for _, p := range c.pending {
+		for key := range artifactsOf(&p.function, p.published) {
+			keys[key] = true
+		}
+	}
+	return keys
+}
+
+func (c *copier) list() (out []Pending) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for id, p := range c.pending {
+		v := Pending{Function: id, Version: p.function.Version, WaitedMs: now.Sub(p.since).Milliseconds()}
+		for _, key := range slices.Sorted(maps.Keys(p.copies)) {
+			a := p.copies[key]
+			if v.Bytes, v.CopiedBytes = v.Bytes+a.bytes, v.CopiedBytes+a.copied; a.err != nil {
+				v.Error = a.err.Error()
+			}
+		}
+		out = append(out, v)
+	}
+	slices.SortFunc(out, func(a, b Pending) int {
+		return cmp.Or(cmp.Compare(b.WaitedMs, a.WaitedMs), cmp.Compare(a.Function, b.Function))
+	})
+	return out
+}
+
+// logProgress logs the pending functions at an interval, until ctx is done.
+func (c *copier) logProgress(ctx context.Context) {
+	tasks.Every(ctx, logInterval, func() {
+		all := c.list()
+		for _, p := range all[:min(len(all), maxLogged)] {
+			log := c.deps.Log.With("function", p.Function, "version", p.Version, "copied_bytes", p.CopiedBytes,
+				"bytes", p.Bytes, "pending_functions", len(all))
+			if p.Error != "" {
+				log.Warn("cannot copy the code of a function to this site; retrying", "err", p.Error)
+			} else {
+				log.Info("function still pending")
+			}
+		}
+	})
+}

@@ -1,0 +1,175 @@
+package catalogcache
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/objectstore"
+)
+
+// At an edge site, a version becomes callable only when its artifacts have been copied there, so that it also starts
+// without the link. Until then the change of its function is pending, and the previous version stays in use. No other
+// change waits for it. The file has no pending changes: after a restart, the coordinator sends them again.
+
+// pendingChange is the state of a function at the coordinator, while the site lacks some of its artifacts.
+type pendingChange struct {
+	function  api.Function
+	published api.Published
+	copies    map[string]*artifactCopy // by key; completed ones stay
+	since     time.Time
+}
+
+// Pending describes a function whose code is being copied to this site.
+type Pending struct {
+	Function string `json:"function"` // TENANT/NAME
+	Version  uint64 `json:"version"`
+	// Bytes is the size of the artifacts that the site lacked. Only the scheduler that copies them knows CopiedBytes.
+	Bytes       int64 `json:"bytes"`
+	CopiedBytes int64 `json:"copied_bytes"`
+	WaitedMs    int64 `json:"waited_ms"`
+	// Error says why the last attempt has failed.
+	Error string `json:"error,omitempty"`
+}
+
+// Pending returns the functions that wait for their code, the oldest first.
+func (c *Cache) Pending() []Pending { return c.copier.list() }
+
+// PendingCount is len(Pending()), but fast.
+func (c *Cache) PendingCount() int { return c.copier.count() }
+
+// artifactsOf returns the sizes of the artifacts of a function and its published versions, by key.
+func artifactsOf(f *api.Function, p api.Published) map[string]int64 {
+	sizes := map[string]int64{}
+	for _, v := range append([]api.Function{*f}, p.Versions...) {
+		if v.IsModel() {
+			continue
+		}
+		sizes[objectstore.ArtifactKey(v.Tenant, v.Artifact)] = v.ArtifactBytes
+		for _, l := range v.Layers {
+			sizes[objectstore.ArtifactKey(v.Tenant, l.Artifact)] = l.Bytes
+		}
+	}
+	return sizes
+}
+
+// missingArtifacts returns the artifacts that the site lacks, as in artifactsOf, by the ID of their function.
+func (c *Cache) missingArtifacts(ctx context.Context, ch *wire.CatalogChanges) (map[string]map[string]int64, error) {
+	if c.deps.Fetch == nil {
+		return nil, nil
+	}
+	missing := map[string]map[string]int64{}
+	for i := range ch.Functions {
+		f := &ch.Functions[i]
+		sizes := artifactsOf(f, ch.Published[f.ID()])
+		for key := range sizes {
+			if _, err := c.deps.Objects.Stat(ctx, key); err == nil {
+				delete(sizes, key)
+			} else if !errors.Is(err, api.ErrNotFound) {
+				return nil, fmt.Errorf("look up the code of function %s: %w", f.ID(), err)
+			}
+		}
+		missing[f.ID()] = sizes
+	}
+	return missing, nil
+}
+
+// changeFunctions applies the changes of functions that need no missing artifact. The others become pending.
+func (c *Cache) changeFunctions(ch *wire.CatalogChanges, missing map[string]map[string]int64) {
+	var ready []api.Function
+	var waiting []*pendingChange
+	for _, f := range ch.Functions {
+		if sizes := missing[f.ID()]; len(sizes) > 0 {
+			waiting = append(waiting, c.copier.add(&f, ch.Published[f.ID()], sizes))
+		} else {
+			ready = append(ready, f)
+		}
+	}
+	c.change(ready, ch.Published, ch.Deleted)
+	for i := range ready {
+		c.copier.remove(ready[i].ID())
+	}
+	for _, p := range waiting {
+		c.applyPending(p)
+	}
+	for _, id := range ch.Deleted {
+		c.copier.remove(id)
+	}
+}
+
+// copied applies the changes that have waited for a copy.
+func (c *Cache) copied(a *artifactCopy) {
+	c.asOf.Store(nil) // until the next pull: a call that was not found a moment ago must not count as covered
+	for _, p := range c.copier.complete(a) {
+		c.applyPending(p)
+	}
+	c.file.markDirty()
+}
+
+// applyPending applies as much of a change as the artifacts at the site allow. So limits, and aliases that return to an
+// earlier version, take effect at once.
+func (c *Cache) applyPending(p *pendingChange) {
+	id := p.function.ID()
+	f, known := p.function, true
+	if !p.has(&f) {
+		f, known = c.Function(id)
+	}
+	if known {
+		c.change([]api.Function{f}, map[string]api.Published{id: p.usable(c.Published(id))}, nil)
+	}
+	if p.complete() {
+		c.copier.remove(id)
+		c.deps.Log.Info("function copied to this site", "function", id, "version", p.function.Version,
+			"took", time.Since(p.since).Round(time.Millisecond))
+	}
+}
+
+func (p *pendingChange) complete() bool {
+	for _, a := range p.copies {
+		if !a.done {
+			return false
+		}
+	}
+	return true
+}
+
+// has reports whether the artifacts of a version are at the site.
+func (p *pendingChange) has(f *api.Function) bool {
+	return !slices.ContainsFunc(f.Artifacts(), func(digest string) bool {
+		a := p.copies[objectstore.ArtifactKey(f.Tenant, digest)]
+		return a != nil && !a.done
+	})
+}
+
+// usable returns what is published, without the versions that are not at the site. An alias of such a version keeps the
+// meaning that it has in current.
+func (p *pendingChange) usable(current api.Published) api.Published {
+	out := api.Published{Controls: p.published.Controls}
+	var absent []uint64
+	for _, v := range p.published.Versions {
+		if p.has(&v) {
+			out.Versions = append(out.Versions, v)
+		} else {
+			absent = append(absent, v.Version)
+		}
+	}
+	for _, alias := range p.published.Aliases {
+		if !slices.ContainsFunc(absent, alias.Uses) {
+			out.Aliases = append(out.Aliases, alias)
+		} else if i := slices.IndexFunc(current.Aliases, func(a api.Alias) bool { return a.Name == alias.Name }); i >= 0 {
+			out.Aliases = append(out.Aliases, current.Aliases[i])
+			for _, v := range current.Versions {
+				if current.Aliases[i].Uses(v.Version) && !out.Has(v.Version) {
+					out.Versions = append(out.Versions, v)
+				}
+			}
+		}
+	}
+	slices.SortFunc(out.Versions, func(a, b api.Function) int { return cmp.Compare(a.Version, b.Version) })
+	return out
+}
