@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxSchedules limits the schedules of a tenant. Further ones get 429.
-	maxSchedules = 1000
+	// MaxSchedules limits the schedules of a tenant. Further ones get 429.
+	MaxSchedules = 1000
 	// shownTicks is the number of next ticks in a view.
 	shownTicks = 3
 )
@@ -109,6 +109,7 @@ func (s *schedules) put(r *http.Request, c Caller) (any, error) {
 		next = stored
 	}
 	v := s.views(r.Context(), c.Tenant, next)[0]
+	v.Warnings = cron.Warnings(v.Cron)
 	if v.Problem != "" {
 		v.Warnings = append(v.Warnings, "the schedule cannot run now: "+v.Problem)
 	}
@@ -134,9 +135,9 @@ func (s *schedules) complete(ctx context.Context, r *api.Resource) error {
 	}
 	if stored, ok := s.store.Resource(r.Kind, r.Tenant, r.Name); ok {
 		old = *stored.Schedule
-	} else if len(s.store.Resources(r.Kind, r.Tenant)) >= maxSchedules {
+	} else if len(s.store.Resources(r.Kind, r.Tenant)) >= MaxSchedules {
 		return fmt.Errorf("%w: tenant %s has %d schedules, the limit: delete one first",
-			api.ErrOverloaded, r.Tenant, maxSchedules)
+			api.ErrOverloaded, r.Tenant, MaxSchedules)
 	}
 	if next.Zone, err = s.chooseZone(ctx, &f, next.Zone, old.Zone); err != nil {
 		return err

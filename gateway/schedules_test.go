@@ -73,7 +73,7 @@ func TestSchedulesAreListedWithoutTheirZoneAndLimited(t *testing.T) {
 	d.want(d.do("GET", "/v1/schedules/s", "", "", "X-Tenant: acme"), 404, "no schedule")
 	d.want(d.do("PUT", "/v1/schedules/s", "", strings.Replace(body, "far", "old", 1)), 200,
 		"cannot run now: upgrade the schedulers of zone old")
-	for i := range maxSchedules - 1 {
+	for i := range MaxSchedules - 1 {
 		store[fmt.Sprint(i)] = api.Resource{Tenant: "default"}
 	}
 	d.want(d.do("PUT", "/v1/schedules/more", "", body), 429, "1000 schedules")

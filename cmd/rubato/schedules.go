@@ -17,6 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/cron"
 )
 
 func newSchedule(g *globals) *cobra.Command {
@@ -185,6 +186,9 @@ func showSchedules(cmd *cobra.Command, output string, v any, all ...client.Sched
 			row(s.Name, oneLine(s.Cron), cmp.Or(s.TimeZone, "UTC"), s.Function, s.Zone, last, result, skipped, next)
 			if s.Problem != "" {
 				notes = append(notes, fmt.Sprintf("schedule %s cannot run: %s", s.Name, s.Problem))
+			}
+			for _, w := range cron.Warnings(s.Cron) {
+				notes = append(notes, fmt.Sprintf("schedule %s: %s", s.Name, w))
 			}
 			note := fmt.Sprintf("results in zone %s are unknown: %s", s.Zone, s.StateError)
 			if s.StateError != "" && !slices.Contains(notes, note) {

@@ -89,6 +89,26 @@ func TestErrorsNameTheCause(t *testing.T) {
 	}
 }
 
+func TestWarnings(t *testing.T) {
+	for expression, want := range map[string]string{
+		"0 16 */2 * SAT":            "either the day of month (*/2) or the day of week (SAT)",
+		"0 16 1-7 * */2":            "either",
+		"0 5 * * 7-1/2":             "7-1/2 means SUN,MON, because its step counts Sunday twice, as 7 and 0: write SUN if",
+		"0 5 * * 3,Friday-Tue/2":    "as 7 and 0: write SUN,TUE,FRI",
+		"0 5 */2 * *":               "",
+		"0 5 ? * */2":               "",
+		"0 5 13 * FRI":              "",
+		"0 5 * * 0-7/2,1-7/2,1/2":   "",
+		"0 5 * * FRI-MON,1-5/2,5#L": "",
+		"@every 1h 2m 3s 0s":        "",
+		"0 5 */2 * nonsense":        "",
+	} {
+		if got := strings.Join(Warnings(expression), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: %q, want %q", expression, got, want)
+		}
+	}
+}
+
 func TestSpan(t *testing.T) {
 	for _, c := range []struct {
 		expression, through, latest string
@@ -115,6 +135,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(s, "Europe/Berlin", uint32(1806190000))
 	}
 	f.Fuzz(func(t *testing.T, expression, zone string, seconds uint32) {
+		Warnings(expression) // must not panic
 		e, err := Parse(expression, zone)
 		if err != nil {
 			return

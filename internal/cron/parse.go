@@ -42,7 +42,7 @@ func Parse(expression, timeZone string) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := parse(strings.Fields(strings.ReplaceAll(strings.ToLower(expression), ", ", ",")), loc)
+	e, err := parse(split(expression), loc)
 	if err == nil && e.Next(time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		err = errors.New("it never fires, because no such date or time exists")
 	}
@@ -50,6 +50,10 @@ func Parse(expression, timeZone string) (*Expr, error) {
 		return nil, fmt.Errorf("cron expression %.80q: %w", expression, err)
 	}
 	return e, nil
+}
+
+func split(expression string) []string {
+	return strings.Fields(strings.ReplaceAll(strings.ToLower(expression), ", ", ","))
 }
 
 func location(name string) (*time.Location, error) {

@@ -45,7 +45,10 @@ func within(b []byte, err error, name string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-// tooLarge is for limits that are whole MiB.
+// tooLarge is for limits that are whole KiB.
 func tooLarge(name string, limit int64) error {
+	if limit%(1<<20) != 0 {
+		return fmt.Errorf("%w: %s has more than %d KiB", api.ErrTooLarge, name, limit>>10)
+	}
 	return fmt.Errorf("%w: %s has more than %d MiB", api.ErrTooLarge, name, limit>>20)
 }

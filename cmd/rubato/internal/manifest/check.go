@@ -124,6 +124,22 @@ func (f *File) checkState(s *State, pruned []string) {
 	}
 }
 
+// checkScheduleCount reports the first schedule that the tenant has no capacity for. A plan deletes last, so schedules
+// that it prunes count too.
+func (f *File) checkScheduleCount(s *State) {
+	n := len(s.Schedules)
+	for _, sc := range f.Schedules {
+		if _, exists := s.Schedules[sc.Name]; exists {
+			continue
+		}
+		if n++; n > gateway.MaxSchedules {
+			f.Reject(&sc.Entry, sc.Line, "a tenant can have at most %d schedules, and this one has %d before apply "+
+				"adds or prunes any", gateway.MaxSchedules, len(s.Schedules))
+			return
+		}
+	}
+}
+
 // zonesOf returns the zones that a target will be pinned to. Those of older versions are unknown, and count as all.
 func (f *File) zonesOf(target string, s *State) []string {
 	for _, fn := range f.Functions {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/cron"
 )
 
 // State is what a tenant has, by name.
@@ -75,15 +76,19 @@ func (f *File) Plan(s *State, prune bool) (*Plan, error) {
 		}
 	}
 	f.checkState(s, pruned)
+	f.checkScheduleCount(s)
 	if err := f.Err(); err != nil {
 		return nil, err
 	}
 	p.addFunctions(f, s)
 	for _, want := range f.Schedules {
 		p.addSchedule(want, s, f.zonesOf(want.Spec.Function, s))
+		for _, w := range cron.Warnings(want.Spec.Cron) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("schedule %s: %s", want.Name, w))
+		}
 	}
 	if prune {
-		p.Changes, p.Warnings = append(p.Changes, deletions...), f.orphans(s, pruned)
+		p.Changes, p.Warnings = append(p.Changes, deletions...), append(p.Warnings, f.orphans(s, pruned)...)
 	} else {
 		p.Prunable = deletions
 	}

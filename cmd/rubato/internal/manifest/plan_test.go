@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/gateway"
 )
 
 func emptyState() *State {
@@ -103,6 +104,22 @@ func TestPruningConsidersCallers(t *testing.T) {
 	_, err = parse("app: a\nschedules: {s: {cron: '@daily', function: old}}").Plan(s, true)
 	if err == nil || !strings.Contains(err.Error(), "app.yaml:2: s: function: old is no longer in the file") {
 		t.Errorf("a schedule of the file calls a pruned function: %v", err)
+	}
+}
+
+func TestSchedulesAreLimited(t *testing.T) {
+	s := emptyState()
+	s.Functions["f"] = client.Function{}
+	for i := range gateway.MaxSchedules - 1 {
+		s.Schedules[fmt.Sprint("s", i)] = api.Schedule{}
+	}
+	const text = "app: a\nschedules:\n  s0: &s {cron: '0 0 */2 * SAT', function: f}\n  last: *s\n"
+	if p, err := parse(text).Plan(s, false); err != nil || !strings.Contains(p.String(), "warning: schedule last: it") {
+		t.Errorf("at the limit: %v%v", p, err)
+	}
+	_, err := parse(text+"  more: *s").Plan(s, false)
+	if err == nil || !strings.Contains(err.Error(), "app.yaml:5: more: a tenant can have at most 1000 schedules") {
+		t.Errorf("above the limit: %v", err)
 	}
 }
 
