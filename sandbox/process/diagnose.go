@@ -19,10 +19,13 @@ import (
 
 // execError explains why the kernel did not start the executable. If the file is wrong, the function fails on every
 // node. Otherwise this node is the cause: no process, memory or file descriptor left, or a directory that does not
-// allow execution.
+// allow execution. file is empty for an image.
 func execError(err error, file string) error {
 	if why := diagnose(file); why != "" {
 		return fmt.Errorf("%w: the function's file cannot be run: %s", sandbox.ErrCrashed, why)
+	}
+	if e, ok := errors.AsType[*os.PathError](err); ok && file == "" && e.Op == "fork/exec" && os.IsNotExist(e) {
+		return fmt.Errorf("%w: the image has no %s, or lacks its interpreter", sandbox.ErrCrashed, e.Path)
 	}
 	for _, e := range []error{syscall.ENOEXEC, syscall.EINVAL, syscall.ELIBBAD, syscall.E2BIG} {
 		if errors.Is(err, e) {
