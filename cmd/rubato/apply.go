@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/cmd/rubato/internal/manifest"
 	"github.com/rubato-faas/rubato/internal/console"
+	"github.com/rubato-faas/rubato/internal/cron"
 )
 
 // appFile is the file that apply reads by default, and in a directory.
@@ -140,7 +142,7 @@ func (a *applier) read() (*manifest.File, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	dir := filepath.Dir(name)
+	dir, own := filepath.Dir(name), a.identify(name)
 	if name == stdio {
 		name = "stdin"
 	}
@@ -149,7 +151,7 @@ func (a *applier) read() (*manifest.File, error) {
 		if err := a.cmd.Context().Err(); err != nil {
 			return nil, err
 		}
-		a.builds[fn.Name] = newBuild(a.cmd.Context(), a.g, dir, file, fn)
+		a.builds[fn.Name] = newBuild(a.cmd.Context(), a.g, dir, own, file, fn)
 	}
 	for _, s := range file.Schedules {
 		path := located(dir, "payload-file", s.Value("payload-file"))
@@ -159,6 +161,23 @@ func (a *applier) read() (*manifest.File, error) {
 	}
 	file.Check()
 	return file, nil
+}
+
+// identify returns the application's file, and the link to it if name is one. They are not packed, or else each change
+// of a schedule would change the code of a function with "path: .".
+func (a *applier) identify(name string) (found []fs.FileInfo) {
+	add := func(info fs.FileInfo, err error) {
+		if err == nil {
+			found = append(found, info)
+		}
+	}
+	if name != stdio {
+		add(os.Stat(name))
+		add(os.Lstat(name))
+	} else if in, ok := a.cmd.InOrStdin().(*os.File); ok {
+		add(in.Stat())
+	}
+	return found
 }
 
 // stateTimeout limits the search for more errors in a file that already has some. It lets people validate a file
@@ -235,7 +254,8 @@ func (a *applier) carryOut(c *manifest.Change) error {
 	return a.step(func(ctx context.Context) error {
 		if c.Schedule != nil {
 			stored, err := a.client.PutSchedule(ctx, c.Name, c.Schedule.Spec)
-			a.warn(stored.Warnings)
+			planned := cron.Warnings(stored.Cron) // the plan has shown them
+			a.warn(slices.DeleteFunc(stored.Warnings, func(w string) bool { return slices.Contains(planned, w) }))
 			return err
 		}
 		remove := a.client.Delete

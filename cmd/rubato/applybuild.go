@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -26,14 +27,17 @@ type build struct {
 }
 
 // newBuild passes a function's settings to the flags of deploy, and packs its code. It fills in fn, and reports errors
-// to file. Paths are relative to dir.
-func newBuild(ctx context.Context, g *globals, dir string, file *manifest.File, fn *manifest.Function) *build {
+// to file. Paths are relative to dir, and omit is not packed.
+func newBuild(
+	ctx context.Context, g *globals, dir string, omit []fs.FileInfo, file *manifest.File, fn *manifest.Function,
+) *build {
 	b := &build{}
 	cmd := b.newCommand(g)
+	useDecimal(cmd)
 	cmd.SetContext(ctx)
 	cmd.SetOut(io.Discard)
 	cmd.SetErr(&b.notes)
-	b.reset = true
+	b.reset, b.omit = true, omit
 	args := []string{fn.Name}
 	for _, s := range fn.Settings {
 		for _, value := range s.Values {

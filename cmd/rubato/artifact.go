@@ -89,15 +89,15 @@ func (o *deployOptions) open(cmd *cobra.Command, path, interpreter string) (*pac
 	if o.web || given("command") || given("port") {
 		o.named.Web = &api.Web{Port: o.port}
 		if o.handler != "" && o.command == "" {
-			return pack.OpenApplication(path, o.handler)
+			return pack.OpenApplication(path, o.handler, o.omit...)
 		}
-		return pack.OpenServer(path, o.command)
+		return pack.OpenServer(path, o.command, o.omit...)
 	}
-	art, err := pack.Open(path, interpreter, o.handler)
+	art, err := pack.Open(path, interpreter, o.handler, o.omit...)
 	if !errors.Is(err, pack.ErrUnclear) || interpreter != "" || o.handler != "" || given("web") {
 		return art, err
 	}
-	server, no := pack.OpenServer(path, "")
+	server, no := pack.OpenServer(path, "", o.omit...)
 	if no != nil && !errors.Is(no, pack.ErrNoServer) { // a known kind of project that cannot run as it is
 		return nil, no
 	}
@@ -116,12 +116,16 @@ func (o *deployOptions) setDigests(cmd *cobra.Command, f *client.Function) error
 	} else if cmd.Flags().Changed("layer") {
 		f.Layers = nil
 		for _, path := range filled(o.layers) {
-			content, err := pack.Layer(path)
+			art, err := pack.Layer(path, o.omit...)
 			if errors.Is(err, os.ErrNotExist) {
 				return fmt.Errorf("--layer: %w", err)
 			} else if err != nil {
 				return err
 			}
+			for _, w := range art.Warnings {
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: layer %s: %s\n", path, w)
+			}
+			content := art.Content
 			l := api.Layer{Artifact: digestOf(content), Bytes: int64(len(content)), Name: filepath.Base(path)}
 			f.Layers, o.layerContents = append(f.Layers, l), append(o.layerContents, content)
 		}

@@ -32,7 +32,8 @@ func TestEnvironmentFiles(t *testing.T) {
 		"A=1\nB=\"secret\nC=2\n": "line 2: the value has no closing quote",
 		"A=\"secret\nB=\"2\"\n":  "line 1: the value has no closing quote",
 	} {
-		if env, err := read(bad); err == nil || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "secret") {
+		env, err := read(bad)
+		if err == nil || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %q, %v", bad, env, err)
 		}
 	}

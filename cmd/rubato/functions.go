@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -210,7 +211,8 @@ type deployOptions struct {
 	address           api.HTTP
 	async             asyncFlags
 	reset, noCheck    bool
-	stateful          string // see pack.Artifact
+	stateful          string        // see pack.Artifact
+	omit              []fs.FileInfo // files that are not packed
 
 	content       []byte   // of the artifact
 	layerContents [][]byte // of layers
@@ -295,7 +297,7 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 			f.Arch = o.named.Arch // of the flag or of the content
 		}
 	}
-	o.reportDropped(cmd, &f)
+	o.dropUnusable(cmd, &f)
 	f.App = before.App // also with --reset: it is no setting
 	if err := o.finish(cmd, &f); err != nil {
 		return err

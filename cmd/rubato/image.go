@@ -27,9 +27,10 @@ func (o *deployOptions) openImage(cmd *cobra.Command, fnName string) ([]byte, er
 	}
 	var err error
 	if o.picture == nil { // standard input can be read only once
-		if o.picture, err = image.Open(cmd.Context(), o.image, cmp.Or(f.Arch, runtime.GOARCH), cmd.InOrStdin()); err != nil {
-			return nil, err
-		}
+		o.picture, err = image.Open(cmd.Context(), o.image, cmp.Or(f.Arch, runtime.GOARCH), cmd.InOrStdin())
+	}
+	if err != nil {
+		return nil, err
 	}
 	i := new(*o.picture) // SetHandler changes it
 	if err := checkImage(i, o.command); err != nil {

@@ -87,6 +87,7 @@ function failed.`,
 	addDaemons(root)
 	addClientCommands(root, getenv)
 	addLab(root)
+	each(root, useDecimal)
 	group(root)
 	return root
 }

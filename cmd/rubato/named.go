@@ -69,7 +69,7 @@ func (o *deployOptions) namedFlags(f *client.Function) []string {
 
 // readCode reads or packs the code, and detects the settings that no flag names.
 func (o *deployOptions) readCode(cmd *cobra.Command, a []string) error {
-	o.undetected = o.named
+	o.undetected, o.dropped = o.named, map[string]string{}
 	err := o.detect(cmd, a)
 	if err == nil || errors.Is(err, errUsage) && o.dropInherited(cmd, a, startFlags) {
 		return nil
@@ -143,12 +143,36 @@ func (o *deployOptions) inapplicableToImage() []string {
 	return nil
 }
 
-// reportDropped prints the inherited settings that the new version f has lost.
-func (o *deployOptions) reportDropped(cmd *cobra.Command, f *client.Function) {
+// dropUnusable removes the inherited settings that the new version f cannot have, and prints all that were dropped.
+func (o *deployOptions) dropUnusable(cmd *cobra.Command, f *client.Function) {
 	// A bootstrap does not say whether it is a web server, so it stays one, even with a command that was detected.
 	if o.named.Web == nil && f.Web != nil && pack.NamesIn(o.content).Lack(f.Web.Command) {
-		o.dropped = map[string]string{"command": f.Web.Command}
-		f.Web.Command = ""
+		o.dropped["command"], f.Web.Command = f.Web.Command, ""
+	}
+	drop := func(flag string, value any, unusable bool) bool {
+		if unusable = unusable && !cmd.Flags().Changed(flag); unusable {
+			o.dropped[flag] = fmt.Sprint(value)
+		}
+		return unusable
+	}
+	wasm, image := f.Runtime == api.RuntimeWasm, f.Package == api.PackageImage
+	if drop("web", true, wasm && f.Web != nil && o.named.Web == nil) {
+		f.Web, f.SingleServer = nil, false
+	}
+	if drop("layer", layerNames(f.Layers), wasm && len(f.Layers) > 0) {
+		f.Layers = nil
+	}
+	if drop("concurrency", f.Concurrency, wasm && f.Concurrency > 1) {
+		f.Concurrency = 0
+	}
+	if drop("network", f.Network, wasm && f.Network != "") {
+		f.Network = ""
+	}
+	if drop("s3", f.S3, wasm && f.S3 != "") {
+		f.S3 = ""
+	}
+	if drop("isolation", f.Isolation, wasm && f.Isolation != "" || image && slices.Contains(belowImages, f.Isolation)) {
+		f.Isolation = ""
 	}
 	now := detectable(f)
 	maps.DeleteFunc(o.dropped, func(name, value string) bool { return now[name] == value })
@@ -156,6 +180,17 @@ func (o *deployOptions) reportDropped(cmd *cobra.Command, f *client.Function) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "dropped inherited settings that do not apply to the new code:",
 			formatFlags(o.dropped))
 	}
+}
+
+// belowImages are the isolation levels that are weaker than what an image needs.
+var belowImages = []string{api.IsolationLandlock, api.IsolationProcess}
+
+func layerNames(layers []api.Layer) string {
+	var names []string
+	for _, l := range layers {
+		names = append(names, l.Name)
+	}
+	return strings.Join(names, ",")
 }
 
 func formatFlags(flags map[string]string) string {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
 	"reflect"
 	"runtime"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
 )
 
 // asTenant runs a command at the tests' cluster.
@@ -169,6 +171,7 @@ func TestRedeployDropsWhatDoesNotApply(t *testing.T) {
 		"star/lib.py":    "def run(event, context): pass\n",
 		"web/Procfile":   "web: node prod.js\n",
 		"boot/bootstrap": "#!/bin/sh\n",
+		"module.wasm":    projects["module.wasm"],
 		"first/app.py":   "",
 		"first/Procfile": "web: ./detected\n",
 	})
@@ -183,12 +186,16 @@ func TestRedeployDropsWhatDoesNotApply(t *testing.T) {
 		{"first --web --handler=app.wsgi", "node", 0, `--handler="app.wsgi" --web="true"`},
 		{"first --command=./prod.js", "python", 0, `--command="./prod.js"`},
 		{"web", "boot --no-check", 0, `--command="node prod.js"`},
+		{
+			"web --concurrency=2 --network=host --isolation=process --single-server --layer=" + filepath.Join(dir, "node"),
+			"module.wasm", 0, `--concurrency="2" --isolation="process" --layer="node" --network="host" --web="true"`,
+		},
 		{"first --handler=app.run", "star", 0, ""},
 		{"first --handler=app.run", "buggy", 3, ""},
 		{"first --command=node\tprod.js", "crash", 3, ""},
 		{"python --runtime=python3", "node --handler=app.run", 2, ""},
 	} {
-		t.Run(c.first+", "+c.second, func(t *testing.T) {
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			args := func(line string) []string {
 				words := strings.Split(line, " ")
 				return append([]string{"dropped" + strconv.Itoa(i), filepath.Join(dir, words[0])}, words[1:]...)
@@ -198,9 +205,25 @@ func TestRedeployDropsWhatDoesNotApply(t *testing.T) {
 			_, errs, code := asTenant(t, "named", append([]string{"deploy"}, args(c.second)...)...)
 			_, dropped, _ := strings.Cut(errs, "do not apply to the new code: ")
 			if dropped, _, _ = strings.Cut(dropped, "\n"); code != c.code || dropped != c.dropped {
-				t.Errorf("exit code %d, want %d and to drop %q:\n%s", code, c.code, c.dropped, errs)
+				t.Errorf("%+v: exit code %d:\n%s", c, code, errs)
 			}
 		})
+	}
+}
+
+func TestRedeployDropsWhatDoesNotApplyToAnImage(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "image.tar")
+	program, err := os.ReadFile(progtest.Function(t, "cmd/rubato/testdata/server"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeImage(t, file, program)
+	deployUnchecked(t, "other-image", "--image="+file, "--command=nginx", "--port=81")
+	defer asTenant(t, "named", "delete", "other-image")
+	_, errs, code := asTenant(t, "named", "deploy", "other-image", "--image="+file)
+	if code != 0 || !strings.Contains(errs, `the new code: --command="nginx" --port="81"`) {
+		t.Errorf("exit code %d:\n%s", code, errs)
 	}
 }
 

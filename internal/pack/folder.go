@@ -16,31 +16,53 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// skipped are files and folders that no function needs.
-var skipped = []string{
-	".git", ".hg", ".svn", ".idea", ".vscode", ".DS_Store", "__pycache__", ".pytest_cache", ".mypy_cache",
-}
-
-// tree is a directory, and its path in a zip.
-type tree struct{ dir, under string }
-
 // zipTrees packs directories. If several have a file, the first counts. The same files always give the same zip,
 // whatever their times and owners are, so that a function that has not changed is neither uploaded nor fetched again.
-func zipTrees(trees ...tree) ([]byte, error) {
-	files, err := listTrees(trees)
-	if err != nil {
-		return nil, err
+func (a *Artifact) zipTrees(l *listing, trees ...tree) error {
+	for _, t := range trees {
+		if err := l.addTree(t); err != nil {
+			return err
+		}
 	}
 	out := zipBuffer{dir: trees[0].dir}
 	z := zip.NewWriter(&out)
-	for _, f := range files {
-		if err := f.add(z); err != nil {
-			return nil, err
+	packed := 0
+	for _, m := range l.members {
+		switch err := m.add(z); {
+		case errors.Is(err, errOwnFile):
+			l.leaveOut(m.file)
+		case err != nil:
+			return err
+		default:
+			packed++
 		}
 	}
-	err = z.Close()
-	return out.content.Bytes(), err
+	if packed == 0 && len(l.own) > 0 {
+		return fmt.Errorf("%s holds only keys or data of a Rubato cluster", trees[0].dir)
+	} else if packed == 0 {
+		return fmt.Errorf("%s has no files, or all are ignored", trees[0].dir)
+	}
+	if len(l.own) > 0 {
+		a.warn("left out keys and data of a Rubato cluster: %s", abridged(l.own))
+		a.warnBrokenLinks(l)
+	}
+	err := z.Close()
+	a.Content = out.content.Bytes()
+	return err
 }
+
+// warnBrokenLinks names links to what was left out, such as one to the cluster's CA certificate.
+func (a *Artifact) warnBrokenLinks(l *listing) {
+	for _, m := range l.members {
+		to, err := os.Readlink(m.file)
+		to = filepath.Join(filepath.Dir(m.file), to) + "/"
+		if err == nil && slices.ContainsFunc(l.own, func(own string) bool { return strings.HasPrefix(to, own+"/") }) {
+			a.warn("%s is a link to a file that was left out: replace it with a copy", m.file)
+		}
+	}
+}
+
+var errOwnFile = errors.New("a file with a cluster's keys")
 
 // zipBuffer holds the zip of dir, up to the size of an artifact.
 type zipBuffer struct {
@@ -55,83 +77,19 @@ func (b *zipBuffer) Write(p []byte) (int, error) {
 	return b.content.Write(p)
 }
 
-// member is a file of a tree, and its name in the zip.
-type member struct {
-	file, name string
-	fs.FileInfo
-}
-
-// listTrees finds the files to pack. It reads none of them, so that a directory above the limits fails at once.
-func listTrees(trees []tree) (files []member, err error) {
-	var usage Usage
-	listed := map[string]bool{}
-	for _, t := range trees {
-		err := t.walk(func(file, name string) error {
-			if listed[name] {
-				return nil
-			}
-			info, err := os.Lstat(file)
-			if err != nil {
-				return err
-			}
-			if err := usage.add(uint64(info.Size())); err != nil {
-				return fmt.Errorf("%s, at %s: %w", t.dir, name, err)
-			}
-			listed[name], files = true, append(files, member{file, name, info})
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	if len(files) == 0 {
-		return nil, fmt.Errorf("%s has no files", trees[0].dir)
-	}
-	return files, nil
-}
-
-// walk visits the files that belong into a zip, in the order of their names there.
-func (t tree) walk(visit func(file, name string) error) error {
-	return filepath.WalkDir(t.dir, func(file string, d fs.DirEntry, err error) error {
-		if err != nil || file == t.dir {
-			return err
-		}
-		if slices.Contains(skipped, d.Name()) || d.IsDir() && isVirtualEnv(file) {
-			if d.IsDir() {
-				return filepath.SkipDir
-			}
-			return nil
-		}
-		if d.IsDir() {
-			return nil
-		}
-		name, err := filepath.Rel(t.dir, file)
-		if err != nil {
-			return err
-		}
-		return visit(file, path.Join(t.under, filepath.ToSlash(name)))
-	})
-}
-
-// Layer reads a folder or a zip that functions share.
-func Layer(path string) ([]byte, error) {
-	content, err := read(path)
-	if err != nil {
+// Layer reads a folder or a zip that functions share. omit is as for Open.
+func Layer(path string, omit ...fs.FileInfo) (*Artifact, error) {
+	a := &Artifact{}
+	if err := a.read(path, omit); err != nil {
 		return nil, err
 	}
-	if !isZip(content) {
+	if !a.Zip {
 		return nil, fmt.Errorf("layer %s: want a directory or a zip", path)
 	}
-	return content, nil
+	return a, nil
 }
 
-// isVirtualEnv reports whether dir is a virtual environment of Python. It has links to this machine's interpreter.
-func isVirtualEnv(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "pyvenv.cfg"))
-	return err == nil
-}
-
-// add packs the file.
+// add packs the file, or returns errOwnFile.
 func (m member) add(z *zip.Writer) error {
 	switch m.Mode().Type() {
 	case fs.ModeSymlink:
@@ -156,6 +114,9 @@ func (m member) add(z *zip.Writer) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
+	if isOwnFile(f, m.Size()) {
+		return errOwnFile
+	}
 	mode := fs.FileMode(0o644)
 	if m.Mode()&0o111 != 0 {
 		mode = 0o755

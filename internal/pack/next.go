@@ -68,15 +68,24 @@ func (b nextBuild) runs(dir, command string) bool {
 	return command == "" || command == nextCommand(b.app) || !exists(filepath.Join(dir, ".next", "standalone"))
 }
 
-// zip packs the output with the static files, which Next.js leaves outside for a CDN.
-func (b nextBuild) zip() ([]byte, error) {
+// zipNext packs the output with the static files, which Next.js leaves outside for a CDN. The project's ignoreFile
+// applies to it, since Next.js copies files such as .env.
+func (a *Artifact) zipNext(b nextBuild, l *listing) error {
+	if exists(filepath.Join(b.project, ignoreFile)) {
+		if err := l.readPatterns(tree{b.project, strings.TrimPrefix(path.Clean("/"+b.app), "/")}); err != nil {
+			return err
+		}
+	}
 	trees := []tree{{dir: b.output()}}
 	for _, assets := range []string{".next/static", "public"} {
 		if from := filepath.Join(b.project, assets); exists(from) {
 			trees = append(trees, tree{from, path.Join(b.app, assets)})
 		}
 	}
-	return zipTrees(trees...)
+	err := a.zipTrees(l, trees...)
+	a.Zip = true
+	a.warnConfidential()
+	return err
 }
 
 // nextCommand starts the standalone server in a directory.

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -63,15 +64,16 @@ func (a *Artifact) warn(format string, args ...any) {
 }
 
 // Open reads the file, folder or zip at path. interpreter and handler are what the user said; each can be empty.
-func Open(path, interpreter, handler string) (*Artifact, error) {
+// The files in omit are left out of a folder.
+func Open(path, interpreter, handler string, omit ...fs.FileInfo) (*Artifact, error) {
 	if _, ok := findNextBuild(path); ok && interpreter == "" && handler == "" { // its node_modules is not worth packing
 		return nil, fmt.Errorf("%s: %w: a Next.js project is a web server: use --web", path, ErrUnclear)
 	}
-	content, err := read(path)
+	a := &Artifact{Interpreter: interpreter, Handler: handler}
+	err := a.read(path, omit)
 	if err != nil {
 		return nil, err
 	}
-	a := &Artifact{Content: content, Zip: isZip(content), Interpreter: interpreter, Handler: handler}
 	if !a.Zip {
 		named := languageOf(path) != "" && !bytes.HasPrefix(a.Content, []byte("#!"))
 		if interpreter == "" && handler == "" && !named {
@@ -112,18 +114,20 @@ func (a *Artifact) look() error {
 	return err
 }
 
-// read returns the content of a file, or a folder as a zip.
-func read(path string) (content []byte, err error) {
+// read sets Content to a file, or to a folder as a zip.
+func (a *Artifact) read(path string, omit []fs.FileInfo) error {
 	st, err := os.Stat(path)
 	if err == nil && st.IsDir() {
-		content, err = zipTrees(tree{dir: path})
+		err = a.zipTrees(newListing(omit), tree{dir: path})
 	} else if err == nil {
-		content, err = ReadFile(path, api.MaxArtifactBytes)
+		a.Content, err = ReadFile(path, api.MaxArtifactBytes)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read artifact: %w", err)
+		return fmt.Errorf("read artifact: %w", err)
 	}
-	return content, nil
+	a.Zip = isZip(a.Content)
+	a.warnConfidential()
+	return nil
 }
 
 // isZip also knows a zip without files.

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -15,39 +16,38 @@ import (
 )
 
 // OpenServer reads a web server: a program, or a folder or zip with the command that starts it. Without a command, it
-// looks for one in Procfile and package.json, and then for a project or an application that Rubato can serve.
-func OpenServer(file, command string) (*Artifact, error) {
-	return openServer(file, &Artifact{Command: command})
+// looks for one in Procfile and package.json, and then for a project or an application that Rubato can serve. omit is
+// as for Open.
+func OpenServer(file, command string, omit ...fs.FileInfo) (*Artifact, error) {
+	return openServer(file, &Artifact{Command: command}, omit)
 }
 
 // OpenApplication reads a directory, zip or source file with an application that Rubato serves. handler names it.
-func OpenApplication(file, handler string) (*Artifact, error) {
-	return openServer(file, &Artifact{Handler: handler})
+func OpenApplication(file, handler string, omit ...fs.FileInfo) (*Artifact, error) {
+	return openServer(file, &Artifact{Handler: handler}, omit)
 }
 
-func openServer(file string, a *Artifact) (_ *Artifact, err error) {
-	var content []byte
+func openServer(file string, a *Artifact, omit []fs.FileInfo) (_ *Artifact, err error) {
 	if b, ok := findNextBuild(file); ok && a.Handler == "" && b.runs(file, a.Command) {
-		content, err = b.zip()
+		err = a.zipNext(b, newListing(omit))
 		a.Interpreter, a.MemoryMB = Node, nextMemoryMB
 		if a.Command == "" {
 			a.useNext(b.app)
 		}
 	} else {
-		content, err = read(file)
+		err = a.read(file, omit)
 	}
 	if err != nil {
 		return nil, err
 	}
-	a.Content, a.Zip = content, isZip(content)
 	if !a.Zip {
-		if a.Handler == "" && (languageOf(file) == "" || bytes.HasPrefix(content, []byte("#!"))) {
+		if a.Handler == "" && (languageOf(file) == "" || bytes.HasPrefix(a.Content, []byte("#!"))) {
 			if a.Command != "" {
 				return nil, fmt.Errorf("%w: %s: --command requires a directory or a zip", ErrUnclear, file)
 			}
 			return a, nil
 		}
-		if a.Content, err = zipFile(filepath.Base(file), content); err != nil {
+		if a.Content, err = zipFile(filepath.Base(file), a.Content); err != nil {
 			return nil, fmt.Errorf("pack %s: %w", file, err)
 		}
 		a.Zip = true
