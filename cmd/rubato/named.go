@@ -171,7 +171,7 @@ func (o *deployOptions) dropUnusable(cmd *cobra.Command, f *client.Function) {
 	if drop("s3", f.S3, wasm && f.S3 != "") {
 		f.S3 = ""
 	}
-	if drop("isolation", f.Isolation, wasm && f.Isolation != "" || image && slices.Contains(belowImages, f.Isolation)) {
+	if drop("isolation", f.Isolation, f.Isolation != "" && (wasm || image && f.Isolation != api.IsolationNamespaces)) {
 		f.Isolation = ""
 	}
 	now := detectable(f)
@@ -181,9 +181,6 @@ func (o *deployOptions) dropUnusable(cmd *cobra.Command, f *client.Function) {
 			formatFlags(o.dropped))
 	}
 }
-
-// belowImages are the isolation levels that are weaker than what an image needs.
-var belowImages = []string{api.IsolationLandlock, api.IsolationProcess}
 
 func layerNames(layers []api.Layer) string {
 	var names []string

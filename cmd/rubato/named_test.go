@@ -231,6 +231,7 @@ func TestRedeployChangesTheKindOfAnImage(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "image.tar")
 	writeImage(t, file, []byte("#!/bin/sh\n"))
+	deployUnchecked(t, "kinds", "--example=noop", "--isolation=users") // which no image can inherit
 	for _, step := range []struct {
 		flags, handler string
 		port           int // 0: no web server
