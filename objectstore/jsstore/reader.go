@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/objectstore"
 )

@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/rubato-faas/rubato/internal/stall"
 
 	"github.com/rubato-faas/rubato/internal/dedup"
+	"github.com/rubato-faas/rubato/internal/stall"
 	"github.com/rubato-faas/rubato/internal/tasks"
 )
 
