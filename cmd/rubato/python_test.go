@@ -61,7 +61,8 @@ func TestCompatPythonProjects(t *testing.T) {
 	for _, name := range []string{"django", "production", "gunicorn", "fastapi"} {
 		deployProject(t, name, filepath.Join(dir, name), "--path-prefix")
 	}
-	deployProject(t, "asgi", filepath.Join(dir, "django"), "--path-prefix", "--web", "--handler", "mysite.asgi:application")
+	deployProject(t, "asgi", filepath.Join(dir, "django"), "--path-prefix", "--web", "--handler",
+		"mysite.asgi:application")
 	for _, name := range []string{"django", "production", "asgi"} {
 		expectPage(t, "GET "+name+"/admin/login/", "", `<form action="/function/`+name+`/admin/login/"`)
 		expectPage(t, "GET "+name+"/static/admin/css/base.css", "", "200 text/css")

@@ -288,7 +288,7 @@ func TestWSGIRedirectsStayInTheFunction(t *testing.T) {
 		"http://shop/a/": "http://shop/run/shop/a/", "HTTPS://Shop/a": "HTTPS://Shop/run/shop/a",
 		"//shop/a": "//shop/run/shop/a",
 		// These are relative, lead to another host, or name a function.
-		"a/b": "", "?a=/b": "", "//other/a": "", `/\other/a`: "", "https://shop:8443/a": "", "https://other/a": "",
+		"a/b": "", "?a=/b": "", "//other/a": "", `/\example/a`: "", "https://shop:8443/a": "", "https://other/a": "",
 		"/run/shop": "", "/run/shop?a": "", "http://shop/run/shop/a": "", "/function/other/a": "",
 	} {
 		for _, c := range []struct {
