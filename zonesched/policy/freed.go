@@ -37,7 +37,7 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 	cost := cand.Cost()
 	needMs := math.Max(med-c.ColdMs+c.ColdMs/float64(share)+cost.EvictMs+cost.PushMs+cost.ContentionMs+cost.FragmentMs,
 		leastMs)
-	byRatio := Rank{TierOrder, (c.WaitedMs + needMs) / needMs * urgency(c, cand)}
+	byRatio := Rank{TierOrder, (c.WaitedMs+needMs)/needMs*urgency(c, cand) + creditMs(c)/needMs}
 	if p.defersEviction(c, cand) {
 		return false, byRatio
 	}
@@ -68,6 +68,16 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 		return false, byRatio
 	}
 	return true, byRatio
+}
+
+// creditMs is added to a call's wait in its response ratio. By its own wait alone, a short call that has just arrived
+// would come after every longer one. So if all waiting calls are of one function, each counts as having waited at least
+// the usual time. Between functions, that would starve those that need a start.
+func creditMs(c *Call) float64 {
+	if c.Functions == 1 {
+		return max(c.ServedMs-c.WaitedMs, 0)
+	}
+	return 0
 }
 
 // urgency is a factor for the response ratio. It is the time from arrival to the latest safe start, divided by what
@@ -122,7 +132,7 @@ func (p *Rubato) MostRank(c *Call, cand *Candidate) Rank {
 	if !math.IsInf(c.DeadlineMs, 1) {
 		most *= (c.WaitedMs + MinWakeMs) / MinWakeMs
 	}
-	return Rank{TierOrder, most}
+	return Rank{TierOrder, most + creditMs(c)/leastMs}
 }
 
 // Saturated reports whether so many calls wait that their order matters more than where they run.

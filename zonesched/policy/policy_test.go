@@ -60,6 +60,25 @@ func TestASharedStartGoesFirst(t *testing.T) {
 	}
 }
 
+func TestANewShortCallOvertakesLongerOnesOfItsFunction(t *testing.T) {
+	p := &Rubato{cfg: DefaultConfig()}
+	rank := func(functions int, waitedMs, runMs float64) Rank {
+		call := Call{WaitedMs: waitedMs, DeadlineMs: math.Inf(1), Load: Load{Slots: 18, Functions: functions, ServedMs: 20}}
+		cand := timed(0, 0, runMs, warm)
+		_, rank := p.Admit(&call, &cand, math.Inf(1), runMs)
+		if most := p.MostRank(&call, &cand); rank.Above(most) {
+			t.Errorf("rank %v, but at most %v", rank, most)
+		}
+		return rank
+	}
+	if !rank(1, 0, 10).Above(rank(1, 40, 60)) {
+		t.Error("it waits behind a call that takes six times as long")
+	}
+	if rank(1, 0, 10).Above(rank(1, 150, 60)) || rank(2, 0, 10).Above(rank(2, 40, 60)) {
+		t.Error("it overtakes an old call, or one that may be of another function")
+	}
+}
+
 // Of two calls that have waited for the same time, the one with the earlier deadline comes first, while the deadline
 // can be met. Then they are equal again.
 func TestDeadlinesRaiseTheScore(t *testing.T) {
@@ -212,7 +231,11 @@ func TestWaitsStartASandboxLater(t *testing.T) {
 		"one is on its way":      {func(c *Call, _, _ *Candidate) { c.Warming = 1 }, -1},
 		"but more calls wait":    {func(c *Call, _, _ *Candidate) { c.Warming, c.FnWaiting = 1, 2 }, 1},
 		"there it evicts others": {func(_ *Call, cold, _ *Candidate) { cold.EvictMs = 1 }, 2},
-		"there no slot is free":  {func(_ *Call, cold, _ *Candidate) { cold.Free, cold.StartMs = false, 500 }, 2},
+		"there memory is short":  {func(_ *Call, cold, _ *Candidate) { cold.FillsMemory = true }, 2},
+		"but more is paid": {
+			func(c *Call, cold, _ *Candidate) { c.AvoidableMs, cold.FillsMemory = 101, true }, 1,
+		},
+		"there no slot is free": {func(_ *Call, cold, _ *Candidate) { cold.Free, cold.StartMs = false, 500 }, 2},
 		"one is idle on every node": {
 			func(_ *Call, cold, other *Candidate) { cold.Sandbox, other.Sandbox = warm, warm }, -1,
 		},

@@ -103,11 +103,11 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 			p.explore(c, cands, &ch, rng)
 		}
 	}
-	if cands[ch.Take].Sandbox == api.SandboxWarm && prewarmPays(c, free) {
+	if cands[ch.Take].Sandbox == api.SandboxWarm && mayPrewarm(c, free) {
 		// A start is expensive while most slots are busy, which is when calls wait. Their waits may pay for it later,
 		// when more slots are free.
 		ch.Cold, _ = p.cheapest(cands, rng, func(k *Candidate) bool {
-			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm
+			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && prewarmPays(c, k, free)
 		})
 		ch.Prewarm = ch.Cold >= 0
 	}
@@ -201,16 +201,21 @@ func LatestStart(c *Call, k *Candidate) float64 {
 // secondStartGainMs is the gain that a second cold start must have, in ms.
 func secondStartGainMs(cold *Candidate) float64 { return secondStartShare * cold.Est.MedianMs() }
 
-// spare reports whether enough slots are free for a prewarm.
-func spare(c *Call, free int) bool { return spareSlots*free >= c.Slots }
+// mayPrewarm reports whether calls of the function have waited for a sandbox, and enough slots are free for a start.
+func mayPrewarm(c *Call, free int) bool {
+	return c.AvoidableMs > 0 && c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots
+}
 
-// prewarmPays reports whether the function's calls have waited for as long as another sandbox costs. Its start takes
-// a slot, which others only miss while all other slots are busy. The fourth power of the share of busy slots is about
-// the probability of that (by Erlang's C, for eight slots of which half are busy).
-func prewarmPays(c *Call, free int) bool {
+// prewarmPays reports whether the function's calls have waited for as long as another sandbox on k costs. Its start
+// takes a slot, which others only miss while all other slots are busy. The fourth power of the share of busy slots is
+// about the probability of that (by Erlang's C, for eight slots of which half are busy). A sandbox that takes a node's
+// last memory costs a whole start, since the next one there will evict.
+func prewarmPays(c *Call, k *Candidate, free int) bool {
 	busy := float64(c.Slots-free+1) / float64(c.Slots)
-	return c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spare(c, free) &&
-		c.AvoidableMs > c.ColdMs*busy*busy*busy*busy
+	if k.FillsMemory {
+		busy = 1
+	}
+	return c.AvoidableMs > c.ColdMs*busy*busy*busy*busy
 }
 
 // delayClause finds the reason that allows a wait with a gain; false if the deadline forbids it. Calls that will miss
