@@ -25,7 +25,7 @@ build: functions ## build the four binaries and the example functions into bin/
 functions: ## build the example functions into bin/functions/
 	@sh examples/functions/build.sh $(BIN)/functions
 
-demo: build ## start a cluster, drive a real workload under four policies, print what was gained (4 minutes)
+demo: build ## compare four policies on a live cluster (80 seconds; details: DEMO_FLAGS=-v)
 	$(BIN)/rubato demo $(DEMO_FLAGS)
 
 demo-short: build ## the demo in a short form, its JSON checked

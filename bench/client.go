@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rubato-faas/rubato/examples/functions/standin"
 	"github.com/rubato-faas/rubato/internal/stats"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -35,6 +36,8 @@ type Call struct {
 	node     string
 	Fetched  int64
 	missed   bool
+	// loadedState: the stand-in application lacked the customer's state.
+	loadedState bool
 }
 
 // ExecMs returns the time on the node: fetch, init and run.
@@ -53,11 +56,20 @@ type Client struct {
 // Replay sends every call at its planned time, whether earlier calls have completed or not (open loop). It waits for
 // all responses. progress may be nil.
 func (c *Client) Replay(ctx context.Context, arr []Arrival, progress func(done int)) []Call {
+	done := 0
+	return c.replay(ctx, arr, func(*Call) {
+		if done++; progress != nil {
+			progress(done)
+		}
+	})
+}
+
+// replay is Replay that passes each call to completed, one at a time.
+func (c *Client) replay(ctx context.Context, arr []Arrival, completed func(*Call)) []Call {
 	calls := make([]Call, len(arr))
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var mu sync.Mutex
-	done := 0
 	began := time.Now()
 	for i := range arr {
 		at := began.Add(arr[i].At)
@@ -68,9 +80,7 @@ func (c *Client) Replay(ctx context.Context, arr []Arrival, progress func(done i
 			calls[i] = c.send(ctx, &arr[i], at)
 			mu.Lock()
 			defer mu.Unlock()
-			if done++; progress != nil {
-				progress(done)
-			}
+			completed(&calls[i])
 		})
 	}
 	return calls
@@ -97,8 +107,11 @@ func (c *Client) send(ctx context.Context, a *Arrival, at time.Time) Call {
 	if a.Input != "" {
 		req.Header.Set("X-Input", a.Input)
 	}
-	if a.Key != "" {
-		req.Header.Set("X-Affinity-Key", a.Key)
+	if a.workMs > 0 {
+		req.Header.Set(standin.WorkHeader, strconv.FormatFloat(a.workMs, 'f', 2, 64))
+	}
+	if a.customer != "" {
+		req.Header.Set(standin.CustomerHeader, a.customer)
 	}
 	resp, err := c.hc.Do(req)
 	if err != nil {
@@ -115,6 +128,7 @@ func (c *Client) send(ctx context.Context, a *Arrival, at time.Time) Call {
 	h := resp.Header
 	call.id, call.node = h.Get("X-Request-Id"), h.Get("X-Node")
 	call.Start, call.decision = h.Get("X-Start-Type"), h.Get("X-Decision")
+	call.loadedState = h.Get(standin.MissHeader) != ""
 	call.Fetched, _ = strconv.ParseInt(h.Get("X-Fetched-Bytes"), 10, 64) // without the header, nothing was fetched
 	t := serverTiming(h.Get("Server-Timing"))
 	call.QueueMs, call.DelayMs, call.NetMs = t["queue"], t["delay"], t["net"]
@@ -202,7 +216,7 @@ func Summarise(calls []Call, function string, latency func(*Call) float64) Polic
 		p.Answered++
 		exec, delay, queue = append(exec, c.ExecMs()), append(delay, c.DelayMs), append(queue, c.QueueMs)
 		p.FetchedBytes += c.Fetched
-		if c.Start != "warm" {
+		if c.Start != "warm" && c.Start != "" { // a proxy does not say
 			p.ColdStarts++
 		}
 	}

@@ -1,11 +1,15 @@
 package bench
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/cluster"
@@ -16,25 +20,27 @@ import (
 // DemoOptions are the size of the demo.
 type DemoOptions struct {
 	// Functions is the directory with the built example functions. If it is empty, this program serves them
-	// (functions.Serve).
+	// (functions.Serve), and each start takes more CPU time.
 	Functions string
-	// Duration is the time during which calls arrive, in each of the six runs.
+	// Duration is the measured time. A warm-up of half as long, at most 15 s, comes first.
 	Duration time.Duration
-	// Rate multiplies all arrival rates. 1 is right for two cores; on a slow machine the demo reduces the rates itself.
+	// Rate multiplies all arrival rates.
 	Rate float64
 	Seed uint64
 	// Only selects policies of DemoPolicies; empty means all.
 	Only []string
-	// Calls, if not nil, gets one CSV line for each call of every run.
+	// Calls, if not nil, gets one CSV line for each call after the warm-up.
 	Calls io.Writer
-	Log   *slog.Logger
-	// Progress counts the calls of all runs.
+	// StopIfBusy makes the demo fail with ErrBusy after its warm-up, if its figures would not be valid.
+	StopIfBusy bool
+	Log        *slog.Logger
+	// Progress counts the calls.
 	Progress Progress
 }
 
-// DefaultDemoOptions returns options for a run of about two and a half minutes.
+// DefaultDemoOptions returns options for a run of about 80 s.
 func DefaultDemoOptions() DemoOptions {
-	return DemoOptions{Duration: 21 * time.Second, Rate: 1, Seed: 1, Log: slog.New(slog.DiscardHandler),
+	return DemoOptions{Duration: 55 * time.Second, Rate: 1, Seed: 1, Log: slog.New(slog.DiscardHandler),
 		Progress: NoProgress}
 }
 
@@ -55,9 +61,11 @@ type PolicyRow struct {
 	Misses       int     `json:"misses"`
 	ColdStarts   int     `json:"cold_starts"`
 	FetchedBytes int64   `json:"fetched_bytes"`
+	// Prewarms are the starts without a call, including those of the warm-up. Only the row "all" has them.
+	Prewarms uint64 `json:"prewarms"`
 }
 
-// ZoneModel is the model of a zone at the end of the rubato run.
+// ZoneModel is the model of a zone at the end of the demo.
 type ZoneModel struct {
 	Zone              string         `json:"zone"`
 	Version           uint64         `json:"version"`
@@ -66,7 +74,7 @@ type ZoneModel struct {
 	Trees             map[string]int `json:"trees"` // in use, by zone of origin
 }
 
-// Model shows what was learned and merged during the rubato run.
+// Model shows what was learned and merged.
 type Model struct {
 	Samples        uint64         `json:"samples"`
 	MergedVersions uint64         `json:"merged_versions"`
@@ -76,10 +84,11 @@ type Model struct {
 
 // Fairness shows the conditions of the comparison.
 type Fairness struct {
+	// LinkMbps is 0 and RemoteRatio empty, since no scene has inputs.
 	LinkMbps     float64            `json:"link_mbps"`
-	Rate         float64            `json:"rate"`              // factor for the arrival rates, below 1 on a slow machine
-	RemoteRatio  map[string]float64 `json:"remote_over_local"` // by function, measured
-	HostCPU      map[string]float64 `json:"host_cpu"`          // share, by run
+	RemoteRatio  map[string]float64 `json:"remote_over_local"`
+	Rate         float64            `json:"rate"`     // factor for the arrival rates
+	HostCPU      map[string]float64 `json:"host_cpu"` // share, by policy; all run at the same time
 	FixedWaitsMs []float64          `json:"fixed_waits_ms"`
 	FixedMeansMs []float64          `json:"fixed_means_ms"`
 	BestWaitMs   float64            `json:"best_wait_ms"`
@@ -90,6 +99,7 @@ type Fairness struct {
 
 // DemoResult is the document that `rubato demo -o json` prints.
 type DemoResult struct {
+	Scenes   []Comparison   `json:"scenes"`
 	Policies []PolicyRow    `json:"policies"`
 	Model    Model          `json:"model"`
 	Explain  string         `json:"explain"`
@@ -97,23 +107,15 @@ type DemoResult struct {
 	Env      map[string]any `json:"env"`
 }
 
-// fixedWaits are the waits of the fixed-delay policy: shorter than the functions' execution times, about equal, and
-// longer.
-var fixedWaits = []time.Duration{25 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond}
+// fixedWaits are the waits of the fixed-delay policy: about the longest run time, and longer than any start or load.
+var fixedWaits = []time.Duration{400 * time.Millisecond, 2 * time.Second}
 
-// The demo's cluster.
-const (
-	demoNodes         = 4 // per zone
-	demoSlots         = 2
-	demoModelInterval = 3 * time.Second
-)
-
-// run is the run of one policy.
+// run is the part of one policy.
 type run struct {
-	policy string
-	wait   time.Duration
-	calls  []Call
-	cpu    HostCPU
+	policy   string
+	wait     time.Duration
+	calls    []Call // those after the warm-up
+	prewarms uint64
 }
 
 // name returns the policy, with its wait if it has one.
@@ -124,74 +126,139 @@ func (r *run) name() string {
 	return r.policy
 }
 
-// Demo runs every policy with the same calls, each on a new, empty cluster.
+// zone names the run's zone, and the tenant of its functions.
+func (r *run) zone() string { return strings.ReplaceAll(r.name(), " ", "-") }
+
+// demo is one cluster with a zone for each policy. All get the same calls at the same time.
+type demo struct {
+	o        DemoOptions
+	scenes   []scene
+	runs     []*run
+	loads    []*Load
+	arrivals []Arrival
+	warmUp   time.Duration
+}
+
+// ErrBusy means that other programs leave too little of the machine for valid figures.
+var ErrBusy = errors.New("this machine is too busy")
+
+// Demo compares the policies in each scene.
 func Demo(ctx context.Context, o DemoOptions) (*DemoResult, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	o.Progress(0, 1, "measuring functions")
-	loads := DemoLoads()
-	cal, err := calibrate(ctx, o, loads)
-	if err != nil {
-		return nil, err
-	}
-	for _, l := range loads {
-		l.RatePerS *= o.Rate * cal.rate
-	}
-	arr := Arrivals(loads, 2, o.Duration, o.Seed)
-	runs := []*run{{policy: "round-robin"}, {policy: "least-loaded"}}
-	for _, w := range fixedWaits {
-		runs = append(runs, &run{policy: "fixed-delay", wait: w})
-	}
-	runs = append(runs, &run{policy: "rubato"})
-	if len(o.Only) > 0 {
-		runs = slices.DeleteFunc(runs, func(r *run) bool { return !slices.Contains(o.Only, r.policy) })
-	}
-	bed := &Testbed{Loads: loads, Functions: o.Functions, Log: o.Log}
-	res := &DemoResult{Env: Environment()}
-	total := len(arr) * len(runs)
-	for i, r := range runs {
-		name := r.name()
-		progress := func(done int) { o.Progress(i*len(arr)+done, total, name) }
-		progress(0)
-		configure := func(opts *cluster.Options) {
-			bed.SizeNode(&opts.Node.Node.Node, demoSlots, cal.linkMbps)
-			r.configure(opts, o.Seed)
-		}
-		if err := bed.Run(ctx, configure, func(c *Client) (err error) {
-			if r.calls, r.cpu, err = bed.Measure(ctx, c, r.policy, arr, progress); err != nil || r.policy != "rubato" {
-				return err
-			}
-			if res.Model, err = modelOf(ctx, c, loads[len(loads)-1].Tenant, arr); err != nil {
-				return err
-			}
-			res.Explain, err = r.explainDelay(ctx, c)
-			return err
-		}); err != nil {
-			return nil, fmt.Errorf("demo %s: %w", name, err)
-		}
-	}
-	summarise(res, runs, loads, cal)
-	if o.Functions == "" {
-		res.ownFunctions()
+	d, res := newDemo(o), &DemoResult{Env: Environment()}
+	o.Progress(0, 1, "starting")
+	bed := &Testbed{Loads: d.loads, Functions: o.Functions, Log: o.Log}
+	if err := bed.Run(ctx, d.configure, func(c *Client) error { return d.play(ctx, c, res) }); err != nil {
+		return nil, fmt.Errorf("demo: %w", err)
 	}
 	if o.Calls != nil {
-		if err := writeCalls(o.Calls, runs); err != nil {
+		if err := writeCalls(o.Calls, d.runs); err != nil {
 			return nil, fmt.Errorf("demo calls: %w", err)
 		}
 	}
 	return res, nil
 }
 
-// configure sets the run's policy, and what all clusters of the demo have in common.
-func (r *run) configure(opts *cluster.Options, seed uint64) {
-	opts.Nodes, opts.Zone.Zone.ModelInterval, opts.Global.MergeEvery = demoNodes, demoModelInterval, time.Second
-	s := &opts.Zone.Zone.Sched
-	s.Policy, s.Seed = r.policy, seed
-	s.MaxWaitRuns = 0 // on a slow host, some policies would reject calls, and their means would leave these out
-	if r.wait > 0 {
-		s.PolicyConfig.FixedDelay = r.wait
+func newDemo(o DemoOptions) *demo {
+	d := &demo{o: o, scenes: demoScenes(), warmUp: min(o.Duration/2, maxWarmUp)}
+	d.runs = []*run{{policy: "round-robin"}, {policy: "least-loaded"}}
+	for _, w := range fixedWaits {
+		d.runs = append(d.runs, &run{policy: "fixed-delay", wait: w})
 	}
+	d.runs = slices.DeleteFunc(append(d.runs, &run{policy: ours}), func(r *run) bool {
+		return len(o.Only) > 0 && !slices.Contains(o.Only, r.policy)
+	})
+	for i := range d.scenes {
+		s, rng := &d.scenes[i], rand.New(rand.NewPCG(o.Seed, uint64(i)))
+		s.perS *= o.Rate
+		var loads [][]*Load // by zone
+		for _, r := range d.runs {
+			loads = append(loads, s.loads(r.zone()))
+		}
+		for _, a := range mirror(rng, s.draw(rng, loads[0], d.warmUp/3, d.warmUp+o.Duration), len(d.runs)) {
+			a.Load = loads[a.zone][slices.Index(loads[0], a.Load)]
+			d.arrivals = append(d.arrivals, a)
+		}
+		d.loads = append(d.loads, slices.Concat(loads...)...)
+	}
+	slices.SortStableFunc(d.arrivals, func(a, b Arrival) int { return cmp.Compare(a.At, b.At) })
+	return d
+}
+
+// modelInterval is how often the demo's zones offer their trees. The default is longer than the demo.
+const modelInterval = 5 * time.Second
+
+func (d *demo) configure(opts *cluster.Options) {
+	var nodes []*scene
+	for i := range d.scenes {
+		nodes = append(nodes, slices.Repeat([]*scene{&d.scenes[i]}, d.scenes[i].nodes)...)
+	}
+	opts.Zones, opts.Nodes, opts.Schedulers, opts.Coordinators = nil, len(nodes), 1, 1
+	for _, r := range d.runs {
+		opts.Zones = append(opts.Zones, cluster.ZoneSpec{Name: r.zone(), Tier: "core", Region: "demo"})
+	}
+	opts.AdjustNode = func(i int, cfg *cluster.NodeConfig) {
+		cfg.Node.Node.MemoryMB, cfg.Node.Node.Tags = nodes[i].nodeMemoryMB, []string{nodes[i].name}
+	}
+	opts.AdjustZone = func(cfg *cluster.ZoneConfig) {
+		r := d.runs[slices.IndexFunc(d.runs, func(r *run) bool { return r.zone() == cfg.Zone.Zone })]
+		s := &cfg.Zone.Sched
+		s.Policy, s.Seed, s.PolicyConfig.FixedDelay = r.policy, d.o.Seed, cmp.Or(r.wait, s.PolicyConfig.FixedDelay)
+		s.MaxWaitRuns = 0 // some policies would reject calls, and their means would leave these out
+		cfg.Zone.ModelInterval = modelInterval
+	}
+}
+
+// play sends the calls, and fills in res.
+func (d *demo) play(ctx context.Context, c *Client, res *DemoResult) (err error) {
+	calls, cpu, err := d.replay(ctx, c)
+	if err != nil {
+		return err
+	}
+	for zone, counted := range byGateway(calls, len(d.runs), d.warmUp) {
+		r, v := d.runs[zone], admin.ZoneView{}
+		if err := c.get(ctx, zone, r.zone(), "/v1/zone", &v); err != nil {
+			return err
+		}
+		if r.calls, r.prewarms = counted, v.Counters.Prewarmed; r.policy != ours {
+			continue
+		}
+		if res.Explain, err = r.explainDelay(ctx, c); err != nil {
+			return err
+		}
+		if res.Model, err = modelOf(ctx, c, r.zone(), d.arrivals); err != nil {
+			return err
+		}
+	}
+	d.summarise(res, cpu)
+	return nil
+}
+
+// replay returns all calls, and the host's CPU time after the warm-up.
+func (d *demo) replay(ctx context.Context, c *Client) (calls []Call, cpu HostCPU, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var early []Call // of the second half of the warm-up, after the first starts
+	var from HostCPU
+	const measuring = "measuring"
+	done, phase := 0, "warming up"
+	calls = c.replay(ctx, d.arrivals, func(x *Call) {
+		switch at := x.Arrival.At; {
+		case at < d.warmUp/2:
+		case at < d.warmUp:
+			early = append(early, *x)
+		case phase != measuring:
+			from, phase = ReadCPU(), measuring
+			if slow := slowControl(early); slow != "" && d.o.StopIfBusy {
+				cancel(fmt.Errorf("%w: %s", ErrBusy, slow))
+			}
+		}
+		done++
+		d.o.Progress(done, len(d.arrivals), phase)
+	})
+	return calls, from.Since(), context.Cause(ctx)
 }
 
 // modelTimeout limits the wait for the first merged model after a short run.

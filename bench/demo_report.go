@@ -15,153 +15,103 @@ import (
 	"github.com/rubato-faas/rubato/internal/stats"
 )
 
-// summarise builds the table. For fixed-delay it takes the best wait.
-func summarise(res *DemoResult, runs []*run, loads []*Load, cal calibration) {
+// summarise judges the scenes, and builds the table of policies. For fixed-delay that has the best wait over all calls.
+func (d *demo) summarise(res *DemoResult, cpu HostCPU) {
 	f := &res.Fairness
-	f.LinkMbps, f.Rate, f.HostCPU = cal.linkMbps, cal.rate, map[string]float64{}
+	f.Rate, f.HostCPU, f.RemoteRatio, f.Notes = d.o.Rate, map[string]float64{}, map[string]float64{}, demoNotes
+	var names []string
+	var all []Call
 	var best *run
-	for _, r := range runs {
-		f.HostCPU[r.name()] = r.cpu.Share()
+	for _, r := range d.runs {
+		names, all, f.HostCPU[r.name()] = append(names, r.name()), append(all, r.calls...), cpu.Share()
 		if r.wait == 0 {
 			continue
 		}
-		waitMs, meanMs := float64(r.wait)/float64(time.Millisecond), r.row("all", "").MeanMs
+		waitMs, meanMs := float64(r.wait)/float64(time.Millisecond), r.row(r.calls, "all", "").MeanMs
 		if best == nil || meanMs < slices.Min(f.FixedMeansMs) {
 			best, f.BestWaitMs = r, waitMs
 		}
 		f.FixedWaitsMs, f.FixedMeansMs = append(f.FixedWaitsMs, waitMs), append(f.FixedMeansMs, meanMs)
 	}
-	for _, r := range runs {
+	for _, s := range d.scenes {
+		var calls [][]Call
+		for _, r := range d.runs {
+			calls = append(calls, inScene(r.calls, s.name))
+		}
+		res.Scenes = append(res.Scenes, compare(s.name, s.about, names, calls))
+	}
+	for _, r := range d.runs {
 		if r.wait > 0 && r != best {
 			continue
 		}
-		res.Policies = append(res.Policies, r.row("all", ""))
-		for _, l := range loads {
-			res.Policies = append(res.Policies, r.row(l.Function, l.role))
+		total := r.row(r.calls, "all", "")
+		total.Prewarms = r.prewarms
+		res.Policies = append(res.Policies, total)
+		for _, s := range d.scenes {
+			res.Policies = append(res.Policies, r.row(inScene(r.calls, s.name), s.name, s.about))
 		}
 	}
-	f.RemoteRatio = remoteRatios(runs, loads)
-	f.Breaches = f.breaches(loads)
-	f.Notes = []string{
-		"calls arrive open-loop (Poisson), and the rate ramps up during the first five seconds. Every policy gets " +
-			"the same calls. Latency is measured from the scheduled arrival",
-		"every run starts with a new, empty cluster: no sandboxes, cached objects, compiled modules or model",
-		"rubato starts untrained, and its results include the calls that it trains on",
-		"fixed-delay was run with three delays; the table shows the best",
-		"under all policies, both zones may forward calls to each other",
-		"three of the functions have deadlines",
-		"all policies know the affinity keys of search: fixed-delay waits for the sandbox that has the key",
-	}
+	f.Breaches = breaches(res.Scenes, all, cpu)
 }
 
-// ownFunctions corrects the result of a run with the functions inside this program: none is much slower to start than
-// the others.
-func (res *DemoResult) ownFunctions() {
-	for i := range res.Policies {
-		if p := &res.Policies[i]; p.Role == string(roleInit) {
-			p.Role = string(roleLight)
-		}
-	}
-	res.Fairness.Notes = append(res.Fairness.Notes, "the functions are built into the rubato binary, so a cold start "+
-		"loads that large binary. Standalone builds (make build) start faster, except htmlrender, which takes much "+
-		"longer")
+var demoNotes = []string{
+	"functions run in real sandboxes, but their expensive steps wait instead of computing",
+	"each policy has a zone with equal nodes; all get the same calls at the same time, with their routes and keys",
+	"calls arrive open-loop (Poisson), and latency is measured from the scheduled arrival",
+	"rubato starts untrained; the calls of the warm-up count for no policy",
+	"fixed-delay runs with two delays, and waits for a warm sandbox or for the one with the customer's state",
+	"only the control scene sets min_warm; of all policies, only rubato starts sandboxes to hold more customers' state",
 }
 
-// Limits of a fair comparison. The host must have free CPU time, otherwise the results show the host's own scheduler.
-// And local inputs must not save more time than measured in real clouds.
-const (
-	maxHostCPU     = .70
-	maxRemoteRatio = 3.5
-)
-
-func (f *Fairness) breaches(loads []*Load) []string {
-	out := []string{}
-	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
-	if c := f.HostCPU["least-loaded"]; c > maxHostCPU {
-		add("the least-loaded run used %.0f %% of the host's CPU, limit %.0f %%: use a less busy machine or a lower "+
-			"--rate",
-			100*c, 100*maxHostCPU)
-	}
-	for _, l := range loads {
-		r, measured := f.RemoteRatio[l.Function]
-		switch {
-		case len(l.Objects) == 0:
-		case !measured:
-			add("%s: too few calls ran alone on a node to compare remote and local inputs: use a longer --duration",
-				l.Function)
-		case r > maxRemoteRatio:
-			add("%s: execution with a remote input takes %.1f times as long as with a local one, limit %.1f",
-				l.Function, r, maxRemoteRatio)
-		}
-	}
-	return out
+func inScene(calls []Call, name string) []Call {
+	return slices.DeleteFunc(slices.Clone(calls), func(c Call) bool { return c.Arrival.Load.scene.name != name })
 }
 
-func (r *run) row(function string, of role) PolicyRow {
-	row := Summarise(r.calls, function, func(c *Call) float64 { return c.E2EMs })
-	row.Policy, row.Role = r.policy, string(of)
+func (r *run) row(calls []Call, name, about string) PolicyRow {
+	row := Summarise(calls, "all", func(c *Call) float64 { return c.E2EMs })
+	row.Policy, row.Function, row.Role = r.policy, name, about
 	return row
 }
 
-// remoteRatios returns, for each function with inputs, how much longer an execution takes if it must fetch its input.
-// It compares medians for the same object, in warm sandboxes, of calls that ran alone on their node. So the result does
-// not include contention. Objects differ in size, so medians over different objects would be wrong for a function with
-// few calls.
-func remoteRatios(runs []*run, loads []*Load) map[string]float64 {
-	out := map[string]float64{}
-	for _, l := range loads {
-		remote, local := map[string][]float64{}, map[string][]float64{}
-		for _, r := range runs {
-			for i := range r.calls {
-				c := &r.calls[i]
-				if c.Arrival.Load != l || c.Arrival.Input == "" || !c.OK || c.Start != "warm" || !r.alone(c) {
-					continue
-				}
-				of := local
-				if c.Fetched > 0 {
-					of = remote
-				}
-				of[c.Arrival.Input] = append(of[c.Arrival.Input], c.ExecMs())
-			}
-		}
-		var ratios []float64
-		for key, times := range remote { // the order does not matter for a median
-			if at := local[key]; len(at) > 0 {
-				here := stats.Quantile(at, .5)
-				for _, ms := range times {
-					ratios = append(ratios, ms/here)
-				}
-			}
-		}
-		if len(ratios) > 0 {
-			out[l.Function] = stats.Quantile(ratios, .5)
+// Limits of a valid comparison. Beyond them, the results show the host's own scheduler.
+const (
+	maxHostCPU = .85
+	// maxOverheadMs is how much longer than its work the median call of the control scene may take. It needs
+	// minControlCalls calls to tell.
+	maxOverheadMs, minControlCalls = 20, 50
+)
+
+// slowControl says that the calls of the control scene were too slow, or returns "".
+func slowControl(calls []Call) string {
+	var overheads []float64
+	for _, c := range inScene(calls, control) {
+		overheads = append(overheads, c.E2EMs-c.Arrival.workMs)
+	}
+	if ms := stats.Median(overheads); len(overheads) >= minControlCalls && ms > maxOverheadMs {
+		return fmt.Sprintf("warm calls took %.0f ms longer than their work, and the limit is %d ms", ms, maxOverheadMs)
+	}
+	return ""
+}
+
+// breaches returns the reasons why a comparison is not valid.
+func breaches(scenes []Comparison, calls []Call, cpu HostCPU) []string {
+	out := []string{}
+	if cpu.Share() > maxHostCPU {
+		out = append(out, fmt.Sprintf("the machine's cores were %.0f %% busy, and the limit is %.0f %%", 100*cpu.Share(),
+			100*maxHostCPU))
+	}
+	if slow := slowControl(calls); slow != "" {
+		out = append(out, slow)
+	}
+	for _, s := range scenes {
+		if s.Name == control && (s.Verdict == "faster" || s.Verdict == "slower") {
+			out = append(out, "the control scene is not level")
 		}
 	}
 	return out
 }
 
-// alone reports whether no other call was on c's node at the same time.
-func (r *run) alone(c *Call) bool {
-	from, to := c.span()
-	for i := range r.calls {
-		o := &r.calls[i]
-		if o == c || o.node != c.node {
-			continue
-		}
-		if f, t := o.span(); f < to && from < t {
-			return false
-		}
-	}
-	return true
-}
-
-// span returns when the call was on its node, in ms since the start of the run.
-func (c *Call) span() (from, to float64) {
-	to = float64(c.Arrival.At)/float64(time.Millisecond) + c.E2EMs
-	return to - c.ExecMs(), to
-}
-
-// writeCalls writes every call of every run as CSV.
+// writeCalls writes the calls that count as CSV.
 func writeCalls(w io.Writer, runs []*run) error {
 	cw := csv.NewWriter(w)
 	_ = cw.Write([]string{"policy", "at_ms", "zone", "function", "id", "status", "decision", "start", "node", "e2e_ms",
@@ -181,74 +131,76 @@ func writeCalls(w io.Writer, runs []*run) error {
 	return cw.Error()
 }
 
-// WriteText prints the result as text.
+// WriteText prints the verdicts on one screen. It prints no figures that are not valid.
 func (res *DemoResult) WriteText(w io.Writer) error {
 	out := bufio.NewWriter(w) // Flush returns the first error
+	if b := res.Fairness.Breaches; len(b) > 0 {
+		fmt.Fprintf(out, "No verdict, because this machine was too busy: %s.\nRun the demo again, or add -v to see its "+
+			"figures anyway.\n", strings.Join(b, "; "))
+		return out.Flush()
+	}
+	fmt.Fprintln(out, "Mean latency of the same calls. Sandboxes are real; their expensive steps wait.")
+	for i := range res.Scenes {
+		s := &res.Scenes[i]
+		s.writeChart(out, func(x *Contender) bool {
+			return s.Rival == "" || x.Name == ours || x.Name == s.Rival || x.Name == "least-loaded"
+		})
+	}
+	fmt.Fprintln(out, "Verdicts are against the best other policy. For details, add -v.")
+	return out.Flush()
+}
+
+// WriteDetails prints all results and conditions.
+func (res *DemoResult) WriteDetails(w io.Writer) error {
+	out := bufio.NewWriter(w) // Flush returns the first error
 	p := func(format string, args ...any) { fmt.Fprintf(out, format, args...) }
-	for _, first := range res.Policies {
-		if first.Policy != res.Policies[0].Policy {
-			break // the first policy has a row for each table
-		}
-		if first.Function == "all" {
-			p("\nall functions\n")
-		} else {
-			p("\n%s (%s)\n", first.Function, first.Role)
-		}
-		res.writeTable(out, first.Function)
+	for i := range res.Scenes {
+		res.Scenes[i].writeChart(out, everybody)
+		p("\n")
+		res.writeTable(out, res.Scenes[i].Name)
+		p("\n")
 	}
 	f := &res.Fairness
-	p("\nConditions of the comparison\n")
+	p("Conditions of the comparison\n")
 	for _, n := range f.Notes {
 		p("  - %s\n", n)
 	}
-	p(
-		"  - bandwidth from nodes to the object store: %.0f Mbit/s. Measured slowdown of an execution with a remote "+
-			"input: %s (largest measured in real clouds: 3.5)\n",
-		f.LinkMbps, list("%s %.1fx", f.RemoteRatio),
-	)
-	p("  - arrival rates are scaled by %.2f to match the speed of this machine\n", f.Rate)
-	p("  - fixed-delay delays: %v ms, with mean latencies of %.1f ms; the table shows the best, %.0f "+
-		"ms\n", f.FixedWaitsMs,
-		f.FixedMeansMs, f.BestWaitMs)
-	p("  - host CPU used:")
-	for _, k := range slices.Sorted(maps.Keys(f.HostCPU)) {
-		p(" %s %.0f %%;", k, 100*f.HostCPU[k])
+	if f.BestWaitMs > 0 {
+		p("  - the tables show fixed-delay with %.0f ms, its best delay over all scenes\n", f.BestWaitMs)
 	}
+	prewarms := map[string]uint64{}
+	for _, r := range res.Policies {
+		prewarms[r.Policy] += r.Prewarms
+	}
+	p("  - prewarms, which are starts without a call, including the warm-up: %s\n", list("%s %d", prewarms))
+	p("  - the machine's cores were %.0f %% busy\n", 100*slices.Max(slices.Collect(maps.Values(f.HostCPU))))
 	for _, b := range f.Breaches {
-		p("\n  - NOT FAIR: %s", b)
+		p("  - NOT FAIR: %s\n", b)
 	}
-	p("\n\nThe model (rubato run)\n  %d samples learned; the coordinator merged %d versions of the shared model "+
-		"(trees by zone of origin: %s)\n",
-		res.Model.Samples, res.Model.MergedVersions, list("%s %d", res.Model.PoolTrees))
+	if res.Explain == "" {
+		return out.Flush()
+	}
+	p("\nThe model\n  %d samples learned; the coordinator merged %d versions of the shared model\n", res.Model.Samples,
+		res.Model.MergedVersions)
 	for _, z := range res.Model.Zones {
-		p("  zone %s: %d samples, uses version %d, error over averages %.2f, trees in use by origin: %s\n", z.Zone,
-			z.Samples, z.Version, z.ErrorOverAverages, list("%s %d", z.Trees))
+		p("  zone %s: %d samples, uses version %d, error over averages %.2f\n", z.Zone, z.Samples, z.Version,
+			z.ErrorOverAverages)
 	}
 	p("\nOne delayed call, explained (rubato explain ID)\n")
 	for line := range strings.SplitSeq(strings.TrimSpace(res.Explain), "\n") {
 		p("  %s\n", line)
 	}
-	p("\nMean latency\n") // last, where a terminal shows it
-	for _, r := range res.Policies {
-		if r.Function == "all" {
-			p("  %-12s %6.0f ms\n", r.Policy, r.MeanMs)
-		}
-	}
-	if len(f.Breaches) > 0 {
-		p("  These latencies are not comparable: see NOT FAIR above.\n")
-	}
 	return out.Flush()
 }
 
-// writeTable prints the results of a function under all policies.
+// writeTable prints the results of a scene under all policies.
 func (res *DemoResult) writeTable(out *bufio.Writer, function string) {
 	tw := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(tw, "policy\tmean ms\tp50\tp95\tp99\texec mean\tdelay mean\tmisses\tcold starts\tMB fetched\tanswered\t\n")
+	fmt.Fprint(tw, "policy\tmean ms\tp50\tp95\tp99\texec mean\tdelay mean\tqueue mean\tcold starts\tsucceeded\t\n")
 	for _, r := range res.Policies {
 		if r.Function == function {
-			fmt.Fprintf(tw, "%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%d\t%.1f\t%d/%d\t\n",
-				r.Policy, r.MeanMs, r.P50Ms, r.P95Ms, r.P99Ms, r.ExecMeanMs, r.DelayMeanMs,
-				r.Misses, r.ColdStarts, float64(r.FetchedBytes)/1e6, r.Answered, r.Calls)
+			fmt.Fprintf(tw, "%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%d/%d\t\n", r.Policy, r.MeanMs, r.P50Ms,
+				r.P95Ms, r.P99Ms, r.ExecMeanMs, r.DelayMeanMs, r.QueueMeanMs, r.ColdStarts, r.Answered, r.Calls)
 		}
 	}
 	_ = tw.Flush() // out keeps the error

@@ -27,6 +27,18 @@ func (o *DemoOptions) Validate() error {
 }
 
 // Validate reports all errors in the options.
+func (o *ProxiesOptions) Validate() error {
+	var v api.Validator
+	v.Require(o.Duration >= time.Second && o.Duration <= longest, "duration %v: want 1s-%v", o.Duration, longest)
+	v.Require(o.Seeds >= 1 && o.Seeds <= 100, "%d seeds: want 1-100", o.Seeds)
+	v.Require(o.Rate > 0 && o.Rate <= 10, "rate %v: want more than 0, at most 10", o.Rate)
+	for _, w := range o.Only {
+		v.Require(slices.Contains(ProxyWorkloads(), w), "workload %.60q: want %s", w, strings.Join(ProxyWorkloads(), ", "))
+	}
+	return v.Err()
+}
+
+// Validate reports all errors in the options.
 func (o *InvokeOptions) Validate() error {
 	var v api.Validator
 	v.Require(o.Calls >= 1 && o.Calls <= 1e7, "%d calls: want 1-1e7", o.Calls)

@@ -57,7 +57,7 @@ func newProcesses(hc *http.Client) (*processes, error) {
 
 func (p *processes) stop() error {
 	p.hc.CloseIdleConnections()
-	for _, x := range p.all {
+	for _, x := range slices.Backward(p.all) { // nodes need their scheduler to stop gracefully
 		x.stop()
 	}
 	if p.servers != nil {
@@ -68,13 +68,18 @@ func (p *processes) stop() error {
 
 // start runs the program, with further variables. It is killed if this process dies.
 func (p *processes) start(name string, env []string, args ...string) (*child, error) {
+	return p.startProgram(name, p.program, env, args...)
+}
+
+// startProgram is start for another program.
+func (p *processes) startProgram(name, program string, env []string, args ...string) (*child, error) {
 	x := &child{name: name, log: filepath.Join(p.dir, name+".log"), ended: make(chan struct{})}
 	out, err := os.Create(x.log)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = out.Close() }()
-	x.cmd = exec.Command(p.program, args...)
+	x.cmd = exec.Command(program, args...)
 	x.cmd.Env = append(slices.DeleteFunc(os.Environ(), isSetting), env...)
 	x.cmd.Stdout, x.cmd.Stderr, x.cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := x.cmd.Start(); err != nil {
@@ -91,7 +96,7 @@ func (p *processes) start(name string, env []string, args ...string) (*child, er
 // isSetting reports whether a variable could change the defaults of a daemon, or name the servers of another cluster.
 func isSetting(variable string) bool { return strings.HasPrefix(variable, "RUBATO_") }
 
-// daemon starts "rubato zone" or "rubato global" with these settings and otherwise the defaults. It returns when the
+// daemon starts "rubato zone", "global" or "node" with these settings and otherwise the defaults. It returns when the
 // daemon is ready.
 func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*child, error) {
 	addr, err := freeport.Address()
@@ -107,7 +112,7 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 	if err != nil {
 		return nil, err
 	}
-	x.url = "http://" + addr
+	x.url, x.gentle = "http://"+addr, kind == "node"
 	return x, x.await(ctx, startTimeout, func() error { return get(ctx, p.hc, x.url+"/readyz") })
 }
 

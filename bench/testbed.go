@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -106,9 +108,11 @@ func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) error
 			return err
 		}
 		url, token := c.gateways[0], c.tokens[l.Tenant]
-		if err := deploy(ctx, c.hc, url, token, l.Function, append(art, l.Suffix...), map[string]any{
+		settings := map[string]any{
 			"runtime": rt, "memory_mb": l.MemoryMB, "objective_deadline_ms": l.Deadline.Milliseconds(), "env": l.Env,
-		}); err != nil {
+		}
+		maps.Copy(settings, l.settings)
+		if err := deploy(ctx, c.hc, url, token, l.Function, append(art, l.Suffix...), settings); err != nil {
 			return err
 		}
 		for _, o := range l.Objects {
@@ -134,11 +138,26 @@ func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) error
 
 // artifactOf returns an example function from dir, or from this program if dir is empty.
 func artifactOf(example, dir string) ([]byte, api.Runtime, error) {
+	if example == "" {
+		if art, err := os.ReadFile(filepath.Join(dir, "standin")); dir != "" && err == nil { // older builds lack it
+			return art, api.RuntimeProcess, nil
+		}
+		return functions.StandInScript(), api.RuntimeProcess, nil
+	}
 	s, err := functions.Find(example)
 	if err != nil {
 		return nil, "", err
 	}
 	return s.Artifact(dir)
+}
+
+// writeArtifact writes an example function to a file.
+func writeArtifact(file, example, dir string) error {
+	art, _, err := artifactOf(example, dir)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, art, 0o600)
 }
 
 // deploy uploads an artifact, and deploys a function of it with these settings.

@@ -8,27 +8,14 @@ import (
 	"sort"
 	"time"
 
-	"github.com/rubato-faas/rubato/examples/functions/orders"
 	"github.com/rubato-faas/rubato/examples/inputs"
 )
 
-// role says what kind of real function a function of the demo stands for.
-type role string
-
-const (
-	roleData   role = "data-heavy"
-	roleInit   role = "init-heavy"
-	roleLight  role = "light"
-	roleState  role = "state per key"
-	roleRoutes role = "mixed routes"
-)
-
-// Load is one function of the demo's workload.
+// Load is one function of a workload.
 type Load struct {
 	Function string
-	Example  string // name of the example function
+	Example  string // name of the example function; empty for the stand-in application
 	Tenant   string
-	role     role
 	RatePerS float64
 	// Deadline is the function's objective; 0 means none.
 	Deadline time.Duration
@@ -38,11 +25,9 @@ type Load struct {
 	Suffix  string
 	Objects []Object
 	Payload func(rng *rand.Rand) string
-	// Request, if set, draws what a call asks for beyond its payload.
-	Request func(rng *rand.Rand, a *Arrival)
-	// Late functions get no calls in the first quarter of a run. All nodes share the host's cores: if all functions start
-	// at once, each start slows the others, and the run measures the host.
-	Late bool
+	// A function of the demo has its scene, and further fields for its deployment.
+	scene    *scene
+	settings map[string]any
 }
 
 // Object is an input of a function.
@@ -58,63 +43,45 @@ type Arrival struct {
 	Load    *Load
 	Payload string
 	Input   string
-	// Key is the affinity key. If Path is set, the call is a GET of this path below the function URL.
-	Key, Path string
+	// If Path is set, the call is a GET of this path below the function URL.
+	Path string
+	// workMs and customer are for the stand-in application.
+	workMs   float64
+	customer string
 }
 
-// DemoLoads returns the workload: functions of three tenants. Three of them have deadlines. Two are heavy on data, one
-// is expensive to start, three are light, one has state per key and one has mixed routes. Small calls are the most
-// frequent, as on real platforms.
-func DemoLoads() []*Load {
+// ComputingLoads returns a workload of functions that compute, of three tenants. Three of them have deadlines. Two are
+// heavy on data, one is expensive to start, and three are light. Small calls are the most frequent, as on real
+// platforms.
+func ComputingLoads() []*Load {
 	return []*Load{
 		{
-			Function: "wordcount", Example: "wordcount", Tenant: "archive", role: roleData, RatePerS: 7, MemoryMB: 192,
+			Function: "wordcount", Example: "wordcount", Tenant: "archive", RatePerS: 7, MemoryMB: 192,
 			Objects: texts("books/", 14, 3<<20, 5<<20),
 		},
 		{
-			Function: "gzip", Example: "gzip", Tenant: "archive", role: roleData, RatePerS: 1.5,
+			Function: "gzip", Example: "gzip", Tenant: "archive", RatePerS: 1.5,
 			Deadline: 1500 * time.Millisecond, MemoryMB: 192,
 			Objects: texts("logs/", 8, 1<<20, 3<<20), Payload: func(*rand.Rand) string { return `{"level":1}` },
 		},
 		{
-			Function: "thumbnail", Example: "thumbnail", Tenant: "shop", role: roleLight, RatePerS: 1.5, Deadline: time.Second,
+			Function: "thumbnail", Example: "thumbnail", Tenant: "shop", RatePerS: 1.5, Deadline: time.Second,
 			MemoryMB: 192,
 			Objects:  pictures("pictures/", 8, 900, 600), Payload: func(*rand.Rand) string { return `{}` },
 		},
 		{
-			Function: "matmul", Example: "matmul", Tenant: "lab", role: roleLight, RatePerS: 8, MemoryMB: 128,
+			Function: "matmul", Example: "matmul", Tenant: "lab", RatePerS: 8, MemoryMB: 128,
 			Payload: func(rng *rand.Rand) string { return fmt.Sprintf(`{"n":%d}`, 40+rng.IntN(100)) },
 		},
 		{
-			Function: "htmlrender", Example: "htmlrender", Tenant: "shop", role: roleInit, RatePerS: 8, MemoryMB: 192,
+			Function: "htmlrender", Example: "htmlrender", Tenant: "shop", RatePerS: 8, MemoryMB: 192,
 			Payload: Page,
 		},
 		{
-			Function: "score", Example: "matmul", Tenant: "shop", role: roleLight, RatePerS: 8, Deadline: 500 * time.Millisecond,
+			Function: "score", Example: "matmul", Tenant: "shop", RatePerS: 8, Deadline: 500 * time.Millisecond,
 			MemoryMB: 128,
 			Payload:  func(rng *rand.Rand) string { return fmt.Sprintf(`{"n":%d}`, 20+rng.IntN(60)) },
 		},
-		{
-			Function: "search", Example: "search", Tenant: "archive", role: roleState, RatePerS: 4, MemoryMB: 128,
-			Request: searchRequest, Late: true,
-		},
-		{
-			Function: "orders", Example: "orders", Tenant: "shop", role: roleRoutes, RatePerS: 6, MemoryMB: 64,
-			Request: ordersRequest, Late: true,
-		},
-	}
-}
-
-// searchRequest draws one of eight customers by Zipf's law.
-func searchRequest(rng *rand.Rand, a *Arrival) {
-	a.Key = fmt.Sprintf("customer-%d", rand.NewZipf(rng, 1.1, 1, 7).Uint64())
-	a.Payload = fmt.Sprintf(`{"customer":%q,"word":"to"}`, a.Key)
-}
-
-// ordersRequest asks for the report in one call of eight, and otherwise for an order.
-func ordersRequest(rng *rand.Rand, a *Arrival) {
-	if a.Path = "/report"; rng.IntN(8) > 0 {
-		a.Path = fmt.Sprintf("/orders/%d", rng.IntN(orders.Count))
 	}
 }
 
@@ -164,15 +131,12 @@ func Arrivals(loads []*Load, zones int, dur time.Duration, seed uint64) []Arriva
 		// Make popularity independent of size.
 		order := rng.Perm(len(l.Objects))
 		for t := rng.ExpFloat64() / l.RatePerS; t < dur.Seconds(); t += rng.ExpFloat64() / l.RatePerS {
-			if rng.Float64()*rampUp.Seconds() > t || l.Late && t < dur.Seconds()/4 {
+			if rng.Float64()*rampUp.Seconds() > t {
 				continue
 			}
 			a := Arrival{At: time.Duration(t * float64(time.Second)), zone: rng.IntN(zones), Load: l}
 			if l.Payload != nil {
 				a.Payload = l.Payload(rng)
-			}
-			if l.Request != nil {
-				l.Request(rng, &a)
 			}
 			if len(weights) > 0 {
 				x := rng.Float64() * sum

@@ -42,6 +42,9 @@ type Options struct {
 	Node   NodeConfig
 	Zone   ZoneConfig
 	Global GlobalConfig
+	// AdjustZone and AdjustNode, unless nil, change the configuration of one scheduler, or of a zone's i-th node.
+	AdjustZone func(cfg *ZoneConfig)
+	AdjustNode func(i int, cfg *NodeConfig)
 	// Listen is the address of the first gateway. The others get free ports. If it is empty, all get free ports.
 	Listen string
 	Log    *slog.Logger
@@ -162,6 +165,9 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 			if cfg.HTTP.Listen = "127.0.0.1:0"; listen != "" {
 				cfg.HTTP.Listen, listen = listen, ""
 			}
+			if o.AdjustZone != nil {
+				o.AdjustZone(&cfg)
+			}
 			s, err := NewZone(ctx, cfg, o.Log, o.Hooks)
 			if err != nil {
 				return err
@@ -194,6 +200,9 @@ func (o *Options) nodes(base NodeConfig, attach bool) (nodes []NodeConfig) {
 		cfg := base
 		cfg.Node.Name = fmt.Sprintf("%s-n%d", base.Node.Zone, i+1)
 		cfg.Node.Dir = filepath.Join(o.Dir, "nodes", cfg.Node.Name)
+		if o.AdjustNode != nil {
+			o.AdjustNode(i, &cfg)
+		}
 		nodes = append(nodes, cfg)
 	}
 	if attach {

@@ -1,4 +1,4 @@
-# Some of everything, in the proportions of the demo: large inputs, slow starts, light functions, deadlines, different
+# Some of everything: large inputs, slow starts, light functions, deadlines, different
 # nodes.
 name: mixed
 about: one zone of eight nodes of three classes, eight functions, drifting speeds, rare crashes

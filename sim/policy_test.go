@@ -15,7 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
-// traffic is one function's part of a workload like the demo's, for one zone of four nodes.
+// traffic is one function's part of a mixed workload, for one zone of four nodes.
 type traffic struct {
 	name       string
 	runtime    api.Runtime
@@ -110,7 +110,7 @@ func drive(w *World, seed uint64, dur time.Duration) map[string]float64 {
 	return sum
 }
 
-// On a workload like the demo's, and starting untrained, rubato is faster than least-loaded for data-heavy functions.
+// On a mixed workload, and starting untrained, rubato is faster than least-loaded for data-heavy functions.
 // It is also faster than fixed-delay with the better of two waits for each function. For other functions it is within 2
 // ms or 10 %.
 func TestWaitingPays(t *testing.T) {

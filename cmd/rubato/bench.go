@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +18,8 @@ func newBench(getenv func(string) string) *cobra.Command {
 		Long:    "Run a benchmark and print a table. With -o json, print one document: {bench, results, env}.",
 		Example: "  rubato bench invoke -o json",
 	}
-	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchSandbox(), newBenchSwarm())
+	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchProxies(), newBenchSandbox(),
+		newBenchSwarm())
 	return cmd
 }
 
@@ -77,6 +79,34 @@ host.stall_us.`,
 	f.IntVar(&o.Decisions, "decisions", o.Decisions, "decisions to measure per zone size")
 	f.BoolVar(&o.Dense, "dense", o.Dense, "give each node 128 warm sandboxes and 128 I/O-bound calls")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed for zones and calls")
+	return cmd
+}
+
+func newBenchProxies() *cobra.Command {
+	o := bench.DefaultProxiesOptions()
+	cmd := &cobra.Command{
+		Use: "proxies", Short: "Compare latency with HAProxy and nginx (about 4 minutes)",
+		Long: `Run six replicas of a web application behind Rubato, and six more behind each of several
+configurations of HAProxy and nginx: common ones, and ones tuned by hand. All get the same requests at the same
+time. The replicas wait instead of computing, so that one machine can play all of them.
+
+Rubato runs as separate daemons with their defaults, and starts untrained. It is told the replicas' capacity,
+their hardware classes and the header that names the customer. The verdict is against the best proxy.
+
+At least one of haproxy and nginx must be installed, and this machine must be able to isolate functions.`,
+		Example: "  rubato bench proxies\n  rubato bench proxies --only routes,state --seeds 5 -o json",
+		Args:    cobra.NoArgs,
+	}
+	measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.ProxiesResult, error) { return bench.Proxies(ctx, o) })
+	f := cmd.Flags()
+	f.StringSliceVar(&o.Only, "only", nil,
+		"run only these workloads: "+strings.Join(bench.ProxyWorkloads(), ", ")+" (default: all)")
+	complete(cmd, "only", bench.ProxyWorkloads()...)
+	f.DurationVar(&o.Duration, "duration", o.Duration, "measured time of each run, after a warm-up of up to 15 s")
+	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed of the first run")
+	f.IntVar(&o.Seeds, "seeds", o.Seeds, "runs of each workload, with consecutive seeds")
+	f.Float64Var(&o.Rate, "rate", o.Rate, "multiplier for all arrival rates")
 	return cmd
 }
 

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -41,19 +40,22 @@ func builtFunctions() string {
 
 func newDemo() *cobra.Command {
 	o := bench.DefaultDemoOptions()
-	var short bool
+	var short, verbose bool
 	var check, output, level, calls string
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Compare four policies on a live cluster (about 4 minutes)",
-		Long: `Start a complete cluster in this process: NATS, etcd, three coordinators, and two zones (edge
-and core) with a leader, a standby and four nodes each. Deploy real functions for three tenants, and send the
-same calls under round-robin, least-loaded, fixed-delay (with three different delays) and rubato. Each run
-starts with an empty cluster and an untrained model.
+		Short: "Compare four policies on a live cluster (about 80 seconds)",
+		Long: `Start a cluster in this process, with one zone for each policy: round-robin, least-loaded,
+fixed-delay (with two different delays) and rubato. Send all of them the same calls at the same time, in four
+scenes: slow imports, health checks behind reports, state per customer, and a control that must come out level.
+Each verdict is against the best other policy.
 
-The demo takes about 4 minutes. It needs no root privileges, network access or fixed port, and leaves no files
+Functions run in real sandboxes, but their expensive steps wait instead of computing. Rubato starts untrained.
+If the machine is too busy for valid figures, the demo stops after its warm-up, unless you pass -v or -o json.
+
+The demo needs about 2 GB of memory, but no root privileges, network access or fixed port. It leaves no files
 behind.`,
-		Example: "  rubato demo\n  rubato demo -o json > demo.json\n  rubato demo --short",
+		Example: "  rubato demo\n  rubato demo -v --seed 2\n  rubato demo -o json > demo.json\n  rubato demo --short",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (failure error) {
 			if check != "" {
@@ -83,22 +85,31 @@ behind.`,
 				defer func() { failure = errors.Join(failure, f.Close()) }()
 				o.Calls = f
 			}
-			return runBenchmark(cmd, output, &o.Progress,
-				func(ctx context.Context) (*bench.DemoResult, error) { return bench.Demo(ctx, o) })
+			o.StopIfBusy = !verbose && output != "json"
+			return runBenchmark(cmd, output, &o.Progress, func(ctx context.Context) (benchResult, error) {
+				res, err := bench.Demo(ctx, o)
+				if errors.Is(err, bench.ErrBusy) {
+					return nil, fmt.Errorf("%w. Close other programs, or add -v to continue anyway", err)
+				} else if verbose {
+					return detailed{res}, err
+				}
+				return res, err
+			})
 		},
 	}
 	addOutput(cmd, &output)
 	f := cmd.Flags()
 	f.StringVar(&level, "log", "error", "log level of the clusters (stderr): debug, info, warn or error")
+	f.BoolVarP(&verbose, "verbose", "v", false, "print all policies, the conditions, the model and one explained call")
 	f.StringVar(&o.Functions, "functions", builtFunctions(),
 		"directory of built example functions; if empty, the built-in ones are used")
-	f.DurationVar(&o.Duration, "duration", o.Duration, "duration of each of the six runs")
+	f.DurationVar(&o.Duration, "duration", o.Duration, "measured time, after a warm-up of up to 15 s")
 	f.Float64Var(&o.Rate, "rate", o.Rate, "multiplier for all arrival rates")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed for arrivals and other choices")
 	f.StringSliceVar(&o.Only, "policies", nil,
 		"run only these policies: "+strings.Join(bench.DemoPolicies(), ", ")+" (default: all)")
-	f.StringVar(&calls, "calls", "", "also write every call to this CSV file")
-	f.BoolVar(&short, "short", false, "limit each run to 12 seconds, too short to train the model well")
+	f.StringVar(&calls, "calls", "", "also write every measured call to this CSV file")
+	f.BoolVar(&short, "short", false, "measure for 12 seconds, too short for clear verdicts")
 	complete(cmd, "policies", bench.DemoPolicies()...)
 	complete(cmd, "log", logLevels...)
 	f.StringVar(&check, "check", "",
@@ -106,6 +117,11 @@ behind.`,
 			"used")
 	return cmd
 }
+
+// detailed is a result that prints its details.
+type detailed struct{ *bench.DemoResult }
+
+func (d detailed) WriteText(w io.Writer) error { return d.WriteDetails(w) }
 
 func writeJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
@@ -175,10 +191,12 @@ func checkDemo(stdin io.Reader, w io.Writer, path string) error {
 			res.Model.Samples,
 			res.Model.MergedVersions))
 	}
-	for _, zone := range []string{"edge", "core"} {
-		i := slices.IndexFunc(res.Model.Zones, func(z bench.ZoneModel) bool { return z.Zone == zone })
-		if i < 0 || res.Model.Zones[i].Version == 0 || len(res.Model.Zones[i].Trees) == 0 {
-			errs = append(errs, fmt.Errorf("zone %s does not use a merged model", zone))
+	if len(res.Model.Zones) < 2 {
+		errs = append(errs, fmt.Errorf("%d zones have a model: want at least two", len(res.Model.Zones)))
+	}
+	for _, z := range res.Model.Zones {
+		if z.Version == 0 || len(z.Trees) == 0 {
+			errs = append(errs, fmt.Errorf("zone %s does not use a merged model", z.Zone))
 		}
 	}
 	if res.Explain == "" {

@@ -72,7 +72,7 @@ func newRoot(getenv func(string) string) *cobra.Command {
 every node. If a busy node is expected to respond clearly sooner than a free one, and the deadline allows it,
 the call waits for that node.
 
-Run "rubato up" to start a local cluster, or "rubato demo" to compare scheduling policies (about 4 minutes).
+Run "rubato up" to start a local cluster, or "rubato demo" to compare scheduling policies (about 80 seconds).
 
 Exit codes: 0 success, 1 error, 2 usage error (unknown command, invalid flag or argument), 3 the called
 function failed.`,

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/examples/functions/orders"
 	"github.com/rubato-faas/rubato/examples/functions/search"
 	"github.com/rubato-faas/rubato/examples/functions/sleep"
+	"github.com/rubato-faas/rubato/examples/functions/standin"
 	"github.com/rubato-faas/rubato/examples/functions/thumbnail"
 	"github.com/rubato-faas/rubato/examples/functions/upper"
 	"github.com/rubato-faas/rubato/examples/functions/wordcount"
@@ -77,14 +78,26 @@ func serveWeb() {
 	panic(err) // the function's error log has it
 }
 
+// standIn names the application of package standin.
+const standIn = "standin"
+
+// StandInScript is like Script for that application.
+func StandInScript() []byte { return script(standIn) }
+
+// StandInArgs are the arguments that start it directly.
+func StandInArgs() []string { return []string{verb + standIn} }
+
 // Serve runs an example function and does not return, if a Script started this program. Otherwise it does nothing.
 // args are the program's arguments: the kernel passes the script's first line as one, then the script's path.
 func Serve(args []string) {
 	if len(args) == 0 {
 		return
 	}
-	if args[0] == verb+web {
+	switch args[0] {
+	case verb + web:
 		serveWeb()
+	case verb + standIn:
+		panic(standin.Serve()) // the function's error log has it
 	}
 	if name, ok := strings.CutPrefix(args[0], verb); ok && handlers[name] != nil {
 		if name == "sleep" {

@@ -241,11 +241,10 @@ const quietHost = .15
 // steadyHost is how much its speed may change before the report says so.
 const steadyHost = .25
 
-// simLiveLoads is the demo's workload with payloads of one size for each function: the model knows the size of an
-// input, not its content. It leaves out the functions with keys and routes, whose times the calibration does not
-// measure.
+// simLiveLoads is a workload with payloads of one size for each function: the model knows the size of an input, not its
+// content.
 func simLiveLoads() []*bench.Load {
-	loads := slices.DeleteFunc(bench.DemoLoads(), func(l *bench.Load) bool { return l.Request != nil })
+	loads := bench.ComputingLoads()
 	for _, l := range loads {
 		switch l.Function {
 		case "matmul":

@@ -1,0 +1,62 @@
+package bench
+
+import (
+	"fmt"
+
+	"github.com/rubato-faas/rubato/examples/functions/standin"
+)
+
+// scene is a situation of the demo. In each zone it has nodes of its own, with the defaults of "rubato up". There,
+// calls that wait share slots, so declared memory limits how many run at once.
+type scene struct {
+	name, about string
+	traffic
+	app                 standin.Config
+	functions, memoryMB int
+	nodes, nodeMemoryMB int
+}
+
+// control is the scene in which there is nothing to gain. If it is not level, the comparison is flawed.
+const control = "control"
+
+func demoScenes() []scene {
+	return []scene{{
+		name: "imports", about: "6 functions with 1.5 s of imports, and little memory to spare",
+		traffic: traffic{perS: 3, routes: []trafficRoute{{"/", 1, 100}}, spread: .4},
+		app:     standin.Config{StartMs: 1500, HoldMB: 16}, functions: 6, memoryMB: 44, nodes: 3, nodeMemoryMB: 88,
+	}, {
+		name: "routes", about: "health checks of 3 ms queue behind reports of 400 ms, at load 0.8",
+		traffic:   traffic{perS: 23, routes: []trafficRoute{{"/health", 3, 3}, {"/report", 1, 400}}, spread: .1},
+		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 144,
+	}, {
+		name: "customers", about: "20 ms, plus 200 ms to load one of 36 customers; 3 fit in a sandbox",
+		traffic: traffic{perS: 12, routes: []trafficRoute{{"/", 1, 20}}, spread: .1, customers: 36, skew: .5},
+		app:     standin.Config{Customers: 3, LoadMs: 200}, functions: 1, memoryMB: 48, nodes: 2, nodeMemoryMB: 192,
+	}, {
+		name: control, about: "50 ms and always warm, so all policies must be level",
+		traffic:   traffic{perS: 3, routes: []trafficRoute{{"/", 1, 50}}},
+		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 192,
+	}}
+}
+
+// loads returns the scene's functions for a zone. They belong to the tenant of that name, and run nowhere else.
+func (s *scene) loads(zone string) (loads []*Load) {
+	settings := map[string]any{"sites": []string{zone}, "tags": []string{s.name}}
+	if s.customers > 0 {
+		settings["affinity_from"] = "header:" + standin.CustomerHeader
+	}
+	if s.name == control {
+		settings["min_warm"] = 3
+	}
+	for i := range s.functions {
+		l := &Load{
+			Function: s.name, Tenant: zone, MemoryMB: s.memoryMB, scene: s, settings: settings,
+			Env: map[string]string{standin.Variable: s.app.Encode()},
+		}
+		if s.functions > 1 {
+			l.Function = fmt.Sprint(s.name, "-", i+1)
+		}
+		loads = append(loads, l)
+	}
+	return loads
+}

@@ -1,0 +1,36 @@
+//go:build integration
+
+package main
+
+import (
+	"encoding/json"
+	"os/exec"
+	"testing"
+
+	"github.com/rubato-faas/rubato/bench"
+	"github.com/rubato-faas/rubato/internal/needtest"
+	"github.com/rubato-faas/rubato/internal/progtest"
+)
+
+// Real HAProxy and nginx accept their configurations, and all systems serve all requests.
+func TestIntegrationBenchProxies(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "haproxy", "nginx")
+	cmd := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"),
+		"bench", "proxies", "--only", "state", "--duration", "3s", "--rate", "0.5", "-o", "json")
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	var res bench.ProxiesResult
+	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Workloads) != 1 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	misses := map[string]int{}
+	for _, c := range res.Workloads[0].Contenders {
+		if misses[c.Name] = c.StateMisses; c.Calls == 0 || c.Failed > 0 || c.StateMisses == 0 {
+			t.Errorf("%+v", c)
+		}
+	}
+	if len(misses) != 4 || misses["nginx hash"] >= misses["haproxy leastconn"] {
+		t.Errorf("loads of state: %v, want four systems, and fewer with hashing", misses)
+	}
+}
