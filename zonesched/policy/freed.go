@@ -72,10 +72,10 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 
 // creditMs is added to a call's wait in its response ratio. By its own wait alone, a short call that has just arrived
 // would come after every longer one. So if all waiting calls are of one function, each counts as having waited at least
-// the usual time. Between functions, that would starve those that need a start.
+// the usual time, and a longer wait still counts more. Between functions, that would starve those that need a start.
 func creditMs(c *Call) float64 {
 	if c.Functions == 1 {
-		return max(c.ServedMs-c.WaitedMs, 0)
+		return math.Sqrt(c.WaitedMs*c.WaitedMs+c.ServedMs*c.ServedMs) - c.WaitedMs
 	}
 	return 0
 }
