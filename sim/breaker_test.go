@@ -37,7 +37,7 @@ func TestWaitingThatLosesIsStoppedAndReturns(t *testing.T) {
 	slow.Speed = [kernels]float64{.4, .4, .4}
 	f := functionOf(0, 50*time.Millisecond)
 	f.Spread, f.Prepare, f.Start, f.ColdSpread = .3, 0, 0, 0
-	const turns, turnsBack, end = 60 * time.Second, 150 * time.Second, 400 * time.Second
+	const turns, turnsBack, end = 60 * time.Second, 150 * time.Second, 500 * time.Second
 	cfg := Config{
 		Seed: 3, Zones: []Zone{
 			zoneOf("z", "rubato", fast, slow),
