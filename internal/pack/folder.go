@@ -77,7 +77,7 @@ func (b *zipBuffer) Write(p []byte) (int, error) {
 	return b.content.Write(p)
 }
 
-// Layer reads a folder or a zip that functions share. omit is as for Open.
+// Layer reads a directory or a zip that functions share. omit is as for Open.
 func Layer(path string, omit ...fs.FileInfo) (*Artifact, error) {
 	a := &Artifact{}
 	if err := a.read(path, omit); err != nil {

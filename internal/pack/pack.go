@@ -64,7 +64,7 @@ func (a *Artifact) warn(format string, args ...any) {
 }
 
 // Open reads the file, folder or zip at path. interpreter and handler are what the user said; each can be empty.
-// The files in omit are left out of a folder.
+// The files in omit are left out of a directory.
 func Open(path, interpreter, handler string, omit ...fs.FileInfo) (*Artifact, error) {
 	if _, ok := findNextBuild(path); ok && interpreter == "" && handler == "" { // its node_modules is not worth packing
 		return nil, fmt.Errorf("%s: %w: a Next.js project is a web server: use --web", path, ErrUnclear)
@@ -114,7 +114,7 @@ func (a *Artifact) look() error {
 	return err
 }
 
-// read sets Content to a file, or to a folder as a zip.
+// read sets Content to a file, or to a directory as a zip.
 func (a *Artifact) read(path string, omit []fs.FileInfo) error {
 	st, err := os.Stat(path)
 	if err == nil && st.IsDir() {
