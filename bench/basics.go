@@ -86,8 +86,9 @@ type BasicsRow struct {
 	// IdealMs is the mean time of a call if all slots are in use. If it is set, the result is compared with it, not
 	// with other policies.
 	IdealMs float64 `json:"ideal_ms,omitempty"`
-	// ColdStarts counts calls that found no warm sandbox.
+	// ColdStarts counts calls that found no warm sandbox, and Prewarms sandboxes that were started without a call.
 	ColdStarts   int   `json:"cold_starts"`
+	Prewarms     int   `json:"prewarms"`
 	FetchedBytes int64 `json:"fetched_bytes"`
 	// Worse counts calls that ran on a free node although another free node had a warm sandbox and all inputs.
 	Worse int `json:"worse_nodes"`
@@ -223,15 +224,15 @@ func (s *situation) judge(rows []BasicsRow) {
 // WriteText prints the results as a table.
 func (r *BasicsResult) WriteText(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "situation\tnodes\tpolicy\tcalls\tmean ms\tcold starts\tMB fetched\tbad choices\tworse in")
+	fmt.Fprintln(tw, "situation\tnodes\tpolicy\tcalls\tmean ms\tcold starts\tprewarms\tMB fetched\tbad choices\tworse in")
 	for i := range r.Rows {
 		x := &r.Rows[i]
 		nodes := fmt.Sprint(x.Nodes)
 		if x.Live {
 			nodes += " live"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%.2f\t%d\t%.0f\t%d\t%s\n", x.Situation, nodes, x.Policy, x.Calls, x.MeanMs,
-			x.ColdStarts, float64(x.FetchedBytes)/1e6, x.Worse, strings.Join(x.Behind, ", "))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%.2f\t%d\t%d\t%.0f\t%d\t%s\n", x.Situation, nodes, x.Policy, x.Calls, x.MeanMs,
+			x.ColdStarts, x.Prewarms, float64(x.FetchedBytes)/1e6, x.Worse, strings.Join(x.Behind, ", "))
 	}
 	return tw.Flush()
 }

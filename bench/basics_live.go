@@ -31,6 +31,9 @@ func (s *situation) live(ctx context.Context, o *BasicsOptions, policy string) (
 			return context.Cause(ctx)
 		}
 		row.MeanMs = stats.Mean(times)
+		if row.Prewarms, err = c.Prewarms(ctx, bed.Loads[0].Tenant); err != nil {
+			return err
+		}
 		return row.count(ctx, c, calls)
 	})
 	return row, err

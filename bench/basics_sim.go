@@ -35,11 +35,12 @@ func (s *situation) simulated(ctx context.Context, seeds int, policy string, nod
 		}
 		sum.Calls, sum.Failed = sum.Calls+r.Calls, sum.Failed+r.Failed
 		sum.ColdStarts, sum.Worse = sum.ColdStarts+r.ColdStarts, sum.Worse+r.Worse
+		sum.Prewarms += r.Prewarms
 		sum.MeanMs, sum.FetchedBytes = sum.MeanMs+r.MeanMs, sum.FetchedBytes+r.FetchedBytes
 	}
 	mean := func(n int) int { return (n + seeds/2) / seeds }
 	sum.Calls, sum.Failed = mean(sum.Calls), mean(sum.Failed)
-	sum.ColdStarts, sum.Worse = mean(sum.ColdStarts), mean(sum.Worse)
+	sum.ColdStarts, sum.Prewarms, sum.Worse = mean(sum.ColdStarts), mean(sum.Prewarms), mean(sum.Worse)
 	sum.MeanMs, sum.FetchedBytes = sum.MeanMs/float64(seeds), sum.FetchedBytes/int64(seeds)
 	return sum, nil
 }
@@ -133,7 +134,7 @@ func (s *situation) simulate(policy string, nodes int, seed uint64) (BasicsRow, 
 	case r.open > 0:
 		return r.row, fmt.Errorf("%d callers have no response after %v", r.open, basicLongest)
 	}
-	r.row.MeanMs = stats.Mean(r.times)
+	r.row.MeanMs, r.row.Prewarms = stats.Mean(r.times), int(w.Prewarms())
 	return r.row, nil
 }
 

@@ -146,6 +146,18 @@ func (c *Client) get(ctx context.Context, zone int, tenant, path string, out any
 	return json.Unmarshal(b, out)
 }
 
+// Prewarms returns how many sandboxes all zones have started without a call. It asks as the tenant.
+func (c *Client) Prewarms(ctx context.Context, tenant string) (n int, err error) {
+	for zone := range c.gateways {
+		var v admin.ZoneView
+		if err := c.get(ctx, zone, tenant, "/v1/zone", &v); err != nil {
+			return 0, err
+		}
+		n += int(v.Counters.Prewarmed)
+	}
+	return n, nil
+}
+
 // explain returns the decision about a call.
 func (c *Client) explain(ctx context.Context, call *Call) (e admin.Explanation, err error) {
 	err = c.get(ctx, call.Arrival.zone, call.Arrival.Load.Tenant, "/v1/invocations/"+call.id+"/explain", &e)

@@ -290,6 +290,14 @@ func (w *World) Violation() string {
 // Core returns a zone's scheduler. Callers must not change it.
 func (w *World) Core(zone int) *zonesched.Zone { return w.shards[zone].core }
 
+// Prewarms returns how many sandboxes all zones have started without a call, since the beginning.
+func (w *World) Prewarms() (n uint64) {
+	for _, s := range w.shards {
+		n += s.core.Counters().Prewarmed
+	}
+	return n
+}
+
 // Learned returns the state of a zone's learner. It is zero if the zone does not learn.
 func (w *World) Learned(zone int) learner.Stats {
 	if l := w.shards[zone].model.learner; l != nil {

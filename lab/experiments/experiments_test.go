@@ -79,7 +79,8 @@ func TestPagesAndFigures(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"# Small calls\n\nDoes it run?", "seeds 1001-1002",
-		"| policy | load 0.3 | load 0.6 | cold starts at 0.6 | missed deadlines at 0.6 |\n|---|---|---|---|---|\n",
+		"| policy | load 0.3 | load 0.6 | cold starts at 0.6 | prewarms at 0.6 | missed deadlines at 0.6 |\n",
+		"\n|---|---|---|---|---|---|\n",
 		"\n| **rubato** | ", "\n| fixed-delay=20ms | ", "(`oracle`)", "\n| 0.3 | f/b | rubato | ",
 		"](tiny.svg)",
 		"**Result.** At load 0.6, mean latency is"} {

@@ -49,8 +49,8 @@ func WritePage(w io.Writer, p *Plan, r *Ran) error {
 	return err
 }
 
-// writeTable writes times at each load, and cold starts and missed deadlines at the main one, the fastest policy
-// first.
+// writeTable writes times at each load, and cold starts, prewarms and missed deadlines at the main one, the fastest
+// policy first.
 func writeTable(b *strings.Builder, r *Ran) {
 	main := r.main()
 	rows := main.rows()
@@ -68,7 +68,7 @@ func writeTable(b *strings.Builder, r *Ran) {
 	if len(r.Cells) > 1 {
 		at = fmt.Sprintf(" at %g", main.Load)
 	}
-	head = append(head, "cold starts"+at)
+	head = append(head, "cold starts"+at, "prewarms"+at)
 	if deadlines {
 		head = append(head, "missed deadlines"+at)
 	}
@@ -85,7 +85,7 @@ func writeTable(b *strings.Builder, r *Ran) {
 		for k := range r.Cells {
 			fmt.Fprintf(b, " %s |", times(r.Cells[k].row(x.Policy)))
 		}
-		fmt.Fprintf(b, " %d |", x.ColdStarts)
+		fmt.Fprintf(b, " %d | %d |", x.ColdStarts, x.Prewarms)
 		if deadlines {
 			fmt.Fprintf(b, " %s %% |", ms(100*x.MissShare))
 		}

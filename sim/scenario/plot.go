@@ -22,7 +22,7 @@ var PlotFormats = []string{"svg", "png"}
 var Plotted = []string{"mean", "distribution", "cold-and-missed"}
 
 // Plots draws charts of a result: mean times with their confidence intervals, the distribution of times, and cold
-// starts with misses. Without formats it writes SVG. create creates a file with the given name.
+// starts with prewarms and misses. Without formats it writes SVG. create creates a file with the given name.
 func Plots(r *Result, create func(name string) (io.WriteCloser, error), formats ...string) error {
 	if len(formats) == 0 {
 		formats = PlotFormats[:1]
@@ -164,17 +164,17 @@ func countsPlot(r *Result) (*plot.Plot, error) {
 	rows, names := Overall(r)
 	p := plot.New()
 	p.Title.Text, p.Y.Label.Text = "scenario "+r.Scenario, "share, %"
-	cold, missed := Bars{
-		Name: "cold starts, share of answered calls",
-	}, Bars{Name: "misses, share of calls with a deadline or refused"}
+	cold, prewarms := Bars{Name: "cold starts, share of answered calls"}, Bars{Name: "prewarms, per 100 answered calls"}
+	missed := Bars{Name: "misses, share of calls with a deadline or refused"}
 	for _, row := range rows {
 		cold.Values = append(cold.Values, 100*float64(row.ColdStarts)/float64(max(row.Answered, 1)))
+		prewarms.Values = append(prewarms.Values, 100*float64(row.Prewarms)/float64(max(row.Answered, 1)))
 		missed.Values = append(missed.Values, 100*row.MissShare)
 	}
-	if err := AddBars(p, names, cold, missed); err != nil {
+	if err := AddBars(p, names, cold, prewarms, missed); err != nil {
 		return nil, err
 	}
-	p.Y.Min, p.Y.Max = 0, 1.25*p.Y.Max // room for the legend
+	p.Y.Min, p.Y.Max = 0, 1.3*p.Y.Max // room for the legend
 	return p, nil
 }
 

@@ -36,6 +36,8 @@ type Run struct {
 	// WaitsJudged is the number of delayed calls that the circuit breakers had judged at the end, since their last
 	// change.
 	WaitsJudged uint64 `json:"waits_judged"`
+	// Prewarms counts the sandboxes that were started without a call, after the warm-up.
+	Prewarms uint64 `json:"prewarms"`
 
 	stats []sim.Stats // by function
 	parts []part      // the rows below "all"
@@ -89,12 +91,17 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, tell func(par
 		return nil, err
 	}
 	const parts = 50
-	end := time.Duration(s.Duration)
+	end, early := time.Duration(s.Duration), uint64(0)
 	for i := 1; i <= parts; i++ {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		w.Run(end * time.Duration(i) / parts)
+		until := end * time.Duration(i) / parts
+		if w.Now() < cfg.Warmup && cfg.Warmup <= until {
+			w.Run(cfg.Warmup)
+			early = w.Prewarms()
+		}
+		w.Run(until)
 		tell(1. / parts)
 	}
 	if err := w.Drain(ctx, end+drain); err != nil {
@@ -104,7 +111,7 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, tell func(par
 		return nil, fmt.Errorf("scenario %s, policy %s, seed %d: broken invariant: %s", s.Name, p.Name, seed, v)
 	}
 	r := &Run{Policy: p.Name, Seed: seed, Hash: fmt.Sprintf("%016x", w.Hash()), Events: w.Events(),
-		LearnEvery: cfg.Learn.Every, stats: w.FunctionStats()}
+		LearnEvery: cfg.Learn.Every, Prewarms: w.Prewarms() - early, stats: w.FunctionStats()}
 	r.parts = partsOf(w, &cfg, s.FunctionNames(), r.stats)
 	if len(r.stats) > maxRows { // only their sum is shown, and histograms for all of them would need much memory
 		r.stats = []sim.Stats{r.All()}
@@ -175,6 +182,8 @@ type Row struct {
 	// Delayed counts calls that were delayed although a slot was free.
 	Delayed   uint64  `json:"delayed"`
 	DelayedCI float64 `json:"delayed_ci95"`
+	// Prewarms counts sandboxes that were started without a call. Only the row "all" has them.
+	Prewarms uint64 `json:"prewarms"`
 }
 
 // Result has the results of all runs of one scenario.
@@ -259,6 +268,7 @@ func (s *Scenario) result(policies []Policy, seeds []uint64, runs []*Run) *Resul
 			for i, run := range mine {
 				if f < 0 {
 					each[i] = run.All()
+					row.Prewarms += run.Prewarms
 				} else {
 					each[i] = run.parts[f].stats
 				}

@@ -24,15 +24,19 @@ func WriteText(w io.Writer, results []*Result) error {
 		fmt.Fprintf(
 			tw,
 			"\npolicy\tfunction\tcalls\tanswered\trefused\tfailed\tmean ms\tp50\tp95\tp99\texec\tdelay\tmissed\tcold starts\t"+
-				"fetched MB\n",
+				"prewarms\tfetched MB\n",
 		)
 		for k := range r.Rows {
 			x := &r.Rows[k]
-			fmt.Fprintf(tw, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d/%d\t%d\t%.1f\n", x.Policy, x.Function, x.Calls,
-				x.Answered, x.Refused, x.Failed,
+			prewarms := "-"
+			if x.Function == "all" {
+				prewarms = strconv.FormatUint(x.Prewarms, 10)
+			}
+			fmt.Fprintf(tw, "%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d/%d\t%d\t%s\t%.1f\n", x.Policy, x.Function,
+				x.Calls, x.Answered, x.Refused, x.Failed,
 				with(x.MeanMs, x.MeanCI), with(x.P50Ms, x.P50CI), with(x.P95Ms, x.P95CI), with(x.P99Ms, x.P99CI),
 				with(x.ExecMeanMs, x.ExecMeanCI), with(x.DelayMeanMs, x.DelayMeanCI),
-				x.Misses, x.Deadlines, x.ColdStarts, float64(x.FetchedBytes)/1e6)
+				x.Misses, x.Deadlines, x.ColdStarts, prewarms, float64(x.FetchedBytes)/1e6)
 		}
 		if err := tw.Flush(); err != nil {
 			return err
