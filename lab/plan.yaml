@@ -5,6 +5,9 @@ first_seed: 40001
 seeds: 6
 tuned_on: seeds below 40000
 policies: [rubato, least-loaded, hermod, hiku, cidre, metronome, metronome=200ms, averages, oracle]
+# Nodes have usage-based accounting, as with `rubato up` and `rubato init`. These are the assumed
+# shares of their declared memory that idle and busy sandboxes use.
+uses: {held: 0.3, peak: 0.5}
 disasters: disasters
 federation: federation
 models: models
@@ -27,14 +30,14 @@ experiments:
     title: expensive cold starts
     question: A cold start takes 1 to 6 s, and only some sandboxes fit in memory. Does it pay to wait for a warm one?
     scenario: init-heavy.yaml
-    loads: [0.2, 0.3, 0.6] # beyond, memory is full under every policy
-    policies: [fixed-delay=2s]
-  - name: by-use
-    title: cold starts with usage-based accounting
-    question: Cold starts are expensive, and functions use half of their declared memory. What does usage-based accounting gain?
-    scenario: init-heavy.yaml
-    uses: {held: 0.3, peak: 0.5}
     loads: [0.2, 0.3, 0.6]
+    policies: [fixed-delay=2s]
+  - name: declared
+    title: expensive cold starts without usage-based accounting
+    question: Sandboxes count with their declared memory, so far fewer stay warm. Does it pay to wait for a warm one?
+    scenario: init-heavy.yaml
+    declared: true
+    loads: [0.6] # beyond, memory is full under every policy
     policies: [fixed-delay=2s]
   - name: mixed
     title: mixed functions

@@ -186,9 +186,13 @@ func pageOf[T any](ctx context.Context, r *runner, page, dir string,
 		if err != nil {
 			return err
 		}
+		if r.plan.Uses != (scenario.Uses{}) {
+			s = s.ByUse(r.plan.Uses)
+		}
 		r.progress(r.done, max(r.total, 1), name)
 		seeds := r.plan.SeedList()
-		result, err := cached(r, fmt.Sprint(inputs, name, seeds), func() (T, error) { return run(ctx, name, s, seeds) })
+		result, err := cached(r, fmt.Sprint(inputs, name, seeds, r.plan.Uses),
+			func() (T, error) { return run(ctx, name, s, seeds) })
 		if err != nil {
 			return err
 		}

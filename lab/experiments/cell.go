@@ -31,15 +31,12 @@ func RunCell(ctx context.Context, s *scenario.Scenario, p *Plan, e *Experiment, 
 		return c, err
 	}
 	w, err := e.World(s)
+	if err == nil {
+		w, err = w.AtLoad(load)
+	}
 	if err != nil {
 		return c, err
 	}
-	w.Rate = 1
-	base, err := w.Config(policies[0], 1)
-	if err != nil {
-		return c, err
-	}
-	w.Rate = load / math.Max(base.Load(), 1e-9)
 	c.Result, err = scenario.Compare(ctx, w, policies, p.SeedList(), progress)
 	return c, err
 }

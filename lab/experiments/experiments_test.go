@@ -126,6 +126,36 @@ func TestAnExperimentChangesItsWorld(t *testing.T) {
 	}
 }
 
+// The plan's accounting reaches all experiments but the declared ones, and those stay out of the summary's figures.
+func TestTheSummaryRestsOnUsageBasedAccounting(t *testing.T) {
+	_, s := tiny(t)
+	p, err := ReadPlan(strings.NewReader("uses: {held: .3, peak: .5}" + tinyPlan +
+		"  - {name: off, title: no accounting, question: q, scenario: tiny.yaml, loads: [.6], declared: true}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all []Ran
+	for i := range p.Experiments {
+		e := &p.Experiments[i]
+		if w, err := e.World(s); err != nil || w.Zones[0].Nodes[0].ByUse == e.Declared {
+			t.Errorf("%s has the wrong accounting, or %v", e.Name, err)
+		}
+		c := cellOf(scenario.Row{Policy: "rubato", MeanMs: 1}, scenario.Row{Policy: "hiku", MeanMs: 2})
+		all = append(all, Ran{e, s, []Cell{*c}})
+	}
+	var page, summary strings.Builder
+	if err := errors.Join(WritePage(&page, p, &all[1]), WriteSummary(&summary, p, all)); err != nil {
+		t.Fatal(err)
+	}
+	if text := summary.String(); strings.Contains(text, "| [No accounting]") ||
+		!strings.Contains(text, "**Faster:** small calls.") || !strings.Contains(text, "off: [no accounting](off.md)") {
+		t.Errorf("the summary:\n%s", text)
+	}
+	if !strings.Contains(page.String(), "**off**") {
+		t.Errorf("the page:\n%s", &page)
+	}
+}
+
 func cellOf(rows ...scenario.Row) *Cell {
 	for i := range rows {
 		rows[i].Function, rows[i].Calls = "all", 1000
@@ -188,10 +218,13 @@ func TestShippedPlan(t *testing.T) {
 		}
 		s, err := scenario.Read(bytes.NewReader(text))
 		if err == nil {
-			_, err = e.World(s)
+			s, err = e.World(s)
 		}
 		if err != nil {
-			t.Error(err)
+			t.Fatal(err)
+		}
+		if s.Zones[0].Nodes[0].ByUse == e.Declared {
+			t.Errorf("%s: the summary must have exactly the experiments with usage-based accounting", e.Name)
 		}
 	}
 	if b := p.Brief(); len(b.Experiments) != len(p.Short.Experiments) || b.Seeds != p.Short.Seeds || b.Disasters != "" ||

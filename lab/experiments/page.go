@@ -34,9 +34,10 @@ func WritePage(w io.Writer, p *Plan, r *Ran) error {
 	setup := fmt.Sprintf("**Setup.** [%s](../../scenarios/%s): %s. %g s of simulated time, including %g s of "+
 		"unmeasured warm-up; %s. Every policy receives the same calls.", path.Base(r.Scenario), r.Scenario, s.About,
 		time.Duration(s.Duration).Seconds(), time.Duration(s.Warmup).Seconds(), p.seeds())
-	if u := r.Uses; u != (scenario.Uses{}) {
-		setup += fmt.Sprintf(" Idle sandboxes use %.0f %% of their declared memory, and busy ones %.0f %%. "+
-			"Nodes have usage-based accounting enabled ([`by_use`](../reference/settings.md)).", 100*u.Held, 100*u.Peak)
+	setup += accounting(r.Uses)
+	if r.Declared {
+		setup += " Usage-based accounting (" + byUseLink + ") is **off**, although `rubato up` and `rubato init` " +
+			"enable it. So the [summary](README.md) leaves these figures out."
 	}
 	fmt.Fprintf(&b, "%s\n\nLatency in ms, mean / p99:\n\n", fill(setup))
 	writeTable(&b, r)
@@ -47,6 +48,22 @@ func WritePage(w io.Writer, p *Plan, r *Ran) error {
 	fmt.Fprintf(&b, "\n![Mean latency by policy](%s.svg)\n\n%s\n", r.Name, fill("**Result.** "+r.answer()))
 	_, err = io.WriteString(w, b.String())
 	return err
+}
+
+const byUseLink = "[`by_use`](../reference/settings.md)"
+
+// accounting returns the sentences about usage-based accounting, after a space, or nothing if u is not set.
+func accounting(u scenario.Uses) string {
+	if u == (scenario.Uses{}) {
+		return ""
+	}
+	return fmt.Sprintf(" Nodes have usage-based accounting (%s), as with `rubato up` and `rubato init`. Idle sandboxes "+
+		"are assumed to use %.0f %% of their declared memory, and busy ones %.0f %%.", byUseLink, 100*u.Held, 100*u.Peak)
+}
+
+// headline returns the experiments that the summary's figures rest on.
+func headline(all []Ran) []Ran {
+	return slices.DeleteFunc(slices.Clone(all), func(r Ran) bool { return r.Declared })
 }
 
 // writeTable writes times at each load, and cold starts, prewarms and missed deadlines at the main one, the fastest
@@ -178,14 +195,19 @@ func overloaded(x, ours *scenario.Row) bool {
 // WriteSummary writes the page of all experiments.
 func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 	var b strings.Builder
+	var declared []string
 	runs := 0
 	for i := range all {
 		runs += len(all[i].Cells) * len(all[i].main().rows()) * p.Seeds
+		if all[i].Declared {
+			declared = append(declared, fmt.Sprintf("[%s](%s.md)", all[i].Title, all[i].Name))
+		}
 	}
+	all = headline(all)
 	fmt.Fprintf(&b, "# Experiments\n\n%s\n", fill(fmt.Sprintf("These pages compare Rubato's policy with "+
 		"[baseline policies](../reference/baselines.md) in the [simulator](../guides/simulator.md), which runs the "+
 		"production scheduler. Every policy receives the same calls. `make experiments` generates the pages from %d runs, "+
-		"%s. The policies were tuned on %s.", runs, p.seeds(), p.TunedOn)))
+		"%s. The policies were tuned on %s.%s", runs, p.seeds(), p.TunedOn, accounting(p.Uses))))
 	b.WriteString(`
 | workload | Rubato, mean | best baseline, mean | mean vs. best | p99 vs. best | mean vs. ` + "`" + plain + "`" + ` |
 |---|---|---|---|---|---|
@@ -208,6 +230,9 @@ func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 			"policy. Load is the slot utilization that the calls would cause with warm sandboxes and cached inputs; the "+
 			"table uses each workload's load nearest to 0.6."))
 	writeWhere(&b, all)
+	if len(declared) > 0 {
+		fmt.Fprintf(&b, "%s\n\n", fill("**Not counted**, because `by_use` is off: "+list(declared)+"."))
+	}
 	writeForest(&b, all)
 	if p.Models != "" {
 		b.WriteString("\n## Model servers\n\n" +

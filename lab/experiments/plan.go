@@ -26,6 +26,9 @@ type Plan struct {
 	// Policies run in every experiment. The first is compared with the others.
 	Policies    []string     `yaml:"policies"`
 	Experiments []Experiment `yaml:"experiments"`
+	// Uses is what functions use of what they declare. If it is set, nodes have usage-based accounting, which is what
+	// users get. It does not apply to the disasters.
+	Uses scenario.Uses `yaml:"uses"`
 	// Disasters is the folder of their scenarios, below that of all scenarios; empty: they are left out.
 	Disasters string `yaml:"disasters"`
 	// Federation is the same for the scenarios in which a zone opens late.
@@ -59,9 +62,10 @@ type Experiment struct {
 	// Duration and Warmup replace the scenario's. 0: as the scenario says.
 	Duration scenario.Duration `yaml:"duration"`
 	Warmup   scenario.Duration `yaml:"warmup"`
-	// Uses is what functions use of what they declare. Nodes count by it. Without it, they count by what
-	// functions declare.
+	// Uses replaces the plan's. If neither has one, nodes count as the scenario says.
 	Uses scenario.Uses `yaml:"uses"`
+	// Declared ignores the plan's Uses. The experiment has a page, but is left out of the summary's figures.
+	Declared bool `yaml:"declared"`
 }
 
 // Limits of a plan.
@@ -82,6 +86,11 @@ func ReadPlan(r io.Reader) (*Plan, error) {
 	}
 	if err := p.validate(); err != nil {
 		return nil, err
+	}
+	for i := range p.Experiments {
+		if e := &p.Experiments[i]; !e.Declared {
+			e.Uses = cmp.Or(e.Uses, p.Uses)
+		}
 	}
 	return p, nil
 }
@@ -122,7 +131,8 @@ func (p *Plan) validate() error {
 			"%s %.60q: want the name of a directory", d.page, *d.dir)
 		names[d.page] = true
 	}
-	v.Require(len(p.Experiments) > 0, "no experiments")
+	v.Require(slices.ContainsFunc(p.Experiments, func(e Experiment) bool { return !e.Declared }),
+		"no experiments for the summary")
 	for i := range p.Experiments {
 		e := &p.Experiments[i]
 		v.Require(api.CheckName("experiment", e.Name) == nil && !names[e.Name],
@@ -137,6 +147,7 @@ func (p *Plan) validate() error {
 			v.Require(l > 0 && l <= scenario.MaxLoad, "%s: load %v: want more than 0, at most %d", e.Name, l,
 				scenario.MaxLoad)
 		}
+		v.Require(!e.Declared || e.Uses == scenario.Uses{}, "%s: declared and uses: want at most one of them", e.Name)
 		policies(e.Policies)
 	}
 	for _, name := range p.Short.Experiments {
@@ -209,13 +220,7 @@ func (e *Experiment) World(s *scenario.Scenario) (*scenario.Scenario, error) {
 	w.Duration, w.Warmup = cmp.Or(e.Duration, s.Duration), cmp.Or(e.Warmup, s.Warmup)
 	if e.Uses != (scenario.Uses{}) {
 		w.Uses = e.Uses
-		w.Zones = slices.Clone(s.Zones)
-		for i := range w.Zones {
-			w.Zones[i].Nodes = slices.Clone(w.Zones[i].Nodes)
-			for k := range w.Zones[i].Nodes {
-				w.Zones[i].Nodes[k].ByUse = true
-			}
-		}
+		w = *w.ByUse(e.Uses)
 	}
 	if err := w.Validate(); err != nil {
 		return nil, fmt.Errorf("experiment %s: %w", e.Name, err)

@@ -50,6 +50,7 @@ const pageWidth = 24 // cm
 
 // PlotSummary draws the pictures of the page of all experiments.
 func PlotSummary(all []Ran, create Create) error {
+	all = headline(all)
 	var names []string
 	var best, free, without, known []float64 // in percent
 	for i := range all {

@@ -71,7 +71,8 @@ func WriteS3(w io.Writer, p *Plan, all []S3Workload) error {
 			"and the edge site 4 nodes with 25 Mbit/s each, 30 ms from the store. Downloads and uploads share a node's "+
 			"link. A cache also keeps uploads, and each hit costs a round trip. In a pipeline, each upload starts the "+
 			"next function, and every step counts as a call. The fixed wait is the best of three, in hindsight. "+
-			"A warm-up, which fills the caches, is not measured. `make experiments` simulates this, with %s.", p.seeds())))
+			"A warm-up, which fills the caches, is not measured. `make experiments` simulates this, with %s.%s", p.seeds(),
+			accounting(p.Uses))))
 	for _, c := range s3Columns {
 		fmt.Fprintf(&b, " %s |", c.title)
 	}
