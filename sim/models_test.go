@@ -103,6 +103,34 @@ func TestRoutersShareTheGPUAndEvict(t *testing.T) {
 	}
 }
 
+// Each server holds one model. The plan gives the fast one to the model that is popular at first, and never changes.
+func TestStaticPlacementFollowsInitialRates(t *testing.T) {
+	for popular := range 2 {
+		cfg := modelWorld([]Function{modelOf("a", 20, 2*time.Second), modelOf("b", 20, 2*time.Second)},
+			serversOf(1, 24, 4, 0.5), serversOf(1, 24, 4, 2), serversOf(1, 8, 4, 4))
+		cfg.Router, cfg.Warmup = Router{Kind: Static, LoadWeight: 1}, 10*time.Minute
+		cfg.Streams = []Stream{{Function: popular, PerS: 0.1, Objects: -1}, {Function: 1 - popular, PerS: 0.03, Objects: -1}}
+		cfg.Changes = []Change{{At: time.Minute, Function: popular, Rate: 0.2}}
+		stats := advance(t, cfg, 40*time.Minute).FunctionStats()
+		fast, slow := &stats[popular], &stats[1-popular]
+		if !(meanSeconds(fast) < 1.5 && meanSeconds(slow) > 3) || fast.ColdStarts+slow.ColdStarts > 0 {
+			t.Errorf("model %d popular: means %.1f and %.1f s, %d loads; want about 1 and 4 s, and no loads", popular,
+				meanSeconds(fast), meanSeconds(slow), fast.ColdStarts+slow.ColdStarts)
+		}
+	}
+}
+
+// One model has more calls than a server can take. The other one has no known rate.
+func TestStaticPlacementReplicates(t *testing.T) {
+	cfg := modelWorld([]Function{modelOf("a", 4, 2*time.Second), modelOf("b", 4, time.Second)}, serversOf(3, 8, 1, 1))
+	cfg.Router, cfg.Warmup = Router{Kind: Static, LoadWeight: 1}, time.Minute
+	cfg.Streams = []Stream{{PerS: 1, Objects: -1}, callersOf(1, 1, time.Minute)}
+	stats := advance(t, cfg, 10*time.Minute).FunctionStats()
+	if a, b := &stats[0], &stats[1]; !(meanSeconds(a) < 5) || b.Answered == 0 || b.Refused > 0 {
+		t.Errorf("a: mean %.1f s; b: %d calls completed, %d rejected", meanSeconds(a), b.Answered, b.Refused)
+	}
+}
+
 // Servers crash and messages are lost, beside ordinary nodes. The second zone has no servers.
 func TestModelsSurviveFailures(t *testing.T) {
 	for seed := range uint64(3) {

@@ -22,6 +22,9 @@ const (
 	// Weighted takes the server with the least (open calls + 1 + penalty) / speed. Only servers that would have to load
 	// the model get the penalty. The score is halved for the server that had the call's affinity key last.
 	Weighted
+	// Static is Weighted among the servers that a fixed placement gives the model. The placement is planned from the true
+	// sizes, speeds and initial rates.
+	Static
 )
 
 // Router replaces each zone's scheduler by a load balancer, which sends every call to a model server at once. It knows
@@ -29,11 +32,13 @@ const (
 type Router struct {
 	Kind    RouterKind
 	Penalty float64
+	// LoadWeight multiplies the time of loads in Static's plan. Above 1 it prefers fewer loads to faster servers.
+	LoadWeight float64
 }
 
 func (r Router) validate(zones []Zone) error {
-	if r.Kind > Weighted || !(r.Penalty >= 0 && r.Penalty <= 1e6) {
-		return invalid("router %d with penalty %v: want a known rule and 0-1e6", r.Kind, r.Penalty)
+	if r.Kind > Static || !(r.Penalty >= 0 && r.Penalty <= 1e6) || !(r.LoadWeight >= 0 && r.LoadWeight <= 1e6) {
+		return invalid("router %+v: want a known rule, and a penalty and a weight of 0-1e6", r)
 	}
 	for i := range zones {
 		unfit := func(g Nodes) bool { return g.Server.Parallel == 0 || g.MTBF > 0 }
@@ -50,8 +55,20 @@ type router struct {
 	fleet    *fleet
 	respond  func(*wire.Answer)
 	backends []backend // by node
+	replicas [][]int32 // by function: its servers; nil unless the rule is Static
 	sticky   map[conversation]int32
 	running  map[uint64]*routed // by serial number
+}
+
+func newRouter(f *fleet, zone int32, respond func(*wire.Answer)) *router {
+	r := &router{
+		Router: f.cfg.Router, fleet: f, respond: respond, backends: make([]backend, len(f.nodes)),
+		sticky: map[conversation]int32{}, running: map[uint64]*routed{},
+	}
+	if r.Kind == Static {
+		r.replicas = place(f, zone)
+	}
+	return r
 }
 
 type conversation struct {
@@ -112,7 +129,7 @@ func (r *router) arrive(fn int32, inv *api.Invocation) {
 	best, least, ties := int32(-1), math.Inf(1), 0
 	for i := range r.fleet.nodes {
 		n := &r.fleet.nodes[i]
-		if n.group.Core.MemoryMB < r.memoryMB(fn) {
+		if n.group.Core.MemoryMB < r.memoryMB(fn) || r.Kind == Static && !slices.Contains(r.replicas[fn], n.index) {
 			continue
 		}
 		switch score := r.score(n, fn, inv.Affinity); {

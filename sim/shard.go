@@ -60,11 +60,8 @@ func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
 	if err := s.fleet.start(z, seed); err != nil {
 		return nil, err
 	}
-	if r := w.cfg.Router; r.Kind != NoRouter {
-		s.fleet.router = &router{
-			Router: r, fleet: &s.fleet, respond: s.answered, backends: make([]backend, len(s.fleet.nodes)),
-			sticky: map[conversation]int32{}, running: map[uint64]*routed{},
-		}
+	if w.cfg.Router.Kind != NoRouter {
+		s.fleet.router = newRouter(&s.fleet, index, s.answered)
 	}
 	s.generator.start(index)
 	for i := range w.cfg.Changes {

@@ -44,13 +44,33 @@ func TestRubatoBeatsRoutersOnModelServers(t *testing.T) {
 	if err := WriteFleets(&page, &Plan{FirstSeed: 1, Seeds: 1}, []Fleet{f}); err != nil {
 		t.Fatal(err)
 	}
-	for c := 1; c < len(modelColumns); c++ {
+	for c := 1; c <= weightedColumn; c++ {
 		if f.best(0).MeanMs >= f.best(c).MeanMs {
 			t.Errorf("%s has a lower mean:\n%s", modelColumns[c].title, &page)
 		}
 	}
 	if !strings.Contains(page.String(), "| [8 servers](../../scenarios/models/eight.yaml) |") {
 		t.Errorf("no row:\n%s", &page)
+	}
+}
+
+func TestModelPageSaysWhereStaticPlacementWins(t *testing.T) {
+	fleet := func(about string, shifts bool, staticMs float64) Fleet {
+		f := Fleet{About: about, Shifts: shifts}
+		for c, meanMs := range []float64{11e3, 20e3, 20e3, 20e3, 20e3, staticMs} {
+			f.Rows = append(f.Rows, scenario.Row{Policy: modelColumns[c].policies[0], MeanMs: meanMs, P99Ms: 50e3 + float64(c)})
+		}
+		return f
+	}
+	var page strings.Builder
+	fleets := []Fleet{fleet("a", false, 10e3), fleet("b", false, 12e3), fleet("c", true, 15e3)}
+	if err := WriteFleets(&page, &Plan{FirstSeed: 1, Seeds: 1}, fleets); err != nil {
+		t.Fatal(err)
+	}
+	constant, shifting, _ := strings.Cut(strings.Join(strings.Fields(page.String()), " "), "## Shifting popularity")
+	if !strings.Contains(constant, "static placement.** Its mean is higher in 1 of 2 fleets: a (+10 %). Its p99 is lower") ||
+		!strings.Contains(shifting, "static placement.** Its mean is lower in every fleet") {
+		t.Errorf("page:\n%s", &page)
 	}
 }
 

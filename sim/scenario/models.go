@@ -29,21 +29,30 @@ func asModel(f *api.Function) {
 	*f = m
 }
 
-// parseRouter reads "least-connections", "prefer-loaded" or "weighted=PENALTY". For any other name, it returns no
-// router.
+// staticPenalty is sim.Router.Penalty for static placement. It hardly matters, since replicas are nearly always loaded.
+const staticPenalty = 2
+
+// parseRouter reads "least-connections", "prefer-loaded", "weighted=PENALTY" or "static=WEIGHT". For any other name, it
+// returns no router.
 func parseRouter(s string) (sim.Router, error) {
-	switch name, penalty, _ := strings.Cut(s, "="); {
+	name, number, _ := strings.Cut(s, "=")
+	x, err := strconv.ParseFloat(number, 64)
+	valid := err == nil && x >= 0 && x <= 1e6
+	switch {
 	case s == "least-connections":
 		return sim.Router{Kind: sim.LeastConnections}, nil
 	case s == "prefer-loaded":
 		return sim.Router{Kind: sim.PreferLoaded}, nil
+	case name == "weighted" && valid:
+		return sim.Router{Kind: sim.Weighted, Penalty: x}, nil
 	case name == "weighted":
-		p, err := strconv.ParseFloat(penalty, 64)
-		if err != nil || !(p >= 0 && p <= 1e6) {
-			return sim.Router{}, fmt.Errorf("%w: policy %.60q: want weighted=PENALTY, the number of open calls that a load "+
-				"counts as, like weighted=4", api.ErrInvalid, s)
-		}
-		return sim.Router{Kind: sim.Weighted, Penalty: p}, nil
+		return sim.Router{}, fmt.Errorf("%w: policy %.60q: want weighted=PENALTY, the number of open calls that a load "+
+			"counts as, like weighted=4", api.ErrInvalid, s)
+	case name == "static" && valid:
+		return sim.Router{Kind: sim.Static, Penalty: staticPenalty, LoadWeight: x}, nil
+	case name == "static":
+		return sim.Router{}, fmt.Errorf("%w: policy %.60q: want static=WEIGHT, the weight of load times in the "+
+			"placement, like static=1", api.ErrInvalid, s)
 	}
 	return sim.Router{}, nil
 }
