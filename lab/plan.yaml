@@ -31,7 +31,7 @@ experiments:
     question: A cold start takes 1 to 6 s, and only some sandboxes fit in memory. Does it pay to wait for a warm one?
     scenario: init-heavy.yaml
     loads: [0.2, 0.3, 0.6]
-    policies: [fixed-delay=2s]
+    policies: [fixed-delay=400ms]
   - name: declared
     title: expensive cold starts without usage-based accounting
     question: Sandboxes count with their declared memory, so far fewer stay warm. Does it pay to wait for a warm one?
