@@ -35,6 +35,8 @@ type Contender struct {
 	P99Ms       float64 `json:"p99_ms"`
 	ColdStarts  int     `json:"cold_starts"`
 	StateMisses int     `json:"state_misses"`
+	// Tuned marks a proxy whose configuration was tuned by hand.
+	Tuned bool `json:"tuned,omitempty"`
 }
 
 const (

@@ -75,7 +75,8 @@ func (r *run) row(calls []Call, name, about string) PolicyRow {
 
 // Limits of a valid comparison. Beyond them, the results show the host's own scheduler.
 const (
-	maxHostCPU = .85
+	// MaxHostCPU is the share of the time in which the cores may be busy.
+	MaxHostCPU = .85
 	// maxOverheadMs is how much longer than its work the median call of the control scene may take. It needs
 	// minControlCalls calls to tell.
 	maxOverheadMs, minControlCalls = 20, 50
@@ -96,9 +97,9 @@ func slowControl(calls []Call) string {
 // breaches returns the reasons why a comparison is not valid.
 func breaches(scenes []Comparison, calls []Call, cpu HostCPU) []string {
 	out := []string{}
-	if cpu.Share() > maxHostCPU {
+	if cpu.Share() > MaxHostCPU {
 		out = append(out, fmt.Sprintf("the machine's cores were %.0f %% busy, and the limit is %.0f %%", 100*cpu.Share(),
-			100*maxHostCPU))
+			100*MaxHostCPU))
 	}
 	if slow := slowControl(calls); slow != "" {
 		out = append(out, slow)

@@ -86,6 +86,7 @@ func ProxyWorkloads() (names []string) {
 type ProxiesResult struct {
 	Report
 	Workloads []Comparison `json:"workloads"`
+	busy      []string     // the workloads during which the host was too busy
 }
 
 // WriteText prints a chart for each workload.
@@ -135,7 +136,11 @@ func Proxies(ctx context.Context, o ProxiesOptions) (*ProxiesResult, error) {
 			}
 			busiest = max(busiest, cpu.Share())
 		}
-		r.add(compare(w.name, w.about, names, calls), busiest)
+		c := compare(w.name, w.about, names, calls)
+		for k := range w.rivals {
+			c.Contenders[1+k].Tuned = w.rivals[k].tuned()
+		}
+		r.add(c, busiest)
 	}
 	r.Note("Bars are mean latencies. Replicas wait instead of computing, and have %d workers each.", replicaWorkers)
 	r.Note("All systems know capacity and hardware; only proxies with priorities are told about routes.")
@@ -149,7 +154,8 @@ func (r *ProxiesResult) add(c Comparison, hostCPU float64) {
 	if c.Rival != "" {
 		r.Add(c.Name+".over_best_rival", 1+c.Difference, "ratio")
 	}
-	if hostCPU > maxHostCPU {
+	if hostCPU > MaxHostCPU {
+		r.busy = append(r.busy, c.Name)
 		r.Note("Too busy: this machine's cores were %.0f %% busy during %s, so those figures are not valid.", 100*hostCPU,
 			c.Name)
 	}

@@ -22,6 +22,9 @@ type proxy struct {
 
 func (p *proxy) name() string { return p.program + " " + p.about }
 
+// tuned reports whether the configuration is none of the common ones.
+func (p *proxy) tuned() bool { return *p != leastConn && *p != nginxLeastConn }
+
 // The configurations that most people use, and those that did best in trials with many more.
 var (
 	leastConn       = proxy{"haproxy", "leastconn", "balance leastconn", false}

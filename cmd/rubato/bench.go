@@ -1,10 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -84,6 +89,7 @@ host.stall_us.`,
 
 func newBenchProxies() *cobra.Command {
 	o := bench.DefaultProxiesOptions()
+	var chart string
 	cmd := &cobra.Command{
 		Use: "proxies", Short: "Compare latency with HAProxy and nginx (about 4 minutes)",
 		Long: `Run six replicas of a web application behind Rubato, and six more behind each of several
@@ -97,9 +103,20 @@ At least one of haproxy and nginx must be installed, and this machine must be ab
 		Example: "  rubato bench proxies\n  rubato bench proxies --only routes,state --seeds 5 -o json",
 		Args:    cobra.NoArgs,
 	}
-	measure(cmd, &o.Progress, o.Validate,
-		func(ctx context.Context) (*bench.ProxiesResult, error) { return bench.Proxies(ctx, o) })
+	validate := func() error { return errors.Join(o.Validate(), checkChart(chart)) }
+	measure(cmd, &o.Progress, validate, func(ctx context.Context) (*bench.ProxiesResult, error) {
+		r, err := bench.Proxies(ctx, o)
+		if err != nil || chart == "" {
+			return r, err
+		}
+		var svg bytes.Buffer
+		if err := cmp.Or(r.WriteSVG(&svg), os.WriteFile(chart, svg.Bytes(), 0o666)); err != nil {
+			r.Note("The chart was not written: %v.", err) // an error would lose minutes of results
+		}
+		return r, nil
+	})
 	f := cmd.Flags()
+	f.StringVar(&chart, "chart", "", "also write the mean latencies as a chart to this SVG file")
 	f.StringSliceVar(&o.Only, "only", nil,
 		"run only these workloads: "+strings.Join(bench.ProxyWorkloads(), ", ")+" (default: all)")
 	complete(cmd, "only", bench.ProxyWorkloads()...)
@@ -108,6 +125,17 @@ At least one of haproxy and nginx must be installed, and this machine must be ab
 	f.IntVar(&o.Seeds, "seeds", o.Seeds, "runs of each workload, with consecutive seeds")
 	f.Float64Var(&o.Rate, "rate", o.Rate, "multiplier for all arrival rates")
 	return cmd
+}
+
+// checkChart fails before a long run if its chart could not be written afterwards.
+func checkChart(file string) error {
+	if file == "" {
+		return nil
+	}
+	if dir, err := os.Stat(filepath.Dir(file)); err != nil || !dir.IsDir() || filepath.Ext(file) != ".svg" {
+		return fmt.Errorf("--chart %s: want a file NAME.svg in an existing directory", file)
+	}
+	return nil
 }
 
 func newBenchSandbox() *cobra.Command {

@@ -4,7 +4,10 @@ package main
 
 import (
 	"encoding/json"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/bench"
@@ -16,13 +19,17 @@ import (
 func TestIntegrationBenchProxies(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "haproxy", "nginx")
+	chart := filepath.Join(t.TempDir(), "chart.svg")
 	cmd := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"),
-		"bench", "proxies", "--only", "state", "--duration", "3s", "--rate", "0.5", "-o", "json")
+		"bench", "proxies", "--only", "state", "--duration", "3s", "--rate", "0.5", "-o", "json", "--chart", chart)
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	var res bench.ProxiesResult
 	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Workloads) != 1 {
 		t.Fatalf("%v\n%s", err, out)
+	}
+	if svg, err := os.ReadFile(chart); err != nil || !strings.Contains(string(svg), " ms, haproxy leastconn<") {
+		t.Errorf("the chart lacks the common configuration: %v\n%s", err, svg)
 	}
 	misses := map[string]int{}
 	for _, c := range res.Workloads[0].Contenders {
