@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -96,13 +97,16 @@ func (c *Client) send(ctx context.Context, a *Arrival, at time.Time) Call {
 	defer cancel()
 	method, path := http.MethodPost, "/v1/functions/"+a.Load.Function+"/invoke"
 	if a.Path != "" {
-		method, path = http.MethodGet, "/function/"+a.Load.Function+a.Path
+		if path = "/function/" + a.Load.Function + a.Path; a.Payload == "" {
+			method = http.MethodGet
+		}
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.gateways[a.zone]+path, strings.NewReader(a.Payload))
 	if err != nil {
 		call.Body = err.Error()
 		return call
 	}
+	maps.Copy(req.Header, a.Header)
 	req.Header.Set("Authorization", "Bearer "+c.tokens[a.Load.Tenant])
 	if a.Input != "" {
 		req.Header.Set("X-Input", a.Input)

@@ -50,7 +50,7 @@ func (s *scene) loads(zone string) (loads []*Load) {
 	}
 	for i := range s.functions {
 		l := &Load{
-			Function: s.name, Tenant: zone, MemoryMB: s.memoryMB, scene: s, settings: settings,
+			Function: s.name, Tenant: zone, MemoryMB: s.memoryMB, scene: s, Settings: settings,
 			Env: map[string]string{standin.Variable: s.app.Encode()},
 		}
 		if s.functions > 1 {

@@ -101,17 +101,19 @@ func (t *Testbed) SizeNode(n *nodeagent.Config, slots int, linkMbps float64) {
 const pollInterval = 20 * time.Millisecond
 
 // deployAll uploads objects and artifacts, and deploys the functions. When it returns, all zones know them.
-func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) error {
+func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) (err error) {
 	for _, l := range loads {
-		art, rt, err := artifactOf(l.Example, dir)
-		if err != nil {
-			return err
+		art, rt := l.Artifact, api.RuntimeProcess
+		if art == nil {
+			if art, rt, err = artifactOf(l.Example, dir); err != nil {
+				return err
+			}
 		}
 		url, token := c.gateways[0], c.tokens[l.Tenant]
 		settings := map[string]any{
 			"runtime": rt, "memory_mb": l.MemoryMB, "objective_deadline_ms": l.Deadline.Milliseconds(), "env": l.Env,
 		}
-		maps.Copy(settings, l.settings)
+		maps.Copy(settings, l.Settings)
 		if err := deploy(ctx, c.hc, url, token, l.Function, append(art, l.Suffix...), settings); err != nil {
 			return err
 		}
@@ -168,8 +170,10 @@ func deploy(ctx context.Context, hc *http.Client, gateway, token, name string, a
 	if _, err := request(ctx, hc, http.MethodPut, gateway+"/v1/artifacts/"+digest, token, artifact); err != nil {
 		return err
 	}
-	// The first call may wait long until its module is compiled. So only the caller's timeout counts.
-	settings["artifact"], settings["timeout_ms"] = digest, callTimeout.Milliseconds()
+	if settings["artifact"] = digest; settings["timeout_ms"] == nil {
+		// The first call may wait long until its module is compiled. So only the caller's timeout counts.
+		settings["timeout_ms"] = callTimeout.Milliseconds()
+	}
 	spec, err := json.Marshal(settings)
 	if err != nil {
 		return err

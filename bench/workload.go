@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"net/http"
 	"sort"
 	"time"
 
@@ -25,9 +26,11 @@ type Load struct {
 	Suffix  string
 	Objects []Object
 	Payload func(rng *rand.Rand) string
-	// A function of the demo has its scene, and further fields for its deployment.
-	scene    *scene
-	settings map[string]any
+	// Artifact, if set, is the program of a process function. It replaces Example.
+	Artifact []byte
+	// Settings are further fields for the deployment.
+	Settings map[string]any
+	scene    *scene // of a function of the demo
 }
 
 // Object is an input of a function.
@@ -43,8 +46,10 @@ type Arrival struct {
 	Load    *Load
 	Payload string
 	Input   string
-	// If Path is set, the call is a GET of this path below the function URL.
+	// If Path is set, the call goes to this path below the function URL: a GET, or a POST if it has a payload.
 	Path string
+	// Header has further headers.
+	Header http.Header
 	// workMs and customer are for the stand-in application.
 	workMs   float64
 	customer string

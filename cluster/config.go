@@ -236,6 +236,8 @@ type NodeConfig struct {
 	Store StoreConfig    `koanf:"store"`
 	HTTP  HTTPConfig     `koanf:"http"`
 	Node  noded.Config   `koanf:"node"`
+	// Hook lets benchmarks replace what the node runs on. It is nil in production.
+	Hook func(noded.Deps) noded.Deps `koanf:"-"`
 	// Ephemeral: nobody repairs the node when it fails, since another one replaces it.
 	Ephemeral bool `koanf:"ephemeral" doc:"the node is one of a pool, so its loss is no problem for rubato doctor"`
 	// Attach makes the node stand for a model server. It then runs no functions, and needs no privileges.

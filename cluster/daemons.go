@@ -26,6 +26,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/tasks"
 	"github.com/rubato-faas/rubato/membership/etcdreg"
 	"github.com/rubato-faas/rubato/nodeagent/noded"
+	"github.com/rubato-faas/rubato/objectstore"
 	"github.com/rubato-faas/rubato/sandbox"
 	"github.com/rubato-faas/rubato/sandbox/attached"
 	"github.com/rubato-faas/rubato/sandbox/process"
@@ -52,9 +53,11 @@ type Zone struct {
 	released chan struct{}
 }
 
-// Hooks let tests change daemons. They are empty in production.
+// Hooks let tests and benchmarks change daemons. They are empty in production.
 type Hooks struct {
 	Zone func(zoned.Deps) zoned.Deps
+	// Objects wraps the object store of gateways.
+	Objects func(objectstore.Store) objectstore.Store
 	// Merging is called in the middle of a coordinator's merge, when the manifest is stored but not committed yet.
 	Merging func(replica, digest string)
 }
@@ -107,10 +110,14 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	}
 	z.traces = newTraces(ctx, cfg.Zone.Name, log)
 	at, tcp := z.ln.Addr().(*net.TCPAddr)
+	var stored objectstore.Store = objects
+	if hooks.Objects != nil {
+		stored = hooks.Objects(objects)
+	}
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
 		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Deployer: z.Daemon.Catalog.Deployer(),
 		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(), Vault: z.Daemon.Vault,
-		Objects: objects, Results: z.conn.results, Log: log, Registry: z.reg,
+		Objects: stored, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report,
 		Async: z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
@@ -312,6 +319,9 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	}
 	if err != nil {
 		return nil, err
+	}
+	if cfg.Hook != nil {
+		deps = cfg.Hook(deps)
 	}
 	if n.Daemon, err = noded.New(cfg.Node, deps); err != nil {
 		return nil, err

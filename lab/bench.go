@@ -2,7 +2,6 @@ package lab
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -103,40 +102,6 @@ rows, 500 are used to select trees and 2,000 to test. Without --data, 16 synthet
 	f.StringVar(&o.Data, "data", "", "directory with one CSV file per zone")
 	f.UintVar(&o.Rows, "rows", 0, "training rows per zone (0: all; at least 100)")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed for the forests and synthetic zones")
-	return cmd
-}
-
-func newSimVsLive(h Host) *cobra.Command {
-	o := simulator.DefaultLiveOptions()
-	var short bool
-	cmd := &cobra.Command{
-		Use: "sim-vs-live", Short: "Compare the simulator with a live cluster on the same calls",
-		Long: `Run one workload on a live cluster, like that of "rubato up --zones 1", and in the simulator.
-For each policy, print both results and their difference as a percentage of the live result, in total and per
-function. Latency is measured from arrival at the zone to the response.
-
-The simulator's parameters (run times by input size, cold starts, messages, cores) are calibrated with
-separate calls. Other load on the host widens the gap and is reported as others_cpu.`,
-		Example: "  rubato lab sim-vs-live\n  rubato lab sim-vs-live --seed 7 -o json",
-		Args:    cobra.NoArgs,
-		PreRun: func(*cobra.Command, []string) {
-			if short {
-				o.Warmup, o.Measure, o.Alone, o.Cold, o.Repeats, o.SimSeeds = time.Second, 3*time.Second, 4, 1, 1, 2
-			}
-		},
-	}
-	h.Measure(cmd, &o.Progress, o.Validate,
-		func(ctx context.Context) (*bench.Report, error) { return simulator.Live(ctx, o) })
-	f := cmd.Flags()
-	f.StringVar(&o.Functions, "functions", h.Functions, "directory of built example functions")
-	f.StringSliceVar(&o.Policies, "policies", o.Policies, "policies to run")
-	h.Complete(cmd, "policies", h.Policies...)
-	f.DurationVar(&o.Measure, "measure", o.Measure, "measurement duration per policy, after the warm-up")
-	f.DurationVar(&o.Warmup, "warmup", o.Warmup, "warm-up duration, excluded from the results")
-	f.IntVar(&o.Repeats, "repeats", o.Repeats, "repetitions, each with different arrivals on an empty cluster")
-	f.Float64Var(&o.Use, "use", o.Use, "target utilization of the host's cores")
-	f.BoolVar(&short, "short", false, "run a smoke test of a few seconds, too short to measure the gap")
-	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed for arrivals and the simulator's noise")
 	return cmd
 }
 

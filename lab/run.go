@@ -223,9 +223,13 @@ func (r *runner) disasters(ctx context.Context) error {
 	return r.write("disasters", func(w io.Writer) error { return disasters.WritePage(w, faced) })
 }
 
-// load reads a file of the directory of scenarios, and returns its hash, too.
+// load reads a file of the directory of scenarios.
 func (r *runner) load(name string) (s *scenario.Scenario, hash string, err error) {
-	file := filepath.Join(r.scenarios, name)
+	return readScenario(filepath.Join(r.scenarios, name))
+}
+
+// readScenario returns a scenario, and the hash of its file.
+func readScenario(file string) (s *scenario.Scenario, hash string, err error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, "", err

@@ -25,9 +25,9 @@ function saturates the cluster. In in-turn-60, waiting-60 and computing*, functi
 CPU than they declare. These run only the first policy, with usage-based accounting and without it ("as
 declared").
 
-The table shows calls, mean latency, cold starts, bytes fetched and bad choices: calls placed on a free node
-although another free node had a warm sandbox and all inputs. The last column shows where the first policy is
-worse than the best of the others.`,
+The table shows calls, mean latency, cold starts, prewarms, bytes fetched and bad choices: calls placed on a
+free node although another free node had a warm sandbox and all inputs. The last column shows where the first
+policy is worse than the best of the others.`,
 		Example: "  rubato bench basics\n  rubato bench basics --live 0 --simulated 50\n" +
 			"  rubato bench basics --only one-caller,burst --policies rubato,hiku -o json",
 		Args: cobra.NoArgs,

@@ -15,7 +15,7 @@ import (
 
 // simulate makes the same calls in the simulator with several seeds, and adds the results to sums.
 func (o *LiveOptions) simulate(ctx context.Context, policy string, bed *bench.Testbed, laws map[string]*fnLaw,
-	h hostLaw, arr []bench.Arrival, callsPerS float64, sums []sim.Stats) error {
+	h hostLaw, arr []bench.Arrival, callsPerS float64, runs *liveRuns, sums []sim.Stats) error {
 	opts := cluster.DefaultOptions("", o.Log)
 	o.cluster(bed, policy, simLiveNodes, simLiveSlots)(&opts)
 	zone := sim.Zone{Core: opts.Zone.Zone.Sched}
@@ -60,17 +60,28 @@ func (o *LiveOptions) simulate(ctx context.Context, policy string, bed *bench.Te
 		if err != nil {
 			return err
 		}
-		w.Run(o.Warmup + o.Measure)
-		if w.Drain(ctx, time.Hour) != nil {
-			return context.Cause(ctx)
-		}
-		if v := w.Violation(); v != "" {
-			return fmt.Errorf("simulated: a broken invariant: %s", v)
+		if err := o.runWorld(ctx, w, runs); err != nil {
+			return err
 		}
 		for i, s := range w.FunctionStats() {
 			sums[i].Add(&s)
 		}
 	}
+	return nil
+}
+
+// runWorld simulates until all calls have a result, and adds the prewarms to runs.
+func (o *LiveOptions) runWorld(ctx context.Context, w *sim.World, runs *liveRuns) error {
+	w.Run(o.Warmup)
+	early := w.Prewarms()
+	w.Run(o.Warmup + o.Measure)
+	if w.Drain(ctx, time.Hour) != nil {
+		return context.Cause(ctx)
+	}
+	if v := w.Violation(); v != "" {
+		return fmt.Errorf("simulated: a broken invariant: %s", v)
+	}
+	runs.simPrewarms += int(w.Prewarms() - early)
 	return nil
 }
 
@@ -84,6 +95,8 @@ func (o *LiveOptions) compare(r *bench.Report, policy string, loads []*bench.Loa
 	all := sim.Total(modelled)
 	a := bench.Summarise(live.calls, "all", zoneMs)
 	b := o.compareRow(r, policy+".", &a, &all)
+	r.Add(policy+".prewarms.live", float64(live.prewarms)/float64(o.Repeats), "")
+	r.Add(policy+".prewarms.sim", float64(live.simPrewarms)/float64(o.SimSeeds*o.Repeats), "")
 	outside := bench.Summarise(live.calls, "all", func(c *bench.Call) float64 { return c.E2EMs - zoneMs(c) })
 	r.Add(policy+".live.door_ms", outside.MeanMs, "ms before and after the zone, not compared")
 	r.Add(policy+".live.failed", float64(live.failed)/float64(o.Repeats), "calls without a result, not compared")

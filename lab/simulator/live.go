@@ -1,12 +1,16 @@
 package simulator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/bench"
@@ -114,8 +118,10 @@ func Live(ctx context.Context, o LiveOptions) (*bench.Report, error) {
 		o.Seed = seed + uint64(k)<<32 // no other seed's arrivals
 		arr[k] = o.arrivals(loads)
 		for i, p := range o.Policies {
-			if err := o.live(ctx, bed, p, arr[k], &runs[i], func(done int) {
-				progress(4*float64(done)/float64(max(len(arr[k]), 1)), p+" live")
+			if err := bed.Run(ctx, o.cluster(bed, p, simLiveNodes, simLiveSlots), func(c *bench.Client) error {
+				return o.measure(ctx, bed, c, p, arr[k], &runs[i], func(done int) {
+					progress(4*float64(done)/float64(max(len(arr[k]), 1)), p+" live")
+				})
 			}); err != nil {
 				return nil, fmt.Errorf("sim-vs-live: %s: %w", p, err)
 			}
@@ -128,9 +134,7 @@ func Live(ctx context.Context, o LiveOptions) (*bench.Report, error) {
 	if host, err = m.fit(); err != nil {
 		return nil, fmt.Errorf("sim-vs-live: %w", err)
 	}
-	r := &bench.Report{Bench: "sim-vs-live", Env: bench.Environment()}
-	r.Env["seed"], r.Env["warmup_s"], r.Env["measured_s"], r.Env["repeats"] = seed, o.Warmup.Seconds(),
-		o.Measure.Seconds(), o.Repeats
+	r := o.newReport(seed)
 	r.Add("host.busy_before", host.busy, "of all cores")
 	r.Add("host.cores", host.cores, "cores that many calls get, in what one alone gets")
 	r.Add("host.drift", m.drift(), "by how much the same call, alone, took longer at one time than at another")
@@ -154,7 +158,7 @@ func Live(ctx context.Context, o LiveOptions) (*bench.Report, error) {
 		modelled := make([]sim.Stats, len(loads))
 		for k := range arr {
 			o.Seed = seed + uint64(k)<<32
-			if err := o.simulate(ctx, p, bed, m.laws, host, arr[k], calls, modelled); err != nil {
+			if err := o.simulate(ctx, p, bed, m.laws, host, arr[k], calls, &runs[i], modelled); err != nil {
 				return nil, fmt.Errorf("sim-vs-live: %s: %w", p, err)
 			}
 		}
@@ -163,6 +167,13 @@ func Live(ctx context.Context, o LiveOptions) (*bench.Report, error) {
 	}
 	r.Add("took_s", time.Since(began).Seconds(), "s")
 	return r, nil
+}
+
+func (o *LiveOptions) newReport(seed uint64) *bench.Report {
+	r := &bench.Report{Bench: "sim-vs-live", Env: bench.Environment()}
+	r.Env["seed"], r.Env["warmup_s"], r.Env["measured_s"], r.Env["repeats"] = seed, o.Warmup.Seconds(),
+		o.Measure.Seconds(), o.Repeats
+	return r
 }
 
 // cluster returns the configuration of a cluster like that of `rubato up --zones 1`.
@@ -176,28 +187,46 @@ func (o *LiveOptions) cluster(bed *bench.Testbed, policy string, nodes, slots in
 
 // liveRuns has the outcomes of all live runs of a policy, without their warm-ups.
 type liveRuns struct {
-	calls  []bench.Call // that succeeded
-	failed int
+	calls   []bench.Call // that succeeded
+	failed  int
+	failure string // the status and body of one of them
+	// prewarms are those of the live runs, and simPrewarms those of their simulations.
+	prewarms, simPrewarms int
 	// By run: the mean time of a call, the share of all cores that was busy, and the share that others than this process
 	// and its functions kept busy.
 	means, host, others []float64
 }
 
-// live replays the arrivals on a new cluster, and adds the outcomes to runs.
-func (o *LiveOptions) live(ctx context.Context, bed *bench.Testbed, policy string, arr []bench.Arrival, runs *liveRuns,
-	progress func(done int)) error {
-	return bed.Run(ctx, o.cluster(bed, policy, simLiveNodes, simLiveSlots), func(c *bench.Client) error {
-		before := familySeconds()
-		calls, cpu, err := bed.Measure(ctx, c, policy, arr, progress)
-		others := bench.HostCPU{Busy: max(cpu.Busy-(familySeconds()-before), 0), Total: cpu.Total}
-		runs.host, runs.others = append(runs.host, cpu.Share()), append(runs.others, others.Share())
-		calls = slices.DeleteFunc(calls, func(c bench.Call) bool { return c.Arrival.At < o.Warmup })
-		counted := len(calls)
-		calls = slices.DeleteFunc(calls, func(c bench.Call) bool { return !c.OK })
-		runs.calls, runs.failed = append(runs.calls, calls...), runs.failed+counted-len(calls)
-		runs.means = append(runs.means, bench.Summarise(calls, "all", zoneMs).MeanMs)
+// measure replays the arrivals on a new cluster, and adds the outcomes to runs.
+func (o *LiveOptions) measure(ctx context.Context, bed *bench.Testbed, c *bench.Client, policy string,
+	arr []bench.Arrival, runs *liveRuns, progress func(done int)) error {
+	var early int // prewarms of the warm-up
+	var warmUp errgroup.Group
+	warmUp.Go(func() (err error) {
+		if err = bench.Pause(ctx, o.Warmup); err == nil {
+			early, err = c.Prewarms(ctx, bed.Loads[0].Tenant)
+		}
 		return err
 	})
+	before := familySeconds()
+	calls, cpu, err := bed.Measure(ctx, c, policy, arr, progress)
+	if err := cmp.Or(err, warmUp.Wait()); err != nil {
+		return err
+	}
+	others := bench.HostCPU{Busy: max(cpu.Busy-(familySeconds()-before), 0), Total: cpu.Total}
+	runs.host, runs.others = append(runs.host, cpu.Share()), append(runs.others, others.Share())
+	calls = slices.DeleteFunc(calls, func(c bench.Call) bool { return c.Arrival.At < o.Warmup })
+	counted := len(calls)
+	failed := func(c bench.Call) bool { return !c.OK }
+	if i := slices.IndexFunc(calls, failed); i >= 0 {
+		runs.failure = strings.Join(strings.Fields(fmt.Sprint(calls[i].Status, " ", calls[i].Body)), " ")
+	}
+	calls = slices.DeleteFunc(calls, failed)
+	runs.calls, runs.failed = append(runs.calls, calls...), runs.failed+counted-len(calls)
+	runs.means = append(runs.means, bench.Summarise(calls, "all", zoneMs).MeanMs)
+	prewarms, err := c.Prewarms(ctx, bed.Loads[0].Tenant)
+	runs.prewarms += prewarms - early
+	return err
 }
 
 func (l *liveRuns) report(r *bench.Report, policy string, busyBefore float64) {
@@ -206,6 +235,9 @@ func (l *liveRuns) report(r *bench.Report, policy string, busyBefore float64) {
 	if most := max(slices.Max(l.others), busyBefore); most > quietHost {
 		r.Note("%s: other programs kept %.0f %% of the host busy, so the gaps say little: measure again on a quiet host",
 			policy, 100*most)
+	}
+	if l.failed > 0 {
+		r.Note("%s: %d live calls failed, for example with %s", policy, l.failed, l.failure)
 	}
 	r.Add(policy+".live.mean_lowest", slices.Min(l.means), "ms, of the repeats")
 	r.Add(policy+".live.mean_highest", slices.Max(l.means), "ms, of the repeats")
