@@ -118,8 +118,12 @@ func TestLeaderHearsThatItWasReplaced(t *testing.T) {
 			w.epoch = higher
 		},
 		"refusal of a node": func(b *bed, w *worker, higher api.Epoch) {
+			// The caller may learn of the failover before it learns of the rejection. Only a keyed call is retried then.
+			w.mu.Lock()
+			delete(w.running, "i2")
+			w.mu.Unlock()
 			b.send(b.bus, wire.SubjectDone("z"), &wire.Completion{
-				Epoch: higher, Node: "n1", Boot: 1, ID: "i1", Outcome: api.OutcomeRefused, Code: api.CodeFenced,
+				Epoch: higher, Node: "n1", Boot: 1, ID: "i2", Outcome: api.OutcomeRefused, Code: api.CodeFenced,
 			})
 		},
 		"samples of another leader": func(b *bed, _ *worker, higher api.Epoch) {
