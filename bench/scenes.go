@@ -21,9 +21,9 @@ const control = "control"
 
 func demoScenes() []scene {
 	return []scene{{
-		name: "imports", about: "6 functions with 1.5 s of imports, and little memory to spare",
+		name: "imports", about: "6 functions with 1.5 s of imports; not all fit on each node",
 		traffic: traffic{perS: 3, routes: []trafficRoute{{"/", 1, 100}}, spread: .4},
-		app:     standin.Config{StartMs: 1500, HoldMB: 16}, functions: 6, memoryMB: 44, nodes: 3, nodeMemoryMB: 88,
+		app:     standin.Config{StartMs: 1500, HoldMB: 16}, functions: 6, memoryMB: 44, nodes: 3, nodeMemoryMB: 132,
 	}, {
 		name: "routes", about: "health checks of 3 ms queue behind reports of 400 ms, at load 0.8",
 		traffic:   traffic{perS: 23, routes: []trafficRoute{{"/health", 3, 3}, {"/report", 1, 400}}, spread: .1},
