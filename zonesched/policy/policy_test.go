@@ -381,6 +381,30 @@ func TestSecondStarts(t *testing.T) {
 	}
 }
 
+func TestACallQueuesForAStartAfterDelayMax(t *testing.T) {
+	p := &Rubato{cfg: DefaultConfig()}
+	cold, starting := timed(0, 0, 5000, none), timed(1, 2000, 10, warm)
+	starting.Starting = true
+	for name, c := range map[string]struct {
+		waitedMs   float64
+		free, busy Candidate
+		want       Verb
+	}{
+		"before delay_max":       {1000, cold, starting, Delay},
+		"after delay_max":        {3000, cold, starting, Queue},
+		"the start may hang":     {8000, cold, starting, Run},
+		"the sandbox is up":      {3000, cold, timed(1, 2000, 10, warm), Run},
+		"a slow sandbox is free": {3000, timed(0, 0, 5000, warm), starting, Run},
+	} {
+		call := unbound()
+		call.WaitedMs = c.waitedMs
+		ch := p.Decide(&call, []Candidate{c.free, c.busy}, rng())
+		if ch.Verb != c.want || ch.Verb != Run && c.waitedMs+ch.WakeMs > 8000 {
+			t.Errorf("%s: verb %d, timer in %v ms; want verb %d", name, ch.Verb, ch.WakeMs, c.want)
+		}
+	}
+}
+
 func TestEqualCostsGoToTheNearerNode(t *testing.T) {
 	p := &Rubato{cfg: DefaultConfig()}
 	for range 20 {
@@ -551,7 +575,7 @@ func TestRubatoProperties(t *testing.T) {
 				t.Fatalf("has waited %v and wakes in %v", c.WaitedMs, ch.WakeMs)
 			}
 		case Queue:
-			if free {
+			if free && (!cs[ch.Take].Starting || cs[ch.Now].Sandbox == warm || c.WaitedMs < 2000) {
 				t.Fatal("queues although a slot is free")
 			}
 		}

@@ -128,6 +128,9 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		run.ThresholdMs = thresholdBaseMs - secondStartGainMs(n)
 	}
 	delayMaxMs := p.cfg.MaxDelayMs(c)
+	// A call that has waited that long for a start would only begin a later one. It queues instead, until it is old:
+	// the start may hang.
+	queues := c.WaitedMs >= delayMaxMs && c.WaitedMs < Ms(p.cfg.Old()) && b.Starting && n.Sandbox != api.SandboxWarm
 	switch {
 	case c.DelayOff:
 		run.Clause = ClauseDelayOff
@@ -135,7 +138,7 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 	case p.costs[now]-p.costs[best] <= run.ThresholdMs:
 		run.Clause = ClauseGainTooSmall
 		return run
-	case c.WaitedMs >= delayMaxMs:
+	case c.WaitedMs >= delayMaxMs && !queues:
 		run.Clause = ClauseDelayMax
 		return run
 	}
@@ -149,12 +152,16 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		run.Clause = ClauseDelayOff
 		return run
 	}
+	verb := Delay
+	if queues {
+		verb, clause, delayMaxMs = Queue, ClauseStartUnderWay, Ms(p.cfg.Old())
+	}
 	wake := math.Min(delayMaxMs-c.WaitedMs, wakeFactor*b.StartMs)
 	if latest > 0 {
 		wake = math.Min(wake, latest)
 	}
 	return Choice{
-		Verb: Delay, Clause: clause, Take: best, Now: now, WakeMs: math.Max(wake, MinWakeMs),
+		Verb: verb, Clause: clause, Take: best, Now: now, WakeMs: math.Max(wake, MinWakeMs),
 		ThresholdMs: run.ThresholdMs,
 	}
 }
