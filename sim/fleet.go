@@ -57,6 +57,8 @@ type node struct {
 	rates [kernels]float64 // rates of cpu since cpu.last
 	takes float64          // number of the host's cores that its computations could use
 
+	pressure pressure
+
 	faults *rand.Rand // nil: it never crashes
 }
 
@@ -294,7 +296,9 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		}
 		f.net.toZone(n, evComplete, a.Completion)
 	case nodeagent.ActReport:
-		f.net.toZone(n, evReport, n.core.Heartbeat(f.loop.clock()))
+		hb := n.core.Heartbeat(f.loop.clock())
+		hb.CPUPressure = n.pressure.percent(f.loop.now)
+		f.net.toZone(n, evReport, hb)
 	}
 }
 

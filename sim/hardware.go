@@ -122,7 +122,7 @@ func (h *hardware) planCPU(n *node) {
 		if share != h.hostShare {
 			h.hostShare = share
 			for i := range h.nodes {
-				if m := &h.nodes[i]; m != n && len(m.cpu.jobs) > 0 {
+				if m := &h.nodes[i]; m != n {
 					h.passCPU(m)
 					h.rateCPU(m)
 				}
@@ -148,6 +148,7 @@ func (h *hardware) rateCPU(n *node) {
 			share *= c / w
 		}
 	}
+	n.pressure.set(h.loop.now, share < 1)
 	share *= n.drift(h.loop.now)
 	for k := range n.rates {
 		n.rates[k] = n.speed[k] * share
@@ -158,6 +159,28 @@ func (h *hardware) rateCPU(n *node) {
 		n.rates[KernelIO] *= disk
 	}
 	h.plan(n, &n.cpu, &n.rates, evCPU)
+}
+
+// pressure measures the share of the time in which a node's computations are short of cores.
+type pressure struct {
+	stalls             bool  // since changed
+	changed, from, sum int64 // sum is the stalled time between from and changed
+	last               uint8
+}
+
+func (p *pressure) set(now int64, stalls bool) {
+	if p.stalls {
+		p.sum += now - p.changed
+	}
+	p.stalls, p.changed = stalls, now
+}
+
+// percent returns wire.Heartbeat.CPUPressure. Like a real node, it measures at least 100 ms.
+func (p *pressure) percent(now int64) uint8 {
+	if p.set(now, p.stalls); ms(now-p.from) >= 100 {
+		p.last, p.from, p.sum = uint8(100*p.sum/(now-p.from)), now, 0
+	}
+	return p.last
 }
 
 // drift returns the factor of the node's speed at this time.

@@ -371,6 +371,19 @@ func TestNodesOfOneHostShareItsCores(t *testing.T) {
 	}
 }
 
+func TestPressureIsTheShareOfStalledTime(t *testing.T) {
+	var p pressure
+	p.set(ns(100), true)
+	p.set(ns(400), false)
+	if got := p.percent(ns(500)); got != 60 {
+		t.Errorf("%d %% after a stall of 300 in 500 ms", got)
+	}
+	p.set(ns(900), true)
+	if got := p.percent(ns(1000)); got != 20 {
+		t.Errorf("%d %% during a stall that began 100 ms ago", got)
+	}
+}
+
 func TestTheLinkIsShared(t *testing.T) {
 	mb := func(key string, n int64) *api.Invocation {
 		return &api.Invocation{Inputs: []api.Object{{Key: "t/" + key, Bytes: n * 1e6}}}

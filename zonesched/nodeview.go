@@ -27,7 +27,8 @@ type NodeView struct {
 	ByUse       bool                 `json:"by_use"`      // memory and slots count by use; otherwise as declared
 	MemMB       int                  `json:"mem_mb"`
 	MemUsedMB   int                  `json:"mem_used_mb"`
-	PromisedMB  int                  `json:"promised_mb"` // memory that the functions of running calls declare
+	PromisedMB  int                  `json:"promised_mb"`            // memory that the functions of running calls declare
+	CPUPressure float64              `json:"cpu_pressure,omitempty"` // share of the time that tasks wait for a core
 	LinkMbps    float64              `json:"link_mbps"`
 	Class       string               `json:"class,omitempty"`
 	PricePerH   float64              `json:"price_per_hour,omitempty"`
@@ -149,7 +150,7 @@ func (z *Zone) nodeView(now time.Time, n *node) NodeView {
 		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.busyMB,
 		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
 		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), Checkup: n.contact.checkup, Server: n.spec.server,
-		S3Stores: n.s3Stores,
+		S3Stores: n.s3Stores, CPUPressure: n.spec.pressure,
 	}
 	if times, since := n.slower(); times > 0 && n.health.live && n.spec.server == nil { // servers are unequal by nature
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))

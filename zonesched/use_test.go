@@ -135,3 +135,33 @@ func BenchmarkDenseNodes(b *testing.B) {
 		})
 	}
 }
+
+func TestSaturatedCoresStopPrewarmsOfComputingFunctions(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		pressure uint8
+		share    int
+		prewarms bool
+	}{
+		{"computing, idle host", 20, 500, true},
+		{"computing, saturated host", 90, 500, false},
+		{"waiting, saturated host", 90, 10, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			b := newBed(t, nil)
+			b.z.fleet.fns["t/f"].coldMs.add(20)
+			hb := b.report("n1", 16, 1)
+			hb.CPUPressure, hb.ByUse, hb.MemMB = c.pressure, true, 4000
+			hb.Sandboxes = []wire.SandboxReport{hb.Sandboxes[0]}
+			hb.Sandboxes[0].Share = c.share
+			b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+			for i := range 6 {
+				b.invoke(fmt.Sprint("i", i), "f")
+				b.after(time.Millisecond)
+			}
+			if got := b.z.counters.Prewarmed; got > 0 != c.prewarms {
+				t.Errorf("%d prewarms", got)
+			}
+		})
+	}
+}

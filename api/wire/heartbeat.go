@@ -40,6 +40,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.float(&to.LinkMbps)
 		case "c":
 			whole(r, &to.Class)
+		case "cpu":
+			whole(r, &to.CPUPressure)
 		case "cn":
 			r.text(&to.ClassName)
 		case "ph":

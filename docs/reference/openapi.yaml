@@ -2669,6 +2669,7 @@ components:
         offered: {type: integer, description: Same as `slots`.}
         running: {type: integer}
         slots_taken: {type: number}
+        cpu_pressure: {type: number, description: Share of the time in which tasks of its host wait for a core.}
         by_use: {type: boolean, description: Usage-based accounting is on.}
         mem_mb: {type: integer}
         mem_used_mb: {type: integer}

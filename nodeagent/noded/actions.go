@@ -105,6 +105,7 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 		hb.Deny = d.serverAddresses(hb.Server.URL)
 	} else {
 		hb.Labels.Runs = capabilities(d.deps.Runtimes) // an interpreter can be found late
+		hb.CPUPressure = d.pressure.percent(time.Now())
 	}
 	if d.deps.Checkup != nil {
 		hb.Checkup = d.deps.Checkup()

@@ -100,12 +100,13 @@ type Daemon struct {
 	busy    atomic.Int64 // see Busy
 
 	// Owned by the loop.
-	core   *nodeagent.Node
-	acts   []nodeagent.Action
-	timers map[string]*time.Timer // deadlines, by the call's ID
-	deny   denyList
-	server *api.ModelServer // the state of Deps.Server that the core has
-	failed error            // why the daemon stopped by itself
+	core     *nodeagent.Node
+	acts     []nodeagent.Action
+	timers   map[string]*time.Timer // deadlines, by the call's ID
+	deny     denyList
+	pressure pressureMeter
+	server   *api.ModelServer // the state of Deps.Server that the core has
+	failed   error            // why the daemon stopped by itself
 }
 
 // New prepares a daemon: its directories, the epoch from disk, and the core. Run starts it.
@@ -137,6 +138,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		cfg: cfg, deps: deps, log: log, conn: messaging.NewConn(ctx, deps.Bus, log), cancel: cancel, files: files,
 		loop: loop{ctx: ctx, mail: make(chan nodeagent.Event, mailboxSize), funcs: make(chan func())},
 		core: core, timers: map[string]*time.Timer{}, stores: &stores{all: deps.S3Stores},
+		pressure: pressureMeter{files: pressureFiles},
 	}
 	d.boxes = &sandboxes{
 		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogbook(), log: log,

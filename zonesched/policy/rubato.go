@@ -107,7 +107,7 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 		// A start is expensive while most slots are busy, which is when calls wait. Their waits may pay for it later,
 		// when more slots are free.
 		ch.Cold, _ = p.cheapest(cands, rng, func(k *Candidate) bool {
-			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && prewarmPays(c, k, free)
+			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && !k.CPUBound && prewarmPays(c, k, free)
 		})
 		ch.Prewarm = ch.Cold >= 0
 	}
