@@ -72,7 +72,8 @@ var disasters = []Disaster{
 		naive: broken("ignores the cost of evictions",
 			func(p policy.Policy) policy.Policy { return naive.PushOut{Policy: p} }),
 		Failed: func(f *Faced) bool { return f.Naive.MeanMs > 1.5*f.Ours.MeanMs && f.Naive.Cold > 2*f.Ours.Cold },
-		Held:   func(f *Faced) bool { return f.Ours.Cold < 1./12 && f.Ours.HeldMs < 2010 && f.Ours.LongestMs < 3000 },
+		// The longest wait is delay_max, and then a start of about 1.5 s that another call has begun.
+		Held: func(f *Faced) bool { return f.Ours.Cold < 1./12 && f.Ours.HeldMs < 2010 && f.Ours.LongestMs < 4000 },
 	},
 	{
 		// The timer restarts with each hit, so it never ends where hits are frequent, and one node gets all calls.
