@@ -68,7 +68,7 @@ var layers = []place{
 	{"zonesched/activity", layerCores},
 	{"zonesched/breaker", layerCores}, {"zonesched/hour", layerCores}, {"zonesched/record", layerCores},
 	{"zonesched/takeover", layerCores}, {"zonesched/callers", layerCores}, {"zonesched/courier", layerCores},
-	{"zonesched/term", layerCores}, {"zonesched/schedule", layerCores},
+	{"zonesched/term", layerCores}, {"zonesched/schedule", layerCores}, {"zonesched/reuse", layerCores},
 	{"zonesched/followup", layerCores},
 	{"coordinator", layerCores}, {"coordinator/catalog", layerCores}, {"nodeagent", layerCores},
 	{"messaging", layerCores}, {"membership", layerCores}, {"sandbox", layerCores}, {"objectstore", layerCores},
@@ -152,7 +152,7 @@ var never = [][3]string{
 var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker", "zonesched/hour",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/courier",
-	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule",
+	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
 	"zonesched/followup", "zonesched/activity",
 }
 
