@@ -10,7 +10,8 @@ import (
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4, and PathPrefix version 5.
+// AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4, and PathPrefix and
+// NoPrewarm version 5.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -47,6 +48,8 @@ type Extras struct {
 	// PathPrefix makes /function/NAME a part of the path that a WSGI or ASGI application sees, so that its links work
 	// there. An access check that compares that path with "/admin" then lets /function/NAME/admin pass.
 	PathPrefix bool `msgpack:"pfx,omitempty" json:"path_prefix,omitempty"`
+	// NoPrewarm keeps zones from starting the function's sandboxes ahead of predicted and scheduled calls.
+	NoPrewarm bool `msgpack:"npw,omitempty" json:"no_prewarm,omitempty"`
 	// Named lists settings that the owner has chosen, although "rubato deploy" can detect them, like "command". That
 	// command keeps them in the next version, and detects the others again. Nothing else reads the list.
 	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`

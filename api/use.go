@@ -9,6 +9,8 @@ type FunctionUse struct {
 	Share  int `json:"core_permille"` // of a core that a call uses, in thousandths
 	// S3 sums the reads through the caching proxy.
 	S3 S3Use `json:"s3,omitzero"`
+	// Starts covers all versions.
+	Starts Starts `json:"starts,omitzero"`
 	// AdvisedMB is the Advice for the declared memory. Only a gateway's answer has it.
 	AdvisedMB int `json:"advised_mb,omitempty"`
 	// Silent are zones that have not answered. Calls there may have used more.
@@ -19,8 +21,34 @@ type FunctionUse struct {
 func (u *FunctionUse) Add(o *FunctionUse) {
 	u.Calls += o.Calls
 	u.S3.Add(o.S3)
+	u.Starts.add(&o.Starts)
 	u.HeldMB, u.PeakMB, u.Share = max(u.HeldMB, o.HeldMB), max(u.PeakMB, o.PeakMB), max(u.Share, o.Share)
 	u.Silent = append(u.Silent, o.Silent...)
+}
+
+// Starts says why calls of a function were cold, and what its zones expect of it.
+type Starts struct {
+	// Cold starts by cause: the version had no sandbox yet; all were busy; idle ones were on full or worse nodes; the last
+	// one was evicted for another function; a node had closed it, or was lost.
+	First     uint64 `json:"first"`
+	Busy      uint64 `json:"busy"`
+	Elsewhere uint64 `json:"elsewhere"`
+	Evicted   uint64 `json:"evicted"`
+	Closed    uint64 `json:"closed"`
+	// Avoided counts the calls whose sandbox was started ahead of them.
+	Avoided uint64 `json:"avoided"`
+	// NextChance is the predicted probability of a call in the next minute, in the zone where it is highest.
+	NextChance float64 `json:"next_chance"`
+	// Paused: a zone starts no sandboxes ahead of calls for now, since the last ones were not used.
+	Paused bool `json:"paused,omitempty"`
+}
+
+func (s *Starts) add(o *Starts) {
+	*s = Starts{
+		First: s.First + o.First, Busy: s.Busy + o.Busy, Elsewhere: s.Elsewhere + o.Elsewhere,
+		Evicted: s.Evicted + o.Evicted, Closed: s.Closed + o.Closed, Avoided: s.Avoided + o.Avoided,
+		NextChance: max(s.NextChance, o.NextChance), Paused: s.Paused || o.Paused,
+	}
 }
 
 const (

@@ -135,6 +135,9 @@ func (m metrics) calls(f *zoned.Stats) {
 	m.counter("rubato_zone_hedged_total", "Slow idempotent calls that were also sent to a second node.", f.Hedged)
 	m.counter("rubato_zone_hedge_wins_total", "Hedged calls that the second node answered first.", f.HedgeWins)
 	m.counter("rubato_zone_prewarmed_total", "Sandboxes started without a call.", f.Prewarmed)
+	m.counter("rubato_zone_prewarmed_ahead_total", "Sandboxes started ahead of a predicted or scheduled call.",
+		f.PrewarmedAhead)
+	m.counter("rubato_zone_prewarmed_ahead_used_total", "Those of them that a call used.", f.PrewarmsUsed)
 	m.counter("rubato_zone_nodes_lost_total", "Nodes that stopped sending heartbeats.", f.NodesLost)
 	m.counter("rubato_zone_nodes_ignored_total", "Heartbeats ignored because the zone has too many nodes.",
 		f.NodesIgnored)

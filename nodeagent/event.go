@@ -50,7 +50,7 @@ const (
 	EvDrain
 	// EvService: an operator takes the node out of service (Out), or back into it. It goes on running.
 	EvService
-	// EvTick: comes about twice a second, to send reports and repeat completions.
+	// EvTick: comes about twice a second, to send reports and repeat completions. ShortMB.
 	EvTick
 	// EvStreamIdle: a stream mostly waits. ID, FirstByte, Took.
 	EvStreamIdle
@@ -119,6 +119,8 @@ type Event struct {
 	// HeldMB is the memory that a sandbox holds, PeakMB the most that it has held. Share is the part of a core that its
 	// calls use, in thousandths; 0 if it is not known.
 	HeldMB, PeakMB, Share int
+	// ShortMB is how much memory the host lacks, with all that runs on it.
+	ShortMB int
 }
 
 // fault returns how calls end that needed what failed. If no outcome is set, the node is the cause.

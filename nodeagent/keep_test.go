@@ -9,38 +9,57 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// idleAfter runs one call of f and says whether its sandbox is gone after it has been idle for d.
-func idleAfter(t *testing.T, keepMs int64, d time.Duration) bool {
-	t.Helper()
-	b := newBed(t, func(c *Config) { c.KeepAlive = time.Minute })
-	b.run("i1", "f", func(m *wire.Run) { m.KeepMs = keepMs })
+// idleAfter runs one call of f, and reports whether its sandbox is gone at a tick after it has been idle for d.
+func (b *bed) idleAfter(d time.Duration, shortMB, minWarm int) bool {
+	b.t.Helper()
+	b.run("i1", "f", func(m *wire.Run) { m.Fn.MinWarm = minWarm })
 	b.finish("i1", b.up("f"))
 	b.now = b.now.Add(d)
-	b.step(Event{Kind: EvTick})
+	b.step(Event{Kind: EvTick, ShortMB: shortMB})
 	gone := b.find(ActClose) != nil
 	hb := b.n.Heartbeat(b.now)
-	if s := hb.Sandboxes[0]; (s.Idle == 0) != gone || (hb.MemUsedMB == 0) != gone || s.State != api.SandboxPrepared {
-		t.Fatalf("closed: %v, reported %+v, %d MB", gone, s, hb.MemUsedMB)
+	if s := hb.Sandboxes[0]; (s.Idle == 0) != gone || (hb.MemUsedMB == 0) != gone || s.State != api.SandboxPrepared ||
+		hb.LowMemory != (shortMB > 0) {
+		b.t.Fatalf("closed: %v, reported %+v", gone, hb)
 	}
 	return gone
 }
 
-func TestIdleSandboxesExpire(t *testing.T) {
-	for _, c := range []struct {
-		keepMs int64
-		after  time.Duration
-		gone   bool
+func TestIdleSandboxesStayUntilTheyExpireOrTheHostIsShort(t *testing.T) {
+	for name, c := range map[string]struct {
+		keepAlive, idle  time.Duration
+		shortMB, minWarm int
+		gone             bool
 	}{
-		{20_000, 19 * time.Second, false},
-		{20_000, 21 * time.Second, true},
-		{0, 59 * time.Second, false}, // a zone that says nothing
-		{0, 61 * time.Second, true},
-		{3_600_000, 61 * time.Second, true}, // the node's own bound
-		{1 << 62, 59 * time.Second, false},
+		"no keep_alive":          {idle: 1000 * time.Hour},
+		"within keep_alive":      {keepAlive: time.Minute, idle: 59 * time.Second},
+		"after keep_alive":       {keepAlive: time.Minute, idle: 61 * time.Second, gone: true},
+		"the host is short":      {idle: time.Minute, shortMB: 1, gone: true},
+		"... and it is in use":   {idle: time.Second, shortMB: 1},
+		"... and it is min_warm": {idle: time.Minute, shortMB: 1, minWarm: 1},
 	} {
-		if gone := idleAfter(t, c.keepMs, c.after); gone != c.gone {
-			t.Errorf("asked to be kept for %d ms, idle for %v: gone is %v", c.keepMs, c.after, gone)
+		b := newBed(t, func(cfg *Config) { cfg.KeepAlive = c.keepAlive })
+		if gone := b.idleAfter(c.idle, c.shortMB, c.minWarm); gone != c.gone {
+			t.Errorf("%s: gone is %v", name, gone)
 		}
+	}
+}
+
+func TestTheHostGetsBackNoMoreThanItLacks(t *testing.T) {
+	b := newBed(t, nil)
+	b.run("i1", "f")
+	older := b.up("f")
+	b.finish("i1", older)
+	b.now = b.now.Add(time.Minute)
+	b.run("i2", "g")
+	b.finish("i2", b.up("g"))
+	b.now = b.now.Add(time.Minute)
+	b.step(Event{Kind: EvTick, ShortMB: 1})
+	if closed := b.want(ActClose).Sandbox; closed != older || len(b.n.sbs) != 1 {
+		t.Errorf("closed sandbox %d, and kept %d", closed, len(b.n.sbs))
+	}
+	if b.n.Heartbeat(b.now.Add(lowMemoryHold)).LowMemory {
+		t.Error("memory is low for ever")
 	}
 }
 
@@ -70,9 +89,9 @@ func TestNodeReportsItsLabelsAndAge(t *testing.T) {
 		t.Error("a node without an age could be as old as any")
 	}
 	cfg := DefaultConfig()
-	cfg.Tags, cfg.KeepAlive = []string{"No Name"}, 0
+	cfg.Tags, cfg.KeepAlive = []string{"No Name"}, -1
 	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "tag") ||
 		!strings.Contains(err.Error(), "keep_alive") {
-		t.Errorf("a tag that is no name and no keep-alive: %v", err)
+		t.Errorf("a tag that is no name and a negative keep-alive: %v", err)
 	}
 }

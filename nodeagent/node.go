@@ -48,8 +48,8 @@ type Config struct {
 	Tags        []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
 	// Runs is what the node's runtimes can do, see api.Labels. noded sets it.
 	Runs []string `koanf:"-"`
-	// KeepAlive limits how long an idle sandbox is kept. The zone can ask for less with each call.
-	KeepAlive time.Duration `koanf:"keep_alive" doc:"maximum time an idle sandbox stays warm; the zone may shorten it"`
+	// KeepAlive limits how long an idle sandbox is kept. With 0, it stays until its memory is needed.
+	KeepAlive time.Duration `koanf:"keep_alive" doc:"idle time after which a sandbox expires; 0s: never (models: 1h)"`
 	// MaxIdleConnections limits the WebSockets and idle streams that take no slot. Further ones keep their slots.
 	MaxIdleConnections int `koanf:"max_idle_connections" doc:"maximum idle WebSockets and streams that hold no slot"`
 	// MaxUnacked limits the completions that are kept until the zone acknowledges them.
@@ -62,7 +62,7 @@ type Config struct {
 // DefaultConfig returns the values for a small node.
 func DefaultConfig() Config {
 	return Config{
-		Slots: 4, MemoryMB: 2048, CacheBytes: 1 << 30, Artifacts: 64, KeepAlive: time.Hour,
+		Slots: 4, MemoryMB: 2048, CacheBytes: 1 << 30, Artifacts: 64,
 		MaxIdleConnections: 8192, MaxUnacked: 4096, ResendAfter: 500 * time.Millisecond,
 	}
 }
@@ -82,7 +82,7 @@ func (c Config) Validate() error {
 		"price_per_hour %v: want 0-%v", c.PricePerHour, float64(api.MaxPrice))
 	v.Require(c.EnergyClass <= api.MaxEnergyClass, "energy_class %d: want 0-%d", c.EnergyClass, api.MaxEnergyClass)
 	v.Require(c.MaxIdleConnections >= 0, "max_idle_connections %d: want at least 0", c.MaxIdleConnections)
-	v.Require(c.KeepAlive > 0, "keep_alive %v: want more than 0", c.KeepAlive)
+	v.Require(c.KeepAlive >= 0, "keep_alive %v: want at least 0", c.KeepAlive)
 	v.Require(c.MaxUnacked >= max(c.Slots, 1024),
 		"max_unacked %d: want at least 1024, and at least as many as slots (%d): otherwise calls may run twice",
 		c.MaxUnacked, c.Slots)
@@ -98,6 +98,7 @@ func (c *Config) labels() api.Labels {
 
 // Node owns the slots and caches of one node.
 type Node struct {
+	lowUntil   time.Time // see giveBack
 	cfg        Config
 	boot       uint64
 	began, now time.Time // times of the first step and of this one
@@ -232,6 +233,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvTick:
 		n.failures.expire(now)
 		out = n.expire(now, out)
+		out = n.giveBack(now, ev.ShortMB, out)
 		out = n.resend(now, out)
 		out = n.report(out)
 	}
@@ -315,7 +317,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		Labels: n.labels, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
 		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.byUse, Joins: true, Stages: true,
-		HTTP: true, WantsHello: n.greeted != n.epoch || n.epoch.IsZero(), Server: n.server,
+		HTTP: true, WantsHello: n.greeted != n.epoch || n.epoch.IsZero(), Server: n.server, LowMemory: now.Before(n.lowUntil),
 	}
 	if n.server != nil && !n.leaderTakesModels {
 		hb.Draining = true

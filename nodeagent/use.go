@@ -3,6 +3,8 @@ package nodeagent
 import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"slices"
+	"time"
 )
 
 // A node counts its memory and slots in one of two ways:
@@ -102,6 +104,32 @@ func (n *Node) makeRoom(named []string, keep *sandboxState, needMB int, out []Ac
 			return out
 		}
 		out = n.dropSandbox(s, out)
+	}
+	return out
+}
+
+const (
+	// giveBackIdle is how long a sandbox must have been idle to be closed for the host: others would start again at once.
+	giveBackIdle = 10 * time.Second
+	// lowMemoryHold is how long the node reports low memory after the host was last short of it. Otherwise the zone would
+	// fill what was just given back.
+	lowMemoryHold = 5 * time.Minute
+)
+
+// giveBack closes idle sandboxes that hold shortMB, the longest idle first. Those of functions with MinWarm stay, since
+// the zone would replace them.
+func (n *Node) giveBack(now time.Time, shortMB int, out []Action) []Action {
+	if shortMB <= 0 || n.server != nil {
+		return out
+	}
+	n.lowUntil = now.Add(lowMemoryHold)
+	idle := slices.DeleteFunc(slices.Clone(n.sbs), func(s *sandboxState) bool {
+		return !s.idle() || s.wanted || now.Sub(s.idleAt) < giveBackIdle
+	})
+	slices.SortStableFunc(idle, func(a, b *sandboxState) int { return a.idleAt.Compare(b.idleAt) })
+	for ; shortMB > 0 && len(idle) > 0; idle = idle[1:] {
+		shortMB -= n.counts(idle[0])
+		out = n.dropSandbox(idle[0], out)
 	}
 	return out
 }

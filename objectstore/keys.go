@@ -125,5 +125,8 @@ func ZoneModelKey(zone string) string { return "z/" + zone + "/model" }
 // ZoneTablesKey is the key of the statistics that are stored beside a zone's model.
 func ZoneTablesKey(zone string) string { return "z/" + zone + "/tables" }
 
+// ZoneHistoriesKey is the key of the minutes in which a zone's functions were called.
+func ZoneHistoriesKey(zone string) string { return "z/" + zone + "/histories" }
+
 // ZoneSchedulesKey is the key of the last ticks and results of a zone's schedules.
 func ZoneSchedulesKey(zone string) string { return "z/" + zone + "/schedules" }

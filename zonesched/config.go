@@ -73,6 +73,8 @@ type Config struct {
 	// ForwardForSpeed lets calls that could start here go to a zone that runs them faster, and a few calls measure
 	// other zones (see faster.go). Without it, only calls that would wait or cannot run here are forwarded.
 	ForwardForSpeed bool `koanf:"forward_for_speed" doc:"forward calls to zones that run them faster"`
+	// PrewarmAhead starts sandboxes for calls that a forecast or a schedule predicts (see prewarmahead.go).
+	PrewarmAhead bool `koanf:"prewarm_ahead" doc:"start sandboxes ahead of predicted and scheduled calls"`
 	// Records is how many decisions are kept.
 	Records int `koanf:"records" doc:"number of recent decisions kept for rubato explain"`
 }
@@ -89,7 +91,7 @@ func DefaultConfig() Config {
 		WhenLate: LateRun, MaxCalls: 65536, NodeTimeout: 3 * time.Second, DispatchGrace: 2 * time.Second,
 		MaxAttempts: 3, RetryBudget: .1, HedgeBudget: .02, Scout: .1, Candidates: 32,
 		SlowStart: 10 * time.Second, GrantTTL: time.Second, ForwardRTT: 10 * time.Millisecond, Records: 4096,
-		ForwardForSpeed: true,
+		ForwardForSpeed: true, PrewarmAhead: true,
 	}
 }
 

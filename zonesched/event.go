@@ -66,12 +66,16 @@ const (
 	EvStage
 	// EvSecrets: secrets were set or deleted, or this scheduler's keys have changed. Secrets.
 	EvSecrets
+	// EvExpect: a schedule will make Call within schedule.Lead. Only its function and version count.
+	EvExpect
+	// EvHistories: an earlier leader has stored these Histories, see Zone.Histories.
+	EvHistories
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought", "stage", "secrets",
+	"brought", "stage", "secrets", "expect", "histories",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
@@ -98,6 +102,7 @@ type Event struct {
 	Deleted    []string
 	MaxRunning map[string]int
 	Secrets    []SecretState
+	Histories  []StoredHistory
 	Epoch      api.Epoch
 	Shares     []api.Share
 	Grant      *wire.Grant
@@ -114,7 +119,7 @@ func (e *Event) String() string {
 		name = eventNames[e.Kind]
 	}
 	switch e.Kind {
-	case EvArrive:
+	case EvArrive, EvExpect:
 		return fmt.Sprintf("%s %s %s", name, e.Call.ID, e.Call.FunctionID())
 	case EvCompletion:
 		return fmt.Sprintf("%s %s on %s: %v", name, e.Completion.ID, e.Completion.Node, e.Completion.Outcome)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // atMinWarm reports whether one more eviction, after gone others, would leave fewer sandboxes than the function asks for
@@ -44,9 +45,10 @@ const lossFor = 100 * time.Millisecond
 
 // lossOf computes lossMs for so many other sandboxes.
 func (h *holding) lossOf(now time.Time, others int) float64 {
-	rate := h.fn.rate(now)
-	lossMs := h.fn.restartMs()
-	if others > 0 {
+	rate, lossMs := h.fn.rate(now), h.fn.restartMs()
+	if others <= 0 {
+		rate = h.fn.coldRate(now)
+	} else {
 		m := float64(others)
 		if u := rate * h.fn.runMs.v / 1000 / m; u < 1 {
 			lossMs = math.Min(lossMs, h.fn.runMs.v*math.Pow(u, math.Sqrt(2*(m+1))-1)/(m*(1-u)))
@@ -151,7 +153,7 @@ func (fl *fleet) makeRoom(now time.Time, n *node, memMB int, own *holding) []str
 	}
 	names := make([]string, len(out))
 	for i, h := range out {
-		names[i] = h.key
+		names[i], h.gone = h.key, record.ColdEvicted
 		s := n.sandbox(h)
 		s.setIdle(s.idle - 1)
 		n.load.usedMB -= s.heldMB

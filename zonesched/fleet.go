@@ -130,6 +130,8 @@ type holding struct {
 	starting []*running
 	layers   layers
 	use      use
+	// gone is the cause of a cold start while there is no sandbox; empty before the first one.
+	gone string
 }
 
 // elsewhereLook is how many nodes onOtherNode looks at.

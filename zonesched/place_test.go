@@ -460,49 +460,6 @@ func TestProfilesAreBounded(t *testing.T) {
 	}
 }
 
-func TestKeepAlive(t *testing.T) {
-	for _, c := range []struct {
-		cold, gap float64 // ms; 0: not known
-		minWarm   int
-		want      time.Duration
-	}{
-		{0, 100, 0, 0},
-		{1000, 0, 0, 600 * time.Second},
-		{1000, 700_000, 0, 600 * time.Second}, // the next call comes later anyway
-		{1000, 200_000, 0, 800 * time.Second},
-		{1000, 10_000, 0, 600 * time.Second},
-		{1, 0, 0, 2 * time.Minute},
-		{1e6, 5e6, 0, time.Hour},
-		{1, 0, 1, time.Hour},
-	} {
-		f := &function{spec: &api.Function{MinWarm: c.minWarm}, h: &holding{}, coldMs: ewma{w: .2}, gapMs: ewma{w: .1}}
-		if c.cold > 0 {
-			f.coldMs.add(c.cold)
-		}
-		if c.gap > 0 {
-			f.gapMs.add(c.gap)
-		}
-		if got := time.Duration(f.keepMs()) * time.Millisecond; got != c.want {
-			t.Errorf("cold start %v ms, gap %v ms, min_warm %d: kept for %v, want %v", c.cold, c.gap, c.minWarm, got,
-				c.want)
-		}
-	}
-	b := newBed(t, nil)
-	b.node("a", 1, 0)
-	b.invoke("i1", "f")
-	if r := find(b.acts, ActRun, "i1").Run; r.KeepMs != 0 {
-		t.Errorf("nothing is known, but the node was told %d ms", r.KeepMs)
-	}
-	b.done("i1", "a", func(c *wire.Completion) { c.Start, c.InitMs = api.SandboxNone, 300 })
-	b.after(time.Minute)
-	b.node("a", 1, 1)
-	b.invoke("i2", "f")
-	if r := find(b.acts, ActRun, "i2").Run; r.KeepMs != 240_000 {
-		t.Errorf("a cold start takes 300 ms, a call comes each minute: told to keep for %d ms, want four gaps",
-			r.KeepMs)
-	}
-}
-
 func TestOperatorPrewarms(t *testing.T) {
 	b := newBed(t, nil)
 	b.node("a", 8, 0)

@@ -9,9 +9,10 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// prewarms are starts of sandboxes without a call. There are five reasons: a function always wants some warm
+// prewarms are starts of sandboxes without a call. There are six reasons: a function always wants some warm
 // sandboxes (fillMinWarm), an operator asks for some now (prewarmAsked), its keys need more room (growForKeys), the
-// policy finds that one more is worth it (prewarmFor), or a version is about to be deployed (stage).
+// policy finds that one more is worth it (prewarmFor), a call is expected (warmAhead), or a version is about to be
+// deployed (stage).
 type prewarms struct {
 	underWay map[string]prewarming
 	seq      uint64
@@ -124,12 +125,18 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 			best, boxes = n, has
 		}
 	}
+	z.fleet.sampleOpen(f, look)
+	return best
+}
+
+// sampleOpen calls look for the nodes with a free slot that f fits, or for warmLook random ones if there are more.
+func (fl *fleet) sampleOpen(f *function, look func(*node)) {
 	open, _ := f.openFor()
 	if open > warmLook {
 		for range warmLook {
-			look(z.fleet.drawOpen(f, open))
+			look(fl.drawOpen(f, open))
 		}
-		return best
+		return
 	}
 	for _, p := range f.on {
 		for i := range p.open {
@@ -138,7 +145,6 @@ func (z *Zone) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 			}
 		}
 	}
-	return best
 }
 
 // roomFor returns the sandboxes that n evicts for one more of f, and whether it can start then.

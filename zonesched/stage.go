@@ -160,7 +160,6 @@ func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 		run := out[len(out)-1].Run
 		// The deployment gives up first, and cancels the start.
 		run.Staged, run.TimeoutMs = true, (StageTimeout + stageLease).Milliseconds()
-		run.KeepMs = max(run.KeepMs, keepLeast.Milliseconds())
 	}
 	switch {
 	case starting > 0:

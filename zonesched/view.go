@@ -80,12 +80,12 @@ func (z *Zone) Used() (u Used) {
 }
 
 // FunctionUse returns what calls of the current version of "tenant/name" need.
-func (z *Zone) FunctionUse(id string) (u api.FunctionUse) {
+func (z *Zone) FunctionUse(now time.Time, id string) (u api.FunctionUse) {
 	if f := z.fleet.fns[id]; f != nil {
 		m, places := &f.h.use, f.spec.CallsPerSandbox()
 		u = api.FunctionUse{
 			Calls: m.calls, HeldMB: places * m.heldMB, PeakMB: places * m.mostMB, Share: int(math.Ceil(m.share.v)),
-			S3: m.s3,
+			S3: m.s3, Starts: f.startStats(now),
 		}
 	}
 	return u

@@ -113,10 +113,11 @@ func TestViewOfWhatCallsUse(t *testing.T) {
 	}
 	report(12, 20, measuredCalls) // a lower peak does not hide the highest one
 	want := api.FunctionUse{Calls: 1 + measuredCalls, HeldMB: 12, PeakMB: 30, Share: 50}
-	if u := b.z.FunctionUse("t/f"); !reflect.DeepEqual(u, want) {
+	u := b.z.FunctionUse(b.now, "t/f")
+	if u.Starts = (api.Starts{}); !reflect.DeepEqual(u, want) {
 		t.Errorf("calls of f use %+v, want %+v", u, want)
 	}
-	if u := b.z.FunctionUse("t/none"); u.PeakMB != 0 {
+	if u := b.z.FunctionUse(b.now, "t/none"); u.PeakMB != 0 {
 		t.Errorf("calls of an unknown function use %+v", u)
 	}
 	b.invoke("a", "f")

@@ -40,6 +40,7 @@ type Zone struct {
 	policies      policies  // which policy decides
 	peers         peers     // other zones
 	prewarms      prewarms  // sandboxes that start without a call
+	forecasts     forecasts // calls that are expected
 	term          term.Term // what it knows as the zone's leader
 	parked        []*call   // calls that wait for the nodes' reports after a failover, see park
 	felt          Felt
@@ -143,6 +144,10 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.setPolicy(ev)
 	case EvPrewarm:
 		out = z.prewarmAsked(now, ev.ID, ev.Count, out)
+	case EvExpect:
+		z.expect(now, ev.Call)
+	case EvHistories:
+		z.restoreHistories(ev.Histories)
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}
@@ -163,6 +168,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.term.Forget(now)
 	z.queue.clearNode(now)
 	out = z.fillMinWarm(now, out)
+	out = z.warmAhead(now, out)
 	out = z.expireStages(now, out)
 	return z.issueGrants(now, out)
 }
@@ -193,6 +199,8 @@ func (z *Zone) Epoch() api.Epoch { return z.term.Epoch() }
 // Counters counts what happened since New.
 type Counters struct {
 	Accepted, Answered, Refused, Delayed, Queued, ForwardedOut, ForwardedIn, Retries, NodesLost uint64
+	// PrewarmedAhead counts the part of Prewarmed that was for expected calls, and PrewarmsUsed those that a call used.
+	PrewarmedAhead, PrewarmsUsed uint64
 	// NodesIgnored counts reports of new nodes that were ignored, since the zone knows maxNodes already.
 	NodesIgnored uint64
 	// Prewarmed counts sandboxes that were started without a call. Hopeless counts calls that were refused since they

@@ -42,6 +42,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			whole(r, &to.Class)
 		case "cpu":
 			whole(r, &to.CPUPressure)
+		case "lm":
+			r.flag(&to.LowMemory)
 		case "cn":
 			r.text(&to.ClassName)
 		case "ph":

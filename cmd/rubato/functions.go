@@ -127,6 +127,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 	fl.BoolVar(&f.PathPrefix, "path-prefix", false,
 		"show a WSGI or ASGI application the prefix /function/NAME, so that its links work there; an access check that "+
 			`compares the request's whole path with "/admin" then lets /function/NAME/admin pass`)
+	fl.BoolVar(&f.NoPrewarm, "no-prewarm", false, "do not start sandboxes ahead of predicted or scheduled calls")
 	fl.BoolVar(&f.NoSketch, "no-sketch", false, "do not use request routes and arguments to predict run times")
 	fl.IntVar(
 		&f.MinWarm, "min-warm", 0,
@@ -234,6 +235,7 @@ var settings = map[string]func(to, named *client.Function){
 	"tag":           func(to, named *client.Function) { to.Tags = named.Tags },
 	"only-zone":     func(to, named *client.Function) { to.Sites = named.Sites },
 	"affinity-from": func(to, named *client.Function) { to.AffinityFrom = named.AffinityFrom },
+	"no-prewarm":    func(to, named *client.Function) { to.NoPrewarm = named.NoPrewarm },
 	"no-sketch":     func(to, named *client.Function) { to.NoSketch = named.NoSketch },
 	"path-prefix":   func(to, named *client.Function) { to.PathPrefix = named.PathPrefix },
 	"single-server": func(to, named *client.Function) { to.SingleServer = named.SingleServer },

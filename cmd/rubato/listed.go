@@ -158,10 +158,24 @@ func (g *globals) showFunction(
 			return err
 		}
 	}
+	printStarts(cmd.OutOrStdout(), use.Starts)
 	if use.PeakMB == 0 { // nothing was measured
 		return nil
 	}
 	return printUse(cmd.OutOrStdout(), fns[i].MemoryMB, &use)
+}
+
+// printStarts prints why calls of a function were cold, and whether another call is expected.
+func printStarts(w io.Writer, s api.Starts) {
+	if s == (api.Starts{}) {
+		return
+	}
+	fmt.Fprintf(w, "\nCold starts: %d first of a version, %d all busy, %d idle elsewhere, %d evicted, %d closed\n",
+		s.First, s.Busy, s.Elsewhere, s.Evicted, s.Closed)
+	fmt.Fprintf(w, "Avoided by prewarming: %d; chance of a call in the next minute: %.0f%%\n", s.Avoided, 100*s.NextChance)
+	if s.Paused {
+		fmt.Fprintln(w, "Prewarming is paused: its last sandboxes were not used")
+	}
 }
 
 // printS3 prints what a function has read from its store through the nodes' proxies.
@@ -205,6 +219,9 @@ func printScheduling(w io.Writer, f *client.Function) {
 	}
 	if len(f.Secrets) > 0 {
 		lines = append(lines, "Secrets: "+describeSecrets(f))
+	}
+	if f.NoPrewarm {
+		lines = append(lines, "Prewarming ahead of calls: off")
 	}
 	if f.NoSketch {
 		lines = append(lines, "Request sketches: off")

@@ -41,7 +41,7 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case e.PathPrefix:
+	case e.PathPrefix || e.NoPrewarm:
 		return 5
 	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "" ||
 		len(e.Secrets) > 0 || e.App != "" || e.SingleServer:
@@ -69,6 +69,7 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // another one, and a demanded isolation. Without HoldMemory and Isolated they run it as they run all functions.
 // Nearly every function has these, so deployments would wait for the schedulers' upgrade otherwise. Without
 // AffinityFrom and S3 a function is only slower, and they make no sketches. Without PathPrefix only its links differ.
+// Those that do not know NoPrewarm start nothing ahead of calls.
 func RunsFrom(f *api.Function) int {
 	if len(f.Sites) > 0 || f.IsModel() || len(f.Secrets) > 0 {
 		return pinsFrom
@@ -81,7 +82,7 @@ func RunsFrom(f *api.Function) int {
 	e := f.Extras
 	e.HoldMemory, e.HTTP, e.Description, e.Role, e.Tags, e.RuntimeName, e.ModifiedMs = false, nil, "", "", nil, "", 0
 	e.Kept, e.Isolated, e.Isolation, e.Network, e.AffinityFrom, e.NoSketch, e.Named = nil, false, "", "", "", false, nil
-	if e.S3, e.App, e.PathPrefix = "", "", false; e.Used() {
+	if e.S3, e.App, e.PathPrefix, e.NoPrewarm = "", "", false, false; e.Used() {
 		return 2
 	}
 	return nameVersion(f.Name)

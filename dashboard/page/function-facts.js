@@ -1,5 +1,5 @@
 // @ts-check
-// The settings and schedules of one function.
+// The settings, schedules and cold starts of one function.
 import {kind} from "./function-list.js";
 import {api, el, link, ms, time} from "./lib.js";
 import {facts} from "./panel.js";
@@ -30,6 +30,7 @@ export function settings(f) {
       ["Affinity key", f.affinity_from],
       ["Single server", f.single_server && "yes"],
       ["Path prefix", f.path_prefix && "visible to the application"],
+      ["Prewarming ahead of calls", f.no_prewarm && "off"],
       ["Request sketches", f.no_sketch && "off"],
       ["S3 store", f.s3],
       ["Application", f.app],
@@ -52,4 +53,23 @@ export async function schedules(name, headers) {
         s.last.result && badge(s.last.result, s.last.result === "ok" ? "good" : "bad"), " "],
       s.missed + s.overlapped > 0 && `${count(s.missed + s.overlapped, "tick")} skipped.`),
     (s.problem || s.state_error) && el("p", {class: "notice warn"}, s.problem || s.state_error))));
+}
+
+/** @param {string} path of the function @param {object} headers */
+export async function starts(path, headers) {
+  const {starts: s} = await api(path + "/use", {headers});
+  if (!s) return el("p", {class: "quiet"}, "No calls yet.");
+  const shown = (/** @type {number} */ n) => n > 0 && String(n);
+  return [
+    facts([
+      ["First of a version", shown(s.first)],
+      ["All sandboxes busy", shown(s.busy)],
+      ["Idle only on other nodes", shown(s.elsewhere)],
+      ["Evicted for memory", shown(s.evicted)],
+      ["Expired, crashed or lost", shown(s.closed)],
+      ["Avoided by prewarming", shown(s.avoided)],
+    ]),
+    el("p", {class: "quiet"}, `Chance of a call in the next minute: ${Math.round(100 * s.next_chance)} %.`),
+    s.paused && el("p", {class: "notice info"}, "Prewarming is paused: its last sandboxes were not used."),
+  ];
 }

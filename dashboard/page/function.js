@@ -5,7 +5,7 @@ import {badge, change, confirmed, count, memory, short, swatch} from "./parts.js
 import {failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {s3Reads} from "./call-data.js";
 import {callList, tenantHeader} from "./call-list.js";
-import {schedules, settings} from "./function-facts.js";
+import {schedules, settings, starts} from "./function-facts.js";
 import {allFunctions, functionList, kind} from "./function-list.js";
 import {hours} from "./hour.js";
 import {card, closer, live, titleBar} from "./panel.js";
@@ -69,6 +69,7 @@ function one(root, id, minutes, stops) {
       part("Routes", later, () => routes(path, headers)),
       part("Schedules", later, () => schedules(name, headers)),
       part("Resource usage", later, () => use(path, headers, f.memory_mb)),
+      part("Cold starts", later, () => starts(path, headers)),
       prediction,
       part("Versions", later, again => versions(path, headers, again))),
     part("Recent logs", soon, () => logs(path, headers))];

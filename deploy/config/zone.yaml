@@ -59,6 +59,7 @@ zone:
     max_backlog: 2m     # predicted time to clear the queue
     max_wait_runs: 10   # expected wait, in run times of the function; at least 5s
     when_late: run      # calls that will miss their deadline on every node: run, forward or refuse
+    prewarm_ahead: true     # start sandboxes ahead of predicted and scheduled calls
     forward_for_speed: true # forward calls to zones that run them faster; see docs/guides/edge.md
     node_timeout: 3s    # time without heartbeats before a node is lost
   drain_timeout: 20s    # time to wait for running calls at shutdown

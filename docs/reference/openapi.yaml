@@ -1934,6 +1934,7 @@ components:
           description: >-
             Show a WSGI or ASGI application the prefix `/function/NAME`. An access check that compares the
             whole path with `/admin` then lets `/function/NAME/admin` pass.
+        no_prewarm: {type: boolean, description: Do not start sandboxes ahead of predicted or scheduled calls.}
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:
           type: string
@@ -2228,8 +2229,22 @@ components:
         peak_mb: {type: integer, description: Peak memory of a sandbox.}
         core_permille: {type: integer, description: 'CPU per call, in thousandths of a core.'}
         s3: {$ref: '#/components/schemas/S3Use'}
+        starts: {$ref: '#/components/schemas/Starts'}
         advised_mb: {type: integer, description: A lower `memory_mb` that would suffice.}
         silent_zones: {type: array, items: {type: string}, description: Zones that did not reply within 1 s.}
+    Starts:
+      description: Cold starts of all versions by cause, under the current leaders, and the forecast.
+      type: object
+      required: [first, busy, elsewhere, evicted, closed, avoided, next_chance]
+      properties:
+        first: {type: integer, description: The version had no sandbox yet.}
+        busy: {type: integer, description: All sandboxes were busy.}
+        elsewhere: {type: integer, description: Idle sandboxes were on full or worse nodes.}
+        evicted: {type: integer, description: The last sandbox had been evicted for memory.}
+        closed: {type: integer, description: 'The last sandbox had expired, crashed or been lost.'}
+        avoided: {type: integer, description: Calls whose sandbox was started ahead of them.}
+        next_chance: {type: number, description: Probability of a call in the next minute.}
+        paused: {type: boolean, description: 'Prewarming is paused, because the last sandboxes were not used.'}
     FunctionRoutes:
       description: The routes of a function, most called first.
       type: object
@@ -2473,6 +2488,8 @@ components:
         key_rank:
           type: integer
           description: 'How recently the sandbox had served the affinity key: 1 is last, 16 is never.'
+        cold_cause: {type: string, enum: [first, busy, elsewhere, evicted, closed], description: See Starts.}
+        started_ahead: {type: string, enum: [forecast, schedule], description: Why its sandbox was prewarmed.}
         key_saves_ms: {type: number, description: Time that the key's state saves.}
         predicted_run_ms: {type: number, description: Run time predicted from a known route or key.}
         at: {type: string, format: date-time, description: Time of the decision.}

@@ -200,7 +200,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		case ev := <-d.loop.mail:
 			d.step(ev)
 		case <-beat.C:
-			d.step(nodeagent.Event{Kind: nodeagent.EvTick})
+			d.step(nodeagent.Event{Kind: nodeagent.EvTick, ShortMB: hostShortMB(meminfoFile)})
 			d.boxes.markIdle()
 			d.busy.Add(int64(d.core.Utilization() * float64(d.cfg.Heartbeat)))
 		case f := <-d.loop.funcs:

@@ -6,6 +6,7 @@
 package attached
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,7 @@ type Server struct {
 }
 
 // New returns a server that is down until Run has reached it. Ollama keeps the models that it loads for keepAlive
-// after their last call.
+// after their last call; 0 means an hour, since the server's GPU may have other users.
 func New(cfg Config, keepAlive time.Duration, log *slog.Logger) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -67,7 +68,8 @@ func New(cfg Config, keepAlive time.Duration, log *slog.Logger) (*Server, error)
 		return nil, fmt.Errorf("%w: attach: %w", api.ErrInvalid, err)
 	}
 	s := &Server{
-		cfg: cfg, keepAlive: keepAlive, client: newClient(base.String(), key), log: log.With("server", base.String()),
+		cfg: cfg, keepAlive: cmp.Or(keepAlive, time.Hour), client: newClient(base.String(), key),
+		log:   log.With("server", base.String()),
 		tasks: tasks.NewGroup(), changed: make(chan struct{}, 1), pollNow: make(chan struct{}, 1),
 		down: errNotPolled, nextPoll: make(chan struct{}), copies: map[string]*copyState{},
 	}

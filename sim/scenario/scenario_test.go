@@ -80,7 +80,7 @@ func TestScenariosAreStrict(t *testing.T) {
 		{"name: tiny", "name: tiny\nchanges: [{at: 1s, function: h, run: 2}]", "no function \"h\""},
 		{"name: tiny", "name: tiny\nchanges: [{at: 1s, class: gen9, speed: 2}]", "no node of class \"gen9\""},
 		// An explicit value is used, even if it is zero.
-		{"count: 3, slots", "count: 3, keep_alive: 0s, slots", "keep_alive 0s"},
+		{"count: 3, slots", "count: 3, keep_alive: -1s, slots", "-1s"},
 		{"run: 5ms, spread", "run: 5ms, kernel: quantum, spread", "kernel \"quantum\""},
 		{"name: tiny", "name: tiny\n---\nname: two", "more than one document"},
 		{"per_s: 40", "per_s: .nan", "want 0 or more"},

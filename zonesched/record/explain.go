@@ -39,6 +39,7 @@ func (d *Decision) Explain() string {
 		t.say("Time to its deadline: %.0f ms.", d.DeadlineMs)
 	}
 	d.explainLater(t)
+	d.explainStart(t)
 	switch {
 	case d.Ended:
 		d.explainEnd(t)

@@ -94,6 +94,10 @@ type Decision struct {
 	RunMs      float64 `json:"predicted_run_ms,omitempty"`
 	KeySavesMs float64 `json:"key_saves_ms,omitempty"`
 
+	// Cold is the cause of its cold start. Ahead says why its sandbox was started before it came. Both may be empty.
+	Cold  string `json:"cold_cause,omitempty"`
+	Ahead string `json:"started_ahead,omitempty"`
+
 	At     time.Time `json:"at"`
 	Kind   string    `json:"kind"`
 	Clause string    `json:"clause"`

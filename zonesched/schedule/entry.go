@@ -29,7 +29,8 @@ type entry struct {
 	unsure    bool
 	checkedAt time.Time // when the last lookup of the oldest pending run began
 	retryAt   time.Time
-	problem   error // of the last action
+	announced time.Time // the last tick of an ActExpect
+	problem   error     // of the last action
 }
 
 func (e *entry) snapshot() State {
@@ -71,14 +72,30 @@ func (c *Core) advance(e *entry) {
 		c.start(e, Action{Kind: ActFire, Ticks: []int64{tick.UnixMilli()}, Call: e.call(tick)})
 		return
 	}
+	next := c.announce(e, tick)
 	if len(pending) == 0 {
-		c.timers.Set(e.key(), 0, tick)
+		c.timers.Set(e.key(), 0, next)
 	} else if at := c.nextCheck(e, tick); at.After(c.now) {
+		if !due {
+			at = earlier(at, next)
+		}
 		c.timers.Set(e.key(), 0, at)
 	} else {
 		e.checkedAt = c.now
 		c.start(e, Action{Kind: ActLookUp, Ticks: []int64{pending[0].TickMs}})
 	}
+}
+
+// announce emits ActExpect once for a tick that is near. It returns when the tick needs attention next.
+func (c *Core) announce(e *entry, tick time.Time) time.Time {
+	if at := tick.Add(-Lead); at.After(c.now) {
+		return at
+	}
+	if tick.After(c.now) && !tick.Equal(e.announced) {
+		e.announced = tick
+		c.out = append(c.out, Action{Kind: ActExpect, Tenant: e.Tenant, Name: e.Name, Call: e.call(tick)})
+	}
+	return tick
 }
 
 func (c *Core) start(e *entry, a Action) {

@@ -25,7 +25,7 @@ const (
 	EvWake EventKind = iota
 	// EvDefinitions has all schedules of the zone.
 	EvDefinitions
-	// EvDone is the outcome of an action. ActCount has none.
+	// EvDone is the outcome of an action. ActCount and ActExpect have none.
 	EvDone
 )
 
@@ -53,6 +53,8 @@ const (
 	ActSave
 	// ActCount reports that Count ticks had Outcome.
 	ActCount
+	// ActExpect announces Call, whose tick is at most Lead away.
+	ActExpect
 )
 
 // Outcome is what became of a tick.

@@ -18,6 +18,8 @@ import (
 const (
 	// MaxCatchUp is how late a tick may be queued. If one is later, only the latest due tick runs.
 	MaxCatchUp = 5 * time.Minute
+	// Lead is how long before a tick its call is announced, so that a sandbox can start.
+	Lead = 5 * time.Second
 	// maxRewind is how far the clock may go back without repeating ticks. Beyond it, the old time counts as wrong:
 	// otherwise a clock that was once years ahead would stop all schedules for years.
 	maxRewind = time.Hour

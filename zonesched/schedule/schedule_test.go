@@ -20,17 +20,18 @@ var origin = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 // world is a queue, a store and a leader in virtual time. Its queue forgets a call an hour after its completion, and
 // detects no duplicates, so that every repeated tick shows.
 type world struct {
-	t       rapid.TB
-	now     time.Time
-	core    *Core
-	defs    []Definition
-	stored  map[string]State
-	writes  int
-	runTime time.Duration
-	reject  error // of the queue
-	ends    map[string]time.Time
-	fired   []int // seconds after origin
-	overlap bool  // a call was queued while another was pending
+	t         rapid.TB
+	now       time.Time
+	core      *Core
+	defs      []Definition
+	stored    map[string]State
+	writes    int
+	runTime   time.Duration
+	reject    error // of the queue
+	ends      map[string]time.Time
+	fired     []int           // seconds after origin
+	announced []time.Duration // after origin
+	overlap   bool            // a call was queued while another was pending
 }
 
 func newWorld(t rapid.TB, expression string, overlap bool) *world {
@@ -67,6 +68,9 @@ func (w *world) step(ev *Event) {
 		done := &Event{Kind: EvDone, Action: &a}
 		switch a.Kind {
 		case ActCount:
+			continue
+		case ActExpect:
+			w.announced = append(w.announced, w.now.Sub(origin))
 			continue
 		case ActSave:
 			w.stored, w.writes = a.States, w.writes+1
@@ -111,6 +115,17 @@ func (w *world) want(missed, overlapped uint64, fired ...int) {
 	if s := w.status(); !slices.Equal(w.fired, fired) || s.Missed != missed || s.Overlapped != overlapped {
 		w.t.Fatalf("fired %v, missed %d, overlapped %d; want %v, %d, %d",
 			w.fired, s.Missed, s.Overlapped, fired, missed, overlapped)
+	}
+}
+
+func TestEachTickIsAnnouncedOnce(t *testing.T) {
+	for _, runTime := range []time.Duration{time.Second, 58 * time.Second} {
+		w := newWorld(t, "* * * * *", false)
+		w.runTime = runTime
+		w.run(150 * time.Second)
+		if want := []time.Duration{time.Minute - Lead, 2*time.Minute - Lead}; !slices.Equal(w.announced, want) {
+			t.Errorf("runs of %v: announced at %v, want %v", runTime, w.announced, want)
+		}
 	}
 }
 

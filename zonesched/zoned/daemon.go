@@ -115,6 +115,11 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.Ticker = ticker.New(cfg.Zone, ticker.Deps{
 		Log: deps.Log, Queue: d.Sessions, Objects: deps.Objects, Changed: d.sched.schedulesChanged,
 		Schedules: func() []api.Resource { return d.Catalog.Resources(api.KindSchedule, "") },
+		Expect: func(inv *api.Invocation) {
+			if inv, err := d.Catalog.Resolve(inv); err == nil { // otherwise the tick reports it
+				d.sched.post(zonesched.Event{Kind: zonesched.EvExpect, Call: inv})
+			}
+		},
 	})
 	d.queries.ticker = d.Ticker
 	d.election = newElection(e, d.sched, d.leaderChanged)
@@ -209,6 +214,7 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	d.tasks.Go(func() { d.Ticker.Run(ticking) })
 	d.tasks.Go(func() { d.Model.Offer(ctx, epoch) })
 	d.tasks.Go(func() { d.models.run(ctx) })
+	d.tasks.Go(func() { d.sched.persistHistories(ctx) })
 }
 
 // stepDown ends the term. Gateways resume the calls of this scheduler at the next leader. Call it on the loop.

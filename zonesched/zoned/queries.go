@@ -90,7 +90,7 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 	case "hour":
 		return q.model.Hour(arg)
 	case "use":
-		return onLoop(func() any { return core.FunctionUse(arg) })
+		return onLoop(func() any { return core.FunctionUse(time.Now(), arg) })
 	case "limits":
 		return onLoop(func() any {
 			limits := core.Limits(arg)

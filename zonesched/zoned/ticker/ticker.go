@@ -52,6 +52,8 @@ type Deps struct {
 	// Schedules returns those of all zones. Changed has a value after they may have changed.
 	Schedules func() []api.Resource
 	Changed   <-chan struct{}
+	// Expect gets each call schedule.Lead before its tick. It may block.
+	Expect func(*api.Invocation)
 }
 
 // Ticker fires the schedules of one zone.
@@ -122,9 +124,12 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 		t.core, last = core, now
 		t.mu.Unlock()
 		for _, a := range out {
-			if a.Kind == schedule.ActCount {
+			switch a.Kind {
+			case schedule.ActCount:
 				t.count(&a)
-			} else {
+			case schedule.ActExpect:
+				t.deps.Expect(a.Call)
+			default:
 				actions.Go(func() { tasks.Send(ctx, outcomes, t.carryOut(ctx, &a)) })
 			}
 		}

@@ -50,6 +50,7 @@ func (z *zone) locked(f func()) {
 func (z *zone) lead(t *testing.T, changed chan struct{}) (_ *Ticker, stop func()) {
 	ticker := New("z", Deps{
 		Log: slog.New(slog.DiscardHandler), Queue: z, Objects: z.store, Changed: changed,
+		Expect:    func(*api.Invocation) {},
 		Schedules: func() (all []api.Resource) { z.locked(func() { all = z.schedules }); return all },
 	})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -1,36 +1,8 @@
 package zonesched
 
 import (
-	"math"
 	"strings"
 	"time"
-)
-
-// keepMs is how long a node should keep an idle sandbox of f; 0 if nothing is known. It is keepRent times the time of
-// a start, which is never much worse than knowing the next call (the ski rental rule). It is longer if the next call
-// is expected within that time. Functions with MinWarm keep their sandboxes for keepMost.
-func (f *function) keepMs() int64 {
-	if f.spec.MinWarm > 0 {
-		return keepMost.Milliseconds()
-	}
-	if f.coldMs.n == 0 {
-		return 0
-	}
-	keep := keepRent * f.coldMs.v
-	// The idle sandboxes share the calls.
-	if gap := f.gapMs.v * float64(max(f.h.idle, 1)); f.gapMs.n > 0 && gap < keep {
-		keep = math.Max(keep, keepGaps*gap)
-	}
-	return int64(math.Min(math.Max(keep, ms(keepLeast)), ms(keepMost)))
-}
-
-const (
-	// keepRent is for how many times its start a sandbox is kept. keepGaps is for how many expected gaps between calls.
-	keepRent = 600
-	keepGaps = 4
-	// A node that needs the memory evicts sandboxes sooner anyway.
-	keepLeast = 2 * time.Minute
-	keepMost  = time.Hour
 )
 
 // retire tells n to end idle sandboxes of versions that were replaced or deleted. Busy ones follow with a later

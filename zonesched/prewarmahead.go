@@ -1,0 +1,167 @@
+package zonesched
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/record"
+	"github.com/rubato-faas/rubato/zonesched/reuse"
+)
+
+// forecasts finds the functions that have no sandbox and will probably be called soon. It looks at each function once
+// a minute, beginning prewarmLead before it.
+type forecasts struct {
+	tracked []*function // those with a history, in the order of their first call
+	version uint64      // counts changes of histories
+	minute  reuse.Minute
+	scanned int        // how many of tracked were looked at for this minute
+	wanted  []expected // the most likely first
+}
+
+// expected is a function that should get a sandbox.
+type expected struct {
+	fn     *function
+	chance float64
+	reason string // record.AheadForecast or record.AheadSchedule
+}
+
+const (
+	// In one tick, scanStep functions are forecast, aheadStep of the wanted ones are considered, and warmStep start.
+	scanStep, aheadStep = 1024, 64
+	// Prewarms for expected calls take at most one in aheadPart slots.
+	aheadPart = 4
+)
+
+// changed must be called when f's history has changed.
+func (fc *forecasts) changed(f *function) {
+	fc.version++
+	f.outlook.cache = [2]cachedForecast{}
+	if !f.outlook.tracked {
+		f.outlook.tracked, fc.tracked = true, append(fc.tracked, f)
+	}
+}
+
+// called notes that a call of f runs in this zone.
+func (fc *forecasts) called(arrived time.Time, f *function) {
+	if m := reuse.MinuteOf(arrived); f.model == "" && !f.outlook.history.Has(m) {
+		f.outlook.history.Add(m)
+		fc.changed(f)
+	}
+}
+
+// expect asks for a sandbox, since a schedule will make this call within prewarmLead.
+func (z *Zone) expect(now time.Time, inv *api.Invocation) {
+	f := z.fleet.find(inv)
+	if f == nil || f.model != "" {
+		return
+	}
+	f.outlook.dueTill = now.Add(2 * prewarmLead)
+	fc := &z.forecasts
+	fc.wanted = slices.DeleteFunc(fc.wanted, func(e expected) bool { return e.fn == f })
+	fc.wanted = slices.Insert(fc.wanted, 0, expected{f, certain, record.AheadSchedule})
+}
+
+// scan forecasts the next few functions, and adds those to wanted for which a start may pay.
+func (z *Zone) scan(now time.Time) {
+	fc := &z.forecasts
+	if m := reuse.MinuteOf(now.Add(prewarmLead)); m != fc.minute {
+		fc.minute, fc.scanned = m, 0
+		fc.wanted = slices.DeleteFunc(fc.wanted, func(e expected) bool { return !now.Before(e.fn.outlook.dueTill) })
+		fc.tracked = slices.DeleteFunc(fc.tracked, func(f *function) bool {
+			f.outlook.tracked = z.fleet.fns[f.id] == f && !f.outlook.history.Expired(m)
+			return !f.outlook.tracked
+		})
+	}
+	before := len(fc.wanted)
+	for end := min(fc.scanned+scanStep, len(fc.tracked)); fc.scanned < end; fc.scanned++ {
+		f := fc.tracked[fc.scanned]
+		if f.h.idle+f.h.refs > 0 {
+			continue
+		}
+		if chance := f.outlook.at(fc.minute).Chance; chance > prewarmPrice {
+			fc.wanted = append(fc.wanted, expected{f, chance, record.AheadForecast})
+		}
+	}
+	if len(fc.wanted) > before {
+		slices.SortStableFunc(fc.wanted, func(a, b expected) int { return cmp.Compare(b.chance, a.chance) })
+	}
+}
+
+// warmAhead runs once a tick. It starts sandboxes for expected calls, with capacity that no call needs now.
+func (z *Zone) warmAhead(now time.Time, out []Action) []Action {
+	z.scan(now)
+	fc, t := &z.forecasts, &z.fleet.totals
+	if z.term.LedFor(now) < warmSettle {
+		return out
+	}
+	done, left := 0, warmStep
+	for ; done < min(len(fc.wanted), aheadStep) && left > 0; done++ {
+		if len(z.queue.waiting) >= t.free || aheadPart*t.warming >= t.slots || !t.spares() {
+			break // the rest waits for idle slots
+		}
+		e := &fc.wanted[done]
+		if !z.needsSandbox(now, e) {
+			continue
+		}
+		if n := z.placeAhead(now, e); n != nil {
+			out = z.prewarm(now, e.fn, n, out)
+			e.fn.outlook.pending = e.reason
+			z.counters.PrewarmedAhead++
+			left--
+		}
+	}
+	fc.wanted = slices.Delete(fc.wanted, 0, done)
+	return out
+}
+
+// needsSandbox reports whether e's call is still to come, would be cold, and may get a sandbox.
+func (z *Zone) needsSandbox(now time.Time, e *expected) bool {
+	f := e.fn
+	o := &f.outlook
+	came := o.history.Has(z.forecasts.minute)
+	if e.reason == record.AheadSchedule {
+		came = !now.Before(o.dueTill)
+	}
+	if came || z.fleet.fns[f.id] != f || f.boxes(1) > 0 {
+		return false
+	}
+	o.settle(now, false)
+	enabled := z.cfg.PrewarmAhead && !f.spec.NoPrewarm && z.policies.modeOf(f).Kind != ModeOff
+	return enabled && !now.Before(o.pausedUntil) && !now.Before(f.warmAt) && f.mayWarm()
+}
+
+// placeAhead returns the node on which a sandbox for e evicts least, or nil if the evicted ones would lose more than it
+// gains. Among equal nodes, it prefers one that has the function's code.
+func (z *Zone) placeAhead(now time.Time, e *expected) (best *node) {
+	f := e.fn
+	leastMs, reached := perSecond(e.chance-prewarmPrice)*f.restartMs(), api.SandboxNone
+	look := func(n *node) {
+		if !n.health.usable(now) || !n.fits(f) || n.free() <= 0 || !n.mayPrewarm(f) || n.spec.lowMemory ||
+			n.spec.pressure > saturatedPressure {
+			return
+		}
+		victims, enough := z.fleet.roomFor(now, n, f)
+		if !enough || anyAtMinWarm(victims) {
+			return
+		}
+		lossMs, has := 0.0, api.SandboxNone
+		for i, h := range victims {
+			if h.fn != nil {
+				lossMs += h.lossMs(now, count(victims[:i], h))
+			}
+		}
+		if s := n.sandbox(f.h); s != nil {
+			has = s.reached()
+		}
+		if lossMs < leastMs || lossMs == leastMs && (best == nil || has > reached) {
+			best, leastMs, reached = n, lossMs, has
+		}
+	}
+	for _, n := range f.h.nodes[:min(len(f.h.nodes), warmLook)] {
+		look(n)
+	}
+	z.fleet.sampleOpen(f, look)
+	return best
+}

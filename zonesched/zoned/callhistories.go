@@ -1,0 +1,98 @@
+package zoned
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/tasks"
+	"github.com/rubato-faas/rubato/objectstore"
+	"github.com/rubato-faas/rubato/zonesched"
+)
+
+const (
+	// historiesInterval is how often the leader stores the call histories. A failover loses the calls since.
+	historiesInterval = time.Minute
+	historiesRetry    = 2 * time.Second
+	historiesTimeout  = 30 * time.Second
+	// maxHistoriesBytes limits their JSON. A function takes up to 0.7 KB.
+	maxHistoriesBytes = 256 << 20
+)
+
+// storedHistories is the content of the object, as gzipped JSON.
+type storedHistories struct {
+	Functions []zonesched.StoredHistory `json:"functions"`
+}
+
+// persistHistories gives the core the stored call histories, and then stores the core's until the term ends. It never
+// overwrites an object that it could not fetch.
+func (s *scheduler) persistHistories(term context.Context) {
+	for {
+		err := s.loadHistories(term)
+		if err == nil {
+			break
+		}
+		s.deps.Log.Debug("cannot read the call histories; retrying", "err", err)
+		if !tasks.Sleep(term, historiesRetry) {
+			return
+		}
+	}
+	for saved := uint64(0); tasks.Sleep(term, historiesInterval); {
+		if err := s.saveHistories(term, &saved); err != nil && term.Err() == nil {
+			s.deps.Log.Warn("cannot store the call histories", "err", err)
+		}
+	}
+}
+
+func (s *scheduler) loadHistories(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, historiesTimeout)
+	defer cancel()
+	body, _, err := s.deps.Objects.Get(ctx, objectstore.ZoneHistoriesKey(s.cfg.Zone))
+	if errors.Is(err, api.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }()
+	b, err := io.ReadAll(io.LimitReader(body, maxHistoriesBytes))
+	if err != nil {
+		return err
+	}
+	var stored storedHistories
+	r, err := gzip.NewReader(bytes.NewReader(b))
+	if err == nil {
+		err = json.NewDecoder(io.LimitReader(r, maxHistoriesBytes)).Decode(&stored)
+	}
+	if err != nil { // a retry would not help
+		s.deps.Log.Warn("the stored call histories are unreadable: forecasts start from scratch", "err", err)
+		return nil
+	}
+	s.post(zonesched.Event{Kind: zonesched.EvHistories, Histories: stored.Functions})
+	return nil
+}
+
+// saveHistories stores the histories, unless their version is saved.
+func (s *scheduler) saveHistories(ctx context.Context, saved *uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, historiesTimeout)
+	defer cancel()
+	var stored storedHistories
+	var version uint64
+	if err := s.Wait(ctx, func() { stored.Functions, version = s.core.Histories() }); err != nil || version == *saved {
+		return err
+	}
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	if err := errors.Join(json.NewEncoder(w).Encode(&stored), w.Close()); err != nil {
+		return err
+	}
+	if _, err := s.deps.Objects.Put(ctx, objectstore.ZoneHistoriesKey(s.cfg.Zone), &b); err != nil {
+		return err
+	}
+	*saved = version
+	return nil
+}
