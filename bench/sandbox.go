@@ -25,11 +25,13 @@ type SandboxOptions struct {
 	// Starts is how often each function is started, in each way.
 	Starts   int
 	Progress Progress
+
+	largeFiles int // modules of the large package
 }
 
-// DefaultSandboxOptions returns options for a run of about a minute.
+// DefaultSandboxOptions returns options for a run of about two minutes.
 func DefaultSandboxOptions() SandboxOptions {
-	return SandboxOptions{Starts: 20, Progress: NoProgress}
+	return SandboxOptions{Starts: 20, Progress: NoProgress, largeFiles: largeFiles}
 }
 
 const betweenStarts = 300 * time.Millisecond
@@ -49,6 +51,7 @@ var sandboxes = []struct{ name, file, source string }{
 //
 //   - cold: the code is on the node, but not unpacked or compiled
 //   - prepared: it is
+//   - changed: cold, but the node has run the previous version, which differs in one line
 //   - warm: a call of a running sandbox
 func Sandbox(ctx context.Context, o SandboxOptions) (r *Report, err error) {
 	if err := o.Validate(); err != nil {
@@ -74,14 +77,14 @@ func Sandbox(ctx context.Context, o SandboxOptions) (r *Report, err error) {
 	defer func() { err = errors.Join(err, w.Close()) }()
 	r = &Report{Bench: "sandbox", Env: Environment()}
 	r.Env["isolation"] = p.Isolation()
-	total := len(sandboxes) * 2
+	total := len(sandboxes) * 3
 	for i, s := range sandboxes {
 		fn, file, err := sandboxFunction(dir, s.name, s.file, s.source)
 		if err != nil {
 			return nil, err
 		}
 		if fn.Runtime == api.RuntimeWasm {
-			o.Progress(2*i, total, s.name)
+			o.Progress(3*i, total, s.name)
 			if err := o.measure(ctx, r, s.name, w, fn, file); err != nil {
 				return nil, err
 			}
@@ -96,9 +99,15 @@ func Sandbox(ctx context.Context, o SandboxOptions) (r *Report, err error) {
 			if !isolated {
 				name += ".not_isolated"
 			}
-			o.Progress(2*i+k, total, name)
+			o.Progress(3*i+k, total, name)
 			fn.Isolated = isolated
 			if err := o.measure(ctx, r, name, p, fn, file); err != nil {
+				return nil, err
+			}
+		}
+		if fn.Interpreter != "" {
+			o.Progress(3*i+2, total, s.name+".large")
+			if err := o.measureLarge(ctx, r, p, dir, fn.Interpreter); err != nil {
 				return nil, err
 			}
 		}
@@ -143,29 +152,36 @@ func sandboxFunction(dir, name, source, text string) (*api.Function, string, err
 	return fn, file, fn.Validate()
 }
 
+// startSandbox prepares and starts fn, and returns how long that took.
+func startSandbox(ctx context.Context, rt sandbox.Runtime, fn *api.Function, file string) (s sandbox.Sandbox,
+	ms float64, err error) {
+	began := time.Now()
+	if err = rt.Prepare(ctx, fn, file); err == nil {
+		s, err = rt.Start(ctx, fn, file, nil)
+	}
+	return s, msSince(began), err
+}
+
 // measure starts fn again and again, and adds the medians to r.
 func (o *SandboxOptions) measure(ctx context.Context, r *Report, name string, rt sandbox.Runtime, fn *api.Function,
 	file string) error {
+	defer rt.Forget(fn.Artifact) // only root could remove its read-only directories otherwise
 	var cold, prepared, warm, bytes []float64
 	for i := range 2 * o.Starts {
 		if i%2 == 0 {
 			rt.Forget(fn.Artifact)
 		}
-		began := time.Now()
-		if err := rt.Prepare(ctx, fn, file); err != nil {
-			return fmt.Errorf("bench sandbox: %s: %w", name, err)
-		}
-		s, err := rt.Start(ctx, fn, file, nil)
+		s, took, err := startSandbox(ctx, rt, fn, file)
 		if err != nil {
 			return fmt.Errorf("bench sandbox: %s: %w", name, err)
 		}
-		if took := msSince(began); i%2 == 0 {
+		if i%2 == 0 {
 			cold = append(cold, took)
 		} else {
 			prepared = append(prepared, took)
 		}
 		for k := range warmCalls {
-			began = time.Now()
+			began := time.Now()
 			_, err = s.Invoke(ctx, &sandbox.Call{ID: "bench", Payload: []byte("{}"), Deadline: began.Add(time.Minute)})
 			if err != nil {
 				return errors.Join(fmt.Errorf("bench sandbox: %s: %w", name, err), s.Close())

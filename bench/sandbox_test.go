@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/sandbox/process/runtimes"
 )
 
 // TestMain lets the example functions run in the program of these tests.
@@ -16,12 +17,16 @@ func TestMain(m *testing.M) {
 
 func TestSandboxMeasuresEachKind(t *testing.T) {
 	o := DefaultSandboxOptions()
-	o.Starts = 1
+	o.Starts, o.largeFiles = 1, 30
 	r, err := Sandbox(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"program.cold_ms", "program.not_isolated.warm_ms", "wasm.prepared_ms"} {
+	names := []string{"program.cold_ms", "program.not_isolated.warm_ms", "wasm.prepared_ms"}
+	for interpreter := range runtimes.Found() {
+		names = append(names, interpreter+".large.changed_ms")
+	}
+	for _, name := range names {
 		i := slices.IndexFunc(r.Results, func(x Result) bool { return x.Name == name })
 		if i < 0 || r.Results[i].Value <= 0 {
 			t.Errorf("no %s in %+v", name, r.Results)

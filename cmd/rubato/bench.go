@@ -146,6 +146,9 @@ func newBenchSandbox() *cobra.Command {
 must be unpacked or compiled), a prepared start (it already is), and a call to the warm sandbox. Times are
 medians.
 
+Python and Node.js also start a large package: 3,000 modules, of which the handler imports 300, with an
+environment variable. It gets a quarter of the starts. "changed" is its first start after a one-line change.
+
 Sandboxes per GiB counts idle sandboxes, using the node's memory accounting.`,
 		Example: "  rubato bench sandbox\n  rubato bench sandbox --starts 100 -o json",
 		Args:    cobra.NoArgs,
