@@ -20,8 +20,10 @@ import (
 
 // unzipper puts the content of zips into one directory. A file of a later zip replaces one of an earlier zip.
 type unzipper struct {
-	root  *os.Root
-	links []*zip.File
+	root   *os.Root
+	cursor cursor
+	links  []*zip.File
+	buffer [32 << 10]byte
 }
 
 // unzip unpacks zips into root. The content is read-only for all but the user root, because several sandboxes use it.
@@ -45,7 +47,7 @@ func unzip(ctx context.Context, root *os.Root, files []string) error {
 		}
 		zips = append(zips, z)
 	}
-	u := &unzipper{root: root}
+	u := &unzipper{root: root, cursor: cursor{root: root}}
 	for _, z := range zips {
 		if err := u.add(ctx, z); err != nil {
 			return err
@@ -60,6 +62,7 @@ func unzip(ctx context.Context, root *os.Root, files []string) error {
 }
 
 func (u *unzipper) add(ctx context.Context, z *zip.Reader) error {
+	defer u.cursor.close()
 	u.links = u.links[:0]
 	for _, f := range z.File {
 		if err := sandbox.StopError(ctx); err != nil {
@@ -80,13 +83,15 @@ func (u *unzipper) add(ctx context.Context, z *zip.Reader) error {
 func (u *unzipper) put(f *zip.File) error {
 	name := pack.NameOf(f)
 	if pack.IsDir(f) {
-		return u.root.MkdirAll(name, 0o755)
+		_, err := u.cursor.enter(name)
+		return err
 	}
 	if f.Mode().Type() == fs.ModeSymlink {
 		u.links = append(u.links, f)
 		return nil
 	}
-	if err := u.clear(name); err != nil {
+	dir, err := u.cursor.enter(path.Dir(name))
+	if err != nil {
 		return err
 	}
 	// Zips from Windows have no modes, and functions run as different users.
@@ -94,30 +99,39 @@ func (u *unzipper) put(f *zip.File) error {
 	if name == pack.Bootstrap || f.Mode()&0o111 != 0 {
 		mode = 0o555
 	}
-	to, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	to, err := u.create(dir, path.Base(name))
 	if err != nil {
 		return err
 	}
-	return errors.Join(extract(to, f), to.Chmod(mode), to.Close())
+	return errors.Join(u.extract(to, f), to.Chmod(mode), to.Close())
 }
 
-// clear removes what has the name of an entry, and makes its parent directory.
-func (u *unzipper) clear(name string) error {
-	if err := u.root.MkdirAll(path.Dir(name), 0o755); err != nil {
-		return err
+// create makes a new file. It never writes to an existing one, or through a link.
+func (u *unzipper) create(dir *os.Root, name string) (*os.File, error) {
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
+	if f, err := dir.OpenFile(name, flags, 0o600); !errors.Is(err, fs.ErrExist) {
+		return f, err
 	}
-	if err := u.root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := u.remove(dir, name); err != nil {
+		return nil, err
+	}
+	return dir.OpenFile(name, flags, 0o600)
+}
+
+// remove removes what has the name of an entry, if anything.
+func (u *unzipper) remove(dir *os.Root, name string) error {
+	if err := dir.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: a folder has the same name", api.ErrInvalid)
 	}
 	return nil
 }
 
 // extract fails as soon as a file is longer than the zip's directory says.
-func extract(to io.Writer, f *zip.File) error {
+func (u *unzipper) extract(to io.Writer, f *zip.File) error {
 	from, err := f.Open()
 	if err == nil {
 		defer func() { _ = from.Close() }()
-		_, err = io.Copy(to, from)
+		_, err = io.CopyBuffer(struct{ io.Writer }{to}, from, u.buffer[:]) // a file's ReadFrom allocates a buffer
 	}
 	if err != nil && !errors.As(err, new(syscall.Errno)) {
 		return fmt.Errorf("%w: the zip is damaged: %w", api.ErrInvalid, err)
@@ -131,11 +145,14 @@ func (u *unzipper) link(f *zip.File) error {
 		return fmt.Errorf("%w: the target of the link is too long", api.ErrInvalid)
 	}
 	var target strings.Builder
-	if err := extract(&target, f); err != nil {
+	if err := u.extract(&target, f); err != nil {
 		return err
 	}
 	name := pack.NameOf(f)
-	if err := u.clear(name); err != nil {
+	if err := u.root.MkdirAll(path.Dir(name), 0o755); err != nil {
+		return err
+	}
+	if err := u.remove(u.root, name); err != nil {
 		return err
 	}
 	var outside error
