@@ -186,3 +186,29 @@ func TestBadPackages(t *testing.T) {
 		t.Errorf("text: %v", err)
 	}
 }
+
+// Versions share their unchanged files, unless a sandbox could modify them.
+func TestVersionsShareFilesOnlyWithNamespaces(t *testing.T) {
+	t.Parallel()
+	for isolation, shared := range map[string]bool{api.IsolationNamespaces: true, api.IsolationProcess: false} {
+		t.Run(isolation, func(t *testing.T) {
+			r := isolated(t)
+			var inodes [2]string
+			for i := range inodes {
+				fn, file := source(t, "python3", "app.handler", map[string]string{
+					"app.py": evaluator + strings.Repeat("\n", i), "data": "x",
+				})
+				fn.Isolation = isolation
+				t.Cleanup(func() { r.Forget(fn.Artifact) })
+				res, err := do(t, started(t, r, fn, file), `"os.stat('data').st_ino"`)
+				if err != nil || res.FunctionError != nil {
+					t.Fatalf("%+v, %v", res, err)
+				}
+				inodes[i] = string(res.Payload)
+			}
+			if (inodes[0] == inodes[1]) != shared {
+				t.Errorf("inodes %v, want them equal: %v", inodes, shared)
+			}
+		})
+	}
+}

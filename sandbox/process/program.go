@@ -56,7 +56,9 @@ func (p *program) imageHandler() string {
 
 // open unpacks what fn needs, and returns what to start. Release its files when it has exited.
 func (r *Runtime) open(ctx context.Context, fn *api.Function, artifact string) (*program, error) {
-	files, err := r.store.Open(ctx, fn, artifact, r.isolation.imageUser())
+	// Only namespaces have read-only mounts. Landlock does not prevent changes of modes and times.
+	access := imagestore.Access{ImageUser: r.isolation.imageUser(), ReadOnly: r.isolation.isolates(fn)}
+	files, err := r.store.Open(ctx, fn, artifact, access)
 	if err != nil {
 		return nil, err
 	}

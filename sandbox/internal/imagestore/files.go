@@ -36,9 +36,16 @@ type Image struct {
 	Volumes    map[string]struct{}
 }
 
+// Access is how a function's sandboxes get its files.
+type Access struct {
+	// ImageUser owns the files of an image; 0 is the node's user.
+	ImageUser int
+	// ReadOnly promises that sandboxes can modify neither the content nor the modes or times of a package's files.
+	ReadOnly bool
+}
+
 // Open unpacks what fn needs and the store does not have yet. The layers are beside the artifact, see sandbox.Runtime.
-// imageUser owns the files of an image; 0 is the node's user.
-func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, imageUser int) (f Files, err error) {
+func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a Access) (f Files, err error) {
 	if err := stage.CheckDigest(fn.Artifact); err != nil {
 		return f, err
 	}
@@ -61,7 +68,7 @@ func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, ima
 		}
 		for i, l := range slices.Backward(fn.Layers) {
 			dir, err := s.acquire(ctx, &f, "layer "+l.Artifact, fn.Artifact, func(ctx context.Context, root *os.Root) error {
-				return unpackLayer(ctx, root, layers[i], imageUser)
+				return unpackLayer(ctx, root, layers[i], a.ImageUser)
 			})
 			if err != nil {
 				return f, fmt.Errorf("layer %s: %w", l.Name, err)
@@ -73,7 +80,7 @@ func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, ima
 	}
 	unzipped := func(content string, zips ...string) (string, error) {
 		return s.acquire(ctx, &f, content, fn.Artifact, func(ctx context.Context, root *os.Root) error {
-			return unzip(ctx, root, zips)
+			return unzip(ctx, root, zips, nil)
 		})
 	}
 	if len(layers) > 0 {
@@ -81,9 +88,16 @@ func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, ima
 			return f, fmt.Errorf("layers: %w", err)
 		}
 	}
-	if fn.Package == api.PackageZip {
-		f.Root, err = unzipped(fn.Artifact, artifact)
+	if fn.Package != api.PackageZip {
+		return f, nil
 	}
+	if a.ReadOnly {
+		if p, previous := s.claim(fn); p != nil {
+			f.Root, err = s.acquirePrivate(ctx, &f, fn, artifact, p, previous)
+			return f, err
+		}
+	}
+	f.Root, err = unzipped(fn.Artifact, artifact)
 	return f, err
 }
 

@@ -1,6 +1,7 @@
-// Package imagestore unpacks container images, zips and Lambda layers on a node. All sandboxes that need the same
-// content share one directory. It exists until the node has forgotten the functions that need it, and their sandboxes
-// are closed. The package downloads and mounts nothing. sandbox/process uses it. A Store is safe for concurrent use.
+// Package imagestore unpacks container images, zips and Lambda layers on a node. Sandboxes that need the same
+// content share a directory. It exists until the node has forgotten the functions that need it, and their sandboxes
+// are closed. Versions of a function share their unchanged files: see private. The package downloads and mounts
+// nothing. sandbox/process uses it. A Store is safe for concurrent use.
 package imagestore
 
 import (
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +30,9 @@ type Store struct {
 
 	mu      sync.Mutex // never held during I/O
 	serial  int
-	entries map[string]*entry // by content
+	entries map[string]*entry    // by content
+	private map[string]*private  // by digest
+	latest  map[string]*manifest // by function ID: the private copy that it has opened last
 }
 
 // entry is one directory. No other ever gets the same name.
@@ -51,7 +55,9 @@ func New(dir string, log *slog.Logger) (*Store, error) {
 	if err := errors.Join(stage.Remove(dir), os.MkdirAll(dir, 0o755)); err != nil {
 		return nil, err
 	}
-	return &Store{dir: dir, log: log, entries: map[string]*entry{}}, nil
+	return &Store{
+		dir: dir, log: log, entries: map[string]*entry{}, private: map[string]*private{}, latest: map[string]*manifest{},
+	}, nil
 }
 
 // Dir returns the store's directory.
@@ -141,6 +147,8 @@ func (s *Store) Release(f *Files) {
 func (s *Store) Forget(digest string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	delete(s.private, digest)
+	maps.DeleteFunc(s.latest, func(_ string, m *manifest) bool { return m.digest == digest })
 	for content, e := range s.entries {
 		if delete(e.functions, digest); len(e.functions) == 0 {
 			delete(s.entries, content)

@@ -84,8 +84,8 @@ func TestFilesStayUntilForgottenAndReleased(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
 	fn, file := zipped(t, zipFile{"x", "x", 0o644})
-	a, err1 := s.Open(t.Context(), fn, file, 0)
-	b, err2 := s.Open(t.Context(), fn, file, 0)
+	a, err1 := s.Open(t.Context(), fn, file, Access{})
+	b, err2 := s.Open(t.Context(), fn, file, Access{})
 	if err1 != nil || err2 != nil || a.Root != b.Root {
 		t.Fatalf("%s, %v; %s, %v", a.Root, err1, b.Root, err2)
 	}
@@ -107,7 +107,7 @@ func TestUnneededLinksAreLeftOut(t *testing.T) {
 	fn, file := zipped(t, zipFile{"d/x", "x", 0o644},
 		zipFile{pnpm + "me", "../../../..", fs.ModeSymlink}, zipFile{pnpm + "@my/lib", "/etc", fs.ModeSymlink},
 		zipFile{pnpm + "in", "../../../d", fs.ModeSymlink}, zipFile{pnpm + "through", "in/../../x", fs.ModeSymlink})
-	f, err := newStore(t).Open(t.Context(), fn, file, 0)
+	f, err := newStore(t).Open(t.Context(), fn, file, Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestBadZips(t *testing.T) {
 		"file as directory": {[]zipFile{{"a/b", "x", 0o644}, {"a", "x", 0o644}}, "same name"},
 	} {
 		fn, file := zipped(t, c.files...)
-		_, err := s.Open(t.Context(), fn, file, 0)
+		_, err := s.Open(t.Context(), fn, file, Access{})
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -179,7 +179,7 @@ func TestUnpackingIsSharedAndBlocksNoOther(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		first, second := u.await(ctx, s), u.await(t.Context(), s)
 		fn, file := zipped(t, zipFile{"x", "x", 0o644})
-		if _, err := s.Open(t.Context(), fn, file, 0); err != nil {
+		if _, err := s.Open(t.Context(), fn, file, Access{}); err != nil {
 			t.Errorf("another package: %v", err)
 		}
 		cancel()
@@ -245,7 +245,7 @@ func TestZipsWithWrongSizes(t *testing.T) {
 		const sizeField = 24 // in an entry of the central directory
 		binary.LittleEndian.PutUint32(b[bytes.LastIndex(b, []byte("PK\x01\x02"))+sizeField:], size)
 		fn.Artifact = put(t, filepath.Dir(file), b)
-		_, err = s.Open(t.Context(), fn, filepath.Join(filepath.Dir(file), fn.Artifact), 0)
+		_, err = s.Open(t.Context(), fn, filepath.Join(filepath.Dir(file), fn.Artifact), Access{})
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("size %d: %v", size, err)
 		}

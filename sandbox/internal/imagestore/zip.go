@@ -22,13 +22,14 @@ import (
 type unzipper struct {
 	root   *os.Root
 	cursor cursor
+	reuser *reuser
 	links  []*zip.File
 	buffer [32 << 10]byte
 }
 
 // unzip unpacks zips into root. The content is read-only for all but the user root, because several sandboxes use it.
-// Nothing is written unless the directories of all zips are within the limits.
-func unzip(ctx context.Context, root *os.Root, files []string) error {
+// Nothing is written unless the directories of all zips are within the limits. r can be nil.
+func unzip(ctx context.Context, root *os.Root, files []string, r *reuser) error {
 	var usage pack.Usage
 	var zips []*zip.Reader
 	for _, file := range files {
@@ -47,7 +48,7 @@ func unzip(ctx context.Context, root *os.Root, files []string) error {
 		}
 		zips = append(zips, z)
 	}
-	u := &unzipper{root: root, cursor: cursor{root: root}}
+	u := &unzipper{root: root, cursor: cursor{root: root}, reuser: r}
 	for _, z := range zips {
 		if err := u.add(ctx, z); err != nil {
 			return err
@@ -99,6 +100,9 @@ func (u *unzipper) put(f *zip.File) error {
 	if name == pack.Bootstrap || f.Mode()&0o111 != 0 {
 		mode = 0o555
 	}
+	if u.reuser.link(dir, name, mode, f, u.buffer[:]) {
+		return nil
+	}
 	to, err := u.create(dir, path.Base(name))
 	if err != nil {
 		return err
@@ -120,7 +124,9 @@ func (u *unzipper) create(dir *os.Root, name string) (*os.File, error) {
 
 // remove removes what has the name of an entry, if anything.
 func (u *unzipper) remove(dir *os.Root, name string) error {
-	if err := dir.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := dir.Remove(name); err == nil {
+		u.reuser.discard()
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: a folder has the same name", api.ErrInvalid)
 	}
 	return nil

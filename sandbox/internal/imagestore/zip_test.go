@@ -44,7 +44,7 @@ func TestFilesGetToTheirDirectoriesInAnyOrder(t *testing.T) {
 		files, want[name] = append(files, zipFile{name, name, 0o644}), name
 	}
 	fn, file := zipped(t, files...)
-	f, err := newStore(t).Open(t.Context(), fn, file, 0)
+	f, err := newStore(t).Open(t.Context(), fn, file, Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestLayersWithLinks(t *testing.T) {
 		zipFile{"python/lib", "../lib", fs.ModeSymlink}, zipFile{"python/x", "../lib/x", fs.ModeSymlink})
 	_, second := zipped(t, zipFile{"python/x", "new", 0o644}, zipFile{"python/lib/y", "y", 0o644})
 	dir, err := newStore(t).acquire(t.Context(), new(Files), "layers", "digest",
-		func(ctx context.Context, root *os.Root) error { return unzip(ctx, root, []string{first, second}) })
+		func(ctx context.Context, root *os.Root) error { return unzip(ctx, root, []string{first, second}, nil) })
 	if err != nil {
 		t.Fatal(err)
 	}
