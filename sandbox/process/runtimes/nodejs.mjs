@@ -2,12 +2,13 @@
 // The node starts this file with the handler's name in _HANDLER, like index.handler, and the function's folder in
 // LAMBDA_TASK_ROOT.
 import fs from "node:fs";
-import { createRequire } from "node:module";
+import Module, { createRequire } from "node:module";
 import net from "node:net";
 import path from "node:path";
 import { Writable } from "node:stream";
 import { pathToFileURL } from "node:url";
 import { format } from "node:util";
+import { compileFunction } from "node:vm";
 
 const env = process.env;
 const address = env.AWS_LAMBDA_RUNTIME_API;
@@ -74,6 +75,34 @@ function installed(name) {
   }
 }
 
+/**
+ * Reports whether import() would pass a file to the CommonJS loader. That must be known beforehand: after an error of
+ * that loader, a part of the file may have run. In a package of the type "module", a file that compiles here exports
+ * nothing, and fails with either loader.
+ * @param {string} file
+ */
+function isCommonJS(file) {
+  // Other options can install hooks for import(), or change its rules.
+  if ((env.NODE_OPTIONS ?? "").replace(/--(enable-source-maps|max[-_]\S+)/g, "").trim()) return false;
+  if (!file.endsWith(".js")) return file.endsWith(".cjs");
+  try {
+    compileFunction(fs.readFileSync(file, "utf8"), ["exports", "require", "module", "__filename", "__dirname"]);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Runs a file, and returns its namespace. import() would first scan CommonJS for the names of its exports, which takes
+ * as long as running a bundle. Like import(), and unlike require(), Module._load leaves module.parent unset.
+ * @param {string} file
+ */
+async function evaluate(file) {
+  if (!isCommonJS(file)) return import(pathToFileURL(file).href);
+  return { __proto__: null, default: Module._load(file) };
+}
+
 async function load(name) {
   const at = name.indexOf(".", name.lastIndexOf("/") + 1);
   const file = name.slice(0, at);
@@ -84,7 +113,7 @@ async function load(name) {
     throw new Failure("Runtime.ImportModuleError",
       `no file ${file}.js, .mjs or .cjs in the package, which the handler ${name} needs`);
   }
-  const loaded = await import(pathToFileURL(found).href).catch((error) => {
+  const loaded = await evaluate(found).catch((error) => {
     if (error instanceof SyntaxError) {
       const { locate } = createRequire(import.meta.url)("./syntax.cjs");
       throw new Failure("Runtime.UserCodeSyntaxError", locate(error, env.LAMBDA_TASK_ROOT), error);
@@ -93,7 +122,9 @@ async function load(name) {
     throw new Failure("Runtime.ImportModuleError", error.message, error);
   });
   const pick = (from) => name.slice(at + 1).split(".").reduce((value, key) => value?.[key], from);
-  const handler = pick(loaded) ?? pick(loaded.default); // CommonJS modules are the default export
+  const find = () => pick(loaded) ?? pick(loaded.default); // CommonJS modules are the default export
+  // Pending promises of the module may still export it.
+  const handler = find() ?? await new Promise((resolve) => process.nextTick(resolve)).then(find);
   if (typeof handler !== "function") {
     throw new Failure("Runtime.HandlerNotFound",
       `${path.basename(found)} exports no function ${name.slice(at + 1)}, which the handler ${name} needs`);
