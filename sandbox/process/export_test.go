@@ -36,6 +36,12 @@ func SampledPeak(s sandbox.Sandbox) int64 {
 	return m.peak
 }
 
+// WithoutOutbound makes the machine look like one that has namespaces, but no private networks.
+func (r *Runtime) WithoutOutbound() {
+	i := findIsolation()
+	r.isolation = &isolation{level: i.level, filter: i.filter, initBytes: i.initBytes, noExit: errors.ErrUnsupported}
+}
+
 // LandlockOnly makes the machine look like a container without privileges.
 func (r *Runtime) LandlockOnly() error {
 	i := findIsolation()

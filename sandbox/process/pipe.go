@@ -139,11 +139,11 @@ func (o *output) note(line string) {
 	}
 }
 
-// listen sets who receives what is printed outside of calls, if nobody did before.
-func (o *output) listen(emit sandbox.Output) {
+// listen sets who receives what is printed outside of calls, if nobody did before. For private see stage.Tail.
+func (o *output) listen(emit sandbox.Output, private bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.emit = emit
+	o.emit, o.tail.Private = emit, private
 }
 
 // excerpt returns the end of what was printed in this call, or since the last one. It is for error messages.

@@ -31,8 +31,12 @@ func (r *Runtime) Prestart(interpreter string) {
 
 // canPrestart reports whether fn can run in a pre-started interpreter, with the isolation that it would get otherwise.
 func (r *Runtime) canPrestart(fn *api.Function) bool {
+	network := r.isolation.network(fn)
+	if network == api.NetworkHost && len(fn.Env) > 0 { // another sandbox could ask the Runtime API for the variables
+		return false
+	}
 	return warmpool.Eligible(fn) && r.isolation.isolates(fn) && r.isolation.allows(fn) == nil &&
-		r.isolation.network(fn) == r.isolation.network(warmpool.Placeholder(fn))
+		network == r.isolation.network(warmpool.Placeholder(fn))
 }
 
 // prestart starts an interpreter in the background, for a function like fn, if there is none.
@@ -127,7 +131,7 @@ func (b *box) adopt(fn *api.Function, p *program) error {
 // assign tells a pre-started interpreter to load the function that it has adopted. It sends only the variables that
 // differ from those of its start, so that what the interpreter has made of the others stays.
 func (b *box) assign(ctx context.Context, out sandbox.Output) error {
-	b.out.listen(out)
+	b.out.listen(out, len(b.fn.Secrets) > 0)
 	list, err := b.environment()
 	if err != nil {
 		return err

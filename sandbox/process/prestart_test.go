@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -31,7 +32,11 @@ func TestPrestartedOnlyWithoutADifference(t *testing.T) {
 	}{
 		{name: "plain", expression: "context.function_name", want: `"guest"`, prestarted: true},
 		{
-			name: "variable", env: map[string]string{"LC_ALL": "POSIX"},
+			name: "ordinary variable", env: map[string]string{"TABLE": "orders"},
+			expression: "os.popen('echo $TABLE').read()", want: `"orders\n"`, prestarted: true,
+		},
+		{
+			name: "variable of the interpreter", env: map[string]string{"LC_ALL": "POSIX"},
 			expression: "__import__('sys').flags.utf8_mode", want: "1",
 		},
 		{ // the loader's error has the path only if it has found the file
@@ -56,6 +61,45 @@ func TestPrestartedOnlyWithoutADifference(t *testing.T) {
 				t.Errorf("%s%s, %v, pre-started: %v", res.Payload, res.FunctionError, err, process.Prestarted(s))
 			}
 		})
+	}
+}
+
+func TestSecretsInPrestartedInterpreters(t *testing.T) {
+	t.Parallel()
+	needs(t, api.NetworkOutbound)
+	r := isolated(t)
+	plain, file := source(t, "python3", "app.handler", map[string]string{"app.py": evaluator})
+	fn := *plain
+	fn.Secrets, fn.Env = map[string]string{"PASSWORD": "db"}, map[string]string{"PASSWORD": "hunter2"}
+	r.Prestart("python3")
+	r.AwaitPrestart()
+	s := started(t, r, &fn, file)
+	res, err := do(t, s, `"print(os.environ['PASSWORD']) or os._exit(1)"`)
+	if err == nil || strings.Contains(err.Error(), "hunter2") || !process.Prestarted(s) ||
+		!strings.Contains(string(res.Logs), "hunter2") { // the node masks logs, but cannot mask an excerpt
+		t.Errorf("%v, logs %q, pre-started: %v", err, res.Logs, process.Prestarted(s))
+	}
+
+	r.AwaitPrestart() // of the interpreter that this start has caused
+	s = started(t, r, plain, file)
+	res, err = do(t, s, `"'hunter2' in str(os.environ) + open('/proc/self/environ').read()"`)
+	if err != nil || string(res.Payload) != "false" || !process.Prestarted(s) {
+		t.Errorf("the next function: %s, %v, pre-started: %v", res.Payload, err, process.Prestarted(s))
+	}
+}
+
+// Without private networks, the Runtime API of a waiting interpreter is on the node's loopback.
+func TestVariablesAreNotAssignedOverTheNodesLoopback(t *testing.T) {
+	t.Parallel()
+	r := isolated(t)
+	r.WithoutOutbound()
+	fn, file := source(t, "python3", "app.handler", map[string]string{"app.py": evaluator})
+	with := *fn
+	with.Env = map[string]string{"PASSWORD": "hunter2"}
+	r.Prestart("python3")
+	r.AwaitPrestart()
+	if process.Prestarted(started(t, r, &with, file)) || !process.Prestarted(started(t, r, fn, file)) {
+		t.Error("want the pre-started interpreter only for the function without variables")
 	}
 }
 

@@ -97,6 +97,7 @@ func TestPrestartedInterpreterLooksFresh(t *testing.T) {
 			t.Parallel()
 			r := isolated(t)
 			fn, file := probeFunction(t, interpreter)
+			fn.Env = map[string]string{"TABLE": "größe \"1\"\n", "EMPTY": "", "NODE_ENV": "test", "AWS_REGION": "eu-west-1"}
 			fresh, first := observe(t, r, fn, file)
 			r.AwaitPrestart()
 			prestarted, second := observe(t, r, fn, file)

@@ -22,8 +22,12 @@ func Fits(placeholder, fn *api.Function) bool {
 }
 
 // Eligible reports whether fn's settings allow a pre-started interpreter, which has the default variables and mounts.
-// No variable is known to be harmless: the loader, the interpreter and each of its libraries can read any at the start.
+// fn.Env must include the secrets.
 func Eligible(fn *api.Function) bool {
-	return fn.Interpreter != "" && fn.Web == nil && len(fn.Env) == 0 && len(fn.Layers) == 0 &&
-		fn.Needs.Accelerator == "" && fn.S3 == "" && len(fn.Secrets) == 0
+	for name, value := range fn.Env {
+		if !assignable(name, value) {
+			return false
+		}
+	}
+	return fn.Interpreter != "" && fn.Web == nil && len(fn.Layers) == 0 && fn.Needs.Accelerator == "" && fn.S3 == ""
 }

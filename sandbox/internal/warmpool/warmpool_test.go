@@ -88,7 +88,7 @@ func TestEligible(t *testing.T) {
 		"web server": func(fn *api.Function) { fn.Web = new(api.Web) },
 		"layer":      func(fn *api.Function) { fn.Layers = make([]api.Layer, 1) },
 		"GPU":        func(fn *api.Function) { fn.Needs.Accelerator = "gpu" },
-		"variable":   func(fn *api.Function) { fn.Env = map[string]string{"ANY": "x"} },
+		"variable":   func(fn *api.Function) { fn.Env = map[string]string{"TZ": "x"} },
 	} {
 		fn := handler("python3", 128)
 		if change(fn); Eligible(fn) {
