@@ -10,8 +10,8 @@ import (
 
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4, and PathPrefix and
-// NoPrewarm version 5.
+// AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4, and PathPrefix,
+// NoPrewarm and Forks version 5.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a folder,
 	// where the function runs.
@@ -220,8 +220,8 @@ func (e *Extras) validate(rt Runtime) error {
 	}
 	v.Require(e.Concurrency >= 0 && e.Concurrency <= MaxConcurrency,
 		"concurrency %d: want 1-%d", e.Concurrency, MaxConcurrency)
-	v.Require(e.Concurrency <= 1 || rt == RuntimeProcess && (e.Web != nil || e.Interpreter == ""),
-		"concurrency %d: only web servers and programs take several calls at once", e.Concurrency)
+	v.Require(e.Concurrency <= 1 || rt == RuntimeProcess && (e.Web != nil || e.Interpreter == "" || e.Forks()),
+		"concurrency %d: only web servers, programs and Python handlers take several calls at once", e.Concurrency)
 	if e.Network != "" {
 		v.Require(e.Network == NetworkNone || e.Network == NetworkOutbound || e.Network == NetworkHost,
 			"network %q: want none, outbound or host", clip(e.Network))

@@ -88,6 +88,9 @@ func (f *Function) Artifacts() []string {
 	return out
 }
 
+// Forks reports whether the function is a Python handler that takes several calls at once, in forked workers.
+func (e *Extras) Forks() bool { return e.Concurrency > 1 && e.Interpreter == "python3" && e.Web == nil }
+
 // CallsPerSandbox is how many calls one sandbox takes at once.
 func (f *Function) CallsPerSandbox() int {
 	if f.Concurrency == 0 && f.Web != nil {

@@ -89,8 +89,8 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			"package.json)")
 	fl.IntVar(&o.port, "port", 0, "port of a web server that ignores $PORT")
 	fl.IntVar(&f.Concurrency, "concurrency", 0,
-		fmt.Sprintf("concurrent calls per sandbox, up to %d; for web servers (default %d) and programs built with "+
-			"aws-lambda-go 1.55 or later", api.MaxConcurrency, api.DefaultConcurrency))
+		fmt.Sprintf("concurrent calls per sandbox, up to %d; for web servers (default %d), Python handlers, and "+
+			"programs built with aws-lambda-go 1.55 or later", api.MaxConcurrency, api.DefaultConcurrency))
 	fl.Var(&o.maxRunning, "max-running",
 		"limit on running calls per zone, across all versions; further calls wait (0: no call runs; see rubato limit)")
 	fl.StringArrayVar(&o.layers, "layer", nil,
@@ -268,7 +268,8 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 			web.Command = "" // a program starts by itself
 		}
 	}
-	if f.Web == nil && (f.Interpreter != "" || before.Web != nil && f.Package == api.PackageImage) {
+	forks := before.Forks() && f.Forks() // a handler forks only on request, not because it was a web server
+	if !forks && f.Web == nil && (f.Interpreter != "" || before.Web != nil && f.Package == api.PackageImage) {
 		f.Concurrency = 0
 	}
 	f.SingleServer = f.SingleServer && f.Web != nil

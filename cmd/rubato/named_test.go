@@ -73,7 +73,7 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 		{"web", "--port=3000"},
 		{"web", "--concurrency=7 " + arch},
 		{"both", "--web"},
-		{"python", "--handler=app.other --layer=" + filepath.Join(dir, "web")},
+		{"python", "--handler=app.other --concurrency=4 --layer=" + filepath.Join(dir, "web")},
 		{"handlers", "--runtime=nodejs"},
 		{"ol", "--env=MODE=named"},
 		{"script", "--web --port=3000 --single-server --path-prefix " + arch},

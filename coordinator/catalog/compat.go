@@ -41,7 +41,7 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case e.PathPrefix || e.NoPrewarm:
+	case e.PathPrefix || e.NoPrewarm || e.Forks():
 		return 5
 	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "" ||
 		len(e.Secrets) > 0 || e.App != "" || e.SingleServer:
@@ -71,6 +71,9 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // AffinityFrom and S3 a function is only slower, and they make no sketches. Without PathPrefix only its links differ.
 // Those that do not know NoPrewarm start nothing ahead of calls.
 func RunsFrom(f *api.Function) int {
+	if f.Forks() { // older schedulers reject their whole cache file if it has such a function
+		return 5
+	}
 	if len(f.Sites) > 0 || f.IsModel() || len(f.Secrets) > 0 {
 		return pinsFrom
 	}

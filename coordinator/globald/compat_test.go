@@ -101,6 +101,8 @@ func TestBackupsAreCompleteOrRejected(t *testing.T) {
 		return catalog.Command{Kind: catalog.SetResource, Resource: &r}
 	}
 	secret, plain := &api.Secret{Ciphertext: []byte("sealed"), KeyID: "k"}, with(api.Extras{})
+	workers := with(api.Extras{Package: api.PackageZip, Interpreter: "python3", Handler: "app.handler", Concurrency: 2})
+	workers.Function.Runtime = api.RuntimeProcess
 	limit := catalog.Command{
 		Kind: catalog.SetMaxRunning, Tenant: plain.Function.Tenant, Name: "f", Controls: &api.Controls{MaxRunning: new(1)},
 	}
@@ -114,6 +116,7 @@ func TestBackupsAreCompleteOrRejected(t *testing.T) {
 		"a secret":                {[]catalog.Command{setSecret(secret)}, 4},
 		"a limit":                 {[]catalog.Command{plain, limit}, 4},
 		"a pin of an old version": {[]catalog.Command{with(api.Extras{Sites: []string{"edge"}}), plain}, 4},
+		"Python workers":          {[]catalog.Command{workers}, 5},
 		"a path prefix":           {[]catalog.Command{with(api.Extras{PathPrefix: true})}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {

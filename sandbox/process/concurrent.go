@@ -65,7 +65,7 @@ func (s *concurrent) failure(ctx context.Context, err error, began time.Time) er
 }
 
 // concurrentHandler is the sandbox of a function that polls the Runtime API for several calls at once, as programs with
-// aws-lambda-go do.
+// aws-lambda-go and the workers of a Python handler do.
 type concurrentHandler struct{ concurrent }
 
 var _ sandbox.ReadyNotifier = (*concurrentHandler)(nil)

@@ -53,6 +53,9 @@ func (b *box) environment() ([]string, error) {
 	}
 	if calls := b.fn.CallsPerSandbox(); calls > 1 {
 		env = append(env, "AWS_LAMBDA_MAX_CONCURRENCY="+strconv.Itoa(calls))
+		if b.fn.Forks() { // a function may set Lambda's variable itself
+			env = append(env, "RUBATO_WORKERS="+strconv.Itoa(calls))
+		}
 	}
 	// Functions cannot replace these (api.CheckReservedEnv).
 	return append(env,

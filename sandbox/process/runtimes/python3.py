@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     import logging
     from collections.abc import Callable
 
+    from rubato_workers import Worker
+
 
 class Connection:
     """One connection to the Runtime API that stays open. http.client would take longer than many functions run."""
@@ -26,11 +28,14 @@ class Connection:
         self.socket = socket.create_connection((host, int(port)))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
-    def ask(self, method: str, path: str, body: bytes = b"", kind: str = "") -> "tuple[dict[str, str], bytes]":
+    def ask(self, method: str, path: str, body: bytes = b"", kind: str = "",
+            poll: bool = True) -> "tuple[dict[str, str], bytes]":
         """Returns the headers and the body. The node always sends a Content-Length, and spells names as HTTP does.
-        After the answer to a call, it sends the next call."""
+        After the answer to a call, it sends the next call, unless poll is false."""
         head = (f"{method} /2018-06-01/runtime/{path} HTTP/1.1\r\nHost: {self.address}\r\n"
-                f"Content-Length: {len(body)}\r\nRubato-Then-Next: 1\r\n")
+                f"Content-Length: {len(body)}\r\n")
+        if poll:
+            head += "Rubato-Then-Next: 1\r\n"
         if kind:
             head += f"Lambda-Runtime-Function-Error-Type: {kind}\r\n"
         self.socket.sendall(head.encode() + b"\r\n" + body)
@@ -240,6 +245,22 @@ def describe(error: BaseException) -> "tuple[str, bytes]":
     return kind, json.dumps({"errorMessage": message, "errorType": kind, "stackTrace": trace}).encode()
 
 
+def fork_workers(limit: int, address: str) -> "Worker":
+    """Returns only in workers. The caller must have closed its connection."""
+    import rubato_workers
+    obstacle = rubato_workers.obstacle()
+    if obstacle:
+        raise Failure("Runtime.NotForkable", f"--concurrency forks after the imports, but they left {obstacle}. "
+                      "Create it in the handler, or deploy with --concurrency 1")
+
+    def report(call: str, message: str) -> None:
+        kind, doc = describe(Failure("Runtime.ExitError", message))
+        api = Connection(address)
+        with api.socket:
+            api.ask("POST", f"invocation/{call}/error", doc, kind, poll=False)
+    return rubato_workers.Supervisor(limit, report).run()
+
+
 def main() -> None:
     global call_id
     api = Connection(os.environ["AWS_LAMBDA_RUNTIME_API"])
@@ -251,8 +272,15 @@ def main() -> None:
         keep_compiled(os.environ["RUBATO_CACHE"])
     # Libraries and functions look here to know that they are not on a developer's machine.
     os.environ.setdefault("AWS_EXECUTION_ENV", f"AWS_Lambda_python{sys.version_info[0]}.{sys.version_info[1]}")
+    workers, worker = int(os.environ.pop("RUBATO_WORKERS", "0")), None
     try:
         handler = load(os.environ["_HANDLER"])
+        if workers:
+            api.socket.close()
+            try:
+                worker = fork_workers(workers, api.address)
+            finally:
+                api = Connection(api.address)
     except Exception as e:
         kind, doc = describe(e)
         api.ask("POST", "init/error", doc, kind)
@@ -264,10 +292,14 @@ def main() -> None:
             fields, body = api.ask("GET", "invocation/next")
         call_id = fields["Lambda-Runtime-Aws-Request-Id"]
         os.environ["_X_AMZN_TRACE_ID"] = fields.get("Lambda-Runtime-Trace-Id", "")
+        if worker:
+            worker.begin(call_id, fields["Lambda-Runtime-Deadline-Ms"])
         try:
             answer, kind, doc = "response", "", run(handler, Context(lasting, fields), body)
         except Exception as e:
             answer, (kind, doc) = "error", describe(e)
+        if worker:
+            worker.end()
         fields, body = api.ask("POST", f"invocation/{call_id}/{answer}", doc, kind)
 
 
