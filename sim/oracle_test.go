@@ -20,6 +20,7 @@ func alone(knowsNoise bool) Config {
 			zoneOf("z", "random", fast, slow),
 		}, Heartbeat: time.Second, Record: true, Learn: Learning{Oracle: true, KnowsNoise: knowsNoise},
 	}
+	cfg.Zones[0].Core.PrewarmAhead = false // a prewarm is no call
 	for i := range 3 {
 		f := functionOf(i, time.Duration(20+40*i)*time.Millisecond)
 		// memory for one sandbox, so that many start cold

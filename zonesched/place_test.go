@@ -863,6 +863,7 @@ func TestCostOfRepeatedStarts(t *testing.T) {
 		f.prepMs.add(200)
 		other.coldMs.add(50)
 		other.lastAt = b.now
+		b.z.forecasts.called(b.now, other)
 		if c.f != nil {
 			c.f(f)
 		}

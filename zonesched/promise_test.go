@@ -528,7 +528,7 @@ func TestCostOfAnEviction(t *testing.T) {
 		silent                      time.Duration
 		want                        float64
 	}{
-		{rate: .01, runMs: 100, coldMs: 2000, idle: 1, want: 200}, // once in 100 s: a tenth of a start
+		{rate: .05, runMs: 100, coldMs: 2000, idle: 1, want: 1000}, // once in 20 s: half a start
 		// the function asks for all of them
 		{rate: 5, runMs: 100, coldMs: 2000, idle: 1, want: 2000},
 		{rate: 5, runMs: 100, coldMs: 2000, prepMs: 30, idle: 1, want: 30}, // the node keeps what it has compiled
@@ -539,8 +539,10 @@ func TestCostOfAnEviction(t *testing.T) {
 		// one of three is evicted already
 		{rate: 2, runMs: 100, coldMs: 2000, idle: 3, gone: 1, want: 20 * 100 * .2 / .8},
 		{rate: 2, runMs: 600, coldMs: 2000, idle: 2, want: 2000}, // one sandbox cannot serve them
-		// no call for 100 s
-		{rate: 5, runMs: 100, coldMs: 2000, idle: 1, silent: 100 * time.Second, want: 200},
+		// no call for 20 s
+		{rate: 5, runMs: 100, coldMs: 2000, idle: 1, silent: 20 * time.Second, want: 1000},
+		// after longer gaps the forecast counts, and the history is empty
+		{rate: 5, runMs: 100, coldMs: 2000, idle: 1, silent: 100 * time.Second, want: 0},
 		{rate: 5, runMs: 100, coldMs: 0, idle: 1, want: 0}, // the time of a start is not known
 	} {
 		f.gapMs, f.prepMs, h.loss = ewma{v: 1000 / c.rate, n: 1}, ewma{}, loss{}

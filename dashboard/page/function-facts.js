@@ -57,7 +57,7 @@ export async function schedules(name, headers) {
 
 /** @param {string} path of the function @param {object} headers */
 export async function starts(path, headers) {
-  const {starts: s} = await api(path + "/use", {headers});
+  const {starts: s} = await api(`${path}/use`, {headers});
   if (!s) return el("p", {class: "quiet"}, "No calls yet.");
   const shown = (/** @type {number} */ n) => n > 0 && String(n);
   return [

@@ -715,7 +715,7 @@ func check(ch policy.Choice, cands []policy.Candidate) error {
 		return fmt.Errorf("takes %d, now %d of %d candidates", ch.Take, ch.Now, len(cands))
 	case ch.Take < 0 && (len(cands) > 0 || ch.Verb != policy.Queue):
 		return fmt.Errorf("takes none of %d candidates", len(cands))
-	case ch.Verb == policy.Queue && anyFree:
+	case ch.Verb == policy.Queue && anyFree && ch.Clause != policy.ClauseStartUnderWay:
 		return fmt.Errorf("queues although a slot is free")
 	case ch.Verb != policy.Queue && !anyFree:
 		return fmt.Errorf("verb %d although no slot is free", ch.Verb)
