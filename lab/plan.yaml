@@ -12,6 +12,7 @@ disasters: disasters
 federation: federation
 models: models
 s3: s3
+retention: retention
 short: # for CI
   first_seed: 1
   seeds: 2

@@ -143,6 +143,10 @@ func (r *runner) run(ctx context.Context) error {
 	if err := pageOf(ctx, r, "s3", r.plan.S3, experiments.RunS3, experiments.WriteS3); err != nil {
 		return err
 	}
+	err = pageOf(ctx, r, "retention", r.plan.Retention, experiments.RunRetention, experiments.WriteRetention)
+	if err != nil {
+		return err
+	}
 	if r.plan.Disasters == "" {
 		return nil
 	}

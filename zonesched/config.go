@@ -8,6 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/policy"
+	"github.com/rubato-faas/rubato/zonesched/reuse"
 )
 
 // Config tunes one zone. Begin with DefaultConfig: zero values are not defaults.
@@ -31,6 +32,9 @@ type Config struct {
 	// Rule replaces the policy that Policy names. The simulator sets it, for policies that nobody can choose by name.
 	// It has state and serves one zone.
 	Rule policy.Policy `koanf:"-"`
+	// Forecast replaces reuse.History.At, and Evictor the order of evictions. Experiments set them for their baselines.
+	Forecast func(*reuse.History, reuse.Minute) reuse.Forecast `koanf:"-"`
+	Evictor  Evictor                                           `koanf:"-"`
 	// MaxWaiting limits the waiting calls, queued and delayed. Deferrable calls may fill half of it, and latency calls
 	// an eighth more. Further calls are refused with 429.
 	MaxWaiting int `koanf:"max_waiting" doc:"maximum waiting calls in the zone; more get 429"`

@@ -8,6 +8,15 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
+// Evictor orders the last sandboxes of function versions, as a cache policy would. It has state and serves one zone.
+type Evictor interface {
+	// Used is called for each dispatch. startMs is 0 until a start was measured.
+	Used(now time.Time, key string, startMs float64, memoryMB int)
+	// Priority is above 0. The lowest is evicted first.
+	Priority(key string) float64
+	Evicted(key string)
+}
+
 // atMinWarm reports whether one more eviction, after gone others, would leave fewer sandboxes than the function asks for
 // (MinWarm). Evictions count places, of which a server has several.
 func (h *holding) atMinWarm(gone int) bool {
@@ -81,7 +90,7 @@ func (fl *fleet) victims(now time.Time, n *node, memMB int, own *holding) (
 				x.gone = 1
 			}
 			if x.gone < s.idle {
-				x.weigh(now)
+				x.weigh(now, fl.cfg.Evictor)
 				e.options = append(e.options, x)
 			}
 		}
@@ -100,7 +109,7 @@ func (fl *fleet) victims(now time.Time, n *node, memMB int, own *holding) (
 		short -= max(v.box.heldMB, 1)
 		out = append(out, v.box.h)
 		v.gone++
-		v.weigh(now)
+		v.weigh(now, fl.cfg.Evictor)
 	}
 	return out, priceMs, true
 }
@@ -120,7 +129,7 @@ type evictable struct {
 	idleFrom int64 // ns since 1970
 }
 
-func (e *evictable) weigh(now time.Time) {
+func (e *evictable) weigh(now time.Time, other Evictor) {
 	switch h := e.box.h; {
 	case e.gone >= e.box.idle:
 		e.loss = math.Inf(1)
@@ -128,6 +137,10 @@ func (e *evictable) weigh(now time.Time) {
 		e.loss = 0
 	case h.atMinWarm(e.gone):
 		e.loss = math.MaxFloat64
+	case other != nil && h.idle+h.refs-e.gone == 1:
+		e.loss = other.Priority(h.key)
+	case other != nil:
+		e.loss = 0
 	default:
 		e.loss = h.lossMs(now, e.gone) / float64(max(e.box.heldMB, 1))
 	}
@@ -157,6 +170,9 @@ func (fl *fleet) makeRoom(now time.Time, n *node, memMB int, own *holding) []str
 		s := n.sandbox(h)
 		s.setIdle(s.idle - 1)
 		n.load.usedMB -= s.heldMB
+		if fl.cfg.Evictor != nil && h.idle+h.refs == 0 {
+			fl.cfg.Evictor.Evicted(h.key)
+		}
 	}
 	return names
 }

@@ -12,9 +12,10 @@ import (
 // which gets one ahead of a call.
 type outlook struct {
 	history reuse.History
-	cache   [2]cachedForecast // for an even and an odd minute
-	dueTill time.Time         // a schedule will call it before this time
-	tracked bool              // it is in forecasts.tracked
+	predict func(*reuse.History, reuse.Minute) reuse.Forecast // nil without a history
+	cache   [2]cachedForecast                                 // for an even and an odd minute
+	dueTill time.Time                                         // a schedule will call it before this time
+	tracked bool                                              // it is in forecasts.tracked
 
 	// pending says why a sandbox was started that no call has used yet; empty if none was.
 	pending     string
@@ -46,8 +47,8 @@ const (
 
 func (o *outlook) at(m reuse.Minute) reuse.Forecast {
 	c := &o.cache[m&1]
-	if c.minute != m {
-		*c = cachedForecast{m, o.history.At(m)}
+	if c.minute != m && o.predict != nil {
+		*c = cachedForecast{m, o.predict(&o.history, m)}
 	}
 	return c.Forecast
 }

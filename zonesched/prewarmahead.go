@@ -13,6 +13,7 @@ import (
 // forecasts finds the functions that have no sandbox and will probably be called soon. It looks at each function once
 // a minute, beginning prewarmLead before it.
 type forecasts struct {
+	predict func(*reuse.History, reuse.Minute) reuse.Forecast
 	tracked []*function // those with a history, in the order of their first call
 	version uint64      // counts changes of histories
 	minute  reuse.Minute
@@ -37,7 +38,7 @@ const (
 // changed must be called when f's history has changed.
 func (fc *forecasts) changed(f *function) {
 	fc.version++
-	f.outlook.cache = [2]cachedForecast{}
+	f.outlook.predict, f.outlook.cache = fc.predict, [2]cachedForecast{}
 	if !f.outlook.tracked {
 		f.outlook.tracked, fc.tracked = true, append(fc.tracked, f)
 	}

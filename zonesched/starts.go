@@ -22,6 +22,9 @@ func (z *Zone) noteStart(now time.Time, c *call, warm bool) {
 		return
 	}
 	z.forecasts.called(c.arrived, f)
+	if z.cfg.Evictor != nil {
+		z.cfg.Evictor.Used(now, f.key, f.restartMs(), f.spec.MemoryMB)
+	}
 	cause, ahead := "", ""
 	if !warm {
 		cause = f.countCold()

@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/breaker"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
+	"github.com/rubato-faas/rubato/zonesched/reuse"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
@@ -95,6 +96,9 @@ func New(cfg Config) (*Zone, error) {
 	z.policies = policies{cfg: &z.cfg, configured: configured, fallback: fallback}
 	z.fleet, z.queue.cfg = newFleet(&z.cfg, z.rng), &z.cfg
 	z.policies.setOrder()
+	if z.forecasts.predict = cfg.Forecast; cfg.Forecast == nil {
+		z.forecasts.predict = (*reuse.History).At
+	}
 	return z, nil
 }
 

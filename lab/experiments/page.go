@@ -234,6 +234,10 @@ func WriteSummary(w io.Writer, p *Plan, all []Ran) error {
 		fmt.Fprintf(&b, "%s\n\n", fill("**Not counted**, because `by_use` is off: "+list(declared)+"."))
 	}
 	writeForest(&b, all)
+	if p.Retention != "" {
+		b.WriteString("\n## Cold starts\n\n" +
+			"[Keeping sandboxes warm](retention.md) compares the forecast with keep-alive and cache policies.\n")
+	}
 	if p.Models != "" {
 		b.WriteString("\n## Model servers\n\n" +
 			"[Model servers](models.md) compares Rubato with routers on fleets of unequal GPU machines.\n")

@@ -36,7 +36,9 @@ type Plan struct {
 	// Models and S3 are the same for the scenarios with model servers, and with functions that read from S3.
 	Models string `yaml:"models"`
 	S3     string `yaml:"s3"`
-	Short  Short  `yaml:"short"`
+	// Retention is the same for the long scenarios with rarely called functions.
+	Retention string `yaml:"retention"`
+	Short     Short  `yaml:"short"`
 }
 
 // Short is what a quick run takes instead.
@@ -103,7 +105,7 @@ type pageDirectory struct {
 
 func (p *Plan) directories() []pageDirectory {
 	return []pageDirectory{{"disasters", &p.Disasters}, {"federation", &p.Federation}, {"models", &p.Models},
-		{"s3", &p.S3}}
+		{"s3", &p.S3}, {"retention", &p.Retention}}
 }
 
 func (p *Plan) validate() error {
@@ -160,7 +162,7 @@ func (p *Plan) validate() error {
 // Brief is the plan in its short form.
 func (p *Plan) Brief() *Plan {
 	b := *p
-	b.Federation, b.Models, b.S3 = "", "", ""
+	b.Federation, b.Models, b.S3, b.Retention = "", "", "", ""
 	b.FirstSeed, b.Seeds, b.Policies, b.Disasters, b.Experiments = p.Short.FirstSeed, p.Short.Seeds, p.Short.Policies, "",
 		nil
 	for _, e := range p.Experiments {
