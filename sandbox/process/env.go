@@ -33,7 +33,7 @@ func (b *box) environment() ([]string, error) {
 	}
 	env = append(env, b.trustEnv()...)
 	if b.mounts != nil && b.fn.Interpreter != "" {
-		env = append(env, "RUBATO_CACHE="+cacheDir)
+		env = append(env, "RUBATO_CACHE="+cacheDir, "NODE_COMPILE_CACHE="+cacheDir)
 		if b.fn.Web != nil && b.fn.Web.Command != "" {
 			env = append(env, "PYTHONPYCACHEPREFIX="+cacheDir)
 		}
