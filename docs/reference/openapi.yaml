@@ -2902,7 +2902,8 @@ components:
         [Accepted, Answered, Refused, Delayed, Queued, ForwardedOut, ForwardedIn, Retries, Resent, NodesLost,
          NodesIgnored, Missed, IdleDeclined, Explored, Prewarmed, Hopeless, UnknownCompletions, FencedCompletions,
          Shadowed, ShadowDelayed, ShadowElsewhere, Hedged, HedgeWins, WaitingStopped, WaitingResumed, ForestDropped,
-         ForestRestored, Estimates, Clauses, Scouted, ShadowSlots, RuleDropped, RuleRestored]
+         ForestRestored, Estimates, Clauses, Scouted, ShadowSlots, RuleDropped, RuleRestored, PrewarmedAhead,
+         PrewarmsUsed]
       properties:
         Accepted: {type: integer, format: int64}
         Answered: {type: integer, format: int64}
@@ -2919,6 +2920,8 @@ components:
         IdleDeclined: {type: integer, format: int64}
         Explored: {type: integer, format: int64}
         Prewarmed: {type: integer, format: int64}
+        PrewarmedAhead: {type: integer, format: int64}
+        PrewarmsUsed: {type: integer, format: int64}
         Hopeless: {type: integer, format: int64}
         UnknownCompletions: {type: integer, format: int64}
         FencedCompletions: {type: integer, format: int64}

@@ -35,6 +35,7 @@ var retired = map[string][]string{
 	"wire.Answer": {"en"},
 	"wire.Hello":  {"s"},
 	"wire.Record": {"ad", "av", "rg"},
+	"wire.Run":    {"ka"},
 }
 
 // renamed turns the names of structs and fields in the samples into today's. Add a pair only if it means the same.
