@@ -29,7 +29,7 @@ With SCENARIO, play that file's calls instead, once per policy and for the scena
 sandboxes are real. The scenario's cores, links and memory are emulated by waiting, so nothing is calibrated.
 An error names the features that cannot be played, and "valid" is 0 if the host was too busy.`,
 		Example: "  rubato lab sim-vs-live\n  rubato lab sim-vs-live --seed 7 -o json\n" +
-			"  rubato lab sim-vs-live scenarios/crowd.yaml --load 0.3 --policies rubato,fixed-delay=2ms",
+			"  rubato lab sim-vs-live scenarios/crowd.yaml --load 0.3",
 		Args: cobra.MaximumNArgs(1),
 		PreRunE: func(cmd *cobra.Command, a []string) (err error) {
 			if s, err = played.read(h, cmd, a); err != nil {
