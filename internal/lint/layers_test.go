@@ -67,6 +67,7 @@ var beside = [][3]string{
 	{"artifact/pack", "api", "it enforces the limits of artifacts"},
 	{"base/profile", "api", "its errors are answers of daemons"},
 	{"testkit/etcdtest", "base/freeport", "an etcd that restarts needs the same port again"},
+	{"testkit/vmtest", "testkit/*", "it needs root, and caches its image"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},
 	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
 	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
