@@ -7,6 +7,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -39,6 +40,8 @@ type location struct {
 	memory, pids, cpu string
 	// cpuacct is where v1 accounts CPU time, often the same directory as cpu. It can be empty.
 	cpuacct string
+	// pidsErr and cpuErr say why pids or cpu is empty.
+	pidsErr, cpuErr error
 }
 
 // Limits are what the processes of a group may use together. 0 means no limit, or the default.
@@ -58,6 +61,13 @@ func Open(name string) (*Parent, error) {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return &Parent{prefix: "rubato-" + name + "-", location: loc}, nil
+}
+
+// Missing returns why Limits.Tasks and Limits.Weight have no effect in this process. Each is nil if it has one. Call it
+// after Open.
+func Missing() (tasks, weight error) {
+	loc, err := find()
+	return cmp.Or(err, loc.pidsErr), cmp.Or(err, loc.cpuErr)
 }
 
 // Clean destroys the groups that an earlier process left under the same name. Call it before New.

@@ -12,23 +12,36 @@ import (
 
 // find determines the location only once, since it can move this process into another cgroup.
 var find = sync.OnceValues(func() (location, error) {
-	groups, err := os.ReadFile("/proc/self/cgroup")
+	dirs, err := ownDirs()
 	if err != nil {
 		return location{}, err
 	}
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
-		return location{}, err
-	}
-	dirs := controllerDirs(string(groups), string(mounts))
 	if dirs["memory"] != "" {
 		return locateV1(dirs)
 	}
-	if dirs[""] == "" {
-		return location{}, errors.New("no cgroup file system is mounted")
-	}
 	return unified(dirs[""], "memory")
 })
+
+// ownDirs returns controllerDirs for this process, as they were before it moved into selfGroup. It has "memory" if the
+// memory controller is in v1, and otherwise "".
+func ownDirs() (map[string]string, error) {
+	groups, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return nil, err
+	}
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return nil, err
+	}
+	dirs := controllerDirs(string(groups), string(mounts))
+	if dirs["memory"] == "" && dirs[""] == "" {
+		return nil, errors.New("no cgroup file system is mounted")
+	}
+	if filepath.Base(dirs[""]) == selfGroup {
+		dirs[""] = filepath.Dir(dirs[""])
+	}
+	return dirs, nil
+}
 
 // controllerDirs returns the directories of this process's cgroups by controller. "" is for v2. groups is the content
 // of /proc/self/cgroup, with lines "4:memory:/path", and mounts that of /proc/self/mountinfo.
@@ -74,33 +87,34 @@ func groupDir(mounts, controller, path string) string {
 	return ""
 }
 
-// locateV1 returns the location for cgroup v1, where each controller can have its own file system.
-func locateV1(dirs map[string]string) (location, error) {
-	loc := location{memory: dirs["memory"]}
-	if err := checkWritable(loc.memory); err != nil {
+// locateV1 returns the location for cgroup v1, where each controller can have its own file system. Write access is
+// enough there: this process stays in its cgroup, and changes none of that cgroup's settings.
+func locateV1(dirs map[string]string) (loc location, err error) {
+	if loc.memory, err = writableV1(dirs, "memory"); err != nil {
 		return location{}, err
 	}
-	if dir := dirs["pids"]; dir != "" && checkWritable(dir) == nil {
-		loc.pids = dir
-	}
-	if dir := dirs["cpu"]; dir != "" && checkWritable(dir) == nil {
-		loc.cpu = dir
-	}
-	if dir := dirs["cpuacct"]; dir != "" && checkWritable(dir) == nil {
-		loc.cpuacct = dir
-	}
+	loc.pids, loc.pidsErr = writableV1(dirs, "pids")
+	loc.cpu, loc.cpuErr = writableV1(dirs, "cpu")
+	loc.cpuacct, _ = writableV1(dirs, "cpuacct") // without it, CPU time is not measured
 	return loc, nil
 }
 
-// checkWritable checks that this process can create a group in dir, and that a thread can return from there.
-func checkWritable(dir string) error {
-	probe, err := os.MkdirTemp(dir, "rubato-probe-")
-	if err != nil {
-		return fmt.Errorf("cannot create a cgroup: %w", err)
+// writableV1 returns the directory for a controller, if this process can create a group there and a thread can return
+// from that group.
+func writableV1(dirs map[string]string, controller string) (string, error) {
+	dir := dirs[controller]
+	if dir == "" {
+		return "", fmt.Errorf("the %s controller is not mounted", controller)
 	}
-	tasks, err := os.OpenFile(filepath.Join(dir, "tasks"), os.O_WRONLY, 0)
+	if err := checkAccess(dir, "tasks"); err != nil {
+		return "", err
+	}
+	probe, err := os.MkdirTemp(dir, "rubato-probe-") // a security module can still deny it
 	if err == nil {
-		err = tasks.Close()
+		err = os.Remove(probe)
 	}
-	return errors.Join(err, os.Remove(probe))
+	if err != nil {
+		return "", fmt.Errorf("cannot create a cgroup: %w", err)
+	}
+	return dir, nil
 }

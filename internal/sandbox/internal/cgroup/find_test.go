@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -64,12 +65,8 @@ func version2(t *testing.T) *Parent {
 
 // ownUnified returns the folder of this program's group in version 2.
 func ownUnified() (string, error) {
-	groups, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return "", err
-	}
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	return controllerDirs(string(groups), string(mounts))[""], err
+	dirs, err := ownDirs()
+	return dirs[""], err
 }
 
 func TestProcessesInVersion2(t *testing.T) {
@@ -117,11 +114,14 @@ func move(controller string) error {
 		if err != nil {
 			return err
 		}
-		if loc.memory != filepath.Dir(dir) && loc.memory != dir {
+		if loc.memory != dir {
 			return fmt.Errorf("the place is %s, want %s", loc.memory, dir)
 		}
-		if dir, err = ownUnified(); err != nil || filepath.Base(dir) != selfGroup {
-			return fmt.Errorf("this program is in %s: %w", dir, err)
+		if groups, err := os.ReadFile("/proc/self/cgroup"); !strings.Contains(string(groups), "/"+selfGroup+"\n") {
+			return fmt.Errorf("this program is in %s: %w", groups, err)
+		}
+		if dir, err = ownUnified(); err != nil {
+			return err
 		}
 		g, err := (&Parent{prefix: "moved-", location: loc}).New(Limits{})
 		if err != nil {
@@ -152,7 +152,7 @@ func TestProgramMovesOutOfTheWay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := delegate(p.location.memory, controller); err != nil {
+	if err := enable(p.location.memory, controller); err != nil {
 		needtest.Lacks(t, err)
 	}
 	if !slices.Contains(strings.Fields(string(before)), controller) {
@@ -245,6 +245,36 @@ func TestNumbersOfVersion2(t *testing.T) {
 		}
 	}
 	if err := g.peaks.close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// Root can write to the cgroup of any unit, but must leave it alone unless systemd has delegated it.
+func TestUnitWithoutDelegationIsLeftAlone(t *testing.T) {
+	p := version2(t)
+	for _, namespace := range []string{"user.", "trusted."} {
+		dir := group(t, p, Limits{}).memory("")
+		rejected := func() bool {
+			_, err := unified(dir, "absent")
+			return strings.Contains(err.Error(), "systemd has not delegated")
+		}
+		if rejected() {
+			t.Error("a cgroup without marks is rejected")
+		}
+		for _, mark := range []string{"invocation_id", "delegate"} {
+			if err := syscall.Setxattr(dir, namespace+mark, []byte("1"), 0); err != nil {
+				needtest.Lacks(t, err)
+			}
+			if got := rejected(); got != (mark == "invocation_id") {
+				t.Errorf("after %s%s, rejected: %v", namespace, mark, got)
+			}
+		}
+	}
+}
+
+func TestCheckAgreesWithOpen(t *testing.T) {
+	open(t)
+	if err := Check(); err != nil {
 		t.Error(err)
 	}
 }

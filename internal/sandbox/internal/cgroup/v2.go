@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"syscall"
 )
 
@@ -31,24 +30,24 @@ func startUnified(group string, cmd *exec.Cmd) error {
 
 // unified returns the location for cgroup v2. dir is this process's cgroup, which must have the required controller.
 func unified(dir, required string) (location, error) {
-	if filepath.Base(dir) == selfGroup { // an earlier call has moved it
-		dir = filepath.Dir(dir)
+	if err := checkUnified(dir, required); err != nil {
+		return location{}, err
 	}
 	if err := checkClone(dir); err != nil {
 		return location{}, err
 	}
 	loc := location{unified: true, memory: dir}
-	if err := delegate(dir, required); errors.Is(err, syscall.EBUSY) {
+	if err := enable(dir, required); errors.Is(err, syscall.EBUSY) {
 		if err := moveSelf(dir, required); err != nil {
 			return location{}, err
 		}
 	} else if err != nil {
 		return location{}, err
 	}
-	if delegate(dir, "pids") == nil {
+	if loc.pidsErr = enable(dir, "pids"); loc.pidsErr == nil {
 		loc.pids = dir
 	}
-	if delegate(dir, "cpu") == nil {
+	if loc.cpuErr = enable(dir, "cpu"); loc.cpuErr == nil {
 		loc.cpu = dir
 		// Give this process's threads the CPU share that they would have without cgroups.
 		_ = setIfExists(filepath.Join(dir, selfGroup, "cpu.weight"), int64(min(100*runtime.NumCPU(), 10_000)))
@@ -56,14 +55,10 @@ func unified(dir, required string) (location, error) {
 	return loc, nil
 }
 
-// delegate enables a controller for the children of dir.
-func delegate(dir, controller string) error {
-	has, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
-	if err != nil {
+// enable enables a controller for the children of dir.
+func enable(dir, controller string) error {
+	if err := checkController(dir, controller); err != nil {
 		return err
-	}
-	if !strings.Contains(" "+strings.TrimSpace(string(has))+" ", " "+controller+" ") {
-		return fmt.Errorf("%s has no controller for %s", dir, controller)
 	}
 	return os.WriteFile(filepath.Join(dir, "cgroup.subtree_control"), []byte("+"+controller), 0)
 }
@@ -76,7 +71,7 @@ func moveSelf(dir, required string) error {
 	}
 	err := moveTo(leaf)
 	if err == nil {
-		if err = delegate(dir, required); err == nil {
+		if err = enable(dir, required); err == nil {
 			return nil
 		}
 		err = errors.Join(err, moveTo(dir))
@@ -84,16 +79,14 @@ func moveSelf(dir, required string) error {
 	return errors.Join(fmt.Errorf("%s has other programs, too: %w", dir, err), os.Remove(leaf))
 }
 
-// moveTo moves this process into a group, with its parent if that is the same program as PID 1 (package pid1).
+// moveTo moves ownProcesses into a group.
 func moveTo(dir string) error {
-	procs := filepath.Join(dir, "cgroup.procs")
-	self, _ := os.Stat("/proc/self/exe")
-	if first, err := os.Stat("/proc/1/exe"); err == nil && os.Getppid() == 1 && os.SameFile(self, first) {
-		if err := set(procs, 1); err != nil {
+	for _, pid := range ownProcesses() {
+		if err := set(filepath.Join(dir, "cgroup.procs"), int64(pid)); err != nil {
 			return err
 		}
 	}
-	return set(procs, 0)
+	return nil
 }
 
 // checkClone checks that this process can create a group in dir, and clone into it. It starts a program that does not
