@@ -48,16 +48,21 @@ type contact struct {
 type clock struct {
 	began         time.Time // of this scheduler, at the first report; all differences count from there
 	said          int64     // by the node, at the same time, in Unix ms
+	last          int64     // the node's time in its previous report
 	least, before int64     // the smallest difference since the time since, and in the period before, in ms
 	since         time.Time
 }
 
 const (
-	// clockWindow is the shortest time for which the smallest difference counts. If a node's clock is set back, its
-	// reports seem to be late for up to twice this time.
+	// clockWindow is the shortest time for which the smallest difference counts. If a node's clock stands still
+	// for a while, its reports seem to be late for up to twice this time.
 	clockWindow = 5 * time.Minute
+	// minClockStep is how much older than the previous report one must be to show that the node's clock was set back.
+	minClockStep = time.Second
+	// maxReadDelay is the longest that a report plausibly waits to be read. More is the error of a clock.
+	maxReadDelay = time.Minute
 	// minLateness is the shortest delay that counts: less is usual. maxLateness is the longest one, so that a node whose
-	// clock was set back cannot hide the loss of others for long.
+	// clock stood still cannot hide the loss of others for long.
 	minLateness = 100 * time.Millisecond
 	maxLateness = 10 * time.Second
 )
@@ -67,9 +72,10 @@ func (c *clock) lateMs(now time.Time, said *wire.HealthCheck) int64 {
 	if said == nil || said.UnixMs == 0 {
 		return 0
 	}
-	if c.began.IsZero() {
+	if c.began.IsZero() || c.last-said.UnixMs > minClockStep.Milliseconds() {
 		*c = clock{began: now, said: said.UnixMs, since: now}
 	}
+	c.last = said.UnixMs
 	diff := now.Sub(c.began).Milliseconds() - (said.UnixMs - c.said)
 	if now.Sub(c.since) >= clockWindow {
 		c.before, c.least, c.since = c.least, diff, now
@@ -82,7 +88,7 @@ func (c *clock) lateMs(now time.Time, said *wire.HealthCheck) int64 {
 // CPU, and the reports of all nodes wait. So nodes are not blamed for it.
 func (c *contact) readLate(now time.Time, hb *wire.Heartbeat) time.Duration {
 	late := c.clock.lateMs(now, hb.HealthCheck)
-	if c.healthCheck = hb.HealthCheck.Received(now); c.healthCheck != nil {
+	if c.healthCheck = hb.HealthCheck.Received(now); c.healthCheck != nil && late <= maxReadDelay.Milliseconds() {
 		c.healthCheck.AheadMs += late // otherwise the delay would look like a wrong clock
 	}
 	c.late = 0

@@ -910,7 +910,12 @@ func TestAllSilentNodesAreLost(t *testing.T) {
 // Nodes that fail while the scheduler is late are lost, too, and a wrong clock cannot hide that for long.
 func TestLateReportsHideNoLossForLong(t *testing.T) {
 	b := threeNodes(t)
+	b.after(time.Hour) // in which the clock of a stands still
 	b.step(&Event{Kind: EvHeartbeat, Heartbeat: said(b, "a", b.now.Add(-time.Hour))})
+	if c := b.view().Node(b.now, "a").HealthCheck; c.AheadMs != -time.Hour.Milliseconds() {
+		t.Errorf("a clock that stood still for an hour is %d ms ahead", c.AheadMs)
+	}
+	b.step(&Event{Kind: EvTick})
 	b.silence(b.z.cfg.NodeTimeout + maxLateness + TickInterval)
 	if lost := b.view().Counters().NodesLost; lost != 3 {
 		t.Errorf("%d nodes are lost, want 3", lost)
@@ -920,7 +925,20 @@ func TestLateReportsHideNoLossForLong(t *testing.T) {
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: said(b, "a", b.now.Add(-time.Hour))})
 	}
 	if c := b.view().Node(b.now, "a").HealthCheck; b.z.fleet.behind != 0 || c.AheadMs != -time.Hour.Milliseconds() {
-		t.Errorf("a clock that was set back long ago: %v late, %d ms ahead", b.z.fleet.behind, c.AheadMs)
+		t.Errorf("a clock that stood still long ago: %v late, %d ms ahead", b.z.fleet.behind, c.AheadMs)
+	}
+}
+
+// A clock step is no delay: the first report after it has the true offset.
+func TestClockStepsAreNoDelay(t *testing.T) {
+	b := threeNodes(t)
+	for _, ahead := range []time.Duration{2 * time.Hour, 0, -5 * time.Second, -2 * time.Hour, 0} {
+		b.after(500 * time.Millisecond)
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: said(b, "a", b.now.Add(ahead))})
+		got := b.view().Node(b.now, "a").HealthCheck.AheadMs
+		if got != ahead.Milliseconds() || b.z.fleet.behind != 0 {
+			t.Errorf("after a step to %v: %d ms ahead, %v late", ahead, got, b.z.fleet.behind)
+		}
 	}
 }
 

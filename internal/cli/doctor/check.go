@@ -165,30 +165,3 @@ func (c *checker) versions() {
 		}
 	}
 }
-
-// maxClockSkew is how far clocks may be apart. Network latency makes the difference look larger than it is.
-const maxClockSkew = 2 * time.Second
-
-// clocks compares all clocks with the median.
-func (c *checker) clocks() {
-	if len(c.daemons) == 0 {
-		return
-	}
-	var all []time.Duration
-	for _, d := range c.daemons {
-		all = append(all, d.ahead)
-	}
-	slices.Sort(all)
-	median := all[len(all)/2]
-	for _, d := range c.daemons {
-		skew, way := d.ahead-median, "ahead of"
-		if skew < 0 {
-			skew, way = -skew, "behind"
-		}
-		if skew > maxClockSkew {
-			c.add(severityWarning, d.name, fmt.Sprintf("its clock is %v %s most others", skew.Round(time.Second), way),
-				"Synchronize the clock with NTP, for example with chrony. "+
-					"Certificate validation and log ordering depend on it.")
-		}
-	}
-}
