@@ -211,22 +211,12 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "starting the cluster ...")
 	cl, err := daemons.Up(cmd.Context(), opts)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf(
-			"the cluster did not start in time (on a busy machine, try fewer --zones, --nodes or --schedulers): %w", err,
-		)
-	}
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("%s is already in use, possibly by another rubato up (choose another address with "+
-			"--listen): %w",
-			o.listen, err)
-	}
 	if err != nil {
-		return err
+		return daemons.UnlessStopped(cmd.Context(), o.explain(err))
 	}
 	stopDashboard, err := startDashboard(cmd, cl)
 	if err != nil {
-		return errors.Join(err, cl.Down())
+		return errors.Join(daemons.UnlessStopped(cmd.Context(), err), cl.Down())
 	}
 	defer stopDashboard()
 	if err := announce(cmd.OutOrStdout(), cl, opts); err != nil {
@@ -244,7 +234,7 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	for i := range o.sites {
 		s, err := startSite(cmd.Context(), opts, i+1)
 		if err != nil {
-			return errors.Join(err, cl.Down())
+			return errors.Join(daemons.UnlessStopped(cmd.Context(), err), cl.Down())
 		}
 		sites = append(sites, s)
 		fmt.Fprintf(cmd.OutOrStdout(), "  site %-6s %s\n", s.name, s.GatewayURLs()[0])
@@ -266,6 +256,20 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 		}
 		return cl.Err()
 	}
+}
+
+// explain adds advice to the error of a start.
+func (o *upOptions) explain(err error) error {
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf(
+			"the cluster did not start in time (on a busy machine, try fewer --zones, --nodes or --schedulers): %w", err,
+		)
+	case errors.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("%s is already in use, possibly by another rubato up (choose another address with "+
+			"--listen): %w", o.listen, err)
+	}
+	return err
 }
 
 // startDashboard starts the dashboard of the cluster and prints its address. end stops it.

@@ -1,11 +1,44 @@
 package main
 
 import (
+	"context"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/testkit/pagetest"
 )
+
+// interrupter cancels a command when it prints a text.
+type interrupter struct {
+	at     string
+	cancel context.CancelFunc
+}
+
+func (i interrupter) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), i.at) {
+		i.cancel()
+	}
+	return len(b), nil
+}
+
+// An interrupt is no error, neither while the hub starts nor while a site does.
+func TestUpInterruptedWhileStarting(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, at := range []string{"starting the cluster", "cluster is up"} {
+		ctx, cancel := context.WithCancel(t.Context())
+		root, out := newRoot(func(string) string { return "" }), interrupter{at, cancel}
+		flags := strings.Fields("--listen 127.0.0.1:0 --zones 1 --nodes 1 --schedulers 1 --sites 1")
+		root.SetArgs(append([]string{"up", "--data", dir}, flags...))
+		root.SetOut(out)
+		root.SetErr(out)
+		if err := root.ExecuteContext(ctx); err != nil {
+			t.Errorf("interrupted at %q: %v", at, err)
+		}
+		cancel()
+	}
+}
 
 // The gateways of "rubato up" listen on loopback and ask for no token. Monitoring stays open for all names.
 func TestUpRefusesWebPages(t *testing.T) {

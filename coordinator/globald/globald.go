@@ -20,6 +20,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -98,6 +99,8 @@ type Daemon struct {
 	sweeper   *sweeper
 	auditor   *auditor
 	peers     *peers
+
+	allStop atomic.Bool // see ExpectFullStop
 
 	// Owned by the loop.
 	offline int    // announcements in a row that were due while the bus was disconnected
@@ -193,11 +196,18 @@ func (d *Daemon) loop(ctx context.Context) {
 // Kill stops the replica at once, without transferring leadership. It is for chaos tests.
 func (d *Daemon) Kill() { d.self.tasks.Stop() }
 
-// close transfers leadership, unless the replica was killed, and stops what still runs.
+// ExpectFullStop announces that all replicas are about to stop. Then none can take over, and their absence is no
+// failure. Call it on every replica before the first one stops.
+func (d *Daemon) ExpectFullStop() {
+	d.allStop.Store(true)
+	d.self.raft.ExpectStop()
+}
+
+// close transfers leadership, unless the replica was killed or all replicas stop, and stops what still runs.
 func (d *Daemon) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	if _, mine := d.self.raft.Leader(); mine && d.self.ctx.Err() == nil {
+	if _, mine := d.self.raft.Leader(); mine && d.self.ctx.Err() == nil && !d.allStop.Load() {
 		if err := d.self.raft.TransferLeadership(ctx); err != nil {
 			d.deps.Log.Debug("leadership not transferred", "err", err)
 		}

@@ -9,21 +9,23 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
 
 // newLogger passes raft's messages to slog, one level lower: elections are normal, and what the caller must know
-// comes back as an error.
-func newLogger(log *slog.Logger) hclog.Logger {
+// comes back as an error. Once stopping is set, connections are expected to fail, and all messages are for debugging.
+func newLogger(log *slog.Logger, stopping *atomic.Bool) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(&slogSink{log: log, loggedAt: map[string]time.Time{}})
+	l.RegisterSink(&slogSink{log: log, stopping: stopping, loggedAt: map[string]time.Time{}})
 	return l
 }
 
 type slogSink struct {
 	log      *slog.Logger
+	stopping *atomic.Bool
 	mu       sync.Mutex
 	loggedAt map[string]time.Time // when a message was last logged
 }
@@ -44,7 +46,7 @@ func (s *slogSink) suppressed(msg string, args []any) bool {
 	return false
 }
 
-// closed reports whether the error is about a connection that this replica closed itself, for example when it stops.
+// closed reports whether the error is about a connection that this replica closed itself.
 func closed(arg any) bool {
 	err, _ := arg.(error)
 	return errors.Is(err, net.ErrClosed)
@@ -65,7 +67,7 @@ func peerOf(args []any) string {
 func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	switch {
-	case slices.ContainsFunc(args, closed):
+	case s.stopping.Load(), slices.ContainsFunc(args, closed):
 	case level >= hclog.Error && !s.suppressed(msg, args):
 		to = slog.LevelWarn
 	case level == hclog.Warn && !s.suppressed(msg, args):

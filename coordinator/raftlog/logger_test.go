@@ -4,14 +4,25 @@ import (
 	"bytes"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
 
+func TestNoWarningsWhileStopping(t *testing.T) {
+	var buf bytes.Buffer
+	var stopping atomic.Bool
+	l := newLogger(slog.New(slog.NewTextHandler(&buf, nil)), &stopping)
+	stopping.Store(true)
+	if l.Error("failed to heartbeat to", "peer", "b:7081"); buf.Len() > 0 {
+		t.Error(&buf)
+	}
+}
+
 // While a replica is away, the others say so once for each, and not at every try.
 func TestWarningsAreNotRepeated(t *testing.T) {
 	var buf bytes.Buffer
-	l := newLogger(slog.New(slog.NewTextHandler(&buf, nil)))
+	l := newLogger(slog.New(slog.NewTextHandler(&buf, nil)), new(atomic.Bool))
 	for i := range 20 {
 		l.Warn("failed to contact", "server-id", "b", "time", time.Duration(i))
 		l.Warn("failed to contact", "server-id", "c", "time", time.Duration(i))

@@ -65,6 +65,8 @@ type Log struct {
 	slots chan struct{}
 	// ready is the term in which this replica leads and has applied everything that earlier leaders committed.
 	ready atomic.Uint64
+	// stopping is set by ExpectStop.
+	stopping atomic.Bool
 
 	changed  func(string, bool)
 	readers  func(context.Context, int, []string) error
@@ -121,7 +123,7 @@ func (l *Log) open(listener net.Listener) (err error) {
 	if listener != nil {
 		undo = append(undo, func() { _ = listener.Close() })
 	}
-	logger := newLogger(l.log)
+	logger := newLogger(l.log, &l.stopping)
 	if err := os.MkdirAll(l.cfg.Dir, 0o700); err != nil {
 		return err
 	}
@@ -409,10 +411,14 @@ func (l *Log) watch() {
 	}
 }
 
+// ExpectStop announces that Close follows. From now on, failed connections to peers are not logged as warnings.
+func (l *Log) ExpectStop() { l.stopping.Store(true) }
+
 // Close stops the replica and releases its directory. It does not transfer leadership. If ctx is done first, Close
 // returns an error, and the replica continues to stop.
 func (l *Log) Close(ctx context.Context) error {
 	l.once.Do(func() {
+		l.ExpectStop()
 		l.mu.Lock()
 		l.closing = true
 		l.mu.Unlock()

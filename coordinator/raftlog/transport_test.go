@@ -33,7 +33,7 @@ func listen(t *testing.T) net.Listener {
 // heartbeat sends a heartbeat over TCP to a transport on which raft asked for the fast path, and reports which way
 // it came.
 func heartbeat(t *testing.T, wrap bool) (fast bool) {
-	log := newLogger(slog.New(slog.DiscardHandler))
+	log := newLogger(slog.New(slog.DiscardHandler), new(atomic.Bool))
 	open := func() transport {
 		l := listen(t)
 		tr := newTransport(newStreamLayer(l, l.Addr().String(), nil), log)
@@ -124,7 +124,7 @@ func TestStreamLayerOverTLS(t *testing.T) {
 
 func TestLoggerIsQuiet(t *testing.T) {
 	var buf bytes.Buffer
-	l := newLogger(slog.New(slog.NewTextHandler(&buf, nil)))
+	l := newLogger(slog.New(slog.NewTextHandler(&buf, nil)), new(atomic.Bool))
 	l.Info("daily business")
 	l.Error("daily, too", "error", fmt.Errorf("read: %w", net.ErrClosed))
 	l.Named("x").Error("bad", "k", 1)

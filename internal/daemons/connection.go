@@ -73,7 +73,7 @@ func (c *connection) serve(ctx context.Context, run func(context.Context) error)
 const openTimeout = 30 * time.Second
 
 func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *slog.Logger) (*connection, error) {
-	bus, err := natsbus.Connect(cfg, log)
+	bus, err := dial(ctx, cfg, log)
 	if err != nil {
 		return nil, err
 	}
@@ -87,6 +87,30 @@ func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *s
 		}
 	}
 	return c, nil
+}
+
+// dial returns as soon as ctx is done. The NATS client cannot be canceled, and waits for each unresponsive server in
+// turn.
+func dial(ctx context.Context, cfg natsbus.Config, log *slog.Logger) (*natsbus.Bus, error) {
+	var bus *natsbus.Bus
+	done := make(chan error)
+	go func() {
+		var err error
+		bus, err = natsbus.Connect(cfg, log)
+		select {
+		case done <- err:
+		case <-ctx.Done():
+			if err == nil {
+				_ = bus.Close() // nobody has used it
+			}
+		}
+	}()
+	select {
+	case err := <-done:
+		return bus, err
+	case <-ctx.Done():
+		return nil, api.ContextErr(ctx)
+	}
 }
 
 // MakeBuckets creates the buckets of a site. At the hub, the coordinators do it. Nodes lack the permission.

@@ -215,6 +215,11 @@ func (o *Options) nodes(base NodeConfig, attach bool) (nodes []NodeConfig) {
 
 func (c *Cluster) startGlobals(ctx context.Context, o Options) error {
 	peers, lns := map[string]string{}, []net.Listener{}
+	defer func() {
+		for _, ln := range lns[len(c.Globals):] { // of coordinators that did not start
+			_ = ln.Close()
+		}
+	}()
 	for i := range o.Coordinators {
 		// After a restart, the coordinators need their old addresses, because the raft log has them.
 		ln, addr, err := raftListener(filepath.Join(o.Dir, "global", fmt.Sprintf("g%d", i+1)))
@@ -257,6 +262,9 @@ func (c *Cluster) Down() error {
 		return nil
 	}
 	c.stopped = true
+	for _, g := range c.Globals {
+		g.Daemon.ExpectFullStop()
+	}
 	var errs []error
 	for _, kind := range []string{"zone", "node", "global"} {
 		var group []*part

@@ -7,6 +7,15 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 )
 
+// UnlessStopped returns the error of a start, or nil if ctx is done: a shutdown on request is no failure, whichever
+// step it interrupts.
+func UnlessStopped(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
 // ZoneProgram is the command line of a scheduler.
 func ZoneProgram() cmdline.Spec[ZoneConfig] {
 	return cmdline.Spec[ZoneConfig]{
@@ -19,7 +28,7 @@ Requires NATS with JetStream, etcd and, for deployments, the coordinators.`,
 		Run: func(ctx context.Context, cfg ZoneConfig, log *slog.Logger) error {
 			z, err := NewZone(ctx, cfg, log, Hooks{})
 			if err != nil {
-				return err
+				return UnlessStopped(ctx, err)
 			}
 			log.Info("gateway is listening", "zone", cfg.Zone.Zone, "address", z.Addr)
 			return z.Run(ctx)
@@ -39,7 +48,7 @@ JetStream.`,
 		Run: func(ctx context.Context, cfg NodeConfig, log *slog.Logger) error {
 			n, err := NewNode(ctx, cfg, log)
 			if err != nil {
-				return err
+				return UnlessStopped(ctx, err)
 			}
 			return n.Run(ctx)
 		},
@@ -58,7 +67,7 @@ do not pass through them. Run three or five. Requires NATS with JetStream.`,
 		Run: func(ctx context.Context, cfg GlobalConfig, log *slog.Logger) error {
 			g, err := NewGlobal(ctx, cfg, log, nil, Hooks{})
 			if err != nil {
-				return err
+				return UnlessStopped(ctx, err)
 			}
 			return g.Run(ctx)
 		},

@@ -60,11 +60,8 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 			sc.Domain = api.HubName
 		}
 		s, err := servers.Start(ctx, sc, log)
-		if ctx.Err() != nil {
-			return nil
-		}
 		if err != nil {
-			return err
+			return daemons.UnlessStopped(ctx, err)
 		}
 		defer s.Stop()
 		broken = s.Broken()
