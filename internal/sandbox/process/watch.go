@@ -18,8 +18,10 @@ const (
 	// watchInterval is the time between two checks of the memory of all sandboxes. A function can be above its limit
 	// for that long, if the node has no cgroups.
 	watchInterval = 200 * time.Millisecond
-	// maxDutyCycle is the largest fraction of time that the watcher works. With many processes it polls less often.
+	// maxDutyCycle is the fraction of time that the watcher should work. With many processes it polls less often.
 	maxDutyCycle = .05
+	// maxWatchInterval bounds that pause: a check also takes long when functions keep the node from getting a core.
+	maxWatchInterval = time.Second
 )
 
 // watcher polls what the kernel does not enforce: sandboxes that have no cgroup, functions whose memory is not limited,
@@ -89,8 +91,13 @@ func (w *watcher) watch(stop, done chan struct{}) {
 			disk = began
 			checkDisk(boxes)
 		}
-		t.Reset(max(watchInterval, time.Duration(float64(time.Since(began))/maxDutyCycle)))
+		t.Reset(pauseAfter(time.Since(began)))
 	}
+}
+
+// pauseAfter returns the time until the next check, after one that took this long.
+func pauseAfter(took time.Duration) time.Duration {
+	return min(max(watchInterval, time.Duration(float64(took)/maxDutyCycle)), maxWatchInterval)
 }
 
 // checkMemory kills a function that is above its limit, and reports one that uses more than it declares without a

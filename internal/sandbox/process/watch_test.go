@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // What the watcher counts is what only the process has: not the files that it maps.
@@ -62,5 +63,15 @@ func TestWatcherCountsOwnMemory(t *testing.T) {
 	const most = size * 3 / 4 // the test program takes and frees some memory itself
 	if r1-r0 < most || o1-o0 > size/4 || o2-o1 < most {
 		t.Errorf("a file added %d resident and %d own bytes, memory %d own", r1-r0, o1-o0, o2-o1)
+	}
+}
+
+func TestSlowCheckDoesNotSuspendPolling(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{
+		time.Millisecond: watchInterval, 20 * time.Millisecond: 400 * time.Millisecond, time.Minute: maxWatchInterval,
+	} {
+		if got := pauseAfter(took); got != want {
+			t.Errorf("after %v: %v, want %v", took, got, want)
+		}
 	}
 }
