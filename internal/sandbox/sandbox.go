@@ -6,6 +6,7 @@ package sandbox
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -35,6 +36,13 @@ type Capabilities interface {
 	// Capabilities returns what its node can report in api.Labels.Runs. The list can grow. It must be fast:
 	// each heartbeat calls it.
 	Capabilities() []string
+}
+
+// MemoryLimited is implemented by a Runtime whose sandboxes can share limits below the machine's memory, such as that of
+// a systemd unit or a pod.
+type MemoryLimited interface {
+	// AvailableMemory yields each limit, and how much of it is free or reclaimable, in bytes. Each heartbeat calls it.
+	AvailableMemory() iter.Seq2[int64, int64]
 }
 
 // Input is one input object of a call, as a file on the node.

@@ -2,16 +2,10 @@ package allinone
 
 import (
 	"fmt"
-	"io/fs"
-	"math"
-	"os"
-	"path"
-	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/sandbox/process"
 )
 
 // nameOn returns the default name of this machine on a host.
@@ -31,31 +25,4 @@ func (c *Config) nameOn(host string) string {
 }
 
 // memoryMB returns the machine's memory, or the limit of this process's cgroup if that is less.
-func memoryMB() int {
-	bytes := cgroupMemory(os.DirFS("/"))
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) == nil {
-		bytes = min(bytes, uint64(info.Totalram)*uint64(info.Unit))
-	}
-	return int(bytes >> 20)
-}
-
-// cgroupMemory returns the lowest limit of this process's cgroup and its ancestors. A privileged container sees the
-// host's whole hierarchy, any other only its own cgroup, as the root.
-func cgroupMemory(root fs.FS) uint64 {
-	limit := uint64(math.MaxUint64)
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // without cgroups, there is no limit
-	for line := range strings.Lines(string(groups)) {
-		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
-		controller, group, _ := strings.Cut(rest, ":")
-		file, known := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
-		for group = path.Clean("/" + group); known; group = path.Dir(group) {
-			b, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controller, group, file))
-			if n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err == nil {
-				limit = min(limit, n)
-			}
-			known = group != "/"
-		}
-	}
-	return limit
-}
+func memoryMB() int { return int(process.MemoryLimit() >> 20) }

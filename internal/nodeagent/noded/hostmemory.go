@@ -4,12 +4,33 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/sandbox"
 )
 
 const meminfoFile = "/proc/meminfo"
 
-// The host is short of memory if less than 1/reserveDivisor of it is available, or on a large host maxReserveMB.
+// A host or a cgroup is short of memory if less than 1/reserveDivisor of it is available, or of a large one
+// maxReserveMB.
 const reserveDivisor, maxReserveMB = 10, 2048
+
+func lackMB(total, available int) int {
+	return max(min(total/reserveDivisor, maxReserveMB)-available, 0)
+}
+
+// shortMB returns how much memory the host lacks, or the cgroup that lacks most.
+func shortMB(meminfo string, runtimes map[api.Runtime]sandbox.Runtime) int {
+	short := hostShortMB(meminfo)
+	for _, rt := range runtimes {
+		if m, ok := rt.(sandbox.MemoryLimited); ok {
+			for limit, available := range m.AvailableMemory() {
+				short = max(short, lackMB(int(limit>>20), int(available>>20)))
+			}
+		}
+	}
+	return short
+}
 
 // hostShortMB returns how much memory the host lacks; 0 if that is not known. The node's own limit does not cover
 // this: other programs or nodes may share the host.
@@ -26,5 +47,5 @@ func hostShortMB(file string) int {
 	if !ok {
 		return 0
 	}
-	return max(min(total/reserveDivisor, maxReserveMB)-available, 0)
+	return lackMB(total, available)
 }

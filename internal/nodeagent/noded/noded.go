@@ -201,7 +201,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		case ev := <-d.loop.mailbox:
 			d.step(ev)
 		case <-beat.C:
-			d.step(nodeagent.Event{Kind: nodeagent.EvTick, ShortMB: hostShortMB(meminfoFile)})
+			d.step(nodeagent.Event{Kind: nodeagent.EvTick, ShortMB: shortMB(meminfoFile, d.boxes.runtimes)})
 			d.boxes.markIdle()
 			d.busy.Add(int64(d.core.Utilization() * float64(d.cfg.Heartbeat)))
 		case f := <-d.loop.funcs:

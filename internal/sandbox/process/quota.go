@@ -85,7 +85,7 @@ func (q *quota) close() error {
 }
 
 // killed reports whether a process was killed for lack of memory. used is what the sandbox used then, in bytes. own is
-// true if its own limit was the reason, and not the machine's memory.
+// true if its own limit was the reason, and not that of the machine or of all sandboxes.
 func (q *quota) killed() (used int64, own, ok bool) {
 	if n := q.excess.Load(); n > 0 {
 		return n, true, true
@@ -98,7 +98,7 @@ func (q *quota) killed() (used int64, own, ok bool) {
 	}
 	used, err := q.group.Peak()
 	used = cmp.Or(used, q.declared()+overhead+q.init) - q.init // an old kernel knows only the limit
-	return used, err == nil && q.fn.HoldMemory && used > q.declared(), true
+	return used, err == nil && q.fn.HoldMemory && used > q.declared() && q.group.Exceeded(), true
 }
 
 // attribute returns the error of a call or a start that failed with err, or with the document in res. If the cause was

@@ -1,6 +1,6 @@
-// Package cgroup runs processes in Linux cgroups, which limit their combined resource usage. Each group is a child of
-// this process's cgroup. The package supports cgroup v2, and the memory, pids and cpu hierarchies of v1.
-// sandbox/process uses it. It knows nothing about functions.
+// Package cgroup runs processes in Linux cgroups, which limit their combined resource usage. All groups are below one
+// child of this process's cgroup, whose limits keep a reserve for this process. The package supports cgroup v2, and the
+// memory, pids and cpu hierarchies of v1. sandbox/process uses it. It knows nothing about functions.
 //
 // Sizes are in bytes. A Parent is safe for concurrent use. A Group belongs to one sandbox; its read-only methods are
 // safe for concurrent use until Close.
@@ -42,6 +42,8 @@ type location struct {
 	cpuacct string
 	// pidsErr and cpuErr say why pids or cpu is empty.
 	pidsErr, cpuErr error
+	// subtreeControl enables the controllers in v2, such as "+memory +pids".
+	subtreeControl string
 }
 
 // Limits are what the processes of a group may use together. 0 means no limit, or the default.
@@ -50,7 +52,7 @@ type Limits struct {
 	Memory int64
 	// Tasks is the number of processes and threads.
 	Tasks int
-	// Weight is the CPU share under contention. Other groups and threads have 100.
+	// Weight is the CPU share under contention. The default is 100.
 	Weight int
 }
 
@@ -74,11 +76,13 @@ func Missing() (tasks, weight error) {
 func (p *Parent) Clean() error {
 	var errs []error
 	for _, dir := range p.location.dirs() {
-		old, err := filepath.Glob(filepath.Join(dir, p.prefix+"*"))
-		errs = append(errs, err)
-		for _, o := range old {
+		old, err := filepath.Glob(filepath.Join(dir, sharedGroup, p.prefix+"*"))
+		legacy, legacyErr := p.legacyGroups(dir)
+		errs = append(errs, err, legacyErr)
+		for _, o := range append(old, legacy...) {
 			errs = append(errs, destroy(o))
 		}
+		removeShared(dir)
 	}
 	return errors.Join(errs...)
 }
@@ -99,6 +103,7 @@ type Group struct {
 	parent *Parent
 	name   string
 	peaks  peaks
+	ooms   oomEvents
 }
 
 // New creates an empty group. Close it.
@@ -114,17 +119,17 @@ func (p *Parent) New(l Limits) (*Group, error) {
 
 func (g *Group) create(l Limits) error {
 	for _, dir := range g.parent.location.dirs() {
-		if err := os.Mkdir(filepath.Join(dir, g.name), 0o755); err != nil {
+		if err := makeGroup(g.in(dir)); err != nil {
 			return err
 		}
 	}
 	return g.Limit(l)
 }
 
-// Limit sets the limits of a group that has none yet.
+// Limit sets the limits of a group that has none yet, and updates those that all groups share.
 func (g *Group) Limit(l Limits) error {
-	var errs []error
 	loc := &g.parent.location
+	errs := []error{loc.reserve()}
 	if l.Memory > 0 && loc.unified {
 		errs = append(errs, set(g.memory("memory.max"), l.Memory),
 			setIfExists(g.memory("memory.swap.max"), 0),  // else functions swap at their limit
@@ -132,25 +137,31 @@ func (g *Group) Limit(l Limits) error {
 	} else if l.Memory > 0 {
 		errs = append(errs, set(g.memory("memory.limit_in_bytes"), l.Memory),
 			setIfExists(g.memory("memory.memsw.limit_in_bytes"), l.Memory), setIfExists(g.memory("memory.swappiness"), 0))
+		g.ooms.watch(g.memory(""))
 	}
 	if l.Tasks > 0 && loc.pids != "" {
-		errs = append(errs, set(g.pids("pids.max"), int64(l.Tasks)))
+		errs = append(errs, set(filepath.Join(g.in(loc.pids), "pids.max"), int64(l.Tasks)))
 	}
 	if l.Weight > 0 && loc.cpu != "" {
-		file, weight := "cpu.shares", int64(l.Weight)*1024/100
-		if loc.unified {
-			file, weight = "cpu.weight", int64(l.Weight)
-		}
-		errs = append(errs, set(g.cpu(file), weight))
+		errs = append(errs, loc.setWeight(g.in(loc.cpu), l.Weight))
 	}
 	return errors.Join(errs...)
 }
 
-func (g *Group) memory(file string) string {
-	return filepath.Join(g.parent.location.memory, g.name, file)
+// setWeight sets the CPU share of the cgroup in dir.
+func (p *location) setWeight(dir string, weight int) error {
+	if p.unified {
+		return set(filepath.Join(dir, "cpu.weight"), int64(weight))
+	}
+	return set(filepath.Join(dir, "cpu.shares"), int64(weight)*1024/100)
 }
-func (g *Group) pids(file string) string { return filepath.Join(g.parent.location.pids, g.name, file) }
-func (g *Group) cpu(file string) string  { return filepath.Join(g.parent.location.cpu, g.name, file) }
+
+// in returns the group's directory for one of the location's.
+func (g *Group) in(dir string) string { return filepath.Join(dir, sharedGroup, g.name) }
+
+func (g *Group) memory(file string) string {
+	return filepath.Join(g.in(g.parent.location.memory), file)
+}
 
 // Start starts the command in the group.
 func (g *Group) Start(cmd *exec.Cmd) error {
@@ -165,9 +176,11 @@ func (g *Group) KillsAll() bool { return g.parent.location.unified }
 
 // Close kills all processes of the group and removes it.
 func (g *Group) Close() error {
+	g.ooms.close()
 	errs := []error{g.peaks.close()}
 	for _, dir := range g.parent.location.dirs() {
-		errs = append(errs, destroy(filepath.Join(dir, g.name)))
+		errs = append(errs, destroy(g.in(dir)))
+		removeShared(dir)
 	}
 	return errors.Join(errs...)
 }

@@ -195,6 +195,11 @@ func BenchmarkStart(b *testing.B) {
 	if err != nil {
 		needtest.Lacks(b, err)
 	}
+	other, err := p.New(Limits{}) // a node seldom has no sandbox
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer other.Close()
 	for b.Loop() {
 		g, err := p.New(Limits{Memory: 64 << 20, Tasks: 100, Weight: 100})
 		if err != nil {

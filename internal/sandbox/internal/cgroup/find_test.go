@@ -162,6 +162,7 @@ func TestProgramMovesOutOfTheWay(t *testing.T) {
 			}
 		})
 	}
+	p.location.subtreeControl = "+" + controller
 	for _, alone := range []bool{true, false} {
 		g := group(t, p, Limits{})
 		dir := filepath.Dir(g.memory("x"))
@@ -197,8 +198,11 @@ func TestProgramMovesOutOfTheWay(t *testing.T) {
 
 // What the kernel tells about a group in version 2.
 func TestNumbersOfVersion2(t *testing.T) {
-	dir := t.TempDir()
-	g := &Group{parent: &Parent{location: location{unified: true, memory: filepath.Dir(dir)}}, name: filepath.Base(dir)}
+	g := &Group{parent: &Parent{location: location{unified: true, memory: t.TempDir()}}, name: "g"}
+	dir := g.memory("")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	for name, content := range map[string]string{
 		"memory.stat":   "anon 300\nfile 5000\nkernel 7\nshmem 20\nanon_thp 9\n",
 		"memory.events": "low 0\nmax 9\noom 4\noom_kill 3\noom_group_kill 1\n",

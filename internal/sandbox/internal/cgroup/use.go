@@ -23,16 +23,6 @@ func (g *Group) Used() (used, cache int64, err error) {
 	return v[0] + v[1], v[2] - v[1], err // the kernel counts shared memory as cache, too
 }
 
-// Killed returns the number of OOM kills in the group.
-func (g *Group) Killed() (int64, error) {
-	file := "memory.oom_control"
-	if g.parent.location.unified {
-		file = "memory.events"
-	}
-	v, err := Values(g.memory(file), "oom_kill")
-	return v[0], err
-}
-
 // CPU returns the CPU time of the group's processes, including those that have exited. It is 0 if the kernel does not
 // account it.
 func (g *Group) CPU() (time.Duration, error) {
@@ -43,7 +33,7 @@ func (g *Group) CPU() (time.Duration, error) {
 	if g.parent.location.cpuacct == "" {
 		return 0, nil
 	}
-	n, err := readInt(filepath.Join(g.parent.location.cpuacct, g.name, "cpuacct.usage"))
+	n, err := readInt(filepath.Join(g.in(g.parent.location.cpuacct), "cpuacct.usage"))
 	return time.Duration(n), err
 }
 

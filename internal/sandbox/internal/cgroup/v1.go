@@ -18,7 +18,7 @@ func (g *Group) startV1(cmd *exec.Cmd) error {
 	var err error
 	moved := 0
 	for _, dir := range dirs {
-		if err = enter(filepath.Join(dir, g.name)); err != nil {
+		if err = enter(g.in(dir)); err != nil {
 			break
 		}
 		moved++

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"syscall"
 )
 
@@ -36,7 +35,7 @@ func unified(dir, required string) (location, error) {
 	if err := checkClone(dir); err != nil {
 		return location{}, err
 	}
-	loc := location{unified: true, memory: dir}
+	loc := location{unified: true, memory: dir, subtreeControl: "+" + required}
 	if err := enable(dir, required); errors.Is(err, syscall.EBUSY) {
 		if err := moveSelf(dir, required); err != nil {
 			return location{}, err
@@ -46,11 +45,12 @@ func unified(dir, required string) (location, error) {
 	}
 	if loc.pidsErr = enable(dir, "pids"); loc.pidsErr == nil {
 		loc.pids = dir
+		loc.subtreeControl += " +pids"
 	}
 	if loc.cpuErr = enable(dir, "cpu"); loc.cpuErr == nil {
 		loc.cpu = dir
-		// Give this process's threads the CPU share that they would have without cgroups.
-		_ = setIfExists(filepath.Join(dir, selfGroup, "cpu.weight"), int64(min(100*runtime.NumCPU(), 10_000)))
+		loc.subtreeControl += " +cpu"
+		_ = loc.setWeight(filepath.Join(dir, selfGroup), 2*sharedWeight()) // the root cgroup has no selfGroup
 	}
 	return loc, nil
 }
