@@ -1,12 +1,15 @@
 package cgroup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,9 +29,6 @@ func Check() error {
 
 // checkUnified is Check for the cgroup v2 in dir, which must have the required controller.
 func checkUnified(dir, required string) error {
-	if managedBySystemd(dir) {
-		return fmt.Errorf("systemd has not delegated %s", dir)
-	}
 	if err := checkAccess(dir, "cgroup.procs", "cgroup.subtree_control"); err != nil {
 		return err
 	}
@@ -39,25 +39,46 @@ func checkUnified(dir, required string) error {
 		return nil // the machine's root cgroup can have both processes and controllers
 	}
 	pids, err := processes(dir)
+	if err != nil {
+		return err
+	}
 	if ours := ownProcesses(); slices.ContainsFunc(pids, func(pid int) bool { return !slices.Contains(ours, pid) }) {
 		return fmt.Errorf("%s has other programs, too", dir)
 	}
-	return err
+	return checkDelegated(dir)
 }
 
-// managedBySystemd reports whether dir is the cgroup of a unit without Delegate=. Root can write there, but systemd
-// disables the children's controllers when it reloads, and their limits vanish.
+// systemctlTimeout limits the query of checkDelegated. Without a reply, write access decides.
+const systemctlTimeout = 5 * time.Second
+
+// checkDelegated fails if dir is the cgroup of a systemd unit without Delegate=. Write access does not tell: root has it
+// everywhere, and a user in all units of the user's manager. But systemd resets the controllers of such a unit, and by
+// default stops it when the kernel kills one of its processes for memory.
 //
-// The system manager marks the cgroups of its units with invocation_id, and delegated ones also with delegate. Before
-// systemd 251, only root can read the marks. Without a mark, as in a container, write access decides.
-func managedBySystemd(dir string) bool {
-	has := func(mark string) bool {
-		return slices.ContainsFunc([]string{"user.", "trusted."}, func(namespace string) bool {
-			_, err := unix.Getxattr(dir, namespace+mark, nil)
-			return err == nil
-		})
+// Only the system manager marks delegated cgroups, and before systemd 251 only root can read the mark. So without one,
+// the manager is asked. Where there is none, as in a container, nobody else manages the cgroup.
+func checkDelegated(dir string) error {
+	unit := filepath.Base(dir)
+	if ext := filepath.Ext(unit); ext != ".service" && ext != ".scope" {
+		return nil
 	}
-	return has("invocation_id") && !has("delegate")
+	for _, mark := range []string{"user.delegate", "trusted.delegate"} {
+		if _, err := unix.Getxattr(dir, mark, nil); err == nil {
+			return nil
+		}
+	}
+	manager := "--system"
+	if strings.Contains(filepath.Dir(dir), "/user@") {
+		manager = "--user"
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), systemctlTimeout)
+	defer cancel()
+	out, _ := exec.CommandContext(ctx, "systemctl", manager, "show", "--property=Delegate,LoadState", "--", unit).Output()
+	lines := strings.Fields(string(out))
+	if slices.Contains(lines, "LoadState=loaded") && slices.Contains(lines, "Delegate=no") {
+		return fmt.Errorf("systemd has not delegated the cgroup of %s: it lacks Delegate=yes", unit)
+	}
+	return nil
 }
 
 // checkAccess checks that this process may write to dir and to these files in it.

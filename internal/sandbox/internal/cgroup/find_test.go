@@ -142,7 +142,10 @@ func TestProgramMovesOutOfTheWay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	controllers := strings.Fields(string(has))
+	// Other controllers can be enabled in a cgroup that has processes.
+	controllers := slices.DeleteFunc(strings.Fields(string(has)), func(c string) bool {
+		return c != "memory" && c != "hugetlb"
+	})
 	if len(controllers) == 0 {
 		t.Skip("version 2 has no controllers here")
 	}
@@ -253,26 +256,33 @@ func TestNumbersOfVersion2(t *testing.T) {
 	}
 }
 
-// Root can write to the cgroup of any unit, but must leave it alone unless systemd has delegated it.
-func TestUnitWithoutDelegationIsLeftAlone(t *testing.T) {
-	p := version2(t)
-	for _, namespace := range []string{"user.", "trusted."} {
-		dir := group(t, p, Limits{}).memory("")
-		rejected := func() bool {
-			_, err := unified(dir, "absent")
-			return strings.Contains(err.Error(), "systemd has not delegated")
+func TestDelegation(t *testing.T) {
+	root := t.TempDir()
+	const systemctl = `#!/bin/sh
+case "$1 $5" in
+"--system plain.service" | "--system marked.scope" | "--user plain.scope") echo Delegate=no; echo LoadState=loaded ;;
+*" delegated.service") echo Delegate=yes; echo LoadState=loaded ;;
+*" offline.service") exit 1 ;;
+*) echo Delegate=no; echo LoadState=not-found ;;
+esac`
+	if err := os.WriteFile(filepath.Join(root, "systemctl"), []byte(systemctl), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", root)
+	for path, want := range map[string]bool{
+		"plain.service": false, "user@1000.service/app.slice/plain.scope": false, "marked.scope": false,
+		"delegated.service": true, "offline.service": true, "unknown.scope": true, "docker/123": true,
+	} {
+		if err := checkDelegated(filepath.Join(root, path)); (err == nil) != want {
+			t.Errorf("%s: %v", path, err)
 		}
-		if rejected() {
-			t.Error("a cgroup without marks is rejected")
-		}
-		for _, mark := range []string{"invocation_id", "delegate"} {
-			if err := syscall.Setxattr(dir, namespace+mark, []byte("1"), 0); err != nil {
-				needtest.Lacks(t, err)
-			}
-			if got := rejected(); got != (mark == "invocation_id") {
-				t.Errorf("after %s%s, rejected: %v", namespace, mark, got)
-			}
-		}
+	}
+	marked := filepath.Join(root, "marked.scope")
+	if err := errors.Join(os.Mkdir(marked, 0o700), syscall.Setxattr(marked, "user.delegate", []byte("1"), 0)); err != nil {
+		needtest.Lacks(t, err)
+	}
+	if err := checkDelegated(marked); err != nil {
+		t.Error(err)
 	}
 }
 
