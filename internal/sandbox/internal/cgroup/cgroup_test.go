@@ -203,7 +203,7 @@ func BenchmarkStart(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer other.Close()
+	defer other.Close() //nolint:errcheck // empty
 	for b.Loop() {
 		g, err := p.New(Limits{Memory: 64 << 20, Tasks: 100, Weight: 100})
 		if err != nil {

@@ -42,14 +42,14 @@ func taskBound(capacity, used int64) int64 {
 func sharedWeight() int { return min(100*runtime.NumCPU(), 5000) }
 
 // makeGroup creates the directory of a group, and sharedGroup above it. Another group's Close can remove that
-// in between.
+// in between: then the kernel returns ENOENT, or ENODEV during the removal.
 func makeGroup(dir string) (err error) {
 	const attempts = 10
 	for range attempts {
 		if err = os.Mkdir(filepath.Dir(dir), 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
-		if err = os.Mkdir(dir, 0o755); !errors.Is(err, fs.ErrNotExist) {
+		if err = os.Mkdir(dir, 0o755); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENODEV) {
 			break
 		}
 	}
