@@ -305,10 +305,11 @@ func (r *Runtime) Capabilities() []string {
 	return slices.Concat([]string{api.RunsZip, api.RunsWeb}, found, r.isolation.capabilities())
 }
 
-// Close terminates the pre-started interpreters, and waits until unused unpacked files are removed. It also waits
-// a few seconds for the delivery of what closed sandboxes have sent.
+// Close terminates the pre-started interpreters, and removes unused unpacked files and what interpreters have compiled.
+// It also waits a few seconds for the delivery of what closed sandboxes have sent.
 func (r *Runtime) Close() error {
 	defer r.trash.Wait()
+	defer r.trash.Put(r.cacheDir(""))
 	defer r.store.Close()
 	defer r.outbound.Close()
 	return r.pool.Close()

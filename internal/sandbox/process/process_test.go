@@ -22,7 +22,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/examples/inputs"
 	"github.com/rubato-faas/rubato/internal/sandbox"
-	"github.com/rubato-faas/rubato/internal/sandbox/internal/stage"
 	"github.com/rubato-faas/rubato/internal/sandbox/process"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 )
@@ -40,8 +39,7 @@ func newRuntime(t testing.TB, change func(*process.Config)) *process.Runtime {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		// Unpacked packages are read-only, so the test's own cleanup could remove them only as root.
-		if err := errors.Join(r.Close(), stage.Remove(filepath.Join(cfg.Dir, "pkg"))); err != nil {
+		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,6 +45,13 @@ type Access struct {
 	ReadOnly bool
 }
 
+// Modes of a package's directories. Without a read-only mount, the mode keeps sandboxes from writing there. It also
+// keeps the node's user from deleting the data directory, so it is used only where it is needed.
+const (
+	mountedDirMode fs.FileMode = 0o755
+	exposedDirMode fs.FileMode = 0o555
+)
+
 // Open unpacks what fn needs and the store does not have yet. The layers are beside the artifact, see sandbox.Runtime.
 func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a Access) (f Files, err error) {
 	if err := stage.CheckDigest(fn.Artifact); err != nil {
@@ -78,9 +86,14 @@ func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a A
 		f.ImageLayers = visibleLayers(s.dir, f.ImageLayers)
 		return f, nil
 	}
+	mode := exposedDirMode
+	if a.ReadOnly {
+		mode = mountedDirMode
+	}
 	unzipped := func(content string, zips ...string) (string, error) {
+		content += " " + mode.String()
 		return s.acquire(ctx, &f, content, fn.Artifact, func(ctx context.Context, root *os.Root) error {
-			return unzip(ctx, root, zips, nil)
+			return unzip(ctx, root, zips, mode, nil)
 		})
 	}
 	if len(layers) > 0 {

@@ -177,12 +177,16 @@ func (s *Store) remove(e *entry) {
 	}
 }
 
-// Close stops all unpacking, and waits until all unused directories are removed.
+// Close stops all unpacking, and removes all directories that no sandbox uses. The next Store would not use them, and
+// read-only ones would make "rm -r" of the data directory fail.
 func (s *Store) Close() {
 	s.mu.Lock()
 	for _, e := range s.entries {
 		e.cancel()
+		clear(e.functions)
+		s.removeUnusedLocked(e)
 	}
+	clear(s.entries)
 	s.mu.Unlock()
 	s.working.Wait()
 }

@@ -93,7 +93,7 @@ func TestFilesStayUntilForgottenAndReleased(t *testing.T) {
 		func() { s.Release(&a) }, func() { s.Release(&a) }, func() { s.Forget(fn.Artifact) }, func() { s.Release(&b) },
 	} {
 		step()
-		s.Close()
+		s.working.Wait()
 		if _, err := os.Stat(a.Root); (err == nil) != (i < 3) {
 			t.Errorf("after step %d: %v", i, err)
 		}

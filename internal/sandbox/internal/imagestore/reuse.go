@@ -26,8 +26,8 @@ type manifest struct {
 }
 
 // private is the copy of a package that can share files with other versions, as hard links. It belongs to the first
-// tenant that needs the package, and only sandboxes that cannot modify it get it. All others share a second copy, which
-// has no links. So a package is on disk at most twice.
+// tenant that needs the package, and only sandboxes that cannot modify it get it. All others share a copy without
+// links, one for each mode of directories. So a package is on disk at most three times.
 type private struct {
 	tenant   string
 	manifest *manifest // nil until it is unpacked; guarded by Store.mu
@@ -53,7 +53,7 @@ func (s *Store) acquirePrivate(ctx context.Context, f *Files, fn *api.Function, 
 	dir, err := s.acquire(ctx, f, fn.Artifact+" of "+p.tenant, fn.Artifact, func(ctx context.Context, root *os.Root) error {
 		r := &reuser{previous: previous, files: map[fileSum]struct{}{}}
 		defer r.close()
-		if err := unzip(ctx, root, []string{artifact}, r); err != nil {
+		if err := unzip(ctx, root, []string{artifact}, mountedDirMode, r); err != nil {
 			return err
 		}
 		s.mu.Lock()

@@ -27,9 +27,9 @@ type unzipper struct {
 	buffer [32 << 10]byte
 }
 
-// unzip unpacks zips into root. The content is read-only for all but the user root, because several sandboxes use it.
+// unzip unpacks zips into root. Files are read-only, because several sandboxes use them, and directories get dirMode.
 // Nothing is written unless the directories of all zips are within the limits. r can be nil.
-func unzip(ctx context.Context, root *os.Root, files []string, r *reuser) error {
+func unzip(ctx context.Context, root *os.Root, files []string, dirMode fs.FileMode, r *reuser) error {
 	var usage pack.Usage
 	var zips []*zip.Reader
 	for _, file := range files {
@@ -58,7 +58,7 @@ func unzip(ctx context.Context, root *os.Root, files []string, r *reuser) error 
 		if err != nil || !d.IsDir() {
 			return err
 		}
-		return os.Chmod(path, 0o555)
+		return os.Chmod(path, dirMode)
 	})
 }
 

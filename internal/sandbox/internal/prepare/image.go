@@ -109,7 +109,12 @@ func overlay(target, lower, changes string, user int) error {
 		return err
 	}
 	options := "userxattr,volatile,lowerdir=" + lower + ",upperdir=" + upper + ",workdir=" + work
-	return syscall.Mount("overlay", target, "overlay", syscall.MS_NOSUID, options)
+	err = syscall.Mount("overlay", target, "overlay", syscall.MS_NOSUID, options)
+	// The kernel creates these with mode 0, so that "rm -r" of the data directory would fail after a crash.
+	for _, name := range [...]string{"/work", "/work/incompat", "/work/incompat/volatile"} {
+		_ = os.Chmod(work+name, 0o700) // the mount works without this
+	}
+	return err
 }
 
 // create makes the mount point of m, or its link, and returns its path in root. user owns new directories.
