@@ -45,6 +45,9 @@ func (r *Runtime) WithoutOutbound() {
 // LandlockOnly makes the machine look like a container without privileges.
 func (r *Runtime) LandlockOnly() error {
 	i := findIsolation()
-	r.isolation = &isolation{level: api.IsolationLandlock, filter: i.filter}
+	r.isolation = &isolation{level: api.IsolationLandlock, filter: i.filter, sessionDir: i.sessionDir}
 	return i.probe(0, nil)
 }
+
+// SetSessionDir replaces /run/user/UID, after LandlockOnly.
+func (r *Runtime) SetSessionDir(dir string) { r.isolation.sessionDir = dir }

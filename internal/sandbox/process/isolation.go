@@ -26,7 +26,8 @@ type isolation struct {
 	// Why functions cannot have a private network with outbound access, and why images cannot run; nil if they can.
 	outboundErr, imageErr error
 	filter                []prepare.Instruction
-	initBytes             int64 // the memory of a sandbox's init, which depends on how this binary was built
+	sessionDir            string // has the sockets of the user's login session, whose bus can start any program
+	initBytes             int64  // the memory of a sandbox's init, which depends on how this binary was built
 
 	last atomic.Uint32 // number of the last sandbox that got a user
 }
@@ -41,7 +42,7 @@ const (
 
 // findIsolation probes what this machine allows. It does so once, for all nodes in this process.
 var findIsolation = sync.OnceValue(func() *isolation {
-	i := &isolation{level: api.IsolationProcess}
+	i := &isolation{level: api.IsolationProcess, sessionDir: fmt.Sprint("/run/user/", os.Getuid())}
 	if i.filter, i.why = newFilter(); i.why != nil {
 		i.outboundErr, i.imageErr = i.why, i.why
 		return i

@@ -209,6 +209,9 @@ func (b *box) restrict(cmd *exec.Cmd) error {
 			s.Mounts = append(s.Mounts, prepare.Mount{From: dir})
 		}
 	}
+	if b.fn.Network != api.NetworkHost {
+		s.SessionDir = b.rt.isolation.sessionDir
+	}
 	_, _, err := launch.Start(cmd, s, b.quota.start)
 	return err
 }

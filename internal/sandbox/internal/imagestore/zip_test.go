@@ -60,7 +60,9 @@ func TestLayersWithLinks(t *testing.T) {
 		zipFile{"python/lib", "../lib", fs.ModeSymlink}, zipFile{"python/x", "../lib/x", fs.ModeSymlink})
 	_, second := zipped(t, zipFile{"python/x", "new", 0o644}, zipFile{"python/lib/y", "y", 0o644})
 	dir, err := newStore(t).acquire(t.Context(), new(Files), "layers", "digest",
-		func(ctx context.Context, root *os.Root) error { return unzip(ctx, root, []string{first, second}, 0o755, nil) })
+		func(ctx context.Context, root *os.Root) error {
+			return unzip(ctx, root, []string{first, second}, 0o755, nil)
+		})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func decode(text []byte) (*Spec, error) {
 }
 
 func (s *Spec) fields(c *codec) {
-	texts(c, &s.Root, &s.ImageDir, &s.ImageUser, &s.Path, &s.Dir)
+	texts(c, &s.Root, &s.ImageDir, &s.ImageUser, &s.Path, &s.Dir, &s.SessionDir)
 	for _, l := range []*[]string{&s.Image, &s.Volumes, &s.Args, &s.Env} {
 		list(c, l, func(v *string) { texts(c, v) })
 	}

@@ -40,6 +40,9 @@ type Spec struct {
 	Tasks uint64
 	// Network is the sandbox's private network. Without it, the sandbox shares the node's.
 	Network *Network
+	// SessionDir, if set, is a directory with Unix sockets that a program without Root must not connect to. Nor may it
+	// then connect to the abstract sockets of other processes. Both need a recent kernel: see rules.
+	SessionDir string
 	// Filter is a seccomp BPF program. Its instructions have the same fields in the same order as the kernel's.
 	Filter []Instruction
 }
