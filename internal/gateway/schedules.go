@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -215,12 +216,13 @@ func (s *schedules) views(ctx context.Context, tenant string, all ...api.Resourc
 
 func viewSchedule(r *api.Resource, status schedule.Status) scheduleView {
 	v := scheduleView{Name: r.Name, Schedule: *r.Schedule, Next: []time.Time{}, Problem: status.Problem}
+	fromMs := v.SinceMs
 	if status.SinceMs == v.SinceMs { // otherwise the leader does not have the change yet
-		v.Missed, v.Overlapped = status.Missed, status.Overlapped
+		v.Missed, v.Overlapped, fromMs = status.Missed, status.Overlapped, cmp.Or(status.FromMs, fromMs)
 	}
 	loc := time.UTC
 	if e, err := cron.Parse(v.Cron, v.TimeZone); err == nil {
-		tick := e.Next(time.UnixMilli(max(time.Now().UnixMilli(), v.SinceMs, status.ThroughMs)))
+		tick := e.Next(time.UnixMilli(max(time.Now().UnixMilli(), fromMs, status.ThroughMs)))
 		for ; !tick.IsZero() && len(v.Next) < shownTicks; tick = e.Next(tick) {
 			v.Next, loc = append(v.Next, tick), tick.Location()
 		}

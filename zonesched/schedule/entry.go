@@ -35,12 +35,9 @@ type entry struct {
 
 func (e *entry) snapshot() State {
 	s := e.state
-	s.Pending = slices.Clone(s.Pending)
+	s.Pending, s.Earlier = slices.Clone(s.Pending), slices.Clone(s.Earlier)
 	return s
 }
-
-// position returns the time after which ticks are still to be handled.
-func (e *entry) position() time.Time { return time.UnixMilli(max(e.state.ThroughMs, e.SinceMs)) }
 
 // advance starts the entry's next action, or sets its timer.
 func (c *Core) advance(e *entry) {
@@ -51,23 +48,20 @@ func (c *Core) advance(e *entry) {
 		c.timers.Set(e.key(), 0, e.retryAt)
 		return
 	}
-	if e.state.ThroughMs > c.now.Add(maxRewind).UnixMilli() {
-		e.state.ThroughMs = c.now.UnixMilli()
+	if e.farAhead(c.now) {
+		e.jump(c.now.UnixMilli())
 		c.changed(urgentSaveInterval)
 	}
-	tick := e.Expr.Next(e.position())
-	if tick.IsZero() { // none within decades
-		tick = c.now.AddDate(1, 0, 0)
-	}
-	due := !tick.After(c.now)
-	if e.unsure = e.unsure && due; e.unsure {
+	tick := e.nextTick(c.now)
+	if e.unsure = e.unsure && !tick.After(c.now); e.unsure {
 		c.start(e, Action{Kind: ActLookUp, Ticks: e.unsureTicks(tick, c.now)})
 		return
 	}
 	if c.now.Sub(tick) > MaxCatchUp {
-		tick = c.skipToLatest(e)
+		c.skipToLatest(e)
+		tick = e.nextTick(c.now)
 	}
-	pending := e.state.Pending
+	due, pending := !tick.After(c.now), e.state.Pending
 	if due && (e.Overlap || len(pending) == 0) {
 		c.start(e, Action{Kind: ActFire, Ticks: []int64{tick.UnixMilli()}, Call: e.call(tick)})
 		return
@@ -113,15 +107,13 @@ func (e *entry) unsureTicks(first, now time.Time) (ticks []int64) {
 	return ticks
 }
 
-// skipToLatest skips all due ticks but the latest, and returns that one.
-func (c *Core) skipToLatest(e *entry) time.Time {
-	n, latest := e.Expr.Span(e.position(), c.now)
-	if n > 1 {
-		e.state.ThroughMs = latest.UnixMilli() - 1
+// skipToLatest skips all due ticks but the latest.
+func (c *Core) skipToLatest(e *entry) {
+	if n, latest := e.Expr.Span(e.position(), c.now); n > 1 {
+		e.jump(latest.UnixMilli() - 1)
 		e.state.Missed += n - 1
 		c.count(e, Missed, n-1)
 	}
-	return latest
 }
 
 // lag returns how late the newest pending run was queued. The next tick waits as long for it. So every run has its

@@ -88,13 +88,22 @@ type Action struct {
 type State struct {
 	// SinceMs is the definition's. The counts restart when it changes.
 	SinceMs int64 `json:"since_ms"`
-	// ThroughMs is the time up to which all ticks were queued or skipped.
+	// All ticks after FromMs and up to ThroughMs were queued or skipped. A FromMs of 0 stands for SinceMs.
+	FromMs    int64 `json:"from_ms,omitempty"`
 	ThroughMs int64 `json:"through_ms"`
+	// Earlier are other spans whose ticks were handled. After the clock has gone back, they can be in the future.
+	Earlier []Span `json:"earlier,omitempty"`
 	// Pending are the oldest and the newest run that are not known to have completed.
 	Pending    []Run  `json:"pending,omitempty"`
 	Last       *Run   `json:"last,omitempty"` // the last completed run; never modified
 	Missed     uint64 `json:"missed,omitempty"`
 	Overlapped uint64 `json:"overlapped,omitempty"`
+}
+
+// Span is the ticks after FromMs, up to ThroughMs.
+type Span struct {
+	FromMs    int64 `json:"from_ms"`
+	ThroughMs int64 `json:"through_ms"`
 }
 
 // Run is the call of a tick.

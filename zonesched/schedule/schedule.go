@@ -20,9 +20,6 @@ const (
 	MaxCatchUp = 5 * time.Minute
 	// Lead is how long before a tick its call is announced, so that a sandbox can start.
 	Lead = 5 * time.Second
-	// maxRewind is how far the clock may go back without repeating ticks. Beyond it, the old time counts as wrong:
-	// otherwise a clock that was once years ahead would stop all schedules for years.
-	maxRewind = time.Hour
 	// failoverGrace is how long a new leader waits for a pending run before it skips ticks. The queue waits
 	// up to async.ack_wait for the nodes' reports before it resumes a run.
 	failoverGrace = 10 * time.Second
@@ -128,9 +125,11 @@ func (c *Core) define(all []Definition) {
 			c.entries[key] = e
 			delete(c.orphans, key)
 		}
-		if e.Definition = d; e.state.SinceMs != d.SinceMs {
-			e.state.SinceMs, e.state.Missed, e.state.Overlapped = d.SinceMs, 0, 0
+		if s := &e.state; s.SinceMs != d.SinceMs {
+			e.closeSpan()
+			s.SinceMs, s.FromMs, s.Missed, s.Overlapped = d.SinceMs, 0, 0, 0
 		}
+		e.Definition = d
 		c.wake(e)
 	}
 	for key := range gone {
@@ -185,7 +184,8 @@ func (c *Core) Statuses(tenant string) map[string]Status {
 			continue
 		}
 		s := Status{State: e.snapshot()}
-		if err := cmp.Or(e.Invalid, e.problem); err != nil {
+		s.Earlier = nil // the reply has a size limit
+		if err := cmp.Or(e.Invalid, e.problem, e.paused(c.now)); err != nil {
 			s.Problem = clip(err.Error())
 		}
 		out[e.Name] = s

@@ -108,6 +108,15 @@ func (w *world) run(d time.Duration) {
 	}
 }
 
+// jump steps the clock. A step back prolongs no run.
+func (w *world) jump(d time.Duration) {
+	for id, end := range w.ends {
+		w.ends[id] = end.Add(min(d, 0))
+	}
+	w.now = w.now.Add(d)
+	w.step(&Event{})
+}
+
 func (w *world) status() Status { return w.core.Statuses("t")["s"] }
 
 func (w *world) want(missed, overlapped uint64, fired ...int) {
@@ -210,16 +219,62 @@ func TestRunThatAFailoverDelaysSkipsNoTick(t *testing.T) {
 
 func TestClockJumps(t *testing.T) {
 	w := newWorld(t, "* * * * *", false)
-	jump := func(d time.Duration) { w.now = w.now.Add(d); w.step(&Event{}) }
 	w.run(130 * time.Second)
-	jump(-100 * time.Second)
+	w.jump(-100 * time.Second)
 	w.run(160 * time.Second)
 	w.want(0, 0, 60, 120, 180)
-	jump(24 * time.Hour)
+	w.jump(24 * time.Hour)
 	w.run(10 * time.Second)
-	jump(-24 * time.Hour)
+	w.jump(-24 * time.Hour)
 	w.run(time.Minute)
 	w.want(1439, 0, 60, 120, 180, 86580, 240)
+}
+
+func TestClockStepsDoubleNoTick(t *testing.T) {
+	steps := []time.Duration{-15 * time.Second, -2 * time.Hour, 2 * time.Hour, -400 * 24 * time.Hour, 400 * 24 * time.Hour}
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t, rapid.SampledFrom([]string{"*/4 * * * *", "@hourly", "@daily"}).Draw(t, "cron"), false)
+		run := func() { w.run(time.Duration(rapid.IntRange(0, 3*3600).Draw(t, "seconds")) * time.Second) }
+		for range maxEarlier {
+			if run(); rapid.Bool().Draw(t, "failover") {
+				w.stored, _ = w.core.Unsaved()
+				w.failOver(0)
+			}
+			w.jump(rapid.SampledFrom(steps).Draw(t, "step"))
+		}
+		if run(); len(w.fired) != len(w.ends) {
+			t.Fatalf("%d calls for %d ticks", len(w.fired), len(w.ends))
+		}
+		before, next := len(w.fired), w.defs[0].Expr.Next(w.now.Add(2*maxSkew))
+		w.run(next.Sub(w.now) - maxSkew - time.Second)
+		explained := w.status().Problem != ""
+		if w.run(maxSkew + 2*time.Second); len(w.fired) == before && !explained {
+			t.Fatalf("silent without a reason: %+v", w.status())
+		}
+	})
+}
+
+func TestScheduleSaysWhyItPausesAfterAStepBack(t *testing.T) {
+	w := newWorld(t, "*/30 * * * *", false)
+	w.run(3 * time.Hour)
+	w.jump(-2 * time.Hour)
+	if w.run(time.Hour); !strings.HasSuffix(w.status().Problem, "resume after 2027-01-01T03:00:00Z") {
+		t.Errorf("problem: %q", w.status().Problem)
+	}
+	if w.run(90 * time.Minute); w.status().Problem != "" {
+		t.Errorf("the problem remains: %s", w.status().Problem)
+	}
+	w.want(0, 0, 1800, 3600, 5400, 7200, 9000, 10800, 12600)
+}
+
+func TestScheduleThatWasAddedWithAWrongClockContinues(t *testing.T) {
+	w := newWorld(t, "*/30 * * * *", false)
+	w.run(40 * time.Minute)
+	w.jump(-2 * time.Hour)
+	w.run(saveInterval)
+	w.failOver(time.Second)
+	w.run(150 * time.Minute)
+	w.want(0, 0, 1800, -3600, -1800, 0, 3600)
 }
 
 func TestNoTickFiresBeforeSince(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -84,6 +85,7 @@ func (t *Ticker) Run(ctx context.Context) {
 		return
 	}
 	defer func() { <-t.running }()
+	var own map[string]schedule.State // from before a pause
 	for ctx.Err() == nil {
 		stored, err := t.load(ctx)
 		if err != nil {
@@ -91,12 +93,13 @@ func (t *Ticker) Run(ctx context.Context) {
 			tasks.Sleep(ctx, loadInterval)
 			continue
 		}
-		core := schedule.New(wallClock(), stored)
+		core := schedule.New(wallClock(), latest(stored, own))
 		paused := t.loop(ctx, core)
 		t.mu.Lock()
 		t.core = nil
 		t.mu.Unlock()
-		if states, unsaved := core.Unsaved(); unsaved && !paused {
+		states, unsaved := core.Unsaved()
+		if own = states; unsaved && !paused {
 			flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 			if err := t.save(flush, states); err != nil {
 				t.deps.Log.Warn("cannot store the last ticks of schedules", "err", err)
@@ -104,6 +107,19 @@ func (t *Ticker) Run(ctx context.Context) {
 			cancel()
 		}
 	}
+}
+
+// latest returns the state of each schedule that has got further. What looks like a pause may be a step of the clock:
+// then no other leader has run, and the queue's records of the unsaved ticks may have expired with the step.
+func latest(stored, own map[string]schedule.State) map[string]schedule.State {
+	all := map[string]schedule.State{}
+	maps.Copy(all, own)
+	for key, s := range stored {
+		if s.ThroughMs >= all[key].ThroughMs {
+			all[key] = s
+		}
+	}
+	return all
 }
 
 func wallClock() time.Time { return time.Now().Round(0) }

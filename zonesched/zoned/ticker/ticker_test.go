@@ -98,3 +98,28 @@ func TestLeadersShareTicksAndRemoveTheirObject(t *testing.T) {
 		}
 	})
 }
+
+func TestUnsavedTickOutlivesAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := &zone{store: memstore.New(0), calls: map[string]bool{}} // no write succeeds
+		z.schedules = []api.Resource{{Tenant: "t", Name: "s", Schedule: &api.Schedule{
+			Zone: "z", Cron: "@daily", Function: "f", SinceMs: time.Now().Add(-time.Second).UnixMilli(),
+		}}}
+		changed := make(chan struct{})
+		ticker, stop := z.lead(t, changed)
+		defer stop()
+		synctest.Wait()
+		schedules := ticker.deps.Schedules
+		ticker.deps.Schedules = func() []api.Resource { // stalls the loop once, while the tick's record expires
+			ticker.deps.Schedules = schedules
+			tasks.Sleep(t.Context(), 2*time.Hour)
+			z.locked(func() { clear(z.calls) })
+			return schedules()
+		}
+		changed <- struct{}{}
+		tasks.Sleep(t.Context(), 3*time.Hour)
+		if _, ticks := ticker.Stats(); ticks["queued"] != 1 {
+			t.Errorf("ticks: %v", ticks)
+		}
+	})
+}
