@@ -67,7 +67,12 @@ func (x *affinity) delayAt(now time.Time) float64 {
 	if x.delayMs == 0 {
 		return 0
 	}
-	return float64(x.delayMs) * math.Exp(float64(x.at-now.UnixNano())/float64(evictHorizon))
+	return float64(x.delayMs) * recency(now, x.at)
+}
+
+// recency falls from 1 to 0 with the time since atNs, in Unix ns. That is in the future if the clock has gone back.
+func recency(now time.Time, atNs int64) float64 {
+	return math.Exp(-float64(max(now.UnixNano()-atNs, 0)) / float64(evictHorizon))
 }
 
 // ran notes that a key runs in the tagged sandbox of a node, and sets its delayMs.

@@ -399,3 +399,11 @@ func TestASlowRouteDoesNotGetAFastOneRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestDelayOfAKeyDoesNotGrowWhenTheClockGoesBack(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	x := affinity{at: now.UnixNano(), delayMs: 5}
+	if got := x.delayAt(now.Add(-2 * time.Hour)); got != 5 {
+		t.Errorf("%v ms", got)
+	}
+}

@@ -85,7 +85,7 @@ func (n *node) begin(r *running) {
 	}
 	if r.tenant != nil {
 		r.tenant.running++
-		r.tenant.starts += r.start.UnixNano()
+		r.tenant.starts += r.start.Sub(r.tenant.came)
 	}
 	if r.cold {
 		r.h.starting = append(r.h.starting, r)
@@ -103,7 +103,7 @@ func (n *node) end(now time.Time, i int) {
 		r.tenant.decay(now)
 		r.tenant.used += math.Max(now.Sub(r.start).Seconds(), 0)
 		r.tenant.running--
-		r.tenant.starts -= r.start.UnixNano()
+		r.tenant.starts -= r.start.Sub(r.tenant.came)
 	}
 	n.running = append(n.running[:i], n.running[i+1:]...)
 	n.load.add(r, -1)

@@ -25,20 +25,20 @@ const (
 // usage is what a tenant has used in slot-seconds. After usageHalfLife seconds, half of it is forgotten.
 type usage struct {
 	used    float64
-	at      time.Time // when used was last updated
-	waiting int       // waiting calls
-	place   int       // index in tenants.waiting
-	latency int       // those of them with the class latency
-	running int       // slots that its calls occupy
-	starts  int64     // sum of their start times in nanoseconds; it may overflow, but differences stay right
-	given   float64   // with what it began at came, although it had used nothing
+	at      time.Time     // when used was last updated
+	waiting int           // waiting calls
+	place   int           // index in tenants.waiting
+	latency int           // those of them with the class latency
+	running int           // slots that its calls occupy
+	starts  time.Duration // sum of their start times since came; it may overflow, but differences stay right
+	given   float64       // with what it began at came, although it had used nothing
 	came    time.Time
 }
 
 // now is what the tenant has used until now. Running calls count. Otherwise a tenant with long calls would seem to
 // use nothing until they complete.
 func (u *usage) now(now time.Time) float64 {
-	return u.decay(now) + float64(int64(u.running)*now.UnixNano()-u.starts)/1e9
+	return u.decay(now) + float64(time.Duration(u.running)*now.Sub(u.came)-u.starts)/1e9
 }
 
 func (u *usage) decay(now time.Time) float64 {

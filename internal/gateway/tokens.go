@@ -28,7 +28,7 @@ const tokensDebounce = time.Second
 type tokensFile struct {
 	cfg  Config // with the tokens that are not from the file
 	log  *slog.Logger
-	next atomic.Int64 // time of the next poll, in Unix nanoseconds
+	last atomic.Pointer[time.Time] // of the last poll
 
 	polling sync.Mutex
 	used    []byte // the text that was last used, or rejected
@@ -37,11 +37,13 @@ type tokensFile struct {
 
 // changed returns all tokens if the file has changed. While it is missing or invalid, the previous tokens stay valid.
 func (f *tokensFile) changed(now time.Time) ([]Token, bool) {
-	if f.cfg.Auth == "off" || f.cfg.TokensFile == "" || now.UnixNano() < f.next.Load() || !f.polling.TryLock() {
+	last := f.last.Load()
+	recent := last != nil && now.Sub(*last).Abs() < tokensDebounce
+	if f.cfg.Auth == "off" || f.cfg.TokensFile == "" || recent || !f.polling.TryLock() {
 		return nil, false
 	}
 	defer f.polling.Unlock()
-	f.next.Store(now.Add(tokensDebounce).UnixNano())
+	f.last.Store(new(now))
 	text, written, err := f.read()
 	settled := now.Sub(written) >= tokensDebounce || f.seen != nil && bytes.Equal(text, f.seen)
 	if f.seen = text; !settled || bytes.Equal(text, f.used) {

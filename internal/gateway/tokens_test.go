@@ -103,3 +103,15 @@ func TestFirstRequestAfterAChange(t *testing.T) {
 		t.Errorf("changed: %v, %d tokens", changed, len(list))
 	}
 }
+
+func TestTokensAreReloadedAfterTheClockHasGoneBack(t *testing.T) {
+	f := &tokensFile{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}
+	f.cfg.TokensFile = filepath.Join(t.TempDir(), "tokens.yaml")
+	f.changed(time.Now().Add(2 * time.Hour))
+	if err := os.WriteFile(f.cfg.TokensFile, []byte("[]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, changed := f.changed(time.Now().Add(time.Minute)); !changed {
+		t.Error("the file was not read")
+	}
+}

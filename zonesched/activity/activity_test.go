@@ -181,3 +181,18 @@ func TestInvalidHistogramsAreIgnored(t *testing.T) {
 		t.Errorf("%+v", sum)
 	}
 }
+
+func TestCountsFollowAClockThatHasGoneBack(t *testing.T) {
+	t.Parallel()
+	h, e := NewHistory(start), NewExecutions()
+	for _, now := range []time.Time{start.Add(2 * time.Hour), start} {
+		report(t, h, now, call("a", "t/f", wire.CallSucceeded, 1))
+		e.Add(now, sample("t/f", 1, 1))
+	}
+	if got := h.Tallies(start, Scope{Minutes: 1}).Minutes; len(got) != 1 || got[0].UnixMs != start.UnixMilli() {
+		t.Errorf("calls: %+v", got)
+	}
+	if got := e.Of(start, "t/f"); len(got) != 1 || got[0].At != start {
+		t.Errorf("executions: %+v", got)
+	}
+}

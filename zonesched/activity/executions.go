@@ -62,6 +62,8 @@ func (e *Executions) Add(now time.Time, s *api.Sample) {
 	f := e.series(s.Echo.Function)
 	if minute := now.Unix() / 60; minute > f.minute {
 		f.advance(minute)
+	} else if f.minute-minute > maxRewind {
+		*f = execSeries{name: f.name, minute: minute}
 	}
 	if f.tally.Calls == 0 || ms < f.least {
 		f.least = ms

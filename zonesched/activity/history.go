@@ -16,6 +16,9 @@ const (
 	maxPerList, maxFailures = 500, 20_000
 
 	minuteMs = 60_000
+	// maxRewind is by how many minutes the clock may go back while calls still count toward the newest minute. After a
+	// larger step, the counts start again.
+	maxRewind = 5
 )
 
 // History is a zone's last hour. A function with calls in each minute takes about 25 kB.
@@ -47,6 +50,9 @@ func RangeStart(now time.Time, minutes int) int64 {
 
 // Merge adds a report to the current minute.
 func (h *History) Merge(now time.Time, report *wire.Activity) {
+	if h.current-RangeStart(now, 1) > maxRewind*minuteMs {
+		*h = *NewHistory(now)
+	}
 	if minute := RangeStart(now, 1); minute > h.current {
 		h.current = minute
 		h.expire(RangeStart(now, MaxMinutes))

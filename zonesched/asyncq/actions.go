@@ -145,7 +145,8 @@ func (q *Queue) loadBackoff(ctx context.Context, inv *api.Invocation) (async.Bac
 	}
 	var b storedBackoff
 	err = wire.Decode(e.Value(), &b)
-	return async.Backoff{Retries: b.Retries, Due: clock.toLocal(time.UnixMilli(b.DueMs))}, err
+	rewound := max(time.Until(clock.toLocal(e.Created())), 0) // the server's clock has gone back by at least this
+	return async.Backoff{Retries: b.Retries, Due: clock.toLocal(time.UnixMilli(b.DueMs)).Add(-rewound)}, err
 }
 
 // storeBackoff writes nothing if another leader has got as far.

@@ -14,8 +14,8 @@ type lifecycle struct {
 	leaving  atomic.Bool // the scheduler is about to shut down, and still accepts calls
 	draining atomic.Bool // it accepts no new calls
 
-	mu       sync.Mutex   // guards changes of leaving and promised
-	promised atomic.Int64 // when it has promised to take over, in Unix ns
+	mu       sync.Mutex                // guards changes of leaving and promised
+	promised atomic.Pointer[time.Time] // when it has promised to take over
 }
 
 func (l *lifecycle) Serving() bool { return l.started.Load() && !l.draining.Load() }
@@ -29,7 +29,7 @@ func (l *lifecycle) promise() bool {
 	if l.leaving.Load() {
 		return false
 	}
-	l.promised.Store(time.Now().UnixNano())
+	l.promised.Store(new(time.Now()))
 	return true
 }
 
@@ -42,5 +42,6 @@ func (l *lifecycle) leave() {
 
 // hasPromised reports whether the scheduler has just promised to take over.
 func (l *lifecycle) hasPromised() bool {
-	return time.Since(time.Unix(0, l.promised.Load())) < takeover.OfferTTL
+	at := l.promised.Load()
+	return at != nil && time.Since(*at) < takeover.OfferTTL
 }

@@ -27,8 +27,9 @@ type authority struct {
 // authorityYears is the validity of an authority. Replacing it needs a restart of all machines.
 const authorityYears = 20
 
-// clockSkew backdates certificates, for machines whose clocks are behind.
-const clockSkew = time.Hour
+// clockSkew backdates certificates, for clocks that are behind or will be set back. One that was set to local time
+// is up to 14 hours off.
+const clockSkew = 24 * time.Hour
 
 func newAuthority(name string, now time.Time) (*authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
