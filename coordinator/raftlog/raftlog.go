@@ -147,7 +147,7 @@ func (l *Log) open(listener net.Listener) (err error) {
 	l.streams = newTransport(newStreamLayer(listener, l.cfg.Peers[l.cfg.ID], l.cfg.TLS), logger)
 	undo = append(undo, func() { _ = l.streams.Close() })
 
-	conf, stable := l.raftConfig(), &voteStore{StableStore: l.store}
+	conf, stable := l.raftConfig(), &voteStore{StableStore: termStore{l.store, l.stop, l.log}}
 	conf.Logger = logger
 	l.raft, err = raft.NewRaft(conf, l.fsm, l.store, stable, snaps, l.streams)
 	return err
