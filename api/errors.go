@@ -39,6 +39,9 @@ var (
 var ErrCutOff = fmt.Errorf("%w: this site has no link to the hub, which keeps all functions and settings. "+
 	"Calls, inputs of this site, logs and explain go on here", ErrUnavailable)
 
+// ErrNoSpace is an ErrUnavailable that lasts until somebody frees space on the disks of the NATS servers.
+var ErrNoSpace = fmt.Errorf("%w: not enough disk space", ErrUnavailable)
+
 // Code is an error code for callers.
 type Code string
 

@@ -92,6 +92,7 @@ paths:
           $ref: '#/components/responses/CallError'
           description: No leader or suitable node, or one failed during the call.
         '504': {$ref: '#/components/responses/CallError', description: The deadline or the function's timeout passed.}
+        '507': {$ref: '#/components/responses/CallError', description: Not enough disk space to store the call.}
         default: {$ref: '#/components/responses/CallError'}
 
   /v1/functions/{name}/s3-events:
@@ -510,6 +511,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Error', description: The key has different content. Delete it first.}
         '413': {$ref: '#/components/responses/Error', description: Larger than `max_object_bytes` (1 GiB).}
+        '507': {$ref: '#/components/responses/Error', description: Not enough disk space.}
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: getObject
@@ -569,6 +571,7 @@ paths:
         '400': {$ref: '#/components/responses/Error', description: The digest does not match the content.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '413': {$ref: '#/components/responses/Error', description: Larger than 2 GiB.}
+        '507': {$ref: '#/components/responses/Error', description: Not enough disk space.}
         default: {$ref: '#/components/responses/Error'}
     get:
       operationId: getArtifact

@@ -65,6 +65,8 @@ type StoreConfig struct {
 	Wait bool `koanf:"-"`
 	// NoRepair leaves the discard policy of Results as it is. Nodes lack the permission to change it.
 	NoRepair bool `koanf:"-"`
+	// Disks are those of the embedded NATS servers. With external ones, it is nil.
+	Disks servers.Disks `koanf:"-"`
 }
 
 func (c *StoreConfig) validate() error {

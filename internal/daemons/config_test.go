@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -149,7 +150,7 @@ func TestShippedConfigurations(t *testing.T) {
 		}
 	}
 	node.Store.NoRepair = false // no setting
-	if zone.Store != node.Store || zone.Store != global.Store {
+	if !reflect.DeepEqual(zone.Store, node.Store) || !reflect.DeepEqual(zone.Store, global.Store) {
 		t.Errorf(
 			"daemons open the same buckets by other settings:\nzone   %+v\nnode   %+v\nglobal %+v", zone.Store, node.Store,
 			global.Store,

@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons/health"
+	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
@@ -132,6 +133,7 @@ func (c *connection) open(ctx context.Context, cfg StoreConfig, log *slog.Logger
 		return err
 	}
 	c.js = newStores(js)
+	c.js.disks = cfg.Disks
 	open := jsstore.New
 	if cfg.Wait {
 		open = jsstore.Open
@@ -155,8 +157,14 @@ func (c *connection) open(ctx context.Context, cfg StoreConfig, log *slog.Logger
 	return nil
 }
 
+// checkSpace fails while the disks of the embedded servers are too full for uploads and asynchronous calls.
+func (c *connection) checkSpace() error { return c.js.disks.Check(servers.SpaceLow) }
+
 // remark returns a warning for operators about a daemon that is ready, or "".
 func (c *connection) remark() string {
+	if err := c.checkSpace(); err != nil {
+		return noSpace(err)
+	}
 	closed := c.js.closed()
 	if len(closed) == 0 {
 		return ""
@@ -164,10 +172,21 @@ func (c *connection) remark() string {
 	return storesNothing(closed...)
 }
 
+// noSpace describes an error of checkSpace for operators.
+func noSpace(err error) string {
+	return "uploads, deployments and asynchronous calls are rejected: " +
+		strings.TrimPrefix(err.Error(), api.ErrUnavailable.Error()+": ")
+}
+
 // remarks returns what "rubato doctor" should say about the connection.
 func (c *connection) remarks(ctx context.Context) (out []wire.Remark) {
 	c.js.confirm(ctx, closedAfter)
-	if closed := c.js.closed(); len(closed) > 0 {
+	if err := c.checkSpace(); err != nil {
+		out = append(out, wire.Remark{
+			Urgent: true, Problem: noSpace(err),
+			Fix: "Delete files or objects, or enlarge the disk. Writes then resume without a restart.",
+		})
+	} else if closed := c.js.closed(); len(closed) > 0 {
 		out = append(out, wire.Remark{
 			Urgent: true, Problem: "NATS stores nothing in " + strings.Join(closed, ", "),
 			Fix: "Free disk space on the NATS servers, then restart them.",

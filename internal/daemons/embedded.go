@@ -146,6 +146,7 @@ func (c *Cluster) Broken() <-chan struct{} { return c.Servers.Broken() }
 func (c *Cluster) Err() error { return c.Servers.Err() }
 
 func (c *Cluster) start(ctx context.Context, o Options) error {
+	o.Global.Store.Disks, o.Zone.Store.Disks, o.Node.Store.Disks = c.Servers.Disks, c.Servers.Disks, c.Servers.Disks
 	if err := c.startGlobals(ctx, o); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 )
 
@@ -132,7 +133,9 @@ func isTransient(err error) bool {
 	return false
 }
 
-// stores adds two things to JetStream:
+// stores adds three things to JetStream:
+//
+// It rejects writes while the disks of embedded servers are full, because the servers would not reply.
 //
 // It notices streams that no longer store anything. After a disk error, a NATS server keeps a stream closed until the
 // server restarts. It does not report this: it only stops acknowledging messages. A slow server
@@ -141,7 +144,8 @@ func isTransient(err error) bool {
 // It limits how many chunks of objects are in transit to the server. Each upload has one.
 type stores struct {
 	jetstream.JetStream
-	nc *nats.Conn
+	nc    *nats.Conn
+	disks servers.Disks
 
 	mu     sync.Mutex
 	writes map[string]chan struct{} // by stream: an element for each chunk in transit to the server
@@ -187,6 +191,9 @@ func (s *stores) semaphore(stream string) chan struct{} {
 func (s *stores) PublishMsg(
 	ctx context.Context, m *nats.Msg, opts ...jetstream.PublishOpt,
 ) (*jetstream.PubAck, error) {
+	if err := s.disks.Check(servers.SpaceFull); err != nil {
+		return nil, err
+	}
 	if strings.HasPrefix(m.Subject, "$O.") {
 		semaphore := s.semaphore(streamOf(m.Subject))
 		select {
@@ -199,10 +206,23 @@ func (s *stores) PublishMsg(
 	start := time.Now()
 	ack, err := s.JetStream.PublishMsg(ctx, m, opts...)
 	s.observeAck(m.Subject, time.Since(start), err)
-	if errors.Is(err, context.DeadlineExceeded) && slices.Contains(s.closed(), streamOf(m.Subject)) {
-		err = fmt.Errorf("%w: %s", err, storesNothing(streamOf(m.Subject)))
+	if errors.Is(err, context.DeadlineExceeded) && s.isClosed(ctx, streamOf(m.Subject)) {
+		err = fmt.Errorf("%w: %s (%w)", api.ErrNoSpace, storesNothing(streamOf(m.Subject)), err)
 	}
 	return ack, err
+}
+
+// confirmTimeout is how long a write that has timed out waits to learn the cause.
+const confirmTimeout = time.Second
+
+// isClosed reports whether a stream no longer stores anything. It works after the deadline of ctx.
+func (s *stores) isClosed(ctx context.Context, stream string) bool {
+	if !slices.Contains(s.closed(), stream) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)
+		defer cancel()
+		s.confirm(ctx, closedAfter)
+	}
+	return slices.Contains(s.closed(), stream)
 }
 
 func storesNothing(streams ...string) string {

@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
@@ -239,7 +240,7 @@ func TestStreamsThatStoreNothingAreTold(t *testing.T) {
 		t.Errorf("%v, %v, %q", got, err, c.remark())
 	}
 	if err := put(10 * time.Millisecond); !errors.Is(err, context.DeadlineExceeded) ||
-		!strings.Contains(text(err), "restart the NATS server") {
+		!errors.Is(err, api.ErrNoSpace) || !strings.Contains(text(err), "restart the NATS server") {
 		t.Errorf("a caller hears %v", err)
 	}
 	resume()

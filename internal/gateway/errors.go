@@ -73,6 +73,8 @@ func describeError(h http.Header, id string, err error) (status int, e Error, re
 		e.Code, status = api.CodeDenied, http.StatusForbidden
 	case httpio.IsTooLarge(err):
 		e.Code, status = api.CodeTooLarge, http.StatusRequestEntityTooLarge
+	case errors.Is(err, api.ErrNoSpace):
+		status = http.StatusInsufficientStorage
 	}
 	if errors.Is(err, api.ErrCutOff) {
 		retryMs = cutOffRetryMs

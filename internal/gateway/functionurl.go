@@ -203,7 +203,11 @@ func (u *functionURLs) call(w http.ResponseWriter, r *http.Request, c Caller, v 
 		}
 		return u.respond(w, r, web, a, inv)
 	}
-	return u.calls.serve(w, r, c, read, respond, web.asEvent)
+	err := u.calls.serve(w, r, c, read, respond, web.asEvent)
+	if v.anonymous && errors.Is(err, api.ErrNoSpace) {
+		return api.ErrNoSpace // without the names of machines
+	}
+	return err
 }
 
 var errDeadline = fmt.Errorf("%w: X-Deadline-Ms has expired", api.ErrDeadline)

@@ -44,6 +44,8 @@ type Deps struct {
 	Tracer trace.Tracer
 	// Linked fails with api.ErrCutOff while this site does not reach the hub. It is nil at the hub.
 	Linked func(context.Context) error
+	// CheckSpace fails with api.ErrNoSpace while uploads and asynchronous calls must be rejected. It may be nil.
+	CheckSpace func() error
 	// Report returns the body of GET /v1/doctor, as a value for JSON.
 	Report func(context.Context) any
 	// Loopback: only this machine reaches the gateway.
@@ -88,7 +90,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,
 	}
 	objects := &Objects{
-		store: deps.Objects, linked: deps.Linked, maxBytes: cfg.MaxObjectBytes, pacer: pacer,
+		store: deps.Objects, linked: deps.Linked, space: deps.CheckSpace, maxBytes: cfg.MaxObjectBytes, pacer: pacer,
 		stats: statCache{entries: map[string]statEntry{}},
 	}
 	calls := &Calls{

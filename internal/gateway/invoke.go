@@ -160,8 +160,14 @@ func (s *Calls) describe(inv *api.Invocation, r *http.Request, v *urlRequest, bo
 	}
 }
 
-// setPayload puts a payload above api.InlineBytes into a store. The invocation then has only its key.
+// setPayload puts a payload above api.InlineBytes into a store. The invocation then has only its key. It
+// rejects an asynchronous call while disk space is low.
 func (s *Calls) setPayload(ctx context.Context, inv *api.Invocation, b []byte) error {
+	if inv.Async {
+		if err := s.objects.checkSpace(); err != nil {
+			return err
+		}
+	}
 	inv.PayBytes = int64(len(b))
 	if len(b) <= api.InlineBytes {
 		inv.Payload = b

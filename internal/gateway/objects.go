@@ -22,6 +22,7 @@ import (
 type Objects struct {
 	store    objectstore.Store
 	linked   func(context.Context) error // see Deps; may be nil
+	space    func() error                // see Deps.CheckSpace
 	maxBytes int64                       // of an object
 	pacer    httpio.Pacer
 	stats    statCache
@@ -41,11 +42,49 @@ func (o *Objects) StoreArtifact(ctx context.Context, tenant, digest string,
 	if info, err := o.store.Stat(ctx, key); err == nil {
 		return info.Bytes, false, nil
 	}
-	info, err := o.store.Create(ctx, key, body)
+	info, err := o.create(ctx, key, body)
 	if errors.Is(err, api.ErrExists) { // another upload was faster; equal names mean equal bytes
 		return info.Bytes, false, nil
 	}
 	return info.Bytes, err == nil, err
+}
+
+// checkSpace fails while the disks are too full for uploads and asynchronous calls.
+func (o *Objects) checkSpace() error {
+	if o.space == nil {
+		return nil
+	}
+	if err := o.space(); err != nil {
+		return fmt.Errorf("%w: uploads, deployments and asynchronous calls are rejected until space is freed", err)
+	}
+	return nil
+}
+
+// create stores an upload. It also fails if the upload itself fills the disk, and the store then removes its bytes.
+func (o *Objects) create(ctx context.Context, key string, body io.Reader) (objectstore.Info, error) {
+	if err := o.checkSpace(); err != nil {
+		return objectstore.Info{}, err
+	}
+	r := &checkedReader{r: body, check: o.checkSpace}
+	info, err := o.store.Create(ctx, key, r)
+	if errors.Is(err, api.ErrNoSpace) {
+		err = cmp.Or(r.err, err) // without the store's prefix
+	}
+	return info, err
+}
+
+// checkedReader calls check before each read.
+type checkedReader struct {
+	r     io.Reader
+	check func() error
+	err   error // of the last check
+}
+
+func (c *checkedReader) Read(p []byte) (int, error) {
+	if c.err = c.check(); c.err != nil {
+		return 0, c.err
+	}
+	return c.r.Read(p)
 }
 
 // putArtifact stores a function's artifact. Its name is its SHA-256.
@@ -154,7 +193,7 @@ func (o *Objects) put(w http.ResponseWriter, r *http.Request, c Caller) error {
 	}
 	sum, up := sha256.New(), newUpload(w, r, c, "object", o.maxBytes)
 	body := io.TeeReader(up, sum)
-	info, err := o.store.Create(r.Context(), objectstore.ObjectKey(c.Tenant, name), body)
+	info, err := o.create(r.Context(), objectstore.ObjectKey(c.Tenant, name), body)
 	exists := errors.Is(err, api.ErrExists)
 	if exists { // read the rest of the body, to compare its digest with that of the stored object
 		_, err = io.Copy(io.Discard, body)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 	retryInterval  = 50 * time.Millisecond
 )
 
-// retryWrite retries an idempotent write until the servers have committed or rejected it.
+// retryWrite retries an idempotent write until the servers have committed or rejected it, or have no space.
 func retryWrite[T any](ctx context.Context, write func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -26,7 +28,7 @@ func retryWrite[T any](ctx context.Context, write func(context.Context) (T, erro
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		v, err := write(attempt)
 		cancel()
-		if !undecided(err) {
+		if !undecided(err) || errors.Is(err, api.ErrNoSpace) {
 			return v, err
 		}
 		select {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -72,6 +73,7 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(s.failure.etcdLog())
 	// Otherwise any web page that is opened on this machine could read and write as JSON.
 	c.EnableGRPCGateway = false
+	c.UserHandlers = map[string]http.Handler{diskPath: http.HandlerFunc(s.serveDisk)}
 	if len(cfg.Peers) < 2 {
 		// A single member can have short ticks. With longer ones, a lease of 2 s would live longer.
 		c.TickMs, c.ElectionMs = 10, 100

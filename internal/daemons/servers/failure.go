@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,6 +25,8 @@ type failure struct {
 	once sync.Once
 	gone chan struct{} // closed when err is set
 	err  error
+	// noSpace is set when a write of the NATS server has found the disk full. That is not fatal: see watchDisk.
+	noSpace atomic.Bool
 
 	mu     sync.Mutex
 	logged map[string]time.Time // when an error of the NATS server was logged
@@ -57,10 +60,14 @@ func advice(what, dir string) string {
 	case strings.Contains(what, syscall.EMFILE.Error()), strings.Contains(what, syscall.ENFILE.Error()),
 		strings.Contains(what, "file descriptor limit"):
 		return " (allow the process more open files: ulimit -n 4096)"
-	case strings.Contains(what, syscall.ENOSPC.Error()), strings.Contains(what, syscall.EDQUOT.Error()):
+	case isNoSpace(what):
 		return fmt.Sprintf(" (free space on the disk of %s, and start again: acknowledged data is kept)", dir)
 	}
 	return ""
+}
+
+func isNoSpace(what string) bool {
+	return strings.Contains(what, syscall.ENOSPC.Error()) || strings.Contains(what, syscall.EDQUOT.Error())
 }
 
 // etcdLog returns a logger that receives only fatal errors. It terminates the reporting goroutine, not the process.
@@ -102,6 +109,11 @@ func (l natsLog) Fatalf(format string, args ...any) {
 
 func (l natsLog) Errorf(format string, args ...any) {
 	what := fmt.Sprintf(format, args...)
+	hint := advice(what, l.f.dir)
+	if isNoSpace(what) || strings.Contains(what, "JetStream out of") {
+		l.f.noSpace.Store(true)
+		hint = fmt.Sprintf(" (free space on the disk of %s: the server then recovers)", l.f.dir)
+	}
 	if l.f.repeated(what, time.Now()) {
 		return
 	}
@@ -109,7 +121,7 @@ func (l natsLog) Errorf(format string, args ...any) {
 	if strings.Contains(what, "DISABLED") { // JetStream stores nothing more, until the server starts again
 		level = slog.LevelError
 	}
-	l.f.log.Log(context.Background(), level, "embedded NATS server", "err", what+advice(what, l.f.dir))
+	l.f.log.Log(context.Background(), level, "embedded NATS server", "err", what+hint)
 }
 
 // errorLogInterval suppresses duplicate errors of the NATS server, which repeats them for each message, or
@@ -134,7 +146,13 @@ func (f *failure) repeated(what string, now time.Time) bool {
 	return false
 }
 
+// Warnf notices a full disk, since a stream or its raft log that cannot be opened is only a warning.
+func (l natsLog) Warnf(format string, args ...any) {
+	if isNoSpace(fmt.Sprintf(format, args...)) {
+		l.Errorf(format, args...)
+	}
+}
+
 func (natsLog) Noticef(string, ...any) {}
-func (natsLog) Warnf(string, ...any)   {}
 func (natsLog) Debugf(string, ...any)  {}
 func (natsLog) Tracef(string, ...any)  {}

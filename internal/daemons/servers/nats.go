@@ -1,9 +1,11 @@
 package servers
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"net/url"
-	"path/filepath"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -17,6 +19,26 @@ const tlsSeconds = 10
 // api.MaxZones of them must fit.
 const maxStore = 16 << 40
 
+// NATS is the embedded NATS server, across its restarts. It is safe for concurrent use.
+type NATS struct {
+	current atomic.Pointer[server.Server]
+	port    int // for clients; 0 before the first start
+}
+
+// InProcessConn implements nats.InProcessConnProvider. It fails during a restart.
+func (n *NATS) InProcessConn() (net.Conn, error) { return n.current.Load().InProcessConn() }
+
+// Varz returns the server's metrics.
+func (n *NATS) Varz(o *server.VarzOptions) (*server.Varz, error) { return n.current.Load().Varz(o) }
+
+func (n *NATS) stop() {
+	if ns := n.current.Load(); ns != nil {
+		ns.Shutdown()
+		ns.WaitForShutdown()
+	}
+}
+
+// startNATS starts the NATS server, or its successor on the same port.
 func (s *Servers) startNATS(cfg Config) error {
 	opts, err := natsOptions(cfg)
 	if err == nil {
@@ -25,15 +47,20 @@ func (s *Servers) startNATS(cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("servers nats: %w", err)
 	}
-	if s.NATS, err = server.NewServer(opts); err != nil {
+	opts.Port = cmp.Or(s.NATS.port, opts.Port)
+	ns, err := server.NewServer(opts)
+	if err != nil {
 		return fmt.Errorf("servers nats: %w", err)
 	}
-	s.NATS.SetLoggerV2(natsLog{s.failure}, false, false, false)
-	s.NATS.Start() // returns also after a fatal error
-	if s.failure.Err() == nil && !s.NATS.ReadyForConnections(startTimeout) && s.failure.Err() == nil {
+	defer s.NATS.current.Store(ns) // clients must not connect before the streams are open
+	ns.SetLoggerV2(natsLog{s.failure}, false, false, false)
+	ns.Start() // returns also after a fatal error
+	if s.failure.Err() == nil && !ns.ReadyForConnections(startTimeout) && s.failure.Err() == nil {
 		return fmt.Errorf("servers nats: %w: not ready after %v", api.ErrUnavailable, startTimeout)
 	}
-	s.NATSURL = s.NATS.ClientURL()
+	if at, ok := ns.Addr().(*net.TCPAddr); ok && s.NATS.port == 0 {
+		s.NATS.port, s.NATSURL = at.Port, ns.ClientURL()
+	}
 	return s.failure.Err()
 }
 
@@ -46,7 +73,7 @@ func natsOptions(cfg Config) (*server.Options, error) {
 		}
 	}
 	o.ServerName, o.Host, o.Port = cfg.Name, cfg.Listen, server.RANDOM_PORT
-	o.JetStream, o.StoreDir = true, filepath.Join(cfg.Dir, "nats")
+	o.JetStream, o.StoreDir = true, cfg.natsDir()
 	// A 202 promises that the call is on disk. By default, the server syncs only every two minutes.
 	o.SyncAlways = true
 	// Each new subscription with a wildcard searches the server's cache of subjects, while no message is routed. When

@@ -5,15 +5,18 @@ package servers
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
 // Config describes the servers of one machine.
@@ -38,6 +41,8 @@ type Config struct {
 	Hub Hub
 }
 
+func (c *Config) natsDir() string { return filepath.Join(c.Dir, "nats") }
+
 // Ports are the TCP ports of the servers, equal on all machines.
 type Ports struct {
 	NATS      int `koanf:"nats" doc:"NATS client port, for all machines"`
@@ -56,12 +61,15 @@ func Loopback(dir string) Config { return Config{Dir: dir, Listen: "127.0.0.1", 
 
 // Servers are the running servers of one machine.
 type Servers struct {
-	NATS    *server.Server
+	NATS    *NATS
 	NATSURL string
 	EtcdURL string
 
 	etcd    *embed.Etcd
 	failure *failure
+	machine string // its name in errors
+	disk    disk
+	watcher *tasks.Group
 }
 
 // startTimeout limits the start of each server, without the wait for other machines.
@@ -69,9 +77,20 @@ const startTimeout = 20 * time.Second
 
 // Start starts both servers. With Peers it returns when etcd has a majority; until then it waits for other machines.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) {
-	s := &Servers{failure: newFailure(cfg.Dir, log)}
+	if err := os.MkdirAll(cfg.natsDir(), 0o700); err != nil {
+		return nil, fmt.Errorf("servers: %w", err)
+	}
+	s := &Servers{
+		NATS: &NATS{}, failure: newFailure(cfg.Dir, log), machine: cfg.Name,
+		disk: disk{dir: cfg.natsDir(), log: log}, watcher: tasks.NewGroup(),
+	}
+	if host, err := os.Hostname(); err == nil && len(cfg.Peers) == 0 {
+		s.machine = host
+	}
+	s.disk.manageReserve()
 	err := s.startNATS(cfg)
 	if err == nil {
+		s.watcher.Go(func() { s.watchDisk(s.watcher.Ctx, cfg, log) })
 		err = s.startEtcd(ctx, cfg, log)
 	}
 	if err != nil {
@@ -90,6 +109,7 @@ func (s *Servers) Err() error { return s.failure.Err() }
 
 // Stop stops both servers. After a fatal error, etcd may never stop, because its goroutines wait for the failed one.
 func (s *Servers) Stop() {
+	s.watcher.Close()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -111,10 +131,7 @@ func (s *Servers) Stop() {
 		case <-time.After(brokenTimeout):
 		}
 	}
-	if s.NATS != nil {
-		s.NATS.Shutdown()
-		s.NATS.WaitForShutdown()
-	}
+	s.NATS.stop()
 }
 
 // brokenTimeout is how long Stop waits for etcd after a fatal error.

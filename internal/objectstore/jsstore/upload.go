@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/dedup"
 	"github.com/rubato-faas/rubato/internal/base/stall"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -86,7 +87,8 @@ func (s *Store) record(oi *jetstream.ObjectInfo) (*nats.Msg, error) {
 // attempt. The server stores a message with the same id only once.
 func (s *Store) publish(ctx context.Context, m *nats.Msg, id string) error {
 	for range publishAttempts {
-		if err := s.tryPublish(ctx, m, id); err == nil || rejected(err) || ctx.Err() != nil {
+		err := s.tryPublish(ctx, m, id)
+		if err == nil || rejected(err) || errors.Is(err, api.ErrNoSpace) || ctx.Err() != nil {
 			return err
 		}
 	}

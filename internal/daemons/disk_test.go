@@ -1,0 +1,105 @@
+//go:build integration
+
+package daemons_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/disktest"
+)
+
+func TestIntegrationFullDisk(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	disk := disktest.New(t)
+	disk.Exempt("nodes")
+	disk.Exempt("etcd") // its rare writes would make the outcome depend on timing
+	cl, c := up(ctx, t, disk.Dir)
+	wordcount(ctx, t, c)
+
+	content := bytes.Repeat([]byte("word "), 200_000)
+	put := func(key string, b []byte) error {
+		_, err := c.Put(ctx, key, int64(len(b)), reader(b))
+		return err
+	}
+	call := client.Invocation{Function: "wordcount", Inputs: []string{"kept"}}
+	rejected := func(what string, err error) {
+		t.Helper()
+		e, ok := errors.AsType[*client.Error](err)
+		if !ok || e.Status != http.StatusInsufficientStorage || !strings.Contains(e.Message, "not enough disk space on ") {
+			t.Fatalf("%s: %v; want 507", what, err)
+		}
+	}
+	eventually := func(what string, f func() error) {
+		t.Helper()
+		var err error
+		for range tasks.Poll(ctx, 20*time.Millisecond) {
+			if err = f(); err == nil {
+				return
+			}
+		}
+		t.Fatalf("%s: %v", what, err)
+	}
+	for _, key := range []string{"kept", "deleted"} {
+		must(t, put(key, content))
+	}
+	accepted, err := c.InvokeAsync(ctx, call)
+	must(t, err)
+
+	disk.Fill(disktest.Size/20 + 1<<20)
+	rejected("an upload that would fill the disk", put("large", bytes.Repeat(content, 20)))
+
+	disk.Fill(0) // the reserve is then released
+	rejected("upload", put("new", content))
+	_, err = c.InvokeAsync(ctx, call)
+	rejected("asynchronous call", err)
+	_, err = c.Invoke(ctx, call)
+	must(t, err)
+	eventually("delete an object", func() error { return c.Remove(ctx, "deleted") })
+
+	// A client that does not check the disk makes a write of NATS fail, which closes the stream.
+	nc, err := nats.Connect(cl.Servers.NATSURL, nats.ReconnectWait(20*time.Millisecond))
+	must(t, err)
+	defer nc.Close()
+	eventually("close the stream", func() error {
+		disk.Fill(0)
+		if _, err := nc.Request("$O.rubato_objects.C.other", content, 200*time.Millisecond); err == nil {
+			return errors.New("the message is stored")
+		}
+		return nil
+	})
+	rejected("upload to a closed stream", put("new", content))
+
+	disk.Free()
+	eventually("restart of NATS", func() error {
+		if nc.Stats().Reconnects == 0 {
+			return errors.New("the server has not restarted on its port")
+		}
+		return put("new", content)
+	})
+	later, err := c.InvokeAsync(ctx, call)
+	must(t, err)
+	if a, b := finished(ctx, t, c, accepted), finished(ctx, t, c, later); a != b {
+		t.Errorf("results before and after: %q and %q", a, b)
+	}
+	for _, key := range []string{"kept", "new"} {
+		r, _, err := c.Get(ctx, key)
+		must(t, err)
+		got, err := io.ReadAll(r)
+		if must(t, errors.Join(err, r.Close())); !bytes.Equal(got, content) {
+			t.Errorf("object %s has other content", key)
+		}
+	}
+}
