@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
 // A site with three NATS servers has three links. Its load is that of all of them, and not that of another site.
@@ -26,7 +27,7 @@ func TestMeterCountsAllLinksOfASite(t *testing.T) {
 	peers := map[string]string{"a": "127.0.0.1", "b": "127.0.0.2", "c": "127.0.0.3"}
 	ports, clients := Ports{NATS: freePort(t), NATSPeers: freePort(t)}, map[string]*nats.Conn{}
 	for name, at := range peers {
-		s := &Servers{failure: newFailure(t.TempDir(), silent)}
+		s := &Servers{NATS: &NATS{}, watcher: tasks.NewGroup(), failure: newFailure(t.TempDir(), silent)}
 		must(t, s.startNATS(Config{
 			Dir: t.TempDir(), Listen: at, Name: name, Peers: peers, Ports: ports, Domain: "shop", Hub: Hub{Addresses: addr},
 		}))

@@ -331,6 +331,7 @@ const storeFull jetstream.ErrorCode = 10077
 func wrap(verb, what string, err error) error {
 	kind := err
 	switch {
+	case errors.Is(err, api.ErrNoSpace): // also if it showed as a timeout
 	case errors.Is(err, jetstream.ErrObjectNotFound), errors.Is(err, jetstream.ErrBucketNotFound):
 		kind = api.ErrNotFound
 	case errors.Is(err, context.Canceled):
