@@ -210,6 +210,7 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 		return fmt.Errorf("create data directory: %w", err)
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "starting the cluster ...")
+	defer daemons.AcquireCgroup(cmd.Context(), log)()
 	cl, err := daemons.Up(cmd.Context(), opts)
 	if err != nil {
 		return daemons.UnlessStopped(cmd.Context(), o.explain(err))
@@ -244,6 +245,9 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 		log.Warn("list the model servers", "err", err)
 	}
 	announceServers(cmd.OutOrStdout(), servers)
+	for _, r := range cl.Nodes[0].StaticRemarks() { // all nodes share this machine
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s\n  %s\n", r.Problem, r.Fix)
+	}
 	suggest(cmd.OutOrStdout(), cl.GatewayURLs()[0], servers)
 	select {
 	case <-cmd.Context().Done():

@@ -344,7 +344,7 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 		return err
 	}
 	n.runtimes = append(n.runtimes, p)
-	n.conn.health.Static = health.IsolationRemarks(p.Unprotected())
+	n.conn.health.Static = health.SandboxRemarks(p)
 	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
 	wc := wasm.DefaultConfig()
 	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), n.log

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
@@ -33,6 +34,9 @@ func newHost(log *slog.Logger) host { return host{reg: ops.NewRegistry(), log: l
 
 // Metrics returns what the daemon serves at /metrics.
 func (h *host) Metrics() prometheus.Gatherer { return h.reg }
+
+// StaticRemarks returns what "rubato doctor" reports about the daemon for as long as it runs.
+func (h *host) StaticRemarks() []wire.Remark { return h.conn.health.Static }
 
 // connect connects to NATS, by this name unless cfg has one.
 func (h *host) connect(ctx context.Context, cfg natsbus.Config, name string, stores StoreConfig) (err error) {

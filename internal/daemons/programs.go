@@ -46,6 +46,9 @@ JetStream.`,
 		Default: DefaultNodeConfig(),
 		Log:     func(c *NodeConfig) (string, string) { return c.Log.Level, c.Log.Format },
 		Run: func(ctx context.Context, cfg NodeConfig, log *slog.Logger) error {
+			if !cfg.Attach.Enabled() {
+				defer AcquireCgroup(ctx, log)()
+			}
 			n, err := NewNode(ctx, cfg, log)
 			if err != nil {
 				return UnlessStopped(ctx, err)

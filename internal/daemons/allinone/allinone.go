@@ -40,6 +40,9 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
+	if cfg.Runs(RoleNode) {
+		defer daemons.AcquireCgroup(ctx, log)()
+	}
 	state := &health{stopping: ctx.Done()}
 	if cfg.Ports.Health != 0 {
 		stop, err := state.serve(at(cfg.Listen, cfg.Ports.Health), log)

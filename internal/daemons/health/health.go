@@ -118,16 +118,6 @@ func mountRemarks(flags int64) []wire.Remark {
 	}}
 }
 
-// IsolationRemarks returns a remark if functions are not isolated from each other and their node.
-func IsolationRemarks(why error) []wire.Remark {
-	if why == nil {
-		return nil
-	}
-	return []wire.Remark{{
-		Problem: why.Error(), Fix: `See "Functions are not isolated" in docs/guides/troubleshooting.md.`,
-	}}
-}
-
 // Times before a certificate expires.
 const (
 	certWarning = 21 * 24 * time.Hour

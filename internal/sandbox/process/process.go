@@ -135,7 +135,7 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	r.openGroups()
 	if r.isolation = findIsolation(); r.isolation.why != nil {
-		cfg.Log.Warn("this machine limits the isolation of functions", "isolation", r.isolation.level,
+		cfg.Log.Info("this machine limits the isolation of functions", "isolation", r.isolation.level,
 			"reason", r.isolation.why)
 	}
 	return r, nil
@@ -286,11 +286,15 @@ func (r *Runtime) Isolation() string {
 // Unprotected returns what functions on this node share, and the reason. It returns nil if the node can give them
 // namespaces and a private network.
 func (r *Runtime) Unprotected() error {
-	if !slices.Contains(r.isolation.capabilities(), api.IsolationNamespaces) {
-		return fmt.Errorf("functions are not isolated from each other: %w", r.isolation.why)
-	}
-	if r.isolation.outboundErr != nil {
-		return fmt.Errorf("functions share the network of their node: %w", r.isolation.outboundErr)
+	switch i := r.isolation; {
+	case i.level == api.IsolationProcess:
+		return fmt.Errorf("functions are not isolated from each other, and have all access of the node's user; "+
+			"images cannot run: %w", i.why)
+	case i.level == api.IsolationLandlock:
+		return fmt.Errorf("functions are not isolated from each other, except for their files: they share the node's "+
+			"network and /tmp; images cannot run: %w", i.why)
+	case i.outboundErr != nil:
+		return fmt.Errorf("functions share the network of their node: %w", i.outboundErr)
 	}
 	return nil
 }
