@@ -52,6 +52,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		defer stop()
 	}
 	var broken <-chan struct{}
+	var disks servers.Disks
 	if cfg.Serves() {
 		sc := servers.Config{
 			Dir: filepath.Join(cfg.Dir, "servers"), Listen: cfg.Listen, Name: cfg.Name, Peers: cfg.Servers,
@@ -62,17 +63,27 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		} else if cfg.Ports.Leaf != 0 {
 			sc.Domain = api.HubName
 		}
-		s, err := servers.Start(ctx, sc, log)
-		if err != nil {
+		var s *servers.Servers
+		if s, err = servers.Start(ctx, sc, log); err != nil {
 			return daemons.UnlessStopped(ctx, err)
 		}
 		defer s.Stop()
-		broken = s.Broken()
+		if broken = s.Broken(); len(cfg.Servers) == 1 {
+			disks = s.Disks
+		}
 		defer func() { err = errors.Join(s.Err(), err) }()
 		for _, c := range []*natsbus.Config{&cfg.Coordinator.NATS, &cfg.Scheduler.NATS, &cfg.Node.NATS} {
 			c.InProcess, c.URLs, c.TLS = s.NATS, nil, natsbus.TLSFiles{} // nothing leaves the process
 		}
 	}
+	if disks == nil && cfg.Runs(RoleScheduler) {
+		var stop func()
+		if disks, stop, err = servers.PollDisks(cfg.Servers, cfg.Ports.Ports, cfg.TLS()); err != nil {
+			return err
+		}
+		defer stop()
+	}
+	cfg.Coordinator.Store.Disks, cfg.Scheduler.Store.Disks, cfg.Node.Store.Disks = disks, disks, disks
 	parts := cfg.parts(log)
 	state.parts.Store(&parts)
 	drain := max(cfg.Scheduler.Zone.DrainTimeout, cfg.Node.Node.DrainTimeout)
