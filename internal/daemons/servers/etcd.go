@@ -44,6 +44,10 @@ func (s *Servers) startEtcd(ctx context.Context, cfg Config, log *slog.Logger) e
 		return s.failure.err
 	}
 	s.EtcdURL = ec.AdvertiseClientUrls[0].String()
+	if len(cfg.Peers) < 2 {
+		// A single member is ready in a moment. Stopped before it has stored its membership, it would never start again.
+		ctx = context.WithoutCancel(ctx)
+	}
 	late := time.NewTicker(startTimeout)
 	defer late.Stop()
 	for {
