@@ -30,20 +30,20 @@ func stopDuringStart[T any](t *testing.T, spec cmdline.Spec[T], configure func(*
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer silent.Close()
+	defer func() { _ = silent.Close() }()
 	configure(&spec.Default).URLs = []string{"nats://" + silent.Addr().String()}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	done := make(chan error, 1)
 	go func() {
 		done <- spec.Run(ctx, spec.Default, slog.New(slog.DiscardHandler))
-		silent.Close()
+		_ = silent.Close()
 	}()
 	conn, err := silent.Accept()
 	if err != nil {
 		t.Fatalf("%s did not connect: %v", spec.Name, <-done)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	stop()
 	if err := <-done; err != nil {
 		t.Errorf("%s: %v", spec.Name, err)
