@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rubato-faas/rubato/internal/testkit/kubetest"
 )
 
 // render returns the chart's manifests with these values.
 func render(values string) (string, error) {
-	return run(values, nil, "helm", "template", "rubato", chart, "--namespace=default", "--set=image=rubato", "-f", "-")
+	return run(values, "helm", "template", "rubato", chart, "--namespace=default", "--set=image=rubato", "-f", "-")
 }
 
 const everything = `
@@ -34,29 +36,29 @@ ingress: {enabled: true, host: rubato.example.com, domain: fn.example.com, tlsSe
 // Only the level that admits the profile userNamespaces depends on the version.
 func TestCompatPodSecurity(t *testing.T) {
 	t.Run("1.35", func(t *testing.T) {
-		checkAdmission(t, startControlPlane(t, "kube-apiserver-1.35"), "baseline")
+		checkAdmission(t, kubetest.Start(t, apiAddress, "kube-apiserver-1.35"), "baseline")
 	})
 	t.Run("1.34", func(t *testing.T) {
-		checkAdmission(t, startControlPlane(t, "kube-apiserver"), "privileged")
+		checkAdmission(t, kubetest.Start(t, apiAddress, "kube-apiserver"), "privileged")
 	})
 	t.Run("1.34 with the feature gate", func(t *testing.T) {
 		const gate = "--feature-gates=UserNamespacesPodSecurityStandards=true"
-		checkAdmission(t, startControlPlane(t, "kube-apiserver", gate), "restricted")
+		checkAdmission(t, kubetest.Start(t, apiAddress, "kube-apiserver", gate), "restricted")
 	})
 }
 
 // checkAdmission checks that each pod is admitted up to its strictest level, and rejected at stricter ones.
-func checkAdmission(t *testing.T, c *controlPlane, userNamespacesLevel string) {
+func checkAdmission(t *testing.T, c *kubetest.ControlPlane, userNamespacesLevel string) {
 	manifests, err := render(everything)
 	must(t, err)
-	_, err = c.try(manifests, "kubectl apply --dry-run=server --validate=strict -f -")
+	_, err = c.Run(manifests, "kubectl apply --dry-run=server --validate=strict -f -")
 	must(t, err)
 	levels := []string{"privileged", "baseline", "restricted"}
 	for _, level := range levels {
-		c.sh(fmt.Sprintf("kubectl create namespace %s; kubectl label namespace %[1]s %s=%[1]s", level,
+		c.Must(fmt.Sprintf("kubectl create namespace %s; kubectl label namespace %[1]s %s=%[1]s", level,
 			"pod-security.kubernetes.io/enforce"))
 		eventually(t, "a service account", func() error {
-			return c.do(http.MethodGet, "/api/v1/namespaces/"+level+"/serviceaccounts/default", nil, nil)
+			return c.Do(http.MethodGet, "/api/v1/namespaces/"+level+"/serviceaccounts/default", nil, nil)
 		})
 	}
 	strictest := map[string]string{
@@ -83,7 +85,7 @@ func checkAdmission(t *testing.T, c *controlPlane, userNamespacesLevel string) {
 		}
 		for i, level := range levels {
 			var admitted struct{ Spec podSpec }
-			err := c.do(http.MethodPost, "/api/v1/namespaces/"+level+"/pods?dryRun=All",
+			err := c.Do(http.MethodPost, "/api/v1/namespaces/"+level+"/pods?dryRun=All",
 				object{"metadata": object{"name": name}, "spec": spec}, &admitted)
 			switch want := i <= slices.Index(levels, strictest[name]); {
 			case want && err != nil, !want && !strings.Contains(fmt.Sprint(err), "violates PodSecurity"):

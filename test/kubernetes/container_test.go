@@ -90,12 +90,12 @@ func (c *container) runc(args ...string) []string {
 }
 
 func (c *container) signal(name string) error {
-	_, err := run("", nil, "runc", c.runc("kill", c.id, name)...)
+	_, err := run("", "runc", c.runc("kill", c.id, name)...)
 	return err
 }
 
 func (c *container) remove() {
-	_, _ = run("", nil, "runc", c.runc("delete", "--force", c.id)...)
+	_, _ = run("", "runc", c.runc("delete", "--force", c.id)...)
 	if c.k.t.Failed() {
 		c.k.t.Logf("log of %s at %s:\n%s", c.of, c.ip, c.log())
 	}
@@ -193,7 +193,7 @@ func (c *container) secure(s *specs.Spec, ps *podSpec) (err error) {
 		var features struct {
 			Linux struct{ Capabilities []string }
 		}
-		out, _ := run("", nil, "runc", "features")
+		out, _ := run("", "runc", "features")
 		err = json.Unmarshal([]byte(out), &features)
 		var all []string
 		for i, name := range features.Linux.Capabilities { // in the order of their numbers
@@ -258,7 +258,7 @@ func (k *kubelet) writeSecret(path, dir string, mode os.FileMode, owner, group i
 		Metadata struct{ ResourceVersion string }
 		Data     map[string][]byte
 	}
-	if err := k.do(http.MethodGet, path, nil, &secret); err != nil {
+	if err := k.Do(http.MethodGet, path, nil, &secret); err != nil {
 		return err
 	}
 	version := "..v" + secret.Metadata.ResourceVersion

@@ -27,19 +27,19 @@ const endpointsDelay = time.Second
 
 // serveDNS serves the ready endpoints of each Service. In place of kube-proxy, a Service with a cluster IP also
 // resolves to its pods, in random order.
-func (c *controlPlane) serveDNS() {
+func (k *kubelet) serveDNS() {
 	conn, err := net.ListenPacket("udp", hostIP+":53")
-	must(c.t, err)
+	must(k.t, err)
 	var records atomic.Pointer[map[string][]netip.Addr]
 	records.Store(&map[string][]netip.Addr{})
 	var all sync.WaitGroup
-	c.t.Cleanup(func() {
+	k.t.Cleanup(func() {
 		_ = conn.Close()
 		all.Wait()
 	})
 	all.Go(func() {
-		for range tasks.Poll(c.t.Context(), endpointsDelay) {
-			if found, err := c.endpoints(); err == nil {
+		for range tasks.Poll(k.t.Context(), endpointsDelay) {
+			if found, err := k.endpoints(); err == nil {
 				records.Store(&found)
 			}
 		}
@@ -57,7 +57,7 @@ func (c *controlPlane) serveDNS() {
 	})
 }
 
-func (c *controlPlane) endpoints() (map[string][]netip.Addr, error) {
+func (k *kubelet) endpoints() (map[string][]netip.Addr, error) {
 	var list struct {
 		Items []struct {
 			Metadata  metadata
@@ -68,7 +68,7 @@ func (c *controlPlane) endpoints() (map[string][]netip.Addr, error) {
 			}
 		}
 	}
-	err := c.do(http.MethodGet, "/apis/discovery.k8s.io/v1/endpointslices", nil, &list)
+	err := k.Do(http.MethodGet, "/apis/discovery.k8s.io/v1/endpointslices", nil, &list)
 	records := map[string][]netip.Addr{}
 	for _, slice := range list.Items {
 		service := slice.Metadata.Labels["kubernetes.io/service-name"] + "." + slice.Metadata.Namespace +

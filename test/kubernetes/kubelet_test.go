@@ -7,16 +7,17 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/kubetest"
 )
 
 type metadata struct {
@@ -36,7 +37,8 @@ func (p *pod) path() string {
 // kubelet runs each pod's first container with runc, probes it and reports its status. It restarts nothing: a container
 // that exits by itself, fails its liveness probe or outlasts its grace period fails the test.
 type kubelet struct {
-	*controlPlane
+	*kubetest.ControlPlane
+	t      *testing.T
 	root   string // for the image, volumes and runc's state
 	config v1.Config
 	// ips has the latest address of each pod, by name. killed has the names of pods whose death the test has caused.
@@ -46,37 +48,33 @@ type kubelet struct {
 // podSerial numbers the pods of all tests, since the kernel removes a pod's network devices only some time after it.
 var podSerial atomic.Int32
 
-func imageFile() string {
-	return os.Getenv(cacheVariable) + "/build/package/rubato_1.0.0_linux_" + runtime.GOARCH + ".runtimes.image.tar"
-}
-
-func (c *controlPlane) startKubelet() *kubelet {
+func startKubelet(t *testing.T, c *kubetest.ControlPlane) *kubelet {
 	root, err := os.MkdirTemp("", "kubelet") // t.TempDir is closed to the users of containers
-	must(c.t, err)
-	c.t.Cleanup(func() { _ = os.RemoveAll(root) })
-	k := &kubelet{controlPlane: c, root: root}
-	file := imageFile()
+	must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(root) })
+	k := &kubelet{ControlPlane: c, t: t, root: root}
+	file := kubetest.ImageFile()
 	image, err := tarball.ImageFromPath(file, nil)
-	must(c.t, err)
+	must(t, err)
 	config, err := image.ConfigFile()
-	must(c.t, err)
+	must(t, err)
 	manifest, err := image.Manifest()
-	must(c.t, err)
+	must(t, err)
 	k.config = config.Config
-	c.sh(fmt.Sprintf("chmod 755 %q; cd %[1]q; mkdir -p image/{proc,sys,dev,etc}; touch image/etc/{hosts,resolv.conf}",
+	c.Must(fmt.Sprintf("chmod 755 %q; cd %[1]q; mkdir -p image/{proc,sys,dev,etc}; touch image/etc/{hosts,resolv.conf}",
 		root))
 	for _, layer := range manifest.Layers {
-		c.sh(fmt.Sprintf("tar -xOf %q %s.tar.gz | tar -xzC %q/image", file, layer.Digest.Hex, root))
+		c.Must(fmt.Sprintf("tar -xOf %q %s.tar.gz | tar -xzC %q/image", file, layer.Digest.Hex, root))
 	}
-	must(c.t, c.do(http.MethodPost, "/api/v1/nodes", object{"metadata": object{"name": "host"}}, nil))
+	must(t, c.Do(http.MethodPost, "/api/v1/nodes", object{"metadata": object{"name": "host"}}, nil))
 
 	var all sync.WaitGroup
-	c.t.Cleanup(all.Wait)
+	t.Cleanup(all.Wait)
 	all.Go(func() {
 		deleted := map[string]context.CancelFunc{}
-		for range tasks.Poll(c.t.Context(), 250*time.Millisecond) {
+		for range tasks.Poll(t.Context(), 250*time.Millisecond) {
 			var list struct{ Items []pod }
-			if c.do(http.MethodGet, "/api/v1/pods", nil, &list) != nil {
+			if c.Do(http.MethodGet, "/api/v1/pods", nil, &list) != nil {
 				continue
 			}
 			for _, p := range list.Items {
@@ -84,8 +82,8 @@ func (c *controlPlane) startKubelet() *kubelet {
 					wanted, cancel := context.WithCancel(context.Background())
 					deleted[p.Metadata.UID] = cancel
 					all.Go(func() {
-						if err := k.runPod(wanted, &p); err != nil && c.t.Context().Err() == nil {
-							c.t.Errorf("pod %s: %v", p.Metadata.Name, err)
+						if err := k.runPod(wanted, &p); err != nil && t.Context().Err() == nil {
+							t.Errorf("pod %s: %v", p.Metadata.Name, err)
 						}
 					})
 				}
@@ -101,7 +99,7 @@ func (c *controlPlane) startKubelet() *kubelet {
 // runPod runs a pod, under a new address, until wanted is done or the test ends.
 func (k *kubelet) runPod(wanted context.Context, p *pod) error {
 	binding := object{"metadata": object{"name": p.Metadata.Name}, "target": object{"name": "host"}}
-	if err := k.do(http.MethodPost, p.path()+"/binding", binding, nil); err != nil {
+	if err := k.Do(http.MethodPost, p.path()+"/binding", binding, nil); err != nil {
 		return err
 	}
 	c, err := k.start(p, int(podSerial.Add(1)))
@@ -138,7 +136,7 @@ func (k *kubelet) runPod(wanted context.Context, p *pod) error {
 			return fmt.Errorf("still runs after its grace period")
 		}
 	}
-	return k.do(http.MethodDelete, p.path()+"?gracePeriodSeconds=0", nil, nil)
+	return k.Do(http.MethodDelete, p.path()+"?gracePeriodSeconds=0", nil, nil)
 }
 
 // probe reports a pod's readiness, checks its liveness, and updates its Secret.
@@ -164,7 +162,7 @@ func (k *kubelet) probe(ctx context.Context, c *container, p *pod) {
 			unready = 0
 		}
 		ready := map[bool]string{true: "True", false: "False"}[unready < spec.ReadinessProbe.FailureThreshold]
-		if ready != reported && k.do(http.MethodPatch, p.path()+"/status", object{"status": object{
+		if ready != reported && k.Do(http.MethodPatch, p.path()+"/status", object{"status": object{
 			"phase": "Running", "podIP": c.ip, "podIPs": []object{{"ip": c.ip}},
 			"conditions": []object{{"type": "Ready", "status": ready, "lastTransitionTime": time.Now().Format(time.RFC3339)}},
 		}}, nil) == nil {

@@ -10,26 +10,28 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/kubetest"
 )
 
 const (
 	chart = "../../deploy/helm/rubato"
 	// hostIP is the address of the bridge, of cluster DNS and of the API server.
-	hostIP = "10.88.0.1"
-	// cacheVariable tells the tests in the namespaces where the programs and the image are.
-	cacheVariable = "RUBATO_KUBERNETES_CACHE"
+	hostIP     = "10.88.0.1"
+	apiAddress = hostIP + ":6443"
+	// insideVariable is set in the namespaces.
+	insideVariable = "RUBATO_KUBERNETES_INSIDE"
 )
 
+type object = map[string]any
+
 func TestMain(m *testing.M) {
-	if os.Getenv(cacheVariable) != "" {
+	if os.Getenv(insideVariable) != "" {
 		os.Exit(m.Run())
 	}
 	if err := prepareAndEnter(); err != nil {
@@ -40,27 +42,22 @@ func TestMain(m *testing.M) {
 
 // prepareAndEnter does what needs the network, and then runs the tests again without it.
 func prepareAndEnter() error {
-	cache, err := filepath.Abs("../../.cache/compat/kubernetes")
-	if err != nil {
+	if err := kubetest.Install(); err != nil {
 		return err
 	}
-	prepare := exec.Command("sh", "-ec", `
-		[ -x "$0/bin/runc" ] || micromamba create -qy -p "$0" -c conda-forge kubernetes-server=1.34.3 \
-			kubernetes-client=1.34.3 kubernetes-helm=4.2.0 runc=1.4.1
-		[ -x "$0/bin/kube-apiserver-1.35" ] || ./apiserver.sh 1.35.4 "$0/bin/kube-apiserver-1.35"
-		make -sC ../.. package BIN="$0/build" KINDS=runtimes ARCHES="$1" VERSION=1.0.0`, cache, runtime.GOARCH)
-	if out, err := prepare.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
+	const build = `[ -x "$0" ] || ./apiserver.sh 1.35.4 "$0"`
+	if _, err := run("", "sh", "-c", build, kubetest.Program("kube-apiserver-1.35")); err != nil {
+		return err
 	}
 	tests := exec.Command("sh", append([]string{"-ec", `
 		ip link set lo up
 		ip link add pods type bridge
 		ip address add ` + hostIP + `/16 dev pods
 		ip link set pods up
-		echo "$RESOLV" >"$` + cacheVariable + `/resolv.conf"
-		mount --bind "$` + cacheVariable + `/resolv.conf" /etc/resolv.conf
+		echo "$RESOLV" >../../.cache/compat/kubernetes/resolv.conf
+		mount --bind ../../.cache/compat/kubernetes/resolv.conf /etc/resolv.conf
 		exec "$0" "$@"`}, os.Args...)...)
-	tests.Env = append(os.Environ(), cacheVariable+"="+cache, "PATH="+cache+"/bin:"+os.Getenv("PATH"),
+	tests.Env = append(os.Environ(), insideVariable+"=1", "PATH="+kubetest.Program("")+":"+os.Getenv("PATH"),
 		"RESOLV="+resolvConf("default"), "NO_PROXY=*", "no_proxy=*")
 	tests.Stdout, tests.Stderr = os.Stdout, os.Stderr
 	tests.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
@@ -75,10 +72,10 @@ func must(t *testing.T, err error) {
 }
 
 // run runs a program, and returns its output.
-func run(stdin string, env []string, name string, args ...string) (string, error) {
+func run(stdin, name string, args ...string) (string, error) {
 	cmd := exec.Command(name, args...)
 	var stderr strings.Builder
-	cmd.Stdin, cmd.Stderr, cmd.Env = strings.NewReader(stdin), &stderr, append(os.Environ(), env...)
+	cmd.Stdin, cmd.Stderr = strings.NewReader(stdin), &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("%s %s: %w\n%s%s", name, strings.Join(args, " "), err, out, &stderr)

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -21,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/kubetest"
 )
 
 const hubURL = "https://rubato.rubato.svc:7070"
@@ -33,50 +33,34 @@ type release struct {
 
 func install(t *testing.T, values string) *release {
 	t.Helper()
-	c := startControlPlane(t, "kube-apiserver")
-	c.serveDNS()
-	r := &release{kubelet: c.startKubelet()}
+	c := kubetest.Start(t, apiAddress, "kube-apiserver")
+	r := &release{kubelet: startKubelet(t, c)}
+	r.serveDNS()
 	here, err := os.Getwd()
 	must(t, err)
-	c.env = append(c.env, "PATH="+c.dir+"/bin:"+os.Getenv("PATH"), "IMAGE=rubato:1.0.0-runtimes")
-	c.sh(fmt.Sprintf("mkdir bin; ln -s %q/image/usr/bin/rubato bin; ln -s %q/../../deploy %[2]q/testdata .", r.root,
-		here))
-	must(t, os.WriteFile(filepath.Join(c.dir, "values.yaml"), []byte(values), 0o600))
-	c.sh(guide(t, "rubato init kubernetes --create-namespace"))
-	c.sh("kubectl -n rubato rollout status statefulset/rubato-server --timeout 90s")
+	c.Must(fmt.Sprintf("ln -s %q/testdata .", here))
+	must(t, os.WriteFile(filepath.Join(c.Dir, "values.yaml"), []byte(values), 0o600))
+	c.Must(kubetest.Guide(t, "rubato init kubernetes --create-namespace"))
+	c.Must("kubectl -n rubato rollout status statefulset/rubato-server --timeout 90s")
 	if values != "" {
 		r.upgrade()
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(c.sh("cat rubato-cluster/admin/ca.pem")))
+	roots.AppendCertsFromPEM([]byte(c.Must("cat rubato-cluster/admin/ca.pem")))
 	r.client, err = client.New([]string{hubURL}, client.WithRootCAs(roots),
-		client.WithToken(c.sh(`. rubato-cluster/client.env; printf %s "$RUBATO_TOKEN"`)))
+		client.WithToken(c.Must(`. rubato-cluster/client.env; printf %s "$RUBATO_TOKEN"`)))
 	must(t, err)
 	return r
 }
 
-// guide returns the block of commands in the guide that has this text.
-func guide(t *testing.T, text string) string {
-	t.Helper()
-	page, err := os.ReadFile("../../docs/guides/kubernetes.md")
-	must(t, err)
-	for _, block := range regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		if strings.Contains(block[1], text) {
-			return block[1]
-		}
-	}
-	t.Fatalf("the guide has no commands with %q", text)
-	return ""
-}
-
 func (r *release) upgrade(flags ...string) {
 	r.t.Helper()
-	r.sh(strings.TrimSpace(guide(r.t, "-f values.yaml")) + " --timeout 90s " + strings.Join(flags, " "))
+	r.Must(kubetest.Guide(r.t, "-f values.yaml") + " --timeout 90s " + strings.Join(flags, " "))
 }
 
 // rubato runs a command line against the hub's Service.
 func (r *release) rubato(args string) (string, error) {
-	return r.try("", ". rubato-cluster/client.env; export RUBATO_SERVER="+hubURL+"; rubato "+args)
+	return r.Run("", ". rubato-cluster/client.env; export RUBATO_SERVER="+hubURL+"; rubato "+args)
 }
 
 func (r *release) must(args string) string {
@@ -148,7 +132,7 @@ func TestCompatReleaseSurvivesChanges(t *testing.T) {
 	stop := r.load()
 
 	before, _ := r.ips.Load("rubato-server-0")
-	r.sh(`kubectl -n rubato rollout restart statefulset/rubato-server
+	r.Must(`kubectl -n rubato rollout restart statefulset/rubato-server
 		kubectl -n rubato rollout status statefulset/rubato-server --timeout 4m`)
 	if after, _ := r.ips.Load("rubato-server-0"); after == before {
 		t.Error("the server has kept its address")
@@ -181,12 +165,12 @@ func (r *release) openStreamDelaysNoShutdown() {
 		r.t.Fatalf("%q, %v", line, err)
 	}
 	ip, _ := r.ips.Load(resp.Header.Get("X-Node"))
-	r.sh("kubectl -n rubato delete pods --all --wait=false")
+	r.Must("kubectl -n rubato delete pods --all --wait=false")
 	eventually(r.t, "unready while it drains", func() error {
-		_, err := r.try("", fmt.Sprintf("curl -s %s:7060/readyz | grep 'shutting down'", ip))
+		_, err := r.Run("", fmt.Sprintf("curl -s %s:7060/readyz | grep 'shutting down'", ip))
 		return err
 	})
-	r.sh("kubectl -n rubato wait --for=delete --timeout 90s pod/" + resp.Header.Get("X-Node"))
+	r.Must("kubectl -n rubato wait --for=delete --timeout 90s pod/" + resp.Header.Get("X-Node"))
 	eventually(r.t, "all pods are back, with their data", func() error {
 		_, err := r.rubato("invoke hello {}")
 		return err
@@ -214,18 +198,18 @@ pools:
 			want.network))
 		if tag != "landlock" {
 			r.must(fmt.Sprintf(`deploy image-%s --image %q --command "python3 -m http.server 8000" --port 8000 --tag %[1]s`,
-				tag, imageFile()))
+				tag, kubetest.ImageFile()))
 		}
 	}
 	r.must("deploy --example upper --accelerator gpu")
 	r.must("invoke upper hello")
 	ip, _ := r.ips.Load("rubato-server-0")
-	r.sh(fmt.Sprintf(`curl -sf %s:7060/metrics >metrics; grep -q '^rubato_zone_leader{daemon="scheduler"' metrics`, ip))
+	r.Must(fmt.Sprintf(`curl -sf %s:7060/metrics >metrics; grep -q '^rubato_zone_leader{daemon="scheduler"' metrics`, ip))
 
-	r.sh("kubectl config set-context shop --cluster test --user admin")
-	r.sh(strings.ReplaceAll(guide(t, "sites.enabled"), "hub.example.com", "rubato-sites.rubato.svc") +
-		"kubectl -n rubato rollout status statefulset/rubato-server")
-	r.sh(guide(t, "--site shop"))
+	r.Must("kubectl config set-context shop --cluster test --user admin")
+	r.Must(strings.ReplaceAll(kubetest.Guide(t, "sites.enabled"), "hub.example.com", "rubato-sites.rubato.svc") +
+		"\nkubectl -n rubato rollout status statefulset/rubato-server")
+	r.Must(kubetest.Guide(t, "--site shop"))
 	r.awaitNodes("shop", 2)
 	r.must("deploy hello testdata/hello/")
 	eventually(t, "a call at the site", func() error {
