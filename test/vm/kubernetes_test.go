@@ -1,0 +1,218 @@
+//go:build compat
+
+package vm
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/freeport"
+	"github.com/rubato-faas/rubato/internal/testkit/kubetest"
+	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/vmtest"
+)
+
+// A real kubelet runs the chart's default profile, installed as the Kubernetes guide says.
+func TestCompatKubernetes(t *testing.T) {
+	k := kubeStart(t)
+	k.Must(kubetest.Guide(t, "--create-namespace") + " -f values.yaml")
+	k.awaitPods()
+
+	k.expect("rubato deploy --example upper; rubato invoke upper hello", "HELLO")
+	var nodes []zoneview.Node
+	kubeMust(t, json.Unmarshal([]byte(k.expect("rubato nodes -o json")), &nodes))
+	if len(nodes) != 1 || nodes[0].Slots != 2 || nodes[0].MemMB != 3072 {
+		t.Errorf("the node does not fit its pod's limits of 2 CPUs and 4 GiB: %+v", nodes)
+	}
+
+	// The function shares its pod's user, cgroup and network, and reaches Services. Landlock denies the node's key.
+	k.expect(`echo sesame | rubato secret set PASSWORD
+		rubato deploy pod pod/ --isolation landlock --secret PASSWORD --run-timeout 5m`)
+	const inspect, secret = "rubato invoke pod {} | tr -d ' \\n'", `"secret":"sesame"`
+	k.expect(inspect, `"user":65532,`, `"capabilities":"0+"`, `"apparmor":"cri-containerd.apparmor.d\(enforce\)"`,
+		`"cgroup":"0::/"`, `"interfaces":\["eth0","lo"\]`, `"reads_key":false`, secret)
+	k.expect(`rubato invoke pod '{"allocate_mb": 300}' 2>&1 || test $? = 3`, `out of memory: used \d+ of 128 MB`)
+	k.expect(`{ rubato doctor || true; } | tr -s ' \n' ' ' | grep 'not isolated from each other'`)
+
+	const web = `rubato deploy web pod/ --command "python3 -m http.server 8000" --port 8000 --run-timeout 5m`
+	k.expect("{ " + web + " || true; } 2>&1 | grep 'no node of .* offers that'")
+	k.expect(web + " --network host")
+
+	// With all pods deleted at once, only the volumes have the data.
+	k.expect("rubato put notes.txt values.yaml")
+	k.checkNoRestarts()
+	k.Must("kubectl -n rubato delete pods --all --timeout " + vmtest.Timeout.String())
+	k.awaitPods()
+	k.expect("rubato get notes.txt >notes.txt")
+	k.Must("cmp notes.txt values.yaml")
+	k.expect(inspect, secret)
+	k.checkNoRestarts()
+}
+
+// kubeCluster has its control plane on the host's loopback, where it needs no emulation, and one node in a machine.
+type kubeCluster struct {
+	*kubetest.ControlPlane
+	t *testing.T
+}
+
+func kubeStart(t *testing.T) *kubeCluster {
+	needtest.Programs(t, "micromamba", "apt-get")
+	kubeMust(t, kubetest.Install())
+	node := vmtest.Start(t, 6144)
+	api, err := freeport.Address()
+	kubeMust(t, err)
+	k := &kubeCluster{t: t, ControlPlane: kubetest.Start(t, api, "kube-apiserver",
+		"--kubelet-preferred-address-types=Hostname", "--disable-admission-plugins=TaintNodesByCondition")}
+	k.Daemon("kube-scheduler", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
+	kubeMust(t, os.CopyFS(k.Dir, os.DirFS("testdata/kubernetes")))
+	for i := range 3 {
+		_, err := k.Run(fmt.Sprintf(kubeVolume, i), "kubectl create -f -")
+		kubeMust(t, err)
+	}
+
+	// The API server and the kubelet each have the same loopback address on both sides.
+	toAPI, err := node.Listen(api)
+	kubeMust(t, err)
+	kubeForward(t, toAPI, func() (net.Conn, error) { return net.Dial("tcp", api) })
+	toKubelet, err := freeport.Listen()
+	kubeMust(t, err)
+	kubelet := toKubelet.Addr().(*net.TCPAddr)
+	kubeForward(t, toKubelet, func() (net.Conn, error) { return node.Dial(t.Context(), "tcp", kubelet.String()) })
+
+	// The import is slow, so it has one of the two CPUs from the start.
+	node.Put(t, k.Dir+"/containerd.sh", "/opt/kube/containerd.sh")
+	image, err := os.Open(kubetest.ImageFile())
+	kubeMust(t, err)
+	defer func() { _ = image.Close() }()
+	containerd, err := node.Spawn(vmtest.Root, "bash /opt/kube/containerd.sh", image)
+	kubeMust(t, err)
+	for _, file := range []string{
+		kubetest.Program("kubelet"), kubetest.Program("kube-proxy"), kubetest.Program("coredns"),
+		k.Dir + "/kubeconfig", k.Dir + "/api.pem", k.Dir + "/kubelet.sh",
+	} {
+		node.Put(t, file, "/opt/kube/"+filepath.Base(file))
+	}
+	node.Must(t, vmtest.Root, fmt.Sprint("bash /opt/kube/kubelet.sh ", kubelet.Port))
+	kubeMust(t, containerd.Wait())
+	vmtest.Await(t, "the node", func() error {
+		_, err := k.Run("", "kubectl wait --for condition=Ready node/localhost")
+		return err
+	})
+	t.Log("the node is ready")
+	return k
+}
+
+// awaitPods waits until the three servers and the node are ready.
+func (k *kubeCluster) awaitPods() {
+	k.t.Helper()
+	vmtest.Await(k.t, "ready pods", func() error {
+		out, err := k.Run("", "kubectl -n rubato get pods")
+		if strings.Count(out, " 1/1 ") != 4 {
+			events, _ := k.Run("", "kubectl -n rubato events --types Warning")
+			out += events
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
+	k.t.Log("the pods are ready")
+}
+
+// checkNoRestarts fails the test if a container has crashed, run out of memory or failed its liveness probe.
+func (k *kubeCluster) checkNoRestarts() {
+	k.t.Helper()
+	if n := k.Must("kubectl -n rubato get pods -o jsonpath={..restartCount}"); n != "0 0 0 0" {
+		k.t.Errorf("restarts of containers: %s", n)
+	}
+}
+
+// kubeClient connects a script to the gateways as the guide does, but on a free port.
+const kubeClient = `exec 3< <(exec kubectl -n rubato port-forward --address 127.0.0.1 service/rubato :7070)
+trap "kill $! || true" EXIT
+read -r _ _ address _ <&3
+. rubato-cluster/client.env
+RUBATO_SERVER=https://localhost:${address#*:}
+`
+
+// expect runs a script with the client's environment, and matches its output. A script that fails is retried, because
+// emulation causes timeouts. Wrong output and a function's error are not.
+func (k *kubeCluster) expect(script string, patterns ...string) (out string) {
+	k.t.Helper()
+	vmtest.Await(k.t, "a script to succeed", func() (err error) {
+		out, err = k.Run("", kubeClient+script)
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 3 {
+			k.t.Fatalf("a function has failed: %v", err)
+		} else if err != nil {
+			k.t.Logf("retrying: %v", err)
+		}
+		return err
+	})
+	k.t.Logf("$ %s\n%s", script, out)
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(out) {
+			k.t.Errorf("want /%s/ in that output", pattern)
+		}
+	}
+	return out
+}
+
+// kubeVolume belongs to root, as a new disk does. Only fsGroup lets a server write to it.
+const kubeVolume = `
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: volume-%d}
+spec:
+  accessModes: [ReadWriteOnce]
+  capacity: {storage: 32Gi}
+  local: {path: /srv/volume-%[1]d}
+  nodeAffinity:
+    required:
+      nodeSelectorTerms:
+        - matchFields: [{key: metadata.name, operator: In, values: [localhost]}]
+`
+
+// kubeForward connects each client of a listener to a new connection from dial, until the test completes.
+func kubeForward(t *testing.T, listener net.Listener, dial func() (net.Conn, error)) {
+	var all sync.WaitGroup
+	t.Cleanup(func() { _ = listener.Close(); all.Wait() })
+	all.Go(func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			all.Go(func() {
+				defer func() { _ = client.Close() }()
+				server, err := dial()
+				if err != nil {
+					return
+				}
+				defer func() { _ = server.Close() }()
+				closed := make(chan struct{}, 2)
+				all.Go(func() { _, _ = io.Copy(server, client); closed <- struct{}{} })
+				all.Go(func() { _, _ = io.Copy(client, server); closed <- struct{}{} })
+				select {
+				case <-closed:
+				case <-t.Context().Done():
+				}
+			})
+		}
+	})
+}
+
+func kubeMust(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
