@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rubato-faas/rubato/internal/testkit/doctest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -50,7 +51,7 @@ func TestIntegrationDebianPackage(t *testing.T) {
 	for page, path := range map[string]string{
 		"tutorial": "tutorial/README.md", "install": "guides/install.md", "edge": "guides/edge.md",
 	} {
-		for name, script := range blocks(t, "../../docs/"+path) {
+		for name, script := range doctest.Blocks(t, "../../docs/"+path) {
 			file := page + "-" + name + ".sh"
 			if page != "edge" && !strings.Contains(string(steps), file) { // another test runs the rest of edge.md
 				t.Fatalf("testdata/steps.sh does not run %s, a block of docs/%s", file, path)

@@ -4,7 +4,6 @@ package install
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,40 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/internal/testkit/doctest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
-
-// blocks returns the bash blocks of a page by section, like "try-it-1" for the first one below "## Try it". Those
-// above all sections are "top-1" and so on.
-func blocks(t *testing.T, page string) map[string]string {
-	t.Helper()
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out := map[string]string{}
-	for _, section := range strings.Split("top"+string(text), "\n## ") {
-		title, body, _ := strings.Cut(section, "\n")
-		if title = strings.ReplaceAll(strings.ToLower(title), " ", "-"); strings.HasPrefix(title, "top#") {
-			title = "top"
-		}
-		n := 0
-		for i, part := range strings.Split(body, "\n```") {
-			if code, ok := strings.CutPrefix(part, "bash\n"); ok && i%2 == 1 {
-				n++
-				out[fmt.Sprintf("%s-%d", title, n)] = code + "\n"
-			}
-		}
-	}
-	return out
-}
 
 // docs/guides/cluster.md builds the servers, starts a cluster of eleven daemons, uses it, restarts each daemon and
 // stops all.
 // Its ports are free in a network namespace of its own.
 func TestIntegrationSeparateDaemonsAsDocumented(t *testing.T) {
-	separateDaemons(t, blocks(t, "../../docs/guides/cluster.md")["top-1"])
+	separateDaemons(t, doctest.Blocks(t, "../../docs/guides/cluster.md")["top-1"])
 }
 
 // separateDaemons follows docs/guides/cluster.md. The script install puts nats-server and etcd into PATH.
@@ -60,7 +35,7 @@ func separateDaemons(t *testing.T, install string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, script := blocks(t, "../../docs/guides/cluster.md"), install
+	page, script := doctest.Blocks(t, "../../docs/guides/cluster.md"), install
 	for _, name := range []string{
 		"configure-1", "start-1", "use-1", "rolling-restart-1",
 		"add-a-node,-a-scheduler-or-a-zone-1", "stop-1",
@@ -94,7 +69,7 @@ func TestIntegrationEdgeSiteAsDocumented(t *testing.T) {
 		needtest.Lacks(t, "only root may create a network namespace: ", err)
 	}
 	t.Parallel()
-	script := blocks(t, "../../docs/guides/edge.md")["try-it-1"]
+	script := doctest.Blocks(t, "../../docs/guides/edge.md")["try-it-1"]
 	if script == "" {
 		t.Fatal("docs/guides/edge.md has no commands to try")
 	}
