@@ -5,7 +5,12 @@ if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 fi
 case "$1" in
-remove | 0) rm -f /etc/apparmor.d/rubato ;; # dpkg, rpm
+remove | 0) # dpkg, rpm
+	if [ -e /etc/apparmor.d/rubato ]; then
+		apparmor_parser -R /etc/apparmor.d/rubato 2>/dev/null || : # it may not be loaded
+		rm /etc/apparmor.d/rubato
+	fi
+	;;
 esac
 if [ "$1" = purge ]; then
 	for dir in /etc/rubato /var/lib/rubato; do
