@@ -11,7 +11,7 @@ COMMIT = $(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && \
 BUILD = $(GO) build -ldflags "-X 'github.com/rubato-faas/rubato/internal/base/ops.commit=$(COMMIT)'"
 
 .DEFAULT_GOAL := help
-.PHONY: help build functions demo test race integration simulations compat soak tools lint law fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
+.PHONY: help build functions demo test race integration simulations compat vm-test soak tools lint law fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
 
 help: ## print the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-21s %s\n", $$1, $$2}'
@@ -91,8 +91,13 @@ simulations: ## the part of make integration that runs in virtual time (needs on
 	$(call test-rest,$(SIMULATIONS))
 
 compat: ## tests with large third-party software, which they install; not in CI (needs micromamba, and root on Debian)
-	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' $(filter-out ./test/kubernetes/,$(call tagged,compat))
+	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' \
+		$(filter-out ./test/kubernetes/ ./test/vm/,$(call tagged,compat))
 	$(TEST) -count=1 -tags compat ./test/kubernetes
+	$(MAKE) vm-test
+
+vm-test: ## the package and the chart in an emulated Debian 13; part of make compat (needs an idle host)
+	$(GO) test -count=1 -v -timeout 2h -tags compat $(TEST_FLAGS) ./test/vm
 
 soak: ## the long forms of tests: many seeds, long simulations, measurements of live clusters
 	RUBATO_SOAK=1 RAPID_CHECKS=1000 $(GO) test -count=1 -timeout 3h $$(grep -rlE --include='*_test.go' 'internal/testkit/soaktest|pgregory.net/rapid' . | xargs -n1 dirname | sort -u)

@@ -79,6 +79,7 @@ func Start(t testing.TB, memoryMB int) *Machine {
 // Boot powers the machine on, and waits until users can log in.
 func (m *Machine) Boot(t testing.TB) {
 	t.Helper()
+	must(t, os.WriteFile(m.dir+"/console", nil, 0o600))
 	qemu := exec.Command("qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot",
 		"-accel", "tcg", "-cpu", "Westmere", "-smp", "2", "-m", strconv.Itoa(m.memoryMB),
 		"-kernel", m.image+"/vmlinuz", "-initrd", m.image+"/initrd",
@@ -94,11 +95,15 @@ func (m *Machine) Boot(t testing.TB) {
 	m.kill, m.exited, m.logins = func() { _ = qemu.Process.Kill() }, exited, map[string]*ssh.Client{}
 
 	Await(t, "boot", func() error {
+		console, _ := os.ReadFile(m.dir + "/console")
 		select {
 		case <-exited:
-			console, _ := os.ReadFile(m.dir + "/console")
 			t.Fatalf("QEMU exited:\n%s%s", &stderr, console)
 		default:
+		}
+		// QEMU accepts an earlier connection, and then stalls it.
+		if !bytes.Contains(console, []byte("login:")) {
+			return fmt.Errorf("no login prompt:\n%s", console)
 		}
 		_, err := m.Run(Root, "test ! -e /run/nologin")
 		return err
@@ -125,12 +130,18 @@ func (m *Machine) CutPower() {
 	}
 	m.kill()
 	<-m.exited
+	m.Logout(Root)
+	m.Logout(User)
+}
+
+// Logout closes the session of a user. The next command logs in again.
+func (m *Machine) Logout(user string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, login := range m.logins {
+	if login := m.logins[user]; login != nil {
 		_ = login.Close()
+		delete(m.logins, user)
 	}
-	clear(m.logins)
 }
 
 // Dial opens a connection from inside the machine. It fits http.Transport.
@@ -161,7 +172,6 @@ func (m *Machine) login(user string) (*ssh.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// QEMU accepts connections before the guest does.
 	timer := time.AfterFunc(time.Minute, func() { _ = conn.Close() })
 	defer timer.Stop()
 	c, channels, requests, err := ssh.NewClientConn(conn, m.address, &ssh.ClientConfig{
