@@ -22,22 +22,22 @@ type Sandboxes interface {
 
 // SandboxRemarks returns remarks if functions are not isolated, or their limits are not enforced.
 func SandboxRemarks(s Sandboxes) []wire.Remark {
-	return sandboxRemarks(s, os.DirFS("/proc/sys"), os.Geteuid())
+	return sandboxRemarks(s, os.DirFS("/"), os.Geteuid())
 }
 
-func sandboxRemarks(s Sandboxes, sysctls fs.FS, uid int) (out []wire.Remark) {
+func sandboxRemarks(s Sandboxes, root fs.FS, uid int) (out []wire.Remark) {
 	see := func(section string) string { return `See "` + section + `" in docs/guides/troubleshooting.md.` }
 	level, _, hasCgroups := strings.Cut(s.Isolation(), ",")
 	if why := s.Unprotected(); why != nil {
 		fix := see("Functions are not isolated")
 		if level == api.IsolationProcess || level == api.IsolationLandlock {
-			fix = namespacesFix(why, sysctls) + fix
+			fix = namespacesFix(why, root) + fix
 		}
 		out = append(out, wire.Remark{Problem: why.Error(), Fix: fix})
 	}
 	if why := s.Unenforced(); why != nil {
 		fix := see("Limits are not enforced")
-		if !hasCgroups {
+		if _, err := fs.Stat(root, "run/systemd/system"); err == nil && !hasCgroups {
 			command := "systemd-run --user"
 			if uid == 0 {
 				command = "systemd-run"
@@ -51,9 +51,9 @@ func sandboxRemarks(s Sandboxes, sysctls fs.FS, uid int) (out []wire.Remark) {
 }
 
 // namespacesFix returns a sentence about the kernel setting that explains why a node has no namespaces, or "".
-func namespacesFix(why error, sysctls fs.FS) string {
+func namespacesFix(why error, root fs.FS) string {
 	is := func(name, want string) bool {
-		value, _ := fs.ReadFile(sysctls, name) // not every kernel has it
+		value, _ := fs.ReadFile(root, "proc/sys/"+name) // not every kernel has it
 		return strings.TrimSpace(string(value)) == want
 	}
 	// AppArmor lets a process create the namespace, and denies what follows. A container's seccomp filter does not.

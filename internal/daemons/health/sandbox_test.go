@@ -51,7 +51,8 @@ func TestSandboxRemarks(t *testing.T) {
 		{sandboxes{"users,cgroup", nil, errors.New("no CPU shares")}, apparmor, 0, `See "Limits are not enforced"`},
 	} {
 		name, value, _ := strings.Cut(c.sysctl, "=")
-		got := sandboxRemarks(c.node, fstest.MapFS{name: {Data: []byte(value + "\n")}}, c.uid)
+		root := fstest.MapFS{"proc/sys/" + name: {Data: []byte(value + "\n")}, "run/systemd/system": {}}
+		got := sandboxRemarks(c.node, root, c.uid)
 		if c.fix == "" && len(got) == 0 {
 			continue
 		}
@@ -59,5 +60,9 @@ func TestSandboxRemarks(t *testing.T) {
 			got[0].Advice != (c.node.unenforced != nil) {
 			t.Errorf("%v with %s: got %+v, want %q", c.node, c.sysctl, got, c.fix)
 		}
+	}
+	got := sandboxRemarks(sandboxes{"landlock", nil, polled}, fstest.MapFS{}, 1)
+	if strings.Contains(got[0].Fix, "systemd") {
+		t.Errorf("without systemd: got %+v", got)
 	}
 }
