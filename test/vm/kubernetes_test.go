@@ -6,14 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api/zoneview"
@@ -31,7 +28,7 @@ func TestCompatKubernetes(t *testing.T) {
 
 	k.expect("rubato deploy --example upper; rubato invoke upper hello", "HELLO")
 	var nodes []zoneview.Node
-	kubeMust(t, json.Unmarshal([]byte(k.expect("rubato nodes -o json")), &nodes))
+	check(t, json.Unmarshal([]byte(k.expect("rubato nodes -o json")), &nodes))
 	if len(nodes) != 1 || nodes[0].Slots != 2 || nodes[0].MemMB != 3072 {
 		t.Errorf("the node does not fit its pod's limits of 2 CPUs and 4 GiB: %+v", nodes)
 	}
@@ -68,35 +65,33 @@ type kubeCluster struct {
 
 func kubeStart(t *testing.T) *kubeCluster {
 	needtest.Programs(t, "micromamba", "apt-get")
-	kubeMust(t, kubetest.Install())
+	check(t, kubetest.Install())
 	node := vmtest.Start(t, 6144)
 	api, err := freeport.Address()
-	kubeMust(t, err)
+	check(t, err)
 	k := &kubeCluster{t: t, ControlPlane: kubetest.Start(t, api, "kube-apiserver",
 		"--kubelet-preferred-address-types=Hostname", "--disable-admission-plugins=TaintNodesByCondition")}
 	k.Daemon("kube-scheduler", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
-	kubeMust(t, os.CopyFS(k.Dir, os.DirFS("testdata/kubernetes")))
+	check(t, os.CopyFS(k.Dir, os.DirFS("testdata/kubernetes")))
 	for i := range 3 {
 		_, err := k.Run(fmt.Sprintf(kubeVolume, i), "kubectl create -f -")
-		kubeMust(t, err)
+		check(t, err)
 	}
 
 	// The API server and the kubelet each have the same loopback address on both sides.
-	toAPI, err := node.Listen(api)
-	kubeMust(t, err)
-	kubeForward(t, toAPI, func() (net.Conn, error) { return net.Dial("tcp", api) })
+	expose(t, node, api, api)
 	toKubelet, err := freeport.Listen()
-	kubeMust(t, err)
+	check(t, err)
 	kubelet := toKubelet.Addr().(*net.TCPAddr)
-	kubeForward(t, toKubelet, func() (net.Conn, error) { return node.Dial(t.Context(), "tcp", kubelet.String()) })
+	forward(t, toKubelet, func() (net.Conn, error) { return node.Dial(t.Context(), "tcp", kubelet.String()) })
 
 	// The import is slow, so it has one of the two CPUs from the start.
 	node.Put(t, k.Dir+"/containerd.sh", "/opt/kube/containerd.sh")
 	image, err := os.Open(kubetest.ImageFile())
-	kubeMust(t, err)
+	check(t, err)
 	defer func() { _ = image.Close() }()
 	containerd, err := node.Spawn(vmtest.Root, "bash /opt/kube/containerd.sh", image)
-	kubeMust(t, err)
+	check(t, err)
 	for _, file := range []string{
 		kubetest.Program("kubelet"), kubetest.Program("kube-proxy"), kubetest.Program("coredns"),
 		k.Dir + "/kubeconfig", k.Dir + "/api.pem", k.Dir + "/kubelet.sh",
@@ -104,7 +99,7 @@ func kubeStart(t *testing.T) *kubeCluster {
 		node.Put(t, file, "/opt/kube/"+filepath.Base(file))
 	}
 	node.Must(t, vmtest.Root, fmt.Sprint("bash /opt/kube/kubelet.sh ", kubelet.Port))
-	kubeMust(t, containerd.Wait())
+	check(t, containerd.Wait())
 	vmtest.Await(t, "the node", func() error {
 		_, err := k.Run("", "kubectl wait --for condition=Ready node/localhost")
 		return err
@@ -157,12 +152,7 @@ func (k *kubeCluster) expect(script string, patterns ...string) (out string) {
 		}
 		return err
 	})
-	k.t.Logf("$ %s\n%s", script, out)
-	for _, pattern := range patterns {
-		if !regexp.MustCompile(pattern).MatchString(out) {
-			k.t.Errorf("want /%s/ in that output", pattern)
-		}
-	}
+	match(k.t, script, out, patterns...)
 	return out
 }
 
@@ -180,39 +170,3 @@ spec:
       nodeSelectorTerms:
         - matchFields: [{key: metadata.name, operator: In, values: [localhost]}]
 `
-
-// kubeForward connects each client of a listener to a new connection from dial, until the test completes.
-func kubeForward(t *testing.T, listener net.Listener, dial func() (net.Conn, error)) {
-	var all sync.WaitGroup
-	t.Cleanup(func() { _ = listener.Close(); all.Wait() })
-	all.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			all.Go(func() {
-				defer func() { _ = client.Close() }()
-				server, err := dial()
-				if err != nil {
-					return
-				}
-				defer func() { _ = server.Close() }()
-				closed := make(chan struct{}, 2)
-				all.Go(func() { _, _ = io.Copy(server, client); closed <- struct{}{} })
-				all.Go(func() { _, _ = io.Copy(client, server); closed <- struct{}{} })
-				select {
-				case <-closed:
-				case <-t.Context().Done():
-				}
-			})
-		}
-	})
-}
-
-func kubeMust(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -3,8 +3,6 @@
 package vm
 
 import (
-	"io"
-	"net"
 	"strings"
 	"testing"
 
@@ -49,8 +47,8 @@ func TestCompatUnits(t *testing.T) {
 	// The threshold is in tenths: 2.5 of 10. systemd calls less than 5 "OK".
 	m.sh(t, "for unit in global zone; do systemd-analyze security --threshold=25 rubato-$unit; done")
 
-	m.forward(t, "127.0.0.1:4222", nats.Addr().String())
-	m.forward(t, "127.0.0.1:2379", strings.TrimPrefix(etcd, "http://"))
+	expose(t, m.Machine, "127.0.0.1:4222", nats.Addr().String())
+	expose(t, m.Machine, "127.0.0.1:2379", strings.TrimPrefix(etcd, "http://"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(m.sh(t, "sudo journalctl -u 'rubato*' -o cat | tail -n 40 | cut -c -400"))
@@ -72,22 +70,4 @@ func TestCompatUnits(t *testing.T) {
 	if got := strings.Fields(results); strings.Join(got, " ") != "success success success" {
 		t.Errorf("the daemons stopped with %v", got)
 	}
-}
-
-// forward connects a port in the machine to a server on the host.
-func (m *machine) forward(t *testing.T, inside, host string) {
-	t.Helper()
-	listener, err := m.Listen(inside)
-	check(t, err)
-	go func() {
-		for from, err := listener.Accept(); err == nil; from, err = listener.Accept() {
-			to, err := net.Dial("tcp", host)
-			if err != nil {
-				_ = from.Close()
-				continue
-			}
-			go func() { _, _ = io.Copy(to, from); _ = to.Close() }()
-			go func() { _, _ = io.Copy(from, to); _ = from.Close() }()
-		}
-	}()
 }
