@@ -38,8 +38,8 @@ type Capabilities interface {
 	Capabilities() []string
 }
 
-// MemoryLimited is implemented by a Runtime whose sandboxes can share limits below the machine's memory, such as that of
-// a systemd unit or a pod.
+// MemoryLimited is implemented by a Runtime whose sandboxes can share limits below the machine's memory, such as that
+// of a systemd unit or a pod.
 type MemoryLimited interface {
 	// AvailableMemory yields each limit, and how much of it is free or reclaimable, in bytes. Each heartbeat calls it.
 	AvailableMemory() iter.Seq2[int64, int64]

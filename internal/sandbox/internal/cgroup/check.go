@@ -51,9 +51,9 @@ func checkUnified(dir, required string) error {
 // systemctlTimeout limits the query of checkDelegated. Without a reply, write access decides.
 const systemctlTimeout = 5 * time.Second
 
-// checkDelegated fails if dir is the cgroup of a systemd unit without Delegate=. Write access does not tell: root has it
-// everywhere, and a user in all units of the user's manager. But systemd resets the controllers of such a unit, and by
-// default stops it when the kernel kills one of its processes for memory.
+// checkDelegated fails if dir is the cgroup of a systemd unit without Delegate=. Write access does not tell: root has
+// it everywhere, and a user in all units of the user's manager. But systemd resets the controllers of such a unit, and
+// by default stops it when the kernel kills one of its processes for memory.
 //
 // Only the system manager marks delegated cgroups, and before systemd 251 only root can read the mark. So without one,
 // the manager is asked. Where there is none, as in a container, nobody else manages the cgroup.

@@ -30,8 +30,8 @@ func (g *Group) Exceeded() bool {
 	return err != nil || v[0] > 0
 }
 
-// oomEvents counts OOM events in v1, which has no file for that. The kernel notifies the cgroup that is at its limit and
-// all its descendants. So a group's own events are those that its parent does not get.
+// oomEvents counts OOM events in v1, which has no file for that. The kernel notifies the cgroup that is at its limit
+// and all its descendants. So a group's own events are those that its parent does not get.
 type oomEvents struct {
 	mu     sync.Mutex
 	fds    []int // eventfds of the group and of its parent

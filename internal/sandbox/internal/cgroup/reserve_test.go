@@ -160,7 +160,8 @@ func TestLimitsOfAncestorsInV2(t *testing.T) {
 		"pod/c/cgroup.procs": "", "pod/c/memory.max": "max\n", "pod/c/pids.max": "max\n",
 	} {
 		file := filepath.Join(root, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(content), 0o600)); err != nil {
+		err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(content), 0o600))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
