@@ -92,7 +92,7 @@ func (m *machine) testPowerCut(t *testing.T) {
 	}
 }
 
-// Another program fills the disk, including the blocks that are reserved for root.
+// Another program takes all space that users may have.
 func (m *machine) testFullDisk(t *testing.T) {
 	writes := []string{
 		"rubato put full /dev/shm/object",
@@ -103,10 +103,10 @@ func (m *machine) testFullDisk(t *testing.T) {
 	m.awaitCalls(t)
 	m.sh(t, `sudo fallocate -l "$(df -B1 --output=avail / | tail -n 1)" /var/filler`)
 	for _, write := range writes {
-		m.fails(t, write, "(?i)disk")
+		m.fails(t, write, "not enough disk space on ")
 	}
 	m.expect(t, "probe", "echo", args{"text": "still warm"}, `^"still warm"$`)
-	m.fails(t, "rubato doctor", "(?i)disk")
+	m.await(t, `{ rubato doctor || true; } | tr -s ' \n' ' ' | grep 'not enough disk space'`) // it samples every 15 s
 
 	m.sh(t, "sudo rm /var/filler")
 	for _, write := range writes {
