@@ -188,7 +188,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	defer d.serving.Store(false)
 	defer d.shutdown(unsubscribe)
 	d.log.Info("node up", "zone", d.cfg.Zone, "slots", d.cfg.Node.Slots, "drained", out)
-	d.loop.tasks.Go(func() { d.warnIfLeaderless(leaderCheckDelay) })
+	d.loop.tasks.Go(func() { d.warnIfLeaderless(leaderCheckInterval) })
 	var serverChanged <-chan struct{}
 	if s := d.deps.Server; s != nil {
 		serverChanged = s.Changed()
@@ -252,17 +252,16 @@ func (d *Daemon) checkName(ctx context.Context) error {
 		api.ErrExists, d.cfg.Name, d.cfg.Zone)
 }
 
-// leaderCheckDelay is how long a node serves before it checks whether its zone has a leader. It checks again at six
-// times that interval.
-const leaderCheckDelay = 10 * time.Second
+// leaderCheckInterval is the time between two checks whether the zone has a leader, until it has one.
+const leaderCheckInterval = 5 * time.Second
 
-// warnIfLeaderless warns while the zone has no leader. If the zone's name is misspelt, nothing else shows why the node
-// gets no calls.
-func (d *Daemon) warnIfLeaderless(delay time.Duration) {
+// warnIfLeaderless warns until the zone has a leader. If the zone's name is misspelt, nothing else shows why the node
+// gets no calls. One check can meet a failover or a shutdown, so it warns at the second, and then at every twelfth.
+func (d *Daemon) warnIfLeaderless(interval time.Duration) {
 	subject := wire.SubjectLeader(d.cfg.Zone, "query")
-	for wait := delay; ; wait = 6 * delay {
+	for check := 1; ; check++ {
 		select {
-		case <-time.After(wait):
+		case <-time.After(interval):
 		case <-d.loop.ctx.Done():
 			return
 		}
@@ -270,7 +269,9 @@ func (d *Daemon) warnIfLeaderless(delay time.Duration) {
 		if !errors.Is(err, messaging.ErrNoResponders) {
 			return
 		}
-		d.log.Warn("no scheduler leads this node's zone, so it gets no calls (is node.zone right?)", "zone", d.cfg.Zone)
+		if check%12 == 2 {
+			d.log.Warn("no scheduler leads this node's zone, so it gets no calls (is node.zone right?)", "zone", d.cfg.Zone)
+		}
 	}
 }
 
