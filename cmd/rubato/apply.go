@@ -31,6 +31,7 @@ type applier struct {
 	g                                   *globals
 	file                                string
 	dryRun, prune, yes, noCheck, schema bool
+	variables                           variableFlags
 
 	cmd    *cobra.Command
 	client *client.Client
@@ -56,11 +57,14 @@ deploy", and path is its code. Paths are relative to the file.
       cron: "0 3 * * *"
       function: charge
 
+A top-level "variables" block declares names with their defaults, and ${NAME} in a value stands for one. A name
+without a default is required. --var and --var-file set them.
+
 The command validates the file, prints its plan and, on a terminal, asks for confirmation. Settings that the
 file does not name are reset to their defaults. Nothing is deleted without --prune. After a failure, run it
 again to complete the plan. --timeout applies to each step.`,
 		Example: "  rubato apply -f app.yaml\n  rubato apply --dry-run\n  rubato apply --prune --yes\n" +
-			"  rubato apply --schema >app.schema.json",
+			"  rubato apply --var-file production.env --var MEMORY=1GB\n  rubato apply --schema >app.schema.json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.cmd = cmd
 			if a.schema {
@@ -76,6 +80,7 @@ again to complete the plan. --timeout applies to each step.`,
 		"delete the application's functions and schedules that are no longer in the file")
 	fl.BoolVarP(&a.yes, "yes", "y", false, "do not ask for confirmation")
 	fl.BoolVar(&a.schema, "schema", false, "print the file's JSON Schema, for editors")
+	a.variables.add(cmd)
 	addNoCheck(cmd, &a.noCheck)
 	return cmd
 }
@@ -136,6 +141,10 @@ func (a *applier) read() (*manifest.File, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() && name != stdio {
 		name = filepath.Join(name, appFile)
 	}
+	variables, err := a.variables.read(a.cmd.InOrStdin(), name)
+	if err != nil {
+		return nil, err
+	}
 	content, err := readFile(a.cmd.InOrStdin(), name, manifest.MaxBytes)
 	if errors.Is(err, os.ErrNotExist) && !a.cmd.Flags().Changed("file") {
 		return nil, usage("no %s in this directory: name a file with -f (see rubato apply --help)", appFile)
@@ -143,10 +152,13 @@ func (a *applier) read() (*manifest.File, error) {
 		return nil, err
 	}
 	dir, own := filepath.Dir(name), a.identify(name)
+	for _, path := range a.variables.files {
+		own = append(own, a.identify(path)...)
+	}
 	if name == stdio {
 		name = "stdin"
 	}
-	file := manifest.Parse(name, content, newDeploy(a.g).Flags())
+	file := manifest.Parse(name, content, newDeploy(a.g).Flags(), variables)
 	for _, fn := range file.Functions {
 		if err := a.cmd.Context().Err(); err != nil {
 			return nil, err
@@ -163,7 +175,7 @@ func (a *applier) read() (*manifest.File, error) {
 	return file, nil
 }
 
-// identify returns the application's file, and the link to it if name is one. They are not packed, or else each change
+// identify returns a file that apply reads, and the link to it if name is one. They are not packed, or else each change
 // of a schedule would change the code of a function with "path: .".
 func (a *applier) identify(name string) (found []fs.FileInfo) {
 	add := func(info fs.FileInfo, err error) {

@@ -89,7 +89,7 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 		}
 		for _, key := range want {
 			text := "app: a\n" + c.section + ":\n  f:\n    " + key + ": true\n"
-			err := manifest.Parse("f", []byte(text), newDeploy(&globals{}).Flags()).Err()
+			err := manifest.Parse("f", []byte(text), newDeploy(&globals{}).Flags(), nil).Err()
 			if err != nil && strings.Contains(err.Error(), "unknown key") {
 				t.Error(err)
 			}
@@ -107,6 +107,10 @@ func TestApplySchemaAgreesWithTheParser(t *testing.T) {
 		string(mustRead(t, "../../examples/shop/app.yaml")): true,
 		firstSnippet(t, "guides/applications.md", "yaml"):   true,
 
+		function + "public: ${A}\n    min-warm: ${B}\n    share: 0.${B}\nvariables: {A: true, B: 9}": true,
+
+		"app: a\nvariables: {A: [b]}":        false,
+		"app: a\nvariables: {a-b: c}":        false,
 		"app: a":                             true,
 		function + "memory: 256":             true,
 		function + "max-running: none":       true,
@@ -124,7 +128,8 @@ func TestApplySchemaAgreesWithTheParser(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
 			t.Fatal(err)
 		}
-		bySchema, byParser := schema.Validate(doc), manifest.Parse("f", []byte(text), newDeploy(&globals{}).Flags()).Err()
+		bySchema := schema.Validate(doc)
+		byParser := manifest.Parse("f", []byte(text), newDeploy(&globals{}).Flags(), nil).Err()
 		if (bySchema == nil) != valid || (byParser == nil) != valid {
 			t.Errorf("want valid=%v:\n%s\nschema: %v\nparser: %v", valid, text, bySchema, byParser)
 		}

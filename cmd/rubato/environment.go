@@ -9,25 +9,31 @@ import (
 	"unicode/utf8"
 )
 
-// environment reads NAME=VALUE from files, then from arguments. A later value replaces an earlier one.
+// environment returns the variables of --env-file and --env.
 func environment(stdin io.Reader, files, args []string) (map[string]string, error) {
+	return assignments("--env", stdin, files, args)
+}
+
+// assignments reads NAME=VALUE from the files of FLAG-file, then from the arguments of flag. A later value replaces an
+// earlier one.
+func assignments(flag string, stdin io.Reader, files, args []string) (map[string]string, error) {
 	env := map[string]string{}
 	for _, path := range files {
 		b, err := readFile(stdin, path, maxTextBytes)
 		if err != nil {
-			return nil, fmt.Errorf("read --env-file: %w", err)
+			return nil, fmt.Errorf("read %s-file: %w", flag, err)
 		}
 		if !utf8.Valid(b) || strings.Contains(string(b), "\x00") {
-			return nil, usage("--env-file %s: not valid UTF-8 text: save the file as UTF-8", path)
+			return nil, usage("%s-file %s: not valid UTF-8 text: save the file as UTF-8", flag, path)
 		}
 		if err := parseEnvFile(string(b), env); err != nil {
-			return nil, usage("--env-file %s, %v", path, err)
+			return nil, usage("%s-file %s, %v", flag, path, err)
 		}
 	}
 	for _, kv := range args {
 		k, v, ok := strings.Cut(kv, "=")
 		if !ok {
-			return nil, usage("--env %q: want NAME=VALUE", kv)
+			return nil, usage("%s %q: want NAME=VALUE", flag, kv)
 		}
 		env[k] = v
 	}

@@ -25,6 +25,7 @@ type File struct {
 
 	name     string
 	problems []problem
+	warnings []string
 }
 
 // Entry is a function or a schedule as it is written.

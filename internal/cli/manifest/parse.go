@@ -12,11 +12,11 @@ import (
 )
 
 // Parse reads the content of the file with this name. flags are those of "rubato deploy"; their values are left to the
-// caller. The result has all that could be read, and its Err the rest.
-func Parse(name string, content []byte, flags *pflag.FlagSet) *File {
+// caller. variables replace the file's defaults. The result has all that could be read, and its Err the rest.
+func Parse(name string, content []byte, flags *pflag.FlagSet, variables map[string]Value) *File {
 	f := &File{name: name}
 	root := f.document(content)
-	if root == nil {
+	if root == nil || !f.expand(root, variables) {
 		return f
 	}
 	named := root.Kind != yaml.MappingNode // one error is enough
@@ -36,11 +36,13 @@ func Parse(name string, content []byte, flags *pflag.FlagSet) *File {
 			for _, p := range f.pairs(p.value, "schedules: want a mapping of names to settings") {
 				f.Schedules = append(f.Schedules, f.schedule(p))
 			}
+		case p.key == variablesKey: // expand has read them
 		case p.key == "secrets":
 			f.errorf(p.line, "secrets do not belong in the file: store them with rubato secret set NAME, and name "+
 				"them in a function's key secret")
 		case !strings.HasPrefix(p.key, "x-"): // a place for anchors, as in Docker Compose
-			f.errorf(p.line, "unknown key %.80q%s", p.key, suggest(p.key, []string{"app", "functions", "schedules"}))
+			f.errorf(p.line, "unknown key %.80q%s", p.key,
+				suggest(p.key, []string{"app", variablesKey, "functions", "schedules"}))
 		}
 	}
 	if !named {

@@ -9,7 +9,9 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-func parse(text string) *File {
+func parse(text string) *File { return parseWith(text, nil) }
+
+func parseWith(text string, variables map[string]Value) *File {
 	flags := pflag.NewFlagSet("deploy", pflag.ContinueOnError)
 	flags.Int("memory", 0, "")
 	flags.Duration("run-timeout", 0, "")
@@ -17,7 +19,7 @@ func parse(text string) *File {
 	flags.Bool("reset", false, "")
 	flags.StringArray("tag", nil, "")
 	flags.StringArray("env", nil, "")
-	return Parse("app.yaml", []byte(text), flags)
+	return Parse("app.yaml", []byte(text), flags, variables)
 }
 
 const sample = `app: shop
@@ -104,6 +106,15 @@ var mistakes = map[string]string{
 	schedule + "    cron: */5 * * * *\n":    "5: a value that begins with * or @ needs quotes",
 	schedule + "    cron: @daily\n":         "5: a value that begins with * or @ needs quotes",
 	schedule:                                "3: s: a schedule needs the keys cron and function",
+
+	"app: a\nvariable:":              `2: unknown key "variable" (did you mean variables?)`,
+	"app: a\nvariables: [A]":         "2: variables: want a mapping",
+	"app: ${A}\nvariables:\n  A:":    "3: variable A is required: set it with --var A=VALUE",
+	"app: a\nvariables: {a-b: c}":    `2: variable "a-b": want letters`,
+	"app: a\nvariables: {A: [b]}":    "2: variable A: want one value",
+	"app: a\nvariables: {A: '${A}'}": "2: variable A: a default cannot use a variable",
+	function + "    tag: [a, ${A}]":  "5: a variable between [ ] or { } needs quotes",
+	function + "    env: {A: ${A}}":  "5: a variable between [ ] or { } needs quotes",
 }
 
 func TestErrorsNameLineAndCause(t *testing.T) {
@@ -118,6 +129,7 @@ func TestErrorsNameLineAndCause(t *testing.T) {
 // Whatever a file has, the result is a plan or an error.
 func FuzzParse(f *testing.F) {
 	f.Add(sample)
+	f.Add(strings.Replace(staged, "STAGE:\n", "STAGE: a\n", 1))
 	for text := range mistakes {
 		f.Add(text)
 	}

@@ -67,7 +67,7 @@ type Plan struct {
 // Plan compares the file with a tenant's state. With prune, it deletes what the application has applied earlier and
 // the file no longer has. The error is that of Err.
 func (f *File) Plan(s *State, prune bool) (*Plan, error) {
-	p := &Plan{App: f.App, Changes: []Change{}}
+	p := &Plan{App: f.App, Changes: []Change{}, Warnings: slices.Clone(f.warnings)}
 	deletions := f.deletions(s)
 	var pruned []string
 	for _, c := range deletions {

@@ -25,7 +25,13 @@ func Schema(flags *pflag.FlagSet) ([]byte, error) {
 		"type":     "object",
 		"required": []string{"app"},
 		"properties": object{
-			"app":       object{"description": "name of the application, which owns what it applies", "type": "string"},
+			"app": object{"description": "name of the application, which owns what it applies", "type": "string"},
+			variablesKey: object{
+				"description":          "defaults by name, for ${NAME} in values; a name without a value is required",
+				"type":                 []string{"object", "null"},
+				"propertyNames":        object{"pattern": "^" + variableName + "$"},
+				"additionalProperties": object{"type": []string{"string", "number", "boolean", "null"}},
+			},
 			"functions": entries(`functions by name; their keys are the flags of "rubato deploy"`, function),
 			"schedules": entries("schedules by name", schedule),
 		},
@@ -33,6 +39,11 @@ func Schema(flags *pflag.FlagSet) ([]byte, error) {
 		"additionalProperties": false,
 	}, "", "  ")
 	return append(b, '\n'), err
+}
+
+// orVariable allows a type, and text that has a variable.
+func orVariable(s object, kind string) {
+	s["type"], s["pattern"] = []string{kind, "string"}, `\$\{`+variableName+`\}`
 }
 
 func entrySchema(keys []key) object {
@@ -43,11 +54,11 @@ func entrySchema(keys []key) object {
 		case kindText:
 			s["type"] = "string"
 		case kindBool:
-			s["type"] = "boolean"
+			orVariable(s, "boolean")
 		case "int":
-			s["type"] = "integer"
+			orVariable(s, "integer")
 		case "float64":
-			s["type"] = "number"
+			orVariable(s, "number")
 		case kindList:
 			s["type"], s["items"] = []string{"string", "array", "null"}, object{"type": "string"}
 		case kindPairs:

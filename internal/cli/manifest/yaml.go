@@ -98,6 +98,10 @@ var causes = []struct {
 		regexp.MustCompile(`^\s*(?:[\w-]+:|-)\s+\[?(?:\*(?:\W|$)|@)`),
 		`a value that begins with * or @ needs quotes, as in "*/5 * * * *"`,
 	},
+	{
+		regexp.MustCompile(`^\s*(?:[\w${}-]+:|-)\s+[\[{](?:[^"']|"[^"]*"|'[^']*')*\$\{`),
+		`a variable between [ ] or { } needs quotes, as in ["${NAME}"]`,
+	},
 	{regexp.MustCompile(`^\s*[\w-]+:\s+[^\s"'\[{#&][^#]*:\s`), `a value that contains ": " needs quotes`},
 }
 

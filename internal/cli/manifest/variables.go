@@ -1,0 +1,160 @@
+package manifest
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Value is what the user has set a variable to.
+type Value struct {
+	Text string
+	// Source says where, such as "--var".
+	Source string
+}
+
+const (
+	variablesKey = "variables"
+	variableName = `[A-Za-z_][A-Za-z0-9_]*`
+	// maxVariables limits the variables of a file. One with more is rejected.
+	maxVariables = 256
+)
+
+var (
+	isVariableName = regexp.MustCompile(`^` + variableName + `$`).MatchString
+	// reference matches ${NAME}, and $${NAME}, which stands for that text.
+	reference = regexp.MustCompile(`\$?\$\{` + variableName + `\}`)
+)
+
+func referenced(ref string) (name string) { return strings.Trim(ref, "${}") }
+
+// expand replaces the references to declared variables in the document's values, and in the names of its functions and
+// schedules. It works on parsed scalars, so a value cannot change the structure or a line number. After false, the rest
+// of the file would only show consequences of the reported errors.
+func (f *File) expand(root *yaml.Node, given map[string]Value) bool {
+	// A scratch file takes the errors of these mappings, since Parse reads them again.
+	top := new(File).pairs(root, "")
+	declared := pair{line: root.Line, value: &yaml.Node{}}
+	if i := slices.IndexFunc(top, func(p pair) bool { return p.key == variablesKey }); i >= 0 {
+		declared = top[i]
+	}
+	e := expansion{file: f, budget: maxExpanded, seen: map[*yaml.Node]bool{declared.value: true}}
+	if e.values = f.variables(declared, given); len(f.problems) > 0 || len(e.values) == 0 {
+		return len(f.problems) == 0
+	}
+	e.names = slices.Collect(maps.Keys(e.values))
+	for _, p := range top {
+		if p.key == "functions" || p.key == "schedules" {
+			e.keys(p.value)
+		}
+	}
+	e.walk(root)
+	if budget := maxExpanded; e.budget < 0 || !fits(root, maxDepth, &budget) {
+		f.errorf(declared.line, "with its variables expanded, the file has more than %d MiB", maxExpanded>>20)
+		return false
+	}
+	return true
+}
+
+// variables returns the value of each declared variable.
+func (f *File) variables(block pair, given map[string]Value) map[string]string {
+	declared := f.pairs(block.value, "variables: want a mapping of names to defaults")
+	if len(declared) > maxVariables {
+		f.errorf(block.line, "%d variables: want at most %d", len(declared), maxVariables)
+		return nil
+	}
+	values, names := map[string]string{}, []string{}
+	for _, p := range declared {
+		values[p.key], names = p.value.Value, append(names, p.key)
+	}
+	isDeclared := func(ref string) bool { return slices.Contains(names, referenced(ref)) }
+	for _, p := range declared {
+		switch v, isSet := given[p.key]; {
+		case !isVariableName(p.key):
+			f.errorf(p.line, "variable %.80q: want letters, digits and '_', not beginning with a digit", p.key)
+		case p.value.Kind != yaml.ScalarNode:
+			f.errorf(p.line, "variable %s: want one value as its default, or none if it is required", p.key)
+		case slices.ContainsFunc(reference.FindAllString(p.value.Value, -1), isDeclared):
+			f.errorf(p.line, "variable %s: a default cannot use a variable", p.key)
+		case isSet:
+			values[p.key] = v.Text
+		case isNull(p.value):
+			f.errorf(p.line, "variable %s is required: set it with --var %[1]s=VALUE or --var-file", p.key)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		if !slices.Contains(names, name) {
+			f.errorf(block.line, "%s sets %.80q, which is not declared under variables%s", given[name].Source, name,
+				suggestVariable(name, names))
+		}
+	}
+	return values
+}
+
+func suggestVariable(name string, names []string) string {
+	if s := suggest(name, names); s != "" {
+		return s
+	}
+	return suggest(strings.ToUpper(name), names)
+}
+
+// expansion is one pass over a document.
+type expansion struct {
+	file   *File
+	values map[string]string
+	names  []string
+	budget int                 // bytes that values may still add
+	seen   map[*yaml.Node]bool // aliases lead to a node again, and values must not be expanded
+	// undeclared are the first maxProblems other references. They have been checked for misspellings.
+	undeclared []string
+}
+
+// walk expands the values below n.
+func (e *expansion) walk(n *yaml.Node) {
+	if n = resolved(n); e.seen[n] {
+		return
+	}
+	e.seen[n] = true
+	n.Value = reference.ReplaceAllStringFunc(n.Value, func(ref string) string { return e.replace(ref, n.Line) })
+	for i, child := range n.Content {
+		if n.Kind != yaml.MappingNode || i%2 == 1 {
+			e.walk(child)
+		}
+	}
+}
+
+// keys expands the keys of a mapping, and of those that it merges.
+func (e *expansion) keys(n *yaml.Node) {
+	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		if e.walk(n.Content[i]); n.Content[i].ShortTag() == "!!merge" {
+			for _, source := range items(resolved(n.Content[i+1])) {
+				e.keys(source)
+			}
+		}
+	}
+}
+
+func (e *expansion) replace(ref string, line int) string {
+	value, declared := e.values[referenced(ref)]
+	switch {
+	case !declared: // it may be meant for a shell
+		if len(e.undeclared) < maxProblems && !slices.Contains(e.undeclared, ref) {
+			e.undeclared = append(e.undeclared, ref)
+			if similar := suggestVariable(referenced(ref), e.names); similar != "" {
+				e.file.warnings = append(e.file.warnings,
+					fmt.Sprintf("%s:%d: %.80s is not declared, and stays as it is%s", e.file.name, line, ref, similar))
+			}
+		}
+		return ref
+	case strings.HasPrefix(ref, "$$"):
+		return ref[1:]
+	}
+	if e.budget -= len(value); e.budget < 0 {
+		return ""
+	}
+	return value
+}
