@@ -33,7 +33,7 @@ func newBuild(
 ) *build {
 	b := &build{}
 	cmd := b.newCommand(g)
-	useDecimal(cmd)
+	useNumberSyntax(cmd)
 	cmd.SetContext(ctx)
 	cmd.SetOut(io.Discard)
 	cmd.SetErr(&b.notes)
@@ -114,8 +114,6 @@ func setFlag(cmd *cobra.Command, name, value string) (want string) {
 		return "want a whole number"
 	case "float64":
 		return "want a number"
-	case "duration":
-		return "want a duration with a unit, such as 500ms, 30s, 5m or 48h"
 	}
 	return cmp.Or(errors.Unwrap(err), err).Error() // without the name of the flag
 }

@@ -14,6 +14,14 @@ import (
 )
 
 func newDeadLetters(g *globals) *cobra.Command {
+	cmd, list := newListLetters(g), newListLetters(g)
+	list.Use, list.Aliases, list.Short, list.Args = "list", []string{"ls"}, "List dead letters", cobra.NoArgs
+	list.Long, list.Example = `The same as "rubato dead-letters".`, "  rubato dead-letters list --function charge"
+	cmd.AddCommand(list, newShowLetter(g), newResendLetters(g), newDeleteLetters(g))
+	return cmd
+}
+
+func newListLetters(g *globals) *cobra.Command {
 	function, after, limit := "", "", 100
 	cmd := &cobra.Command{
 		Use: "dead-letters", Short: "List, resend or delete failed asynchronous calls", Args: known,
@@ -46,7 +54,6 @@ payload for 14 days by default. An edge site has its own dead letters: use one o
 	cmd.Flags().StringVar(&function, "function", "", "list only the dead letters of this function")
 	cmd.Flags().StringVar(&after, "after", "", "list only IDs that sort after this one")
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to list (0: all)")
-	cmd.AddCommand(newShowLetter(g), newResendLetters(g), newDeleteLetters(g))
 	return cmd
 }
 
@@ -132,7 +139,7 @@ retries, and runs the version that its function's name or alias means now. It is
 
 func newDeleteLetters(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete [ID...]", Short: "Delete dead letters",
+		Use: "delete [ID...]", Aliases: []string{"rm"}, Short: "Delete dead letters",
 		Example: "  rubato dead-letters delete 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
 			"  rubato dead-letters delete --function charge",
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/rubato-faas/rubato/internal/base/duration"
 )
 
 // decimal is an integer flag for which 010 is ten. pflag reads it as octal.
@@ -15,11 +17,14 @@ var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*(\d)`)
 
 func (d decimal) Set(s string) error { return d.Value.Set(leadingZeros.ReplaceAllString(s, "$1$2")) }
 
-// useDecimal makes the integer flags of a command decimal.
-func useDecimal(cmd *cobra.Command) {
+// useNumberSyntax makes the integer flags of a command decimal, and lets its duration flags accept days.
+func useNumberSyntax(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if kind := strings.TrimPrefix(f.Value.Type(), "u"); kind == "int" || kind == "int64" {
+		switch strings.TrimPrefix(f.Value.Type(), "u") {
+		case "int", "int64":
 			f.Value = decimal{f.Value}
+		case "duration":
+			f.Value = duration.Flag{Value: f.Value}
 		}
 	})
 }

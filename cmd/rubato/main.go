@@ -87,7 +87,7 @@ function failed.`,
 	addDaemons(root)
 	addClientCommands(root, getenv)
 	addLab(root)
-	each(root, useDecimal)
+	each(root, useNumberSyntax)
 	group(root)
 	return root
 }

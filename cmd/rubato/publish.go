@@ -43,7 +43,7 @@ without a version or alias run the latest one.`,
 						if f.Published {
 							published = "yes"
 						}
-						row(f.Version, published, cmp.Or(strings.Join(names, " "), "-"), f.Runtime, short(f.Artifact),
+						row(f.Version, published, cmp.Or(strings.Join(names, " "), "-"), runtimeOf(&f), short(f.Artifact),
 							fmt.Sprintf("%d MB", f.MemoryMB))
 					}
 				})

@@ -17,14 +17,17 @@ import (
 
 func newSecret(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "secret", Short: "Set or delete a secret",
+		Use: "secret", Short: "Set, list or delete secrets",
 		Long: `Secrets are passwords and keys that functions get as environment variables. They are stored
 encrypted, and no command prints them. Anyone who may deploy can still read one, through a function.
 
-"rubato secrets" lists them, and "rubato deploy --secret" gives one to a function.`,
+"rubato deploy --secret" gives one to a function.`,
 		Example: "  rubato secret set DB_PASSWORD\n  rubato deploy shop ./shop --secret DB_PASSWORD",
 	}
-	cmd.AddCommand(newSecretSet(g), newSecretDelete(g))
+	list := newSecrets(g)
+	list.Use, list.Aliases, list.Example = "list", []string{"ls"}, "  rubato secret list"
+	list.Long = `The same as "rubato secrets".`
+	cmd.AddCommand(newSecretSet(g), list, newSecretDelete(g))
 	return cmd
 }
 
@@ -121,9 +124,10 @@ func newSecrets(g *globals) *cobra.Command {
 }
 
 // secretsArgs does not quote arguments either: "rubato secrets set NAME=VALUE" is the command of other tools.
-func secretsArgs(_ *cobra.Command, a []string) error {
+func secretsArgs(cmd *cobra.Command, a []string) error {
 	if len(a) > 0 {
-		return usage(`"rubato secrets" takes no arguments: use "rubato secret set NAME" or "rubato secret delete NAME"`)
+		return usage(`%q takes no arguments: use "rubato secret set NAME" or "rubato secret delete NAME"`,
+			cmd.CommandPath())
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/duration"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
@@ -112,7 +113,7 @@ func policyEvent(settings map[string]string, cfg *zonesched.Config) zonesched.Ev
 func parsePolicy(text string, cfg policy.Config) (string, policy.Config, error) {
 	name, wait, has := strings.Cut(text, ",")
 	if has {
-		w, err := time.ParseDuration(wait)
+		w, err := duration.Parse(wait)
 		if err != nil {
 			return "", cfg, fmt.Errorf("%w: wait %q: want a duration like 250ms", api.ErrInvalid, wait)
 		}

@@ -26,6 +26,8 @@ import (
 	"github.com/knadh/koanf/providers/posflag"
 	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
+
+	"github.com/rubato-faas/rubato/internal/base/duration"
 )
 
 // MaxFileBytes limits a configuration file.
@@ -289,7 +291,6 @@ func decode(ko *koanf.Koanf, dst any) error {
 		ZeroFields:       true, // so that a list replaces the whole default
 		DecodeHook: mapstructure.ComposeDecodeHookFunc(
 			strict,
-			mapstructure.StringToTimeDurationHookFunc(),
 			mapstructure.StringToSliceHookFunc(","),
 			mapstructure.TextUnmarshallerHookFunc(),
 		),
@@ -301,11 +302,14 @@ func decode(ko *koanf.Koanf, dst any) error {
 }
 
 // strict rejects values that weak typing would accept: durations without a unit (2 would be 2 ns), fractions and too
-// large numbers for integers, and empty or boolean values for numbers.
+// large numbers for integers, and empty or boolean values for numbers. It parses durations.
 func strict(from, to reflect.Type, data any) (any, error) {
 	if to == reflect.TypeFor[time.Duration]() {
-		if from == to || from.Kind() == reflect.String {
+		if from == to {
 			return data, nil
+		}
+		if from.Kind() == reflect.String {
+			return duration.Parse(reflect.ValueOf(data).String())
 		}
 		return nil, fmt.Errorf("duration %v has no unit: write 2s or 150ms", data)
 	}

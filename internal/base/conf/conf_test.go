@@ -120,6 +120,18 @@ level: 2
 	}
 }
 
+func TestDurationsHaveDays(t *testing.T) {
+	t.Setenv("RUBATO_T_NATS_WAIT", "2d")
+	for _, o := range []conf.Options{
+		{File: file(t, "nats: {wait: 2d}")}, {EnvPrefix: "RUBATO_T_"}, {Flags: flags(t, "--nats.wait=2d")},
+	} {
+		got := defaults()
+		if err := conf.Load(&got, o); err != nil || got.NATS.Wait != 48*time.Hour {
+			t.Errorf("%+v: %v (%v), want 48h", o, got.NATS.Wait, err)
+		}
+	}
+}
+
 func TestListsAndMapsReplaceTheDefaults(t *testing.T) {
 	got := defaults()
 	if err := conf.Load(&got, conf.Options{File: file(t, "peers: [x]\nlabels: {k.l: v}\n")}); err != nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rubato-faas/rubato/internal/base/duration"
 )
 
 // WriteYAML prints the configuration as a YAML file with comments. Load can read the file, except for secrets, which
@@ -146,6 +148,8 @@ func (l leaf) bind(fs *pflag.FlagSet) {
 		fs.String(l.path, "", usage+" (other users can see flags: prefer the file or the environment)")
 	case v.Type() == durationType:
 		fs.Duration(l.path, time.Duration(v.Int()), usage)
+		f := fs.Lookup(l.path)
+		f.Value = duration.Flag{Value: f.Value}
 	case k == reflect.String:
 		fs.String(l.path, v.String(), usage)
 	case k == reflect.Bool:

@@ -13,6 +13,8 @@ import (
 	_ "time/tzdata" // hosts and containers may have no zoneinfo
 
 	gocron "github.com/netresearch/go-cron"
+
+	"github.com/rubato-faas/rubato/internal/base/duration"
 )
 
 // searchYears limits the search for a tick. The calendar repeats after 28 years, and after 40 across the year 2100.
@@ -33,7 +35,6 @@ var (
 	longName = regexp.MustCompile(`\b((mon|tues|wednes|thurs|fri|satur|sun)day|tues|thurs|january|february|march|` +
 		`april|june|july|august|sept|september|october|november|december)\b`)
 	awsRate = regexp.MustCompile(`^rate ?\( ?(\d+) ?([mhd])[a-z]* ?\)$`)
-	days    = regexp.MustCompile(`^(\d{1,4})d$`)
 )
 
 // Parse reads an expression. timeZone is an IANA name; empty means UTC.
@@ -96,12 +97,7 @@ func parse(fields []string, loc *time.Location) (*Expr, error) {
 
 // parseInterval returns seconds.
 func parseInterval(s string) (int64, error) {
-	d, err := time.ParseDuration(s)
-	if m := days.FindStringSubmatch(s); m != nil {
-		var n int
-		n, err = strconv.Atoi(m[1])
-		d = time.Duration(n) * 24 * time.Hour
-	}
+	d, err := duration.Parse(s)
 	if err != nil || d < time.Second || d%time.Second != 0 {
 		return 0, errors.New("want an interval of whole seconds, at least 1s, such as 30s, 5m, 1h30m or 2d")
 	}

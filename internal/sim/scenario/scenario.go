@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/duration"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/internal/sim"
 	"github.com/rubato-faas/rubato/learner"
@@ -36,12 +37,12 @@ const (
 	MaxLoad = 4
 )
 
-// Duration is written as in Go: 1.5s, 200us.
+// Duration is written like 200us, 1.5s or 2d.
 type Duration time.Duration
 
 // UnmarshalYAML parses a duration.
 func (d *Duration) UnmarshalYAML(n *yaml.Node) error {
-	v, err := time.ParseDuration(n.Value)
+	v, err := duration.Parse(n.Value)
 	if err != nil || v < 0 {
 		return fmt.Errorf("line %d: duration %.40q: want one that is not negative, like 200us, 15ms or 1m30s", n.Line,
 			n.Value)
@@ -429,7 +430,7 @@ func ParsePolicy(s string) (Policy, error) {
 		return p, err
 	}
 	if base, wait, ok := strings.Cut(s, "="); ok {
-		d, err := time.ParseDuration(wait)
+		d, err := duration.Parse(wait)
 		if err != nil || d < 0 || d == 0 && strings.HasPrefix(base, "fixed-delay") {
 			return p, fmt.Errorf(
 				"%w: policy %.60q: want a name, fixed-delay=WAIT with a wait like 400ms, or rubato=WAIT with the longest "+
@@ -491,15 +492,15 @@ func valueOr[T any](v *T, fallback T) T {
 	return *v
 }
 
-// duration is valueOr for a time.Duration.
-func duration(v *Duration, fallback time.Duration) time.Duration {
+// durationOr is valueOr for a time.Duration.
+func durationOr(v *Duration, fallback time.Duration) time.Duration {
 	return time.Duration(valueOr(v, Duration(fallback)))
 }
 
 // Config returns the configuration of one run. The seed determines arrivals, noise and all other random numbers.
 func (s *Scenario) Config(p Policy, seed uint64) (sim.Config, error) {
 	cfg := sim.Config{
-		Seed: seed, Latency: duration(s.Network.Latency, 300*time.Microsecond), Loss: s.Network.Loss,
+		Seed: seed, Latency: durationOr(s.Network.Latency, 300*time.Microsecond), Loss: s.Network.Loss,
 		Late:      time.Duration(s.Network.Late),
 		Between:   time.Duration(valueOr(s.Network.Between, defaultBetween)),
 		Heartbeat: time.Duration(cmp.Or(s.Network.Heartbeat, Duration(time.Second))),
@@ -556,7 +557,7 @@ var metronomeLearns = sim.Retrain{Window: 4096, Every: 10 * time.Second}
 func (s *Scenario) learning(p Policy) sim.Learning {
 	l := sim.Learning{Eager: s.Learn.Eager, Publish: time.Duration(s.Learn.Publish), Oracle: p.Oracle,
 		KnowsNoise: p.KnowsNoise, Noise: s.Learn.Noise, Config: learner.DefaultConfig()}
-	l.Exchange, l.Every = duration(s.Learn.Exchange, defaultExchange), valueOr(s.Learn.Every, 1)
+	l.Exchange, l.Every = durationOr(s.Learn.Exchange, defaultExchange), valueOr(s.Learn.Every, 1)
 	l.Config.Window = cmp.Or(s.Learn.Window, l.Config.Window)
 	l.Config.Trees = cmp.Or(s.Learn.Trees, l.Config.Trees)
 	l.Config.Pick = cmp.Or(s.Learn.Trees, l.Config.Pick)
@@ -603,14 +604,14 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 			cmp.Or(s.Scheduler.Fallback, core.Fallback)
 		core.ForwardForSpeed = valueOr(s.Scheduler.ForwardForSpeed, core.ForwardForSpeed)
 		core.PrewarmAhead = valueOr(s.Scheduler.PrewarmAhead, core.PrewarmAhead)
-		core.MaxBacklog = duration(s.Scheduler.MaxBacklog, core.MaxBacklog)
+		core.MaxBacklog = durationOr(s.Scheduler.MaxBacklog, core.MaxBacklog)
 		core.MaxWaitRuns = valueOr(s.Scheduler.MaxWaitRuns, core.MaxWaitRuns)
 		core.HedgeBudget = valueOr(s.Scheduler.HedgeBudget, core.HedgeBudget)
 		core.Scout = valueOr(s.Scheduler.Scout, core.Scout)
-		core.SlowStart = duration(s.Scheduler.SlowStart, core.SlowStart)
-		core.PolicyConfig.DelayMax = duration(s.PolicyConfig.DelayMax, core.PolicyConfig.DelayMax)
+		core.SlowStart = durationOr(s.Scheduler.SlowStart, core.SlowStart)
+		core.PolicyConfig.DelayMax = durationOr(s.PolicyConfig.DelayMax, core.PolicyConfig.DelayMax)
 		core.PolicyConfig.Explore = valueOr(s.PolicyConfig.Explore, core.PolicyConfig.Explore)
-		core.PolicyConfig.FixedDelay = duration(s.PolicyConfig.FixedDelay, core.PolicyConfig.FixedDelay)
+		core.PolicyConfig.FixedDelay = durationOr(s.PolicyConfig.FixedDelay, core.PolicyConfig.FixedDelay)
 		switch {
 		case strings.HasPrefix(p.Base, "fixed-delay") && p.Wait > 0:
 			core.PolicyConfig.FixedDelay = p.Wait
@@ -667,7 +668,7 @@ func (n *Nodes) group() (sim.Nodes, error) {
 		int64(valueOr(n.Cache, Bytes(c.CacheBytes)))
 	c.Artifacts, c.LinkMbps, c.Class, c.PricePerHour, c.EnergyClass = cmp.Or(n.Artifacts, c.Artifacts), n.LinkMbps,
 		n.Class, n.Price, n.Energy
-	c.Arch, c.Accelerator, c.Tags, c.KeepAlive = n.Arch, n.Accelerator, n.Tags, duration(n.KeepAlive, c.KeepAlive)
+	c.Arch, c.Accelerator, c.Tags, c.KeepAlive = n.Arch, n.Accelerator, n.Tags, durationOr(n.KeepAlive, c.KeepAlive)
 	c.ByUse = n.ByUse
 	g := sim.Nodes{
 		Count: n.Count, Core: c, Cores: n.Cores, Drift: n.Drift,
