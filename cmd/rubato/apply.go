@@ -102,7 +102,7 @@ func (a *applier) run() (err error) {
 			b.close()
 		}
 	}()
-	file, err := a.read()
+	file, err := a.read(newBuild)
 	if err != nil {
 		return err
 	}
@@ -135,8 +135,11 @@ func (a *applier) run() (err error) {
 // step runs f with the time limit of --timeout.
 func (a *applier) step(f func(context.Context) error) error { return a.g.within(a.cmd, f) }
 
+// buildFunc is the type of newBuild.
+type buildFunc func(context.Context, *globals, string, []fs.FileInfo, *manifest.File, *manifest.Function) *build
+
 // read parses the file and packs its functions. Errors in the file are left in it.
-func (a *applier) read() (*manifest.File, error) {
+func (a *applier) read(pack buildFunc) (*manifest.File, error) {
 	name := a.file
 	if info, err := os.Stat(name); err == nil && info.IsDir() && name != stdio {
 		name = filepath.Join(name, appFile)
@@ -163,7 +166,7 @@ func (a *applier) read() (*manifest.File, error) {
 		if err := a.cmd.Context().Err(); err != nil {
 			return nil, err
 		}
-		a.builds[fn.Name] = newBuild(a.cmd.Context(), a.g, dir, own, file, fn)
+		a.builds[fn.Name] = pack(a.cmd.Context(), a.g, dir, own, file, fn)
 	}
 	for _, s := range file.Schedules {
 		path := located(dir, "payload-file", s.Value("payload-file"))

@@ -149,9 +149,8 @@ var groups = []struct {
 }{
 	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
 	{"Deploy and call functions", []string{
-		"examples", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit", "versions",
-		"publish",
-		"alias", "rollback", "delete",
+		"examples", "dev", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit",
+		"versions", "publish", "alias", "rollback", "delete",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
@@ -166,7 +165,7 @@ var groups = []struct {
 
 // foreignCommands maps the commands of other tools to ours.
 var foreignCommands = map[string]string{
-	"start": "up", "dev": "up", "serve": "up", "status": "doctor", "health": "doctor", "check": "doctor",
+	"start": "up", "watch": "dev", "serve": "up", "status": "doctor", "health": "doctor", "check": "doctor",
 	"ls": "functions", "list": "functions", "ps": "functions", "function": "functions", "describe": "functions",
 	"create": "deploy", "update": "deploy", "push": "deploy",
 	"run": "invoke", "call": "invoke", "exec": "invoke", "remove": "delete", "undeploy": "delete",

@@ -38,11 +38,15 @@ type upOptions struct {
 	memoryMB                        int
 }
 
-func newUp() *cobra.Command {
-	o := upOptions{
+func defaultUpOptions() upOptions {
+	return upOptions{
 		listen: "127.0.0.1:7070", policy: "rubato", level: "warn", zones: 2, nodes: 4, slots: 4, schedulers: 2,
 		memoryMB: 2048, domain: "fn.localhost",
 	}
+}
+
+func newUp() *cobra.Command {
+	o := defaultUpOptions()
 	cmd := &cobra.Command{
 		Use: "up", Short: "Start a local cluster in one process",
 		Long: `Start a complete cluster in this process, on loopback: NATS, etcd, three coordinators, and zones

@@ -107,6 +107,13 @@ func (f *File) Err() error {
 	if len(f.problems) == 0 {
 		return nil
 	}
+	if f.name == "" { // a File that was not parsed has no lines
+		var errs []error
+		for _, p := range f.problems {
+			errs = append(errs, errors.New(p.text))
+		}
+		return errors.Join(errs...)
+	}
 	slices.SortStableFunc(f.problems, func(a, b problem) int { return cmp.Compare(a.line, b.line) })
 	lines := []string{fmt.Sprintf("%s has %s; nothing was changed", f.name, count(len(f.problems), "error"))}
 	for _, p := range f.problems[:min(len(f.problems), maxProblems)] {
