@@ -11,7 +11,7 @@ import (
 // Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
 // the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
 // AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4, and PathPrefix,
-// NoPrewarm and Forks version 5.
+// NoPrewarm, Calls and Forks version 5.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a
 	// directory, where the function runs.
@@ -57,6 +57,8 @@ type Extras struct {
 	S3 string `msgpack:"s3,omitempty" json:"s3,omitempty"`
 	// Secrets maps environment variables to the names of the tenant's secrets that they get.
 	Secrets map[string]string `msgpack:"sec,omitempty" json:"secrets,omitempty"`
+	// Calls names the functions of its tenant that the function may call, at the URL in CallsURLVariable.
+	Calls []string `msgpack:"cls,omitempty" json:"calls,omitempty"`
 	// App names the file of "rubato apply" that deployed this version. That command prunes only its own functions.
 	App string `msgpack:"app,omitempty" json:"app,omitempty"`
 	// Model is the name of the model of a function of RuntimeModel, as the first server listed it.
@@ -240,6 +242,7 @@ func (e *Extras) validate(rt Runtime) error {
 	v.Require(!e.SingleServer || e.Web != nil, "single server: only for web servers")
 	v.Require(!e.SingleServer || len(e.Sites) == 1, "single server in %d zones: want one zone", len(e.Sites))
 	v.Add(e.AffinityFrom.Validate())
+	e.validateCalls(&v, rt)
 	if e.S3 != "" {
 		v.Add(CheckName("s3 store", e.S3))
 	}

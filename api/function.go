@@ -111,6 +111,7 @@ func (f *Function) Clone() Function {
 	c.Env, c.Needs = maps.Clone(f.Env), f.Needs.Clone()
 	c.Layers, c.Sites, c.Tags = slices.Clone(f.Layers), slices.Clone(f.Sites), maps.Clone(f.Tags)
 	c.Kept, c.Named, c.Secrets = maps.Clone(f.Kept), slices.Clone(f.Named), maps.Clone(f.Secrets)
+	c.Calls = slices.Clone(f.Calls)
 	if f.Web != nil {
 		w := *f.Web
 		c.Web = &w
@@ -155,6 +156,9 @@ func (f *Function) Requires() Labels {
 	}
 	if len(f.Secrets) > 0 {
 		l.Runs = append(l.Runs, RunsSecrets)
+	}
+	if len(f.Calls) > 0 {
+		l.Runs = append(l.Runs, RunsCalls)
 	}
 	if f.Network == NetworkOutbound || f.Network == "" && f.Web != nil { // or everybody could reach the server
 		l.Runs = append(l.Runs, NetworkOutbound)

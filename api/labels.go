@@ -34,6 +34,8 @@ const (
 	RunsWeb = "web" // run web servers
 	// RunsSecrets: pass secrets to functions.
 	RunsSecrets = "secrets"
+	// RunsCalls: let functions call other functions.
+	RunsCalls = "calls"
 	// RunsImage: run container images.
 	RunsImage = "image"
 	// RunsModels: run the models of an attached server, and nothing else.
@@ -109,6 +111,8 @@ func (l *Labels) String() string {
 			s = append(s, "a model server")
 		case r == RunsSecrets:
 			s = append(s, "support of secrets")
+		case r == RunsCalls:
+			s = append(s, "support of calls between functions")
 		case r == RunsWeb:
 			s = append(s, "support of web servers")
 		case r != RunsZip:

@@ -135,6 +135,10 @@ type holding struct {
 	starting []*running
 	layers   layers
 	use      use
+	// callerMB is the declared memory of a sandbox if the version calls other functions, and otherwise 0. shared: a
+	// sandbox takes several calls at once.
+	callerMB int
+	shared   bool
 	// gone is the cause of a cold start while there is no sandbox; empty before the first one.
 	gone string
 }

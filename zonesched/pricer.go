@@ -184,6 +184,9 @@ func (pr *pricer) policyCall(now time.Time, c *call, reserved *node) policy.Call
 		FnHash: c.fn.hash, Affinity: c.affinity, Reserved: -1, LevelMs: c.levelMs, Load: pr.load(),
 		ScaleMs: c.fn.scaleMs(),
 	}
+	if c.awaited() && c.fn.h.callerMB > 0 { // the busy sandbox that it would wait for may be waiting for it
+		p.DelayOff = true
+	}
 	if must, _ := pr.policies.mustRun(c); must {
 		p.Stopped = true
 	}

@@ -47,7 +47,7 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 	memMB := c.fn.declaredMB(idle == 0)
 	switch {
 	case home != nil && idle == 0:
-	case fits && n.slotFor(c.fn, idle == 0):
+	case fits && n.slotFor(c.fn, idle == 0) && n.admitsCaller(c.fn, idle == 0):
 		pr.add(now, c, n, missing, 0, state, evictMs, n.fragments(memMB, 0, 0))
 		k := &pr.cands[len(pr.cands)-1]
 		k.LinkMs += n.joinMs(now, c.fn, idle)

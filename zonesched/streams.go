@@ -75,9 +75,16 @@ func (rc *recorder) cancelStream(id string, out []Action) []Action {
 	return out
 }
 
-// recharge takes over the share of a slot that n has measured for a call that runs.
+// recharge takes over the share of a slot that n has measured for a call that runs. Without usage-based accounting,
+// only a slot that is lent or taken back counts.
 func (n *node) recharge(r *running, share int) {
-	if share = min(share, api.WholeSlot); n.spec.usageBased && share > 0 && share != r.share {
+	if !n.spec.usageBased && share != api.LentShare {
+		if r.share != api.LentShare {
+			return
+		}
+		share = api.WholeSlot
+	}
+	if share = min(share, api.WholeSlot); share > 0 && share != r.share {
 		n.load.shares += share - r.share
 		r.share = share
 	}

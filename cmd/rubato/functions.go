@@ -148,6 +148,8 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 	fl.StringVar(&f.S3, "s3", "",
 		`read and write this S3 store through the nodes' cache, and run calls where their objects are cached; a name `+
 			`from the nodes' setting s3_stores ("": none)`)
+	fl.StringArrayVar(&f.Calls, "calls", nil,
+		`function that this one may call without a token, at $RUBATO_CALLS_URL (repeatable; "": none)`)
 	fl.StringArrayVar(&o.environ, "env", nil, "environment variable, as NAME=VALUE (repeatable)")
 	fl.StringArrayVar(&o.envFiles, "env-file", nil,
 		"file of variables in the format of Docker Compose, but $ is literal (repeatable; -: standard input)")
@@ -183,7 +185,7 @@ func (o *deployOptions) prepare(cmd *cobra.Command, g *globals, a []string) erro
 	if err := o.repeatNamed(cmd, g, a); err != nil {
 		return err
 	}
-	o.named.Env, o.named.Sites = env, nonEmpty(o.named.Sites)
+	o.named.Env, o.named.Sites, o.named.Calls = env, nonEmpty(o.named.Sites), nonEmpty(o.named.Calls)
 	o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
 	return o.readCode(cmd, a)
 }
@@ -244,6 +246,7 @@ var settings = map[string]func(to, named *client.Function){
 	"network":       func(to, named *client.Function) { to.Network = named.Network },
 	"isolation":     func(to, named *client.Function) { to.Isolation = named.Isolation },
 	"s3":            func(to, named *client.Function) { to.S3 = named.S3 },
+	"calls":         func(to, named *client.Function) { to.Calls = named.Calls },
 	"concurrency":   func(to, named *client.Function) { to.Concurrency = named.Concurrency },
 }
 
@@ -414,7 +417,8 @@ func masked(env map[string]string) string {
 func labels(l api.Labels) string {
 	var s []string
 	for _, v := range slices.Concat([]string{l.Arch, l.Accelerator}, l.Tags, l.Runs) {
-		usual := v == api.RunsZip || v == api.RunsSecrets || slices.Contains(api.Isolations, v) // most nodes have these
+		usual := v == api.RunsZip || v == api.RunsSecrets || v == api.RunsCalls || // most nodes have these
+			slices.Contains(api.Isolations, v)
 		if v != "" && !usual {
 			s = append(s, v)
 		}

@@ -168,6 +168,9 @@ func (o *deployOptions) dropUnusable(cmd *cobra.Command, f *client.Function) {
 	if drop("network", f.Network, wasm && f.Network != "") {
 		f.Network = ""
 	}
+	if drop("calls", strings.Join(f.Calls, ","), wasm && len(f.Calls) > 0) {
+		f.Calls = nil
+	}
 	if drop("s3", f.S3, wasm && f.S3 != "") {
 		f.S3 = ""
 	}

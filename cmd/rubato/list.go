@@ -220,6 +220,9 @@ func printScheduling(w io.Writer, f *client.Function) {
 	if len(f.Secrets) > 0 {
 		lines = append(lines, "Secrets: "+describeSecrets(f))
 	}
+	if len(f.Calls) > 0 {
+		lines = append(lines, "May call: "+strings.Join(f.Calls, ", "))
+	}
 	if f.NoPrewarm {
 		lines = append(lines, "Prewarming ahead of calls: off")
 	}

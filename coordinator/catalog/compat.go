@@ -39,7 +39,7 @@ func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameV
 
 func extrasVersion(e *api.Extras) int {
 	switch {
-	case e.PathPrefix || e.NoPrewarm || e.Forks():
+	case e.PathPrefix || e.NoPrewarm || len(e.Calls) > 0 || e.Forks():
 		return 5
 	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "" ||
 		len(e.Secrets) > 0 || e.App != "" || e.SingleServer:
@@ -65,7 +65,8 @@ func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.Calle
 // RunsFrom returns the oldest supported version whose schedulers run a function as its owner wants. Without PathPrefix
 // only its links differ, and schedulers that do not know NoPrewarm start nothing ahead of calls.
 func RunsFrom(f *api.Function) int {
-	if f.Forks() { // schedulers of 0.4.0 reject their whole cache file if it has such a function
+	// Schedulers of 0.4.0 reject their whole cache file if it has a handler that forks, and would drop Calls.
+	if f.Forks() || len(f.Calls) > 0 {
 		return 5
 	}
 	return wire.OldestLogVersion

@@ -1932,6 +1932,10 @@ components:
           description: >-
             Show a WSGI or ASGI application the prefix `/function/NAME`. An access check that compares the
             whole path with `/admin` then lets `/function/NAME/admin` pass.
+        calls:
+          type: array
+          items: {type: string}
+          description: Functions of the tenant that this one may call, at the URL in `RUBATO_CALLS_URL`.
         no_prewarm: {type: boolean, description: Do not start sandboxes ahead of predicted or scheduled calls.}
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:

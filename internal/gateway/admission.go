@@ -76,11 +76,16 @@ func (a *Admission) load(tenant string) *load {
 }
 
 // newRequestID gives a request its id, and sets it in the response.
-func newRequestID(w http.ResponseWriter) string {
-	id := strings.ToLower(ulid.Make().String())
+func newRequestID(w http.ResponseWriter, r *http.Request) string {
+	id := newULID()
+	if c := nestedOf(r); c != nil {
+		id = c.requestID
+	}
 	w.Header().Set("X-Request-Id", id)
 	return id
 }
+
+func newULID() string { return strings.ToLower(ulid.Make().String()) }
 
 // Handler authenticates and counts requests, applies the limits, and turns errors and panics of h into responses.
 func (a *Admission) Handler(p Protocol, h HandlerFunc) http.Handler {
@@ -88,7 +93,7 @@ func (a *Admission) Handler(p Protocol, h HandlerFunc) http.Handler {
 }
 
 func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h HandlerFunc) {
-	id, began := newRequestID(w), time.Now()
+	id, began := newRequestID(w, r), time.Now()
 	defer func() {
 		v := recover()
 		if v == http.ErrAbortHandler {

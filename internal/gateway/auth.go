@@ -26,6 +26,8 @@ type Identity struct {
 	Tenant   string
 	Operator bool
 	CallOnly bool
+	// Depth is api.Invocation.Depth of its calls: 0 unless the caller is a function.
+	Depth int
 }
 
 // Auth checks credentials.
@@ -89,7 +91,11 @@ func (a *Auth) ByAccessKey(key string) (Token, bool) {
 }
 
 // Check authenticates a request by its bearer token, or with auth off by X-Tenant.
+// A function's request needs neither.
 func (a *Auth) Check(r *http.Request) (Identity, error) {
+	if c := nestedOf(r); c != nil {
+		return c.Identity, nil
+	}
 	if a.off {
 		tenant := cmp.Or(r.Header.Get("X-Tenant"), "default")
 		if err := api.CheckName("tenant", tenant); err != nil {
@@ -118,7 +124,7 @@ var crossOrigin = http.NewCrossOriginProtection()
 // checkOrigin rejects requests of other origins. Pages may call function URLs, and read the responses that the function
 // allows (CORS). A page whose name resolves to the gateway (DNS rebinding) could read everything, so it is rejected.
 func (a *Auth) checkOrigin(r *http.Request) error {
-	if !a.off || a.names.has(r.Host) { // a function's host name has no API
+	if !a.off || nestedOf(r) != nil || a.names.has(r.Host) { // a function's host name has no API
 		return nil
 	}
 	if a.loopback && !hosts.Local(r.Host, a.hosts) {

@@ -22,7 +22,9 @@ type Token struct {
 }
 
 // Identity returns what the token stands for.
-func (t Token) Identity() Identity { return Identity{t.Tenant, t.Operator, t.CallOnly} }
+func (t Token) Identity() Identity {
+	return Identity{Tenant: t.Tenant, Operator: t.Operator, CallOnly: t.CallOnly}
+}
 
 // Config of a gateway.
 type Config struct {

@@ -130,7 +130,7 @@ func (u *functionURLs) authenticate(r *http.Request, v *urlRequest) (Identity, e
 	if v.dedicated && u.auth.off { // X-Tenant is a header like any other
 		who, denied = Identity{Operator: true}, nil
 	}
-	v.bearer = denied == nil && !u.auth.off
+	v.bearer = denied == nil && !u.auth.off && nestedOf(r) == nil
 	switch {
 	case v.tenant == "" && denied != nil:
 		return Identity{}, fmt.Errorf("%w; functions that are public are at %s%s.TENANT", denied, syncPrefix, v.name)

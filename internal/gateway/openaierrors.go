@@ -32,7 +32,7 @@ func writeRouteError(w http.ResponseWriter, r *http.Request, err error) {
 		err = fmt.Errorf("%w. Of OpenAI's API there are GET /v1/models, and POST /v1/chat/completions, /v1/completions "+
 			"and /v1/embeddings", err)
 	}
-	write(w, newRequestID(w), err)
+	write(w, newRequestID(w, r), err)
 }
 
 func writeOpenAIError(w http.ResponseWriter, id string, err error) {

@@ -97,6 +97,7 @@ type sandboxState struct {
 	retired            time.Time // since when its version can no longer be called
 	idleAt             time.Time
 	minWarm            bool // its function has MinWarm
+	nested             int  // how many nested calls it waits for
 }
 
 // idle reports whether the sandbox is warm and unused.

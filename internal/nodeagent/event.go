@@ -65,12 +65,14 @@ const (
 	// EvCached: the S3 proxy has used an entry, or is about to fill it. Bytes is the space that it needs from now on; 0
 	// if it is gone. Key, Bytes, Upload.
 	EvCached
+	// EvNested: a sandbox waits for one more nested call (1), or for one less (-1). Sandbox, Nested.
+	EvNested
 )
 
 var eventNames = [...]string{
 	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
 	"deadline", "ack", "flush", "retire", "drain", "service", "tick", "stream_idle", "stream_closed", "load",
-	"server", "cached",
+	"server", "cached", "nested",
 }
 
 // Event is one input of Step.
@@ -120,6 +122,7 @@ type Event struct {
 	HeldMB, PeakMB, Share int
 	// ShortMB is how much memory the host lacks, counting everything that runs on it.
 	ShortMB int
+	Nested  int
 }
 
 // failure returns the outcome of the calls that needed the failed step. If no outcome is set, the node is the cause.

@@ -126,6 +126,7 @@ type Node struct {
 	sbSeq     uint64
 	seenSeq   uint64
 	told      uint64 // wire.Completion.CompletionSeq of the last completion
+	lending   bool   // a sandbox may be waiting for a nested call, see lend
 	draining  bool   // it stops
 	out       bool   // an operator has taken it out of service
 	unacked   []*unacked
@@ -198,6 +199,8 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.serverChanged(now, ev.Server, out)
 	case EvCached:
 		out = n.cached(ev, out)
+	case EvNested:
+		n.nestedChanged(ev)
 	case EvMeasured:
 		out = n.measured(ev, out)
 	case EvCancel:
@@ -229,10 +232,14 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.out = ev.Out
 		out = n.report(out)
 	case EvTick:
+		n.lend(true)
 		n.failures.expire(now)
 		out = n.expire(now, out)
 		out = n.relieveHost(now, ev.ShortMB, out)
 		out = n.resend(now, out)
+		out = n.report(out)
+	}
+	if n.lend(false) {
 		out = n.report(out)
 	}
 	return out
@@ -323,7 +330,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{
 			ID: r.m.Call.ID, Function: r.fnKey, Elapsed: now.Sub(r.accepted).Milliseconds(), Attempt: r.m.Call.Attempt,
-			Key: r.m.Call.Keyed.KeyOf(), PeakMB: r.m.PeakMB, Share: r.m.Share,
+			Key: r.m.Call.Keyed.KeyOf(), PeakMB: r.m.PeakMB, Share: r.reportedShare(),
 		})
 	}
 	for _, u := range n.unacked[:min(len(n.unacked), wire.MaxRunning)] {

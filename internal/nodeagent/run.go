@@ -42,6 +42,7 @@ type run struct {
 	stopping bool
 	reported bool // a report has contained it
 	measured bool // m.Share is from loadMeasured
+	lent     bool // see lend
 	why      struct {
 		outcome api.Outcome
 		code    api.Code

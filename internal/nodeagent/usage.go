@@ -132,7 +132,7 @@ func (n *Node) slotFor(m *wire.Run, own *run) bool {
 	for _, r := range n.order {
 		if r != own {
 			calls++
-			taken += n.share(r.m)
+			taken += n.held(r)
 		}
 	}
 	share := n.share(m)

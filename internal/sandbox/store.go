@@ -20,11 +20,19 @@ type Store struct {
 	Handler http.Handler
 }
 
-// StoreStarter is a Runtime that can pass a sandbox's requests to an S3 store to a handler.
-type StoreStarter interface {
-	// StartWithStore is Start with a store, which can be nil. If the function's requests cannot be intercepted, it
-	// still starts, and out receives the reason.
-	StartWithStore(ctx context.Context, fn *api.Function, artifact string, out Output, store *Store) (Sandbox, error)
+// Links are the node's services for one sandbox. Each can be nil.
+type Links struct {
+	// Store is its S3 store. If the function's requests to it cannot be intercepted, the sandbox still starts, and its
+	// Output receives the reason.
+	Store *Store
+	// Calls serves its requests below the URL in api.CallsURLVariable. It sees paths without that URL's.
+	Calls http.Handler
+}
+
+// LinkStarter is a Runtime that can pass a sandbox's requests to the node's handlers.
+type LinkStarter interface {
+	// StartWith is Start with links.
+	StartWith(ctx context.Context, fn *api.Function, artifact string, out Output, links Links) (Sandbox, error)
 }
 
 // NoteNoCache tells a function's log why its requests to its store do not pass the node's cache.

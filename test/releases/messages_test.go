@@ -28,6 +28,7 @@ var messages = []any{
 	&wire.Rejections{}, &wire.Remark{}, &wire.Reply{}, &wire.Retire{}, &wire.Run{}, &wire.RunningReport{},
 	&wire.SandboxReport{}, &wire.Timing{},
 	&wire.Activity{}, &wire.CallSummary{}, &wire.Deny{}, &wire.FunctionTally{}, &wire.S3Store{}, &wire.Tally{},
+	&wire.NestedBody{}, &wire.NestedProbe{}, &wire.NestedRequest{}, &wire.NestedResponse{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.

@@ -67,6 +67,7 @@ func (q *Queue) decode(raw *jetstream.RawStreamMsg) (*async.Message, error) {
 	m := &async.Message{Seq: raw.Sequence, Call: &stored.Call, ReadAt: time.Now()}
 	m.Accepted = m.ReadAt.Add(-max(m.ReadAt.Sub(q.clock.Load().toLocal(raw.Time)), 0))
 	m.Depth, _ = strconv.Atoi(raw.Header.Get(depthHeader)) // 0 without the header
+	m.Call.Depth = m.Depth
 	return m, nil
 }
 

@@ -210,15 +210,15 @@ func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 	if err := q.checkShare(ctx, inv.Tenant, len(b)); err != nil {
 		return fmt.Errorf("asyncq accept: %w", err)
 	}
-	_, err = q.publish(ctx, inv, b, 0)
+	_, err = q.publish(ctx, inv, b)
 	return err
 }
 
 // publish writes a call, which is encoded in b, to the stream. added is false if the stream has just had it.
-func (q *Queue) publish(ctx context.Context, inv *api.Invocation, b []byte, depth int) (added bool, err error) {
+func (q *Queue) publish(ctx context.Context, inv *api.Invocation, b []byte) (added bool, err error) {
 	m := &nats.Msg{Subject: q.subject(inv.Tenant, inv.ID), Data: b}
-	if depth > 0 {
-		m.Header = nats.Header{depthHeader: {strconv.Itoa(depth)}}
+	if inv.Depth > 0 {
+		m.Header = nats.Header{depthHeader: {strconv.Itoa(inv.Depth)}}
 	}
 	ack, err := retryWrite(ctx, func(ctx context.Context) (*jetstream.PubAck, error) {
 		return dedup.Publish(ctx, q.js, m, inv.ID)

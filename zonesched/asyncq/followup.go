@@ -41,7 +41,7 @@ type Counters struct {
 }
 
 const (
-	// depthHeader has followup.Call.Depth in the stream's messages.
+	// depthHeader repeats api.Invocation.Depth in the stream's messages: leaders of 0.4.0 know only the header.
 	depthHeader = "Rubato-Depth"
 	// sweepInterval is how often a leader deletes expired dead letters. It first does so after firstSweep.
 	sweepInterval = time.Hour
@@ -107,7 +107,7 @@ func (c *completed) callDestination(ctx context.Context) error {
 	// Calls with one idempotency key get one result with one ID, so only one call follows them.
 	next := &api.Invocation{
 		ID: callid.Derive(cmp.Or(c.result.ID, c.inv.ID), "next"), Tenant: c.inv.Tenant, Async: true,
-		Priority: c.inv.Priority, Trace: c.inv.Trace,
+		Priority: c.inv.Priority, Trace: c.inv.Trace, Depth: c.Call.Depth + 1,
 	}
 	next.Function, next.Qualifier, _ = strings.Cut(c.Destination, ":")
 	if _, _, err := c.q.Result(ctx, next.Tenant, next.ID); !errors.Is(err, api.ErrNotFound) {
@@ -135,7 +135,7 @@ func (c *completed) callDestination(ctx context.Context) error {
 		return err
 	}
 	// The tenant's share of the queue does not apply: this call takes the place of one that leaves.
-	added, err := c.q.publish(ctx, resolved, encoded, c.Call.Depth+1)
+	added, err := c.q.publish(ctx, resolved, encoded)
 	if c.Overdue && errors.Is(err, api.ErrOverloaded) {
 		return addLetter(api.CodeOverloaded, "the queue is full", true)
 	}

@@ -16,8 +16,8 @@ import (
 const (
 	// DefaultRetryDelay is the wait before the first retry if the policy names none.
 	DefaultRetryDelay = time.Second
-	// MaxDepth limits the destinations that follow one another. A further one becomes a dead letter, which stops cycles.
-	MaxDepth = 16
+	// MaxDepth limits the calls that follow one another. A further destination becomes a dead letter.
+	MaxDepth = api.MaxDepth
 )
 
 // Call is what the decisions depend on, beside the result.
@@ -25,7 +25,7 @@ type Call struct {
 	ID      string
 	Policy  api.AsyncPolicy
 	Retries int           // so far
-	Depth   int           // destinations that led to this call
+	Depth   int           // see api.Invocation.Depth
 	Age     time.Duration // since its acceptance
 	Budget  time.Duration // the caller's deadline, counted from the acceptance; 0 means none
 	// AtMostOnce and Web are settings of the function.

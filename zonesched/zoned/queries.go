@@ -36,12 +36,17 @@ type queries struct {
 	models    *discovery
 	ticker    *ticker.Ticker
 	admin     *admin.Client
+	nested    NestedHandler
 }
 
-// route serves the queries of other schedulers.
+// route serves the queries of other schedulers, and the nested calls of nodes.
 func (q *queries) route() messaging.Route {
 	return messaging.OnRequest(q.conn, wire.SubjectLeader(q.cfg.Zone, "query"), func(req *wire.Query, replyTo string) {
 		q.tasks.Go(func() {
+			if req.Kind == wire.KindNested {
+				q.conn.Send(replyTo, q.serveNested(req.Nested))
+				return
+			}
 			ctx, cancel := context.WithTimeout(q.tasks.Ctx, admin.Timeout-time.Second) // so that an error reaches the sender
 			defer cancel()
 			var b []byte

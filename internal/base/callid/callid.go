@@ -28,6 +28,19 @@ func Derive(id, purpose string) string {
 	return derived
 }
 
+// markLen is how many characters of an ID Mark replaces.
+const markLen = 6
+
+// Mark returns an ID whose end depends on its owner, so that nobody needs to store who owns it. The rest of id must be
+// unique by itself.
+func Mark(id, owner string) string {
+	rest := id[:idLen-markLen]
+	return rest + Derive(rest, owner)[:markLen]
+}
+
+// Marked reports whether Mark has made id for this owner.
+func Marked(id, owner string) bool { return len(id) == idLen && Mark(id, owner) == id }
+
 // Again returns a copy of a call that runs although the call has run: nodes remember results by ID, and schedulers by
 // idempotency key. Calls that shared a key still share one.
 func Again(inv *api.Invocation, purpose string) *api.Invocation {

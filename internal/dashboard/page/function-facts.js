@@ -32,6 +32,7 @@ export function settings(f) {
       ["Path prefix", f.path_prefix && "visible to the application"],
       ["Prewarming ahead of calls", f.no_prewarm && "off"],
       ["Request sketches", f.no_sketch && "off"],
+      ["May call", f.calls?.join(", ")],
       ["S3 store", f.s3],
       ["Application", f.app],
     ]),

@@ -38,6 +38,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		s.logOOM(b.oom.beginCall())
 		defer b.oom.endCall()
 		b.load.add(1, 0)
+		ended := b.caller.begin(&m.Call)
 		ev, ready := notDelivered, last.wait(ctx)
 		var body sandbox.Stream
 		if ready {
@@ -53,6 +54,8 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		var rest *stream
 		if body != nil {
 			rest = s.streams.open(m, &ev, body, cancel)
+		} else {
+			ended() // before the next call can begin
 		}
 		running := s.loop.do(func() {
 			if b.readiness = next; rest == nil {
@@ -72,6 +75,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		})
 		if rest != nil {
 			s.serve(ctx, b, rest, ev.HTTP != nil && ev.HTTP.Status == http.StatusSwitchingProtocols, release)
+			ended()
 		}
 		release()
 		if next != last {

@@ -144,7 +144,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.boxes = &sandboxes{
 		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogBuffer(), log: log,
 		streams: &streams{conn: d.conn}, server: deps.Server, stores: d.stores,
-		boxes: map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
+		nested: &nested{cfg: &d.cfg, conn: d.conn, results: deps.Results, loop: &d.loop},
+		boxes:  map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
 	return d, nil
 }

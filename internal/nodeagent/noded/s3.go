@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -45,17 +44,17 @@ func (s *stores) report() (list []wire.S3Store) {
 	return list
 }
 
-// start starts a sandbox, with its function's store if it has one and may use it. Otherwise out receives the reason.
-func (s *stores) start(ctx context.Context, rt sandbox.Runtime, fn *api.Function, artifact string, out sandbox.Output,
-	meter *s3cache.Meter) (sandbox.Sandbox, error) {
-	if starter, ok := rt.(sandbox.StoreStarter); ok && fn.S3 != "" {
-		store, err := s.storeOf(fn, meter)
-		if err == nil {
-			return starter.StartWithStore(ctx, fn, artifact, out, store)
-		}
-		out.NoteNoCache(fn, err.Error())
+// link returns a function's store, or nil if it has none. If it cannot use its store, out receives the reason.
+func (s *stores) link(fn *api.Function, out sandbox.Output, meter *s3cache.Meter) *sandbox.Store {
+	if fn.S3 == "" {
+		return nil
 	}
-	return rt.Start(ctx, fn, artifact, out)
+	store, err := s.storeOf(fn, meter)
+	if err != nil {
+		out.NoteNoCache(fn, err.Error())
+		return nil
+	}
+	return store
 }
 
 func (s *stores) storeOf(fn *api.Function, meter *s3cache.Meter) (*sandbox.Store, error) {

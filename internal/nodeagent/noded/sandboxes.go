@@ -24,6 +24,7 @@ type sandboxes struct {
 	step     func(nodeagent.Event) // steps the core; call it on the loop
 	files    *files
 	stores   *stores
+	nested   *nested
 	logs     *logBuffer
 	streams  *streams
 	log      *slog.Logger
@@ -45,6 +46,7 @@ type box struct {
 	s3        s3cache.Meter
 	load      *loadMeter // set with sb, if that can have several calls or connections
 	oom       oomState
+	caller    *caller
 }
 
 // runtimeFor returns fn's runtime, and makes sure that fn's layers are on disk.
@@ -67,11 +69,11 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 // Call it on the loop.
 func (s *sandboxes) start(id uint64, run *wire.Run) {
 	fn := &run.Fn
-	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets)}
+	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets), caller: s.nested.newCaller(id, run)}
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
 		var output startOutput
-		sb, err := s.launch(run, &b.s3, func(text []byte) {
+		sb, err := s.launch(run, b, func(text []byte) {
 			text = b.mask.bytes(text)
 			output.add(text)
 			s.logs.print(fn.ID(), s.cfg.Name, logSource{id, b.called.Load()}, time.Now(), text)
@@ -108,7 +110,7 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 }
 
 // launch starts a sandbox and waits until it is up.
-func (s *sandboxes) launch(run *wire.Run, meter *s3cache.Meter, out sandbox.Output) (sandbox.Sandbox, error) {
+func (s *sandboxes) launch(run *wire.Run, b *box, out sandbox.Output) (sandbox.Sandbox, error) {
 	fn, err := withSecrets(run)
 	if err != nil {
 		return nil, err
@@ -127,7 +129,15 @@ func (s *sandboxes) launch(run *wire.Run, meter *s3cache.Meter, out sandbox.Outp
 	}
 	ctx, cancel := context.WithTimeoutCause(s.loop.ctx, timeout, late)
 	defer cancel()
-	return s.stores.start(ctx, rt, fn, s.files.artifactPath(fn.Artifact), out, meter)
+	starter, ok := rt.(sandbox.LinkStarter)
+	if !ok {
+		return rt.Start(ctx, fn, s.files.artifactPath(fn.Artifact), out)
+	}
+	links := sandbox.Links{Store: s.stores.link(fn, out, &b.s3)}
+	if b.caller != nil {
+		links.Calls = b.caller
+	}
+	return starter.StartWith(ctx, fn, s.files.artifactPath(fn.Artifact), out, links)
 }
 
 // close closes a sandbox in the background. Call it on the loop.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,6 +43,7 @@ type box struct {
 	user     int             // see isolation.newUser
 	port     int             // of a web server
 	env      []string        // with which the process was started
+	callsURL string          // see handleCalls
 	s3       storeAccess
 	inputs   *stage.InputDir
 	listener runtimeapi.Listener // a *netns.Network if the network is private
@@ -90,7 +92,7 @@ func newBox(r *Runtime, fn *api.Function, p *program, s3 storeAccess) (*box, err
 }
 
 // listen makes the listener of the Runtime API, in a private network or on the node's loopback, and chooses the port of
-// a web server. A web server gets a Runtime API too, but not its address.
+// a web server. A web server gets a Runtime API too, which it uses only for handleCalls.
 func (b *box) listen() (err error) {
 	switch private, web := b.rt.isolation.network(b.fn) != api.NetworkHost, b.fn.Web; {
 	case private && web != nil:
@@ -109,6 +111,13 @@ func (b *box) listen() (err error) {
 	}
 	b.listener, err = runtimeapi.Listen(b.user)
 	return err
+}
+
+// handleCalls gives the function a URL for calls of other functions, unless h is nil. Call it before run or assign.
+func (b *box) handleCalls(h http.Handler) {
+	if h != nil {
+		b.callsURL = b.server.HandleNested(h)
+	}
 }
 
 // run starts the process in a new process group. If the node dies, the process is killed.

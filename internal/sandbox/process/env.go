@@ -32,6 +32,9 @@ func (b *box) environment() ([]string, error) {
 		env = append(env, k+"="+b.fn.Env[k])
 	}
 	env = append(env, b.trustEnv()...)
+	if b.callsURL != "" {
+		env = append(env, api.CallsURLVariable+"="+b.callsURL)
+	}
 	if b.mounts != nil && b.fn.Interpreter != "" {
 		env = append(env, "RUBATO_CACHE="+cacheDir, "NODE_COMPILE_CACHE="+cacheDir)
 		if b.fn.Web != nil && b.fn.Web.Command != "" {

@@ -32,7 +32,7 @@ func (r *Runtime) Prestart(interpreter string) {
 // canPrestart reports whether fn can run in a pre-started interpreter, with the isolation that it would get otherwise.
 func (r *Runtime) canPrestart(fn *api.Function) bool {
 	network := r.isolation.network(fn)
-	if network == api.NetworkHost && len(fn.Env) > 0 { // another sandbox could ask the Runtime API for the variables
+	if network == api.NetworkHost && len(fn.Env)+len(fn.Calls) > 0 { // another sandbox could ask for the variables
 		return false
 	}
 	return warmpool.Eligible(fn) && r.isolation.isolates(fn) && r.isolation.allows(fn) == nil &&

@@ -104,7 +104,7 @@ type Runtime struct {
 var (
 	_ sandbox.Runtime      = (*Runtime)(nil)
 	_ sandbox.Capabilities = (*Runtime)(nil)
-	_ sandbox.StoreStarter = (*Runtime)(nil)
+	_ sandbox.LinkStarter  = (*Runtime)(nil)
 )
 
 // New returns a runtime that uses the directory cfg.Dir. It removes old executables, since a power failure can
@@ -225,21 +225,23 @@ func (r *Runtime) prepare(ctx context.Context, fn *api.Function, artifact string
 // sandbox.ErrCrashed if the process exited, or reported that it cannot start.
 func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 	out sandbox.Output) (sandbox.Sandbox, error) {
-	return r.StartWithStore(ctx, fn, artifact, out, nil)
+	return r.StartWith(ctx, fn, artifact, out, sandbox.Links{})
 }
 
-// StartWithStore is Start for a function with an S3 store. Only a private network has a proxy for it.
-func (r *Runtime) StartWithStore(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
-	store *sandbox.Store) (sandbox.Sandbox, error) {
+// StartWith is Start with links. Only a private network has a proxy for an S3 store.
+func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
+	links sandbox.Links) (sandbox.Sandbox, error) {
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
 	b := r.takePrestarted(fn, p)
 	if b != nil {
+		b.handleCalls(links.Calls)
 		err = b.assign(ctx, out)
 	} else if err = r.isolation.allows(fn); err == nil {
-		if b, err = newBox(r, fn, p, r.accessTo(ctx, store, fn, p, out)); err == nil {
+		if b, err = newBox(r, fn, p, r.accessTo(ctx, links.Store, fn, p, out)); err == nil {
+			b.handleCalls(links.Calls)
 			err = b.run(ctx, out)
 		}
 	}
@@ -306,7 +308,7 @@ func (r *Runtime) DenyModelServers(addresses []string) { r.outbound.DenyModelSer
 // Capabilities returns api.RunsZip, the interpreters that this node has, and how it can isolate functions.
 func (r *Runtime) Capabilities() []string {
 	found := slices.Sorted(maps.Keys(runtimes.Found()))
-	return slices.Concat([]string{api.RunsZip, api.RunsWeb}, found, r.isolation.capabilities())
+	return slices.Concat([]string{api.RunsZip, api.RunsWeb, api.RunsCalls}, found, r.isolation.capabilities())
 }
 
 // Close terminates the pre-started interpreters, and removes unused unpacked files and what interpreters have compiled.

@@ -104,7 +104,7 @@ func startWithStore(t *testing.T, store *sandbox.Store, change func(*api.Functio
 	if fn.S3 = "minio"; change != nil {
 		change(fn)
 	}
-	s, err := r.StartWithStore(t.Context(), fn, file, out.add, store)
+	s, err := r.StartWith(t.Context(), fn, file, out.add, sandbox.Links{Store: store})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func TestIsolatedFunctionsInImagesTrustTheProxyOfTheirStore(t *testing.T) {
 			layerFile{"etc/ssl/certs/ca-certificates.crt", "removed\n", 0o644}),
 		[]layerFile{{"etc/ssl/certs/.wh.ca-certificates.crt", "", 0o644}, {"etc/ssl/ca-bundle.pem", store.CAFile, 0}})
 	t.Cleanup(func() { r.Forget(fn.Artifact) })
-	_, err := r.StartWithStore(t.Context(), fn, file, out.add, store)
+	_, err := r.StartWith(t.Context(), fn, file, out.add, sandbox.Links{Store: store})
 	if want := "-----BEGIN CERTIFICATE----- own\n-----BEGIN CERTIFICATE----- roots\n"; out.String() != want {
 		t.Errorf("got %q, %v", out, err)
 	}

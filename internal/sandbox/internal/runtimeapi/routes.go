@@ -50,6 +50,10 @@ func (s *Server) guard(h http.Handler) http.Handler {
 			return
 		}
 		defer s.running.RUnlock()
+		if route := s.nested.Load(); route.matches(r) {
+			route.ServeHTTP(w, r)
+			return
+		}
 		named := strings.Contains(r.Host, ".") && !hosts.Local(r.Host, nil)
 		if named || r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
 			reject(w, http.StatusForbidden, "Forbidden", "web pages cannot use the Runtime API")

@@ -28,6 +28,7 @@ type Server struct {
 	Assignments chan Assignment
 
 	fn       atomic.Pointer[api.Function]
+	nested   atomic.Pointer[nestedRoute]
 	limit    int64 // of a result
 	listener Listener
 	http     *http.Server

@@ -1,0 +1,188 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
+	"github.com/rubato-faas/rubato/internal/objectstore"
+)
+
+// Nested calls: a node passes on the HTTP request of a function. The gateway checks it against the function's
+// api.Extras.Calls in its own catalog, and then serves it like a request with a call-only token of the tenant.
+
+// nestedCaller is in the context of a request of a function.
+type nestedCaller struct {
+	Identity
+	requestID string
+}
+
+type nestedKey struct{}
+
+// nestedOf returns nil for a request that did not come from a function.
+func nestedOf(r *http.Request) *nestedCaller {
+	c, _ := r.Context().Value(nestedKey{}).(*nestedCaller)
+	return c
+}
+
+// ServeNested serves a function's request. Canceling ctx cancels its call.
+func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.NestedResponse {
+	w := &bufferedResponse{header: http.Header{}, memory: g.Admission.Meter(m.Tenant, nil)}
+	defer w.memory.Release()
+	caller := &nestedCaller{
+		Identity{Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1},
+		callid.Mark(callid.Derive(newULID(), rand.Text()), m.Function), // ULIDs may differ only in what Mark replaces
+	}
+	if err := g.serveNested(context.WithValue(ctx, nestedKey{}, caller), w, m); err != nil {
+		w.reset()
+		w.header.Set("X-Request-Id", caller.requestID)
+		writeError(w, caller.requestID, err)
+	}
+	_, key := objectstore.NestedKeys(m)
+	body, err := objectstore.PutNested(ctx, g.Deps.Results, key, &w.body)
+	if err != nil {
+		return &wire.NestedResponse{Code: api.CodeUnavailable, Message: "response not stored: " + err.Error()}
+	}
+	return &wire.NestedResponse{Status: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: body}
+}
+
+func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.NestedRequest) (err error) {
+	u, err := url.ParseRequestURI(m.Target)
+	if err != nil || checkID(m.ID) != nil || api.CheckName("tenant", m.Tenant) != nil {
+		return notStarted{fmt.Errorf("%w: malformed request for %.200q", api.ErrInvalid, m.Target)}
+	}
+	key, _ := objectstore.NestedKeys(m)
+	body, size, err := objectstore.OpenNested(ctx, g.Deps.Results, key, m.Body)
+	if err != nil {
+		return notStarted{err}
+	}
+	defer func() { _ = body.Close() }() // the store deletes leftovers by age
+	r := &http.Request{
+		Method: m.Method, URL: u, RequestURI: m.Target, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Header: http.Header{}, Body: body, ContentLength: size, Host: "localhost",
+		RemoteAddr: "0.0.0.0:0", // not loopback, which servers and trusted_proxies may trust
+	}
+	maps.Copy(r.Header, m.Header)
+	r.Header.Del("Upgrade")
+	if err := g.authorizeNested(m, r); err != nil {
+		return notStarted{err}
+	}
+	defer func() {
+		switch v := recover(); {
+		case v != nil && v != http.ErrAbortHandler:
+			panic(v)
+		case v != nil || w.err != nil:
+			err = cmp.Or(w.err, fmt.Errorf("%w: its response is incomplete", api.ErrFunction))
+		}
+	}()
+	g.Handler().ServeHTTP(w, r.WithContext(ctx))
+	return nil
+}
+
+// authorizeNested allows calls of the functions that the caller lists, and requests about the calls that it has made.
+func (g *Gateway) authorizeNested(m *wire.NestedRequest, r *http.Request) error {
+	caller, err := g.Finder.Find(m.Tenant, m.Function)
+	if errors.Is(err, api.ErrNotFound) {
+		return fmt.Errorf("%w: %s is not deployed. If it calls functions while it starts, deploy it with --no-check",
+			ErrForbidden, m.Function)
+	}
+	if err != nil {
+		return err
+	}
+	// The catalog has only the newest and the published versions. Calls of any other have the rights of the newest.
+	if f, ok := g.Finder.version(caller.ID(), strconv.FormatUint(m.Version, 10)); ok {
+		caller = f
+	}
+	if len(caller.Calls) == 0 || len(caller.Sites) > 0 && !slices.Contains(caller.Sites, g.Deps.Zone) {
+		return fmt.Errorf("%w: %s may call no functions in zone %s", ErrForbidden, caller.Name, g.Deps.Zone)
+	}
+	if id, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/invocations/"); ok {
+		if !callid.Marked(id, caller.Name) {
+			return fmt.Errorf("%w: %s has made no call %.40q", api.ErrNotFound, caller.Name, id)
+		}
+		return nil
+	}
+	callee, err := calleeOf(r)
+	switch {
+	case err != nil:
+		return err
+	case callee.tenant != "" && callee.tenant != caller.Tenant:
+		return fmt.Errorf("%w: a function can call only functions of its own tenant", ErrForbidden)
+	case !slices.Contains(caller.Calls, callee.name):
+		return fmt.Errorf("%w: %s may call only %s: deploy it with --calls %s",
+			ErrForbidden, caller.Name, strings.Join(caller.Calls, ", "), callee.name)
+	case m.Depth >= api.MaxDepth:
+		return fmt.Errorf("%w: the chain exceeds %d calls: does %s call itself in a loop?",
+			api.ErrInvalid, api.MaxDepth, callee.name)
+	}
+	return nil
+}
+
+// calleeOf returns the function that a request calls.
+func calleeOf(r *http.Request) (t target, err error) {
+	if isFunctionURL(r) {
+		var v urlRequest
+		err = v.parsePath(r.URL)
+		return v.target, err
+	}
+	if ok, _ := path.Match("/v1/functions/*/invoke", r.URL.Path); ok && r.Method == http.MethodPost {
+		t.name, t.qualifier, err = split(path.Base(path.Dir(r.URL.Path)))
+		return t, err
+	}
+	return t, fmt.Errorf("%w: no route %.20s %.200q at %s: want POST /v1/functions/NAME/invoke, %sNAME, %sNAME or "+
+		"/v1/invocations/ID", api.ErrNotFound, r.Method, r.URL.Path, api.CallsURLVariable, syncPrefix, asyncPrefix)
+}
+
+// bufferedResponse is a response of at most api.MaxPayloadBytes. Its memory counts like that of a payload.
+type bufferedResponse struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+	memory *Metered // of what exceeds api.InlineBytes
+	err    error    // of a write
+}
+
+func (w *bufferedResponse) Header() http.Header { return w.header }
+
+// Flush does nothing. Handlers that stream a response need it.
+func (w *bufferedResponse) Flush() {}
+
+func (w *bufferedResponse) WriteHeader(status int) {
+	if w.status == 0 && status >= http.StatusOK {
+		w.status = status
+	}
+}
+
+func (w *bufferedResponse) Write(p []byte) (int, error) {
+	switch {
+	case w.err != nil:
+	case w.body.Len()+len(p) > api.MaxPayloadBytes:
+		w.err = fmt.Errorf("%w: response of more than %d bytes, the limit between functions",
+			api.ErrTooLarge, api.MaxPayloadBytes)
+	case w.body.Len()+len(p) <= api.InlineBytes:
+		w.body.Write(p)
+	default:
+		w.memory.r = bytes.NewReader(p)
+		_, w.err = w.body.ReadFrom(w.memory)
+	}
+	if w.err != nil {
+		return 0, w.err
+	}
+	return len(p), nil
+}
+
+// reset discards what was written.
+func (w *bufferedResponse) reset() { *w = bufferedResponse{header: http.Header{}, memory: w.memory} }

@@ -1,0 +1,222 @@
+package noded
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
+	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/messaging"
+)
+
+const (
+	// maxNested limits the requests in progress of one sandbox. Further ones get 429.
+	maxNested = 256
+	// lendAfter is how long a request waits before the core learns of it. Faster ones cause no reports.
+	lendAfter = 10 * time.Millisecond
+	// leaderRetryInterval is the pause between attempts while the zone has no leader.
+	leaderRetryInterval = 100 * time.Millisecond
+)
+
+// nested passes the requests of functions that call other functions to the zone's leader. It is safe for concurrent
+// use.
+type nested struct {
+	cfg     *Config
+	conn    *messaging.Conn
+	results objectstore.Store
+	loop    *loop
+	waiting sync.Map // by ID, the *time.Timer that gives a request up
+}
+
+// onProbe gives a request more time, or tells the scheduler that nobody waits for it.
+func (n *nested) onProbe(p *wire.NestedProbe, replyTo string) {
+	reply := &wire.Reply{Code: api.CodeNotFound}
+	if timer, ok := n.waiting.Load(p.ID); ok {
+		timer.(*time.Timer).Reset(wire.NestedTimeout)
+		reply.Code = api.CodeOK
+	}
+	n.conn.Send(replyTo, reply)
+}
+
+// send returns the leader's response. It retries only while it is certain that no leader has received the request.
+func (n *nested) send(ctx context.Context, m *wire.NestedRequest) (*wire.NestedResponse, error) {
+	// Without a deadline, the bus would apply its request_timeout. A call may wait as long as it may run.
+	ctx, cancel := context.WithTimeout(ctx, 2*api.MaxTimeout)
+	defer cancel()
+	timer := time.AfterFunc(wire.NestedTimeout, cancel)
+	defer timer.Stop()
+	n.waiting.Store(m.ID, timer)
+	defer n.waiting.Delete(m.ID)
+	for range tasks.Poll(ctx, leaderRetryInterval) {
+		var a wire.NestedResponse
+		err := n.conn.Request(ctx, wire.SubjectLeader(n.cfg.Zone, "query"), &wire.Query{Kind: wire.KindNested, Nested: m}, &a)
+		switch {
+		case errors.Is(err, messaging.ErrNoResponders):
+			continue
+		case err == nil && a.Code != api.CodeOK:
+			return nil, errors.New(a.Message)
+		case err == nil && (a.Status < 200 || a.Status > 999):
+			return nil, fmt.Errorf("the zone's leader has sent the status %d", a.Status)
+		case err == nil:
+			return &a, nil
+		}
+		break
+	}
+	return nil, fmt.Errorf("no response from the leader of zone %s: the call may or may not have run", n.cfg.Zone)
+}
+
+// caller serves the requests of one sandbox. It knows the sandbox's calls, so that the function need not say how deep
+// in a chain it is. A nil caller belongs to a function that calls none.
+type caller struct {
+	*nested
+	sandbox  uint64
+	template wire.NestedRequest
+	slots    chan struct{} // semaphore of maxNested
+
+	mu     sync.Mutex
+	depths map[string]int // of the calls in progress, by ID
+	last   int            // depth of the call that completed last, or that the sandbox was started for
+}
+
+func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
+	if len(run.Fn.Calls) == 0 {
+		return nil
+	}
+	return &caller{
+		nested: n, sandbox: sandbox, slots: make(chan struct{}, maxNested), depths: map[string]int{}, last: run.Call.Depth,
+		template: wire.NestedRequest{Node: n.cfg.Name, Tenant: run.Fn.Tenant, Function: run.Fn.Name, Version: run.Fn.Version},
+	}
+}
+
+// begin notes a call of the sandbox, until end.
+func (c *caller) begin(inv *api.Invocation) (end func()) {
+	if c == nil {
+		return func() {}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.depths[inv.ID] = inv.Depth
+	return sync.OnceFunc(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.depths, inv.ID)
+		c.last = inv.Depth
+	})
+}
+
+// depth returns the depth of the call that a request belongs to. Unless id names one in progress, it assumes the
+// deepest. Naming another one gains nothing: that call could make the request itself, and its timeout ends the loop.
+func (c *caller) depth(id string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.depths) == 0 {
+		return c.last
+	}
+	depth, named := c.depths[id]
+	if !named {
+		for _, d := range c.depths {
+			depth = max(depth, d)
+		}
+	}
+	return depth
+}
+
+func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	select {
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
+	default:
+		rejectNested(w, http.StatusTooManyRequests, api.CodeOverloaded,
+			fmt.Sprintf("the sandbox has %d calls of other functions in progress, its limit", maxNested))
+		return
+	}
+	m := c.template
+	m.ID, m.Depth = rand.Text(), c.depth(r.Header.Get("X-Request-Id"))
+	m.Method, m.Target, m.Header = r.Method, r.URL.RequestURI(), r.Header
+	delete(m.Header, "X-Request-Id") // the callee gets its own
+	if headBytes(r) > wire.MaxNestedHeadBytes {
+		rejectNested(w, http.StatusRequestHeaderFieldsTooLarge, api.CodeTooLarge,
+			fmt.Sprintf("URL and headers of more than %d bytes", wire.MaxNestedHeadBytes))
+		return
+	}
+	switch err := c.relay(w, r, &m); {
+	case errors.As(err, new(*http.MaxBytesError)):
+		_, _ = io.CopyN(io.Discard, r.Body, maxDiscard) // many clients send the whole body before they read
+		rejectNested(w, http.StatusRequestEntityTooLarge, api.CodeTooLarge,
+			fmt.Sprintf("body of more than %d bytes, the limit between functions", api.MaxPayloadBytes))
+	case err != nil:
+		rejectNested(w, http.StatusServiceUnavailable, api.CodeUnavailable, err.Error())
+	}
+}
+
+// maxDiscard is how much of a body that is too large is still read. After that, the connection closes.
+const maxDiscard = 256 << 20
+
+// relay sends m with the body of r, and writes the response. After an error it has written nothing.
+func (c *caller) relay(w http.ResponseWriter, r *http.Request, m *wire.NestedRequest) (err error) {
+	ctx := r.Context()
+	requestKey, responseKey := objectstore.NestedKeys(m)
+	m.Body, err = objectstore.PutNested(ctx, c.results, requestKey, http.MaxBytesReader(nil, r.Body, api.MaxPayloadBytes))
+	if err != nil {
+		return err
+	}
+	stop := c.lendSlot()
+	a, err := c.send(ctx, m)
+	if stop(); err != nil {
+		return err
+	}
+	body, size, err := objectstore.OpenNested(ctx, c.results, responseKey, a.Body)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // the store deletes leftovers by age
+	maps.Copy(w.Header(), a.Header)
+	if r.Method != http.MethodHead {
+		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
+	}
+	w.WriteHeader(a.Status)
+	_, _ = io.Copy(w, body) // the function notices a short body by its length
+	return nil
+}
+
+// lendSlot tells the core that the sandbox waits, from lendAfter until stop.
+func (c *caller) lendSlot() (stop func()) {
+	post := func(n int) { c.loop.post(nodeagent.Event{Kind: nodeagent.EvNested, Sandbox: c.sandbox, Nested: n}) }
+	timer := time.AfterFunc(lendAfter, func() { post(1) })
+	return func() {
+		if !timer.Stop() {
+			post(-1)
+		}
+	}
+}
+
+func headBytes(r *http.Request) int {
+	n := len(r.Method) + len(r.RequestURI)
+	for name, values := range r.Header {
+		for _, v := range values {
+			n += len(name) + len(v) + len(": \r\n")
+		}
+	}
+	return n
+}
+
+// rejectNested responds with an error in the gateway's format.
+func rejectNested(w http.ResponseWriter, status int, code api.Code, message string) {
+	if w.Header().Set("Content-Type", "application/json"); code != api.CodeTooLarge {
+		w.Header().Set("Retry-After", "1")
+	}
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]any{"code": code, "message": message}) // fails if the function has left
+}
