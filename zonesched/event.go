@@ -65,6 +65,7 @@ const (
 	EvCopied
 	// EvStage: start sandboxes of a version that is about to be deployed; Inspector.Staged has the outcome. Repeat it
 	// until then. ID names the deployment, and Functions has the version. Without Functions, the deployment was aborted.
+	// FastCheck is passed to the nodes.
 	EvStage
 	// EvSecrets: secrets were set or deleted, or this scheduler's keys have changed. Secrets.
 	EvSecrets
@@ -92,6 +93,7 @@ type Event struct {
 	GrantID    uint64
 	GrantEpoch api.Epoch
 	Resumed    bool
+	FastCheck  bool
 	HeldFor    time.Duration
 	Held       []zoneview.HeldCall
 	Err        error

@@ -18,6 +18,7 @@ import (
 type stage struct {
 	id      string // of the deployment
 	f       *function
+	fast    bool      // see wire.Run.FastCheck
 	want    int       // sandboxes
 	askedAt time.Time // of the last EvStage
 	beganAt time.Time
@@ -68,6 +69,7 @@ func (z *Zone) stage(now time.Time, ev *Event, out []Action) []Action {
 			return out
 		}
 		s = z.prewarms.newStage(now, ev.ID, ev.Functions[0])
+		s.fast = ev.FastCheck
 		z.prewarms.stages = append(z.prewarms.stages, s)
 	}
 	if s.askedAt = now; s.view.State != zoneview.StageStarting {
@@ -139,6 +141,7 @@ func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 		run := out[len(out)-1].Run
 		// The deployment gives up first, and cancels the start.
 		run.Staged, run.TimeoutMs = true, (zoneview.StageTimeout + stageLease).Milliseconds()
+		run.FastCheck = s.fast
 	}
 	switch {
 	case starting > 0:

@@ -31,6 +31,9 @@ func addNoCheck(cmd *cobra.Command, to *bool) {
 	cmd.Flags().BoolVar(to, "no-check", false, "deploy without checking that the new version starts")
 }
 
+// fastCheck marks a command whose deployments use client.DeployFastChecked.
+const fastCheck = "fast-check"
+
 // deployChecked deploys f if it starts. Otherwise it prints what f has printed.
 func deployChecked(
 	ctx context.Context, cmd *cobra.Command, c *client.Client, f client.Function,
@@ -40,8 +43,12 @@ func deployChecked(
 		ctx, cancel = context.WithTimeout(cmd.Context(), checkTimeout)
 		defer cancel()
 	}
+	deploy := c.DeployChecked
+	if cmd.Annotations[fastCheck] != "" {
+		deploy = c.DeployFastChecked
+	}
 	stop := showWaiting(ctx, cmd, f.Name)
-	version, warnings, err = c.DeployChecked(ctx, f, "")
+	version, warnings, err = deploy(ctx, f, "")
 	stop()
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok && errors.Is(err, api.ErrDeadline) {

@@ -215,7 +215,7 @@ func (d *developer) deployBuild(c *manifest.Change, start time.Time) error {
 	for note := range strings.Lines(b.notes.String()) {
 		d.notice(c.Name, strings.TrimPrefix(note, path+": "))
 	}
-	cmd := &cobra.Command{}
+	cmd := &cobra.Command{Annotations: map[string]string{fastCheck: "yes"}}
 	cmd.SetContext(d.cmd.Context())
 	cmd.SetErr(d.out.of(c.Name))
 	return d.step(func(ctx context.Context) error {

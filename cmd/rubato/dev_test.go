@@ -208,3 +208,16 @@ func TestFunctionNameIsValid(t *testing.T) {
 		}
 	}
 }
+
+// The second version exits after 2 s without a connection, so it passes only the fast check.
+func TestDevWaitsUntilAServerAccepts(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "python3")
+	const listen = "import os, socket, time\ns = socket.create_server(('', int(os.environ['PORT'])))\n"
+	r := &devRun{t: t, dir: t.TempDir(), env: map[string]string{"RUBATO_TENANT": "dev-server"}}
+	r.save("server.py", listen+"time.sleep(0.3)") // like gunicorn with a broken application
+	r.start(r.dir, "--name", "web", "--command", "python3 server.py", "--listen", strings.TrimPrefix(gateway, "http://"))
+	r.await("^error: create function web: .*did not start")
+	r.save("server.py", listen+"s.settimeout(2)\nwhile True: s.accept()[0].close()")
+	r.await("^deployed web, version 1,")
+}

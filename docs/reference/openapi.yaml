@@ -640,6 +640,10 @@ paths:
             Run the start check first, for up to 5 minutes. Closing the connection cancels the deployment.
             Without it, as in the AWS Lambda API, the version is deployed immediately and starts cold.
           schema: {type: boolean, default: false}
+        - name: fast
+          in: query
+          description: With `check`, a web server passes as soon as it accepts a connection. For development.
+          schema: {type: boolean, default: false}
         - name: max_running
           in: query
           description: Set the concurrency limit in the same change. Without it, the function keeps its limit.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -23,11 +24,22 @@ const (
 	checkRetryInterval = 250 * time.Millisecond
 )
 
+// checkMode is the start check that a request asks for. For fast, see wire.Run.FastCheck.
+type checkMode struct{ on, fast bool }
+
+func checkParam(r *http.Request) (m checkMode, err error) {
+	if m.on, err = boolParam(r, "check"); err == nil {
+		m.fast, err = boolParam(r, "fast")
+	}
+	return m, err
+}
+
 // startCheck starts sandboxes of a version before it is deployed. If they start, they serve its first calls.
 type startCheck struct {
 	zones zones
 	id    string
 	f     api.Function
+	fast  bool
 
 	mu    sync.Mutex
 	views map[string]zoneview.Stage // the last reply of each zone that was asked
@@ -40,8 +52,8 @@ type startFailure struct {
 	Output string `json:"output"`
 }
 
-func newStartCheck(z zones, f *api.Function) *startCheck {
-	c := &startCheck{zones: z, id: rand.Text(), f: *f, views: map[string]zoneview.Stage{}}
+func newStartCheck(z zones, f *api.Function, fast bool) *startCheck {
+	c := &startCheck{zones: z, id: rand.Text(), f: *f, fast: fast, views: map[string]zoneview.Stage{}}
 	if f.Runtime == api.RuntimeProcess {
 		c.f.HoldMemory, c.f.Isolated = true, true // as the coordinators will
 	}
@@ -118,7 +130,7 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
 func (c *startCheck) await(ctx context.Context, zone string) zoneview.Stage {
 	var repliedAt time.Time
 	for ctx.Err() == nil {
-		v, err := c.zones.admin.Stage(ctx, zone, c.id, &c.f)
+		v, err := c.zones.admin.Stage(ctx, zone, c.id, &c.f, c.fast)
 		switch {
 		case err == nil && v.State != zoneview.StageStarting:
 			return v
@@ -165,9 +177,9 @@ func (c *startCheck) abandon(ctx context.Context) {
 
 // deployChecked deploys a version unless it fails to start. skipped is that of startCheck.run.
 func (s *Functions) deployChecked(
-	ctx context.Context, f *api.Function, id string,
+	ctx context.Context, f *api.Function, id string, fast bool,
 ) (version uint64, skipped string, err error) {
-	c := newStartCheck(s.zones, f)
+	c := newStartCheck(s.zones, f, fast)
 	if skipped, err = c.run(ctx); err == nil {
 		version, err = s.deployer.Deploy(ctx, *f, id)
 	}

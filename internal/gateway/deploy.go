@@ -109,7 +109,7 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	check, err := boolParam(r, "check")
+	check, err := checkParam(r)
 	if err != nil {
 		return nil, err
 	}
@@ -174,10 +174,12 @@ type deployed struct {
 }
 
 // commit deploys a valid function; with check only if it starts, or if no zone can test it.
-func (s *Functions) commit(ctx context.Context, f *api.Function, id string, check bool) (out deployed, err error) {
+func (s *Functions) commit(
+	ctx context.Context, f *api.Function, id string, check checkMode,
+) (out deployed, err error) {
 	var skipped string
-	if check {
-		out.Version, skipped, err = s.deployChecked(ctx, f, id)
+	if check.on {
+		out.Version, skipped, err = s.deployChecked(ctx, f, id, check.fast)
 		out.Checked = new(skipped == "")
 	} else {
 		out.Version, err = s.deployer.Deploy(ctx, *f, id)

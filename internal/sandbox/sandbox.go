@@ -123,6 +123,13 @@ type ReadyNotifier interface {
 	Ready() <-chan struct{}
 }
 
+// Server is the Sandbox of a web server.
+type Server interface {
+	// Accepts waits until the server has taken a connection from its listen queue, or ctx is done. It sends no request.
+	// false means only that this is unknown.
+	Accepts(ctx context.Context) bool
+}
+
 // Metered is a Sandbox that reports its resource usage.
 type Metered interface {
 	// Usage reads the sandbox's resource usage. It can take some 100 µs, so call it after the result is sent. It is

@@ -13,12 +13,14 @@ type StageRequest struct {
 	ID string `msgpack:"i"` // of the deployment
 	// Function is nil if the deployment was given up.
 	Function *api.Function `msgpack:"f,omitempty"`
+	// FastCheck is that of wire.Run.
+	FastCheck bool `msgpack:"fc,omitempty"`
 }
 
 // Stage starts sandboxes of a version that is not deployed yet, and waits a moment for the outcome. Call it again with
 // the same id while the state is zoneview.StageStarting.
-func (c *Client) Stage(ctx context.Context, zone, id string, f *api.Function) (zoneview.Stage, error) {
-	arg, err := wire.Encode(&StageRequest{ID: id, Function: f})
+func (c *Client) Stage(ctx context.Context, zone, id string, f *api.Function, fast bool) (zoneview.Stage, error) {
+	arg, err := wire.Encode(&StageRequest{ID: id, Function: f, FastCheck: fast})
 	if err != nil {
 		return zoneview.Stage{}, err
 	}
@@ -27,6 +29,6 @@ func (c *Client) Stage(ctx context.Context, zone, id string, f *api.Function) (z
 
 // Unstage terminates the sandboxes of a deployment that was given up.
 func (c *Client) Unstage(ctx context.Context, zone, id string) error {
-	_, err := c.Stage(ctx, zone, id, nil)
+	_, err := c.Stage(ctx, zone, id, nil, false)
 	return err
 }

@@ -79,7 +79,7 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 			s.logs.print(fn.ID(), s.cfg.Name, logSource{id, b.called.Load()}, time.Now(), text)
 		})
 		if err == nil && run.Staged && fn.Web != nil {
-			if err = settle(s.loop.ctx, sb); err != nil {
+			if err = settle(s.loop.ctx, sb, run.FastCheck); err != nil {
 				s.terminate(sb) // which delivers its last output
 				sb = nil
 			}

@@ -3,6 +3,7 @@ package noded
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -21,13 +22,23 @@ const (
 
 // settle waits until a staged web server has finished its start, and fails if it exits. Servers like gunicorn listen
 // first, and load the application afterwards. Only a request could tell for certain, and a staged version gets none.
-func settle(ctx context.Context, sb sandbox.Sandbox) error {
+// With fast, it also ends when the server accepts a connection, which gunicorn leaves to a worker that has loaded.
+func settle(ctx context.Context, sb sandbox.Sandbox, fast bool) error {
 	m, ok := sb.(sandbox.Metered)
 	if !ok {
 		return nil
 	}
+	var probing sync.WaitGroup
+	defer probing.Wait()
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
+	if server, ok := sb.(sandbox.Server); ok && fast {
+		probing.Go(func() {
+			if server.Accepts(ctx) {
+				cancel()
+			}
+		})
+	}
 	var busy time.Duration // until idleFrom
 	for idleFrom := time.Now(); time.Since(idleFrom) < settleIdle && tasks.Sleep(ctx, settleInterval); {
 		u, err := m.Usage()

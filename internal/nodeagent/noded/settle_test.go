@@ -16,17 +16,19 @@ import (
 type mortalRuntime struct {
 	sandbox.Runtime
 	lifetime time.Duration
+	accepts  bool
 }
 
 type mortalServer struct {
 	sandbox.Sandbox
-	exitAt time.Time
+	exitAt  time.Time
+	accepts bool
 }
 
 func (r mortalRuntime) Start(ctx context.Context, fn *api.Function, artifact string,
 	out sandbox.Output) (sandbox.Sandbox, error) {
 	sb, err := r.Runtime.Start(ctx, fn, artifact, out)
-	return mortalServer{sb, time.Now().Add(r.lifetime)}, err
+	return mortalServer{sb, time.Now().Add(r.lifetime), r.accepts}, err
 }
 
 func (s mortalServer) Usage() (sandbox.Usage, error) {
@@ -36,17 +38,27 @@ func (s mortalServer) Usage() (sandbox.Usage, error) {
 	return sandbox.Usage{}, nil
 }
 
+func (s mortalServer) Accepts(context.Context) bool { return s.accepts }
+
 func TestFirstVersionOfAServerMustStayUp(t *testing.T) {
-	for lifetime, want := range map[time.Duration]api.Outcome{
-		2 * time.Second: api.OutcomeCrash, time.Hour: api.OutcomeOK,
+	for _, tc := range []struct {
+		lifetime      time.Duration
+		accepts, fast bool
+		want          api.Outcome
+	}{
+		{2 * time.Second, true, false, api.OutcomeCrash},
+		{time.Hour, true, false, api.OutcomeOK},
+		{2 * time.Second, true, true, api.OutcomeOK},
+		{2 * time.Second, false, true, api.OutcomeCrash},
+		{time.Hour, false, true, api.OutcomeOK},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBed(t, nil)
-			b.over, b.fn.Web = mortalRuntime{b.rt, lifetime}, &api.Web{}
+			b.over, b.fn.Web = mortalRuntime{b.rt, tc.lifetime, tc.accepts}, &api.Web{}
 			b.start()
-			b.run("check", func(m *wire.Run) { m.Prewarm, m.Staged = true, true })
-			if c := b.completion("check"); c.Outcome != want {
-				t.Errorf("a server that exits after %v: %v %s, want %v", lifetime, c.Outcome, c.Message, want)
+			b.run("check", func(m *wire.Run) { m.Prewarm, m.Staged, m.FastCheck = true, true, tc.fast })
+			if c := b.completion("check"); c.Outcome != tc.want {
+				t.Errorf("%+v: %v %s", tc, c.Outcome, c.Message)
 			}
 		})
 	}

@@ -28,7 +28,10 @@ type webServer struct {
 	proxy *webproxy.Proxy
 }
 
-var _ sandbox.ReadyNotifier = (*webServer)(nil)
+var (
+	_ sandbox.ReadyNotifier = (*webServer)(nil)
+	_ sandbox.Server        = (*webServer)(nil)
+)
 
 func newWebServer(b *box) *webServer {
 	s := &webServer{concurrent: concurrent{box: b}}
@@ -54,6 +57,9 @@ func (s *webServer) awaitListen(ctx context.Context) error {
 		}
 	}
 }
+
+// Accepts implements sandbox.Server.
+func (s *webServer) Accepts(ctx context.Context) bool { return s.proxy.Accepts(ctx) }
 
 // Invoke sends the call as a request.
 func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {

@@ -56,19 +56,32 @@ func (p *Proxy) probe(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, err := p.dial(ctx)
-	if err != nil {
-		return
-	}
-	defer func() { _ = conn.Close() }()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the read
-	if closeWrite(conn) != nil {
-		return
-	}
 	const settings = 4 // the type of a frame, which follows three bytes of length
 	var frame [4]byte
-	if _, err := io.ReadFull(conn, frame[:]); err == nil && frame[0] == 0 && frame[3] == settings {
+	if err := p.readEmpty(ctx, frame[:]); err == nil && frame[0] == 0 && frame[3] == settings {
 		p.http2Only.Store(true)
 		p.known.Store(true)
 	}
+}
+
+// Accepts reports whether the server closes an empty connection, or writes to it. A connection that it never accepts is
+// reset when it exits.
+func (p *Proxy) Accepts(ctx context.Context) bool {
+	err := p.readEmpty(ctx, make([]byte, 1))
+	return err == nil || errors.Is(err, io.EOF)
+}
+
+// readEmpty fills b from a connection on which it sends nothing.
+func (p *Proxy) readEmpty(ctx context.Context, b []byte) error {
+	conn, err := p.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the read
+	if err := closeWrite(conn); err != nil {
+		return err
+	}
+	_, err = io.ReadFull(conn, b)
+	return err
 }

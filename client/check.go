@@ -1,0 +1,15 @@
+package client
+
+import (
+	"context"
+	"net/url"
+)
+
+// DeployFastChecked is DeployChecked for development. A web server passes as soon as it accepts a connection, which
+// saves about 3 s, but misses a server that exits a moment later.
+func (c *Client) DeployFastChecked(
+	ctx context.Context, f Function, idempotencyKey string,
+) (version uint64, warnings []string, err error) {
+	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{"check": {"true"}, "fast": {"true"}})
+	return out.Version, out.Warnings, err
+}
