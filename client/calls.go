@@ -298,11 +298,6 @@ func (c *Client) Prewarm(ctx context.Context, name string, count int) (begun int
 	return out.Begun, err
 }
 
-// Logs returns the output of a function's last calls.
-func (c *Client) Logs(ctx context.Context, name string, last int) ([]wire.LogLine, error) {
-	return get[[]wire.LogLine](ctx, c, functionPath(name, "/logs?last="+strconv.Itoa(last)))
-}
-
 // Object is a stored input. Digest is its SHA-256 (hex).
 type Object struct {
 	Key    string `json:"key"`

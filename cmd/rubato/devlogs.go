@@ -58,52 +58,41 @@ func (o functionOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// devLogInterval is the interval at which dev asks for new output.
-const devLogInterval = 250 * time.Millisecond
-
 // devLogs prints what functions write from now on.
 type devLogs struct {
 	client *client.Client
 	out    *devOutput
-	stops  map[string]func() // by function
+	names  []string // sorted
+	stop   func()
 }
 
 func newDevLogs(c *client.Client, out *devOutput) *devLogs {
-	return &devLogs{client: c, out: out, stops: map[string]func(){}}
+	return &devLogs{client: c, out: out, stop: func() {}}
 }
 
 // follow follows exactly these functions, which need not exist yet.
 func (l *devLogs) follow(ctx context.Context, names []string) {
-	for name, stop := range l.stops {
-		if !slices.Contains(names, name) {
-			stop()
-			delete(l.stops, name)
-		}
+	if names = slices.Sorted(slices.Values(names)); slices.Equal(names, l.names) {
+		return
 	}
-	since := time.Now()
+	l.stop()
+	if l.names, l.stop = names, func() {}; len(names) == 0 {
+		return
+	}
 	for _, name := range names {
-		if l.stops[name] == nil {
-			l.out.align(name)
-			l.stops[name] = background(ctx, func(ctx context.Context) { l.poll(ctx, name, since) })
-		}
+		l.out.align(name)
 	}
+	q := client.LogQuery{Functions: names, Since: time.Now()}
+	l.stop = background(ctx, func(ctx context.Context) {
+		// It fails if the cluster is down at the start, which the next save reports.
+		for l.client.FollowLogs(ctx, q, l.print) != nil && tasks.Sleep(ctx, time.Second) {
+		}
+	})
 }
 
-func (l *devLogs) poll(ctx context.Context, name string, since time.Time) {
-	var shown map[wire.LogLine]int // bytes of each output, which is named by its fields without the text
-	for range tasks.Poll(ctx, devLogInterval) {
-		lines, err := l.client.Logs(ctx, name, maxLogs)
-		if err != nil { // the next save reports a cluster that is down
-			continue
-		}
-		now := make(map[wire.LogLine]int, len(lines))
-		for _, line := range lines {
-			text := line.Text
-			line.Text = ""
-			if now[line] = len(text); shown != nil || line.UnixMs >= since.UnixMilli() {
-				l.out.print(name, text[min(shown[line], len(text)):])
-			}
-		}
-		shown = now
+func (l *devLogs) print(page wire.LogPage) error {
+	for _, line := range page.Lines {
+		l.out.print(line.Function, line.Text)
 	}
+	return nil
 }

@@ -44,6 +44,10 @@ def app(environ, start_response):
 			`rubato deploy hello .; curl -H X-Tenant:$RUBATO_TENANT "$RUBATO_SERVER/function/hello?name=Ada"`,
 			"GET from Ada",
 		},
+		"logs": {
+			"app.py", "def handler(event, context):\n    print('working')\n",
+			"rubato deploy report .; rubato invoke report '{}'\n" + firstSnippet(t, "guides/logs.md", "bash"), "working",
+		},
 		"secrets": {"unused", "", firstSnippet(t, "guides/secrets.md", "bash"), "PGPASSWORD=***"},
 		"destination": {
 			"app.py", firstSnippet(t, "guides/retries.md", "python"),

@@ -56,12 +56,12 @@ func chatty(text string) http.Handler {
 		_, _ = io.WriteString(w, `{"id": "x", "state": "done"}`)
 	})
 	var asked atomic.Int32
-	mux.HandleFunc("/v1/functions/f/logs", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("last") == strconv.Itoa(maxLogs) && asked.Add(1) > 1 {
+	mux.HandleFunc("/v1/logs", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("last") == strconv.Itoa(client.MaxLogEntries) && asked.Add(1) > 1 {
 			http.NotFound(w, r)
 			return
 		}
-		_ = json.NewEncoder(w).Encode([]wire.LogLine{{ID: "i1", Node: "n", Text: text + "\n"}})
+		_ = json.NewEncoder(w).Encode(wire.Logs{Lines: []wire.LogLine{{ID: "i1", Node: "n", Text: text + "\n"}}})
 	})
 	return mux
 }

@@ -949,14 +949,63 @@ paths:
         '409': {$ref: '#/components/responses/Error', description: Another zone has begun to resend it.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/logs:
+    get:
+      operationId: searchLogs
+      tags: [Functions]
+      summary: Get the output of functions in all zones
+      description: >-
+        The newest entries of the tenant that match all parameters.
+        Nodes have 1 s to reply, and zones 2 s. Each node and each other zone returns up to
+        512 KiB.
+      parameters:
+        - name: function
+          in: query
+          description: Only these functions.
+          schema: {type: array, maxItems: 256, items: {type: string}}
+        - {name: app, in: query, description: Only this application. It excludes `function`., schema: {type: string}}
+        - name: call
+          in: query
+          description: Only this call. A failed call of a web server has all that its sandbox printed meanwhile.
+          schema: {type: string}
+        - {name: zone, in: query, description: Only this zone., schema: {type: string}}
+        - name: since_ms
+          in: query
+          description: Only entries that last changed at this Unix time or later.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: until_ms
+          in: query
+          description: Only entries that began at this Unix time or earlier.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: changed_ms
+          in: query
+          description: >-
+            Only entries that changed within so many milliseconds. For polling: it needs no common
+            clock. Nodes of 0.4.0 ignore it.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: last
+          in: query
+          description: Number of entries.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 20}
+      responses:
+        '200':
+          description: The output, and what it lacks.
+          content: {application/json: {schema: {$ref: '#/components/schemas/LogPage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: The application has no functions.}
+        '429':
+          $ref: '#/components/responses/Error'
+          description: The tenant has 4 requests for logs in progress at this scheduler.
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/logs:
     get:
       operationId: getLogs
       tags: [Functions]
       summary: Get the output of recent calls
       description: >-
-        Collected from the zone's nodes that reply within 1 s. A node keeps the output of the last
-        64 calls of each function, and of its last 64 failed calls.
+        Completed calls in all zones that reply; `/v1/logs` names the others. A node keeps the
+        output of the last 64 calls of each function, and of its last 64 failed calls.
       parameters:
         - $ref: '#/components/parameters/Name'
         - name: id
@@ -2223,6 +2272,29 @@ components:
         node: {type: string}
         unix_ms: {type: integer, format: int64}
         text: {type: string}
+        function: {type: string}
+        zone: {type: string}
+        seq: {type: integer, description: Distinguishes entries outside of calls with the same time.}
+        cut_bytes:
+          type: integer
+          description: Bytes dropped from the beginning. The first line of `text` replaces them.
+        running: {type: boolean, description: The call has not completed.}
+    LogPage:
+      type: object
+      required: [lines, truncated, missing, outdated]
+      properties:
+        lines: {type: array, items: {$ref: '#/components/schemas/LogLine'}, description: Newest last.}
+        truncated: {type: boolean, description: Older entries match too.}
+        missing:
+          type: array
+          items: {type: string}
+          description: >-
+            What did not reply: `ZONE`, `ZONE/NODE`, and `coordinator` if the other zones are not
+            known.
+        outdated:
+          type: array
+          items: {type: string}
+          description: Zones whose leader runs 0.4.0. Only their own gateways have their output.
     FunctionUse:
       description: Measured resource usage of the newest version. 0 means unknown.
       type: object

@@ -286,6 +286,8 @@ func (c *specClient) calls() {
 
 	c.do(200, "listDecisions", "?since=0&zone=edge", "")
 	c.do(200, "getLogs", "sleep?last=5", "")
+	c.do(200, "searchLogs", "?function=sleep&since_ms=1&last=5", "")
+	c.do(404, "searchLogs", "?app=missing", "")
 	c.do(200, "getUse", "wordcount", "")
 	c.do(200, "getHour", "wordcount", "")
 }

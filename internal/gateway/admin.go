@@ -15,7 +15,6 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/profile"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -184,29 +183,6 @@ func (a *adminRoutes) profile(w http.ResponseWriter, r *http.Request, _ Caller) 
 	httpio.ContentHeaders(w.Header(), int64(len(b)), false)
 	_, _ = w.Write(b) // fails only if the caller has disconnected
 	return nil
-}
-
-// Default and maximum number of calls whose output is shown.
-const (
-	DefaultLogs = 20
-	maxLogs     = 1000
-)
-
-// logs serves GET /v1/functions/{name}/logs?last=N, and ?id=ID&node=NODE for one call.
-func (a *adminRoutes) logs(r *http.Request, c Caller) (any, error) {
-	function := c.Tenant + "/" + r.PathValue("name")
-	if q := r.URL.Query(); q.Has("id") {
-		if err := cmp.Or(checkID(q.Get("id")), api.CheckName("node", q.Get("node"))); err != nil {
-			return nil, err
-		}
-		return a.zones.admin.CallLog(r.Context(), a.zoneOf(r),
-			admin.CallRef{Function: function, ID: q.Get("id"), Node: q.Get("node")})
-	}
-	last, err := countParam(r, "last", DefaultLogs, maxLogs)
-	if err != nil {
-		return nil, err
-	}
-	return a.zones.admin.Logs(r.Context(), function, last)
 }
 
 // prewarm serves POST /v1/functions/{name}/prewarm {"count": 1}. It starts sandboxes in this zone before calls

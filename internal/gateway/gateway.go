@@ -190,6 +190,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/objects/{key...}", g.Objects.get)
 	tenant("DELETE /v1/objects/{key...}", noContent(g.Objects.delete))
 
+	tenant("GET /v1/logs", ok(g.admin.searchLogs))
 	tenant("GET /v1/functions/{name}/logs", ok(g.admin.logs))
 	tenant("GET /v1/functions/{name}/use", ok(g.admin.use))
 	tenant("GET /v1/functions/{name}/routes", ok(g.admin.routes))

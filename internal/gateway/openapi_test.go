@@ -61,6 +61,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},
 		"Schedule": scheduleView{}, "ScheduleSettings": api.Schedule{},
+		"LogPage":  wire.LogPage{},
 		"Activity": admin.ActivityView{}, "CallList": admin.CallList{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))

@@ -1,7 +1,44 @@
 package admin
 
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
 // retiredCounters are always 0. They are in ZoneView for programs written against 0.2.0.
 type retiredCounters struct{ Scouted, ShadowSlots, RuleDropped, RuleRestored uint64 }
 
 // RetiredResort is the constant value of ZoneView.Resort, for the same programs.
 const RetiredResort = `{"fallback":false,"by_rule":0,"by_fallback":0,"loss":0,"doubt":-1,"share":1}`
+
+// isUnknownQuery reports whether err is the reply of a leader whose release does not know a query.
+func isUnknownQuery(err error) bool {
+	return errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "unknown query")
+}
+
+// oldNodeLogs applies a filter for a node of 0.4.0, which returns one function's completed calls at a time.
+func (c *Client) oldNodeLogs(ctx context.Context, node string, f *wire.LogFilter) (all wire.Logs, err error) {
+	names := f.Functions
+	if len(names) == 0 {
+		for _, fn := range c.deps.Functions(f.Tenant) {
+			names = append(names, fn.Name)
+		}
+	}
+	for _, name := range names {
+		logs, err := c.nodeLogs(ctx, node, &wire.LogsPull{Function: f.Tenant + "/" + name, ID: f.Call})
+		if err != nil {
+			return all, err
+		}
+		for _, l := range logs.Lines {
+			if l.Function = name; f.Overlaps(l.UnixMs, l.UnixMs) {
+				all.Lines = append(all.Lines, l)
+			}
+		}
+		all.Trim(f.Last, wire.MaxLogsBytes)
+	}
+	return all, nil
+}

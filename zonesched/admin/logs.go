@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,41 +25,100 @@ const (
 	logNodeTimeout = time.Second // so that a few silent nodes do not use up the time of all
 )
 
-// Logs collects the captured output of the function "tenant/name" from this zone's nodes, newest last. Nodes that do
-// not reply in time are left out.
-func (c *Client) Logs(ctx context.Context, function string, last int) ([]wire.LogLine, error) {
-	tenant, _, _ := strings.Cut(function, "/")
-	release, err := c.logs.acquire(ctx, tenant)
+// Logs collects the output that f selects from a zone, or with "" from all zones. It fails if no zone replies.
+func (c *Client) Logs(ctx context.Context, zone string, f wire.LogFilter) (wire.LogPage, error) {
+	page := wire.LogPage{Logs: wire.Logs{Lines: []wire.LogLine{}}, Missing: []string{}, Outdated: []string{}}
+	leave, err := c.logs.admit(f.Tenant)
 	if err != nil {
-		return nil, err
+		return page, err
+	}
+	defer leave()
+	arg, err := json.Marshal(f)
+	if err != nil {
+		return page, err
+	}
+	zones := []string{zone}
+	if zone == "" {
+		zones, page.Missing = c.allZones(ctx)
+	}
+	// This zone's nodes are asked directly, which works with a leader of any release and is not limited to one message.
+	others := slices.DeleteFunc(slices.Clone(zones), func(z string) bool { return z == c.zone })
+	var own wire.LogPage
+	var ownErr error
+	var collecting sync.WaitGroup
+	if len(others) < len(zones) {
+		collecting.Go(func() { own, ownErr = c.collectLogs(ctx, &f) })
+	}
+	replies, errs := queryZones[wire.LogPage](ctx, c, others, "logs", string(arg), allZonesTimeout)
+	if collecting.Wait(); len(others) < len(zones) {
+		zones, replies, errs = append(others, c.zone), append(replies, own), append(errs, ownErr)
+	}
+	for i, z := range zones {
+		switch {
+		case errs[i] == nil:
+			page.Lines, page.Missing = append(page.Lines, replies[i].Lines...), append(page.Missing, replies[i].Missing...)
+			page.Truncated = page.Truncated || replies[i].Truncated
+		case isUnknownQuery(errs[i]):
+			page.Outdated, errs[i] = append(page.Outdated, z), nil
+		default:
+			page.Missing = append(page.Missing, z)
+		}
+	}
+	if !slices.Contains(errs, nil) || errors.Is(ownErr, api.ErrOverloaded) {
+		return page, cmp.Or(ownErr, errs[0])
+	}
+	slices.Sort(page.Missing)
+	page.Trim(f.Last, 0)
+	return page, nil
+}
+
+// PullLogs is Logs of this zone, for the gateway of another. The page fits into one message.
+func (c *Client) PullLogs(ctx context.Context, f wire.LogFilter) (wire.LogPage, error) {
+	page, err := c.Logs(ctx, c.zone, f)
+	page.Trim(0, wire.MaxLogsBytes)
+	return page, err
+}
+
+// collectLogs asks this zone's nodes.
+func (c *Client) collectLogs(ctx context.Context, f *wire.LogFilter) (page wire.LogPage, err error) {
+	release, err := c.logs.wait(ctx)
+	if err != nil {
+		return page, err
 	}
 	defer release()
-	nodes, err := query[[]string](ctx, c, c.zone, "printers", function)
+	of := f.Tenant + "/"
+	if len(f.Functions) == 1 {
+		of += f.Functions[0]
+	}
+	nodes, err := query[[]string](ctx, c, c.zone, "printers", of)
 	if err != nil {
-		return nil, err
+		return page, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	var mu sync.Mutex
 	var all errgroup.Group
 	all.SetLimit(logNodes)
-	lines := []wire.LogLine{}
 	for _, node := range nodes {
 		all.Go(func() error {
-			page, err := c.nodeLogs(ctx, node, &wire.LogsPull{Function: function, Last: last})
-			if err != nil {
-				c.deps.Log.Debug("logs", "node", node, "err", err)
+			logs, err := c.nodeLogs(ctx, node, &wire.LogsPull{Filter: f})
+			if err == nil && !logs.Filtered {
+				logs, err = c.oldNodeLogs(ctx, node, f)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if lines = append(lines, page...); last > 0 && len(lines) > 2*last {
-				lines = newest(lines, last)
+			if err != nil {
+				c.deps.Log.Debug("logs", "node", node, "err", err)
+				page.Missing = append(page.Missing, c.zone+"/"+node)
+			}
+			page.Lines, page.Truncated = append(page.Lines, logs.Lines...), page.Truncated || logs.Truncated
+			if len(page.Lines) > 2*f.Last {
+				page.Trim(f.Last, 0)
 			}
 			return nil
 		})
 	}
-	err = all.Wait()
-	return newest(lines, last), err
+	return page, all.Wait()
 }
 
 // CallRef names a call and the node that ran it.
@@ -86,37 +146,36 @@ func (c *Client) PullCallLog(ctx context.Context, call CallRef) ([]wire.LogLine,
 		return nil, err
 	}
 	tenant, _, _ := strings.Cut(call.Function, "/")
-	release, err := c.logs.acquire(ctx, tenant)
+	leave, err := c.logs.admit(tenant)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	release, err := c.logs.wait(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	lines, err := c.nodeLogs(ctx, call.Node, &wire.LogsPull{Function: call.Function, ID: call.ID})
+	logs, err := c.nodeLogs(ctx, call.Node, &wire.LogsPull{Function: call.Function, ID: call.ID})
 	if err != nil {
 		return nil, fmt.Errorf("%w: node %s does not respond: %w", api.ErrUnavailable, call.Node, err)
 	}
-	return append([]wire.LogLine{}, lines...), nil
+	return append([]wire.LogLine{}, logs.Lines...), nil
 }
 
-func (c *Client) nodeLogs(ctx context.Context, node string, pull *wire.LogsPull) ([]wire.LogLine, error) {
+func (c *Client) nodeLogs(ctx context.Context, node string, pull *wire.LogsPull) (wire.Logs, error) {
 	ctx, cancel := context.WithTimeout(ctx, logNodeTimeout)
 	defer cancel()
 	var l wire.Logs
 	err := c.deps.Conn.Request(ctx, wire.SubjectNode(c.zone, node, "logs"), pull, &l)
-	return l.Lines, err
-}
-
-// newest sorts lines by time and keeps the last ones; 0 keeps all.
-func newest(lines []wire.LogLine, last int) []wire.LogLine {
-	slices.SortStableFunc(lines, func(a, b wire.LogLine) int { return cmp.Compare(a.UnixMs, b.UnixMs) })
-	if last > 0 && len(lines) > last {
-		lines = slices.Delete(lines, 0, len(lines)-last)
+	for i := range l.Lines {
+		l.Lines[i].Zone = c.zone
 	}
-	return lines
+	return l, err
 }
 
-// logLimiter lets logRequests requests run concurrently, and queues the others. A tenant may have as many running or
-// queued, so one that asks all the time delays others by one request.
+// logLimiter lets logRequests requests ask nodes concurrently, and queues the others. A tenant may have as many in
+// progress, so one that asks all the time delays others by one request. Waiting for other zones delays nobody.
 type logLimiter struct {
 	running  chan struct{} // blocked senders are served in order
 	mu       sync.Mutex
@@ -127,19 +186,23 @@ func newLogLimiter() *logLimiter {
 	return &logLimiter{running: make(chan struct{}, logRequests), byTenant: map[string]int{}}
 }
 
-// acquire waits until a tenant's request may run.
-func (l *logLimiter) acquire(ctx context.Context, tenant string) (release func(), err error) {
+// admit counts a tenant's request until leave is called.
+func (l *logLimiter) admit(tenant string) (leave func(), err error) {
 	if !l.add(tenant, 1) {
 		return nil, fmt.Errorf("%w: %d requests for logs of tenant %s are already in progress",
 			api.ErrOverloaded, logRequests, tenant)
 	}
+	return func() { l.add(tenant, -1) }, nil
+}
+
+// wait waits until an admitted request may ask nodes.
+func (l *logLimiter) wait(ctx context.Context) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	if !tasks.Send(ctx, l.running, struct{}{}) {
-		l.add(tenant, -1)
 		return nil, fmt.Errorf("%w: too many requests for logs are in progress", api.ErrOverloaded)
 	}
-	return func() { <-l.running; l.add(tenant, -1) }, nil
+	return func() { <-l.running }, nil
 }
 
 // add adds n to the tenant's requests. It returns false, and adds nothing, if they would be too many.

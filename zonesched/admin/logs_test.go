@@ -3,28 +3,12 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 )
-
-func TestNewestLines(t *testing.T) {
-	var lines []wire.LogLine
-	for i := range 10 {
-		lines = append(lines, wire.LogLine{ID: fmt.Sprint("i", i), UnixMs: int64(i*7%10) / 2})
-	}
-	got := newest(append([]wire.LogLine(nil), lines...), 3)
-	if len(got) != 3 || got[0].UnixMs != 3 || got[1].UnixMs != 4 || got[2].UnixMs != 4 || got[1].ID != "i4" {
-		t.Errorf("%+v", got)
-	}
-	if got := newest(append([]wire.LogLine(nil), lines...), 0); len(got) != 10 || got[0].UnixMs != 0 ||
-		got[9].UnixMs != 4 {
-		t.Errorf("all: %+v", got)
-	}
-}
 
 // Logs are large: a scheduler collects those of a few requests at a time. A tenant that asks all the time is denied
 // further ones, and others wait for their turn.
@@ -36,18 +20,19 @@ func TestFewRequestsForLogsAtATime(t *testing.T) {
 		})
 		var ends []func()
 		for range logRequests {
-			done, err := c.logs.acquire(t.Context(), "loud")
-			if err != nil {
-				t.Fatal(err)
+			leave, err := c.logs.admit("loud")
+			release, waitErr := c.logs.wait(t.Context())
+			if err != nil || waitErr != nil {
+				t.Fatal(err, waitErr)
 			}
-			ends = append(ends, done)
+			ends = append(ends, func() { release(); leave() })
 		}
-		if _, err := c.Logs(t.Context(), "loud/f", 5); !errors.Is(err, api.ErrOverloaded) {
+		if _, err := c.Logs(t.Context(), "z", wire.LogFilter{Tenant: "loud"}); !errors.Is(err, api.ErrOverloaded) {
 			t.Errorf("one too many: %v", err)
 		}
 		answered := make(chan error)
 		go func() {
-			_, err := c.Logs(t.Context(), "quiet/f", 5)
+			_, err := c.Logs(t.Context(), "z", wire.LogFilter{Tenant: "quiet"})
 			answered <- err
 		}()
 		if synctest.Wait(); c.logs.byTenant["quiet"] != 1 {

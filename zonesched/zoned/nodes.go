@@ -56,9 +56,14 @@ func (q *queries) nodePage(ctx context.Context, from string, entries int) (admin
 	}
 }
 
-// logNodes returns the nodes to ask for the output of the function "tenant/name".
+// logNodes returns the nodes to ask for the output of the function "tenant/name". "tenant/" means all of a tenant.
 func (q *queries) logNodes(ctx context.Context, function string) ([]string, error) {
-	names, err := read(ctx, q.sched, func() []string { return q.sched.view.LogNodes(function, logsFromAll) })
+	names, err := read(ctx, q.sched, func() []string {
+		if tenant, all := strings.CutSuffix(function, "/"); all {
+			return q.sched.view.TenantLogNodes(tenant, logsFromAll)
+		}
+		return q.sched.view.LogNodes(function, logsFromAll)
+	})
 	slices.Sort(names)
 	return slices.Compact(names), err
 }

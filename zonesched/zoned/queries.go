@@ -76,6 +76,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return withJSON(ctx, arg, q.search)
 	case "log":
 		return withJSON(ctx, arg, q.admin.PullCallLog)
+	case "logs":
+		return withJSON(ctx, arg, q.admin.PullLogs)
 	case "drain", "undrain":
 		return q.drain(ctx, arg, kind == "undrain")
 	case "printers":

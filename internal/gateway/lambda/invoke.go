@@ -31,7 +31,7 @@ type invoker struct {
 	calls     *gateway.Calls
 	admission *gateway.Admission
 	finder    gateway.Finder
-	logs      func(ctx context.Context, fn string, last int) ([]wire.LogLine, error)
+	logs      func(ctx context.Context, zone string, f wire.LogFilter) (wire.LogPage, error)
 	results   objectstore.Store // see gateway.Deps
 	pacer     httpio.Pacer
 	log       *slog.Logger
@@ -135,11 +135,12 @@ func wantsTail(r *http.Request) bool { return r.Header.Get("X-Amz-Log-Type") == 
 // node does not reply, only that line is there.
 func (s *invoker) tail(r *http.Request, inv *api.Invocation, t *wire.Timing) []byte {
 	var b bytes.Buffer
-	lines, err := s.logs(r.Context(), inv.FunctionID(), gateway.DefaultLogs)
+	page, err := s.logs(r.Context(), t.Zone,
+		wire.LogFilter{Tenant: inv.Tenant, Functions: []string{inv.Function}, Last: gateway.DefaultLogs})
 	if err != nil {
 		s.log.Debug("no output for the caller", "call", inv.ID, "err", err)
 	}
-	for _, l := range lines {
+	for _, l := range page.Lines {
 		// Output after the first bytes of a stream belongs to no call. But the loggers of Lambda name the call.
 		if l.ID == inv.ID || l.ID == "" && strings.Contains(l.Text, inv.ID) {
 			b.WriteString(strings.TrimSuffix(l.Text, "\n") + "\n")

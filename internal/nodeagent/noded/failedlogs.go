@@ -76,3 +76,8 @@ func (l *logBuffer) ofCall(fn, id string) []wire.LogLine {
 	}
 	return nil
 }
+
+// hasOriginalLocked reports whether a failed call's line is still among the function's other output.
+func (l *logBuffer) hasOriginalLocked(fn string, line *logEntry) bool {
+	return slices.ContainsFunc(l.byFn[fn], func(e logEntry) bool { return e.ID == line.ID && e.UnixMs == line.UnixMs })
+}

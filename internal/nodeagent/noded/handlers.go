@@ -1,6 +1,8 @@
 package noded
 
 import (
+	"time"
+
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/profile"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
@@ -75,9 +77,12 @@ func (d *Daemon) onProfile(p *wire.ProfilePull, replyTo string) {
 }
 
 func (d *Daemon) onLogs(p *wire.LogsPull, replyTo string) {
-	if p.ID != "" {
-		d.conn.Send(replyTo, &wire.Logs{Lines: d.boxes.logs.ofCall(p.Function, p.ID)})
-		return
+	switch logs := d.boxes.logs; {
+	case p.Filter != nil:
+		d.conn.Send(replyTo, logs.find(p.Filter, time.Now()))
+	case p.ID != "":
+		d.conn.Send(replyTo, &wire.Logs{Lines: logs.ofCall(p.Function, p.ID)})
+	default:
+		d.conn.Send(replyTo, &wire.Logs{Lines: logs.last(p.Function, p.Last)})
 	}
-	d.conn.Send(replyTo, &wire.Logs{Lines: d.boxes.logs.last(p.Function, p.Last)})
 }

@@ -16,7 +16,6 @@ const (
 	// outside of calls within mergeInterval.
 	logCallsPerFunction = 64
 	logFunctions        = 256
-	logReplyBytes       = 512 << 10
 	logBytes            = 64 << 20
 )
 
@@ -30,14 +29,16 @@ type logBuffer struct {
 	byFn  map[string][]logEntry
 	order []string // functions by last use
 	bytes int
+	seq   uint64 // of the last line outside of calls
 }
 
 // logEntry is a line with its time: when the call began, or when the text was printed. by is set if the line belongs to
 // no call.
 type logEntry struct {
 	wire.LogLine
-	at time.Time
-	by logSource
+	at      time.Time
+	changed time.Time // when text was last added
+	by      logSource
 }
 
 // logSource identifies a sandbox between two calls. What it prints after its next call is a new line.
@@ -57,13 +58,13 @@ func (l *logEntry) continuedBy(next *logEntry) bool {
 // print adds text that belongs to no call.
 func (l *logBuffer) print(fn, node string, by logSource, now time.Time, text []byte) {
 	line := wire.LogLine{Node: node, UnixMs: now.UnixMilli(), Text: string(text[max(0, len(text)-api.MaxLogBytes):])}
-	l.note(fn, logEntry{line, now, by})
+	l.note(fn, logEntry{line, now, now, by})
 }
 
 // add adds the output of a call that began at that time.
 func (l *logBuffer) add(fn string, began time.Time, line wire.LogLine) {
 	line.UnixMs = began.UnixMilli()
-	l.note(fn, logEntry{LogLine: line, at: began})
+	l.note(fn, logEntry{LogLine: line, at: began, changed: time.Now()})
 }
 
 func (l *logBuffer) note(fn string, line logEntry) {
@@ -76,7 +77,12 @@ func (l *logBuffer) note(fn string, line logEntry) {
 	lines := l.byFn[fn]
 	if last := len(lines) - 1; last >= 0 && lines[last].continuedBy(&line) {
 		lines[last].Text += line.Text
+		lines[last].changed = line.changed
 	} else {
+		if line.ID == "" {
+			l.seq++
+			line.Seq = l.seq
+		}
 		if len(lines) >= logCallsPerFunction {
 			l.bytes -= len(lines[0].Text)
 			lines = append(lines[:0], lines[1:]...)
@@ -121,25 +127,48 @@ func tenantOf(fn string) string {
 	return tenant
 }
 
-// last returns the newest n lines in order of time. It returns fewer if they do not fit into a reply.
+// last returns the newest n lines of the function "tenant/name", without running calls.
 func (l *logBuffer) last(fn string, n int) []wire.LogLine {
+	tenant, name, _ := strings.Cut(fn, "/")
+	return l.find(&wire.LogFilter{Tenant: tenant, Functions: []string{name}, Last: n}, time.Now()).Lines
+}
+
+// find returns the newest lines that f selects, in order of time. It returns fewer if they do not fit into a reply.
+func (l *logBuffer) find(f *wire.LogFilter, now time.Time) *wire.Logs {
+	var found []logEntry
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	kept := slices.Clone(l.byFn[fn])
-	slices.SortStableFunc(kept, func(a, b logEntry) int { return a.at.Compare(b.at) }) // added in order of completion
-	lines := make([]wire.LogLine, len(kept))
-	for i := range kept {
-		lines[i] = kept[i].LogLine
+	for _, key := range l.order {
+		fn, ofFailed := strings.CutSuffix(key, failedSuffix)
+		name, ok := selectedName(f, fn)
+		if !ok || ofFailed && f.Call == "" {
+			continue
+		}
+		for _, line := range l.byFn[key] {
+			if line.matches(f, now) && (!ofFailed || !l.hasOriginalLocked(fn, &line)) {
+				line.Function = name
+				found = append(found, line)
+			}
+		}
 	}
-	if n > 0 && len(lines) > n {
-		lines = lines[len(lines)-n:]
+	l.mu.Unlock()
+	slices.SortStableFunc(found, func(a, b logEntry) int { return a.at.Compare(b.at) }) // added in order of completion
+	logs := &wire.Logs{Filtered: true}
+	for i := range found {
+		logs.Lines = append(logs.Lines, found[i].LogLine)
 	}
-	size, first := 0, len(lines)
-	for first > 0 && size+len(lines[first-1].Text) <= logReplyBytes {
-		first--
-		size += len(lines[first].Text)
-	}
-	return lines[first:]
+	logs.Trim(f.Last, wire.MaxLogsBytes)
+	return logs
+}
+
+// selectedName returns the name of the function "tenant/name", and whether f selects it.
+func selectedName(f *wire.LogFilter, fn string) (name string, ok bool) {
+	tenant, name, _ := strings.Cut(fn, "/")
+	return name, tenant == f.Tenant && (len(f.Functions) == 0 || slices.Contains(f.Functions, name))
+}
+
+func (l *logEntry) matches(f *wire.LogFilter, now time.Time) bool {
+	return (f.Call == "" || l.ID == f.Call) && f.Overlaps(l.UnixMs, l.changed.UnixMilli()) &&
+		(f.ChangedMs == 0 || now.Sub(l.changed).Milliseconds() <= f.ChangedMs)
 }
 
 // startOutput keeps the last api.MaxLogBytes that one sandbox prints while it starts. In the log buffer, they are mixed

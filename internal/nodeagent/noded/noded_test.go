@@ -928,7 +928,7 @@ func TestLogbookIsBounded(t *testing.T) {
 		lines[len(lines)-1].UnixMs != 2*logCallsPerFunction-1 {
 		t.Fatalf("%d lines, the last %+v", len(lines), lines[len(lines)-1])
 	}
-	long := strings.Repeat("y", logReplyBytes/2)
+	long := strings.Repeat("y", wire.MaxLogsBytes/2)
 	for range 3 {
 		l.add("t/long", time.Time{}, wire.LogLine{Text: long})
 	}
