@@ -20,9 +20,10 @@ type Labels struct {
 	Accelerator string `msgpack:"x,omitempty" json:"accelerator,omitempty"`
 	// Tags are arbitrary names. Their order does not matter. A node must have all tags of a function.
 	Tags []string `msgpack:"t,omitempty" json:"tags,omitempty"`
-	// Runs are capabilities that a node detects: RunsZip and the like, the names of its interpreters, how it can
-	// isolate functions (IsolationLandlock and better), and NetworkOutbound. Nodes of the first release report none, so
-	// they get only functions that are one file. What a function needs follows from its package: see Function.Requires.
+	// Runs are capabilities that a node detects: RunsZip and the like, the names of its interpreters with a
+	// VersionLabel for each, how it can isolate functions (IsolationLandlock and better), and NetworkOutbound. Nodes of
+	// the first release report none, so they get only functions that are one file. What a function needs follows from
+	// its package: see Function.Requires.
 	Runs []string `msgpack:"rn,omitempty" json:"runs,omitempty"`
 	// Models are the canonical names of the models of a node with RunsModels.
 	Models []string `msgpack:"md,omitempty" json:"models,omitempty"`

@@ -127,7 +127,7 @@ func (o *deployOptions) setDigests(cmd *cobra.Command, f *client.Function) error
 			}
 			content := art.Content
 			l := api.Layer{Artifact: digestOf(content), Bytes: int64(len(content)), Name: filepath.Base(path)}
-			f.Layers, o.layerContents = append(f.Layers, l), append(o.layerContents, content)
+			f.Layers, o.layerContents[l.Artifact] = append(f.Layers, l), content
 		}
 	}
 	return nil
@@ -140,9 +140,13 @@ func (o *deployOptions) uploadAll(ctx context.Context, cmd *cobra.Command, c *cl
 			return err
 		}
 	}
-	for i, content := range o.layerContents {
-		if err := upload(ctx, cmd, c, f.Layers[i].Name, f.Layers[i].Artifact, content); err != nil {
-			return fmt.Errorf("layer %s: %w", f.Layers[i].Name, err)
+	for _, l := range f.Layers {
+		content, ok := o.layerContents[l.Artifact]
+		if !ok { // inherited, or of an image
+			continue
+		}
+		if err := upload(ctx, cmd, c, l.Name, l.Artifact, content); err != nil {
+			return fmt.Errorf("layer %s: %w", l.Name, err)
 		}
 	}
 	return upload(ctx, cmd, c, f.Name, f.Artifact, o.content)
@@ -152,6 +156,10 @@ func (o *deployOptions) uploadAll(ctx context.Context, cmd *cobra.Command, c *cl
 func (o *deployOptions) applyDefaults(cmd *cobra.Command, art *pack.Artifact) {
 	for _, w := range art.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+	}
+	if art.Missing != "" && !o.install.on {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s is not in the package. Unless a layer or the nodes have it, list it "+
+			"in requirements.txt, and deploy with --install\n", art.Missing)
 	}
 	if !cmd.Flags().Changed("memory") {
 		o.named.MemoryMB = cmp.Or(art.MemoryMB, o.named.MemoryMB)

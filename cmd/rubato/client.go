@@ -30,6 +30,8 @@ type globals struct {
 	// timeout limits the whole command if --timeout was given, and otherwise its time without progress.
 	timeout      time.Duration
 	timeoutGiven bool
+	// stderr is that of the process, for progress: apply holds back what the deployment of a function prints.
+	stderr func() io.Writer
 }
 
 // runFunc is the type of cobra.Command.RunE.
@@ -62,7 +64,7 @@ func exitCode(err error) int {
 func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	root.AddCommand(newExamples())  // the only one that needs no gateway
 	root.AddCommand(newDev(getenv)) // finds its gateway itself
-	g := &globals{getenv: getenv}
+	g := &globals{getenv: getenv, stderr: root.ErrOrStderr}
 	cmds := []*cobra.Command{
 		newDeploy(g), newApply(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -43,6 +44,7 @@ func newDev(getenv func(string) string) *cobra.Command {
 	d := &developer{getenv: getenv, packed: map[string]*devBuild{}, said: map[string]bool{}}
 	// No token and no server come from the environment, which may be that of production.
 	d.g = &globals{getenv: func(string) string { return "" }, output: "table", timeout: defaultTimeout}
+	d.g.stderr = func() io.Writer { return d.cmd.ErrOrStderr() }
 	d.builds = map[string]*build{}
 	cmd := &cobra.Command{
 		Use: "dev [PATH]", Short: "Run code on a local cluster, and redeploy it on every save",

@@ -43,6 +43,7 @@ serving.
 With --example, deploy a built-in function. NAME is then optional, and PATH is omitted.`,
 		Example: "  rubato deploy --example wordcount\n" +
 			"  rubato deploy hello ./hello --memory 256 --deadline 2s\n" +
+			"  rubato deploy api ./api --install\n" +
 			"  rubato deploy shop ./server --web\n" +
 			"  rubato deploy blog ./blog --command \"node server.js\"\n" +
 			"  rubato deploy web --image nginx:stable\n" +
@@ -95,6 +96,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 		"limit on running calls per zone, across all versions; further calls wait (0: no call runs; see rubato limit)")
 	fl.StringArrayVar(&o.layers, "layer", nil,
 		`directory or zip to add as an AWS Lambda layer (repeatable; "": none)`)
+	o.install.addFlags(cmd)
 	f.MemoryMB = 128
 	fl.Var(memory{&f.MemoryMB}, "memory", "memory per sandbox, such as 256 or 1GB")
 	fl.DurationVar(&o.timeout, "run-timeout", 30*time.Second,
@@ -187,7 +189,15 @@ func (o *deployOptions) prepare(cmd *cobra.Command, g *globals, a []string) erro
 	}
 	o.named.Env, o.named.Sites, o.named.Calls = env, nonEmpty(o.named.Sites), nonEmpty(o.named.Calls)
 	o.named.TimeoutMs, o.named.ObjectiveDeadlineMs = o.timeout.Milliseconds(), o.deadline.Milliseconds()
-	return o.readCode(cmd, a)
+	omit, err := o.findProject(cmd, a)
+	if err != nil {
+		return err
+	}
+	o.omit = slices.Concat(o.omit, omit)
+	if err := o.readCode(cmd, a); err != nil {
+		return err
+	}
+	return o.installDependencies(cmd, g)
 }
 
 // close releases what prepare has opened.
@@ -213,12 +223,13 @@ type deployOptions struct {
 	secrets           secretFlags
 	address           api.HTTP
 	async             asyncFlags
+	install           installer
 	reset, noCheck    bool
 	stateful          string        // see pack.Artifact
 	omit              []fs.FileInfo // files that are not packed
 
-	content       []byte   // of the artifact
-	layerContents [][]byte // of layers
+	content       []byte            // of the artifact
+	layerContents map[string][]byte // of new layers, by digest
 
 	inheritance
 }
@@ -335,7 +346,11 @@ func (o *deployOptions) finish(cmd *cobra.Command, f *client.Function) error {
 	}
 	f.Named, f.WithMaxRunning = o.namedFlags(f), o.maxRunning.limit
 	setHTTP(f, o.address, cmd.Flags().Changed)
-	return o.setDigests(cmd, f)
+	if err := o.setDigests(cmd, f); err != nil {
+		return err
+	}
+	o.addInstalled(f)
+	return nil
 }
 
 // deploy uploads the code of a finished f, and deploys it as deployVersion does. exists: it replaces a version.
@@ -346,11 +361,15 @@ func (o *deployOptions) deploy(
 		return f, err
 	}
 	// The first version of another function replaces nothing, and its first call shows the same error.
-	f, err := deployVersion(ctx, cmd, c, f, !o.noCheck && (exists || f.Web != nil))
+	check := !o.noCheck && (exists || f.Web != nil)
+	f, err := deployVersion(ctx, cmd, c, f, check)
 	if errors.Is(err, api.ErrFunction) {
-		return f, o.withRepeated(err)
+		return f, o.install.withHint(o.withRepeated(err), &f)
 	} else if err != nil {
 		return f, err
+	}
+	if hint := o.install.hint(&f); hint != "" && !check { // otherwise it has started without them
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", hint)
 	}
 	if o.stateful != "" && !f.SingleServer {
 		fmt.Fprintf(cmd.ErrOrStderr(),
@@ -413,10 +432,16 @@ func masked(env map[string]string) string {
 	return cmp.Or(strings.Join(s, " "), "-")
 }
 
-// labels formats labels for a table: "amd64 gpu-a100 ssd python3", or "-" if there are none.
+// labels formats labels for a table: "amd64 gpu-a100 ssd python3 (3.12)", or "-" if there are none.
 func labels(l api.Labels) string {
 	var s []string
-	for _, v := range slices.Concat([]string{l.Arch, l.Accelerator}, l.Tags, l.Runs) {
+	runs := slices.Clone(l.Runs)
+	for name, version := range l.Interpreters() {
+		if at := slices.Index(runs, api.VersionLabel(name, version)); at >= 0 {
+			runs[at] = "(" + version + ")" // it follows the name
+		}
+	}
+	for _, v := range slices.Concat([]string{l.Arch, l.Accelerator}, l.Tags, runs) {
 		usual := v == api.RunsZip || v == api.RunsSecrets || v == api.RunsCalls || // most nodes have these
 			slices.Contains(api.Isolations, v)
 		if v != "" && !usual {

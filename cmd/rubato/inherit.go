@@ -78,7 +78,7 @@ func (o *deployOptions) readCode(cmd *cobra.Command, a []string) error {
 }
 
 func (o *deployOptions) detect(cmd *cobra.Command, a []string) (err error) {
-	o.given, o.overridden, o.layerContents = nil, nil, nil
+	o.given, o.overridden, o.layerContents = nil, nil, map[string][]byte{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Changed && (f.Value.String() != f.DefValue || f.Name == "web") { // --web=false is a choice, too
 			o.given = append(o.given, f.Name)
@@ -215,7 +215,7 @@ func (o *deployOptions) repeatNamed(cmd *cobra.Command, g *globals, a []string) 
 		}
 		return err
 	})
-	if err != nil || before.Package != kind {
+	if o.install.before = before; err != nil || before.Package != kind {
 		return err
 	}
 	o.namedBefore, o.repeated = before.Named, map[string]string{}

@@ -110,8 +110,10 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 		})
 	}
 	newDeploy(&globals{}).Flags().VisitAll(func(f *pflag.Flag) {
-		// No node of the cluster has an accelerator. The other flags are not settings.
-		if !tested[f.Name] && !slices.Contains([]string{"accelerator", "example", "image", "reset", "no-check"}, f.Name) {
+		// No node of the cluster has an accelerator. See install_test.go for the next three. The rest are not settings.
+		if !tested[f.Name] && !slices.Contains([]string{
+			"accelerator", "install", "install-scripts", "interpreter-version", "example", "image", "reset", "no-check",
+		}, f.Name) {
 			t.Errorf("no row has --%s", f.Name)
 		}
 	})

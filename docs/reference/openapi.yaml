@@ -550,6 +550,23 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/platforms:
+    get:
+      operationId: listPlatforms
+      tags: [Functions]
+      summary: List the architectures and interpreter versions of nodes
+      description: Build native code for these. The parameters select nodes, as a function's settings do.
+      parameters:
+        - {name: zone, in: query, description: 'Repeatable; default: all.', schema: {type: string}}
+        - {name: tag, in: query, description: Repeatable; nodes must have all., schema: {type: string}}
+        - {name: accelerator, in: query, description: A class or family., schema: {type: string}}
+      responses:
+        '200':
+          description: The distinct platforms, also of lost and drained nodes.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Platforms'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/artifacts/{digest}:
     parameters:
       - name: digest
@@ -2034,7 +2051,27 @@ components:
       properties:
         artifact: {type: string, description: SHA-256 of an uploaded artifact.}
         bytes: {type: integer, format: int64, description: Set by the gateway.}
-        name: {type: string}
+        name:
+          type: string
+          description: For `installed-dependencies`, nodes link its `nodejs/node_modules` into the package.
+    Platforms:
+      description: What native code must be built for.
+      type: object
+      required: [platforms]
+      properties:
+        platforms:
+          type: array
+          items:
+            type: object
+            required: [zone, arch, interpreters]
+            properties:
+              zone: {type: string}
+              arch: {type: string}
+              interpreters:
+                type: object
+                additionalProperties: {type: string}
+                description: Versions by interpreter, such as `3.12` or `22`; empty for nodes of 0.4.0.
+        silent: {type: array, items: {type: string}, description: Zones that did not reply.}
     Web:
       description: Makes the function a web server.
       type: object

@@ -70,6 +70,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 		succeeded: map[string]bool{},
 	}
 	c.deployments()
+	c.do(200, "listPlatforms", "?zone=edge", "")
 	c.secrets()
 	c.objects()
 	c.calls()

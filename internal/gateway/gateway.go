@@ -183,6 +183,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("POST /v1/dead-letters/{id}/resend", g.respond(http.StatusAccepted, g.resendLetter))
 	tenant("DELETE /v1/dead-letters/{id}", noContent(g.deleteLetter))
 
+	tenant("GET /v1/platforms", ok(g.admin.zones.platforms))
 	tenant("PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
 	tenant("GET /v1/artifacts/{digest}", g.Objects.statArtifact)
 	tenant("GET /v1/objects", g.Objects.list)

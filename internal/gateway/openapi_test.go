@@ -63,6 +63,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"Schedule": scheduleView{}, "ScheduleSettings": api.Schedule{},
 		"LogPage":  wire.LogPage{},
 		"Activity": admin.ActivityView{}, "CallList": admin.CallList{},
+		"Platforms": api.Platforms{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))
 	}

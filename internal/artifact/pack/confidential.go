@@ -11,6 +11,10 @@ import (
 var (
 	envFile    = regexp.MustCompile(`\.env$|^\.env\.|^\.envrc$`)
 	envExample = regexp.MustCompile(`(?i)\b(?:example|sample|template|dist)\b`)
+	// registryFile matches the files in which package managers find a registry, and registryLogin a password or token
+	// there that is not a variable.
+	registryFile  = regexp.MustCompile(`^(?:\.npmrc|pip\.conf|pip\.ini|uv\.toml|pyproject\.toml|requirements.*\.txt)$`)
+	registryLogin = regexp.MustCompile(`://[^/\s:@]*:[^/\s@$]+@|_(?:auth|authToken|password)\s*=\s*"?[^\s"$]`)
 	// privateKey matches a key in PEM format, also in a JSON string, and the seed in NATS credentials.
 	privateKey = regexp.MustCompile(`-----BEGIN [A-Z ]*(?:PRIVATE KEY(?: BLOCK)?|NKEY SEED)-----(?:\s|\\[rn])+` +
 		`(?:[\w+/]{40}|Proc-Type:)`)
@@ -50,7 +54,8 @@ func isConfidential(f *zip.File) bool {
 		return false
 	}
 	content, _ := contentOf(f) // a node reports a damaged file
-	return privateKey.Match(content) || clusterFileRE.Match(content)
+	return privateKey.Match(content) || clusterFileRE.Match(content) ||
+		registryFile.MatchString(path.Base(name)) && registryLogin.Match(content)
 }
 
 // abridged lists the first few names.

@@ -99,7 +99,14 @@ func (l *listing) addEntries(t tree, entries []fs.DirEntry) error {
 	return nil
 }
 
+func (l *listing) omits(info fs.FileInfo) bool {
+	return slices.ContainsFunc(l.omit, func(o fs.FileInfo) bool { return os.SameFile(o, info) })
+}
+
 func (l *listing) addDir(dir, name string) error {
+	if info, err := os.Lstat(dir); err != nil || l.omits(info) {
+		return err
+	}
 	entries, err := os.ReadDir(dir)
 	switch {
 	case err != nil:
@@ -115,7 +122,7 @@ func (l *listing) addDir(dir, name string) error {
 
 func (l *listing) addFile(file, name string) error {
 	info, err := os.Lstat(file)
-	if err != nil || slices.ContainsFunc(l.omit, func(o fs.FileInfo) bool { return os.SameFile(o, info) }) {
+	if err != nil || l.omits(info) {
 		return err
 	}
 	if info.Mode().Type() == fs.ModeSymlink {

@@ -88,6 +88,9 @@ func (a *Artifact) zipNext(b nextBuild, l *listing) error {
 	return err
 }
 
+// IsNextOutput reports whether a command starts the standalone output of Next.js, which includes its dependencies.
+func IsNextOutput(command string) bool { return strings.HasPrefix(command, nextStart) }
+
 // nextCommand starts the standalone server in a directory.
 func nextCommand(dir string) string {
 	return nextStart + shellWord(path.Join(dir, "server.js"))

@@ -47,6 +47,8 @@ type Artifact struct {
 	Guessed string
 	// Warnings say what will not work as its author may expect, and what to do.
 	Warnings []string
+	// Missing names a Python package that the content needs to start, but does not have.
+	Missing string
 	// Stateful names the feature that fails unless all calls reach one process; empty if none is known.
 	Stateful string
 	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.
@@ -63,7 +65,7 @@ func (a *Artifact) warn(format string, args ...any) {
 }
 
 // Open reads the file, directory or zip at path. interpreter and handler are the user's settings; each can be empty.
-// The files in omit are left out of a directory.
+// The files and directories in omit are left out of a directory.
 func Open(path, interpreter, handler string, omit ...fs.FileInfo) (*Artifact, error) {
 	if _, ok := findNextBuild(path); ok && interpreter == "" && handler == "" { // its node_modules is not worth packing
 		return nil, fmt.Errorf("%s: %w: a Next.js project is a web server: use --web", path, ErrUnclear)

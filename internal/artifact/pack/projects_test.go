@@ -59,12 +59,12 @@ func TestProjectsRunOrSayWhatToDo(t *testing.T) {
 		runs, tells string // the command or handler; a part of the warnings or of the error
 	}{
 		{"Django", files{"manage.py": manage("site.settings"), "site/wsgi.py": "", "site/asgi.py": ""},
-			"site.wsgi.application", "pip install django -t ."},
+			"site.wsgi.application", "missing django"},
 		{"Django with a package of settings", files{
 			"manage.py": manage("config.settings.local"), "config/wsgi.py": "", "django/__init__.py": "", "db.sqlite3": "",
 		}, "config.wsgi.application", "temporary copy"},
 		{"Django without wsgi.py", files{"manage.py": manage("a.b"), "c.py": ""}, "", "--web --handler"},
-		{"gunicorn is missing", files{"Procfile": "web: gunicorn a:b"}, "gunicorn a:b", "pip install gunicorn -t ."},
+		{"gunicorn is missing", files{"Procfile": "web: gunicorn a:b"}, "gunicorn a:b", "missing gunicorn"},
 		{"a copy of the output of Next.js", files{
 			"package.json": nextStart, "server.js": "", ".next/required-server-files.json": "{}",
 		}, "HOSTNAME=0.0.0.0 node server.js", "copy .next/static and public"},
@@ -89,6 +89,9 @@ func TestProjectsRunOrSayWhatToDo(t *testing.T) {
 		runs, tells := "", fmt.Sprint(err)
 		if err == nil {
 			runs, tells = a.Command+a.Handler, strings.Join(a.Warnings, "\n")
+			if a.Missing != "" {
+				tells += "missing " + a.Missing
+			}
 		} else if !errors.Is(err, pack.ErrUnclear) || errors.Is(err, pack.ErrNoServer) {
 			t.Errorf("%s: %v", c.name, err)
 		}

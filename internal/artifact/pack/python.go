@@ -40,7 +40,7 @@ func (a *Artifact) django(names map[string]*zip.File) error {
 
 func (a *Artifact) warnDjango(names map[string]*zip.File) {
 	if names["django/__init__.py"] == nil {
-		a.warn("Django is not in the package. Unless a layer or the nodes have it, run: pip install django -t .")
+		a.Missing = "django"
 	}
 	if names["db.sqlite3"] != nil {
 		a.warn("db.sqlite3 is read-only in a function. With DEBUG, each node uses a temporary copy. " +
@@ -55,11 +55,14 @@ var pythonServers = []string{"gunicorn", "uvicorn", "flask", "hypercorn", "daphn
 // pipShebang matches the shebang that pip writes: the path of the Python that ran pip, or a shell that starts it.
 var pipShebang = regexp.MustCompile(`\A#!(?:/\S*/python[\d.]*\n|/bin/sh\n'''exec' .*python.*\n' '''\n)`)
 
+// portableShebang starts the node's Python.
+const portableShebang = "#!/usr/bin/env python3\n"
+
 // pipPrograms makes the programs that "pip install -t ." has put into bin run with the node's Python.
 func (a *Artifact) pipPrograms(names map[string]*zip.File) error {
 	program := firstWord(a.Command)
 	if slices.Contains(pythonServers, program) && names["bin/"+program] == nil {
-		a.warn("%s is not in the package. Unless a layer or the nodes have it, run: pip install %[1]s -t .", program)
+		a.Missing = program
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		const maxScriptBytes = 1 << 20 // larger files are not pip's scripts
@@ -71,13 +74,12 @@ func (a *Artifact) pipPrograms(names map[string]*zip.File) error {
 		if err != nil {
 			return err
 		}
-		const portable = "#!/usr/bin/env python3\n"
 		// pip's programs call the entry point of a package. Other scripts may mean the interpreter that they name.
 		if pipShebang.Match(text) && bytes.Contains(text, []byte("\n    sys.exit(")) {
-			text = pipShebang.ReplaceAllLiteral(text, []byte(portable))
+			text = pipShebang.ReplaceAllLiteral(text, []byte(portableShebang))
 			a.replace(name, text)
 		}
-		if bytes.HasPrefix(text, []byte(portable)) && (name == "bin/"+program || name == path.Clean(program)) {
+		if bytes.HasPrefix(text, []byte(portableShebang)) && (name == "bin/"+program || name == path.Clean(program)) {
 			a.Interpreter = Python
 		}
 	}

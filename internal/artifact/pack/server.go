@@ -77,9 +77,7 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 		a.Interpreter = cmp.Or(a.Interpreter, interpreterOf(a.Command))
 		err = errors.Join(a.pipPrograms(names), a.nextCache(names))
 	}
-	if names["node_modules/socket.io/package.json"] != nil || names["socketio/__init__.py"] != nil {
-		a.Stateful = "socket.io's long polling, and its rooms without an adapter,"
-	}
+	a.Stateful = cmp.Or(statefulLibrary(names), a.Stateful)
 	if err == nil && a.Arch == "" {
 		a.Arch, err = archOf(z)
 	}

@@ -305,9 +305,13 @@ func (r *Runtime) Unprotected() error {
 // not reach. It also applies to running sandboxes and their open connections.
 func (r *Runtime) DenyModelServers(addresses []string) { r.outbound.DenyModelServers(addresses) }
 
-// Capabilities returns api.RunsZip, the interpreters that this node has, and how it can isolate functions.
+// Capabilities returns api.RunsZip, this node's interpreters and their versions, and how it can isolate functions.
 func (r *Runtime) Capabilities() []string {
-	found := slices.Sorted(maps.Keys(runtimes.Found()))
+	found := slices.Collect(maps.Keys(runtimes.Found()))
+	for name, version := range runtimes.Versions() {
+		found = append(found, api.VersionLabel(name, version))
+	}
+	slices.Sort(found)
 	return slices.Concat([]string{api.RunsZip, api.RunsWeb, api.RunsCalls}, found, r.isolation.capabilities())
 }
 

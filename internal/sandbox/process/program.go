@@ -58,6 +58,9 @@ func (p *program) imageHandler() string {
 func (r *Runtime) open(ctx context.Context, fn *api.Function, artifact string) (*program, error) {
 	// Only namespaces have read-only mounts. Landlock does not prevent changes of modes and times.
 	access := imagestore.Access{ImageUser: r.isolation.imageUser(), ReadOnly: r.isolation.isolates(fn)}
+	if access.ReadOnly {
+		access.OptMount = optDir
+	}
 	files, err := r.store.Open(ctx, fn, artifact, access)
 	if err != nil {
 		return nil, err

@@ -1,8 +1,10 @@
 package imagestore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -43,6 +45,8 @@ type Access struct {
 	ImageUser int
 	// ReadOnly promises that sandboxes can modify neither the content nor the modes or times of a package's files.
 	ReadOnly bool
+	// OptMount is where sandboxes see Files.Opt. It is empty if they see the node's paths.
+	OptMount string
 }
 
 // Modes of a package's directories. Without a read-only mount, the mode keeps sandboxes from writing there. It also
@@ -104,6 +108,16 @@ func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a A
 	if fn.Package != api.PackageZip {
 		return f, nil
 	}
+	if link := modulesLink(fn, f.Opt, a); link != "" {
+		content := fmt.Sprintf("%s %v with %s", fn.Artifact, mode, link)
+		f.Root, err = s.acquire(ctx, &f, content, fn.Artifact, func(ctx context.Context, root *os.Root) error {
+			if err := unzip(ctx, root, []string{artifact}, mode, nil); err != nil {
+				return err
+			}
+			return linkModules(root, link, mode)
+		})
+		return f, err
+	}
 	if a.ReadOnly {
 		if p, previous := s.claim(fn); p != nil {
 			f.Root, err = s.acquirePrivate(ctx, &f, fn, artifact, p, previous)
@@ -112,6 +126,26 @@ func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a A
 	}
 	f.Root, err = unzipped(fn.Artifact, artifact)
 	return f, err
+}
+
+// modulesLink returns the path from a package to the npm packages of its api.InstalledLayer, or "" if there are none.
+func modulesLink(fn *api.Function, opt string, a Access) string {
+	const modules = "nodejs/node_modules"
+	if fn.Interpreter == "" || !slices.ContainsFunc(fn.Layers, api.Layer.Installed) {
+		return ""
+	}
+	if _, err := os.Stat(filepath.Join(opt, modules)); err != nil {
+		return ""
+	}
+	return filepath.Join(cmp.Or(a.OptMount, "../"+filepath.Base(opt)), modules)
+}
+
+// linkModules adds the link node_modules to an unpacked package, unless that name exists. mode is that of root.
+func linkModules(root *os.Root, target string, mode fs.FileMode) error {
+	if _, err := root.Lstat("node_modules"); err == nil {
+		return nil
+	}
+	return errors.Join(root.Chmod(".", mountedDirMode), root.Symlink(target, "node_modules"), root.Chmod(".", mode))
 }
 
 func readConfig(file string) (*Image, error) {

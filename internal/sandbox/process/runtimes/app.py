@@ -54,8 +54,7 @@ def load(file: str, name: str) -> "Callable":
         module = __import__(file.replace("/", "."), fromlist=[name])
     except ModuleNotFoundError as error:
         traceback.print_exc()
-        sys.exit(f"rubato: {error.name} is not in the package. Install dependencies into the function's directory: "
-                 "pip install -r requirements.txt -t .")
+        sys.exit(f"rubato: {error.name} is not in the package. List it in requirements.txt, and deploy with --install")
     except SyntaxError as error:
         from python3 import locate
         traceback.print_exc()

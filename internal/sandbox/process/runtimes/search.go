@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +26,9 @@ const (
 // Found returns the paths of this machine's interpreters by name: those that a shell would find. The first call waits
 // for the search, searchTimeout at most. An interpreter that takes longer appears in later calls.
 func Found() map[string]string { return machine().found() }
+
+// Versions returns the versions of the interpreters in Found, as in api.Platform. One that did not print it is missing.
+func Versions() map[string]string { return machine().foundVersions() }
 
 // Problem returns why interpreters that are installed are not in Found, or nil.
 func Problem() error { return machine().problem() }
@@ -45,21 +49,24 @@ type search struct {
 
 	mu       sync.Mutex
 	paths    map[string]string
+	versions map[string]string
 	problems map[string]error
 }
 
 func startSearch(timeout time.Duration) *search {
-	s := &search{done: make(chan struct{}), paths: map[string]string{}, problems: map[string]error{}}
+	s := &search{
+		done: make(chan struct{}), paths: map[string]string{}, versions: map[string]string{}, problems: map[string]error{},
+	}
 	var all sync.WaitGroup
 	for name, k := range kinds {
 		file, err := exec.LookPath(k.command)
 		if err != nil {
 			continue
 		}
-		s.set(name, "", fmt.Errorf("%s is slow to start; it will be used when it has responded", file))
+		s.set(name, "", "", fmt.Errorf("%s is slow to start; it will be used when it has responded", file))
 		all.Go(func() {
 			path, err := resolve(file, k.ask, timeout)
-			s.set(name, path, err)
+			s.set(name, path, versionOf(path), err)
 		})
 	}
 	go func() {
@@ -69,12 +76,37 @@ func startSearch(timeout time.Duration) *search {
 	return s
 }
 
-func (s *search) set(name, path string, err error) {
+func (s *search) set(name, path, version string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.problems[name] = err; err == nil {
 		s.paths[name] = path
 	}
+	if version != "" {
+		s.versions[name] = version
+	}
+}
+
+func (s *search) foundVersions() map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.versions)
+}
+
+// versionRE matches the part of a version that native code depends on, in the output of Python or Node.js.
+var versionRE = regexp.MustCompile(`^(?:Python (\d{1,3}\.\d{1,3})|v(\d{1,3}))\.`)
+
+// versionOf returns the version of the interpreter at path, or "".
+func versionOf(path string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), shimTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.WaitDelay = time.Second
+	out, _ := cmd.Output() // it is usable without a version
+	if found := versionRE.FindStringSubmatch(string(out)); found != nil {
+		return found[1] + found[2]
+	}
+	return ""
 }
 
 func (s *search) found() map[string]string {

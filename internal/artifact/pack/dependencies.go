@@ -1,0 +1,70 @@
+package pack
+
+import (
+	"archive/zip"
+	"errors"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"strings"
+)
+
+// Dependencies is a layer with what a package manager has installed.
+type Dependencies struct {
+	// Content is the zip. It is empty if nothing was installed.
+	Content []byte
+	// Native: it has machine code.
+	Native bool
+	// Stateful is as in Artifact.
+	Stateful string
+}
+
+// OpenDependencies packs a directory with packages in python or nodejs/node_modules.
+func OpenDependencies(dir string) (d Dependencies, err error) {
+	if !hasFiles(dir) {
+		return d, nil
+	}
+	a := &Artifact{}
+	if err := a.zipTrees(newListing(nil), tree{dir: dir}); err != nil {
+		return d, err
+	}
+	z, err := openZip(a.Content)
+	if err != nil {
+		return d, err
+	}
+	names := map[string]*zip.File{}
+	for _, f := range z.File {
+		names[strings.TrimPrefix(strings.TrimPrefix(f.Name, "python/"), "nodejs/")] = f
+		if !d.Native {
+			arch, _ := machineOf(f) // the zip has just been written
+			d.Native = arch != ""
+		}
+		if path.Dir(f.Name) == "python/bin" {
+			text, readErr := contentOf(f)
+			if err = errors.Join(err, readErr); pipShebang.Match(text) {
+				a.replace(f.Name, pipShebang.ReplaceAllLiteral(text, []byte(portableShebang)))
+			}
+		}
+	}
+	err = errors.Join(err, a.rewrite(z))
+	d.Content, d.Stateful = a.Content, statefulLibrary(names)
+	return d, err
+}
+
+func hasFiles(dir string) (found bool) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error { // a missing directory has none
+		if found = err == nil && !d.IsDir(); found {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
+}
+
+// statefulLibrary returns Artifact.Stateful for the libraries of a web server.
+func statefulLibrary(names map[string]*zip.File) string {
+	if names["node_modules/socket.io/package.json"] != nil || names["socketio/__init__.py"] != nil {
+		return "socket.io's long polling, and its rooms without an adapter,"
+	}
+	return ""
+}

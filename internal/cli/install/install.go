@@ -1,0 +1,171 @@
+package install
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
+)
+
+const (
+	// installTimeout limits an installation. The package manager is then terminated.
+	installTimeout = 30 * time.Minute
+	// killDelay is how long a package manager has to exit after SIGTERM.
+	killDelay = 5 * time.Second
+	// maxErrorLines is how much of a failed command's output an error has.
+	maxErrorLines = 20
+)
+
+// Layer is the result of an installation.
+type Layer struct {
+	// Content is a zip in the layout of AWS Lambda's layers. It is empty if there are no dependencies.
+	Content []byte `json:"-"`
+	// Native and Stateful are as in pack.Dependencies.
+	Native   bool
+	Stateful string
+	Warnings []string
+}
+
+// job is an installation, as far as the project's files determine it.
+type job struct {
+	from   string    // the file that messages name
+	inputs hash.Hash // of all files that determine the result
+	empty  bool      // there are no dependencies
+	// needsScripts is a dependency that package managers build, even if they are told to run no scripts.
+	needsScripts string
+	// run installs into the directory layer, which is in the temporary directory work.
+	run func(ctx context.Context, t Target, work, layer string) (warnings []string, err error)
+}
+
+func (p *Project) job(interpreter string) (*job, error) {
+	j := &job{from: p.files[interpreter], inputs: sha256.New()}
+	if interpreter == pack.Node {
+		return j, p.planNPM(j)
+	}
+	return j, p.planPython(j)
+}
+
+// read returns the text of a file, and adds it to the inputs.
+func (j *job) read(file string) (string, error) {
+	text, err := readText(file)
+	fmt.Fprintf(j.inputs, "%q\n", text)
+	return text, err
+}
+
+// addArchive adds a local wheel or tarball to the inputs.
+func (j *job) addArchive(file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	fmt.Fprintln(j.inputs, filepath.Base(file))
+	_, err = io.Copy(j.inputs, f)
+	return err
+}
+
+// Install returns the project's dependencies for a resolved target. Unless the cache has them, it reports to progress
+// that it installs them.
+func (p *Project) Install(ctx context.Context, t Target, cache Cache, progress io.Writer) (*Layer, error) {
+	j, err := p.job(t.Interpreter)
+	switch {
+	case err != nil:
+		return nil, err
+	case j.empty:
+		return &Layer{}, nil
+	case j.needsScripts != "" && !t.Scripts:
+		return nil, fmt.Errorf("%s: %s is built from source, which runs its code on this machine: allow that with "+
+			"--install-scripts", j.from, j.needsScripts)
+	}
+	fmt.Fprintln(j.inputs, cacheFormat, j.from, t, t.Scripts)
+	key := hex.EncodeToString(j.inputs.Sum(nil))
+	l := cache.get(key)
+	if l == nil {
+		fmt.Fprintf(progress, "installing %s for %v ...\n", filepath.Join(filepath.Base(p.dir), j.from), t)
+		if l, err = cache.fill(key, func(work string) (*Layer, error) { return j.build(ctx, t, work) }); err != nil {
+			return nil, err
+		}
+	}
+	if t.Interpreter == pack.Python && p.installed(pack.Python) {
+		l.Warnings = append(l.Warnings, `the directory has packages from "pip install -t", which take precedence over `+
+			"the installed ones: remove them")
+	}
+	return l, nil
+}
+
+func (j *job) build(ctx context.Context, t Target, work string) (*Layer, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, installTimeout, fmt.Errorf("timeout after %v", installTimeout))
+	defer cancel()
+	dir := filepath.Join(work, "layer")
+	warnings, err := j.run(ctx, t, work, dir)
+	if err != nil {
+		return nil, err
+	}
+	d, err := pack.OpenDependencies(dir)
+	if err != nil {
+		return nil, fmt.Errorf("pack the installed dependencies: %w", err)
+	}
+	return &Layer{Content: d.Content, Native: d.Native, Stateful: d.Stateful, Warnings: warnings}, nil
+}
+
+// linkPrograms links the programs in a directory of a layer into its bin, which is in a function's PATH.
+func linkPrograms(layer, dir string) error {
+	programs, err := os.ReadDir(filepath.Join(layer, dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	err = errors.Join(err, os.Mkdir(filepath.Join(layer, "bin"), 0o755))
+	for _, p := range programs {
+		err = errors.Join(err, os.Symlink(filepath.Join("..", dir, p.Name()), filepath.Join(layer, "bin", p.Name())))
+	}
+	return err
+}
+
+// npmUsageRE matches the help text that follows the error about an outdated lock file.
+var npmUsageRE = regexp.MustCompile(`(?s)\n[^\n]*\nnpm \S+ Clean install a project\n.*`)
+
+// run runs a package manager in dir, and returns its output. It gets the user's environment and env, but not Rubato's
+// variables, which can have a token.
+func run(ctx context.Context, dir string, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.WaitDelay = dir, killDelay
+	cmd.Env = slices.DeleteFunc(append(cmd.Environ(), env...), func(v string) bool {
+		return strings.HasPrefix(v, "RUBATO_")
+	})
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	out, err := cmd.CombinedOutput()
+	text := strings.TrimSpace(string(out))
+	switch {
+	case ctx.Err() != nil:
+		return "", fmt.Errorf("%s: %w", args[0], context.Cause(ctx))
+	case errors.Is(err, exec.ErrNotFound):
+		return "", fmt.Errorf("--install needs %s, which is not in PATH", args[0])
+	case err != nil:
+		lines := strings.Split(npmUsageRE.ReplaceAllString(text, ""), "\n")
+		if len(lines) > maxErrorLines { // npm names the cause first, and pip last
+			lines = slices.Replace(lines, maxErrorLines/2, len(lines)-maxErrorLines/2, "...")
+		}
+		return "", fmt.Errorf("%s: %w:\n  %s", args[0], err, strings.Join(lines, "\n  "))
+	}
+	return text, nil
+}
+
+// errDirectory rejects a dependency on a local directory. Package managers would build it in place, or link to it.
+func errDirectory(file, dependency, instead string) error {
+	return fmt.Errorf("%s: %s is a local directory, which --install does not support: %s", filepath.Base(file),
+		dependency, instead)
+}

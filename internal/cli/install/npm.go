@@ -1,0 +1,216 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// npmLock is what matters of package-lock.json. Its packages are listed by path.
+type npmLock struct {
+	Packages map[string]struct {
+		Resolved                    string
+		Dev, Link, HasInstallScript bool
+	}
+}
+
+var (
+	// gitRE matches a dependency in a Git repository, also in the form USER/REPOSITORY.
+	gitRE = regexp.MustCompile(`^(?:git[+:@]|(?:github|gitlab|bitbucket|gist):|\w[\w.-]*/[\w.-]+(?:#|$))`)
+	// localRE matches a dependency on this machine.
+	localRE   = regexp.MustCompile(`^(?:file:|link:|workspace:|\.{0,2}/)`)
+	tarballRE = regexp.MustCompile(`\.(?:tgz|tar|tar\.gz)$`)
+)
+
+// npmJob installs in a copy of the few files that npm needs.
+type npmJob struct {
+	*job
+	project *Project
+	lock    string            // the name of the lock file, or ""
+	texts   map[string]string // files to write, by name
+	links   map[string]bool   // files to link to, by path
+}
+
+func (p *Project) planNPM(j *job) error {
+	n := &npmJob{
+		job: j, project: p, lock: p.first("npm-shrinkwrap.json", "package-lock.json"),
+		texts: map[string]string{}, links: map[string]bool{},
+	}
+	j.from, j.run = cmp.Or(n.lock, packageJSON), n.install
+	if p.first(".npmrc") != "" {
+		n.links[p.path(".npmrc")] = true
+	}
+	if err := n.readManifest(); err != nil || n.lock == "" {
+		return err
+	}
+	text, err := j.read(p.path(n.lock))
+	if err != nil {
+		return err
+	}
+	var lock npmLock
+	if err := json.Unmarshal([]byte(text), &lock); err != nil {
+		return fmt.Errorf("%s: %w", n.lock, err)
+	}
+	n.texts[n.lock] = text
+	for _, path := range slices.Sorted(maps.Keys(lock.Packages)) {
+		switch pkg := lock.Packages[path]; {
+		case pkg.Link && !lock.Packages[pkg.Resolved].Dev:
+			return errDirectory(n.lock, packageName(path), packTarball)
+		case !pkg.Dev && !pkg.Link:
+			err = errors.Join(err, n.scan(packageName(path), pkg.Resolved))
+		}
+	}
+	return err
+}
+
+const packTarball = `run "npm pack" in it, and depend on the .tgz file`
+
+// packageName returns the name of the package at a path of a lock file.
+func packageName(path string) string {
+	parts := strings.Split(path, "node_modules/")
+	return parts[len(parts)-1]
+}
+
+// readManifest reads package.json. The project's own scripts are removed: they need its source files.
+func (n *npmJob) readManifest() error {
+	text, err := readText(n.project.path(packageJSON))
+	if err != nil {
+		return err
+	}
+	var all map[string]json.RawMessage
+	var doc struct{ Dependencies, OptionalDependencies, PeerDependencies, DevDependencies map[string]string }
+	if err := cmp.Or(json.Unmarshal([]byte(text), &all), json.Unmarshal([]byte(text), &doc)); err != nil {
+		return fmt.Errorf("%s: %w", packageJSON, err)
+	}
+	if all["workspaces"] != nil {
+		return errors.New("package.json has workspaces, which --install does not support: bundle the function")
+	}
+	n.empty = len(doc.Dependencies)+len(doc.OptionalDependencies)+len(doc.PeerDependencies) == 0
+	groups := []map[string]string{doc.Dependencies, doc.OptionalDependencies, doc.PeerDependencies}
+	for _, group := range groups {
+		for _, name := range slices.Sorted(maps.Keys(group)) {
+			err = errors.Join(err, n.scan(name, group[name]))
+		}
+	}
+	delete(all, "scripts")
+	if n.lock == "" { // npm would resolve them, although it does not install them
+		delete(all, "devDependencies")
+	}
+	manifest, marshalErr := json.Marshal(all)
+	n.texts[packageJSON] = string(manifest)
+	fmt.Fprintf(n.inputs, "%s\n", manifest)
+	return errors.Join(err, marshalErr)
+}
+
+// scan checks where a dependency comes from.
+func (n *npmJob) scan(name, from string) error {
+	switch local := localRE.MatchString(from); {
+	case tarballRE.MatchString(from) && (local || !strings.Contains(from, ":")):
+		file := n.project.path(strings.TrimPrefix(from, "file:"))
+		n.links[file] = true
+		return n.addArchive(file)
+	case local:
+		return errDirectory(packageJSON, name, packTarball)
+	case gitRE.MatchString(from): // npm runs its prepare script
+		n.needsScripts = name + " (a Git repository)"
+	}
+	return nil
+}
+
+// stage writes npm's files to dir. That is the project's path below root, so that paths with ".." work.
+func (n *npmJob) stage(root string) (dir string, err error) {
+	dir = filepath.Join(root, n.project.dir)
+	err = os.MkdirAll(dir, 0o755)
+	for name, text := range n.texts {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	for file := range n.links {
+		link := filepath.Join(root, file)
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(file, link))
+	}
+	return dir, err
+}
+
+func (n *npmJob) install(ctx context.Context, t Target, work, layer string) (warnings []string, err error) {
+	if err := n.checkTools(ctx, t); err != nil {
+		return nil, err
+	}
+	dir, err := n.stage(filepath.Join(work, "project"))
+	if err != nil {
+		return nil, err
+	}
+	command := "ci"
+	if n.lock == "" {
+		command = "install"
+		warnings = append(warnings, "there is no package-lock.json, so other machines may install other versions: "+
+			`create it with "npm install --package-lock-only"`)
+	}
+	var env []string
+	if !t.Scripts {
+		env = []string{"npm_config_allow_git=none"} // for indirect dependencies; older versions ignore it
+	}
+	if _, err := run(ctx, dir, env, "npm", command, "--prefix", dir, "--omit=dev", "--no-audit", "--no-fund",
+		"--loglevel=error", "--package-lock", "--ignore-scripts="+strconv.FormatBool(!t.Scripts),
+		"--os=linux", "--libc=glibc", "--cpu="+archNames[t.Arch].npm); err != nil {
+		return nil, err
+	}
+	modules := filepath.Join(dir, "node_modules")
+	record := filepath.Join(modules, ".package-lock.json") // its URLs can have credentials
+	if skipped := withScripts(record); len(skipped) > 0 && !t.Scripts {
+		warnings = append(warnings, fmt.Sprintf("skipped the install scripts of %s: if they are needed, deploy with "+
+			"--install-scripts", strings.Join(skipped, ", ")))
+	}
+	if err := errors.Join(os.RemoveAll(record), os.MkdirAll(filepath.Join(layer, "nodejs"), 0o755)); err != nil {
+		return nil, err
+	}
+	if err := os.Rename(modules, filepath.Join(layer, "nodejs/node_modules")); !errors.Is(err, fs.ErrNotExist) {
+		return warnings, errors.Join(err, linkPrograms(layer, "nodejs/node_modules/.bin"))
+	}
+	return warnings, nil // all dependencies were optional
+}
+
+// checkTools fails if this machine's npm would install for another platform than the target.
+func (n *npmJob) checkTools(ctx context.Context, t Target) error {
+	major := func(program string) (int, error) {
+		out, err := run(ctx, n.project.dir, nil, program, "--version")
+		text, _, _ := strings.Cut(strings.TrimPrefix(out[strings.LastIndex(out, "\n")+1:], "v"), ".")
+		number, _ := strconv.Atoi(text) // 0 matches nothing
+		return number, err
+	}
+	if t.Scripts {
+		version, err := major("node")
+		return cmp.Or(err, t.checkLocal(strconv.Itoa(version)))
+	}
+	if t.Arch != runtime.GOARCH {
+		if version, err := major("npm"); err != nil || version < 10 { // it ignores --cpu
+			return cmp.Or(err, fmt.Errorf("installing for %s needs npm 10 or later", t.Arch))
+		}
+	}
+	return nil
+}
+
+// withScripts returns the packages with install scripts in a lock file.
+func withScripts(file string) (names []string) {
+	var lock npmLock
+	if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &lock) != nil {
+		return nil // npm writes none if it installs nothing
+	}
+	for path, pkg := range lock.Packages {
+		if pkg.HasInstallScript {
+			names = append(names, packageName(path))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

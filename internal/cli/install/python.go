@@ -1,0 +1,213 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+)
+
+// glibcMinor is the oldest glibc 2.x that nodes are assumed to have: that of Debian 10 and RHEL 8.
+const glibcMinor = 28
+
+// pyprojectFile is what matters of pyproject.toml.
+type pyprojectFile struct {
+	Project struct{ Dependencies, Dynamic []string }
+	Tool    struct {
+		UV     *struct{ Sources map[string]any }
+		Poetry struct{ Dependencies map[string]any }
+	}
+}
+
+func (j *job) readTOML(file string, into any) error {
+	text, err := j.read(file)
+	if err != nil {
+		return err
+	}
+	if _, err := toml.Decode(text, into); err != nil {
+		return fmt.Errorf("%s: %w", filepath.Base(file), err)
+	}
+	return nil
+}
+
+func (p *Project) planPython(j *job) error {
+	var doc pyprojectFile
+	if p.first(pyproject) != "" || j.from == uvLock {
+		if err := j.readTOML(p.path(pyproject), &doc); err != nil {
+			return err
+		}
+	}
+	j.empty = true
+	tool := pythonTool{dir: p.dir, uv: j.from == uvLock || doc.Tool.UV != nil || p.first("uv.toml") != ""}
+	list := func(context.Context, Target, string) (string, error) { return requirements, nil }
+	var err error
+	switch s := (scanner{j, p}); j.from {
+	case uvLock:
+		list, err = tool.export, p.scanLock(j)
+	case requirements:
+		err = s.file(p.path(requirements), 0)
+	case pyproject:
+		text := strings.Join(doc.Project.Dependencies, "\n")
+		err = errors.Join(p.checkUnlocked(&doc), s.text(pyproject, text, 0))
+		list = func(_ context.Context, _ Target, work string) (string, error) {
+			file := filepath.Join(work, requirements)
+			return file, os.WriteFile(file, []byte(text), 0o600)
+		}
+	}
+	j.run = func(ctx context.Context, t Target, work, layer string) ([]string, error) {
+		file, err := list(ctx, t, work)
+		if err != nil {
+			return nil, err
+		}
+		dir := filepath.Join(layer, "python")
+		warnings, err := tool.install(ctx, t, file, dir)
+		if err != nil {
+			return nil, err
+		}
+		return warnings, errors.Join(removeLocalPaths(dir), linkPrograms(layer, "python/bin"))
+	}
+	return err
+}
+
+// checkUnlocked rejects a project whose list of dependencies in pyproject.toml is not the whole truth.
+func (p *Project) checkUnlocked(doc *pyprojectFile) error {
+	switch {
+	case doc.Tool.UV != nil && len(doc.Tool.UV.Sources) > 0:
+		return errors.New(`pyproject.toml has tool.uv.sources, but there is no uv.lock: run "uv lock"`)
+	case len(doc.Tool.Poetry.Dependencies) > 0 || p.first("poetry.lock", "pdm.lock") != "":
+		return errors.New("--install does not read the files of Poetry or PDM: export them to requirements.txt")
+	case slices.Contains(doc.Project.Dynamic, "dependencies"):
+		return errors.New("pyproject.toml has dynamic dependencies: list them in requirements.txt")
+	}
+	return nil
+}
+
+// scanLock reads uv.lock, and rejects what uv would build in place.
+func (p *Project) scanLock(j *job) error {
+	var lock struct {
+		Package []struct {
+			Name   string
+			Source struct{ Editable, Directory, Virtual string }
+		}
+	}
+	if err := j.readTOML(p.path(uvLock), &lock); err != nil {
+		return err
+	}
+	j.empty = false // uv must check that the lock file is up to date
+	for _, pkg := range lock.Package {
+		if dir := pkg.Source.Editable + pkg.Source.Directory; dir != "" && dir != "." {
+			return errDirectory(uvLock, pkg.Name, `build it with "uv build", and add the .whl file`)
+		}
+	}
+	return nil
+}
+
+// pythonTool runs pip or uv. It does so in the project, for the relative paths and settings there.
+type pythonTool struct {
+	dir string
+	uv  bool // the project uses uv. Others get pip if it is installed, because uv ignores the indexes in pip.conf
+}
+
+// export converts uv.lock to a file that "uv pip" can install for any platform.
+func (p pythonTool) export(ctx context.Context, t Target, work string) (string, error) {
+	file := filepath.Join(work, "pylock.toml")
+	args := []string{"uv", "export", "--quiet", "--locked", "--no-default-groups", "--no-emit-project", "-o", file}
+	if !t.Scripts {
+		args = append(args, "--no-build")
+	}
+	_, err := run(ctx, p.dir, nil, args...)
+	return file, err
+}
+
+// install installs the requirements in file into dir.
+func (p pythonTool) install(ctx context.Context, t Target, file, dir string) (warnings []string, err error) {
+	var pip, version string
+	if !p.uv {
+		pip, version = p.findPip(ctx, t.Version)
+	}
+	args := uvArgs(t)
+	if pip != "" {
+		args = pipArgs(pip, t)
+	} else if _, err := exec.LookPath("uv"); err != nil && !p.uv {
+		return nil, errors.Join(ctx.Err(), errors.New("--install needs pip or uv, but neither is in PATH"))
+	} else {
+		version = t.Version // uv finds that interpreter
+	}
+	if t.Scripts {
+		if err := t.checkLocal(version); err != nil {
+			return nil, err
+		}
+	} else if version != t.Version {
+		warnings = append(warnings, fmt.Sprintf("pip evaluates markers such as python_version for its own Python %s, "+
+			"so dependencies that only %s needs may be missing: install pip%[2]s, or use uv", version, t.Version))
+	}
+	env := []string{"PIP_REQUIRE_VIRTUALENV=0", "PIP_USER=0"}
+	_, err = run(ctx, p.dir, env, append(args, "--quiet", "--target", dir, "-r", file)...)
+	if err != nil && !t.Scripts && ctx.Err() == nil {
+		err = fmt.Errorf("%w\nonly wheels for %v are installed; --install-scripts also builds from source", err, t)
+	}
+	return warnings, err
+}
+
+var pipPythonRE = regexp.MustCompile(`\(python (\d+\.\d+)\)`)
+
+// findPip returns the user's pip and the version of its Python. It prefers the one for the version want.
+func (p pythonTool) findPip(ctx context.Context, want string) (pip, version string) {
+	for _, name := range []string{"pip", "pip3", "pip" + want} {
+		out, _ := run(ctx, p.dir, nil, name, "--version") // a version manager's shim can fail
+		found := pipPythonRE.FindStringSubmatch(out)
+		if found != nil && found[1] == want {
+			return name, want
+		} else if found != nil && pip == "" {
+			pip, version = name, found[1]
+		}
+	}
+	return pip, version
+}
+
+func pipArgs(pip string, t Target) []string {
+	args := []string{pip, "install", "--no-compile", "--no-input", "--disable-pip-version-check"}
+	if t.Scripts {
+		return args
+	}
+	arch := archNames[t.Arch].wheel
+	args = append(args, "--only-binary=:all:", "--implementation=cp", "--python-version="+t.Version)
+	for minor := glibcMinor; minor >= 5; minor-- { // pip does not add the older ones
+		args = append(args, fmt.Sprintf("--platform=manylinux_2_%d_%s", minor, arch))
+	}
+	return append(args, "--platform=manylinux2014_"+arch, "--platform=linux_"+arch)
+}
+
+func uvArgs(t Target) []string {
+	args := []string{"uv", "pip", "install", "--link-mode=copy"} // links would share files with uv's cache
+	if t.Scripts {
+		return append(args, "--python="+t.Version)
+	}
+	return append(args, "--no-build", "--python-version="+t.Version,
+		fmt.Sprintf("--python-platform=%s-manylinux_2_%d", archNames[t.Arch].wheel, glibcMinor))
+}
+
+// localRecordRE matches the lines of a package's RECORD for files that name paths of this machine.
+var localRecordRE = regexp.MustCompile(`(?m)^(?:(?:\.\./)*bin/|[^/\n]*/(?:direct_url|uv_cache)\.json,).*\n`)
+
+// removeLocalPaths removes what installers note about this machine and the origin of packages. It can have credentials,
+// and would give each machine a different layer.
+func removeLocalPaths(dir string) error {
+	infos, err := fs.Glob(os.DirFS(dir), "*.dist-info")
+	err = errors.Join(err, os.RemoveAll(filepath.Join(dir, ".lock")))
+	for _, info := range infos {
+		at := func(name string) string { return filepath.Join(dir, info, name) }
+		record, readErr := os.ReadFile(at("RECORD"))
+		err = errors.Join(err, readErr, os.RemoveAll(at("direct_url.json")), os.RemoveAll(at("uv_cache.json")),
+			os.WriteFile(at("RECORD"), localRecordRE.ReplaceAll(record, nil), 0o644))
+	}
+	return err
+}
