@@ -71,4 +71,9 @@ type CallSummary struct {
 	// Retried means that another attempt follows. DeadLetter is the ID of the dead letter that the last one left.
 	Retried    bool   `msgpack:"rt,omitempty" json:"retried,omitempty"`
 	DeadLetter string `msgpack:"dl,omitempty" json:"dead_letter,omitempty"`
+	// Attempt counts from 1, and FirstID is the ID of attempt 1, which the caller has. NextID is that of the following
+	// attempt, if there is one. Only calls with several attempts have these.
+	Attempt int    `msgpack:"an,omitempty" json:"attempt,omitempty"`
+	FirstID string `msgpack:"fi,omitempty" json:"first_id,omitempty"`
+	NextID  string `msgpack:"ni,omitempty" json:"next_id,omitempty"`
 }

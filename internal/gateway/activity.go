@@ -61,10 +61,11 @@ func filterOf(r *http.Request, c Caller) (f activity.Filter, err error) {
 	if err != nil || !(f.MinMs >= 0 && f.MinMs <= math.MaxInt32) {
 		return f, fmt.Errorf("%w: min_ms=%.40q: want a number of milliseconds", api.ErrInvalid, q.Get("min_ms"))
 	}
-	var errs [3]error
+	var errs [4]error
 	f.Scope, errs[0] = scopeOf(r, c)
 	f.Async, errs[1] = boolParam(r, "async")
 	f.Limit, errs[2] = countParam(r, "limit", defaultListedCalls, maxListedCalls)
+	f.Attempts, errs[3] = boolParam(r, "attempts")
 	return f, cmp.Or(errs[:]...)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/activity"
 	"github.com/rubato-faas/rubato/zonesched/followup"
 )
@@ -106,6 +107,11 @@ func (g *Gateway) AsyncAttempted(inv *api.Invocation, a *wire.Response, final bo
 	}
 	if o.Retried = !final; final && o.Status != wire.CallSucceeded {
 		o.DeadLetter = inv.ID
+	}
+	if n := callid.Attempt(inv.ID, a.ID); n > 1 || n == 1 && o.Retried {
+		if o.Attempt, o.FirstID = n, inv.ID; o.Retried {
+			o.NextID = callid.Derive(inv.ID, callid.Retry(n))
+		}
 	}
 	if inv.FromURL && a.Code == api.CodeOK && o.HTTPStatus == 0 { // a handler's status causes no retry or dead letter
 		if p, err := parseReply(a.Result); err == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 )
 
 func TestAsynchronousRequestsCountByTheirStatus(t *testing.T) {
@@ -28,6 +29,29 @@ func TestAsynchronousRequestsCountByTheirStatus(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s with %s: %q, want %q", c.path, c.result, got, c.want)
+		}
+	}
+}
+
+func TestAttemptsAreNumbered(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, "on")
+	g, got := d.serve(t, d.deps()), ""
+	g.Calls.recorder.record = func(s *wire.CallSummary) { got = fmt.Sprintf("%d %s %s", s.Attempt, s.FirstID, s.NextID) }
+	for _, c := range []struct {
+		name, id string
+		final    bool
+		want     string
+	}{
+		{"the only attempt", "a", true, "0  "},
+		{"the first", "a", false, "1 a " + callid.Derive("a", "retry1")},
+		{"the second", callid.Derive("a", "retry1"), false, "2 a " + callid.Derive("a", "retry2")},
+		{"the last possible", callid.Derive("a", callid.Retry(api.MaxRetries)), true, "21 a "},
+		{"the result of another call with the same idempotency key", "b", false, "0  "},
+	} {
+		g.AsyncAttempted(&api.Invocation{ID: "a", Tenant: "acme", Function: "f"}, &wire.Response{ID: c.id}, c.final)
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
 }

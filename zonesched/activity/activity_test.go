@@ -140,6 +140,36 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+// The attempt that succeeds is among the leader's records only.
+func TestAttemptsAreFoundByAnyOfThem(t *testing.T) {
+	t.Parallel()
+	h, one, two := NewHistory(start), call("1", "a/f", wire.CallFailed, 1), call("2", "a/f", wire.CallFailed, 1)
+	one.Attempt, one.FirstID, one.NextID = 1, "1", "2"
+	two.Attempt, two.FirstID, two.NextID = 2, "1", "3"
+	report(t, h, start, one, two, call("other", "a/f", wire.CallFailed, 1))
+	for _, c := range []struct {
+		f    Filter
+		want string
+	}{
+		{Filter{ID: "1", Attempts: true}, "[2:2 1:1 3:3]"},
+		{Filter{ID: "2", Attempts: true}, "[2:2 1:1 3:3]"},
+		{Filter{ID: "3", Attempts: true}, "[2:2 1:1 3:3]"},
+		{Filter{ID: "3"}, "[3:3]"},
+		{Filter{ID: "other", Attempts: true}, "[other:0]"},
+		{Filter{ID: "unknown", Attempts: true}, "[]"},
+		{Filter{ID: "1", Attempts: true, Scope: Scope{Tenant: "b"}}, "[]"},
+	} {
+		c.f.Minutes, c.f.Limit = 1, 10
+		var got []string
+		for _, found := range h.Search(start, &c.f, []wire.CallSummary{call("3", "a/f", wire.CallRunning, 1)}, 0).Calls {
+			got = append(got, fmt.Sprint(found.ID, ":", found.Attempt))
+		}
+		if fmt.Sprint(got) != c.want {
+			t.Errorf("%+v: %s, want %s", c.f, got, c.want)
+		}
+	}
+}
+
 // A flood is counted in full and listed in part. It displaces neither other tenants nor the tenant's failed calls.
 func TestFloodsAreBounded(t *testing.T) {
 	t.Parallel()

@@ -31,16 +31,18 @@ type Filter struct {
 	MinMs    float64           `json:"min_ms"`
 	Async    bool              `json:"async"`
 	Limit    int               `json:"limit"` // required
+	// Attempts makes ID select the other attempts of its call, too.
+	Attempts bool `json:"attempts"`
 }
 
 func (f *Filter) allows(s wire.CallStatus) bool {
 	return len(f.Statuses) == 0 || slices.Contains(f.Statuses, s)
 }
 
+// matches leaves out ID, see History.Search.
 func (f *Filter) matches(c *wire.CallSummary, fromMs int64) bool {
 	return (c.UnixMs >= fromMs || inProgress(c)) && f.has(c.Tenant, c.Function) && f.allows(c.Status) &&
-		selects(f.ID, c.ID) && selects(f.Zone, c.Zone) && selects(f.Node, c.Node) && c.DurationMs >= f.MinMs &&
-		(c.Async || !f.Async)
+		selects(f.Zone, c.Zone) && selects(f.Node, c.Node) && c.DurationMs >= f.MinMs && (c.Async || !f.Async)
 }
 
 func inProgress(c *wire.CallSummary) bool {

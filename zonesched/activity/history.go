@@ -1,6 +1,7 @@
 package activity
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -134,12 +135,14 @@ func (h *History) Tallies(now time.Time, scope Scope) Tallies {
 }
 
 // Search returns the calls that match a filter: the failures here, and those of recent, which are the leader's records
-// from recentSinceMs on. Of several records of a call, the first one counts.
+// from recentSinceMs on. Of several records of a call, the first one counts. The leader does not know which attempt a
+// call is, so Search notes that in recent, from the failure of the attempt before.
 func (h *History) Search(now time.Time, f *Filter, recent []wire.CallSummary, recentSinceMs int64) Calls {
 	from := RangeStart(now, f.Minutes)
 	out := Calls{SinceMs: max(from, recentSinceMs), FailuresSinceMs: max(from, h.startMs)}
-	known := map[string]bool{}
-	for k, l := range h.lists { // Calls.Sort makes the order irrelevant
+	var all []*wire.CallSummary
+	known, previous := map[string]bool{}, map[string]*wire.CallSummary{} // previous attempts, by NextID
+	for k, l := range h.lists {                                          // Calls.Sort makes the order irrelevant
 		if !f.has(k.tenant, f.Function) {
 			continue
 		}
@@ -147,16 +150,30 @@ func (h *History) Search(now time.Time, f *Filter, recent []wire.CallSummary, re
 			out.FailuresSinceMs = max(out.FailuresSinceMs, l.droppedMs)
 		}
 		for i := range l.calls {
-			if known[l.calls[i].ID] = true; f.matches(&l.calls[i], from) {
-				out.Calls = append(out.Calls, l.calls[i])
+			c := &l.calls[i]
+			if all, known[c.ID] = append(all, c), true; c.NextID != "" {
+				previous[c.NextID] = c
 			}
 		}
 	}
-	for i := range recent { // the gateway's record counts, since the leader does not see every failure
-		if !known[recent[i].ID] && f.matches(&recent[i], from) {
-			out.Calls = append(out.Calls, recent[i])
+	for i := range recent {
+		c := &recent[i]
+		if known[c.ID] { // the gateway's record counts, since the leader does not see every failure
+			continue
 		}
-		known[recent[i].ID] = true
+		if p := previous[c.ID]; p != nil {
+			c.Attempt, c.FirstID = p.Attempt+1, p.FirstID
+		}
+		all, known[c.ID] = append(all, c), true
+	}
+	first := f.ID
+	if i := slices.IndexFunc(all, func(c *wire.CallSummary) bool { return c.ID == f.ID }); i >= 0 {
+		first = cmp.Or(all[i].FirstID, f.ID)
+	}
+	for _, c := range all {
+		if (selects(f.ID, c.ID) || f.Attempts && c.FirstID == first) && f.matches(c, from) {
+			out.Calls = append(out.Calls, *c)
+		}
 	}
 	out.Sort(f.Limit)
 	return out

@@ -4,7 +4,6 @@ import (
 	"container/heap"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -273,7 +272,7 @@ func (c *call) nextAttempt(now time.Time) *api.Invocation {
 	inv := new(*c.msg.Call)
 	if c.retries > 0 {
 		first := inv.Keyed
-		if inv = callid.Again(inv, "retry"+strconv.Itoa(c.retries)); first != nil {
+		if inv = callid.Again(inv, callid.Retry(c.retries)); first != nil {
 			inv.Keyed = api.NewKeyed(inv)
 			inv.Keyed.Bytes, inv.Keyed.Digest = first.Bytes, first.Digest
 		}

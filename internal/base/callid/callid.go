@@ -5,6 +5,7 @@ package callid
 import (
 	"crypto/sha256"
 	"encoding/base32"
+	"strconv"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -50,4 +51,20 @@ func Again(inv *api.Invocation, purpose string) *api.Invocation {
 		again.IdemKey = api.SHA256([]byte(purpose + "/" + inv.IdemKey))
 	}
 	return &again
+}
+
+// Retry is the purpose of an asynchronous call's retry number n, counted from 1.
+func Retry(n int) string { return "retry" + strconv.Itoa(n) }
+
+// Attempt returns which attempt of the call first has an ID, counted from 1. It returns 0 if none has.
+func Attempt(first, id string) int {
+	if id == first {
+		return 1
+	}
+	for n := 1; n <= api.MaxRetries; n++ {
+		if id == Derive(first, Retry(n)) {
+			return n + 1
+		}
+	}
+	return 0
 }
