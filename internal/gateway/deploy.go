@@ -161,6 +161,9 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if id == c.RequestID { // with an idempotency key, a retry must be the very same command
+		f.ModifiedMs = time.Now().UnixMilli()
+	}
 	return s.commit(r.Context(), &f, id, check)
 }
 

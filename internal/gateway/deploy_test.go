@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
@@ -29,6 +30,19 @@ func program(m elf.Machine, class elf.Class) string {
 	copy(h, elf.ELFMAG)
 	h[elf.EI_CLASS], h[elf.EI_DATA], h[18], h[19] = byte(class), byte(elf.ELFDATA2LSB), byte(m), byte(m>>8)
 	return string(h)
+}
+
+func TestVersionsHaveDatesUnlessTheRequestMayBeRetried(t *testing.T) {
+	d := newFixture(t, "off")
+	body, before := `{"runtime":"process","modified_ms":5,"artifact":"`+d.put("one")+`"}`, time.Now().UnixMilli()
+	d.want(d.do("PUT", "/v1/functions/g", "", body), 200, `"version":1`)
+	if at := d.z.deployed["default/g"].ModifiedMs; at < before || at > time.Now().UnixMilli() {
+		t.Errorf("deployed at %d, and the request began at %d", at, before)
+	}
+	d.want(d.do("PUT", "/v1/functions/g?keep=true", "", body, "Idempotency-Key: k"), 200, `"version":2`)
+	if at := d.z.deployed["default/g"].ModifiedMs; at != 0 {
+		t.Errorf("with an idempotency key, the command has the time %d", at)
+	}
 }
 
 func TestDeployKeepsWhatIsNotNamed(t *testing.T) {
@@ -70,8 +84,9 @@ func TestDeploySettingsOfFunctions(t *testing.T) {
 	if first.HTTP.Origins[0] != "*" || len(first.Tags) != 1 {
 		t.Errorf("the version before was changed: %+v", first)
 	}
-	d.want(d.do("GET", "/v1/functions/Shop", "", ""), 200,
-		`"hold_memory":true,"http":{"origins":["https://a.org"]},"owner_tags":{"cost":"b","team":"a"}`)
+	d.want(d.do("GET", "/v1/functions/Shop", "", ""), 200, fmt.Sprintf(
+		`"hold_memory":true,"http":{"origins":["https://a.org"]},"modified_ms":%d,"owner_tags":{"cost":"b","team":"a"}`,
+		d.z.deployed["default/Shop"].ModifiedMs))
 	d.want(d.do("PUT", "/v1/functions/f2", "", `{"runtime":"process","artifact":"`+one+`","layers":[{"artifact":"`+
 		strings.Repeat("0", 64)+`"}]}`), 400, "put it under /v1/artifacts/")
 	d.want(d.do("PUT", "/v1/functions/f2", "", `{"runtime":"process","artifact":"`+one+`","network":"some"}`), 400,

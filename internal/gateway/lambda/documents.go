@@ -58,7 +58,7 @@ func describe(f *api.Function, published bool) configuration {
 	if f.Package == api.PackageImage {
 		c.PackageType = "Image"
 	}
-	if f.ModifiedMs != 0 { // other deployments have no time: a retried request must be the same
+	if f.ModifiedMs != 0 {
 		c.LastModified = formatTime(time.UnixMilli(f.ModifiedMs))
 	}
 	if published {
