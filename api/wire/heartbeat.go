@@ -42,6 +42,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			integer(r, &to.Class)
 		case "cpu":
 			integer(r, &to.CPUPressure)
+		case "cpb":
+			integer(r, &to.CPUUsed)
 		case "lm":
 			r.flag(&to.LowMemory)
 		case "cn":

@@ -26,6 +26,7 @@ type Node struct {
 	MemUsedMB   int                  `json:"mem_used_mb"`
 	PromisedMB  int                  `json:"promised_mb"`            // memory that the functions of running calls declare
 	CPUPressure float64              `json:"cpu_pressure,omitempty"` // share of the time that tasks wait for a core
+	CPUUsed     float64              `json:"cpu_used,omitempty"`     // busy share of its host's cores; 0: not known
 	LinkMbps    float64              `json:"link_mbps"`
 	Class       string               `json:"class,omitempty"`
 	PricePerH   float64              `json:"price_per_hour,omitempty"`

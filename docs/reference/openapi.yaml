@@ -1266,6 +1266,7 @@ paths:
         - $ref: '#/components/parameters/CalledFunction'
         - {name: status, in: query, description: 'Statuses, separated by commas.', schema: {type: string}}
         - {name: id, in: query, schema: {type: string}}
+        - {name: attempts, in: query, description: 'With `id`: all attempts of that call.', schema: {type: boolean}}
         - {name: zone, in: query, schema: {type: string}}
         - {name: node, in: query, schema: {type: string}}
         - {name: min_ms, in: query, description: Least duration., schema: {type: number, minimum: 0}}
@@ -2038,7 +2039,9 @@ components:
         modified_ms:
           type: integer
           format: int64
-          description: Unix time of a deployment through the AWS Lambda API or of a model. Ignored in requests.
+          description: >-
+            Unix time of the deployment. Missing if the request had an `Idempotency-Key`, or went to a
+            gateway of 0.4.0 or older. Ignored in requests.
         aws_settings:
           type: object
           additionalProperties: {type: string}
@@ -2467,6 +2470,9 @@ components:
         late: {type: boolean}
         async: {type: boolean}
         retried: {type: boolean, description: Another attempt follows.}
+        attempt: {type: integer, description: 'Counted from 1, if the call has several attempts.'}
+        first_id: {type: string, description: 'ID of attempt 1, which the caller has received.'}
+        next_id: {type: string, description: ID of the attempt that follows.}
         dead_letter: {type: string, description: 'ID of its dead letter, if this gateway can resend it.'}
     Hour:
       description: Per-minute statistics of a function in one zone.
@@ -2799,6 +2805,7 @@ components:
         offered: {type: integer, description: Same as `slots`.}
         running: {type: integer}
         slots_taken: {type: number}
+        cpu_used: {type: number, description: Share of the time in which its host's cores are busy. Missing if unknown.}
         cpu_pressure: {type: number, description: Share of the time in which tasks of its host wait for a core.}
         by_use: {type: boolean, description: Usage-based accounting is on.}
         mem_mb: {type: integer}

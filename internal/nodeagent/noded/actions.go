@@ -106,7 +106,7 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 		hb.Deny = d.serverAddresses(hb.Server.URL)
 	} else {
 		hb.Labels.Runs = capabilities(d.deps.Runtimes) // an interpreter can be found late
-		hb.CPUPressure = d.pressure.percent(time.Now())
+		hb.CPUPressure, hb.CPUUsed = d.pressure.percent(time.Now()), d.cpu.permille(time.Now())
 	}
 	remarks := d.checkLeader()
 	if d.deps.HealthCheck != nil {

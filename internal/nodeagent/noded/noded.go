@@ -106,6 +106,7 @@ type Daemon struct {
 	timers   map[string]*time.Timer // deadlines, by the call's ID
 	deny     denyList
 	pressure pressureMeter
+	cpu      cpuMeter
 	server   *api.ModelServer // the state of Deps.Server that the core has
 	failed   error            // why the daemon stopped by itself
 }
@@ -139,7 +140,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		cfg: cfg, deps: deps, log: log, conn: messaging.NewConn(ctx, deps.Bus, log), cancel: cancel, files: files,
 		loop: loop{ctx: ctx, mailbox: make(chan nodeagent.Event, mailboxSize), funcs: make(chan func())},
 		core: core, timers: map[string]*time.Timer{}, stores: &stores{all: deps.S3Stores},
-		pressure: pressureMeter{files: pressureFiles},
+		pressure: pressureMeter{files: pressureFiles}, cpu: cpuMeter{proc: "/proc"},
 	}
 	d.boxes = &sandboxes{
 		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogBuffer(), log: log,
