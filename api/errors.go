@@ -106,8 +106,8 @@ func ContextErr(ctx context.Context) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w: %w", ErrDeadline, err)
+		return Hide(fmt.Errorf("%w: %w", ErrDeadline, err), ErrDeadline.Error())
 	default:
-		return fmt.Errorf("%w: %w", ErrCanceled, err)
+		return Hide(fmt.Errorf("%w: %w", ErrCanceled, err), ErrCanceled.Error())
 	}
 }

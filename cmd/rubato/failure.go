@@ -15,7 +15,7 @@ import (
 func failure(err error) string {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok {
-		return err.Error()
+		return api.Detail(err) // of a daemon, or of a command that uses NATS itself
 	}
 	return strings.Replace(err.Error(), e.Error(), formatGatewayError(e), 1)
 }

@@ -29,11 +29,13 @@ type catalogService struct {
 	quota      *quota
 	secret     sync.Mutex     // held during ensureSecret
 	rejections rate.Sometimes // limits the log messages about old schedulers
+	failures   rate.Sometimes // limits those about failed changes
 }
 
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
 		self: self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
+		failures: rate.Sometimes{Interval: time.Second},
 	}
 }
 
@@ -43,6 +45,9 @@ func (s *catalogService) onControl(c *wire.Control, replyTo string) {
 		r, err := s.apply(ctx, c)
 		if err != nil {
 			r = catalog.Result{Code: api.CodeOf(err), Message: err.Error()}
+		}
+		if api.IsHidden(err) && r.Code != api.CodeInvalid {
+			s.failures.Do(func() { s.self.warn("change failed", "request_id", c.RequestID, "err", err) })
 		}
 		s.self.conn.Send(replyTo, &wire.Reply{Code: r.Code, Message: r.Message, Version: r.Version, Revision: r.Rev})
 	})

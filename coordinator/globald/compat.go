@@ -78,7 +78,7 @@ func (p *peers) checkReaders(ctx context.Context, version int, replicas []string
 	select {
 	case a = <-got:
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the coordinator is busy: %w", api.ErrUnavailable, ctx.Err())
+		return fmt.Errorf("%w: the coordinator is busy", api.ErrUnavailable)
 	case <-p.self.ctx.Done():
 		return fmt.Errorf("%w: the coordinator has stopped", api.ErrUnavailable)
 	}

@@ -244,14 +244,14 @@ func (c *Config) servers() raft.Configuration {
 // the same RequestID.
 func (l *Log) Apply(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
 	if err := cmd.Validate(); err != nil {
-		return catalog.Result{}, fmt.Errorf("raftlog apply %v: %w", cmd, err)
+		return catalog.Result{}, api.Hide(fmt.Errorf("raftlog apply %v: %w", cmd, err), err.Error())
 	}
 	raw, err := catalog.EncodeCommand(cmd)
 	if err != nil {
 		return catalog.Result{}, fmt.Errorf("raftlog apply: %w", err)
 	}
 	if err := l.mayWrite(ctx, cmd.Version()); err != nil {
-		return catalog.Result{}, fmt.Errorf("raftlog apply %v: %w", cmd, err)
+		return catalog.Result{}, api.Hide(fmt.Errorf("raftlog apply %v: %w", cmd, err), err.Error())
 	}
 	var resp any
 	err = l.do(ctx, func() error {
@@ -263,7 +263,7 @@ func (l *Log) Apply(ctx context.Context, cmd catalog.Command) (catalog.Result, e
 		return nil
 	})
 	if err != nil {
-		return catalog.Result{}, fmt.Errorf("raftlog apply %v: %w", cmd, err)
+		return catalog.Result{}, api.Hide(fmt.Errorf("raftlog apply %v: %w", cmd, err), err.Error())
 	}
 	switch a := resp.(type) {
 	case catalog.Result:
@@ -371,10 +371,10 @@ func (l *Log) errorOf(err error) error {
 		leader, _ := l.Leader()
 		return &NotLeaderError{Leader: leader}
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return fmt.Errorf("%w: %w", api.ErrOverloaded, err)
+		return fmt.Errorf("%w: %w", api.ErrOverloaded, api.Hide(err, "the coordinator is busy; try again later"))
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress),
 		errors.Is(err, raft.ErrRaftShutdown), errors.Is(err, raft.ErrAbortedByRestore):
-		return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", api.ErrUnavailable, api.Hide(err, "the leader is changing; try again later"))
 	}
 	return err
 }

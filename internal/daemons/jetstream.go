@@ -207,7 +207,7 @@ func (s *stores) PublishMsg(
 	ack, err := s.JetStream.PublishMsg(ctx, m, opts...)
 	s.observeAck(m.Subject, time.Since(start), err)
 	if errors.Is(err, context.DeadlineExceeded) && s.isClosed(ctx, streamOf(m.Subject)) {
-		err = fmt.Errorf("%w: %s (%w)", api.ErrNoSpace, storesNothing(streamOf(m.Subject)), err)
+		err = fmt.Errorf("%w: %s (%w)", api.ErrNoSpace, storesNothing(streamOf(m.Subject)), api.Hide(err, "timeout"))
 	}
 	return ack, err
 }

@@ -184,7 +184,7 @@ func (z *Zone) report(ctx context.Context) any {
 		"candidates": candidates, "coordinators": coordinators, "nodes": nodes,
 	} {
 		if err != nil {
-			r.Errors[name] = err.Error()
+			r.Errors[name] = api.Detail(err)
 		}
 	}
 	if errors.Is(coordinators, api.ErrCutOff) {
@@ -246,7 +246,7 @@ const offlineAfter = 5 * time.Second
 func (z *Zone) queryStream(ctx context.Context, r *StreamReport) {
 	s, err := z.conn.js.Stream(ctx, r.Name)
 	if err != nil {
-		r.Error = err.Error()
+		r.Error = api.Detail(err)
 		return
 	}
 	is := s.CachedInfo()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/fair"
@@ -47,6 +48,7 @@ type Admission struct {
 	report   func(tenant string, code api.Code, why string) // see admin.Client.Rejected
 	gauge    prometheus.Gauge                               // of requests in progress
 	log      *slog.Logger
+	failures *rate.Limiter // of logHidden
 	recorder *recorder
 
 	total    load
@@ -101,7 +103,7 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		}
 		if v != nil {
 			a.log.Error("panic in handler", "path", r.URL.Path, "panic", v, "stack", string(debug.Stack()))
-			p.WriteError(w, id, errors.New("internal error; see the log of the scheduler"))
+			p.WriteError(w, id, errors.New(internalError))
 		}
 	}()
 	who, err := p.Authenticate(r)
@@ -130,8 +132,25 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		a.recorder.rejected(r, Caller{who, id, began}, nil, err)
 	}
 	if err != nil {
+		if isInternal(err) && !p.operatorOnly {
+			err = api.Hide(err, internalError)
+		}
+		a.logHidden(r, id, err)
 		a.rejected(who.Tenant, api.CodeOf(err), err.Error())
 		p.WriteError(w, id, err)
+	}
+}
+
+// Limits of logHidden. Further failures are not logged, so that overload does not flood the log.
+const (
+	loggedFailuresPerSecond = 1
+	loggedFailuresBurst     = 20
+)
+
+// logHidden logs what the error of a request does not tell its caller.
+func (a *Admission) logHidden(r *http.Request, id string, err error) {
+	if api.IsHidden(err) && r.Context().Err() == nil && a.failures.Allow() {
+		a.log.Warn("request failed", "request_id", id, "route", r.Pattern, "err", api.Detail(err))
 	}
 }
 

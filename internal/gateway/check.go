@@ -79,7 +79,7 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 	case err != nil:
 		return "", err
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err())
+		return "", api.Hide(fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err()), api.ErrCanceled.Error())
 	case c.started():
 		return "", nil
 	case limited.Err() != nil:

@@ -38,7 +38,7 @@ func (s *Functions) checkContent(ctx context.Context, f *api.Function) error {
 	case s.checking <- struct{}{}:
 		defer func() { <-s.checking }()
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err())
+		return api.Hide(fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err()), api.ErrCanceled.Error())
 	}
 	open := func(digest string, size int64) *artifactTail {
 		return &artifactTail{ctx: ctx, store: s.store, key: objectstore.ArtifactKey(f.Tenant, digest), size: size}

@@ -52,6 +52,15 @@ var statuses = map[api.Code]int{
 // statusOf maps a code to its HTTP status.
 func statusOf(code api.Code) int { return cmp.Or(statuses[code], http.StatusInternalServerError) }
 
+// internalError is all that tenants learn about an unexpected error.
+const internalError = "internal error; see the log of the scheduler"
+
+// isInternal reports whether an error is of no kind that callers know.
+func isInternal(err error) bool {
+	status, _, _ := describeError(http.Header{}, "", err)
+	return status == http.StatusInternalServerError
+}
+
 // writeError responds with an error of the gateway itself.
 func writeError(w http.ResponseWriter, id string, err error) {
 	status, e, retryMs := describeError(w.Header(), id, err)

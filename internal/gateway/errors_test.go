@@ -1,12 +1,15 @@
 package gateway
 
 import (
+	"errors"
 	"fmt"
 	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/testkit/logtest"
 )
 
 // Programs that repeat their requests for some seconds give up at once if the site has no link to the hub.
@@ -22,5 +25,31 @@ func TestNoLinkIsNotWorthAWait(t *testing.T) {
 	}
 	if short, long := wait(api.ErrUnavailable), wait(fmt.Errorf("deploy: %w", api.ErrCutOff)); short > 2 || long < 20 {
 		t.Errorf("try again after %d s, without a link after %d s", short, long)
+	}
+}
+
+func TestCausesGoToTheLogOnly(t *testing.T) {
+	d := newFixture(t, "on")
+	deps := d.deps()
+	log, lines := logtest.New()
+	deps.Log = log
+	d.serve(t, deps)
+	cause := errors.New("nats: slow consumer")
+	for _, c := range []struct {
+		err    error
+		status int
+		want   string
+	}{
+		{api.Hide(errors.Join(api.ErrOverloaded, cause), "the store is busy"), 429, "the store is busy"},
+		{cause, 500, internalError},
+	} {
+		d.z.refuse = c.err
+		w := d.do("POST", "/v1/functions/f/invoke", acmeToken, "", "Prefer: respond-async")
+		if d.want(w, c.status, c.want); strings.Contains(w.Body.String(), "nats") || len(lines) != 1 {
+			t.Fatalf("response %s, and %d lines in the log", w.Body, len(lines))
+		}
+		if line := <-lines; !strings.Contains(line, cause.Error()) || !strings.Contains(line, w.Header().Get("X-Request-Id")) {
+			t.Errorf("the log has %s, want the cause and the request's ID", line)
+		}
 	}
 }

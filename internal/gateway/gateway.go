@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
@@ -88,6 +89,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,
+		failures: rate.NewLimiter(loggedFailuresPerSecond, loggedFailuresBurst),
 	}
 	objects := &Objects{
 		store: deps.Objects, linked: deps.Linked, space: deps.CheckSpace, maxBytes: cfg.MaxObjectBytes, pacer: pacer,

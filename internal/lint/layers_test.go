@@ -61,6 +61,8 @@ var beside = [][3]string{
 	{"api/zoneview", "api/wire", "a node's view contains parts of its heartbeat"},
 	{"daemons/cmdline", "base/conf", "all commands share its flags and configuration"},
 	{"daemons/cmdline", "base/ops", "all commands share its logging and signals"},
+	{"daemons/cmdline", "api", "it prints the detail of errors"},
+	{"base/ops", "api", "it logs the detail of errors"},
 	{"base/conf", "base/duration", "settings have durations"},
 	{"base/cron", "base/duration", "@every has a duration"},
 	{"base/callid", "api", "it copies an api.Invocation"},

@@ -10,6 +10,7 @@
 package natsbus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -178,30 +179,31 @@ func (b *Bus) Close() error {
 	}
 }
 
-// wrap adds one of this project's errors to an error of the client library.
+// wrap adds one of this project's errors to an error of the client library, and then hides the library's text.
 func wrap(verb, what string, err error) error {
-	kind := err
+	kind, why := err, ""
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
-		kind = messaging.ErrNoResponders
+		kind, why = messaging.ErrNoResponders, "not connected"
 	case errors.Is(err, nats.ErrConnectionClosed), errors.Is(err, nats.ErrConnectionDraining),
 		errors.Is(err, nats.ErrInvalidConnection):
-		kind = messaging.ErrClosed
+		kind, why = messaging.ErrClosed, "the daemon is stopping"
 	case errors.Is(err, nats.ErrBadSubject), errors.Is(err, nats.ErrBadQueueName):
 		kind = api.ErrInvalid
 	case errors.Is(err, nats.ErrMaxPayload):
 		kind = api.ErrTooLarge
 	case errors.Is(err, nats.ErrReconnectBufExceeded):
-		kind = api.ErrOverloaded
+		kind, why = api.ErrOverloaded, "the connection to NATS is down"
 	case errors.Is(err, nats.ErrDisconnected):
-		kind = api.ErrUnavailable
+		kind, why = api.ErrUnavailable, "the connection to NATS is down"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, nats.ErrTimeout):
-		kind = api.ErrDeadline
+		kind, why = api.ErrDeadline, "no reply in time"
 	case errors.Is(err, context.Canceled):
 		kind = api.ErrCanceled
 	}
 	if kind == err {
 		return fmt.Errorf("natsbus %s %s: %w", verb, what, err)
 	}
-	return fmt.Errorf("natsbus %s %s: %w: %w", verb, what, kind, err)
+	err = fmt.Errorf("natsbus %s %s: %w: %w", verb, what, kind, err)
+	return api.Hide(err, cmp.Or(why, kind.Error()))
 }

@@ -112,7 +112,7 @@ func (q *Queue) Save(ctx context.Context, a *async.Action) *async.Event {
 		ev.Record = async.Record{Response: a.Response, Written: time.Now()}
 	} else if ev.Err == nil {
 		if ev.Record, ev.Err = q.record(ctx, inv.Tenant, inv.ID); ev.Err == nil && ev.Record.Response == nil {
-			ev.Err = fmt.Errorf("asyncq record %s: %w: it has just expired", inv.ID, api.ErrUnavailable)
+			ev.Err = fmt.Errorf("%w: the result of call %s has just expired", api.ErrUnavailable, inv.ID)
 		}
 	}
 	if written && q.Attempted != nil {
@@ -142,7 +142,7 @@ func (q *Queue) loadBackoff(ctx context.Context, inv *api.Invocation) (async.Bac
 		}
 	}
 	if err != nil {
-		return async.Backoff{}, fmt.Errorf("asyncq look up retries of %s: %w: %w", inv.ID, api.ErrUnavailable, err)
+		return async.Backoff{}, unavailable("look up retries of", inv.ID, err)
 	}
 	var b storedBackoff
 	err = wire.Decode(e.Value(), &b)
@@ -162,7 +162,7 @@ func (q *Queue) storeBackoff(ctx context.Context, inv *api.Invocation, b async.B
 		})
 	}
 	if err != nil {
-		return false, fmt.Errorf("asyncq store retries of %s: %w: %w", inv.ID, api.ErrUnavailable, err)
+		return false, unavailable("store retries of", inv.ID, err)
 	}
 	q.Counters.Retries.Add(1)
 	return true, nil

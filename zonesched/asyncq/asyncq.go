@@ -205,13 +205,22 @@ func (q *Queue) subject(tenant, id string) string {
 func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
 	b, err := wire.Encode(&wire.Invoke{Call: *inv})
 	if err != nil {
-		return fmt.Errorf("asyncq accept: %w", err)
+		return err
 	}
 	if err := q.checkShare(ctx, inv.Tenant, len(b)); err != nil {
-		return fmt.Errorf("asyncq accept: %w", err)
+		return err
 	}
 	_, err = q.publish(ctx, inv, b)
 	return err
+}
+
+// unavailable wraps an error of JetStream, and hides its text.
+func unavailable(verb, id string, err error) error {
+	text := "unavailable: the queue of asynchronous calls did not respond; try again later"
+	if errors.Is(err, api.ErrNoSpace) {
+		text = err.Error()
+	}
+	return api.Hide(fmt.Errorf("asyncq %s %s: %w: %w", verb, id, api.ErrUnavailable, err), text)
 }
 
 // publish writes a call, which is encoded in b, to the stream. added is false if the stream has just had it.
@@ -227,10 +236,10 @@ func (q *Queue) publish(ctx context.Context, inv *api.Invocation, b []byte) (add
 		var no *jetstream.APIError
 		if errors.As(err, &no) &&
 			(no.Description == "maximum messages exceeded" || no.Description == "maximum bytes exceeded") {
-			return false, fmt.Errorf("asyncq accept: %w: the queue is full (limits: %d calls and %d bytes)",
+			return false, fmt.Errorf("%w: the queue is full (limits: %d calls and %d bytes)",
 				api.ErrOverloaded, q.cfg.MaxPending, q.cfg.MaxBytes)
 		}
-		return false, fmt.Errorf("asyncq accept: %w: %w", api.ErrUnavailable, err)
+		return false, unavailable("accept", inv.ID, err)
 	}
 	if !ack.Duplicate {
 		q.accepted(inv.Tenant, len(b))
@@ -259,7 +268,7 @@ func (q *Queue) createRecord(ctx context.Context, tenant, id string, a *wire.Res
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("asyncq record %s: %w: %w", id, api.ErrUnavailable, err)
+		return false, unavailable("record", id, err)
 	}
 	q.wrote(ctx, tenant, seq, len(b))
 	return true, nil
@@ -312,7 +321,7 @@ func (q *Queue) Result(ctx context.Context, tenant, id string) (a *wire.Response
 		if _, err := q.stream.GetLastMsgForSubject(ctx, q.subject(tenant, id)); err == nil {
 			return nil, true, nil
 		} else if !errors.Is(err, jetstream.ErrMsgNotFound) {
-			return nil, false, fmt.Errorf("asyncq look up %s: %w: %w", id, api.ErrUnavailable, err)
+			return nil, false, unavailable("look up", id, err)
 		}
 	}
 	return nil, false, fmt.Errorf("%w: invocation %s", api.ErrNotFound, id)
@@ -325,7 +334,7 @@ func (q *Queue) record(ctx context.Context, tenant, id string) (async.Record, er
 	case errors.Is(err, jetstream.ErrKeyNotFound):
 		return async.Record{}, nil
 	case err != nil:
-		return async.Record{}, fmt.Errorf("asyncq look up %s: %w: %w", id, api.ErrUnavailable, err)
+		return async.Record{}, unavailable("look up", id, err)
 	}
 	a := &wire.Response{}
 	if err := wire.Decode(e.Value(), a); err != nil {

@@ -93,7 +93,7 @@ func (s *scheduler) Wait(ctx context.Context, f func()) error {
 	case <-s.tasks.Ctx.Done():
 		return errStopped
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", api.ErrDeadline, ctx.Err())
+		return fmt.Errorf("%w: %w", api.ErrDeadline, api.Hide(ctx.Err(), "the scheduler is busy; try again later"))
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // NewLogger makes a logger that writes to w. level is debug, info, warn or error; format is text or json.
@@ -23,7 +25,7 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("ops logger: level %q: want debug, info, warn or error", level)
 	}
-	opts := &slog.HandlerOptions{Level: l}
+	opts := &slog.HandlerOptions{Level: l, ReplaceAttr: withDetail}
 	switch format {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, opts)), nil
@@ -31,6 +33,16 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 		return slog.New(slog.NewJSONHandler(w, opts)), nil
 	}
 	return nil, fmt.Errorf("ops logger: format %q: want text or json", format)
+}
+
+// withDetail logs what an error hides from callers.
+func withDetail(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindAny {
+		if err, ok := a.Value.Any().(error); ok && api.IsHidden(err) {
+			return slog.String(a.Key, api.Detail(err))
+		}
+	}
+	return a
 }
 
 // NewRegistry makes a registry with metrics of the process and the Go runtime. Each daemon has its own registry, so

@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -22,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"go.uber.org/goleak"
 )
@@ -345,5 +347,17 @@ func TestTLSFilesRefused(t *testing.T) {
 	}
 	if (ops.TLSFiles{}).Enabled() || !(ops.TLSFiles{CA: "x"}).Enabled() {
 		t.Error("Enabled does not tell set from unset")
+	}
+}
+
+func TestLoggerShowsHiddenCauses(t *testing.T) {
+	var out strings.Builder
+	log, err := ops.NewLogger(&out, "info", "json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	log.Warn("failed", "err", fmt.Errorf("fetch: %w", api.Hide(errors.New("nats: timeout"), "slow")))
+	if !strings.Contains(out.String(), `"err":"fetch: nats: timeout"`) {
+		t.Errorf("the log has %s", &out)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/conf"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 )
@@ -61,7 +62,7 @@ func Main[T any](spec Spec[T], args []string, stdout, stderr io.Writer) int {
 	if err == nil {
 		return 0
 	}
-	fmt.Fprintf(stderr, "%s: %v\n", spec.Name, err)
+	fmt.Fprintf(stderr, "%s: %s\n", spec.Name, api.Detail(err))
 	if errors.Is(err, ErrUsage) {
 		return 2
 	}

@@ -231,6 +231,7 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 		if _, err := s.files.results.Put(ctx, ev.Ref, bytes.NewReader(ev.Result)); err != nil {
 			ev.Outcome, ev.Code, ev.Ref = api.OutcomeInternal, api.CodeUnavailable, ""
 			ev.Err = "result not stored: " + err.Error()
+			s.files.logHidden(err)
 		}
 		ev.Result = nil
 	}

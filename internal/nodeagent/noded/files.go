@@ -29,6 +29,7 @@ type files struct {
 	timeout        time.Duration     // of a fetch without progress
 	link           *rate.Limiter     // in bytes, shared by all fetches; nil if there is no limit
 	log            *slog.Logger
+	failures       rate.Sometimes // limits logHidden
 	freeing        sync.WaitGroup // see remove
 
 	mu sync.Mutex
@@ -50,7 +51,7 @@ func newFiles(cfg *Config, deps *Deps, log *slog.Logger) (*files, error) {
 	}
 	f := &files{
 		dir: cfg.Dir, store: deps.Store, results: deps.Results, timeout: cfg.FetchTimeout, log: log,
-		layerUsers: map[string]map[string]bool{},
+		layerUsers: map[string]map[string]bool{}, failures: rate.Sometimes{Interval: time.Second},
 	}
 	if cfg.Node.LinkMbps > 0 {
 		f.link = rate.NewLimiter(rate.Limit(cfg.Node.LinkMbps*1e6/8), linkChunk)
@@ -139,7 +140,8 @@ func (f *files) remove(path string) {
 }
 
 // payload reads a payload that was too large for a message.
-func (f *files) payload(ctx context.Context, inv *api.Invocation) ([]byte, error) {
+func (f *files) payload(ctx context.Context, inv *api.Invocation) (_ []byte, err error) {
+	defer func() { f.logHidden(err) }()
 	store, key := f.results, inv.PayRef
 	if inv.Async && inv.PayPlace == "" {
 		store = f.store
@@ -153,6 +155,13 @@ func (f *files) payload(ctx context.Context, inv *api.Invocation) ([]byte, error
 		return nil, fmt.Errorf("%w: %d bytes", api.ErrTooLarge, info.Bytes)
 	}
 	return io.ReadAll(&limited{ctx: ctx, r: r, link: f.link})
+}
+
+// logHidden logs what an error of a store does not tell the caller, at most once per second.
+func (f *files) logHidden(err error) {
+	if api.IsHidden(err) && !errors.Is(err, api.ErrCanceled) {
+		f.failures.Do(func() { f.log.Warn("request to the object store failed", "err", err) })
+	}
 }
 
 // get opens a stored object. If the object is not found, get retries: it may have been stored a moment ago, and the
@@ -185,6 +194,7 @@ func (f *files) download(ctx context.Context, from objectstore.Store, key, diges
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = fmt.Errorf("%w: no progress for %v (fetch_timeout): %w", api.ErrDeadline, f.timeout, err)
 		}
+		f.logHidden(err)
 	}()
 	r, info, err := get(ctx, from, key)
 	if err != nil {

@@ -327,26 +327,27 @@ func info(oi *jetstream.ObjectInfo) (objectstore.Info, error) {
 // storeFull is the server's error code for a full stream.
 const storeFull jetstream.ErrorCode = 10077
 
-// wrap adds one of this project's errors to an error of the client library.
+// wrap adds one of this project's errors to an error of the client library, and then hides the library's text.
 func wrap(verb, what string, err error) error {
-	kind := err
+	var kind error
+	var why string
 	switch {
 	case errors.Is(err, api.ErrNoSpace): // also if it showed as a timeout
 	case errors.Is(err, jetstream.ErrObjectNotFound), errors.Is(err, jetstream.ErrBucketNotFound):
-		kind = api.ErrNotFound
+		kind, why = api.ErrNotFound, "no such object"
 	case errors.Is(err, context.Canceled):
-		kind = api.ErrCanceled
+		kind, why = api.ErrCanceled, "the object store had not responded yet"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, nats.ErrTimeout):
-		kind = api.ErrDeadline
+		kind, why = api.ErrDeadline, "the object store did not respond in time; try again later"
 	case errors.Is(err, nats.ErrConnectionClosed), errors.Is(err, nats.ErrNoResponders),
 		errors.Is(err, nats.ErrDisconnected), errors.Is(err, jetstream.ErrNoStreamResponse),
 		errors.Is(err, jetstream.ErrAsyncPublishTimeout), rejected(err, noLeader):
-		kind = api.ErrUnavailable
+		kind, why = api.ErrUnavailable, "the object store cannot be reached; try again later"
 	case rejected(err, storeFull):
-		kind = api.ErrOverloaded
+		kind, why = api.ErrOverloaded, "the object store is full"
 	}
-	if kind == err {
-		return fmt.Errorf("jsstore %s %s: %w", verb, what, err)
+	if kind == nil {
+		return api.Hide(fmt.Errorf("jsstore %s %s: %w", verb, what, err), err.Error())
 	}
-	return fmt.Errorf("jsstore %s %s: %w: %w", verb, what, kind, err)
+	return api.Hide(fmt.Errorf("jsstore %s %s: %w: %w", verb, what, kind, err), kind.Error()+": "+why)
 }
