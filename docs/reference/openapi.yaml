@@ -1524,6 +1524,24 @@ paths:
         '404': {$ref: '#/components/responses/Error', description: No such node in this zone.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/public-host:
+    get:
+      operationId: checkPublicHost
+      tags: [Operations]
+      summary: Check whether a host name belongs to a public function
+      description: For proxies that obtain certificates on demand. See docs/guides/https.md.
+      security: []
+      parameters:
+        - name: domain
+          in: query
+          required: true
+          description: A host name in lower case, without a port.
+          schema: {type: string}
+      responses:
+        '204': {description: It is the name of a public function or alias.}
+        '404': {$ref: '#/components/responses/Error', description: 'Any other name, also that of a private function.'}
+        default: {$ref: '#/components/responses/Error'}
+
   /healthz:
     get:
       operationId: getLiveness

@@ -60,6 +60,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	o.Zone.Gateway.Tokens = []gateway.Token{
 		{Token: tenantToken, Tenant: "acme"}, {Token: operatorToken, Tenant: "ops", Operator: true},
 	}
+	o.Zone.Gateway.CustomDomains = map[string]string{"orders.example.org": "orders.acme"}
 	o.Zone.Models.Tenant, o.Zone.Models.Callers = "ops", []string{"acme"}
 	o.Attach = []daemons.Attachment{{URL: servertest.Ollama(t, servertest.Model{Name: "llama"}).URL}}
 	cl, err := daemons.Up(ctx, o)
@@ -304,6 +305,8 @@ func (c *specClient) functionURLs() {
 	c.do(202, "queueRequest", "sleep", "{}", "Ce-Id", "1", "Ce-Source", "test")
 	c.do(400, "queueRequest", "sleep", "{}", "X-Callback-Url", c.url)
 	c.do(200, "getRoutes", "orders", "")
+	c.do(204, "checkPublicHost", "?domain=orders.example.org", "", "Authorization", "")
+	c.do(404, "checkPublicHost", "?domain=other.example.org", "", "Authorization", "")
 }
 
 // guides runs the shell examples of the two pages about the API. curl gets the token from its configuration file.

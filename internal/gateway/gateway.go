@@ -233,6 +233,8 @@ func (g *Gateway) register() {
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, operatorOnly: true}),
 	)
 
+	g.mux.HandleFunc(publicHostRoute, g.urls.servePublicHost)
+
 	// Without a route for /v1/objects, the mux would redirect it to /v1/objects/, an object with an empty key.
 	for _, rest := range []string{"/", "/v1/objects"} {
 		g.mux.HandleFunc(rest, func(w http.ResponseWriter, r *http.Request) {

@@ -26,6 +26,7 @@ func TestOpenAPIHasTheRoutes(t *testing.T) {
 	}
 	d := newFixture(t, "off")
 	d.serve(t, d.deps()).routes(collect(false), collect(false), collect(false), collect(true))
+	served[publicHostRoute] = false
 	for _, prefix := range urlPrefixes {
 		served[prefix] = false
 	}

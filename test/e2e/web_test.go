@@ -219,9 +219,11 @@ func testWebSocket(t *testing.T, v visitor) {
 	}
 }
 
-func testGRPC(t *testing.T, gateway string) {
-	conn, err := grpc.NewClient(gateway, grpc.WithAuthority(webHost), grpc.WithNoProxy(),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
+func testGRPC(t *testing.T, gateway string, options ...grpc.DialOption) {
+	defaults := []grpc.DialOption{
+		grpc.WithAuthority(webHost), grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	}
+	conn, err := grpc.NewClient(gateway, append(defaults, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

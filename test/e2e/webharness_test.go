@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -44,6 +45,7 @@ type visitor struct {
 	addr  string
 	base  string // of URLs
 	http2 bool
+	tls   *tls.Config // for https
 }
 
 func visit(addr string) visitor { return visitor{addr: addr, base: "http://" + webHost} }
@@ -64,7 +66,7 @@ func (v visitor) request(method, target string, body io.Reader) *http.Request {
 func (v visitor) do(r *http.Request) (*http.Response, error) {
 	transport := &http.Transport{
 		DialContext: v.dial, DisableCompression: true, Protocols: new(http.Protocols), IdleConnTimeout: time.Millisecond,
-		ExpectContinueTimeout: time.Minute,
+		ExpectContinueTimeout: time.Minute, TLSClientConfig: v.tls,
 	}
 	transport.Protocols.SetHTTP1(!v.http2)
 	if transport.Protocols.SetUnencryptedHTTP2(v.http2); v.http2 {
@@ -130,7 +132,10 @@ func (s *eventStream) read(n int) error {
 
 // socket opens a WebSocket. If it is rejected, the error has the response.
 func (v visitor) socket(t *testing.T) (*websocket.Conn, error) {
-	d := websocket.Dialer{NetDialContext: v.dial, Subprotocols: []string{"other", "chat"}, HandshakeTimeout: time.Minute}
+	d := websocket.Dialer{
+		NetDialContext: v.dial, Subprotocols: []string{"other", "chat"}, HandshakeTimeout: time.Minute,
+		TLSClientConfig: v.tls,
+	}
 	conn, resp, err := d.Dial("ws"+strings.TrimPrefix(v.base, "http")+"/socket", nil)
 	if resp != nil {
 		defer resp.Body.Close()
