@@ -11,7 +11,8 @@ func TestHideKeepsTheCause(t *testing.T) {
 	timeout := func(key string) error {
 		return Hide(fmt.Errorf("get %s: %w: %w", key, ErrDeadline, context.DeadlineExceeded), "slow")
 	}
-	const a, b = "get a: deadline exceeded: context deadline exceeded", "get b: deadline exceeded: context deadline exceeded"
+	const cause = ": deadline exceeded: context deadline exceeded"
+	const a, b = "get a" + cause, "get b" + cause
 	for _, c := range []struct {
 		err             error
 		message, detail string

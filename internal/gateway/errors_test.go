@@ -48,7 +48,8 @@ func TestCausesGoToTheLogOnly(t *testing.T) {
 		if d.want(w, c.status, c.want); strings.Contains(w.Body.String(), "nats") || len(lines) != 1 {
 			t.Fatalf("response %s, and %d lines in the log", w.Body, len(lines))
 		}
-		if line := <-lines; !strings.Contains(line, cause.Error()) || !strings.Contains(line, w.Header().Get("X-Request-Id")) {
+		line := <-lines
+		if !strings.Contains(line, cause.Error()) || !strings.Contains(line, w.Header().Get("X-Request-Id")) {
 			t.Errorf("the log has %s, want the cause and the request's ID", line)
 		}
 	}

@@ -174,7 +174,8 @@ func (g *caddyGuide) startCaddy() {
 	_, plain, _ := net.SplitHostPort(freePort(g.t))
 	_, secure, _ := net.SplitHostPort(g.https)
 	files := g.files("caddyfile")
-	options := fmt.Sprintf("{\n%sadmin off\ndefault_bind 127.0.0.1\nhttp_port %s\nhttps_port %s\n", files[1], plain, secure)
+	options := fmt.Sprintf("{\n%sadmin off\ndefault_bind 127.0.0.1\nhttp_port %s\nhttps_port %s\n",
+		files[1], plain, secure)
 	g.write("Caddyfile", strings.Replace(files[0], "{\n", options, 1))
 	g.requireInternalCA(caddy)
 	g.start(caddy, "run")
