@@ -90,3 +90,23 @@ func TestCallersNeedNodesThatSupportThem(t *testing.T) {
 		t.Error(text(b.acts))
 	}
 }
+
+// Calls of a web server take little memory, but a node also limits their number.
+func TestWebCallersLeaveCapacityForTheirCallee(t *testing.T) {
+	b := newCallersBed(t, 1, nil)
+	web := *b.z.fleet.fns["t/f"].spec
+	web.Name, web.Calls, web.Concurrency, web.MemoryMB = "web", []string{"f"}, 100, 800
+	b.step(&Event{Kind: EvFunctions, Functions: []api.Function{web}})
+	for started := true; started; {
+		hb, busy := b.report("a", 1, 0), len(b.running)
+		hb.Labels.Runs, hb.Running, hb.SeenSeq, hb.MemUsedMB = []string{api.RunsCalls}, b.running, uint64(busy), 800
+		hb.Sandboxes = []wire.SandboxReport{
+			{Function: "t/web@1", State: api.SandboxPrepared, Servers: 1, Busy: busy, Idle: 100 - busy, MemoryMB: 8},
+		}
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+		started = b.starts(fmt.Sprint(busy), "web", 0)
+	}
+	if len(b.running) != api.MaxCalls(1)-1 || !b.starts("callee", "f", 1) {
+		t.Errorf("with %d callers: %s", len(b.running), text(b.acts))
+	}
+}
