@@ -55,6 +55,7 @@ func TestNestedCalls(t *testing.T) {
 		f.Package, f.Interpreter, f.Handler, f.Calls = api.PackageZip, "python3", "app.handler", calls
 		if name == "web" {
 			f.Web, f.Handler, f.Network = &api.Web{}, "app.app", api.NetworkHost // which every machine has
+			f.SingleServer = true                                                // so that its CPU use does not decide how many calls it takes
 		}
 		_, err := c.Deploy(ctx, f, "")
 		must(t, err)
@@ -84,15 +85,23 @@ func TestNestedCalls(t *testing.T) {
 	call("front", `{`+worker+`, "send": {"text": "`+large+`"}}`, 200, large)
 	call("front", `{"to": "/function/web/", "send": {"text": "`+large+`"}}`, 200, large)
 
-	for _, loop := range []string{`{"to": "/function/web/"}`, `{"to": "/v1/functions/web/invoke", ` + async + `}`} {
-		if r := call("web", loop, 400, "exceeds 16 calls"); r.Hops != api.MaxDepth {
-			t.Errorf("%s ends after %d calls", loop, r.Hops)
-		}
+	if r := call("web", `{"to": "/function/web/"}`, 400, "exceeds 16 calls"); r.Hops != api.MaxDepth {
+		t.Errorf("the recursion ends after %d calls", r.Hops)
 	}
-	call("loop", `{"to": "/v1/functions/loop/invoke"}`, 429, "wait for other functions")
+	r := call("loop", `{"to": "/v1/functions/loop/invoke", `+async+`}`, 202, "pending")
+	for r.Status == 202 && r.Hops <= api.MaxDepth {
+		var next struct{ ID string }
+		must(t, json.Unmarshal([]byte(r.Body), &next))
+		must(t, json.Unmarshal([]byte(finished(ctx, t, c, next.ID)), &r))
+	}
+	if r.Status != 400 || r.Hops != api.MaxDepth {
+		t.Errorf("the asynchronous loop: %+v", r)
+	}
 
 	// On the host network, others can connect to a sandbox's server.
 	url := call("web", `{"to": ""}`, 0, "http://127.0.0.1:").Body
 	guess := url[:strings.LastIndex(url, "/")+1] + strings.Repeat("A", 26)
 	call("web", `{"base": "`+guess+`", "to": "/function/web/", "send": {}}`, 404, "page not found")
+
+	call("loop", `{"to": "/v1/functions/loop/invoke"}`, 429, "wait for other functions") // it needs 17 sandboxes
 }

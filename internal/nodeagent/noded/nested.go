@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	maxNested = 256
 	// lendAfter is how long a request waits before the core learns of it. Faster ones cause no reports.
 	lendAfter = 10 * time.Millisecond
+	// pollLend is how long a sandbox counts as waiting after it has polled for the result of an asynchronous call.
+	pollLend = time.Second
 	// leaderRetryInterval is the pause between attempts while the zone has no leader.
 	leaderRetryInterval = 100 * time.Millisecond
 )
@@ -86,8 +89,9 @@ type caller struct {
 	slots    chan struct{} // semaphore of maxNested
 
 	mu     sync.Mutex
-	depths map[string]int // of the calls in progress, by ID
-	last   int            // depth of the call that completed last, or that the sandbox was started for
+	depths map[string]int  // of the calls in progress, by ID
+	last   int             // depth of the call that completed last, or that the sandbox was started for
+	polled map[string]bool // paths of the results that it waits for, at most maxNested
 }
 
 func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
@@ -95,7 +99,8 @@ func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
 		return nil
 	}
 	return &caller{
-		nested: n, sandbox: sandbox, slots: make(chan struct{}, maxNested), depths: map[string]int{}, last: run.Call.Depth,
+		nested: n, sandbox: sandbox, slots: make(chan struct{}, maxNested), depths: map[string]int{},
+		last: run.Call.Depth, polled: map[string]bool{},
 		template: wire.NestedRequest{Node: n.cfg.Name, Tenant: run.Fn.Tenant, Function: run.Fn.Name, Version: run.Fn.Version},
 	}
 }
@@ -172,6 +177,9 @@ func (c *caller) relay(w http.ResponseWriter, r *http.Request, m *wire.NestedReq
 	if err != nil {
 		return err
 	}
+	if r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, "/v1/invocations/") {
+		c.notePoll(r.URL.Path)
+	}
 	stop := c.lendSlot()
 	a, err := c.send(ctx, m)
 	if stop(); err != nil {
@@ -200,6 +208,23 @@ func (c *caller) lendSlot() (stop func()) {
 			post(-1)
 		}
 	}
+}
+
+// notePoll lends a slot between polls, too: the call that the function polls for may need it.
+func (c *caller) notePoll(path string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.polled[path] || len(c.polled) >= maxNested {
+		return
+	}
+	c.polled[path] = true
+	stop := c.lendSlot()
+	time.AfterFunc(pollLend, func() {
+		stop()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.polled, path)
+	})
 }
 
 func headBytes(r *http.Request) int {

@@ -39,6 +39,21 @@ func TestDepthOfNestedCalls(t *testing.T) {
 	want("after the last call", "", 7)
 }
 
+func TestPollingLendsASlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mailbox := make(chan nodeagent.Event, 4)
+		c := (&nested{cfg: &Config{}, loop: &loop{ctx: t.Context(), mailbox: mailbox}}).newCaller(1, callerRun(0))
+		for range 2 {
+			c.notePoll("/v1/invocations/x")
+			c.notePoll("/v1/invocations/x")
+			if lent, back := <-mailbox, <-mailbox; lent.Nested != 1 || back.Nested != -1 {
+				t.Errorf("the core got %d and %d", lent.Nested, back.Nested)
+			}
+			synctest.Wait()
+		}
+	})
+}
+
 // The zone has no leader at first. The leader that appears probes for a minute, and then crashes.
 func TestNestedCallsWaitWhileTheLeaderProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

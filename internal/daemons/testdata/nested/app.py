@@ -9,17 +9,19 @@ from urllib.parse import urljoin
 from urllib.request import Request, urlopen
 
 
-def send(url: str, body: bytes | None, headers: dict[str, str]) -> dict[str, Any]:
+def send(
+    url: str, body: bytes | None, headers: dict[str, str], polls: bool
+) -> dict[str, Any]:
     try:
         response = urlopen(Request(url, body, headers))
     except HTTPError as error:
         response = error
     with response:
         text = response.read().decode()
-        if response.status == 202:  # polls until the asynchronous call is done
+        if response.status == 202 and polls:
             location = urljoin(url, response.headers["Location"])
             while json.loads(text)["state"] == "pending":
-                text = send(location, None, {})["body"]
+                text = send(location, None, {}, False)["body"]
         return {"status": response.status, "body": text}
 
 
@@ -32,14 +34,15 @@ def handler(event: dict[str, Any], context: object) -> Any:
         return {"body": url}
     hops = event.get("hops", 0)
     body = json.dumps(event.get("send", event | {"hops": hops + 1})).encode()
-    result = send(url + event["to"], body, event.get("headers", {}))
-    if "send" in event or result["status"] >= 400:
+    result = send(url + event["to"], body, event.get("headers", {}), "send" in event)
+    if "send" in event or result["status"] != 200:
         return result | {"hops": hops}
-    inner = json.loads(result["body"])
-    return inner.get("result", inner)
+    return json.loads(result["body"])
 
 
-def app(environ: dict[str, Any], start_response: Callable[[str, list[Any]], object]) -> list[bytes]:
+def app(
+    environ: dict[str, Any], start_response: Callable[[str, list[Any]], object]
+) -> list[bytes]:
     event = json.loads(environ["wsgi.input"].read(int(environ["CONTENT_LENGTH"])))
     result = json.dumps(handler(event, None)).encode()
     start_response("200 OK", [])
