@@ -93,7 +93,7 @@ func TestIntegrationCallsAreFiltered(t *testing.T) {
 			fmt.Sprintf(`"status":"failed","error":%q,"route":%[1]q`, evil), `"status":"failed","http_status":503`),
 	}, nil), "calls?node=n1&minutes=60", `
 		const view = document.getElementById("view"), field = name => view.querySelector("[name=" + name + "]");
-		await until(() => /No matching calls since .*:02; failed and rejected calls reach back to .*:01/
+		await until(() => /No calls on node n1 since .*:02; failed and rejected calls reach back to .*:01/
 			.test(view.innerText));
 		field("status").value = "failed";
 		field("status").dispatchEvent(new Event("change"));
@@ -181,7 +181,8 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 	t.Parallel()
 	f := func(version int) string {
 		return fmt.Sprintf(`{"name":"f","tenant":"acme","version":%d,"runtime":"process","artifact":"abcdefabcdefabcdef",
-			"memory_mb":1024,"timeout_ms":1000,"description":%q,"artifact_bytes":7}`, version, evil)
+			"memory_mb":1024,"timeout_ms":1000,"description":%q,"artifact_bytes":7,"modified_ms":%d}`, version, evil,
+			int64(version-1)*time.Now().UnixMilli())
 	}
 	sent := make(chan string, 2)
 	got := visit(t, cluster(map[string]string{
@@ -203,6 +204,8 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 			.find(b => b.textContent === name);
 		await until(() => button("Roll back to version 1") && view.querySelector("pre") &&
 			view.querySelectorAll(".plot").length === 4 && view.innerText.includes("@daily") &&
+			view.querySelectorAll(".plot .deployment").length === 4 &&
+			/Version 2\slatest\s\d{4}-[^]*Version 1\sdate not recorded/.test(view.innerText) &&
 			view.innerText.includes("Recommended memory: 192 MB") && view.innerText.includes("800 ms"));
 		view.querySelector("textarea").value = "hello";
 		button("Send").click();
@@ -305,4 +308,74 @@ func TestIntegrationModeIsChanged(t *testing.T) {
 	if c := <-changes; c != `POST /policy?zone=edge {"mode":"off"}` {
 		t.Errorf("the page sent %q", c)
 	}
+}
+
+// A call is found by the ID of any attempt, and its page follows the retries.
+func TestIntegrationAttemptsAreLinked(t *testing.T) {
+	t.Parallel()
+	attempts := callList(
+		fmt.Sprintf(`"status":"failed","attempt":2,"first_id":"gone","retried":true,"error":%q`, evil),
+		`"status":"failed","attempt":3,"first_id":"gone","retried":true`)
+	got := visit(t, cluster(map[string]string{
+		"/activity/calls?id=c0&attempts=true": attempts, "/activity/calls?id=c1&attempts=true": attempts,
+	}, nil), "calls", `
+		(await until(() => document.querySelector("[name=id]"))).value = " c0 ";
+		document.querySelector("[role=search] button").click();
+		(await until(() => document.querySelector('.attempts a[href="#call?id=c1"]'))).click();
+		await until(() => document.querySelector("h1")?.innerText.includes("attempt 3"));
+		return document.images.length + document.querySelector(".attempts").innerText;`)
+	for _, want := range []string{"0Attempts", "caller's ID is gone", "Attempt 2", evil, "Attempt 4 is not listed"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in:\n%s", want, got)
+		}
+	}
+}
+
+func TestIntegrationChartsHaveTicksAndDeployments(t *testing.T) {
+	t.Parallel()
+	got := visit(t, cluster(nil, nil), "none", fmt.Sprintf(`
+		const {chart} = await import("./chart.js"), {deploymentLog} = await import("./deployments.js");
+		const at = (minute, second = 0) => +new Date(2026, 0, 1, 9, minute, second);
+		const log = deploymentLog(false, () => {}), f = {tenant: "acme", name: %q};
+		log.add([{...f, version: 1}, {...f, version: 2, modified_ms: at(40)},
+			{...f, version: 3, modified_ms: at(59, 30)},
+			{...f, name: "m", version: 1, model: "m", modified_ms: at(59)}]);
+		const draw = n => chart("", Array.from({length: n}, (_, i) => new Date(at(58 + i))), [], String,
+			log.since(at(58)));
+		const all = (n, selector, read) => [...draw(n).querySelectorAll(selector)].map(read).join(" ");
+		return [...[5, 15, 60].map(n => all(n, ".ticks span", tick => tick.textContent)),
+			all(5, ".ticks span", tick => tick.style.left), all(5, ".deployment", mark => mark.getAttribute("d")),
+			draw(5).querySelectorAll("title")[1].textContent].join("\n");`, evil))
+	want := "09:58 09:59 10:00 10:01 10:02\n10:00 10:05 10:10\n10:00 10:15 10:30 10:45\n0% 20% 40% 60% 80%\n" +
+		"M30.0 0V100\n09:59\ndeployed: acme/" + evil + " version 3"
+	if got != want {
+		t.Errorf("the charts have\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestIntegrationEmptyViewsGiveTheReason(t *testing.T) {
+	t.Parallel()
+	now := time.Now().UnixMilli()
+	none := func(since int64) string {
+		return fmt.Sprintf(`{"since_ms":%d,"now_ms":%d,"failures_since_ms":%[1]d,"total":{"calls":0},"calls":[],
+			"minutes":[],"functions":[],"zones":[],%[3]s}`, since, now, allCovered)
+	}
+	visit(t, cluster(map[string]string{
+		"/activity?minutes=5": none(1), "/activity?minutes=60": none(now), "/activity/calls?minutes=60": none(now),
+		"/activity/calls?status=failed&min_ms=9&minutes=15": none(now),
+		"/invocations/queued":                               `{"state":"pending"}`,
+		"/invocations/old":                                  `{"state":"done","code":"function_error"}`,
+		"/nodes/drained":                                    `{"state":"drained","live":true,"draining":true,"cpu_used":0.42}`,
+		"/nodes/lost":                                       `{"state":"lost","seen_ms_ago":9000,"cpu_used":0.42}`,
+	}, nil), "none", `
+		for (const [view, want] of [
+			["overview?minutes=5", /in the last 5 minutes/], ["overview?minutes=60", /since the schedulers started/],
+			["calls?minutes=60", /No calls since .* none from before it took over/],
+			["calls?status=failed&min_ms=9", /No failed calls slower than 9 ms since [^.]*\.$/],
+			["call?id=queued", /is queued/], ["call?id=old", /has failed \(function_error\).* rubato result old/],
+			["node?name=drained", /42 % busy[^]*it gets no calls/], ["node?name=lost", /not reported[^]*no heartbeats/],
+		]) {
+			location.hash = view;
+			await until(() => want.test(document.getElementById("view").innerText));
+		}`)
 }

@@ -72,6 +72,19 @@ func TestIntegrationFromTheOverviewToTheCause(t *testing.T) {
 		open("calls?status=dead-letter");
 		await until(() => text().includes("1 dead letter,") && text().includes("out of stock"));`)
 
+	if err := w.client.SetAsync(t.Context(), "orders", api.AsyncPolicy{Retries: 2, RetryDelayMs: 1}); err != nil {
+		t.Fatal(err)
+	}
+	id, err := w.client.InvokeAsync(t.Context(), order)
+	if err != nil {
+		t.Fatal(err)
+	}
+	see("a call by its ID, and its last attempt", `
+		(await until(() => document.querySelector("[name=id]"))).value = "`+id+`";
+		await click(/^Find$/);
+		await click(/^Attempt 3$/);
+		await until(() => /attempt 3[^]*Attempt 1[^]*Attempt 2[^]*order 7: 0 in stock/.test(text()));`)
+
 	w.work(t, []job{{name: "uneven", program: "uneven", every: 25 * time.Millisecond}})
 	see("a slow node, in two clicks", `
 		open("overview");
@@ -79,5 +92,5 @@ func TestIntegrationFromTheOverviewToTheCause(t *testing.T) {
 		(await until(() => /slow/.test(document.querySelector("tbody tr")?.innerText) &&
 			document.querySelector("tbody tr"))).click();
 		await until(() => document.querySelector("h1")?.innerText === "`+slowNode+`" &&
-			/times as long[^]*Sandboxes[^]*uneven[^]*Recent calls[^]*succeeded/.test(text()));`)
+			/times as long[^]*% busy[^]*Sandboxes[^]*uneven[^]*Recent calls[^]*succeeded/.test(text()));`)
 }

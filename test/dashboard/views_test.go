@@ -24,7 +24,8 @@ func TestIntegrationEachView(t *testing.T) {
 		press(line, "Enter");
 		await until(() => location.hash.startsWith("#call?") && /chosen[^]*edge-n/.test(text()));`)
 	see("what goes on now",
-		`open("overview"); await until(() => /Calls per second[^]*rubato doctor checked[^]*Slots/.test(text()));`)
+		`open("overview"); await until(() =>
+			/Calls per second[^]*checkout version 1 at[^]*rubato doctor checked[^]*Slots/.test(text()));`)
 	name := see("the nodes", `
 		open("nodes");
 		await until(() => text().includes("edge-n1") && text().includes("edge-n2"));

@@ -1,6 +1,7 @@
 // @ts-check
 // Rates, errors and latencies over a range of minutes, as /v1/activity has them.
 import {chart} from "./chart.js";
+import {deploymentLegend} from "./deployments.js";
 import {api, currentView, el, link, ms, query, time} from "./lib.js";
 import {few, percent, stat} from "./parts.js";
 
@@ -76,9 +77,15 @@ export const errorsCell = (s, scope) => errors(s) ?
 /** @param {number} x a percentile, which is 0 without calls */
 export const latency = x => ms(x || null);
 
-/** The totals of a range, and a chart of each. @param {Activity} a @param {Scope} scope */
-export function totalsAndCharts(a, scope) {
-  const t = a.total;
+/** The start of a range in Unix ms. @param {number} now @param {number} minutes */
+export const rangeStart = (now, minutes) => (Math.floor(now / minuteMs) - minutes + 1) * minuteMs;
+
+/**
+ * The totals of a range, and a chart of each.
+ * @param {Activity} a @param {Scope} scope @param {import("./deployments.js").DeploymentLog} deployments
+ */
+export function totalsAndCharts(a, scope, deployments) {
+  const t = a.total, from = rangeStart(a.now_ms, scope.minutes), deployed = deployments.since(from);
   /** @param {"failed" | "rejected"} status */
   const failures = status => el("a", {href: failuresLink(scope, status), class: "stat-link"},
     stat(String(t[status]), status, t[status] ? "bad" : ""),
@@ -90,14 +97,16 @@ export function totalsAndCharts(a, scope) {
       stat(latency(t.p50_ms), "p50 latency"), stat(latency(t.p99_ms), "p99 latency"),
       stat(percent(t.cold / t.calls), "cold starts"),
       t.late > 0 && stat(percent(t.late / t.calls), "missed deadlines", "warn")),
-    t.calls ? charts(a, scope.minutes) : el("p", {}, "No calls in this range."),
-    period(a),
+    t.calls ? charts(a, scope.minutes, deployed) : el("p", {}, a.since_ms > from ?
+      `No call has completed since the schedulers started at ${time(a.since_ms)}.` :
+      `No call has completed in the last ${scope.minutes} minutes.`),
+    t.calls > 0 && [deploymentLegend(deployed, scope.minutes), period(a)],
   ];
 }
 
-/** @param {Activity} a @param {number} minutes */
-function charts(a, minutes) {
-  const last = Math.floor(a.now_ms / minuteMs) * minuteMs, known = new Map(a.minutes.map(m => [m.unix_ms, m]));
+/** @param {Activity} a @param {number} minutes @param {import("./deployments.js").Deployment[]} deployed */
+function charts(a, minutes, deployed) {
+  const last = rangeStart(a.now_ms, 1), known = new Map(a.minutes.map(m => [m.unix_ms, m]));
   const starts = Array.from({length: minutes}, (_, i) => last - (minutes - 1 - i) * minuteMs);
   const times = starts.map(at => new Date(at));
   /** @param {(s: Stats, at: number) => number | null} f */
@@ -108,13 +117,14 @@ function charts(a, minutes) {
   const justBegun = a.minutes.length > 1 && a.now_ms - last < leastPeriod;
   return el("div", {class: "cards charts"},
     chart("Calls per second", times,
-      [{name: "calls", kind: "main", values: values((s, at) => at === last && justBegun ? null : s.per_second)}], few),
+      [{name: "calls", kind: "main", values: values((s, at) => at === last && justBegun ? null : s.per_second)}],
+      few, deployed),
     chart("Errors per minute", times, [
       {name: "failed", kind: "bars failed", values: values(s => s.failed)},
       {name: "rejected", kind: "bars rejected", values: values(s => s.rejected)},
-    ], String, 4),
+    ], String, deployed, 4),
     chart("Latency", times, [
       {name: "p50", kind: "main", values: values(s => s.p50_ms || null)},
       {name: "p99", kind: "second", values: values(s => s.p99_ms || null)},
-    ], ms));
+    ], ms, deployed));
 }

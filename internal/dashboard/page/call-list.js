@@ -1,6 +1,6 @@
 // @ts-check
 // A list of calls. Each row opens its call.
-import {gaps, readActivity} from "./activity.js";
+import {gaps, rangeStart, readActivity} from "./activity.js";
 import {api, el, link, ms, notice, time} from "./lib.js";
 import {live} from "./panel.js";
 import {badge, confirmed, count, short, swatch} from "./parts.js";
@@ -10,7 +10,7 @@ import {table} from "./table.js";
  * @typedef {{id: string, tenant: string, function: string, model?: string, unix_ms: number, duration_ms: number,
  *   status: string, code?: string, http_status?: number, message?: string, error?: string, route?: string,
  *   zone: string, node?: string, cold?: boolean, late?: boolean, async?: boolean, retried?: boolean,
- *   dead_letter?: string}} Call
+ *   dead_letter?: string, attempt?: number, first_id?: string, next_id?: string}} Call
  * @typedef {{status?: string, function?: string, node?: string, zone?: string, min_ms?: string, async?: string,
  *   minutes?: number, limit?: number, after?: string}} Filter
  */
@@ -59,9 +59,18 @@ async function readCalls(f) {
   const reach = onlyFailures || list.since_ms < list.failures_since_ms + 5000 ?
     `since ${time(onlyFailures ? list.failures_since_ms : list.since_ms)}` :
     `since ${time(list.since_ms)}; failed and rejected calls reach back to ${time(list.failures_since_ms)}`;
-  const found = list.more ? `The newest ${n} of ${n + list.more} calls` : n ? count(n, "call") : "No matching calls";
-  return {calls: list.calls, about: [gaps(list), el("p", {class: "quiet"}, `${found} ${reach}.`)]};
+  const found = list.more ? `The newest ${n} of ${n + list.more} calls` : n ? count(n, "call") : `No ${describe(f)}`;
+  const onlyOpen = f.status === "running" || f.status === "waiting";
+  const cut = !n && !onlyFailures && !onlyOpen && list.since_ms > rangeStart(Date.now(), f.minutes ?? 60) + 60_000;
+  return {calls: list.calls, about: [gaps(list), el("p", {class: "quiet"}, `${found} ${onlyOpen ? "now" : reach}.`,
+    cut && " A zone's leader lists only its last 4096 calls, and none from before it took over.")]};
 }
+
+/** Puts a filter into words: "failed calls of upper on node n1". @param {Filter} f */
+const describe = f => [
+  f.status?.replaceAll(",", " or "), f.async && "asynchronous", "calls", f.function && `of ${short(f.function)}`,
+  f.node && `on node ${f.node}`, f.zone && `in zone ${f.zone}`, f.min_ms && `slower than ${f.min_ms} ms`,
+].filter(Boolean).join(" ");
 
 /** @param {Filter} f @returns {Promise<{calls: Call[], about: any}>} */
 async function readLetters(f) {
@@ -70,7 +79,8 @@ async function readLetters(f) {
   const page = await api(`/dead-letters?${parameters}`, {headers: tenantHeader(tenant)});
   const calls = (page.dead_letters ?? []).map((/** @type {any} */ letter) => fromLetter(letter, tenant));
   return {calls, about: el("p", {class: "quiet"},
-    calls.length ? `${count(calls.length, "dead letter")}, oldest first. ` : "No dead letters. ",
+    calls.length ? `${count(calls.length, "dead letter")}, oldest first. ` :
+      `No ${f.after ? "further " : ""}dead letters${f.function ? ` of ${short(f.function)}` : ""}. `,
     "Asynchronous calls that have failed for good are kept until they expire or are resent. ",
     page.next && el("a", {href: link("calls", {...f, after: page.next})}, "Next page"))};
 }
@@ -95,7 +105,8 @@ export const reason = call => call.error || call.message ||
 /** @param {Call} call */
 export const statusBadges = call => [
   badge(call.status, tones[call.status]), call.late && badge("missed deadline", "warn"), call.async && badge("async"),
-  call.retried && badge("retried"), call.dead_letter && badge("dead letter", "bad"),
+  call.attempt && badge(`attempt ${call.attempt}`), call.retried && badge("retried"),
+  call.dead_letter && badge("dead letter", "bad"),
 ].filter(Boolean).flatMap(each => [each, " "]);
 
 /** @param {Call} call @param {() => void} done */

@@ -21,25 +21,39 @@ export function open(root, {id = "", zone, tenant}) {
   root.append(el("p", {}, el("a", {href: link("calls")}, "All calls")), content);
   let shown = "", loads = 0;
   const load = async () => {
-    const [decision, summary] = await Promise.allSettled([find(id, zone), summaryOf(id, tenant)]);
+    const listed = readActivity("/calls", {id, attempts: true}).then(list => list.calls, () => []);
+    const [decision, summary] = await Promise.allSettled([find(id, zone),
+      listed.then(calls => summaryOf(id, tenant, calls))]);
     const d = decision.value, call = summary.value ?? (d && fromDecision(d));
+    const attempts = (await listed).filter(each => each.attempt).sort((a, b) => a.attempt - b.attempt);
     if (!call && decision.reason) {
       if (!shown) content.replaceChildren(); // the top of the page has the error
       throw decision.reason;
     }
-    const done = !["waiting", "running"].includes(call?.status);
+    const stored = !call && await api(`/invocations/${encodeURIComponent(id)}`).catch(() => null);
+    const done = !inProgress(call) && stored?.state !== "pending", last = attempts.at(-1);
     const log = call?.node && done && !call.model && await output(call);
-    const state = JSON.stringify([call, d, log]);
-    if (state !== shown) content.replaceChildren(...call ? show(call, d, log, load) : notFound(id));
+    const state = JSON.stringify([call, d, log, attempts, stored?.state]);
+    if (state !== shown) content.replaceChildren(...call ? show(call, d, log, attempts, load) : unlisted(id, stored));
     shown = state;
-    if (done && ++loads >= finalLoads) stop();
+    if (done && !last?.retried && !inProgress(last) && ++loads >= finalLoads) stop();
   };
   const stop = every(1000, load);
   return stop;
 }
 
-const notFound = id => [el("h1", {}, "Call ", id), el("p", {class: "notice"}, "This call was not found. A zone keeps " +
-  "its last 4096 calls, and failed calls for up to an hour. A queued asynchronous call appears when it is scheduled.")];
+const inProgress = call => call?.status === "waiting" || call?.status === "running";
+
+/** Says why no zone lists a call. stored is the state of an asynchronous call, if it has one. */
+function unlisted(id, stored) {
+  let why = ["This call was not found. A zone keeps its last 4096 calls, and failed calls for up to an hour."];
+  if (stored?.state === "pending") why = ["This asynchronous call is queued. Its details appear when it is scheduled."];
+  else if (stored) {
+    why = [`This asynchronous call has ${stored.code ? `failed (${stored.code})` : "succeeded"}. Its details are no ` +
+      "longer kept, but ", el("code", {}, `rubato result ${id}`), " prints its result."];
+  }
+  return [el("h1", {}, "Call ", id), el("p", {class: "notice"}, why)];
+}
 
 /** Asks the zone that decided about a call. If it is not known, as for output of calls, it asks all. */
 async function find(id, zone) {
@@ -54,8 +68,8 @@ async function find(id, zone) {
 }
 
 /** The call as the list has it. A dead letter has the ID of its first attempt, and outlives the list. */
-async function summaryOf(id, tenant) {
-  const call = await readActivity("/calls", {id}).then(list => list.calls[0], () => null);
+async function summaryOf(id, tenant, listed) {
+  const call = listed.find(each => each.id === id);
   if (call && !call.retried) return call;
   const owner = call?.tenant ?? tenant ?? "";
   const letter = await api(`/dead-letters/${encodeURIComponent(id)}`, {headers: tenantHeader(owner)}).catch(() => null);
@@ -78,7 +92,7 @@ async function output({id, function: fn, node, zone}) {
     .then(lines => ({text: lines.find(line => line.id === id)?.text.trimEnd()}), error => ({error: error.message}));
 }
 
-function show(call, d, log, reload) {
+function show(call, d, log, attempts, reload) {
   const failed = call.status === "failed" || call.status === "rejected";
   const wrote = log && card("Log", log.text ? el("pre", {class: "answer log"}, log.text) : el("p", {class: "quiet"},
     log.error ? `Unavailable: ${log.error}` :
@@ -94,12 +108,29 @@ function show(call, d, log, reload) {
     ]),
     reason(call) && el("p", {class: failed ? "notice error" : "notice"}, reason(call)),
     call.dead_letter && el("div", {class: "row"}, resendButton(call, reload)),
+    attempts.length > 0 && showAttempts(attempts, call.id),
     failed && wrote,
     d ? decision(d) : call.node && el("p", {class: "quiet"},
       "The scheduling decision is no longer kept: a leader has those of its last 4096 calls."),
     !failed && log?.text && wrote,
     d && el("details", {class: "card"}, el("summary", {}, "Full explanation"), el("pre", {}, d.words)),
   ].flat().filter(Boolean);
+}
+
+/** Links the attempts of an asynchronous call. They are sorted, and id is that of the open one. */
+function showAttempts(attempts, id) {
+  const [first] = attempts, last = attempts.at(-1);
+  const section = card("Attempts",
+    first.attempt > 1 && el("p", {class: "quiet"}, "Earlier attempts are no longer kept. The caller's ID is ",
+      el("code", {}, first.first_id), "."),
+    el("ol", {class: "plain"}, attempts.map(each => el("li", {"aria-current": each.id === id && "true"},
+      el(each.id === id ? "b" : "a", {href: each.id !== id && link("call", {id: each.id})}, `Attempt ${each.attempt}`),
+      el("span", {}, time(each.unix_ms)), el("span", {}, statusBadges({status: each.status})),
+      el("span", {class: "quiet"}, [each.node, reason(each)].filter(Boolean).join(" · "))))),
+    last.retried && el("p", {class: "quiet"},
+      `Attempt ${last.attempt + 1} is not listed: it waits for its retry delay, or is no longer kept.`));
+  section.classList.add("attempts");
+  return section;
 }
 
 const decision = d => [

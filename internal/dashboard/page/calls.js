@@ -1,9 +1,9 @@
 // @ts-check
-// The calls of all zones, filtered by function, status, node and duration.
+// The calls of all zones, filtered by function, status, node and duration, or found by ID.
 import {minutesOf, rangePicker} from "./activity.js";
 import {callList, deadLetters} from "./call-list.js";
 import {allFunctions} from "./function-list.js";
-import {el, remember} from "./lib.js";
+import {el, go, remember} from "./lib.js";
 import {closer, titleBar} from "./panel.js";
 import {short} from "./parts.js";
 
@@ -56,12 +56,24 @@ export function open(root, parameters) {
   };
   const list = callList(stops, () => ({...filter, minutes}));
   root.append(
-    titleBar(title, onlyCalls.at(-1)),
+    titleBar(title, findByID(), onlyCalls.at(-1)),
     el("div", {class: "filters"}, field("function", "Function", functions),
       field("status", "Status", el("select", {}, options(statuses))), onlyCalls.slice(0, -1)),
     list.element);
   adapt();
   return closer(stops);
+}
+
+/** Opens the page of a call, which also looks among dead letters and stored results. */
+function findByID() {
+  const id = /** @type {HTMLInputElement} */ (el("input", {
+    type: "search", name: "id", placeholder: "Call ID", "aria-label": "Call ID", size: 28, required: true,
+    pattern: String.raw`\s*[\w\-]+\s*`, title: "An ID from X-Request-Id, a log or a dead letter", spellcheck: "false",
+  }));
+  return el("form", {class: "find", role: "search", onsubmit: (/** @type {Event} */ event) => {
+    event.preventDefault();
+    go("call", {id: id.value.trim()});
+  }}, id, el("button", {}, "Find"));
 }
 
 /** @param {string[][]} pairs of value and label */

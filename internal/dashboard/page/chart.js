@@ -1,5 +1,8 @@
 // A small chart of lines over time. Its text does not shrink with it, so it is readable on a phone, too.
+import {mostNamed} from "./deployments.js";
 import {clock, el, svg} from "./lib.js";
+
+const minuteMs = 60_000;
 
 /**
  * @typedef {object} Line
@@ -11,19 +14,24 @@ import {clock, el, svg} from "./lib.js";
 /**
  * Draws lines over common times.
  * @param {string} label what the chart shows
- * @param {Date[]} times at least one, the oldest first
+ * @param {Date[]} times the starts of consecutive minutes, at least one
  * @param {Line[]} lines
  * @param {(x: number) => string} text writes a value
+ * @param {import("./deployments.js").Deployment[]} deployments from the first time on
  * @param {number} [least] end of the scale
  * @returns {HTMLElement}
  */
-export function chart(label, times, lines, text, least = 0) {
+export function chart(label, times, lines, text, deployments, least = 0) {
   const {most, step} = scale(Math.max(least, ...lines.flatMap(line => line.values)));
   const slot = 100 / times.length, x = i => (i + .5) * slot, y = value => 100 - 100 * value / most;
   const marks = [];
   for (let value = 0; value < most + step / 2; value += step) marks.push(value);
-  const hint = i => [clock(times[i]), ...lines.filter(line => line.values[i] != null)
-    .map(line => `${line.name}: ${text(line.values[i])}`)].join("\n");
+  const minuteOf = d => Math.min((d.at - times[0]) / minuteMs, times.length - .01); // clocks differ
+  const hint = i => [hourAndMinute(times[i]),
+    ...lines.filter(line => line.values[i] != null).map(line => `${line.name}: ${text(line.values[i])}`),
+    ...deployments.filter(d => Math.floor(minuteOf(d)) === i).slice(-mostNamed).map(d => `deployed: ${d.name}`),
+  ].join("\n");
+  const ticks = ticksOf(times);
   return el("figure", {class: "chart"},
     el("figcaption", {}, el("b", {}, label), lines.length > 1 && lines.map(line => el("span", {class: "legend"},
       svg("svg", {viewBox: "0 0 20 8", "aria-hidden": "true"}, 
@@ -31,6 +39,9 @@ export function chart(label, times, lines, text, least = 0) {
     el("div", {class: "marks", "aria-hidden": "true"}, marks.reverse().map(value => el("span", {}, text(value)))),
     svg("svg", {class: "plot", viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": label},
       marks.map(value => svg("path", {class: "grid", d: `M0 ${y(value)}H100`})),
+      ticks.map(i => svg("path", {class: "grid", d: `M${i * slot} 0V100`})),
+      [...new Set(deployments.map(d => (minuteOf(d) * slot).toFixed(1)))]
+        .map(at => svg("path", {class: "deployment", d: `M${at} 0V100`})),
       lines.map(({kind, values}, n) => kind.startsWith("bars") ?
         values.map((value, i) => value > 0 && svg("rect", { // side by side
           class: kind, x: x(i) + (n / lines.length - .5) * .8 * slot, width: .8 * slot / lines.length,
@@ -39,7 +50,19 @@ export function chart(label, times, lines, text, least = 0) {
         paths(kind, values.map((value, i) => value == null ? null : [x(i), y(value)]))),
       times.map((_, i) => svg("rect", {class: "hint", x: i * slot, width: slot, height: 100},
         svg("title", {}, hint(i))))),
-    el("div", {class: "ends"}, el("span", {}, clock(times[0])), el("span", {}, clock(times.at(-1)))));
+    el("div", {class: "ticks"}, ticks.map(i => {
+      const tick = el("span", {}, hourAndMinute(times[i]));
+      tick.style.left = `${i * slot}%`;
+      return tick;
+    })));
+}
+
+const hourAndMinute = date => clock(date).slice(0, 5);
+
+/** Returns the indexes of at most five round times, whose labels fit on a phone. */
+function ticksOf(times) {
+  const step = [1, 5].find(minutes => times.length <= 5 * minutes) ?? 15;
+  return times.flatMap((time, i) => time.getMinutes() % step ? [] : [i]);
 }
 
 /** Draws lines through points, with gaps where one is null. Points without neighbours become dots. */

@@ -1,7 +1,7 @@
 // @ts-check
 // The settings, schedules and cold starts of one function.
 import {kind} from "./function-list.js";
-import {api, el, link, ms, time} from "./lib.js";
+import {api, dateAndTime, el, link, ms, time} from "./lib.js";
 import {facts} from "./panel.js";
 import {badge, count, memory} from "./parts.js";
 
@@ -18,6 +18,7 @@ export function settings(f) {
       ["Kind", kind(f)],
       ["URL", f.url && [webLink(f.url), " ", badge(f.http?.public ? "public" : "private")]],
       ["Version", String(f.version)],
+      ["Deployed", f.modified_ms && dateAndTime(f.modified_ms)],
       ["Memory", memory(f.memory_mb)],
       ["Timeout", ms(f.timeout_ms)],
       ["Deadline", f.objective_deadline_ms > 0 && ms(f.objective_deadline_ms)],
@@ -59,7 +60,7 @@ export async function schedules(name, headers) {
 /** @param {string} path of the function @param {object} headers */
 export async function starts(path, headers) {
   const {starts: s} = await api(`${path}/use`, {headers});
-  if (!s) return el("p", {class: "quiet"}, "No calls yet.");
+  if (!s) return el("p", {class: "quiet"}, "None counted: the zones' current leaders have not run this function.");
   const shown = (/** @type {number} */ n) => n > 0 && String(n);
   return [
     facts([

@@ -1,10 +1,11 @@
 // One function: its settings, rates, errors, routes, schedules, versions and output, and a form that calls it. Without
 // a name, a list.
-import {api, bytes, el, link, time} from "./lib.js";
+import {api, bytes, dateAndTime, el, link, time} from "./lib.js";
 import {badge, change, confirmed, count, memory, short, swatch} from "./parts.js";
 import {failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {s3Reads} from "./call-data.js";
 import {callList, tenantHeader} from "./call-list.js";
+import {deploymentLog} from "./deployments.js";
 import {schedules, settings, starts} from "./function-facts.js";
 import {allFunctions, functionList, kind} from "./function-list.js";
 import {hours} from "./hour.js";
@@ -35,9 +36,12 @@ function one(root, id, minutes, stops) {
   const parts = el("div"), heading = el("span", {}, swatch(id), short(id));
   const close = new AbortController();
   stops.push(() => close.abort());
+  let redraw = () => {};
+  const deployments = deploymentLog(true, () => redraw());
   const about = live(stops, later, async () => {
     const f = (await allFunctions()).find(f => f.name === name && (!tenant || f.tenant === tenant));
     if (!f) return el("p", {class: "notice error"}, "Function not found. It may have been deleted.");
+    deployments.add([f]);
     const own = parts.hasChildNodes() || (await api(path, {headers}).catch(() => null))?.tenant === f.tenant;
     if (!close.signal.aborted && !parts.hasChildNodes()) {
       patch(heading, swatch(f.model ?? id), f.label);
@@ -51,10 +55,15 @@ function one(root, id, minutes, stops) {
   function cards(f, own) {
     const scope = {minutes, function: f.id};
     const part = (heading, pause, read) => card(heading, live(stops, pause, read).element);
-    const prediction = hours(own ? name : `${name}.${f.tenant}`, headers, stops);
+    const hour = hours(own ? name : `${name}.${f.tenant}`, headers, stops, deployments), prediction = hour.element;
+    const totals = live(stops, soon, async () => totalsAndCharts(await readActivity("", scope), scope, deployments));
+    redraw = () => {
+      if (close.signal.aborted) return;
+      totals.reload();
+      hour.draw();
+    };
     const common = [
-      el("section", {class: "card"},
-        live(stops, soon, async () => totalsAndCharts(await readActivity("", scope), scope)).element),
+      el("section", {class: "card"}, totals.element),
       card(["Recent errors ", el("a", {href: failuresLink(scope), class: "more"}, "All errors"), " ",
         el("a", {href: link("calls", scope), class: "more"}, "All calls")],
       callList(stops, () => ({...scope, status: "failed,rejected", limit: 5}), ["Function"]).element),
@@ -71,14 +80,14 @@ function one(root, id, minutes, stops) {
       part("Resource usage", later, () => use(path, headers, f.memory_mb)),
       part("Cold starts", later, () => starts(path, headers)),
       prediction,
-      part("Versions", later, again => versions(path, headers, again))),
+      part("Versions", later, again => versions(path, headers, deployments, again))),
     part("Recent logs", soon, () => logs(path, headers))];
   }
 }
 
 async function use(path, headers, declared) {
   const got = await api(path + "/use", {headers});
-  if (!got.peak_mb) return el("p", {class: "quiet"}, "No measurements yet.");
+  if (!got.peak_mb) return el("p", {class: "quiet"}, "No measurements yet: no call of this version has run.");
   return [
     el("p", {}, `Peak memory: ${memory(got.peak_mb)} of ${memory(declared)} declared. ` +
       `Idle sandbox: ${memory(got.held_mb)}.`),
@@ -91,11 +100,13 @@ async function use(path, headers, declared) {
   ];
 }
 
-async function versions(path, headers, again) {
+async function versions(path, headers, deployments, again) {
   const known = await api(path + "/versions", {headers});
+  deployments.add(known);
   const newest = known.at(-1);
   return el("ul", {class: "plain versions"}, known.toReversed().map(f => el("li", {"data-key": f.version, class: "row"},
     el("b", {}, `Version ${f.version}`), f === newest && badge("latest", "good"), f.published && badge("published"),
+    f.modified_ms ? el("span", {}, dateAndTime(f.modified_ms)) : el("span", {class: "quiet"}, "date not recorded"),
     el("span", {class: "quiet"}, `${kind(f)}, ${memory(f.memory_mb)}, artifact `,
       el("code", {}, f.artifact.slice(0, 12))),
     f !== newest && el("button",
@@ -115,7 +126,9 @@ async function rollBack(path, headers, f, again) {
 
 async function logs(path, headers) {
   const lines = await api(path + "/logs?last=20", {headers});
-  if (!lines?.length) return el("p", {class: "quiet"}, "No logs from recent calls.");
+  if (!lines?.length) {
+    return el("p", {class: "quiet"}, "No logs: no recent call has printed anything, or its node has restarted.");
+  }
   return el("ol", {class: "plain logs"}, lines.toReversed().map(line =>
     el("li", {"data-key": `${line.id} ${line.unix_ms}`},
     el("span", {class: "quiet"}, `${time(line.unix_ms)} on ${line.node} `,

@@ -11,12 +11,14 @@ const pause = 10_000, minute = 60_000, minutes = 60;
  * @param {string} name of the function as the route has it
  * @param {Object<string, string>} headers of each request
  * @param {(() => void)[]} stops gets what stops it
- * @returns {HTMLElement}
+ * @param {import("./deployments.js").DeploymentLog} deployments
+ * @returns {{element: HTMLElement, draw: () => void}}
  */
-export function hours(name, headers, stops) {
+export function hours(name, headers, stops, deployments) {
   const body = el("div", {class: "hour"}, el("p", {class: "quiet"}, "Loading …"));
   let chosen = null, zones = [];
   const draw = () => {
+    if (!zones.length) return; // still loading
     const known = zones.filter(zone => zone.minutes);
     const busiest = known.reduce((a, b) => calls(b) > calls(a) ? b : a, known[0]);
     const shown = known.find(zone => zone.name === chosen) ?? busiest;
@@ -28,13 +30,13 @@ export function hours(name, headers, stops) {
         }}, `${zone.name}: ${count(calls(zone), "call")}`))),
       zones.filter(zone => zone.error).map(zone => el("p", {class: "quiet"},
         `Stats are unavailable${zone.name && ` in zone ${zone.name}`}: ${zone.error}`)),
-      shown && charts(shown));
+      shown && charts(shown, deployments));
   };
   stops.push(every(pause, async () => {
     zones = await Promise.all((await allZones()).zones.map(zone => read(name, zone.name, headers)));
     draw();
   }));
-  return el("section", {class: "card"}, el("h2", {}, "Prediction in the last hour"), body);
+  return {element: el("section", {class: "card"}, el("h2", {}, "Prediction in the last hour"), body), draw};
 }
 
 async function read(name, zone, headers) {
@@ -49,8 +51,11 @@ async function read(name, zone, headers) {
 
 const calls = zone => zone.minutes.reduce((sum, m) => sum + m.calls, 0);
 
-function charts(zone) {
-  if (!calls(zone)) return el("p", {class: "quiet"}, "No calls in the last hour.");
+function charts(zone, deployments) {
+  if (!calls(zone)) {
+    return el("p", {class: "quiet"}, "Nothing to compare: no call has run here in the last hour, or since the " +
+      "schedulers started.");
+  }
   const now = Math.floor(Date.now() / minute);
   const by = new Map(zone.minutes.map(m => [Math.floor(new Date(m.at) / minute), m]));
   const slots = Array.from({length: minutes}, (_, i) => now - minutes + 1 + i);
@@ -58,5 +63,5 @@ function charts(zone) {
   const values = field => slots.map(slot => by.get(slot)?.[field] ?? null);
   const line = (name, kind, field) => ({name, kind, values: values(field)});
   return chart("Mean execution time", times, [line("measured", "main", "mean_ms"),
-    line("predicted", "dashed", "predicted_ms")], ms);
+    line("predicted", "dashed", "predicted_ms")], ms, deployments.since(+times[0]));
 }

@@ -180,7 +180,12 @@ export const clock = date => [date.getHours(), date.getMinutes(), date.getSecond
  */
 export function time(at) {
   const date = new Date(at);
-  if (date.toDateString() === new Date().toDateString()) return clock(date);
+  return date.toDateString() === new Date().toDateString() ? clock(date) : dateAndTime(date);
+}
+
+/** The local date and time: "2026-03-01 14:03:22". @param {string | number | Date} at @returns {string} */
+export function dateAndTime(at) {
+  const date = new Date(at);
   return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())} ${clock(date)}`;
 }
 

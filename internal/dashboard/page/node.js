@@ -2,9 +2,9 @@
 // One node: its state, capacity, sandboxes, cache and recent calls.
 import {callList} from "./call-list.js";
 import {api, bytes, el, link, query} from "./lib.js";
-import {drain, state, taken} from "./nodes.js";
+import {cpu, cpuMeter, drain, hostCPU, state, taken} from "./nodes.js";
 import {card, closer, facts, live} from "./panel.js";
-import {count, denied, few, functionLink, memory, meter, partOfSlot} from "./parts.js";
+import {count, denied, few, functionLink, memory, meter, partOfSlot, percent} from "./parts.js";
 import {table} from "./table.js";
 
 export const title = "Node";
@@ -14,7 +14,7 @@ export function open(root, {name = "", zone}) {
   /** @type {import("./panel.js").Stops} */
   const stops = [];
   const boxes = table("Sandboxes", columns, box => box.function);
-  const none = el("p", {class: "quiet"}, "None. A call starts one.");
+  const none = el("p", {class: "quiet"});
   const rest = el("div", {hidden: true},
     card("Sandboxes", none, boxes.element),
     card(["Recent calls ", el("a", {href: link("calls", {node: name, zone}), class: "more"}, "All")],
@@ -24,6 +24,7 @@ export function open(root, {name = "", zone}) {
       const node = await read(name, zone);
       const warm = (node.sandboxes ?? []).filter((/** @type {any} */ box) => box.idle + box.busy > 0);
       rest.hidden = false;
+      none.textContent = `None. ${whyNoSandbox(node)}`;
       none.hidden = warm.length > 0;
       boxes.element.hidden = !warm.length;
       boxes.update(warm);
@@ -56,6 +57,7 @@ function describe(node) {
         el("span", {}, "Slots"), meter(taken(node), node.slots),
         el("span", {title: partOfSlot},
           `${few(taken(node))} of ${node.slots} in use, ${count(node.running, "call")} running`),
+        !node.server && [el("span", {}, "Host CPU"), cpuMeter(node), el("span", {title: hostCPU}, describeCPU(node))],
         el("span", {}, "Memory"), meter(node.mem_used_mb, node.mem_mb),
         el("span", {}, `${memory(node.mem_used_mb)} of ${memory(node.mem_mb)} used`))),
       !node.server && card("Cache", el("div", {class: "room"},
@@ -69,6 +71,19 @@ function describe(node) {
         ["S3 stores", node.s3_stores?.map((/** @type {any} */ store) => store.name).join(", ")],
       ]))),
   ];
+}
+
+/** @param {any} node */
+function describeCPU(node) {
+  if (!cpu(node)) return "not reported";
+  return [`${percent(cpu(node))} busy`, node.cpu_pressure > 0 && `, ${percent(node.cpu_pressure)} pressure`];
+}
+
+/** @param {any} node */
+function whyNoSandbox(node) {
+  if (!node.live) return "The node sends no heartbeats.";
+  if (node.draining) return "The node is drained, so it gets no calls.";
+  return node.server ? "No model is loaded. A call loads one." : "A call starts one, and idle ones expire.";
 }
 
 /** A sandbox's key is "tenant/name@version". @param {any} box */

@@ -1,8 +1,8 @@
-// The nodes of all zones and who leads them: states, slots, memory, and nodes that are slower than others.
+// The nodes of all zones and who leads them: states, slots, CPU, memory, and nodes that are slower than others.
 import {api, bytes, el, every, link, ms, remember, time} from "./lib.js";
 import {leaders} from "./leaders.js";
 import {modes} from "./modes.js";
-import {allZones, badge, change, confirmed, count, denied, few, memory, meter, partOfSlot} from "./parts.js";
+import {allZones, badge, change, confirmed, count, denied, few, memory, meter, partOfSlot, percent} from "./parts.js";
 import {patch} from "./patch.js";
 import {table} from "./table.js";
 
@@ -49,7 +49,8 @@ export function open(root, {zone: only, all}) {
     patch(about,
       note && el("p", {class: "quiet"}, note),
       missing.map(({name, error}) => el("p", {class: "notice error"}, name && `Zone ${name}: `, error)),
-      !nodes.length && !missing.length && el("p", {}, "No nodes yet. A node appears when it starts."),
+      !nodes.length && !missing.length && el("p", {}, "No node has reported to the leader. Start ",
+        el("code", {}, "rubato node"), ", or check its zone and its connection to NATS."),
       nodes.length > 0 && el("p", {}, count(nodes.length, "node"), ", ",
         odd.length ? `${odd.length} slow or not live.` : "all healthy."));
     list.element.hidden = !nodes.length || cut && !odd.length;
@@ -100,6 +101,11 @@ const warm = node => (node.sandboxes ?? [])
 const nodeLink = ({name, zone}) => link("node", {name, zone});
 export const taken = node => node.slots_taken ?? node.running;
 
+/** The share of its host's cores that is busy, or 0 if that is not known. */
+export const cpu = node => node.live && node.cpu_used || 0;
+export const cpuMeter = node => meter(cpu(node), 1, cpu(node) >= .9 ? "warn" : "");
+export const hostCPU = "All processes of the node's host in the last seconds, as a share of its cores.";
+
 export function state(node) {
   const name = stateOf(node);
   return [badge(name, tones[name] ?? "warn"), !node.live && ` since ${time(Date.now() - node.seen_ms_ago)}`,
@@ -134,6 +140,8 @@ const columns = [
   {name: "Calls", value: node => node.running, num: true, title: "Running calls"},
   {name: "Slots in use", value: node => taken(node) / (node.slots || 1), num: true, title: partOfSlot, show: node =>
     [`${few(taken(node))} of ${node.slots}`, meter(taken(node), node.slots)]},
+  {name: "Host CPU", value: cpu, num: true, title: hostCPU, show: node =>
+    cpu(node) ? [percent(cpu(node)), cpuMeter(node)] : "–"},
   {name: "Memory used", value: node => node.mem_used_mb, num: true, show: node =>
     [`${memory(node.mem_used_mb)} of ${memory(node.mem_mb)}`, meter(node.mem_used_mb, node.mem_mb)]},
   {name: "Reserved", value: node => node.promised_mb ?? 0, num: true,

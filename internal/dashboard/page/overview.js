@@ -1,9 +1,11 @@
 // @ts-check
 // The first page: rates, errors and latencies, the findings of doctor, and each zone's capacity and queue.
 import {errors, errorsCell, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
-import {api, el, link} from "./lib.js";
+import {deploymentLog} from "./deployments.js";
+import {allFunctions} from "./function-list.js";
+import {api, el, every, link} from "./lib.js";
 import {card, closer, live, titleBar} from "./panel.js";
-import {allZones, badge, count, denied, functionLink} from "./parts.js";
+import {allZones, badge, count, functionLink} from "./parts.js";
 import {zoneCards} from "./zone-card.js";
 
 export const title = "Overview";
@@ -21,12 +23,15 @@ export function open(root, parameters) {
     health.hidden = !!tenant;
     return tenant ? null : findings(await api("/diagnosis"));
   }).element);
+  const deployments = deploymentLog(false, () => stops.length && totals.reload());
+  const totals = live(stops, 5000, async () => {
+    const a = await readActivity("", {minutes});
+    return [totalsAndCharts(a, {minutes}, deployments), a.total.calls ? failing(a, minutes) : await firstSteps()];
+  });
+  stops.push(every(30_000, () => allFunctions().then(deployments.add, () => {}))); // charts are useful without marks
   root.append(
     titleBar(title, rangePicker("overview", minutes)),
-    el("section", {class: "card"}, live(stops, 5000, async () => {
-      const a = await readActivity("", {minutes});
-      return [totalsAndCharts(a, {minutes}), a.total.calls ? failing(a, minutes) : await firstSteps()];
-    }).element),
+    el("section", {class: "card"}, totals.element),
     health,
     live(stops, 3000, zoneCards).element);
   return closer(stops);
@@ -44,7 +49,7 @@ function failing(a, minutes) {
 
 /** Says how to make a first call, if nothing is deployed. */
 async function firstSteps() {
-  const functions = await api("/functions?all=1").catch(error => denied(error) ? api("/functions") : [error]);
+  const functions = await allFunctions().catch(error => [error]);
   if (functions.length) return null;
   const [server] = await api("");
   const to = server === "http://127.0.0.1:7070" ? "" : ` --server ${server}`;

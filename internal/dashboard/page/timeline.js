@@ -51,8 +51,9 @@ export function open(root, parameters) {
   });
   const detail = el("p", {class: "line-detail", "aria-live": "polite"});
   const commands = el("pre");
-  const empty = el("div", {class: "card line-empty", hidden: true}, el("h2", {}, "No calls yet"),
-    el("p", {}, "Calls appear here as they run. Deploy and invoke an example:"), commands);
+  const empty = el("div", {class: "card line-empty", hidden: true}, el("h2", {}, "No recent calls"),
+    el("p", {}, `The timeline has the last ${keepMs / 60_000} minutes, as far as the zones' leaders know them. ` +
+      "Calls appear as they run. Try an example:"), commands);
   api("").then(([server]) => {
     const to = server === usual ? "" : ` --server ${server}`;
     commands.textContent = `rubato deploy --example upper${to}\nrubato invoke upper hello${to}`;
@@ -122,7 +123,8 @@ export function open(root, parameters) {
     empty.hidden = calls.length > 0 || !all.some(zone => zone.now);
     detail.hidden = !empty.hidden;
     const before = quiet, begin = stage.edge() - stage.span;
-    quiet = calls.length > 0 && !calls.some(call => end(call) > begin);
+    quiet = calls.length > 0 && !calls.some(call => end(call) > begin && stage.scene.shown(call)) &&
+      `No calls${chosen || filter ? " of the selected functions" : ""} in this ${ms(stage.span)} window.`;
     if (quiet !== before && !stage.selected) describe(null);
     const missing = all.reduce((n, zone) => n + zone.missing, 0);
     notice(missing ? `Too many calls to display: ${missing} omitted.` : "", stage, "info");
@@ -148,7 +150,7 @@ export function open(root, parameters) {
     saveSoon();
     if (!call) {
       const hint = "Select a call to see its scheduling decision: click it, or use the arrow keys and Enter.";
-      detail.replaceChildren(el("span", {class: "quiet"}, quiet ? `No calls in this ${ms(stage.span)} window.` : hint));
+      detail.replaceChildren(el("span", {class: "quiet"}, quiet || hint));
       return;
     }
     const name = el("a", {href: link("call", {id: call.id, zone: call.zone})}, short(call.function));
