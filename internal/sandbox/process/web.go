@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/internal/webproxy"
 )
@@ -98,6 +99,10 @@ func hostPort(web *api.Web) (int, error) {
 	if web.Port != 0 {
 		return web.Port, nil
 	}
+	if port, err := freeport.Port(); err == nil {
+		return port, nil
+	}
+	// The node's block of ports is used up. Another process may take this port before the server listens.
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
