@@ -162,7 +162,7 @@ func TestDevStartsAndStopsACluster(t *testing.T) {
 	r.expect(0, "192 MB", "versions", "hello", "--server", url)
 	r.stop()
 	if conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://")); err == nil {
-		conn.Close()
+		_ = conn.Close()
 		t.Error("the gateway still listens")
 	}
 }
