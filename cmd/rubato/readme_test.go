@@ -1,46 +1,40 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-// Runs the README's second quick start line by line, on the cluster of these tests instead of one from `rubato up`.
+// Runs the README's quick start in a shell, on the cluster of these tests instead of one from `rubato up`.
 func TestReadmeQuickStart(t *testing.T) {
 	t.Parallel()
+	needtest.Programs(t, "python3")
 	text, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := regexp.MustCompile("(?s)```\n(?:bin/)?rubato up(.*?)```").FindSubmatch(text)
+	found := regexp.MustCompile("(?s)```\nbin/rubato up[^\n]*\n(.*?)```").FindSubmatch(text)
 	if found == nil {
-		t.Fatal("the README has no block that begins with rubato up")
+		t.Fatal("the README has no block that begins with bin/rubato up")
 	}
-	env := func(name string) string {
-		return map[string]string{"RUBATO_SERVER": gateway, "RUBATO_TENANT": "readme"}[name]
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{"README.md": string(text), "bin/.keep": ""})
+	if err := os.Symlink(progtest.Rubato(t), filepath.Join(dir, "bin/rubato")); err != nil {
+		t.Fatal(err)
 	}
-	lines := 0
-	for line := range strings.Lines(string(found[1])) {
-		line, _, _ = strings.Cut(line, " #")
-		words := strings.Fields(strings.ReplaceAll(line, "README.md", "../../README.md"))
-		if len(words) == 0 || strings.TrimPrefix(words[0], "bin/") != "rubato" {
-			continue // the rest of the first line
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", string(found[1]))
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "RUBATO_SERVER="+gateway, "RUBATO_TENANT=readme")
+	out, err := cmd.CombinedOutput()
+	for _, want := range []string{"Hello, Ada!", `"total":`, "readme/wordcount"} {
+		if err != nil || !strings.Contains(string(out), want) {
+			t.Fatalf("%v; want %s in\n%s", err, want, out)
 		}
-		args := words[1:]
-		var out, errs bytes.Buffer
-		if code := run(context.Background(), args, env, strings.NewReader(""), &out, &errs); code != 0 {
-			t.Fatalf("%s: exit code %d\n%s%s", line, code, out.String(), errs.String())
-		}
-		if args[0] == "explain" && !strings.Contains(out.String(), "readme/wordcount") {
-			t.Errorf("explain said %s", out.String())
-		}
-		lines++
-	}
-	if lines < 5 {
-		t.Errorf("only %d commands were run", lines)
 	}
 }

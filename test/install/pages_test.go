@@ -16,6 +16,15 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
+// namespaces returns the flags of unshare that give a script all ports, and terminate its daemons if a command fails.
+func namespaces(t *testing.T) []string {
+	flags := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
+	if err := exec.Command("unshare", append(flags, "true")...).Run(); err != nil {
+		needtest.Lacks(t, "only root may create a network namespace: ", err)
+	}
+	return flags
+}
+
 // docs/guides/cluster.md builds the servers, starts a cluster of eleven daemons, uses it, restarts each daemon and
 // stops all.
 // Its ports are free in a network namespace of its own.
@@ -25,10 +34,7 @@ func TestIntegrationSeparateDaemonsAsDocumented(t *testing.T) {
 
 // separateDaemons follows docs/guides/cluster.md. The script install puts nats-server and etcd into PATH.
 func separateDaemons(t *testing.T, install string) {
-	own := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"} // also ends all daemons if a command fails
-	if err := exec.Command("unshare", append(own, "true")...).Run(); err != nil {
-		needtest.Lacks(t, "only root may create a network namespace: ", err)
-	}
+	own := namespaces(t)
 	t.Parallel()
 	dir := t.TempDir()
 	root, err := filepath.Abs("../..")
@@ -64,10 +70,7 @@ ln -s $RUBATO bin/rubato
 
 // docs/guides/edge.md cuts a site off and calls a function there.
 func TestIntegrationEdgeSiteAsDocumented(t *testing.T) {
-	own := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
-	if err := exec.Command("unshare", append(own, "true")...).Run(); err != nil {
-		needtest.Lacks(t, "only root may create a network namespace: ", err)
-	}
+	own := namespaces(t)
 	t.Parallel()
 	script := doctest.Blocks(t, "../../docs/guides/edge.md")["try-it-1"]
 	if script == "" {
