@@ -183,6 +183,9 @@ func (d *developer) reconcile(file *manifest.File, start time.Time) (retry bool,
 	}
 	var errs []error
 	for _, c := range plan.Changes {
+		if c.Action == manifest.Adopt && file.App == "" {
+			c.Action = manifest.Update
+		}
 		if err := d.change(c, start); err != nil {
 			errs = append(errs, fmt.Errorf("%v: %w", &c, err))
 			retry = retry || errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrOverloaded)
@@ -225,7 +228,7 @@ func (d *developer) deployBuild(c *manifest.Change, start time.Time) error {
 		f, err := b.deploy(ctx, cmd, d.client, c.Function.Spec, true)
 		if reason, ok := errors.AsType[notStartedError](err); ok {
 			b.rejected = true
-			return errors.New(string(reason))
+			return b.install.withHint(errors.New(string(reason)), &c.Function.Spec)
 		} else if err == nil {
 			d.printf("deployed %s, version %d, in %.2f s", c.Name, f.Version, time.Since(start).Seconds())
 		}

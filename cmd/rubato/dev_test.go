@@ -160,6 +160,9 @@ func TestDevStartsAndStopsACluster(t *testing.T) {
 	r.expect(0, "hello", "invoke", "hello", "--server", url)
 	r.await(`^hello \| called$`)
 	r.expect(0, "192 MB", "versions", "hello", "--server", url)
+	r.save("hello/requirements.txt", "absent\n")
+	r.save("hello/app.py", "import absent\ndef handler(event, context): pass\n")
+	r.await("^error: update function hello: ", "^the dependencies in requirements.txt .* --install")
 	r.stop()
 	if conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://")); err == nil {
 		_ = conn.Close()
