@@ -24,7 +24,7 @@ func newLogs(g *globals) *cobra.Command {
 		Use: "logs [NAME...]", Short: "Show recent stdout and stderr of functions", ValidArgsFunction: g.functionNames,
 		Long: `Show the output of recent calls in all reachable zones, and the output during
 startup and between calls. Select it by function, application or call. The last 16 KiB of each
-call are kept. Zones and nodes that do not respond are named on stderr.`,
+call are kept, also while it runs. Zones and nodes that do not respond are named on stderr.`,
 		Example: "  rubato logs wordcount --last 5\n  rubato logs wordcount --follow\n  rubato logs --app shop --since 10m",
 		RunE: func(cmd *cobra.Command, names []string) (err error) {
 			q.Functions = names
@@ -209,7 +209,7 @@ func (p *logPrinter) print(lines []wire.LogLine) error {
 		if p.named {
 			of = l.Function + ": " + of
 		}
-		text := strings.TrimRight(l.Text, "\n")
+		text := strings.TrimSuffix(l.Text, "\n")
 		if console.IsTerminal(p.out) {
 			text = "  " + strings.ReplaceAll(text, "\n", "\n  ")
 		}

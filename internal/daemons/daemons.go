@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -311,7 +312,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	n.conn.health.Ephemeral = cfg.Ephemeral
 	deps := noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
-		HealthCheck: n.conn.health.Result,
+		HealthCheck: n.conn.health.Result, Output: os.Stderr,
 	}
 	if cfg.Attach.Enabled() {
 		deps.Server, err = attached.New(cfg.Attach, cfg.Node.Node.KeepAlive, log.With("node", cfg.Node.Name))
@@ -330,6 +331,9 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	n.reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "rubato_node_busy_seconds_total", Help: "Time weighted by the share of slots or memory that calls take.",
 	}, func() float64 { return n.Daemon.Busy().Seconds() }))
+	n.reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "rubato_node_output_dropped_lines_total", Help: "Lines of functions that log_output did not write.",
+	}, func() float64 { return float64(n.Daemon.DroppedOutput()) }))
 	if cfg.HTTP.Listen != "" {
 		if err = n.listen(cfg.HTTP); err != nil {
 			return nil, err

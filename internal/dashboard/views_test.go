@@ -187,10 +187,10 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 	sent := make(chan string, 2)
 	got := visit(t, cluster(map[string]string{
 		"/functions?all=1": "[" + f(2) + "]", "/functions/f": f(2), "/functions/f/versions": "[" + f(1) + "," + f(2) + "]",
-		"/functions/f/use":          `{"calls":2000,"held_mb":20,"peak_mb":90,"core_permille":40,"advised_mb":192}`,
-		"/functions/f/logs?last=20": fmt.Sprintf(`[{"id":"a","node":"n1","unix_ms":1,"text":%q}]`, evil),
-		"/functions/f/routes":       fmt.Sprintf(`{"routes":[{"route":%q,"calls":9,"run_ms":20,"key_miss_ms":800}]}`, evil),
-		"/zones":                    `{"zones":[{"Name":"edge","State":"live"},{"Name":"old","State":"live"}]}`,
+		"/functions/f/use":         `{"calls":2000,"held_mb":20,"peak_mb":90,"core_permille":40,"advised_mb":192}`,
+		"/logs?function=f&last=20": fmt.Sprintf(`{"lines":[{"id":"a","node":"n1","unix_ms":1,"text":%q}]}`, evil),
+		"/functions/f/routes":      fmt.Sprintf(`{"routes":[{"route":%q,"calls":9,"run_ms":20,"key_miss_ms":800}]}`, evil),
+		"/zones":                   `{"zones":[{"Name":"edge","State":"live"},{"Name":"old","State":"live"}]}`,
 		"/functions/f/hour?zone=edge": fmt.Sprintf(`{"zone":"edge","minutes":[{"at":%q,"calls":12,"cold":1,"mean_ms":9,"p50_ms":8,
 			"p99_ms":20,"predicted_ms":9.5}]}`, time.Now().UTC().Format(time.RFC3339)),
 		"/activity?minutes=15&function=acme%2Ff":                                        activity(allCovered),
@@ -241,6 +241,15 @@ func TestIntegrationCallIsFoundInAnyZone(t *testing.T) {
 	if !strings.Contains(got, "error: "+evil) || !strings.Contains(got, "output: "+evil) || strings.Contains(got, "not this") {
 		t.Errorf("the page says:\n%s", got)
 	}
+}
+
+func TestIntegrationRunningCallShowsItsOutput(t *testing.T) {
+	t.Parallel()
+	visit(t, cluster(map[string]string{
+		"/invocations/a/explain?zone=core": `{"id":"a","function":"acme/f","arrived":"2026-01-01T00:00:00Z",
+			"kind":"run","timing":{"node":"n1","zone":"core"},"candidates":[]}`,
+		"/logs?function=f&call=a&zone=core": `{"lines":[{"id":"a","text":"step 7","running":true}]}`,
+	}, nil), "call?id=a&zone=core", text("step 7"))
 }
 
 func TestIntegrationCallShowsS3HintsAndHits(t *testing.T) {

@@ -6,6 +6,7 @@ package sandbox
 
 import (
 	"context"
+	"io"
 	"iter"
 	"time"
 
@@ -69,6 +70,10 @@ type Call struct {
 	Streams bool
 	// HTTP makes the call a request to a web server. Payload is its body, or the beginning.
 	HTTP *api.HTTPRequest
+	// Log receives what the call writes to stdout and stderr, as it is written, from one goroutine at a time. It has
+	// all of it when Invoke returns, and gets nothing later. It must not block, and can be nil. Web servers and
+	// sandboxes that run several calls at once use their Output instead.
+	Log io.Writer
 }
 
 // Result is what a function returns. An error that it returns is a result too, and its sandbox still works.
@@ -83,9 +88,6 @@ type Result struct {
 	// Rest is what follows after Payload, or nil if that is all. Close it. Until then, the sandbox works on the call.
 	// For a request to a web server it is an Exchange.
 	Rest Stream
-	// Logs is what the call wrote to stdout and stderr. If it is longer than api.MaxLogBytes, the beginning is
-	// truncated.
-	Logs []byte
 }
 
 // Stream is the remaining body of a streamed result.
@@ -111,7 +113,7 @@ type Exchange interface {
 }
 
 // Output receives what a function writes to stdout and stderr while it starts, between calls, and after a result.
-// The text of a call itself is in its Result. Output is called by one goroutine at a time.
+// The text of a call itself goes to Call.Log. Output is called by one goroutine at a time.
 // It may keep the text, and must not block. It can be nil.
 type Output func(text []byte)
 

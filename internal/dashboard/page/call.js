@@ -32,7 +32,7 @@ export function open(root, {id = "", zone, tenant}) {
     }
     const stored = !call && await api(`/invocations/${encodeURIComponent(id)}`).catch(() => null);
     const done = !inProgress(call) && stored?.state !== "pending", last = attempts.at(-1);
-    const log = call?.node && done && !call.model && await output(call);
+    const log = call?.node && !call.model && await (inProgress(call) ? outputSoFar(call) : output(call));
     const state = JSON.stringify([call, d, log, attempts, stored?.state]);
     if (state !== shown) content.replaceChildren(...call ? show(call, d, log, attempts, load) : unlisted(id, stored));
     shown = state;
@@ -90,6 +90,14 @@ async function output({id, function: fn, node, zone}) {
   const [name, tenant] = fn.split("/").reverse();
   return api(`/functions/${encodeURIComponent(name)}/logs${query({id, node, zone})}`, {headers: tenantHeader(tenant)})
     .then(lines => ({text: lines.find(line => line.id === id)?.text.trimEnd()}), error => ({error: error.message}));
+}
+
+/** What a running call has written, or null. */
+async function outputSoFar({id, function: fn, zone}) {
+  const [name, tenant] = fn.split("/").reverse();
+  const page = await api(`/logs${query({function: name, call: id, zone})}`, {headers: tenantHeader(tenant)})
+    .catch(() => null); // output reports errors, once the call has completed
+  return page?.lines.length ? {text: page.lines.at(-1).text.trimEnd()} : null;
 }
 
 function show(call, d, log, attempts, reload) {

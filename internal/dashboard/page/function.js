@@ -1,6 +1,6 @@
 // One function: its settings, rates, errors, routes, schedules, versions and output, and a form that calls it. Without
 // a name, a list.
-import {api, bytes, dateAndTime, el, link, time} from "./lib.js";
+import {api, bytes, dateAndTime, el, link, query, time} from "./lib.js";
 import {badge, change, confirmed, count, memory, short, swatch} from "./parts.js";
 import {failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {s3Reads} from "./call-data.js";
@@ -81,7 +81,7 @@ function one(root, id, minutes, stops) {
       part("Cold starts", later, () => starts(path, headers)),
       prediction,
       part("Versions", later, again => versions(path, headers, deployments, again))),
-    part("Recent logs", soon, () => logs(path, headers))];
+    part("Recent logs", soon, () => logs(name, path, headers))];
   }
 }
 
@@ -124,14 +124,17 @@ async function rollBack(path, headers, f, again) {
   await again();
 }
 
-async function logs(path, headers) {
-  const lines = await api(path + "/logs?last=20", {headers});
+async function logs(name, path, headers) {
+  const lines = await api("/logs" + query({function: name, last: 20}), {headers}).then(page => page.lines, error => {
+    if (error.code !== "not_found") throw error;
+    return api(path + "/logs?last=20", {headers}); // a gateway of 0.4.0
+  });
   if (!lines?.length) {
     return el("p", {class: "quiet"}, "No logs: no recent call has printed anything, or its node has restarted.");
   }
   return el("ol", {class: "plain logs"}, lines.toReversed().map(line =>
     el("li", {"data-key": `${line.id} ${line.unix_ms}`},
-    el("span", {class: "quiet"}, `${time(line.unix_ms)} on ${line.node} `,
+    el("span", {class: "quiet"}, `${time(line.unix_ms)} on ${line.node} ${line.running ? "(running) " : ""}`,
       line.id && el("a", {href: link("call", {id: line.id})}, "View call")),
     el("pre", {}, line.text.trimEnd()))));
 }

@@ -61,7 +61,7 @@ func (d *Daemon) execute(a *nodeagent.Action) {
 			d.deps.Server.Unload(key)
 		}
 	case nodeagent.ActAdopt:
-		d.boxes.boxes[a.Sandbox] = &box{sb: d.deps.Server.Model(key)}
+		d.boxes.boxes[a.Sandbox] = &box{sb: d.deps.Server.Model(key), output: new(boxOutput)} // models print nothing
 	case nodeagent.ActDropObject:
 		if api.IsS3Key(key) {
 			d.stores.cache.Drop(key)

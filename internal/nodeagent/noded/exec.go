@@ -43,7 +43,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		var body sandbox.Stream
 		if ready {
 			began := time.Now()
-			ev, body = s.invoke(ctx, m, b, deadline)
+			ev, body = s.invoke(ctx, m, b, began, deadline)
 			s.keepIfFailed(m, boxID, began, &ev)
 		}
 		ev.ID, ev.Sandbox = callID, boxID
@@ -171,7 +171,7 @@ func (s *sandboxes) markReady(id uint64, m *wire.Run) {
 }
 
 // invoke runs a call. If its result is streamed, rest is the remaining body.
-func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline time.Time) (ev nodeagent.Event,
+func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, began, deadline time.Time) (ev nodeagent.Event,
 	rest sandbox.Stream) {
 	ev.Kind = nodeagent.EvExecuted
 	call := sandbox.Call{
@@ -185,7 +185,6 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 		key := m.Call.Inputs[i].Key
 		call.Inputs = append(call.Inputs, sandbox.Input{Name: inputName(i, key), Path: s.files.objectPath(key)})
 	}
-	began := time.Now()
 	if m.Call.PayRef != "" {
 		body, err := s.files.payload(ctx, &m.Call)
 		if err != nil {
@@ -196,13 +195,12 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, deadline ti
 		call.Payload = body
 		ev.Body = time.Since(began)
 	}
-	b.called.Store(began.UnixNano())
+	output := b.output.beginCall(m.Call.ID, began)
+	call.Log = output
 	res, err := b.sb.Invoke(ctx, &call)
 	ev.Took = time.Since(began)
 	ev.S3, ev.Download = b.s3.Take()
-	if res != nil && len(res.Logs) > 0 {
-		s.logs.add(m.Fn.ID(), began, wire.LogLine{ID: m.Call.ID, Node: s.cfg.Name, Text: b.mask.text(string(res.Logs))})
-	}
+	output.end()
 	switch {
 	case err != nil:
 		ev.Outcome, ev.Code = classify(err)

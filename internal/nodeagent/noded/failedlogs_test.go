@@ -13,9 +13,9 @@ import (
 func TestOutputOfFailedCallsOutlivesOtherOutput(t *testing.T) {
 	t.Parallel()
 	l, now := newLogBuffer(), time.Now()
-	l.print("t/f", "n", logSource{box: 1}, now.Add(-time.Second), []byte("earlier\n"))
-	l.print("t/f", "n", logSource{box: 2}, now, []byte("another sandbox\n"))
-	l.print("t/f", "n", logSource{box: 1, after: 1}, now, []byte("traceback\n"))
+	l.print("t/f", "n", logSource{box: 1}, now.Add(-time.Second), "earlier\n")
+	l.print("t/f", "n", logSource{box: 2}, now, "another sandbox\n")
+	l.print("t/f", "n", logSource{box: 1, after: 1}, now, "traceback\n")
 	l.add("t/f", now, wire.LogLine{ID: "failed", Text: "own\n"})
 	l.keep("t/f", "failed", 1, now)
 	for i := range 2 * logCallsPerFunction {

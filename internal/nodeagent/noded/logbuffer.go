@@ -25,11 +25,12 @@ const mergeInterval = time.Second
 // logBuffer keeps the output of each function: of its last calls, and what it printed between them.
 // It is safe for concurrent use.
 type logBuffer struct {
-	mu    sync.Mutex
-	byFn  map[string][]logEntry
-	order []string // functions by last use
-	bytes int
-	seq   uint64 // of the last line outside of calls
+	mu      sync.Mutex
+	running map[*runningLog]bool // the calls that have printed and not completed
+	byFn    map[string][]logEntry
+	order   []string // functions by last use
+	bytes   int
+	seq     uint64 // of the last line outside of calls
 }
 
 // logEntry is a line with its time: when the call began, or when the text was printed. by is set if the line belongs to
@@ -47,7 +48,9 @@ type logSource struct {
 	after int64  // when its last call began, in ns since 1970; 0 before the first call
 }
 
-func newLogBuffer() *logBuffer { return &logBuffer{byFn: map[string][]logEntry{}} }
+func newLogBuffer() *logBuffer {
+	return &logBuffer{running: map[*runningLog]bool{}, byFn: map[string][]logEntry{}}
+}
 
 // continuedBy reports whether next continues this line.
 func (l *logEntry) continuedBy(next *logEntry) bool {
@@ -56,20 +59,24 @@ func (l *logEntry) continuedBy(next *logEntry) bool {
 }
 
 // print adds text that belongs to no call.
-func (l *logBuffer) print(fn, node string, by logSource, now time.Time, text []byte) {
-	line := wire.LogLine{Node: node, UnixMs: now.UnixMilli(), Text: string(text[max(0, len(text)-api.MaxLogBytes):])}
-	l.note(fn, logEntry{line, now, now, by})
+func (l *logBuffer) print(fn, node string, by logSource, now time.Time, text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for part := range splitText(text, api.MaxLogBytes) {
+		line := wire.LogLine{Node: node, UnixMs: now.UnixMilli(), Text: strings.Clone(part)}
+		l.noteLocked(fn, logEntry{line, now, now, by})
+	}
 }
 
 // add adds the output of a call that began at that time.
 func (l *logBuffer) add(fn string, began time.Time, line wire.LogLine) {
 	line.UnixMs = began.UnixMilli()
-	l.note(fn, logEntry{LogLine: line, at: began, changed: time.Now()})
-}
-
-func (l *logBuffer) note(fn string, line logEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.noteLocked(fn, logEntry{LogLine: line, at: began, changed: time.Now()})
+}
+
+func (l *logBuffer) noteLocked(fn string, line logEntry) {
 	if i := slices.Index(l.order, fn); i >= 0 {
 		l.order = slices.Delete(l.order, i, i+1)
 	}
@@ -150,6 +157,13 @@ func (l *logBuffer) find(f *wire.LogFilter, now time.Time) *wire.Logs {
 			}
 		}
 	}
+	for r := range l.running {
+		if name, ok := selectedName(f, r.fn); ok && f.Running && r.entry.matches(f, now) {
+			line := r.snapshot()
+			line.Function, line.Running = name, true
+			found = append(found, line)
+		}
+	}
 	l.mu.Unlock()
 	slices.SortStableFunc(found, func(a, b logEntry) int { return a.at.Compare(b.at) }) // added in order of completion
 	logs := &wire.Logs{Filtered: true}
@@ -169,29 +183,4 @@ func selectedName(f *wire.LogFilter, fn string) (name string, ok bool) {
 func (l *logEntry) matches(f *wire.LogFilter, now time.Time) bool {
 	return (f.Call == "" || l.ID == f.Call) && f.Overlaps(l.UnixMs, l.changed.UnixMilli()) &&
 		(f.ChangedMs == 0 || now.Sub(l.changed).Milliseconds() <= f.ChangedMs)
-}
-
-// startOutput keeps the last api.MaxLogBytes that one sandbox prints while it starts. In the log buffer, they are mixed
-// with the output of other versions. It is safe for concurrent use.
-type startOutput struct {
-	mu    sync.Mutex
-	text  []byte
-	taken bool
-}
-
-func (o *startOutput) add(text []byte) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if !o.taken {
-		o.text = append(o.text, text...)
-		o.text = o.text[max(0, len(o.text)-api.MaxLogBytes):]
-	}
-}
-
-// take returns the output, and ignores what follows.
-func (o *startOutput) take() (text []byte) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	text, o.text, o.taken = o.text, nil, true
-	return text
 }

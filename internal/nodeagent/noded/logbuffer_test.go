@@ -20,7 +20,7 @@ func TestLogsAreSelected(t *testing.T) {
 		l.add("t2/g", at(0), wire.LogLine{ID: "b", Text: "X"})
 		<-time.After(10 * time.Second)
 		l.add("t/g", at(5), wire.LogLine{ID: "b", Text: "b"}) // from second 5 to 10
-		l.print("t/f", "n", logSource{box: 1}, at(20), []byte("c"))
+		l.print("t/f", "n", logSource{box: 1}, at(20), "c")
 		for _, c := range []struct {
 			filter wire.LogFilter
 			want   string

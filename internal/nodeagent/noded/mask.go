@@ -25,6 +25,7 @@ const (
 // the escaped forms of a value.
 type mask struct {
 	blanker *strings.Replacer // overwrites each secret with as many NUL bytes, which no secret contains
+	hidden  []string          // longest first
 }
 
 // newMask hides each value as a whole, and line by line.
@@ -51,7 +52,7 @@ func newMask(values map[string]string) mask {
 	for _, s := range hidden {
 		pairs = append(pairs, s, blank[:len(s)])
 	}
-	return mask{strings.NewReplacer(pairs...)}
+	return mask{strings.NewReplacer(pairs...), hidden}
 }
 
 // latin1 turns each byte into a character. unescape returns this form for a value that was escaped byte by byte, like
@@ -68,7 +69,11 @@ func (m mask) text(s string) string {
 	if m.blanker == nil {
 		return s
 	}
-	blanked := m.blank(s, maxEscapeDepth)
+	return replaceBlanks(s, m.blank(s, maxEscapeDepth))
+}
+
+// replaceBlanks masks the parts of s that differ in blanked.
+func replaceBlanks(s, blanked string) string {
 	if blanked == s {
 		return s
 	}
@@ -150,17 +155,13 @@ func utf16Unit(s string) rune {
 	return rune(unit)
 }
 
-func (m mask) bytes(b []byte) []byte {
+// document masks a function's error document. If it was JSON, it still is.
+func (m mask) document(b []byte) []byte {
 	if m.blanker == nil || b == nil {
 		return b
 	}
-	return []byte(m.text(string(b)))
-}
-
-// document masks a function's error document. If it was JSON, it still is.
-func (m mask) document(b []byte) []byte {
-	out := m.bytes(b)
-	if m.blanker != nil && json.Valid(b) && !json.Valid(out) {
+	out := []byte(m.text(string(b)))
+	if json.Valid(b) && !json.Valid(out) {
 		out, _ = json.Marshal(map[string]string{"errorMessage": string(out)}) // cannot fail for strings
 	}
 	return out

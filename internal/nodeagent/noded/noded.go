@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"runtime"
@@ -43,6 +44,9 @@ type Config struct {
 	StartTimeout time.Duration `koanf:"start_timeout" doc:"sandbox start timeout, or the function's timeout if longer"`
 	// DrainTimeout limits how long Run waits for running calls after its context is done.
 	DrainTimeout time.Duration `koanf:"drain_timeout" doc:"time to wait for running calls at shutdown"`
+	// LogOutput writes what functions print to Deps.Output. LogOutputRate limits that, see logExporter.
+	LogOutput     bool `koanf:"log_output" doc:"write the output of functions to stderr as JSON lines"`
+	LogOutputRate int  `koanf:"log_output_rate" doc:"limit of log_output per function, in lines per second"`
 }
 
 // DefaultConfig sets everything except names and the directory.
@@ -52,6 +56,7 @@ func DefaultConfig() Config {
 	return Config{
 		Heartbeat: 500 * time.Millisecond, Node: node,
 		FetchTimeout: 2 * time.Minute, StartTimeout: 10 * time.Second, DrainTimeout: 20 * time.Second,
+		LogOutputRate: 200,
 	}
 }
 
@@ -64,6 +69,8 @@ func (c Config) Validate() error {
 		"heartbeat %v: want 10ms-1m", c.Heartbeat)
 	v.Require(c.FetchTimeout > 0 && c.StartTimeout > 0 && c.DrainTimeout >= 0,
 		"fetch_timeout, start_timeout and drain_timeout: want positive durations")
+	v.Require(!c.LogOutput || c.LogOutputRate >= 1 && c.LogOutputRate <= 1_000_000,
+		"log_output_rate %d: want 1-1000000 lines per second", c.LogOutputRate)
 	return v.Err()
 }
 
@@ -83,6 +90,8 @@ type Deps struct {
 	// Deny receives the addresses of the zone's model servers whenever they change. It must be fast. It may be nil.
 	Deny func(addresses []string)
 	Log  *slog.Logger
+	// Output receives the output of functions with Config.LogOutput, one line per write. It may block.
+	Output io.Writer
 }
 
 // Daemon runs one node. It owns the core, and wires the components that execute its actions.
@@ -148,6 +157,9 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		nested: &nested{cfg: &d.cfg, conn: d.conn, results: deps.Results, loop: &d.loop},
 		boxes:  map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
+	if cfg.LogOutput {
+		d.boxes.export = newLogExporter(&cfg, deps.Output)
+	}
 	return d, nil
 }
 
@@ -188,6 +200,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.step(nodeagent.Event{Kind: nodeagent.EvService, Out: out}) // the first report
 	d.serving.Store(true)
 	defer d.serving.Store(false)
+	if e := d.boxes.export; e != nil {
+		defer e.start()() // it stops after the sandboxes, which print while they exit
+	}
 	defer d.shutdown(unsubscribe)
 	d.log.Info("node up", "zone", d.cfg.Zone, "slots", d.cfg.Node.Slots, "drained", out)
 	d.loop.tasks.Go(func() { d.warnIfLeaderless(leaderCheckInterval) })
@@ -290,6 +305,14 @@ func (d *Daemon) Ready() error {
 
 // Busy returns the node's uptime, weighted by its utilization at each heartbeat.
 func (d *Daemon) Busy() time.Duration { return time.Duration(d.busy.Load()) }
+
+// DroppedOutput returns how many lines of functions were not written to Deps.Output.
+func (d *Daemon) DroppedOutput() uint64 {
+	if e := d.boxes.export; e != nil {
+		return e.dropped.Load()
+	}
+	return 0
+}
 
 // Kill stops the daemon at once, as a crash would, without draining or telling anybody. It is for chaos tests.
 func (d *Daemon) Kill() { d.cancel() }

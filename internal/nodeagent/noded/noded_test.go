@@ -56,6 +56,7 @@ type bed struct {
 	beats  chan *wire.Heartbeat
 	noAck  bool
 	server *attached.Server // nil unless the node stands for one
+	output io.Writer        // see Deps
 	boot   uint64           // of the node's newest life
 }
 
@@ -153,7 +154,7 @@ func (b *bed) start() (stop, kill func() error) {
 	if rt == nil {
 		rt = b.rt
 	}
-	d, err := New(b.cfg, Deps{Bus: bus, Store: b.store, Results: b.results, Server: b.server,
+	d, err := New(b.cfg, Deps{Bus: bus, Store: b.store, Results: b.results, Server: b.server, Output: b.output,
 		HealthCheck: func() *wire.HealthCheck { return &wire.HealthCheck{} },
 		Runtimes:    map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: rt}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -694,7 +695,8 @@ func (b *bed) logs(last int) []wire.LogLine {
 
 func TestLogsAreCaptured(t *testing.T) {
 	b := newBed(t, func(_ *api.Function, c *sandbox.Call) (*sandbox.Result, error) {
-		return &sandbox.Result{Logs: []byte("said " + c.ID)}, nil
+		_, err := fmt.Fprint(c.Log, "said ", c.ID)
+		return &sandbox.Result{}, err
 	})
 	b.start()
 	for _, id := range []string{"i1", "i2", "i3"} {
@@ -738,7 +740,8 @@ func (b *wordyBox) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result
 // says there why.
 func TestOutputOutsideOfCallsIsCaptured(t *testing.T) {
 	b := newBed(t, func(_ *api.Function, c *sandbox.Call) (*sandbox.Result, error) {
-		return &sandbox.Result{Logs: []byte("said " + c.ID)}, nil
+		_, err := fmt.Fprint(c.Log, "said ", c.ID)
+		return &sandbox.Result{}, err
 	})
 	w := &wordy{Runtime: b.rt}
 	b.over = w
@@ -1023,14 +1026,14 @@ func TestNodesOfNoZoneSaySo(t *testing.T) {
 func TestPrintsAreBounded(t *testing.T) {
 	l, now := newLogBuffer(), time.Now()
 	for range 100 {
-		l.print("f", "n", logSource{box: 1}, now, bytes.Repeat([]byte("x"), api.MaxLogBytes/2))
+		l.print("f", "n", logSource{box: 1}, now, strings.Repeat("x", api.MaxLogBytes/2))
 	}
 	if lines := l.last("f", 0); len(l.byFn["f"]) != 50 || len(lines[0].Text) != api.MaxLogBytes {
 		t.Errorf("%d lines, the first of %d bytes", len(l.byFn["f"]), len(lines[0].Text))
 	}
 	for i := range 100 { // in the course of time
 		l.print("f", "n", logSource{box: 1}, now.Add(time.Duration(i)*mergeInterval),
-			bytes.Repeat([]byte("y"), 2*api.MaxLogBytes))
+			strings.Repeat("y", 2*api.MaxLogBytes))
 	}
 	kept := 0
 	for _, line := range l.byFn["f"] {

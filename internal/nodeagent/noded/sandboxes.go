@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -26,6 +25,7 @@ type sandboxes struct {
 	stores   *stores
 	nested   *nested
 	logs     *logBuffer
+	export   *logExporter // nil unless Config.LogOutput
 	streams  *streams
 	log      *slog.Logger
 
@@ -39,8 +39,8 @@ type box struct {
 	sb        sandbox.Sandbox // set once, before the first call
 	arn       string          // of its function
 	closed    bool            // closed before it had started
-	called    atomic.Int64    // when its last call began, in ns since 1970
-	readiness *readiness      // after its last result; nil if there was none, or if the sandbox cannot tell
+	output    *boxOutput
+	readiness *readiness // after its last result; nil if there was none, or if the sandbox cannot tell
 	mask      mask
 	meter     meter
 	s3        s3cache.Meter
@@ -70,28 +70,24 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 func (s *sandboxes) start(id uint64, run *wire.Run) {
 	fn := &run.Fn
 	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets), caller: s.nested.newCaller(id, run)}
+	b.output = s.newOutput(id, fn, b.mask)
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
-		var output startOutput
-		sb, err := s.launch(run, b, func(text []byte) {
-			text = b.mask.bytes(text)
-			output.add(text)
-			s.logs.print(fn.ID(), s.cfg.Name, logSource{id, b.called.Load()}, time.Now(), text)
-		})
+		sb, err := s.launch(run, b, b.output.print)
 		if err == nil && run.Staged && fn.Web != nil {
 			if err = settle(s.loop.ctx, sb, run.FastCheck); err != nil {
-				s.terminate(sb) // which delivers its last output
+				s.terminate(b, sb) // which delivers its last output
 				sb = nil
 			}
 		}
 		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
-		if text := output.take(); err != nil {
+		if text := b.output.endStart(err != nil); err != nil {
 			ev.Err, ev.Result = b.mask.text(err.Error()), text
 			ev.Outcome, ev.Code = classifyStart(err)
 		}
 		running := s.loop.do(func() {
 			if b.closed {
-				s.loop.tasks.Go(func() { s.terminate(sb) })
+				s.loop.tasks.Go(func() { s.terminate(b, sb) })
 				return
 			}
 			b.sb = sb
@@ -104,7 +100,7 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 			s.step(ev)
 		})
 		if !running {
-			s.terminate(sb)
+			s.terminate(b, sb)
 		}
 	})
 }
@@ -145,16 +141,17 @@ func (s *sandboxes) close(id uint64) {
 	if b := s.boxes[id]; b != nil {
 		delete(s.boxes, id)
 		b.closed = true
-		s.loop.tasks.Go(func() { s.terminate(b.sb) })
+		s.loop.tasks.Go(func() { s.terminate(b, b.sb) })
 	}
 }
 
-// terminate closes a sandbox, if there is one, and waits for it.
-func (s *sandboxes) terminate(sb sandbox.Sandbox) {
+// terminate closes b's sandbox, if there is one, and waits for it.
+func (s *sandboxes) terminate(b *box, sb sandbox.Sandbox) {
 	if sb == nil {
 		return
 	}
 	if err := sb.Close(); err != nil {
 		s.log.Warn("cannot close a sandbox", "err", err)
 	}
+	b.output.flush()
 }

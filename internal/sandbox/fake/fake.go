@@ -258,11 +258,7 @@ func (b *box) result(c *sandbox.Call) (*sandbox.Result, error) {
 	if len(res.Payload) > api.MaxPayloadBytes {
 		return nil, stage.ResultTooLarge(api.MaxPayloadBytes)
 	}
-	out := *res
-	logs := stage.NewTail(api.MaxLogBytes)
-	_, _ = logs.Write(out.Logs) // a Tail's Write cannot fail
-	out.Logs = logs.Bytes()
-	return &out, nil
+	return new(*res), nil
 }
 
 // Close interrupts a call that hangs.

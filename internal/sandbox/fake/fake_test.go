@@ -28,6 +28,9 @@ func act(_ *api.Function, c *sandbox.Call) fake.Act {
 	switch strings.Trim(string(c.Payload), `"`) {
 	case "crash":
 		return fake.Crash
+	case "announce":
+		fmt.Fprintln(c.Log, "working")
+		return fake.Hang
 	case "spin", "sleep":
 		return fake.Hang
 	}
@@ -54,9 +57,11 @@ func answer(_ *api.Function, c *sandbox.Call) (*sandbox.Result, error) {
 	case "big":
 		return &sandbox.Result{Payload: make([]byte, n)}, nil
 	case "log":
-		return &sandbox.Result{Logs: []byte(arg + "\n")}, nil
+		_, err := fmt.Fprintln(c.Log, arg)
+		return &sandbox.Result{}, err
 	case "flood":
-		return &sandbox.Result{Logs: []byte(strings.Repeat("y", n) + "end")}, nil
+		_, err := fmt.Fprint(c.Log, strings.Repeat("y", n), "end")
+		return &sandbox.Result{}, err
 	}
 	return &sandbox.Result{Payload: c.Payload}, nil
 }

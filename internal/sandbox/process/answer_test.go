@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -18,7 +19,17 @@ import (
 // do makes a call whose payload is steps; see testdata/steps.
 func do(t *testing.T, s sandbox.Sandbox, steps string) (*sandbox.Result, error) {
 	t.Helper()
-	return s.Invoke(t.Context(), &sandbox.Call{ID: "1", Payload: []byte(steps), Deadline: time.Now().Add(time.Minute)})
+	res, _, err := doLogged(t, s, steps)
+	return res, err
+}
+
+// doLogged is do, and also returns what the call printed.
+func doLogged(t *testing.T, s sandbox.Sandbox, steps string) (*sandbox.Result, string, error) {
+	t.Helper()
+	var log bytes.Buffer
+	res, err := s.Invoke(t.Context(),
+		&sandbox.Call{ID: "1", Payload: []byte(steps), Deadline: time.Now().Add(time.Minute), Log: &log})
+	return res, log.String(), err
 }
 
 // takesNoMore checks that the sandbox has ended without having seen another call.

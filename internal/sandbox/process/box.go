@@ -215,15 +215,14 @@ func (b *box) tmp() string { return filepath.Join(b.dir, "tmp") }
 // Ready returns a channel that is closed when the process polls for its next call, or has exited.
 func (b *box) Ready() <-chan struct{} { return b.server.Ready() }
 
-// Invoke gives the call to the process, and waits for its result, its exit, or ctx's cancellation. If the call fails,
-// the result still has its logs.
+// Invoke gives the call to the process, and waits for its result, its exit, or ctx's cancellation.
 func (b *box) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
 	if b.broken.Load() {
 		return nil, sandbox.ErrBroken
 	}
 	res := &sandbox.Result{}
 	err := b.quota.attribute(b.invoke(ctx, c, res), res)
-	res.Logs = b.out.setInCall(false)
+	b.out.setInCall(false, nil)
 	if res.Rest != nil { // the function still needs its inputs
 		return res, nil
 	}
@@ -254,7 +253,7 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call, res *sandbox.Result) 
 	if err != nil {
 		return err
 	}
-	b.out.setInCall(true) // what was printed since the last call belongs to no call
+	b.out.setInCall(true, c.Log) // what was printed since the last call belongs to no call
 	b.server.MarkBusy()
 	select {
 	case b.server.Invocations <- inv:

@@ -15,8 +15,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox/internal/stage"
 )
 
-// concurrent is the common part of sandboxes that take several calls at once. What the function prints is in no result,
-// since it can belong to any call.
+// concurrent is the common part of sandboxes that take several calls at once. What the function prints goes to no
+// call's Log, since it can belong to any call.
 type concurrent struct {
 	*box
 	stall  stall

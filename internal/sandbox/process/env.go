@@ -79,6 +79,7 @@ func (b *box) defaultEnv(image []string) []string {
 		"AWS_REGION=" + region, "AWS_DEFAULT_REGION=" + region,
 		"AWS_LAMBDA_LOG_GROUP_NAME=/aws/lambda/" + b.fn.Name,
 		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
+		"PYTHONUNBUFFERED=1", // otherwise Python buffers its output until it exits
 	}
 	if b.s3.endpoint != "" {
 		env = append(env, "AWS_ENDPOINT_URL_S3="+b.s3.endpoint)
@@ -98,8 +99,7 @@ func (b *box) defaultEnv(image []string) []string {
 		env = append(env, "TZ=UTC")
 	}
 	return append(env, "PATH="+b.defaultPath(), "LANG=C.UTF-8", "HOME="+b.sandboxPath(b.home()),
-		"TMPDIR="+b.sandboxPath(b.tmp()),
-		"PYTHONUNBUFFERED=1") // otherwise Python buffers its output until it exits
+		"TMPDIR="+b.sandboxPath(b.tmp()))
 }
 
 // lookup returns the last value of a variable in env, or "".

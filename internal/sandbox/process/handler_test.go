@@ -23,14 +23,14 @@ func document(t *testing.T, s sandbox.Sandbox, payload string) (doc struct {
 	Stack   []string `json:"trace"`
 }, logs string) {
 	t.Helper()
-	res, err := do(t, s, payload)
+	res, logs, err := doLogged(t, s, payload)
 	if err != nil {
 		t.Fatalf("%s: %v", payload, err)
 	}
 	if err := json.Unmarshal(res.FunctionError, &doc); err != nil {
 		t.Fatalf("%s: %q, %q: %v", payload, res.Payload, res.FunctionError, err)
 	}
-	return doc, string(res.Logs)
+	return doc, logs
 }
 
 const pythonApp = `
@@ -70,11 +70,11 @@ func TestPython(t *testing.T) {
 		"src/app.py": pythonApp, "lib/helper.py": "def twice(x):\n    return 2 * x\n",
 	})
 	s := started(t, newRuntime(t, nil), fn, file)
-	res, err := do(t, s, "")
+	res, logs, err := doLogged(t, s, "")
 	if err != nil || string(res.Payload) != `{"event": {}, "twice": 3}` {
 		t.Fatalf("%q, %v", res.Payload, err)
 	}
-	if logs := string(res.Logs); !strings.Contains(logs, "[INFO]\t") || !strings.Contains(logs, "\tgot {}\n") ||
+	if !strings.Contains(logs, "[INFO]\t") || !strings.Contains(logs, "\tgot {}\n") ||
 		!strings.Contains(logs, "printed\n") {
 		t.Errorf("logs %q", logs)
 	}
@@ -143,10 +143,10 @@ func TestNode(t *testing.T) {
 	r := newRuntime(t, nil)
 	fn, file := source(t, "nodejs", "index.handler", of)
 	s := started(t, r, fn, file)
-	res, err := do(t, s, "")
+	res, logs, err := doLogged(t, s, "")
 	if err != nil || string(res.Payload) != `{"event":{},"twice":3}` ||
-		!strings.Contains(string(res.Logs), "\tINFO\tgot {}\n") {
-		t.Fatalf("%q, logs %q, %v", res.Payload, res.Logs, err)
+		!strings.Contains(logs, "\tINFO\tgot {}\n") {
+		t.Fatalf("%q, logs %q, %v", res.Payload, logs, err)
 	}
 	if res, err := do(t, s, `{"do":"context"}`); err != nil ||
 		string(res.Payload) != `["1","guest","1","128",true,true,true,true]` {

@@ -100,7 +100,7 @@ func TestOldFunctionsAreReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := do(t, s, "take:100 answer:1")
+		res, logs, err := doLogged(t, s, "take:100 answer:1")
 		if err != nil || string(res.Payload) != "1" {
 			t.Fatalf("watch %v: %+v, %v", watch, res, err)
 		}
@@ -114,7 +114,7 @@ func TestOldFunctionsAreReported(t *testing.T) {
 			t.Errorf("watch %v: the log says nothing", watch)
 		}
 		cancel()
-		if said := "declares 64 MB\n"; !strings.HasSuffix(string(res.Logs), said) { // it came after the call
+		if said := "declares 64 MB\n"; !strings.HasSuffix(logs, said) { // it came after the call
 			h.until(t, said)
 		}
 		if err := s.Close(); err != nil {

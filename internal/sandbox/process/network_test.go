@@ -128,11 +128,11 @@ func TestLogExplainsARefusedConnectionToTheNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := do(t, s, database)
+	res, logs, err := doLogged(t, s, database)
 	if err != nil || string(res.Payload) != "[111, 111, 111]" { // ECONNREFUSED
 		t.Errorf("%+v, %v", res, err)
 	}
-	log := string(res.Logs)
+	log := logs
 	if log == "" {
 		select {
 		case log = <-printed:

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"syscall"
@@ -14,7 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox/internal/stage"
 )
 
-// output reads what a process prints. A call's output goes into a bounded tail. Other output goes to emit, in whole
+// output reads what a process prints. A call's output goes to its Log. Other output goes to emit, in whole
 // lines. A goroutine reads continuously, so that a process never blocks on a full pipe.
 //
 // The result of a call and its logs arrive separately. So setInCall first drains the pipe, and the logs are complete
@@ -113,19 +114,15 @@ func (o *output) drainLocked() {
 	})
 }
 
-// setInCall marks the start or the end of a call. At the end, it returns the call's output.
-func (o *output) setInCall(call bool) []byte {
+// setInCall marks the start of a call whose output goes to log, or its end.
+func (o *output) setInCall(call bool, log io.Writer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.drainLocked()
 	o.emitLocked(len(o.pending))
-	var logs []byte
-	if o.inCall {
-		logs = o.tail.Bytes()
-	}
 	o.tail.Reset()
+	o.tail.Tee(log)
 	o.inCall = call
-	return logs
 }
 
 // note adds a line from the node to the function's output.
@@ -157,7 +154,7 @@ func (o *output) excerpt() string {
 // close stops reading, even if another process still holds the other end open. Text that was printed before is passed
 // to emit.
 func (o *output) close() error {
-	o.setInCall(false)
+	o.setInCall(false, nil)
 	err := o.r.Close()
 	<-o.done
 	return err

@@ -74,15 +74,15 @@ func TestSecretsInPrestartedInterpreters(t *testing.T) {
 	r.Prestart("python3")
 	r.AwaitPrestart()
 	s := started(t, r, &fn, file)
-	res, err := do(t, s, `"print(os.environ['PASSWORD']) or os._exit(1)"`)
+	_, logs, err := doLogged(t, s, `"print(os.environ['PASSWORD']) or os._exit(1)"`)
 	if err == nil || strings.Contains(err.Error(), "hunter2") || !process.Prestarted(s) ||
-		!strings.Contains(string(res.Logs), "hunter2") { // the node masks logs, but cannot mask an excerpt
-		t.Errorf("%v, logs %q, pre-started: %v", err, res.Logs, process.Prestarted(s))
+		!strings.Contains(logs, "hunter2") { // the node masks logs, but cannot mask an excerpt
+		t.Errorf("%v, logs %q, pre-started: %v", err, logs, process.Prestarted(s))
 	}
 
 	r.AwaitPrestart() // of the interpreter that this start has caused
 	s = started(t, r, plain, file)
-	res, err = do(t, s, `"'hunter2' in str(os.environ) + open('/proc/self/environ').read()"`)
+	res, err := do(t, s, `"'hunter2' in str(os.environ) + open('/proc/self/environ').read()"`)
 	if err != nil || string(res.Payload) != "false" || !process.Prestarted(s) {
 		t.Errorf("the next function: %s, %v, pre-started: %v", res.Payload, err, process.Prestarted(s))
 	}

@@ -126,12 +126,12 @@ func TestOutputOutsideOfCallsIsHeard(t *testing.T) {
 		t.Errorf("of the start: %q", got)
 	}
 	for range 2 {
-		res, err := do(t, s, "print:during answer:1 print:after")
-		if err != nil || !strings.HasPrefix(string(res.Logs), "during\n") {
+		res, logs, err := doLogged(t, s, "print:during answer:1 print:after")
+		if err != nil || !strings.HasPrefix(logs, "during\n") {
 			t.Fatalf("call: %+v, %v", res, err)
 		}
 		<-s.(sandbox.ReadyNotifier).Ready()
-		if string(res.Logs) == "during\n" { // else it was quicker than its answer
+		if logs == "during\n" { // else it was quicker than its answer
 			if got := h.until(t, "\n"); got != "after\n" {
 				t.Errorf("after the answer: %q", got)
 			}
@@ -221,7 +221,7 @@ func TestExtensionThatWantsToKnowOfTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res, err := do(t, s, `"log:x"`); err != nil || string(res.Logs) != "x\n" {
+	if res, logs, err := doLogged(t, s, `"log:x"`); err != nil || logs != "x\n" {
 		t.Errorf("%+v, %v", res, err)
 	}
 	if err := s.Close(); err != nil {

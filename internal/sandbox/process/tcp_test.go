@@ -53,11 +53,11 @@ func wantResult(t *testing.T, s sandbox.Sandbox, peer netip.AddrPort, code, want
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := do(t, s, string(event))
+	res, logs, err := doLogged(t, s, string(event))
 	if err != nil || string(res.Payload) != `"`+want+`"` {
 		t.Fatalf("got %s, %s, %v; want %s", res.Payload, res.FunctionError, err, want)
 	}
-	return string(res.Logs)
+	return logs
 }
 
 // peer serves connections until the test ends. It leaves them open unless serve closes them.

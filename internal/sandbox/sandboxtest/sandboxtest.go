@@ -69,7 +69,7 @@ func Run(t *testing.T, newRuntime func(t *testing.T) Env, omit ...string) {
 		{"payload too large", payloadTooLarge},
 		{"result too large", resultTooLarge},
 		{"logs are the call's own", logs},
-		{"logs are clipped", logsClipped},
+		{"logs arrive while the call runs", logsStream},
 		{"close is idempotent", closeTwice},
 		{"prepare is idempotent", prepareTwice},
 		{Forget, forget},
@@ -287,23 +287,41 @@ func resultTooLarge(t *testing.T, e Env) {
 
 func logs(t *testing.T, e Env) {
 	s := e.start(t)
-	for _, word := range []string{"first", "second"} {
-		if r := invoke(t, s, newCall(`"log:`+word+`"`)); string(r.Logs) != word+"\n" {
-			t.Fatalf("logs of the %s call: %q", word, r.Logs)
-		}
+	calls := []struct {
+		payload, want string
+		got           bytes.Buffer
+	}{
+		{payload: `"log:first"`, want: "first\n"}, {payload: `"echo:1"`},
+		{payload: fmt.Sprintf(`"flood:%d"`, 20*api.MaxLogBytes), want: strings.Repeat("y", 20*api.MaxLogBytes) + "end"},
+		{payload: `"log:last"`, want: "last\n"},
 	}
-	if r := invoke(t, s, newCall(`"echo:1"`)); len(r.Logs) != 0 {
-		t.Fatalf("logs of a silent call: %q", r.Logs)
+	for i := range calls {
+		c := newCall(calls[i].payload)
+		c.Log = &calls[i].got
+		invoke(t, s, c)
+	}
+	for _, c := range calls {
+		if got := c.got.String(); got != c.want {
+			t.Errorf("%s: got %d bytes of logs, %.40q; want %d", c.payload, len(got), got, len(c.want))
+		}
 	}
 }
 
-func logsClipped(t *testing.T, e Env) {
+type writerFunc func(p []byte)
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	f(p)
+	return len(p), nil
+}
+
+// logsStream cancels a call that never ends, once it has printed.
+func logsStream(t *testing.T, e Env) {
 	s := e.start(t)
-	r := invoke(t, s, newCall(fmt.Sprintf(`"flood:%d"`, 20*api.MaxLogBytes)))
-	if len(r.Logs) != api.MaxLogBytes || !bytes.HasSuffix(r.Logs, []byte("yyend")) ||
-		!bytes.Contains(r.Logs, []byte("cut]\nyy")) {
-		t.Fatalf("got %d bytes of logs, %.40q ... %q", len(r.Logs), r.Logs, r.Logs[max(0, len(r.Logs)-5):])
-	}
+	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
+	defer cancel()
+	c := newCall(`"announce"`)
+	c.Log = writerFunc(func([]byte) { cancel() })
+	invokeErr(t, ctx, s, c, api.ErrCanceled)
 }
 
 func closeTwice(t *testing.T, e Env) {

@@ -274,6 +274,8 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 	b.in.Reset(c.Payload)
 	b.out.reset()
 	b.logs.Reset()
+	b.logs.Tee(c.Log)
+	defer b.logs.Tee(nil) // an abandoned guest can still write
 	b.memory.denied.Store(0)
 	b.calls <- struct{}{}
 	select {
@@ -281,16 +283,16 @@ func (b *box) invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, err
 		return b.result(r)
 	case <-ctx.Done():
 		b.stop()
-		return &sandbox.Result{Logs: b.logs.Bytes()}, sandbox.StopError(ctx)
+		return nil, sandbox.StopError(ctx)
 	case <-b.ctx.Done():
-		return &sandbox.Result{Logs: b.logs.Bytes()}, sandbox.ErrClosed
+		return nil, sandbox.ErrClosed
 	}
 }
 
 // result converts the reply of a completed call.
 func (b *box) result(r reply) (*sandbox.Result, error) {
 	b.in.Reset(nil)
-	res := &sandbox.Result{Logs: b.logs.Bytes()}
+	res := &sandbox.Result{}
 	switch {
 	case r.err != nil && b.ctx.Err() != nil:
 		return res, sandbox.ErrClosed

@@ -335,8 +335,9 @@ func TestOutputOfTheStartIsHeard(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		res, err := s.Invoke(t.Context(), &sandbox.Call{Payload: []byte(`"echo:1"`)})
-		if err != nil || string(res.Payload) != `"echo:1"` || len(res.Logs) != 0 {
+		var log strings.Builder
+		res, err := s.Invoke(t.Context(), &sandbox.Call{Payload: []byte(`"echo:1"`), Log: &log})
+		if err != nil || string(res.Payload) != `"echo:1"` || log.Len() != 0 {
 			t.Errorf("a call after it: %+v, %v", res, err)
 		}
 		if err := s.Close(); err != nil {

@@ -2,6 +2,7 @@ package stage
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 )
@@ -20,6 +21,7 @@ type Tail struct {
 	buf       []byte // grows up to limit, then it is a ring
 	next      int    // position of the oldest byte, when the ring is full
 	truncated bool   // something was dropped
+	tee       io.Writer
 }
 
 // NewTail returns a Tail of at most limit bytes. It allocates memory only when something is written.
@@ -27,12 +29,24 @@ func NewTail(limit int) *Tail { return &Tail{limit: limit} }
 
 // Write never fails.
 func (t *Tail) Write(p []byte) (int, error) {
+	for chunk := range slices.Chunk(p, t.limit) { // so that Tee does not wait for all of a huge write
+		t.write(chunk)
+	}
+	return len(p), nil
+}
+
+// Tee copies later writes to w, in chunks within the limit, and ignores its errors. nil stops that.
+func (t *Tail) Tee(w io.Writer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := len(p)
-	if len(p) > t.limit {
-		p = p[len(p)-t.limit:]
-		t.truncated = true
+	t.tee = w
+}
+
+func (t *Tail) write(p []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.tee != nil {
+		_, _ = t.tee.Write(p)
 	}
 	if free := t.limit - len(t.buf); free > 0 {
 		k := min(free, len(p))
@@ -45,7 +59,6 @@ func (t *Tail) Write(p []byte) (int, error) {
 		t.next = (t.next + k) % t.limit
 		p = p[k:]
 	}
-	return n, nil
 }
 
 // Reset drops everything that was written.

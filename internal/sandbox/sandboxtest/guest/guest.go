@@ -94,6 +94,11 @@ func perform(payload, inputs string) (string, error) {
 			return "", err
 		}
 		return `"logged"`, nil
+	case "announce": // and then wait until it is stopped
+		if _, err := os.Stderr.WriteString("working\n"); err != nil {
+			return "", err
+		}
+		time.Sleep(time.Hour)
 	case "flood":
 		n, err := strconv.Atoi(arg)
 		if err != nil {
