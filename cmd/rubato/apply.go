@@ -26,7 +26,7 @@ import (
 // appFile is the file that apply reads by default, and in a directory.
 const appFile = "app.yaml"
 
-// applier is one run of "rubato apply".
+// applier is one run of "rubato apply" or "rubato rollback --app".
 type applier struct {
 	g                                   *globals
 	file                                string
@@ -35,7 +35,8 @@ type applier struct {
 
 	cmd    *cobra.Command
 	client *client.Client
-	builds map[string]*build // by function
+	builds map[string]*build // by function; none in a rollback
+	state  *manifest.State   // of the last plan
 }
 
 func newApply(g *globals) *cobra.Command {
@@ -62,7 +63,7 @@ without a default is required. --var and --var-file set them.
 
 The command validates the file, prints its plan and, on a terminal, asks for confirmation. Settings that the
 file does not name are reset to their defaults. Nothing is deleted without --prune. After a failure, run it
-again to complete the plan. --timeout applies to each step.`,
+again to complete the plan. "rubato rollback --app APP" undoes it. --timeout applies to each step.`,
 		Example: "  rubato apply -f app.yaml\n  rubato apply --dry-run\n  rubato apply --prune --yes\n" +
 			"  rubato apply --var-file production.env --var MEMORY=1GB\n  rubato apply --schema >app.schema.json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -110,24 +111,45 @@ func (a *applier) run() (err error) {
 	if err != nil {
 		return err
 	}
-	out := a.cmd.OutOrStdout()
+	return a.present(plan, func() error {
+		if a.dryRun {
+			return nil
+		}
+		if err := a.confirm(plan); err != nil {
+			return err
+		}
+		return a.recorded(plan, func() error { return a.carryOut(plan) })
+	})
+}
+
+// progress is where the plan and its steps are printed.
+func (a *applier) progress() io.Writer {
 	if a.g.output == "json" {
-		out = a.cmd.ErrOrStderr()
-		defer func() { err = errors.Join(err, writeJSON(a.cmd.OutOrStdout(), plan)) }() // with what is done
+		return a.cmd.ErrOrStderr()
 	}
-	if _, err := fmt.Fprint(out, plan); err != nil || a.dryRun || len(plan.Changes) == 0 {
-		return err
+	return a.cmd.OutOrStdout()
+}
+
+// present prints a plan before act, and its JSON afterwards, with what is done.
+func (a *applier) present(plan *manifest.Plan, act func() error) error {
+	_, err := fmt.Fprint(a.progress(), plan)
+	if err == nil {
+		err = act()
 	}
-	if err := a.confirm(); err != nil {
-		return err
+	if a.g.output == "json" {
+		err = errors.Join(err, writeJSON(a.cmd.OutOrStdout(), plan))
 	}
+	return err
+}
+
+func (a *applier) carryOut(plan *manifest.Plan) error {
 	for i := range plan.Changes {
 		c := &plan.Changes[i]
 		if err := a.applyChange(c); err != nil {
 			return fmt.Errorf("%v: %w\n%s\nrun the command again to complete the plan", c, err, plan.Progress())
 		}
 		c.Done = true
-		fmt.Fprintf(out, "done: %v\n", c)
+		fmt.Fprintf(a.progress(), "done: %v\n", c)
 	}
 	return nil
 }
@@ -200,7 +222,6 @@ func (a *applier) identify(name string) (found []fs.FileInfo) {
 const stateTimeout = 2 * time.Second
 
 func (a *applier) plan(file *manifest.File) (*manifest.Plan, error) {
-	var state *manifest.State
 	invalid := file.Err()
 	err := a.step(func(ctx context.Context) (err error) {
 		if invalid != nil {
@@ -208,12 +229,12 @@ func (a *applier) plan(file *manifest.File) (*manifest.Plan, error) {
 			ctx, cancel = context.WithTimeout(ctx, stateTimeout)
 			defer cancel()
 		}
-		state, err = readState(ctx, a.client)
+		a.state, err = readState(ctx, a.client)
 		return err
 	})
 	switch {
 	case err == nil:
-		return file.Plan(state, a.prune)
+		return file.Plan(a.state, a.prune)
 	case invalid != nil:
 		return nil, invalid
 	}
@@ -244,9 +265,9 @@ func readState(ctx context.Context, c *client.Client) (*manifest.State, error) {
 }
 
 // confirm asks the user, if there is one.
-func (a *applier) confirm() error {
+func (a *applier) confirm(plan *manifest.Plan) error {
 	in, ok := a.cmd.InOrStdin().(*os.File)
-	if a.yes || !ok || !console.IsTerminal(in) {
+	if a.yes || len(plan.Changes) == 0 || !ok || !console.IsTerminal(in) {
 		return nil
 	}
 	fmt.Fprint(a.cmd.ErrOrStderr(), "Apply this plan? [y/N] ")
@@ -309,6 +330,11 @@ func (a *applier) applyFunction(c *manifest.Change) (err error) {
 
 func (a *applier) deploy(ctx context.Context, c *manifest.Change) error {
 	b := a.builds[c.Name]
+	if b == nil { // a rollback: the cluster has the code
+		check := !a.noCheck && (c.Action != manifest.Create || c.Function.Spec.Web != nil)
+		_, err := deployVersion(ctx, a.cmd, a.client, c.Function.Spec, check)
+		return err
+	}
 	for note := range strings.Lines(b.notes.String()) {
 		if !strings.Contains(note, "override with") { // the plan shows what was detected
 			fmt.Fprintf(a.cmd.ErrOrStderr(), "%s: %s", c.Name, strings.TrimPrefix(note, c.Name+": "))

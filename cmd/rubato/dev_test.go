@@ -125,6 +125,7 @@ func TestDevRedeploysWhatChanges(t *testing.T) {
 	r.save("dev.env", "WORD=coffee") // the broken function blocks no other
 	r.await("^deployed other, version 2,", "^error: update function a: .*files have not changed")
 	r.expect(0, "coffee", "invoke", "other")
+	r.expect(1, "no apply of shop is recorded", "rollback", "--app", "shop")
 	r.save("app.yaml", app+"    memroy: 1\n")
 	r.await(`app.yaml:8: other: unknown key "memroy"`)
 	r.expect(0, "one", "invoke", "a")

@@ -179,33 +179,3 @@ func showAliases(cmd *cobra.Command, g *globals, name string, all []api.Alias) e
 		}
 	})
 }
-
-func newRollback(g *globals) *cobra.Command {
-	noCheck := false
-	cmd := &cobra.Command{
-		Use: "rollback NAME", Short: "Roll a function back to its previous version", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: g.functionNames,
-		Long: `Redeploy the code and settings of the previous version as a new version. Running calls complete
-on the version they started with. A second rollback reverts the first. As with deploy, the version is started
-on a node before it receives calls.`,
-		Example: "  rubato rollback wordcount",
-		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
-			known, err := versionsOf(ctx, c, a[0])
-			if err != nil {
-				return err
-			}
-			if len(known) < 2 {
-				return fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, a[0])
-			}
-			previous := known[len(known)-2]
-			previous.App = known[len(known)-1].App // an application may have adopted the function since
-			f, err := deployVersion(ctx, cmd, c, previous, !noCheck)
-			if err != nil {
-				return err
-			}
-			return showDeployed(cmd, g, f)
-		}),
-	}
-	addNoCheck(cmd, &noCheck)
-	return cmd
-}

@@ -87,15 +87,14 @@ func (f *File) checkState(s *State, pruned []string) {
 	}
 	checkTarget := func(e *Entry, key, target string) {
 		name, qualifier, _ := strings.Cut(target, ":")
-		_, isVersion := api.ParseVersion(qualifier)
-		switch deployed, exists := s.Functions[name]; {
+		switch {
 		case api.CheckTarget(target) != nil: // empty, or reported by Check
 		case slices.Contains(pruned, name):
 			f.Reject(e, e.LineOf(key), "%s: %s is no longer in the file, so --prune would delete it", key, name)
 		case !slices.Contains(known, name):
 			f.Reject(e, e.LineOf(key), "%s: no function %s in the file or in the cluster%s", key, name,
 				suggest(name, known))
-		case qualifier != "" && (!exists || !isVersion && deployed.AliasURLs[qualifier] == ""):
+		case qualifier != "" && !s.has(target):
 			f.Reject(e, e.LineOf(key), "%s: %s does not exist: first deploy %s, and run rubato alias or rubato publish",
 				key, target, name)
 		}

@@ -1,6 +1,7 @@
-// Package manifest reads the file of "rubato apply", and plans the changes that make a tenant match it. It does no
-// I/O: the command packs the code, reads the tenant's state and carries out the plan. A function's keys are the flags
-// of "rubato deploy", which the command passes in. Nothing here is safe for concurrent use.
+// Package manifest reads the file of "rubato apply", and plans the changes that make a tenant match it, or that
+// undo them. It does no I/O: the command packs the code, reads the tenant's state, stores the Record and carries out
+// the plan. A function's keys are the flags of "rubato deploy", which the command passes in. Nothing here is safe for
+// concurrent use.
 package manifest
 
 import (

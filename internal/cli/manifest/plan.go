@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
@@ -13,9 +14,25 @@ import (
 
 // State is what a tenant has, by name.
 type State struct {
-	Functions map[string]client.Function
-	Schedules map[string]api.Schedule
-	Secrets   []string
+	Functions map[string]client.Function `json:"functions"`
+	Schedules map[string]api.Schedule    `json:"schedules"`
+	Secrets   []string                   `json:"-"`
+}
+
+// owner returns the application of a function or schedule, or "".
+func (s *State) owner(kind, name string) string {
+	if kind == KindFunction {
+		return s.Functions[name].App
+	}
+	return s.Schedules[name].App
+}
+
+// has reports whether a function exists, and its alias if the target names one. Versions are unknown, and count.
+func (s *State) has(target string) bool {
+	name, qualifier, _ := strings.Cut(target, ":")
+	_, isVersion := api.ParseVersion(qualifier)
+	f, exists := s.Functions[name]
+	return exists && (qualifier == "" || isVersion || f.AliasURLs[qualifier] != "")
 }
 
 // Action is what a Change does.
@@ -41,6 +58,8 @@ type Change struct {
 	Kind   string  `json:"kind"`
 	Name   string  `json:"name"`
 	Fields []Field `json:"fields,omitempty"`
+	// ChangedSince is for a rollback: it also undoes what somebody has changed after the apply.
+	ChangedSince bool `json:"changed_since,omitempty"`
 	// Done is for the caller to set.
 	Done bool `json:"done"`
 
@@ -53,7 +72,7 @@ type Change struct {
 
 func (c *Change) String() string { return fmt.Sprint(c.Action, " ", c.Kind, " ", c.Name) }
 
-// Plan makes a tenant match a file.
+// Plan makes a tenant match a file, or a Record.
 type Plan struct {
 	App string `json:"app"`
 	// Changes are in the order to carry them out: nothing refers to a function that does not exist yet. A new plan
@@ -62,6 +81,9 @@ type Plan struct {
 	// Prunable are the deletions that were left out.
 	Prunable []Change `json:"prunable,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Undoes is the time of the apply that a rollback undoes, and Skipped is what it cannot restore.
+	Undoes  time.Time `json:"undoes,omitzero"`
+	Skipped []Skip    `json:"skipped,omitempty"`
 }
 
 // Plan compares the file with a tenant's state. With prune, it deletes what the application has applied earlier and
@@ -70,18 +92,20 @@ func (f *File) Plan(s *State, prune bool) (*Plan, error) {
 	p := &Plan{App: f.App, Changes: []Change{}, Warnings: slices.Clone(f.warnings)}
 	deletions := f.deletions(s)
 	var pruned []string
-	for _, c := range deletions {
-		if prune && c.Kind == KindFunction {
-			pruned = append(pruned, c.Name)
-		}
+	if prune {
+		pruned = functionsIn(deletions)
 	}
 	f.checkState(s, pruned)
 	f.checkScheduleCount(s)
 	if err := f.Err(); err != nil {
 		return nil, err
 	}
+	for _, want := range f.Functions {
+		want.Spec.App = f.App
+	}
 	p.addFunctions(f, s)
 	for _, want := range f.Schedules {
+		want.Spec.App = f.App
 		p.addSchedule(want, s, f.zonesOf(want.Spec.Function, s))
 		for _, w := range cron.Warnings(want.Spec.Cron) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("schedule %s: %s", want.Name, w))
@@ -105,7 +129,6 @@ func (p *Plan) addFunctions(f *File, s *State) {
 	for i, name := range names {
 		want := wanted[name]
 		before, exists := s.Functions[name]
-		want.Spec.App = p.App
 		if want.Spec.SingleServer && len(want.Spec.Sites) == 0 && before.SingleServer {
 			want.Spec.Sites = before.Sites // the gateway has chosen them
 		}
@@ -130,14 +153,14 @@ func (p *Plan) addFunctions(f *File, s *State) {
 		p.add(Change{
 			Kind: KindFunction, Name: name, Fields: slices.Concat(version, limit, async), Function: want,
 			Deploy: len(version) > 0, SetMaxRunning: len(limit) > 0, SetAsync: len(async) > 0,
-		}, exists, before.App)
+		}, exists)
 	}
 	p.Changes = append(p.Changes, later...)
 }
 
 func (p *Plan) addSchedule(want *Schedule, s *State, zones []string) {
 	before, exists := s.Schedules[want.Name]
-	want.Spec.App, before.SinceMs = p.App, 0
+	before.SinceMs = 0
 	from, to := settingsOf(before), settingsOf(want.Spec)
 	if !exists {
 		from = nil
@@ -148,22 +171,23 @@ func (p *Plan) addSchedule(want *Schedule, s *State, zones []string) {
 			delete(from, "zone")
 		}
 	}
-	p.add(Change{Kind: KindSchedule, Name: want.Name, Fields: diff(from, to), Schedule: want}, exists, before.App)
+	p.add(Change{Kind: KindSchedule, Name: want.Name, Fields: diff(from, to), Schedule: want}, exists)
 }
 
-// add appends a change unless it has no fields. owner is the application of what exists.
-func (p *Plan) add(c Change, exists bool, owner string) {
+// add appends a change unless it has no fields.
+func (p *Plan) add(c Change, exists bool) {
+	joins := func(f Field) bool { return f.Key == "app" && f.From == "" }
 	switch {
 	case len(c.Fields) == 0:
 		return
 	case !exists:
 		c.Action = Create
-	case owner == "":
+	case slices.ContainsFunc(c.Fields, joins):
 		c.Action = Adopt
 	default:
 		c.Action = Update
 	}
-	c.Fields = slices.DeleteFunc(c.Fields, func(f Field) bool { return f.Key == "app" }) // the action says it
+	c.Fields = slices.DeleteFunc(c.Fields, joins) // the action says it
 	p.Changes = append(p.Changes, c)
 }
 
@@ -185,6 +209,15 @@ func (f *File) deletions(s *State) (out []Change) {
 		out = append(out, Change{Action: Delete, Kind: KindFunction, Name: name})
 	}
 	return out
+}
+
+func functionsIn(changes []Change) (names []string) {
+	for _, c := range changes {
+		if c.Kind == KindFunction {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 // orphans warns about what is not part of the application, and calls a function that is pruned.

@@ -3,6 +3,7 @@ package manifest
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 var signs = map[Action]string{Create: "+", Update: "~", Adopt: "~", Delete: "-"}
@@ -10,10 +11,17 @@ var signs = map[Action]string{Create: "+", Update: "~", Adopt: "~", Delete: "-"}
 // String returns the plan as people read it.
 func (p *Plan) String() string {
 	var b strings.Builder
+	rollback := !p.Undoes.IsZero()
+	if rollback {
+		fmt.Fprintf(&b, "%s: back to before the apply of %s\n", p.App, p.Undoes.UTC().Format(time.DateTime+" MST"))
+	}
 	for _, c := range p.Changes {
 		fmt.Fprintf(&b, "%s %v", signs[c.Action], &c)
 		if c.Action == Adopt {
 			fmt.Fprintf(&b, " (created by hand; it will belong to %s)", p.App)
+		}
+		if c.ChangedSince {
+			b.WriteString(" (changed since that apply; this is undone too)")
 		}
 		b.WriteString("\n")
 		for _, f := range c.Fields {
@@ -23,13 +31,19 @@ func (p *Plan) String() string {
 	for _, c := range p.Prunable {
 		fmt.Fprintf(&b, "%s %s is no longer in the file: --prune would delete it\n", c.Kind, c.Name)
 	}
+	for _, s := range p.Skipped {
+		fmt.Fprintf(&b, "! cannot roll back %s %s: %s\n", s.Kind, s.Name, s.Reason)
+	}
 	for _, w := range p.Warnings {
 		fmt.Fprintf(&b, "warning: %s\n", w)
 	}
-	if len(p.Changes) == 0 {
-		fmt.Fprintf(&b, "%s is up to date\n", p.App)
-	} else {
+	switch {
+	case len(p.Changes)+len(p.Skipped) > 0:
 		fmt.Fprintf(&b, "%s: %s planned\n", p.App, count(len(p.Changes), "change"))
+	case rollback:
+		fmt.Fprintf(&b, "%s is already rolled back\n", p.App)
+	default:
+		fmt.Fprintf(&b, "%s is up to date\n", p.App)
 	}
 	return b.String()
 }

@@ -1,0 +1,93 @@
+package manifest
+
+import (
+	"maps"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+)
+
+// RecordFormat is the Format of this release's records. Raise it if an older release would misread them.
+const RecordFormat = 1
+
+// Record is what an apply has replaced. Its JSON is stored in the cluster.
+type Record struct {
+	Format int       `json:"format"`
+	App    string    `json:"app"`
+	Time   time.Time `json:"time"`
+	// Before has all functions and schedules of the application, and those that the apply adopts.
+	Before *State `json:"before"`
+	// After is what the apply has left, to tell later changes from its own. It is nil while the apply runs, and after it
+	// was killed.
+	After *State `json:"after,omitempty"`
+	// Complete means that the whole plan was carried out, or that the rest is no longer wanted.
+	Complete bool `json:"complete"`
+}
+
+// NewRecord returns the record to store before a plan for s is carried out. last is the previous one, or nil. An apply
+// that continues an incomplete one keeps its Before: nobody wants to return to half a release.
+func NewRecord(now time.Time, p *Plan, s *State, last *Record) *Record {
+	r := &Record{Format: RecordFormat, App: p.App, Time: now, Before: newState()}
+	if last != nil && !last.Complete && (last.After == nil || last.Same(last.After, s)) {
+		r.Before = last.scope(last.Before)
+	} else {
+		r.Before = r.scope(s)
+	}
+	for _, c := range p.Changes {
+		switch {
+		case c.Action != Adopt:
+		case c.Kind == KindFunction:
+			r.Before.Functions[c.Name] = s.Functions[c.Name]
+		default:
+			r.Before.Schedules[c.Name] = s.Schedules[c.Name]
+		}
+	}
+	return r
+}
+
+// Finish notes the state that the apply has left.
+func (r *Record) Finish(s *State, complete bool) { r.After, r.Complete = r.scope(s), complete }
+
+// Same reports whether the application is the same in two states.
+func (r *Record) Same(a, b *State) bool {
+	return maps.EqualFunc(r.scope(a).settings(), r.scope(b).settings(), maps.Equal)
+}
+
+// scope returns a copy of the part of s that the record is about.
+func (r *Record) scope(s *State) *State {
+	out := newState()
+	for name, f := range s.Functions {
+		if _, recorded := r.Before.Functions[name]; recorded || f.App == r.App {
+			out.Functions[name] = f
+		}
+	}
+	for name, sc := range s.Schedules {
+		if _, recorded := r.Before.Schedules[name]; recorded || sc.App == r.App {
+			out.Schedules[name] = sc
+		}
+	}
+	return out
+}
+
+func newState() *State {
+	return &State{Functions: map[string]client.Function{}, Schedules: map[string]api.Schedule{}}
+}
+
+// item names a function or a schedule.
+type item struct{ kind, name string }
+
+// settings returns all that a plan compares.
+func (s *State) settings() map[item]settings {
+	out := map[item]settings{}
+	for name, f := range s.Functions {
+		all := functionSettings(f)
+		maps.Copy(all, settingsOf(f.Controls))
+		out[item{KindFunction, name}] = all
+	}
+	for name, sc := range s.Schedules {
+		sc.SinceMs = 0
+		out[item{KindSchedule, name}] = settingsOf(sc)
+	}
+	return out
+}
