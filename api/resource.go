@@ -2,7 +2,9 @@ package api
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 )
 
 // ResourceKind is the type of a Resource.
@@ -42,6 +44,31 @@ type Schedule struct {
 	SinceMs int64 `msgpack:"s,omitempty" json:"since_ms,omitempty"`
 	// App is as in Extras.
 	App string `msgpack:"a,omitempty" json:"app,omitempty"`
+	// Paused stops the ticks. A schedule that is replaced stays paused.
+	Paused bool `msgpack:"pd,omitempty" json:"paused,omitempty"`
+	// Path makes each call an HTTP request with Payload as its body. It can have a query. An empty Method is POST.
+	Path   string `msgpack:"pa,omitempty" json:"path,omitempty"`
+	Method string `msgpack:"m,omitempty" json:"method,omitempty"`
+}
+
+var (
+	scheduleMethods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}
+	// schedulePathRE matches a path and a query of RFC 3986, and brackets, which are common in queries.
+	schedulePathRE = regexp.MustCompile(`^/([\w.~!$&'()*+,;=:@/?\[\]-]|%[0-9A-Fa-f]{2})*$`)
+)
+
+func (s *Schedule) validateRequest(v *Validator) {
+	if s.Path == "" {
+		v.Require(s.Method == "", "method %q: needs a path", clip(s.Method))
+		return
+	}
+	v.Require(len(s.Path) <= maxSchedulePath, "path of %d bytes: want at most %d", len(s.Path), maxSchedulePath)
+	v.Require(schedulePathRE.MatchString(s.Path),
+		`path %q: want one like /jobs/cleanup?days=7, with "%%20" for a space and so on`, clip(s.Path))
+	v.Require(s.Method == "" || slices.Contains(scheduleMethods, s.Method),
+		"method %q: want one of %s", clip(s.Method), strings.Join(scheduleMethods, ", "))
+	v.Require(s.Payload == "" || s.Method != "GET" && s.Method != "HEAD",
+		"a %s request has no body: remove the payload, or use POST", s.Method)
 }
 
 // Secret is an encrypted value. Only schedulers have the key.
@@ -55,6 +82,7 @@ type Secret struct {
 // Limits of resources. They are part of the log's format.
 const (
 	MaxSchedulePayload = 16 << 10
+	maxSchedulePath    = 2 << 10
 	// MaxSecretBytes limits a secret's value, and MaxSecrets the secrets of one function.
 	MaxSecretBytes = 16 << 10
 	MaxSecrets     = 16
@@ -107,6 +135,7 @@ func (r *Resource) Validate() error {
 		v.Require(len(s.TimeZone) <= MaxNameLen, "time zone %q: want a name like Europe/Berlin", clip(s.TimeZone))
 		v.Require(len(s.Payload) <= MaxSchedulePayload,
 			"payload of %d bytes: want at most %d", len(s.Payload), MaxSchedulePayload)
+		s.validateRequest(&v)
 		if s.App != "" {
 			v.Add(CheckName("app", s.App))
 		}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched/reuse"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
@@ -16,6 +17,8 @@ type outlook struct {
 	cache   [2]cachedForecast                                 // for an even and an odd minute
 	dueTill time.Time                                         // a schedule will call it before this time
 	tracked bool                                              // it is in forecasts.tracked
+	// scheduled counts the latest calls in a row that came from schedules, up to onlyScheduled.
+	scheduled int
 
 	// pending says why a sandbox was started that no call has used yet; empty if none was.
 	pending     string
@@ -33,6 +36,9 @@ const (
 	prewarmLead = schedule.Lead
 	// scheduledChance is the chance of a scheduled call. It is below 1, so that its rate is finite.
 	scheduledChance = 0.995
+	// After onlyScheduled calls from schedules in a row, a function gets no prewarms from its history. Schedules announce
+	// their calls, and the history would still predict them after a pause.
+	onlyScheduled = 3
 	// After maxUnused unused prewarms in a row, a function gets none for unusedPause. Each further one doubles the pause,
 	// up to maxUnusedPause.
 	maxUnused      = 3
@@ -44,6 +50,14 @@ const (
 	// after the next minute. With less, starts in total grow by more than a quarter where memory is short.
 	prewarmPrice, keepBonus = 0.1, 0.3
 )
+
+func (o *outlook) noteSource(inv *api.Invocation) {
+	if schedule.IsCall(inv) {
+		o.scheduled = min(o.scheduled+1, onlyScheduled)
+	} else {
+		o.scheduled = 0
+	}
+}
 
 func (o *outlook) at(m reuse.Minute) reuse.Forecast {
 	c := &o.cache[m&1]

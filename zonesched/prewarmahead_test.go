@@ -166,3 +166,19 @@ func BenchmarkForecastMinute(b *testing.B) {
 		}
 	}
 }
+
+// Otherwise a paused schedule would still cause prewarms.
+func TestCallsOfSchedulesAreNotForecast(t *testing.T) {
+	for context, forecast := range map[string]bool{"": true, `{"custom":{"rubato_schedule":"s"}}`: false} {
+		b := newBed(t, nil)
+		b.timer("f", 1, 1)
+		for i := range onlyScheduled {
+			b.node("n", 8, 0)
+			b.invoke(fmt.Sprint(i), "f", func(inv *api.Invocation) { inv.Async, inv.Context = true, context })
+			b.done(fmt.Sprint(i), "n")
+		}
+		if at := b.idleFor(3*time.Minute, nil); len(at) > 0 != forecast {
+			t.Errorf("after calls with the context %q: prewarms at %v", context, at)
+		}
+	}
+}

@@ -22,6 +22,7 @@ func (z *Zone) noteStart(now time.Time, c *call, warm bool) {
 		return
 	}
 	z.forecasts.called(c.arrived, f)
+	f.outlook.noteSource(c.inv)
 	if z.cfg.Evictor != nil {
 		z.cfg.Evictor.Used(now, f.key, f.restartMs(), f.spec.MemoryMB)
 	}

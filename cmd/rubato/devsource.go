@@ -119,7 +119,9 @@ func (d *developer) loadApplication() (*manifest.File, error) {
 		return nil, err
 	}
 	for _, s := range file.Schedules {
-		d.watchInputs(filepath.Dir(d.file), &s.Entry)
+		if name := s.Value("payload-file"); name != "" {
+			d.watcher.Version(located(filepath.Dir(d.file), "payload-file", name))
+		}
 	}
 	return file, nil
 }
@@ -154,7 +156,7 @@ func (d *developer) watchInputs(dir string, e *manifest.Entry) string {
 				if _, err := os.Stat(path); err != nil {
 					path, _, _ = strings.Cut(path, ":") // PATH:TAG
 				}
-			} else if !slices.Contains([]string{manifest.Path, "layer", "env-file", "payload-file"}, s.Key) {
+			} else if !slices.Contains([]string{manifest.Path, "layer", "env-file"}, s.Key) {
 				continue
 			}
 			fmt.Fprintln(&inputs, d.watcher.Version(path))

@@ -23,13 +23,13 @@ import (
 func newSchedule(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "schedule", Short: "Call a function at fixed times",
-		Long:    `Add, list or delete schedules.`,
+		Long:    `Add, list, run, pause, resume or delete schedules.`,
 		Example: "  rubato schedule add cleanup \"*/5 * * * *\" --function sweep\n  rubato schedule delete cleanup",
 	}
 	list := newSchedules(g)
 	list.Use, list.Aliases, list.Example = "list [NAME]", []string{"ls"}, "  rubato schedule list"
 	list.Long = `The same as "rubato schedules".`
-	cmd.AddCommand(newScheduleAdd(g), list, &cobra.Command{
+	cmd.AddCommand(newScheduleAdd(g), list, newScheduleRun(g), newSchedulePause(g), newScheduleResume(g), &cobra.Command{
 		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a schedule", Args: cobra.ExactArgs(1),
 		Long:    "Delete a schedule. Calls that it has already queued still run.",
 		Example: "  rubato schedule delete cleanup", ValidArgsFunction: g.scheduleNames,
@@ -56,10 +56,16 @@ A tick is skipped if the previous run has not completed, unless --overlap is set
 ticks run if none is more than 5 minutes late; otherwise only the latest runs.
 
 Without a payload, the function receives an EventBridge scheduled event. In a payload,
-<aws.scheduler.scheduled-time> is replaced by the time of the tick.`,
+<aws.scheduler.scheduled-time> is replaced by the time of the tick.
+
+With --path, each tick is an HTTP request to a web server, with the payload as its body. It fails unless the
+status is 2xx.
+
+A paused schedule stays paused when it is replaced.`,
 		Example: "  rubato schedule add cleanup \"*/5 * * * *\" --function sweep\n" +
 			"  rubato schedule add report \"0 9 * * MON-FRI\" --function mail:live \\\n" +
-			"    --time-zone Europe/Berlin --payload '{\"to\": \"sales\"}'",
+			"    --time-zone Europe/Berlin --payload '{\"to\": \"sales\"}'\n" +
+			"  rubato schedule add digest @daily --function site --path /jobs/digest",
 		ValidArgsFunction: cobra.NoFileCompletions,
 		Args: func(cmd *cobra.Command, a []string) error {
 			if len(a) > 2 {
@@ -71,6 +77,7 @@ Without a payload, the function receives an EventBridge scheduled event. In a pa
 			if s.Cron = a[1]; s.Function == "" {
 				return usage("--function is required: the function to call")
 			}
+			s.Method = strings.ToUpper(s.Method)
 			if s.Payload, err = schedulePayload(cmd.InOrStdin(), s.Payload, file); err != nil {
 				return err
 			}
@@ -79,11 +86,8 @@ Without a payload, the function receives an EventBridge scheduled event. In a pa
 				if err != nil {
 					return err
 				}
-				for _, w := range added.Warnings {
-					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
-				}
-				return showText(cmd, g.output, added, fmt.Sprintf("Schedule %s calls %s in zone %s.\n%s",
-					added.Name, added.Function, added.Zone, nextTicks(&added)))
+				return showChanged(cmd, g.output, &added, fmt.Sprintf("Schedule %s calls %s in zone %s.\n%s",
+					added.Name, scheduleTarget(&added), added.Zone, nextTicks(&added)))
 			})
 		},
 	}
@@ -92,6 +96,8 @@ Without a payload, the function receives an EventBridge scheduled event. In a pa
 	f.StringVar(&s.TimeZone, "time-zone", "", "IANA time zone, such as Europe/Berlin (default UTC)")
 	f.StringVar(&s.Payload, "payload", "", "payload of each call, up to 16 KiB of text")
 	f.StringVar(&file, "payload-file", "", `read the payload from a file ("-": standard input)`)
+	f.StringVar(&s.Path, "path", "", "path to request from a web server, such as /jobs/cleanup?days=7")
+	f.StringVar(&s.Method, "method", "", "HTTP method of the request to --path (default POST)")
 	f.BoolVar(&s.Overlap, "overlap", false, "start a run even if the previous one has not completed")
 	f.StringVar(&s.Zone, "zone", "",
 		"zone whose leader fires it (default: unchanged, the function's only zone, or the gateway's)")
@@ -107,6 +113,14 @@ Without a payload, the function receives an EventBridge scheduled event. In a pa
 			return g.functionNames(cmd, nil, begun)
 		})
 	return cmd
+}
+
+// showChanged prints the response to a change of a schedule, with its warnings.
+func showChanged(cmd *cobra.Command, output string, s *client.Schedule, text string) error {
+	for _, w := range s.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+	}
+	return showText(cmd, output, s, text)
 }
 
 // schedulePayload returns the text of --payload or of --payload-file.
@@ -138,7 +152,8 @@ func newSchedules(g *globals) *cobra.Command {
   SKIPPED    ticks missed in a long outage, and ticks that would have
              overlapped the previous run
 
-With NAME, also show the payload, the IDs of the calls, and the last error.`,
+With NAME, also show the payload, and the last 20 ticks with their results and calls.
+"rubato logs --call ID" prints the output of a call.`,
 		Example: "  rubato schedules\n  rubato schedules cleanup",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
 			if len(a) == 0 {
@@ -152,10 +167,10 @@ With NAME, also show the payload, the IDs of the calls, and the last error.`,
 			if err != nil {
 				return err
 			}
-			if err = showSchedules(cmd, g.output, s, s); g.output == "table" {
-				printSchedule(cmd.OutOrStdout(), &s)
+			if err = showSchedules(cmd, g.output, s, s); err != nil || g.output != "table" {
+				return err
 			}
-			return err
+			return printSchedule(cmd.OutOrStdout(), &s)
 		}),
 	}
 }
@@ -180,7 +195,9 @@ func showSchedules(cmd *cobra.Command, output string, v any, all ...client.Sched
 			s := &all[i]
 			last, result, skipped := scheduleState(s)
 			next := "-"
-			if len(s.Next) > 0 {
+			if s.Paused {
+				next = "paused"
+			} else if len(s.Next) > 0 {
 				next = s.Next[0].Format(time.DateTime)
 			}
 			row(s.Name, oneLine(s.Cron), cmp.Or(s.TimeZone, "UTC"), s.Function, s.Zone, last, result, skipped, next)
@@ -228,24 +245,63 @@ func scheduleState(s *client.Schedule) (last, result, skipped string) {
 	return last, result, cmp.Or(strings.Join(counts, ", "), "0")
 }
 
-func printSchedule(w io.Writer, s *client.Schedule) {
+// scheduleTarget returns the function, and the request if there is one.
+func scheduleTarget(s *client.Schedule) string {
+	if s.Path == "" {
+		return s.Function
+	}
+	return fmt.Sprintf("%s (%s %s)", s.Function, cmp.Or(s.Method, "POST"), s.Path)
+}
+
+func printSchedule(w io.Writer, s *client.Schedule) error {
 	fmt.Fprintln(w)
+	if s.Path != "" {
+		fmt.Fprintln(w, "Request:", cmp.Or(s.Method, "POST"), s.Path)
+	}
 	if s.Payload != "" {
 		fmt.Fprintln(w, "Payload:", strings.TrimSpace(s.Payload))
 	}
 	if s.Overlap {
 		fmt.Fprintln(w, "Runs may overlap.")
 	}
-	if r := s.Running; r != nil {
-		fmt.Fprintf(w, "Running: call %s, for %s\n", r.ID, tickTime(r.Tick))
-	}
-	if r := s.Last; r != nil {
-		fmt.Fprintf(w, "Last run: call %s, %s\n", r.ID, cmp.Or(r.Message, r.Result))
+	if s.FailedLastDay > 0 {
+		fmt.Fprintln(w, "Failed runs in the last day:", s.FailedLastDay)
 	}
 	fmt.Fprint(w, nextTicks(s))
+	ticks := s.Recent
+	if ticks == nil { // a gateway of 0.4.0 has only these two
+		for _, r := range []*client.ScheduleRun{s.Running, s.Last} {
+			if r != nil {
+				ticks = append(ticks, *r)
+			}
+		}
+	}
+	if ticks == nil {
+		return nil
+	}
+	fmt.Fprintln(w)
+	return table(w, "TICK\tRESULT\tCALL\tDETAILS", func(row func(...any)) {
+		for i := range ticks {
+			r := &ticks[i]
+			row(r.Tick.Format(time.DateTime), cmp.Or(r.Result, "running"), cmp.Or(r.ID, "-"), runDetails(r))
+		}
+	})
+}
+
+func runDetails(r *client.ScheduleRun) string {
+	switch {
+	case r.Skipped > 0:
+		return fmt.Sprint(r.Skipped, " skipped")
+	case r.Manual:
+		return strings.TrimSuffix("manual run: "+oneLine(r.Message), ": ")
+	}
+	return cmp.Or(oneLine(r.Message), "-")
 }
 
 func nextTicks(s *client.Schedule) string {
+	if s.Paused {
+		return fmt.Sprintf("It is paused. To resume it: rubato schedule resume %s\n", s.Name)
+	}
 	text := fmt.Sprintf("Next ticks (%s):\n", cmp.Or(s.TimeZone, "UTC"))
 	for _, t := range s.Next {
 		text += fmt.Sprintf("  %s %s\n", t.Format("Mon"), tickTime(t))
@@ -262,7 +318,11 @@ func printSchedulesOf(ctx context.Context, cmd *cobra.Command, c *client.Client,
 	var found []string
 	for i := range all {
 		if name, _, _ := strings.Cut(all[i].Function, ":"); name == function {
-			found = append(found, fmt.Sprintf("%s (%s)", all[i].Name, oneLine(all[i].Cron)))
+			when := oneLine(all[i].Cron)
+			if all[i].Paused {
+				when += ", paused"
+			}
+			found = append(found, fmt.Sprintf("%s (%s)", all[i].Name, when))
 		}
 	}
 	if found != nil {

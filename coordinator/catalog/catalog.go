@@ -194,6 +194,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putPolicy(index, cmd.Policy)
 	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync:
 		return c.changeFunction(index, cmd)
+	case PauseSchedule, ResumeSchedule:
+		return c.setPaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSchedule, int64(cmd.Target))
 	case SetResource:
 		return c.setResource(index, cmd.Resource.Clone())
 	}

@@ -16,7 +16,7 @@ const (
 	// LogVersion is the newest version. Version 2 added api.Extras, capitals in names of functions, published versions
 	// and aliases. Version 3 added Kept, CallerHeaders, Isolated, Web and Concurrency to the extras. Version 4
 	// added resources, api.Controls and more extras, and is the first one in which Sites takes effect. Version 5 added
-	// PathPrefix, NoPrewarm, Calls, and Concurrency for Python handlers.
+	// PathPrefix, NoPrewarm, Calls, Concurrency for Python handlers, and schedules that are paused or have a path.
 	LogVersion    = 5
 	oldestCommand = 1
 )

@@ -48,8 +48,12 @@ const (
 	// concurrent changes of both parts do not undo each other.
 	SetMaxRunning Kind = 15
 	SetAsync      Kind = 16
-	// SetResource adds or changes Resource, or deletes it if it has no value.
+	// SetResource adds or changes Resource, or deletes it if it has no value. A paused schedule stays paused.
 	SetResource Kind = 17
+	// PauseSchedule pauses the schedule Tenant/Name. ResumeSchedule resumes it with the ticks after the Unix time Target,
+	// in ms. They change nothing else, so that they and a concurrent SetResource do not undo each other.
+	PauseSchedule  Kind = 18
+	ResumeSchedule Kind = 19
 )
 
 var kinds = [...]string{
@@ -59,6 +63,7 @@ var kinds = [...]string{
 	PublishVersion: "publish-version", UnpublishVersion: "unpublish-version",
 	PutAlias: "put-alias", DeleteAlias: "delete-alias",
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
+	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule",
 }
 
 func (k Kind) String() string {
@@ -125,7 +130,8 @@ func (c Command) String() string {
 		if c.Resource != nil {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
-	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync:
+	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync,
+		PauseSchedule, ResumeSchedule:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
 		if c.Zone != nil {
@@ -199,6 +205,8 @@ func (c *Command) Validate() error {
 			return fmt.Errorf("%w: no resource", api.ErrInvalid)
 		}
 		return c.Resource.Validate()
+	case PauseSchedule, ResumeSchedule:
+		return errors.Join(api.CheckName("tenant", c.Tenant), api.CheckResourceName(api.KindSchedule, c.Name))
 	}
 	return fmt.Errorf("%w: %v", api.ErrInvalid, c.Kind)
 }

@@ -17,7 +17,11 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.Kind >= SetMaxRunning && c.Kind <= SetResource || c.Controls != nil || c.Resource != nil:
+	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
+		v = 5
+	case c.Resource != nil:
+		v = ResourceVersion(c.Resource)
+	case c.Kind >= SetMaxRunning && c.Kind <= SetResource || c.Controls != nil:
 		v = 4
 	case c.Kind > PutPolicy || c.Alias != nil:
 		v = 2
@@ -51,6 +55,24 @@ func extrasVersion(e *api.Extras) int {
 		return 2
 	}
 	return 1
+}
+
+// ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
+// would fire a paused schedule, or call a function without the path.
+func ResourceVersion(r *api.Resource) int {
+	if s := r.Schedule; s != nil && (s.Paused || s.Path != "") {
+		return 5
+	}
+	return 4
+}
+
+// ReadableResource returns what a scheduler gets of a resource, if it reads this version of the log: the resource, or
+// its deletion.
+func ReadableResource(r api.Resource, reads int) api.Resource {
+	if ResourceVersion(&r) > reads {
+		return api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name, Rev: r.Rev}
+	}
+	return r
 }
 
 func controlsVersion(c *api.Controls) int {
@@ -99,7 +121,7 @@ func (s *Snapshot) version() byte {
 // version returns the oldest version of snapshots that has everything in the entry.
 func (e *Entry) version() int {
 	if e.Resource != nil {
-		return 4
+		return ResourceVersion(e.Resource)
 	}
 	if e.Function == nil {
 		return 1

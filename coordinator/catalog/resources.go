@@ -10,7 +10,7 @@ import (
 func resourceUsage(r *api.Resource) Usage {
 	u := Usage{Names: 1}
 	if s := r.Schedule; s != nil {
-		u.Bytes = 256 + len(s.Cron) + len(s.Function) + len(s.Payload)
+		u.Bytes = 256 + len(s.Cron) + len(s.Function) + len(s.Payload) + len(s.Path)
 	}
 	if s := r.Secret; s != nil {
 		u.Bytes = 256 + len(s.Ciphertext)
@@ -33,6 +33,10 @@ func (c *Catalog) setResource(index uint64, r api.Resource) Result {
 		return reject(api.CodeNotFound, "%s %s", r.Kind, r.Name)
 	}
 	if old != nil {
+		if r.Schedule != nil && old.Resource.Schedule != nil && old.Resource.Schedule.Paused {
+			r = r.Clone()
+			r.Schedule.Paused = true
+		}
 		if r.Rev = old.Rev; reflect.DeepEqual(old.Resource, &r) {
 			return Result{Rev: old.Rev}
 		}
@@ -41,6 +45,26 @@ func (c *Catalog) setResource(index uint64, r api.Resource) Result {
 		return reject(api.CodeOverloaded, "the catalog is full: it holds %d names and %d bytes",
 			MaxFunctions, MaxCatalogBytes)
 	}
+	return c.storeResource(index, r)
+}
+
+// setPaused pauses a schedule, or resumes it at sinceMs.
+func (c *Catalog) setPaused(index uint64, tenant, name string, paused bool, sinceMs int64) Result {
+	old := c.get(ResourceEntry, api.ResourceKey(api.KindSchedule, tenant, name))
+	if old == nil {
+		return reject(api.CodeNotFound, "schedule %s", name)
+	}
+	if old.Resource.Schedule.Paused == paused {
+		return Result{Rev: old.Rev}
+	}
+	r := old.Resource.Clone()
+	if r.Schedule.Paused = paused; !paused {
+		r.Schedule.SinceMs = sinceMs
+	}
+	return c.storeResource(index, r)
+}
+
+func (c *Catalog) storeResource(index uint64, r api.Resource) Result {
 	r.Rev = index
 	c.set(&Entry{Rev: index, Kind: ResourceEntry, Key: r.Key(), Deleted: r.Deleted(), Resource: &r})
 	return Result{Rev: index}

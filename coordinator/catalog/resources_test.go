@@ -74,3 +74,38 @@ func TestResourcesReachZonesAndCountForTheirTenant(t *testing.T) {
 		t.Errorf("after the deletion: changes %+v, usage %+v", entries, c.Usage(""))
 	}
 }
+
+func TestOnlyResumeEndsAPause(t *testing.T) {
+	s := newScript(t)
+	set := func(payload string) Command {
+		return Command{Kind: SetResource, Resource: &api.Resource{Kind: api.KindSchedule, Tenant: "acme", Name: "s",
+			Schedule: &api.Schedule{Cron: "@daily", Function: "f", Zone: "core", Payload: payload, SinceMs: 1}}}
+	}
+	want := func(paused bool, sinceMs int64, version int) {
+		t.Helper()
+		e := s.restored(t).get(ResourceEntry, "schedule/acme/s")
+		got, hidden := e.Resource.Schedule, ReadableResource(*e.Resource, 4).Schedule == nil
+		if got.Paused != paused || got.SinceMs != sinceMs || e.SavedFrom() != version || hidden != paused {
+			t.Errorf("schedule %+v of version %d, hidden from 0.4.0: %v", got, e.SavedFrom(), hidden)
+		}
+	}
+	pause := Command{Kind: PauseSchedule, Tenant: "acme", Name: "s"}
+	resume := Command{Kind: ResumeSchedule, Tenant: "acme", Name: "s", Target: 7}
+	s.refused(api.CodeNotFound, pause)
+	s.ok(set("a"))
+	s.ok(resume)
+	want(false, 1, 4)
+	s.ok(pause)
+	s.ok(set("b"))
+	want(true, 1, 5)
+	s.ok(resume)
+	want(false, 7, 4)
+
+	withPath := set("")
+	withPath.Resource.Schedule.Path = "/job"
+	for _, c := range []Command{pause, resume, withPath} {
+		if c.Version() != 5 {
+			t.Errorf("%v has version %d", c, c.Version())
+		}
+	}
+}

@@ -1182,6 +1182,57 @@ paths:
         '404': {$ref: '#/components/responses/Error', description: No such schedule.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/schedules/{name}/run:
+    post:
+      operationId: runSchedule
+      tags: [Schedules]
+      summary: Run a schedule now
+      description: Also if it is paused. The times of its ticks do not change.
+      parameters:
+        - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+      responses:
+        '202':
+          description: The queued run.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleRun'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        '409': {$ref: '#/components/responses/Error', description: It would overlap the previous run.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/schedules/{name}/pause:
+    post:
+      operationId: pauseSchedule
+      tags: [Schedules]
+      summary: Pause a schedule
+      description: Queued calls still run.
+      parameters:
+        - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+        - {$ref: '#/components/parameters/ChangeKey'}
+      responses:
+        '200':
+          description: The schedule.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/schedules/{name}/resume:
+    post:
+      operationId: resumeSchedule
+      tags: [Schedules]
+      summary: Resume a paused schedule
+      description: The ticks during the pause do not run.
+      parameters:
+        - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+        - {$ref: '#/components/parameters/ChangeKey'}
+      responses:
+        '200':
+          description: The schedule.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/secrets:
     get:
       operationId: listSecrets
@@ -2256,7 +2307,10 @@ components:
         since_ms:
           type: integer
           format: int64
-          description: Only later ticks fire. The gateway sets it when `cron`, `time_zone` or `zone` changes.
+          description: Only later ticks fire. It is set on resume, and when `cron`, `time_zone` or `zone` changes.
+        paused: {type: boolean, description: No tick fires. PUT ignores it unless the schedule is new.}
+        path: {type: string, description: 'Makes each call an HTTP request, with `payload` as its body.'}
+        method: {type: string, enum: [GET, HEAD, POST, PUT, PATCH, DELETE], description: 'For `path`. Default: POST.'}
         app: {type: string, description: The application of `rubato apply` that owns it.}
     Schedule:
       description: A schedule's settings and state.
@@ -2271,17 +2325,26 @@ components:
             running: {$ref: '#/components/schemas/ScheduleRun'}
             missed: {type: integer, format: int64, description: Ticks skipped after a long outage.}
             overlapped: {type: integer, format: int64, description: Ticks skipped during the previous run.}
+            failed_last_day: {type: integer, format: int64, description: Failed runs in this hour and the 24 before it.}
+            recent:
+              type: array
+              items: {$ref: '#/components/schemas/ScheduleRun'}
+              description: Pending runs and the last 20 results, newest first. Absent in the list of schedules.
             problem: {type: string, description: Why ticks do not run now.}
             state_error: {type: string, description: Why the runs and counts are unknown.}
-            warnings: {type: array, items: {type: string}, description: Only in the response to PUT.}
+            warnings: {type: array, items: {type: string}, description: Only in the response to a change.}
     ScheduleRun:
-      description: The asynchronous call of a tick.
+      description: The asynchronous call of a tick, or without `id` a series of skipped ticks.
       type: object
-      required: [id, tick]
+      required: [tick]
       properties:
         id: {type: string}
         tick: {type: string, format: date-time}
-        result: {type: string, description: '`ok`, an error code or `unknown`. Absent until the call has completed.'}
+        result:
+          type: string
+          description: '`ok`, an error code, `unknown`, `missed` or `overlapped`. Absent until the call has completed.'
+        skipped: {type: integer, format: int64, description: 'The number of skipped ticks, from `tick` on.'}
+        manual: {type: boolean, description: The run was requested.}
         message: {type: string}
     Secret:
       description: A secret. No response has its value.

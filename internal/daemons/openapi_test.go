@@ -386,8 +386,13 @@ func (c *specClient) schedules() {
 	c.do(400, "putSchedule", "nightly", `{"cron": "0 3", "function": "sleep"}`)
 	c.do(200, "listSchedules", "", "")
 	c.do(200, "getSchedule", "nightly", "")
+	c.do(200, "pauseSchedule", "nightly", "")
+	c.do(202, "runSchedule", "nightly", "")
+	c.do(200, "resumeSchedule", "nightly", "")
 	c.do(204, "deleteSchedule", "nightly", "")
-	c.do(404, "getSchedule", "nightly", "")
+	for _, op := range []string{"getSchedule", "pauseSchedule", "resumeSchedule", "runSchedule"} {
+		c.do(404, op, "nightly", "")
+	}
 }
 
 func (c *specClient) deletions() {

@@ -388,3 +388,36 @@ func TestIntegrationEmptyViewsGiveTheReason(t *testing.T) {
 			await until(() => want.test(document.getElementById("view").innerText));
 		}`)
 }
+
+// Overview leads from its count of failed ticks to the schedule, whose page has the calls and can resume it.
+func TestIntegrationSchedulesShowTheirTicks(t *testing.T) {
+	t.Parallel()
+	const settings = `"name":"s","cron":"@daily","function":"f:live","zone":"edge","paused":true,"next":[],"missed":0,
+		"overlapped":2,"failed_last_day":3`
+	sent := make(chan string, 1)
+	got := visit(t, cluster(map[string]string{
+		"/dead-letters?limit=100": `{"dead_letters":[{"id":"a"},{"id":"b"}]}`,
+		"/schedules":              `[{` + settings + `}]`,
+		"/schedules/s": fmt.Sprintf(`{%s,"payload":%q,"recent":[
+			{"tick":"2027-01-02T00:00:00Z","result":"overlapped","skipped":2},
+			{"id":"c1","tick":"2027-01-01T00:00:00Z","result":"function_error","message":%[2]q}]}`, settings, evil),
+		"POST /schedules/s/resume": `{}`,
+	}, sent), "overview", `
+		const view = document.getElementById("view"), find = selector => until(() => document.querySelector(selector));
+		const failed = await find('#view a[href^="#schedules"]'), overview = view.innerText;
+		failed.click();
+		(await find('a[href="#schedules?name=s"]')).click();
+		await find('a[href="#call?id=c1"]');
+		(await find("[data-key=resume]")).click();
+		(await find("dialog .primary")).click();
+		return overview + view.innerText;`)
+	for _, want := range []string{"2 dead letters", "3 failed ticks", "paused", "2 ticks skipped", evil} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in:\n%s", want, got)
+		}
+	}
+	if c := <-sent; c != "POST /schedules/s/resume " {
+		t.Errorf("the page sent %q", c)
+	}
+	visit(t, cluster(map[string]string{"/schedules": `[]`}, nil), "schedules", text("has no schedules"))
+}

@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/httptext"
 )
 
 // event is what a function gets for an HTTP request: the payload format 2.0 of AWS.
@@ -58,21 +58,21 @@ func (v *urlRequest) event(r *http.Request, id string, body []byte, at time.Time
 	e := event{
 		Version: "2.0", RouteKey: defaultRoute, RawPath: v.path, RawQueryString: escaped(r.URL.RawQuery),
 		Headers: v.headers(r), Context: eventContext{
-			AccountID: "anonymous", APIID: v.name, DomainName: text(r.Host), RequestID: id, RouteKey: defaultRoute,
+			AccountID: "anonymous", APIID: v.name, DomainName: httptext.UTF8(r.Host), RequestID: id, RouteKey: defaultRoute,
 			Stage: defaultRoute, Time: at.UTC().Format("02/Jan/2006:15:04:05 -0700"), TimeEpoch: at.UnixMilli(),
 			HTTP: eventHTTP{
-				Method: r.Method, Path: v.path, Protocol: r.Proto, SourceIP: v.remoteAddr, UserAgent: text(r.UserAgent()),
+				Method: r.Method, Path: v.path, Protocol: r.Proto, SourceIP: v.remoteAddr, UserAgent: httptext.UTF8(r.UserAgent()),
 			},
 		},
 	}
 	for _, line := range r.Header.Values("Cookie") {
 		for c := range strings.SplitSeq(line, ";") {
 			if c = strings.TrimSpace(c); c != "" {
-				e.Cookies = append(e.Cookies, text(c))
+				e.Cookies = append(e.Cookies, httptext.UTF8(c))
 			}
 		}
 	}
-	e.Query = parameters(r.URL.RawQuery)
+	e.Query = httptext.Query(r.URL.RawQuery)
 	switch {
 	case len(body) == 0:
 	case isText(r.Header.Get("Content-Type"), body):
@@ -93,41 +93,6 @@ func (v *urlRequest) event(r *http.Request, id string, body []byte, at time.Time
 	return out.Bytes(), nil
 }
 
-// parameters decodes a query. Package url would drop pairs with a semicolon or a lone percent sign, as in real URLs.
-func parameters(query string) map[string]string {
-	all := map[string][]string{}
-	for pair := range strings.SplitSeq(query, "&") {
-		if pair != "" {
-			k, v, _ := strings.Cut(strings.ReplaceAll(pair, "+", " "), "=")
-			k = unescaped(k)
-			all[k] = append(all[k], unescaped(v))
-		}
-	}
-	out := make(map[string]string, len(all))
-	for k, values := range all {
-		out[k] = strings.Join(values, ",")
-	}
-	return out
-}
-
-// unescaped decodes percent-encoding. A percent sign without two digits stays.
-func unescaped(s string) string {
-	if !strings.Contains(s, "%") {
-		return text(s)
-	}
-	b := make([]byte, 0, len(s))
-	for i := 0; i < len(s); i++ {
-		if s[i] == '%' && i+2 < len(s) {
-			if c, err := strconv.ParseUint(s[i+1:i+3], 16, 8); err == nil {
-				b, i = append(b, byte(c)), i+2
-				continue
-			}
-		}
-		b = append(b, s[i])
-	}
-	return text(string(b))
-}
-
 // headers returns the headers of an event: names in lower case, and several lines as one.
 func (v *urlRequest) headers(r *http.Request) map[string]string {
 	header := v.requestHeader(r)
@@ -139,10 +104,10 @@ func (v *urlRequest) headers(r *http.Request) map[string]string {
 		if value := strings.Join(values, ","); isEvent && strings.HasPrefix(k, "Ce-") {
 			out[strings.ToLower(k)] = attribute(value)
 		} else {
-			out[strings.ToLower(k)] = text(value)
+			out[strings.ToLower(k)] = httptext.UTF8(value)
 		}
 	}
-	if out["host"] = text(r.Host); r.Header["Content-Length"] != nil {
+	if out["host"] = httptext.UTF8(r.Host); r.Header["Content-Length"] != nil {
 		out["content-length"] = r.Header.Get("Content-Length")
 	}
 	return out
@@ -154,7 +119,7 @@ func attribute(value string) string {
 	if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
 		value = quotedPair.ReplaceAllString(value[1:len(value)-1], "$1")
 	}
-	return unescaped(value)
+	return httptext.Unescape(value)
 }
 
 var quotedPair = regexp.MustCompile(`\\(.)`)
@@ -179,18 +144,6 @@ func isText(contentType string, body []byte) bool {
 
 var textTypes = []string{
 	"application/json", "application/xml", "application/javascript", "application/x-www-form-urlencoded",
-}
-
-// text returns a header's value as UTF-8. Old clients send ISO 8859-1.
-func text(s string) string {
-	if utf8.ValidString(s) {
-		return s
-	}
-	r := make([]rune, len(s))
-	for i := range len(s) {
-		r[i] = rune(s[i])
-	}
-	return string(r)
 }
 
 // escaped encodes what is not ASCII in a query, so that it stays the same as JSON.

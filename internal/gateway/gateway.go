@@ -172,6 +172,9 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/schedules/{name}", ok(schedules.get))
 	tenant("PUT /v1/schedules/{name}", ok(schedules.put))
 	tenant("DELETE /v1/schedules/{name}", noContent(schedules.delete))
+	tenant("POST /v1/schedules/{name}/pause", ok(schedules.setPaused(true)))
+	tenant("POST /v1/schedules/{name}/resume", ok(schedules.setPaused(false)))
+	tenant("POST /v1/schedules/{name}/run", g.respond(http.StatusAccepted, schedules.run))
 
 	tenant("GET /v1/secrets", ok(g.Functions.secrets.list))
 	tenant("PUT /v1/secrets/{name}", ok(g.Functions.secrets.put))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/httptext"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/s3hint"
 )
 
@@ -22,7 +23,7 @@ func inputsOf(h http.Header) (keys []string, hints s3hint.List, err error) {
 	}
 	for name := range strings.SplitSeq(header, ",") {
 		name = strings.TrimSpace(name)
-		switch o, isS3 := s3hint.ParseURL(unescaped(name)); {
+		switch o, isS3 := s3hint.ParseURL(httptext.Unescape(name)); {
 		case !isS3:
 			keys = append(keys, name)
 		case o.Bucket == "" || o.Key == "":

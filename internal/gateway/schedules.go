@@ -1,27 +1,21 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
-	"github.com/rubato-faas/rubato/zonesched/schedule"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-const (
-	// MaxSchedules limits the schedules of a tenant. Further ones get 429.
-	MaxSchedules = 1000
-	// shownTicks is the number of next ticks in a view.
-	shownTicks = 3
-)
+// MaxSchedules limits the schedules of a tenant. Further ones get 429.
+const MaxSchedules = 1000
 
 // ScheduleStore is the part of the catalog that has schedules.
 type ScheduleStore interface {
@@ -30,6 +24,8 @@ type ScheduleStore interface {
 	Resources(kind api.ResourceKind, tenant string) []api.Resource
 	// SetResource deletes a resource that has no value. It returns when the copy has the change.
 	SetResource(ctx context.Context, r api.Resource, requestID string) error
+	// SetPaused pauses a schedule, or resumes it with the ticks after now. It returns as SetResource does.
+	SetPaused(ctx context.Context, tenant, name string, paused bool, requestID string) error
 }
 
 // schedules serves /v1/schedules.
@@ -39,35 +35,15 @@ type schedules struct {
 	zones  zones
 }
 
-// scheduleView is client.Schedule, which describes the fields.
-type scheduleView struct {
-	Name string `json:"name"`
-	api.Schedule
-	Next       []time.Time  `json:"next"`
-	Last       *scheduleRun `json:"last,omitempty"`
-	Running    *scheduleRun `json:"running,omitempty"`
-	Missed     uint64       `json:"missed"`
-	Overlapped uint64       `json:"overlapped"`
-	Problem    string       `json:"problem,omitempty"`
-	StateError string       `json:"state_error,omitempty"`
-	Warnings   []string     `json:"warnings,omitempty"`
-}
-
-type scheduleRun struct {
-	ID      string    `json:"id"`
-	Tick    time.Time `json:"tick"`
-	Result  string    `json:"result,omitempty"`
-	Message string    `json:"message,omitempty"`
-}
-
 func (s *schedules) list(r *http.Request, c Caller) (any, error) {
 	if err := s.finder.Ready(); err != nil {
 		return nil, err
 	}
-	return s.views(r.Context(), c.Tenant, s.store.Resources(api.KindSchedule, c.Tenant)...), nil
+	return s.views(r.Context(), c.Tenant, s.store.Resources(api.KindSchedule, c.Tenant)), nil
 }
 
-func (s *schedules) get(r *http.Request, c Caller) (any, error) {
+// find returns the schedule in the path.
+func (s *schedules) find(r *http.Request, c Caller) (*api.Resource, error) {
 	if err := s.finder.Ready(); err != nil {
 		return nil, err
 	}
@@ -75,7 +51,45 @@ func (s *schedules) get(r *http.Request, c Caller) (any, error) {
 	if !ok {
 		return nil, errNoSchedule(r.PathValue("name"))
 	}
-	return s.views(r.Context(), c.Tenant, found)[0], nil
+	return &found, nil
+}
+
+func (s *schedules) get(r *http.Request, c Caller) (any, error) {
+	found, err := s.find(r, c)
+	if err != nil {
+		return nil, err
+	}
+	return s.view(r.Context(), found), nil
+}
+
+func (s *schedules) run(r *http.Request, c Caller) (any, error) {
+	found, err := s.find(r, c)
+	if err != nil {
+		return nil, err
+	}
+	run, err := s.zones.admin.RunSchedule(r.Context(), found.Schedule.Zone, c.Tenant, found.Name)
+	return viewRun(&run, time.UTC), err
+}
+
+func (s *schedules) setPaused(paused bool) func(*http.Request, Caller) (any, error) {
+	return func(r *http.Request, c Caller) (any, error) {
+		id, err := requestID(r, c)
+		if err != nil {
+			return nil, err
+		}
+		if err = s.store.SetPaused(r.Context(), c.Tenant, r.PathValue("name"), paused, id); errors.Is(err, api.ErrNotFound) {
+			return nil, errNoSchedule(r.PathValue("name"))
+		} else if err != nil {
+			return nil, err
+		}
+		found, err := s.find(r, c)
+		if err != nil {
+			return nil, err
+		}
+		v := s.view(r.Context(), found)
+		v.warnOfState()
+		return v, nil
+	}
 }
 
 func errNoSchedule(name string) error {
@@ -109,14 +123,9 @@ func (s *schedules) put(r *http.Request, c Caller) (any, error) {
 	if stored, ok := s.store.Resource(api.KindSchedule, c.Tenant, next.Name); ok { // a retry keeps the first SinceMs
 		next = stored
 	}
-	v := s.views(r.Context(), c.Tenant, next)[0]
+	v := s.view(r.Context(), &next)
 	v.Warnings = cron.Warnings(v.Cron)
-	if v.Problem != "" {
-		v.Warnings = append(v.Warnings, "the schedule cannot run now: "+v.Problem)
-	}
-	if v.StateError != "" {
-		v.Warnings = append(v.Warnings, fmt.Sprintf("zone %s has not confirmed the schedule: %s", v.Zone, v.StateError))
-	}
+	v.warnOfState()
 	return v, nil
 }
 
@@ -135,7 +144,7 @@ func (s *schedules) complete(ctx context.Context, r *api.Resource) error {
 		return err
 	}
 	if stored, ok := s.store.Resource(r.Kind, r.Tenant, r.Name); ok {
-		old = *stored.Schedule
+		old, next.Paused = *stored.Schedule, false // the catalog keeps a pause
 	} else if len(s.store.Resources(r.Kind, r.Tenant)) >= MaxSchedules {
 		return fmt.Errorf("%w: tenant %s has %d schedules, the limit: delete one first",
 			api.ErrOverloaded, r.Tenant, MaxSchedules)
@@ -147,7 +156,15 @@ func (s *schedules) complete(ctx context.Context, r *api.Resource) error {
 	if next.SinceMs = old.SinceMs; next.Cron != old.Cron || next.TimeZone != old.TimeZone || next.Zone != old.Zone {
 		next.SinceMs = time.Now().UnixMilli()
 	}
-	return r.Validate()
+	if err := r.Validate(); err != nil || next.Path == "" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
+	defer cancel()
+	if _, err := s.zones.admin.Schedule(ctx, next.Zone, r.Tenant, r.Name); errors.Is(err, admin.ErrOldLeader) {
+		return fmt.Errorf("%w, or remove the schedule's path", err)
+	}
+	return nil
 }
 
 // chooseZone returns the zone of a schedule of f. requested and old may be empty.
@@ -177,64 +194,4 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 			api.ErrInvalid, zone, strings.Join(known, ", "))
 	}
 	return zone, err
-}
-
-// zoneSchedules is the reply of a zone's leader.
-type zoneSchedules struct {
-	byName map[string]schedule.Status
-	err    error
-}
-
-// views describes schedules of a tenant, with what the leaders of their zones reply in time.
-func (s *schedules) views(ctx context.Context, tenant string, all ...api.Resource) []scheduleView {
-	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
-	defer cancel()
-	var queries sync.WaitGroup
-	replies := map[string]*zoneSchedules{}
-	for _, r := range all {
-		if zone := r.Schedule.Zone; replies[zone] == nil {
-			reply := &zoneSchedules{}
-			replies[zone] = reply
-			queries.Go(func() { reply.byName, reply.err = s.zones.admin.Schedules(ctx, zone, tenant) })
-		}
-	}
-	queries.Wait()
-	out := make([]scheduleView, len(all))
-	for i, r := range all {
-		reply := replies[r.Schedule.Zone]
-		out[i] = viewSchedule(&r, reply.byName[r.Name])
-		name, qualifier, _ := strings.Cut(r.Schedule.Function, ":")
-		if _, _, err := s.finder.Resolve(tenant, name, qualifier); err != nil {
-			out[i].Problem = err.Error()
-		}
-		if reply.err != nil {
-			out[i].StateError = reply.err.Error()
-		}
-	}
-	return out
-}
-
-func viewSchedule(r *api.Resource, status schedule.Status) scheduleView {
-	v := scheduleView{Name: r.Name, Schedule: *r.Schedule, Next: []time.Time{}, Problem: status.Problem}
-	fromMs := v.SinceMs
-	if status.SinceMs == v.SinceMs { // otherwise the leader does not have the change yet
-		v.Missed, v.Overlapped, fromMs = status.Missed, status.Overlapped, cmp.Or(status.FromMs, fromMs)
-	}
-	loc := time.UTC
-	if e, err := cron.Parse(v.Cron, v.TimeZone); err == nil {
-		tick := e.Next(time.UnixMilli(max(time.Now().UnixMilli(), fromMs, status.ThroughMs)))
-		for ; !tick.IsZero() && len(v.Next) < shownTicks; tick = e.Next(tick) {
-			v.Next, loc = append(v.Next, tick), tick.Location()
-		}
-	}
-	run := func(r *schedule.Run) *scheduleRun {
-		return &scheduleRun{r.ID, time.UnixMilli(r.TickMs).In(loc), r.Result, r.Message}
-	}
-	if status.Last != nil {
-		v.Last = run(status.Last)
-	}
-	if n := len(status.Pending); n > 0 {
-		v.Running = run(&status.Pending[n-1])
-	}
-	return v
 }

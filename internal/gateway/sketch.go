@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/httptext"
 	"github.com/rubato-faas/rubato/internal/base/sketch"
 )
 
@@ -107,14 +108,14 @@ func affinityKey(source api.AffinitySource, r *http.Request, path string, body [
 		}
 	case api.FromQuery:
 		for pair := range strings.SplitSeq(strings.ReplaceAll(r.URL.RawQuery, "+", " "), "&") {
-			if k, v, _ := strings.Cut(pair, "="); unescaped(k) == name {
-				return unescaped(v)
+			if k, v, _ := strings.Cut(pair, "="); httptext.Unescape(k) == name {
+				return httptext.Unescape(v)
 			}
 		}
 	case api.FromPath:
 		n, _ := strconv.Atoi(name) // validated at deployment
 		if segments := strings.SplitN(path, "/", n+2); n < len(segments) {
-			return unescaped(segments[n])
+			return httptext.Unescape(segments[n])
 		}
 	case api.FromJSON:
 		return sketch.Field(body, name)

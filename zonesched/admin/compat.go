@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -18,6 +19,16 @@ const RetiredResort = `{"fallback":false,"by_rule":0,"by_fallback":0,"loss":0,"d
 // isUnknownQuery reports whether err is the reply of a leader whose release does not know a query.
 func isUnknownQuery(err error) bool {
 	return errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "unknown query")
+}
+
+// ErrOldLeader is wrapped by the errors of Schedule and RunSchedule if the zone's leader does not know them.
+var ErrOldLeader = errors.New("runs an older release: upgrade the zone's schedulers")
+
+func leaderError(zone string, err error) error {
+	if isUnknownQuery(err) {
+		return fmt.Errorf("%w: the leader of zone %s %w", api.ErrInvalid, zone, ErrOldLeader)
+	}
+	return err
 }
 
 // oldNodeLogs applies a filter for a node of 0.4.0, which returns one function's completed calls at a time.

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,8 @@ const (
 	minPoll        = 100 * time.Millisecond
 	maxPoll        = 30 * time.Second
 	maxWaitingPoll = time.Second
+	// maxPending limits the runs whose results are looked up. A further one replaces the newest, whose result is lost.
+	maxPending = 32
 	// maxMessage limits the characters of an error in a state. The rest is truncated.
 	maxMessage = 200
 )
@@ -31,20 +32,25 @@ type entry struct {
 	retryAt   time.Time
 	announced time.Time // the last tick of an ActExpect
 	problem   error     // of the last action
+	request   *Request  // a manual run that waits for its turn
+	manualMs  int64     // the time of the last manual run
 }
 
 func (e *entry) snapshot() State {
 	s := e.state
 	s.Pending, s.Earlier = slices.Clone(s.Pending), slices.Clone(s.Earlier)
+	s.Recent, s.Failures = slices.Clone(s.Recent), slices.Clone(s.Failures)
 	return s
 }
 
 // advance starts the entry's next action, or sets its timer.
 func (c *Core) advance(e *entry) {
 	if e.Expr == nil {
+		c.reply(e, fmt.Errorf("%w: %w", api.ErrInvalid, e.Invalid))
 		return
 	}
 	if c.now.Before(e.retryAt) {
+		c.reply(e, fmt.Errorf("%w: the queue of asynchronous calls fails: %w", api.ErrUnavailable, e.problem))
 		c.timers.Set(e.key(), 0, e.retryAt)
 		return
 	}
@@ -56,6 +62,12 @@ func (c *Core) advance(e *entry) {
 	if e.unsure = e.unsure && !tick.After(c.now); e.unsure {
 		c.start(e, Action{Kind: ActLookUp, Ticks: e.unsureTicks(tick, c.now)})
 		return
+	}
+	if e.request != nil && c.serveRequest(e) {
+		return
+	}
+	if e.Paused {
+		tick = never(c.now)
 	}
 	if c.now.Sub(tick) > MaxCatchUp {
 		c.skipToLatest(e)
@@ -75,9 +87,14 @@ func (c *Core) advance(e *entry) {
 		}
 		c.timers.Set(e.key(), 0, at)
 	} else {
-		e.checkedAt = c.now
-		c.start(e, Action{Kind: ActLookUp, Ticks: []int64{pending[0].TickMs}})
+		c.check(e)
 	}
+}
+
+// check looks up the oldest pending run.
+func (c *Core) check(e *entry) {
+	e.checkedAt = c.now
+	c.start(e, Action{Kind: ActLookUp, Ticks: []int64{e.state.Pending[0].TickMs}})
 }
 
 // announce emits ActExpect once for a tick that is near. It returns when the tick needs attention next.
@@ -110,6 +127,7 @@ func (e *entry) unsureTicks(first, now time.Time) (ticks []int64) {
 // skipToLatest skips all due ticks but the latest.
 func (c *Core) skipToLatest(e *entry) {
 	if n, latest := e.Expr.Span(e.position(), c.now); n > 1 {
+		e.skipped(Missed, e.Expr.Next(e.position()), n-1)
 		e.jump(latest.UnixMilli() - 1)
 		e.state.Missed += n - 1
 		c.count(e, Missed, n-1)
@@ -146,6 +164,8 @@ func (c *Core) done(e *entry, ev *Event) {
 		e.problem = nil
 	}
 	switch {
+	case a.Request != nil:
+		c.requestDone(e, ev)
 	case a.Kind == ActFire && ev.Err == nil:
 		c.queued(e, a.Ticks[0], c.now.UnixMilli())
 		c.count(e, Queued, 1)
@@ -154,6 +174,7 @@ func (c *Core) done(e *entry, ev *Event) {
 		e.state.Last = &Run{
 			ID: a.Call.ID, TickMs: a.Ticks[0], Result: string(api.CodeOf(ev.Err)), Message: clip(ev.Err.Error()),
 		}
+		e.record(c.now, *e.state.Last)
 		c.count(e, Rejected, 1)
 	case ev.Err != nil:
 		e.problem, e.retryAt = ev.Err, c.now.Add(retryDelay)
@@ -171,24 +192,29 @@ func (c *Core) done(e *entry, ev *Event) {
 }
 
 func (c *Core) queued(e *entry, tickMs, atMs int64) {
-	s := &e.state
-	if len(s.Pending) == 0 {
-		e.checkedAt = c.now
-	}
-	run := Run{ID: CallID(e.Tenant, e.Name, tickMs), TickMs: tickMs, QueuedMs: atMs}
-	s.ThroughMs, s.Pending = tickMs, append(s.Pending[:min(len(s.Pending), 1)], run)
+	e.state.ThroughMs = tickMs
+	e.track(c.now, Run{ID: CallID(e.Tenant, e.Name, tickMs), TickMs: tickMs, QueuedMs: atMs})
 	if e.Expr != nil && e.Expr.Next(e.position()).Sub(e.position()) > MaxCatchUp {
 		c.changed(urgentSaveInterval)
 	}
 	c.changed(saveInterval)
 }
 
+func (e *entry) track(now time.Time, run Run) {
+	s := &e.state
+	if len(s.Pending) == 0 {
+		e.checkedAt = now
+	}
+	s.Pending = append(s.Pending[:min(len(s.Pending), maxPending-1)], run)
+}
+
 // skipOverlaps skips the ticks that have waited long enough for a run that is still pending.
 func (c *Core) skipOverlaps(e *entry) {
-	if e.Overlap || e.Expr == nil || e.checkedAt.Before(c.started.Add(failoverGrace)) {
+	if e.Overlap || e.Paused || e.Expr == nil || e.checkedAt.Before(c.started.Add(failoverGrace)) {
 		return
 	}
 	if n, latest := e.Expr.Span(e.position(), e.checkedAt.Add(-e.lag())); n > 0 {
+		e.skipped(Overlapped, e.Expr.Next(e.position()), n)
 		e.state.ThroughMs = latest.UnixMilli()
 		e.state.Overlapped += n
 		c.count(e, Overlapped, n)
@@ -197,10 +223,11 @@ func (c *Core) skipOverlaps(e *entry) {
 
 func (c *Core) completed(e *entry, ev *Event) {
 	run := e.state.Pending[0]
-	run.Result, run.Message = "unknown", "the result expired before a leader read it"
+	run.Result, run.Message = resultUnknown, "the result expired before a leader read it"
 	if r := ev.Result; r != nil {
-		run.Result, run.Message = cmp.Or(string(r.Code), "ok"), clip(r.Message)
+		run.Result, run.Message = e.resultOf(r)
 	}
+	e.record(c.now, run)
 	if last := e.state.Last; last == nil || last.TickMs <= run.TickMs || last.TickMs > e.state.ThroughMs {
 		e.state.Last = &run
 	}

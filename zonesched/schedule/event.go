@@ -1,6 +1,8 @@
 package schedule
 
 import (
+	"time"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/cron"
@@ -25,20 +27,32 @@ const (
 	EvWake EventKind = iota
 	// EvDefinitions has all schedules of the zone.
 	EvDefinitions
-	// EvDone is the outcome of an action. ActCount and ActExpect have none.
+	// EvDone is the outcome of an action. ActCount, ActExpect and ActReply have none.
 	EvDone
+	// EvRun asks for a run outside of the ticks. It gets one ActReply.
+	EvRun
 )
 
 // Event is an input of Core.Step.
 type Event struct {
 	Kind        EventKind
 	Definitions []Definition
+	Request     *Request
 
 	Action *Action
 	Err    error
 	// Found is the first of ActLookUp's ticks whose call the queue knows, or 0. Result is nil while it is pending.
 	Found  int64
 	Result *wire.Response
+}
+
+// Request is a manual run of a schedule.
+type Request struct {
+	Tenant, Name string
+	// Timeout is how long it may wait for the schedule's other actions.
+	Timeout time.Duration
+
+	at time.Time
 }
 
 // ActionKind is the type of an Action.
@@ -55,6 +69,8 @@ const (
 	ActCount
 	// ActExpect announces Call, whose tick is at most Lead away.
 	ActExpect
+	// ActReply completes Request with the Run that was queued, or with Err.
+	ActReply
 )
 
 // Outcome is the result of a tick.
@@ -80,6 +96,9 @@ type Action struct {
 	States       map[string]State
 	Outcome      Outcome
 	Count        uint64
+	Request      *Request // also in the ActFire of a manual run
+	Run          Run
+	Err          error
 
 	entry *entry
 }
@@ -93,11 +112,15 @@ type State struct {
 	ThroughMs int64 `json:"through_ms"`
 	// Earlier are other spans whose ticks were handled. After the clock has gone back, they can be in the future.
 	Earlier []Span `json:"earlier,omitempty"`
-	// Pending are the oldest and the newest run that are not known to have completed.
+	// Pending are the runs that are not known to have completed, oldest first. See maxPending.
 	Pending    []Run  `json:"pending,omitempty"`
 	Last       *Run   `json:"last,omitempty"` // the last completed run; never modified
 	Missed     uint64 `json:"missed,omitempty"`
 	Overlapped uint64 `json:"overlapped,omitempty"`
+	// Recent are completed runs and skipped ticks, in the order in which they became known. See maxRecent.
+	Recent []Run `json:"recent,omitempty"`
+	// Failures counts the failed runs of the last day, by hour.
+	Failures []Failures `json:"failures,omitempty"`
 }
 
 // Span is the ticks after FromMs, up to ThroughMs.
@@ -106,14 +129,24 @@ type Span struct {
 	ThroughMs int64 `json:"through_ms"`
 }
 
-// Run is the call of a tick.
+// Failures is the number of runs that failed in the hour from HourMs.
+type Failures struct {
+	HourMs int64  `json:"hour_ms"`
+	Count  uint64 `json:"count"`
+}
+
+// Run is the call of a tick, or without an ID a series of skipped ticks, of which TickMs is the first.
 type Run struct {
-	ID       string `json:"id"`
+	ID       string `json:"id,omitempty"`
 	TickMs   int64  `json:"tick_ms"`
 	QueuedMs int64  `json:"queued_ms,omitempty"`
 	// Result is "ok", an error code, or "unknown" if the record expired unseen. It is empty while the run is pending.
+	// Skipped ticks have their Outcome.
 	Result  string `json:"result,omitempty"`
 	Message string `json:"message,omitempty"`
+	Skipped uint64 `json:"skipped,omitempty"`
+	// Manual marks the run of a Request.
+	Manual bool `json:"manual,omitempty"`
 }
 
 // Status is a schedule as its leader sees it.
@@ -121,4 +154,6 @@ type Status struct {
 	State
 	// Problem says why ticks are delayed, or is empty.
 	Problem string `json:"problem,omitempty"`
+	// Failed is the sum of Failures.
+	Failed uint64 `json:"failed,omitempty"`
 }

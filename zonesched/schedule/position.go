@@ -45,12 +45,15 @@ func (e *entry) farAhead(now time.Time) bool {
 	return e.position().Sub(now) > maxRewindPause && e.fromMs() > now.UnixMilli()
 }
 
+// never stands for the next tick of a schedule that has none.
+func never(now time.Time) time.Time { return now.AddDate(1, 0, 0) }
+
 // nextTick moves the position over earlier spans, and returns the first tick that is still to be handled.
 func (e *entry) nextTick(now time.Time) time.Time {
 	for s := &e.state; ; {
 		tick := e.Expr.Next(e.position())
 		if tick.IsZero() { // none within decades
-			return now.AddDate(1, 0, 0)
+			return never(now)
 		}
 		i := slices.IndexFunc(s.Earlier, func(o Span) bool {
 			return o.FromMs < tick.UnixMilli() && tick.UnixMilli() <= o.ThroughMs
@@ -63,10 +66,10 @@ func (e *entry) nextTick(now time.Time) time.Time {
 	}
 }
 
-// paused returns why the schedule passes over its next tick, or nil.
-func (e *entry) paused(now time.Time) error {
+// rewound returns why the schedule passes over its next tick, or nil.
+func (e *entry) rewound(now time.Time) error {
 	until := e.position()
-	if e.Expr == nil || until.Sub(now) <= maxSkew || e.Expr.Next(now).After(until) {
+	if e.Expr == nil || e.Paused || until.Sub(now) <= maxSkew || e.Expr.Next(now).After(until) {
 		return nil
 	}
 	return fmt.Errorf("the leader's clock has gone back: so that no tick runs twice, ticks resume after %s",

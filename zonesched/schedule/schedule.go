@@ -8,10 +8,12 @@ package schedule
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/timerheap"
 )
 
@@ -67,6 +69,8 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	switch {
 	case ev.Kind == EvDefinitions:
 		c.define(ev.Definitions)
+	case ev.Kind == EvRun:
+		c.accept(ev.Request)
 	case ev.Kind == EvDone && ev.Action.Kind == ActSave:
 		if c.saving = false; ev.Err != nil {
 			c.changed(urgentSaveInterval)
@@ -74,6 +78,8 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	case ev.Kind == EvDone:
 		if e := ev.Action.entry; c.entries[e.key()] == e { // otherwise it was deleted meanwhile
 			c.done(e, ev)
+		} else if ev.Action.Request != nil {
+			c.out = append(c.out, replyTo(ev))
 		}
 	}
 	for t := range c.timers.Expired(now) {
@@ -122,6 +128,9 @@ func (c *Core) define(all []Definition) {
 		e := c.entries[key]
 		if e == nil {
 			e = &entry{state: c.orphans[key], unsure: true}
+			if s := &e.state; s.Recent == nil && s.Last != nil { // 0.4.0 stored only the last run
+				s.Recent = []Run{*s.Last}
+			}
 			c.entries[key] = e
 			delete(c.orphans, key)
 		}
@@ -132,7 +141,8 @@ func (c *Core) define(all []Definition) {
 		e.Definition = d
 		c.wake(e)
 	}
-	for key := range gone {
+	for _, key := range slices.Sorted(maps.Keys(gone)) {
+		c.reply(gone[key], fmt.Errorf("%w: the schedule was deleted", api.ErrNotFound))
 		delete(c.entries, key)
 		c.timers.Remove(key)
 		c.changed(urgentSaveInterval)
@@ -163,7 +173,7 @@ func (c *Core) states() map[string]State {
 	states := make(map[string]State, len(c.entries))
 	maps.Copy(states, c.orphans)
 	for key, e := range c.entries {
-		if e.state.ThroughMs != 0 {
+		if s := &e.state; s.ThroughMs != 0 || s.Last != nil || len(s.Pending) > 0 {
 			states[key] = e.snapshot()
 		}
 	}
@@ -176,21 +186,39 @@ func (c *Core) Unsaved() (map[string]State, bool) { return c.states(), c.dirty |
 // Len returns the number of schedules.
 func (c *Core) Len() int { return len(c.entries) }
 
-// Statuses returns a tenant's schedules by name.
+// Statuses returns a tenant's schedules by name. The reply has a size limit, so they lack Recent, and have only the
+// newest pending run.
 func (c *Core) Statuses(tenant string) map[string]Status {
 	out := map[string]Status{}
 	for _, e := range c.entries {
-		if e.Tenant != tenant {
-			continue
+		if e.Tenant == tenant {
+			s := e.status(c.now)
+			s.Recent, s.Pending = nil, s.Pending[max(len(s.Pending)-1, 0):]
+			out[e.Name] = s
 		}
-		s := Status{State: e.snapshot()}
-		s.Earlier = nil // the reply has a size limit
-		if err := cmp.Or(e.Invalid, e.problem, e.paused(c.now)); err != nil {
-			s.Problem = clip(err.Error())
-		}
-		out[e.Name] = s
 	}
 	return out
+}
+
+// Status returns one schedule, or the zero value if the zone does not have it.
+func (c *Core) Status(tenant, name string) Status {
+	if e := c.entries[tenant+"/"+name]; e != nil {
+		return e.status(c.now)
+	}
+	return Status{}
+}
+
+func (e *entry) status(now time.Time) Status {
+	e.expireFailures(now)
+	s := Status{State: e.snapshot()}
+	for _, f := range s.Failures {
+		s.Failed += f.Count
+	}
+	s.Earlier, s.Failures = nil, nil
+	if err := cmp.Or(e.Invalid, e.problem, e.rewound(now)); err != nil {
+		s.Problem = clip(err.Error())
+	}
+	return s
 }
 
 func earlier(a, b time.Time) time.Time {

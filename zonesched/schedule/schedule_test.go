@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +32,9 @@ type world struct {
 	ends      map[string]time.Time
 	fired     []int           // seconds after origin
 	announced []time.Duration // after origin
-	overlap   bool            // a call was queued while another was pending
+	response  wire.Response   // of each call
+	replies   []Action
+	overlap   bool // a call was queued while another was pending
 }
 
 func newWorld(t rapid.TB, expression string, overlap bool) *world {
@@ -69,6 +72,9 @@ func (w *world) step(ev *Event) {
 		switch a.Kind {
 		case ActCount:
 			continue
+		case ActReply:
+			w.replies = append(w.replies, a)
+			continue
 		case ActExpect:
 			w.announced = append(w.announced, w.now.Sub(origin))
 			continue
@@ -82,7 +88,7 @@ func (w *world) step(ev *Event) {
 			for _, tick := range a.Ticks {
 				if end, ok := w.ends[CallID(a.Tenant, a.Name, tick)]; ok && w.now.Sub(end) < time.Hour {
 					if done.Found = tick; !end.After(w.now) {
-						done.Result = &wire.Response{}
+						done.Result = &w.response
 					}
 					break
 				}
@@ -117,7 +123,7 @@ func (w *world) jump(d time.Duration) {
 	w.step(&Event{})
 }
 
-func (w *world) status() Status { return w.core.Statuses("t")["s"] }
+func (w *world) status() Status { return w.core.Status("t", "s") }
 
 func (w *world) want(missed, overlapped uint64, fired ...int) {
 	w.t.Helper()
@@ -344,11 +350,122 @@ func TestCallTellsTheTick(t *testing.T) {
 	if err := json.Unmarshal(inv.Payload, &event); err != nil || event.Time != at || event.ID != inv.ID {
 		t.Errorf("event %s: %v", inv.Payload, err)
 	}
-	if inv.ID != "01mb78qn00fahf54v7ybb0t6va" || inv.Function != "f" || inv.Qualifier != "live" {
+	if !IsCall(inv) || inv.ID != "01mb78qn00fahf54v7ybb0t6va" || inv.Function != "f" || inv.Qualifier != "live" {
 		t.Errorf("call %s of %s:%s", inv.ID, inv.Function, inv.Qualifier)
 	}
 	d.Payload = `{"at": "<aws.scheduler.scheduled-time>"}`
 	if inv = d.call(origin); string(inv.Payload) != `{"at": "`+at+`"}` || !strings.Contains(inv.Context, at) {
 		t.Errorf("payload %s, context %s", inv.Payload, inv.Context)
+	}
+}
+
+// runNow requests a manual run, and returns its only reply.
+func (w *world) runNow() Action {
+	w.t.Helper()
+	w.replies = nil
+	if w.step(&Event{Kind: EvRun, Request: &Request{Tenant: "t", Name: "s", Timeout: time.Second}}); len(w.replies) != 1 {
+		w.t.Fatalf("replies: %+v", w.replies)
+	}
+	return w.replies[0]
+}
+
+// wantRecent compares the history, written as "SECOND RESULT" or "SECOND RESULT SKIPPED".
+func (w *world) wantRecent(want ...string) {
+	w.t.Helper()
+	var got []string
+	for _, r := range w.status().Recent {
+		got = append(got, strings.TrimSuffix(fmt.Sprint(r.TickMs/1000-origin.Unix(), " ", r.Result, " ", r.Skipped), " 0"))
+	}
+	if !slices.Equal(got, want) {
+		w.t.Fatalf("recent ticks %q, want %q", got, want)
+	}
+}
+
+func TestPausedScheduleNeitherFiresNorAnnouncesNorCatchesUp(t *testing.T) {
+	for _, pause := range []time.Duration{3 * time.Minute, 3 * time.Hour} {
+		w := newWorld(t, "* * * * *", false)
+		w.runTime = 100 * time.Second
+		w.run(70 * time.Second)
+		w.defs[0].Paused = true
+		w.define(w.defs...)
+		w.run(pause - 20*time.Second)
+		w.failOver(20 * time.Second)
+		if w.want(0, 0, 60); len(w.announced) != 1 {
+			t.Errorf("announced at %v", w.announced)
+		}
+		w.wantRecent("60 ok")
+		w.defs[0].Paused, w.defs[0].SinceMs = false, w.now.UnixMilli()
+		w.define(w.defs...)
+		w.run(time.Minute)
+		w.want(0, 0, 60, 120+int(pause.Seconds()))
+	}
+}
+
+func TestManualRunOverlapsNoTick(t *testing.T) {
+	w := newWorld(t, "* * * * *", false)
+	w.runTime = 50 * time.Second
+	w.run(30 * time.Second)
+	first := w.runNow()
+	if first.Err != nil || first.Run.ID == CallID("t", "s", w.now.UnixMilli()) {
+		t.Fatalf("reply %+v", first)
+	}
+	w.run(5 * time.Second)
+	w.failOver(0)
+	if err := w.runNow().Err; !errors.Is(err, api.ErrExists) {
+		t.Errorf("during a run: %v", err)
+	}
+	w.run(45*time.Second + time.Millisecond) // the leader has not yet seen that the run has completed
+	w.defs[0].Paused = true
+	w.define(w.defs...)
+	if err := w.runNow().Err; err != nil {
+		t.Errorf("after a run: %v", err)
+	}
+	w.run(2 * time.Minute)
+	w.wantRecent("60 overlapped 1", "30 ok", "80 ok")
+
+	w.reject = api.ErrOverloaded
+	if err := w.runNow().Err; !errors.Is(err, api.ErrOverloaded) || len(w.status().Pending) > 0 {
+		t.Errorf("with a full queue: %v, %+v", err, w.status())
+	}
+}
+
+func TestHistoryHasEveryRunAndSkip(t *testing.T) {
+	w := newWorld(t, "* * * * *", true)
+	w.runTime = 200 * time.Second
+	w.run(8 * time.Minute)
+	w.wantRecent("60 ok", "120 ok", "180 ok", "240 ok")
+
+	w = newWorld(t, "* * * * *", false)
+	w.runTime = 130 * time.Second
+	w.run(235 * time.Second)
+	w.failOver(10 * time.Minute)
+	w.wantRecent("120 overlapped 2", "60 ok", "240 missed 9")
+}
+
+func TestFailureOutlivesLaterSuccessesAndCountsForADay(t *testing.T) {
+	w := newWorld(t, "*/10 * * * *", false)
+	w.response = wire.Response{Code: api.CodeFunction, Message: "no table"}
+	w.run(25 * time.Minute)
+	w.response = wire.Response{}
+	w.run(23 * time.Hour)
+	w.failOver(time.Second)
+	if s := w.status(); len(s.Recent) != maxRecent || s.Recent[0].Message != "no table" || s.Recent[1].failed() ||
+		s.Failed != 2 {
+		t.Errorf("%d failures; recent: %+v", s.Failed, s.Recent)
+	}
+	if w.run(2 * time.Hour); w.status().Failed != 0 {
+		t.Errorf("%d failures after a day", w.status().Failed)
+	}
+}
+
+func TestOnlyARequestFailsByItsStatus(t *testing.T) {
+	for status, want := range map[int]string{200: "ok", 204: "ok", 308: "function_error", 404: "function_error"} {
+		r := &wire.Response{Result: fmt.Appendf(nil, `{"statusCode": %d}`, status)}
+		var d Definition
+		plain, _ := d.resultOf(r)
+		d.Path = "/job"
+		if got, _ := d.resultOf(r); got != want || plain != "ok" {
+			t.Errorf("status %d: %s, and %s without a path", status, got, plain)
+		}
 	}
 }

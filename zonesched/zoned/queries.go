@@ -92,6 +92,12 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.models.live(ctx, arg == "reachable")
 	case "schedules":
 		return q.ticker.Statuses(arg)
+	case "schedule":
+		tenant, name, _ := strings.Cut(arg, "/")
+		return q.ticker.Status(tenant, name)
+	case "run-schedule":
+		tenant, name, _ := strings.Cut(arg, "/")
+		return q.ticker.RunNow(ctx, tenant, name)
 	case "llm":
 		return onLoop(func() any { return view.ModelServers(time.Now()) })
 	case "hour":

@@ -47,6 +47,8 @@ var scheduleKeys = []key{
 	{"time-zone", kindText, "time zone of the expression, such as Europe/Berlin (default: UTC)"},
 	{"payload", kindJSON, "payload of each call: text, or a mapping or list that is sent as JSON"},
 	{"payload-file", kindText, "file with the payload, relative to this file"},
+	{"path", kindText, "path to request from a web server, such as /jobs/cleanup; the payload is the body"},
+	{"method", kindText, "HTTP method of the request to the path (default: POST)"},
 	{"zone", kindText, "zone that fires the schedule (default: the one that it has, or the gateway chooses)"},
 	{"overlap", kindBool, "start a tick although the previous one has not completed"},
 }

@@ -160,7 +160,13 @@ func (p *Plan) addFunctions(f *File, s *State) {
 
 func (p *Plan) addSchedule(want *Schedule, s *State, zones []string) {
 	before, exists := s.Schedules[want.Name]
-	before.SinceMs = 0
+	if before.Paused {
+		p.Warnings = append(p.Warnings,
+			fmt.Sprintf("schedule %s stays paused (rubato schedule resume %[1]s resumes it)", want.Name))
+	}
+	if before.SinceMs = 0; exists { // a plan neither pauses nor resumes
+		before.Paused, want.Spec.Paused = false, false
+	}
 	from, to := settingsOf(before), settingsOf(want.Spec)
 	if !exists {
 		from = nil

@@ -86,7 +86,7 @@ func (s *State) settings() map[item]settings {
 		out[item{KindFunction, name}] = all
 	}
 	for name, sc := range s.Schedules {
-		sc.SinceMs = 0
+		sc.SinceMs, sc.Paused = 0, false
 		out[item{KindSchedule, name}] = settingsOf(sc)
 	}
 	return out

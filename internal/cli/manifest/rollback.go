@@ -90,7 +90,8 @@ func (b *rollback) plan() *Plan {
 		p.addSchedule(want, b.now, nil)
 	}
 	deletions := f.deletions(b.now)
-	p.Changes, p.Warnings = append(p.Changes, deletions...), f.orphans(b.now, functionsIn(deletions))
+	p.Changes = append(p.Changes, deletions...)
+	p.Warnings = append(p.Warnings, f.orphans(b.now, functionsIn(deletions))...)
 	return p
 }
 

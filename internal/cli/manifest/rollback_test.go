@@ -93,3 +93,14 @@ func TestRollbackSaysWhatItCannotRestore(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackNeitherPausesNorResumes(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		r, s := &Record{App: "a", Before: emptyState()}, emptyState()
+		r.Before.Schedules["s"] = api.Schedule{App: "a", Paused: paused}
+		s.Schedules["s"] = api.Schedule{App: "a", Paused: !paused}
+		if p := r.Rollback(s, nil); len(p.Changes) > 0 || strings.Contains(p.String(), "stays paused") == paused {
+			t.Errorf("paused before the apply: %v\n%v", paused, p)
+		}
+	}
+}

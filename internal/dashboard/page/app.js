@@ -7,6 +7,7 @@ const views = {
   overview: "Overview",
   calls: "Calls",
   function: "Functions",
+  schedules: "Schedules",
   nodes: "Nodes",
   llm: "Models",
   timeline: "Timeline",

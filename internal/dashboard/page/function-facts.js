@@ -49,7 +49,7 @@ export async function schedules(name, headers) {
   const own = all.filter((/** @type {any} */ s) => s.function.split(":")[0] === name);
   if (!own.length) return el("p", {class: "quiet"}, "None. ", el("code", {}, "rubato schedule add"), " adds one.");
   return el("ul", {class: "plain spaced"}, own.map((/** @type {any} */ s) => el("li", {"data-key": s.name},
-    el("b", {}, s.name), " ", el("code", {}, s.cron), ` ${s.time_zone || "UTC"}`,
+    el("b", {}, s.name), " ", s.paused && [badge("paused", "warn"), " "], el("code", {}, s.cron), ` ${s.time_zone || "UTC"}`,
     el("div", {class: "quiet"}, s.next?.length > 0 && `Next: ${time(s.next[0])}. `,
       s.last && ["Last: ", el("a", {href: link("call", {id: s.last.id})}, time(s.last.tick)), " ",
         s.last.result && badge(s.last.result, s.last.result === "ok" ? "good" : "bad"), " "],

@@ -2,6 +2,7 @@
 // The first page: rates, errors and latencies, the findings of doctor, and each zone's capacity and queue.
 import {errors, errorsCell, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {deploymentLog} from "./deployments.js";
+import {deadLetters} from "./call-list.js";
 import {allFunctions} from "./function-list.js";
 import {api, el, every, link} from "./lib.js";
 import {card, closer, live, titleBar} from "./panel.js";
@@ -12,6 +13,8 @@ export const title = "Overview";
 
 /** How many functions with errors are named, and how many places of one finding. */
 const mostFunctions = 5, mostPlaces = 8;
+/** How many dead letters are counted. Each costs a read from the store. */
+const mostLetters = 100;
 
 /** @param {HTMLElement} root @param {{minutes?: string}} parameters */
 export function open(root, parameters) {
@@ -32,6 +35,7 @@ export function open(root, parameters) {
   root.append(
     titleBar(title, rangePicker("overview", minutes)),
     el("section", {class: "card"}, totals.element),
+    el("section", {class: "card"}, live(stops, 30_000, backgroundFailures).element),
     health,
     live(stops, 3000, zoneCards).element);
   return closer(stops);
@@ -45,6 +49,25 @@ function failing(a, minutes) {
       el("span", {}, functionLink(f.function), " ", errorsCell(f, {minutes, function: f.function}))),
     worst.length > mostFunctions &&
       el("a", {href: link("function", {minutes, sort: "-Errors"})}, `${worst.length - mostFunctions} more`));
+}
+
+/** Counts what has failed without a caller to see it. One count is shown even if the other is unavailable. */
+async function backgroundFailures() {
+  /** @param {string} href @param {number} n @param {string} text @returns {any} */
+  const counted = (href, n, text) => el("a", {href}, n ? badge(text, "bad") : text);
+  /** @param {string} what @returns {(error: Error) => HTMLElement} */
+  const unknown = what => error => el("span", {class: "quiet"}, `Cannot count ${what}: ${error.message}`);
+  const letters = api(`/dead-letters?limit=${mostLetters}`).then(page => {
+    const n = page.dead_letters?.length ?? 0;
+    return counted(link("calls", {status: deadLetters}), n, (page.next ? "over " : "") + count(n, "dead letter"));
+  }, unknown("dead letters"));
+  const ticks = api("/schedules").then((/** @type {import("./schedules.js").Schedule[]} */ all) => {
+    const n = all.reduce((sum, s) => sum + (s.failed_last_day ?? 0), 0);
+    const silent = [...new Set(all.filter(s => s.state_error).map(s => s.zone))];
+    return [counted(link("schedules", {sort: n ? "-Failed" : ""}), n, `${count(n, "failed tick")} in the last day`),
+      silent.length > 0 && el("span", {class: "quiet"}, `Without zone ${silent.join(", ")}: no response.`)];
+  }, unknown("failed ticks"));
+  return el("div", {class: "row failing"}, el("b", {}, "Background work"), await letters, await ticks);
 }
 
 /** Says how to make a first call, if nothing is deployed. */

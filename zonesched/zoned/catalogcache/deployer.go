@@ -118,6 +118,16 @@ func (d Deployer) SetResource(ctx context.Context, r api.Resource, requestID str
 	return err
 }
 
+// SetPaused pauses a schedule, or resumes it with the ticks after now.
+func (d Deployer) SetPaused(ctx context.Context, tenant, name string, paused bool, requestID string) error {
+	cmd := catalog.Command{Kind: catalog.PauseSchedule, RequestID: requestID, Tenant: tenant, Name: name}
+	if !paused {
+		cmd.Kind, cmd.Target = catalog.ResumeSchedule, uint64(time.Now().UnixMilli())
+	}
+	_, err := d.change(ctx, cmd)
+	return err
+}
+
 // change commits a command, and waits until the cache has its revision. At a site, a published version or an alias
 // may also have to wait for its artifacts.
 func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint64, err error) {

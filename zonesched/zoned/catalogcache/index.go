@@ -123,6 +123,9 @@ func (x *Index) snapshot() snapshot {
 	for f := range allVersions(s.Functions, s.Published) {
 		s.Version = max(s.Version, catalog.RunsFrom(f))
 	}
+	for i := range s.Resources {
+		s.Version = max(s.Version, catalog.ResourceVersion(&s.Resources[i]))
+	}
 	return s
 }
 

@@ -56,10 +56,12 @@ func (c *Cache) servePeers(ctx context.Context) {
 }
 
 // page returns the functions whose IDs come after the given one, in order, and the settings. It leaves out functions
-// that need a newer log version than the peer reads.
+// and resources that need a newer log version than the peer reads.
 func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 	if key, ok := strings.CutPrefix(after, resourceCursor); ok {
-		rest := slices.DeleteFunc(x.Resources("", ""), func(r api.Resource) bool { return r.Key() <= key })
+		rest := slices.DeleteFunc(x.Resources("", ""), func(r api.Resource) bool {
+			return r.Key() <= key || catalog.ResourceVersion(&r) > reads
+		})
 		return &wire.CatalogChanges{Resources: rest[:min(len(rest), resourcesPerPage)], More: len(rest) > resourcesPerPage}
 	}
 	var ids []string

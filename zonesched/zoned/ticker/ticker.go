@@ -4,6 +4,7 @@
 package ticker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/cron"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/zonesched/followup"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
 
@@ -35,6 +37,8 @@ const (
 	maxPause = time.Minute
 	// loadInterval is the time between attempts to read the states. No tick fires until that succeeds.
 	loadInterval = 500 * time.Millisecond
+	// runTimeout is how long a manual run may wait for its turn. Its query has a few seconds.
+	runTimeout = 2 * time.Second
 )
 
 // Queue has the zone's asynchronous calls.
@@ -63,6 +67,7 @@ type Ticker struct {
 	deps     Deps
 	running  chan struct{} // semaphore of Run
 	requests chan struct{} // semaphore; see maxRequests
+	manual   chan manualRun
 	ticks    [schedule.Outcomes]atomic.Uint64
 	warnings rate.Sometimes
 	parsed   map[[2]string]schedule.Definition // by expression and time zone; owned by Run
@@ -71,11 +76,17 @@ type Ticker struct {
 	core *schedule.Core // nil unless Run has read the states
 }
 
+// manualRun is a call of RunNow.
+type manualRun struct {
+	request *schedule.Request
+	reply   chan schedule.Action // has capacity for it
+}
+
 // New returns a Ticker that does not run yet.
 func New(zone string, deps Deps) *Ticker {
 	return &Ticker{
 		zone: zone, deps: deps, running: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests),
-		warnings: rate.Sometimes{Interval: time.Minute},
+		warnings: rate.Sometimes{Interval: time.Minute}, manual: make(chan manualRun),
 	}
 }
 
@@ -129,6 +140,7 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var actions sync.WaitGroup
 	timer, outcomes := time.NewTimer(clockInterval), make(chan schedule.Event)
+	replies := map[*schedule.Request]chan schedule.Action{}
 	defer func() { timer.Stop(); cancel(); actions.Wait() }()
 	for ev, last := t.definitions(), wallClock(); ; {
 		now := wallClock()
@@ -145,6 +157,9 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 				t.count(&a)
 			case schedule.ActExpect:
 				t.deps.Expect(a.Call)
+			case schedule.ActReply:
+				replies[a.Request] <- a
+				delete(replies, a.Request)
 			default:
 				actions.Go(func() { tasks.Send(ctx, outcomes, t.execute(ctx, &a)) })
 			}
@@ -152,6 +167,9 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 		timer.Reset(min(core.Until(wallClock()), clockInterval))
 		select {
 		case ev = <-outcomes:
+		case m := <-t.manual:
+			replies[m.request] = m.reply
+			ev = schedule.Event{Kind: schedule.EvRun, Request: m.request}
 		case <-t.deps.Changed:
 			ev = t.definitions()
 		case <-timer.C:
@@ -211,6 +229,9 @@ func (t *Ticker) execute(ctx context.Context, a *schedule.Action) schedule.Event
 func (t *Ticker) lookUp(ctx context.Context, a *schedule.Action) (found int64, _ *wire.Response, _ error) {
 	for _, tick := range a.Ticks {
 		result, _, err := t.deps.Queue.Result(ctx, a.Tenant, schedule.CallID(a.Tenant, a.Name, tick))
+		if result != nil { // prefer the function's own words
+			result.Message = cmp.Or(followup.ErrorMessage(result), result.Message)
+		}
 		if !errors.Is(err, api.ErrNotFound) {
 			return tick, result, err
 		}
@@ -237,10 +258,41 @@ func (t *Ticker) Statuses(tenant string) (map[string]schedule.Status, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.core == nil {
-		return nil, fmt.Errorf("%w: the leader of zone %s is starting or stopping, or cannot read its object store",
-			api.ErrUnavailable, t.zone)
+		return nil, t.errNotRunning()
 	}
 	return t.core.Statuses(tenant), nil
+}
+
+// Status returns a schedule with its recent ticks, or the zero value if this zone does not have it.
+func (t *Ticker) Status(tenant, name string) (schedule.Status, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.core == nil {
+		return schedule.Status{}, t.errNotRunning()
+	}
+	return t.core.Status(tenant, name), nil
+}
+
+func (t *Ticker) errNotRunning() error {
+	return fmt.Errorf("%w: the leader of zone %s is starting or stopping, or cannot read its object store",
+		api.ErrUnavailable, t.zone)
+}
+
+// RunNow queues a call of a schedule outside of its ticks, also if it is paused.
+func (t *Ticker) RunNow(ctx context.Context, tenant, name string) (schedule.Run, error) {
+	m := manualRun{&schedule.Request{Tenant: tenant, Name: name, Timeout: runTimeout}, make(chan schedule.Action, 1)}
+	accept, cancel := context.WithTimeout(ctx, clockInterval)
+	defer cancel()
+	if !tasks.Send(accept, t.manual, m) {
+		return schedule.Run{}, t.errNotRunning()
+	}
+	select {
+	case a := <-m.reply:
+		return a.Run, a.Err
+	case <-ctx.Done():
+		return schedule.Run{}, fmt.Errorf("%w: the queue of asynchronous calls has not confirmed the run, "+
+			"so it may or may not start", api.ErrUnavailable)
+	}
 }
 
 // Stats returns how many schedules this scheduler fires now, and its ticks since it started, by outcome.

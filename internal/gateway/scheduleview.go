@@ -1,0 +1,152 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/cron"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/schedule"
+)
+
+// shownTicks is the number of next ticks in a view.
+const shownTicks = 3
+
+// scheduleView is client.Schedule, which describes the fields.
+type scheduleView struct {
+	Name string `json:"name"`
+	api.Schedule
+	Next       []time.Time    `json:"next"`
+	Last       *scheduleRun   `json:"last,omitempty"`
+	Running    *scheduleRun   `json:"running,omitempty"`
+	Missed     uint64         `json:"missed"`
+	Overlapped uint64         `json:"overlapped"`
+	Failed     uint64         `json:"failed_last_day"`
+	Recent     []*scheduleRun `json:"recent,omitempty"`
+	Problem    string         `json:"problem,omitempty"`
+	StateError string         `json:"state_error,omitempty"`
+	Warnings   []string       `json:"warnings,omitempty"`
+}
+
+type scheduleRun struct {
+	ID      string    `json:"id,omitempty"`
+	Tick    time.Time `json:"tick"`
+	Result  string    `json:"result,omitempty"`
+	Message string    `json:"message,omitempty"`
+	Skipped uint64    `json:"skipped,omitempty"`
+	Manual  bool      `json:"manual,omitempty"`
+}
+
+func viewRun(r *schedule.Run, loc *time.Location) *scheduleRun {
+	return &scheduleRun{r.ID, time.UnixMilli(r.TickMs).In(loc), r.Result, r.Message, r.Skipped, r.Manual}
+}
+
+// warnOfState adds the warnings for the response to a change.
+func (v *scheduleView) warnOfState() {
+	if v.Problem != "" {
+		v.Warnings = append(v.Warnings, "the schedule cannot run now: "+v.Problem)
+	}
+	if v.StateError != "" {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("zone %s has not confirmed the schedule: %s", v.Zone, v.StateError))
+	}
+}
+
+// zoneSchedules is the reply of a zone's leader.
+type zoneSchedules struct {
+	byName map[string]schedule.Status
+	err    error
+	tooOld error // set if the leader is known to run 0.4.0
+}
+
+// view describes one schedule with its recent ticks.
+func (s *schedules) view(ctx context.Context, r *api.Resource) scheduleView {
+	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
+	defer cancel()
+	status, err := s.zones.admin.Schedule(ctx, r.Schedule.Zone, r.Tenant, r.Name)
+	reply := zoneSchedules{byName: map[string]schedule.Status{r.Name: status}, err: err}
+	if errors.Is(err, admin.ErrOldLeader) {
+		reply.tooOld = err
+		reply.byName, reply.err = s.zones.admin.Schedules(ctx, r.Schedule.Zone, r.Tenant)
+	}
+	v, loc := s.describe(r, &reply)
+	if status = reply.byName[r.Name]; status.Recent == nil && status.Last != nil { // 0.4.0 has only the last run
+		status.Recent = []schedule.Run{*status.Last}
+	}
+	for _, run := range slices.Concat(status.Recent, status.Pending) {
+		v.Recent = append(v.Recent, viewRun(&run, loc))
+	}
+	slices.SortStableFunc(v.Recent, func(a, b *scheduleRun) int { return b.Tick.Compare(a.Tick) })
+	return v
+}
+
+// views describes schedules of a tenant, with what the leaders of their zones reply in time.
+func (s *schedules) views(ctx context.Context, tenant string, all []api.Resource) []scheduleView {
+	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
+	defer cancel()
+	var queries sync.WaitGroup
+	replies, probed := map[string]*zoneSchedules{}, map[string]bool{}
+	for _, r := range all {
+		zone := r.Schedule.Zone
+		reply := replies[zone]
+		if reply == nil {
+			reply = &zoneSchedules{}
+			replies[zone] = reply
+			queries.Go(func() { reply.byName, reply.err = s.zones.admin.Schedules(ctx, zone, tenant) })
+		}
+		if r.Schedule.Path != "" && !probed[zone] {
+			probed[zone] = true
+			queries.Go(func() {
+				if _, err := s.zones.admin.Schedule(ctx, zone, tenant, r.Name); errors.Is(err, admin.ErrOldLeader) {
+					reply.tooOld = err
+				}
+			})
+		}
+	}
+	queries.Wait()
+	out := make([]scheduleView, len(all))
+	for i := range all {
+		out[i], _ = s.describe(&all[i], replies[all[i].Schedule.Zone])
+	}
+	return out
+}
+
+// describe returns a view without Recent, and the time zone of its times.
+func (s *schedules) describe(r *api.Resource, reply *zoneSchedules) (_ scheduleView, loc *time.Location) {
+	status := reply.byName[r.Name]
+	v := scheduleView{Name: r.Name, Schedule: *r.Schedule, Next: []time.Time{}, Failed: status.Failed}
+	fromMs := v.SinceMs
+	if status.SinceMs == v.SinceMs { // otherwise the leader does not have the change yet
+		v.Missed, v.Overlapped, fromMs = status.Missed, status.Overlapped, cmp.Or(status.FromMs, fromMs)
+	}
+	loc = time.UTC
+	if e, err := cron.Parse(v.Cron, v.TimeZone); err == nil {
+		tick := e.Next(time.UnixMilli(max(time.Now().UnixMilli(), fromMs, status.ThroughMs)))
+		for loc = tick.Location(); !v.Paused && !tick.IsZero() && len(v.Next) < shownTicks; tick = e.Next(tick) {
+			v.Next = append(v.Next, tick)
+		}
+	}
+	if status.Last != nil {
+		v.Last = viewRun(status.Last, loc)
+	}
+	if n := len(status.Pending); n > 0 {
+		v.Running = viewRun(&status.Pending[n-1], loc)
+	}
+	v.Problem = status.Problem
+	name, qualifier, _ := strings.Cut(v.Function, ":")
+	if _, _, err := s.finder.Resolve(r.Tenant, name, qualifier); err != nil {
+		v.Problem = err.Error()
+	} else if v.Path != "" && reply.tooOld != nil {
+		v.Problem = reply.tooOld.Error() + ", or remove the schedule's path"
+	}
+	if reply.err != nil {
+		v.StateError = reply.err.Error()
+	}
+	return v, loc
+}
