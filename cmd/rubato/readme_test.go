@@ -12,9 +12,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-// Runs the README's quick start in a shell, on the cluster of these tests instead of one from `rubato up`.
+// Runs the README's quick start in a shell, on the cluster of these tests instead of one from `rubato up`. It is not
+// parallel: tail and explain show the zone's latest decisions, which would be those of other tests.
 func TestReadmeQuickStart(t *testing.T) {
-	t.Parallel()
 	needtest.Programs(t, "python3")
 	text, err := os.ReadFile("../../README.md")
 	if err != nil {

@@ -134,6 +134,10 @@ func latestCall(ctx context.Context, c *client.Client, tenant string) (string, e
 			return d.ID, nil
 		}
 	}
+	if n := len(page.Decisions); n > 0 {
+		return "", fmt.Errorf("%w: tenant %s has no call among this zone's last %d decisions: pass a call's ID",
+			api.ErrNotFound, tenant, n)
+	}
 	return "", fmt.Errorf("%w: no calls in this zone yet", api.ErrNotFound)
 }
 
