@@ -37,6 +37,10 @@ if grep "deployed web, version 2" ../dev.log; then exit 1; fi
 (exec {deploy-1}) >../up.log 2>&1 &
 await 'curl -fso /dev/null http://127.0.0.1:7070/readyz'
 {deploy-2}
+{deploy-3}
+await 'rubato logs worker | grep "rendering 8"'
+{roll-back-1}
+{roll-back-2}
 kill $!; wait $!
 test ! -e web/node_modules
 `
@@ -72,7 +76,7 @@ func TestIntegrationApplicationTutorial(t *testing.T) {
 	}
 	rest := run("npm_config_offline=true", append(append([]string{"unshare"}, own...), "bash", "-xc", script)...)
 	for _, want := range []string{
-		`{"html":"<p><em>hello</em></p>"}`, `{"words":1,"html":`, "<p>in production</p>",
+		`{"html":"<p><em>hello</em></p>"}`, `{"words":1,"html":`, "<p>in production</p>", "KeyError", "<p>works again</p>",
 	} {
 		_, after, found := strings.Cut(rest, want)
 		if !found {
