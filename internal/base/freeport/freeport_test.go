@@ -9,7 +9,7 @@ import (
 // though none is held.
 func TestAddresses(t *testing.T) {
 	seen := map[string]bool{}
-	for range size {
+	for range size / 2 { // other programs may have some ports of the block
 		addr, err := Address()
 		if err != nil {
 			t.Fatal(err)
