@@ -254,7 +254,10 @@ func (c *Callers) rename(id, to string) {
 func (c *Callers) leave(id string, out []Action) []Action {
 	call := c.CallOf(id)
 	p := c.calls[call]
-	if p == nil || p.async && id == p.id {
+	if p == nil { // it has left just after its response. Nobody will read the stream that may follow
+		return append(out, Action{Kind: ActCancel, ID: call})
+	}
+	if p.async && id == p.id {
 		return out
 	}
 	p.waiters = slices.DeleteFunc(p.waiters, func(w caller) bool {

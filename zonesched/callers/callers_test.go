@@ -137,6 +137,16 @@ func TestLastCallerEndsTheCall(t *testing.T) {
 	}
 }
 
+// The caller has not seen its response, so only the zone can stop the stream that follows it.
+func TestCallerThatLeavesAtItsResponseCancelsTheStream(t *testing.T) {
+	d := newBed(first)
+	d.arrive("a", "")
+	d.step(Event{Kind: EvResponse, ID: "a", Response: &wire.Response{Streams: true}})
+	if did := d.step(Event{Kind: EvLeave, ID: "a"}); did != "cancel a" {
+		t.Errorf("got %q", did)
+	}
+}
+
 // The queue can deliver a call again just when it has ended. It must not run once more before it has its record.
 func TestQueuedCallsAreInProgressUntilTheirRecord(t *testing.T) {
 	d := newBed(first)
