@@ -15,11 +15,14 @@ var (
 // maxAge is the longest time that browsers cache a CORS preflight, in seconds.
 const maxAge = 86400
 
+// IsOrigin reports whether s can be in a list of allowed origins.
+func IsOrigin(s string) bool { return s == "*" || originRE.MatchString(s) }
+
 func (h *HTTP) validate() error {
 	v := Validator{Prefix: "http "}
 	named := false
 	for _, o := range h.Origins {
-		v.Require(o == "*" || originRE.MatchString(o),
+		v.Require(IsOrigin(o),
 			"origin %q: want one like https://www.example.org, without a path, or *", clip(o))
 		named = named || o != "*"
 	}

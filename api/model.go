@@ -26,12 +26,27 @@ const (
 const (
 	// ServerOllama loads and unloads models on request.
 	ServerOllama = "ollama"
+	// ServerRouter is llama.cpp in router mode, which does so too.
+	ServerRouter = "llamacpp-router"
 	// ServerOpenAI is any other server with OpenAI's API. All its models count as loaded.
 	ServerOpenAI = "openai"
 )
 
+// The paths of model servers.
+const (
+	PathChat        = "/v1/chat/completions"
+	PathCompletions = "/v1/completions"
+	PathEmbeddings  = "/v1/embeddings"
+	PathResponses   = "/v1/responses"
+	PathMessages    = "/v1/messages"
+	PathCountTokens = "/v1/messages/count_tokens"
+	PathRerank      = "/v1/rerank"
+)
+
 // ModelPaths are the only paths that callers can reach on a model server. Others would let them delete models.
-var ModelPaths = []string{"/v1/chat/completions", "/v1/completions", "/v1/embeddings"}
+var ModelPaths = []string{
+	PathChat, PathCompletions, PathEmbeddings, PathResponses, PathMessages, PathCountTokens, PathRerank,
+}
 
 // ModelServer is the state of an attached server. Nobody changes a value after it has been passed on.
 type ModelServer struct {
@@ -44,10 +59,26 @@ type ModelServer struct {
 	MemoryMB int `msgpack:"m" json:"memory_mb"`
 	// MemoryBasis is MemoryEstimated or MemoryUnknown; empty if an operator has set MemoryMB.
 	MemoryBasis string `msgpack:"mb,omitempty" json:"memory_basis,omitempty"`
-	// Parallel is how many calls one loaded model runs at once.
+	// Parallel is how many calls one loaded model runs at once, unless ServedModel.Parallel is set.
 	Parallel int `msgpack:"p" json:"parallel"`
+	// MaxLoaded limits the loaded models, not counting those without memory; 0 is no limit.
+	MaxLoaded int `msgpack:"ml,omitempty" json:"max_loaded,omitempty"`
+	// Paths are the ModelPaths that it is expected to serve. Nodes of 0.4.0 do not send them: see Serves.
+	Paths []string `msgpack:"pa,omitempty" json:"paths,omitempty"`
+	// Stamp is equal in two nodes only if they have attached the same server. It changes with calls, and is often empty.
+	Stamp string `msgpack:"st,omitempty" json:"stamp,omitempty"`
 	// Models are sorted by Name.
 	Models []ServedModel `msgpack:"md,omitempty" json:"models"`
+	// Usage counts since the node has started. It is sorted by tenant and model.
+	Usage []ModelUsage `msgpack:"us,omitempty" json:"usage,omitempty"`
+}
+
+// ModelUsage counts the tokens of one tenant's calls of one model.
+type ModelUsage struct {
+	Tenant       string `msgpack:"t" json:"tenant"`
+	Model        string `msgpack:"m" json:"model"`
+	InputTokens  int64  `msgpack:"i" json:"input_tokens"`
+	OutputTokens int64  `msgpack:"o" json:"output_tokens"`
 }
 
 // Values of ModelServer.MemoryBasis.
@@ -58,14 +89,21 @@ const (
 
 // ServedModel is one model of a server.
 type ServedModel struct {
-	// Name is the CanonicalModel of ID, which is how the server lists it.
+	// Name is the CanonicalModel of ID, which is how the server lists it, or an operator's alias.
 	Name string `msgpack:"n" json:"name"`
 	ID   string `msgpack:"i" json:"id"`
-	// MemoryMB is what it takes on this server when loaded: measured, or estimated from its file until then.
+	// MemoryMB is what it takes on this server when loaded: measured, or estimated from its file until then. Of the
+	// names that share a loaded copy, only one has its memory.
 	MemoryMB int  `msgpack:"m" json:"memory_mb"`
 	Loaded   bool `msgpack:"l,omitempty" json:"loaded"`
 	// TokensPerS is the recent output rate of one call; 0 if it is not known.
 	TokensPerS float64 `msgpack:"t,omitempty" json:"tokens_per_s,omitempty"`
+	// Parallel replaces ModelServer.Parallel, unless it is 0.
+	Parallel int `msgpack:"p,omitempty" json:"parallel,omitempty"`
+	// Context is the context length of one call, in tokens; 0 if it is not known.
+	Context int `msgpack:"c,omitempty" json:"context_length,omitempty"`
+	// Weights identifies its file in an Ollama. It is empty for other servers.
+	Weights string `msgpack:"w,omitempty" json:"weights,omitempty"`
 }
 
 // Find returns the model with a canonical name, or nil.
@@ -83,12 +121,42 @@ func (s *ModelServer) Find(name string) *ServedModel {
 // server then runs a part of it on the CPU.
 func (s *ModelServer) NeedMB(m *ServedModel) int { return min(m.MemoryMB, s.MemoryMB) }
 
+// ParallelOf is how many calls of a model the server runs at once.
+func (s *ModelServer) ParallelOf(name string) int {
+	if m := s.Find(name); m != nil && m.Parallel > 0 {
+		return m.Parallel
+	}
+	return s.Parallel
+}
+
+// Replaces reports whether a load of m unloads another model, however much memory is free. Ollama has one copy of each
+// file, and reloads it for a model with other options, such as num_ctx. m may be nil.
+func (s *ModelServer) Replaces(m *ServedModel, loaded string) bool {
+	if m == nil || m.Weights == "" || m.Name == loaded {
+		return false
+	}
+	other := s.Find(loaded)
+	return other != nil && other.Weights == m.Weights
+}
+
+// Serves reports whether the server is expected to serve one of ModelPaths.
+func (s *ModelServer) Serves(path string) bool {
+	return path == PathChat || path == PathCompletions || path == PathEmbeddings || slices.Contains(s.Paths, path)
+}
+
+// ShorterContext returns the shorter of two context lengths that are known.
+func ShorterContext(a, b int) int { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
 // activeModels is how many models of one server may run their full number of calls at once.
 const activeModels = 4
 
 // Slots is how many calls the server runs at once, over all its models.
 func (s *ModelServer) Slots() int {
-	return min(max(s.Parallel, 1)*min(max(len(s.Models), 1), activeModels), MaxRunning)
+	parallel := max(s.Parallel, 1)
+	for i := range s.Models {
+		parallel = max(parallel, s.Models[i].Parallel)
+	}
+	return min(parallel*min(max(len(s.Models), 1), activeModels), MaxRunning)
 }
 
 // BatchCost is the assumed GPU time of each further call in one model, relative to the first call.

@@ -11,7 +11,7 @@ import (
 // clearing is a node that is cleared for one large call. Such a call needs most of a node's memory, so it cannot start
 // while anything else runs there. Freed slots go to smaller calls, so it could wait forever. For an old call of this
 // kind, one node at a time is cleared: nothing else begins there until the call fits. After that, no node is cleared
-// for seven times as long. The API calls such a node "kept".
+// for seven times as long, or for as long after a model's call. The API calls such a node "kept".
 type clearing struct {
 	n     *node
 	c     *call
@@ -91,10 +91,10 @@ func (qu *queue) nodeToClear(now time.Time, c *call, left *int) (best *node, ms 
 		if !n.health.usable(now) || n.spec.memMB < memMB {
 			return false
 		}
-		if c.fn.avoids(now, n) {
-			return false
-		}
 		if n.spec.server != nil {
+			if c.avoids(now, n) {
+				return false
+			}
 			_, _, waitMs := n.fleet.modelVictims(now, n, c.fn)
 			if best == nil || waitMs < ms {
 				best, ms = n, waitMs
@@ -152,6 +152,10 @@ func (z *Zone) offerCleared(now time.Time, n *node, out []Action) (still bool, _
 // stopClearing releases the node. The longer it was cleared, the longer is the pause before the next one.
 func (qu *queue) stopClearing(now time.Time) {
 	took := now.Sub(qu.clearing.since) + duration(math.Max(qu.clearing.c.takesMs(), 0))
+	pause := (policy.StartPart - 1) * took
+	if qu.clearing.c.fn.model != "" { // took is many seconds, and other models wait for their turn
+		pause = took
+	}
 	qu.clearing.n.health.cleared = false
-	qu.clearing = clearing{next: now.Add((policy.StartPart - 1) * took)}
+	qu.clearing = clearing{next: now.Add(pause)}
 }

@@ -60,7 +60,7 @@ func (*modelServer) addCandidates(pr *pricer, now time.Time, c *call, n *node, s
 	var buf [64]float64
 	state, evictMs, startMs := api.SandboxWarm, 0.0, 0.0
 	switch {
-	case !s.resident() && c.fn.avoids(now, n):
+	case c.avoids(now, n):
 		return
 	case !s.resident():
 		state = api.SandboxNone
@@ -87,7 +87,7 @@ func (*modelServer) addCandidates(pr *pricer, now time.Time, c *call, n *node, s
 
 // adjust adds the load and the other calls of k's server to its estimate, and what c would add to their times.
 func (*modelServer) adjust(_ *pricer, now time.Time, c *call, n *node, k *policy.Candidate) {
-	soloMs, batched := k.Est.MedianMs(), n.spec.server.Parallel > 1
+	soloMs, batched := k.Est.MedianMs(), n.spec.server.ParallelOf(c.fn.model) > 1
 	loadMs, ownTurn := max(n.loadingMs(now, c.fn.h)-k.StartMs, 0), 1.0
 	switch {
 	case k.Sandbox != api.SandboxWarm: // servers load one model at a time

@@ -1,9 +1,13 @@
 package zonesched
 
 import (
+	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // lookAhead is for how many times a model's load and run time evictions and moves count its future calls.
@@ -47,44 +51,60 @@ func (n *node) idleInMs(now time.Time, s *sandboxes) float64 {
 			longest = max(longest, n.fleet.restMs(now, r))
 		}
 	}
-	return longest * (1 + float64(n.reserved.addBox(s.h, 0))/float64(n.spec.server.Parallel))
+	return longest * (1 + float64(n.reserved.addBox(s.h, 0))/float64(n.spec.server.ParallelOf(s.h.model())))
 }
 
-// modelVictims chooses the models that n unloads for f: idle ones with the least loss for each megabyte,
-// then those that are idle soonest. It also returns the sum of the losses, and the time until all of them are idle. The
-// list is valid until the next call.
+// model returns the canonical name of a model's holding.
+func (h *holding) model() string { return strings.TrimPrefix(h.key, api.ModelKey("")) }
+
+// modelVictims chooses the models that n unloads for f: those that f replaces, idle ones with the least loss for each
+// megabyte, then those that are idle soonest. It also returns the sum of the losses, and the time until all of them are
+// idle. The list is valid until the next call.
 func (fl *fleet) modelVictims(now time.Time, n *node, f *function) (out []*holding, lossMs, waitMs float64) {
-	short := n.modelMB(f) - n.spec.memMB
+	server := n.spec.server
+	// short is the memory that is missing, and over the number of models beyond the server's limit.
+	short, over := n.modelMB(f)-n.spec.memMB, 1-cmp.Or(server.MaxLoaded, math.MaxInt32)
+	out, m := fl.evicting.chosen[:0], server.Find(f.model)
 	for i := range n.holdings {
-		if s := n.holdings[i].box(); s.resident() {
-			short += s.memMB
+		switch s := n.holdings[i].box(); {
+		case !s.resident():
+		case server.Replaces(m, s.h.model()):
+			out = append(out, s.h)
+		case s.memMB > 0:
+			short, over = short+s.memMB, over+1
 		}
 	}
-	for out = fl.evicting.chosen[:0]; short > 0; {
-		var victim *sandboxes
-		var soonest, least float64
-		for i := range n.holdings {
-			s := n.holdings[i].box()
-			if !s.resident() || slices.Contains(out, s.h) {
-				continue
-			}
-			wait, loss := n.idleInMs(now, s), n.unloadMs(now, s)/float64(max(min(s.memMB, short), 1))
-			if victim == nil || wait < soonest || wait == soonest && loss < least {
-				victim, soonest, least = s, wait, loss
-			}
-		}
+	replaced := len(out)
+	for short > 0 || over > 0 {
+		victim := n.nextVictim(now, out, short)
 		if victim == nil {
 			break
 		}
-		out, short = append(out, victim.h), short-victim.memMB
+		out, short, over = append(out, victim.h), short-victim.memMB, over-1
 	}
 	for i := len(out) - 1; i >= 0; i-- {
-		if s := n.sandbox(out[i]); short+s.memMB <= 0 { // a later, larger victim has made it unnecessary
-			out, short = slices.Delete(out, i, i+1), short+s.memMB
+		if s := n.sandbox(out[i]); i >= replaced && short+s.memMB <= 0 && over < 0 { // a later victim is large enough
+			out, short, over = slices.Delete(out, i, i+1), short+s.memMB, over+1
 		} else {
 			lossMs, waitMs = lossMs+n.unloadMs(now, s), max(waitMs, n.idleInMs(now, s))
 		}
 	}
 	fl.evicting.chosen = out
 	return out, lossMs, waitMs
+}
+
+// nextVictim returns the best model to unload besides the chosen ones, or nil.
+func (n *node) nextVictim(now time.Time, chosen []*holding, shortMB int) (victim *sandboxes) {
+	var soonest, least float64
+	for i := range n.holdings {
+		s := n.holdings[i].box()
+		if !s.resident() || s.memMB <= 0 || slices.Contains(chosen, s.h) {
+			continue
+		}
+		wait, loss := n.idleInMs(now, s), n.unloadMs(now, s)/float64(max(min(s.memMB, shortMB), 1))
+		if victim == nil || wait < soonest || wait == soonest && loss < least {
+			victim, soonest, least = s, wait, loss
+		}
+	}
+	return victim
 }

@@ -69,7 +69,7 @@ func (n *node) takePlace(f *function) {
 	s := n.sandboxFor(f.h, 0)
 	if !s.resident() {
 		s.memMB = n.modelMB(f)
-		s.setIdle(n.spec.server.Parallel)
+		s.setIdle(n.spec.server.ParallelOf(f.model))
 	}
 	s.setIdle(max(s.idle-1, 0))
 	s.busy++
@@ -78,27 +78,6 @@ func (n *node) takePlace(f *function) {
 func (s *sandboxes) unload() {
 	s.setIdle(0)
 	s.setServers(0)
-}
-
-// avoidFailedLoad is how long a server on which a model has failed to load gets none of its calls, if others can.
-const avoidFailedLoad = 5 * time.Minute
-
-// loadFailed notes that f did not load on n: its file may be damaged there, or too large. It reports whether another
-// server may do better.
-func (f *function) loadFailed(now time.Time, n *node) bool {
-	if f.failedLoads == nil {
-		f.failedLoads = map[*node]time.Time{}
-	}
-	f.failedLoads[n] = now
-	return f.avoids(now, n)
-}
-
-// avoids reports whether f has failed to load on n recently, and not on all other servers too.
-func (f *function) avoids(now time.Time, n *node) bool {
-	failed := func(n *node) bool { return now.Sub(f.failedLoads[n]) < avoidFailedLoad }
-	return failed(n) && slices.ContainsFunc(f.on, func(p *profile) bool {
-		return slices.ContainsFunc(p.nodes, func(o *node) bool { return o.health.serves() && !failed(o) })
-	})
 }
 
 // modelHashes returns wire.Grant.Models.

@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,11 +15,15 @@ var llama = api.ServedModel{Name: "llama", ID: "llama:latest", MemoryMB: 4000}
 
 // attach reports a server with one place in each model.
 func (b *bed) attach(name string, models ...api.ServedModel) {
-	hb := b.report(name, 1, 0)
-	hb.Server = &api.ModelServer{MemoryMB: 8000, Parallel: 1, Models: models}
+	b.attachServer(name, &api.ModelServer{MemoryMB: 8000, Parallel: 1, Models: models})
+}
+
+func (b *bed) attachServer(name string, s *api.ModelServer) {
+	hb := b.report(name, s.Slots(), 0)
+	hb.Server = s
 	hb.MemMB, hb.HTTP, hb.ClassName, hb.Class = 8000, true, name, api.HardwareClass(name)
 	hb.Labels, hb.Sandboxes = api.Labels{Runs: []string{api.RunsModels}}, nil
-	for _, m := range models {
+	for _, m := range s.Models {
 		hb.Labels.Models = append(hb.Labels.Models, m.Name)
 	}
 	b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
@@ -147,4 +152,42 @@ func TestCallsGoOnlyToZonesWithTheirModel(t *testing.T) {
 	if a := find(b.acts, ActForward, "2"); a == nil || a.To != "gpus" {
 		t.Errorf("not forwarded to the only zone with the model: %s", text(b.acts))
 	}
+}
+
+// Both limits hold although the server has memory for all its models.
+func TestLoadWaitsForTheModelThatItDisplaces(t *testing.T) {
+	first, second := llama, api.ServedModel{Name: "long", ID: "long", MemoryMB: 1000}
+	for _, maxLoaded := range []int{0, 1} {
+		if first.Weights, second.Weights = "", ""; maxLoaded == 0 {
+			first.Weights, second.Weights = "w", "w"
+		}
+		b := newBed(t, nil)
+		b.discover("t")
+		b.step(&Event{Kind: EvFunctions, Functions: []api.Function{api.FunctionOf("t", &second)}})
+		b.attachServer("gpu", &api.ModelServer{
+			MemoryMB: 8000, Parallel: 1, MaxLoaded: maxLoaded, Models: []api.ServedModel{first, second},
+		})
+		b.chat("1", "t")
+		b.invoke("2", api.ModelFunction("long"))
+		b.ran("2", "")
+		b.done("1", "gpu", idleLlama)
+		if b.ran("2", "gpu"); !slices.Equal(find(b.acts, ActRun, "2").Run.Evict, []string{"model:llama"}) {
+			t.Errorf("at most %d loaded: %s", maxLoaded, text(b.acts))
+		}
+	}
+}
+
+func idleLlama(c *wire.Completion) {
+	c.Sandboxes = []wire.SandboxReport{{Function: "model:llama", Idle: 1, Servers: 1, MemoryMB: 4000}}
+}
+
+func TestModelRunsOnlyAsManyCallsAsItCan(t *testing.T) {
+	b, serial := newBed(t, nil), llama
+	serial.Parallel = 1
+	b.discover("t")
+	b.attachServer("gpu", &api.ModelServer{MemoryMB: 8000, Parallel: 4, Models: []api.ServedModel{serial}})
+	b.chat("1", "t")
+	b.ran("1", "gpu")
+	b.chat("2", "t")
+	b.ran("2", "")
 }

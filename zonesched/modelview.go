@@ -24,22 +24,22 @@ func (in *Inspector) ModelServers(now time.Time) zoneview.ModelServers {
 	slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
 	v, entries := zoneview.ModelServers{Servers: []zoneview.Server{}, Queues: in.modelQueues(now)}, 0
 	for _, n := range nodes {
-		switch {
-		case n.spec.server == nil || n.forgotten(now):
+		switch s := n.spec.server; {
+		case s == nil || n.forgotten(now):
 		case entries >= maxServerEntries:
 			v.More++
 		default:
-			v.Servers, entries = append(v.Servers, in.serverView(n)), entries+1+len(n.spec.server.Models)
+			v.Servers, entries = append(v.Servers, in.serverView(now, n)), entries+1+len(s.Models)+len(s.Usage)
 		}
 	}
 	return v
 }
 
-func (in *Inspector) serverView(n *node) zoneview.Server {
+func (in *Inspector) serverView(now time.Time, n *node) zoneview.Server {
 	s := n.spec.server
 	v := zoneview.Server{
 		Node: n.name, Zone: in.cfg.Zone, State: n.state(), URL: s.URL, Kind: s.Kind, MemoryMB: s.MemoryMB,
-		MemoryBasis: s.MemoryBasis, Parallel: s.Parallel, Models: []zoneview.ModelOnServer{},
+		MemoryBasis: s.MemoryBasis, Parallel: s.Parallel, Models: []zoneview.ModelOnServer{}, Usage: s.Usage,
 	}
 	if !n.health.live { // its last report is stale
 		return v
@@ -51,7 +51,7 @@ func (in *Inspector) serverView(n *node) zoneview.Server {
 		v.State = zoneview.ServerUp
 	}
 	for i := range s.Models {
-		m := n.modelView(&s.Models[i])
+		m := n.modelView(now, &s.Models[i])
 		v.Models, v.Running = append(v.Models, m), v.Running+m.Running
 		if m.State != zoneview.ModelAvailable {
 			v.MemoryUsedMB += s.NeedMB(&s.Models[i])
@@ -63,12 +63,17 @@ func (in *Inspector) serverView(n *node) zoneview.Server {
 	return v
 }
 
-func (n *node) modelView(m *api.ServedModel) zoneview.ModelOnServer {
-	v := zoneview.ModelOnServer{Name: m.Name, State: zoneview.ModelAvailable, MemoryMB: m.MemoryMB}
+func (n *node) modelView(now time.Time, m *api.ServedModel) zoneview.ModelOnServer {
+	v := zoneview.ModelOnServer{
+		Name: m.Name, State: zoneview.ModelAvailable, MemoryMB: m.MemoryMB, Parallel: m.Parallel, Context: m.Context,
+	}
 	if m.TokensPerS > 0 && m.TokensPerS < maxTokensPerS {
 		v.TokensPerS = m.TokensPerS
 	}
 	h := n.fleet.holdings[api.ModelKey(m.Name)]
+	if h != nil && h.fn != nil && h.fn.avoids(now, n) {
+		v.EjectedForMs = ms(h.fn.outliers[n].until.Sub(now))
+	}
 	s := n.sandbox(h)
 	if !s.resident() {
 		return v
@@ -105,7 +110,7 @@ func (in *Inspector) modelQueues(now time.Time) []zoneview.ModelQueue {
 	return queues
 }
 
-// Models returns the models of the servers in service, by name.
+// Models returns the models of the servers in service, by name. Each has the shortest context that is known.
 func (in *Inspector) Models() []api.ServedModel {
 	byName := map[string]api.ServedModel{}
 	for _, p := range in.fleet.profiles {
@@ -117,7 +122,7 @@ func (in *Inspector) Models() []api.ServedModel {
 				continue
 			}
 			for _, m := range n.spec.server.Models {
-				m.Loaded = m.Loaded || byName[m.Name].Loaded
+				m.Loaded, m.Context = m.Loaded || byName[m.Name].Loaded, api.ShorterContext(m.Context, byName[m.Name].Context)
 				byName[m.Name] = m
 			}
 		}

@@ -41,8 +41,12 @@ func TestModelServersShowLoadsCallsAndQueues(t *testing.T) {
 		var got []string
 		v := b.view().ModelServers(b.now)
 		for _, s := range v.Servers {
+			var models []string
+			for _, m := range s.Models {
+				models = append(models, fmt.Sprintf("{%s %s %d %d %v}", m.Name, m.State, m.MemoryMB, m.Running, m.TokensPerS))
+			}
 			got = append(got, fmt.Sprintf("%s %s %q %d %d %v %v", s.Node, s.State, s.Down, s.MemoryUsedMB, s.Running,
-				s.TokensPerS, s.Models))
+				s.TokensPerS, models))
 		}
 		if s := fmt.Sprint(strings.Join(got, "; "), " ", v.Queues); s != want {
 			t.Errorf("got  %s\nwant %s", s, want)

@@ -298,6 +298,14 @@ func (r *reader) server(to **api.ModelServer) {
 			integer(r, &s.Parallel)
 		case "md":
 			list(r, &s.Models, (*reader).model)
+		case "ml":
+			integer(r, &s.MaxLoaded)
+		case "pa":
+			list(r, &s.Paths, (*reader).text)
+		case "st":
+			r.text(&s.Stamp)
+		case "us":
+			list(r, &s.Usage, (*reader).usage)
 		default:
 			r.fail()
 		}
@@ -317,6 +325,29 @@ func (r *reader) model(to *api.ServedModel) {
 			r.flag(&to.Loaded)
 		case "t":
 			r.float(&to.TokensPerS)
+		case "p":
+			integer(r, &to.Parallel)
+		case "c":
+			integer(r, &to.Context)
+		case "w":
+			r.text(&to.Weights)
+		default:
+			r.fail()
+		}
+	}
+}
+
+func (r *reader) usage(to *api.ModelUsage) {
+	for key := range r.keys {
+		switch string(key) {
+		case "t":
+			r.text(&to.Tenant)
+		case "m":
+			r.text(&to.Model)
+		case "i":
+			integer(r, &to.InputTokens)
+		case "o":
+			integer(r, &to.OutputTokens)
 		default:
 			r.fail()
 		}

@@ -1,5 +1,7 @@
 package zoneview
 
+import "github.com/rubato-faas/rubato/api"
+
 // ModelServers is the state of attached model servers, as `rubato llm` shows it.
 type ModelServers struct {
 	// Servers are sorted by zone and node. More counts those that did not fit into the message.
@@ -28,6 +30,8 @@ type Server struct {
 	// TokensPerS estimates its present output: each call of a loaded model counts with that model's rate.
 	TokensPerS float64         `json:"tokens_per_s"`
 	Models     []ModelOnServer `json:"models"`
+	// Usage counts since the server's node has started.
+	Usage []api.ModelUsage `json:"usage,omitempty"`
 }
 
 // States of a server whose node is live.
@@ -44,6 +48,11 @@ type ModelOnServer struct {
 	Running  int    `json:"running"` // calls, with those that wait for its load
 	// TokensPerS is the recent output rate of one call; 0 if it is not known.
 	TokensPerS float64 `json:"tokens_per_s"`
+	// Parallel and Context are those of api.ServedModel.
+	Parallel int `json:"parallel,omitempty"`
+	Context  int `json:"context_length,omitempty"`
+	// EjectedForMs is how much longer the model's calls go to other servers, because this one has failed them.
+	EjectedForMs float64 `json:"ejected_for_ms,omitempty"`
 }
 
 // States of a model on a server.

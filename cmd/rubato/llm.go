@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -30,9 +32,13 @@ the calls that wait. Without an operator token, list only the models that you ca
   PARALLEL           calls that one model runs at once on the server
   CALLS              running calls
   TOKENS/S           estimated output of all running calls
+  CONTEXT            tokens that one call can have, if the server reports it
   TOKENS/S PER CALL  recent output rate of the model on that server
+  INPUT TOKENS       of a tenant's calls, since the servers' nodes have started
 
-A model is loaded, loading or available. The next call or "rubato prewarm MODEL" loads an available one.
+A model is loaded, loading or available. The next call or "rubato prewarm MODEL" loads an available one. A
+server that has failed a model's calls is ejected for a while: they go to the other servers.
+
 For the scheduler's predictor, see "rubato model".`,
 		Example: "  rubato llm\n  rubato llm -o json",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -127,7 +133,7 @@ func printLLM(w io.Writer, v *zoneview.ModelServers) error {
 		}
 	}
 	fmt.Fprintln(w)
-	return errors.Join(err, printModels(w, v.Servers), printQueues(w, v.Queues))
+	return errors.Join(err, printModels(w, v.Servers), printUsage(w, v.Servers), printQueues(w, v.Queues))
 }
 
 // modelRow is a model on one server, or on several that have neither loaded nor measured it.
@@ -147,9 +153,10 @@ func modelRows(servers []zoneview.Server) (rows []modelRow) {
 			name = servers[i].Zone + "/" + name
 		}
 		for _, m := range servers[i].Models {
-			if m.State == zoneview.ModelAvailable && m.TokensPerS == 0 {
+			if m.State == zoneview.ModelAvailable && m.TokensPerS == 0 && m.EjectedForMs == 0 {
 				if at, ok := unused[m.Name]; ok {
 					rows[at].servers = append(rows[at].servers, name)
+					rows[at].Context = api.ShorterContext(rows[at].Context, m.Context)
 					continue
 				}
 				unused[m.Name] = len(rows)
@@ -174,17 +181,44 @@ func printModels(w io.Writer, servers []zoneview.Server) error {
 		_, err := fmt.Fprintln(w, `No server lists a model. With Ollama, run "ollama pull MODEL" on its machine.`)
 		return err
 	}
-	return table(w, "MODEL\tSERVER\tSTATE\tMEMORY\tCALLS\tTOKENS/S PER CALL", func(row func(...any)) {
+	return table(w, "MODEL\tSERVER\tSTATE\tMEMORY\tCONTEXT\tCALLS\tTOKENS/S PER CALL", func(row func(...any)) {
 		for _, m := range rows {
-			where, rate := strings.Join(m.servers, ", "), "-"
+			where, length, rate := strings.Join(m.servers, ", "), "-", "-"
 			if len(m.servers) > maxNamedServers {
 				where = fmt.Sprintf("%d servers", len(m.servers))
 			}
 			if m.TokensPerS > 0 {
 				rate = fmt.Sprintf("%.1f", m.TokensPerS)
 			}
+			if m.Context > 0 {
+				length = fmt.Sprint(m.Context)
+			}
+			if m.EjectedForMs > 0 {
+				m.State += fmt.Sprintf(", ejected for %.0f s", math.Ceil(m.EjectedForMs/1000))
+			}
 			amount, unit := inUnitOf(m.MemoryMB, m.MemoryMB)
-			row(m.Name, where, m.State, amount+" "+unit, m.Running, rate)
+			row(m.Name, where, m.State, amount+" "+unit, length, m.Running, rate)
+		}
+	})
+}
+
+// printUsage sums the tokens of all servers.
+func printUsage(w io.Writer, servers []zoneview.Server) error {
+	sums := map[[2]string][2]int64{}
+	for i := range servers {
+		for _, u := range servers[i].Usage {
+			key := [2]string{u.Tenant, u.Model}
+			sums[key] = [2]int64{sums[key][0] + u.InputTokens, sums[key][1] + u.OutputTokens}
+		}
+	}
+	if len(sums) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	return table(w, "TENANT\tMODEL\tINPUT TOKENS\tOUTPUT TOKENS", func(row func(...any)) {
+		byName := func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }
+		for _, key := range slices.SortedFunc(maps.Keys(sums), byName) {
+			row(key[0], key[1], sums[key][0], sums[key][1])
 		}
 	})
 }

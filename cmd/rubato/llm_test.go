@@ -32,7 +32,8 @@ func runCompact(ctx context.Context, server, line string) (code int, output stri
 
 func TestLLMOutput(t *testing.T) {
 	t.Parallel()
-	const idle = `"models": [{"name": "a", "state": "available", "memory_mb": 2048}]`
+	const usage = `"usage": [{"tenant": "t", "model": "a", "input_tokens": 1, "output_tokens": 10}]`
+	const idle = `"models": [{"name": "a", "state": "available", "memory_mb": 2048}], ` + usage
 	for name, c := range map[string]struct {
 		status         int
 		response, want string
@@ -46,8 +47,9 @@ func TestLLMOutput(t *testing.T) {
 				"memory_basis": "estimated", ` + idle + `},
 			{"node": "g2", "zone": "edge", "state": "down", "url": "http://g2", "down": "two\nlines"},
 			{"node": "g3", "zone": "edge", "state": "up", "kind": "ollama", "memory_mb": 8192, "memory_used_mb": 2048,
-				"parallel": 4, "running": 2, "tokens_per_s": 84.2,
-				"models": [{"name": "a", "state": "loaded", "memory_mb": 2048, "running": 2, "tokens_per_s": 42.1}]}],
+				"parallel": 4, "running": 2, "tokens_per_s": 84.2, ` + usage + `,
+				"models": [{"name": "a", "state": "loaded", "memory_mb": 2048, "running": 2, "tokens_per_s": 42.1,
+					"context_length": 4096, "ejected_for_ms": 29100}]}],
 			"queues": [{"zone": "edge", "model": "a", "waiting": 3, "longest_wait_ms": 4210}]}`,
 			`SERVER ZONE STATE KIND MEMORY PARALLEL CALLS TOKENS/S
 g1 core up ollama 0/512 MB 1 0 0
@@ -57,9 +59,12 @@ g3 edge up ollama 2.0/8.0 GB 4 2 84
 
 g2 (http://g2) is down: two lines
 
-MODEL SERVER STATE MEMORY CALLS TOKENS/S PER CALL
-a g3 loaded 2.0 GB 2 42.1
-a core/g1, edge/g1 available 2.0 GB 0 -
+MODEL SERVER STATE MEMORY CONTEXT CALLS TOKENS/S PER CALL
+a g3 loaded, ejected for 30 s 2.0 GB 4096 2 42.1
+a core/g1, edge/g1 available 2.0 GB - 0 -
+
+TENANT MODEL INPUT TOKENS OUTPUT TOKENS
+t a 3 30
 
 MODEL ZONE WAITING LONGEST WAIT
 a edge 3 4.2s

@@ -33,7 +33,7 @@ type upOptions struct {
 	domain                          string
 	zones, nodes, slots, schedulers int
 	sites                           int
-	hosts, attach, s3               []string
+	hosts, attach, origins, s3      []string
 	linkMbps                        float64
 	memoryMB                        int
 }
@@ -61,10 +61,12 @@ Each function has a host name, such as http://shop.fn.localhost:7070/. Browsers 
 to this machine.
 
 With --attach, the first gateway serves the models of Ollama, vLLM, llama.cpp and other OpenAI-compatible
-servers at /v1/chat/completions. Each server becomes one more node of the first zone.
+servers at /v1/chat/completions, /v1/responses and /v1/messages. Each server becomes one more node of the
+first zone.
 
 Options follow the URL, after commas: memory=24GB is Ollama's memory for models, parallel=4 the concurrent
-calls per model, key-file=FILE a file with the server's API key, and name=NAME the name of its node.
+calls per model, key-file=FILE a file with the server's API key, name=NAME the name of its node, and each
+alias=ALIAS=MODEL a further name for one of its models.
 
 With --s3, nodes cache the objects of an S3 store for functions that are deployed with --s3 NAME. Options follow
 the URL, after commas: ca-file=FILE is the store's CA, and each tenant=NAME allows one tenant (default: all).
@@ -82,6 +84,7 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringSliceVar(&o.hosts, "hosts", nil, "additional host names of the gateways, such as *.example.org")
 	f.StringVar(&o.domain, "domain", o.domain, `serve each function at the host name NAME.DOMAIN ("": off)`)
 	f.StringArrayVar(&o.attach, "attach", nil, "URL[,OPTION]... of a model server; repeatable")
+	f.StringSliceVar(&o.origins, "model-origins", nil, "origins of web pages that may call the models (CORS)")
 	f.StringArrayVar(&o.s3, "s3", nil, "NAME=URL[,OPTION]... of an S3 store; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
@@ -165,6 +168,10 @@ func (o *upOptions) cluster(log *slog.Logger) (daemons.Options, error) {
 
 // addServers adds the model servers. All zones and sites share this machine, so all deny them to their functions.
 func (o *upOptions) addServers(opts *daemons.Options) error {
+	opts.Zone.Models.Origins = o.origins
+	if err := opts.Zone.Models.Validate(); err != nil {
+		return usage("--model-origins: %v", err)
+	}
 	list, err := parseAttachments(o.attach)
 	if err != nil {
 		return err

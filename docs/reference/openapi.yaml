@@ -27,7 +27,7 @@ security:
 tags:
   - {name: Calls, description: Call functions and inspect calls.}
   - {name: Function URLs, description: Send plain HTTP requests to functions.}
-  - {name: Models, description: Call the models of attached servers through OpenAI's API.}
+  - {name: Models, description: Call the models of attached servers through OpenAI's and Anthropic's APIs.}
   - {name: Objects, description: Store input objects.}
   - {name: Functions, description: Deploy and inspect functions.}
   - {name: Schedules, description: Call functions at fixed times.}
@@ -459,6 +459,87 @@ paths:
         '429': {$ref: '#/components/responses/OpenAIError', description: Throttled.}
         '503': {$ref: '#/components/responses/OpenAIError', description: No server in service has the model.}
         default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/rerank:
+    post:
+      operationId: rerank
+      tags: [Models]
+      summary: Rank documents for a query
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/OpenAIError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/OpenAIError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/OpenAIError', description: Throttled.}
+        '503': {$ref: '#/components/responses/OpenAIError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/responses:
+    post:
+      operationId: createResponse
+      tags: [Models]
+      summary: Create a response, without storing it
+      description: The fields `previous_response_id`, `conversation` and `background` get 400.
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/OpenAIError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/OpenAIError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/OpenAIError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/OpenAIError', description: Throttled.}
+        '503': {$ref: '#/components/responses/OpenAIError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/OpenAIError'}
+
+  /v1/messages:
+    post:
+      operationId: createMessage
+      tags: [Models]
+      summary: Create a message in Anthropic's API
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/AnthropicError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/AnthropicError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/AnthropicError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/AnthropicError', description: Throttled.}
+        '503': {$ref: '#/components/responses/AnthropicError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/AnthropicError'}
+
+  /v1/messages/count_tokens:
+    post:
+      operationId: countMessageTokens
+      tags: [Models]
+      summary: Count the tokens of a request to `/v1/messages`
+      parameters:
+        - $ref: '#/components/parameters/Deadline'
+        - $ref: '#/components/parameters/Priority'
+        - $ref: '#/components/parameters/AffinityKey'
+        - $ref: '#/components/parameters/Traceparent'
+      requestBody: {$ref: '#/components/requestBodies/ModelRequest'}
+      responses:
+        '200': {$ref: '#/components/responses/ModelResponse'}
+        '401': {$ref: '#/components/responses/AnthropicError', description: The token is missing or unknown.}
+        '404': {$ref: '#/components/responses/AnthropicError', description: 'No such model, or none for this tenant.'}
+        '413': {$ref: '#/components/responses/AnthropicError', description: The body exceeds 32 MiB.}
+        '429': {$ref: '#/components/responses/AnthropicError', description: Throttled.}
+        '503': {$ref: '#/components/responses/AnthropicError', description: No server in service has the model.}
+        default: {$ref: '#/components/responses/AnthropicError'}
 
   /v1/objects:
     get:
@@ -1745,7 +1826,7 @@ components:
 
   requestBodies:
     ModelRequest:
-      description: As OpenAI specifies it. The server receives it unchanged. `Content-Type` is ignored.
+      description: As the API's owner specifies it. `Content-Type` is ignored.
       required: true
       content:
         application/json:
@@ -1753,7 +1834,7 @@ components:
 
   responses:
     ModelResponse:
-      description: The server's response, unchanged. A stream that fails ends with an `OpenAIError` event.
+      description: The server's response, unchanged. A stream that fails ends with an error event.
       headers:
         Cache-Control: {description: '`no-cache` for a stream.', schema: {type: string}}
         X-Accel-Buffering: {description: '`no` for a stream, so that nginx does not buffer it.', schema: {type: string}}
@@ -1769,7 +1850,7 @@ components:
       content: {application/json: {}, text/event-stream: {}}
     OpenAIError:
       description: An error of the gateway, or of the model server with its status.
-      headers:
+      headers: &modelErrorHeaders
         Retry-After: {$ref: '#/components/headers/Retry-After'}
         WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
         Server-Timing: {$ref: '#/components/headers/Server-Timing'}
@@ -1782,6 +1863,10 @@ components:
         X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
         X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
       content: {application/json: {schema: {$ref: '#/components/schemas/OpenAIError'}}}
+    AnthropicError:
+      description: The same in Anthropic's API.
+      headers: *modelErrorHeaders
+      content: {application/json: {schema: {$ref: '#/components/schemas/AnthropicError'}}}
     Error:
       description: An error. Any operation can return 400, 403, 429, 500 or 503; http.md lists all codes.
       headers:
@@ -1874,6 +1959,13 @@ components:
             code:
               type: string
               description: '`model_not_found`, `invalid_api_key`, `rate_limit_exceeded` or an `ErrorCode`.'
+    AnthropicError:
+      description: An error in Anthropic's form.
+      type: object
+      required: [type, error]
+      properties:
+        type: {type: string, enum: [error]}
+        error: {type: object, required: [type, message], properties: {type: {type: string}, message: {type: string}}}
     OpenAIModels:
       description: A list of models in OpenAI's form.
       type: object
@@ -1886,10 +1978,12 @@ components:
       type: object
       required: [id, object, created, owned_by]
       properties:
-        id: {type: string, description: Its name as a server lists it.}
+        id: {type: string, description: 'Its name as a server lists it, or an alias.'}
         object: {type: string, enum: [model]}
         created: {type: integer, format: int64, description: Unix time of its discovery; 0 until it is deployed.}
         owned_by: {type: string, description: The tenant in `models.tenant`.}
+        context_length: {type: integer, description: 'The shortest that its servers report, in tokens.'}
+        max_model_len: {type: integer, description: 'The same, as vLLM names it.'}
     StartFailure:
       description: Where a start check failed.
       type: object
@@ -2918,7 +3012,7 @@ components:
       required: [url, memory_mb, parallel, models]
       properties:
         url: {type: string}
-        kind: {type: string, enum: [ollama, openai], description: Missing until the server has responded.}
+        kind: {type: string, enum: [ollama, llamacpp-router, openai], description: Missing until the server has responded.}
         down: {type: string, description: Why it cannot take calls.}
         memory_mb: {type: integer, description: Memory for all loaded models.}
         memory_basis:
@@ -2927,16 +3021,32 @@ components:
           description: Absent if `memory_mb` is configured. If it is unknown, `memory_mb` is the sum of all models.
         parallel: {type: integer, description: Concurrent calls of one loaded model.}
         models: {type: [array, 'null'], items: {$ref: '#/components/schemas/ServedModel'}}
+        max_loaded: {type: integer, description: Most models that a router keeps loaded.}
+        paths: {type: array, items: {type: string}, description: Routes that it serves besides chat and embeddings.}
+        stamp: {type: string, description: Equal in two nodes only if they have the same server.}
+        usage: {type: array, items: {$ref: '#/components/schemas/ModelUsage'}}
+    ModelUsage:
+      description: The tokens of a tenant's calls of a model, since the server's node has started.
+      type: object
+      required: [tenant, model, input_tokens, output_tokens]
+      properties:
+        tenant: {type: string, description: '`(other)` for all beyond 256 entries.'}
+        model: {type: string}
+        input_tokens: {type: integer, format: int64}
+        output_tokens: {type: integer, format: int64}
     ServedModel:
       description: A model on one server.
       type: object
       required: [name, id, memory_mb, loaded]
       properties:
         name: {type: string, description: '`id` in lower case, without `:latest`.'}
-        id: {type: string, description: Its name as the server lists it.}
+        id: {type: string, description: 'Its name as the server lists it, or an alias.'}
         memory_mb: {type: integer, description: 'Memory when loaded: measured, or estimated until then.'}
         loaded: {type: boolean}
         tokens_per_s: {type: number, description: Recent output rate of one call.}
+        parallel: {type: integer, description: Replaces the server's `parallel`.}
+        context_length: {type: integer, description: Tokens that one call can have.}
+        weights: {type: string, description: Identifies its file in an Ollama.}
     Labels:
       description: What a node offers.
       type: object
@@ -3293,7 +3403,7 @@ components:
         zone: {type: string}
         state: {type: string, enum: [up, down, kept, quarantined, draining, drained, lost]}
         url: {type: string}
-        kind: {type: string, enum: [ollama, openai]}
+        kind: {type: string, enum: [ollama, llamacpp-router, openai]}
         down: {type: string, description: Why the server cannot take calls.}
         memory_mb: {type: integer}
         memory_basis: {type: string, enum: [estimated, unknown], description: As in ModelServer.}
@@ -3302,6 +3412,7 @@ components:
         running: {type: integer}
         tokens_per_s: {type: number, description: Estimated output of all running calls.}
         models: {type: [array, 'null'], items: {$ref: '#/components/schemas/ModelOnServer'}}
+        usage: {type: array, items: {$ref: '#/components/schemas/ModelUsage'}}
     ModelOnServer:
       description: A model of one server.
       type: object
@@ -3312,6 +3423,9 @@ components:
         memory_mb: {type: integer, description: 'Measured, or estimated until its first load.'}
         running: {type: integer, description: 'Calls, with those that wait for its load.'}
         tokens_per_s: {type: number, description: Recent output rate of one call; 0 if unknown.}
+        parallel: {type: integer, description: Replaces the server's `parallel`.}
+        context_length: {type: integer, description: Tokens that one call can have.}
+        ejected_for_ms: {type: number, description: 'How much longer its calls avoid this server, after failures.'}
     ModelQueue:
       description: The calls that wait for a model in one zone.
       type: object
@@ -3422,6 +3536,7 @@ components:
         seen_ms_ago: {type: number}
         slower: {type: number, description: Slowdown relative to equal nodes; 2.7 can mean more. Only for slow nodes.}
         slow_for_ms: {type: number, description: How long the node has been slow.}
+        server: {$ref: '#/components/schemas/ModelServer'}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
     EtcdHealth:
       description: An etcd server.

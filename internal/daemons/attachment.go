@@ -24,14 +24,15 @@ const maxAttachments = 64
 type Attachment struct {
 	URL string `koanf:"url" yaml:"url"`
 	// Name is that of its node. By default, it is derived from URL.
-	Name       string `koanf:"name" yaml:"name,omitempty"`
-	APIKeyFile string `koanf:"api_key_file" yaml:"api_key_file,omitempty"`
-	MemoryMB   int    `koanf:"memory_mb" yaml:"memory_mb,omitempty"`
-	Parallel   int    `koanf:"parallel" yaml:"parallel,omitempty"`
+	Name       string   `koanf:"name" yaml:"name,omitempty"`
+	APIKeyFile string   `koanf:"api_key_file" yaml:"api_key_file,omitempty"`
+	MemoryMB   int      `koanf:"memory_mb" yaml:"memory_mb,omitempty"`
+	Parallel   int      `koanf:"parallel" yaml:"parallel,omitempty"`
+	Aliases    []string `koanf:"aliases" yaml:"aliases,omitempty"`
 }
 
-// UnmarshalText reads URL[,memory=24GB][,parallel=4][,key-file=FILE][,name=NAME]. Its errors quote nothing that may be
-// a key.
+// UnmarshalText reads URL[,memory=24GB][,parallel=4][,key-file=FILE][,name=NAME][,alias=ALIAS=MODEL]... Its errors
+// quote nothing that may be a key.
 func (a *Attachment) UnmarshalText(text []byte) error {
 	fields := strings.Split(string(text), ",")
 	*a = Attachment{URL: strings.TrimSpace(fields[0])}
@@ -76,10 +77,12 @@ func (a *Attachment) set(option, value string) (err error) {
 		}
 	case "name":
 		a.Name = value
+	case "alias":
+		a.Aliases = append(a.Aliases, value)
 	case "key", "api-key":
 		return errors.New("other users can see command lines: put the key in a file, and use key-file=FILE")
 	default:
-		return errors.New("after a comma, want memory=, parallel=, key-file= or name=; name each server separately")
+		return errors.New("after a comma, want memory=, parallel=, key-file=, name= or alias=; name each server separately")
 	}
 	return nil
 }
@@ -142,7 +145,9 @@ func nodeName(address string) string {
 func (a *Attachment) Node(base NodeConfig, dir string) NodeConfig {
 	c := DefaultNodeConfig()
 	c.Site, c.Log, c.NATS, c.Near, c.Store, c.HTTP.Listen = base.Site, base.Log, base.NATS, base.Near, base.Store, ""
-	c.Attach = attached.Config{URL: a.URL, APIKeyFile: a.APIKeyFile, MemoryMB: a.MemoryMB, Parallel: a.Parallel}
+	c.Attach = attached.Config{
+		URL: a.URL, APIKeyFile: a.APIKeyFile, MemoryMB: a.MemoryMB, Parallel: a.Parallel, Aliases: a.Aliases,
+	}
 	n, b := &c.Node, &base.Node
 	n.Zone, n.Name, n.Dir = b.Zone, a.Name, filepath.Join(dir, "attached", a.Name)
 	n.Heartbeat, n.DrainTimeout, n.Node.KeepAlive = b.Heartbeat, b.DrainTimeout, b.Node.KeepAlive

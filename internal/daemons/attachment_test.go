@@ -1,6 +1,7 @@
 package daemons
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -27,11 +28,11 @@ func TestAttachmentsAreReadAndNamed(t *testing.T) {
 		"http://10.0.0.5:8000/v1/":    {URL: "http://10.0.0.5:8000", Name: "10-0-0-5-8000"},
 		"https://llm.example.org/big": {URL: "https://llm.example.org/big", Name: "llm-example-org-443-big"},
 		"[::1]:1,memory=1.5GiB":       {URL: "http://[::1]:1", Name: "here-1", MemoryMB: 1536},
-		"gpu1,memory=512mb,parallel=4,key-file=k,name=big": {
-			URL: "http://gpu1:11434", Name: "big", APIKeyFile: "k", MemoryMB: 512, Parallel: 4,
+		"gpu1,memory=512mb,parallel=4,key-file=k,name=big,alias=a=b:7b": {
+			URL: "http://gpu1:11434", Name: "big", APIKeyFile: "k", MemoryMB: 512, Parallel: 4, Aliases: []string{"a=b:7b"},
 		},
 	} {
-		if got, err := attachments(text); err != nil || got[0] != want {
+		if got, err := attachments(text); err != nil || !reflect.DeepEqual(got[0], want) {
 			t.Errorf("%s: got %+v, %v", text, got, err)
 		}
 	}

@@ -133,10 +133,13 @@ func scraped(ctx context.Context, t *testing.T) string {
 	o := daemons.DefaultOptions(t.TempDir(), slog.New(slog.DiscardHandler))
 	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
 	server := servertest.Ollama(t, servertest.Model{Name: "m"}) // its model is also a function
-	o.Attach = []daemons.Attachment{{URL: server.URL, MemoryMB: 1024}}
+	o.Attach, o.Zone.Models.Callers = []daemons.Attachment{{URL: server.URL, MemoryMB: 1024}}, []string{"*"}
 	cl, err := daemons.Up(ctx, o)
 	must(t, err)
 	defer down(t, cl)
+	chat := chatter{t, ctx, cl.GatewayURL("edge")}
+	chat.want(servertest.Word, chatPath, chatBody("m", "hi", false))
+	chat.untilHas("/v1/llm", "output_tokens", true)
 	deployWithS3(ctx, t, cl.GatewayURL("edge"))
 	w := httptest.NewRecorder()
 	for _, daemon := range []prometheus.Gatherer{cl.Globals[0].Metrics(), cl.Nodes[0].Metrics()} {

@@ -62,7 +62,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	}
 	o.Zone.Gateway.CustomDomains = map[string]string{"orders.example.org": "orders.acme"}
 	o.Zone.Models.Tenant, o.Zone.Models.Callers = "ops", []string{"acme"}
-	o.Attach = []daemons.Attachment{{URL: servertest.Ollama(t, servertest.Model{Name: "llama"}).URL}}
+	o.Attach = []daemons.Attachment{{URL: servertest.OpenAI(t, servertest.Model{Name: "llama"}).URL}}
 	cl, err := daemons.Up(ctx, o)
 	must(t, err)
 	defer down(t, cl)
@@ -340,7 +340,10 @@ func (c *specClient) models() {
 	c.await("listModels", "", "llama")
 	c.do(200, "retrieveModel", "llama", "")
 	c.do(404, "retrieveModel", "missing", "")
-	for _, id := range []string{"createChatCompletion", "createCompletion", "createEmbedding"} {
+	for _, id := range []string{
+		"createChatCompletion", "createCompletion", "createEmbedding", "createResponse", "createMessage",
+		"countMessageTokens", "rerank",
+	} {
 		h, _ := c.do(200, id, "", `{"model": "llama"}`, "Content-Type", "application/json")
 		c.do(200, "explainInvocation", h.Get("X-Request-Id"), "")
 		c.do(404, id, "", `{"model": "missing"}`)

@@ -281,12 +281,16 @@ type NodeReport struct {
 	Slower      float64           `json:"slower,omitempty"` // only the leader knows it
 	SlowMs      float64           `json:"slow_for_ms,omitempty"`
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
+	// Server is its model server, or nil.
+	Server *api.ModelServer `json:"server,omitempty"`
 }
 
 func (z *Zone) queryNodes(ctx context.Context, r *Report, versions []api.Function) error {
 	nodes, err := z.Daemon.Nodes(ctx)
 	for _, n := range nodes {
-		r.Nodes = append(r.Nodes, NodeReport{n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, n.HealthCheck})
+		r.Nodes = append(r.Nodes, NodeReport{
+			n.Name, n.State, n.SeenMsAgo, n.Live, n.Slower, n.SlowForMs, n.HealthCheck, n.Server,
+		})
 	}
 	r.addS3(versions, nodes)
 	return err

@@ -38,6 +38,7 @@ type Protocol struct {
 	// Calls marks the routes that invoke functions. They accept call-only tokens.
 	Calls        bool
 	operatorOnly bool
+	cors         *api.HTTP // has the origins whose pages may send requests; can be nil
 }
 
 // Admission limits the requests in progress and the memory for their bodies, in total and for each tenant.
@@ -108,7 +109,7 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	}()
 	who, err := p.Authenticate(r)
 	if err == nil {
-		err = a.auth.checkOrigin(r)
+		err = a.auth.checkOrigin(r, p.cors)
 	}
 	if err == nil && who.CallOnly && !p.Calls {
 		err = fmt.Errorf("%w: this token can only call functions and models, so it cannot use %s %s",

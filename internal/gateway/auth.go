@@ -108,6 +108,10 @@ func (a *Auth) Check(r *http.Request) (Identity, error) {
 	if token = strings.TrimLeft(token, " "); !strings.EqualFold(scheme, "Bearer") || token == "" {
 		return Identity{}, fmt.Errorf("%w: want the header Authorization: Bearer TOKEN", ErrUnauthorized)
 	}
+	return a.checkToken(token)
+}
+
+func (a *Auth) checkToken(token string) (Identity, error) {
 	id, ok := a.valid().tokens[sha256.Sum256([]byte(token))]
 	if !ok {
 		return Identity{}, fmt.Errorf("%w: unknown bearer token", ErrUnauthorized)
@@ -123,7 +127,7 @@ var crossOrigin = http.NewCrossOriginProtection()
 
 // checkOrigin rejects requests of other origins. Pages may call function URLs, and read the responses that the function
 // allows (CORS). A page whose name resolves to the gateway (DNS rebinding) could read everything, so it is rejected.
-func (a *Auth) checkOrigin(r *http.Request) error {
+func (a *Auth) checkOrigin(r *http.Request, cors *api.HTTP) error {
 	if !a.off || nestedOf(r) != nil || a.names.has(r.Host) { // a function's host name has no API
 		return nil
 	}
@@ -132,7 +136,7 @@ func (a *Auth) checkOrigin(r *http.Request) error {
 			"page. Use localhost or an IP address, or add the name to the setting gateway.hosts (for rubato up: --hosts)",
 			ErrForbidden, r.Host)
 	}
-	if isFunctionURL(r) {
+	if isFunctionURL(r) || allows(cors, r.Header.Get("Origin")) {
 		return nil
 	}
 	if err := crossOrigin.Check(r); err != nil {

@@ -29,9 +29,8 @@ func isPreflight(r *http.Request) bool {
 		r.Header.Get("Access-Control-Request-Method") != ""
 }
 
-// cors sets the headers for the browser. Without a list of methods or headers, the allowed pages may use all.
-func (v *urlRequest) cors(h http.Header, r *http.Request) {
-	s := v.fn.HTTP
+// setCORS sets the headers for the browser. Without a list of methods or headers, the allowed pages may use all.
+func setCORS(h http.Header, r *http.Request, s *api.HTTP, preflight bool) {
 	if !hasCORS(s) {
 		return
 	}
@@ -48,7 +47,7 @@ func (v *urlRequest) cors(h http.Header, r *http.Request) {
 	} else {
 		h.Set("Access-Control-Allow-Origin", "*")
 	}
-	if !v.preflight {
+	if !preflight {
 		if len(s.Exposed) > 0 {
 			h.Set("Access-Control-Expose-Headers", strings.Join(s.Exposed, ", "))
 		}

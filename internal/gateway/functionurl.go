@@ -69,8 +69,8 @@ func (u *functionURLs) serve(w http.ResponseWriter, r *http.Request) {
 	v := urlRequest{names: u.names, remoteAddr: u.proxies.remoteAddr(r)}
 	check := func(r *http.Request) (Identity, error) {
 		who, err := u.authenticate(r, &v)
-		r.SetPathValue("name", v.name) // for recorder.rejected
-		v.cors(w.Header(), r)          // also for errors, so that pages can read them
+		r.SetPathValue("name", v.name)                 // for recorder.rejected
+		setCORS(w.Header(), r, v.fn.HTTP, v.preflight) // also for errors, so that pages can read them
 		return who, err
 	}
 	protocol := Protocol{Authenticate: check, WriteError: writeError, Calls: true}

@@ -69,7 +69,7 @@ type Gateway struct {
 	Objects   *Objects
 
 	urls   *functionURLs
-	openAI *openAI
+	models *modelRoutes
 	admin  *adminRoutes
 	mux    *http.ServeMux
 }
@@ -112,7 +112,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		urls: &functionURLs{
 			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
 		},
-		openAI: &openAI{models: models, auth: auth, admission: admission, calls: calls},
+		models: &modelRoutes{models: models, auth: auth, admission: admission, calls: calls},
 		admin: &adminRoutes{
 			zones: zones, finder: finder, models: models, byFunction: byFunction, report: deps.Report, pacer: pacer,
 		},
@@ -136,16 +136,16 @@ func (g *Gateway) respond(status int, op operation) HandlerFunc {
 	}
 }
 
-// routes passes each route under /v1/ to one of its arguments: those of OpenAI's API, those that are part of calling a
+// routes passes each route under /v1/ to one of its arguments: those of models, those that are part of calling a
 // function, a tenant's other ones, and an operator's. A test compares them with docs/reference/openapi.yaml.
 func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h HandlerFunc)) {
 	ok := func(op operation) HandlerFunc { return g.respond(http.StatusOK, op) }
 	noContent := func(op operation) HandlerFunc { return g.respond(http.StatusNoContent, op) }
 
-	model("GET /v1/models", ok(g.openAI.models.list))
-	model("GET /v1/models/{model...}", ok(g.openAI.models.get))
+	model("GET /v1/models", ok(g.models.models.list))
+	model("GET /v1/models/{model...}", ok(g.models.models.get))
 	for _, path := range api.ModelPaths {
-		model("POST "+path, g.openAI.call(path))
+		model("POST "+path, g.models.call(path))
 	}
 
 	call("POST /v1/functions/{name}/invoke", g.Calls.invoke)
@@ -230,7 +230,7 @@ func (g *Gateway) register() {
 		return func(pattern string, h HandlerFunc) { g.mux.Handle(pattern, g.Admission.Handler(p, h)) }
 	}
 	g.routes(
-		handle(Protocol{Authenticate: g.openAI.authenticate, WriteError: writeOpenAIError, Calls: true}),
+		func(pattern string, h HandlerFunc) { g.mux.Handle(pattern, g.models.handler(pattern, h)) },
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, Calls: true}),
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError}),
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, operatorOnly: true}),
@@ -260,6 +260,8 @@ func (g *Gateway) Handler() http.Handler {
 		case path.Clean("/"+p) != p && p != "": // the mux would redirect it to a clean one, which may name another object
 			writeRouteError(w, r, fmt.Errorf(
 				"%w: path %.200q: want one without \"//\", \"/./\", \"/../\" or a slash at its end", api.ErrInvalid, p))
+		case isPreflight(r) && modelPathRE.MatchString(p):
+			g.models.preflight(w, r)
 		default:
 			g.mux.ServeHTTP(w, r)
 		}

@@ -22,27 +22,35 @@ var _ prometheus.Collector = llmMetrics{}
 // Describe announces no metrics, since they depend on the servers.
 func (llmMetrics) Describe(chan<- *prometheus.Desc) {}
 
-// Collect leaves out the servers of drained and lost nodes: the former may be switched off on purpose, and nothing is
-// known of the latter.
+// Collect has no gauges for the servers of drained and lost nodes: the former may be switched off on purpose, and
+// nothing is known of the latter.
 func (m llmMetrics) Collect(out chan<- prometheus.Metric) {
 	v, err := m.servers(context.Background()) // it has a timeout
 	if err != nil {
 		return // the other metrics are still worth a response
 	}
-	gauge := func(name, help string, labels prometheus.Labels, value float64) {
+	emit := func(kind prometheus.ValueType, name, help string, labels prometheus.Labels, value float64) {
 		labels["zone"] = m.zone
 		desc := prometheus.NewDesc(name, help, nil, labels)
-		if metric, err := prometheus.NewConstMetric(desc, prometheus.GaugeValue, value); err == nil {
+		if metric, err := prometheus.NewConstMetric(desc, kind, value); err == nil {
 			out <- metric
 		}
+	}
+	gauge := func(name, help string, labels prometheus.Labels, value float64) {
+		emit(prometheus.GaugeValue, name, help, labels, value)
 	}
 	waiting := map[string]int{} // also 0, so that a model's series has no gaps
 	for i := range v.Servers {
 		s := &v.Servers[i]
+		for _, u := range s.Usage {
+			labels := prometheus.Labels{"server": s.Node, "tenant": u.Tenant, "model": u.Model}
+			emit(prometheus.CounterValue, "rubato_llm_input_tokens_total", "Input tokens.", labels, float64(u.InputTokens))
+			emit(prometheus.CounterValue, "rubato_llm_output_tokens_total", "Output tokens.", labels, float64(u.OutputTokens))
+		}
 		if s.State == zoneview.NodeDrained || s.State == zoneview.NodeLost {
 			continue
 		}
-		up, loaded := 1.0, 0.0
+		up, loaded, ejected := 1.0, 0.0, 0.0
 		if s.Down != "" {
 			up = 0
 		}
@@ -50,11 +58,15 @@ func (m llmMetrics) Collect(out chan<- prometheus.Metric) {
 			if waiting[model.Name] = 0; model.State == zoneview.ModelLoaded {
 				loaded++
 			}
+			if model.EjectedForMs > 0 {
+				ejected++
+			}
 		}
 		const mib = 1 << 20
 		server := prometheus.Labels{"server": s.Node}
 		gauge("rubato_llm_server_up", "1 while the model server responds.", server, up)
 		gauge("rubato_llm_server_loaded_models", "Models that are loaded.", server, loaded)
+		gauge("rubato_llm_server_ejected_models", "Models whose calls avoid the server after failures.", server, ejected)
 		gauge("rubato_llm_server_running", "Running calls.", server, float64(s.Running))
 		gauge("rubato_llm_server_tokens_per_second", "Estimated output of the running calls.", server, s.TokensPerS)
 		if s.MemoryBasis != api.MemoryUnknown {

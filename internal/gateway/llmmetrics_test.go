@@ -26,7 +26,8 @@ func TestMetricsOfModelServers(t *testing.T) {
 	for i := range maxTracked + 1 {
 		up.Models = append(up.Models, zoneview.ModelOnServer{Name: fmt.Sprintf("m%03d", i)})
 	}
-	up.Models[0] = zoneview.ModelOnServer{Name: `a"b`, State: zoneview.ModelLoaded}
+	up.Models[0] = zoneview.ModelOnServer{Name: `a"b`, State: zoneview.ModelLoaded, EjectedForMs: 1}
+	up.Usage = []api.ModelUsage{{Tenant: "t", Model: "m", InputTokens: 3, OutputTokens: 4}}
 	m := newFunctionMetrics("z")
 	m.registry.MustRegister(llmMetrics{"z", func(context.Context) (zoneview.ModelServers, error) {
 		return zoneview.ModelServers{
@@ -43,6 +44,9 @@ func TestMetricsOfModelServers(t *testing.T) {
 	for _, want := range []string{
 		`rubato_llm_server_up{server="up",zone="z"} 1`, `rubato_llm_server_up{server="down",zone="z"} 0`,
 		`rubato_llm_server_loaded_models{server="up",zone="z"} 1`,
+		`rubato_llm_server_ejected_models{server="up",zone="z"} 1`,
+		`rubato_llm_input_tokens_total{model="m",server="up",tenant="t",zone="z"} 3`,
+		`rubato_llm_output_tokens_total{model="m",server="up",tenant="t",zone="z"} 4`,
 		`rubato_llm_server_tokens_per_second{server="up",zone="z"} 80`,
 		`rubato_llm_model_waiting{function="` + api.ModelFunction(`a"b`) + `",model="a\"b",zone="z"} 2`,
 		`rubato_llm_model_waiting{function="(other)",model="(other)",zone="z"} 3`,

@@ -18,6 +18,8 @@ type ModelsConfig struct {
 	Tenant string `koanf:"tenant" doc:"tenant that owns the models of attached servers; equal in all zones"`
 	// Callers are further tenants that may list and call the models. Their calls count against their own limits.
 	Callers []string `koanf:"callers" doc:"other tenants that may call the models, or \"*\" for all"`
+	// Origins are those of web pages that may list and call the models. They still need a token, unless auth is off.
+	Origins []string `koanf:"origins" doc:"origins of web pages that may call the models (CORS), or \"*\" for all"`
 }
 
 // Validate reports all errors at once.
@@ -29,7 +31,18 @@ func (c ModelsConfig) Validate() error {
 			v.Add(api.CheckName("models.callers: tenant", tenant))
 		}
 	}
+	for _, origin := range c.Origins {
+		v.Require(api.IsOrigin(origin),
+			"models.origins: %.100q: want one like https://chat.example.org, without a path, or *", origin)
+	}
 	return v.Err()
+}
+
+// preflightSeconds is how long browsers may cache a preflight of the model routes.
+const preflightSeconds = 600
+
+func (c ModelsConfig) cors() *api.HTTP {
+	return &api.HTTP{Origins: c.Origins, Exposed: []string{"Retry-After", "X-Request-Id"}, MaxAgeSeconds: preflightSeconds}
 }
 
 func (c ModelsConfig) allows(tenant string) bool {
@@ -55,6 +68,9 @@ type modelView struct {
 	Object  string `json:"object"`
 	Created int64  `json:"created"` // Unix time of its discovery
 	OwnedBy string `json:"owned_by"`
+	// The context length, under the two names that clients read.
+	Context     int `json:"context_length,omitempty"`
+	MaxModelLen int `json:"max_model_len,omitempty"`
 }
 
 type modelList struct {
@@ -70,7 +86,7 @@ func (m *models) list(r *http.Request, c Caller) (any, error) {
 	}
 	live, err := m.zones.admin.LiveModels(r.Context(), m.zones.own, true)
 	for _, model := range live.Models {
-		out.Data = append(out.Data, m.view(model.ID))
+		out.Data = append(out.Data, m.view(model))
 	}
 	return out, err
 }
@@ -78,12 +94,12 @@ func (m *models) list(r *http.Request, c Caller) (any, error) {
 // get serves GET /v1/models/{model}.
 func (m *models) get(r *http.Request, c Caller) (any, error) {
 	model, err := m.live(r.Context(), c.Tenant, r.PathValue("model"))
-	return m.view(model.ID), err
+	return m.view(model), err
 }
 
-func (m *models) view(id string) modelView {
-	f, _ := m.deployed(id)
-	return modelView{ID: id, Object: "model", Created: f.ModifiedMs / 1000, OwnedBy: m.Tenant}
+func (m *models) view(model admin.LiveModel) modelView {
+	f, _ := m.deployed(model.ID)
+	return modelView{model.ID, "model", f.ModifiedMs / 1000, m.Tenant, model.Context, model.Context}
 }
 
 // live finds a model that a server in service has.
@@ -138,7 +154,7 @@ func (m *models) function(ctx context.Context, tenant, name string) (api.Functio
 // errIsModel rejects a request that treats a model like other functions.
 func errIsModel(f *api.Function) error {
 	return fmt.Errorf("%w: function %s is the model %q of attached servers: it cannot be changed or invoked by this "+
-		"name. Call it with POST /v1/chat/completions, /v1/completions or /v1/embeddings", api.ErrInvalid, f.Name, f.Model)
+		"name. Call it with POST /v1/chat/completions, or another route for models", api.ErrInvalid, f.Name, f.Model)
 }
 
 // checkUnused fails if a server in service has the model of f. Discovery would deploy it again at once.

@@ -25,7 +25,7 @@ func (n *Node) serverChanged(now time.Time, s *api.ModelServer, out []Action) []
 		if n.unloaded(sb) {
 			out = n.dropSandbox(sb, out)
 		} else if m := s.Find(sb.model); m != nil {
-			sb.memMB, sb.concurrency = s.NeedMB(m), s.Parallel
+			sb.memMB, sb.concurrency = s.NeedMB(m), s.ParallelOf(m.Name)
 		}
 	}
 	for i := range s.Models {
@@ -57,7 +57,7 @@ func (n *Node) loaded(model string) *sandboxState {
 
 func (n *Node) newModelSandbox(m *api.ServedModel) *sandboxState {
 	sb := n.newSandbox(api.ModelKey(m.Name))
-	sb.model, sb.memMB, sb.concurrency = m.Name, n.server.NeedMB(m), n.server.Parallel
+	sb.model, sb.memMB, sb.concurrency = m.Name, n.server.NeedMB(m), n.server.ParallelOf(m.Name)
 	return sb
 }
 
@@ -86,8 +86,14 @@ func (n *Node) claimModel(r *run, out []Action) ([]Action, bool) {
 	}
 	sb := n.loaded(m.Name)
 	switch {
-	case sb == nil && n.busyMB()+n.server.NeedMB(m) <= n.cfg.MemoryMB:
-		out = n.evictFor(r.m.Evict, nil, n.server.NeedMB(m), out)
+	case sb == nil && n.fitsBeside(m, func(s *sandboxState) bool { return !s.idle() }):
+		for _, s := range slices.Clone(n.sbs) {
+			if n.server.Replaces(m, s.model) {
+				out = n.dropSandbox(s, out)
+			}
+		}
+		short := func() bool { return !n.fitsBeside(m, func(*sandboxState) bool { return true }) }
+		out = n.evictWhile(short, r.m.Evict, nil, out)
 		sb, r.start, r.joins = n.newModelSandbox(m), api.SandboxNone, false
 	case sb != nil && n.free(sb, 0) > 0:
 		r.start, r.joins = api.SandboxWarm, !sb.up
@@ -96,6 +102,21 @@ func (n *Node) claimModel(r *run, out []Action) ([]Action, bool) {
 	}
 	n.begin(sb, r)
 	return out, true
+}
+
+// fitsBeside reports whether the server can load m, and keep the models that stay.
+func (n *Node) fitsBeside(m *api.ServedModel, stays func(*sandboxState) bool) bool {
+	memMB, copies := n.server.NeedMB(m), 1
+	for _, s := range n.sbs {
+		if !stays(s) {
+			continue
+		}
+		if n.server.Replaces(m, s.model) {
+			return false
+		}
+		memMB, copies = memMB+s.memMB, copies+min(s.memMB, 1)
+	}
+	return memMB <= n.cfg.MemoryMB && (n.server.MaxLoaded == 0 || copies <= n.server.MaxLoaded)
 }
 
 // modelReport counts concurrency, as for a web server, but has the model's whole memory.

@@ -103,3 +103,24 @@ func TestSoloTimeLeavesOutOtherModelsTurns(t *testing.T) {
 		t.Errorf("%v ms, want half of 4 s and 1 s, and the model to stay: %v", c.SoloMs, b.acts)
 	}
 }
+
+// Both limits hold although the server has memory for all its models.
+func TestLoadUnloadsTheModelThatItDisplaces(t *testing.T) {
+	for weights, maxLoaded := range map[string]int{"same": 0, "": 1} {
+		b := newBed(t, nil)
+		b.step(Event{Kind: EvServer, Server: &api.ModelServer{
+			MemoryMB: 10, Parallel: 1, MaxLoaded: maxLoaded, Models: []api.ServedModel{
+				{Name: "a", MemoryMB: 1, Weights: weights, Loaded: true}, {Name: "b", MemoryMB: 1, Weights: weights},
+			},
+		}})
+		b.chat("1", "a")
+		sb := b.want(ActExec).Sandbox
+		if b.chat("2", "b"); b.want(ActComplete).Completion.Code != api.CodeOverloaded {
+			t.Fatalf("while a is busy: %v", b.acts)
+		}
+		b.finish("1", sb)
+		if b.chat("3", "b"); b.want(ActClose).Key != "a" || b.find(ActStart) == nil {
+			t.Errorf("at most %d loaded: %v", maxLoaded, b.acts)
+		}
+	}
+}

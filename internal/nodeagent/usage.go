@@ -79,11 +79,16 @@ func (n *Node) Utilization() float64 {
 	return min(max(slots, float64(n.busyMB())/float64(max(n.cfg.MemoryMB, 1))), 1)
 }
 
-// evictFor evicts idle sandboxes until needMB of memory are free: first those that the zone has named, then those that
-// were unused for the longest time. It never evicts keep.
+// evictFor evicts until needMB of memory are free.
 func (n *Node) evictFor(named []string, keep *sandboxState, needMB int, out []Action) []Action {
+	return n.evictWhile(func() bool { return n.cfg.MemoryMB-n.usedMB() < needMB }, named, keep, out)
+}
+
+// evictWhile evicts idle sandboxes: first those that the zone has named, then those that were unused for the longest
+// time. It never evicts keep.
+func (n *Node) evictWhile(short func() bool, named []string, keep *sandboxState, out []Action) []Action {
 	named = named[:min(len(named), wire.MaxEvict)]
-	for n.cfg.MemoryMB-n.usedMB() < needMB {
+	for short() {
 		var s *sandboxState
 		for ; s == nil && len(named) > 0; named = named[1:] {
 			s = n.coldestIdle(named[0], keep)

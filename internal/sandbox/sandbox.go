@@ -57,6 +57,7 @@ type Input struct {
 // Call is one invocation, as a sandbox gets it.
 type Call struct {
 	ID      string
+	Tenant  string // of the caller
 	Payload []byte
 	Inputs  []Input
 	// Deadline is the time at which the function is stopped.

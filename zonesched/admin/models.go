@@ -18,6 +18,8 @@ type LiveModels struct {
 type LiveModel struct {
 	// ID is its name as a server lists it.
 	ID string `json:"id"`
+	// Context is the shortest context length that its servers report; 0 if none does.
+	Context int `json:"context,omitempty"`
 	// Problem says why its deployment has failed; empty if it has not.
 	Problem string `json:"problem,omitempty"`
 }

@@ -110,11 +110,13 @@ func (d *discovery) live(ctx context.Context, reachable bool) (admin.LiveModels,
 	byName := map[string]admin.LiveModel{}
 	if reachable {
 		for _, m := range d.ofPeers(zones) {
-			byName[api.CanonicalModel(m.ID)] = m
+			name := api.CanonicalModel(m.ID)
+			m.Context = api.ShorterContext(m.Context, byName[name].Context)
+			byName[name] = m
 		}
 	}
 	for _, m := range own {
-		model := admin.LiveModel{ID: m.ID}
+		model := admin.LiveModel{ID: m.ID, Context: api.ShorterContext(m.Context, byName[m.Name].Context)}
 		if problem := d.problem.Load(); problem != nil {
 			if f, _ := d.catalog.Function(d.cfg.ModelTenant + "/" + api.ModelFunction(m.ID)); !f.IsModel() {
 				model.Problem = *problem

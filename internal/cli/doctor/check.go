@@ -66,6 +66,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 		c.pending(zones[name].Report)
 	}
 	c.s3Stores(zones)
+	c.modelServers(zones)
 	c.tokens()
 	c.secrets()
 	c.shared(zones)

@@ -45,7 +45,7 @@ type Config struct {
 	Class string   `koanf:"class" doc:"hardware class of equally fast nodes, such as x86-gen4"`
 	Tags  []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
 	// Attach are model servers. Each gets one more node, whatever the roles are. Key files are relative to Files.
-	Attach []daemons.Attachment `koanf:"attach" doc:"model servers, each {url, name, api_key_file, memory_mb, parallel}"`
+	Attach []daemons.Attachment `koanf:"attach" doc:"each {url, name, api_key_file, memory_mb, parallel, aliases}"`
 	Models gateway.ModelsConfig `koanf:"models"`
 	// S3Stores are node.s3_stores. CA files are relative to Files.
 	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache, each {name, url, ca_file, tenants}"`

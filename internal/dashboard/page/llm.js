@@ -11,7 +11,8 @@ const pollInterval = 1000;
 
 /**
  * The response to /v1/llm; docs/reference/openapi.yaml describes its fields.
- * @typedef {{name: string, state: string, memory_mb: number, running: number, tokens_per_s: number}} Model
+ * @typedef {{name: string, state: string, memory_mb: number, running: number, tokens_per_s: number,
+ *   ejected_for_ms?: number}} Model
  * @typedef {{node: string, zone: string, state: string, url: string, kind?: string, down?: string, memory_mb: number,
  *   memory_basis?: string, memory_used_mb: number, parallel: number, running: number, tokens_per_s: number,
  *   models: Model[]}} Server
@@ -144,9 +145,12 @@ function rowsOf({servers, queues}) {
   return [...rows.values()].sort((a, b) => a.name.localeCompare(b.name));
 }
 
+/** @param {Model} model */
+const remark = model => model.ejected_for_ms ? " (ejected)" : model.state === "loading" ? " (loading)" : "";
+
 /** @param {Row} row @param {boolean} loaded selects the servers that have loaded it or are loading it, or the others */
 const where = (row, loaded) => row.copies.filter(({model}) => resident(model) === loaded)
-  .map(({server, model}) => server.node + (model.state === "loading" ? " (loading)" : "")).join(", ") || "–";
+  .map(({server, model}) => server.node + remark(model)).join(", ") || "–";
 
 /** @param {Row} row */
 const size = row => Math.max(0, ...row.copies.map(({model}) => model.memory_mb));

@@ -176,7 +176,7 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, began, dead
 	ev.Kind = nodeagent.EvExecuted
 	call := sandbox.Call{
 		ID: m.Call.ID, Payload: m.Call.Payload, Deadline: deadline, Trace: m.Call.Trace, ARN: b.arn,
-		Context: m.Call.Context, Streams: m.Call.Streams, HTTP: m.Call.HTTP,
+		Context: m.Call.Context, Streams: m.Call.Streams, HTTP: m.Call.HTTP, Tenant: m.Call.Tenant,
 	}
 	if q := m.Call.Qualifier; q != "" { // functions find their alias there
 		call.ARN += ":" + q

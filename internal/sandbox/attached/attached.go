@@ -1,12 +1,11 @@
-// Package attached is a node's client for a model server that an operator has attached: Ollama, or any other server
-// with OpenAI's API. It polls the server's state, loads and unloads Ollama's models, and forwards calls. It does not
-// choose what to load or evict: nodeagent does, and noded calls this package.
+// Package attached is a node's client for a model server that an operator has attached: Ollama, llama.cpp, or any other
+// server with OpenAI's API. It polls the server's state, loads and unloads models where that is possible, and forwards
+// calls. It does not choose what to load or evict: nodeagent does, and noded calls this package.
 //
 // Models are named by api.CanonicalModel. A Server is safe for concurrent use.
 package attached
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,24 +40,23 @@ type Server struct {
 
 	mu sync.Mutex
 	// From the last poll. While the server is down, it has no models.
-	kind     string
-	slots    int
-	models   map[string]listed     // by canonical name
-	loaded   map[string]loadedCopy // by weights; never changed in place
+	inv      inventory         // its map is never changed in place
+	models   map[string]listed // by canonical name
 	down     error
 	nextPoll chan struct{} // closed when State reflects the next poll to start
 	// reachable is canceled, and replaced, when the server is lost.
 	reachable context.Context
 	lose      context.CancelFunc
-	copies    map[string]*copyState // by weights
+	copies    map[string]*copyState // by listed.copy
 	limit     memoryLimit
-	unloads   int // begun so far
+	unloads   int              // begun so far
+	usage     []api.ModelUsage // never changed in place
 	// keyRejected: the last call got HTTP 401. Some servers list their models without a key.
 	keyRejected bool
 }
 
 // New returns a server that is down until Run has reached it. Ollama keeps the models that it loads for keepAlive
-// after their last call; 0 means an hour, since the server's GPU may have other users.
+// after their last call; 0 leaves that to the server.
 func New(cfg Config, keepAlive time.Duration, log *slog.Logger) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -69,7 +67,7 @@ func New(cfg Config, keepAlive time.Duration, log *slog.Logger) (*Server, error)
 		return nil, fmt.Errorf("%w: attach: %w", api.ErrInvalid, err)
 	}
 	s := &Server{
-		cfg: cfg, keepAlive: cmp.Or(keepAlive, time.Hour), client: newClient(base.String(), key),
+		cfg: cfg, keepAlive: keepAlive, client: newClient(base.String(), key),
 		log:   log.With("server", base.String()),
 		tasks: tasks.NewGroup(), changed: make(chan struct{}, 1), pollNow: make(chan struct{}, 1),
 		down: errNotPolled, nextPoll: make(chan struct{}), copies: map[string]*copyState{},
@@ -129,7 +127,7 @@ func (s *Server) polled(inv inventory, err error, lost bool) {
 		s.log.Warn("model server is down; the node keeps polling it", "err", printable(err.Error()))
 	}
 	if s.down = err; err != nil {
-		s.models, s.loaded = nil, nil
+		s.models, s.inv.loaded = nil, nil
 	} else {
 		s.adoptLocked(inv)
 	}

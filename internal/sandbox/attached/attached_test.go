@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox"
@@ -39,6 +40,8 @@ func TestInvalidSettingsAreNamed(t *testing.T) {
 		"attach.api_key_file: open":             {URL: "gpu1", APIKeyFile: filepath.Join(t.TempDir(), "missing")},
 		"only one of them":                      {URL: "gpu1", APIKey: "secret", APIKeyFile: "key"},
 		"attach.memory_mb":                      {URL: "gpu1", MemoryMB: -1},
+		"want ALIAS=MODEL":                      {URL: "gpu1", Aliases: []string{"coder"}},
+		"defined twice":                         {URL: "gpu1", Aliases: []string{"a=b", "A:latest=c"}},
 		"attach.parallel":                       {URL: "gpu1", Parallel: -1},
 	} {
 		err := cfg.Validate()
@@ -86,7 +89,7 @@ func TestLoadWaitsForItsVictims(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if last := string(o.Requests()[2].Body); last != `{"model":"b:latest","keep_alive":3600}` {
+	if last := string(o.Requests()[2].Body); last != `{"model":"b:latest"}` { // the server's keep-alive counts
 		t.Error("the load is ", last)
 	}
 }
@@ -217,5 +220,79 @@ func TestCallsThatEndBeforeTheirFirstByte(t *testing.T) {
 	o.Kill()
 	if wantError(t, <-done, api.ErrUnavailable, "is down"); n.State().Down == "" {
 		t.Error("the state is not down yet")
+	}
+}
+
+func TestServerStaysUpWhileALoadBlocksItsList(t *testing.T) {
+	t.Parallel()
+	o := servertest.Ollama(t, twoModels...)
+	n := attach(t, attached.Config{URL: o.URL})
+	n.load("a")
+	release, done := o.Hold(servertest.Loading), make(chan error, 1)
+	go func() {
+		_, err := n.Load(t.Context(), "b")
+		done <- err
+	}()
+	eventually(t, "the load has begun", func() bool { return o.Held(servertest.Loading) == 1 })
+	o.Add(servertest.Model{Name: "new"})
+	if n.Refresh(t.Context()); n.State().Down != "" || n.State().Find("new") == nil {
+		t.Errorf("%+v", n.State())
+	}
+	n.wantLoaded("a")
+	n.Unload("a")
+	eventually(t, "the unload has completed", func() bool { return !n.Unloading() })
+	n.wantLoaded("")
+	if release(); <-done != nil {
+		t.Error("the load has failed")
+	}
+	n.wantLoaded("b")
+}
+
+func TestEachServerGetsItsOwnName(t *testing.T) {
+	t.Parallel()
+	coder := servertest.Model{Name: "Org/Coder"}
+	for _, o := range []*servertest.Server{servertest.Ollama(t, coder), servertest.OpenAI(t, coder)} {
+		n := attach(t, attached.Config{URL: o.URL, Aliases: []string{"Dev = org/coder:latest", "gone=missing"}})
+		for _, name := range []string{"org/coder", "dev"} {
+			if head, body := n.call(name, chat(strings.ToUpper(name), "")); head.Status != http.StatusOK {
+				t.Errorf("%s: %+v, %s", name, head, body)
+			}
+		}
+		if s := n.State(); len(s.Models) != 2 || s.Models[0].ID != "Dev" || !strings.Contains(n.remarks(), `alias "gone"`) {
+			t.Errorf("%+v, %s", s, n.remarks())
+		}
+	}
+}
+
+func TestModelsThatIgnoreParallel(t *testing.T) {
+	t.Parallel()
+	o := servertest.Ollama(t, servertest.Model{Name: "a"}, servertest.Model{Name: "vision", Family: "qwen3vl"},
+		servertest.Model{Name: "big:cloud", Cloud: true})
+	n := attach(t, attached.Config{URL: o.URL, Parallel: 4})
+	n.Unload("big:cloud")
+	n.load("big:cloud")
+	names, mb := n.loaded()
+	if s := n.State(); s.ParallelOf("a") != 4 || s.ParallelOf("vision") != 1 || s.ParallelOf("big:cloud") != 8 ||
+		names != "big:cloud" || mb != 0 || len(o.Requests()) > 0 {
+		t.Errorf("%+v; requests: %v", s, o.Requests())
+	}
+}
+
+func TestStreamThatIsCutOffFails(t *testing.T) {
+	t.Parallel()
+	o := servertest.Ollama(t, twoModels...)
+	o.CutStreams()
+	n := attach(t, attached.Config{URL: o.URL})
+	for _, path := range []string{api.PathChat, api.PathResponses, api.PathMessages} {
+		res, err := n.Model("a").Invoke(t.Context(), post(path, `{"model": "a", "stream": true}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for err == nil {
+			_, err = res.Rest.Next(time.Minute)
+		}
+		if _ = res.Rest.Close(); !strings.Contains(err.Error(), "without its final event") {
+			t.Errorf("%s: %v", path, err)
+		}
 	}
 }

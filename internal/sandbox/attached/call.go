@@ -19,7 +19,7 @@ import (
 // The only headers that are forwarded. Others could carry a caller's credentials, or the server's cookies and
 // addresses.
 var (
-	requestHeaders  = []string{"Accept", "User-Agent"}
+	requestHeaders  = []string{"Accept", "Anthropic-Beta", "Anthropic-Version", "User-Agent"}
 	responseHeaders = []string{"Cache-Control", "Content-Encoding", "Content-Type", "Retry-After"}
 )
 
@@ -61,9 +61,6 @@ func (m model) Invoke(ctx context.Context, call *sandbox.Call) (*sandbox.Result,
 	default:
 		return res, nil
 	}
-	if err == nil && res.Rest != nil {
-		_ = res.Rest.Close() // nobody needs the response
-	}
 	return nil, sandbox.Recoverable(cause)
 }
 
@@ -79,38 +76,55 @@ func (s *Server) suspect(status int) bool {
 func (m model) forward(ctx context.Context, call *sandbox.Call) (*sandbox.Result, error) {
 	ctx, cancel, detach := m.requestContext(ctx)
 	defer detach()
-	c, release := m.use(m.name)
+	entry, c, release := m.use(m.name)
 	done := func() { cancel(); release() }
 	header := only(call.HTTP.Header, requestHeaders)
 	if call.Trace != "" {
 		header.Set("Traceparent", call.Trace)
 	}
+	payload, addedUsage := m.edits(entry, call.HTTP.Target).apply(call.Payload)
 	began := time.Now()
-	resp, err := m.client.send(ctx, http.MethodPost, call.HTTP.Target, call.Payload, header)
+	resp, err := m.client.send(ctx, http.MethodPost, call.HTTP.Target, payload, header)
 	if err != nil {
 		done()
 		return nil, err
 	}
-	events := strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
-	if c != nil && resp.StatusCode == http.StatusOK && call.HTTP.Target != "/v1/embeddings" {
-		resp.Body = &tokenCounter{ReadCloser: resp.Body, events: events, done: func(tokens int) {
+	succeeded := resp.StatusCode == http.StatusOK
+	events := succeeded && strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream")
+	if c != nil && succeeded && call.HTTP.Target != api.PathCountTokens {
+		count := func(t tokens, whole bool) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			c.rate.add(tokens, time.Since(began))
+			if m.usage = addUsage(m.usage, call.Tenant, m.name, t); whole && t.output > 0 {
+				c.rate.add(t.output, time.Since(began))
+			}
 			m.publishLocked()
-		}}
+		}
+		resp.Body = &observer{ReadCloser: resp.Body, events: events, dropUsage: addedUsage, done: count}
 	}
 	body := chunks.NewReader(resp.Body, done)
 	res := &sandbox.Result{HTTP: &api.HTTPResponse{Status: resp.StatusCode, Header: only(resp.Header, responseHeaders)}}
-	if res.Payload, err = begin(body, events); err == nil {
+	if res.Payload, err = begin(body, events); err == nil && succeeded {
 		res.Rest = body
 		return res, nil
 	}
-	_ = body.Close() // it has been read to its end or its error
-	if !errors.Is(err, io.EOF) {
+	_ = body.Close() // the rest of a long error is dropped: the call cannot run elsewhere while it has a stream
+	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	return res, nil
+}
+
+// edits returns the changes that a request needs for this server.
+func (m model) edits(entry listed, path string) (e edits) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.inv.kind != api.ServerOllama || entry.alias != "" { // Ollama accepts each spelling, and repeats it
+		e.model = entry.id
+	}
+	e.noStore = path == api.PathResponses
+	e.usage = m.inv.usageOnRequest && (path == api.PathChat || path == api.PathCompletions)
+	return e
 }
 
 // begin waits for the first bytes of a body. The error is io.EOF if they are all of it.

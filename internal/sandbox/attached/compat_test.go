@@ -9,5 +9,11 @@ import (
 )
 
 func TestCompatOllamaContract(t *testing.T) {
-	contract(t, servertest.RealOllama(t, contractModels...))
+	for _, release := range []string{servertest.OldOllama, servertest.NewOllama} {
+		t.Run(release, func(t *testing.T) { contract(t, servertest.RealOllama(t, release, contractModels...)) })
+	}
+}
+
+func TestCompatRouterContract(t *testing.T) {
+	routerContract(t, servertest.RealRouter(t, routerModels...))
 }

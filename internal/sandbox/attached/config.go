@@ -18,9 +18,11 @@ type Config struct {
 	APIKey     string `koanf:"api_key" secret:"true" doc:"API key of that server"`
 	APIKeyFile string `koanf:"api_key_file" doc:"file with that API key"`
 	// MemoryMB is the memory for loaded models. Servers do not report it. With 0, see memoryLimit.
-	MemoryMB int `koanf:"memory_mb" doc:"Ollama's memory for models, in MB; 0 estimates it from evictions"`
+	MemoryMB int `koanf:"memory_mb" doc:"memory for the models of Ollama or a llama.cpp router, in MB; 0 is unknown"`
 	// Parallel is how many calls one model runs at once. Too many queue in the server, where no scheduler sees them.
 	Parallel int `koanf:"parallel" doc:"concurrent calls per model; 0 is 1 for Ollama, llama.cpp's slots, or 8"`
+	// Aliases are further names of the server's models. One replaces a model that has its name.
+	Aliases []string `koanf:"aliases" doc:"further names for that server's models, each ALIAS=MODEL"`
 }
 
 // Enabled reports whether a server is named.
@@ -30,7 +32,8 @@ func (c Config) Enabled() bool { return c.URL != "" }
 func (c Config) Validate() error {
 	v := api.Validator{Prefix: "attach."}
 	if !c.Enabled() {
-		v.Require(c == Config{}, "url: want the server's address, since other settings of attach are set")
+		v.Require(c.APIKey+c.APIKeyFile == "" && c.MemoryMB == 0 && c.Parallel == 0 && len(c.Aliases) == 0,
+			"url: want the server's address, since other settings of attach are set")
 		return v.Err()
 	}
 	_, err := ParseURL(c.URL)
@@ -39,7 +42,20 @@ func (c Config) Validate() error {
 	v.Require(err == nil, "%w", err)
 	v.Require(c.MemoryMB >= 0, "memory_mb %d: want at least 0", c.MemoryMB)
 	v.Require(c.Parallel >= 0 && c.Parallel <= api.MaxRunning, "parallel %d: want 0-%d", c.Parallel, api.MaxRunning)
+	seen := map[string]bool{}
+	for _, text := range c.Aliases {
+		alias, model := splitAlias(text)
+		v.Require(api.CheckModel(alias) == nil && api.CheckModel(model) == nil,
+			"aliases: %.100q: want ALIAS=MODEL, like coder=qwen3-coder:30b", text)
+		v.Require(!seen[api.CanonicalModel(alias)], "aliases: %.100q is defined twice", alias)
+		seen[api.CanonicalModel(alias)] = true
+	}
 	return v.Err()
+}
+
+func splitAlias(text string) (alias, model string) {
+	alias, model, _ = strings.Cut(text, "=")
+	return strings.TrimSpace(alias), strings.TrimSpace(model)
 }
 
 // ollamaPort is the port of an address that has neither a scheme nor a port, as in OLLAMA_HOST.

@@ -2,6 +2,7 @@ package attached_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
@@ -15,7 +16,7 @@ import (
 
 var contractModels = []servertest.Model{
 	{Name: "a"}, {Name: "B:7b"}, {Name: "c"}, {Name: "alias", From: "a"}, {Name: "embed", Embedding: true},
-	{Name: "broken", Broken: true}, {Name: "deleted"},
+	{Name: "broken", Broken: true}, {Name: "deleted"}, {Name: "short", From: "a", Context: 512},
 }
 
 func TestFakeOllamaContract(t *testing.T) {
@@ -33,6 +34,8 @@ func contract(t *testing.T, o servertest.AnyOllama) {
 	}{
 		{"lists", lists}, {"loads and unloads", loadsAndUnloads}, {"generates", generates}, {"cancels", cancels},
 		{"embeds", embeds}, {"aliases", sharesCopies}, {"outside changes", followsOutsideChanges},
+		{"variants", keepsVariantsApart}, {"two names", hasOneStamp},
+		{"protocols", func(t *testing.T, n *node, _ servertest.AnyOllama) { speaksAllProtocols(t, n, "c") }},
 		{"own evictions", learnsMemory}, {"broken model", reportsBrokenModel}, {"killed in a load", recoversFromKill},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -52,6 +55,9 @@ func lists(t *testing.T, n *node, _ servertest.AnyOllama) {
 	}
 	if a, b := s.Find("a"), s.Find("b:7b"); a.ID != "a:latest" || b.ID != "B:7b" || a.MemoryMB < 1 || a.Loaded {
 		t.Errorf("%+v, %+v", a, b)
+	}
+	if a, embed := s.Find("a"), s.Find("embed"); a.Parallel != 0 || embed.Parallel != 1 || a.Weights == embed.Weights {
+		t.Errorf("%+v, %+v", a, embed)
 	}
 }
 
@@ -128,6 +134,74 @@ func sharesCopies(t *testing.T, n *node, o servertest.AnyOllama) {
 	n.Unload("alias")
 	n.wantLoaded("")
 	eventually(t, "the copy is unloaded", func() bool { return len(o.Loaded()) == 0 })
+}
+
+func keepsVariantsApart(t *testing.T, n *node, o servertest.AnyOllama) {
+	n.load("a")
+	s := n.State()
+	if short := s.Find("short"); short.Loaded || short.Context != 512 || !s.Replaces(short, "a") ||
+		s.Replaces(short, "c") || s.Find("a").Context != servertest.DefaultContext {
+		t.Fatalf("%+v", s)
+	}
+	o.Load("short")
+	n.Refresh(t.Context())
+	n.wantLoaded("short")
+}
+
+func hasOneStamp(t *testing.T, n *node, o servertest.AnyOllama) {
+	n.load("a")
+	twin := attach(t, attached.Config{URL: strings.Replace(o.BaseURL(), "127.0.0.1", "localhost", 1)})
+	eventually(t, "both nodes have one stamp", func() bool {
+		return n.State().Stamp != "" && n.State().Stamp == twin.State().Stamp
+	})
+}
+
+// speaksAllProtocols calls a model in each protocol, streamed and not. Each call counts.
+func speaksAllProtocols(t *testing.T, n *node, model string) {
+	n.load(model)
+	const messages = `"messages": [{"role": "user", "content": "hi"}], "max_tokens": 5`
+	var before api.ModelUsage
+	for path, fields := range map[string]string{
+		api.PathChat: messages, api.PathCompletions: `"prompt": "hi", "max_tokens": 5`, api.PathMessages: messages,
+		api.PathResponses: `"input": "hi", "max_output_tokens": 5`,
+	} {
+		for _, stream := range []bool{false, true} {
+			head, body := n.call(model, post(path, fmt.Sprintf(`{"model": %q, %s, "stream": %v}`, model, fields, stream)))
+			usage := n.State().Usage
+			if head.Status != http.StatusOK || strings.Contains(body, `"choices":[]`) || len(usage) != 1 ||
+				usage[0].InputTokens <= before.InputTokens || usage[0].OutputTokens != before.OutputTokens+5 {
+				t.Fatalf("%s: %+v after %+v: %+v, %s", path, usage, before, head, body)
+			}
+			before = usage[0]
+		}
+	}
+}
+
+var routerModels = []servertest.Model{{Name: "a"}, {Name: "Big"}, {Name: "broken", Broken: true}}
+
+func TestFakeRouterContract(t *testing.T) {
+	t.Parallel()
+	routerContract(t, servertest.Router(t, routerModels...).URL)
+}
+
+// routerContract is all that a node expects of llama.cpp in router mode.
+func routerContract(t *testing.T, url string) {
+	n := attach(t, attached.Config{URL: url})
+	n.wantLoaded("")
+	if s := n.State(); s.Kind != api.ServerRouter || s.MaxLoaded != 1 || s.ParallelOf("a") != servertest.RouterSlots {
+		t.Fatalf("%+v", s)
+	}
+	n.load("a")
+	n.load("a")
+	n.wantLoaded("a")
+	n.Unload("a")
+	speaksAllProtocols(t, n, "big")
+	n.wantLoaded("big")
+	if m := n.State().Find("a"); m.Context != servertest.DefaultContext {
+		t.Errorf("after its unload: %+v", m)
+	}
+	_, err := n.Load(t.Context(), "broken")
+	wantError(t, err, api.ErrFunction, "cannot load")
 }
 
 func followsOutsideChanges(t *testing.T, n *node, o servertest.AnyOllama) {

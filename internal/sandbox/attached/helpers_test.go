@@ -32,7 +32,7 @@ type node struct {
 // attach returns after the first poll.
 func attach(t *testing.T, cfg attached.Config) *node {
 	t.Helper()
-	s, err := attached.New(cfg, time.Hour, slog.New(slog.DiscardHandler))
+	s, err := attached.New(cfg, 0, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,8 +3,9 @@ package attached
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"net/http"
+	"maps"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -19,11 +20,8 @@ const (
 	unloadInterval = 50 * time.Millisecond
 )
 
-// loadRequest is a request without a prompt. Ollama loads the model, or unloads it if KeepAlive is 0.
-type loadRequest struct {
-	Model     string  `json:"model"`
-	KeepAlive float64 `json:"keep_alive"` // seconds
-}
+// errCannotLoad means that the model is the cause, and not the server.
+var errCannotLoad = fmt.Errorf("%w: the server cannot load the model", api.ErrFunction)
 
 // Load loads a model, after pending unloads have completed. If the server cannot load it, the error wraps
 // api.ErrFunction; if the server is the cause, api.ErrUnavailable.
@@ -32,54 +30,55 @@ func (s *Server) Load(ctx context.Context, model string) (sandbox.Sandbox, error
 		tasks.Sleep(ctx, unloadInterval)
 	}
 	s.refresh(ctx) // so that only this load can explain a model that is gone afterwards
-	_, release := s.use(model)
+	m, c, release := s.use(model)
 	defer release()
 	s.mu.Lock()
-	kind, before, unloads := s.kind, s.loaded, s.unloads
-	m, c := s.findLocked(model)
+	before, unloads := s.inv, s.unloads
 	s.mu.Unlock()
 	var err error
-	if c != nil && kind == api.ServerOllama {
-		err = s.load(ctx, m.id)
+	if c != nil && !m.permanent {
+		err = s.load(ctx, before.kind, m)
 		s.refresh(ctx)
 	}
-	if cause := cmp.Or(sandbox.StopError(ctx), s.unavailable(model)); cause != nil {
+	switch cause := cmp.Or(sandbox.StopError(ctx), s.unavailable(model)); {
+	case cause != nil:
 		return nil, cause
-	}
-	switch status := statusOf(err); {
-	case status == http.StatusBadRequest, status == http.StatusInternalServerError:
-		return nil, fmt.Errorf("%w: the server cannot load the model %q: %w", api.ErrFunction, model, err)
+	case errors.Is(err, errCannotLoad):
+		return nil, err
 	case err != nil:
 		return nil, failed(err)
 	}
-	s.notePushedOut(before, unloads)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.assumeLocked(m, true); s.unloads == unloads && !before.stale {
+		s.limit.notePushedOut(time.Now(), before.loaded, s.inv.loaded)
+	}
+	s.publishLocked()
 	return s.Model(model), nil
 }
 
-func (s *Server) load(ctx context.Context, id string) error {
+func (s *Server) load(ctx context.Context, kind string, m listed) error {
 	ctx, cancel, detach := s.requestContext(ctx)
 	defer cancel()
 	defer detach()
-	request := loadRequest{id, s.keepAlive.Seconds()}
-	err := s.client.fetch(ctx, "/api/generate", request, new(struct{}))
-	if statusOf(err) == http.StatusBadRequest { // an embedding model
-		err = s.client.fetch(ctx, "/api/embed", request, new(struct{}))
+	if kind == api.ServerRouter {
+		return s.loadInRouter(ctx, m)
 	}
-	return err
+	return s.loadInOllama(ctx, m)
 }
 
-// notePushedOut sets the memory limit if Ollama evicted a copy during a load, although it was neither unloaded nor due
-// to expire. before and unloads are from the load's beginning.
-func (s *Server) notePushedOut(before map[string]loadedCopy, unloads int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	for weights, l := range before {
-		if _, stays := s.loaded[weights]; !stays && l.expires.After(now) && s.unloads == unloads {
-			s.limit.pushedOut = now
-		}
+// assumeLocked applies the node's own load or unload, if the server does not say what is loaded.
+func (s *Server) assumeLocked(m listed, loaded bool) {
+	if !s.inv.stale || m.permanent {
+		return
 	}
-	s.publishLocked()
+	next := map[string]loadedCopy{}
+	if maps.Copy(next, s.inv.loaded); loaded {
+		next[m.copy] = s.inv.loaded[m.copy]
+	} else {
+		delete(next, m.copy)
+	}
+	s.inv.loaded = next
 }
 
 // Unload evicts a model. It does not block: State shows the model as unloaded at once, and Load waits until it is gone.
@@ -88,15 +87,16 @@ func (s *Server) Unload(model string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, c := s.findLocked(model)
-	_, loaded := s.loaded[m.weights]
+	_, loaded := s.inv.loaded[m.copy]
 	if !loaded || c == nil || c.unloading || c.calls > 0 || c.holder != model {
 		return
 	}
 	c.unloading = true
 	s.unloads++
 	s.publishLocked()
+	kind := s.inv.kind
 	s.tasks.Go(func() {
-		if err := s.unload(m); err != nil && s.tasks.Ctx.Err() == nil {
+		if err := s.unload(kind, m); err != nil && s.tasks.Ctx.Err() == nil {
 			s.log.Warn("cannot unload a model", "model", model, "err", printable(err.Error()))
 		}
 		s.mu.Lock()
@@ -106,17 +106,22 @@ func (s *Server) Unload(model string) {
 	})
 }
 
-// unload waits until the model is gone, since Ollama responds before that.
-func (s *Server) unload(m listed) error {
+// unload waits until the model is gone, since servers respond before that.
+func (s *Server) unload(kind string, m listed) error {
 	ctx, cancel := context.WithTimeout(s.tasks.Ctx, unloadTimeout)
 	defer cancel()
-	if err := s.client.fetch(ctx, "/api/generate", loadRequest{Model: m.id}, new(struct{})); err != nil {
+	path, request := "/api/generate", ollamaLoad{m.id, new(0.0)}
+	if kind == api.ServerRouter {
+		path, request.KeepAlive = "/models/unload", nil
+	}
+	if err := s.client.fetch(ctx, path, request, new(struct{})); err != nil {
 		return err
 	}
 	for range tasks.Poll(ctx, unloadInterval) {
 		s.refresh(ctx)
 		s.mu.Lock()
-		_, loaded := s.loaded[m.weights]
+		s.assumeLocked(m, false)
+		_, loaded := s.inv.loaded[m.copy]
 		s.mu.Unlock()
 		if !loaded {
 			return nil

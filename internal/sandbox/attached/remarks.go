@@ -39,9 +39,15 @@ func (s *Server) Remarks() (out []wire.Remark) {
 			guess("parallelism, so each model gets 1 call at a time",
 				"Set attach.parallel (--attach URL,parallel=4) to the server's OLLAMA_NUM_PARALLEL, which is 1 by default.")
 		}
-	case s.cfg.Parallel == 0 && s.slots == 0:
+	case s.cfg.Parallel == 0 && s.inv.parallel == 0:
 		guess(fmt.Sprintf("parallelism, so each model gets %d calls at a time", state.Parallel),
 			"Set attach.parallel (--attach URL,parallel=4) to the calls that it runs at once, such as vLLM's --max-num-seqs.")
+	}
+	for _, text := range s.cfg.Aliases {
+		if alias, model := splitAlias(text); s.down == nil && s.models[api.CanonicalModel(alias)].alias == "" {
+			add(false, fmt.Sprintf("does not list the model %q, so the alias %q has no effect", model, alias),
+				"Add the model to the server, or correct attach.aliases.")
+		}
 	}
 	return out
 }

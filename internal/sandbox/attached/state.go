@@ -14,9 +14,10 @@ import (
 // defaultParallel is for servers that do not report it, other than Ollama. vLLM batches far more calls.
 const defaultParallel = 8
 
-// copyState is what the node knows about one set of weights, which all its aliases share.
+// copyState is what the node knows about one copy of a model, which all its aliases share.
 type copyState struct {
-	measuredMB int // when it was last loaded; 0 if never
+	// From when it was last loaded; 0 if never.
+	measuredMB, context int
 	// holder is the most recently used alias. The loaded copy's memory is attributed to it, and none to the others.
 	holder    string
 	calls     int  // and loads, in progress
@@ -26,23 +27,26 @@ type copyState struct {
 
 // adoptLocked applies a new inventory. It skips models with invalid or duplicate names, and those beyond api.MaxModels.
 func (s *Server) adoptLocked(inv inventory) {
-	s.kind, s.slots, s.loaded, s.models = inv.kind, inv.slots, inv.loaded, map[string]listed{}
+	if inv.stale {
+		inv.loaded = s.inv.loaded
+	}
+	s.inv, s.models = inv, map[string]listed{}
 	copies, totalMB := map[string]*copyState{}, 0
-	for _, m := range inv.models {
-		name := api.CanonicalModel(m.id)
-		if _, seen := s.models[name]; !seen && api.CheckModel(m.id) == nil && len(s.models) < api.MaxModels {
-			s.models[name], copies[m.weights] = m, cmp.Or(s.copies[m.weights], new(copyState))
+	for _, m := range slices.Concat(s.aliasesOf(inv.models), inv.models) {
+		id := cmp.Or(m.alias, m.id)
+		name := api.CanonicalModel(id)
+		if _, seen := s.models[name]; !seen && api.CheckModel(id) == nil && len(s.models) < api.MaxModels {
+			s.models[name], copies[m.copy] = m, cmp.Or(s.copies[m.copy], new(copyState))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.models)) {
-		weights := s.models[name].weights
-		c := copies[weights]
-		if s.models[c.holder].weights != weights {
+		key := s.models[name].copy
+		c := copies[key]
+		if s.models[c.holder].copy != key {
 			c.holder = name
 		}
-		if l, ok := inv.loaded[weights]; ok {
-			c.measuredMB = megabytes(l.bytes)
-		}
+		l := inv.loaded[key]
+		c.measuredMB, c.context = cmp.Or(megabytes(l.bytes), c.measuredMB), cmp.Or(l.context, c.context)
 	}
 	for _, l := range inv.loaded {
 		totalMB += megabytes(l.bytes)
@@ -50,26 +54,39 @@ func (s *Server) adoptLocked(inv inventory) {
 	s.copies, s.limit.peakMB = copies, max(s.limit.peakMB, totalMB)
 }
 
+// aliasesOf returns an entry for each of the operator's aliases whose model is listed.
+func (s *Server) aliasesOf(models []listed) (out []listed) {
+	for _, text := range s.cfg.Aliases {
+		alias, model := splitAlias(text)
+		name := api.CanonicalModel(model)
+		if i := slices.IndexFunc(models, func(m listed) bool { return api.CanonicalModel(m.id) == name }); i >= 0 {
+			out = append(out, models[i])
+			out[len(out)-1].alias = alias
+		}
+	}
+	return out
+}
+
 // findLocked returns a model and its copy, or nil if the server does not list it.
 func (s *Server) findLocked(model string) (listed, *copyState) {
 	if m, ok := s.models[model]; ok {
-		return m, s.copies[m.weights]
+		return m, s.copies[m.copy]
 	}
 	return listed{}, nil
 }
 
 // use marks a model's copy as in use until release is called. c is nil if the server does not list the model.
-func (s *Server) use(model string) (c *copyState, release func()) {
+func (s *Server) use(model string) (m listed, c *copyState, release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, c = s.findLocked(model); c == nil {
-		return nil, func() {}
+	if m, c = s.findLocked(model); c == nil {
+		return m, nil, func() {}
 	}
 	if c.calls++; c.holder != model {
 		c.holder = model
 		s.publishLocked()
 	}
-	return c, func() {
+	return m, c, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		c.calls--
@@ -79,8 +96,9 @@ func (s *Server) use(model string) (c *copyState, release func()) {
 // publishLocked updates State.
 func (s *Server) publishLocked() {
 	state := &api.ModelServer{
-		URL: s.client.base, Kind: s.kind, Models: s.modelsLocked(),
-		Parallel: cmp.Or(s.cfg.Parallel, s.slots, defaultParallel), MemoryBasis: api.MemoryUnknown,
+		URL: s.client.base, Kind: s.inv.kind, Models: s.modelsLocked(), MemoryBasis: api.MemoryUnknown, Usage: s.usage,
+		MaxLoaded: s.inv.maxLoaded, Paths: s.inv.paths, Stamp: stampOf(s.inv.loaded),
+		Parallel: cmp.Or(s.cfg.Parallel, validParallel(s.inv.parallel), defaultParallel),
 	}
 	if s.down != nil {
 		state.Down = printable(s.down.Error())
@@ -88,13 +106,15 @@ func (s *Server) publishLocked() {
 	for _, m := range state.Models {
 		state.MemoryMB += m.MemoryMB
 	}
-	if s.kind != api.ServerOpenAI {
+	if s.inv.kind == api.ServerOllama || s.inv.kind == "" {
 		state.Parallel = cmp.Or(s.cfg.Parallel, 1)
-		if s.cfg.MemoryMB > 0 {
-			state.MemoryMB, state.MemoryBasis = s.cfg.MemoryMB, ""
-		} else if mb := s.limit.estimateMB(time.Now()); mb > 0 {
-			state.MemoryMB, state.MemoryBasis = mb, api.MemoryEstimated
-		}
+	}
+	switch mb := s.limit.estimateMB(time.Now()); {
+	case s.inv.kind == api.ServerOpenAI:
+	case s.cfg.MemoryMB > 0:
+		state.MemoryMB, state.MemoryBasis = s.cfg.MemoryMB, ""
+	case mb > 0:
+		state.MemoryMB, state.MemoryBasis = mb, api.MemoryEstimated
 	}
 	state.MemoryMB = max(state.MemoryMB, 1)
 	if !reflect.DeepEqual(state, s.state.Load()) {
@@ -106,40 +126,19 @@ func (s *Server) publishLocked() {
 func (s *Server) modelsLocked() (models []api.ServedModel) {
 	for _, name := range slices.Sorted(maps.Keys(s.models)) {
 		l, c := s.findLocked(name)
-		_, loaded := s.loaded[l.weights]
+		state, loaded := s.inv.loaded[l.copy]
 		m := api.ServedModel{
-			Name: name, ID: l.id, Loaded: s.kind == api.ServerOpenAI || loaded && !c.unloading,
-			TokensPerS: c.rate.perSecond(),
+			Name: name, ID: cmp.Or(l.alias, l.id), Loaded: l.permanent || loaded && !state.loading && !c.unloading,
+			TokensPerS: c.rate.perSecond(), Parallel: validParallel(l.parallel), Weights: l.weights,
+			Context: max(cmp.Or(c.context, l.context), 0),
 		}
 		if !m.Loaded || name == c.holder {
-			m.MemoryMB = cmp.Or(c.measuredMB, megabytes(l.bytes+l.bytes/5)) // a fifth for the context and buffers
+			m.MemoryMB = cmp.Or(c.measuredMB, megabytes(withBuffers(l.bytes)))
 		}
 		models = append(models, m)
 	}
 	return models
 }
 
-// maxModelBytes bounds what a server can claim, so that sums do not overflow.
-const maxModelBytes = 1 << 42
-
-// megabytes rounds up, so that 0 stays "unknown".
-func megabytes(bytes int64) int { return int((min(max(bytes, 0), maxModelBytes) + 1<<20 - 1) >> 20) }
-
-// memoryLimit estimates the memory of an Ollama without memory_mb. At first there is no limit, and Ollama evicts by
-// itself, which is safe. Once a load has evicted another model, the limit is the most that was ever loaded at once, and
-// the scheduler chooses the victims.
-type memoryLimit struct {
-	peakMB    int
-	pushedOut time.Time
-}
-
-// estimateTTL is how long an eviction limits the memory. It can be too low, and only loads beyond it show that.
-const estimateTTL = 15 * time.Minute
-
-// estimateMB returns 0 for no limit.
-func (l *memoryLimit) estimateMB(now time.Time) int {
-	if now.Sub(l.pushedOut) >= estimateTTL {
-		return 0
-	}
-	return l.peakMB
-}
+// validParallel bounds what a server can claim.
+func validParallel(n int) int { return min(max(n, 0), api.MaxRunning) }

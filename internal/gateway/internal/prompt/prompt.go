@@ -1,6 +1,6 @@
-// Package prompt reads what scheduling needs from a request body of OpenAI's API, in one pass and without changing it.
-// It checks only what decides which model runs; the model server validates the rest. The gateway calls it, from any
-// goroutine. Lengths are bytes of JSON.
+// Package prompt reads what scheduling needs from a request to a model, in one pass and without changing it. It checks
+// only what decides which model runs, and what would share state between tenants; the model server validates the rest.
+// The gateway calls it, from any goroutine. Lengths are bytes of JSON.
 package prompt
 
 import (
@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,7 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// prefixBytes is how much of a plain prompt counts as its prefix.
+// prefixBytes is how much of a plain prompt identifies its conversation.
 const prefixBytes = 256
 
 // Request is the summary of a body.
@@ -26,15 +28,17 @@ type Request struct {
 	TextBytes int
 	// MaxTokens limits the output; 0 if the request does not.
 	MaxTokens float64
-	// Prefix is the part of the body that all requests of one conversation share: the messages up to the user's first
-	// one, or the start of a plain prompt. It is empty for embeddings.
-	Prefix []byte
+	// Conversation is equal in requests that can share a prompt cache: a hash of the caller's prompt_cache_key, of the
+	// text of the messages up to the user's first one, or of the start of a plain prompt. It is empty for embeddings.
+	Conversation string
+	// Stream says that the caller expects server-sent events.
+	Stream bool
 }
 
-// Parse reads a body. Its errors wrap api.ErrInvalid.
-func Parse(body []byte) (Request, error) {
+// Parse reads the body of a request to one of api.ModelPaths. Its errors wrap api.ErrInvalid.
+func Parse(path string, body []byte) (Request, error) {
 	// A bytes.Buffer is read in place. Servers decide about other duplicates, and about broken text.
-	p := parser{body: body, dec: jsontext.NewDecoder(bytes.NewBuffer(body),
+	p := parser{responses: path == api.PathResponses, dec: jsontext.NewDecoder(bytes.NewBuffer(body),
 		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
 	if p.dec.PeekKind() != '{' {
 		return Request{}, fmt.Errorf(`%w: body: want a JSON object, like {"model": "llama3.2", ...}`, api.ErrInvalid)
@@ -54,14 +58,23 @@ func Parse(body []byte) (Request, error) {
 	if err != nil {
 		return Request{}, fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
 	}
+	if p.cacheKey != nil {
+		p.opening = p.cacheKey
+	}
+	if len(p.opening) > 0 {
+		p.Conversation = strconv.FormatUint(api.Hash(string(p.opening)), 16)
+	}
 	return p.Request, api.CheckModel(p.Model)
 }
 
 type parser struct {
 	Request
-	body     []byte
-	dec      *jsontext.Decoder
-	hasModel bool
+	dec       *jsontext.Decoder
+	responses bool // the path is api.PathResponses
+	hasModel  bool
+	// opening is the start of the conversation. text adds to it, until it has openingLimit bytes.
+	opening, cacheKey []byte
+	openingLimit      int
 }
 
 // object calls field for each member of the next value, which is an object. field reads the member's value.
@@ -89,21 +102,35 @@ func (p *parser) array(element func() error) error {
 	return err
 }
 
+var (
+	// textKeys are the parts of a prompt that do not identify its conversation. Agents vary their system prompts.
+	textKeys = []string{"input", "suffix", "tools", "system", "instructions", "query", "documents", "texts"}
+	// statefulKeys need a server that stores responses.
+	statefulKeys = []string{"previous_response_id", "conversation", "background"}
+)
+
 // field reads a member of the request.
 func (p *parser) field(name string) error {
 	switch {
 	case strings.EqualFold(name, "model"):
 		return p.model(name)
-	case name == "messages" && p.dec.PeekKind() == '[':
+	case p.responses && slices.ContainsFunc(statefulKeys, func(k string) bool { return strings.EqualFold(name, k) }):
+		return p.stateful(name)
+	case (name == "messages" || name == "input" && p.responses) && p.dec.PeekKind() == '[':
 		return p.messages()
-	case name == "prompt":
-		from := p.dec.InputOffset()
-		err := p.text()
-		p.Prefix = p.body[from:min(p.dec.InputOffset(), from+prefixBytes)]
-		return err
-	case name == "input" || name == "suffix" || name == "tools":
+	case name == "prompt", name == "input" && p.responses:
+		p.openingLimit = prefixBytes
+		defer func() { p.openingLimit = 0 }()
 		return p.text()
-	case name == "max_completion_tokens" || name == "max_tokens" && p.MaxTokens == 0:
+	case slices.Contains(textKeys, name):
+		return p.text()
+	case name == "prompt_cache_key" && p.dec.PeekKind() == '"':
+		v, err := p.dec.ReadValue()
+		p.cacheKey = bytes.Clone(v)
+		return err
+	case name == "stream":
+		p.Stream = p.dec.PeekKind() == 't'
+	case name == "max_completion_tokens" || name == "max_output_tokens" || name == "max_tokens" && p.MaxTokens == 0:
 		v, err := p.dec.ReadValue()
 		if n, wrong := strconv.ParseFloat(string(v), 64); wrong == nil && n > 0 {
 			p.MaxTokens = n
@@ -131,13 +158,26 @@ func (p *parser) model(name string) error {
 	return nil
 }
 
+// stateful rejects one of statefulKeys, unless it is unset.
+func (p *parser) stateful(name string) error {
+	v, err := p.dec.ReadValue()
+	if err != nil || slices.Contains([]string{"null", "false", `""`}, string(v)) {
+		return err
+	}
+	return fmt.Errorf(`%q is not supported, since responses are not stored: send the whole conversation in "input"`, name)
+}
+
 func (p *parser) messages() error {
-	from, hasUser := p.dec.InputOffset(), false
+	hasUser := false
+	defer func() { p.openingLimit = 0 }()
 	return p.array(func() error {
+		if p.openingLimit = math.MaxInt; hasUser {
+			p.openingLimit = 0
+		}
 		if hasUser || p.dec.PeekKind() != '{' {
 			return p.text()
 		}
-		err := p.object(func(name string) error {
+		return p.object(func(name string) error {
 			if name != "role" || p.dec.PeekKind() != '"' {
 				return p.member(name)
 			}
@@ -145,8 +185,6 @@ func (p *parser) messages() error {
 			hasUser = err == nil && role.String() == "user"
 			return err
 		})
-		p.Prefix = p.body[from:p.dec.InputOffset()]
-		return err
 	})
 }
 
@@ -160,13 +198,16 @@ func (p *parser) text() error {
 	}
 	v, err := p.dec.ReadValue()
 	p.TextBytes += len(v) // a number is a token's id, about as long as its text
+	p.opening = append(p.opening, v[:min(len(v), max(p.openingLimit-len(p.opening), 0))]...)
 	return err
 }
 
 // member skips what is not text of the prompt. The size of an attachment says little about the work for it.
+// Agents move cache_control from turn to turn, and turn a string into a list of typed blocks for it.
 func (p *parser) member(name string) error {
 	switch name {
-	case "role", "image_url", "input_audio", "video_url", "file":
+	case "role", "type", "cache_control", "image_url", "input_audio", "video_url", "file", "file_data", "source",
+		"signature", "encrypted_content":
 		return p.dec.SkipValue()
 	}
 	return p.text()

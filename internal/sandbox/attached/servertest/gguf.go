@@ -67,7 +67,7 @@ func GGUF(m Model) []byte {
 		key   string
 		value uint32
 	}{
-		{"block_count", 1}, {"context_length", 2048}, {"embedding_length", width}, {"feed_forward_length", width},
+		{"block_count", 1}, {"context_length", DefaultContext}, {"embedding_length", width}, {"feed_forward_length", width},
 		{"attention.head_count", 1}, {"attention.head_count_kv", 1},
 	} {
 		f.set("llama."+p.key, ggufUint32, p.value)

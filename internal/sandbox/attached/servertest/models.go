@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
-// loadedCopy is a model in an Ollama's memory.
+// loadedCopy is a model in the memory of an Ollama or a router.
 type loadedCopy struct {
-	Model        // as which it was loaded
-	calls   int  // in progress
+	Model       // as which it was loaded
+	calls   int // in progress
+	usedAt  time.Time
 	expired bool // it is unloaded after its last call
 }
 
@@ -26,7 +28,7 @@ func (m *Model) weights() string { return api.CanonicalModel(cmp.Or(m.From, m.Na
 // Add adds models, as "ollama pull" does.
 func (s *Server) Add(models ...Model) {
 	for _, m := range models {
-		if s.ollama && !strings.Contains(m.Name, ":") {
+		if s.kind == ollama && !strings.Contains(m.Name, ":") {
 			m.Name += ":latest"
 		}
 		m.FileMB = cmp.Or(m.FileMB, 100)
@@ -75,7 +77,7 @@ func (s *Server) find(name string) (Model, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.models {
-		if m.Name == name || s.ollama && api.CanonicalModel(m.Name) == api.CanonicalModel(name) {
+		if m.Name == name || s.kind == ollama && api.CanonicalModel(m.Name) == api.CanonicalModel(name) {
 			return m, true
 		}
 	}
@@ -84,7 +86,7 @@ func (s *Server) find(name string) (Model, bool) {
 
 func (s *Server) copyLocked(m Model) *loadedCopy {
 	for _, c := range s.loaded {
-		if c.weights() == m.weights() {
+		if c.weights() == m.weights() && c.Context == m.Context {
 			return c
 		}
 	}
@@ -95,10 +97,12 @@ func (s *Server) copyLocked(m Model) *loadedCopy {
 func (s *Server) loadLocked(m Model) *loadedCopy {
 	c := cmp.Or(s.copyLocked(m), &loadedCopy{Model: m})
 	s.loaded = append(slices.DeleteFunc(s.loaded, func(o *loadedCopy) bool { return o == c }), c)
+	c.usedAt = time.Now()
 	totalMB := 0
 	for _, o := range slices.Backward(s.loaded) {
 		totalMB += o.LoadedMB
-		o.expired = o != c && (o.expired || s.memoryMB > 0 && totalMB > s.memoryMB)
+		replaced := s.kind == router || o.weights() == m.weights()
+		o.expired = o != c && (o.expired || replaced || s.memoryMB > 0 && totalMB > s.memoryMB)
 	}
 	s.sweepLocked()
 	return c
@@ -115,6 +119,7 @@ type request struct {
 	Input     any
 	Stream    bool
 	MaxTokens int `json:"max_tokens"`
+	MaxOutput int `json:"max_output_tokens"`
 	Options   struct {
 		IncludeUsage bool `json:"include_usage"`
 	} `json:"stream_options"`
@@ -136,14 +141,14 @@ func (s *Server) acquire(w http.ResponseWriter, r *http.Request, m Model) (relea
 	var onLoad func()
 	var running *http.Server
 	s.locked(func() { c, onLoad, running = s.copyLocked(m), s.onLoad, s.http })
-	if s.ollama && c == nil && onLoad != nil {
+	if s.kind == ollama && c == nil && onLoad != nil {
 		onLoad()
 	}
 	switch {
 	case m.Embedding && !strings.Contains(r.URL.Path, "/embed"):
 		fail(w, r, http.StatusBadRequest, fmt.Sprintf("%q does not support generate", m.Name))
 		return nil
-	case !s.ollama:
+	case s.kind == openAI, m.Cloud:
 		return func() {}
 	case c == nil && !s.pass(r.Context(), Loading):
 		return nil
@@ -194,18 +199,30 @@ func (s *Server) tags(w http.ResponseWriter, _ *http.Request) {
 	list := []object{}
 	s.locked(func() {
 		for _, m := range s.models {
-			list = append(list, m.describe(m.FileMB))
+			entry := m.describe(m.FileMB)
+			if list = append(list, entry); m.Cloud {
+				entry["remote_host"] = "https://cloud.example"
+			}
 		}
 	})
 	respond(w, http.StatusOK, object{"models": list})
 }
 
-func (s *Server) ps(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) ps(w http.ResponseWriter, r *http.Request) {
+	var load chan struct{}
+	s.locked(func() {
+		if s.held[Loading] > 0 {
+			load = s.holds[Loading]
+		}
+	})
+	if load != nil && !tasks.Await(r.Context(), load) {
+		return
+	}
 	list := []object{}
 	s.locked(func() {
 		for _, c := range s.loaded {
 			entry := c.describe(c.LoadedMB)
-			entry["expires_at"] = time.Now().Add(time.Hour)
+			entry["expires_at"], entry["context_length"] = c.usedAt.Add(time.Hour), cmp.Or(c.Context, DefaultContext)
 			list = append(list, entry)
 		}
 	})
@@ -213,7 +230,18 @@ func (s *Server) ps(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (s *Server) show(w http.ResponseWriter, r *http.Request) {
-	if _, m, ok := s.decode(w, r); ok {
-		respond(w, http.StatusOK, object{"modelfile": fmt.Sprintf("# FROM %s\n\nFROM /blobs/%s\n", m.Name, m.weights())})
+	_, m, ok := s.decode(w, r)
+	if !ok {
+		return
 	}
+	modelfile, capability := fmt.Sprintf("# FROM %s\n\nFROM /blobs/%s\n", m.Name, m.weights()), "completion"
+	if m.Context > 0 {
+		modelfile += fmt.Sprintln("PARAMETER num_ctx", m.Context)
+	}
+	if m.Embedding {
+		capability = "embedding"
+	}
+	respond(w, http.StatusOK, object{
+		"modelfile": modelfile, "capabilities": []string{capability}, "details": object{"family": m.Family},
+	})
 }

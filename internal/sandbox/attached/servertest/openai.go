@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 const (
@@ -22,9 +23,15 @@ func (s *Server) listModels(w http.ResponseWriter, _ *http.Request) {
 	list := []object{}
 	s.locked(func() {
 		for _, m := range s.models {
-			entry := object{"id": m.Name, "object": "model", "owned_by": "library"}
-			if s.slots > 0 {
-				entry["owned_by"], entry["meta"] = "llamacpp", object{"size": m.FileMB << 20}
+			entry, length := object{"id": m.Name, "object": "model", "owned_by": "llamacpp"}, cmp.Or(m.Context, DefaultContext)
+			switch {
+			case s.slots == 0:
+				entry["owned_by"], entry["max_model_len"] = "vllm", length
+			case s.kind != router || s.copyLocked(m) != nil:
+				entry["meta"] = object{"size": m.FileMB << 20, "n_ctx": length}
+			}
+			if s.kind == router {
+				entry["status"] = s.statusLocked(m)
 			}
 			list = append(list, entry)
 		}
@@ -36,6 +43,10 @@ func (s *Server) props(w http.ResponseWriter, r *http.Request) {
 	var slots int
 	if s.locked(func() { slots = s.slots }); slots == 0 {
 		http.NotFound(w, r)
+		return
+	}
+	if s.kind == router {
+		respond(w, http.StatusOK, object{"role": "router", "max_instances": 1})
 		return
 	}
 	respond(w, http.StatusOK, object{"total_slots": slots})
@@ -51,61 +62,57 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	tokens := cmp.Or(max(req.MaxTokens, 0), DefaultTokens)
+	var failure int
+	s.locked(func() { failure = s.failure })
+	tokens := cmp.Or(max(req.MaxTokens, req.MaxOutput, 0), DefaultTokens)
 	switch {
 	case !s.pass(r.Context(), Generating):
-	case r.URL.Path == "/v1/embeddings":
+	case failure != 0:
+		w.Header().Set("Retry-After", RetryAfter)
+		fail(w, r, failure, "the engine has failed")
+	case r.URL.Path == api.PathEmbeddings:
 		embed(w, &req)
+	case r.URL.Path == api.PathCountTokens:
+		respond(w, http.StatusOK, object{"input_tokens": 1})
+	case r.URL.Path == api.PathRerank:
+		respond(w, http.StatusOK, object{"results": []object{{"index": 0, "relevance_score": 1}}, "usage": usage(0)})
 	case req.Stream:
-		s.stream(w, r, &req, tokens)
+		s.stream(w, r, s.generate(r, &req, min(tokens, maxWhole)), tokens)
 	default:
-		doc := s.completion(r, &req, strings.Repeat(Word, tokens), "length")
-		doc["usage"] = usage(tokens)
-		respond(w, http.StatusOK, doc)
+		respond(w, http.StatusOK, s.generate(r, &req, tokens).whole)
 	}
 }
 
-func usage(tokens int) object {
-	return object{"prompt_tokens": 1, "completion_tokens": tokens, "total_tokens": tokens + 1}
-}
+// maxWhole limits the tokens in the summary of a stream. Tests ask for endless streams, and cancel them.
+const maxWhole = 1 << 10
 
-// completion returns a whole response, or a chunk of a stream.
-func (s *Server) completion(r *http.Request, req *request, text string, finishReason any) object {
-	choice, kind := object{"index": 0, "finish_reason": finishReason}, "chat.completion"
-	switch message := (object{"role": "assistant", "content": text}); {
-	case r.URL.Path == "/v1/completions":
-		choice["text"], kind = text, "text_completion"
-	case req.Stream:
-		choice["delta"], kind = message, "chat.completion.chunk"
-	default:
-		choice["message"] = message
-	}
-	return object{
-		"id": "cmpl-1", "object": kind, "created": 1, "model": req.Model, "system_fingerprint": s.URL,
-		"choices": []object{choice},
-	}
-}
-
-func (s *Server) stream(w http.ResponseWriter, r *http.Request, req *request, tokens int) {
+func (s *Server) stream(w http.ResponseWriter, r *http.Request, out output, tokens int) {
 	w.Header().Set("Content-Type", "text/event-stream")
-	send := func(doc object) bool {
-		data, err := json.Marshal(doc)
-		if err == nil {
-			_, err = fmt.Fprintf(w, "data: %s\n\n", data)
+	send := func(events ...event) bool {
+		var text []byte
+		for _, e := range events {
+			if name, ok := e["type"]; ok {
+				text = fmt.Appendf(text, "event: %s\n", name)
+			}
+			data, _ := json.Marshal(e) // has only strings and numbers
+			text = fmt.Appendf(text, "data: %s\n\n", data)
 		}
+		_, err := w.Write(text)
 		return err == nil && http.NewResponseController(w).Flush() == nil
 	}
-	for i := range tokens {
-		if !send(s.completion(r, req, Word, nil)) || i == 0 && !s.pass(r.Context(), Streaming) {
+	var cut bool
+	s.locked(func() { cut = s.cut })
+	if !send(append(out.head, out.token)...) || !s.pass(r.Context(), Streaming) || cut {
+		return
+	}
+	for range tokens - 1 {
+		if !send(out.token) {
 			return
 		}
 	}
-	last := s.completion(r, req, "", "length")
-	if send(last) && req.Options.IncludeUsage {
-		last["choices"], last["usage"] = []object{}, usage(tokens)
-		send(last)
+	if send(out.tail...) && out.head == nil {
+		_, _ = fmt.Fprint(w, "data: [DONE]\n\n") // the client may have left
 	}
-	_, _ = fmt.Fprint(w, "data: [DONE]\n\n") // the client may have left
 }
 
 func embed(w http.ResponseWriter, req *request) {

@@ -1,6 +1,6 @@
-// Package servertest has fake model servers for tests: an Ollama, and a server that has only OpenAI's API. They listen
-// on loopback, and stop with their test. The contract test of package attached holds the fake Ollama to the behaviour
-// of the real one, which RealOllama starts. A Server is safe for concurrent use.
+// Package servertest has fake model servers for tests: an Ollama, a llama.cpp router, and a server like vLLM. They
+// listen on loopback, and stop with their test. The contract tests of package attached hold the first two to the
+// behaviour of real servers, which RealOllama and RealRouter start. A Server is safe for concurrent use.
 //
 // A completion is max_tokens times Word, or DefaultTokens times. Its system_fingerprint is the server's URL.
 package servertest
@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -27,11 +28,27 @@ type Model struct {
 	Name string
 	// FileMB is the size of its file (default 100), and LoadedMB its memory when loaded (default: a fifth more).
 	FileMB, LoadedMB int
-	// From names the model whose weights, and so whose loaded copy, it shares.
+	// From names the model whose weights it shares, and with the same Context its loaded copy.
 	From string
-	// Embedding: it cannot generate text. Broken: it cannot be loaded.
-	Embedding, Broken bool
+	// Context is its num_ctx. Without one, it has DefaultContext.
+	Context int
+	// Family is its architecture in an Ollama.
+	Family string
+	// Embedding: it cannot generate text. Broken: it cannot be loaded. Cloud: Ollama forwards its calls.
+	Embedding, Broken, Cloud bool
 }
+
+// DefaultContext is the context length of a model that sets none.
+const DefaultContext = 2048
+
+// kind is the program that a Server imitates.
+type kind int
+
+const (
+	openAI kind = iota
+	ollama
+	router
+)
 
 // Request is a request that the server has received.
 type Request struct {
@@ -45,7 +62,7 @@ type Stage int
 
 // The stages.
 const (
-	Loading    Stage = iota // a model is not loaded yet
+	Loading    Stage = iota // a model is not loaded yet; an Ollama's /api/ps blocks meanwhile
 	Unloading               // the unload has its response, but the model is still listed
 	Generating              // a call has no response yet
 	Streaming               // a stream has sent its first chunk
@@ -57,9 +74,9 @@ type Server struct {
 	// URL stays the same after Restart.
 	URL string
 
-	t      testing.TB
-	addr   string
-	ollama bool
+	t    testing.TB
+	addr string
+	kind kind
 
 	mu       sync.Mutex
 	http     *http.Server // nil while it is killed
@@ -72,21 +89,25 @@ type Server struct {
 	holds    [stages]chan struct{}
 	held     [stages]int
 	onLoad   func()
+	loading  map[string]bool // a router's models
+	failure  int             // see Fail
+	cut      bool            // see CutStreams
 }
 
 // Ollama starts a fake Ollama with no model loaded.
-func Ollama(t testing.TB, models ...Model) *Server { return start(t, true, models) }
+func Ollama(t testing.TB, models ...Model) *Server { return start(t, ollama, models) }
 
 // OpenAI starts a server whose models are always loaded, like vLLM.
-func OpenAI(t testing.TB, models ...Model) *Server { return start(t, false, models) }
+func OpenAI(t testing.TB, models ...Model) *Server { return start(t, openAI, models) }
 
-func start(t testing.TB, ollama bool, models []Model) *Server {
+func start(t testing.TB, k kind, models []Model) *Server {
 	t.Helper()
 	ln, err := freeport.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{URL: "http://" + ln.Addr().String(), t: t, addr: ln.Addr().String(), ollama: ollama}
+	s := &Server{URL: "http://" + ln.Addr().String(), t: t, addr: ln.Addr().String(), kind: k}
+	s.loading = map[string]bool{}
 	s.Add(models...)
 	s.serve(ln)
 	t.Cleanup(s.Kill)
@@ -97,9 +118,15 @@ func (s *Server) serve(ln net.Listener) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/models", s.listModels)
 	for _, path := range api.ModelPaths {
-		mux.HandleFunc("POST "+path, s.call)
+		if s.kind != ollama || path != api.PathCountTokens && path != api.PathRerank {
+			mux.HandleFunc("POST "+path, s.call)
+		}
 	}
-	if s.ollama {
+	if s.kind == router {
+		mux.HandleFunc("POST /models/load", s.routerLoad)
+		mux.HandleFunc("POST /models/unload", s.routerUnload)
+	}
+	if s.kind == ollama {
 		mux.HandleFunc("GET /api/tags", s.tags)
 		mux.HandleFunc("GET /api/ps", s.ps)
 		mux.HandleFunc("POST /api/show", s.show)
@@ -176,6 +203,15 @@ func (s *Server) SetMemory(mb int) { s.locked(func() { s.memoryMB = mb }) }
 // SetSlots makes an OpenAI server act as a llama.cpp with n slots.
 func (s *Server) SetSlots(n int) { s.locked(func() { s.slots = n }) }
 
+// RetryAfter is the header Retry-After of the responses of Fail.
+const RetryAfter = "30"
+
+// Fail makes the server respond to all calls with a status, while it still lists its models. 0 ends that.
+func (s *Server) Fail(status int) { s.locked(func() { s.failure = status }) }
+
+// CutStreams makes streams end after their first token, without an error, as in Ollama when a model's process dies.
+func (s *Server) CutStreams() { s.locked(func() { s.cut = true }) }
+
 // Requests returns the loads, unloads and calls so far, without polls.
 func (s *Server) Requests() (all []Request) {
 	s.locked(func() { all = slices.Clone(s.requests) })
@@ -218,7 +254,7 @@ func respond(w http.ResponseWriter, status int, doc object) {
 
 // fail responds with an error in OpenAI's form, or in Ollama's on its own routes.
 func fail(w http.ResponseWriter, r *http.Request, status int, message string) {
-	if slices.Contains(api.ModelPaths, r.URL.Path) {
+	if !strings.HasPrefix(r.URL.Path, "/api/") {
 		respond(w, status, object{"error": object{"message": message, "type": "api_error"}})
 	} else {
 		respond(w, status, object{"error": message})

@@ -10,9 +10,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -27,8 +29,8 @@ var llama = api.FunctionOf("acme", &api.ServedModel{ID: "org/llama:latest"})
 func newModelFixture(t testing.TB, auth string) *fixture {
 	d := newFixture(t, auth)
 	d.cfg.Models = ModelsConfig{Tenant: "acme", Callers: []string{"ops"}}
-	d.z.secret, d.z.models = "secret", `{"tenant": "acme", "models": [{"id": "org/llama:latest"}, {"id": "/srv/new"},
-		{"id": "stuck", "problem": "the quota is reached"}]}`
+	d.z.secret, d.z.models = "secret", `{"tenant": "acme", "models": [{"id": "org/llama:latest", "context": 8192},
+		{"id": "/srv/new"}, {"id": "stuck", "problem": "the quota is reached"}]}`
 	d.z.put(llama)
 	d.serverResponds(200, "application/json", `{"choices": []}`)
 	d.rewire(t)
@@ -42,7 +44,7 @@ func (d *fixture) serverResponds(status int, contentType, body string, rest ...w
 		a := ok(ctx, inv)
 		a.Result, a.Streams = []byte(body), len(rest) > 0
 		a.HTTP = &api.HTTPResponse{Status: status, Header: api.HTTPHeader{
-			"Content-Type": {contentType}, "Set-Cookie": {"a=b"},
+			"Content-Type": {contentType}, "Set-Cookie": {"a=b"}, "Retry-After": {"30"},
 		}}
 		return a
 	}
@@ -94,7 +96,7 @@ func TestModelList(t *testing.T) {
 	d := newModelFixture(t, "on")
 	d.want(d.do("GET", "/v1/models", opToken, ""), 200, `{"id":"org/llama:latest","object":"model"`)
 	d.want(d.do("GET", "/v1/models", otherToken, ""), 200, `"data":[]`)
-	d.want(d.do("GET", "/v1/models/org/LLAMA", opToken, ""), 200, `"owned_by":"acme"`)
+	d.want(d.do("GET", "/v1/models/org/LLAMA", opToken, ""), 200, `"owned_by":"acme","context_length":8192`)
 	d.want(d.do("GET", "/v1/models/%2Fsrv%2Fnew", opToken, ""), 200, `"id":"/srv/new"`)
 	d.wantOpenAIError(d.do("GET", "/v1/models/org/llama", otherToken, ""), 404, "model_not_found", "tenant other")
 	d.cfg.Models.Callers = []string{"*"}
@@ -118,7 +120,7 @@ func TestErrorsHaveOpenAIsForm(t *testing.T) {
 		d.wantOpenAIError(post(hello, "Prefer: respond-async"), 400, "invalid", "asynchronous")
 		d.wantOpenAIError(post(hello, "X-Deadline-Ms: 0"), 504, "deadline", "X-Deadline-Ms")
 		d.wantOpenAIError(post(strings.Repeat(" ", objectstore.MaxBodyBytes+1)), 413, "too_large", "attachments")
-		for _, path := range []string{"/v1/responses", "/chat/completions", "/v1/v1/models", "/v1/models/org/llama"} {
+		for _, path := range []string{"/v1/responses/id", "/chat/completions", "/v1/v1/models", "/v1/models/org/llama"} {
 			d.wantOpenAIError(d.do("POST", path, acmeToken, hello), 404, "not_found", "/v1/embeddings")
 		}
 		d.wantOpenAIError(d.do("POST", "/v1//chat/completions", acmeToken, hello), 400, "invalid", "//")
@@ -130,6 +132,10 @@ func TestErrorsHaveOpenAIsForm(t *testing.T) {
 		d.wantOpenAIError(post(hello), 400, "context", "too long")
 		d.serverResponds(500, "text/html", "<b>", wire.Chunk{Data: []byte("broken"), End: true})
 		d.wantOpenAIError(post(hello), 500, "function_error", "node n1 responded with status 500: <b>broken")
+		d.serverResponds(429, "application/json", `{"error": {"message": "full"}}`)
+		if got := post(hello).Header().Get("Retry-After"); got != "30" {
+			t.Errorf("Retry-After: %s, want the server's", got)
+		}
 		d.serverResponds(302, "text/html", "")
 		d.wantOpenAIError(post(hello), 502, "function_error", "302")
 		d.z.answer = func(context.Context, *api.Invocation) *wire.Response {
@@ -137,6 +143,80 @@ func TestErrorsHaveOpenAIsForm(t *testing.T) {
 		}
 		d.wantOpenAIError(post(hello), 429, "rate_limit_exceeded", "busy")
 	})
+}
+
+func (d *fixture) wantBody(w *httptest.ResponseRecorder, status int, part string) {
+	d.t.Helper()
+	if w.Code != status || !strings.Contains(w.Body.String(), part) {
+		d.t.Errorf("got %d %q, want %d and %q", w.Code, w.Body, status, part)
+	}
+}
+
+func TestAnthropicsAPI(t *testing.T) {
+	t.Parallel()
+	d := newModelFixture(t, "on")
+	inv := d.callModel(api.PathMessages+"?beta=true", "", hello, "X-Api-Key: "+opToken, "Anthropic-Version: 1")
+	if inv.Tenant != "ops" || len(inv.HTTP.Header) != 2 || inv.HTTP.Header["Anthropic-Version"][0] != "1" {
+		t.Errorf("%+v, %+v", inv, inv.HTTP)
+	}
+	d.wantBody(d.do("POST", api.PathCountTokens, "", hello, "X-Api-Key: wrong"), 401, `"authentication_error"`)
+	d.wantBody(d.do("POST", "/v1/messages/batches", opToken, hello), 404, `"not_found_error"},"type":"error"`)
+	d.wantBody(d.do("GET", "/v1/functions", "", "", "X-Api-Key: "+opToken), 401, "Bearer")
+	d.serverResponds(500, "application/json", `{"error": {"message": "in OpenAI's form"}}`)
+	d.wantBody(d.do("POST", api.PathMessages, opToken, hello), 500, `"message":"in OpenAI's form","type":"api_error"`)
+	const own = `{"type": "error", "error": {"message": "m", "type": "own"}}`
+	d.serverResponds(400, "application/json", own)
+	d.wantBody(d.do("POST", api.PathMessages, opToken, hello), 400, own)
+}
+
+func TestWaitingStreamIsKeptAlive(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := newModelFixture(t, "on")
+		call := func(path, stream string, wait time.Duration, status int, body string) *httptest.ResponseRecorder {
+			d.serverResponds(status, "text/event-stream", body)
+			respond := d.z.answer
+			d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+				tasks.Sleep(ctx, wait)
+				return respond(ctx, inv)
+			}
+			return d.do("POST", path, acmeToken, `{"model": "org/llama", "stream": `+stream+`}`)
+		}
+		const long, failure = 2*pingInterval + time.Second, `{"error": {"message": "full"}}`
+		d.wantBody(call(chatPath, "true", long, 200, "data: 1\n\n"), 200, ": ping\n\n: ping\n\ndata: 1\n\n")
+		d.wantBody(call(chatPath, "true", time.Second, 429, failure), 429, failure)
+		d.wantBody(call(chatPath, "false", long, 429, failure), 429, failure)
+		for path, want := range map[string]string{
+			chatPath:          ": ping\n\n\ndata: " + `{"error":{"message":"full","type":"rate_limit_error"`,
+			api.PathResponses: ": ping\n\n\nevent: error\ndata: " + `{"code":"rate_limit_exceeded","error":{"message":"full"`,
+			api.PathMessages:  `{"type": "ping"}` + "\n\n\nevent: error\ndata: " + `{"error":{"message":"full"`,
+		} {
+			d.wantBody(call(path, "true", long, 429, failure), 200, want)
+		}
+	})
+}
+
+func TestOnlyListedOriginsCallModels(t *testing.T) {
+	t.Parallel()
+	const page, other = "https://chat.example", "https://other.example"
+	d := newModelFixture(t, "off")
+	request := func(method, path, origin string, status int, allowed string) {
+		t.Helper()
+		w := d.do(method, path, "", hello, "Origin: "+origin, "Sec-Fetch-Site: cross-site",
+			"Access-Control-Request-Method: POST")
+		if w.Code != status || w.Header().Get("Access-Control-Allow-Origin") != allowed {
+			t.Errorf("%s %s from %s: %d, %v", method, path, origin, w.Code, w.Header())
+		}
+	}
+	request("OPTIONS", chatPath, page, 403, "")
+	d.cfg.Models.Origins = []string{page}
+	d.rewire(t)
+	request("OPTIONS", chatPath, page, 204, page)
+	request("POST", chatPath, page, 200, page)
+	request("GET", "/v1/models/missing", page, 404, page)
+	request("OPTIONS", chatPath, other, 403, "")
+	request("POST", chatPath, other, 403, "")
+	request("POST", "/v1/flush", page, 403, "")
 }
 
 func TestCallWaitsForANewModel(t *testing.T) {

@@ -17,12 +17,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
-	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 )
 
 // AnyOllama is what a test can do with both the fake Ollama and a real one. See Server for the methods.
@@ -46,22 +43,6 @@ const MaxLoaded = 3
 // first notices its runner's exit or its runner's message.
 const LoadFailure = "error loading model|model failed to load"
 
-// installOllama installs the CPU build into the module's cache, and returns the program.
-var installOllama = sync.OnceValues(func() (string, error) {
-	out, err := exec.Command("sh", "-ec", `
-		cache=$(dirname "$(go env GOMOD)")/.cache/compat
-		mkdir -p "$cache"
-		exec 9>"$cache/ollama.lock"
-		flock 9
-		[ -x "$cache/ollama/bin/ollama" ] ||
-			micromamba create -qy -p "$cache/ollama" -c conda-forge 'ollama=0.24.0=cpu*' >&2
-		printf '\n%s' "$cache/ollama/bin/ollama"`).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("install Ollama: %w\n%s", err, out)
-	}
-	return string(out[bytes.LastIndexByte(out, '\n')+1:]), nil
-})
-
 type realOllama struct {
 	t                  testing.TB
 	program, addr, dir string
@@ -71,15 +52,11 @@ type realOllama struct {
 	onLoad func()
 }
 
-// RealOllama installs and starts Ollama on loopback, with a GGUF file for each model. Their sizes are ignored.
-func RealOllama(t testing.TB, models ...Model) AnyOllama {
+// RealOllama installs and starts a release of Ollama, with a GGUF file for each model. Their sizes are ignored.
+func RealOllama(t testing.TB, release string, models ...Model) AnyOllama {
 	t.Helper()
-	needtest.Programs(t, "micromamba", "flock")
-	o := &realOllama{t: t, dir: t.TempDir()}
+	o := &realOllama{t: t, dir: t.TempDir(), program: install(t, release)}
 	var err error
-	if o.program, err = installOllama(); err != nil {
-		t.Fatal(err)
-	}
 	if o.addr, err = freeport.Address(); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +64,12 @@ func RealOllama(t testing.TB, models ...Model) AnyOllama {
 	o.Restart()
 	for _, m := range models {
 		// Ollama's threads spin, which makes it a hundred times slower on a busy machine.
-		create := object{"model": m.Name, "stream": false, "parameters": object{"num_thread": 1}}
+		// Without use_mmap, NewOllama passes an option that the installed llama.cpp lacks.
+		parameters := object{"num_thread": 1, "use_mmap": true}
+		if m.Context > 0 {
+			parameters["num_ctx"] = m.Context
+		}
+		create := object{"model": m.Name, "stream": false, "parameters": parameters}
 		if m.From != "" {
 			create["from"], create["system"] = m.From, m.Name
 		} else {
@@ -124,14 +106,7 @@ func (o *realOllama) Restart() {
 	o.cmd = cmd
 	o.mu.Unlock()
 	go o.watch(logs)
-	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
-	defer cancel()
-	for range tasks.Poll(ctx, 50*time.Millisecond) {
-		if _, err = o.try(http.MethodGet, "/api/ps", nil); err == nil {
-			return
-		}
-	}
-	o.t.Fatal("Ollama does not start: ", err)
+	awaitServer(o.t, o.BaseURL()+"/api/ps")
 }
 
 // watch reads the log, which is the only sign that a load has begun.
@@ -141,7 +116,8 @@ func (o *realOllama) watch(logs *os.File) {
 		o.mu.Lock()
 		f := o.onLoad
 		o.mu.Unlock()
-		if f != nil && strings.Contains(lines.Text(), `msg="loading model"`) {
+		if f != nil && (strings.Contains(lines.Text(), `msg="loading model"`) ||
+			strings.Contains(lines.Text(), `msg="starting llama-server"`)) {
 			f()
 		}
 	}
@@ -157,8 +133,7 @@ func (o *realOllama) Kill() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.cmd != nil {
-		_ = syscall.Kill(-o.cmd.Process.Pid, syscall.SIGKILL) // it may have exited
-		_ = o.cmd.Wait()                                      // reports the signal
+		killGroup(o.cmd)
 		o.cmd = nil
 	}
 }
@@ -197,15 +172,15 @@ func (o *realOllama) sendJSON(method, path string, doc object) {
 }
 
 func (o *realOllama) send(method, path string, body []byte) []byte {
-	body, err := o.try(method, path, body)
+	body, err := try(o.t.Context(), method, o.BaseURL()+path, body)
 	if err != nil {
 		o.t.Fatal(err)
 	}
 	return body
 }
 
-func (o *realOllama) try(method, path string, body []byte) ([]byte, error) {
-	req, err := http.NewRequestWithContext(o.t.Context(), method, o.BaseURL()+path, bytes.NewReader(body))
+func try(ctx context.Context, method, url string, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +191,7 @@ func (o *realOllama) try(method, path string, body []byte) ([]byte, error) {
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if body, err = io.ReadAll(resp.Body); err == nil && resp.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s: %s: %s", path, resp.Status, body)
+		err = fmt.Errorf("%s: %s: %s", url, resp.Status, body)
 	}
 	return body, err
 }
