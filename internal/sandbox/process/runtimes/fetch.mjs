@@ -6,6 +6,9 @@ import http from "node:http";
 import module from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
+import { install, LazyRequest, LazyResponse } from "./lazy.mjs";
+
+install();
 
 const BACKLOG = 4096; // connections that wait for accept; the kernel drops more, and the client retries after a second
 const MAX_HEADER_BYTES = 1 << 20; // as at the gateway; a request with more gets 431
@@ -78,57 +81,75 @@ async function load(file) {
   throw new Error(`${file} has no fetch handler: want export default { async fetch(request, env, ctx) { ... } }`);
 }
 
-// bodyOf reads from the connection only as fast as the handler does. Readable.toWeb would queue thousands of chunks.
+// bodyOf returns the two ways to read a request's body. The stream reads from the connection only as fast as the
+// handler does; Readable.toWeb would queue thousands of chunks.
 function bodyOf(from, to) {
   from.read(0); // otherwise Node.js discards the body with the response, and work in waitUntil would miss it
   const chunks = from.iterator({ destroyOnReturn: false });
   const discard = () => chunks.return().then(() => from.resume()); // so the connection can carry the next request
   to.once("finish", () => later.size === 0 ? discard() : Promise.all(later).then(discard));
-  return new ReadableStream({
-    async pull(body) {
-      const { done, value } = await chunks.next();
-      if (!done) body.enqueue(new Uint8Array(value.buffer, value.byteOffset, value.length));
-      else if (from.readableEnded) body.close();
-      else body.error(new Error("the request body cannot be read after the response"));
+  const next = async () => {
+    const { done, value } = await chunks.next();
+    if (done && !from.readableEnded) throw new Error("the request body cannot be read after the response");
+    return value;
+  };
+  const pull = async (body) => {
+    const chunk = await next();
+    if (chunk) body.enqueue(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
+    else body.close();
+  };
+  return {
+    stream: () => new ReadableStream({ pull, cancel: () => void discard() }, { highWaterMark: 0 }),
+    async bytes() {
+      const all = [];
+      for (let chunk = await next(); chunk; chunk = await next()) all.push(chunk);
+      return Buffer.concat(all);
     },
-    cancel: () => void discard(),
-  }, { highWaterMark: 0 });
+  };
+}
+
+function headersOf({ rawHeaders }) {
+  const headers = new Headers();
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    if (!HOP_BY_HOP.has(rawHeaders[i].toLowerCase())) headers.append(rawHeaders[i], rawHeaders[i + 1]);
+  }
+  return headers;
 }
 
 function requestOf(from, to, signal) {
-  const headers = new Headers();
-  for (let i = 0; i < from.rawHeaders.length; i += 2) {
-    if (!HOP_BY_HOP.has(from.rawHeaders[i].toLowerCase())) headers.append(from.rawHeaders[i], from.rawHeaders[i + 1]);
-  }
-  const scheme = /^https/i.test(headers.get("x-forwarded-proto") ?? "") ? "https" : "http";
-  const withBody = from.method !== "GET" && from.method !== "HEAD";
-  return new Request(`${scheme}://${headers.get("host") ?? "localhost"}${from.url}`, {
-    method: from.method, headers, signal, duplex: "half", body: withBody ? bodyOf(from, to) : undefined,
-  });
+  const { method, headers } = from;
+  const scheme = /^https/i.test(headers["x-forwarded-proto"] ?? "") ? "https" : "http";
+  const url = new URL(`${scheme}://${headers.host ?? "localhost"}${from.url}`).href;
+  const { stream, bytes } = method === "GET" || method === "HEAD" ? {} : bodyOf(from, to);
+  return new LazyRequest({ method, url, signal, stream, bytes, headers: () => headersOf(from) });
 }
 
 // ifReady returns the value of a promise that needs no I/O and no timer, and otherwise undefined.
 const ifReady = (promise) => Promise.race([promise, new Promise((resolve) => setImmediate(resolve))]);
 
-async function respond(to, response, signal) {
+async function respond(to, response, signalOf) {
   if (typeof response?.status !== "number") throw new TypeError("the fetch handler did not return a Response");
-  const fields = [...response.headers].filter(([name]) => name !== "set-cookie" && !HOP_BY_HOP.has(name)).flat();
+  const fields = [];
+  for (const [name, value] of response.headers) {
+    if (name !== "set-cookie" && !HOP_BY_HOP.has(name)) fields.push(name, value);
+  }
   for (const cookie of response.headers.getSetCookie()) fields.push("set-cookie", cookie);
   const head = () => to.writeHead(response.status, response.statusText || undefined, fields);
-  if (!response.body) return void head().end();
+  const whole = (body) => {
+    if (body && !response.headers.has("content-length")) fields.push("content-length", String(Buffer.byteLength(body)));
+    head().end(body);
+  };
+  const text = LazyResponse.textOf(response);
+  if (text !== undefined) return whole(text.length > 0 ? Buffer.from(text) : undefined);
+  if (!response.body) return whole();
 
-  const reader = response.body.getReader();
+  const reader = response.body.getReader(), signal = signalOf();
   const cancel = () => reader.cancel().catch(console.error);
   if (signal.aborted) return cancel();
   signal.addEventListener("abort", cancel);
   const reads = [reader.read(), reader.read()];
   const [first, second] = await ifReady(Promise.all(reads)) ?? [];
-  if (second?.done) { // the body is complete, so its length is known
-    if (first.value && !response.headers.has("content-length")) {
-      fields.push("content-length", String(Buffer.byteLength(first.value)));
-    }
-    return void head().end(first.value);
-  }
+  if (second?.done) return whole(first.value);
   if (to.req.method === "HEAD") { // the body may be endless
     head().end();
     return cancel();
@@ -157,17 +178,23 @@ const open = new Set(); // responses that are not complete
 // Without timeouts: the node closes idle connections, and limits the time of a request.
 const options = { keepAliveTimeout: 0, requestTimeout: 0, headersTimeout: 0, maxHeaderSize: MAX_HEADER_BYTES };
 const server = http.createServer(options, async (from, to) => {
-  const caller = new AbortController();
+  let caller, left = false; // few requests need the controller
+  const signal = () => {
+    caller ??= new AbortController();
+    if (left) caller.abort();
+    return caller.signal;
+  };
   open.add(to);
   to.once("close", () => {
     open.delete(to);
-    if (!to.writableFinished) caller.abort();
+    left = !to.writableFinished;
+    if (left) caller?.abort();
   });
   try {
-    to.request = requestOf(from, to, caller.signal); // its signal works only while something refers to it
-    await respond(to, await handle(to.request), caller.signal);
+    to.request = requestOf(from, to, signal); // its native signal works only while something refers to it
+    await respond(to, await handle(to.request), signal);
   } catch (error) {
-    if (!caller.signal.aborted) fail(to, error);
+    if (!left) fail(to, error);
   }
 });
 server.listen({ port: Number(process.env.PORT), backlog: BACKLOG });

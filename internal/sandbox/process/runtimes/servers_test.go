@@ -323,6 +323,16 @@ func TestOpenLambdaRunsInTheThreadOfItsImport(t *testing.T) {
 	must(t, s.Wait())
 }
 
+func TestLazyRequestsAndResponsesActAsNativeOnes(t *testing.T) {
+	t.Parallel()
+	c := start(t, "nodejs", "lazy.mjs").dial(t)
+	const uses = "text json bytes stream clone changed%20header inspect fields copy init subclass"
+	for name := range strings.FieldsSeq(uses) {
+		c.send("POST /"+name, "{}", "Content-Length: 2")
+		c.expect("200 same")
+	}
+}
+
 func TestWorkersPassOnCompressedResponses(t *testing.T) {
 	t.Parallel()
 	c := start(t, "nodejs", "worker.mjs").dial(t)
