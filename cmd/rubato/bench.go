@@ -36,6 +36,9 @@ func newBenchInvoke(getenv func(string) string) *cobra.Command {
 		Long: `Start "rubato up" and call no-op WASM and Python functions, first sequentially, then with more
 callers than slots. A minimal web server is the baseline.
 
+With --web, also call that server as a function, on "rubato up" and on separate daemons, and behind HAProxy and
+Caddy if they are installed. Each of these reports its CPU time per call.
+
 With --server, benchmark an existing cluster. This saturates it for several seconds. The functions are
 deployed under new names that start with "bench-" and are deleted afterward.`,
 		Example: "  rubato bench invoke\n  rubato bench invoke --server http://127.0.0.1:7070 --callers 16 -o json",

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,7 +27,7 @@ type InvokeOptions struct {
 	Calls    int
 	Callers  int
 	Saturate time.Duration
-	// Web measures a web server as a function, too.
+	// Web measures a web server as a function too, also on separate daemons, and behind HAProxy and Caddy.
 	Web bool
 	// Server is the gateway of an existing cluster, with its Token and TLS. If it is empty, "rubato up" is started.
 	Server, Token string
@@ -47,6 +48,22 @@ type route struct {
 	request            *http.Request
 	serial, concurrent tally
 	serialOnly         bool // it is measured with one caller only
+	// platform are the processes between caller and function, if they are measured. cpuSeconds is what they have used
+	// for the concurrent calls.
+	platform   []*child
+	cpuSeconds float64
+}
+
+// cpuSoFar returns the CPU time of the platform, without that of its sandboxes.
+func (w *route) cpuSoFar() (seconds float64, _ error) {
+	for _, x := range w.platform {
+		u, err := usageOf(x.cmd.Process.Pid)
+		if err != nil {
+			return 0, err
+		}
+		seconds += u.seconds
+	}
+	return seconds, nil
 }
 
 // invokeRounds is the number of rounds that interleave the routes, because the machine's speed varies.
@@ -93,16 +110,23 @@ func (o *InvokeOptions) measure(ctx context.Context, w *route, first bool) error
 		return err
 	}
 	length := o.Saturate / invokeRounds
-	if first && w.name != "bare_server" { // as load grows, sandboxes start one after another
+	// As load grows, sandboxes start one after another.
+	if first && !slices.Contains([]string{"bare_server", "haproxy", "caddy"}, w.name) {
 		length = 2 * o.Saturate
+	}
+	before, err := w.cpuSoFar()
+	if err != nil {
+		return err
 	}
 	end := time.Now().Add(length)
 	more := func(made int) bool { return made == 0 || time.Now().Before(end) }
 	concurrent, err := callConcurrently(ctx, w.request, o.TLS, o.Callers, more)
+	after, usageErr := w.cpuSoFar()
 	if !first {
 		w.concurrent.add(&concurrent)
+		w.cpuSeconds += after - before
 	}
-	return err
+	return errors.Join(err, usageErr)
 }
 
 func (o *InvokeOptions) report(t *target, direct []float64) (*Report, error) {
@@ -131,6 +155,9 @@ func (o *InvokeOptions) report(t *target, direct []float64) (*Report, error) {
 			r.Add(w.name+"_p50_ms", p50[w.name], "ms")
 			r.Add(w.name+"_per_s", perS, "1/s")
 			r.Add(w.name+"_saturated_p99_ms", stats.Quantile(w.concurrent.times, .99), "ms")
+			if calls := len(w.concurrent.times); w.platform != nil && calls > 0 {
+				r.Add(w.name+"_cpu_us", 1e6*w.cpuSeconds/float64(calls), "us")
+			}
 		}
 		if cold := w.serial.cold + w.concurrent.cold; cold > 0 {
 			r.Note("%s: %d of the calls had a cold start", w.name, cold)
@@ -143,6 +170,10 @@ func (o *InvokeOptions) report(t *target, direct []float64) (*Report, error) {
 		"door, saturation: a WASM function through the gateway; direct: the same in its runtime; added: the difference",
 		fmt.Sprintf("per_s and saturated: with %d callers; bare_server: a minimal Go web server on this "+
 			"machine", o.Callers))
+	if o.Web {
+		r.Note("cpu: per call of the saturation run, without caller and server; web_daemons: scheduler, node and NATS " +
+			"as separate processes")
+	}
 	return r, nil
 }
 

@@ -24,6 +24,7 @@ type target struct {
 	*processes
 	o        *InvokeOptions
 	gateway  string
+	platform []*child // "rubato up", unless the cluster exists
 	prefix   string   // of its function names, so that it replaces no existing function
 	deployed []string // their URLs
 	routes   []*route
@@ -55,9 +56,12 @@ func (t *target) prepare(ctx context.Context) error {
 		return err
 	}
 	if t.gateway == "" {
-		if err := t.startUp(ctx); err != nil {
+		up, gateway, err := t.startUp(ctx, "up")
+		if err != nil {
 			return err
 		}
+		t.gateway, t.platform = gateway, []*child{up}
+		t.notes = append(t.notes, "callers, functions and all daemons of rubato up share the machine's cores")
 	}
 	module, _, err := artifactOf("noop", t.o.Functions)
 	if err != nil {
@@ -76,10 +80,18 @@ func (t *target) prepare(ctx context.Context) error {
 	if err := t.deployPython(ctx); err != nil || !t.o.Web {
 		return err
 	}
-	return t.deploy(ctx, "web", functions.WebScript(), map[string]any{"runtime": api.RuntimeProcess, "web": struct{}{}})
+	err = t.deploy(ctx, "web", functions.WebScript(), map[string]any{"runtime": api.RuntimeProcess, "web": struct{}{}})
+	if err == nil && t.o.Server == "" {
+		err = t.startDaemons(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return t.startProxies(ctx)
 }
 
-func (t *target) add(name, url string) error {
+// add adds a route. The CPU time of the platform's processes counts for its calls.
+func (t *target) add(name, url string, platform ...*child) error {
 	r, err := http.NewRequest(http.MethodPost, url, nil)
 	if err != nil {
 		return err
@@ -87,7 +99,7 @@ func (t *target) add(name, url string) error {
 	if t.o.Token != "" && strings.HasPrefix(url, t.gateway+"/") {
 		r.Header.Set("Authorization", "Bearer "+t.o.Token)
 	}
-	t.routes = append(t.routes, &route{name: name, request: r})
+	t.routes = append(t.routes, &route{name: name, request: r, platform: platform})
 	return nil
 }
 
@@ -105,19 +117,19 @@ func (t *target) startBare(ctx context.Context) error {
 	return errors.Join(x.await(ctx, startTimeout, func() error { return get(ctx, t.hc, url) }), t.add(x.name, url))
 }
 
-// startUp starts "rubato up" with its defaults.
-func (t *target) startUp(ctx context.Context) error {
+// startUp starts "rubato up", and returns its gateway.
+func (t *target) startUp(ctx context.Context, name string, flags ...string) (_ *child, gateway string, _ error) {
 	addr, err := freeport.Address()
 	if err != nil {
-		return err
+		return nil, "", err
 	}
-	x, err := t.start("up", nil, "up", "--data", filepath.Join(t.dir, "cluster"), "--listen", addr)
+	args := append([]string{"up", "--data", filepath.Join(t.dir, name), "--listen", addr}, flags...)
+	x, err := t.start(name, nil, args...)
 	if err != nil {
-		return err
+		return nil, "", err
 	}
-	t.gateway, x.graceful = "http://"+addr, true
-	t.notes = append(t.notes, "callers, functions and all daemons of rubato up share the machine's cores")
-	return x.await(ctx, startTimeout, func() error { return x.hasLogged(t.gateway) })
+	gateway, x.graceful = "http://"+addr, true
+	return x, gateway, x.await(ctx, startTimeout, func() error { return x.hasLogged("leave it running") })
 }
 
 func (t *target) deployPython(ctx context.Context) error {
@@ -150,7 +162,7 @@ func (t *target) deploy(ctx context.Context, kind string, artifact []byte, spec 
 	}
 	url := t.gateway + "/v1/functions/" + name
 	if t.deployed = append(t.deployed, url); spec["web"] != nil {
-		return t.add(kind, t.gateway+"/function/"+name+"/")
+		return t.add(kind, t.gateway+"/function/"+name+"/", t.platform...)
 	}
 	return t.add(kind, url+"/invoke")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"os/exec"
@@ -27,8 +28,10 @@ type processes struct {
 	program string // rubato
 	dir     string
 	hc      *http.Client
-	servers *servers.Servers // NATS and etcd for daemons; they run in this process
+	servers *servers.Servers // nil unless NATS and etcd run in this process
 	all     []*child
+	// Where daemons find NATS and etcd.
+	natsURL, etcdURL string
 }
 
 // child is one subprocess.
@@ -64,6 +67,14 @@ func (p *processes) stop() error {
 		p.servers.Stop()
 	}
 	return os.RemoveAll(p.dir)
+}
+
+// startServers runs NATS and etcd for the daemons in this process.
+func (p *processes) startServers(ctx context.Context, log *slog.Logger) (err error) {
+	if p.servers, err = servers.Start(ctx, servers.Loopback(p.dir), log); err == nil {
+		p.natsURL, p.etcdURL = p.servers.NATSURL, p.servers.EtcdURL
+	}
+	return err
 }
 
 // start runs the program, with additional environment variables. It is killed if this process dies.
@@ -104,7 +115,7 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 		return nil, err
 	}
 	file := filepath.Join(p.dir, name+".yaml")
-	settings += fmt.Sprintf("\nnats: {urls: [%q]}\nhttp: {listen: %q}\n", p.servers.NATSURL, addr)
+	settings += fmt.Sprintf("\nnats: {urls: [%q]}\nhttp: {listen: %q}\n", p.natsURL, addr)
 	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
 		return nil, err
 	}
@@ -128,7 +139,7 @@ func (p *processes) coordinator(ctx context.Context) (*child, error) {
 func (p *processes) scheduler(ctx context.Context, zone, name string) (*child, error) {
 	return p.daemon(ctx, "zone", name,
 		fmt.Sprintf("zone: {zone: %s, name: %s, dir: %q}\netcd: {endpoints: [%q]}\ngateway: {auth: \"off\"}",
-			zone, name, filepath.Join(p.dir, name), p.servers.EtcdURL))
+			zone, name, filepath.Join(p.dir, name), p.etcdURL))
 }
 
 // await retries check until it passes, the timeout expires or the process exits.

@@ -21,7 +21,6 @@ import (
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/examples/functions/standin"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
-	"github.com/rubato-faas/rubato/internal/daemons/servers"
 )
 
 // ProxiesOptions configure the comparison with load balancers.
@@ -239,7 +238,7 @@ func (t *webTrial) machineFile(i int) string { return filepath.Join(t.dir, fmt.S
 
 // startRubato starts separate daemons with their defaults. Each node has the slots and the memory for one replica.
 func (t *webTrial) startRubato(ctx context.Context) (url string, err error) {
-	if t.servers, err = servers.Start(ctx, servers.Loopback(t.dir), slog.New(slog.DiscardHandler)); err != nil {
+	if err = t.startServers(ctx, slog.New(slog.DiscardHandler)); err != nil {
 		return "", err
 	}
 	if _, err := t.coordinator(ctx); err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/stats"
 	"github.com/rubato-faas/rubato/internal/daemons"
-	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
@@ -109,7 +108,7 @@ func (s *swarm) notes() {
 }
 
 func (s *swarm) startDaemons(ctx context.Context) (err error) {
-	if s.servers, err = servers.Start(ctx, servers.Loopback(s.dir), s.o.Log); err != nil {
+	if err = s.startServers(ctx, s.o.Log); err != nil {
 		return err
 	}
 	if s.coordinator, err = s.processes.coordinator(ctx); err != nil {
