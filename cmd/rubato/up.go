@@ -213,6 +213,7 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return usage("--log: %v", err)
 	}
+	ops.TuneGC()
 	opts, err := o.cluster(log)
 	if err != nil {
 		return err

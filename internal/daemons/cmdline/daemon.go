@@ -128,6 +128,7 @@ func Command[T any](spec Spec[T], path string) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrUsage, err)
 		}
+		ops.TuneGC()
 		log.Info("starting", "version", ops.CurrentBuild().String())
 		return spec.Run(cmd.Context(), cfg, log)
 	}
