@@ -221,12 +221,17 @@ func (l *Log) peersWithState() (peers []string) {
 	return peers
 }
 
+// commitTimeout is how often an idle leader repeats its commit index, so followers apply the last entry up to twice
+// this much later. The default of 50 ms is most of an idle coordinator's work.
+const commitTimeout = 500 * time.Millisecond
+
 func (l *Log) raftConfig() *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(l.cfg.ID)
 	conf.HeartbeatTimeout, conf.ElectionTimeout = l.cfg.Heartbeat, l.cfg.Election
 	conf.LeaderLeaseTimeout = cmp.Or(l.cfg.Lease, l.cfg.Heartbeat)
 	conf.SnapshotThreshold, conf.TrailingLogs = l.cfg.SnapshotThreshold, l.cfg.KeepEntries
+	conf.CommitTimeout = commitTimeout
 	conf.NoLegacyTelemetry = true
 	return conf
 }

@@ -26,7 +26,8 @@ import (
 
 const (
 	// pollInterval is how soon a leader finds a call without a notification. Gateways of 0.4.0 send none.
-	pollInterval = 250 * time.Millisecond
+	// idlePollInterval replaces it while the stream is empty.
+	pollInterval, idlePollInterval = 250 * time.Millisecond, time.Second
 	// A batch covers batchSpan sequences, which batchReaders read concurrently.
 	batchSpan, batchReaders = 256, 16
 	// previewSpan is how many of the newest inherited sequences are read ahead of their turn.
@@ -81,7 +82,9 @@ func (q *Queue) Read(ctx context.Context, step func(*async.Event) (known int)) {
 			polling.Go(func() { p.info, p.err = q.info(ctx); polled <- p })
 		case p := <-polled:
 			if pollDue.Reset(pollInterval); p.err == nil {
-				r.apply(p)
+				if r.apply(p); p.known == 0 && p.info.State.Msgs == 0 {
+					pollDue.Reset(idlePollInterval)
+				}
 			}
 			err = p.err
 		case <-ctx.Done():

@@ -52,7 +52,7 @@ func newWatcher(e *env, s *scheduler, a *admin.Client) *watcher {
 func (w *watcher) run() {
 	w.timer = time.NewTimer(0)
 	defer w.timer.Stop()
-	tick := time.NewTicker(pauseThreshold / 5) // the machine itself has no timer while this scheduler leads
+	tick := time.NewTicker(pauseThreshold / 2) // the machine itself has no timer while this scheduler leads
 	defer tick.Stop()
 	lastStep := time.Now().Round(0)
 	for {

@@ -79,8 +79,8 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 	c.EnableGRPCGateway = false
 	c.UserHandlers = map[string]http.Handler{diskPath: http.HandlerFunc(s.serveDisk)}
 	if len(cfg.Peers) < 2 {
-		// A single member can have short ticks. With longer ones, a lease of 2 s would live longer.
-		c.TickMs, c.ElectionMs = 10, 100
+		// A single member can have a short election timeout. With a longer one, a lease of 2 s would live longer.
+		c.TickMs, c.ElectionMs = 100, 500
 	}
 	if len(cfg.Peers) == 0 {
 		addr, err := freeport.Address() // etcd does not accept an open listener
