@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Alias names one published version of a function, two that share its calls, or always the newest version.
@@ -84,13 +85,11 @@ func CheckAlias(s string) error {
 // ParseVersion reads a qualifier that is a version number. Others are aliases. A number that is too large is one, too,
 // but no version has it.
 func ParseVersion(qualifier string) (version uint64, ok bool) {
-	for _, c := range []byte(qualifier) {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
+	if qualifier == "" || strings.Trim(qualifier, "0123456789") != "" {
+		return 0, false
 	}
 	version, _ = strconv.ParseUint(qualifier, 10, 64) // out of range: the largest number
-	return version, qualifier != ""
+	return version, true
 }
 
 // Validate reports all errors at once.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -62,7 +63,9 @@ type Function struct {
 }
 
 // Key names this version: "tenant/name@version".
-func (f *Function) Key() string { return fmt.Sprintf("%s/%s@%d", f.Tenant, f.Name, f.Version) }
+func (f *Function) Key() string {
+	return f.Tenant + "/" + f.Name + "@" + strconv.FormatUint(f.Version, 10)
+}
 
 // ID names the function, without its version: "tenant/name".
 func (f *Function) ID() string { return f.Tenant + "/" + f.Name }

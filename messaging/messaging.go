@@ -30,7 +30,7 @@ type Msg struct {
 // LocalBus is a Bus that can deliver messages within this process, without encoding them.
 type LocalBus interface {
 	// PublishLocal returns false if nobody in this process subscribes to subject. Then publish the message. v is a
-	// pointer to a message that no longer changes.
+	// pointer to a message that no longer changes. The handlers may run before it returns.
 	PublishLocal(subject string, v any) bool
 }
 

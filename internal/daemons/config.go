@@ -30,8 +30,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox/process"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
 	"github.com/rubato-faas/rubato/internal/sandbox/wasm"
-	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
+	"github.com/rubato-faas/rubato/messaging/nearbus"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
@@ -178,7 +178,7 @@ type ZoneConfig struct {
 	Site    string               `koanf:"site" doc:"edge site of this scheduler; empty at the hub"`
 	Log     LogConfig            `koanf:"log"`
 	NATS    natsbus.Config       `koanf:"nats"`
-	Near    *membus.Hub          `koanf:"-"` // set if all daemons of the cluster share a process
+	Near    *nearbus.Hub         `koanf:"-"` // set if all daemons of the cluster share a process
 	Etcd    EtcdConfig           `koanf:"etcd"`
 	Store   StoreConfig          `koanf:"store"`
 	Async   asyncq.Config        `koanf:"async"`
@@ -233,7 +233,7 @@ type NodeConfig struct {
 	Site  string         `koanf:"site" doc:"edge site of the node's zone; empty at the hub"`
 	Log   LogConfig      `koanf:"log"`
 	NATS  natsbus.Config `koanf:"nats"`
-	Near  *membus.Hub    `koanf:"-"` // as in ZoneConfig
+	Near  *nearbus.Hub   `koanf:"-"` // as in ZoneConfig
 	Store StoreConfig    `koanf:"store"`
 	HTTP  HTTPConfig     `koanf:"http"`
 	Node  noded.Config   `koanf:"node"`

@@ -19,7 +19,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/messaging"
-	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 	"github.com/rubato-faas/rubato/messaging/nearbus"
 )
@@ -35,7 +34,7 @@ type connection struct {
 }
 
 // messages returns the bus for a daemon's messages.
-func (c *connection) messages(near *membus.Hub) messaging.Bus {
+func (c *connection) messages(near *nearbus.Hub) messaging.Bus {
 	if near == nil {
 		return c.bus
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
-	"github.com/rubato-faas/rubato/messaging/membus"
+	"github.com/rubato-faas/rubato/messaging/nearbus"
 )
 
 // ZoneSpec describes a zone of an embedded cluster.
@@ -150,10 +150,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 	if err := c.startGlobals(ctx, o); err != nil {
 		return err
 	}
-	hub, err := membus.NewHub(membus.DefaultConfig())
-	if err != nil {
-		return err
-	}
+	hub := new(nearbus.Hub)
 	listen := o.Listen
 	for zi, z := range o.Zones {
 		for i := range o.Schedulers {

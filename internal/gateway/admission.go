@@ -88,7 +88,15 @@ func newRequestID(w http.ResponseWriter, r *http.Request) string {
 	return id
 }
 
-func newULID() string { return strings.ToLower(ulid.Make().String()) }
+// newULID returns one in lower case.
+func newULID() string {
+	var text [ulid.EncodedSize]byte
+	_ = ulid.Make().MarshalTextTo(text[:]) // it has the right size
+	for i := range text {
+		text[i] |= 'a' - 'A' // digits have this bit
+	}
+	return string(text[:])
+}
 
 // Handler authenticates and counts requests, applies the limits, and turns errors and panics of h into responses.
 func (a *Admission) Handler(p Protocol, h HandlerFunc) http.Handler {

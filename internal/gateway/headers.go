@@ -23,6 +23,19 @@ func isHop(h http.Header, name string) bool {
 	return hopByHop[name] || httpguts.HeaderValuesContainsToken(h["Connection"], name)
 }
 
+// headerSetter sets several headers with one allocation. Their names must be canonical.
+type headerSetter struct {
+	h      http.Header
+	values []string
+}
+
+func newHeaderSetter(h http.Header, n int) headerSetter { return headerSetter{h, make([]string, 0, n)} }
+
+func (s *headerSetter) set(name, value string) {
+	s.values = append(s.values, value)
+	s.h[name] = slices.Clip(s.values[len(s.values)-1:])
+}
+
 // requestHeader returns what a function gets of a request's headers. It leaves out Content-Length, like
 // copyResponseHeader.
 func (v *urlRequest) requestHeader(r *http.Request) http.Header {
@@ -36,17 +49,19 @@ func (v *urlRequest) requestHeader(r *http.Request) http.Header {
 	if before := strings.Join(h["X-Forwarded-For"], ","); before != "" {
 		forwardedFor = before + ", " + forwardedFor
 	}
-	h["X-Forwarded-For"], h["X-Call-Id"] = []string{forwardedFor}, []string{v.callID}
-	h[api.RemoteAddrHeader] = []string{v.remoteAddr}
+	own := newHeaderSetter(h, 5)
+	own.set("X-Forwarded-For", forwardedFor)
+	own.set("X-Call-Id", v.callID)
+	own.set(api.RemoteAddrHeader, v.remoteAddr)
 	if !v.dedicated {
-		h["X-Forwarded-Prefix"] = []string{v.prefix}
+		own.set("X-Forwarded-Prefix", v.prefix)
 	}
 	switch {
 	case h.Get("X-Forwarded-Proto") != "":
 	case r.TLS != nil:
-		h["X-Forwarded-Proto"] = []string{"https"}
+		own.set("X-Forwarded-Proto", "https")
 	default:
-		h["X-Forwarded-Proto"] = []string{"http"}
+		own.set("X-Forwarded-Proto", "http")
 	}
 	return h
 }

@@ -75,7 +75,7 @@ func parseCallHeaders(h http.Header, c Caller) (*api.Invocation, error) {
 		inv.Event = inv.IdemKey != ""
 	}
 	// an invalid traceparent is ignored, as the standard demands: the function begins a new trace
-	if v := h.Values("traceparent"); len(v) == 1 && validTrace(v[0]) {
+	if v := h["Traceparent"]; len(v) == 1 && validTrace(v[0]) {
 		inv.Trace = v[0]
 	}
 	inv.Async = prefersAsync(h.Values("Prefer"))

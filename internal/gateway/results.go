@@ -32,20 +32,21 @@ func TimingHeaders(h http.Header, a *wire.Response) {
 		b = append(append(b, p.name...), ";dur="...)
 		b = strconv.AppendFloat(b, p.ms, 'f', 3, 64)
 	}
-	h.Set("Server-Timing", string(b))
+	own := newHeaderSetter(h, 9)
+	own.set("Server-Timing", string(b))
 	if t.Zone != "" { // empty if no leader decided about the call
-		h.Set("X-Zone", t.Zone)
-		h.Set("X-Decision", t.Decision.String())
+		own.set("X-Zone", t.Zone)
+		own.set("X-Decision", t.Decision.String())
 	} else if a.Rejected {
-		h.Set("X-Decision", api.DecisionRefused.String())
+		own.set("X-Decision", api.DecisionRefused.String())
 	}
 	if t.Node != "" {
-		h.Set("X-Node", t.Node)
-		h.Set("X-Start-Type", t.Start.StartType())
-		h.Set("X-Estimate", t.Source.String())
-		h.Set("X-Model-Version", strconv.FormatUint(t.ModelVersion, 10))
-		h.Set("X-Function-Version", strconv.FormatUint(t.Version, 10))
-		h.Set("X-Fetched-Bytes", strconv.FormatInt(t.FetchedBytes, 10))
+		own.set("X-Node", t.Node)
+		own.set("X-Start-Type", t.Start.StartType())
+		own.set("X-Estimate", t.Source.String())
+		own.set("X-Model-Version", strconv.FormatUint(t.ModelVersion, 10))
+		own.set("X-Function-Version", strconv.FormatUint(t.Version, 10))
+		own.set("X-Fetched-Bytes", strconv.FormatInt(t.FetchedBytes, 10))
 	}
 	if u := t.S3; !u.IsZero() {
 		h.Set("X-S3-Cache", fmt.Sprintf("hits=%d, misses=%d, saved-bytes=%d, downloaded-bytes=%d",

@@ -580,7 +580,12 @@ func (n *Node) Objects() (l wire.Objects) {
 // message.
 func (n *Node) withDeltas(now time.Time, c *wire.Completion) *wire.Completion {
 	cp := *c
-	for _, k := range slices.Sorted(maps.Keys(n.touched)) {
+	keys := make([]string, 0, 8) // usually on the stack
+	for k := range n.touched {
+		keys = append(keys, k)
+	}
+	slices.Sort(keys)
+	for _, k := range keys {
 		cp.Sandboxes = append(cp.Sandboxes, n.sandboxReport(now, k))
 	}
 	n.takeObjectDeltas(&cp)

@@ -107,11 +107,6 @@ func (b *Bus) Publish(subject string, data []byte) error {
 	return err
 }
 
-// Offer is like Publish, and returns how many subscriptions get the message. value can take the place of data.
-func (b *Bus) Offer(subject string, data []byte, value any) (receivers int, err error) {
-	return b.publish(&messaging.Msg{Subject: subject, Data: data, Value: value})
-}
-
 // Send implements messaging.Bus.
 func (b *Bus) Send(subject, back string, data []byte) error {
 	n, err := b.publish(&messaging.Msg{Subject: subject, Reply: back, Data: data})

@@ -22,20 +22,20 @@ func hub(t *testing.T) *membus.Hub {
 
 func TestBus(t *testing.T) {
 	messagingtest.Run(t, func(t *testing.T) messagingtest.Connect {
-		far, near := hub(t), hub(t)
+		far, near := hub(t), new(nearbus.Hub)
 		return func() messaging.Bus { return nearbus.New(far.Connect(), near) }
 	})
 }
 
 // Calls for daemons of the process do not leave it. Those for others do.
 func TestCallsStayInTheProcess(t *testing.T) {
-	far, near := hub(t), hub(t)
+	far, near := hub(t), new(nearbus.Hub)
 	outside, here := far.Connect(), nearbus.New(far.Connect(), near)
 	sender := nearbus.New(far.Connect(), near)
 	got := make(chan string, 8)
 	listen := func(b messaging.Bus, who, pattern string) messaging.Subscription {
 		s, err := b.Subscribe(pattern, "", func(m *messaging.Msg) {
-			got <- fmt.Sprint(who, " ", m.Subject, " ", string(m.Data))
+			got <- fmt.Sprint(who, " ", m.Subject, " ", string(m.Data), m.Value)
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -46,8 +46,10 @@ func TestCallsStayInTheProcess(t *testing.T) {
 	node := listen(here, "here", "z.n.a.*")
 	send := func(subject string, want ...string) {
 		t.Helper()
-		if err := sender.Publish(subject, []byte("x")); err != nil {
-			t.Fatal(err)
+		if !sender.PublishLocal(subject, "value") {
+			if err := sender.Publish(subject, []byte("x")); err != nil {
+				t.Fatal(err)
+			}
 		}
 		var all []string
 		for range want {
@@ -57,13 +59,13 @@ func TestCallsStayInTheProcess(t *testing.T) {
 			t.Errorf("%s went to %q, want %q", subject, all, want)
 		}
 	}
-	send("z.n.a.run", "here z.n.a.run x")
-	send("z.n.b.run", "outside z.n.b.run x")
-	send("z.n.a.logs", "here z.n.a.logs x", "outside z.n.a.logs x")
+	send("z.n.a.run", "here z.n.a.run value")
+	send("z.n.b.run", "outside z.n.b.run x<nil>")
+	send("z.n.a.logs", "here z.n.a.logs x<nil>", "outside z.n.a.logs x<nil>")
 	if err := node.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	send("z.n.a.run", "outside z.n.a.run x")
+	send("z.n.a.run", "outside z.n.a.run x<nil>")
 	for _, b := range []messaging.Bus{outside, here, sender} {
 		if err := b.Close(); err != nil {
 			t.Error(err)

@@ -108,10 +108,10 @@ func (s *scheduler) leaderRoutes() []messaging.Route {
 
 func (s *scheduler) onCompletion(c *wire.Completion) {
 	if c.Keyed == nil || c.Outcome == api.OutcomeRefused {
-		s.post(zonesched.Event{Kind: zonesched.EvCompletion, Completion: c})
+		s.mailbox.Run(message{ev: zonesched.Event{Kind: zonesched.EvCompletion, Completion: c}})
 		return
 	}
-	s.Do(func() {
+	s.Run(func() {
 		s.sessions.Callers.Step(&callers.Event{
 			Kind: callers.EvCompleted, Epoch: c.Epoch, Keyed: c.Keyed, Response: zonesched.ResultOf(c),
 		})

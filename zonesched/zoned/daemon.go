@@ -55,8 +55,10 @@ type Daemon struct {
 	models   *discovery
 
 	// Owned by the loop.
-	term     *term     // nil unless this scheduler leads
-	lastStep time.Time // by the wall clock; see detectPause
+	term     *term       // nil unless this scheduler leads
+	lastStep time.Time   // by the wall clock; see detectPause
+	timer    *time.Timer // wakes up loop
+	timerAt  time.Time   // when it fires; zero if it has
 }
 
 // term has what a leader must stop when it steps down.
@@ -76,9 +78,9 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	deps.Log = deps.Log.With("zone", cfg.Zone)
 	e := &env{cfg: cfg, deps: deps, tasks: tasks.NewGroup(), leader: session.NewLeader()}
 	e.conn = messaging.NewConn(e.tasks.Ctx, deps.Bus, deps.Log)
-	d := &Daemon{env: e}
+	d := &Daemon{env: e, timer: time.NewTimer(time.Hour)}
 	var err error
-	if d.sched, err = newScheduler(e); err != nil {
+	if d.sched, err = newScheduler(e, d.handle); err != nil {
 		return nil, err
 	}
 	if d.Predictor, err = predictor.New(predictor.Config{
@@ -229,6 +231,7 @@ func (d *Daemon) stepDown() {
 func (d *Daemon) abandon() {
 	d.Sessions.Callers.Step(&callers.Event{Kind: callers.EvStop})
 	d.endTerm()
+	d.sched.mailbox.Close()
 }
 
 func (d *Daemon) endTerm() {

@@ -8,74 +8,90 @@ import (
 )
 
 const (
-	// flushInterval is the interval of acknowledgements to nodes.
-	flushInterval = 20 * time.Millisecond
-	// pauseThreshold is the time without any work after which this scheduler must have been paused.
-	pauseThreshold = 500 * time.Millisecond
+	// drainInterval is how often a scheduler that shuts down checks whether its sessions are idle.
+	drainInterval = 20 * time.Millisecond
+	// pauseThreshold is the time without any work after which this scheduler must have been paused. An idle one still has
+	// its ticks.
+	pauseThreshold = 2 * zonesched.TickInterval
 	// latestTimeout limits the wait for etcd after a pause.
 	latestTimeout = 500 * time.Millisecond
 )
 
-// loop owns the scheduler and the callers. It exits when they have drained after ctx is done, or on Kill.
+// loop drains the mailbox, and adds the timers to it. It exits when the scheduler and the callers have drained after
+// ctx is done, or on Kill.
 func (d *Daemon) loop(ctx context.Context) {
-	s, waiting := d.sched, d.Sessions.Callers
+	s := d.sched
 	tick := time.NewTicker(zonesched.TickInterval)
-	flush := time.NewTicker(flushInterval)
 	digest := time.NewTicker(d.cfg.DigestInterval)
-	timer := time.NewTimer(time.Hour)
-	defer func() { tick.Stop(); flush.Stop(); digest.Stop(); timer.Stop() }()
-	shutdown := ctx.Done()
+	defer func() { tick.Stop(); digest.Stop(); d.timer.Stop() }()
+	shutdown, killed := ctx.Done(), d.tasks.Ctx.Done()
 	var drainTimeout <-chan time.Time
-	// A tick checks nodes by their heartbeats, so it comes after the backlog: the messages that are in the mailbox when
-	// it is due.
-	tickDue, backlog := false, 0
-	for {
-		now := time.Now()
-		timer.Reset(min(s.timers.Until(now), waiting.UntilTimer(now)))
+	for s.mailbox.Drain(); ; {
 		select {
-		case m := <-s.mailbox:
-			d.detectPause()
-			if m.do != nil {
-				m.do()
-			} else {
-				s.Step(&m.ev)
-			}
-			backlog--
-		case <-timer.C:
-			d.detectPause()
-			now := time.Now()
-			waiting.FireTimers(now)
-			s.fireTimers(now)
-		case <-tick.C:
-			d.detectPause()
-			if !tickDue {
-				tickDue, backlog = true, len(s.mailbox)
-			}
-		case <-flush.C:
-			d.detectPause()
-			s.outbox.flush(d.cfg.SampleFlush)
+		case <-s.mailbox.Ready():
+			s.mailbox.Drain()
+		case <-d.timer.C:
+			s.Run(func() { d.timerAt = time.Time{} })
+		case <-tick.C: // it checks nodes by their heartbeats, so it must not overtake those in the mailbox
+			s.Run(s.tick)
 		case <-digest.C:
-			s.sendDigest()
+			s.Run(s.sendDigest)
 		case <-shutdown:
 			shutdown, drainTimeout = nil, time.After(d.cfg.DrainTimeout)
-			d.drain()
+			s.Run(d.drain)
 		case <-drainTimeout:
-			d.deps.Log.Warn("scheduler stops with pending calls", "calls", waiting.Core.Len())
-			d.abandon()
-			return
-		case <-d.tasks.Ctx.Done():
-			d.abandon()
-			return
-		}
-		if tickDue && backlog <= 0 {
-			tickDue = false
-			s.tick()
-		}
-		if d.life.Closing() && s.view.Idle() && d.Sessions.Idle() && len(s.mailbox) == 0 {
-			s.outbox.flush(0)
-			d.endTerm()
+			s.Run(func() {
+				d.deps.Log.Warn("scheduler stops with pending calls", "calls", d.Sessions.Callers.Core.Len())
+				d.abandon()
+			})
+		case <-killed:
+			killed = nil
+			s.Run(d.abandon)
+		case <-s.mailbox.Done():
 			return
 		}
+	}
+}
+
+// handle owns the scheduler and the callers. Code runs "on the loop" while it is called from here, on any goroutine.
+func (d *Daemon) handle(m *message) {
+	s := d.sched
+	if d.tasks.Ctx.Err() != nil {
+		d.abandon()
+		return
+	}
+	d.detectPause()
+	if m.do != nil {
+		m.do()
+	} else {
+		s.Step(&m.ev)
+	}
+	d.runTimers()
+	if d.life.Closing() && s.view.Idle() && d.Sessions.Idle() && s.mailbox.Len() == 0 {
+		s.outbox.flush(time.Now(), true)
+		d.endTerm()
+		s.mailbox.Close()
+	}
+}
+
+// runTimers fires the timers that have expired, and makes sure that loop wakes up for the next one.
+func (d *Daemon) runTimers() {
+	s, waiting, now := d.sched, d.Sessions.Callers, time.Now()
+	until := func() time.Duration { return min(s.timers.Until(now), waiting.UntilTimer(now), s.outbox.until(now)) }
+	next := until()
+	if next == 0 {
+		waiting.FireTimers(now)
+		s.fireTimers(now)
+		s.outbox.flush(now, false)
+		next = until()
+	}
+	if d.life.Closing() {
+		next = min(next, drainInterval)
+	}
+	// A timer that fires early costs less than a reset for each message. A later one waits for the next tick.
+	if at := now.Add(next); next <= zonesched.TickInterval && (d.timerAt.IsZero() || at.Before(d.timerAt)) {
+		d.timerAt = at
+		d.timer.Reset(next)
 	}
 }
 

@@ -8,13 +8,17 @@ import (
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
+// ackDelay is how long an acknowledgement waits for others.
+const ackDelay = 20 * time.Millisecond
+
 // outbox batches the leader's acknowledgements and samples. The loop owns it.
 type outbox struct {
 	*env
 	core *zonesched.Zone
 
-	acks     map[string][]string // IDs of calls, by node
-	ackNodes []string            // keys of acks, in order of first use
+	acks      map[string][]string // IDs of calls, by node
+	ackNodes  []string            // keys of acks, in order of first use
+	oldestAck time.Time
 
 	samples      []wire.Record
 	firstSample  uint64    // number of samples[0] in the sample stream
@@ -27,6 +31,9 @@ func newOutbox(e *env, core *zonesched.Zone) outbox {
 
 // ack acknowledges a call's completion to its node.
 func (o *outbox) ack(node, id string) {
+	if len(o.ackNodes) == 0 {
+		o.oldestAck = time.Now()
+	}
 	if _, ok := o.acks[node]; !ok {
 		o.ackNodes = append(o.ackNodes, node)
 	}
@@ -46,10 +53,24 @@ func (o *outbox) sample(now time.Time, s *api.Sample) {
 	}
 }
 
-// flush sends all acknowledgements, and the samples if one has waited for at least sampleAge.
-func (o *outbox) flush(sampleAge time.Duration) {
-	o.flushAcks()
-	if len(o.samples) > 0 && time.Since(o.oldestSample) >= sampleAge {
+// until returns the time until flush has something to do.
+func (o *outbox) until(now time.Time) time.Duration {
+	next := time.Hour
+	if len(o.ackNodes) > 0 {
+		next = ackDelay - now.Sub(o.oldestAck)
+	}
+	if len(o.samples) > 0 {
+		next = min(next, o.cfg.SampleFlush-now.Sub(o.oldestSample))
+	}
+	return max(next, 0)
+}
+
+// flush sends what is due, or everything.
+func (o *outbox) flush(now time.Time, all bool) {
+	if all || now.Sub(o.oldestAck) >= ackDelay {
+		o.flushAcks()
+	}
+	if len(o.samples) > 0 && (all || now.Sub(o.oldestSample) >= o.cfg.SampleFlush) {
 		o.flushSamples()
 	}
 }

@@ -45,7 +45,7 @@ type scheduler struct {
 	sessions *session.Manager
 	controls func(function string) api.Controls
 	copying  func() int // see api.Digest
-	mailbox  chan message
+	mailbox  *tasks.Mailbox[message]
 	stats    atomic.Pointer[Stats]
 	// schedulesChanged is ticker.Deps.Changed.
 	schedulesChanged chan struct{}
@@ -65,9 +65,10 @@ type scheduler struct {
 	secrets   sealedSecrets
 }
 
-func newScheduler(e *env) (*scheduler, error) {
+func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	core, err := zonesched.New(e.cfg.Sched)
-	s := &scheduler{env: e, mailbox: make(chan message, mailboxSize), core: core, outbox: newOutbox(e, core)}
+	s := &scheduler{env: e, core: core, outbox: newOutbox(e, core)}
+	s.mailbox = tasks.NewMailbox(e.tasks.Ctx, mailboxSize, handle)
 	s.view = core.Inspect()
 	s.settings.pending = map[string]*pendingSetting{}
 	s.secrets.byID = map[string]api.Resource{}
@@ -78,9 +79,11 @@ func newScheduler(e *env) (*scheduler, error) {
 }
 
 // post queues an event for the core.
-func (s *scheduler) post(ev zonesched.Event) { tasks.Send(s.tasks.Ctx, s.mailbox, message{ev: ev}) }
+func (s *scheduler) post(ev zonesched.Event) { s.mailbox.Send(message{ev: ev}) }
 
-func (s *scheduler) Do(f func()) bool { return tasks.Send(s.tasks.Ctx, s.mailbox, message{do: f}) }
+func (s *scheduler) Do(f func()) bool { return s.mailbox.Send(message{do: f}) }
+
+func (s *scheduler) Run(f func()) bool { return s.mailbox.Run(message{do: f}) }
 
 func (s *scheduler) Wait(ctx context.Context, f func()) error {
 	done := make(chan struct{})

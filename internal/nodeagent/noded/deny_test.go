@@ -15,8 +15,9 @@ func TestDeniedAddressesExpireAfterAGracePeriod(t *testing.T) {
 		var denied []string
 		d := &Daemon{
 			deps: Deps{Deny: func(addresses []string) { denied = addresses }},
-			loop: loop{ctx: t.Context(), funcs: make(chan func())},
+			loop: newLoop(t.Context(), func(m *message) { m.do() }),
 		}
+		d.loop.mailbox.Drain()
 		for _, step := range []struct {
 			after      time.Duration
 			list, want []string
@@ -27,8 +28,7 @@ func TestDeniedAddressesExpireAfterAGracePeriod(t *testing.T) {
 			{2 * denyGrace, nil, nil},
 		} {
 			<-time.After(step.after)
-			go d.onDeny(&wire.Deny{Addresses: step.list})
-			(<-d.loop.funcs)()
+			d.onDeny(&wire.Deny{Addresses: step.list})
 			if fmt.Sprint(denied) != fmt.Sprint(step.want) {
 				t.Errorf("after the list %v: denies %v, want %v", step.list, denied, step.want)
 			}

@@ -33,7 +33,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 	ctx, cancel := context.WithCancelCause(s.loop.ctx)
 	s.cancels[callID] = cancel
 	last := b.readiness
-	s.loop.tasks.Go(func() {
+	s.loop.workers.Go(func() {
 		defer cancel(nil)
 		s.logOOM(b.oom.beginCall())
 		defer b.oom.endCall()
@@ -49,7 +49,9 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		ev.ID, ev.Sandbox = callID, boxID
 		next, usable := last, ready && !ev.Broken
 		if r, ok := b.sb.(sandbox.ReadyNotifier); ok && usable {
-			next = &readiness{r.Ready(), make(chan struct{})}
+			if next = nil; !isClosed(r.Ready()) { // a shared sandbox is always ready
+				next = &readiness{r.Ready(), make(chan struct{})}
+			}
 		}
 		var rest *stream
 		if body != nil {
@@ -78,7 +80,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 			ended()
 		}
 		release()
-		if next != last {
+		if next != nil && next != last {
 			s.watch(boxID, m, next)
 		}
 	})

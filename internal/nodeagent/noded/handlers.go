@@ -37,14 +37,14 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 		messaging.Route{Pattern: own("*"), Handler: route}, messaging.Route{Pattern: all("*"), Handler: route})
 }
 
-func (d *Daemon) onRun(r *wire.Run) { d.loop.post(nodeagent.Event{Kind: nodeagent.EvRun, Run: r}) }
+func (d *Daemon) onRun(r *wire.Run) { d.loop.step(nodeagent.Event{Kind: nodeagent.EvRun, Run: r}) }
 
 func (d *Daemon) onCancel(c *wire.Cancel) {
 	d.loop.post(nodeagent.Event{Kind: nodeagent.EvCancel, ID: c.ID, Epoch: c.Epoch})
 }
 
 func (d *Daemon) onAck(a *wire.Ack) {
-	d.loop.post(nodeagent.Event{Kind: nodeagent.EvAck, Epoch: a.Epoch, IDs: a.IDs})
+	d.loop.step(nodeagent.Event{Kind: nodeagent.EvAck, Epoch: a.Epoch, IDs: a.IDs})
 }
 
 func (d *Daemon) onHello(h *wire.Hello) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/messaging"
@@ -42,7 +43,13 @@ func TestDepthOfNestedCalls(t *testing.T) {
 func TestPollingLendsASlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mailbox := make(chan nodeagent.Event, 4)
-		c := (&nested{cfg: &Config{}, loop: &loop{ctx: t.Context(), mailbox: mailbox}}).newCaller(1, callerRun(0))
+		l := newLoop(t.Context(), func(m *message) { mailbox <- m.ev })
+		go func() {
+			for tasks.Await(t.Context(), l.mailbox.Ready()) {
+				l.mailbox.Drain()
+			}
+		}()
+		c := (&nested{cfg: &Config{}, loop: l}).newCaller(1, callerRun(0))
 		for range 2 {
 			c.notePoll("/v1/invocations/x")
 			c.notePoll("/v1/invocations/x")
@@ -66,7 +73,7 @@ func TestNestedCallsWaitWhileTheLeaderProbes(t *testing.T) {
 		conn := messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler))
 		n := &nested{
 			cfg: &Config{Zone: "z"}, conn: conn, results: memstore.New(64 << 20),
-			loop: &loop{ctx: t.Context(), mailbox: make(chan nodeagent.Event, 2)},
+			loop: newLoop(t.Context(), nil),
 		}
 		c, began := n.newCaller(1, callerRun(0)), time.Now()
 		post := func(body string) *httptest.ResponseRecorder {

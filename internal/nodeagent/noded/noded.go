@@ -100,7 +100,7 @@ type Daemon struct {
 	deps         Deps
 	log          *slog.Logger // adds the node's name
 	conn         *messaging.Conn
-	loop         loop
+	loop         *loop
 	cancel       context.CancelFunc // of loop.ctx
 	files        *files
 	stores       *stores
@@ -117,7 +117,8 @@ type Daemon struct {
 	pressure pressureMeter
 	cpu      cpuMeter
 	server   *api.ModelServer // the state of Deps.Server that the core has
-	failed   error            // why the daemon stopped by itself
+	draining bool
+	failed   error // why the daemon stopped by itself
 }
 
 // New prepares a daemon: its directories, the epoch from disk, and the core. Run starts it.
@@ -147,14 +148,14 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Daemon{
 		cfg: cfg, deps: deps, log: log, conn: messaging.NewConn(ctx, deps.Bus, log), cancel: cancel, files: files,
-		loop: loop{ctx: ctx, mailbox: make(chan nodeagent.Event, mailboxSize), funcs: make(chan func())},
 		core: core, timers: map[string]*time.Timer{}, stores: &stores{all: deps.S3Stores},
 		pressure: pressureMeter{files: pressureFiles}, cpu: cpuMeter{proc: "/proc"},
 	}
+	d.loop = newLoop(ctx, d.handle)
 	d.boxes = &sandboxes{
-		cfg: &d.cfg, runtimes: deps.Runtimes, loop: &d.loop, step: d.step, files: files, logs: newLogBuffer(), log: log,
+		cfg: &d.cfg, runtimes: deps.Runtimes, loop: d.loop, step: d.step, files: files, logs: newLogBuffer(), log: log,
 		streams: &streams{conn: d.conn}, server: deps.Server, stores: d.stores,
-		nested: &nested{cfg: &d.cfg, conn: d.conn, results: deps.Results, loop: &d.loop},
+		nested: &nested{cfg: &d.cfg, conn: d.conn, results: deps.Results, loop: d.loop},
 		boxes:  map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
 	if cfg.LogOutput {
@@ -211,32 +212,56 @@ func (d *Daemon) Run(ctx context.Context) error {
 		serverChanged = s.Changed()
 		d.loop.tasks.Go(func() { s.Run(d.loop.ctx) })
 	}
-	done := ctx.Done()
-	var drainTimeout <-chan time.Time // nil until the node drains
-	for drainTimeout == nil || !d.core.Idle() {
+	done, killed := ctx.Done(), d.loop.ctx.Done()
+	var drainTimeout <-chan time.Time
+	mailbox := d.loop.mailbox
+	for mailbox.Drain(); ; {
+		var do func()
 		select {
-		case ev := <-d.loop.mailbox:
-			d.step(ev)
+		case <-mailbox.Ready():
+			mailbox.Drain()
+			continue
 		case <-beat.C:
-			d.step(nodeagent.Event{Kind: nodeagent.EvTick, ShortMB: shortMB(meminfoFile, d.boxes.runtimes)})
-			d.boxes.markIdle()
-			d.busy.Add(int64(d.core.Utilization() * float64(d.cfg.Heartbeat)))
-		case f := <-d.loop.funcs:
-			f()
+			do = d.tick
 		case <-serverChanged:
-			d.syncServer()
+			do = d.syncServer
 		case <-done:
-			d.serving.Store(false)
-			d.step(nodeagent.Event{Kind: nodeagent.EvDrain})
 			done, drainTimeout = nil, time.After(d.cfg.DrainTimeout)
-		case <-d.loop.ctx.Done(): // killed, or the epoch could not be saved
-			return d.failed
+			d.serving.Store(false)
+			do = func() { d.draining = true; d.step(nodeagent.Event{Kind: nodeagent.EvDrain}) }
+		case <-killed: // or the epoch could not be saved
+			killed, do = nil, mailbox.Close
 		case <-drainTimeout:
-			d.log.Warn("node stops with unfinished calls", "running", d.core.InUse())
-			return nil
+			do = func() { d.log.Warn("node stops with unfinished calls", "running", d.core.InUse()); mailbox.Close() }
+		case <-mailbox.Done():
+			return d.failed
 		}
+		mailbox.Run(message{do: do})
 	}
-	return d.failed // set if the epoch could not be saved while draining
+}
+
+// handle owns the core.
+func (d *Daemon) handle(m *message) {
+	switch {
+	case d.loop.ctx.Err() != nil:
+	case m.do != nil:
+		m.do()
+	default:
+		d.step(m.ev)
+	}
+	if d.loop.ctx.Err() != nil || d.draining && d.core.Idle() {
+		d.loop.mailbox.Close()
+	}
+}
+
+func (d *Daemon) tick() {
+	ev := nodeagent.Event{Kind: nodeagent.EvTick}
+	if len(d.boxes.boxes) > 0 { // otherwise there is nothing to close
+		ev.ShortMB = shortMB(meminfoFile, d.boxes.runtimes)
+	}
+	d.step(ev)
+	d.boxes.markIdle()
+	d.busy.Add(int64(d.core.Utilization() * float64(d.cfg.Heartbeat)))
 }
 
 // Limits of the wait until a name is free. A node that is stopping, or was just killed, can still have it.

@@ -100,9 +100,13 @@ func (t *Trainer) Start() {
 	t.deps.Tasks.Go(func() { t.persist(t.deps.Tasks.Ctx) })
 }
 
-// Learn queues a batch of the sample stream. Lost batches do no harm: the learner does not need every sample.
+// Learn queues a batch of the sample stream. It never waits, and drops the batch if the mailbox is full: the learner
+// does not need every sample.
 func (t *Trainer) Learn(b *wire.Batch) {
-	tasks.Send(t.deps.Tasks.Ctx, t.mailbox, func() { t.learn(b) })
+	select {
+	case t.mailbox <- func() { t.learn(b) }:
+	default:
+	}
 }
 
 // Position returns the number of the next record of the sample stream; see wire.Batch.

@@ -173,7 +173,7 @@ func (c *deliverer) start(ctx context.Context, to *target, leader *LeaderState, 
 		respond := func(a *wire.Response) { t.events <- delivery.Event{Kind: delivery.EvResponse, Attempt: n, Response: a} }
 		c.identify(ctx, a.Call)
 		ar := &callers.Arrival{Call: a.Call, Resumed: a.Resumed, Respond: respond}
-		if !c.Loop.Do(func() { c.local.arrive(ar) }) {
+		if !c.Loop.Run(func() { c.local.arrive(ar) }) {
 			respond(callers.Rejection(a.Call.ID, api.CodeUnavailable, "the scheduler has stopped", 500))
 		}
 		return t

@@ -35,6 +35,8 @@ type Config struct {
 type Loop interface {
 	// Do queues f. It returns false if the scheduler has stopped.
 	Do(f func()) bool
+	// Run is Do for work that the calls in progress limit. It never waits, and runs f at once if the loop is free.
+	Run(f func()) bool
 	// Wait queues f and waits for it. After an error, f may still run.
 	Wait(ctx context.Context, f func()) error
 	// Step gives the core an event. Call it on the loop.
