@@ -500,6 +500,7 @@ func TestTheModelStoreIsSwept(t *testing.T) {
 	b := newBed(t, 1, func(c *Config) { quick(c); c.KeepModels = 0 }, nil)
 	b.offered("z1", 1, false)
 	b.until("a pool with its trees", func() bool { _, zones := b.newest(); return zones["z1"] > 0 })
+	b.sweep() // a new leader sweeps by itself: after this, only the test starts sweeps
 	useless := objectstore.PredictorKey(b.put([]byte("a scorecard that was merged long ago")))
 	b.sweep()
 	if !b.there(useless) {
