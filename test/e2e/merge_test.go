@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,11 +39,12 @@ type mergers struct {
 	t *testing.T
 	*daemons.Cluster
 	store *jsstore.Store
+	armed atomic.Bool
 
 	mu     sync.Mutex
-	armed  bool
 	victim string
-	orphan string // digest of the manifest that the killed replica stored, but did not commit
+	orphan string       // digest of the manifest that the killed replica stored, but did not commit
+	before catalog.Pool // the last pool that it committed; followers may apply it only after the election
 	pools  []announced
 }
 
@@ -92,12 +94,12 @@ func newMergers(t *testing.T) *mergers {
 // merging is called before a replica commits a merge. The first time, it kills that replica. It returns only when
 // another replica leads: then the killed one's log is closed, so it cannot commit anything.
 func (m *mergers) merging(replica, digest string) {
-	m.mu.Lock()
-	if !m.armed {
-		m.mu.Unlock()
+	if !m.armed.Swap(false) {
 		return
 	}
-	m.armed, m.victim, m.orphan = false, replica, digest
+	before := m.pool()
+	m.mu.Lock()
+	m.victim, m.orphan, m.before = replica, digest, before
 	m.mu.Unlock()
 	for _, g := range m.Globals {
 		if g.Daemon.ID() == replica {
@@ -123,10 +125,11 @@ func (m *mergers) leader() string {
 	return ""
 }
 
-// pool returns the newest pool that a living replica has committed.
-func (m *mergers) pool() (p catalog.Pool) {
+// pool returns the newest committed pool.
+func (m *mergers) pool() catalog.Pool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	p := m.before
 	for _, g := range m.Globals {
 		if g.Daemon.ID() == m.victim {
 			continue
@@ -251,9 +254,7 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 		}
 	}
 	until(t, "a pool in use in both zones", both(0))
-	m.mu.Lock()
-	m.armed = true
-	m.mu.Unlock()
+	m.armed.Store(true)
 	until(t, "killed in the middle of a merge", func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -263,11 +264,10 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 		return nil
 	})
 	m.object(m.orphan) // check that it was stored
-	before := m.pool()
-	if before.Digest == m.orphan {
-		t.Fatalf("pool %d of the killed merge is committed", before.Version)
+	if m.before.Digest == m.orphan {
+		t.Fatalf("pool %d of the killed merge is committed", m.before.Version)
 	}
-	until(t, "the next pool in use in both zones", both(before.Version))
+	until(t, "the next pool in use in both zones", both(m.before.Version))
 	// The slower zone may have missed two merges.
 	until(t, "a pool with trees of both zones in use", func() error {
 		p := m.pool()
@@ -321,6 +321,6 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 	}
 	t.Logf(
 		"%d of %d committed pools announced; %s was killed at version %d", len(pools), len(history), m.victim,
-		before.Version,
+		m.before.Version,
 	)
 }
