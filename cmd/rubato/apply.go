@@ -184,11 +184,13 @@ func (a *applier) read(pack buildFunc) (*manifest.File, error) {
 		name = "stdin"
 	}
 	file := manifest.Parse(name, content, newDeploy(a.g).Flags(), variables)
+	packages := map[string][]byte{}
 	for _, fn := range file.Functions {
 		if err := a.cmd.Context().Err(); err != nil {
 			return nil, err
 		}
 		a.builds[fn.Name] = pack(a.cmd.Context(), a.g, dir, own, file, fn)
+		a.builds[fn.Name].share(packages, fn.Spec.Artifact)
 	}
 	for _, s := range file.Schedules {
 		path := located(dir, "payload-file", s.Value("payload-file"))

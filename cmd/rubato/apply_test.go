@@ -240,3 +240,29 @@ func TestApplicationsGuide(t *testing.T) {
 		}
 	}
 }
+
+func TestApplyKeepsOneCopyOfSharedCode(t *testing.T) {
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{
+		"one/main.py": "def handler(event, context): return 1\n",
+		"two/main.py": "def handler(event, context): return 2\n",
+		"lib/lib.py":  "",
+		appFile: "app: shop\nfunctions:\n  a: {path: one, layer: lib}\n  b: {path: two, layer: lib}\n" +
+			"  c: {path: one}\n",
+	})
+	g := &globals{}
+	a := &applier{g: g, file: dir, cmd: newApply(g), builds: map[string]*build{}}
+	a.cmd.SetContext(t.Context())
+	file, err := a.read(newBuild)
+	if err != nil || file.Err() != nil {
+		t.Fatal(err, file.Err())
+	}
+	first, second, third := a.builds["a"], a.builds["b"], a.builds["c"]
+	if &first.content[0] != &third.content[0] || bytes.Equal(first.content, second.content) {
+		t.Error("want the same code for a and c, and other code for b")
+	}
+	layer := file.Functions[0].Spec.Layers[0].Artifact
+	if &first.layerContents[layer][0] != &second.layerContents[layer][0] {
+		t.Error("a and b have copies of their layer")
+	}
+}

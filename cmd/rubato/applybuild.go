@@ -73,6 +73,22 @@ func (b *build) describe(cmd *cobra.Command, g *globals, args []string, f *clien
 	return b.finish(cmd, f)
 }
 
+// share makes builds with equal code or layers keep one copy. packages has those of earlier builds, by digest.
+func (b *build) share(packages map[string][]byte, artifact string) {
+	first := func(digest string, content []byte) []byte {
+		if packages[digest] == nil {
+			packages[digest] = content
+		}
+		return packages[digest]
+	}
+	if artifact != "" { // otherwise the build has failed
+		b.content = first(artifact, b.content)
+	}
+	for digest, content := range b.layerContents {
+		b.layerContents[digest] = first(digest, content)
+	}
+}
+
 // lineOf returns the line of the flag that an error of deploy begins with, or else that of the function's code.
 func lineOf(fn *manifest.Function, err error) int {
 	subject := subjectOfError.FindStringSubmatch(withoutKind(err))[1]
