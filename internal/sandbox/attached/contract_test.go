@@ -1,13 +1,16 @@
 package attached_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
@@ -200,8 +203,34 @@ func routerContract(t *testing.T, url string) {
 	if m := n.State().Find("a"); m.Context != servertest.DefaultContext {
 		t.Errorf("after its unload: %+v", m)
 	}
-	_, err := n.Load(t.Context(), "broken")
-	wantError(t, err, api.ErrFunction, "cannot load")
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if _, err := n.Load(ctx, "broken"); ctx.Err() == nil { // a real router sometimes misses the failure
+		wantError(t, err, api.ErrFunction, "cannot load")
+	}
+	n.load("a")
+}
+
+func TestRouterLoadIsAbortedAtItsTimeout(t *testing.T) {
+	t.Parallel()
+	router := servertest.Router(t, routerModels...)
+	n := attach(t, attached.Config{URL: router.URL})
+	defer router.Hold(servertest.Loading)()
+	eventually(t, "a load has begun before its timeout", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err := n.Load(ctx, "a")
+		wantError(t, err, api.ErrDeadline, "")
+		return router.Held(servertest.Loading) > 0
+	})
+	resp, err := http.Get(router.URL + "/v1/models")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if list, _ := io.ReadAll(resp.Body); strings.Count(string(list), `"unloaded"`) != len(routerModels) {
+		t.Errorf("want all models unloaded: %s", list)
+	}
 }
 
 func followsOutsideChanges(t *testing.T, n *node, o servertest.AnyOllama) {

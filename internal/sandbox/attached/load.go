@@ -58,13 +58,18 @@ func (s *Server) Load(ctx context.Context, model string) (sandbox.Sandbox, error
 }
 
 func (s *Server) load(ctx context.Context, kind string, m listed) error {
-	ctx, cancel, detach := s.requestContext(ctx)
+	request, cancel, detach := s.requestContext(ctx)
 	defer cancel()
 	defer detach()
-	if kind == api.ServerRouter {
-		return s.loadInRouter(ctx, m)
+	if kind != api.ServerRouter {
+		return s.loadInOllama(request, m)
 	}
-	return s.loadInOllama(ctx, m)
+	err := s.loadInRouter(request, m)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		// A router can miss that the model's process has exited. The model then keeps its place until it is unloaded.
+		s.unloadOrWarn(kind, m)
+	}
+	return err
 }
 
 // assumeLocked applies the node's own load or unload, if the server does not say what is loaded.
@@ -96,14 +101,18 @@ func (s *Server) Unload(model string) {
 	s.publishLocked()
 	kind := s.inv.kind
 	s.tasks.Go(func() {
-		if err := s.unload(kind, m); err != nil && s.tasks.Ctx.Err() == nil {
-			s.log.Warn("cannot unload a model", "model", model, "err", printable(err.Error()))
-		}
+		s.unloadOrWarn(kind, m)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		c.unloading = false
 		s.publishLocked()
 	})
+}
+
+func (s *Server) unloadOrWarn(kind string, m listed) {
+	if err := s.unload(kind, m); err != nil && s.tasks.Ctx.Err() == nil {
+		s.log.Warn("cannot unload a model", "model", m.id, "err", printable(err.Error()))
+	}
 }
 
 // unload waits until the model is gone, since servers respond before that.

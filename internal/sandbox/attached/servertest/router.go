@@ -46,9 +46,10 @@ func (s *Server) routerLoad(w http.ResponseWriter, r *http.Request) {
 	go func() {
 		s.pass(context.Background(), Loading)
 		s.locked(func() {
-			if delete(s.loading, m.Name); !m.Broken {
+			if s.loading[m.Name] && !m.Broken {
 				s.loadLocked(m)
 			}
+			delete(s.loading, m.Name)
 		})
 	}()
 	respond(w, http.StatusOK, object{"success": true})
@@ -56,6 +57,7 @@ func (s *Server) routerLoad(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) routerUnload(w http.ResponseWriter, r *http.Request) {
 	if _, m, ok := s.decode(w, r); ok {
+		s.locked(func() { delete(s.loading, m.Name) })
 		s.Unload(m.Name)
 		respond(w, http.StatusOK, object{"success": true})
 	}
