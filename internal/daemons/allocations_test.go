@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,8 +17,8 @@ import (
 )
 
 // maxAllocations is for a call of a web server, from the gateway's socket to the sandbox's and back. About 70 are those
-// of net/http. The margin is for background work and for the race detector, which empties pools.
-const maxAllocations = 185
+// of net/http. The margin is for the race detector, which empties pools.
+const maxAllocations = 180
 
 // It is not parallel, since it counts for the whole process.
 func TestAllocationsPerCall(t *testing.T) {
@@ -40,22 +41,21 @@ func TestAllocationsPerCall(t *testing.T) {
 	must(t, err)
 	defer func() { _ = conn.Close() }()
 	request, response := []byte("GET /function/web/ HTTP/1.1\r\nHost: localhost\r\n\r\n"), make([]byte, 4096)
-	const calls = 200
-	least := ^uint64(0)
-	for range 5 { // the least has no cold start, and the least background work
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		for range calls {
-			_, err := conn.Write(request)
-			must(t, err)
-			if n, err := conn.Read(response); err != nil || !bytes.HasSuffix(response[:n], []byte("\r\n\r\nok")) {
-				t.Fatalf("%s, %v", response[:n], err)
-			}
+	counts := make([]uint64, 501)
+	var stats runtime.MemStats
+	for i := range counts {
+		before := stats.Mallocs
+		_, err := conn.Write(request)
+		must(t, err)
+		if n, err := conn.Read(response); err != nil || !bytes.HasSuffix(response[:n], []byte("\r\n\r\nok")) {
+			t.Fatalf("%s, %v", response[:n], err)
 		}
-		runtime.ReadMemStats(&after)
-		least = min(least, (after.Mallocs-before.Mallocs)/calls)
+		runtime.ReadMemStats(&stats)
+		counts[i] = stats.Mallocs - before
 	}
-	if t.Log(least, "allocations per call"); least > maxAllocations {
+	slices.Sort(counts)
+	quartile := counts[len(counts)/4] // without background work, whose share grows on a slow machine
+	if t.Log(quartile, "allocations per call"); quartile > maxAllocations {
 		t.Errorf("want at most %d", maxAllocations)
 	}
 }
