@@ -68,10 +68,10 @@ type Gateway struct {
 	Functions *Functions
 	Objects   *Objects
 
-	urls   *functionURLs
-	models *modelRoutes
-	admin  *adminRoutes
-	mux    *http.ServeMux
+	urls  *functionURLs
+	llm   *modelRoutes
+	admin *adminRoutes
+	mux   *http.ServeMux
 }
 
 // New makes a gateway.
@@ -112,7 +112,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		urls: &functionURLs{
 			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
 		},
-		models: &modelRoutes{models: models, auth: auth, admission: admission, calls: calls},
+		llm: &modelRoutes{models: models, auth: auth, admission: admission, calls: calls},
 		admin: &adminRoutes{
 			zones: zones, finder: finder, models: models, byFunction: byFunction, report: deps.Report, pacer: pacer,
 		},
@@ -142,10 +142,10 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	ok := func(op operation) HandlerFunc { return g.respond(http.StatusOK, op) }
 	noContent := func(op operation) HandlerFunc { return g.respond(http.StatusNoContent, op) }
 
-	model("GET /v1/models", ok(g.models.models.list))
-	model("GET /v1/models/{model...}", ok(g.models.models.get))
+	model("GET /v1/models", ok(g.llm.models.list))
+	model("GET /v1/models/{model...}", ok(g.llm.models.get))
 	for _, path := range api.ModelPaths {
-		model("POST "+path, g.models.call(path))
+		model("POST "+path, g.llm.call(path))
 	}
 
 	call("POST /v1/functions/{name}/invoke", g.Calls.invoke)
@@ -230,7 +230,7 @@ func (g *Gateway) register() {
 		return func(pattern string, h HandlerFunc) { g.mux.Handle(pattern, g.Admission.Handler(p, h)) }
 	}
 	g.routes(
-		func(pattern string, h HandlerFunc) { g.mux.Handle(pattern, g.models.handler(pattern, h)) },
+		func(pattern string, h HandlerFunc) { g.mux.Handle(pattern, g.llm.handler(pattern, h)) },
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, Calls: true}),
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError}),
 		handle(Protocol{Authenticate: g.Auth.Check, WriteError: writeError, operatorOnly: true}),
@@ -261,7 +261,7 @@ func (g *Gateway) Handler() http.Handler {
 			writeRouteError(w, r, fmt.Errorf(
 				"%w: path %.200q: want one without \"//\", \"/./\", \"/../\" or a slash at its end", api.ErrInvalid, p))
 		case isPreflight(r) && modelPathRE.MatchString(p):
-			g.models.preflight(w, r)
+			g.llm.preflight(w, r)
 		default:
 			g.mux.ServeHTTP(w, r)
 		}
