@@ -13,7 +13,7 @@ import (
 )
 
 // Inspector reads a Zone's state. It has the zone's fields, but none of its methods: it emits no
-// action and changes no decision. Use it only on the goroutine that owns the zone.
+// action and changes no decision. Do not use it concurrently with the zone.
 type Inspector Zone
 
 // Inspect returns the zone's inspector.

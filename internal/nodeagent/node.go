@@ -1,6 +1,6 @@
 // Package nodeagent is the core of a node. It owns the node's slots, memory, sandboxes and object cache, and takes each
-// call through fetch, prepare, start and run. It is a state machine without goroutines, clock, I/O or locks. noded runs
-// it on one goroutine and executes its actions. The simulator uses the same code.
+// call through fetch, prepare, start and run. It is a state machine without goroutines, clock, I/O or locks. noded
+// gives it one event at a time, and executes its actions. The simulator uses the same code.
 //
 // The node decides only whether it can run a call now. If not, it rejects it at once. It never queues a call, since the
 // zone would not know.

@@ -1,4 +1,4 @@
-// Package membus implements messaging.Bus in memory, for several daemons in one process. It has the wildcards, groups
+// Package membus implements messaging.Bus in memory, for tests of several daemons. It has the wildcards, groups
 // and limited buffers of NATS.
 //
 // A Hub is the server. Connect gives each participant its own Bus. Each subscription has one goroutine, which exits at

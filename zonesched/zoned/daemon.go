@@ -1,6 +1,7 @@
-// Package zoned is the shell of a zone's scheduler. It runs the core zonesched in one goroutine, the loop, takes part
-// in the zone's election, and wires five components: session (calls and their callers), catalogcache (functions and
-// settings), predictor (training), ticker (schedules) and admin (the operator's API). It decides nothing about calls.
+// Package zoned is the shell of a zone's scheduler. Its loop gives the core zonesched one event at a time. It takes
+// part in the zone's election, and wires five components: session (calls and their callers), catalogcache (functions
+// and settings), predictor (training), ticker (schedules) and admin (the operator's API). It decides nothing about
+// calls.
 //
 // Only the leader schedules. Standbys receive the same heartbeats and samples, so that a failover starts with current
 // data. Run owns all goroutines and returns when they have exited.

@@ -1,4 +1,4 @@
-// Package noded is the shell of a node. It runs the core of nodeagent on one goroutine, feeds it events (calls from the
+// Package noded is the shell of a node. It gives the core of nodeagent one event at a time (calls from the
 // bus, results of fetches, starts and runs, time), and executes its actions: it fetches objects, starts and runs
 // sandboxes, and sends reports. It decides nothing.
 //

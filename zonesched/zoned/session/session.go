@@ -2,7 +2,7 @@
 // through the queue of asynchronous calls, to other zones, and for the rest of a streamed response. It is the shell of
 // the cores delivery, callers and async, and decides nothing about where calls run.
 //
-// zoned calls it. Methods marked "on the loop" must run in the goroutine that owns the zone's core; all others are safe
+// zoned calls it. Methods marked "on the loop" must be called from a function that Loop runs; all others are safe
 // for concurrent use.
 package session
 
@@ -31,7 +31,7 @@ type Config struct {
 	AskAfter, AsyncGiveUp, DispatchGrace, CopiesFor time.Duration
 }
 
-// Loop is the goroutine that owns the zone's core. It runs functions in the order of their arrival.
+// Loop owns the zone's core. It runs functions one at a time, in the order of their arrival.
 type Loop interface {
 	// Do queues f. It returns false if the scheduler has stopped.
 	Do(f func()) bool
