@@ -11,7 +11,7 @@ COMMIT = $(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && \
 BUILD = $(GO) build -ldflags "-X 'github.com/rubato-faas/rubato/internal/base/ops.commit=$(COMMIT)'"
 
 .DEFAULT_GOAL := help
-.PHONY: help build functions demo test race integration simulations compat vm-test soak tools lint law fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
+.PHONY: help build functions demo test race integration simulations compat vm-test soak tools lint law apidiff fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
 
 help: ## print the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-21s %s\n", $$1, $$2}'
@@ -117,9 +117,12 @@ $(TOOLS)/installed: .ci/install-tools
 	sh $< $(TOOLS)
 	touch $@
 
+apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
+	sh .ci/apidiff $(TOOLS) 1130bbe3
+
 # A shared cache would report findings under the paths of another clone, where //nolint comments are not found.
 lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/.cache/lint
-lint: tools law ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
+lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
 	GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run
 	for module in deploy/package deploy/terraform/aws-schema; do \
 		(cd $$module && GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run) || exit 1; done
