@@ -8,13 +8,14 @@ import (
 )
 
 // A rolling upgrade is supported from the previous release only. Each TooOld method recognizes the daemons of earlier
-// releases by something that the previous release always sends.
+// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 are like those of
+// 0.5.0, so only its schedulers and coordinators are recognized, by the log version that they read.
 
 const (
 	// OldestRelease is the oldest release whose daemons work in one cluster with this one.
-	OldestRelease = "0.4.0"
+	OldestRelease = "0.5.0"
 	// OldestLogVersion is the catalog.LogVersion of OldestRelease.
-	OldestLogVersion = 4
+	OldestLogVersion = 5
 
 	tooOldProblem = "runs a release older than " + OldestRelease + ", which cannot share a cluster with this one"
 	tooOldFix     = "Upgrade all daemons to " + OldestRelease + " first, or stop them all and upgrade them together."
@@ -30,10 +31,10 @@ func TooOldRemark(daemon string) Remark {
 	return Remark{Urgent: true, Problem: strings.TrimSpace(daemon + " " + tooOldProblem), Fix: tooOldFix}
 }
 
-// TooOld reports whether a leader older than OldestRelease has sent h.
+// TooOld reports whether a leader older than 0.4.0 has sent h.
 func (h *Hello) TooOld() bool { return !h.Check && !h.Hints }
 
-// TooOld reports whether the node is older than OldestRelease.
+// TooOld reports whether the node is older than 0.4.0.
 func (h *Heartbeat) TooOld() bool { return !h.HTTP }
 
 // TooOld reports whether a scheduler older than OldestRelease has sent p. Commands of any release may make backups.

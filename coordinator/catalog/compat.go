@@ -6,11 +6,10 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // Which version of the log a command, a snapshot or a function needs. Release 0.1.0 reads version 1, 0.2.0 reads up to
-// 2, 0.3.0 up to 3, and 0.4.0 up to 4. Only daemons of 0.4.0 run beside newer ones during an upgrade.
+// 2, and so on to 0.5.0, which reads up to 5. Only daemons of 0.5.0 run beside newer ones during an upgrade.
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
 // commands that do not need more.
@@ -84,14 +83,14 @@ func controlsVersion(c *api.Controls) int {
 
 func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.CallerHeaders) > 0 }
 
-// RunsFrom returns the oldest supported version whose schedulers run a function as its owner wants. Without PathPrefix
+// RunsFrom returns the oldest version from 4 on whose schedulers run a function as its owner wants. Without PathPrefix
 // only its links differ, and schedulers that do not know NoPrewarm start nothing ahead of calls.
 func RunsFrom(f *api.Function) int {
 	// Schedulers of 0.4.0 reject their whole cache file if it has a handler that forks, and would drop Calls.
 	if f.Forks() || len(f.Calls) > 0 {
 		return 5
 	}
-	return wire.OldestLogVersion
+	return 4
 }
 
 // Readable returns what a scheduler gets of the published versions and aliases, if it reads this version of the log:

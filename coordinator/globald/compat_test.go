@@ -27,7 +27,7 @@ func TestOldSchedulersAreRejected(t *testing.T) {
 	if r := deploy("restore-a"); r.Version != 1 {
 		t.Errorf("an old restore command got %+v", r)
 	}
-	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 3})
+	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 4})
 	if len(ch.Functions) > 0 || ch.Code != api.CodeInvalid || !strings.Contains(ch.Message, want) {
 		t.Errorf("an old scheduler got %+v", ch)
 	}
@@ -77,8 +77,8 @@ func TestBackupsAreCompleteOrRejected(t *testing.T) {
 					t.Errorf("a command that reads version %d got %+v", reads, ch)
 				}
 			}
-			if ch := changesFor(held, &wire.CatalogPull{Reads: 4, Zone: "z"}); ch.Rev != held.Revision() {
-				t.Errorf("a scheduler of 0.4.0 got %+v", ch)
+			if ch := changesFor(held, &wire.CatalogPull{Reads: 5, Zone: "z"}); ch.Rev != held.Revision() {
+				t.Errorf("a scheduler of 0.5.0 got %+v", ch)
 			}
 		})
 	}

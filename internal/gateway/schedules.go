@@ -11,7 +11,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // MaxSchedules limits the schedules of a tenant. Further ones get 429.
@@ -156,15 +155,7 @@ func (s *schedules) complete(ctx context.Context, r *api.Resource) error {
 	if next.SinceMs = old.SinceMs; next.Cron != old.Cron || next.TimeZone != old.TimeZone || next.Zone != old.Zone {
 		next.SinceMs = time.Now().UnixMilli()
 	}
-	if err := r.Validate(); err != nil || next.Path == "" {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
-	defer cancel()
-	if _, err := s.zones.admin.Schedule(ctx, next.Zone, r.Tenant, r.Name); errors.Is(err, admin.ErrOldLeader) {
-		return fmt.Errorf("%w, or remove the schedule's path", err)
-	}
-	return nil
+	return r.Validate()
 }
 
 // chooseZone returns the zone of a schedule of f. requested and old may be empty.

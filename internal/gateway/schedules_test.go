@@ -38,12 +38,7 @@ func newScheduleFixture(t *testing.T) (*fixture, scheduleMap) {
 	deps.Schedules, deps.Admin = store, admintest.New("test", func(to, kind, _ string) (string, error) {
 		switch to {
 		case "coordinator":
-			return `{"zones": [{"name": "far"}, {"name": "old"}]}`, nil
-		case "old":
-			if kind != "schedules" {
-				return "", fmt.Errorf("%w: unknown query %q", api.ErrInvalid, kind)
-			}
-			return `{"s": {"last": {"id": "c1", "tick_ms": 1000, "result": "ok"}}}`, nil
+			return `{"zones": [{"name": "far"}]}`, nil
 		case "far":
 			return "", fmt.Errorf("%w: no link", api.ErrUnavailable)
 		}
@@ -83,16 +78,4 @@ func TestSchedulesAreListedWithoutTheirZoneAndLimited(t *testing.T) {
 	d.want(d.do("PUT", "/v1/schedules/more", "", body), 429, "1000 schedules")
 	d.want(d.do("PUT", "/v1/schedules/s", "", body), 200, "")
 	d.want(d.do("PUT", "/v1/schedules/more", "", body, "X-Tenant: acme"), 200, "")
-}
-
-func TestSchedulesSayWhatAnOldLeaderCannotDo(t *testing.T) {
-	t.Parallel()
-	d, store := newScheduleFixture(t)
-	const body, tooOld = `{"function": "f", "cron": "@daily", "zone": "old"`, "zone old runs an older release"
-	d.want(d.do("PUT", "/v1/schedules/s", "", body+`, "path": "/job"}`), 400, tooOld)
-	d.want(d.do("PUT", "/v1/schedules/s", "", body+`}`), 200, `"recent":[{"id":"c1"`)
-	d.want(d.do("POST", "/v1/schedules/s/run", "", ""), 400, tooOld)
-	store["schedule/default/s"].Schedule.Path = "/job" // it was added under a newer leader
-	d.want(d.do("GET", "/v1/schedules", "", ""), 200, tooOld)
-	d.want(d.do("GET", "/v1/schedules/s", "", ""), 200, tooOld)
 }

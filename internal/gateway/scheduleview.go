@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
 
@@ -62,7 +60,6 @@ func (v *scheduleView) warnOfState() {
 type zoneSchedules struct {
 	byName map[string]schedule.Status
 	err    error
-	tooOld error // set if the leader is known to run 0.4.0
 }
 
 // view describes one schedule with its recent ticks.
@@ -71,14 +68,7 @@ func (s *schedules) view(ctx context.Context, r *api.Resource) scheduleView {
 	defer cancel()
 	status, err := s.zones.admin.Schedule(ctx, r.Schedule.Zone, r.Tenant, r.Name)
 	reply := zoneSchedules{byName: map[string]schedule.Status{r.Name: status}, err: err}
-	if errors.Is(err, admin.ErrOldLeader) {
-		reply.tooOld = err
-		reply.byName, reply.err = s.zones.admin.Schedules(ctx, r.Schedule.Zone, r.Tenant)
-	}
 	v, loc := s.describe(r, &reply)
-	if status = reply.byName[r.Name]; status.Recent == nil && status.Last != nil { // 0.4.0 has only the last run
-		status.Recent = []schedule.Run{*status.Last}
-	}
 	for _, run := range slices.Concat(status.Recent, status.Pending) {
 		v.Recent = append(v.Recent, viewRun(&run, loc))
 	}
@@ -91,7 +81,7 @@ func (s *schedules) views(ctx context.Context, tenant string, all []api.Resource
 	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
 	defer cancel()
 	var queries sync.WaitGroup
-	replies, probed := map[string]*zoneSchedules{}, map[string]bool{}
+	replies := map[string]*zoneSchedules{}
 	for _, r := range all {
 		zone := r.Schedule.Zone
 		reply := replies[zone]
@@ -99,14 +89,6 @@ func (s *schedules) views(ctx context.Context, tenant string, all []api.Resource
 			reply = &zoneSchedules{}
 			replies[zone] = reply
 			queries.Go(func() { reply.byName, reply.err = s.zones.admin.Schedules(ctx, zone, tenant) })
-		}
-		if r.Schedule.Path != "" && !probed[zone] {
-			probed[zone] = true
-			queries.Go(func() {
-				if _, err := s.zones.admin.Schedule(ctx, zone, tenant, r.Name); errors.Is(err, admin.ErrOldLeader) {
-					reply.tooOld = err
-				}
-			})
 		}
 	}
 	queries.Wait()
@@ -142,8 +124,6 @@ func (s *schedules) describe(r *api.Resource, reply *zoneSchedules) (_ scheduleV
 	name, qualifier, _ := strings.Cut(v.Function, ":")
 	if _, _, err := s.finder.Resolve(r.Tenant, name, qualifier); err != nil {
 		v.Problem = err.Error()
-	} else if v.Path != "" && reply.tooOld != nil {
-		v.Problem = reply.tooOld.Error() + ", or remove the schedule's path"
 	}
 	if reply.err != nil {
 		v.StateError = reply.err.Error()

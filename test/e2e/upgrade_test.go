@@ -13,8 +13,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-// The commits of the previous release, and of the one before it.
-const previous, unsupported = "85664995", "1a12ec2b"
+// The commits of the previous release, and of the last one whose nodes can be told from it.
+const previous, unsupported = "1130bbe3", "1a12ec2b"
 
 // mixedZone starts a coordinator, the leader s1, the standby s2 and the node n1, and returns the gateways. The daemons
 // old run a release.
@@ -60,7 +60,7 @@ func TestIntegrationWebCallsDuringAnUpgrade(t *testing.T) {
 	}
 }
 
-const tooOld = "runs a release older than 0.4.0"
+const tooOld = "runs a release older than 0.5.0"
 
 func (s *system) awaitLog(daemon, want string) {
 	s.t.Helper()

@@ -29,6 +29,7 @@ var messages = []any{
 	&wire.SandboxReport{}, &wire.Timing{},
 	&wire.Activity{}, &wire.CallSummary{}, &wire.Deny{}, &wire.FunctionTally{}, &wire.S3Store{}, &wire.Tally{},
 	&wire.NestedBody{}, &wire.NestedProbe{}, &wire.NestedRequest{}, &wire.NestedResponse{},
+	&wire.LogFilter{}, &wire.LogPage{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.
@@ -228,7 +229,7 @@ func TestReuseIsFound(t *testing.T) {
 	}
 }
 
-// Only the daemons of the previous release are accepted. The last sample of each message has all fields set.
+// Nodes and leaders before 0.4.0 are rejected. The last sample of each message has all fields set.
 func TestOldDaemonsAreRecognized(t *testing.T) {
 	eachRelease(t, func(t *testing.T, dir string) {
 		for name, m := range map[string]interface{ TooOld() bool }{
@@ -245,7 +246,7 @@ func TestOldDaemonsAreRecognized(t *testing.T) {
 			if hello, ok := m.(*wire.Hello); ok {
 				hello.Check = false
 			}
-			if want := logVersions[filepath.Base(dir)] < wire.OldestLogVersion; m.TooOld() != want {
+			if want := logVersions[filepath.Base(dir)] < 4; m.TooOld() != want {
 				t.Errorf("%s: too old: %v, want %v", name, !want, want)
 			}
 		}

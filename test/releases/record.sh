@@ -60,6 +60,10 @@ if has secret; then # log version 4
 	./rubato deploy limited noop.wasm --secret PASSWORD --max-running 2 --retries 3 --only-zone edge
 	./rubato schedule add yearly @yearly --function limited
 fi
+if has dev; then # log version 5
+	./rubato deploy lazy noop.wasm --no-prewarm
+	./rubato schedule pause yearly
+fi
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!
 for _ in 1 2 3; do

@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
 // logVersions has the newest version of the log that each release reads.
-var logVersions = map[string]int{"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4}
+var logVersions = map[string]int{"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5}
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -193,6 +193,13 @@ func checkContent(t *testing.T, cl *daemons.Cluster, dir string) {
 	}
 	if logVersions[filepath.Base(dir)] >= 4 {
 		checkVersion4(ctx, t, c)
+	}
+	if logVersions[filepath.Base(dir)] >= 5 {
+		lazy, err := c.Function(ctx, "lazy")
+		check(t, err)
+		if schedules, err := c.Schedules(ctx); err != nil || !schedules[0].Paused || !lazy.NoPrewarm {
+			t.Errorf("settings of version 5 are lost: %+v, %+v, %v", lazy, schedules, err)
+		}
 	}
 	for _, name := range names {
 		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {

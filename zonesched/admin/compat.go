@@ -1,13 +1,11 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // retiredCounters are always 0. They are in ZoneView for programs written against 0.2.0.
@@ -29,27 +27,4 @@ func leaderError(zone string, err error) error {
 		return fmt.Errorf("%w: the leader of zone %s %w", api.ErrInvalid, zone, ErrOldLeader)
 	}
 	return err
-}
-
-// oldNodeLogs applies a filter for a node of 0.4.0, which returns one function's completed calls at a time.
-func (c *Client) oldNodeLogs(ctx context.Context, node string, f *wire.LogFilter) (all wire.Logs, err error) {
-	names := f.Functions
-	if len(names) == 0 {
-		for _, fn := range c.deps.Functions(f.Tenant) {
-			names = append(names, fn.Name)
-		}
-	}
-	for _, name := range names {
-		logs, err := c.nodeLogs(ctx, node, &wire.LogsPull{Function: f.Tenant + "/" + name, ID: f.Call})
-		if err != nil {
-			return all, err
-		}
-		for _, l := range logs.Lines {
-			if l.Function = name; f.Overlaps(l.UnixMs, l.UnixMs) {
-				all.Lines = append(all.Lines, l)
-			}
-		}
-		all.Trim(f.Last, wire.MaxLogsBytes)
-	}
-	return all, nil
 }

@@ -54,15 +54,12 @@ func (c *Client) Logs(ctx context.Context, zone string, f wire.LogFilter) (wire.
 		zones, replies, errs = append(others, c.zone), append(replies, own), append(errs, ownErr)
 	}
 	for i, z := range zones {
-		switch {
-		case errs[i] == nil:
-			page.Lines, page.Missing = append(page.Lines, replies[i].Lines...), append(page.Missing, replies[i].Missing...)
-			page.Truncated = page.Truncated || replies[i].Truncated
-		case isUnknownQuery(errs[i]):
-			page.Outdated, errs[i] = append(page.Outdated, z), nil
-		default:
+		if errs[i] != nil {
 			page.Missing = append(page.Missing, z)
+			continue
 		}
+		page.Lines, page.Missing = append(page.Lines, replies[i].Lines...), append(page.Missing, replies[i].Missing...)
+		page.Truncated = page.Truncated || replies[i].Truncated
 	}
 	if !slices.Contains(errs, nil) || errors.Is(ownErr, api.ErrOverloaded) {
 		return page, cmp.Or(ownErr, errs[0])
@@ -103,7 +100,7 @@ func (c *Client) collectLogs(ctx context.Context, f *wire.LogFilter) (page wire.
 		all.Go(func() error {
 			logs, err := c.nodeLogs(ctx, node, &wire.LogsPull{Filter: f})
 			if err == nil && !logs.Filtered {
-				logs, err = c.oldNodeLogs(ctx, node, f)
+				logs, err = wire.Logs{}, wire.TooOldError("node "+node)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -65,8 +65,10 @@ func nodeReply(node string, data []byte) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case node == "new":
-		logs = wire.Logs{Filtered: true, Lines: []wire.LogLine{{Function: "f", Node: node, UnixMs: 30}}}
-	case pull.Function == "t/f":
+		logs = wire.Logs{Filtered: true, Lines: []wire.LogLine{
+			{Function: "f", Node: node, UnixMs: 20}, {Function: "f", Node: node, UnixMs: 30},
+		}}
+	default:
 		logs.Lines = []wire.LogLine{{Node: node, UnixMs: 10}, {Node: node, UnixMs: 20}}
 	}
 	return wire.Encode(&logs)
@@ -80,13 +82,12 @@ func TestLogsOfAllZones(t *testing.T) {
 		for _, l := range page.Lines {
 			got = append(got, fmt.Sprint(l.UnixMs, " ", l.Zone, " ", l.Node, " ", l.Function))
 		}
-		want := []string{"20 core old f", "20 edge old f", "30 core new f", "30 edge new f"}
+		want := []string{"20 core new f", "20 edge new f", "30 core new f", "30 edge new f"}
 		if err != nil || !slices.Equal(got, want) || page.Truncated {
 			t.Errorf("got %q, want %q; truncated: %t, %v", got, want, page.Truncated, err)
 		}
-		if !slices.Equal(page.Missing, []string{"core/silent", "edge/silent", "silent"}) ||
-			!slices.Equal(page.Outdated, []string{"old"}) {
-			t.Errorf("missing %q, outdated %q", page.Missing, page.Outdated)
+		if !slices.Equal(page.Missing, []string{"core/old", "core/silent", "edge/old", "edge/silent", "old", "silent"}) {
+			t.Errorf("missing %q", page.Missing)
 		}
 
 		page, err = c.Logs(t.Context(), "core", wire.LogFilter{Tenant: "t", Last: 1})

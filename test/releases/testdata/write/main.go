@@ -114,6 +114,10 @@ const commands = `
 	"secret": {"ciphertext": "c2VhbGVk", "key_id": "k1"}}}
 {"Kind": 17, "Resource": {"kind": "schedule", "tenant": "acme", "name": "nightly",
 	"schedule": {"cron": "0 3 * * *", "time_zone": "Europe/Oslo", "function": "crm", "zone": "edge"}}}
+{"Kind": 1, "Function": {FUNCTION, "name": "caller", "path_prefix": true, "no_prewarm": true, "calls": ["crm"]}}
+{"Kind": 18, "Tenant": "acme", "Name": "nightly"}
+{"Kind": 19, "Tenant": "acme", "Name": "nightly", "Target": 1800000000000}
+{"Kind": 18, "Tenant": "acme", "Name": "nightly"}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalog after them.
