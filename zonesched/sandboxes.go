@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -11,6 +12,7 @@ import (
 type sandboxes struct {
 	h        *holding
 	state    api.SandboxState // state of what is not warm
+	reported bool             // by the heartbeat that setSandboxes applies
 	idle     int              // changed by setIdle only
 	busy     int
 	servers  int       // that are up, if idle and busy count places in them; changed by setServers only
@@ -20,8 +22,14 @@ type sandboxes struct {
 	tagged   []*tagged // each of them, if the function is called with affinity keys
 }
 
-// sandbox is what n has of h's function; nil for nothing.
+// sandbox is what n has of h's function; nil for nothing. h may be nil.
 func (n *node) sandbox(h *holding) *sandboxes {
+	if h != nil && len(h.nodes) < len(n.holdings) { // search the shorter list
+		if i := slices.Index(h.nodes, n); i >= 0 {
+			return &h.boxes[i]
+		}
+		return nil
+	}
 	for i := range n.holdings {
 		if n.holdings[i].h == h {
 			return n.holdings[i].box()
@@ -124,11 +132,14 @@ func (n *node) dropSandboxes() {
 
 // setSandboxes replaces the list of sandboxes.
 func (n *node) setSandboxes(now time.Time, boxes []wire.SandboxReport) {
+	for i := range n.holdings {
+		n.holdings[i].box().reported = false
+	}
 	for i := range boxes {
 		n.setSandbox(now, &boxes[i])
 	}
 	for i := len(n.holdings) - 1; i >= 0; i-- {
-		if !reported(boxes, n.holdings[i].h.key) {
+		if !n.holdings[i].box().reported {
 			n.dropSandbox(i)
 		}
 	}
@@ -145,6 +156,7 @@ func (n *node) setSandbox(now time.Time, r *wire.SandboxReport) {
 		return
 	}
 	s := n.sandboxFor(n.fleet.holdingOf(r.Function), r.MemoryMB)
+	s.reported = true
 	s.setIdle(r.Idle)
 	s.setServers(r.Servers)
 	s.state, s.busy, s.memMB, s.heldMB = r.State, r.Busy, r.MemoryMB, n.spec.heldMB(r)

@@ -353,7 +353,7 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
 	wc := wasm.DefaultConfig()
 	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), n.log
-	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cfg.Node.Node.Artifacts
+	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cmp.Or(cfg.Node.Node.Artifacts, wc.MaxKept)
 	w, err := wasm.New(wc)
 	if err != nil {
 		return err

@@ -55,8 +55,8 @@ func TestTheHostGetsBackNoMoreThanItLacks(t *testing.T) {
 	b.finish("i2", b.up("g"))
 	b.now = b.now.Add(time.Minute)
 	b.step(Event{Kind: EvTick, ShortMB: 1})
-	if closed := b.want(ActClose).Sandbox; closed != older || len(b.n.sbs) != 1 {
-		t.Errorf("closed sandbox %d, and kept %d", closed, len(b.n.sbs))
+	if closed := b.want(ActClose).Sandbox; closed != older || len(b.n.pool.all) != 1 {
+		t.Errorf("closed sandbox %d, and kept %d", closed, len(b.n.pool.all))
 	}
 	if b.n.Heartbeat(b.now.Add(lowMemoryHold)).LowMemory {
 		t.Error("memory is low for ever")

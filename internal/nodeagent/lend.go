@@ -19,7 +19,7 @@ func (n *Node) lend(reportDue bool) (changed bool) {
 	}
 	frees := reportDue || taken >= n.cfg.Slots*api.WholeSlot
 	n.lending = false
-	for _, sb := range n.sbs {
+	for _, sb := range n.pool.all {
 		n.lending = n.lending || sb.nested > 0
 		for i, r := range slices.Concat(sb.runs, sb.after) { // in a shared sandbox, it is not known which of them wait
 			lent := i < sb.nested && (frees || r.lent)
@@ -31,7 +31,7 @@ func (n *Node) lend(reportDue bool) (changed bool) {
 
 // nestedChanged counts the nested calls that a sandbox waits for.
 func (n *Node) nestedChanged(ev *Event) {
-	if sb := n.sandboxByID(ev.Sandbox); sb != nil {
+	if sb := n.pool.byID[ev.Sandbox]; sb != nil {
 		sb.nested += ev.Nested
 		n.lending = true
 	}

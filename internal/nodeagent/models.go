@@ -21,7 +21,7 @@ func (n *Node) serverChanged(now time.Time, s *api.ModelServer, out []Action) []
 	for i := range s.Models {
 		n.labels.Models[i] = s.Models[i].Name
 	}
-	for _, sb := range slices.Clone(n.sbs) {
+	for _, sb := range slices.Clone(n.pool.all) {
 		if n.unloaded(sb) {
 			out = n.dropSandbox(sb, out)
 		} else if m := s.Find(sb.model); m != nil {
@@ -49,14 +49,14 @@ func (n *Node) unloaded(sb *sandboxState) bool {
 
 // loaded returns the sandbox of a model that is loaded or loading, or nil.
 func (n *Node) loaded(model string) *sandboxState {
-	if i := slices.IndexFunc(n.sbs, func(s *sandboxState) bool { return s.model == model }); i >= 0 {
-		return n.sbs[i]
+	if found := n.pool.byFunction[api.ModelKey(model)]; len(found) > 0 {
+		return found[0]
 	}
 	return nil
 }
 
 func (n *Node) newModelSandbox(m *api.ServedModel) *sandboxState {
-	sb := n.newSandbox(api.ModelKey(m.Name))
+	sb := n.newSandbox(api.ModelKey(m.Name), "")
 	sb.model, sb.memMB, sb.concurrency = m.Name, n.server.NeedMB(m), n.server.ParallelOf(m.Name)
 	return sb
 }
@@ -87,7 +87,7 @@ func (n *Node) claimModel(r *run, out []Action) ([]Action, bool) {
 	sb := n.loaded(m.Name)
 	switch {
 	case sb == nil && n.fitsBeside(m, func(s *sandboxState) bool { return !s.idle() }):
-		for _, s := range slices.Clone(n.sbs) {
+		for _, s := range slices.Clone(n.pool.all) {
 			if n.server.Replaces(m, s.model) {
 				out = n.dropSandbox(s, out)
 			}
@@ -107,7 +107,7 @@ func (n *Node) claimModel(r *run, out []Action) ([]Action, bool) {
 // fitsBeside reports whether the server can load m, and keep the models that stay.
 func (n *Node) fitsBeside(m *api.ServedModel, stays func(*sandboxState) bool) bool {
 	memMB, copies := n.server.NeedMB(m), 1
-	for _, s := range n.sbs {
+	for _, s := range n.pool.all {
 		if !stays(s) {
 			continue
 		}
@@ -144,7 +144,7 @@ type gpuClock struct {
 
 func (n *Node) advanceGPU(now time.Time) {
 	models, calls := 0, 0
-	for _, s := range n.sbs {
+	for _, s := range n.pool.all {
 		if k := len(s.runs) + len(s.after); s.up && k > 0 {
 			models, calls = models+1, calls+k
 		}

@@ -32,8 +32,9 @@ type Config struct {
 	ByUse bool `koanf:"by_use" doc:"usage-based accounting: count measured memory and slot shares, not declared ones"`
 	// CacheBytes limits the object cache.
 	CacheBytes int64 `koanf:"cache_bytes" doc:"size of the input object cache, which holds at most 131,072 objects"`
-	// Artifacts limits the artifacts that are kept, fetched or prepared.
-	Artifacts int `koanf:"artifacts" doc:"function artifacts kept fetched and prepared, 1-1024"`
+	// Artifacts limits the artifacts that are kept, fetched or prepared; idle sandboxes close with theirs. With 0, the
+	// node keeps those of all its sandboxes, and spareArtifacts others.
+	Artifacts int `koanf:"artifacts" doc:"function artifacts kept, up to 1024; 0: those of sandboxes and 64 more"`
 	// LinkMbps limits the link to the object store; 0 means no limit.
 	LinkMbps float64 `koanf:"link_mbps" doc:"bandwidth limit to the object store, in Mbit/s; 0 is unlimited"`
 	// Class names the hardware. Nodes of one class should be equally fast. New names can appear at any time.
@@ -63,7 +64,7 @@ type Config struct {
 // DefaultConfig returns the values for a small node.
 func DefaultConfig() Config {
 	return Config{
-		Slots: 4, MemoryMB: 2048, CacheBytes: 1 << 30, Artifacts: 64,
+		Slots: 4, MemoryMB: 2048, CacheBytes: 1 << 30,
 		MaxIdleConnections: 8192, MaxUnacked: 4096, ResendAfter: 500 * time.Millisecond,
 	}
 }
@@ -75,8 +76,8 @@ func (c Config) Validate() error {
 	v.Require(c.Cores >= 0 && c.Cores <= 1e6, "cores %v: want 0-1e6", c.Cores)
 	v.Require(c.MemoryMB >= 1, "memory_mb %d: want at least 1", c.MemoryMB)
 	v.Require(c.CacheBytes >= 0, "cache_bytes %d: want at least 0", c.CacheBytes)
-	v.Require(c.Artifacts >= 1 && c.Artifacts <= wire.MaxSandboxes,
-		"artifacts %d: want 1-%d", c.Artifacts, wire.MaxSandboxes)
+	v.Require(c.Artifacts >= 0 && c.Artifacts <= wire.MaxSandboxes,
+		"artifacts %d: want 0-%d", c.Artifacts, wire.MaxSandboxes)
 	v.Require(c.LinkMbps >= 0, "link_mbps %v: want at least 0", c.LinkMbps)
 	v.Require(len(c.Class) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class), api.MaxNameLen)
 	v.Require(c.PricePerHour >= 0 && c.PricePerHour <= api.MaxPrice,
@@ -111,7 +112,7 @@ type Node struct {
 	order     []*run             // running calls, in order of acceptance
 	streams   map[string]*stream // by the ID of their call
 	idleConns int
-	sbs       []*sandboxState
+	pool      pool
 	arts      map[string]*artifact   // by digest
 	artsOf    map[string][]*artifact // by function key, as listed in their fnKeys
 	objs      map[string]*object     // by object key
@@ -123,7 +124,6 @@ type Node struct {
 	objectSum uint64
 	bytes     int64
 	useClock  uint64 // logical clock for the last use of artifacts
-	sbSeq     uint64
 	seenSeq   uint64
 	told      uint64 // wire.Completion.CompletionSeq of the last completion
 	lending   bool   // a sandbox may be waiting for a nested call, see lend
@@ -157,7 +157,7 @@ func New(cfg Config, boot uint64, epoch api.Epoch) (*Node, error) {
 	}
 	labels := cfg.labels()
 	return &Node{
-		cfg: cfg, labels: labels.Clone(), boot: boot, epoch: epoch, told: 1,
+		cfg: cfg, labels: labels.Clone(), boot: boot, epoch: epoch, told: 1, pool: newPool(),
 		runs: map[string]*run{}, arts: map[string]*artifact{}, artsOf: map[string][]*artifact{},
 		objs: map[string]*object{}, used: list.New(), popular: popularity{counts: map[string]uint32{}},
 		touched: map[string]bool{}, streams: map[string]*stream{}, failures: startFailures{},
@@ -221,7 +221,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvRetire:
 		if ev.Epoch.Compare(n.epoch) >= 0 {
 			n.retire(now, ev.Key)
-			if out = n.dropIdle(ev.Key, out); ev.Deleted {
+			if out = n.dropIdle(n.pool.byFunction[ev.Key], out); ev.Deleted {
 				out = n.purge(ev.Key, out)
 			}
 		}
@@ -336,18 +336,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 	for _, u := range n.unacked[:min(len(n.unacked), wire.MaxRunning)] {
 		hb.Ended = append(hb.Ended, wire.EndedReport{ID: u.c.ID, Attempt: u.c.Attempt, Key: u.c.Keyed.KeyOf()})
 	}
-	keys := n.functionKeys()
-	if len(keys) > wire.MaxSandboxes { // what is omitted counts as absent, so sandboxes come first
-		up := map[string]int{}
-		for _, s := range n.sbs {
-			up[s.fnKey] = 1
-		}
-		slices.SortStableFunc(keys, func(a, b string) int { return up[b] - up[a] })
-		keys = keys[:wire.MaxSandboxes]
-	}
-	for _, k := range keys {
-		hb.Sandboxes = append(hb.Sandboxes, n.sandboxReport(now, k))
-	}
+	hb.Sandboxes = n.sandboxReports(now)
 	if hb.Summed, hb.ObjectSum = n.sums, n.objectSum; !n.sums {
 		hb.Objects, hb.ObjectSum = n.objectReport(), 0
 	}

@@ -153,7 +153,7 @@ func (n *Node) rejectFull(m *wire.Run, out []Action) []Action {
 		why = fmt.Sprintf("all %d slots are taken", n.cfg.Slots)
 	}
 	out = append(out, n.rejection(m, api.CodeOverloaded, why))
-	if slices.ContainsFunc(n.sbs, func(s *sandboxState) bool { return len(s.after) > 0 }) {
+	if slices.ContainsFunc(n.pool.all, func(s *sandboxState) bool { return len(s.after) > 0 }) {
 		out = n.report(out)
 	}
 	return out
@@ -355,7 +355,7 @@ func (n *Node) attemptFailed(
 }
 
 func (n *Node) started(now time.Time, ev *Event, out []Action) []Action {
-	sb := n.sandboxByID(ev.Sandbox)
+	sb := n.pool.byID[ev.Sandbox]
 	if sb == nil {
 		return append(out, Action{Kind: ActClose, Sandbox: ev.Sandbox})
 	}
@@ -448,7 +448,7 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 // working occupies a slot again for a function that still works after its result. It may do so for as long as a call.
 // If another call was given this sandbox meanwhile, that call is returned (NotDelivered).
 func (n *Node) working(now time.Time, ev *Event) {
-	sb := n.sandboxByID(ev.Sandbox)
+	sb := n.pool.byID[ev.Sandbox]
 	if sb == nil || len(sb.after) == sb.concurrency {
 		return
 	}
@@ -472,7 +472,7 @@ func (n *Node) releaseAfter(sb *sandboxState, r *run) {
 }
 
 func (n *Node) ready(now time.Time, ev *Event, out []Action) []Action {
-	sb := n.sandboxByID(ev.Sandbox)
+	sb := n.pool.byID[ev.Sandbox]
 	if sb == nil {
 		return out
 	}

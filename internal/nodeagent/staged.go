@@ -11,12 +11,12 @@ import (
 // wire.Run.Staged). If another deployment got the version number, it closes them: they have other code or settings.
 // Otherwise they are ordinary sandboxes from now on.
 func (n *Node) settleStaged(now time.Time, r *run, out []Action) []Action {
-	concerned := func(s *sandboxState) bool { return s.staged != 0 && s.fnKey == r.fnKey }
-	if !slices.ContainsFunc(n.sbs, concerned) {
+	concerned := func(s *sandboxState) bool { return s.staged != 0 }
+	if !slices.ContainsFunc(n.pool.byFunction[r.fnKey], concerned) {
 		return out
 	}
 	fingerprint := r.m.Fn.Fingerprint()
-	for _, s := range slices.Clone(n.sbs) {
+	for _, s := range slices.Clone(n.pool.byFunction[r.fnKey]) {
 		switch {
 		case !concerned(s):
 		case s.staged != fingerprint:

@@ -76,7 +76,7 @@ func (n *Node) streamClosed(now time.Time, ev *Event, out []Action) []Action {
 	}
 	cutOff := ev.Outcome == api.OutcomeTimeout || ev.Outcome == api.OutcomeCanceled
 	switch {
-	case n.sandboxByID(sb.id) == nil:
+	case n.pool.byID[sb.id] == nil:
 	case cutOff && !s.web && sb.concurrency == 1 && sb.model == "":
 		out = n.dropSandbox(sb, out)
 	case len(sb.runs) == 0:
@@ -108,7 +108,7 @@ const minLoadChange = api.WholeSlot / 10
 // loadMeasured charges a shared sandbox's long calls and streams with the CPU that they use now. Until then they count
 // like the function's typical call, although many of them only wait: long polls, event streams, queries to a database.
 func (n *Node) loadMeasured(now time.Time, ev *Event, out []Action) []Action {
-	sb := n.sandboxByID(ev.Sandbox)
+	sb := n.pool.byID[ev.Sandbox]
 	if sb == nil {
 		return out
 	}
@@ -170,8 +170,8 @@ func (n *Node) chargeIdleConns(now time.Time, sb *sandboxState, share int) bool 
 
 // retire starts the grace period of the idle connections of a version that can no longer be called.
 func (n *Node) retire(now time.Time, fnKey string) {
-	for _, s := range n.sbs {
-		if s.fnKey == fnKey && s.retired.IsZero() {
+	for _, s := range n.pool.byFunction[fnKey] {
+		if s.retired.IsZero() {
 			s.retired = now
 		}
 	}

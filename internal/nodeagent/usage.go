@@ -1,10 +1,11 @@
 package nodeagent
 
 import (
-	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 	"slices"
 	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // A node accounts for its memory and slots in one of two ways:
@@ -23,7 +24,7 @@ type use struct {
 
 // measured records the shell's measurement. If sandboxes hold more than expected, idle ones are evicted.
 func (n *Node) measured(ev *Event, out []Action) []Action {
-	sb := n.sandboxByID(ev.Sandbox)
+	sb := n.pool.byID[ev.Sandbox]
 	if sb == nil {
 		return out
 	}
@@ -53,7 +54,7 @@ func (n *Node) peakOf(m *wire.Run) int {
 
 // usedMB is the memory that all sandboxes are charged.
 func (n *Node) usedMB() (mb int) {
-	for _, s := range n.sbs {
+	for _, s := range n.pool.all {
 		mb += n.chargedMB(s)
 	}
 	return mb
@@ -61,7 +62,7 @@ func (n *Node) usedMB() (mb int) {
 
 // busyMB is the memory that the functions of busy sandboxes declare.
 func (n *Node) busyMB() (mb int) {
-	for _, s := range n.sbs {
+	for _, s := range n.pool.all {
 		if !s.idle() {
 			mb += s.memMB
 		}
@@ -91,10 +92,10 @@ func (n *Node) evictWhile(short func() bool, named []string, keep *sandboxState,
 	for short() {
 		var s *sandboxState
 		for ; s == nil && len(named) > 0; named = named[1:] {
-			s = n.coldestIdle(named[0], keep)
+			s = longestIdle(n.pool.byFunction[named[0]], keep)
 		}
 		if s == nil {
-			s = n.coldestIdle("", keep)
+			s = longestIdle(n.pool.all, keep)
 		}
 		if s == nil { // only if the node has less memory than before
 			return out
@@ -120,7 +121,7 @@ func (n *Node) relieveHost(now time.Time, shortMB int, out []Action) []Action {
 		return out
 	}
 	n.lowUntil = now.Add(lowMemoryHold)
-	idle := slices.DeleteFunc(slices.Clone(n.sbs), func(s *sandboxState) bool {
+	idle := slices.DeleteFunc(slices.Clone(n.pool.all), func(s *sandboxState) bool {
 		return !s.idle() || s.minWarm || now.Sub(s.idleAt) < minIdleToRelieve
 	})
 	slices.SortStableFunc(idle, func(a, b *sandboxState) int { return a.idleAt.Compare(b.idleAt) })

@@ -59,11 +59,11 @@ func TestGrowingSandboxesEndIdleOnes(t *testing.T) {
 	b := byUse(t, 12)
 	b.run("again", "f11", light)
 	busy := b.want(ActExec).Sandbox
-	for _, s := range slices.Clone(b.n.sbs) {
+	for _, s := range slices.Clone(b.n.pool.all) {
 		b.step(Event{Kind: EvMeasured, Sandbox: s.id, HeldMB: 90, PeakMB: 90})
 	}
-	if b.n.MemUsedMB() > 300 || b.n.sandboxByID(busy) == nil {
-		t.Errorf("%d MB used of 300; the busy one is still there: %v", b.n.MemUsedMB(), b.n.sandboxByID(busy) != nil)
+	if b.n.MemUsedMB() > 300 || b.n.pool.byID[busy] == nil {
+		t.Errorf("%d MB used of 300; the busy one is still there: %v", b.n.MemUsedMB(), b.n.pool.byID[busy] != nil)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestUtilizationIsTheScarcerOfSlotsAndMemory(t *testing.T) {
 		}
 	}
 	box := &sandboxState{memMB: 500, up: true}
-	n.sbs = append(n.sbs, box)
+	n.pool.all = append(n.pool.all, box)
 	want("an idle sandbox", 0)
 	n.order = []*run{{m: &wire.Run{}}, {m: &wire.Run{Share: 500}}}
 	want("a call that computes, and one that waits half of the time", 0.375)
