@@ -217,3 +217,7 @@ func (o Objective) Alpha() float64 {
 	}
 	return 1 - o.Share
 }
+
+// DefaultKeepAlive is how long an idle sandbox is kept by default. Connections, tokens and dates from its start go
+// stale, and functions that were written for AWS Lambda rely on being started again.
+const DefaultKeepAlive = time.Hour

@@ -30,6 +30,8 @@ type prewarming struct {
 	node  *node
 	fn    string // id; empty for a staged version
 	stage *stage
+	// prepareOnly is wire.Run.PrepareOnly.
+	prepareOnly bool
 }
 
 const (
@@ -207,15 +209,21 @@ func (h *holding) warming() int {
 
 // prewarm starts a sandbox of f on n with a dispatch that has no call.
 func (z *Zone) prewarm(now time.Time, f *function, n *node, out []Action) []Action {
-	id := z.prewarms.add(prewarming{node: n, fn: f.id})
-	out = z.sendPrewarm(now, f, n, id, out)
+	return z.beginPrewarm(now, f, prewarming{node: n, fn: f.id}, out)
+}
+
+func (z *Zone) beginPrewarm(now time.Time, f *function, p prewarming, out []Action) []Action {
+	id := z.prewarms.add(p)
+	out = z.sendPrewarm(now, f, p.node, id, out)
 	return append(out, Action{Kind: ActWake, ID: id, At: now.Add(f.spec.Timeout + z.cfg.DispatchGrace)})
 }
 
 // add registers a start, and returns the ID for its dispatch.
 func (pw *prewarms) add(p prewarming) string {
 	pw.seq++
-	pw.counters.Prewarmed++
+	if !p.prepareOnly {
+		pw.counters.Prewarmed++
+	}
 	epoch := pw.fleet.term.Epoch()
 	id := fmt.Sprintf(prewarmPrefix+"%d-%d-%d", epoch.Generation, epoch.Revision, pw.seq)
 	pw.inProgress[id] = p
@@ -233,7 +241,7 @@ func (pw *prewarms) result(now time.Time, p prewarming, m *wire.Completion) {
 	if f == nil {
 		return
 	}
-	if ok {
+	if ok && !p.prepareOnly {
 		f.began(m)
 		p.node.learnLoad(f, m)
 	} else if f.model != "" && m != nil && m.Code == api.CodeFunction {

@@ -107,11 +107,15 @@ func (z *Zone) warmAhead(now time.Time, out []Action) []Action {
 		if !z.forecasts.needsSandbox(now, e) {
 			continue
 		}
-		if n := z.fleet.placeAhead(now, e); n != nil {
-			out = z.prewarm(now, e.fn, n, out)
+		dormant := e.fn.dormant(now)
+		n := z.fleet.placeAhead(now, e, dormant)
+		if n == nil {
+			continue
+		}
+		out = z.beginPrewarm(now, e.fn, prewarming{node: n, fn: e.fn.id, prepareOnly: dormant}, out)
+		if left--; !dormant {
 			e.fn.outlook.pending = e.reason
 			z.counters.PrewarmedAhead++
-			left--
 		}
 	}
 	fc.wanted = slices.Delete(fc.wanted, 0, done)
@@ -134,18 +138,28 @@ func (fc *forecasts) needsSandbox(now time.Time, e *expected) bool {
 	return enabled && !now.Before(o.pausedUntil) && !now.Before(f.warmAt) && f.mayWarm()
 }
 
+// dormant reports whether f has been idle for so long that its sandboxes would have expired. Its code is then prepared
+// ahead of a call, but not started: a job at midnight would read yesterday's date in its imports.
+func (f *function) dormant(now time.Time) bool {
+	return !f.spec.SingleServer && !f.outlook.history.ActiveSince(reuse.MinuteOf(now.Add(-api.DefaultKeepAlive)))
+}
+
 // placeAhead returns the node on which a sandbox for e evicts least, or nil if the evicted ones would lose more than it
-// gains. Among equal nodes, it prefers one that has the function's code.
-func (fl *fleet) placeAhead(now time.Time, e *expected) (best *node) {
+// gains. Among equal nodes, it prefers one that has the function's code. To prepare the code is worth no eviction, and
+// is needless if a node has it.
+func (fl *fleet) placeAhead(now time.Time, e *expected, prepareOnly bool) (best *node) {
 	f := e.fn
 	leastMs, reached := perSecond(e.chance-prewarmPrice)*f.restartMs(), api.SandboxNone
+	if prepareOnly && f.h.onOtherNode(nil) {
+		return nil
+	}
 	look := func(n *node) {
 		if !n.health.usable(now) || !n.fits(f) || n.free() <= 0 || !n.mayPrewarm(f) || n.spec.lowMemory ||
 			n.spec.pressure > saturatedPressure {
 			return
 		}
 		victims, enough := n.kind().victimsFor(now, n, f)
-		if !enough || anyAtMinWarm(victims) {
+		if !enough || anyAtMinWarm(victims) || prepareOnly && len(victims) > 0 {
 			return
 		}
 		lossMs, has := 0.0, api.SandboxNone

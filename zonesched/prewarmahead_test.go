@@ -68,12 +68,45 @@ func TestATimerGetsASandboxJustBeforeItsMinute(t *testing.T) {
 	}
 }
 
-func TestAScheduleNeedsNoHistory(t *testing.T) {
+func TestAScheduleNeedsNoForecast(t *testing.T) {
 	b := newBed(t, nil)
+	b.timer("f", 100, 30)
 	b.step(&Event{Kind: EvExpect, Call: &api.Invocation{Tenant: "t", Function: "f"}})
 	b.nextPrewarm()
 	b.invoke("i1", "f")
 	b.explains("i1", "a schedule was about to call")
+}
+
+func TestDormantFunctionsAreOnlyPrepared(t *testing.T) {
+	for name, c := range map[string]struct {
+		idleMinutes int
+		prepared    bool
+		want        string
+	}{
+		"hourly":           {idleMinutes: 59, want: "start"},
+		"daily":            {idleMinutes: 1439, want: "prepare"},
+		"never called":     {want: "prepare"},
+		"already prepared": {idleMinutes: 1439, prepared: true},
+	} {
+		b := newBed(t, nil)
+		if c.idleMinutes > 0 {
+			b.timer("f", 60, c.idleMinutes)
+		}
+		b.after(warmDelay)
+		hb := b.report("n", 8, 0)
+		if hb.Sandboxes = nil; c.prepared {
+			hb.Sandboxes = []wire.SandboxReport{{Function: "t/f@1", State: api.SandboxPrepared}}
+		}
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+		b.step(&Event{Kind: EvExpect, Call: &api.Invocation{Tenant: "t", Function: "f"}})
+		got := ""
+		if a := find(b.step(&Event{Kind: EvTick}), ActRun, ""); a != nil {
+			got = map[bool]string{false: "start", true: "prepare"}[a.Run.PrepareOnly]
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
 }
 
 func TestUnusedPrewarmsStop(t *testing.T) {

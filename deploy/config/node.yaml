@@ -36,5 +36,4 @@ node:
     # Labels that functions can require, besides arch (default: this machine's).
     # accelerator: gpu-a100
     # tags: [ssd]
-    keep_alive: 0s          # idle sandboxes stay until their memory is needed
     link_mbps: 0            # bandwidth limit to the object store; 0 is unlimited

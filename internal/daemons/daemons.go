@@ -315,7 +315,8 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		HealthCheck: n.conn.health.Result, Output: os.Stderr,
 	}
 	if cfg.Attach.Enabled() {
-		deps.Server, err = attached.New(cfg.Attach, cfg.Node.Node.KeepAlive, log.With("node", cfg.Node.Name))
+		keepAlive, _ := cfg.Node.Node.ExplicitKeepAlive()
+		deps.Server, err = attached.New(cfg.Attach, keepAlive, log.With("node", cfg.Node.Name))
 	} else {
 		err = n.startRuntimes(&cfg, &deps)
 	}

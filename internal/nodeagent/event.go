@@ -28,7 +28,7 @@ const (
 	// EvStarted: ActStart completed. Sandbox, Err, and with Err also Outcome, Code and Result (its last output).
 	EvStarted
 	// EvExecuted: ActExec completed. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams, Broken,
-	// NotDelivered, Took, Body, S3, Download.
+	// ServerError, NotDelivered, Took, Body, S3, Download.
 	EvExecuted
 	// EvWorking: the function returned a result some time ago, but still works. Sandbox, Run (that call). EvReady
 	// follows.
@@ -94,6 +94,8 @@ type Event struct {
 	HTTP    *api.HTTPResponse
 	Streams bool // Result is only the beginning; EvStreamClosed follows
 	Broken  bool
+	// ServerError: the result is an HTTP response with a status of 500 or more.
+	ServerError bool
 	// NotDelivered: the function never received the call. Its sandbox had died before (Broken), or it still worked on
 	// the previous call.
 	NotDelivered bool
@@ -177,7 +179,8 @@ const (
 	ActExec
 	// ActStop: stop call ID in Sandbox. Outcome is the reason. EvExecuted or EvStreamClosed still follows.
 	ActStop
-	// ActClose: close Sandbox. With Key, it is an eviction: also unload that model.
+	// ActClose: close Sandbox. With Key, it is an eviction: also unload that model. Replaced names its version if
+	// it is closed for its failures.
 	ActClose
 	// ActDropObject: delete the cached object Key. If api.IsS3Key, the S3 proxy has it.
 	ActDropObject
@@ -212,6 +215,7 @@ type Action struct {
 	Fn         *api.Function
 	Run        *wire.Run
 	Outcome    api.Outcome
+	Replaced   string
 	Completion *wire.Completion
 }
 

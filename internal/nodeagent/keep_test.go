@@ -1,6 +1,7 @@
 package nodeagent
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -10,9 +11,9 @@ import (
 )
 
 // idleAfter runs one call of f, and reports whether its sandbox is gone at a tick after it has been idle for d.
-func (b *bed) idleAfter(d time.Duration, shortMB, minWarm int) bool {
+func (b *bed) idleAfter(d time.Duration, shortMB, minWarm int, single bool) bool {
 	b.t.Helper()
-	b.run("i1", "f", func(m *wire.Run) { m.Fn.MinWarm = minWarm })
+	b.run("i1", "f", func(m *wire.Run) { m.Fn.MinWarm, m.Fn.SingleServer = minWarm, single })
 	b.finish("i1", b.up("f"))
 	b.now = b.now.Add(d)
 	b.step(Event{Kind: EvTick, ShortMB: shortMB})
@@ -27,19 +28,25 @@ func (b *bed) idleAfter(d time.Duration, shortMB, minWarm int) bool {
 
 func TestIdleSandboxesStayUntilTheyExpireOrTheHostIsShort(t *testing.T) {
 	for name, c := range map[string]struct {
-		keepAlive, idle  time.Duration
+		keepAlive        string
+		idle             time.Duration
 		shortMB, minWarm int
-		gone             bool
+		single, gone     bool
 	}{
-		"no keep_alive":          {idle: 1000 * time.Hour},
-		"within keep_alive":      {keepAlive: time.Minute, idle: 59 * time.Second},
-		"after keep_alive":       {keepAlive: time.Minute, idle: 61 * time.Second, gone: true},
+		"within an hour":         {idle: 59 * time.Minute},
+		"after an hour":          {idle: time.Hour, gone: true},
+		"... with min_warm":      {idle: 1000 * time.Hour, minWarm: 1},
+		"... a single server":    {idle: 1000 * time.Hour, single: true},
+		"keep_alive 0s":          {keepAlive: "0s", idle: 1000 * time.Hour},
+		"keep_alive 1h":          {keepAlive: "1h", idle: time.Hour, minWarm: 1, single: true, gone: true},
+		"within keep_alive":      {keepAlive: "1m", idle: 59 * time.Second},
+		"after keep_alive":       {keepAlive: "1m", idle: 61 * time.Second, gone: true},
 		"the host is short":      {idle: time.Minute, shortMB: 1, gone: true},
 		"... and it is in use":   {idle: time.Second, shortMB: 1},
 		"... and it is min_warm": {idle: time.Minute, shortMB: 1, minWarm: 1},
 	} {
-		b := newBed(t, func(cfg *Config) { cfg.KeepAlive = c.keepAlive })
-		if gone := b.idleAfter(c.idle, c.shortMB, c.minWarm); gone != c.gone {
+		b := newBed(t, func(cfg *Config) { cfg.KeepAlive = cmp.Or(c.keepAlive, cfg.KeepAlive) })
+		if gone := b.idleAfter(c.idle, c.shortMB, c.minWarm, c.single); gone != c.gone {
 			t.Errorf("%s: gone is %v", name, gone)
 		}
 	}
@@ -77,6 +84,18 @@ func TestPrewarmingBringsUpAnotherSandbox(t *testing.T) {
 	}
 }
 
+func TestPreparingStartsNothing(t *testing.T) {
+	b := newBed(t, nil)
+	b.run("p1", "f", func(m *wire.Run) { m.Prewarm, m.PrepareOnly = true, true })
+	b.step(Event{Kind: EvArtifact, Digest: b.want(ActFetchArtifact).Digest})
+	b.step(Event{Kind: EvPrepared, Digest: b.want(ActPrepare).Digest})
+	c := b.want(ActComplete).Completion
+	if b.find(ActStart) != nil || c.Outcome != api.OutcomeOK || c.MemUsedMB != 0 ||
+		c.Sandboxes[0].State != api.SandboxPrepared {
+		t.Fatalf("actions %v, completion %+v", b.acts, c)
+	}
+}
+
 func TestNodeReportsItsLabelsAndAge(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.Arch, c.Accelerator, c.Tags = "arm64", "gpu-a100", []string{"ssd", "eu", "ssd"} })
 	b.step(Event{Kind: EvTick})
@@ -89,7 +108,7 @@ func TestNodeReportsItsLabelsAndAge(t *testing.T) {
 		t.Error("a node without an age could be as old as any")
 	}
 	cfg := DefaultConfig()
-	cfg.Tags, cfg.KeepAlive = []string{"No Name"}, -1
+	cfg.Tags, cfg.KeepAlive = []string{"No Name"}, "-1s"
 	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "tag") ||
 		!strings.Contains(err.Error(), "keep_alive") {
 		t.Errorf("a tag that is no name and a negative keep-alive: %v", err)

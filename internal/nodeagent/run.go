@@ -257,6 +257,8 @@ func (n *Node) ensureSandbox(now time.Time, r *run, out []Action) []Action {
 	case r.sb.begun:
 		r.phase = phaseStart
 		return out
+	case r.m.PrepareOnly && a != nil && a.state == artReady:
+		return n.end(now, r, api.OutcomeOK, api.CodeOK, "", out)
 	case r.sb.model != "" || a.state == artReady:
 		r.phase, r.sb.begun, r.sb.starting = phaseStart, true, &r.m.Fn
 		return append(out, Action{Kind: ActStart, Sandbox: r.sb.id, Fn: &r.m.Fn, Run: r.m})
@@ -411,22 +413,22 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 	sb := r.sb
 	sb.end(r)
 	r.bodyMs = float64(ev.Body) / float64(time.Millisecond)
-	if ev.Broken {
+	o, code, msg := r.outcome(now, ev)
+	switch {
+	case ev.Broken:
 		out = n.dropSandbox(sb, out)
-	} else {
+	case ev.Streams: // the sandbox stays busy, see streamClosed
+		sb.idleAt = now
+	default:
+		if !ev.NotDelivered {
+			n.recordResult(now, sb, retryKey(r.m), o, ev.ServerError)
+		}
 		out = n.idle(now, sb, out)
 	}
 	if ev.NotDelivered && r.start == api.SandboxWarm && !r.stopping {
 		// The function never received the call: it died while it was idle, or it still works on the previous call. Try
 		// another sandbox. If the sandbox was started for this call, do not retry: it might die each time.
 		return n.reclaim(now, r, out)
-	}
-	o, code, msg := ev.Outcome, ev.Code, ev.Err
-	switch {
-	case r.stopping && o != api.OutcomeOK:
-		o, code, msg = r.why.outcome, r.why.code, r.why.msg
-	case code == api.CodeFunction && r.until().Sub(now) <= deadlineSlack:
-		o, code, msg = api.OutcomeTimeout, api.CodeDeadline, r.timeoutMessage(now)
 	}
 	out, c := n.completion(now, r, o, code, msg, ev.Took, out)
 	c.Result, c.ResultRef, c.HTTP, c.SoloMs = ev.Result, ev.Ref, ev.HTTP, n.soloMs(r.gpuFrom, ev.HTTP)
@@ -437,12 +439,23 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 	}
 	if c.FetchedBytes += ev.S3.DownloadedBytes; ev.Streams {
 		c.Streams, c.Exchange = true, r.m.Exchange
-		n.openStream(r, sb, c)
+		n.openStream(r, sb, c, ev.ServerError)
 		if r.stopping { // the shell may have seen ActStop too late
 			out = append(out, Action{Kind: ActStop, ID: c.ID, Sandbox: sb.id, Outcome: r.why.outcome})
 		}
 	}
 	return n.send(now, c, out)
+}
+
+// outcome returns how an executed call has completed.
+func (r *run) outcome(now time.Time, ev *Event) (api.Outcome, api.Code, string) {
+	switch {
+	case r.stopping && ev.Outcome != api.OutcomeOK:
+		return r.why.outcome, r.why.code, r.why.msg
+	case ev.Code == api.CodeFunction && r.until().Sub(now) <= deadlineSlack:
+		return api.OutcomeTimeout, api.CodeDeadline, r.timeoutMessage(now)
+	}
+	return ev.Outcome, ev.Code, ev.Err
 }
 
 // working occupies a slot again for a function that still works after its result. It may do so for as long as a call.

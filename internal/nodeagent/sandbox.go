@@ -24,6 +24,7 @@ type sandboxState struct {
 	memMB       int    // as declared by its function
 	peakMB      int    // charged while it is busy; 0: memMB
 	use         use
+	health      health
 	begun       bool          // ActStart was sent
 	starting    *api.Function // from then until it is up, even if its calls have left
 	up          bool
@@ -50,7 +51,7 @@ func (s *sandboxState) idle() bool {
 
 // usable reports whether calls can be given to the sandbox. If it takes several at once, they can join its start.
 func (s *sandboxState) usable() bool {
-	return s.up || s.model != "" || s.concurrency > 1 && s.warmShare > 0
+	return !s.health.draining && (s.up || s.model != "" || s.concurrency > 1 && s.warmShare > 0)
 }
 
 // free returns how many more calls a sandbox accepts. Its calls share one core at most, since many servers cannot use
@@ -97,17 +98,21 @@ func (s *sandboxState) end(r *run) {
 	r.sb, s.runs = nil, slices.DeleteFunc(s.runs, func(k *run) bool { return k == r })
 }
 
-// betterThan reports whether a call that asks for tag should take s and not o, if both are free: the one with the tag,
-// one that is up, or one without keys. Otherwise the one with more calls, or else the one that was used last, so that
-// the others stay idle and can be evicted.
-func (s *sandboxState) betterThan(o *sandboxState, tag uint32) bool {
-	switch {
+// betterThan reports whether m should take s and not o, if both are free: one in which it has not failed, the one with
+// its tag, one that is up, one with fewer failures, or one without keys. Otherwise the one with more calls, or else the
+// one that was used last, so that the others stay idle and can be evicted.
+func (s *sandboxState) betterThan(o *sandboxState, m *wire.Run) bool {
+	switch tag := m.Tag; {
 	case o == nil:
 		return true
+	case s.hasFailed(m) != o.hasFailed(m):
+		return o.hasFailed(m)
 	case tag != 0 && (s.tag == tag || o.tag == tag):
 		return s.tag == tag
 	case s.up != o.up:
 		return s.up
+	case len(s.health.failed) != len(o.health.failed):
+		return len(s.health.failed) < len(o.health.failed)
 	case tag != 0 && s.tagged != o.tagged:
 		return o.tagged
 	}
@@ -121,7 +126,7 @@ func (n *Node) claim(now time.Time, r *run, out []Action) ([]Action, bool) {
 	if n.server != nil {
 		return n.claimModel(r, out)
 	}
-	if warm := n.warmFor(r); warm != nil {
+	if warm := n.warmFor(r); warm != nil && !n.bypass(now, warm, r) {
 		if warm.idle() {
 			if n.busyMB()+warm.memMB > n.cfg.MemoryMB {
 				return out, false
@@ -144,6 +149,7 @@ func (n *Node) claim(now time.Time, r *run, out []Action) ([]Action, bool) {
 	sb := n.newSandbox(r.fnKey, r.m.Fn.Artifact)
 	sb.memMB, sb.peakMB, sb.minWarm = r.m.Fn.MemoryMB, r.m.PeakMB, r.m.Fn.MinWarm > 0
 	sb.concurrency, sb.warmShare, sb.single = r.m.Fn.CallsPerSandbox(), r.m.WarmShare, r.m.Fn.SingleServer
+	sb.health = health{createdAt: now, grace: n.replaced[r.fnKey].grace}
 	if r.m.Staged {
 		sb.staged = r.m.Fn.Fingerprint()
 	}
@@ -157,7 +163,7 @@ func (n *Node) warmFor(r *run) *sandboxState {
 	for _, s := range n.pool.byFunction[r.fnKey] {
 		// A prewarm always needs a new one. A version has only one artifact, unless the catalog was restored from a
 		// backup.
-		if !r.m.Prewarm && s.digest == r.m.Fn.Artifact && n.free(s, n.share(r.m)) > 0 && s.betterThan(warm, r.m.Tag) {
+		if !r.m.Prewarm && s.digest == r.m.Fn.Artifact && n.free(s, n.share(r.m)) > 0 && s.betterThan(warm, r.m) {
 			warm = s
 		}
 	}
@@ -177,7 +183,7 @@ func (n *Node) newSandbox(fnKey, digest string) *sandboxState {
 // start takes seconds.
 func (n *Node) oversubscribed(r *run) *sandboxState {
 	for _, s := range n.pool.byFunction[r.fnKey] {
-		if s.up && s.digest == r.m.Fn.Artifact && len(s.runs)+len(s.after) < s.concurrency {
+		if s.up && s.usable() && s.digest == r.m.Fn.Artifact && len(s.runs)+len(s.after) < s.concurrency {
 			return s
 		}
 	}
@@ -196,6 +202,9 @@ func (n *Node) dropIdle(among []*sandboxState, out []Action) []Action {
 
 func (n *Node) dropSandbox(sb *sandboxState, out []Action) []Action {
 	closing := Action{Kind: ActClose, Sandbox: sb.id}
+	if sb.health.draining {
+		closing.Replaced = sb.fnKey
+	}
 	if sb.model != "" && sb.idle() && !n.unloaded(sb) {
 		closing.Key = sb.model
 	}
@@ -215,9 +224,9 @@ func (n *Node) dropSandbox(sb *sandboxState, out []Action) []Action {
 	return append(out, closing)
 }
 
-// idle keeps a sandbox warm, unless its artifact was dropped meanwhile.
+// idle keeps a sandbox warm, unless its artifact was dropped meanwhile, or it has drained.
 func (n *Node) idle(now time.Time, sb *sandboxState, out []Action) []Action {
-	if sb.model == "" && n.arts[sb.digest] == nil {
+	if sb.model == "" && n.arts[sb.digest] == nil || sb.health.draining && sb.idle() {
 		return n.dropSandbox(sb, out)
 	}
 	sb.idleAt = now
@@ -228,18 +237,26 @@ func (n *Node) idle(now time.Time, sb *sandboxState, out []Action) []Action {
 // expire closes sandboxes that were idle for too long, or whose function worked for too long after its result. Their
 // prepared artifacts stay.
 func (n *Node) expire(now time.Time, out []Action) []Action {
-	for i := 0; i < len(n.pool.all); {
-		s := n.pool.all[i]
+	for _, s := range slices.Clone(n.pool.all) {
 		late := len(s.runs) == 0 && len(s.after) == 1 && s.concurrency == 1 && s.streams == 0 &&
 			!now.Before(s.after[0].until())
-		expired := n.cfg.KeepAlive > 0 && s.idle() && s.model == "" && now.Sub(s.idleAt) >= n.cfg.KeepAlive
-		if late || expired || s.lingers(now) || n.unloaded(s) {
+		if late || n.expired(now, s) || s.lingers(now) || n.unloaded(s) {
 			out = n.dropSandbox(s, out)
-			continue
 		}
-		i++
 	}
 	return out
+}
+
+// expired applies Config.KeepAlive. A model's server expires it.
+func (n *Node) expired(now time.Time, s *sandboxState) bool {
+	switch idleFor := now.Sub(s.idleAt); {
+	case !s.idle() || s.model != "":
+		return false
+	case n.cfg.KeepAlive == autoKeepAlive:
+		return idleFor >= api.DefaultKeepAlive && !s.minWarm && !s.single
+	default:
+		return n.keepAlive > 0 && idleFor >= n.keepAlive
+	}
 }
 
 func (n *Node) sandboxReport(now time.Time, fnKey string) wire.SandboxReport {
@@ -258,7 +275,7 @@ func (n *Node) sandboxReport(now time.Time, fnKey string) wire.SandboxReport {
 		} else {
 			r.Busy += max(len(s.runs)+len(s.after), 1)
 		}
-		if s.up && s.concurrency > 1 {
+		if s.up && s.usable() && s.concurrency > 1 {
 			r.Servers++
 		}
 		tagged = tagged || s.tagged

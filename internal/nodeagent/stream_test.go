@@ -98,8 +98,7 @@ func TestIdleConnectionKeepsItsSandboxUntilItsVersionIsReplaced(t *testing.T) {
 	sb := b.up("a")
 	b.beginStream("i", sb)
 	b.step(Event{Kind: EvStreamIdle, ID: "i"})
-	b.n.cfg.KeepAlive = time.Hour
-	b.now = b.now.Add(2 * b.n.cfg.KeepAlive)
+	b.now = b.now.Add(2 * api.DefaultKeepAlive)
 	for _, ev := range []Event{{Kind: EvTick}, {Kind: EvRetire, Epoch: b.n.Epoch(), Key: "t/a@1"}, {Kind: EvTick}} {
 		if b.step(ev); b.find(ActClose) != nil {
 			t.Fatalf("closed at %v", &ev)

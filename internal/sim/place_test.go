@@ -18,7 +18,7 @@ func TestKeptWarmSandboxesRefuseNobody(t *testing.T) {
 		g := nodesOf(rapid.IntRange(1, 3).Draw(t, "nodes"), slots)
 		g.Core.MemoryMB = 128 * rapid.IntRange(slots, 3*slots).Draw(t, "sandboxes")
 		// a shorter time causes more starts
-		g.Core.KeepAlive = rapid.SampledFrom([]time.Duration{time.Second, time.Minute}).Draw(t, "keep_alive")
+		g.Core.KeepAlive = rapid.SampledFrom([]string{"1s", "1m"}).Draw(t, "keep_alive")
 		z := zoneOf("z", "rubato", g)
 		z.Core.MaxWaiting = 1
 		cfg := Config{Seed: rapid.Uint64().Draw(t, "seed"), Zones: []Zone{z}, Heartbeat: 500 * time.Millisecond, Keep: true}

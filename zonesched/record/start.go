@@ -21,7 +21,7 @@ var startTexts = map[string]string{
 	ColdElsewhere: "It was a cold start: the idle sandboxes were on nodes that were full, or worse for this call.",
 	ColdEvicted:   "It was a cold start: the function's last sandbox had been evicted, because memory was short.",
 	ColdClosed: "It was a cold start: the function's last sandbox had been closed by keep_alive, low host memory, " +
-		"a crash or the loss of its node.",
+		"failures, a crash or the loss of its node.",
 	AheadForecast: "Its sandbox was started ahead, because the function's history predicted a call.",
 	AheadSchedule: "Its sandbox was started ahead, because a schedule was about to call the function.",
 }

@@ -72,6 +72,9 @@ func (h *History) Has(m Minute) bool {
 	return i >= 0 && i < Span && h.bits[i/64]>>(i%64)&1 == 1
 }
 
+// ActiveSince reports whether m or a later minute was active.
+func (h *History) ActiveSince(m Minute) bool { return h.bits[0] != 0 && h.last >= m }
+
 // Expired reports whether no minute of the Span before m was active.
 func (h *History) Expired(m Minute) bool { return h.bits[0] == 0 || m-h.last >= Span }
 

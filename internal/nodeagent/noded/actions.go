@@ -57,6 +57,9 @@ func (d *Daemon) execute(a *nodeagent.Action) {
 	case nodeagent.ActStop:
 		d.boxes.stop(id, a.Outcome)
 	case nodeagent.ActClose:
+		if a.Replaced != "" {
+			d.log.Info("sandbox replaced after repeated failures", "function", a.Replaced)
+		}
 		if d.boxes.close(a.Sandbox); key != "" {
 			d.deps.Server.Unload(key)
 		}

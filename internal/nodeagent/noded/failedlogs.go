@@ -23,12 +23,16 @@ const outputDelay = 100 * time.Millisecond
 // serverError matches the start of a handler's result that the gateway turns into an HTTP status of 500 or more.
 var serverError = regexp.MustCompile(`"statusCode": *"?5`)
 
-func failed(ev *nodeagent.Event) bool {
+// isServerError returns nodeagent.Event.ServerError.
+func isServerError(ev *nodeagent.Event) bool {
 	if ev.HTTP != nil {
 		return ev.HTTP.Status >= http.StatusInternalServerError
 	}
-	return ev.Code != api.CodeOK && ev.Code != api.CodeCanceled ||
-		serverError.Match(ev.Result[:min(len(ev.Result), 64)])
+	return serverError.Match(ev.Result[:min(len(ev.Result), 64)])
+}
+
+func failed(ev *nodeagent.Event) bool {
+	return ev.ServerError || ev.HTTP == nil && ev.Code != api.CodeOK && ev.Code != api.CodeCanceled
 }
 
 // keepIfFailed keeps the output of a failed call. A web server's output belongs to no call, so this keeps all that its

@@ -18,16 +18,17 @@ import (
 // retentions are the ways to keep sandboxes warm. Rubato's is the last.
 var retentions = []struct {
 	title     string
-	keepAlive time.Duration
+	keepAlive string
 	configure func(*zonesched.Config)
 }{
-	{"10-minute keep-alive", 10 * time.Minute, func(c *zonesched.Config) { c.Evictor, c.PrewarmAhead = lru{}, false }},
-	{"LRU", 0, func(c *zonesched.Config) { c.Evictor, c.PrewarmAhead = lru{}, false }},
-	{"GDSF", 0, func(c *zonesched.Config) {
+	{"10-minute keep-alive", "10m", func(c *zonesched.Config) { c.Evictor, c.PrewarmAhead = lru{}, false }},
+	{"LRU", "0s", func(c *zonesched.Config) { c.Evictor, c.PrewarmAhead = lru{}, false }},
+	{"GDSF", "0s", func(c *zonesched.Config) {
 		c.Evictor, c.PrewarmAhead = &gdsf{entries: map[string]gdsfEntry{}}, false
 	}},
-	{"hybrid histogram", 0, func(c *zonesched.Config) { c.Forecast = hybridHistogram }},
-	{"**rubato**", 0, func(*zonesched.Config) {}},
+	{"hybrid histogram", "0s", func(c *zonesched.Config) { c.Forecast = hybridHistogram }},
+	{"rubato, `keep_alive: 0s`", "0s", func(*zonesched.Config) {}},
+	{"**rubato**", "auto", func(*zonesched.Config) {}},
 }
 
 // Retention is the result of one long scenario with rarely called functions.

@@ -3,7 +3,6 @@ package scenario
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestNeedsLabelsAndWarmSandboxesAreRead(t *testing.T) {
@@ -32,7 +31,7 @@ zones:
 	if got := spec.Needs.String(); got != "arch arm64, accelerator gpu, tag ssd" || spec.MinWarm != 2 {
 		t.Errorf("the function needs %s and keeps %d sandboxes warm", got, spec.MinWarm)
 	}
-	if node.Arch != "arm64" || node.Accelerator != "gpu-t4" || len(node.Tags) != 2 || node.KeepAlive != 30*time.Second ||
+	if node.Arch != "arm64" || node.Accelerator != "gpu-t4" || len(node.Tags) != 2 || node.KeepAlive != "30s" ||
 		cfg.Zones[0].Core.SlowStart != 0 {
 		t.Errorf("node %+v, slow start %v", node, cfg.Zones[0].Core.SlowStart)
 	}

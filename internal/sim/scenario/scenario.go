@@ -303,7 +303,7 @@ type Nodes struct {
 	Arch        string             `yaml:"arch"`
 	Accelerator string             `yaml:"accelerator"`
 	Tags        []string           `yaml:"tags"`
-	KeepAlive   *Duration          `yaml:"keep_alive"` // default: no expiry
+	KeepAlive   *Duration          `yaml:"keep_alive"` // default: as on a node
 	ByUse       bool               `yaml:"by_use"`
 	Server      *Server            `yaml:"model_server"`
 }
@@ -668,7 +668,10 @@ func (n *Nodes) group() (sim.Nodes, error) {
 		int64(valueOr(n.Cache, Bytes(c.CacheBytes)))
 	c.Artifacts, c.LinkMbps, c.Class, c.PricePerHour, c.EnergyClass = cmp.Or(n.Artifacts, c.Artifacts), n.LinkMbps,
 		n.Class, n.Price, n.Energy
-	c.Arch, c.Accelerator, c.Tags, c.KeepAlive = n.Arch, n.Accelerator, n.Tags, durationOr(n.KeepAlive, c.KeepAlive)
+	c.Arch, c.Accelerator, c.Tags = n.Arch, n.Accelerator, n.Tags
+	if n.KeepAlive != nil {
+		c.KeepAlive = time.Duration(*n.KeepAlive).String()
+	}
 	c.ByUse = n.ByUse
 	g := sim.Nodes{
 		Count: n.Count, Core: c, Cores: n.Cores, Drift: n.Drift,

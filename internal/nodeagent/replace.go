@@ -1,0 +1,86 @@
+package nodeagent
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// A sandbox that has succeeded before and now fails may hold a dead connection or an expired token, so it is replaced.
+// The node cannot tell that from bad input or an outage. These limits keep both from causing many starts.
+const (
+	// maxFailures is how many calls in a row must fail.
+	maxFailures = 3
+	// replaceInterval is the least time between two replacements of one version's sandboxes.
+	replaceInterval = time.Second
+	// A sandbox that starts after a replacement is not replaced for minGrace. That doubles with each generation up to
+	// maxGrace, and is reset after twice maxGrace without a replacement.
+	minGrace, maxGrace = 30 * time.Second, 16 * time.Minute
+)
+
+// health is the record of one sandbox's calls.
+type health struct {
+	createdAt time.Time
+	grace     time.Duration
+	succeeded bool
+	failed    []string // the retryKey of the calls since the last success, at most the last maxFailures
+	bypassed  bool     // a retry has started another sandbox because of it
+	draining  bool     // it takes no more calls, and closes when it is idle
+}
+
+// replacements has the latest replacement of each version, by sandbox key.
+type replacements map[string]replacement
+
+type replacement struct {
+	at    time.Time
+	grace time.Duration // of new sandboxes
+}
+
+// allow reports whether another sandbox may start in place of s now, and if so, records that.
+func (all replacements) allow(now time.Time, s *sandboxState) bool {
+	h, last := &s.health, all[s.fnKey]
+	if !h.succeeded || now.Sub(h.createdAt) < h.grace || now.Sub(last.at) < replaceInterval {
+		return false
+	}
+	all[s.fnKey] = replacement{now, min(max(2*h.grace, last.grace, minGrace), maxGrace)}
+	return true
+}
+
+func (all replacements) expire(now time.Time) {
+	maps.DeleteFunc(all, func(_ string, r replacement) bool { return now.Sub(r.at) >= 2*maxGrace })
+}
+
+// retryKey is equal for all attempts of an asynchronous call, or of one with an idempotency key.
+func retryKey(m *wire.Run) string { return cmp.Or(m.Call.IdemKey, m.Call.ID) }
+
+// hasFailed reports whether m is the retry of a call that has just failed in s.
+func (s *sandboxState) hasFailed(m *wire.Run) bool {
+	return slices.Contains(s.health.failed, retryKey(m))
+}
+
+// recordResult notes how the call with this retryKey has completed in s. It drains s after repeated failures.
+func (n *Node) recordResult(now time.Time, s *sandboxState, key string, o api.Outcome, serverError bool) {
+	switch h := &s.health; {
+	case s.single || s.model != "" || h.draining:
+	case o == api.OutcomeOK && !serverError:
+		h.succeeded, h.failed = true, nil
+	case o == api.OutcomeOK, o == api.OutcomeFunctionError, o == api.OutcomeTimeout, o == api.OutcomeCrash:
+		h.failed = append(h.failed[max(len(h.failed)+1-maxFailures, 0):], key)
+		// A stream can stay open for days, so its sandbox drains only if a successor fits beside it.
+		fits := s.streams == 0 || n.busyMB()+s.memMB <= n.cfg.MemoryMB
+		h.draining = len(h.failed) == maxFailures && fits && n.replaced.allow(now, s)
+	}
+}
+
+// bypass reports whether r should start a new sandbox in free memory, because it has failed in s, its best one.
+func (n *Node) bypass(now time.Time, s *sandboxState, r *run) bool {
+	if !s.hasFailed(r.m) || s.health.bypassed || max(n.usedMB(), n.busyMB())+s.memMB > n.cfg.MemoryMB {
+		return false
+	}
+	s.health.bypassed = n.replaced.allow(now, s)
+	return s.health.bypassed
+}
