@@ -12,6 +12,10 @@ type Controls struct {
 	MaxRunning *int `msgpack:"mr,omitempty" json:"max_running,omitempty"`
 	// Async is the zero value unless the owner has set a policy.
 	Async AsyncPolicy `msgpack:"as,omitempty" json:"async,omitzero"`
+	// Private makes all versions require a token, also those that were deployed as public.
+	Private bool `msgpack:"pv,omitempty" json:"private,omitempty"`
+	// Restarts counts the restarts of the function. Sandboxes from before the last one get no more calls.
+	Restarts uint64 `msgpack:"rs,omitempty" json:"restarts,omitempty"`
 }
 
 // AsyncPolicy sets the retries and destinations of asynchronous calls.
@@ -53,6 +57,17 @@ func (c *Controls) Validate() error {
 		}
 	}
 	return v.Err()
+}
+
+// IsPublic reports whether the version was deployed as public. Controls.Private overrides that.
+func (f *Function) IsPublic() bool { return f.HTTP != nil && f.HTTP.Public }
+
+// MakePrivate applies Controls.Private to a copy of a version. It does not modify what f shares with other copies.
+func (f *Function) MakePrivate() {
+	if f.IsPublic() {
+		f.HTTP = new(*f.HTTP)
+		f.HTTP.Public = false
+	}
 }
 
 // CheckTarget reports whether s names a function to call: NAME, NAME:VERSION or NAME:ALIAS.

@@ -55,8 +55,8 @@ type Function struct {
 	Needs Labels `msgpack:"nd,omitempty" json:"needs,omitzero"`
 	// MinWarm is how many sandboxes each zone keeps warm, also without calls.
 	MinWarm int `msgpack:"mw,omitempty" json:"min_warm,omitempty"`
-	// SecretsStamp stands for the current values of its secrets. It is 0 in the catalog: schedulers set it in their own
-	// copy, and send that to nodes.
+	// SecretsStamp stands for the current values of its secrets, and for Controls.Restarts. It is 0 in the catalog:
+	// schedulers set it in their own copy, and send that to nodes.
 	SecretsStamp uint64 `msgpack:"sst,omitempty" json:"-"`
 
 	Extras `msgpack:",inline"`

@@ -205,7 +205,7 @@ func FunctionOf(tenant string, m *ServedModel) Function {
 func (f *Function) IsModel() bool { return f.Runtime == RuntimeModel }
 
 // SandboxKey names f's sandboxes in reports. It is Key, except for models: a server has one copy of each, which may
-// have been loaded before any tenant or version existed. With secrets, "~" and SecretsStamp follow the Key.
+// have been loaded before any tenant or version existed. If there is a SecretsStamp, it follows after "~".
 func (f *Function) SandboxKey() string {
 	if f.IsModel() {
 		return ModelKey(CanonicalModel(f.Model))

@@ -38,7 +38,7 @@ const (
 	EvPredictor
 	// EvFunctions: functions were deployed or deleted. Functions has the newest versions, and Published all published
 	// versions of the same functions. Deleted has ids of functions, and keys of versions that are not published any more.
-	// MaxRunning has the concurrency limits of those Functions that have one, by id.
+	// MaxRunning has the concurrency limits of those Functions that have one, by id, and Restarts their restarts.
 	EvFunctions
 	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone had a leader
 	// before.
@@ -106,6 +106,7 @@ type Event struct {
 	Published  []api.Function
 	Deleted    []string
 	MaxRunning map[string]int
+	Restarts   map[string]uint64
 	Secrets    []SecretState
 	Histories  []StoredHistory
 	Epoch      api.Epoch

@@ -20,7 +20,8 @@ type fleet struct {
 	// fns are the newest versions, by "tenant/name", and older ones that are published, by Function.Key.
 	fns map[string]*function
 	// secrets are those of all tenants, by their IDs.
-	secrets map[string]SecretState
+	secrets  map[string]SecretState
+	restarts map[string]uint64 // api.Controls.Restarts, by "tenant/name"
 	// nodes are live and lost ones. A node's index is its place here. A new node takes the place of one that was lost
 	// long ago.
 	nodes []*node
@@ -54,7 +55,8 @@ func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {
 		holdings: map[string]*holding{}, objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, refetchRate: ewma{w: .1, v: .5, n: 2},
 		nearestMs: math.Inf(1), serverClasses: map[string]uint8{}, limits: limits{byName: map[string]*limit{}},
-		secrets: map[string]SecretState{},
+		secrets:  map[string]SecretState{},
+		restarts: map[string]uint64{},
 	}
 }
 

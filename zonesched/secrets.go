@@ -8,7 +8,8 @@ import (
 
 // The core knows which values of its secrets a function gets, but never the values: the shell adds them to each
 // dispatch. api.Function.SecretsStamp is part of the key of a version's sandboxes. So a changed secret replaces them as
-// a new version does: running calls complete, new ones start other sandboxes, and retire closes the old ones.
+// a new version does: running calls complete, new ones start other sandboxes, and retire closes the old ones. A
+// restart changes the stamp too.
 
 // SecretState is what the shell knows of a secret.
 type SecretState struct {
@@ -35,10 +36,11 @@ func (z *Zone) secretsChanged(changed []SecretState) {
 
 // stampSecrets sets spec.SecretsStamp. If a secret is not available, it returns the error for the function's calls.
 func (fl *fleet) stampSecrets(spec *api.Function) (secretError string) {
-	if spec.SecretsStamp = 0; len(spec.Secrets) == 0 {
-		return ""
-	}
+	spec.SecretsStamp = 0
 	var stamps []uint64
+	if restarts := fl.restarts[spec.ID()]; restarts > 0 {
+		stamps = append(stamps, restarts)
+	}
 	for _, name := range spec.SecretNames() {
 		s, known := fl.secrets[spec.Tenant+"/"+name]
 		if !known {
@@ -49,7 +51,9 @@ func (fl *fleet) stampSecrets(spec *api.Function) (secretError string) {
 		}
 		stamps = append(stamps, s.Stamp)
 	}
-	spec.SecretsStamp = api.Hash(fmt.Sprint(stamps)) | 1
+	if len(stamps) > 0 {
+		spec.SecretsStamp = api.Hash(fmt.Sprint(stamps)) | 1
+	}
 	return ""
 }
 

@@ -67,7 +67,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	g := &globals{getenv: getenv, stderr: root.ErrOrStderr}
 	cmds := []*cobra.Command{
 		newDeploy(g), newApply(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
-		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g),
+		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g), newRestart(g), newPrivate(g),
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),

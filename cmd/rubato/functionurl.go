@@ -63,7 +63,7 @@ func nonEmpty(list []string) (out []string) {
 func printFunctionURL(cmd *cobra.Command, g *globals, f *client.Function) {
 	switch w, url := cmd.ErrOrStderr(), f.URL; {
 	case url == "":
-	case f.HTTP != nil && f.HTTP.Public:
+	case f.HTTP != nil && f.HTTP.Public && !f.Controls.Private:
 		fmt.Fprintf(w, "anyone can call it at %s\n", url)
 	case g.bearer() != "":
 		fmt.Fprintf(w, "with a token, call it at %s\n", url)
@@ -77,5 +77,8 @@ func printURLs(w io.Writer, f *client.Function) {
 	fmt.Fprintf(w, "\nURL: %s\n", f.URL)
 	for _, alias := range slices.Sorted(maps.Keys(f.AliasURLs)) {
 		fmt.Fprintf(w, "URL of alias %s: %s\n", alias, f.AliasURLs[alias])
+	}
+	if f.Controls.Private {
+		fmt.Fprintf(w, "Private: all versions require a token (to undo: rubato private %s --undo)\n", f.Name)
 	}
 }

@@ -192,7 +192,7 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putShares(index, cmd.Shares)
 	case PutPolicy:
 		return c.putPolicy(index, cmd.Policy)
-	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync:
+	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync, SetPrivate, Restart:
 		return c.changeFunction(index, cmd)
 	case PauseSchedule, ResumeSchedule:
 		return c.setPaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSchedule, int64(cmd.Target))

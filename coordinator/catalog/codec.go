@@ -17,7 +17,8 @@ const (
 	// and aliases. Version 3 added Kept, CallerHeaders, Isolated, Web and Concurrency to the extras. Version 4
 	// added resources, api.Controls and more extras, and is the first one in which Sites takes effect. Version 5 added
 	// PathPrefix, NoPrewarm, Calls, Concurrency for Python handlers, and schedules that are paused or have a path.
-	LogVersion    = 5
+	// Version 6 added the controls Private and Restarts.
+	LogVersion    = 6
 	oldestCommand = 1
 )
 

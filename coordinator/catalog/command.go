@@ -15,7 +15,8 @@ type Kind uint8
 
 // The kinds of commands.
 const (
-	// PutFunction adds Function as the next version of its name. If Controls has MaxRunning, it sets that, too.
+	// PutFunction adds Function as the next version of its name. It also sets MaxRunning and Private, if Controls has
+	// them.
 	PutFunction Kind = 1
 	// DeleteFunction removes every version of Tenant/Name.
 	DeleteFunction Kind = 2
@@ -54,6 +55,10 @@ const (
 	// in ms. They change nothing else, so that they and a concurrent SetResource do not undo each other.
 	PauseSchedule  Kind = 18
 	ResumeSchedule Kind = 19
+	// SetPrivate copies Controls.Private to Tenant/Name.
+	SetPrivate Kind = 20
+	// Restart increments Controls.Restarts of Tenant/Name.
+	Restart Kind = 21
 )
 
 var kinds = [...]string{
@@ -63,7 +68,7 @@ var kinds = [...]string{
 	PublishVersion: "publish-version", UnpublishVersion: "unpublish-version",
 	PutAlias: "put-alias", DeleteAlias: "delete-alias",
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
-	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule",
+	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 }
 
 func (k Kind) String() string {
@@ -131,7 +136,7 @@ func (c Command) String() string {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
 	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync,
-		PauseSchedule, ResumeSchedule:
+		PauseSchedule, ResumeSchedule, SetPrivate, Restart:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
 		if c.Zone != nil {
@@ -195,7 +200,9 @@ func (c *Command) Validate() error {
 			return errors.Join(c.validateName(), c.Alias.Validate())
 		}
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
-	case SetMaxRunning, SetAsync:
+	case Restart:
+		return c.validateName()
+	case SetMaxRunning, SetAsync, SetPrivate:
 		if c.Controls == nil {
 			return fmt.Errorf("%w: no controls", api.ErrInvalid)
 		}

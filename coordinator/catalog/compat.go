@@ -16,6 +16,8 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
+	case c.Kind == SetPrivate || c.Kind == Restart || c.Controls != nil && controlsVersion(c.Controls) == 6:
+		v = 6
 	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
 		v = 5
 	case c.Resource != nil:
@@ -75,7 +77,10 @@ func ReadableResource(r api.Resource, reads int) api.Resource {
 }
 
 func controlsVersion(c *api.Controls) int {
-	if *c != (api.Controls{}) {
+	switch {
+	case c.Private || c.Restarts > 0:
+		return 6
+	case *c != (api.Controls{}):
 		return 4
 	}
 	return 1
@@ -97,7 +102,22 @@ func RunsFrom(f *api.Function) int {
 // the versions that it runs as their owner wants.
 func Readable(p api.Published, reads int) api.Published {
 	p.Versions = slices.DeleteFunc(slices.Clone(p.Versions), func(f api.Function) bool { return RunsFrom(&f) > reads })
+	for i := range p.Versions {
+		p.Versions[i] = ReadableFunction(p.Versions[i], &p.Controls, reads)
+	}
 	return p
+}
+
+// PrivateVersion is the oldest version of the log whose schedulers know api.Controls.Private.
+const PrivateVersion = 6
+
+// ReadableFunction returns what a scheduler gets of a version that it can run, if it reads this version of the log. So
+// older gateways enforce api.Controls.Private too.
+func ReadableFunction(f api.Function, c *api.Controls, reads int) api.Function {
+	if c.Private && reads < PrivateVersion {
+		f.MakePrivate()
+	}
+	return f
 }
 
 // nameVersion returns the oldest version that allows a function of this name.
@@ -160,7 +180,9 @@ func (e *Entry) SavedFrom() int {
 	if e.Function == nil || len(e.Function.Versions) == 0 || e.Function.Versions[0].IsModel() {
 		return 1
 	}
-	v := controlsVersion(&e.Function.Controls)
+	controls := e.Function.Controls
+	controls.Restarts = 0 // only running sandboxes depend on it
+	v := controlsVersion(&controls)
 	for i := range e.Function.Versions {
 		extras := e.Function.Versions[i].Extras
 		extras.Named = nil

@@ -42,7 +42,7 @@ func (f *FunctionVersions) size() int {
 	return n + 8*len(f.Published) + len(f.Controls.Async.OnSuccess) + len(f.Controls.Async.OnFailure)
 }
 
-func (c *Catalog) putFunction(index uint64, f *api.Function, limit *api.Controls) Result {
+func (c *Catalog) putFunction(index uint64, f *api.Function, controls *api.Controls) Result {
 	if c.get(TenantEntry, f.Tenant) == nil {
 		return reject(api.CodeNotFound, "tenant %s", f.Tenant)
 	}
@@ -61,8 +61,11 @@ func (c *Catalog) putFunction(index uint64, f *api.Function, limit *api.Controls
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return reject(api.CodeOverloaded, "the catalog has %d function versions, which is its limit", MaxVersions)
 	}
-	if limit != nil && limit.MaxRunning != nil {
-		next.Controls.MaxRunning = new(*limit.MaxRunning)
+	if controls != nil && controls.MaxRunning != nil {
+		next.Controls.MaxRunning = new(*controls.MaxRunning)
+	}
+	if controls != nil && controls.Private {
+		next.Controls.Private = true
 	}
 	return c.setFunction(index, id.key, old, next, next.Last)
 }

@@ -51,6 +51,10 @@ func (f *FunctionVersions) changed(cmd *Command) (*FunctionVersions, Result) {
 		}
 	case SetAsync:
 		next.Controls.Async = cmd.Controls.Async
+	case SetPrivate:
+		next.Controls.Private = cmd.Controls.Private
+	case Restart:
+		next.Controls.Restarts++
 	}
 	if r.Code != api.CodeOK {
 		return nil, r

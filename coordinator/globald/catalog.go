@@ -173,7 +173,7 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 				ch.Deleted = append(ch.Deleted, e.Key)
 				continue
 			}
-			ch.Functions = append(ch.Functions, *newest)
+			ch.Functions = append(ch.Functions, catalog.ReadableFunction(*newest, &e.Function.Controls, reads))
 			if r := catalog.Readable(e.Function.Releases(), reads); !r.Empty() {
 				if ch.Published == nil {
 					ch.Published = map[string]api.Published{}

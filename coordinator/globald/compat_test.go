@@ -50,6 +50,8 @@ func TestBackupsAreCompleteOrRejected(t *testing.T) {
 	limit := catalog.Command{
 		Kind: catalog.SetMaxRunning, Tenant: plain.Function.Tenant, Name: "f", Controls: &api.Controls{MaxRunning: new(1)},
 	}
+	private, restart := limit, catalog.Command{Kind: catalog.Restart, Tenant: limit.Tenant, Name: "f"}
+	private.Kind, private.Controls = catalog.SetPrivate, &api.Controls{Private: true}
 	for name, c := range map[string]struct {
 		commands []catalog.Command
 		needs    int
@@ -61,6 +63,8 @@ func TestBackupsAreCompleteOrRejected(t *testing.T) {
 		"a limit":                 {[]catalog.Command{plain, limit}, 4},
 		"a pin of an old version": {[]catalog.Command{with(api.Extras{Sites: []string{"edge"}}), plain}, 4},
 		"Python workers":          {[]catalog.Command{workers}, 5},
+		"a private function":      {[]catalog.Command{plain, private}, 6},
+		"a restart":               {[]catalog.Command{plain, restart}, 3},
 		"a path prefix":           {[]catalog.Command{with(api.Extras{PathPrefix: true})}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {

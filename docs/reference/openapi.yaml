@@ -950,6 +950,52 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/private:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    put:
+      operationId: putPrivate
+      tags: [Functions]
+      summary: Require a token for all versions
+      description: Overrides `http.public` of every version, also of later ones.
+      responses:
+        '200':
+          description: The change is stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Rollout'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deletePrivate
+      tags: [Functions]
+      summary: Open the public versions again
+      description: The setting of each version applies.
+      responses:
+        '200':
+          description: The change is stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Rollout'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/functions/{name}/restart:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    post:
+      operationId: restartFunction
+      tags: [Functions]
+      summary: Replace the sandboxes in all zones
+      description: Running calls complete, and later ones start new sandboxes.
+      responses:
+        '200':
+          description: The change is stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Rollout'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/async:
     parameters:
       - $ref: '#/components/parameters/Name'
@@ -2296,6 +2342,15 @@ components:
       properties:
         max_running: {type: integer, description: 'The concurrency limit in each zone, if there is one.'}
         async: {$ref: '#/components/schemas/AsyncPolicy'}
+        private: {type: boolean, description: All versions require a token.}
+        restarts: {type: integer, format: int64, description: How often the function was restarted.}
+    Rollout:
+      description: Where a change is in effect.
+      type: object
+      required: [zones]
+      properties:
+        zones: {type: array, items: {type: string}, description: The zones that have confirmed it.}
+        warnings: {type: array, items: {type: string}, description: About the zones that apply it later.}
     AsyncPolicy:
       description: What follows an asynchronous call.
       type: object

@@ -118,7 +118,8 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
 		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Deployer: z.Daemon.Catalog.Deployer(),
 		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(), Vault: z.Daemon.Vault,
-		Objects: stored, Results: z.conn.results, Log: log, Registry: z.reg,
+		Controller: z.Daemon.Catalog.Deployer(),
+		Objects:    stored, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report, CheckSpace: z.conn.checkSpace,
 		Async: z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),

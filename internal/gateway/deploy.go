@@ -191,6 +191,7 @@ func (s *Functions) commit(
 		return out, err
 	}
 	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, f)...)
+	out.Warnings = append(out.Warnings, accessWarnings(f, s.finder.Published(f.ID()))...)
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
 	}

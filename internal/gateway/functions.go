@@ -12,15 +12,16 @@ import (
 
 // Functions deploys, lists and deletes functions, their versions and their aliases.
 type Functions struct {
-	deployer Deployer
-	limiter  Limiter
-	finder   Finder
-	store    objectstore.Store // has the artifacts
-	zones    zones
-	secrets  *secrets
-	names    *hostNames
-	log      *slog.Logger
-	checking chan struct{} // has a token for each running checkContent
+	deployer   Deployer
+	limiter    Limiter
+	controller Controller
+	finder     Finder
+	store      objectstore.Store // has the artifacts
+	zones      zones
+	secrets    *secrets
+	names      *hostNames
+	log        *slog.Logger
+	checking   chan struct{} // has a token for each running checkContent
 }
 
 // list serves GET /v1/functions, the list of the tenant's functions. With ?all=1 an operator gets those of

@@ -26,14 +26,15 @@ import (
 
 // Deps are the parts that a gateway uses.
 type Deps struct {
-	Zone     string // the name of this zone
-	Invoker  Invoker
-	Catalog  Catalog
-	Deployer Deployer
-	Limiter  Limiter
-	Vault    Vault
-	Admin    *admin.Client
-	Objects  objectstore.Store // inputs, artifacts, payloads of asynchronous calls
+	Zone       string // the name of this zone
+	Invoker    Invoker
+	Catalog    Catalog
+	Deployer   Deployer
+	Limiter    Limiter
+	Controller Controller
+	Vault      Vault
+	Admin      *admin.Client
+	Objects    objectstore.Store // inputs, artifacts, payloads of asynchronous calls
 	// Results has payloads of synchronous calls, and results, if they are above api.InlineBytes. It deletes them by age.
 	Results  objectstore.Store
 	Log      *slog.Logger
@@ -105,7 +106,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Config: cfg, Deps: deps, Pacer: pacer, Auth: auth, Admission: admission, Finder: finder, Calls: calls,
 		Functions: &Functions{
 			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
-			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter,
+			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter, controller: deps.Controller,
 			secrets: &secrets{deps.Vault, finder, zones},
 		},
 		Objects: objects,
@@ -166,6 +167,9 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/functions/{name}/max-running", ok(g.Functions.getMaxRunning))
 	tenant("PUT /v1/functions/{name}/max-running", ok(g.Functions.putMaxRunning))
 	tenant("DELETE /v1/functions/{name}/max-running", noContent(g.Functions.deleteMaxRunning))
+	tenant("PUT /v1/functions/{name}/private", ok(g.Functions.setPrivate))
+	tenant("DELETE /v1/functions/{name}/private", ok(g.Functions.setPrivate))
+	tenant("POST /v1/functions/{name}/restart", ok(g.Functions.restart))
 
 	schedules := &schedules{g.Deps.Schedules, g.Finder, g.admin.zones}
 	tenant("GET /v1/schedules", ok(schedules.list))

@@ -42,5 +42,5 @@ func (u *functionURLs) isPublicHost(name string) bool {
 		return false
 	}
 	fn, _ := u.finder.version(t.tenant+"/"+t.name, t.qualifier)
-	return fn.HTTP != nil && fn.HTTP.Public
+	return fn.IsPublic()
 }

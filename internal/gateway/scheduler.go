@@ -89,12 +89,17 @@ func (c Finder) Resolve(tenant, name, qualifier string) (f api.Function, publish
 }
 
 // version finds the version of a function that a function URL means, because each has its own settings. If an alias has
-// two, it is the first one. Then it is public only if both are, and the caller headers of both count.
+// two, it is the first one. Then it is public only if both are, and the caller headers of both count. No version of
+// a private function is public.
 func (c Finder) version(id, qualifier string) (fn api.Function, exists bool) {
-	if fn, exists = c.Function(id); !exists || qualifier == "" {
-		return fn, exists
+	newest, exists := c.Function(id)
+	published := c.Published(id)
+	if published.Controls.Private {
+		newest.MakePrivate()
 	}
-	newest, published := fn, c.Published(id)
+	if !exists || qualifier == "" {
+		return newest, exists
+	}
 	fn, exists = versionOf(&newest, &published, qualifier, api.MaxPermille-1)
 	second, both := versionOf(&newest, &published, qualifier, 0)
 	if !exists || !both {
@@ -107,7 +112,7 @@ func (c Finder) version(id, qualifier string) (fn api.Function, exists bool) {
 	if second.HTTP != nil {
 		other = *second.HTTP
 	}
-	s.Public = s.Public && other.Public
+	s.Public = s.Public && other.Public && !published.Controls.Private
 	s.CallerHeaders = slices.Concat(s.CallerHeaders, other.CallerHeaders)
 	fn.HTTP = &s
 	return fn, true

@@ -17,13 +17,19 @@ type zoneSurvey struct {
 	Usage []zoneview.Limit `json:"usage,omitempty"`
 }
 
+// all returns the sorted names of all zones. With an error, it has at least this one.
+func (z zones) all(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
+	defer cancel()
+	others, err := z.admin.OtherZones(ctx)
+	return slices.Sorted(slices.Values(append(others, z.own))), err
+}
+
 // survey asks the leaders of the zones only, or without them of all zones, about "tenant/name". It need not exist.
 func (z zones) survey(ctx context.Context, function string, only []string) (s zoneSurvey) {
 	if s.Zones = slices.Clone(only); len(only) == 0 {
-		listing, cancel := context.WithTimeout(ctx, queryAllTimeout)
-		defer cancel()
-		others, err := z.admin.OtherZones(listing)
-		if s.Zones = append(others, z.own); err != nil {
+		var err error
+		if s.Zones, err = z.all(ctx); err != nil {
 			s.Silent = []string{"coordinator"}
 		}
 	}

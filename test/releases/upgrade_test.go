@@ -36,6 +36,7 @@ var intended = map[string]*regexp.Regexp{
 		`^(wsgi|asgi) \w+\.request\.(SERVER_NAME|REMOTE_ADDR|client)$`),
 	// The prefix /function/NAME defeated access checks, and needs --path-prefix.
 	"85664995": regexp.MustCompile(`^(wsgi|asgi) url\.request\.(SCRIPT_NAME|root_path|raw_path|path)$`),
+	"1130bbe3": regexp.MustCompile(`^$`),
 }
 
 // A release deploys a function of each kind. After the upgrade, each sees all that it saw before: the same request,
@@ -62,7 +63,7 @@ func TestIntegrationFunctionsSeeTheSameAfterAnUpgrade(t *testing.T) {
 				}
 			}
 			m.checkOldCommands(old)
-			m.checkOldBackup(old, current, functions["asgi"][0])
+			m.checkOldBackup(old, current)
 		})
 	}
 }
@@ -83,12 +84,12 @@ const noop = "\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x0
 	"\x07\x13\x02\x06_start\x00\x00\x06memory\x02\x00\x0a\x04\x01\x02\x00\x0b"
 
 // checkOldBackup checks that the command of a release makes backups until the cluster has something that it would lose.
-func (m *machine) checkOldBackup(old, current, application string) {
+func (m *machine) checkOldBackup(old, current string) {
 	log := read(m.t, m.dir, "log")
 	urls := regexp.MustCompile(`nats://[0-9.:]+`).FindAll(log, -1)
 	nats := string(urls[len(urls)-1])
 	m.must(old, "backup", "complete.tar", "--nats", nats)
-	m.must(current, "deploy", "asgi", application, "--path-prefix")
+	m.must(current, "private", "asgi")
 	out, err := m.run(old, "backup", "incomplete.tar", "--nats", nats)
 	if err == nil || !strings.Contains(out, "would omit settings of the function default/asgi. Upgrade the command") {
 		m.t.Errorf("the old backup: %v\n%s", err, out)

@@ -126,6 +126,10 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.stage(ctx, arg)
 	case "secret":
 		return q.awaitSecret(ctx, arg)
+	case "revision":
+		return withJSON(ctx, arg, func(ctx context.Context, revision uint64) (struct{}, error) {
+			return struct{}{}, q.catalog.AwaitRevision(ctx, revision)
+		})
 	case "flush":
 		return onLoop(func() any {
 			q.conn.Send(wire.SubjectAllNodes(q.cfg.Zone, "flush"), &wire.Flush{Epoch: core.Epoch()})

@@ -126,14 +126,17 @@ func (s *scheduler) Ack(node, id string) { s.outbox.ack(node, id) }
 func (s *scheduler) KnowsRunning(now time.Time) bool { return s.view.KnowsRunning(now) }
 
 func (s *scheduler) FunctionsChanged(functions, published []api.Function, deleted []string) {
-	limits := map[string]int{}
+	limits, restarts := map[string]int{}, map[string]uint64{}
 	for i := range functions {
-		if limit := s.controls(functions[i].ID()).MaxRunning; limit != nil {
-			limits[functions[i].ID()] = *limit
+		id := functions[i].ID()
+		controls := s.controls(id)
+		if restarts[id] = controls.Restarts; controls.MaxRunning != nil {
+			limits[id] = *controls.MaxRunning
 		}
 	}
 	s.post(zonesched.Event{
 		Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted, MaxRunning: limits,
+		Restarts: restarts,
 	})
 }
 

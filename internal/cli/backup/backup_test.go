@@ -215,7 +215,8 @@ func (l *lost) checkGuarded(host string, restored time.Time) {
 		if err != nil {
 			return err
 		}
-		if c := saved.Functions[1].Controls; c.MaxRunning == nil || *c.MaxRunning != 3 || c.Async.Retries != 2 {
+		if c := saved.Functions[1].Controls; c.MaxRunning == nil || *c.MaxRunning != 3 || c.Async.Retries != 2 ||
+			!c.Private {
 			l.t.Errorf("the controls are %+v", c)
 		}
 		return nil
@@ -285,6 +286,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	before := l.rubato(0, hub, "versions", "echo", "-o", "json")
 	l.rubato(0, hub, "secret", "set", "PASSWORD", "--file", text)
 	l.rubato(0, hub, "deploy", "guarded", function, "--secret", "PASSWORD", "--max-running", "3", "--retries", "2")
+	l.rubato(0, hub, "private", "guarded")
 	l.rubato(0, hub, "schedule", "add", "often", "@every 1s", "--function", "guarded")
 	l.learn()
 	l.discover("before")

@@ -112,6 +112,7 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 			}
 			published := ch.Published[f.ID()]
 			saved.Aliases, saved.Controls = published.Aliases, published.Controls
+			saved.Controls.Restarts = 0 // only running sandboxes depend on it
 			for j := range published.Versions {
 				saved.Published = append(saved.Published, published.Versions[j].Version)
 			}

@@ -190,9 +190,13 @@ func (s *site) deploy(ctx context.Context, f *savedFunction, replace bool) error
 	for i := range f.Versions {
 		v := f.Versions[i].Clone()
 		keepUnisolated(&v)
+		put := catalog.Command{Kind: catalog.PutFunction, Function: &v}
+		if f.Controls.Private { // in the same change, so that it is never public
+			put.Controls = &api.Controls{Private: true}
+		}
 		want := v.Version
 		for v.Version = 0; number[want] == 0; {
-			got, err := s.change(ctx, catalog.Command{Kind: catalog.PutFunction, Function: &v})
+			got, err := s.change(ctx, put)
 			if err != nil {
 				return err
 			}

@@ -82,7 +82,7 @@ func (s *State) settings() map[item]settings {
 	out := map[item]settings{}
 	for name, f := range s.Functions {
 		all := functionSettings(f)
-		maps.Copy(all, settingsOf(f.Controls))
+		maps.Copy(all, settingsOf(api.Controls{MaxRunning: f.Controls.MaxRunning, Async: f.Controls.Async}))
 		out[item{KindFunction, name}] = all
 	}
 	for name, sc := range s.Schedules {

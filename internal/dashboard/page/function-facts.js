@@ -16,7 +16,7 @@ export function settings(f) {
     f.description && el("p", {}, f.description),
     facts([
       ["Kind", kind(f)],
-      ["URL", f.url && [webLink(f.url), " ", badge(f.http?.public ? "public" : "private")]],
+      ["URL", f.url && [webLink(f.url), " ", badge(f.http?.public && !f.controls?.private ? "public" : "private")]],
       ["Version", String(f.version)],
       ["Deployed", f.modified_ms && dateAndTime(f.modified_ms)],
       ["Memory", memory(f.memory_mb)],

@@ -46,7 +46,7 @@ func (b bus) Request(_ context.Context, subject string, data []byte) ([]byte, er
 		if err != nil {
 			return nil, err
 		}
-		return wire.Encode(&wire.Logs{Lines: []wire.LogLine{{Text: text}}})
+		return wire.Encode(&wire.Logs{Filtered: true, Lines: []wire.LogLine{{Text: text}}})
 	case strings.HasSuffix(subject, ".profile"):
 		q.Kind, q.Profile = "profile", &wire.ProfilePull{}
 		err = wire.Decode(data, q.Profile)

@@ -183,6 +183,11 @@ func (c *Cache) fresh() bool {
 	return t != nil && time.Since(*t) < 3*c.cfg.Interval
 }
 
+// AwaitRevision returns when the copy has a revision, and the Listener has got its changes.
+func (c *Cache) AwaitRevision(ctx context.Context, revision uint64) error {
+	return c.await(ctx, "", func() bool { return c.revision.Load() >= revision })
+}
+
 // await pulls until done reports true. id is the function that it waits for, or "".
 func (c *Cache) await(ctx context.Context, id string, done func() bool) error {
 	t := time.NewTicker(5 * time.Millisecond)

@@ -111,6 +111,21 @@ func (d Deployer) SetAsync(ctx context.Context, tenant, name string, p api.Async
 	return err
 }
 
+// SetPrivate sets api.Controls.Private. It returns a revision of the catalog that has the change.
+func (d Deployer) SetPrivate(ctx context.Context, tenant, name string, private bool, requestID string) (uint64, error) {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.SetPrivate, RequestID: requestID, Tenant: tenant, Name: name,
+		Controls: &api.Controls{Private: private},
+	})
+	return d.cache.revision.Load(), err
+}
+
+// Restart replaces a function's sandboxes. It returns a revision of the catalog that has the change.
+func (d Deployer) Restart(ctx context.Context, tenant, name, requestID string) (uint64, error) {
+	_, err := d.change(ctx, catalog.Command{Kind: catalog.Restart, RequestID: requestID, Tenant: tenant, Name: name})
+	return d.cache.revision.Load(), err
+}
+
 // SetResource adds or changes a resource, or deletes it if it has no value.
 func (d Deployer) SetResource(ctx context.Context, r api.Resource, requestID string) error {
 	_, err := d.change(ctx, catalog.Command{Kind: catalog.SetResource, RequestID: requestID, Tenant: r.Tenant,
@@ -135,7 +150,7 @@ func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint
 	if err != nil {
 		return 0, err
 	}
-	if err := d.cache.await(ctx, "", func() bool { return d.cache.revision.Load() >= r.Revision }); err != nil {
+	if err := d.cache.AwaitRevision(ctx, r.Revision); err != nil {
 		return r.Version, err
 	}
 	id := cmd.Tenant + "/" + cmd.Name

@@ -118,6 +118,9 @@ func (x *Index) snapshot() snapshot {
 	for i := range s.Functions {
 		if p := x.Published(s.Functions[i].ID()); !p.Empty() {
 			s.Published[s.Functions[i].ID()] = p
+			if p.Controls.Private {
+				s.Version = catalog.PrivateVersion
+			}
 		}
 	}
 	for f := range allVersions(s.Functions, s.Published) {

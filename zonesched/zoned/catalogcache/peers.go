@@ -76,8 +76,9 @@ func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 	}
 	for _, id := range ids[:min(len(ids), wire.MaxChanges)] {
 		if f, ok := x.Function(id); ok {
-			ch.Functions = append(ch.Functions, f)
-			if p := catalog.Readable(x.Published(id), reads); !p.Empty() {
+			p := catalog.Readable(x.Published(id), reads)
+			ch.Functions = append(ch.Functions, catalog.ReadableFunction(f, &p.Controls, reads))
+			if !p.Empty() {
 				ch.Published[id] = p
 			}
 		}
