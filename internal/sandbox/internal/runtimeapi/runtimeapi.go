@@ -54,9 +54,9 @@ func Serve(ln Listener, fn *api.Function, limit int64) *Server {
 		calls: calls{ready: make(chan struct{}), current: map[string]*Invocation{}},
 	}
 	s.fn.Store(fn)
+	// No timeouts: a runtime may connect before its imports, and send its first request minutes later.
 	s.http = &http.Server{
-		Handler: s.guard(s.routes()), ConnState: s.countConns, ReadHeaderTimeout: 10 * time.Second,
-		MaxHeaderBytes: 2 << 20, ConnContext: markAnonymous,
+		Handler: s.guard(s.routes()), ConnState: s.countConns, MaxHeaderBytes: 2 << 20, ConnContext: markAnonymous,
 	}
 	s.running.RLock()
 	go func() {
