@@ -12,6 +12,7 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -164,6 +165,23 @@ func TestIsolatedFunctionsCanBeImages(t *testing.T) {
 	}
 	if exists(outside) {
 		t.Error("the image's link led to the machine's files")
+	}
+}
+
+func TestImagesRunWhereverTheNodeIsInstalled(t *testing.T) {
+	t.Parallel()
+	if os.Getenv(unbuilt) == t.Name() {
+		if err := process.Lacks(api.RunsImage); err != nil {
+			t.Error(err)
+		}
+		return
+	}
+	needs(t, api.RunsImage)
+	const script = `mkdir -p "$1/bin/x" "$1/probe/x" && cp "$0" "$1/node" && exec "$1/node" -test.run "$2"`
+	moved := exec.CommandContext(t.Context(), "sh", "-c", script, os.Args[0], t.TempDir(), t.Name())
+	moved.Env = append(os.Environ(), unbuilt+"="+t.Name())
+	if out, err := moved.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 

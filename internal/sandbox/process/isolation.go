@@ -66,13 +66,22 @@ var findIsolation = sync.OnceValue(func() *isolation {
 		}
 	}
 	if i.imageErr == nil {
-		i.imageErr = i.probe(i.imageUser(), &prepare.Network{}, func(s *prepare.Spec) { // any directory will do
-			dir := filepath.Dir(s.Mounts[len(s.Mounts)-1].From)
-			s.ImageDir, s.Image = filepath.Dir(dir), []string{filepath.Base(dir)}
-		})
+		i.imageErr = i.probeImage()
 	}
 	return i
 })
+
+// probeImage probes with an image of one layer, which is empty so that nothing collides with the mounts.
+func (i *isolation) probeImage() error {
+	layer, err := os.MkdirTemp("", "rubato-probe-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(layer) }()
+	return i.probe(i.imageUser(), &prepare.Network{}, func(s *prepare.Spec) {
+		s.ImageDir, s.Image = filepath.Dir(layer), []string{filepath.Base(layer)}
+	})
+}
 
 // probe starts this binary in a sandbox: with namespaces and the network n, or without both. It measures init's memory.
 func (i *isolation) probe(user int, n *prepare.Network, change ...func(*prepare.Spec)) error {

@@ -138,6 +138,9 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Log.Info("this machine limits the isolation of functions", "isolation", r.isolation.level,
 			"reason", r.isolation.why)
 	}
+	if err := r.isolation.imageErr; err != nil && !errors.Is(err, r.isolation.why) {
+		cfg.Log.Warn("this machine cannot run images", "reason", err)
+	}
 	return r, nil
 }
 
