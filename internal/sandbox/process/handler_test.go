@@ -188,6 +188,23 @@ func TestNode(t *testing.T) {
 	}
 }
 
+func TestSynchronousNodeHandler(t *testing.T) {
+	t.Parallel()
+	fn, file := source(t, "nodejs", "index.handler", map[string]string{
+		"index.js": "exports.handler = (code, context, ...rest) => eval(code);",
+	})
+	s := started(t, newRuntime(t, nil), fn, file)
+	for code, want := range map[string]string{
+		"({ a: 1 })": `{"a":1}`, "0": "0", "undefined": "null", "1n": "null", "context.self = context": "null",
+		"setTimeout(() => {})": "null", "rest[0](); 1": "null",
+		"setTimeout(rest[0], 1, null, 2); 1": "2", "setTimeout(context.succeed, 1, 2); 1": "2",
+	} {
+		if got := <-evaluate(t.Context(), s, "1", code); got != want {
+			t.Errorf("%s: %s, want %s", code, got, want)
+		}
+	}
+}
+
 // Handlers of Node.js are where require would find them, as on AWS.
 func TestNodeFindsHandlersInFolders(t *testing.T) {
 	t.Parallel()

@@ -152,7 +152,20 @@ function newContext(fields) {
 
 const neverSettles = () => new Error("the handler's promise stays open, and nothing is left that could settle it");
 
-// call runs a handler of either kind: one that returns a promise, or one that calls back.
+/**
+ * Returns the result of a handler that has neither returned a promise nor called back. An arrow function may return a
+ * timer or a socket by accident, which must not fail its call.
+ * @param {any} returned
+ */
+function syncResult(returned) {
+  try {
+    return typeof returned?.hasRef === "function" ? null : JSON.parse(JSON.stringify(returned) ?? "null");
+  } catch {
+    return null;
+  }
+}
+
+// call runs a handler of any kind: one that returns a promise, calls back, or returns its result.
 function call(handler, event, context) {
   return new Promise((resolve, reject) => {
     const finish = (error, result) => (error ? reject(error) : resolve(result));
@@ -163,8 +176,9 @@ function call(handler, event, context) {
     context.done = finish;
     context.succeed = resolve;
     context.fail = (error) => reject(error ?? new Error("the handler called context.fail"));
-    whenIdle = () => resolve(null);
-    const result = handler(event, context, callback);
+    let result;
+    whenIdle = () => resolve(syncResult(result));
+    result = handler(event, context, callback);
     if (typeof result?.then !== "function") return;
     whenIdle = () => reject(neverSettles());
     result.then(resolve, reject);
