@@ -6,7 +6,7 @@ import http from "node:http";
 import module from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
-import { install, LazyRequest, LazyResponse } from "./lazy.mjs";
+import { install, lazyRequest, textOf } from "./lazy.mjs";
 
 install();
 
@@ -121,7 +121,7 @@ function requestOf(from, to, signal) {
   const scheme = /^https/i.test(headers["x-forwarded-proto"] ?? "") ? "https" : "http";
   const url = new URL(`${scheme}://${headers.host ?? "localhost"}${from.url}`).href;
   const { stream, bytes } = method === "GET" || method === "HEAD" ? {} : bodyOf(from, to);
-  return new LazyRequest({ method, url, signal, stream, bytes, headers: () => headersOf(from) });
+  return lazyRequest({ method, url, signal, stream, bytes, headers: () => headersOf(from) });
 }
 
 // ifReady returns the value of a promise that needs no I/O and no timer, and otherwise undefined.
@@ -139,7 +139,7 @@ async function respond(to, response, signalOf) {
     if (body && !response.headers.has("content-length")) fields.push("content-length", String(Buffer.byteLength(body)));
     head().end(body);
   };
-  const text = LazyResponse.textOf(response);
+  const text = textOf(response);
   if (text !== undefined) return whole(text.length > 0 ? Buffer.from(text) : undefined);
   if (!response.body) return whole();
 

@@ -1,28 +1,47 @@
 // @ts-check
 // Request and Response objects that build the native ones only when a handler needs more than a method, a URL, headers
 // and a text body. A native one costs more than all the rest of a small request: it has a stream and an AbortSignal.
+//
+// A lazy object has the native prototype, and its state in the property STATE. Unlike a private field, that is also
+// found through a Proxy or Object.create. The members of the native prototypes are wrapped to look for it.
+import { types } from "node:util";
+
 const { Request: NativeRequest, Response: NativeResponse } = globalThis;
 
-/** Returns the native object of a lazy one. */
-const NATIVE = Symbol("native");
+const STATE = Symbol("lazy");
+// Object.assign copies the state of a native object where that is in symbol properties, as in Node.js 20.
+const enumerable = Object.getOwnPropertySymbols(new NativeResponse()).length > 0;
+
+/** @param {{prototype: object}} native @param {RequestState | ResponseState} value */
+const create = ({ prototype }, value) =>
+  Object.defineProperty(Object.create(prototype), STATE, { value, enumerable, configurable: true, writable: true });
 
 /**
- * Makes a class inherit from a native one, and forwards the members that it does not define.
- * @param {{prototype: object}} lazy @param {{prototype: object}} native
+ * Gives a wrapper the name and length of the function that it replaces.
+ * @template {Function} T @param {T} wrapper @param {Function} original
  */
-function inherit({ prototype }, native) {
-  for (const key of Reflect.ownKeys(native.prototype)) {
-    const { get, value } = Object.getOwnPropertyDescriptor(native.prototype, key) ?? {};
-    if (Object.hasOwn(prototype, key)) continue;
-    if (get) {
-      Object.defineProperty(prototype, key, { get() { return this[NATIVE]()[key]; }, configurable: true });
-    } else if (typeof value === "function") {
+const named = (wrapper, { name, length }) =>
+  Object.defineProperties(wrapper, { name: { value: name }, length: { value: length } });
+
+/**
+ * Makes the members of a native class accept lazy objects. Those that the state's class lacks build the native object.
+ * @param {{prototype: object}} native @param {{prototype: object}} stateClass
+ */
+function acceptLazy({ prototype }, stateClass) {
+  for (const key of Reflect.ownKeys(prototype)) {
+    const descriptor = Object.getOwnPropertyDescriptor(prototype, key) ?? {};
+    const kind = descriptor.get ? "get" : "value", original = descriptor[kind];
+    if (key === "constructor" || typeof original !== "function") continue;
+    const shortcut = Object.getOwnPropertyDescriptor(stateClass.prototype, key)?.[kind];
+    const { member } = { // a method, so that it is no constructor
       /** @this {any} @param {unknown[]} args */
-      const method = function (...args) { return this[NATIVE]()[key](...args); };
-      Object.defineProperty(prototype, key, { value: method, configurable: true, writable: true });
-    }
+      member(...args) {
+        const state = this?.[STATE];
+        return state && shortcut ? shortcut.call(state) : original.apply(state?.native() ?? this, args);
+      },
+    };
+    Object.defineProperty(prototype, key, { [kind]: named(member, original) });
   }
-  Object.setPrototypeOf(prototype, native.prototype);
 }
 
 /**
@@ -42,79 +61,78 @@ function withHeaders(native, headers) {
  */
 
 const utf8 = new TextDecoder();
+const nativeText = NativeRequest.prototype.text;
 
-export class LazyRequest {
-  #source;
+// The states have no private fields either, because a Proxy may wrap the values of its target.
+class RequestState {
   /** @type {Headers | undefined} */
-  #headers;
+  builtHeaders;
   /** @type {Request | undefined} */
-  #native;
-  #used = false;
+  built;
+  used = false;
 
   /** @param {Source} source */
-  constructor(source) { this.#source = source; }
+  constructor(source) { this.source = source; }
 
-  get method() { return this.#source.method; }
-  get url() { return this.#source.url; }
-  get signal() { return this.#source.signal(); }
+  get method() { return this.source.method; }
+  get url() { return this.source.url; }
+  get signal() { return this.source.signal(); }
   get headers() {
-    this.#headers ??= this.#source.headers();
-    return this.#headers;
+    this.builtHeaders ??= this.source.headers();
+    return this.builtHeaders;
   }
 
   async text() {
-    if (this.#native || this.#used || !this.#source.bytes) return this[NATIVE]().text();
-    this.#used = true;
-    return utf8.decode(await this.#source.bytes());
+    if (this.built || this.used || !this.source.bytes) return nativeText.call(this.native());
+    this.used = true;
+    return utf8.decode(await this.source.bytes());
   }
 
   async json() { return JSON.parse(await this.text()); }
 
   /** @returns {Request} */
-  [NATIVE]() {
-    if (this.#native) return withHeaders(this.#native, this.headers);
+  native() {
+    if (this.built) return withHeaders(this.built, this.headers);
     const { method, url, headers, signal } = this;
-    const body = this.#used ? new Uint8Array(1) : this.#source.stream?.();
+    const body = this.used ? new Uint8Array(1) : this.source.stream?.();
     const init = /** @type {RequestInit} */ ({ method, headers, signal, body, duplex: "half" });
-    this.#native = new NativeRequest(url, init);
-    if (this.#used) void this.#native.arrayBuffer(); // so that its body counts as used
-    return this.#native;
+    this.built = new NativeRequest(url, init);
+    if (this.used) void nativeText.call(this.built); // so that its body counts as used
+    return this.built;
   }
 }
-inherit(LazyRequest, NativeRequest);
 
-export class LazyResponse {
-  #text;
-  #status;
-  #headers;
+/** @param {Source} source @returns {Request} */
+export const lazyRequest = (source) => create(NativeRequest, new RequestState(source));
+
+class ResponseState {
   /** @type {Response | undefined} */
-  #native;
+  built;
 
-  /** @param {string} text @param {number} status @param {Headers} headers */
-  constructor(text, status, headers) {
-    this.#text = text;
-    this.#status = status;
-    this.#headers = headers;
-  }
+  /** @param {{text: string, status: number, headers: Headers}} source */
+  constructor(source) { this.source = source; }
 
-  get status() { return this.#status; }
+  get status() { return this.source.status; }
   get statusText() { return ""; }
-  get ok() { return this.#status < 300; }
-  get headers() { return this.#headers; }
+  get ok() { return this.status < 300; }
+  get headers() { return this.source.headers; }
 
   /** @returns {Response} */
-  [NATIVE]() {
-    this.#native ??= new NativeResponse(this.#text, { status: this.#status });
-    return withHeaders(this.#native, this.#headers);
+  native() {
+    this.built ??= new NativeResponse(this.source.text, { status: this.status });
+    return withHeaders(this.built, this.headers);
   }
-
-  /**
-   * Returns the body of a lazy response that nobody has touched, and otherwise undefined.
-   * @param {object} response
-   */
-  static textOf(response) { return #text in response && !response.#native ? response.#text : undefined; }
 }
-inherit(LazyResponse, NativeResponse);
+
+/**
+ * Returns the body of a lazy response, or undefined if it may have been read or overridden.
+ * @param {any} response @returns {string | undefined}
+ */
+export function textOf(response) {
+  const plain = !types.isProxy(response) && Object.getPrototypeOf(response) === NativeResponse.prototype &&
+    !Object.hasOwn(response, "body");
+  return plain && !response[STATE]?.built ? response[STATE]?.source.text : undefined;
+}
 
 /**
  * Returns undefined if only the native class can tell what these arguments mean.
@@ -122,24 +140,23 @@ inherit(LazyResponse, NativeResponse);
  */
 function lazyResponse(text, init, type) {
   const status = init?.status === undefined ? 200 : init.status;
-  if (typeof text !== "string" || init !== undefined && typeof init !== "object" || init?.statusText ||
+  if (typeof text !== "string" || init !== undefined && typeof init !== "object" ||
+    init?.statusText !== undefined && init.statusText !== "" ||
     !Number.isInteger(status) || status < 200 || status > 599 || [204, 205, 304].includes(status)) {
     return undefined;
   }
   const headers = new Headers(init?.headers);
   if (!headers.has("content-type")) headers.set("content-type", type);
-  return new LazyResponse(text, status, headers);
+  return create(NativeResponse, new ResponseState({ text, status, headers }));
 }
 
-/** @param {unknown} data @param {ResponseInit} [init] */
-const json = (data, init) =>
-  lazyResponse(JSON.stringify(data), init, "application/json") ?? NativeResponse.json(data, init);
-
-/** Replaces the global classes. Their statics, their subclasses and instanceof work as before. */
+/** Replaces the global classes. Their prototypes, statics and subclasses stay the native ones. */
 export function install() {
+  acceptLazy(NativeRequest, RequestState);
+  acceptLazy(NativeResponse, ResponseState);
   globalThis.Request = new Proxy(NativeRequest, {
     construct(target, args, subclass) {
-      if (args[0] instanceof LazyRequest) args[0] = args[0][NATIVE]();
+      if (args[0] instanceof target) args[0] = Reflect.get(args[0], STATE)?.native() ?? args[0];
       return Reflect.construct(target, args, subclass);
     },
   });
@@ -148,14 +165,12 @@ export function install() {
     construct: (target, args, subclass) =>
       subclass === proxy && lazyResponse(args[0], args[1], "text/plain;charset=UTF-8") ||
       Reflect.construct(target, args, subclass),
-    get: (target, key) => {
-      const value = Reflect.get(target, key);
-      return value === nativeJSON ? json : value;
-    },
   });
-  const nativeJSON = NativeResponse.json;
   globalThis.Response = proxy;
-  // Handlers compare constructors, and call them.
-  LazyRequest.prototype.constructor = globalThis.Request;
-  LazyResponse.prototype.constructor = proxy;
+  NativeRequest.prototype.constructor = globalThis.Request;
+  NativeResponse.prototype.constructor = proxy;
+  const nativeJSON = NativeResponse.json;
+  /** @type {typeof nativeJSON} */
+  const json = (data, init) => lazyResponse(JSON.stringify(data), init, "application/json") ?? nativeJSON(data, init);
+  NativeResponse.json = named(json, nativeJSON);
 }

@@ -326,7 +326,8 @@ func TestOpenLambdaRunsInTheThreadOfItsImport(t *testing.T) {
 func TestLazyRequestsAndResponsesActAsNativeOnes(t *testing.T) {
 	t.Parallel()
 	c := start(t, "nodejs", "lazy.mjs").dial(t)
-	const uses = "text json bytes stream clone changed%20header inspect fields copy init subclass"
+	const uses = "text json bytes stream clone changed%20header inspect fields copy init subclass " +
+		"proxy derived assigned frozen borrowed patched reflection"
 	for name := range strings.FieldsSeq(uses) {
 		c.send("POST /"+name, "{}", "Content-Length: 2")
 		c.expect("200 same")

@@ -1,6 +1,28 @@
 // @ts-check
 // A fetch handler that does the same with its lazy objects and with native ones, and lists what differs.
+import { once } from "node:events";
 import { inspect } from "node:util";
+import { Worker } from "node:worker_threads";
+
+/** @param {unknown} r @returns {any} */
+const classOf = (r) => r instanceof Request ? Request : Response;
+
+// After Node.js 22, native objects have private fields, which wrappers cannot reach.
+const wrappable = Object.getOwnPropertySymbols(Response.error()).length > 0;
+
+/** @param {any} r */
+const readWrapped = async (r) => wrappable &&
+  [r.url, r.status, [...r.headers], await (r instanceof Request ? new Request(r) : r).text(), r.bodyUsed];
+
+/** Lists the properties of both classes. It also runs in a worker thread, whose classes are untouched. */
+const describeClasses = () => [Request, Response].flatMap((c) => [c, c.prototype].flatMap((object) =>
+  Reflect.ownKeys(object).map((key) => {
+    const { get, value, ...attributes } = Object.getOwnPropertyDescriptor(object, key) ?? {};
+    const f = get ?? value;
+    return [String(key), attributes, !get, f === c, typeof f === "function" && [f.name, f.length, "prototype" in f]];
+  })));
+const script = `require("node:worker_threads").parentPort.postMessage((${describeClasses})())`;
+const [untouched] = await once(new Worker(script, { eval: true }), "message");
 
 /** @type {Record<string, (r: any) => unknown>} */
 const common = {
@@ -16,6 +38,24 @@ const common = {
     return [headers === r.headers, r.clone().headers.get("content-type"), (await r.blob()).type];
   },
   inspect: (r) => [String(r), inspect(r).includes("headers")],
+  proxy: (r) => readWrapped(new Proxy(r, {})),
+  derived: (r) => readWrapped(Object.create(r)),
+  assigned: (r) => Object.assign(Object.create(Object.getPrototypeOf(r)), r).text(),
+  frozen: (r) => Object.freeze(r).text(),
+  borrowed: (r) => classOf(r).prototype.text.call(r),
+  patched: (r) => {
+    const { prototype } = classOf(r), { text } = prototype;
+    prototype.text = () => "patched";
+    const result = r.text();
+    prototype.text = text;
+    return result;
+  },
+  reflection: (r) => {
+    const members = [];
+    for (const key in r) members.push([key, typeof r[key], r[key]?.name, r[key]?.length]);
+    return [members, Object.getOwnPropertyNames(r), Object.getPrototypeOf(r) === classOf(r).prototype,
+      r.constructor === classOf(r), r.clone().constructor === r.constructor];
+  },
 };
 
 /** @type {Record<string, (r: any) => unknown>} */
@@ -34,10 +74,11 @@ const ofResponses = {
   copy: async (r) => [new Response("other", r).status, await new Response(r.body, r).text()],
 };
 
-const Native = class extends Response {}; // subclasses are not lazy
+/** Subclasses are not lazy. @param {ResponseInit} init */
+const nativeResponse = (init) => Object.setPrototypeOf(new (class extends Response {})("{}", init), Response.prototype);
 const cookies = [["set-cookie", "a=1"], ["set-cookie", "b=2"]];
 /** @type {any[]} */
-const inits = [undefined, { status: 404, headers: cookies }, { status: 204 }, { status: 7 }];
+const inits = [undefined, { status: 404, headers: cookies }, { status: 204 }, { status: 7 }, { statusText: 0 }];
 
 /** @param {() => unknown} f */
 const outcome = async (f) => {
@@ -62,11 +103,14 @@ export default {
     let differences = await compare(name, () => ofRequests[name](request), () => ofRequests[name](native));
     for (const [name, use] of Object.entries(ofResponses)) {
       for (const init of inits) {
-        differences += await compare(name, () => use(new Response("{}", init)), () => use(new Native("{}", init)));
+        differences += await compare(name, () => use(new Response("{}", init)), () => use(nativeResponse(init)));
       }
       const typed = { headers: { "content-type": "application/json" } };
-      differences += await compare(name, () => use(Response.json({})), () => use(new Native("{}", typed)));
+      differences += await compare(name, () => use(Response.json({})), () => use(nativeResponse(typed)));
     }
-    return new Response(differences || "same");
+    differences += await compare("classes", describeClasses, () => untouched);
+    const { body } = new Response(differences || "same"), stale = new Response("the overridden body");
+    if (name === "proxy") return new Proxy(stale, { get: (r, key) => key === "body" ? body : Reflect.get(r, key) });
+    return Object.defineProperty(name === "derived" ? Object.create(stale) : stale, "body", { value: body });
   },
 };
