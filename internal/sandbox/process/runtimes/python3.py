@@ -247,8 +247,9 @@ def describe(error: BaseException) -> "tuple[str, bytes]":
 
 def fork_workers(limit: int, address: str) -> "Worker":
     """Returns only in workers. The caller must have closed its connection."""
+    import rubato_fork
     import rubato_workers
-    obstacle = rubato_workers.obstacle()
+    obstacle = rubato_fork.obstacle()
     if obstacle:
         raise Failure("Runtime.NotForkable", f"--concurrency forks after the imports, but they left {obstacle}. "
                       "Create it in the handler, or deploy with --concurrency 1")
@@ -258,7 +259,10 @@ def fork_workers(limit: int, address: str) -> "Worker":
         api = Connection(address)
         with api.socket:
             api.ask("POST", f"invocation/{call}/error", doc, kind, poll=False)
-    return rubato_workers.Supervisor(limit, report).run()
+    restore = rubato_fork.prepare()
+    worker = rubato_workers.Supervisor(limit, report).run()
+    restore()
+    return worker
 
 
 def main() -> None:

@@ -8,7 +8,6 @@ import io
 import os
 import select
 import signal
-import stat
 import sys
 import time
 
@@ -17,30 +16,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 GRACE_SECONDS = 1  # between a call's deadline and the kill, so that the node reports the timeout first
-MAX_DESCRIPTOR = 1024  # higher ones are not checked for sockets
-
-
-def has_socket() -> bool:
-    for fd in range(3, MAX_DESCRIPTOR):
-        try:
-            if stat.S_ISSOCK(os.fstat(fd).st_mode):
-                return True
-        except OSError:  # not open
-            continue
-    return False
-
-
-def obstacle() -> str:
-    """Names what a fork would break, if anything. Native threads are not checked: OpenBLAS handles forks."""
-    threading = sys.modules.get("threading")
-    for thread in threading.enumerate() if threading else []:
-        if threading and thread is not threading.main_thread():
-            return f"the thread {thread.name!r} running, which workers would lack"
-    if has_socket():
-        gc.collect()  # it may be garbage
-        if has_socket():
-            return "a socket open, which all workers would share"
-    return ""
 
 
 def flush() -> None:
