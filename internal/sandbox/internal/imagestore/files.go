@@ -57,7 +57,17 @@ const (
 )
 
 // Open unpacks what fn needs and the store does not have yet. The layers are beside the artifact, see sandbox.Runtime.
-func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a Access) (f Files, err error) {
+func (s *Store) Open(ctx context.Context, fn *api.Function, artifact string, a Access) (Files, error) {
+	f, err := s.open(ctx, fn, artifact, a)
+	if err == nil && fn.Web != nil && f.Root != "" {
+		if err := s.advanceModTimes(fn, f.Root); err != nil {
+			s.log.Warn("cannot update the modification times of a package", "function", fn.Key(), "err", err)
+		}
+	}
+	return f, err
+}
+
+func (s *Store) open(ctx context.Context, fn *api.Function, artifact string, a Access) (f Files, err error) {
 	if err := stage.CheckDigest(fn.Artifact); err != nil {
 		return f, err
 	}

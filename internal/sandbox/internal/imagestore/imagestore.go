@@ -33,6 +33,7 @@ type Store struct {
 	entries map[string]*entry    // by content
 	private map[string]*private  // by digest
 	latest  map[string]*manifest // by function ID: the private copy that it has opened last
+	served  map[string]served    // by function ID
 }
 
 // entry is one directory. No other ever gets the same name.
@@ -57,6 +58,7 @@ func New(dir string, log *slog.Logger) (*Store, error) {
 	}
 	return &Store{
 		dir: dir, log: log, entries: map[string]*entry{}, private: map[string]*private{}, latest: map[string]*manifest{},
+		served: map[string]served{},
 	}, nil
 }
 
@@ -149,6 +151,7 @@ func (s *Store) Forget(digest string) {
 	defer s.mu.Unlock()
 	delete(s.private, digest)
 	maps.DeleteFunc(s.latest, func(_ string, m *manifest) bool { return m.digest == digest })
+	maps.DeleteFunc(s.served, func(_ string, v served) bool { return v.digest == digest })
 	for content, e := range s.entries {
 		if delete(e.functions, digest); len(e.functions) == 0 {
 			delete(s.entries, content)
