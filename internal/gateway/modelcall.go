@@ -62,7 +62,7 @@ func (o *modelRoutes) authenticate(r *http.Request) (Identity, error) {
 // call returns the handler of one of api.ModelPaths.
 func (o *modelRoutes) call(path string) HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, c Caller) error {
-		response := &modelResponse{w: w, calls: o.calls, dialect: dialectOf(path)}
+		response := &modelResponse{w: w, calls: o.calls, dialect: dialectOf(path), codex: isCodex(r.Header)}
 		defer response.stopPings()
 		var deadline time.Time
 		read := func(r *http.Request, c Caller) (*api.Invocation, error) {

@@ -173,6 +173,7 @@ func TestWaitingStreamIsKeptAlive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		d := newModelFixture(t, "on")
+		var headers []string
 		call := func(path, stream string, wait time.Duration, status int, body string) *httptest.ResponseRecorder {
 			d.serverResponds(status, "text/event-stream", body)
 			respond := d.z.answer
@@ -180,7 +181,7 @@ func TestWaitingStreamIsKeptAlive(t *testing.T) {
 				tasks.Sleep(ctx, wait)
 				return respond(ctx, inv)
 			}
-			return d.do("POST", path, acmeToken, `{"model": "org/llama", "stream": `+stream+`}`)
+			return d.do("POST", path, acmeToken, `{"model": "org/llama", "stream": `+stream+`}`, headers...)
 		}
 		const long, failure = 2*pingInterval + time.Second, `{"error": {"message": "full"}}`
 		d.wantBody(call(chatPath, "true", long, 200, "data: 1\n\n"), 200, ": ping\n\n: ping\n\ndata: 1\n\n")
@@ -192,6 +193,32 @@ func TestWaitingStreamIsKeptAlive(t *testing.T) {
 			api.PathMessages:  `{"type": "ping"}` + "\n\n\nevent: error\ndata: " + `{"error":{"message":"full"`,
 		} {
 			d.wantBody(call(path, "true", long, 429, failure), 200, want)
+		}
+		headers = []string{"Originator: codex_exec"}
+		w := call(api.PathResponses, "true", long, 429, failure)
+		d.wantBody(w, 200, keepalive+keepalive+"\nevent: error\n")
+		d.wantBody(w, 200, "}\n\nevent: response.failed\ndata: "+`{"response":{"error":{"message":"full"`)
+	})
+}
+
+const keepalive = "event: keepalive\ndata: " + `{"type": "keepalive"}` + "\n\n"
+
+func TestKeepaliveFollowsTheFirstEvent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := httptest.NewRecorder()
+		m := &modelResponse{w: w, calls: &Calls{}, dialect: dialectResponses}
+		m.head, m.events = &api.HTTPResponse{Status: 200}, true
+		m.startPings()
+		for _, data := range []string{": loading\n\n", "data: 1\n\n"} {
+			if err := m.send(&wire.Chunk{Data: []byte(data)}); err != nil {
+				t.Error(err)
+			}
+			tasks.Sleep(t.Context(), pingInterval+time.Second)
+		}
+		m.stopPings()
+		if want := ": loading\n\n: ping\n\ndata: 1\n\n" + keepalive; w.Body.String() != want {
+			t.Errorf("got %q, want %q", w.Body, want)
 		}
 	})
 }

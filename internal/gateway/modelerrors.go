@@ -66,7 +66,7 @@ func (d dialect) writeError(w http.ResponseWriter, id string, err error) {
 // writeFailure responds with an error, or ends an event stream with it if one has begun.
 func (d dialect) writeFailure(w http.ResponseWriter, f modelFailure) {
 	if isEventStream(w.Header()) {
-		_, _ = w.Write(d.errorEvent(f)) // fails only if the caller has disconnected
+		_, _ = w.Write(d.errorEvents(f)) // fails only if the caller has disconnected
 		return
 	}
 	httpio.WriteError(w, f.status, append(d.encode(f), '\n'), f.retryMs)
@@ -76,19 +76,25 @@ func isEventStream(h http.Header) bool {
 	return strings.HasPrefix(h.Get("Content-Type"), "text/event-stream")
 }
 
-// errorEvent begins with a line break, which completes the event before it.
-func (d dialect) errorEvent(f modelFailure) []byte {
-	name, data := "event: error\n", d.encode(f)
+// errorEvents end a stream. They begin with a line break, which completes the event before them.
+func (d dialect) errorEvents(f modelFailure) []byte {
 	switch d {
 	case dialectOpenAI:
-		name = ""
-	case dialectResponses: // its schema has the fields at the top, and its clients raise those in "error"
-		e := openAIErrorOf(f).Error
-		data, _ = json.Marshal(map[string]any{ // has only strings
-			"type": "error", "code": e.Code, "message": e.Message, "param": nil, "error": e,
-		})
+		return fmt.Appendf(nil, "\ndata: %s\n\n", d.encode(f))
+	case dialectAnthropic:
+		return fmt.Appendf(nil, "\nevent: error\ndata: %s\n\n", d.encode(f))
 	}
-	return fmt.Appendf(nil, "\n%sdata: %s\n\n", name, data)
+	// The schema has the error's fields at the top, OpenAI's SDKs raise those in "error", and Codex reads only
+	// response.failed. Neither document can fail to encode.
+	e := openAIErrorOf(f).Error
+	raised, _ := json.Marshal(map[string]any{
+		"type": "error", "code": e.Code, "message": e.Message, "param": nil, "error": e,
+	})
+	failed, _ := json.Marshal(map[string]any{
+		"type":     "response.failed",
+		"response": map[string]any{"object": "response", "status": "failed", "output": []any{}, "error": e},
+	})
+	return fmt.Appendf(nil, "\nevent: error\ndata: %s\n\nevent: response.failed\ndata: %s\n\n", raised, failed)
 }
 
 func (d dialect) encode(f modelFailure) []byte {

@@ -33,6 +33,7 @@ type modelResponse struct {
 	w       http.ResponseWriter
 	calls   *Calls
 	dialect dialect
+	codex   bool // the caller is Codex
 
 	head   *api.HTTPResponse // nil until it has arrived
 	events bool              // the server sends events
@@ -42,6 +43,7 @@ type modelResponse struct {
 	out      *httpio.Writer // nil until the response has begun
 	pings    *time.Timer    // nil unless they are on
 	midEvent bool           // the last event that was sent is incomplete
+	sentData bool           // an event of the server was sent
 }
 
 // startPings keeps an event stream alive while its call waits, and while its server is silent.
@@ -49,16 +51,29 @@ func (m *modelResponse) startPings() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pings = time.AfterFunc(pingInterval, func() {
-		ping := ": ping\n\n"
-		if m.dialect == dialectAnthropic {
-			ping = "event: ping\ndata: {\"type\": \"ping\"}\n\n"
-		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.pings != nil && !m.midEvent {
-			_ = m.writeLocked([]byte(ping), true, false) // a disconnect cancels the call
+			_ = m.writeLocked([]byte(m.pingLocked()), true, false) // a disconnect cancels the call
 		}
 	})
+}
+
+// pingLocked returns a ping that the caller accepts now. Comments do not reset the idle timeout of Codex, but the
+// stream helpers of OpenAI's SDKs reject any event before response.created.
+func (m *modelResponse) pingLocked() string {
+	switch {
+	case m.dialect == dialectAnthropic:
+		return "event: ping\ndata: {\"type\": \"ping\"}\n\n"
+	case m.dialect == dialectResponses && (m.sentData || m.codex):
+		return "event: keepalive\ndata: {\"type\": \"keepalive\"}\n\n"
+	}
+	return ": ping\n\n"
+}
+
+// isCodex recognizes Codex by the header in which it names its front end, such as codex_exec or "Codex Desktop".
+func isCodex(h http.Header) bool {
+	return strings.HasPrefix(strings.ToLower(h.Get("Originator")), "codex")
 }
 
 // stopPings is idempotent.
@@ -136,6 +151,7 @@ func (m *modelResponse) send(c *wire.Chunk) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.sentData = m.sentData || m.events && bytes.Contains(data, []byte("data:"))
 	return m.writeLocked(data, m.events, c.End)
 }
 
