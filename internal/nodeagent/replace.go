@@ -1,13 +1,10 @@
 package nodeagent
 
 import (
-	"cmp"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // A sandbox that has succeeded before and now fails may hold a dead connection or an expired token, so it is replaced.
@@ -27,9 +24,9 @@ type health struct {
 	createdAt time.Time
 	grace     time.Duration
 	succeeded bool
-	failed    []string // the retryKey of the calls since the last success, at most the last maxFailures
-	bypassed  bool     // a retry has started another sandbox because of it
-	draining  bool     // it takes no more calls, and closes when it is idle
+	failures  int  // since the last success
+	bypassed  bool // a retry has started another sandbox because of it
+	draining  bool // it takes no more calls, and closes when it is idle
 }
 
 // replacements has the latest replacement of each version, by sandbox key.
@@ -54,31 +51,24 @@ func (all replacements) expire(now time.Time) {
 	maps.DeleteFunc(all, func(_ string, r replacement) bool { return now.Sub(r.at) >= 2*maxGrace })
 }
 
-// retryKey is equal for all attempts of an asynchronous call, or of one with an idempotency key.
-func retryKey(m *wire.Run) string { return cmp.Or(m.Call.IdemKey, m.Call.ID) }
-
-// hasFailed reports whether m is the retry of a call that has just failed in s.
-func (s *sandboxState) hasFailed(m *wire.Run) bool {
-	return slices.Contains(s.health.failed, retryKey(m))
-}
-
-// recordResult notes how the call with this retryKey has completed in s. It drains s after repeated failures.
-func (n *Node) recordResult(now time.Time, s *sandboxState, key string, o api.Outcome, serverError bool) {
+// recordResult notes how a call has completed in s. It drains s after repeated failures.
+func (n *Node) recordResult(now time.Time, s *sandboxState, o api.Outcome, serverError bool) {
 	switch h := &s.health; {
 	case s.single || s.model != "" || h.draining:
 	case o == api.OutcomeOK && !serverError:
-		h.succeeded, h.failed = true, nil
+		h.succeeded, h.failures = true, 0
 	case o == api.OutcomeOK, o == api.OutcomeFunctionError, o == api.OutcomeTimeout, o == api.OutcomeCrash:
-		h.failed = append(h.failed[max(len(h.failed)+1-maxFailures, 0):], key)
+		h.failures++
 		// A stream can stay open for days, so its sandbox drains only if a successor fits beside it.
 		fits := s.streams == 0 || n.busyMB()+s.memMB <= n.cfg.MemoryMB
-		h.draining = len(h.failed) == maxFailures && fits && n.replaced.allow(now, s)
+		h.draining = h.failures >= maxFailures && fits && n.replaced.allow(now, s)
 	}
 }
 
-// bypass reports whether r should start a new sandbox in free memory, because it has failed in s, its best one.
+// bypass reports whether r is a retry that should start a sandbox in free memory, because s, its best one, fails.
 func (n *Node) bypass(now time.Time, s *sandboxState, r *run) bool {
-	if !s.hasFailed(r.m) || s.health.bypassed || max(n.usedMB(), n.busyMB())+s.memMB > n.cfg.MemoryMB {
+	if !r.m.Call.Retry || s.health.failures == 0 || s.health.bypassed ||
+		max(n.usedMB(), n.busyMB())+s.memMB > n.cfg.MemoryMB {
 		return false
 	}
 	s.health.bypassed = n.replaced.allow(now, s)

@@ -1,7 +1,6 @@
 package nodeagent
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"testing"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 )
 
 // failingBed runs calls of f, which is prepared and has the warm sandbox 1.
@@ -28,22 +28,21 @@ func newFailingBed(t *testing.T, change func(*wire.Run)) *failingBed {
 	return b
 }
 
-// begin returns the sandbox in which a call executes.
-func (b *failingBed) begin(id string) uint64 {
+// begin returns the ActExec of a call.
+func (b *failingBed) begin(id string) *Action {
 	b.t.Helper()
-	b.step(Event{Kind: EvAck, Epoch: b.n.epoch, IDs: []string{id}})
 	if b.run(id, "f", b.change); b.find(ActStart) != nil {
 		b.step(Event{Kind: EvStarted, Sandbox: b.want(ActStart).Sandbox})
 	}
-	return b.want(ActExec).Sandbox
+	return b.want(ActExec)
 }
 
-// call completes a call with result, and returns its sandbox. It is a new call unless result has an ID.
+// call completes a call with result, and returns its sandbox.
 func (b *failingBed) call(result Event) uint64 {
 	b.t.Helper()
 	b.calls++
-	result.Kind, result.ID = EvExecuted, cmp.Or(result.ID, fmt.Sprint(b.calls))
-	result.Sandbox = b.begin(result.ID)
+	exec := b.begin(fmt.Sprint(b.calls))
+	result.Kind, result.ID, result.Sandbox = EvExecuted, exec.ID, exec.Sandbox
 	b.step(result)
 	b.step(Event{Kind: EvAck, Epoch: b.n.epoch, IDs: []string{result.ID}})
 	return result.Sandbox
@@ -103,14 +102,14 @@ func TestCallsAvoidAFailingSandbox(t *testing.T) {
 
 func TestARetryStartsAnotherSandboxOnce(t *testing.T) {
 	b := newFailingBed(t, func(m *wire.Run) { m.Tag = 1 })
-	job := failure
-	job.ID = "job"
-	if first, retry := b.call(job), b.call(job); first == retry {
+	first := b.call(failure)
+	b.change = func(m *wire.Run) { m.Tag, m.Call = 1, *callid.Again(&m.Call, callid.Retry(1)) }
+	if b.call(failure) == first {
 		t.Error("the retry ran in the same sandbox")
 	}
 	for range api.MaxRetries {
 		b.now = b.now.Add(time.Minute)
-		b.call(job)
+		b.call(failure)
 	}
 	if b.n.coldStarts != 2 {
 		t.Errorf("%d starts, want 2", b.n.coldStarts)

@@ -421,7 +421,7 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 		sb.idleAt = now
 	default:
 		if !ev.NotDelivered {
-			n.recordResult(now, sb, retryKey(r.m), o, ev.ServerError)
+			n.recordResult(now, sb, o, ev.ServerError)
 		}
 		out = n.idle(now, sb, out)
 	}

@@ -98,21 +98,21 @@ func (s *sandboxState) end(r *run) {
 	r.sb, s.runs = nil, slices.DeleteFunc(s.runs, func(k *run) bool { return k == r })
 }
 
-// betterThan reports whether m should take s and not o, if both are free: one in which it has not failed, the one with
-// its tag, one that is up, one with fewer failures, or one without keys. Otherwise the one with more calls, or else the
-// one that was used last, so that the others stay idle and can be evicted.
+// betterThan reports whether m should take s and not o, if both are free: the one with its tag, one that is up, one
+// with fewer failures, or one without keys. For a retry, failures count first. Otherwise the one with more calls, or
+// else the one that was used last, so that the others stay idle and can be evicted.
 func (s *sandboxState) betterThan(o *sandboxState, m *wire.Run) bool {
 	switch tag := m.Tag; {
 	case o == nil:
 		return true
-	case s.hasFailed(m) != o.hasFailed(m):
-		return o.hasFailed(m)
+	case m.Call.Retry && s.health.failures != o.health.failures:
+		return s.health.failures < o.health.failures
 	case tag != 0 && (s.tag == tag || o.tag == tag):
 		return s.tag == tag
 	case s.up != o.up:
 		return s.up
-	case len(s.health.failed) != len(o.health.failed):
-		return len(s.health.failed) < len(o.health.failed)
+	case s.health.failures != o.health.failures:
+		return s.health.failures < o.health.failures
 	case tag != 0 && s.tagged != o.tagged:
 		return o.tagged
 	}

@@ -20,7 +20,6 @@ type stream struct {
 	early         *wire.Completion // without its result
 	head          *api.HTTPResponse
 	gpuFrom       float64
-	retryKey      string
 	serverError   bool // as in Event
 	waits         bool // it has been idle, even if it had to keep its slot
 }
@@ -34,7 +33,7 @@ func (n *Node) openStream(r *run, sb *sandboxState, c *wire.Completion, serverEr
 	early.Result, early.HTTP = nil, nil
 	n.streams[c.ID] = &stream{
 		sb: sb, slot: n.occupyAfter(r.since, sb, r.m), web: r.m.Fn.Web != nil, exchange: r.m.Exchange, early: &early,
-		head: c.HTTP, gpuFrom: r.gpuFrom, retryKey: retryKey(r.m), serverError: serverError,
+		head: c.HTTP, gpuFrom: r.gpuFrom, serverError: serverError,
 	}
 	n.streams[c.ID].slot.measured = r.measured
 	sb.streams++
@@ -77,7 +76,7 @@ func (n *Node) streamClosed(now time.Time, ev *Event, out []Action) []Action {
 		n.chargeIdleConns(now, sb, 0)
 	}
 	if !s.waits { // idle connections time out in healthy servers too
-		n.recordResult(now, sb, s.retryKey, ev.Outcome, s.serverError)
+		n.recordResult(now, sb, ev.Outcome, s.serverError)
 	}
 	cutOff := ev.Outcome == api.OutcomeTimeout || ev.Outcome == api.OutcomeCanceled
 	switch {

@@ -46,7 +46,7 @@ func Marked(id, owner string) bool { return len(id) == idLen && Mark(id, owner) 
 // idempotency key. Calls that shared a key still share one.
 func Again(inv *api.Invocation, purpose string) *api.Invocation {
 	again := *inv
-	again.ID, again.Keyed = Derive(inv.ID, purpose), nil
+	again.ID, again.Keyed, again.Retry = Derive(inv.ID, purpose), nil, true
 	if inv.IdemKey != "" {
 		again.IdemKey = api.SHA256([]byte(purpose + "/" + inv.IdemKey))
 	}
