@@ -60,6 +60,10 @@ func TestCompatPythonTools(t *testing.T) {
 	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Join(tools, "env/bin"))
 	local := Target{Interpreter: pack.Python, Arch: runtime.GOARCH, Scripts: true}
 	local.Version = shell(t, ".", `python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])'`)
+	for _, source := range []string{"native.tar.gz", "native"} {
+		checkIndirectSource(t, t.TempDir(), source)
+		checkIndirectSource(t, write(t, t.TempDir(), files{"uv.toml": ""}), source)
+	}
 	const uv = "[project]\nname = 'app'\nversion = '1'\nrequires-python = '>=3.9'\ndependencies = ['greet']\n" +
 		"[dependency-groups]\ndev = ['lint']\n[tool.uv]\nno-index = true\nfind-links = ['wheels']\n"
 	for name, script := range map[string]string{
@@ -126,5 +130,50 @@ func TestCompatNPM(t *testing.T) {
 	shell(t, dir, "sed -i s/0.21.5/0.21.4/ package.json")
 	if _, err := installed(t, dir, localNode); !strings.Contains(fmt.Sprint(err), "in sync") {
 		t.Errorf("an outdated lock file: %v", err)
+	}
+}
+
+func TestCompatScriptsInEachNPM(t *testing.T) {
+	needtest.Programs(t, "micromamba", "npm", "git")
+	tools := progtest.Generated(t, "npm-versions", `micromamba create -qy -p "$PWD/env" -c conda-forge nodejs=24
+		for major in 9 10 11 12; do npm install --silent --prefix $major npm@$major; done`)
+	scripts := Target{Interpreter: pack.Node, Arch: runtime.GOARCH, Version: "24", Scripts: true}
+	for _, major := range []string{"9", "10", "11", "12"} {
+		t.Run(major, func(t *testing.T) {
+			t.Setenv("PATH", fmt.Sprintf("%s/%s/node_modules/.bin:%[1]s/env/bin:%[3]s", tools, major, os.Getenv("PATH")))
+			t.Setenv("npm_config_cache", t.TempDir())
+			t.Setenv("npm_config_update_notifier", "false")
+			const dependencies = `"dependencies": {"top": "file:top.tgz"}`
+			dir := write(t, t.TempDir(), files{packageJSON: "{" + dependencies + "}"})
+			source := write(t, t.TempDir(), files{
+				packageJSON: `{"name": "source", "version": "1.0.0", "scripts": {"prepare": "touch ` + dir + `/executed"}}`,
+			})
+			shell(t, source, "git init; git add -A; git -c user.name=a -c user.email=a@example.org commit -m a")
+			for _, from := range []string{"file:", "git+file://"} {
+				progtest.Tarball(t, dir+"/top.tgz", files{packageJSON: `{"name": "top", "version": "1.0.0",
+					"scripts": {"install": "touch compiled"}, "dependencies": {"source": "` + from + source + `"}}`})
+				if got := installWithoutCode(t, dir, localNode); from != "file:" && !strings.Contains(got, "--install-scripts") {
+					t.Errorf("a Git repository: %s", got)
+				}
+			}
+			l, err := Find(dir).Install(t.Context(), scripts, Cache(t.TempDir()), io.Discard)
+			must(t, err)
+			if !pack.NamesIn(l.Content)["compiled"] || os.Remove(dir+"/executed") != nil || len(l.Warnings) != 1 {
+				t.Errorf("the scripts have not run: %q", l.Warnings)
+			}
+			if major != "12" {
+				return
+			}
+			for _, list := range []files{
+				{packageJSON: `{"allowScripts": {"other": true}, ` + dependencies + "}"},
+				{packageJSON: "{" + dependencies + "}", ".npmrc": "allow-scripts=other"},
+			} {
+				l, err := Find(write(t, dir, list)).Install(t.Context(), scripts, Cache(t.TempDir()), io.Discard)
+				must(t, err)
+				if pack.NamesIn(l.Content)["compiled"] || !strings.Contains(fmt.Sprint(l.Warnings), "scripts of top") {
+					t.Errorf("%q was ignored: %q", list, l.Warnings)
+				}
+			}
+		})
 	}
 }

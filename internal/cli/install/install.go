@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -45,25 +46,50 @@ type job struct {
 	from   string    // the file that messages name
 	inputs hash.Hash // of all files that determine the result
 	empty  bool      // there are no dependencies
+	// located has the direct dependencies by name. It is true for those with a path or URL.
+	located map[string]bool
 	// needsScripts is a dependency that package managers build, even if they are told to run no scripts.
 	needsScripts string
 	// run installs into the directory layer, which is in the temporary directory work.
 	run func(ctx context.Context, t Target, work, layer string) (warnings []string, err error)
 }
 
-func (p *Project) job(interpreter string) (*job, error) {
-	j := &job{from: p.files[interpreter], inputs: sha256.New()}
-	if interpreter == pack.Node {
-		return j, p.planNPM(j)
-	}
-	return j, p.planPython(j)
+func newJob(from string) *job {
+	return &job{from: from, inputs: sha256.New(), located: map[string]bool{}}
 }
 
-// read returns the text of a file, and adds it to the inputs.
+func (p *Project) job(interpreter string) (*job, error) {
+	j := newJob(p.files[interpreter])
+	if interpreter == pack.Node {
+		err := p.planNPM(j)
+		return j, cmp.Or(p.checkSiblings(j, nodeMember, packTarball), err)
+	}
+	err := p.planPython(j)
+	return j, cmp.Or(p.checkSiblings(j, pythonMember, buildWheel), err)
+}
+
+// variableRE matches the start of ${NAME}, which package managers expand.
+var variableRE = regexp.MustCompile(`\$\{(\w+)`)
+
+// read returns the text of a file. It adds that to the inputs, with the environment variables that it refers to.
 func (j *job) read(file string) (string, error) {
 	text, err := readText(file)
 	fmt.Fprintf(j.inputs, "%q\n", text)
+	for _, found := range variableRE.FindAllStringSubmatch(text, -1) {
+		fmt.Fprintf(j.inputs, "%q\n", os.Getenv(found[1]))
+	}
 	return text, err
+}
+
+// addArchives adds the wheels and source distributions in a directory to the inputs.
+func (j *job) addArchives(dir string) (err error) {
+	entries, _ := os.ReadDir(dir) // --find-links also takes a URL or an HTML file
+	for _, e := range entries {
+		if archiveRE.MatchString(e.Name()) {
+			err = errors.Join(err, j.addArchive(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
 }
 
 // addArchive adds a local wheel or tarball to the inputs.
@@ -91,6 +117,7 @@ func (p *Project) Install(ctx context.Context, t Target, cache Cache, progress i
 		return nil, fmt.Errorf("%s: %s is built from source, which runs its code on this machine: allow that with "+
 			"--install-scripts", j.from, j.needsScripts)
 	}
+	p.addSettings(j, t.Interpreter)
 	fmt.Fprintln(j.inputs, cacheFormat, j.from, t, t.Scripts)
 	key := hex.EncodeToString(j.inputs.Sum(nil))
 	l := cache.get(key)
@@ -138,8 +165,8 @@ func linkPrograms(layer, dir string) error {
 // npmUsageRE matches the help text that follows the error about an outdated lock file.
 var npmUsageRE = regexp.MustCompile(`(?s)\n[^\n]*\nnpm \S+ Clean install a project\n.*`)
 
-// run runs a package manager in dir, and returns its output. It gets the user's environment and env, but not Rubato's
-// variables, which can have a token.
+// run runs a package manager in dir, and returns its output, also if it fails. It gets the user's environment and env,
+// but not Rubato's variables, which can have a token.
 func run(ctx context.Context, dir string, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.WaitDelay = dir, killDelay
@@ -159,7 +186,7 @@ func run(ctx context.Context, dir string, env []string, args ...string) (string,
 		if len(lines) > maxErrorLines { // npm names the cause first, and pip last
 			lines = slices.Replace(lines, maxErrorLines/2, len(lines)-maxErrorLines/2, "...")
 		}
-		return "", fmt.Errorf("%s: %w:\n  %s", args[0], err, strings.Join(lines, "\n  "))
+		return text, fmt.Errorf("%s: %w:\n  %s", args[0], err, strings.Join(lines, "\n  "))
 	}
 	return text, nil
 }

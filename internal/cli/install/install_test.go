@@ -2,7 +2,6 @@ package install
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -181,6 +180,31 @@ func TestKeyHasWhatDeterminesTheResult(t *testing.T) {
 	}
 }
 
+func TestKeyHasTheEnvironment(t *testing.T) {
+	p := Find(write(t, t.TempDir(), files{
+		requirements: "a==${PINNED}", packageJSON: "{}", ".npmrc": "registry=${MIRROR}", "c.txt": "b==${CONSTRAINED}",
+	}))
+	t.Setenv("PIP_CONSTRAINT", "c.txt")
+	key := func(interpreter string) string {
+		j, err := p.job(interpreter)
+		must(t, err)
+		p.addSettings(j, interpreter)
+		return string(j.inputs.Sum(nil))
+	}
+	for variable, affected := range map[string]string{
+		"PINNED": pack.Python, "CONSTRAINED": pack.Python, "PIP_INDEX_URL": pack.Python, "UV_INDEX": pack.Python,
+		"MIRROR": pack.Node, "npm_config_registry": pack.Node, "BUILD_NUMBER": "",
+	} {
+		before := map[string]string{pack.Python: key(pack.Python), pack.Node: key(pack.Node)}
+		t.Setenv(variable, "changed")
+		for interpreter, old := range before {
+			if changed := key(interpreter) != old; changed != (interpreter == affected) {
+				t.Errorf("%s changes the key for %s: %v", variable, interpreter, changed)
+			}
+		}
+	}
+}
+
 func FuzzRequirements(f *testing.F) {
 	f.Add("a[b]==1 ; c \\\n --hash=x # y\n-f w --no-binary 'a'\na @ file:a.whl#x\n-r a")
 	p := &Project{dir: f.TempDir()}
@@ -188,7 +212,7 @@ func FuzzRequirements(f *testing.F) {
 		if strings.ContainsAny(text, "/$%") || strings.Contains(text, "..") {
 			return // it would read files outside the directory
 		}
-		j := &job{inputs: sha256.New()}
+		j := newJob(requirements)
 		err := scanner{j, p}.text(p.path(requirements), text+"\n\ngit+https://example.org/a", 0)
 		if err == nil && j.needsScripts == "" {
 			t.Error("the text hides a later line")

@@ -25,6 +25,18 @@ type npmLock struct {
 	}
 }
 
+// npmDependencies are those in package.json that a function needs.
+type npmDependencies struct{ Dependencies, OptionalDependencies, PeerDependencies map[string]string }
+
+// all returns the version range or location of each, with npm's precedence.
+func (d npmDependencies) all() map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, d.PeerDependencies)
+	maps.Copy(all, d.Dependencies)
+	maps.Copy(all, d.OptionalDependencies)
+	return all
+}
+
 var (
 	// gitRE matches a dependency in a Git repository, also in the form USER/REPOSITORY.
 	gitRE = regexp.MustCompile(`^(?:git[+:@]|(?:github|gitlab|bitbucket|gist):|\w[\w.-]*/[\w.-]+(?:#|$))`)
@@ -40,6 +52,8 @@ type npmJob struct {
 	lock    string            // the name of the lock file, or ""
 	texts   map[string]string // files to write, by name
 	links   map[string]bool   // files to link to, by path
+	// allowList: the user has told npm which packages may run scripts.
+	allowList bool
 }
 
 func (p *Project) planNPM(j *job) error {
@@ -89,19 +103,19 @@ func (n *npmJob) readManifest() error {
 		return err
 	}
 	var all map[string]json.RawMessage
-	var doc struct{ Dependencies, OptionalDependencies, PeerDependencies, DevDependencies map[string]string }
+	var doc npmDependencies
 	if err := cmp.Or(json.Unmarshal([]byte(text), &all), json.Unmarshal([]byte(text), &doc)); err != nil {
 		return fmt.Errorf("%s: %w", packageJSON, err)
 	}
 	if all["workspaces"] != nil {
 		return errors.New("package.json has workspaces, which --install does not support: bundle the function")
 	}
-	n.empty = len(doc.Dependencies)+len(doc.OptionalDependencies)+len(doc.PeerDependencies) == 0
-	groups := []map[string]string{doc.Dependencies, doc.OptionalDependencies, doc.PeerDependencies}
-	for _, group := range groups {
-		for _, name := range slices.Sorted(maps.Keys(group)) {
-			err = errors.Join(err, n.scan(name, group[name]))
-		}
+	dependencies := doc.all()
+	n.empty, n.allowList = len(dependencies) == 0, all["allowScripts"] != nil
+	for _, name := range slices.Sorted(maps.Keys(dependencies)) {
+		from := dependencies[name]
+		n.located[name] = strings.ContainsAny(from, ":/") || tarballRE.MatchString(from)
+		err = errors.Join(err, n.scan(name, from))
 	}
 	delete(all, "scripts")
 	if n.lock == "" { // npm would resolve them, although it does not install them
@@ -157,19 +171,31 @@ func (n *npmJob) install(ctx context.Context, t Target, work, layer string) (war
 			`create it with "npm install --package-lock-only"`)
 	}
 	var env []string
-	if !t.Scripts {
-		env = []string{"npm_config_allow_git=none"} // for indirect dependencies; older versions ignore it
+	if t.Scripts {
+		env, err = n.allowScripts(ctx, dir)
+	} else {
+		env, err = guardNPM(work)
 	}
-	if _, err := run(ctx, dir, env, "npm", command, "--prefix", dir, "--omit=dev", "--no-audit", "--no-fund",
+	if err != nil {
+		return nil, err
+	}
+	if out, err := run(ctx, dir, env, "npm", command, "--prefix", dir, "--omit=dev", "--no-audit", "--no-fund",
 		"--loglevel=error", "--package-lock", "--ignore-scripts="+strconv.FormatBool(!t.Scripts),
 		"--os=linux", "--libc=glibc", "--cpu="+archNames[t.Arch].npm); err != nil {
+		if npmBlockedRE.MatchString(out) {
+			err = fmt.Errorf("%w\na Git repository or a directory is built from source, which runs its code on this "+
+				"machine: allow that with --install-scripts", err)
+		}
 		return nil, err
 	}
 	modules := filepath.Join(dir, "node_modules")
 	record := filepath.Join(modules, ".package-lock.json") // its URLs can have credentials
-	if skipped := withScripts(record); len(skipped) > 0 && !t.Scripts {
+	if names := strings.Join(withScripts(record), ", "); names != "" && !t.Scripts {
 		warnings = append(warnings, fmt.Sprintf("skipped the install scripts of %s: if they are needed, deploy with "+
-			"--install-scripts", strings.Join(skipped, ", ")))
+			"--install-scripts", names))
+	} else if names != "" && n.allowList {
+		warnings = append(warnings, fmt.Sprintf("npm 12 skips the install scripts of %s unless your allowScripts or "+
+			"allow-scripts setting approves them", names))
 	}
 	if err := errors.Join(os.RemoveAll(record), os.MkdirAll(filepath.Join(layer, "nodejs"), 0o755)); err != nil {
 		return nil, err
@@ -178,6 +204,23 @@ func (n *npmJob) install(ctx context.Context, t Target, work, layer string) (war
 		return warnings, errors.Join(err, linkPrograms(layer, "nodejs/node_modules/.bin"))
 	}
 	return warnings, nil // all dependencies were optional
+}
+
+var allowListRE = regexp.MustCompile(`(?m)^allow-scripts=(.+)$`)
+
+// allowScripts returns the environment in which npm 12 runs scripts and clones repositories, as older versions do by
+// default. The user's own allow list stays in force.
+func (n *npmJob) allowScripts(ctx context.Context, dir string) ([]string, error) {
+	// With two keys, it prints KEY=VALUE, which warnings cannot be mistaken for.
+	out, err := run(ctx, dir, nil, "npm", "config", "get", "allow-scripts", "prefix", "--prefix", dir)
+	env := []string{"npm_config_allow_git=all"}
+	if list := allowListRE.FindStringSubmatch(out); list != nil && list[1] != "undefined" {
+		n.allowList = true
+	}
+	if !n.allowList {
+		env = append(env, "npm_config_dangerously_allow_all_scripts=true")
+	}
+	return env, err
 }
 
 // checkTools fails if this machine's npm would install for another platform than the target.

@@ -20,9 +20,15 @@ const glibcMinor = 28
 
 // pyprojectFile is what matters of pyproject.toml.
 type pyprojectFile struct {
-	Project struct{ Dependencies, Dynamic []string }
-	Tool    struct {
-		UV     *struct{ Sources map[string]any }
+	Project struct {
+		Name                  string
+		Dependencies, Dynamic []string
+	}
+	Tool struct {
+		UV *struct {
+			Sources   map[string]any
+			Workspace struct{ Members, Exclude []string }
+		}
 		Poetry struct{ Dependencies map[string]any }
 	}
 }
@@ -68,7 +74,7 @@ func (p *Project) planPython(j *job) error {
 			return nil, err
 		}
 		dir := filepath.Join(layer, "python")
-		warnings, err := tool.install(ctx, t, file, dir)
+		warnings, err := tool.install(ctx, t, file, work, dir)
 		if err != nil {
 			return nil, err
 		}
@@ -128,14 +134,16 @@ func (p pythonTool) export(ctx context.Context, t Target, work string) (string, 
 }
 
 // install installs the requirements in file into dir.
-func (p pythonTool) install(ctx context.Context, t Target, file, dir string) (warnings []string, err error) {
+func (p pythonTool) install(ctx context.Context, t Target, file, work, dir string) (warnings []string, err error) {
 	var pip, version string
 	if !p.uv {
 		pip, version = p.findPip(ctx, t.Version)
 	}
 	args := uvArgs(t)
 	if pip != "" {
-		args = pipArgs(pip, t)
+		if args, err = p.pipArgs(ctx, pip, t, work); err != nil {
+			return nil, err
+		}
 	} else if _, err := exec.LookPath("uv"); err != nil && !p.uv {
 		return nil, errors.Join(ctx.Err(), errors.New("--install needs pip or uv, but neither is in PATH"))
 	} else {
@@ -149,13 +157,15 @@ func (p pythonTool) install(ctx context.Context, t Target, file, dir string) (wa
 		warnings = append(warnings, fmt.Sprintf("pip evaluates markers such as python_version for its own Python %s, "+
 			"so dependencies that only %s needs may be missing: install pip%[2]s, or use uv", version, t.Version))
 	}
-	env := []string{"PIP_REQUIRE_VIRTUALENV=0", "PIP_USER=0"}
-	_, err = run(ctx, p.dir, env, append(args, "--quiet", "--target", dir, "-r", file)...)
+	_, err = run(ctx, p.dir, pipEnv, append(args, "--quiet", "--target", dir, "-r", file)...)
 	if err != nil && !t.Scripts && ctx.Err() == nil {
 		err = fmt.Errorf("%w\nonly wheels for %v are installed; --install-scripts also builds from source", err, t)
 	}
 	return warnings, err
 }
+
+// pipEnv overrides the user's settings that conflict with --target.
+var pipEnv = []string{"PIP_REQUIRE_VIRTUALENV=0", "PIP_USER=0"}
 
 var pipPythonRE = regexp.MustCompile(`\(python (\d+\.\d+)\)`)
 
@@ -173,17 +183,19 @@ func (p pythonTool) findPip(ctx context.Context, want string) (pip, version stri
 	return pip, version
 }
 
-func pipArgs(pip string, t Target) []string {
-	args := []string{pip, "install", "--no-compile", "--no-input", "--disable-pip-version-check"}
+func (p pythonTool) pipArgs(ctx context.Context, pip string, t Target, work string) ([]string, error) {
+	args := []string{"install", "--no-compile", "--no-input", "--disable-pip-version-check"}
 	if t.Scripts {
-		return args
+		return append([]string{pip}, args...), nil
 	}
 	arch := archNames[t.Arch].wheel
 	args = append(args, "--only-binary=:all:", "--implementation=cp", "--python-version="+t.Version)
 	for minor := glibcMinor; minor >= 5; minor-- { // pip does not add the older ones
 		args = append(args, fmt.Sprintf("--platform=manylinux_2_%d_%s", minor, arch))
 	}
-	return append(args, "--platform=manylinux2014_"+arch, "--platform=linux_"+arch)
+	args = append(args, "--platform=manylinux2014_"+arch, "--platform=linux_"+arch)
+	command, err := guardPip(ctx, pip, p.dir, work)
+	return append(command, args...), err
 }
 
 func uvArgs(t Target) []string {

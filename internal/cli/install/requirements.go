@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -77,14 +78,7 @@ func (s scanner) option(file, name, value string, depth int) error {
 			s.needsScripts = name + " " + value
 		}
 	case "-f", "--find-links":
-		entries, _ := os.ReadDir(local) // it may be a URL or an HTML file
-		for _, e := range entries {
-			if archiveRE.MatchString(e.Name()) {
-				if err := s.addArchive(filepath.Join(local, e.Name())); err != nil {
-					return err
-				}
-			}
-		}
+		return s.addArchives(local)
 	}
 	return nil
 }
@@ -99,10 +93,15 @@ func (s scanner) requirement(file, line string) error {
 	case isLocal && !isArchive && (strings.Contains(local, "/") || strings.HasPrefix(local, ".")):
 		return errDirectory(file, local, buildWheel)
 	case isLocal && !isArchive: // a name in an index
+		if name := pythonName(line); !s.located[name] { // a constraint can repeat the name of a wheel
+			s.located[name] = false
+		}
 		return nil
 	case !strings.HasSuffix(local, ".whl"):
 		s.needsScripts = filepath.Base(local) // a URL can have a password
 	}
+	name, _, _ := strings.Cut(filepath.Base(local), "-")
+	s.located[pythonName(cmp.Or(nameAtRE.FindString(line), name))] = true
 	if isLocal {
 		return s.addArchive(s.project.path(local))
 	}

@@ -1,0 +1,46 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// Neither pip nor npm has an option that keeps all indirect dependencies from running code. These scripts do that from
+// inside the package manager's process. uv needs none.
+var (
+	//go:embed guard.py
+	pipGuard []byte
+	//go:embed guard.cjs
+	npmGuard []byte
+)
+
+// pipDebugRE matches the directory that contains pip, and its interpreter, in the output of "pip debug".
+var pipDebugRE = regexp.MustCompile(`(?m)^pip version: pip \S+ from (.+)/pip \(python (?s:.*?)^sys\.executable: (.+)$`)
+
+// guardPip writes the guard to work, and returns the command that replaces pip in dir.
+func guardPip(ctx context.Context, pip, dir, work string) ([]string, error) {
+	out, err := run(ctx, dir, pipEnv, pip, "debug") // in some distributions, it fails after these lines
+	found := pipDebugRE.FindStringSubmatch(out)
+	if found == nil {
+		return nil, cmp.Or(err, fmt.Errorf(`"%s debug" does not name its interpreter: use another pip, or uv`, pip))
+	}
+	file := filepath.Join(work, "guard.py")
+	return []string{found[2], file, found[1]}, os.WriteFile(file, pipGuard, 0o600)
+}
+
+// npmBlockedRE matches the error codes for a dependency that guardNPM rejects.
+var npmBlockedRE = regexp.MustCompile(`\b(?:ENEEDSCRIPTS|EALLOWGIT)\b`)
+
+// guardNPM writes the guard to work, and returns the environment that makes npm load it.
+func guardNPM(work string) ([]string, error) {
+	file := filepath.Join(work, "guard.cjs")
+	escaped := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file)
+	env := []string{`NODE_OPTIONS=--require "` + escaped + `" ` + os.Getenv("NODE_OPTIONS"), "npm_config_allow_git=none"}
+	return env, os.WriteFile(file, npmGuard, 0o600)
+}
