@@ -2,7 +2,9 @@ package process
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -120,7 +122,16 @@ func (b *box) cache() string {
 	if b.unassigned() {
 		return filepath.Join(b.dir, "cache")
 	}
-	return filepath.Join(b.rt.cacheDir(b.fn.Artifact), b.fn.Tenant)
+	name := b.fn.Tenant
+	// Python validates bytecode by its source's size and mtime in seconds, which files of different layers can share.
+	if len(b.fn.Layers) > 0 {
+		layers := sha256.New()
+		for _, l := range b.fn.Layers {
+			fmt.Fprintln(layers, l.Artifact)
+		}
+		name += fmt.Sprintf("+%x", layers.Sum(nil))
+	}
+	return filepath.Join(b.rt.cacheDir(b.fn.Artifact), name)
 }
 
 // sandboxPath translates a path on the node to the path inside the sandbox.
