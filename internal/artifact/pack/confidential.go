@@ -2,19 +2,36 @@ package pack
 
 import (
 	"archive/zip"
+	"bytes"
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
+
+// urlLogin matches the start of a URL with a password or a token, unless that is a variable.
+const urlLogin = `(?:\w+://[^/\s:"]*:(?:[^/\s@$"]|\$[^/\s@{A-Z])+|https?://[^/\s:@$"]+:?)@`
 
 var (
 	envFile    = regexp.MustCompile(`\.env$|^\.env\.|^\.envrc$`)
 	envExample = regexp.MustCompile(`(?i)\b(?:example|sample|template|dist)\b`)
-	// registryFile matches the files in which package managers find a registry, and registryLogin a password or token
-	// there that is not a variable.
-	registryFile  = regexp.MustCompile(`^(?:\.npmrc|pip\.conf|pip\.ini|uv\.toml|pyproject\.toml|requirements.*\.txt)$`)
-	registryLogin = regexp.MustCompile(`://[^/\s:@]*:[^/\s@$]+@|_(?:auth|authToken|password)\s*=\s*"?[^\s"$]`)
+	// registryFile matches the files in which package managers find a registry.
+	registryFile = regexp.MustCompile(`^(?:\.npmrc|\.yarnrc(?:\.yml)?|\.git-credentials|pip\.(?:conf|ini)|` +
+		`(?:uv|pyproject|pylock.*|\.?bunfig)\.toml|Pipfile|(?:package|package-lock|npm-shrinkwrap)\.json|` +
+		`pnpm-lock\.yaml|.*\.lock|requirements.*\.txt)$`)
+	// registryLogin matches a password or token there that is not a variable.
+	registryLogin = regexp.MustCompile(urlLogin + `|(?m:(?:^|[:\s])_(?:auth|authToken|password)\s*=|` +
+		`^\s*npmAuth(?:Token|Ident):)[ \t]*["']?[^\s"'$]`)
+	// requirementsFile matches other likely names of requirements files, and requirementLogin a line of one.
+	requirementsFile = regexp.MustCompile(`\.(?:txt|in|pip)$|(?i:requirements|constraints)`)
+	requirementLogin = regexp.MustCompile(`(?m)^[ \t]*(?:(?:--?[a-z][^\n]*|[\w.,\[\]-]+[ \t]*@[ \t]*)(?:\w+\+)?|\w+\+)` +
+		urlLogin + `|^` + urlLogin + `\S+\.(?:whl|zip|gz)\b`)
+	// passwordFile matches the files that only store logins.
+	passwordFile = regexp.MustCompile(`^(?:[._]netrc|\.pypirc)$`)
 	// privateKey matches a key in PEM format, also in a JSON string, and the seed in NATS credentials.
 	privateKey = regexp.MustCompile(`-----BEGIN [A-Z ]*(?:PRIVATE KEY(?: BLOCK)?|NKEY SEED)-----(?:\s|\\[rn])+` +
 		`(?:[\w+/]{40}|Proc-Type:)`)
@@ -43,19 +60,38 @@ func (a *Artifact) warnConfidential() {
 
 func isConfidential(f *zip.File) bool {
 	name := NameOf(f)
-	switch base := path.Base(name); {
+	names := append(originals(path.Base(name)), path.Base(name))
+	is := func(re *regexp.Regexp) bool { return slices.ContainsFunc(names, re.MatchString) }
+	var login *regexp.Regexp
+	switch {
 	case !f.Mode().IsRegular() || f.UncompressedSize64 == 0:
 		return false
 	case strings.Contains("/"+name, "/node_modules/") || languageOf(name) != "": // libraries have keys for their tests
 		return false
-	case envFile.MatchString(base):
-		return !envExample.MatchString(base)
+	case is(envFile) || is(passwordFile):
+		return !is(envExample)
+	case is(registryFile):
+		login = registryLogin
+	case is(requirementsFile) || strings.Contains("/"+name, "/requirements/"):
+		login = requirementLogin
 	case f.UncompressedSize64 > maxKeyBytes:
 		return false
 	}
 	content, _ := contentOf(f) // a node reports a damaged file
-	return privateKey.Match(content) || clusterFileRE.Match(content) ||
-		registryFile.MatchString(path.Base(name)) && registryLogin.Match(content)
+	return login != nil && hasLogin(content, login) ||
+		len(content) <= maxKeyBytes && (privateKey.Match(content) || clusterFileRE.Match(content))
+}
+
+// hasLogin reports whether a line matches. Lock files and text files can be large, so it skips most lines.
+func hasLogin(content []byte, login *regexp.Regexp) bool {
+	content, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), content) // PowerShell writes UTF-16
+	for line := range bytes.Lines(content) {
+		has := func(s string) bool { return bytes.Contains(line, []byte(s)) }
+		if (has("@") && has("://") || has("_auth") || has("_password") || has("npmAuth")) && login.Match(line) {
+			return true
+		}
+	}
+	return false
 }
 
 // abridged lists the first few names.

@@ -46,6 +46,7 @@ func (a *Artifact) zipTrees(l *listing, trees ...tree) error {
 		a.warn("left out keys and data of a Rubato cluster: %s", abridged(l.excluded))
 		a.warnBrokenLinks(l)
 	}
+	a.warnCopies(l)
 	err := z.Close()
 	a.Content = out.content.Bytes()
 	return err

@@ -105,3 +105,47 @@ func TestConfidentialFilesArePackedWithAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestRegistryLoginsGetAWarning(t *testing.T) {
+	const index = "--index-url https://me:pw@example.org/simple\n"
+	for _, c := range []struct {
+		name, text string
+		warns      bool
+	}{
+		{"requirements.txt", strings.Repeat("a==1\n", 1e4) + index, true},
+		{"requirements.txt", "\xff\xfe" + strings.Join(strings.Split(index, ""), "\x00") + "\x00", true},
+		{"requirements.txt", "-i https://token@example.org", true},
+		{"requirements.txt", "-i https://me:${PW}@example.org\n-f https://${TOKEN}@example.org", false},
+		{"requirements.txt", "git+ssh://git@example.org/a@v1\nhttps://example.org:8443/@a/b.whl", false},
+		{"deps/prod.txt", index, true},
+		{"dev.in", "a[b] @ git+https://token@example.org/a", true},
+		{"LICENSE.txt", "Proxies look like http://user:password@host.", false},
+		{"uv.lock", `source = { registry = "https://me:pw@example.org" }`, true},
+		{"package-lock.json", `{"resolved":"https://token@example.org/a.tgz"}`, true},
+		{"package.json", `{"homepage":"https://example.org","author":"me@example.org"}`, false},
+		{"pyproject.toml", `django_auth = "1"`, false},
+		{".yarnrc.yml", "npmAuthToken: abc", true},
+		{".netrc", "machine example.org login me password pw", true},
+		{".npmrc~", "_auth=abc", true},
+		{"#prod.env#", "A=1", true},
+		{".env.example~", "A=", false},
+	} {
+		if _, warnings := listed(folder(t, files{c.name: c.text})); strings.Contains(warnings, c.name) != c.warns {
+			t.Errorf("%s with %.80q: warnings %q", c.name, c.text, warnings)
+		}
+	}
+}
+
+func TestFilesThatSeemIgnoredGetAWarning(t *testing.T) {
+	dir := folder(t, files{
+		".rubatoignore": "api/\n*.db\n!seed.db\n/src/api/dump\n/app.py", "src/api/.rubatoignore": "keys.json",
+		"src/api/app.py": "", "src/api/app.py~": "", "src/api/data/users.db": "", "src/api/seed.db": "", "src/api/dump": "",
+		"src/api/keys.json.bak": "", "src/api/.keys.json.swp": "",
+	})
+	names, warnings := listed(filepath.Join(dir, "src/api"))
+	for _, want := range []string{"left out: .keys.json.swp, keys.json.bak. ", "uploading data/users.db, dump: " + dir} {
+		if len(strings.Fields(names)) != 7 || !strings.Contains(warnings, want) {
+			t.Errorf("packed %s; want %q in:\n%s", names, want, warnings)
+		}
+	}
+}

@@ -119,7 +119,9 @@ func (a *Artifact) detect() error {
 func (a *Artifact) read(path string, omit []fs.FileInfo) error {
 	st, err := os.Stat(path)
 	if err == nil && st.IsDir() {
-		err = a.zipTrees(newListing(omit), tree{dir: path})
+		l := newListing(omit)
+		err = a.zipTrees(l, tree{dir: path})
+		a.warnOuterPatterns(l, path)
 	} else if err == nil {
 		a.Content, err = ReadFile(path, api.MaxArtifactBytes)
 	}
