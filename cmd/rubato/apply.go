@@ -112,6 +112,7 @@ func (a *applier) run() (err error) {
 		return err
 	}
 	return a.present(plan, func() error {
+		a.printNotes(plan)
 		if a.dryRun {
 			return nil
 		}
@@ -120,6 +121,21 @@ func (a *applier) run() (err error) {
 		}
 		return a.recorded(plan, func() error { return a.carryOut(plan) })
 	})
+}
+
+// printNotes prints the warnings about the code that a plan would upload, while the user can still decline.
+func (a *applier) printNotes(plan *manifest.Plan) {
+	for i := range plan.Changes {
+		c := &plan.Changes[i]
+		if !c.Deploy {
+			continue
+		}
+		for note := range strings.Lines(a.builds[c.Name].notes.String()) {
+			if !strings.Contains(note, "override with") { // the plan shows what was detected
+				fmt.Fprintf(a.cmd.ErrOrStderr(), "%s: %s", c.Name, strings.TrimPrefix(note, c.Name+": "))
+			}
+		}
+	}
 }
 
 // progress is where the plan and its steps are printed.
@@ -336,11 +352,6 @@ func (a *applier) deploy(ctx context.Context, c *manifest.Change) error {
 		check := !a.noCheck && (c.Action != manifest.Create || c.Function.Spec.Web != nil)
 		_, err := deployVersion(ctx, a.cmd, a.client, c.Function.Spec, check)
 		return err
-	}
-	for note := range strings.Lines(b.notes.String()) {
-		if !strings.Contains(note, "override with") { // the plan shows what was detected
-			fmt.Fprintf(a.cmd.ErrOrStderr(), "%s: %s", c.Name, strings.TrimPrefix(note, c.Name+": "))
-		}
 	}
 	b.noCheck = b.noCheck || a.noCheck
 	f, err := b.deploy(ctx, a.cmd, a.client, c.Function.Spec, c.Action != manifest.Create)

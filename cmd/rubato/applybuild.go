@@ -22,7 +22,7 @@ import (
 // build is "rubato deploy --reset" for a function of an application, stopped before the upload.
 type build struct {
 	deployOptions
-	// notes are what was detected, and warnings. They are printed only if the function is deployed.
+	// notes are what was detected, and warnings. They are printed only if the plan deploys the function.
 	notes strings.Builder
 }
 

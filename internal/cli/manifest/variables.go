@@ -28,6 +28,8 @@ var (
 	isVariableName = regexp.MustCompile(`^` + variableName + `$`).MatchString
 	// reference matches ${NAME}, and $${NAME}, which stands for that text.
 	reference = regexp.MustCompile(`\$?\$\{` + variableName + `\}`)
+	// shellReference matches ${NAME}, the start of ${NAME:-DEFAULT} and the like, and a value that is only $NAME.
+	shellReference = regexp.MustCompile(`\$\{` + variableName + `(?:\}|:?[-?=+])|^\$[A-Z][A-Z0-9_]*$`)
 )
 
 func referenced(ref string) (name string) { return strings.Trim(ref, "${}") }
@@ -43,16 +45,17 @@ func (f *File) expand(root *yaml.Node, given map[string]Value) bool {
 		declared = top[i]
 	}
 	e := expansion{file: f, budget: maxExpanded, seen: map[*yaml.Node]bool{declared.value: true}}
-	if e.values = f.variables(declared, given); len(f.problems) > 0 || len(e.values) == 0 {
-		return len(f.problems) == 0
+	if e.values = f.variables(declared, given); len(f.problems) > 0 {
+		return false
 	}
-	e.names = slices.Collect(maps.Keys(e.values))
+	e.names, e.checked = slices.Collect(maps.Keys(e.values)), map[unexpanded]bool{}
 	for _, p := range top {
 		if p.key == "functions" || p.key == "schedules" {
 			e.keys(p.value)
+			e.walk(p.value, false) // before the anchors, whose use decides whether a shell reads them
 		}
 	}
-	e.walk(root)
+	e.walk(root, false)
 	if budget := maxExpanded; e.budget < 0 || !fits(root, maxDepth, &budget) {
 		f.errorf(declared.line, "with its variables expanded, the file has more than %d MiB", maxExpanded>>20)
 		return false
@@ -109,20 +112,29 @@ type expansion struct {
 	names  []string
 	budget int                 // bytes that values may still add
 	seen   map[*yaml.Node]bool // aliases lead to a node again, and values must not be expanded
-	// undeclared are the first maxProblems other references. They have been checked for misspellings.
-	undeclared []string
+	// checked are the first maxProblems references that are not expanded.
+	checked map[unexpanded]bool
 }
 
-// walk expands the values below n.
-func (e *expansion) walk(n *yaml.Node) {
+// unexpanded is a reference that stays in a value, and whether a shell reads that.
+type unexpanded struct {
+	ref   string
+	shell bool
+}
+
+// walk expands the values below n. If a shell reads them, they can refer to its variables.
+func (e *expansion) walk(n *yaml.Node, shell bool) {
 	if n = resolved(n); e.seen[n] {
 		return
 	}
 	e.seen[n] = true
-	n.Value = reference.ReplaceAllStringFunc(n.Value, func(ref string) string { return e.replace(ref, n.Line) })
+	n.Value = reference.ReplaceAllStringFunc(n.Value, e.replace)
+	e.warnUnexpanded(n, shell)
 	for i, child := range n.Content {
-		if n.Kind != yaml.MappingNode || i%2 == 1 {
-			e.walk(child)
+		if n.Kind != yaml.MappingNode {
+			e.walk(child, shell)
+		} else if i%2 == 1 {
+			e.walk(child, n.Content[i-1].Value == "command")
 		}
 	}
 }
@@ -130,7 +142,7 @@ func (e *expansion) walk(n *yaml.Node) {
 // keys expands the keys of a mapping, and of those that it merges.
 func (e *expansion) keys(n *yaml.Node) {
 	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
-		if e.walk(n.Content[i]); n.Content[i].ShortTag() == "!!merge" {
+		if e.walk(n.Content[i], false); n.Content[i].ShortTag() == "!!merge" {
 			for _, source := range items(resolved(n.Content[i+1])) {
 				e.keys(source)
 			}
@@ -138,17 +150,10 @@ func (e *expansion) keys(n *yaml.Node) {
 	}
 }
 
-func (e *expansion) replace(ref string, line int) string {
+func (e *expansion) replace(ref string) string {
 	value, declared := e.values[referenced(ref)]
 	switch {
-	case !declared: // it may be meant for a shell
-		if len(e.undeclared) < maxProblems && !slices.Contains(e.undeclared, ref) {
-			e.undeclared = append(e.undeclared, ref)
-			if similar := suggestVariable(referenced(ref), e.names); similar != "" {
-				e.file.warnings = append(e.file.warnings,
-					fmt.Sprintf("%s:%d: %.80s is not declared, and stays as it is%s", e.file.name, line, ref, similar))
-			}
-		}
+	case !declared:
 		return ref
 	case strings.HasPrefix(ref, "$$"):
 		return ref[1:]
@@ -157,4 +162,32 @@ func (e *expansion) replace(ref string, line int) string {
 		return ""
 	}
 	return value
+}
+
+// warnUnexpanded reports what still looks like a variable in an expanded value. As a key or a password, that text would
+// work, and anybody could guess it.
+func (e *expansion) warnUnexpanded(n *yaml.Node, shell bool) {
+	for _, ref := range shellReference.FindAllString(n.Value, -1) {
+		_, declared := e.values[referenced(ref)]
+		plain, key := strings.HasSuffix(ref, "}"), unexpanded{ref, shell}
+		if plain && declared || e.checked[key] || len(e.checked) >= maxProblems { // a declared one was escaped
+			continue
+		}
+		e.checked[key] = true
+		var problem string
+		switch similar := suggestVariable(referenced(ref), e.names); {
+		case plain && similar != "":
+			problem = "is not declared, and stays as it is" + similar
+		case shell:
+			continue
+		case plain:
+			problem = "is not declared, and stays as it is: declare it under variables, or use a secret"
+		default:
+			if strings.HasPrefix(ref, "${") {
+				ref += "...}" // the rest may be a secret
+			}
+			problem = "stays as it is: only the form ${NAME} is expanded"
+		}
+		e.file.warnings = append(e.file.warnings, fmt.Sprintf("%s:%d: %.80s %s", e.file.name, n.Line, ref, problem))
+	}
 }

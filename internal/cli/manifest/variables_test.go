@@ -46,7 +46,11 @@ func TestVariablesAreText(t *testing.T) {
 		if got, want := f.Schedules[0].Spec.Payload, `{"${STAGE}":`+quote(text)+`}`; got != want {
 			t.Errorf("payload %s, want %s", got, want)
 		}
-		warnings := []string{"app.yaml:15: ${stage} is not declared, and stays as it is (did you mean STAGE?)"}
+		warnings := []string{
+			"app.yaml:15: ${PORT} is not declared, and stays as it is: declare it under variables, or use a secret",
+			"app.yaml:15: ${STAGE:-...} stays as it is: only the form ${NAME} is expanded",
+			"app.yaml:15: ${stage} is not declared, and stays as it is (did you mean STAGE?)",
+		}
 		if d := cmp.Diff(warnings, f.warnings); d != "" {
 			t.Error(d)
 		}
@@ -57,6 +61,22 @@ func TestAFileWithoutVariablesIsLiteral(t *testing.T) {
 	f := parse(function + "    tag: ${A} $${A} $$")
 	if got := f.Functions[0].Value("tag"); got != "${A} $${A} $$" || f.Err() != nil {
 		t.Errorf("tag %q, error %v", got, f.Err())
+	}
+}
+
+func TestUnexpandedReferencesGetAWarning(t *testing.T) {
+	for text, want := range map[string]string{
+		function + "    env: [K=$2b$12$abc, PRICE=$5]":           "",
+		function + "    command: serve ${PORT} ${A:-b}":          "",
+		"x-c: &c serve ${PORT}\n" + function + "    command: *c": "",
+		function + "    env:\n      K: ${KEY}":                   "app.yaml:6: ${KEY} is not declared",
+		function + "    env: {K: $KEY}":                          "app.yaml:5: $KEY stays",
+		function + "    command: a ${KEY}\n    env: K=x${KEY}":   "app.yaml:6: ${KEY} is not declared",
+		function + "    env: K=${A}\nvariables:\n  A: ${OTHER}":  "app.yaml:5: ${OTHER} is not declared",
+	} {
+		if got := strings.Join(parse(text).warnings, "\n"); !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
 	}
 }
 
