@@ -130,7 +130,7 @@ func TestFindings(t *testing.T) {
 			other := *g[0].Report
 			other.Zone, other.Tokens = "core", "y"
 			g[0].Report = &other
-		}, nil, []string{"FINE"}, 0},
+		}, nil, []string{"NOTE     cluster: its zones accept different tokens: core, unlike edge\n"}, 0},
 		{"clock", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Ahead = time.Hour // this computer's own clock is wrong, which is no fault of the cluster

@@ -104,32 +104,43 @@ func (c *checker) standbys(r *daemons.Report) {
 	}
 }
 
-// tokens compares what the gateways of each zone accept. Zones may have different tokens.
+// tokenHolders has the names of the schedulers or zones that accept each set of tokens, by its hash.
+type tokenHolders map[string][]string
+
+// String returns text like "a and c, unlike b".
+func (h tokenHolders) String() string {
+	var groups []string
+	for _, same := range h {
+		groups = append(groups, strings.Join(slices.Compact(slices.Sorted(slices.Values(same))), " and "))
+	}
+	slices.Sort(groups)
+	return strings.Join(groups, ", unlike ")
+}
+
+// tokens compares what the gateways of each zone accept, and then the zones, which may differ on purpose.
 func (c *checker) tokens() {
-	with := map[string]map[string][]string{} // zone -> hash -> schedulers
+	schedulers, zones := map[string]tokenHolders{}, tokenHolders{}
 	for _, g := range c.gateways {
 		if r := g.Report; r != nil && r.Tokens != "" {
-			if with[r.Zone] == nil {
-				with[r.Zone] = map[string][]string{}
+			if schedulers[r.Zone] == nil {
+				schedulers[r.Zone] = tokenHolders{}
 			}
-			if same := with[r.Zone][r.Tokens]; !slices.Contains(same, r.Scheduler) {
-				with[r.Zone][r.Tokens] = append(same, r.Scheduler)
-			}
+			schedulers[r.Zone][r.Tokens] = append(schedulers[r.Zone][r.Tokens], r.Scheduler)
 		}
 	}
-	for _, zone := range slices.Sorted(maps.Keys(with)) {
-		if len(with[zone]) < 2 {
+	for _, zone := range slices.Sorted(maps.Keys(schedulers)) {
+		hashes := strings.Join(slices.Sorted(maps.Keys(schedulers[zone])), " ")
+		if zones[hashes] = append(zones[hashes], zone); len(schedulers[zone]) < 2 {
 			continue
 		}
-		var groups []string
-		for _, same := range with[zone] {
-			slices.Sort(same)
-			groups = append(groups, strings.Join(slices.Compact(same), " and "))
-		}
-		slices.Sort(groups)
-		c.add(severityProblem, "zone "+zone, "its gateways accept different tokens: "+strings.Join(groups, ", unlike "),
+		c.add(severityProblem, "zone "+zone, "its gateways accept different tokens: "+schedulers[zone].String(),
 			"Copy the same tokens.yaml to all of them; they reload it within seconds. "+
 				"Until then, some may still accept a revoked token.")
+	}
+	if len(zones) > 1 {
+		c.add(severityNote, "cluster", "its zones accept different tokens: "+zones.String(),
+			"Unless that is intended, copy the same tokens.yaml to all gateways. A token that is revoked in one zone "+
+				"still works in the others, and can deploy to all.")
 	}
 }
 
