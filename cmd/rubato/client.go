@@ -90,7 +90,7 @@ func (g *globals) addFlags(c *cobra.Command) {
 	)
 	f.StringVar(&g.token, "token", "", "bearer token (env RUBATO_TOKEN)")
 	f.StringVar(&g.tenant, "tenant", g.getenv("RUBATO_TENANT"),
-		"tenant, if authentication is off (env RUBATO_TENANT)")
+		"tenant, if authentication is off; otherwise it must be the token's (env RUBATO_TENANT)")
 	f.StringVar(&g.ca, "ca", g.getenv("RUBATO_CA"),
 		"CA certificate (PEM) of the gateways (env RUBATO_CA; default: system roots)")
 	limit := defaultTimeout
@@ -100,7 +100,10 @@ func (g *globals) addFlags(c *cobra.Command) {
 	// Not bound to g.timeout, or all commands would get the default of the last one.
 	timeout := f.Duration("timeout", limit,
 		"timeout for the whole command (0: none); if unset, only time without progress counts")
-	c.PreRun = func(*cobra.Command, []string) { g.timeout, g.timeoutGiven = *timeout, f.Changed("timeout") }
+	c.PreRunE = func(*cobra.Command, []string) error {
+		g.timeout, g.timeoutGiven = *timeout, f.Changed("timeout")
+		return g.checkTenant(c)
+	}
 	for _, name := range []string{"server", "token", "tenant", "ca", "timeout"} {
 		_ = f.SetAnnotation(name, connectionFlag, nil) // the flag exists
 	}

@@ -26,7 +26,8 @@ that run without isolation. The checks are read-only and require an operator tok
 
 A PROBLEM needs action now and a WARNING soon. A NOTE is informational. The exit code is 1 if there is a
 problem or a warning.`,
-		Example: "  rubato doctor\n  rubato doctor --nats http://10.0.0.1:8222 -o json",
+		Example:     "  rubato doctor\n  rubato doctor --nats http://10.0.0.1:8222 -o json",
+		Annotations: map[string]string{anyTenant: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := g.client(); err != nil { // checks the flags
 				return err

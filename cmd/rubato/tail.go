@@ -42,7 +42,7 @@ With --slow, print only completed calls that took more than %g times the predict
 			slowTimes, slowMs),
 		Example: "  rubato tail\n  rubato tail -n 10 -o json\n  rubato tail -n 10 --follow\n" +
 			"  rubato tail --zone edge\n  rubato tail --function wordcount --slow",
-		Annotations: map[string]string{noTimeout: "yes"},
+		Annotations: map[string]string{noTimeout: "yes", anyTenant: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.n < 0 {
 				return usage("--number %d: want 0 or more", t.n)

@@ -99,7 +99,8 @@ The table has one row per candidate node, and * marks the chosen one. Columns in
   COST MS       total cost, by which the scheduler ranks nodes
   EXPECTED MS   predicted latency, with its likely range
   HINDSIGHT MS  the same latency, as known after the call`,
-		Example: "  rubato explain\n  rubato explain 01k9... -o json",
+		Example:     "  rubato explain\n  rubato explain 01k9... -o json",
+		Annotations: map[string]string{anyTenant: "yes"},
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
 			if len(a) == 0 {
 				id, err := latestCall(ctx, c, g.tenant)

@@ -631,6 +631,23 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/identity:
+    get:
+      operationId: getIdentity
+      tags: [Functions]
+      summary: Get the tenant and the permissions of the token
+      responses:
+        '200':
+          description: The caller's identity.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [tenant, operator, call_only]
+                properties: {tenant: {type: string}, operator: {type: boolean}, call_only: {type: boolean}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/platforms:
     get:
       operationId: listPlatforms

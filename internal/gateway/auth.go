@@ -23,12 +23,14 @@ var (
 
 // Identity is what a credential stands for.
 type Identity struct {
-	Tenant   string
-	Operator bool
-	CallOnly bool
+	Tenant   string `json:"tenant"`
+	Operator bool   `json:"operator"`
+	CallOnly bool   `json:"call_only"`
 	// Depth is api.Invocation.Depth of its calls: 0 unless the caller is a function.
-	Depth int
+	Depth int `json:"-"`
 }
+
+func getIdentity(_ *http.Request, c Caller) (any, error) { return c.Identity, nil }
 
 // Auth checks credentials.
 type Auth struct {

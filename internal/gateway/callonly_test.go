@@ -21,6 +21,8 @@ func TestCallOnlyTokenCanOnlyCall(t *testing.T) {
 	d.callModel(chatPath, chatToken, hello)
 	d.z.answer = ok
 	d.want(d.do("GET", "/v1/models", chatToken, ""), 200, "llama")
+	d.want(d.do("GET", "/v1/identity", chatToken, "", "X-Tenant: other"), 200,
+		`{"tenant":"acme","operator":false,"call_only":true}`)
 	d.want(d.do("GET", "/function/f", chatToken, ""), 200, "result")
 	d.want(d.do("POST", invokeF, chatToken, ""), 200, "result")
 	w := d.do("POST", invokeF, chatToken, "", "Prefer: respond-async")

@@ -149,6 +149,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 		model("POST "+path, g.llm.call(path))
 	}
 
+	call("GET /v1/identity", ok(getIdentity))
 	call("POST /v1/functions/{name}/invoke", g.Calls.invoke)
 	call("POST /v1/functions/{name}/s3-events", ok(g.Calls.s3Events))
 	call("GET /v1/invocations/{id}", g.Calls.result)
