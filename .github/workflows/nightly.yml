@@ -30,7 +30,7 @@ jobs:
         env:
           CI_TARGETS: ${{ matrix.name }}
       - if: ${{ !cancelled() }}
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}
           path: |

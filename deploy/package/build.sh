@@ -28,7 +28,9 @@ for kind in $KINDS; do
 	case $kind in
 	deb | rpm | tar | image | sbom | chart) ;;
 	runtimes)
-		command -v apt-get >/dev/null || { echo "package: runtimes needs Debian: omit it from KINDS" >&2 && exit 2; }
+		for tool in apt-get micromamba; do
+			command -v $tool >/dev/null || { echo "package: runtimes needs $tool: omit it from KINDS" >&2 && exit 2; }
+		done
 		;;
 	*) echo "package: KINDS=$kind: want some of deb, rpm, tar, image, runtimes, sbom and chart" >&2 && exit 2 ;;
 	esac

@@ -1,9 +1,10 @@
 #!/bin/sh
 # Writes DIR/ARCH.tar, a root file system with Python, Node.js and a shell: runtimes.sh ARCH DIR
 # It unpacks packages from this machine's APT sources, and runs none of their scripts, so it needs no root.
+# Native add-ons and wheels need libstdc++.
 set -eu
 arch=${1:?usage: runtimes.sh ARCH DIR} dir=${2:?usage: runtimes.sh ARCH DIR}
-packages='python3 nodejs dash bash coreutils ca-certificates tzdata netbase'
+packages='python3 libstdc++6 dash bash coreutils ca-certificates tzdata netbase'
 umask 022
 
 unpack() { # ARCH: fills DIR/ARCH, once
@@ -34,9 +35,21 @@ unpack "$host"
 unpack "$arch"
 root=$dir/$arch
 
+find "$root/usr/share/doc" -type f ! -name copyright -delete
+
+sh "$(dirname "$0")/nodejs.sh" "$arch" "$root"
+# Nodes install and compile nothing.
+rm "$root"/usr/bin/np[mx]
+node=$root/usr/local/lib/nodejs
+rm -rf "$node/include" "$node/lib/node_modules" "$node"/lib/*.a "$node/share/man" "$node/conda-meta/history"
+find "$node/bin" ! -type d ! -name node -delete
+# The licenses are only in micromamba's cache.
+sed -n 's/.*"extracted_package_dir": "\(.*\)".*/\1/p' "$node"/conda-meta/*.json | while read -r package; do
+	[ ! -d "$package/info/licenses" ] || cp -r "$package/info/licenses" "$root/usr/share/doc/${package##*/}"
+done
+
 cat "$root"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
-find "$root/usr/share/doc" -type f ! -name copyright -delete
 # Without bytecode, each start of Python in a read-only root compiles its modules. Bytecode fits any architecture.
 libraries=$(dirname "$(find "$dir/$host/usr/lib" -name libc.so.6)")
 LD_LIBRARY_PATH=$libraries PYTHONHASHSEED=0 "$dir/$host/usr/bin/python3" -S -B -m compileall -qf \
