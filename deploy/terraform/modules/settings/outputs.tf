@@ -11,10 +11,11 @@ output "machines" {
     roles     = setunion(m.roles, m.server ? ["server"] : [])
     site_yaml = yamlencode(local.sites[name])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
-      name      = name
-      site      = yamlencode(local.sites[name])
-      disk      = var.data_disk
-      schedules = contains(m.roles, "scheduler")
+      name         = name
+      site         = yamlencode(local.sites[name])
+      disk         = var.data_disk
+      schedules    = contains(m.roles, "scheduler")
+      interpreters = contains(m.roles, "node") ? var.install_interpreters : ""
     }))
   } }
 }
@@ -24,10 +25,11 @@ output "pools" {
   value = { for zone, networks in var.pools : zone => {
     site_yaml = yamlencode(local.pool_sites[zone])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
-      name      = "pool-${zone}"
-      site      = yamlencode(local.pool_sites[zone])
-      disk      = null
-      schedules = false
+      name         = "pool-${zone}"
+      site         = yamlencode(local.pool_sites[zone])
+      disk         = null
+      schedules    = false
+      interpreters = var.install_interpreters
     }))
   } }
 }

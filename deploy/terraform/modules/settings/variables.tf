@@ -146,3 +146,19 @@ variable "data_disk" {
   type        = string
   default     = "/dev/sdf"
 }
+
+variable "install_interpreters" {
+  description = "Shell commands that install python3 and node on machines that run functions; empty installs none."
+  type        = string
+  nullable    = false
+  default     = <<-X
+    if command -v apt-get; then
+      apt-get update
+      DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3 nodejs
+    else
+      # Amazon Linux has the version in the package's name.
+      dnf install -y python3 nodejs22 || dnf install -y python3 nodejs
+      command -v node || ln -s /usr/bin/node-22 /usr/local/bin/node
+    fi
+  X
+}

@@ -121,6 +121,13 @@ run "cloud_init" {
     error_message = "Only schedulers get the key for secrets."
   }
   assert {
+    condition = alltrue([
+      for m in concat(values(output.machines), [merge(output.pools.core, { roles = ["node"] })]) :
+      strcontains(yamldecode(m.cloud_init).runcmd[0], "rubato-interpreters") == contains(m.roles, "node")
+    ])
+    error_message = "Only nodes install interpreters, and do so before Rubato starts."
+  }
+  assert {
     condition     = length(output.machines.a.cloud_init) < 16000
     error_message = "AWS takes at most 16 KiB."
   }
