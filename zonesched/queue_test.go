@@ -612,13 +612,13 @@ func TestTenantsAreForgotten(t *testing.T) {
 	if n := len(b.z.queue.tenants.byName); n != maxTenants {
 		t.Errorf("%d tenants remembered, limit %d", n, maxTenants)
 	}
-	b.z.queue.tenants.byName["t1"].used = 5
+	b.z.queue.tenants.byName["t1"].used = headStart + 5
 	b.step(&Event{Kind: EvTick})
 	if n := len(b.z.queue.tenants.byName); n != 1 {
 		t.Errorf("%d tenants remembered that used nothing", n-1)
 	}
 	if u := b.z.queue.tenants.tenant(b.now, "new"); u.used != 5 {
-		t.Errorf("a tenant that comes while nobody has calls begins at %v, want 5, where the only other one stands",
+		t.Errorf("a tenant that comes while nobody has calls begins at %v, want 5, headStart below the other one",
 			u.used)
 	}
 }
@@ -629,6 +629,7 @@ func TestTenantsShowTheirOwnUse(t *testing.T) {
 	b.node("a", 1, 1)
 	b.invoke("i1", "f")
 	b.after(time.Second)
+	b.z.queue.tenants.byName["t"].used = 2 * headStart
 	b.step(&Event{Kind: EvTick})
 	b.z.queue.tenants.tenant(b.now, "new")
 	before := *b.z.queue.tenants.byName["new"]

@@ -18,6 +18,9 @@ const (
 	// farBehind is how many slot-seconds less than the others a tenant must have used to go first. With as many more,
 	// its priorities are lowered.
 	farBehind = 10
+	// headStart is how many slot-seconds less than the others a new tenant has used. Beside one other tenant, it takes
+	// more than 2*farBehind to be behind the mean of both.
+	headStart = 4 * farBehind
 	// usageHalfLife is after how many seconds half of a tenant's use is forgotten.
 	usageHalfLife = 60
 )
@@ -72,18 +75,19 @@ func (u *usage) lowered(k class) class {
 // maxTenants is how many tenants are remembered.
 const maxTenants = 4096
 
-// tenant returns a tenant's usage, and makes it if needed. A new tenant starts with the least use of the others: it
-// must not go first for the time before it came.
+// tenant returns a tenant's usage, and makes it if needed. A new tenant starts headStart below the least use of the
+// others. So its first calls go first, but a flood of them does not lock the others out until it has caught up.
 func (ts *tenants) tenant(now time.Time, name string) *usage {
 	if u := ts.byName[name]; u != nil {
 		return u
 	}
 	u := &usage{at: now, used: ts.leastUse * math.Exp2(-now.Sub(ts.leastAt).Seconds()/usageHalfLife), came: now}
-	u.given = u.used
-	// If there are too many, the new one is not remembered. No tenant can push another out.
+	// If there are too many, the new one is not remembered, and would be new with each call. No tenant can push another
+	// out.
 	if len(ts.byName) < maxTenants {
-		ts.byName[name] = u
+		ts.byName[name], u.used = u, max(u.used-headStart, 0)
 	}
+	u.given = u.used
 	return u
 }
 

@@ -95,3 +95,16 @@ func TestABusyTenantHasNoExtraRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstCallOfATenantOvertakesABacklog(t *testing.T) {
+	for _, used := range []float64{30, 10_000} {
+		b := newNeighbours(t, nil)
+		b.z.queue.tenants.tenant(b.now, "t").used = used
+		full(b, 20, func(i int) { b.invoke(fmt.Sprint("t", i), "f") })
+		b.step(&Event{Kind: EvTick})
+		b.invoke("u", "f", func(inv *api.Invocation) { inv.Tenant = "u" })
+		if got := next(b, "first"); got != "u" {
+			t.Errorf("beside a tenant with %v slot-seconds, %s gets the slot", used, got)
+		}
+	}
+}
