@@ -280,7 +280,8 @@ func (s *stores) observeAck(subject string, took time.Duration, err error) {
 }
 
 // confirm asks the server about the streams that have been silent for minAge. A slow server does not reply, or has
-// stored the messages after their senders gave up. Only a stream that replies and has stored nothing is closed.
+// stored the messages after their senders gave up. A partitioned one has no quorum. Only a stream that replies, has a
+// quorum and has stored nothing is closed.
 func (s *stores) confirm(ctx context.Context, minAge time.Duration) {
 	s.mu.Lock()
 	suspects := maps.Clone(s.silent)
@@ -290,15 +291,11 @@ func (s *stores) confirm(ctx context.Context, minAge time.Duration) {
 			continue
 		}
 		stream, err := s.Stream(ctx, name) // has the client's default timeout
-		if err != nil {
-			continue
-		}
-		info := stream.CachedInfo()
-		idle := info.TimeStamp.Sub(info.State.LastTime) // both by the server's clock
 		s.mu.Lock()
 		switch is := s.silent[name]; {
 		case !is.since.Equal(was.since): // acknowledged meanwhile
-		case idle < time.Since(was.since):
+		case err != nil && is.closed:
+		case err != nil || !stalled(stream.CachedInfo(), time.Since(was.since)):
 			delete(s.silent, name)
 		default:
 			is.closed = true
@@ -306,6 +303,30 @@ func (s *stores) confirm(ctx context.Context, minAge time.Duration) {
 		}
 		s.mu.Unlock()
 	}
+}
+
+// replicaTimeout is the silence after which a stream's replica counts as unreachable. It replies to a heartbeat every
+// second.
+const replicaTimeout = closedAfter / 2
+
+// stalled reports whether a stream has stored nothing for d, although it has a quorum and its leader has not changed.
+func stalled(info *jetstream.StreamInfo, d time.Duration) bool {
+	since, c := info.TimeStamp.Add(-d), info.Cluster // by the server's clock
+	switch {
+	case info.State.LastTime.After(since):
+		return false
+	case info.Config.Replicas <= 1:
+		return true
+	case c == nil || c.Leader == "" || c.LeaderSince != nil && c.LeaderSince.After(since):
+		return false
+	}
+	reachable := 1 // the leader
+	for _, r := range c.Replicas {
+		if !r.Offline && r.Active > 0 && r.Active < replicaTimeout { // 0 if it has never replied
+			reachable++
+		}
+	}
+	return 2*reachable > info.Config.Replicas
 }
 
 // closed returns the names of the streams that no longer store anything, sorted.

@@ -256,11 +256,16 @@ func TestTimeoutsOfASlowServerAreNotAFullDisk(t *testing.T) {
 	if err := put(10 * time.Millisecond); c.remark() != "" || strings.Contains(text(err), "disk") {
 		t.Errorf("after timeouts alone: %q, %v", c.remark(), err)
 	}
+	suspect := c.js.silent["rb_async_edge"]
 	expired, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	if c.js.confirm(expired, 0); c.remark() != "" {
 		t.Errorf("without a reply: %q", c.remark())
 	}
+	if c.js.confirm(t.Context(), 0); c.remark() != "" {
+		t.Errorf("when the server is reachable again: %q", c.remark())
+	}
+	c.js.silent["rb_async_edge"] = suspect
 	resume()
 	if _, err := c.js.Publish(t.Context(), "rb.q.edge.0.t.id", nil); err != nil { // stores does not watch Publish
 		t.Fatal(err)
@@ -313,5 +318,27 @@ func TestChunksOnTheirWayAreBounded(t *testing.T) {
 	all.Wait()
 	if n := nc.Stats().Reconnects; n > 0 {
 		t.Errorf("cut off %d times", n)
+	}
+}
+
+func TestAPartitionIsNotAFullDisk(t *testing.T) {
+	t.Parallel()
+	type peers = []*jetstream.PeerInfo
+	now := time.Now()
+	up, away, unseen := &jetstream.PeerInfo{Active: time.Second}, &jetstream.PeerInfo{Active: closedAfter},
+		&jetstream.PeerInfo{}
+	for name, c := range map[string]struct {
+		cluster jetstream.ClusterInfo
+		want    bool
+	}{
+		"a quorum":     {jetstream.ClusterInfo{Leader: "a", Replicas: peers{up, away}}, true},
+		"no quorum":    {jetstream.ClusterInfo{Leader: "a", Replicas: peers{away, unseen}}, false},
+		"no leader":    {jetstream.ClusterInfo{Replicas: peers{up, up}}, false},
+		"a new leader": {jetstream.ClusterInfo{Leader: "a", LeaderSince: &now, Replicas: peers{up, up}}, false},
+	} {
+		info := &jetstream.StreamInfo{TimeStamp: now, Config: jetstream.StreamConfig{Replicas: 3}, Cluster: &c.cluster}
+		if got := stalled(info, closedAfter); got != c.want {
+			t.Errorf("with %s: stalled is %v", name, got)
+		}
 	}
 }
