@@ -174,6 +174,9 @@ func (s *Calls) setPayload(ctx context.Context, inv *api.Invocation, b []byte) e
 		return nil
 	}
 	inv.PayRef = objectstore.BodyKey(inv.Tenant, inv.ID)
+	if s.storedBefore(ctx, inv) {
+		return nil
+	}
 	store := s.results // deletes by age, so nothing leaks if this gateway fails
 	if inv.Async {
 		store = s.objects.store // deletes nothing by age, because the call may wait for days; its queue deletes it
@@ -210,7 +213,7 @@ func (s *Calls) run(
 	counts.running.Inc()
 	defer counts.running.Dec()
 	sent := time.Now()
-	a := s.invoker.Invoke(ctx, inv)
+	a := s.submit(ctx, inv)
 	if a.Rejected && a.Unsupported {
 		var err error
 		if inv, err = asEvent(ctx, inv, a.Message); err != nil {
@@ -219,7 +222,7 @@ func (s *Calls) run(
 		if inv.BudgetMs > 0 {
 			inv.BudgetMs = max(inv.BudgetMs-time.Since(sent).Milliseconds(), 1)
 		}
-		a = s.invoker.Invoke(ctx, inv)
+		a = s.submit(ctx, inv)
 	}
 	took := time.Since(began)
 	s.metrics.observe(a, took)

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/callid"
+	"github.com/rubato-faas/rubato/internal/base/handover"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -28,6 +29,7 @@ import (
 type nestedCaller struct {
 	Identity
 	requestID string
+	accepted  bool // the scheduler has accepted its call
 }
 
 type nestedKey struct{}
@@ -43,13 +45,25 @@ func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.
 	w := &bufferedResponse{header: http.Header{}, memory: g.Admission.Meter(m.Tenant, nil)}
 	defer w.memory.Release()
 	caller := &nestedCaller{
-		Identity{Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1},
-		callid.Mark(callid.Derive(newULID(), rand.Text()), m.Function), // ULIDs may differ only in what Mark replaces
+		Identity: Identity{Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1},
+		// ULIDs may differ only in what Mark replaces.
+		requestID: callid.Mark(callid.Derive(newULID(), rand.Text()), m.Function),
+	}
+	earlier := handover.FromContext(ctx).Earlier()
+	if earlier != nil {
+		if checkID(earlier.ID) != nil || !callid.Marked(earlier.ID, m.Function) {
+			return &wire.NestedResponse{Code: api.CodeInvalid, Message: "the function has not made the call to continue"}
+		}
+		caller.requestID = earlier.ID
 	}
 	if err := g.serveNested(context.WithValue(ctx, nestedKey{}, caller), w, m); err != nil {
 		w.reset()
 		w.header.Set("X-Request-Id", caller.requestID)
 		writeError(w, caller.requestID, err)
+	}
+	if earlier != nil && earlier.Resumed && !caller.accepted { // the response would say that the call has not started
+		return &wire.NestedResponse{Code: api.CodeUnavailable, Message: fmt.Sprintf(
+			"the zone's next leader rejected the request with status %d: the call may or may not have run", w.status)}
 	}
 	_, key := objectstore.NestedKeys(m)
 	body, err := objectstore.PutNested(ctx, g.Deps.Results, key, &w.body)
@@ -65,7 +79,7 @@ func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.
 		return notStarted{fmt.Errorf("%w: malformed request for %.200q", api.ErrInvalid, m.Target)}
 	}
 	key, _ := objectstore.NestedKeys(m)
-	body, size, err := objectstore.OpenNested(ctx, g.Deps.Results, key, m.Body)
+	body, size, err := objectstore.OpenNested(ctx, keepIfMoved{g.Deps.Results}, key, m.Body)
 	if err != nil {
 		return notStarted{err}
 	}
@@ -90,6 +104,38 @@ func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.
 	}()
 	g.Handler().ServeHTTP(w, r.WithContext(ctx))
 	return nil
+}
+
+// keepIfMoved is a store that leaves the body of a request to the scheduler that has taken it over.
+type keepIfMoved struct{ objectstore.Store }
+
+func (s keepIfMoved) Delete(ctx context.Context, key string) error {
+	if handover.FromContext(ctx).Moved() {
+		return nil
+	}
+	return s.Store.Delete(ctx, key)
+}
+
+// submit gives a call to the scheduler, and waits for its result. It aborts the request of a nested call that has moved
+// to the next leader, whose gateway counts it, responds and deletes its payload.
+func (s *Calls) submit(ctx context.Context, inv *api.Invocation) *wire.Response {
+	a := s.invoker.Invoke(ctx, inv)
+	if c, nested := ctx.Value(nestedKey{}).(*nestedCaller); nested {
+		if c.accepted = !a.Rejected; handover.FromContext(ctx).Moved() {
+			panic(http.ErrAbortHandler)
+		}
+	}
+	return a
+}
+
+// storedBefore reports whether the gateway that has handed over a nested call has stored its payload. Replacing that
+// would fail a node that reads it.
+func (s *Calls) storedBefore(ctx context.Context, inv *api.Invocation) bool {
+	if handover.FromContext(ctx).Earlier() == nil {
+		return false
+	}
+	info, err := s.results.Stat(ctx, inv.PayRef)
+	return err == nil && info.Bytes == inv.PayBytes
 }
 
 // authorizeNested allows calls of the functions that the caller lists, and requests about the calls that it has made.

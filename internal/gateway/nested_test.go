@@ -8,6 +8,8 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/handover"
+	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
 // nestedFixture has the function acme/front, which may call acme/f. send makes its requests.
@@ -127,4 +129,40 @@ func FuzzNestedTarget(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestNestedCallMovesWithItsBodies(t *testing.T) {
+	d, _ := nestedFixture(t, "on")
+	g, ctx := d.serve(t, d.deps()), t.Context()
+	m := &wire.NestedRequest{ID: "id", Tenant: "acme", Function: "front", Method: "POST", Target: "/v1/functions/f/invoke"}
+	key, _ := objectstore.NestedKeys(m)
+	var err error
+	m.Body, err = objectstore.PutNested(ctx, d.results, key, strings.NewReader(strings.Repeat("1", api.InlineBytes+1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+		handover.FromContext(ctx).Move(handover.Call{})
+		return &wire.Response{ID: inv.ID}
+	}
+	serve := func(earlier *handover.Call, moves bool) *wire.NestedResponse {
+		a := g.ServeNested(handover.NewContext(ctx, earlier, func(handover.Call) bool { return moves }), m)
+		for _, key := range []string{key, d.z.seen[0].PayRef} {
+			if _, err := d.results.Stat(ctx, key); (err == nil) != moves {
+				t.Errorf("moved %v: %s: %v", moves, key, err)
+			}
+		}
+		return a
+	}
+	serve(nil, true)
+	earlier := &handover.Call{ID: d.z.seen[0].ID, Resumed: true}
+	if a := serve(earlier, false); a.Status != 200 || d.z.seen[1].ID != earlier.ID {
+		t.Errorf("the next leader does not continue the call: %+v", a)
+	}
+	if a := serve(earlier, false); !strings.Contains(a.Message, "may or may not have run") {
+		t.Errorf("without its body: %+v", a)
+	}
+	if m.Function = "second"; serve(earlier, false).Code != api.CodeInvalid {
+		t.Error("another function continues the call")
+	}
 }

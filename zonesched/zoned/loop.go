@@ -67,7 +67,8 @@ func (d *Daemon) handle(m *message) {
 		s.Step(&m.ev)
 	}
 	d.runTimers()
-	if d.life.Closing() && s.view.Idle() && d.Sessions.Idle() && s.mailbox.Len() == 0 {
+	if d.life.Closing() && s.view.Idle() && d.Sessions.Idle() && d.queries.nestedActive.Load() == 0 &&
+		s.mailbox.Len() == 0 {
 		s.outbox.flush(time.Now(), true)
 		d.endTerm()
 		s.mailbox.Close()

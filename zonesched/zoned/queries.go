@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -37,14 +38,20 @@ type queries struct {
 	ticker    *ticker.Ticker
 	admin     *admin.Client
 	nested    NestedHandler
+	// nestedActive counts the requests of functions in progress. A shutdown waits for them.
+	nestedActive atomic.Int64
 }
 
 // route serves the queries of other schedulers, and the nested calls of nodes.
 func (q *queries) route() messaging.Route {
 	return messaging.OnRequest(q.conn, wire.SubjectLeader(q.cfg.Zone, "query"), func(req *wire.Query, replyTo string) {
 		q.tasks.Go(func() {
-			if req.Kind == wire.KindNested {
-				q.conn.Send(replyTo, q.serveNested(req.Nested))
+			switch req.Kind {
+			case wire.KindNested:
+				q.serveNested(req.Nested, replyTo, nil)
+				return
+			case kindMovedNested:
+				q.serveMovedNested(req, replyTo)
 				return
 			}
 			ctx, cancel := context.WithTimeout(q.tasks.Ctx, admin.Timeout-time.Second) // so that an error reaches the sender

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/handover"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/callers"
@@ -90,6 +91,9 @@ func (c *deliverer) deliver(ctx context.Context, to *target, inv *api.Invocation
 			switch a := &actions[i]; a.Kind {
 			case delivery.ActSend:
 				current.stop()
+				if !leader.Mine && handOver(ctx, a) {
+					return &wire.Response{ID: inv.ID, Code: api.CodeUnavailable, Message: errMoved.Error(), Moved: true}
+				}
 				current = c.start(ctx, to, leader, a)
 			case delivery.ActProbe:
 				current.do(func(ctx context.Context) delivery.Event { return c.probe(ctx, to.Zone, inv.ID, a.Attempt) })
@@ -130,6 +134,25 @@ func (c *deliverer) deliver(ctx context.Context, to *target, inv *api.Invocation
 			}
 		}
 	}
+}
+
+// handOver moves a nested call to the leader that it is about to be sent to. It returns false for other calls.
+func handOver(ctx context.Context, a *delivery.Action) bool {
+	inv := a.Call
+	return handover.FromContext(ctx).Move(handover.Call{
+		Resumed: a.Resumed, ID: inv.ID, BudgetMs: inv.BudgetMs, WaitedMs: inv.WaitedMs, MayHaveEnded: inv.MayHaveEnded,
+	})
+}
+
+// takeOver continues a nested call where handOver has left it. It returns other calls unchanged.
+func takeOver(ctx context.Context, inv *api.Invocation) (_ *api.Invocation, resumed bool) {
+	c := handover.FromContext(ctx).Earlier()
+	if c == nil {
+		return inv, false
+	}
+	inv = new(*inv)
+	inv.BudgetMs, inv.WaitedMs, inv.MayHaveEnded = c.BudgetMs, c.WaitedMs, c.MayHaveEnded
+	return inv, c.Resumed
 }
 
 // attempt is one attempt to get a call's response from one leader.

@@ -155,7 +155,8 @@ func (m *Manager) Invoke(ctx context.Context, inv *api.Invocation) *wire.Respons
 	if err != nil {
 		return callers.Rejection(inv.ID, api.CodeOf(err), err.Error(), 0)
 	}
-	return m.deliverer.deliver(ctx, m.toLeader, resolved, false)
+	resolved, resumed := takeOver(ctx, resolved)
+	return m.deliverer.deliver(ctx, m.toLeader, resolved, resumed)
 }
 
 // Reasons for a cancellation.

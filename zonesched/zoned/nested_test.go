@@ -1,0 +1,63 @@
+package zoned
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/handover"
+	"github.com/rubato-faas/rubato/messaging"
+	"github.com/rubato-faas/rubato/zonesched/takeover"
+)
+
+// serveNested plays the gateway of s, which needs a second for each response.
+func (b *bed) serveNested(s *instance) {
+	b.must(s.sched.Wait(b.ctx, func() {
+		s.HandleNested(func(ctx context.Context, _ *wire.NestedRequest) *wire.NestedResponse {
+			id := "from-" + s.cfg.Name
+			if earlier := handover.FromContext(ctx).Earlier(); earlier != nil {
+				id = earlier.ID
+			}
+			a := s.Sessions.Invoke(ctx, invocation(id))
+			<-time.After(time.Second)
+			if ctx.Err() != nil {
+				return &wire.NestedResponse{Code: api.CodeCanceled}
+			}
+			return &wire.NestedResponse{Code: a.Code, Message: a.Message, Body: wire.NestedBody{Data: a.Result}}
+		})
+	}))
+}
+
+func TestNestedCallsOutliveTheirLeader(t *testing.T) {
+	for name, accepts := range map[string]bool{"handed over": true, "the next leader rejects the handover": false} {
+		runInBubble(t, name, func(t *testing.T) {
+			b := newBed(t)
+			lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
+			if b.serveNested(lead); accepts {
+				b.serveNested(follow)
+			}
+			w := b.worker("n1", 2, lead, follow)
+			w.holdAll()
+			w.on(wire.SubjectNode("z", "n1", "nested"), func(m *messaging.Msg) { b.send(w.bus, m.Reply, &wire.Reply{}) })
+			b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
+			var response wire.NestedResponse
+			done := make(chan error)
+			go func() {
+				done <- follow.conn.Request(b.ctx, wire.SubjectLeader("z", "query"),
+					&wire.Query{Kind: wire.KindNested, Nested: &wire.NestedRequest{ID: "r", Node: "n1"}}, &response)
+			}()
+			b.until("the call runs", func() bool { return len(w.ran()) == 1 })
+			lead.stop()
+			b.until("the next leader resumes it", func() bool { return len(w.ran()) == 2 })
+			if accepts {
+				lead.wait()
+			}
+			w.finish("from-a")
+			if err := <-done; err != nil || string(response.Body.Data) != "did from-a" || len(w.canceled()) > 0 {
+				t.Errorf("%+v, %v; dispatched %v, canceled %v", response, err, w.ran(), w.canceled())
+			}
+		})
+	}
+}
