@@ -73,12 +73,15 @@ const (
 	EvExpect
 	// EvHistories: an earlier leader has stored these Histories, see Inspector.Histories.
 	EvHistories
+	// EvConfirmed: etcd names no newer leader than this one. It follows EvLead, and is repeated while
+	// Inspector.InMinority holds. A leader that never gets it assumes that there are no elections.
+	EvConfirmed
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought", "stage", "secrets", "expect", "histories",
+	"brought", "stage", "secrets", "expect", "histories", "confirmed",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not

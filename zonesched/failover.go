@@ -62,7 +62,7 @@ func (z *Zone) depose(now time.Time, out []Action) []Action {
 		g.silent, g.unsure = false, false
 	}
 	z.prewarms.reset()
-	z.parked = nil
+	z.parked, z.isolation = nil, isolation{}
 	z.term.End()
 	return out
 }
@@ -124,7 +124,7 @@ func (z *Zone) park(now time.Time, c *call, ran bool, out []Action) ([]Action, b
 	return append(out, c.wakeAt(until)), true
 }
 
-// unpark continues a call that waited for the nodes' reports.
+// unpark continues a parked call.
 func (z *Zone) unpark(now time.Time, c *call, out []Action) []Action {
 	out, ok := z.renew(now, c, "the call waited", out)
 	if !ok {

@@ -63,6 +63,9 @@ func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed
 	if !c.fitsFunction() {
 		return z.rejectHTTP(now, c, out)
 	}
+	if z.isolation.blocks(now, &z.cfg, c) {
+		return z.parkIsolated(now, c, out)
+	}
 	if z.overMax(now, c, true) { // calls were adopted, or a stream has become active again
 		return z.hold(now, c, out)
 	}

@@ -45,6 +45,7 @@ type Zone struct {
 	prewarms  prewarms         // sandboxes that start without a call
 	forecasts forecasts        // calls that are expected
 	term      term.Term        // what it knows as the zone's leader
+	isolation isolation        // whether it is partitioned from the rest of the zone
 	parked    []*call          // calls that wait for the nodes' reports after a failover, see park
 	calls     map[string]*call // by id; accepted and in progress
 	counters  zoneview.Counters
@@ -131,6 +132,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = z.lead(now, ev.Epoch, ev.Resumed, out)
 	case EvDepose:
 		out = z.depose(now, out)
+	case EvConfirmed:
+		z.isolation.confirmedAt = now
 	case EvHeld:
 		out = z.heldElsewhere(now, ev, out)
 	case EvObjects:
@@ -162,6 +165,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.fleet.measure(now)
 	z.fleet.discountPause(now)
+	z.isolation.count(now, &z.fleet)
 	out = z.expire(now, out)
 	if !z.term.Leads() {
 		return out

@@ -270,6 +270,9 @@ func (d *Daemon) Ready() error {
 	if l := d.leader.Load(); l.Nobody() || l == d.watcher.failed.Load() {
 		return fmt.Errorf("%w: zone %s has no leader", api.ErrUnavailable, d.cfg.Zone)
 	}
+	if d.sched.isolation.detected.Load() {
+		return fmt.Errorf("%w: this leader of zone %s is cut off from etcd and most nodes", api.ErrUnavailable, d.cfg.Zone)
+	}
 	return nil
 }
 

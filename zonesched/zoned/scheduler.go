@@ -50,6 +50,7 @@ type scheduler struct {
 	// schedulesChanged is ticker.Deps.Changed.
 	schedulesChanged chan struct{}
 	rejections       rate.Sometimes // limits the log messages about old nodes
+	isolation        isolation
 
 	// Owned by the loop.
 	core      *zonesched.Zone
@@ -147,6 +148,7 @@ func (s *scheduler) lead(epoch api.Epoch, failover bool, nextSample uint64) {
 	s.outbox.samples, s.outbox.firstSample = nil, nextSample
 	s.sessions.Callers.Step(&callers.Event{Kind: callers.EvLead, Epoch: epoch})
 	s.Step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch, Resumed: failover})
+	s.Step(&zonesched.Event{Kind: zonesched.EvConfirmed})
 	s.applyShares()
 }
 
@@ -169,6 +171,7 @@ func (s *scheduler) fireTimers(now time.Time) {
 
 func (s *scheduler) tick() {
 	s.Step(&zonesched.Event{Kind: zonesched.EvTick})
+	s.confirmLeadership(time.Now())
 	s.broadcastDenyList(time.Now())
 	if c := s.view; s.leads() {
 		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker()})

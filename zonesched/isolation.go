@@ -1,0 +1,78 @@
+package zonesched
+
+import (
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// isolation detects that a leader has lost both etcd and most of its nodes. Those nodes then probably have a new
+// leader, which continues their calls and resumes the waiting ones. See "A partitioned leader" in DESIGN.md.
+type isolation struct {
+	confirmedAt time.Time // of the last EvConfirmed
+	// membersAt is the last tick at which the leader was not isolated. The nodes that were live then count.
+	membersAt  time.Time
+	minorityAt time.Time // the last tick at which most of them were silent
+}
+
+// suspectAfter is the silence after which a node counts as unreachable. It must pass before the node counts as lost,
+// since that retries its calls.
+func (c *Config) suspectAfter() time.Duration { return c.NodeTimeout / 2 }
+
+// count checks whether most nodes are silent. It runs at each tick.
+func (is *isolation) count(now time.Time, fl *fleet) {
+	if is.confirmedAt.IsZero() {
+		return
+	}
+	if !is.isolated(now, fl.cfg) {
+		is.membersAt = now
+	}
+	liveSince := is.membersAt.Add(-fl.cfg.NodeTimeout - fl.behind)
+	silentSince := now.Add(-fl.cfg.suspectAfter() - fl.behind)
+	members, silent := 0, 0
+	for _, n := range fl.nodes {
+		drained := n.health.draining && len(n.running) == 0 && (n.health.live || n.health.left)
+		if drained || !n.health.live && n.contact.lastSeen.Before(liveSince) {
+			continue
+		}
+		if members++; n.contact.lastSeen.Before(silentSince) {
+			silent++
+		}
+	}
+	if 2*silent > members {
+		is.minorityAt = now
+	}
+}
+
+// inMinority lasts for a moment after the nodes are back: their messages may name a new leader, or bring results.
+func (is *isolation) inMinority(now time.Time, cfg *Config) bool {
+	return !is.minorityAt.IsZero() && now.Sub(is.minorityAt) <= cfg.suspectAfter()+TickInterval
+}
+
+func (is *isolation) isolated(now time.Time, cfg *Config) bool {
+	return is.inMinority(now, cfg) && now.Sub(is.confirmedAt) > cfg.suspectAfter()
+}
+
+// blocks reports whether a call must not start, since a new leader may run it, too. A synchronous call that arrives
+// during the isolation has come from this side of the partition.
+func (is *isolation) blocks(now time.Time, cfg *Config, c *call) bool {
+	return is.isolated(now, cfg) && c.inv.Retryable() && (c.inv.Async || c.losses > 0 || !c.arrived.After(is.membersAt))
+}
+
+// parkIsolated takes a call that isolation blocks out of the queue for one tick.
+func (z *Zone) parkIsolated(now time.Time, c *call, out []Action) []Action {
+	if !c.inv.Async && !now.Before(c.heldUntil()) {
+		return z.fail(now, c, api.CodeUnavailable,
+			"the zone's leader is cut off from etcd and most nodes; the call may or may not have run", out)
+	}
+	c.account(now)
+	z.queue.leave(now, c, callParked)
+	c.delayed, c.lacksSandbox = false, false
+	return append(out, c.wakeAt(now.Add(TickInterval)))
+}
+
+// InMinority reports whether most nodes of this leader are silent. It then needs an EvConfirmed after each tick.
+func (in *Inspector) InMinority(now time.Time) bool { return in.isolation.inMinority(now, &in.cfg) }
+
+// Isolated reports whether this leader is InMinority, and etcd has not confirmed it recently.
+func (in *Inspector) Isolated(now time.Time) bool { return in.isolation.isolated(now, &in.cfg) }

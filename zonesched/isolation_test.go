@@ -1,0 +1,72 @@
+package zonesched
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// partitioned returns a leader whose nodes b and c fall silent while b runs the keyed call "runs". pass lets time pass,
+// in which only the given nodes report.
+func partitioned(t *testing.T) (b *bed, pass func(d time.Duration, reporting ...string)) {
+	b = newBed(t, nil)
+	b.step(&Event{Kind: EvConfirmed})
+	b.node("b", 1, 1)
+	b.invoke("runs", "f", func(inv *api.Invocation) { inv.IdemKey = "k" })
+	b.ran("runs", "b")
+	b.node("c", 1, 0)
+	return b, func(d time.Duration, reporting ...string) {
+		var acts []Action
+		for range d / TickInterval {
+			b.after(TickInterval)
+			for _, name := range reporting {
+				acts = append(acts, b.node(name, 4, 4)...)
+			}
+			acts = append(acts, b.step(&Event{Kind: EvTick})...)
+			for _, id := range sortedKeys(b.z.calls) {
+				if c := b.z.calls[id]; c.state == callParked {
+					acts = append(acts, b.step(&Event{Kind: EvWake, ID: id, Gen: c.gen})...)
+				}
+			}
+		}
+		b.acts = acts
+		if err := b.z.Check(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestIsolatedLeaderServesOnlyNewSynchronousCalls(t *testing.T) {
+	b, pass := partitioned(t)
+	pass(5*time.Second, "a")
+	b.ran("runs", "")
+	b.invoke("queued", "f", again)
+	b.ran("queued", "")
+	b.invoke("new", "f", func(inv *api.Invocation) { inv.IdemKey = "other" })
+	b.ran("new", "a")
+	pass(b.z.fleet.fns["t/f"].spec.Timeout, "a")
+	b.responded("runs", api.CodeUnavailable)
+	b.ran("queued", "")
+}
+
+func TestIsolationEndsWhenNodesAreBack(t *testing.T) {
+	b, pass := partitioned(t)
+	pass(5*time.Second, "a")
+	pass(2*TickInterval, "a", "c")
+	b.ran("runs", "") // a new leader may be about to depose this one
+	if pass(2*time.Second, "a", "c"); find(b.acts, ActRun, "runs") == nil {
+		t.Error("the call is not retried")
+	}
+}
+
+func TestNodesThatFailedEarlierCauseNoIsolation(t *testing.T) {
+	b, pass := partitioned(t)
+	for range 6 {
+		b.step(&Event{Kind: EvConfirmed})
+		pass(time.Second, "a")
+	}
+	if pass(10*time.Second, "a"); b.view().InMinority(b.now) {
+		t.Error("an outage of etcd would isolate the leader")
+	}
+}

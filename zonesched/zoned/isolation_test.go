@@ -1,0 +1,55 @@
+package zoned
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/membership"
+)
+
+// flakyElector does not reply to Latest while it is down.
+type flakyElector struct {
+	membership.Elector
+	down atomic.Bool
+}
+
+func (e *flakyElector) Latest(ctx context.Context) (api.Epoch, error) {
+	if e.down.Load() {
+		<-ctx.Done()
+		return api.Epoch{}, ctx.Err()
+	}
+	return e.Elector.Latest(ctx)
+}
+
+func TestOnlyAnIsolatedLeaderHoldsRetries(t *testing.T) {
+	for name, c := range map[string]struct{ etcd, mostNodes bool }{
+		"without etcd": {etcd: true}, "without most nodes": {mostNodes: true}, "without both": {true, true},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			b, etcd := newBed(t), &flakyElector{}
+			lead := b.scheduler("a", func(_ *Config, d *Deps) { etcd.Elector, d.Elector = d.Elector, etcd })
+			far := b.worker("far", 1, lead)
+			far.holdAll()
+			got := b.ask(b.ctx, lead, invocation("i", func(inv *api.Invocation) { inv.IdemKey = "k" }))
+			b.until("the call runs", func() bool { return len(far.ran()) == 1 })
+			b.worker("near", 1, lead)
+			if third := b.worker("third", 1, lead); c.mostNodes {
+				b.must(third.bus.Close())
+			}
+			b.must(far.bus.Close())
+			etcd.down.Store(c.etcd)
+			<-time.After(3 * lead.cfg.Sched.NodeTimeout)
+			if isolated := c.etcd && c.mostNodes; isolated != (len(got) == 0) || isolated != (lead.Ready() != nil) {
+				t.Errorf("%d responses; readiness: %v", len(got), lead.Ready())
+			}
+			etcd.down.Store(false)
+			if a := b.answer(got); a.Code != api.CodeOK {
+				t.Errorf("with etcd: %+v", a)
+			}
+			b.until("the leader is ready", func() bool { return lead.Ready() == nil })
+		})
+	}
+}
