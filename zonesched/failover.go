@@ -252,3 +252,12 @@ func (p *previous) drain(now time.Time, hb *wire.Heartbeat) {
 	}
 	p.calls, p.drainedAt = append(p.calls, hb.Known()...), now
 }
+
+// Inherited reports whether a node or another zone has a call of an earlier leader that nobody has resumed yet.
+func (in *Inspector) Inherited(id string) bool { return in.term.Knows(id) }
+
+// MayKeep reports whether a node's completion is that of an Inherited call, and may stay unacknowledged. That would
+// delay the shutdown of a node that drains.
+func (in *Inspector) MayKeep(node, id string) bool {
+	return in.term.Knows(id) && in.fleet.byName[node] != nil && !in.fleet.byName[node].health.draining
+}

@@ -82,6 +82,7 @@ var beside = [][3]string{
 	{"zonesched/asyncq", "objectstore/deadletter", "calls that fail for good become dead letters"},
 	{"gateway", "sandbox/wasm", "it rejects modules that no node can run"},
 	{"zonesched/async", "zonesched/followup", "it applies the policy for retries and destinations"},
+	{"zonesched/async", "zonesched/term", "it resumes the calls that a new leader inherits"},
 	{"zonesched/baseline", "zonesched/policy", "baselines are policies"},
 	{"zonesched/record", "zonesched/policy", "records contain candidates and clauses"},
 	{"coordinator", "coordinator/catalog", "the planner reads the catalog's state"},

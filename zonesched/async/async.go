@@ -55,6 +55,7 @@ type Queue struct {
 	// inherited calls wait here until the zone knows what runs, since an earlier leader may have started them.
 	inherited []*call
 	informed  bool
+	suspects  []*call // inherited calls that may have started, see resumeStarted
 
 	calls  map[string]*call // by ID; the queue on disk limits them
 	gen    uint64           // of the last Op
@@ -148,12 +149,13 @@ func (q *Queue) tick(now time.Time) {
 	if !now.Before(q.tickAt) {
 		q.tickAt = now.Add(tickInterval)
 		q.refreshAll()
+		q.resumeStarted(now)
 	}
 }
 
 // stop forgets the calls that the zone has not got. The next leader finds them on disk.
 func (q *Queue) stop() {
-	q.serving, q.inherited, q.checks = false, nil, nil
+	q.serving, q.inherited, q.suspects, q.checks = false, nil, nil, nil
 	for _, c := range q.calls { // the order does not matter
 		if c.state < running {
 			q.forget(c)
@@ -173,7 +175,7 @@ func (q *Queue) add(now time.Time, ev *Event) {
 		}
 		c := &call{
 			id: m.Call.ID, seq: m.Seq, fn: q.function(m.Call), accepted: m.Accepted, inherited: ev.Inherited,
-			budget: time.Duration(m.Call.BudgetMs) * time.Millisecond,
+			budget: time.Duration(m.Call.BudgetMs) * time.Millisecond, bytes: m.Bytes,
 		}
 		q.calls[c.id] = c
 		c.fn.calls++
@@ -183,34 +185,5 @@ func (q *Queue) add(now time.Time, ev *Event) {
 			q.requeue(now, c)
 			c.msg = m
 		}
-	}
-}
-
-// inherit queues the inherited calls as soon as they cannot run twice: the zone then knows those that run or have
-// completed, and any that a node has forgotten have their record.
-func (q *Queue) inherit(now time.Time) {
-	if len(q.inherited) == 0 {
-		return
-	}
-	if q.informed = q.informed || now.Sub(q.started) >= q.cfg.ReportTimeout || q.zone.KnowsRunning(now); !q.informed {
-		return
-	}
-	for _, c := range q.inherited {
-		q.requeue(now, c)
-		c.fn.unchecked = append(c.fn.unchecked, c)
-		q.checkInherited(c.fn)
-	}
-	if q.inherited = nil; q.scanned {
-		q.refreshAll()
-	}
-}
-
-// checkInherited looks up the oldest inherited calls of a function, even if they must wait: one may have a record whose
-// follow-up is missing, or a backoff, and both expire. Only calls that had started can, and calls start in order. So it
-// looks up Config.MaxRunning of them, and one more for each that had started.
-func (q *Queue) checkInherited(f *function) {
-	for ; len(f.unchecked) > 0 && f.checked < q.cfg.MaxRunning; f.checked++ {
-		q.check(f.unchecked[0])
-		f.unchecked = f.unchecked[1:]
 	}
 }

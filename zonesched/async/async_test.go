@@ -21,7 +21,8 @@ type bed struct {
 	t        *testing.T
 	now      time.Time
 	settings map[string]Settings
-	blind    bool // the zone does not know what runs
+	blind    bool     // the zone does not know what runs
+	onNodes  []string // attempts of earlier leaders
 
 	seq      uint64
 	stream   map[string]*Message
@@ -92,6 +93,9 @@ func (b *bed) act(a Action) {
 		ev.Kind, ev.Message, ev.Record = EvLoaded, b.stream[id], b.records[id]
 		if a.WithBackoff {
 			ev.Backoff = b.backoffs[id]
+		}
+		if a.Peek && ev.Record.Response == nil && ev.Backoff.Retries == 0 {
+			ev.Message, ev.Skipped = nil, true
 		}
 	case ActRun:
 		b.runs[id], b.ran = &a, append(b.ran, id)

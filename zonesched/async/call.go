@@ -15,6 +15,9 @@ import (
 // of a short function, and matters little for a longer one.
 const prefetchTTL = 100 * time.Millisecond
 
+// maxPrefetchBytes limits the size of a call that is prefetched. A larger one costs too much if it is read in vain.
+const maxPrefetchBytes = 16 << 10
+
 // state is where a call is in its life. DESIGN.md has the transitions.
 type state uint8
 
@@ -35,12 +38,14 @@ type call struct {
 	fn        *function
 	accepted  time.Time
 	budget    time.Duration // 0 means none
+	bytes     int
 	inherited bool
 
 	state      state
 	slot       slot
 	admitted   bool // it counts in its function's limit
 	wantsCheck bool // it is in Queue.checks
+	peek       bool // that check only looks for a record or a backoff
 	loading    bool // ActLoad is in progress
 	// storageFailed is set from a storage error until the next lookup, which waits for checkAt.
 	storageFailed bool
@@ -103,7 +108,7 @@ func (q *Queue) detach(c *call) {
 	} else if i := slices.Index(f.starting, c); i >= 0 {
 		f.starting = slices.Delete(f.starting, i, i+1)
 	}
-	c.state, c.wantsCheck = idle, false
+	c.state, c.wantsCheck, c.peek = idle, false, false
 	q.timers.Remove(c.id)
 }
 
@@ -206,16 +211,26 @@ func (q *Queue) load(c *call) {
 	if !c.prefetchedAt.IsZero() {
 		c.msg, c.prefetchedAt = nil, time.Time{}
 	}
-	c.loading, c.wantsCheck = true, false
-	q.emit(c, Action{Kind: ActLoad, Seq: c.seq, WithBackoff: c.inherited || c.retries > 0})
+	q.emit(c, Action{
+		Kind: ActLoad, Seq: c.seq, Tenant: c.fn.tenant.name, Bytes: c.bytes, WithBackoff: c.inherited || c.retries > 0,
+		Peek: c.peek,
+	})
+	c.loading, c.wantsCheck, c.peek = true, false, false
 }
 
 // loaded continues with a call as the disk has it.
 func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 	f := c.fn
 	defer q.runLoaded(now, f)
-	if ev.Err != nil {
+	switch {
+	case ev.Err != nil:
 		q.storageError(now, c)
+		return
+	case ev.Skipped && c.state == starting:
+		q.load(c)
+		return
+	case ev.Skipped:
+		q.requeue(now, c)
 		return
 	}
 	c.msg, c.loading, c.storageFailed = ev.Message, false, false
@@ -261,7 +276,7 @@ func (q *Queue) runLoaded(now time.Time, f *function) {
 		q.detach(c)
 		c.state, c.attempt = running, c.nextAttempt(now)
 		q.emit(c, Action{Kind: ActRun, Attempt: c.attempt, Held: c.held})
-		if f.MaxRunning != nil && len(f.waiting) > 0 && f.waiting[0].msg == nil {
+		if f.MaxRunning != nil && len(f.waiting) > 0 && f.waiting[0].msg == nil && f.waiting[0].bytes <= maxPrefetchBytes {
 			q.check(f.waiting[0]) // prefetches it
 		}
 	}

@@ -15,6 +15,7 @@ type Message struct {
 	Depth    int // see followup.Call
 	Accepted time.Time
 	ReadAt   time.Time
+	Bytes    int // as stored; 0 if unknown
 }
 
 // Backoff says which retry of a call comes next, and when. It is zero before the first retry.
@@ -52,7 +53,8 @@ const (
 	EvScanned
 	// EvCancel means that somebody has canceled the call Op.ID for Reason. Its final record was written before.
 	EvCancel
-	// EvLoaded has the Message, Record and Backoff that ActLoad has found, or Err. Message is nil if it was removed.
+	// EvLoaded has the Message, Record and Backoff that ActLoad has found, or Err. Message is nil if it was removed,
+	// or with Skipped if it was not read.
 	EvLoaded
 	// EvResponse has the zone's Response to ActRun. CatalogStale is set if the zone's catalog is older than the call.
 	EvResponse
@@ -70,6 +72,7 @@ type Event struct {
 	Inherited    bool
 	Preview      bool
 	Message      *Message
+	Skipped      bool
 	Record       Record
 	Backoff      Backoff
 	Response     *wire.Response
@@ -84,7 +87,8 @@ type ActionKind uint8
 
 const (
 	// ActLoad reads the call at Seq, unless Message has it already, and then its final record. If WithBackoff is set, it
-	// also reads its backoff, and keeps that from expiring.
+	// also reads its backoff, and keeps that from expiring. If Peek is set, it may skip the message of a call that has
+	// neither. Tenant and Bytes are those of the message.
 	ActLoad ActionKind = iota
 	// ActRun gives Attempt, of the call in Message, to the zone. Held is how long it has waited for its function's limit.
 	ActRun
@@ -107,6 +111,9 @@ type Action struct {
 	Seq         uint64
 	Message     *Message
 	WithBackoff bool
+	Peek        bool
+	Tenant      string
+	Bytes       int
 	Attempt     *api.Invocation
 	Held        time.Duration
 	Reason      string

@@ -16,43 +16,12 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
-const (
-	// maxReads limits the concurrent reads of calls. Further ones wait: the server disconnects a client for which it
-	// has to buffer too much.
-	maxReads = 64
-	// seqTTL is how long after a read a sequence certainly means the same call. A stream that is created again reuses
-	// its sequences.
-	seqTTL = 5 * time.Second
-)
-
 // serverClock is a time of the server, on which all leaders agree, and the local time when it was read. Neither clock
 // needs to be right.
 type serverClock struct{ server, local time.Time }
 
 func (c *serverClock) toLocal(t time.Time) time.Time  { return c.local.Add(t.Sub(c.server)) }
 func (c *serverClock) toServer(t time.Time) time.Time { return c.server.Add(t.Sub(c.local)) }
-
-// get returns a message of the stream, or nil.
-func (q *Queue) get(ctx context.Context, seq uint64, opts ...jetstream.GetMsgOpt) (*jetstream.RawStreamMsg, error) {
-	if err := q.reads.Acquire(ctx, 1); err != nil {
-		return nil, err
-	}
-	defer q.reads.Release(1)
-	raw, err := q.stream.GetMsg(ctx, seq, opts...)
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, nil
-	}
-	return raw, err
-}
-
-// getCall returns the message at seq if it is that of the call id, or nil.
-func (q *Queue) getCall(ctx context.Context, seq uint64, id string) (*jetstream.RawStreamMsg, error) {
-	raw, err := q.get(ctx, seq)
-	if raw == nil || idOf(raw.Subject) != id {
-		return nil, err
-	}
-	return raw, nil
-}
 
 func idOf(subject string) string { return subject[strings.LastIndexByte(subject, '.')+1:] }
 
@@ -64,7 +33,7 @@ func (q *Queue) decode(raw *jetstream.RawStreamMsg) (*async.Message, error) {
 	if inv := &stored.Call; inv.Qualifier != "" { // 0.2.0 has stored the version in the name
 		inv.Function, _, _ = strings.Cut(inv.Function, "@")
 	}
-	m := &async.Message{Seq: raw.Sequence, Call: &stored.Call, ReadAt: time.Now()}
+	m := &async.Message{Seq: raw.Sequence, Call: &stored.Call, ReadAt: time.Now(), Bytes: len(raw.Data)}
 	m.Accepted = m.ReadAt.Add(-max(m.ReadAt.Sub(q.clock.Load().toLocal(raw.Time)), 0))
 	m.Depth, _ = strconv.Atoi(raw.Header.Get(depthHeader)) // 0 without the header
 	m.Call.Depth = m.Depth
@@ -74,10 +43,15 @@ func (q *Queue) decode(raw *jetstream.RawStreamMsg) (*async.Message, error) {
 // Load carries out async.ActLoad. The event has its own copy of the call.
 func (q *Queue) Load(ctx context.Context, a *async.Action) *async.Event {
 	ev := &async.Event{Kind: async.EvLoaded, Op: a.Op}
+	if a.Peek && a.Bytes > smallRead {
+		if ev.Skipped = q.untouched(ctx, a.Tenant, a.Op.ID); ev.Skipped {
+			return ev
+		}
+	}
 	if m := a.Message; m != nil && !m.ReadAt.IsZero() {
 		ev.Message = new(*m)
 		ev.Message.Call = new(*m.Call)
-	} else if ev.Message, ev.Err = q.loadMessage(ctx, a.Seq, a.Op.ID); ev.Message == nil {
+	} else if ev.Message, ev.Err = q.loadMessage(ctx, a); ev.Message == nil {
 		return ev
 	}
 	inv := ev.Message.Call
@@ -87,17 +61,27 @@ func (q *Queue) Load(ctx context.Context, a *async.Action) *async.Event {
 	return ev
 }
 
+// untouched reports whether a call certainly has neither a record nor a backoff.
+func (q *Queue) untouched(ctx context.Context, tenant, id string) bool {
+	for _, key := range [...]string{recordKey(tenant, id), backoffKey(&api.Invocation{Tenant: tenant, ID: id})} {
+		if _, err := q.records.Get(ctx, key); !errors.Is(err, jetstream.ErrKeyNotFound) {
+			return false
+		}
+	}
+	return true
+}
+
 // loadMessage returns nil if the call has left the stream. It removes one that is corrupt. One of a newer version
 // stays, for a scheduler that can read it.
-func (q *Queue) loadMessage(ctx context.Context, seq uint64, id string) (*async.Message, error) {
-	raw, err := q.getCall(ctx, seq, id)
+func (q *Queue) loadMessage(ctx context.Context, a *async.Action) (*async.Message, error) {
+	raw, err := q.getCall(ctx, a.Seq, a.Op.ID, a.Bytes)
 	if raw == nil {
 		return nil, err
 	}
 	m, err := q.decode(raw)
 	if err != nil && !errors.Is(err, wire.ErrVersion) {
 		q.log.Error("unreadable asynchronous call removed", "subject", raw.Subject, "err", err)
-		return nil, q.stream.DeleteMsg(ctx, seq)
+		return nil, q.stream.DeleteMsg(ctx, a.Seq)
 	}
 	return m, err
 }
@@ -185,16 +169,20 @@ func (q *Queue) remove(ctx context.Context, m *async.Message) error {
 			return fmt.Errorf("asyncq remove payload of %s: %w", m.Call.ID, err)
 		}
 	}
+	if q.keepsSeq(m) && q.deleteSeq(ctx, m.Seq) == nil {
+		return nil
+	}
+	raw, err := q.getCall(ctx, m.Seq, m.Call.ID, m.Bytes) // the deletion also fails if the call is gone
+	if raw == nil {
+		return err
+	}
+	return q.deleteSeq(ctx, m.Seq)
+}
+
+func (q *Queue) deleteSeq(ctx context.Context, seq uint64) error {
 	if err := q.deletes.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer q.deletes.Release(1)
-	if time.Since(m.ReadAt) < seqTTL && q.stream.DeleteMsg(ctx, m.Seq) == nil {
-		return nil
-	}
-	raw, err := q.getCall(ctx, m.Seq, m.Call.ID) // DeleteMsg also fails if the call is gone
-	if raw == nil {
-		return err
-	}
-	return q.stream.DeleteMsg(ctx, m.Seq)
+	return q.stream.DeleteMsg(ctx, seq)
 }

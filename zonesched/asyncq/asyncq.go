@@ -93,6 +93,8 @@ type Queue struct {
 	level    *fair.Level // of the records
 	counting sync.Mutex  // held while tally is updated
 	clock    atomic.Pointer[serverClock]
+	stable   atomic.Pointer[stablePeriod]
+	window   *window
 	reads    *semaphore.Weighted // of maxReads
 	deletes  *semaphore.Weighted // see maxDeletes
 	// These limit the log entries about errors that repeat.
@@ -112,7 +114,7 @@ func Open(
 	if err := errors.Join(api.CheckName("zone", cfg.Zone), cfg.Validate()); err != nil {
 		return nil, fmt.Errorf("asyncq open: %w", err)
 	}
-	q := &Queue{cfg: cfg, js: js, bodies: bodies, log: log, reads: semaphore.NewWeighted(maxReads)}
+	q := &Queue{cfg: cfg, js: js, bodies: bodies, log: log, reads: semaphore.NewWeighted(maxReads), window: newWindow()}
 	q.deletes = semaphore.NewWeighted(maxDeletes(js.Conn(), cfg.Replicas))
 	q.unreachable.Interval, q.dropping.Interval = time.Minute, time.Second
 	q.Letters = deadletter.New(cfg.DeadLetters, cfg.Zone, bodies)
@@ -293,11 +295,8 @@ func (q *Queue) Cancel(ctx context.Context, tenant, id string, a *wire.Response)
 // removeCanceled does not wait for the leader: in a long queue, the call's turn could come after its record has
 // expired.
 func (q *Queue) removeCanceled(ctx context.Context, tenant, id string) error {
-	raw, err := q.stream.GetLastMsgForSubject(ctx, q.subject(tenant, id))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil
-	}
-	if err != nil {
+	raw, err := q.fetch(ctx, 0, q.byID(tenant, id))
+	if raw == nil {
 		return err
 	}
 	m, err := q.decode(raw)
@@ -318,9 +317,9 @@ func (q *Queue) Result(ctx context.Context, tenant, id string) (a *wire.Response
 		if r, err := q.record(ctx, tenant, id); r.Response != nil || err != nil {
 			return r.Response, false, err
 		}
-		if _, err := q.stream.GetLastMsgForSubject(ctx, q.subject(tenant, id)); err == nil {
+		if queued, err := q.has(ctx, tenant, id); queued {
 			return nil, true, nil
-		} else if !errors.Is(err, jetstream.ErrMsgNotFound) {
+		} else if err != nil {
 			return nil, false, unavailable("look up", id, err)
 		}
 	}

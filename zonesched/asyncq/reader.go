@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -28,7 +26,7 @@ const (
 	// pollInterval is how soon a leader finds a call without a notification. Gateways of 0.4.0 send none.
 	// idlePollInterval replaces it while the stream is empty.
 	pollInterval, idlePollInterval = 250 * time.Millisecond, time.Second
-	// A batch covers batchSpan sequences, which batchReaders read concurrently.
+	// A batch covers up to batchSpan sequences, which batchReaders read concurrently.
 	batchSpan, batchReaders = 256, 16
 	// previewSpan is how many of the newest inherited sequences are read ahead of their turn.
 	previewSpan = 32 * batchSpan
@@ -41,13 +39,29 @@ type span struct{ next, last uint64 }
 
 func (s span) empty() bool { return s.next > s.last }
 
+// cursor is a span that is read in batches.
+type cursor struct {
+	span
+	// batch is at the start of the span. It stays after an error, so that the next attempt reads only what is missing.
+	batch   []part
+	batchAt time.Time
+}
+
+func newCursor(first, last uint64) cursor { return cursor{span: span{first, last}} }
+
+// part is one reader's share of a batch.
+type part struct {
+	span
+	found []*async.Message
+}
+
 // reader lists the stream during one term.
 type reader struct {
 	*Queue
 	step func(*async.Event) (known int)
 	// inherited is the part that earlier leaders may have seen, and tail the rest. They are read in turns, so that a
 	// large backlog does not delay new calls.
-	inherited, tail span
+	inherited, tail cursor
 	// previewed counts the sequences at the end of inherited that were read ahead. Calls of a failover are among them.
 	previewed uint64
 
@@ -59,7 +73,7 @@ type reader struct {
 // Read lists the calls in the stream, and then each new one, until ctx is done. step gives the core an event, and
 // returns how many calls it knows afterwards. Read retries after errors.
 func (q *Queue) Read(ctx context.Context, step func(*async.Event) (known int)) {
-	r := &reader{Queue: q, step: step, inherited: span{1, 0}, tail: span{1, 0}}
+	r := &reader{Queue: q, step: step, inherited: newCursor(1, 0), tail: newCursor(1, 0)}
 	var announced atomic.Uint64
 	notified := make(chan struct{}, 1)
 	if sub, err := q.js.Conn().Subscribe(q.notificationSubject(), func(m *nats.Msg) {
@@ -115,13 +129,15 @@ type pollResult struct {
 	complete bool   // no inherited part was left
 }
 
-// info also reads the server's clock.
+// info also updates what the queue knows of the server's clock and of the stream.
 func (q *Queue) info(ctx context.Context) (*jetstream.StreamInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	info, err := q.stream.Info(ctx)
 	if err == nil {
 		q.clock.Store(&serverClock{info.TimeStamp, time.Now()})
+		q.stable.Store(q.stable.Load().extend(time.Now(), info))
+		q.window.setMean(int(info.State.Bytes / max(info.State.Msgs, 1)))
 	}
 	return info, err
 }
@@ -133,7 +149,7 @@ func (r *reader) apply(p *pollResult) {
 	first := max(s.FirstSeq, 1)
 	switch {
 	case !r.started || s.LastSeq+1 < p.next: // or the stream was created again
-		r.started, r.inherited, r.tail = true, span{first, s.LastSeq}, span{s.LastSeq + 1, s.LastSeq}
+		r.started, r.inherited, r.tail = true, newCursor(first, s.LastSeq), newCursor(s.LastSeq+1, s.LastSeq)
 		if r.inherited.empty() {
 			r.step(&async.Event{Kind: async.EvScanned})
 		}
@@ -142,7 +158,7 @@ func (r *reader) apply(p *pollResult) {
 		r.rescanInterval = 0
 	case !now.Before(r.rescanAt):
 		r.rescanInterval = min(max(2*r.rescanInterval, time.Second), maxRescanInterval)
-		r.inherited, r.rescanAt = span{first, p.next - 1}, now.Add(r.rescanInterval)
+		r.inherited, r.rescanAt = newCursor(first, p.next-1), now.Add(r.rescanInterval)
 	}
 	r.tail.last = max(r.tail.last, s.LastSeq)
 }
@@ -159,58 +175,70 @@ func (r *reader) readInherited(ctx context.Context) error {
 	case s.empty():
 		r.step(&async.Event{Kind: async.EvScanned})
 	case r.previewed < previewSpan && s.next+batchSpan+r.previewed <= s.last:
-		last := s.last - r.previewed
-		r.previewed += batchSpan
-		return r.read(ctx, &span{last - batchSpan + 1, last}, &async.Event{Inherited: true, Preview: true})
+		last, size := s.last-r.previewed, r.batchSize()
+		r.previewed += size
+		return r.read(ctx, new(newCursor(last-size+1, last)), &async.Event{Inherited: true, Preview: true})
 	}
 	return nil
 }
 
-// read lists the next batch of a span, as ev.
-func (r *reader) read(ctx context.Context, s *span, ev *async.Event) error {
-	if s.empty() {
+// batchSize keeps a batch of large calls short, since its calls, the polls and the other cursor wait for its end.
+func (r *reader) batchSize() uint64 {
+	_, fit := r.window.estimate()
+	return uint64(min(fit, batchSpan))
+}
+
+// read lists the next batch of a cursor, as ev.
+func (r *reader) read(ctx context.Context, c *cursor, ev *async.Event) error {
+	if c.empty() {
 		return nil
 	}
-	size := min(s.last-s.next+1, batchSpan)
-	parts := min(size, batchReaders)
-	found, next := make([][]*async.Message, parts), uint64(0)
+	if c.batch == nil || time.Since(c.batchAt) > r.cfg.Keep/4 { // an old one may have canceled calls without a record
+		c.batch, c.batchAt = split(c.next, min(c.last-c.next+1, r.batchSize())), time.Now()
+	}
 	var readers errgroup.Group
-	for i := range parts {
-		readers.Go(func() (err error) {
-			part := span{s.next + size*i/parts, s.next + size*(i+1)/parts - 1}
-			if found[i], err = r.readPart(ctx, &part); i == parts-1 {
-				next = part.next
-			}
-			return err
-		})
+	for i := range c.batch {
+		readers.Go(func() error { return r.readPart(ctx, &c.batch[i], c.last) })
 	}
 	if err := readers.Wait(); err != nil {
 		return fmt.Errorf("asyncq read: %w", err)
 	}
-	s.next = min(next, s.last+1)
-	ev.Kind, ev.Messages = async.EvQueued, slices.Concat(found...)
+	for _, p := range c.batch {
+		ev.Messages, c.next = append(ev.Messages, p.found...), p.next
+	}
+	ev.Kind, c.batch = async.EvQueued, nil
 	r.step(ev)
 	return nil
 }
 
-// readPart returns the messages of a span. It moves s.next beyond the span, and over the gap that follows it.
-func (r *reader) readPart(ctx context.Context, s *span) (found []*async.Message, err error) {
-	for !s.empty() {
-		raw, err := r.get(ctx, s.next, jetstream.WithGetMsgSubject(subjects(r.cfg.Zone)))
+// split divides size sequences among the readers.
+func split(first, size uint64) []part {
+	n := min(size, batchReaders)
+	parts := make([]part, n)
+	for i := range n {
+		parts[i].span = span{first + size*i/n, first + size*(i+1)/n - 1}
+	}
+	return parts
+}
+
+// readPart reads the rest of a part. It moves p.next beyond the part, and over the gap that follows it up to end.
+func (r *reader) readPart(ctx context.Context, p *part, end uint64) error {
+	for !p.empty() {
+		raw, err := r.fetch(ctx, 0, r.bySeq(p.next, jetstream.WithGetMsgSubject(subjects(r.cfg.Zone))))
 		switch {
 		case err != nil:
-			return nil, err
+			return err
 		case raw == nil:
-			s.next = math.MaxUint64
-		case raw.Sequence > s.last:
-			s.next = raw.Sequence
+			p.next = end + 1
+		case raw.Sequence > p.last:
+			p.next = min(raw.Sequence, end+1)
 		default:
 			m, err := r.decode(raw)
 			if err != nil { // Load handles it
 				m = &async.Message{Seq: raw.Sequence, Call: &api.Invocation{ID: idOf(raw.Subject)}, Accepted: time.Now()}
 			}
-			found, s.next = append(found, m), raw.Sequence+1
+			p.found, p.next = append(p.found, m), raw.Sequence+1
 		}
 	}
-	return found, nil
+	return nil
 }

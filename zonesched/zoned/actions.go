@@ -30,7 +30,8 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 		s.timers.Remove(a.ID)
 		s.sessions.Callers.Step(&callers.Event{Kind: callers.EvRename, ID: a.ID, To: a.To})
 	case zonesched.ActAck:
-		if !s.sessions.Callers.Core.Unsettled(a.ID) {
+		c := s.sessions.Callers
+		if unstored := c.Core.Unsettled(a.ID) || s.view.MayKeep(a.Node, a.ID) && c.Queue().MayResume(a.ID); !unstored {
 			s.outbox.ack(a.Node, a.ID)
 		}
 	case zonesched.ActSample:

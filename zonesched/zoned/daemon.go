@@ -111,7 +111,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		DispatchGrace: cfg.Sched.DispatchGrace, CopiesFor: cfg.Sched.CopiesFor,
 	}, session.Deps{
 		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Loop: d.sched, Lifecycle: &e.life, Leader: e.leader,
-		Catalog: d.Catalog, Admin: d.Admin,
+		Catalog: d.Catalog, Admin: d.Admin, Inherited: d.sched.view.Inherited,
 		Async: deps.Async, Results: deps.Results, ObjectsAt: deps.ObjectsAt, ResultsAt: deps.ResultsAt, Cuts: deps.Cuts,
 	})
 	d.models = &discovery{env: e, sched: d.sched, catalog: d.Catalog, admin: d.Admin, reported: make(chan struct{}, 1)}

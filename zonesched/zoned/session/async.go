@@ -80,6 +80,8 @@ type asyncRunner struct {
 	warning  rate.Sometimes
 }
 
+var _ async.Inheritor = (*asyncRunner)(nil)
+
 func newAsyncRunner(e *env, c *Callers) *asyncRunner {
 	r := &asyncRunner{env: e, callers: c, warning: rate.Sometimes{Interval: 10 * time.Second}}
 	var cfg async.Config
@@ -98,6 +100,11 @@ func (r *asyncRunner) Settings(function string) async.Settings {
 
 // KnowsRunning implements async.Zone.
 func (r *asyncRunner) KnowsRunning(now time.Time) bool { return r.Loop.KnowsRunning(now) }
+
+// Inherited implements async.Inheritor.
+func (r *asyncRunner) Inherited(id string) bool {
+	return r.Deps.Inherited != nil && r.Deps.Inherited(id)
+}
 
 // step gives the core an event, and carries out its actions.
 func (r *asyncRunner) step(ev *async.Event) {

@@ -65,6 +65,8 @@ type Deps struct {
 	Leader    *Leader // of this zone
 	Catalog   *catalogcache.Cache
 	Admin     *admin.Client
+	// Inherited is zonesched.Inspector.Inherited, and is called on the loop. It may be nil.
+	Inherited func(id string) bool
 
 	Async                *asyncq.Queue
 	Results              objectstore.Store
