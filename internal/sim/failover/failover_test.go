@@ -17,13 +17,15 @@ import (
 type bug int
 
 const (
-	none           bug = iota
-	noFencing          // nodes obey leaders that were replaced
-	lostResend         // a completion is sent only once
-	actsUnreached      // standbys do not count the nodes that they reach
-	oldGrant           // a zone accepts grants of its earlier leaders
-	newestFirst        // asynchronous calls are listed in reverse order
-	noRecordLookup     // a leader does not see the final records of earlier ones
+	none             bug = iota
+	noFencing            // nodes obey leaders that were replaced
+	lostResend           // a completion is sent only once
+	actsUnreached        // standbys do not count the nodes that they reach
+	oldGrant             // a zone accepts grants of its earlier leaders
+	newestFirst          // asynchronous calls are listed in reverse order
+	noRecordLookup       // a leader does not see the final records of earlier ones
+	ignoresIsolation     // a leader without etcd and most nodes retries their calls
+	waitsForTurn         // a call that an earlier leader has started waits for its function's limit
 )
 
 // fault is something that happens to a process, and ends after a while.
@@ -36,8 +38,10 @@ const (
 	split                   // the bus falls into parts, and it is alone in one
 	noEtcd
 	etcdAway
-	badNode // a node is killed, paused, disconnected or shut down gracefully
-	stop    // of a scheduler, gracefully
+	badNode     // a node is killed, paused, disconnected or shut down gracefully
+	stop        // of a scheduler, gracefully
+	isolate     // a machine with a scheduler and a node loses etcd and all others
+	pauseSerial // see pauseAcrossFailovers
 	faults
 )
 
@@ -81,7 +85,8 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 	}
 	w.after(quiet/2, w.load)
 	w.after(quiet, w.fail)
-	w.runFor(trouble + settled)
+	w.runFor(trouble)
+	w.runFor(max(w.pausedUntil.Sub(w.now), 0) + settled)
 	for end := w.now.Add(returned); w.violation == "" && w.unfinished() != nil && w.now.Before(end); {
 		w.runFor(time.Second)
 	}
@@ -167,6 +172,10 @@ func (w *world) fail() {
 		if w.rng.IntN(2) == 0 { // its whole machine is cut off
 			s.etcdFor(long)
 		}
+	case isolate:
+		s.isolateFor(min(2*long, left)) // mostly for longer than a node may be silent
+	case pauseSerial:
+		w.pauseAcrossFailovers(z)
 	case stop:
 		s.stopFor(long)
 	case noEtcd:
@@ -193,9 +202,9 @@ func (w *world) fail() {
 func nameOf(id string) string { name, _, _ := strings.Cut(id, "."); return name }
 
 // explain runs a seed again, and tells what happened to the call that went wrong.
-func explain(seed uint64) string {
+func explain(seed uint64, only ...fault) string {
 	trace, out := &strings.Builder{}, &strings.Builder{}
-	w := simulate(seed, none, trace)
+	w := simulate(seed, none, trace, only...)
 	for line := range strings.Lines(trace.String()) {
 		if id, text, _ := strings.Cut(line, "\t"); id == "" || nameOf(id) == nameOf(w.about) {
 			out.WriteString(text)
@@ -236,6 +245,8 @@ func TestPlantedBugs(t *testing.T) {
 		{"a grant that outlives its epoch", oldGrant, []fault{disconnect}},
 		{"calls out of order", newestFirst, []fault{kill}},
 		{"a call that runs again after its record", noRecordLookup, []fault{disconnect}},
+		{"retries of a partitioned leader", ignoresIsolation, []fault{isolate}},
+		{"a paused call that runs again", waitsForTurn, []fault{pauseSerial}},
 	} {
 		t.Run(b.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 300; seed++ {
@@ -247,5 +258,16 @@ func TestPlantedBugs(t *testing.T) {
 			}
 			t.Error("nothing was found")
 		})
+	}
+}
+
+// These faults need the rest of the zone to be healthy to show their bugs, which is rare among random ones.
+func TestSingleFaults(t *testing.T) {
+	for _, f := range []fault{isolate, pauseSerial} {
+		for seed := uint64(1); seed <= 8; seed++ {
+			if w := simulate(seed, none, nil, f); w.violation != "" {
+				t.Fatalf("fault %d, seed %d: %s\n%s", f, seed, w.violation, explain(seed, f))
+			}
+		}
 	}
 }

@@ -140,6 +140,7 @@ type call struct {
 	response *wire.Response // the last one
 	queued   *queued        // nil unless it is the first attempt of an asynchronous call
 	fails    bool           // in the function
+	once     bool           // no fault permits a second run
 }
 
 func (w *world) callOf(id string) *call { return w.named[nameOf(id)] }
@@ -197,7 +198,8 @@ func (w *world) ran(m *wire.Run, r *run) {
 	c := w.callOf(m.Call.ID)
 	w.checkOrder(c)
 	for _, e := range c.runs {
-		if (c.keyed || c.async) && (c.delayed || mayRepeat(m, e, r, c.began)) || !c.keyed && !c.async && unnoticed(m, e, c) {
+		retryable := c.keyed || c.async
+		if retryable && !c.once && (c.delayed || mayRepeat(m, e, r, c.began)) || !retryable && unnoticed(m, e, c) {
 			continue
 		}
 		w.violated(m.Call.ID, "the call runs twice: on %s at %.4f, and on %s", e.on.name, e.began.Sub(start).Seconds(),
@@ -226,7 +228,8 @@ func (z *zone) ledSince(then time.Time) bool {
 // mayRepeat reports whether a call with a key, which has run as e, may run again as r: a node had a fault, or the
 // leader cannot know of it. It may not know all nodes yet. What another zone has run does not count.
 func mayRepeat(m *wire.Run, e, r *run, since time.Time) bool {
-	if e.on.zone != r.on.zone || e.on.failedSince(since) || r.on.failedSince(since) {
+	if e.on.zone != r.on.zone || e.on.failedSince(since) || r.on.failedSince(since) ||
+		e.on.rejoins(e.began) || r.on.rejoins(r.began) {
 		return true
 	}
 	for _, s := range r.on.zone.schedulers {

@@ -18,6 +18,7 @@ type process struct {
 	mailbox    []func() // what waits until the pause is over
 	news       []func() // the part of it that does not wait for the loop: replies, then hellos
 	noEtcd     bool     // it does not reach etcd
+	etcdLostAt time.Time
 	// partition is the part of the bus that it reaches. 0 is the main part. In another one it is alone, and does not
 	// notice. -1: it has no connection at all. Then its messages leave when the connection is back.
 	partition   int
@@ -133,7 +134,7 @@ func (p *process) cutFor(d time.Duration, partition int) {
 
 func (p *process) etcdFor(d time.Duration) {
 	p.note("", "%s does not reach etcd", p.name)
-	p.noEtcd = true
+	p.noEtcd, p.etcdLostAt = true, p.now
 	p.after(d, func() { p.noEtcd = false; p.note("", "%s reaches etcd", p.name) })
 }
 

@@ -31,13 +31,18 @@ var asyncConfig = async.Config{MaxRunning: 16, Keep: time.Hour, ReportTimeout: 5
 func (s *scheduler) Settings(function string) (settings async.Settings) {
 	settings.Async = api.AsyncPolicy{Retries: 1, RetryDelayMs: 300}
 	if function == "t/"+serial {
-		settings.MaxRunning = new(1)
+		settings.MaxRunning = new(s.zone.serialLimit())
 	}
 	return settings
 }
 
 // KnowsRunning implements async.Zone.
 func (s *scheduler) KnowsRunning(now time.Time) bool { return s.core.Inspect().KnowsRunning(now) }
+
+// Inherited implements async.Inheritor.
+func (s *scheduler) Inherited(id string) bool {
+	return s.bug != waitsForTurn && s.core.Inspect().Inherited(id)
+}
 
 // accept queues a call. Some fail their first attempt, and some are canceled.
 func (w *world) accept(c *call) {

@@ -21,6 +21,7 @@ type zone struct {
 	schedulers []*scheduler
 	nodes      []*node
 	queue      []*queued
+	paused     bool // the function serial has the limit 0
 }
 
 // scheduler models the shell of a scheduler, package zoned, with its gateway. It runs the production cores.
@@ -70,12 +71,33 @@ func (s *scheduler) start() {
 	s.note("", "%s starts", s.name)
 	s.elector = &elector{s: s}
 	s.elector.view = membership.NewView(s.roleChanged)
-	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: functions(),
-		MaxRunning: map[string]int{"t/" + serial: 1}})
+	s.readCatalog()
 	s.elector.campaign(false)
 	s.repeat(leaseTTL/3, s.elector.keep)
-	s.repeat(zonesched.TickInterval, func() { s.step(&zonesched.Event{Kind: zonesched.EvTick}) })
+	s.repeat(zonesched.TickInterval, s.tick)
 	s.repeat(50*time.Millisecond, s.readQueue)
+}
+
+func (s *scheduler) readCatalog() {
+	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: functions(),
+		MaxRunning: map[string]int{"t/" + serial: s.zone.serialLimit()}})
+}
+
+// tick also asks etcd who leads, if most nodes are silent.
+func (s *scheduler) tick() {
+	s.step(&zonesched.Event{Kind: zonesched.EvTick})
+	if !s.core.Inspect().InMinority(s.now) {
+		return
+	}
+	epoch := s.core.Epoch()
+	s.elector.ask(func(e *etcd) func() {
+		k := e.first(s.zone)
+		return func() {
+			if s.core.Epoch() == epoch && (k == nil || epochOf(k).Compare(epoch) <= 0) {
+				s.step(&zonesched.Event{Kind: zonesched.EvConfirmed})
+			}
+		}
+	})
 }
 
 func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }
@@ -95,6 +117,9 @@ func (s *scheduler) roleChanged(l membership.Leadership) {
 		s.serves, s.ledAt = true, s.now
 		s.stepCallers(&callers.Event{Kind: callers.EvLead, Epoch: l.Epoch})
 		s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: l.Epoch, Resumed: old.Known()})
+		if s.bug != ignoresIsolation {
+			s.step(&zonesched.Event{Kind: zonesched.EvConfirmed})
+		}
 		if !s.draining {
 			s.startQueue()
 		}
@@ -220,6 +245,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 		if c := s.callOf(id); c != nil && s.partition < 0 {
 			c.delayed = true
 		}
+		s.checkRetry(m, to)
 		s.send(&to.process, "run", func() { to.onRun(m) })
 	case zonesched.ActWake:
 		s.wakes[id] = a
@@ -242,7 +268,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 		ev := &nodeagent.Event{Kind: nodeagent.EvCancel, Epoch: s.core.Epoch(), ID: id}
 		s.send(&to.process, "cancel", func() { to.step(ev) })
 	case zonesched.ActAck:
-		if s.callers.Unsettled(id) {
+		if s.callers.Unsettled(id) || s.core.Inspect().MayKeep(a.Node, id) && s.async.MayResume(id) && s.bug != waitsForTurn {
 			return
 		}
 		s.in(s.between(0, 20*time.Millisecond), func() {

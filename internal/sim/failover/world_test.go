@@ -30,6 +30,8 @@ type world struct {
 	violation string           // the first promise that was broken
 	about     string           // the call that it is about
 	trace     *strings.Builder // nil: nobody reads it
+	// pausedUntil is when pauseAcrossFailovers ends.
+	pausedUntil time.Time
 }
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -1,0 +1,46 @@
+package failover
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// firstMachine is the part of the bus for the first scheduler and node of a zone, while they are isolated.
+const firstMachine = 2
+
+// isolateFor cuts off a machine that has the scheduler, a node and a server of the bus, if no node is cut off yet.
+func (s *scheduler) isolateFor(d time.Duration) {
+	i := slices.Index(s.zone.schedulers, s)
+	whole := !slices.ContainsFunc(s.zone.nodes, func(n *node) bool { return n.partition != 0 })
+	if n := s.zone.nodes[i]; whole && s.partition == 0 {
+		part := firstMachine + i + len(s.zone.nodes)*slices.Index(s.zones, s.zone)
+		s.cutFor(d, part)
+		n.cutFor(d, part)
+		s.etcdFor(d)
+	}
+}
+
+// checkRetry checks that an isolated leader does not start a call that it had sent to a healthy node, while all other
+// nodes are healthy, too.
+func (s *scheduler) checkRetry(m *wire.Run, to *node) {
+	c := s.callOf(m.Call.ID)
+	if c == nil || m.Call.Attempt == 0 || s.partition < firstMachine || to.partition != s.partition || !s.noEtcd {
+		return
+	}
+	before := s.moved.Add(-quiet / 2)
+	if s.ledAt.After(before) || s.etcdLostAt.After(s.moved) ||
+		slices.ContainsFunc(s.zone.nodes, func(n *node) bool { return n != to && (n.drains || n.failedSince(before)) }) {
+		return
+	}
+	for _, r := range c.runs {
+		if r.id == m.Call.ID && r.on != to && r.began.Before(s.moved) {
+			s.violated(r.id, "the isolated leader %s retries the call, which has run on %s", s.name, r.on.name)
+		}
+	}
+}
+
+// rejoins reports whether the node's isolation had just ended at the time t. Until the next heartbeats, it and its
+// scheduler do not know of a new leader.
+func (n *node) rejoins(t time.Time) bool { return t.After(n.split) && t.Sub(n.split) < time.Second }
