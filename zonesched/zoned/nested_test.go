@@ -12,7 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/takeover"
 )
 
-// serveNested plays the gateway of s, which needs a second for each response.
+// serveNested plays the gateway of s, which needs a second for each request and response.
 func (b *bed) serveNested(s *instance) {
 	b.must(s.sched.Wait(b.ctx, func() {
 		s.HandleNested(func(ctx context.Context, _ *wire.NestedRequest) *wire.NestedResponse {
@@ -20,6 +20,7 @@ func (b *bed) serveNested(s *instance) {
 			if earlier := handover.FromContext(ctx).Earlier(); earlier != nil {
 				id = earlier.ID
 			}
+			<-time.After(time.Second)
 			a := s.Sessions.Invoke(ctx, invocation(id))
 			<-time.After(time.Second)
 			if ctx.Err() != nil {
@@ -31,11 +32,14 @@ func (b *bed) serveNested(s *instance) {
 }
 
 func TestNestedCallsOutliveTheirLeader(t *testing.T) {
-	for name, accepts := range map[string]bool{"handed over": true, "the next leader rejects the handover": false} {
+	for name, c := range map[string]struct {
+		accepts    bool
+		dispatches int // before the shutdown
+	}{"running": {true, 1}, "still being read": {true, 0}, "the next leader rejects the handover": {false, 1}} {
 		runInBubble(t, name, func(t *testing.T) {
 			b := newBed(t)
 			lead, follow := b.scheduler("a", nil), b.scheduler("b", nil)
-			if b.serveNested(lead); accepts {
+			if b.serveNested(lead); c.accepts {
 				b.serveNested(follow)
 			}
 			w := b.worker("n1", 2, lead, follow)
@@ -48,10 +52,12 @@ func TestNestedCallsOutliveTheirLeader(t *testing.T) {
 				done <- follow.conn.Request(b.ctx, wire.SubjectLeader("z", "query"),
 					&wire.Query{Kind: wire.KindNested, Nested: &wire.NestedRequest{ID: "r", Node: "n1"}}, &response)
 			}()
-			b.until("the call runs", func() bool { return len(w.ran()) == 1 })
+			b.until("the leader has the call", func() bool {
+				return lead.queries.nestedActive.Load() == 1 && len(w.ran()) == c.dispatches
+			})
 			lead.stop()
-			b.until("the next leader resumes it", func() bool { return len(w.ran()) == 2 })
-			if accepts {
+			b.until("the next leader resumes it", func() bool { return len(w.ran()) == c.dispatches+1 })
+			if c.accepts {
 				lead.wait()
 			}
 			w.finish("from-a")

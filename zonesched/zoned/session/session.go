@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/handover"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/messaging"
@@ -148,7 +149,8 @@ func (m *Manager) Invoke(ctx context.Context, inv *api.Invocation) *wire.Respons
 	if err := m.env.Catalog.Ready(); err != nil {
 		return callers.Rejection(inv.ID, api.CodeOf(err), err.Error(), 500)
 	}
-	if !m.env.Lifecycle.Serving() {
+	// A nested call that has arrived just before the end of the term still moves to the next leader.
+	if !m.env.Lifecycle.Serving() && (handover.FromContext(ctx) == nil || m.env.Leader.Mine()) {
 		return callers.Rejection(inv.ID, api.CodeUnavailable, "the scheduler is starting or stopping", 500)
 	}
 	m.active.Add(1)
