@@ -23,8 +23,8 @@ func newBench(getenv func(string) string) *cobra.Command {
 		Long:    "Run a benchmark and print a table. With -o json, print one document: {bench, results, env}.",
 		Example: "  rubato bench invoke -o json",
 	}
-	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchProxies(), newBenchSandbox(),
-		newBenchSwarm())
+	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchProxies(), newBenchReal(),
+		newBenchSandbox(), newBenchSwarm())
 	return cmd
 }
 
@@ -109,14 +109,10 @@ At least one of haproxy and nginx must be installed, and this machine must be ab
 	validate := func() error { return errors.Join(o.Validate(), checkChart(chart)) }
 	measure(cmd, &o.Progress, validate, func(ctx context.Context) (*bench.ProxiesResult, error) {
 		r, err := bench.Proxies(ctx, o)
-		if err != nil || chart == "" {
-			return r, err
+		if err == nil {
+			writeChart(chart, r.WriteSVG, &r.Report)
 		}
-		var svg bytes.Buffer
-		if err := cmp.Or(r.WriteSVG(&svg), os.WriteFile(chart, svg.Bytes(), 0o666)); err != nil {
-			r.Note("The chart was not written: %v.", err) // an error would lose minutes of results
-		}
-		return r, nil
+		return r, err
 	})
 	f := cmd.Flags()
 	f.StringVar(&chart, "chart", "", "also write the mean latencies as a chart to this SVG file")
@@ -139,6 +135,17 @@ func checkChart(file string) error {
 		return fmt.Errorf("--chart %s: want a file NAME.svg in an existing directory", file)
 	}
 	return nil
+}
+
+// writeChart draws into the file, if one is named. A failure becomes a note: an error would lose minutes of results.
+func writeChart(file string, draw func(io.Writer) error, r *bench.Report) {
+	if file == "" {
+		return
+	}
+	var svg bytes.Buffer
+	if err := cmp.Or(draw(&svg), os.WriteFile(file, svg.Bytes(), 0o666)); err != nil {
+		r.Note("The chart was not written: %v.", err)
+	}
 }
 
 func newBenchSandbox() *cobra.Command {

@@ -1,0 +1,172 @@
+package testbed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/rubato-faas/rubato/internal/bench"
+)
+
+// cgroups is the testbed's cgroup. It has a child for each node, and hubGroup for all other processes.
+type cgroups struct {
+	Unified bool
+	Dirs    map[string]string // by controller; several can share a directory
+}
+
+const (
+	hubGroup = "hub"
+	// quotaPeriodUs is short, so that a quota resembles a slower core more than a series of pauses.
+	quotaPeriodUs = 20_000
+	// removeTimeout limits the wait for killed processes to leave a cgroup.
+	removeTimeout = 10 * time.Second
+	// unifiedControllers are those that a node needs for its sandboxes.
+	unifiedControllers = "+cpu +memory +pids"
+)
+
+// hostCgroups returns the cgroup that belongs to a state directory. It creates nothing.
+func hostCgroups(state string) (cgroups, error) {
+	self, err := procfs.Self()
+	if err != nil {
+		return cgroups{}, err
+	}
+	own, ownErr := self.Cgroups()
+	mounts, err := self.MountInfo()
+	if err := errors.Join(ownErr, err); err != nil {
+		return cgroups{}, err
+	}
+	return locateCgroups("rubato-testbed-"+shortHash([]byte(state)), own, mounts)
+}
+
+// locateCgroups places the cgroup below this process's in v1. In v2, where a cgroup with processes cannot pass on
+// controllers, it goes below the root.
+func locateCgroups(name string, own []procfs.Cgroup, mounts []*procfs.MountInfo) (cgroups, error) {
+	needed, dirs := []string{"cpu", "cpuacct", "memory", "pids"}, map[string]string{}
+	for _, m := range mounts {
+		for _, g := range own {
+			rel, err := filepath.Rel(m.Root, g.Path)
+			if m.FSType != "cgroup" || err != nil || !filepath.IsLocal(rel) {
+				continue
+			}
+			for _, c := range g.Controllers {
+				if _, mounted := m.SuperOptions[c]; mounted && slices.Contains(needed, c) {
+					dirs[c] = filepath.Join(m.MountPoint, rel, name)
+				}
+			}
+		}
+	}
+	if len(dirs) == len(needed) {
+		return cgroups{Dirs: dirs}, nil
+	}
+	i := slices.IndexFunc(mounts, func(m *procfs.MountInfo) bool { return m.FSType == "cgroup2" })
+	if i < 0 || len(dirs) > 0 {
+		return cgroups{}, fmt.Errorf("cgroup v2, or v1 with the controllers %s", strings.Join(needed, ", "))
+	}
+	file := filepath.Join(mounts[i].MountPoint, "cgroup.subtree_control")
+	enabled, err := os.ReadFile(file)
+	for c := range strings.FieldsSeq(unifiedControllers) {
+		if err != nil || !slices.Contains(strings.Fields(string(enabled)), c[1:]) {
+			return cgroups{}, fmt.Errorf("the cgroup controller %s (echo %s >%s)", c[1:], unifiedControllers, file)
+		}
+	}
+	return cgroups{Unified: true, Dirs: map[string]string{"cpu": filepath.Join(mounts[i].MountPoint, name)}}, nil
+}
+
+func (c cgroups) roots() []string { return slices.Compact(slices.Sorted(maps.Values(c.Dirs))) }
+
+// create makes the cgroups for nodes with these quotas, in cores.
+func (c cgroups) create(quotas []float64) (err error) {
+	mkdir := func(group string) {
+		for _, root := range c.roots() {
+			if err == nil {
+				err = os.MkdirAll(filepath.Join(root, group), 0o755)
+			}
+		}
+	}
+	set := func(group, file string, values ...any) {
+		if err == nil {
+			err = os.WriteFile(filepath.Join(c.Dirs["cpu"], group, file), fmt.Append(nil, values...), 0o600)
+		}
+	}
+	mkdir(hubGroup)
+	if c.Unified {
+		set("", "cgroup.subtree_control", unifiedControllers)
+	}
+	for i, cores := range quotas {
+		node, quotaUs := nodeName(i), int(cores*quotaPeriodUs)
+		mkdir(node)
+		if c.Unified {
+			set(node, "cpu.max", quotaUs, quotaPeriodUs)
+		} else {
+			set(node, "cpu.cfs_period_us", quotaPeriodUs)
+			set(node, "cpu.cfs_quota_us", quotaUs)
+		}
+	}
+	return err
+}
+
+// inside returns a command line that joins a child cgroup and then becomes the command.
+func (c cgroups) inside(group string, command ...string) []string {
+	const script = `until [ "$1" = -- ]; do echo 0 >"$1" || exit; shift; done; shift; exec "$@"`
+	line := []string{"/bin/sh", "-c", script, "sh"}
+	for _, root := range c.roots() {
+		line = append(line, filepath.Join(root, group, "cgroup.procs"))
+	}
+	return slices.Concat(line, []string{"--"}, command)
+}
+
+// cpuSeconds returns the CPU time of a child cgroup, or of the whole testbed if group is empty.
+func (c cgroups) cpuSeconds(group string) (float64, error) {
+	file, perSecond := filepath.Join(c.Dirs["cpuacct"], group, "cpuacct.usage"), 1e9
+	if c.Unified {
+		file, perSecond = filepath.Join(c.Dirs["cpu"], group, "cpu.stat"), 1e6
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return 0, err
+	}
+	first, _, _ := strings.Cut(string(text), "\n")
+	used, err := strconv.ParseFloat(strings.TrimPrefix(first, "usage_usec "), 64)
+	return used / perSecond, err
+}
+
+// remove deletes the cgroups if they exist, with those that the nodes have created in them.
+func (c cgroups) remove(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+	defer cancel()
+	for _, root := range c.roots() {
+		err = errors.Join(err, removeCgroup(ctx, root))
+	}
+	return err
+}
+
+func removeCgroup(ctx context.Context, dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if e.IsDir() && err == nil {
+			err = removeCgroup(ctx, filepath.Join(dir, e.Name()))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for {
+		if err := os.Remove(dir); !errors.Is(err, syscall.EBUSY) || bench.Pause(ctx, pollInterval) != nil {
+			return err
+		}
+	}
+}

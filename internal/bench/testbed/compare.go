@@ -1,0 +1,140 @@
+package testbed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/internal/bench"
+)
+
+// Result is the document that `rubato bench real -o json` prints.
+type Result struct {
+	bench.Report
+	Scenes []SceneResult `json:"scenes"`
+}
+
+// SceneResult compares the policies in one scene.
+type SceneResult struct {
+	Name  string `json:"name"`
+	About string `json:"about"`
+	// Tuning has the runs by which a delay was chosen. They are not part of Rows.
+	Tuning []Row `json:"tuning,omitempty"`
+	Rows   []Row `json:"policies"`
+	// BestFixed is the best fixed delay in Rows.
+	BestFixed string `json:"best_fixed_delay,omitempty"`
+	// Differences compare Rubato with each other policy, and averages with BestFixed.
+	Differences []Difference `json:"differences,omitempty"`
+}
+
+// Compare runs the trials that have no saved result, one at a time. The options must be valid.
+func Compare(ctx context.Context, o Options) (_ *Result, err error) {
+	if err := CheckHost(ctx, o.MinIO); err != nil {
+		return nil, err
+	}
+	o.Progress(0, 1, "preparing")
+	r, err := newRunner(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, r.close()) }()
+	result := &Result{Report: bench.Report{Bench: "real", Env: bench.Environment()}}
+	result.Env["binary_sha256"] = r.hash
+	done, total := 0, len(o.Scenes)*o.trialsPerScene()
+	for _, name := range o.Scenes {
+		s, err := o.compareScene(sceneNamed(name), func(t Trial) (Run, error) {
+			doing := fmt.Sprintf("%s, %s, seed %d", t.Scene, t.Policy, t.Seed)
+			o.Progress(done, total, doing)
+			done++
+			run, err := r.run(ctx, t)
+			if err != nil {
+				err = fmt.Errorf("%s: %w", doing, err)
+			}
+			return run, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		result.addScene(s)
+	}
+	return result, nil
+}
+
+func (o *Options) trialsPerScene() (n int) {
+	for _, p := range o.Policies {
+		if n += o.seedsOf(p); needsTuning(p) {
+			n += len(o.Delays)
+		}
+	}
+	return n
+}
+
+func (o *Options) compareScene(s *scene, measure func(Trial) (Run, error)) (*SceneResult, error) {
+	policies, tuning, err := o.tune(s, measure)
+	if err != nil {
+		return nil, err
+	}
+	runs := make([][]Run, len(policies))
+	for seed := range o.Seeds {
+		for turn := range policies {
+			i := (seed + turn) % len(policies) // so that a drift of the host favors no policy
+			if seed >= o.seedsOf(policies[i]) {
+				continue
+			}
+			run, err := measure(o.trial(s, policies[i], o.Seed+uint64(seed)))
+			if err != nil {
+				return nil, err
+			}
+			runs[i] = append(runs[i], run)
+		}
+	}
+	r := &SceneResult{Name: s.name, About: s.about, Tuning: tuning}
+	for _, ofPolicy := range runs {
+		r.Rows = append(r.Rows, newRow(ofPolicy...))
+	}
+	r.BestFixed = s.bestFixed(r.Rows)
+	for _, own := range r.Rows {
+		for _, rival := range r.Rows {
+			if own.Policy == ours && rival.Policy != ours || own.Policy == averages && rival.Policy == r.BestFixed {
+				r.Differences = append(r.Differences, difference(&own, &rival))
+			}
+		}
+	}
+	return r, nil
+}
+
+// tune returns the distinct policies, with a value for each fixed delay, and the runs by which it chose the values.
+func (o *Options) tune(s *scene, measure func(Trial) (Run, error)) (policies []string, tuning []Row, _ error) {
+	for _, p := range o.Policies {
+		if needsTuning(p) {
+			for _, delay := range o.Delays {
+				run, err := measure(o.trial(s, p+"="+delay.String(), o.TuneSeed))
+				if err != nil {
+					return nil, nil, err
+				}
+				tuning = append(tuning, newRow(run))
+			}
+			p = s.bestFixed(tuning[len(tuning)-len(o.Delays):])
+		}
+		if !slices.Contains(policies, p) {
+			policies = append(policies, p)
+		}
+	}
+	return policies, tuning, nil
+}
+
+// bestFixed returns the fixed delay with the lowest mean, or with the highest throughput in a burst; "" without any.
+func (s *scene) bestFixed(rows []Row) string {
+	fixed := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !isFixed(r.Policy) })
+	if len(fixed) == 0 {
+		return ""
+	}
+	return slices.MinFunc(fixed, func(a, b Row) int {
+		if s.burst > 0 {
+			return cmp.Compare(b.Throughput.Value, a.Throughput.Value)
+		}
+		return cmp.Compare(a.MeanMs.Value, b.MeanMs.Value)
+	}).Policy
+}

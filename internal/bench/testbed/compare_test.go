@@ -1,0 +1,137 @@
+package testbed
+
+import (
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestFailedJobsCountAsTheirTimeout(t *testing.T) {
+	j := job{AtMs: 1500, Measured: true, Steps: []function{{DeadlineMs: 100}, {DeadlineMs: 100}}}
+	trial := Trial{WarmupMs: 1000, DurationMs: 1000, TimeoutMs: 7350}
+	got := summarize(trial, []outcome{
+		{Ms: 9999, Calls: []call{{Start: "cold"}}}, // in the warm-up
+		{job: j, Ms: 150, Calls: []call{{Start: "warm"}, {Start: "prepared"}}},
+		{job: j, Ms: 1500},
+		{job: j, Ms: 1, Error: "rejected", Calls: []call{{}}},
+	})
+	want := Run{
+		Trial: trial, Jobs: 3, Failed: 1, Late: 2, MeanMs: 3000, P50Ms: 1500, P99Ms: 7350, SucceededMeanMs: 825,
+		Throughput: 1, ColdStarts: 1, FirstError: "rejected",
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+// Seeds differ far more than policies here, and the delay that wins on the tuning seed loses on the others.
+func TestDelayIsTunedSeparatelyAndComparedInPairs(t *testing.T) {
+	o, r, trials := DefaultOptions(), &Result{}, 0
+	measure := func(trial Trial) (Run, error) {
+		trials++
+		run := Run{Trial: trial, Jobs: 1, MeanMs: 100 * float64(trial.Seed), Throughput: 10}
+		switch {
+		case trial.Policy == "fixed-delay=2s" && trial.Seed == o.TuneSeed:
+			run.MeanMs /= 2
+		case trial.Policy == "fixed-delay=2s":
+			run.MeanMs *= 2
+		case trial.Policy == "fixed-delay=4s":
+			run.Throughput = 40
+		case trial.Policy == "random":
+			run.MeanMs, run.Throughput, run.ForeignCPU = 10_000, 0, 0.5
+		}
+		return run, nil
+	}
+	for _, name := range []string{"mix", "burst"} {
+		s, err := o.compareScene(sceneNamed(name), measure)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.addScene(s)
+	}
+	if want := 2 * o.trialsPerScene(); trials != want {
+		t.Errorf("%d trials, want %d", trials, want)
+	}
+	var out strings.Builder
+	if r.WriteText(&out) != nil || r.WriteSVG(&out) != nil {
+		t.Fatal("cannot write")
+	}
+	for _, want := range []string{
+		"rubato against fixed-delay=2s: mean -50 % (-50 to -50)",
+		"rubato against fixed-delay=4s: mean +0 % (+0 to +0), throughput -75 %",
+		"rubato against random: mean -99 % (one seed), throughput undefined",
+		"mix: not valid", "300 ±196 ms, rubato", "10000 ms, random (bar truncated)",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in:\n%.3000s", want, &out)
+		}
+	}
+}
+
+func TestJobsDependOnTheSeedButNotOnThePolicy(t *testing.T) {
+	o := DefaultOptions()
+	for _, s := range scenes {
+		a, b, c := o.trial(&s, ours, 1), o.trial(&s, immediate, 1), o.trial(&s, ours, 2)
+		if !reflect.DeepEqual(a.plan(), b.plan()) || reflect.DeepEqual(a.plan(), c.plan()) {
+			t.Errorf("%s: want the same jobs for the same seed only", s.name)
+		}
+		arrivals, expected := -s.burst, a.Rate*a.DurationMs/1000
+		for _, j := range a.plan() {
+			if j.Measured {
+				arrivals++
+			}
+		}
+		if math.Abs(float64(arrivals)-expected) > 3*math.Sqrt(expected) || a.plan()[0].Measured != s.cold {
+			t.Errorf("%s: %d measured arrivals, want about %v; the first job is %+v", s.name, arrivals, expected, a.plan()[0])
+		}
+	}
+}
+
+func TestResultsAreKeyedByBinaryAndParameters(t *testing.T) {
+	seen := map[string]bool{}
+	for i, change := range []func(*runner){
+		func(*runner) {},
+		func(r *runner) { r.hash = "other" },
+		func(r *runner) { r.setup.Data = "other" },
+		func(r *runner) { r.Rate = 1 },
+		func(r *runner) { r.Links = []float64{20} },
+		func(r *runner) { r.Quotas[3] = 1 },
+		func(r *runner) { r.Slots++ },
+		func(r *runner) { r.CacheMiB++ },
+		func(r *runner) { r.MemoryMB = 500 },
+		func(r *runner) { r.Warmup = 0 },
+		func(r *runner) { r.Duration = time.Second },
+	} {
+		r := &runner{Options: DefaultOptions()}
+		change(r)
+		name := r.nameOf(new(r.trial(&scenes[0], ours, 1)))
+		if seen[name] {
+			t.Errorf("change %d would reuse the result %s", i, name)
+		}
+		seen[name] = true
+	}
+}
+
+func TestInvalidOptions(t *testing.T) {
+	if err := new(DefaultOptions()).Validate(); err != nil {
+		t.Fatal(err)
+	}
+	for want, change := range map[string]func(*Options){
+		`scene "x"`:        func(o *Options) { o.Scenes = []string{"x"} },
+		`policy "x"`:       func(o *Options) { o.Policies = []string{"x"} },
+		`"random=1s"`:      func(o *Options) { o.Policies = []string{"random=1s"} },
+		`"fixed-delay=50"`: func(o *Options) { o.Policies = []string{"fixed-delay=50"} },
+		"tuning seed 5":    func(o *Options) { o.TuneSeed = 5 },
+		"2 links":          func(o *Options) { o.Links = []float64{1, 2} },
+		"quota 0.01":       func(o *Options) { o.Quotas[0] = 0.01 },
+		"rate NaN":         func(o *Options) { o.Rate = math.NaN() },
+	} {
+		o := DefaultOptions()
+		change(&o)
+		if err := o.Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

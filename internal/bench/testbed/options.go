@@ -1,0 +1,176 @@
+package testbed
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/bench"
+	"github.com/rubato-faas/rubato/zonesched/baseline"
+)
+
+// Options select the trials of Compare.
+type Options struct {
+	Scenes []string
+	// Policies are like "averages" or "fixed-delay=500ms". A fixed delay without a value gets the one of Delays that is
+	// best on TuneSeed.
+	Policies []string
+	Delays   []time.Duration
+	TuneSeed uint64
+	// Rubato, averages and fixed delays run on Seeds consecutive seeds from Seed, the others on the first RivalSeeds.
+	Seed              uint64
+	Seeds, RivalSeeds int
+
+	// Quotas has the cores of each node.
+	Quotas          []float64
+	Slots, CacheMiB int
+	Warmup          time.Duration
+	// If these are zero, the scene decides. Links has the Mbit/s of each node, or one value for all.
+	Rate     float64
+	Links    []float64
+	MemoryMB int
+	Duration time.Duration
+
+	// Binary is the program of the daemons; this one if empty. MinIO is a path, or a name in PATH.
+	Binary, MinIO string
+	// State is the directory for data files and results; one in the user's cache if empty. Fresh ignores its results.
+	State string
+	Fresh bool
+	// Keep, if set, is a directory for the calls, recording and logs of each trial.
+	Keep string
+	// WorkArgs are the arguments with which this program calls Work.
+	WorkArgs []string
+	Progress bench.Progress
+}
+
+// Policies with a role in the comparison.
+const ours, averages, fixedDelay, immediate = "rubato", "averages", "fixed-delay", "least-loaded"
+
+// DefaultOptions returns the options of the full comparison.
+func DefaultOptions() Options {
+	return Options{
+		Scenes: Scenes(), Policies: []string{ours, fixedDelay, immediate, "random", "ch-bl"},
+		Delays:   []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second, 4 * time.Second},
+		TuneSeed: 1000, Seed: 1, Seeds: 5, RivalSeeds: 1,
+		Quotas: []float64{0.5, 0.4, 0.3, 0.2}, Slots: 2, CacheMiB: 32, Warmup: 20 * time.Second,
+		MinIO: "minio", Progress: bench.NoProgress,
+	}
+}
+
+const (
+	maxSeeds, maxNodes, maxSlots, maxRate = 100, 32, 256, 200
+	maxPhase, maxDelay                    = 10 * time.Minute, time.Minute
+	maxLinkMbps, maxMB                    = 10_000, 1 << 20
+	minQuota, maxQuota                    = 0.05, 64 // the kernel's minimum is 1 ms per period
+)
+
+// Validate reports all errors in the options.
+func (o *Options) Validate() error {
+	var v api.Validator
+	v.Require(len(o.Scenes) > 0 && len(o.Policies) > 0, "want at least one scene and one policy")
+	for i, s := range o.Scenes {
+		v.Require(slices.Contains(Scenes(), s), "scene %.60q: want %s", s, strings.Join(Scenes(), ", "))
+		v.Require(slices.Index(o.Scenes, s) == i, "scene %.60q: listed twice", s)
+	}
+	o.validatePolicies(&v)
+	for _, n := range []int{o.Seeds, o.RivalSeeds} {
+		v.Require(n >= 1 && n <= maxSeeds, "%d seeds: want 1-%d", n, maxSeeds)
+	}
+	v.Require(len(o.Quotas) >= 1 && len(o.Quotas) <= maxNodes, "%d quotas: want 1-%d", len(o.Quotas), maxNodes)
+	for _, q := range o.Quotas {
+		v.Require(q >= minQuota && q <= maxQuota, "quota %v: want %v-%v cores", q, minQuota, maxQuota)
+	}
+	v.Require(len(o.Links) <= 1 || len(o.Links) == len(o.Quotas), "%d links: want one, or one for each of the %d quotas",
+		len(o.Links), len(o.Quotas))
+	for _, l := range o.Links {
+		v.Require(l >= 1 && l <= maxLinkMbps, "link %v: want 1-%d Mbit/s", l, maxLinkMbps)
+	}
+	v.Require(o.Slots >= 1 && o.Slots <= maxSlots, "%d slots: want 1-%d", o.Slots, maxSlots)
+	v.Require(o.CacheMiB >= 1 && o.CacheMiB <= maxMB, "cache of %d MiB: want 1-%d", o.CacheMiB, maxMB)
+	v.Require(o.MemoryMB == 0 || o.MemoryMB >= functionMB && o.MemoryMB <= maxMB, "memory of %d MB: want %d-%d",
+		o.MemoryMB, functionMB, maxMB)
+	v.Require(o.Rate >= 0 && o.Rate <= maxRate, "rate %v: want 0-%d", o.Rate, maxRate)
+	v.Require(o.Warmup >= 0 && o.Warmup <= maxPhase, "warm-up %v: want 0s-%v", o.Warmup, maxPhase)
+	v.Require(o.Duration >= 0 && o.Duration <= maxPhase, "duration %v: want 0s-%v", o.Duration, maxPhase)
+	return v.Err()
+}
+
+func (o *Options) validatePolicies(v *api.Validator) {
+	for _, p := range o.Policies {
+		name, value, hasValue := strings.Cut(p, "=")
+		v.Require(slices.Contains(baseline.Names(), name), "policy %.60q: want %s", p, strings.Join(baseline.Names(), ", "))
+		d, err := time.ParseDuration(value)
+		v.Require(!hasValue || isFixed(name) && err == nil && d > 0 && d <= maxDelay,
+			"policy %.60q: only a fixed delay takes a value, of at most %v, as in fixed-delay=500ms", p, maxDelay)
+	}
+	for _, d := range o.Delays {
+		v.Require(d > 0 && d <= maxDelay, "delay %v: want more than 0, at most %v", d, maxDelay)
+	}
+	if slices.ContainsFunc(o.Policies, needsTuning) {
+		v.Require(len(o.Delays) > 0, "no delays to choose from")
+		v.Require(o.TuneSeed-o.Seed >= uint64(max(o.Seeds, 0)), "tuning seed %d: want one that is not measured", o.TuneSeed)
+	}
+}
+
+func isFixed(policy string) bool { return strings.HasPrefix(policy, fixedDelay) }
+
+func needsTuning(policy string) bool { return isFixed(policy) && !strings.Contains(policy, "=") }
+
+// seedsOf returns on how many seeds a policy is measured.
+func (o *Options) seedsOf(policy string) int {
+	if policy == ours || policy == averages || isFixed(policy) {
+		return o.Seeds
+	}
+	return min(o.Seeds, o.RivalSeeds)
+}
+
+// Trial has all parameters of one run.
+type Trial struct {
+	Scene      string    `json:"scene"`
+	Policy     string    `json:"policy"`
+	Seed       uint64    `json:"seed"`
+	Rate       float64   `json:"rate"`
+	Burst      int       `json:"burst,omitempty"`
+	WarmupMs   float64   `json:"warmup_ms"`
+	DurationMs float64   `json:"duration_ms"` // 0 with a burst
+	TimeoutMs  float64   `json:"timeout_ms"`  // of a job
+	Quotas     []float64 `json:"quotas"`
+	LinksMbps  []float64 `json:"links_mbps"`
+	Slots      int       `json:"slots"`
+	CacheMiB   int       `json:"cache_mib"`
+	MemoryMB   int       `json:"memory_mb"`
+}
+
+const (
+	defaultLinkMbps, defaultMemoryMB = 50, 1280
+	defaultDuration                  = 30 * time.Second
+	jobTimeout, burstTimeout         = 20 * time.Second, time.Minute
+)
+
+func (o *Options) trial(s *scene, policy string, seed uint64) Trial {
+	t := Trial{
+		Scene: s.name, Policy: policy, Seed: seed, Rate: cmp.Or(o.Rate, s.rate), Burst: s.burst,
+		WarmupMs: ms(o.Warmup), DurationMs: ms(cmp.Or(o.Duration, s.duration, defaultDuration)), TimeoutMs: ms(jobTimeout),
+		Quotas: o.Quotas, Slots: o.Slots, CacheMiB: o.CacheMiB, MemoryMB: cmp.Or(o.MemoryMB, s.memoryMB, defaultMemoryMB),
+	}
+	if s.cold {
+		t.WarmupMs = 0
+	}
+	if s.burst > 0 {
+		t.DurationMs, t.TimeoutMs = 0, ms(burstTimeout)
+	}
+	links := []float64{defaultLinkMbps}
+	if len(o.Links) > 0 {
+		links = o.Links
+	} else if len(s.links) > 0 {
+		links = s.links
+	}
+	t.LinksMbps = slices.Repeat(links, len(o.Quotas))[:len(o.Quotas)]
+	return t
+}
+
+func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+func fromMs(x float64) time.Duration { return time.Duration(x * float64(time.Millisecond)) }
