@@ -71,9 +71,11 @@ func addTestbedFlags(cmd *cobra.Command, o *testbed.Options) {
 	f.IntVar(&o.MemoryMB, "memory-mb", 0, "memory of each node (default: the scene's)")
 	f.DurationVar(&o.Warmup, "warmup", o.Warmup, "unmeasured load before each run, except in the scene deploy")
 	f.DurationVar(&o.Duration, "duration", 0, "measured time of each run (default: 30s; 20s in the scene deploy)")
+	f.DurationVar(&o.Timeout, "job-timeout", 0, "time until a job fails (default: 20s; 1m in the scene burst)")
 	f.StringVar(&o.Binary, "binary", "", "rubato binary for the cluster's daemons (default: this one)")
 	f.StringVar(&o.MinIO, "minio", o.MinIO, "MinIO server binary")
 	f.StringVar(&o.State, "state", "", "directory for generated data and results (default: ~/.cache/rubato/testbed)")
 	f.BoolVar(&o.Fresh, "fresh", false, "measure again and replace saved results")
+	f.BoolVar(&o.RedoInvalid, "redo-invalid", false, "measure again the saved runs during which the host was busy")
 	f.StringVar(&o.Keep, "keep", "", "directory for each run's calls, explain records, recording and logs")
 }

@@ -29,6 +29,8 @@ const (
 	hubGroup = "hub"
 	// quotaPeriodUs is short, so that a quota resembles a slower core more than a series of pauses.
 	quotaPeriodUs = 20_000
+	// cpuWeight is for how many processes the testbed counts on a busy host. By default, a whole cgroup counts as one.
+	cpuWeight = 16
 	// removeTimeout limits the wait for killed processes to leave a cgroup.
 	removeTimeout = 10 * time.Second
 	// unifiedControllers are those that a node needs for its sandboxes.
@@ -102,6 +104,9 @@ func (c cgroups) create(quotas []float64) (err error) {
 	mkdir(hubGroup)
 	if c.Unified {
 		set("", "cgroup.subtree_control", unifiedControllers)
+		set("", "cpu.weight", 100*cpuWeight)
+	} else {
+		set("", "cpu.shares", 1024*cpuWeight)
 	}
 	for i, cores := range quotas {
 		node, quotaUs := nodeName(i), int(cores*quotaPeriodUs)

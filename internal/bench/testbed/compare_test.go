@@ -101,6 +101,7 @@ func TestResultsAreKeyedByBinaryAndParameters(t *testing.T) {
 		func(r *runner) { r.Slots++ },
 		func(r *runner) { r.CacheMiB++ },
 		func(r *runner) { r.MemoryMB = 500 },
+		func(r *runner) { r.Timeout = time.Second },
 		func(r *runner) { r.Warmup = 0 },
 		func(r *runner) { r.Duration = time.Second },
 	} {
@@ -111,6 +112,25 @@ func TestResultsAreKeyedByBinaryAndParameters(t *testing.T) {
 			t.Errorf("change %d would reuse the result %s", i, name)
 		}
 		seen[name] = true
+	}
+}
+
+func TestWhichSavedRunsAreReused(t *testing.T) {
+	quiet, busy := &Run{}, &Run{Usage: Usage{ForeignCPU: 0.5}}
+	for i, c := range []struct {
+		options Options
+		saved   *Run
+		want    bool
+	}{
+		{Options{}, busy, true},
+		{Options{Fresh: true}, quiet, false},
+		{Options{RedoInvalid: true}, quiet, true},
+		{Options{RedoInvalid: true}, busy, false},
+		{Options{Keep: t.TempDir()}, quiet, false},
+	} {
+		if r := (runner{Options: c.options}); r.reusable(c.saved, r.Keep) != c.want {
+			t.Errorf("%d: want %v", i, c.want)
+		}
 	}
 }
 

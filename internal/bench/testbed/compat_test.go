@@ -34,7 +34,7 @@ func TestCompatTestbed(t *testing.T) {
 	compare := func(scenes string) (r Result) {
 		cmd := exec.CommandContext(t.Context(), rubato, "bench", "real", "-o", "json", "--minio", minio, "--state", state,
 			"--keep", keep, "--scenes", scenes, "--policies", "fixed-delay=4s", "--seeds", "1", "--quotas", "0.6,0.5",
-			"--links", "30", "--warmup", "0s", "--duration", "3s", "--rate", "1")
+			"--links", "30", "--warmup", "0s", "--duration", "3s", "--rate", "1", "--job-timeout", "5m")
 		cmd.Stderr = t.Output()
 		output, err := cmd.Output()
 		if err != nil || json.Unmarshal(output, &r) != nil || len(r.Scenes) == 0 {

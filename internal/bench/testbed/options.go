@@ -28,16 +28,17 @@ type Options struct {
 	Slots, CacheMiB int
 	Warmup          time.Duration
 	// If these are zero, the scene decides. Links has the Mbit/s of each node, or one value for all.
-	Rate     float64
-	Links    []float64
-	MemoryMB int
-	Duration time.Duration
+	Rate              float64
+	Links             []float64
+	MemoryMB          int
+	Duration, Timeout time.Duration
 
 	// Binary is the program of the daemons; this one if empty. MinIO is a path, or a name in PATH.
 	Binary, MinIO string
-	// State is the directory for data files and results; one in the user's cache if empty. Fresh ignores its results.
+	// State is the directory for data files and results; one in the user's cache if empty.
 	State string
-	Fresh bool
+	// Fresh ignores all saved results, and RedoInvalid those from a busy host.
+	Fresh, RedoInvalid bool
 	// Keep, if set, is a directory for the calls, recording and logs of each trial.
 	Keep string
 	// WorkArgs are the arguments with which this program calls Work.
@@ -94,6 +95,7 @@ func (o *Options) Validate() error {
 	v.Require(o.Rate >= 0 && o.Rate <= maxRate, "rate %v: want 0-%d", o.Rate, maxRate)
 	v.Require(o.Warmup >= 0 && o.Warmup <= maxPhase, "warm-up %v: want 0s-%v", o.Warmup, maxPhase)
 	v.Require(o.Duration >= 0 && o.Duration <= maxPhase, "duration %v: want 0s-%v", o.Duration, maxPhase)
+	v.Require(o.Timeout >= 0 && o.Timeout <= maxPhase, "timeout %v: want 0s-%v", o.Timeout, maxPhase)
 	return v.Err()
 }
 
@@ -152,14 +154,15 @@ const (
 func (o *Options) trial(s *scene, policy string, seed uint64) Trial {
 	t := Trial{
 		Scene: s.name, Policy: policy, Seed: seed, Rate: cmp.Or(o.Rate, s.rate), Burst: s.burst,
-		WarmupMs: ms(o.Warmup), DurationMs: ms(cmp.Or(o.Duration, s.duration, defaultDuration)), TimeoutMs: ms(jobTimeout),
-		Quotas: o.Quotas, Slots: o.Slots, CacheMiB: o.CacheMiB, MemoryMB: cmp.Or(o.MemoryMB, s.memoryMB, defaultMemoryMB),
+		WarmupMs: ms(o.Warmup), DurationMs: ms(cmp.Or(o.Duration, s.duration, defaultDuration)),
+		TimeoutMs: ms(cmp.Or(o.Timeout, jobTimeout)),
+		Quotas:    o.Quotas, Slots: o.Slots, CacheMiB: o.CacheMiB, MemoryMB: cmp.Or(o.MemoryMB, s.memoryMB, defaultMemoryMB),
 	}
 	if s.cold {
 		t.WarmupMs = 0
 	}
 	if s.burst > 0 {
-		t.DurationMs, t.TimeoutMs = 0, ms(burstTimeout)
+		t.DurationMs, t.TimeoutMs = 0, ms(cmp.Or(o.Timeout, burstTimeout))
 	}
 	links := []float64{defaultLinkMbps}
 	if len(o.Links) > 0 {

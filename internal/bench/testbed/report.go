@@ -36,7 +36,7 @@ func (r *Result) addScene(s *SceneResult) {
 		r.Note("%s: an earlier command measured %d of the runs; --fresh measures again.", s.Name, n)
 	}
 	if n := s.count(disturbed); n > 0 {
-		r.Note("%s: not valid: other programs used over %.0f %% of the cores in %d of the runs.",
+		r.Note("%s: not valid: other programs used over %.0f %% of the cores in %d of the runs; see --redo-invalid.",
 			s.Name, 100*maxForeignCPU, n)
 	}
 }

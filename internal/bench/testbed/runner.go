@@ -139,8 +139,7 @@ func (r *runner) run(ctx context.Context, t Trial) (run Run, err error) {
 	}
 	file := filepath.Join(r.State, "results", name+".json")
 	saved, err := os.ReadFile(file)
-	if err == nil && !r.Fresh && json.Unmarshal(saved, &run) == nil &&
-		(s.Keep == "" || s.Keep == run.Kept && exists(filepath.Join(s.Keep, jobsFile))) {
+	if err == nil && json.Unmarshal(saved, &run) == nil && r.reusable(&run, s.Keep) {
 		run.Resumed = true
 		return run, nil
 	}
@@ -153,6 +152,14 @@ func (r *runner) run(ctx context.Context, t Trial) (run Run, err error) {
 		return Run{}, err
 	}
 	return run, durable.Write(file, output)
+}
+
+// reusable reports whether a saved run can replace one whose calls are to be kept in a directory, or nowhere.
+func (r *runner) reusable(saved *Run, keep string) bool {
+	if r.Fresh || r.RedoInvalid && disturbed(saved) {
+		return false
+	}
+	return keep == "" || keep == saved.Kept && exists(filepath.Join(keep, jobsFile))
 }
 
 // launch runs Work in new namespaces and cgroups, and returns its output.
