@@ -17,7 +17,8 @@ var sources embed.FS
 
 // dataFiles are the arguments of generate.py.
 var dataFiles = []string{
-	fmt.Sprint("shard=", shards), fmt.Sprint("photo=", photos), fmt.Sprint("series=", series), fmt.Sprint("model=", models),
+	fmt.Sprint("shard=", shards), fmt.Sprint("photo=", photos), fmt.Sprint("series=", series),
+	fmt.Sprint("model=", models),
 }
 
 // prepareData returns a directory in state with the data files, and with the sources in "python". Its name changes with
