@@ -19,6 +19,8 @@ type ObjectSet struct {
 	// Sizes are log-normal with the median Bytes, and at most 100 times as large.
 	Bytes  int64
 	Spread float64
+	// MaxBytes, if set, makes sizes log-uniform from Bytes to MaxBytes instead.
+	MaxBytes int64
 	// Zipf is the exponent of popularity: object k is chosen in proportion to 1/k^Zipf.
 	Zipf float64
 }
@@ -31,6 +33,9 @@ func (o *ObjectSet) validate() error {
 		!(o.Zipf >= 0 && o.Zipf <= 4) {
 		return invalid("object set %s: %d objects of %d bytes, spread %v, zipf %v: want 1-%d objects of 1 byte to 1 TiB, "+
 			"spread and zipf 0-4", o.Name, o.Count, o.Bytes, o.Spread, o.Zipf, MaxObjects)
+	}
+	if o.MaxBytes != 0 && (o.MaxBytes < o.Bytes || o.MaxBytes > 1<<40 || o.Spread != 0) {
+		return invalid("object set %s: max_size of %d bytes: want from size to 1 TiB, and no spread", o.Name, o.MaxBytes)
 	}
 	return nil
 }
@@ -65,6 +70,9 @@ func makeObjects(o *ObjectSet, seed uint64) objects {
 	s := objects{all: make([]api.Object, o.Count), cdf: zipf(o.Count, o.Zipf)}
 	for k := range o.Count {
 		size := float64(o.Bytes) * min(math.Exp(o.Spread*rng.NormFloat64()), 100)
+		if o.MaxBytes > 0 {
+			size *= math.Pow(float64(o.MaxBytes)/size, rng.Float64())
+		}
 		s.all[k] = api.Object{Key: fmt.Sprintf("sim/%s-%d", o.Name, k), Bytes: max(int64(size), 1)}
 	}
 	return s

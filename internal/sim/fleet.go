@@ -106,7 +106,9 @@ func (f *fleet) start(z *Zone, seed uint64) error {
 func (f *fleet) boot(n *node) error {
 	f.boots++
 	cfg := n.group.Core
-	cfg.Cores = n.group.Cores
+	if cfg.Cores = n.group.Cores; n.group.Hidden {
+		cfg.LinkMbps, cfg.Class = 0, ""
+	}
 	cfg.Name, cfg.Zone = fmt.Sprintf("%s-%05d", f.loop.zone, n.index), f.loop.zone
 	if n.group.Server.Parallel > 0 {
 		cfg.Class = cmp.Or(cfg.Class, cfg.Name) // as in production

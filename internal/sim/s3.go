@@ -14,6 +14,8 @@ import (
 type S3 struct {
 	// NoHints: the payload does not name the object in a form that gateways recognize.
 	NoHints bool
+	// NoSizes: the payload has only its bucket and key.
+	NoSizes bool
 	// Output is the size of the upload, relative to the object; 0 means none.
 	Output float64
 	// Next is the function that the upload's event starts, as its index plus 1; 0 means none.
@@ -37,6 +39,9 @@ func (f *Function) nameObject(inv *api.Invocation, name string, bytes int64) {
 		return
 	}
 	inv.Inputs, inv.Context = nil, o.Key+" "+strconv.FormatInt(bytes, 10)
+	if f.S3.NoSizes {
+		o.Bytes = 0
+	}
 	if !f.S3.NoHints {
 		inv.Hints = []api.Object{o}
 	}
@@ -98,7 +103,7 @@ func (f *fleet) readS3(n *node, call *api.Invocation, w work) {
 		if e == nil {
 			e, w.s3.use = &s3Entry{}, api.S3Use{Misses: 1, DownloadedBytes: o.Bytes}
 			f.hardware.transfer(n, work{left: float64(o.Bytes), what: doS3, key: o.Key, done: func() {
-				e.complete, w.s3.download = true, time.Duration(f.loop.now-began)
+				e.complete = true
 				for _, reader := range e.readers {
 					reader()
 				}
@@ -107,7 +112,10 @@ func (f *fleet) readS3(n *node, call *api.Invocation, w work) {
 		if f.cache(n, o, e, false); e.complete {
 			compute()
 		} else {
-			e.readers = append(e.readers, compute)
+			e.readers = append(e.readers, func() {
+				w.s3.download = time.Duration(f.loop.now - began)
+				compute()
+			})
 		}
 	})
 }

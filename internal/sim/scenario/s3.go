@@ -10,6 +10,7 @@ import (
 // S3 makes a function read the object of each call from an S3 store: see sim.S3.
 type S3 struct {
 	Hints  *bool   `yaml:"hints"` // default true
+	Sizes  *bool   `yaml:"sizes"` // default true
 	Output float64 `yaml:"output"`
 	Next   string  `yaml:"next"`
 }
@@ -19,7 +20,9 @@ func (s *Scenario) useS3(f *Function, fn *sim.Function) error {
 	if f.S3 == nil {
 		return nil
 	}
-	fn.Spec.S3, fn.S3 = "sim", sim.S3{NoHints: !valueOr(f.S3.Hints, true), Output: f.S3.Output}
+	fn.Spec.S3, fn.S3 = "sim", sim.S3{
+		NoHints: !valueOr(f.S3.Hints, true), NoSizes: !valueOr(f.S3.Sizes, true), Output: f.S3.Output,
+	}
 	if f.Calls.Inputs > 1 {
 		return fmt.Errorf("%w: function %s: %d inputs: want one with s3", api.ErrInvalid, f.Name, f.Calls.Inputs)
 	}

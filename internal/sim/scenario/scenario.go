@@ -174,11 +174,12 @@ type Runtime struct {
 
 // Objects is a set of inputs. Several functions may share it.
 type Objects struct {
-	Name   string  `yaml:"name"`
-	Count  int     `yaml:"count"`
-	Size   Bytes   `yaml:"size"`
-	Spread float64 `yaml:"spread"`
-	Zipf   float64 `yaml:"zipf"`
+	Name    string  `yaml:"name"`
+	Count   int     `yaml:"count"`
+	Size    Bytes   `yaml:"size"`
+	MaxSize Bytes   `yaml:"max_size"`
+	Spread  float64 `yaml:"spread"`
+	Zipf    float64 `yaml:"zipf"`
 }
 
 // Function is one function, or a group of Count similar ones.
@@ -305,6 +306,7 @@ type Nodes struct {
 	Tags        []string           `yaml:"tags"`
 	KeepAlive   *Duration          `yaml:"keep_alive"` // default: as on a node
 	ByUse       bool               `yaml:"by_use"`
+	Hidden      bool               `yaml:"hidden"`
 	Server      *Server            `yaml:"model_server"`
 }
 
@@ -513,7 +515,7 @@ func (s *Scenario) Config(p Policy, seed uint64) (sim.Config, error) {
 		}
 		sets[o.Name] = i
 		cfg.Objects = append(cfg.Objects,
-			sim.ObjectSet{Name: o.Name, Count: o.Count, Bytes: int64(o.Size), Spread: o.Spread, Zipf: o.Zipf})
+			sim.ObjectSet{Name: o.Name, Count: o.Count, Bytes: int64(o.Size), MaxBytes: int64(o.MaxSize), Spread: o.Spread, Zipf: o.Zipf})
 	}
 	shares, err := s.zones(&cfg, p)
 	if err != nil {
@@ -678,7 +680,7 @@ func (n *Nodes) group() (sim.Nodes, error) {
 		DriftPeriod: time.Duration(cmp.Or(n.DriftPeriod, Duration(time.Minute))), Distance: time.Duration(n.Distance),
 		StoreRTT: time.Duration(n.StoreRTT), FetchPerMB: time.Duration(n.FetchPerMB), Serial: n.Serial,
 		MTBF: time.Duration(n.MTBF), Repair: time.Duration(cmp.Or(n.Repair, Duration(10*time.Second))),
-		Server: n.Server.config(),
+		Server: n.Server.config(), Hidden: n.Hidden,
 	}
 	for name, v := range n.Speed {
 		k, err := sim.ParseKernel(name)
