@@ -39,7 +39,7 @@ func TestWhichCallsHaveFailed(t *testing.T) {
 		{HTTP: &api.HTTPResponse{Status: 503}}: true, {HTTP: &api.HTTPResponse{Status: 404}}: false,
 		{Result: []byte(`{"statusCode": 500}`)}: true, {Result: []byte(`{"statusCode":200}`)}: false,
 	} {
-		if failed(ev) != want {
+		if ev.ServerError = isServerError(ev); failed(ev) != want {
 			t.Errorf("%+v: want %v", ev, want)
 		}
 	}

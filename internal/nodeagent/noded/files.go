@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -154,7 +155,9 @@ func (f *files) payload(ctx context.Context, inv *api.Invocation) (_ []byte, err
 	if info.Bytes > objectstore.MaxBodyBytes || info.Bytes > api.MaxPayloadBytes && inv.ModelOwner == "" {
 		return nil, fmt.Errorf("%w: %d bytes", api.ErrTooLarge, info.Bytes)
 	}
-	return io.ReadAll(&limited{ctx: ctx, r: r, link: f.link})
+	body := bytes.NewBuffer(make([]byte, 0, info.Bytes))
+	err = copyLimited(ctx, body, r, f.link)
+	return body.Bytes(), err
 }
 
 // logHidden logs what an error of a store does not tell the caller, at most once per second.
@@ -209,30 +212,9 @@ func (f *files) download(ctx context.Context, from objectstore.Store, key, diges
 		return err
 	}
 	defer func() { _ = os.Remove(tmp.Name()) }() // does nothing after the rename
-	_, err = io.Copy(tmp, &limited{ctx: ctx, r: r, link: f.link})
+	err = copyLimited(ctx, tmp, r, f.link)
 	if err = errors.Join(err, tmp.Chmod(mode), tmp.Close()); err != nil {
 		return err
 	}
 	return os.Rename(tmp.Name(), path)
-}
-
-// linkChunk is the largest read, in bytes, between two checks of the link's limit.
-const linkChunk = 64 << 10
-
-// limited reads no faster than the node's link allows.
-type limited struct {
-	ctx  context.Context
-	r    io.Reader
-	link *rate.Limiter
-}
-
-func (l *limited) Read(p []byte) (int, error) {
-	n, err := l.r.Read(p[:min(len(p), linkChunk)])
-	if n > 0 && l.link != nil {
-		if werr := l.link.WaitN(l.ctx, n); werr != nil {
-			return n, werr
-		}
-		stall.Progress(l.ctx) // a chunk of the store can take several waits
-	}
-	return n, err
 }
