@@ -58,7 +58,7 @@ func TestBucketOfResultsThatForgetsEarlyIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := maker.bus.Close(); err != nil {
+	if err := maker.Close(); err != nil {
 		t.Fatal(err)
 	}
 	cfg := DefaultZoneConfig()

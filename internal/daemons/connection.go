@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,7 +26,9 @@ import (
 
 // connection is a daemon's connection to NATS, with the stores that use it.
 type connection struct {
-	bus     *natsbus.Bus
+	bus *natsbus.Bus
+	// bulk carries JetStream. Unless it is bus, dispatches and results do not queue behind the chunks of objects.
+	bulk    *natsbus.Bus
 	js      *stores
 	objects *jsstore.Store
 	results *jsstore.Store
@@ -43,10 +46,22 @@ func (c *connection) messages(near *nearbus.Hub) messaging.Bus {
 
 // connected fails while there is no connection to NATS.
 func (c *connection) connected() error {
-	if nc := c.bus.Conn(); !nc.IsConnected() {
-		return fmt.Errorf("%w: not connected to NATS (%s)", api.ErrUnavailable, nc.Status())
+	for _, bus := range c.buses() {
+		if nc := bus.Conn(); !nc.IsConnected() {
+			return fmt.Errorf("%w: not connected to NATS (%s)", api.ErrUnavailable, nc.Status())
+		}
 	}
 	return nil
+}
+
+func (c *connection) buses() []*natsbus.Bus { return slices.Compact([]*natsbus.Bus{c.bulk, c.bus}) }
+
+// Close implements io.Closer.
+func (c *connection) Close() (err error) {
+	for _, bus := range c.buses() {
+		err = errors.Join(err, bus.Close())
+	}
+	return err
 }
 
 // errBusClosed: the connection to NATS was closed for a reason that reconnecting does not remove.
@@ -55,6 +70,8 @@ var errBusClosed = fmt.Errorf("%w: the connection to NATS is permanently closed"
 // serve runs a daemon until ctx is done or the connection to NATS is permanently closed. In the second case it returns
 // an error, so that the service manager restarts the daemon, which would never receive a message again.
 func (c *connection) serve(ctx context.Context, run func(context.Context) error) error {
+	ctx, release := tasks.CancelOn(ctx, c.bulk.Done())
+	defer release()
 	ctx, cancel := tasks.CancelOn(ctx, c.bus.Done())
 	var checking sync.WaitGroup
 	defer checking.Wait()
@@ -63,10 +80,11 @@ func (c *connection) serve(ctx context.Context, run func(context.Context) error)
 	err := run(ctx)
 	select {
 	case <-c.bus.Done():
-		return errors.Join(errBusClosed, err)
+	case <-c.bulk.Done():
 	default:
 		return err
 	}
+	return errors.Join(errBusClosed, err)
 }
 
 // openTimeout limits how long a daemon waits for JetStream when it opens or creates a stream.
@@ -78,8 +96,13 @@ func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *s
 		return nil, err
 	}
 	c := &connection{bus: bus}
+	cfg.Name += "-bulk"
+	if c.bulk, err = dial(ctx, cfg, log.With("connection", "bulk")); err != nil { // the server may limit connections
+		log.Warn("no second connection to NATS: transfers of objects will delay calls", "err", err)
+		c.bulk = bus
+	}
 	if err := c.open(ctx, stores, log); err != nil {
-		return nil, errors.Join(err, bus.Close())
+		return nil, errors.Join(err, c.Close())
 	}
 	for _, s := range []*jsstore.Store{c.objects, c.results, c.models} {
 		if lacks := s.Lacks(); lacks != "" {
@@ -120,14 +143,14 @@ func MakeBuckets(ctx context.Context, cfg ZoneConfig, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	return c.bus.Close()
+	return c.Close()
 }
 
 func (c *connection) open(ctx context.Context, cfg StoreConfig, log *slog.Logger) error {
 	if err := checkVersion(c.bus.Conn().ConnectedServerVersion()); err != nil {
 		return err
 	}
-	js, err := jetstream.New(c.bus.Conn())
+	js, err := jetstream.New(c.bulk.Conn())
 	if err != nil {
 		return err
 	}
@@ -191,7 +214,9 @@ func (c *connection) remarks(ctx context.Context) (out []wire.Remark) {
 			Fix: "Free disk space on the NATS servers, then restart them.",
 		})
 	}
-	for _, what := range c.bus.Denied() {
+	denied := slices.Concat(c.bus.Denied(), c.bulk.Denied())
+	slices.Sort(denied)
+	for _, what := range slices.Compact(denied) {
 		out = append(out, wire.Remark{
 			Urgent: true, Problem: "its NATS user lacks a permission: " + what,
 			Fix: "Grant it as in this release's nats.conf, or regenerate the files with \"rubato init renew\". " +

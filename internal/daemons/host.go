@@ -76,7 +76,7 @@ func (h *host) serve(ctx context.Context, ready func() error, run func(context.C
 // close also works after a start that failed.
 func (h *host) close() {
 	if h.conn != nil {
-		h.release("close bus", h.conn.bus)
+		h.release("close bus", h.conn)
 	}
 	if h.lock != nil {
 		h.release("unlock directory", h.lock)

@@ -133,7 +133,10 @@ func TestStartRepairsOnlyTheDiscardPolicy(t *testing.T) {
 		if lacks := c.results.Lacks(); strings.Contains(lacks, "--discard") != stores.NoRepair {
 			t.Errorf("NoRepair %v: the log says %q", stores.NoRepair, lacks)
 		}
-		if err := c.bus.Close(); err != nil {
+		if c.js.Conn() == c.bus.Conn() {
+			t.Error("objects and calls share a connection")
+		}
+		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -187,7 +190,7 @@ func timedOut(t *testing.T) (c *connection, put func(timeout time.Duration) erro
 	if err != nil {
 		t.Fatal(err)
 	}
-	c = &connection{js: newStores(js), bus: &natsbus.Bus{}}
+	c = &connection{js: newStores(js), bus: &natsbus.Bus{}, bulk: &natsbus.Bus{}}
 	put = func(timeout time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()

@@ -77,7 +77,7 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		}
 		ctx, cancel := context.WithTimeout(ctx, remoteTimeout)
 		defer cancel()
-		js, err := jetstream.NewWithDomain(s.conn.bus.Conn(), site)
+		js, err := jetstream.NewWithDomain(s.conn.bulk.Conn(), site)
 		if err != nil {
 			return nil, err
 		}
