@@ -56,7 +56,8 @@ type Options struct {
 // order. At the end it calls dst's method Validate() error, if there is one.
 //
 // Some defaults depend on other settings. If dst has a method Derive(file string) error, Load calls it with opts.File
-// when all settings have been read. Derive sets such defaults, and Load then lets the sources change them.
+// when all settings have been read. Derive sets such defaults, and Load then lets the sources change them. A
+// setting with the tag `unless:"NAME"` defaults to its zero value if a source sets its sibling NAME.
 func Load[T any](dst *T, opts Options) error {
 	leaves, err := walk(dst)
 	if err != nil {
@@ -90,6 +91,9 @@ func Load[T any](dst *T, opts Options) error {
 		}
 	}
 	for _, l := range leaves {
+		if l.unless != "" && ko.Exists(l.unless) && !ko.Exists(l.path) {
+			l.value.SetZero()
+		}
 		if l.secret && l.value.Kind() == reflect.String && l.value.String() == Redacted {
 			return fmt.Errorf("conf load: %s is %s, which --print-config prints in place of a secret", l.path, Redacted)
 		}

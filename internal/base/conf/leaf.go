@@ -12,6 +12,7 @@ type leaf struct {
 	path   string // names of the surrounding structs and of the field, joined by '.'
 	doc    string
 	secret bool
+	unless string        // the path of the setting that turns its default off, if any
 	value  reflect.Value // the field itself
 }
 
@@ -43,6 +44,9 @@ func walkStruct(v reflect.Value, prefix string, out []leaf) ([]leaf, error) {
 			path += name
 		}
 		l := leaf{path: path, doc: f.Tag.Get("doc"), secret: f.Tag.Get("secret") == "true", value: v.Field(i)}
+		if sibling := f.Tag.Get("unless"); sibling != "" {
+			l.unless = prefix + sibling
+		}
 		switch {
 		case !f.IsExported() || strings.Contains(name, "."):
 			return nil, fmt.Errorf("conf walk: field %s (%q): want an exported field, and a name without '.'", f.Name, name)
