@@ -15,7 +15,7 @@ type Config struct {
 	// Slots is the number of calls that run at the same time.
 	Slots int `koanf:"slots" doc:"call slots, 1-4096; start with one per core"`
 	// Cores are shared by running calls. With more than one call for each core, calls slow each other down.
-	Cores float64 `koanf:"cores" doc:"cores that the slots share; 0 means one per slot"`
+	Cores float64 `koanf:"cores" doc:"cores that the slots share; 0: those of the machine, or its CPU quota"`
 	// MemoryMB limits the memory of all sandboxes. The declared memory of running calls always fits into it.
 	MemoryMB int `koanf:"memory_mb" doc:"memory for sandboxes, in MB"`
 	// ByUse enables usage-based accounting: idle sandboxes are charged the memory that they hold, and calls their

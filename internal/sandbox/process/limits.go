@@ -20,6 +20,9 @@ func CheckCgroup() error { return cgroup.Check() }
 // MemoryLimit returns the machine's memory, or the limit of this process's unit or container if that is less.
 func MemoryLimit() int64 { return cgroup.MemoryLimit() }
 
+// Cores returns the machine's cores, or the CPU quota of this process's unit or container if that is less.
+func Cores() float64 { return cgroup.Cores() }
+
 // AvailableMemory yields the limits of the cgroups that contain all sandboxes, also if the node cannot create any.
 func (r *Runtime) AvailableMemory() iter.Seq2[int64, int64] { return cgroup.AvailableMemory() }
 
