@@ -58,6 +58,24 @@ func predictBins(l *Learner, e *api.Estimate) prediction {
 	return l.ens.predict(&x)
 }
 
+// correction returns what the trees have added to the ln run time.
+func correction(e *api.Estimate) float64 {
+	return math.Log(e.MedianMs()-e.SetupMs) - api.LnMs(math.Exp(e.AveragesMu)-e.SetupMs)
+}
+
+// Runs take up to 16 times as long on a busy node. That must not scale the estimate of a fetch there.
+func TestTheForestCorrectsOnlyTheRun(t *testing.T) {
+	w, l := newWorld(1, 3), testLearner(t, "a")
+	w.crowding = 20
+	w.run(l, 900, nil)
+	c := w.call()
+	c.cand.Running, c.cand.MissingBytes, c.cand.LinkMeasured = 3, 1e10, true
+	fetch, init, run := w.mean(&c)
+	if e := w.estimate(l, &c); correction(&e) < 0.3 || math.Abs(e.Mu-math.Log(fetch+init+run)) > 0.1 {
+		t.Errorf("%.0f ms with a correction of %.2f, want %.0f ms", e.MedianMs(), correction(&e), fetch+init+run)
+	}
+}
+
 // TestEstimateMatchesLearner: what the snapshot says is what the learner judges itself by.
 func TestEstimateMatchesLearner(t *testing.T) {
 	w, l := newWorld(1, 6), testLearner(t, "a")
@@ -70,8 +88,8 @@ func TestEstimateMatchesLearner(t *testing.T) {
 			continue
 		}
 		judged++
-		if p := predictBins(l, &e); !(math.Abs(e.AveragesMu+p.mu-e.Mu) <= 1e-9) {
-			t.Fatalf("snapshot says %.12f, learner %.12f", e.Mu, e.AveragesMu+p.mu)
+		if p := predictBins(l, &e); !(math.Abs(p.mu-correction(&e)) <= 1e-9) {
+			t.Fatalf("snapshot says %.12f, learner %.12f", correction(&e), p.mu)
 		}
 	}
 	if judged < 25 {

@@ -76,7 +76,7 @@ func TestForestFollowsDrift(t *testing.T) {
 	w.run(l, 1500, nil)
 	after, _ := w.errors(l, 300)
 	t.Logf("error %.3f, after everything became four times slower %.3f, 1500 samples later %.3f", before, jumped, after)
-	if jumped < 1 || after > 3*before || after > .25 {
+	if jumped < 1 || after > .1 {
 		t.Errorf("errors %.3f, %.3f, %.3f: want recovery", before, jumped, after)
 	}
 }
@@ -114,13 +114,13 @@ func TestAveragesInParts(t *testing.T) {
 	}
 	st.learn(&parts{run: math.Log(100), init: math.NaN(), sandbox: api.SandboxWarm, inputLog: log2p(1 << 20)})
 	a := say(1 << 20)
-	near("warm", a.of(1, api.SandboxWarm, 0, 1000), 100)
-	near("cold, seen of the runtime only", a.of(1, api.SandboxNone, 0, 1000), 500)
-	near("1 MB over 1 Gbit/s, twice as slow as ideal", a.of(1, api.SandboxWarm, 1e6, 1000), 116)
+	near("warm", a.of(api.SandboxWarm, 0, 1000), 100)
+	near("cold, seen of the runtime only", a.of(api.SandboxNone, 0, 1000), 500)
+	near("1 MB over 1 Gbit/s, twice as slow as ideal", a.of(api.SandboxWarm, 1e6, 1000), 116)
 	st.learn(&parts{run: math.Log(100), init: math.Log(800), sandbox: api.SandboxNone, inputLog: log2p(1 << 20)})
 	a = say(1 << 20)
-	near("cold, seen", a.of(1, api.SandboxNone, 0, 1000), 900)
-	near("prepared: moved by the runtime's gap", a.of(1, api.SandboxPrepared, 0, 1000), 180)
+	near("cold, seen", a.of(api.SandboxNone, 0, 1000), 900)
+	near("prepared: its imports still run", a.of(api.SandboxPrepared, 0, 1000), 650)
 	for range 50 {
 		st.learn(&parts{run: math.Log(100), init: math.NaN(), sandbox: api.SandboxWarm, inputLog: 20})
 		st.learn(&parts{run: math.Log(800), init: math.NaN(), sandbox: api.SandboxWarm, inputLog: 23})
@@ -178,4 +178,9 @@ func TestTableKeepsTheNewest(t *testing.T) {
 	if *view.get(mix(999)) != 999 || *tab.get(mix(999)) != -1 {
 		t.Error("a write shows in an older view, or not in the table")
 	}
+}
+
+// of returns the estimate of a whole execution, in ln ms.
+func (a *averages) of(s api.SandboxState, missing int64, linkMbps float64) float64 {
+	return api.LnMs(a.run + a.setupMs(&api.Candidate{Sandbox: s, MissingBytes: missing, LinkMbps: linkMbps}))
 }

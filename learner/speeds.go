@@ -176,17 +176,15 @@ type classEffects struct {
 	slowdowns [api.MaxBins]float32 // by class; 0: not computed yet
 }
 
-// estimate returns the averages for a candidate of a class, and the value that the trees add to, both in ln ms.
-func (e *classEffects) estimate(avg *averages, c *api.Candidate, class uint8) (mu, start float64) {
+// runMs returns the average run time on a class, and the one that the trees correct.
+func (e *classEffects) runMs(avg *averages, class uint8) (average, base float64) {
 	if e.slowdowns[class] == 0 {
 		e.slowdowns[class] = float32(math.Exp(e.speeds.of(e.zone, class)))
 	}
-	slowdown := float64(e.slowdowns[class])
-	if mu = avg.of(slowdown, c.Sandbox, c.MissingBytes, c.LinkMbps); e.overlap == 0 {
-		return mu, mu
+	if average = avg.run * float64(e.slowdowns[class]); e.overlap == 0 {
+		return average, average
 	}
-	slowdown *= math.Exp(-e.overlap * e.speeds.relative(e.zone, class))
-	return mu, avg.of(slowdown, c.Sandbox, c.MissingBytes, c.LinkMbps)
+	return average, average * math.Exp(-e.overlap*e.speeds.relative(e.zone, class))
 }
 
 // classOfRow returns the class of the node that ran a sample.
@@ -234,7 +232,7 @@ func (o *overlap) part() float64 {
 // learnOverlap compares the forest's correction for a call with the effect of its class.
 func (l *Learner) learnOverlap(s *api.Sample, fn uint64, correction float64) {
 	if sp := l.speeds.get(fn); sp != nil && s.RunMs > 0 {
-		effect := sp.relative(&l.classes, classOfRow(&s.Echo)) * min(s.RunMs/s.ExecMs(), 1)
+		effect := sp.relative(&l.classes, classOfRow(&s.Echo))
 		l.overlap.Product.add(correction*effect, overlapMemory)
 		l.overlap.Square.add(effect*effect, overlapMemory)
 	}

@@ -90,6 +90,7 @@ func (w *world) sample(c *call, e *api.Estimate) *api.Sample {
 		Function: c.req.Function, Runtime: c.req.Runtime, Node: c.cand.Node, Bins: e.Bins[:], SchemaEpoch: SchemaEpoch, Grid: e.Grid,
 		Mu: e.Mu, Sigma: e.Sigma, UpperMs: e.UpperMs, Alpha: c.req.Alpha, Source: e.Source, Sandbox: c.cand.Sandbox,
 		MissingBytes: c.cand.MissingBytes, InputBytes: c.req.InputBytes, LinkMbps: c.cand.LinkMbps, AveragesMu: e.AveragesMu, Propensity: 1,
+		SetupMs: e.SetupMs,
 	}
 	if w.delayed {
 		s.Echo.Kind = api.DecisionDelayed

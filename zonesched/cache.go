@@ -1,7 +1,7 @@
 package zonesched
 
 import (
-	"math"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -10,10 +10,9 @@ import (
 
 // cache is what the zone knows of the objects that a node has cached.
 type cache struct {
-	bytes    int64     // in objects
-	maxBytes int64     // as reported; 0: not known
-	unlisted int64     // bytes that are not reported by name: small objects
-	fetching time.Time // when the last fetch of calls that ran on the node ends
+	bytes    int64 // in objects
+	maxBytes int64 // as reported; 0: not known
+	unlisted int64 // bytes that are not reported by name: small objects
 
 	objects map[uint64]int64 // size by hash of the object's key; changed by add and remove only
 	ghosts  ghosts
@@ -99,38 +98,30 @@ func (n *node) holdOnly(keys map[uint64]bool) {
 	}
 }
 
-// missing is how many bytes of the call's inputs the node would have to fetch. holds is the number of an input that it
-// is known to have, counted from 1; 0 for none.
-func (ca *cache) missing(c *call, holds int) int64 {
-	var b int64
+// missing is how many bytes of the call's inputs n would have to fetch. holds is the number of an input that it is known
+// to have, counted from 1; 0 for none.
+func (n *node) missing(c *call, holds int) (bytes int64) {
 	for i, o := range c.inputs {
-		switch {
-		case i+1 == holds && !o.hint:
-		case ca.filter.lacks(o.key):
-			b += o.bytes
-		case o.hint: // the node may have only some ranges
-			b += max(o.bytes-ca.objects[o.key], 0)
-		default:
-			if _, ok := ca.objects[o.key]; !ok {
-				b += o.bytes
-			}
+		if i+1 != holds || o.hint {
+			bytes += n.lacks(o)
 		}
 	}
-	return b
+	return bytes
 }
 
-// backlogMs is how long the node's link is still busy with what running calls fetch.
-func (n *node) backlogMs(now time.Time) float64 {
-	if !now.Before(n.cache.fetching) {
-		return 0 // the usual case, without a look at running calls
+// lacks is how many bytes of an object n neither has nor downloads.
+func (n *node) lacks(o input) int64 {
+	if n.link.download(o.key) != nil {
+		return 0
 	}
-	sum := 0.0
-	for _, r := range n.running {
-		if r.fetchMs > 0 {
-			sum += math.Max(r.fetchMs-ms(now.Sub(r.start)), 0)
-		}
+	if n.cache.filter.lacks(o.key) {
+		return o.bytes
 	}
-	return sum
+	has, ok := n.cache.objects[o.key]
+	if ok && (!o.hint || o.guessed) {
+		return 0
+	}
+	return max(o.bytes-has, 0) // it may have only some ranges
 }
 
 // filter tells quickly that a node does not have an object, which is true of most nodes. It is a Bloom filter with
@@ -188,4 +179,9 @@ func (g *ghosts) fetched(key uint64, refetchRate *ewma) {
 			return
 		}
 	}
+}
+
+// hasAny reports whether some node has one of the objects.
+func (fl *fleet) hasAny(inputs []input) bool {
+	return slices.ContainsFunc(inputs, func(o input) bool { return len(fl.objects[o.key]) > 0 })
 }

@@ -40,6 +40,9 @@ type fleet struct {
 	refetchRate ewma                    // share of evicted objects that are soon fetched again
 	usual       [math.MaxUint8 + 1]ewma // pace.mean of nodes that are not slow, by hardware class
 	evicting    evicting
+	linkSpeed   throughput // of all nodes
+	startCPU    ewma       // as in function, of all functions
+	sizes       objectSizes
 	// serverClasses has the numbers of the hardware classes of model servers, by name.
 	serverClasses map[string]uint8
 	// nearestMs is the least distance.leastMs at the last tick.
@@ -56,7 +59,7 @@ func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, refetchRate: ewma{w: .1, v: .5, n: 2},
 		nearestMs: math.Inf(1), serverClasses: map[string]uint8{}, limits: limits{byName: map[string]*limit{}},
 		secrets:  map[string]SecretState{},
-		restarts: map[string]uint64{},
+		restarts: map[string]uint64{}, startCPU: ewma{w: 0.2},
 	}
 }
 
@@ -113,7 +116,7 @@ func (fl *fleet) recycleLost(now time.Time) *node {
 		fl.affine.forget(n.index)
 		n.seq, n.columns, n.distance, n.pace = sequence{seen: n.seq.seen}, columns{}, distance{}, pace{}
 		n.loadSpeed = ewma{}
-		n.cache.ghosts, n.cache.fetching, n.contact.clock, n.load.usedMB = ghosts{}, time.Time{}, clock{}, 0
+		n.cache.ghosts, n.contact.clock, n.load.usedMB = ghosts{}, clock{}, 0
 		n.health.failures, n.health.quarantined, n.health.avoidUntil = 0, false, time.Time{}
 		return n
 	}

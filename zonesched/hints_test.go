@@ -43,5 +43,6 @@ func TestHintedObjectIsNotBelievedToBeCached(t *testing.T) {
 		if r := b.hint(id, 50<<20); r.Echo.MissingBytes != 40<<20 || len(r.Call.Inputs) > 0 {
 			t.Errorf("call %s: %d bytes missing, inputs %v", id, r.Echo.MissingBytes, r.Call.Inputs)
 		}
+		b.done(id, "n")
 	}
 }

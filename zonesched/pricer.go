@@ -108,7 +108,7 @@ func (pr *pricer) gather(now time.Time, c *call, reserved *node) *options {
 		if len(pr.cands) >= pr.cfg.Candidates {
 			break
 		}
-		pr.nodeCandidates(now, c, p.n, p.box, p.n.cache.missing(c, p.holds))
+		pr.nodeCandidates(now, c, p.n, p.box, p.n.missing(c, p.holds))
 	}
 	pr.estimate(now, c)
 	return &pr.options
@@ -139,13 +139,10 @@ func (pr *pricer) add(
 ) {
 	free := startMs == 0
 	linkMs := pr.fleet.linkMs.v + n.awayMs()
-	if missing > 0 || sb == api.SandboxNone {
-		linkMs += math.Max(n.backlogMs(now)-startMs, 0) // it would share the link with what is being fetched
-	}
 	pr.feats = append(pr.feats, api.Candidate{
 		Node: n.name, Class: n.spec.class, Sandbox: sb, MissingBytes: missing, Running: n.load.slots(),
-		Slots: n.spec.slots, LinkMbps: n.spec.linkMbps, Delayed: !free,
-		Columns: &n.columns.data, Stale: n.columns.generation != pr.generation,
+		Slots: n.spec.slots, LinkMbps: n.spec.linkMbps, LinkMeasured: n.link.limitMbps == 0,
+		Delayed: !free, Columns: &n.columns.data, Stale: n.columns.generation != pr.generation,
 	})
 	pr.cands = append(pr.cands, policy.Candidate{
 		Node: n.index, Free: free, StartMs: startMs, LinkMs: linkMs, LayersMs: n.layersMs(c.fn.h), EvictMs: evictMs,
@@ -159,7 +156,7 @@ func (pr *pricer) add(
 func (pr *pricer) offer(now time.Time, n *node, w *call) *options {
 	pr.none()
 	pr.lastRan = pr.fleet.affine.of(w.affinity)
-	pr.nodeCandidates(now, w, n, n.sandbox(w.fn.h), n.cache.missing(w, 0))
+	pr.nodeCandidates(now, w, n, n.sandbox(w.fn.h), n.missing(w, 0))
 	if len(pr.cands) == 0 || !pr.cands[0].Free {
 		return nil
 	}

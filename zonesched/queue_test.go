@@ -297,7 +297,7 @@ func TestMissingBytesInALargeZone(t *testing.T) {
 			}
 			for _, k := range b.z.pricer.cands {
 				seen[k.MissingBytes] = true
-				if want := b.z.fleet.nodes[k.Node].cache.missing(&b.z.considered, 0); k.MissingBytes != want {
+				if want := b.z.fleet.nodes[k.Node].missing(&b.z.considered, 0); k.MissingBytes != want {
 					t.Errorf(
 						"inputs %v: node %s lacks %d bytes, taken for %d", inputs, b.z.fleet.nodes[k.Node].name, want,
 						k.MissingBytes,

@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -153,13 +154,14 @@ func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	if spec.server != nil && spec.className != "" {
 		spec.class = fl.serverClass(spec.className)
 	}
-	if n.spec.linkMbps != spec.linkMbps || n.spec.class != spec.class {
-		n.columns = columns{}
-	}
 	if n.spec.class != spec.class {
+		n.columns = columns{}
 		fl.discount(n) // the next touch lists it under its new class
 	}
-	n.spec = spec
+	spec.linkMbps = n.spec.linkMbps
+	n.spec, n.link.limitMbps = spec, hb.LinkMbps
+	n.link.units, n.cpu.units = 1, cmp.Or(spec.cores, math.Inf(1))
+	n.updateLink(now)
 	n.cache.describe(hb)
 }
 

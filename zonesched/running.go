@@ -59,6 +59,12 @@ type running struct {
 	evict    []string
 	takesMB  int
 	tookIdle bool
+	// downloads: its node lacked inputs. fetches are those that it gets at once.
+	// sharedLink: another download may have overlapped.
+	fetches               []uint64
+	downloads, sharedLink bool
+	// stretch is the highest resource.stretch during its start.
+	stretch float64
 	// tagged is the sandbox that the dispatch asked for, or nil. rank is that of the call's key there.
 	tagged *tagged
 	key    uint64
@@ -73,6 +79,13 @@ type running struct {
 	resent bool
 }
 
+// postpone moves the predicted completion.
+func (r *running) postpone(byMs float64) {
+	if byMs != 0 {
+		r.mu = api.LnMs(math.Exp(r.mu) + byMs)
+	}
+}
+
 // begin puts a call into a slot of n.
 func (n *node) begin(r *running) {
 	n.running = append(n.running, r)
@@ -80,8 +93,8 @@ func (n *node) begin(r *running) {
 	n.load.add(r, 1)
 	r.h.refs++
 	r.h.limit.count(n, r, 1)
-	if end := r.start.Add(duration(r.fetchMs) + 1); r.fetchMs > 0 && end.After(n.cache.fetching) {
-		n.cache.fetching = end
+	if r.fetchMs > 0 || r.downloads {
+		n.link.beginDownload(r)
 	}
 	if r.tenant != nil {
 		r.tenant.running++
@@ -89,6 +102,7 @@ func (n *node) begin(r *running) {
 	}
 	if r.cold {
 		r.h.starting = append(r.h.starting, r)
+		n.beginStart(r)
 	}
 	if r.tagged != nil {
 		r.tagged.calls++
@@ -107,7 +121,9 @@ func (n *node) end(now time.Time, i int) {
 	}
 	n.running = append(n.running[:i], n.running[i+1:]...)
 	n.load.add(r, -1)
+	n.link.remove(now, r)
 	if r.cold {
+		n.cpu.remove(now, r)
 		r.h.starting = removeUnordered(r.h.starting, r)
 	}
 	if r.tagged != nil {

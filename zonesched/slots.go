@@ -59,12 +59,13 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 		}
 		times := n.freeTimes(now, nil, buf[:0])
 		fragments := n.fragments(memMB, ends, freedMB)
-		if r := max(pr.reservedBefore(c, n), ends-1); r < len(times) {
-			pr.add(now, c, n, missing, math.Max(times[r], .1), state, evictMs, fragments)
-		} else {
-			// More calls have reserved this node than run on it: wait for further rounds.
-			pr.add(now, c, n, missing, math.Max(times[len(times)-1], .1)*float64(1+r/len(times)), state, evictMs, fragments)
+		r := max(pr.reservedBefore(c, n), ends-1)
+		// If more calls have reserved this node than run on it, c waits for further rounds.
+		start := times[min(r, len(times)-1)] * float64(1+r/len(times))
+		if r >= ends { // short calls pass through one slot, while a start blocks another
+			start = min(start, times[min(ends, len(times))-1]+n.reserved.workMs+float64(r)*pr.fleet.linkMs.v)
 		}
+		pr.add(now, c, n, missing, math.Max(start, .1), state, evictMs, fragments)
 	}
 	if busy > 0 && idle == 0 && len(pr.cands) < pr.cfg.Candidates {
 		times := n.freeTimes(now, c.fn.h, buf[:0])
@@ -76,9 +77,8 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 		if r >= len(times) {
 			start += float64(r-len(times)+1) * math.Max(c.fn.runMs.v, 1) / float64(len(times))
 		}
-		if sb.servers > 0 { // a few turns in a server that is up may complete before another one has started
-			start = min(start, times[0]+float64(r)*math.Max(c.fn.runMs.v, 1))
-		}
+		// A few turns in one sandbox may complete before another one has started.
+		start = min(start, times[0]+float64(r)*math.Max(c.fn.runMs.v+pr.fleet.linkMs.v, 1))
 		pr.add(now, c, n, missing, math.Max(start, .1), api.SandboxWarm, 0, n.fragments(memMB, 1, memMB))
 		pr.cands[len(pr.cands)-1].Starting = !slices.ContainsFunc(n.running, func(r *running) bool {
 			return r.h == c.fn.h && !r.cold
@@ -86,18 +86,24 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 	}
 }
 
-// adjust makes sure that a cold start is expected to take as long as those that were measured or are in progress.
+// adjust corrects the estimate of a start by what the predictor does not know, and adds contention.
 func (s *slotNode) adjust(pr *pricer, now time.Time, c *call, n *node, k *policy.Candidate) {
-	if k.Sandbox == api.SandboxWarm {
-		return
+	if k.Sandbox != api.SandboxWarm {
+		s.adjustStart(pr, now, c.fn, n, k)
 	}
-	f := c.fn
+	n.contend(now, c, k)
+}
+
+// adjustStart makes sure that a cold start is expected to take as long as those that were measured or are in progress.
+func (s *slotNode) adjustStart(pr *pricer, now time.Time, f *function, n *node, k *policy.Candidate) {
 	web := f.spec.CallsPerSandbox() != 1
 	// The predictor learns only from calls, so it knows nothing of prewarms: a call would start a web server for seconds
 	// instead of waiting a moment for a warm one.
 	if web && f.coldMs.n > 0 {
-		takesMs := s.startMs(n, f, k.Sandbox)
-		k.Est.Mu, k.Est.UpperMs = max(k.Est.Mu, math.Log(takesMs)), max(k.Est.UpperMs, takesMs)
+		k.Stall(s.startMs(n, f, k.Sandbox) - k.Est.MedianMs())
+	}
+	if f.startCPU.n > 0 { // no start is shorter than its CPU time
+		k.Stall(f.startCPU.v - k.Est.MedianMs())
 	}
 	// A second start of a web server must never look better than joining the first.
 	known := k.Est.Source == api.SourceForest && !web
@@ -105,16 +111,16 @@ func (s *slotNode) adjust(pr *pricer, now time.Time, c *call, n *node, k *policy
 		return
 	}
 	from := k.Sandbox
-	if known {
-		from = api.SandboxNone // any start counts: the forest's estimate already depends on the state
+	if known || f.coldMs.n == 0 && f.spec.Runtime == api.RuntimeProcess && n.sharesCores() {
+		// Any start counts: the estimate already depends on the state, or the first one is the only evidence.
+		from = api.SandboxNone
 	}
 	if pr.startingMs[from] < 0 {
 		pr.startingMs[from] = pr.fleet.pendingStartMs(now, f, from)
 	}
 	if longest := pr.startingMs[from]; longest > 0 {
-		k.UnderWay = true
-		if !known {
-			k.Est.Mu = math.Max(k.Est.Mu, math.Log(longest))
+		if k.UnderWay = true; !known {
+			k.Stall(longest - k.Est.MedianMs())
 		}
 	}
 }
@@ -131,7 +137,8 @@ func (fl *fleet) pendingStartMs(now time.Time, f *function, from api.SandboxStat
 		takes, known := f.startMs(r.from)
 		if !known || ms(now.Sub(r.start)) < r.fetchMs+2*takes { // an older one has completed; its report is late
 			e := math.Max(fl.ranMs(now, r), 0)
-			longest = math.Max(longest, e+remaining(e, r.mu, r.sigma))
+			takesMs := e + remaining(e, r.mu, r.sigma)
+			longest = math.Max(longest, takesMs-r.stalledMs(takesMs, fl.startCPUMs(f)))
 		}
 	}
 	return longest

@@ -94,7 +94,7 @@ func (pw *prewarms) admits(tenant string) bool {
 func (pw *prewarms) newStage(now time.Time, id string, spec api.Function) *stage {
 	f := &function{
 		spec: &spec, name: spec.ID(), needs: spec.Requires(), excluded: !mayRunIn(&spec, pw.fleet.cfg.Zone), staged: true,
-		coldMs: ewma{w: .2}, prepMs: ewma{w: .2}, freshMs: ewma{w: .2},
+		coldMs: ewma{w: .2}, prepMs: ewma{w: .2}, freshMs: ewma{w: .2}, startCPU: ewma{w: .2},
 	}
 	s := &stage{id: id, f: f, want: max(spec.MinWarm, 1), beganAt: now}
 	s.view.State = zoneview.StageStarting

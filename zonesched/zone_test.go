@@ -225,14 +225,15 @@ func TestDelayIsBoundedFromArrivalAndNeverReset(t *testing.T) {
 	}
 }
 
-func TestUntrainedFunctionNeverWaitsUnderADeadline(t *testing.T) {
+func TestUntrainedFunctionWaitsForAFarBetterNode(t *testing.T) {
 	b := newBed(t, nil)
 	b.step(&Event{Kind: EvPredictor, Predictor: times{math.Inf(1)}})
 	b.node("cold", 1, 0)
 	b.node("warm", 1, 1)
 	b.invoke("i1", "deadline")
 	b.invoke("i2", "deadline")
-	b.ran("i2", "cold")
+	b.done("i1", "warm")
+	b.ran("i2", "warm")
 }
 
 func TestNoFreeSlotQueuesAndBindsLate(t *testing.T) {

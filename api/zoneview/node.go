@@ -9,35 +9,36 @@ import (
 
 // Node is what `rubato nodes` shows about a node.
 type Node struct {
-	Name        string               `json:"name"`
-	Zone        string               `json:"zone"`
-	State       string               `json:"state"` // one of the states below
-	Live        bool                 `json:"live"`
-	Draining    bool                 `json:"draining"`
-	Quarantined bool                 `json:"quarantined"`
-	KeptFor     string               `json:"kept_for,omitempty"` // the large call for which it is kept free
-	Slots       int                  `json:"slots"`
-	Offered     int                  `json:"offered"` // the same as Slots
-	Labels      api.Labels           `json:"labels,omitzero"`
-	Running     int                  `json:"running"`
-	SlotsTaken  float64              `json:"slots_taken"` // by running calls, of which each takes what it computes
-	ByUse       bool                 `json:"by_use"`      // memory and slots are usage-based; otherwise as declared
-	MemMB       int                  `json:"mem_mb"`
-	MemUsedMB   int                  `json:"mem_used_mb"`
-	PromisedMB  int                  `json:"promised_mb"`            // memory that the functions of running calls declare
-	CPUPressure float64              `json:"cpu_pressure,omitempty"` // share of the time that tasks wait for a core
-	CPUUsed     float64              `json:"cpu_used,omitempty"`     // busy share of its host's cores; 0: not known
-	LinkMbps    float64              `json:"link_mbps"`
-	Class       string               `json:"class,omitempty"`
-	PricePerH   float64              `json:"price_per_hour,omitempty"`
-	EnergyClass uint8                `json:"energy_class,omitempty"`
-	Objects     int                  `json:"objects"`
-	ObjectBytes int64                `json:"object_bytes"`
-	CacheMax    int64                `json:"cache_max_bytes,omitempty"`
-	SeenMsAgo   float64              `json:"seen_ms_ago"`
-	Slower      float64              `json:"slower,omitempty"`      // how many times as long calls take as on equal nodes
-	SlowForMs   float64              `json:"slow_for_ms,omitempty"` // as far as the leader knows; 0: it is not slow
-	Sandboxes   []wire.SandboxReport `json:"sandboxes"`
+	Name         string               `json:"name"`
+	Zone         string               `json:"zone"`
+	State        string               `json:"state"` // one of the states below
+	Live         bool                 `json:"live"`
+	Draining     bool                 `json:"draining"`
+	Quarantined  bool                 `json:"quarantined"`
+	KeptFor      string               `json:"kept_for,omitempty"` // the large call for which it is kept free
+	Slots        int                  `json:"slots"`
+	Offered      int                  `json:"offered"` // the same as Slots
+	Labels       api.Labels           `json:"labels,omitzero"`
+	Running      int                  `json:"running"`
+	SlotsTaken   float64              `json:"slots_taken"` // by running calls, of which each takes what it computes
+	ByUse        bool                 `json:"by_use"`      // memory and slots are usage-based; otherwise as declared
+	MemMB        int                  `json:"mem_mb"`
+	MemUsedMB    int                  `json:"mem_used_mb"`
+	PromisedMB   int                  `json:"promised_mb"`            // memory that the functions of running calls declare
+	CPUPressure  float64              `json:"cpu_pressure,omitempty"` // share of the time that tasks wait for a core
+	CPUUsed      float64              `json:"cpu_used,omitempty"`     // busy share of its host's cores; 0: not known
+	LinkMbps     float64              `json:"link_mbps"`
+	MeasuredMbps float64              `json:"measured_mbps,omitempty"` // the speed of its recent downloads
+	Class        string               `json:"class,omitempty"`
+	PricePerH    float64              `json:"price_per_hour,omitempty"`
+	EnergyClass  uint8                `json:"energy_class,omitempty"`
+	Objects      int                  `json:"objects"`
+	ObjectBytes  int64                `json:"object_bytes"`
+	CacheMax     int64                `json:"cache_max_bytes,omitempty"`
+	SeenMsAgo    float64              `json:"seen_ms_ago"`
+	Slower       float64              `json:"slower,omitempty"`      // how many times as long calls take as on equal nodes
+	SlowForMs    float64              `json:"slow_for_ms,omitempty"` // as far as the leader knows; 0: it is not slow
+	Sandboxes    []wire.SandboxReport `json:"sandboxes"`
 	// Server is the model server that the node represents, or nil. Its Sandboxes count places: Busy is the number of
 	// calls of a model.
 	Server *api.ModelServer `json:"server,omitempty"`

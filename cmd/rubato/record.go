@@ -163,7 +163,8 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 				continue // it gets no new calls of functions
 			}
 			l := scenario.RecordNode{Name: n.Name, Zone: name, Slots: n.Slots, MemoryMB: n.MemMB, CacheBytes: n.CacheMax,
-				LinkMbps: n.LinkMbps, Class: n.Class, Labels: n.Labels, PricePerHour: n.PricePerH, EnergyClass: n.EnergyClass}
+				LinkMbps: n.LinkMbps, Class: n.Class, Labels: n.Labels, PricePerHour: n.PricePerH, EnergyClass: n.EnergyClass,
+				MeasuredMbps: n.MeasuredMbps}
 			if err := r.w.Write(scenario.RecordLine{Node: &l}); err != nil {
 				return err
 			}

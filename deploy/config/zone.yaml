@@ -50,7 +50,7 @@ zone:
     canary: 0.05        # share of calls that the policy decides in canary mode
     fallback: least-loaded # policy for the other calls
     rule:
-      delay_max: 2s     # maximum time a call waits for a better node; 0s never delays
+      # delay_max: 2s   # maximum wait for a better node; by default it grows with slow cold starts
     # Hedging: the share of all calls that may get a second attempt (idempotent functions only).
     hedge_budget: 0.02
     # Calls beyond these limits get 429: low priorities at half of max_waiting and max_backlog,

@@ -2936,7 +2936,7 @@ components:
         affinity_ms: {type: number, description: Gain from the affinity key; negative.}
         evict_ms: {type: number, description: Cost of the sandboxes that it would evict.}
         push_ms: {type: number, description: Cost of the objects or key state that it would displace.}
-        contention_ms: {type: number, description: Time that it would add to other calls on a model server.}
+        contention_ms: {type: number, description: Time that it would add to other calls on the node.}
         tail_ms: {type: number, description: Weight of a model's run taking much longer than predicted.}
         strand_ms: {type: number, description: Cost of the slots that it would leave without memory.}
         price_ms: {type: number, description: From `price_weight`.}
@@ -3059,6 +3059,7 @@ components:
         mem_used_mb: {type: integer}
         promised_mb: {type: integer, description: Memory that running calls declare.}
         link_mbps: {type: number}
+        measured_mbps: {type: number, description: The speed of its recent downloads.}
         class: {type: string, description: Hardware class.}
         price_per_hour: {type: number}
         energy_class: {type: integer}

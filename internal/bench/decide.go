@@ -282,6 +282,7 @@ func (w *decideWorld) train(ctx context.Context, o DecideOptions) error {
 			Mu:          out[0].Mu, AveragesMu: out[0].AveragesMu, Sigma: out[0].Sigma, UpperMs: out[0].UpperMs, Alpha: .05,
 			Source: out[0].Source, Sandbox: c.Sandbox,
 			MissingBytes: c.MissingBytes, InputBytes: req.InputBytes, LinkMbps: c.LinkMbps, Propensity: 1,
+			SetupMs: out[0].SetupMs,
 		}
 		s := &api.Sample{Echo: e}
 		s.FetchMs, s.InitMs, s.RunMs = w.times(fn, &e)

@@ -25,7 +25,8 @@ const (
 	EvArtifact
 	// EvPrepared: ActPrepare completed. The same fields.
 	EvPrepared
-	// EvStarted: ActStart completed. Sandbox, Err, and with Err also Outcome, Code and Result (its last output).
+	// EvStarted: ActStart completed. Sandbox, Took (its CPU time), Err, and with Err also Outcome, Code and Result
+	// (its last output).
 	EvStarted
 	// EvExecuted: ActExec completed. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams, Broken,
 	// ServerError, NotDelivered, Took, Body, S3, Download.

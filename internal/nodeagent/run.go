@@ -32,6 +32,7 @@ type run struct {
 	fetchMs  float64
 	bodyMs   float64
 	initMs   float64
+	initCPU  time.Duration
 	gpuFrom  float64 // Node.gpu when it began to execute
 	fetched  int64
 	start    api.SandboxState
@@ -180,7 +181,7 @@ func (n *Node) fetchInputs(now time.Time, r *run, out []Action) []Action {
 		o := n.objs[in.Key]
 		if o == nil {
 			o = n.newObject(in)
-			out = n.trim(out)
+			out = n.announce(n.trim(out)) // otherwise calls would come for evicted objects until this one completes
 			out = append(out, Action{Kind: ActFetch, Key: in.Key, Bytes: in.Bytes})
 			r.fetched += in.Bytes
 		}
@@ -382,6 +383,7 @@ func (n *Node) started(now time.Time, ev *Event, out []Action) []Action {
 	}
 	for _, r := range runs {
 		if r.phase == phaseStart { // the others still fetch their inputs
+			r.initCPU = ev.Took
 			out = n.exec(now, r, out)
 		}
 	}
@@ -554,7 +556,7 @@ func (n *Node) completionOf(
 	c := &wire.Completion{
 		Epoch: r.m.Epoch, Node: n.cfg.Name, Boot: n.boot, ID: r.m.Call.ID, Attempt: r.m.Call.Attempt, Seq: r.m.Seq,
 		Outcome: o, Code: code, Message: msg,
-		FetchMs: r.fetchMs, InitMs: r.initMs, RunMs: runMs, BodyMs: r.bodyMs,
+		FetchMs: r.fetchMs, InitMs: r.initMs, RunMs: runMs, BodyMs: r.bodyMs, InitCPUMs: millis(r.initCPU),
 		FetchedBytes: r.fetched, Start: r.start, Echo: r.m.Echo, Keyed: r.m.Call.Keyed, Tag: r.tag,
 	}
 	if r.joins {

@@ -28,9 +28,9 @@ type Nodes struct {
 	Count int
 	// Core configures each node. The world sets its name and zone.
 	Core nodeagent.Config
-	// Hidden keeps Core.LinkMbps and Core.Class from the node, as if its operator had not set them. The link is still
-	// that fast.
-	Hidden bool
+	// HideLink and HideClass keep Core.LinkMbps and Core.Class from the node, as if its operator had not set them. The
+	// link is still that fast.
+	HideLink, HideClass bool
 	// Cores is the number of cores. If running computations want more, all slow down equally. 0 means that slots never
 	// share a core.
 	Cores float64

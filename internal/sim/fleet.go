@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -106,8 +107,11 @@ func (f *fleet) start(z *Zone, seed uint64) error {
 func (f *fleet) boot(n *node) error {
 	f.boots++
 	cfg := n.group.Core
-	if cfg.Cores = n.group.Cores; n.group.Hidden {
-		cfg.LinkMbps, cfg.Class = 0, ""
+	if cfg.Cores = n.group.Cores; n.group.HideLink {
+		cfg.LinkMbps = 0
+	}
+	if n.group.HideClass {
+		cfg.Class = ""
 	}
 	cfg.Name, cfg.Zone = fmt.Sprintf("%s-%05d", f.loop.zone, n.index), f.loop.zone
 	if n.group.Server.Parallel > 0 {
@@ -308,6 +312,8 @@ func (f *fleet) startSandbox(n *node, l *truth, call *api.Invocation, id uint64)
 	w := work{left: f.cold(call, doStart, l.startMs, l.coldSpread), what: doStart, sandbox: id}
 	if n.group.Server.Parallel > 0 {
 		w.kernel = KernelIO
+	} else {
+		w.cpuMs = w.left / n.speed[KernelCPU]
 	}
 	f.hardware.compute(n, w)
 }
@@ -402,7 +408,7 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 	}
 	w := work{
 		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: serial, sandbox: box,
-		crashes: u < l.hang+l.crash,
+		crashes: u < l.hang+l.crash, cpuMs: run / n.speed[l.kernel],
 	}
 	if objectOf(call).Bytes > 0 {
 		f.readS3(n, call, w)
@@ -458,7 +464,7 @@ func (f *fleet) finish(n *node, ended []work) {
 				b.up = true
 			}
 			f.serverChanged(n)
-			f.step(n, &nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: w.sandbox})
+			f.step(n, &nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: w.sandbox, Took: time.Duration(ns(w.cpuMs))})
 		case doFetch, doArtifact:
 			if c := n.copying(w.key); c != nil {
 				c.then = w.what
@@ -498,10 +504,16 @@ func (f *fleet) measure(n *node, w *work) {
 	if l.uses == (Uses{}) {
 		return
 	}
+	share := l.cores()
+	if b := n.sandbox(w.sandbox); b != nil && w.s3 != nil { // it waits for its downloads
+		const decay = 0.9
+		b.ranMs, b.downloadMs = decay*b.ranMs+w.cpuMs, decay*b.downloadMs+ms(int64(w.s3.download))
+		share *= b.ranMs / (b.ranMs + b.downloadMs)
+	}
 	declared := float64(f.cfg.Functions[w.fn].Spec.MemoryMB)
 	f.step(n, &nodeagent.Event{
 		Kind: nodeagent.EvMeasured, Sandbox: w.sandbox, HeldMB: int(math.Ceil(l.uses.Held * declared)),
-		PeakMB: int(math.Ceil(l.uses.Peak * declared)), Share: int(math.Ceil(l.cores() * api.WholeSlot)),
+		PeakMB: int(math.Ceil(l.uses.Peak * declared)), Share: int(math.Ceil(share * api.WholeSlot)),
 	})
 }
 

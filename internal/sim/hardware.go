@@ -18,6 +18,7 @@ type hardware struct {
 type work struct {
 	left    float64 // ms of a core at speed 1, or bytes
 	what    what
+	cpuMs   float64 // of a whole start or execution
 	kernel  Kernel
 	cores   float64 // that it keeps busy; 0: one
 	fn      int32   // index of the function, for executions

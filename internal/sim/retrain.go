@@ -122,6 +122,7 @@ func refill(e *api.Echo, f *learner.Forest) {
 	req := api.Request{Function: e.Function, Runtime: e.Runtime, InputBytes: e.InputBytes, Alpha: e.Alpha}
 	cand := [1]api.Candidate{{Node: e.Node, Sandbox: e.Sandbox, MissingBytes: e.MissingBytes, LinkMbps: e.LinkMbps}}
 	cand[0].Class = max(e.Bins[api.NodeClass], 1) - 1 // bin 0 means no class
+	cand[0].LinkMeasured = e.LinkMeasured
 	var est [1]api.Estimate
 	f.Estimate(&req, cand[:], est[:])
 	e.Bins = append([]byte(nil), e.Bins...) // do not change the sample's own slice
@@ -129,6 +130,7 @@ func refill(e *api.Echo, f *learner.Forest) {
 		e.Bins[k] = est[0].Bins[k]
 	}
 	e.Mu, e.AveragesMu, e.Source = est[0].AveragesMu, est[0].AveragesMu, api.SourceAverages
+	e.SetupMs = est[0].SetupMs
 }
 
 // unbounded removes the upper bounds from predictions.

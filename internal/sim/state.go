@@ -45,6 +45,8 @@ type sandbox struct {
 	of   *truth
 	up   bool
 	keys []heldKey // the most recent one last
+	// ranMs and downloadMs are decaying sums over its calls that read from S3.
+	ranMs, downloadMs float64
 }
 
 // heldKey is a key whose state a sandbox has, or is loading until ready.

@@ -5,7 +5,7 @@ duration: 50s
 warmup: 10s
 learn: {noise: .35}
 functions:
-  - {name: app, count: 40, zipf: .8, memory_mb: 256, run: 60ms, spread: .3, prepare: 200ms, start: 600ms, timeout: 5m, calls: {per_s: 130, ramp: 5s}}
+  - {name: app, count: 40, zipf: .8, memory_mb: 256, run: 60ms, spread: .3, prepare: 200ms, start: 600ms, timeout: 5m, calls: {per_s: 140, ramp: 5s}}
 zones:
   - name: core
     nodes:

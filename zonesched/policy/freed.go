@@ -45,6 +45,9 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 		// The zone is full. Calls that can run at once come first. Otherwise the zone would spend its slots on cold
 		// starts, which would keep it full. Calls that need a start or a fetch come before them when they are due.
 		switch {
+		case cand.IdleLink && cand.Slots > 1 && cand.Est.SetupMs > med/2:
+			// Its download overlaps with the runs of the others. Otherwise the link would be idle first, and the cores later.
+			return true, Rank{TierMatch, (c.WaitedMs + leastMs) / leastMs}
 		case cand.Local() && cost.FragmentMs <= nearlyBest*slack:
 			return true, Rank{TierMatch, byRatio.Score}
 		case cand.Sandbox == api.SandboxWarm &&

@@ -277,16 +277,14 @@ func TestRubatoClauses(t *testing.T) {
 		"the latest safe start lies ahead": {
 			Call{DeadlineMs: 5000}, []Candidate{cand(0, 0, 1000, 2000), cand(1, 50, 10, 20)}, Delay, ClauseSafeWait, 1,
 		},
-		"no bound, so no wait under a deadline": {
-			Call{DeadlineMs: 5000}, []Candidate{cand(0, 0, 1000, inf), cand(1, 50, 10, inf)}, Run,
-			ClauseDeadlineClose, 0,
+		"no bounds, and medians that are close": {
+			Call{DeadlineMs: 5000}, []Candidate{cand(0, 0, 1000, inf), cand(1, 600, 10, inf)}, Run, ClauseDeadlineClose, 0,
 		},
-		"no bound of the better node": {
-			Call{DeadlineMs: 800}, []Candidate{cand(0, 0, 1000, 2000), cand(1, 50, 10, inf)}, Run,
-			ClauseDeadlineClose, 0,
+		"no bounds, and medians far apart": {
+			Call{DeadlineMs: 5000}, []Candidate{cand(0, 0, 1000, inf), cand(1, 50, 10, inf)}, Delay, ClauseMissesLess, 1,
 		},
-		"nor if it will miss anyway": {
-			Call{DeadlineMs: 1}, []Candidate{cand(0, 0, 5000, 9000), cand(1, 50, 10, inf)}, Run, ClauseDeadlineClose, 0,
+		"no bound of the better node, and a certain miss on the other": {
+			Call{DeadlineMs: 1}, []Candidate{cand(0, 0, 5000, 9000), cand(1, 50, 10, inf)}, Delay, ClauseMissesAnyway, 1,
 		},
 		"the deadline is too close to wait": {
 			Call{DeadlineMs: 100}, []Candidate{cand(0, 0, 40, 98), cand(1, 20, 1, 90)}, Run, ClauseDeadlineClose, 0,
@@ -401,6 +399,27 @@ func TestACallQueuesForAStartAfterDelayMax(t *testing.T) {
 		ch := p.Decide(&call, []Candidate{c.free, c.busy}, rng())
 		if ch.Verb != c.want || ch.Verb != Run && c.waitedMs+ch.WakeMs > 8000 {
 			t.Errorf("%s: verb %d, timer in %v ms; want verb %d", name, ch.Verb, ch.WakeMs, c.want)
+		}
+	}
+}
+
+func TestTheDefaultDelayGrowsWithTheStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		delayMax          time.Duration
+		coresMs, waitedMs float64
+		want              Verb
+	}{
+		"within two starts": {defaultDelayMax, 5000, 9000, Delay},
+		"after two starts":  {defaultDelayMax, 5000, 11000, Run},
+		"enough cores":      {defaultDelayMax, 0, 3000, Run},
+		"another delay_max": {time.Second, 5000, 3000, Run},
+	} {
+		cfg, call := DefaultConfig(), unbound()
+		cfg.DelayMax, call.WaitedMs = c.delayMax, c.waitedMs
+		free := timed(0, 0, 5000, none)
+		free.CoresMs = c.coresMs
+		if ch := NewRubato(cfg).Decide(&call, []Candidate{free, timed(1, 500, 10, warm)}, rng()); ch.Verb != c.want {
+			t.Errorf("%s: verb %d, want %d", name, ch.Verb, c.want)
 		}
 	}
 }
@@ -556,12 +575,16 @@ func TestRubatoProperties(t *testing.T) {
 					if !now.UnderWay || !best.Starting || !math.IsInf(now.Est.UpperMs, 1) {
 						t.Fatalf("waits for a start under way: %+v beside %+v", *best, *now)
 					}
-				case ClauseMissesLess, ClauseMissesAnyway:
-					if math.IsInf(now.Est.UpperMs, 1) || math.IsInf(best.Est.UpperMs, 1) {
-						t.Fatalf("waits to miss less without a bound: %+v beside %+v", *best, *now)
+				case ClauseMissesAnyway:
+					if now.LinkMs+now.Est.MedianMs() <= c.DeadlineMs {
+						t.Fatalf("gives up a deadline in %v that %+v would meet", c.DeadlineMs, *now)
 					}
-					if m := MissProb(now, c.DeadlineMs); m <= MissCertain &&
-						m <= MissProb(best, c.DeadlineMs)+missGain {
+				case ClauseMissesLess:
+					if math.IsInf(now.Est.UpperMs, 1) || math.IsInf(best.Est.UpperMs, 1) {
+						if best.StartMs+best.Est.MedianMs() > min(c.DeadlineMs, (now.LinkMs+now.Est.MedianMs())/2) {
+							t.Fatalf("waits to miss less without a bound: %+v beside %+v", *best, *now)
+						}
+					} else if m := MissProb(now, c.DeadlineMs); m <= MissProb(best, c.DeadlineMs)+missGain {
 						t.Fatalf(
 							"waits though a start at once misses with %v only, and after the wait with %v", m,
 							MissProb(best, c.DeadlineMs),

@@ -103,11 +103,12 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 			p.explore(c, cands, &ch, rng)
 		}
 	}
-	if cands[ch.Take].Sandbox == api.SandboxWarm && mayPrewarm(c, free) {
+	taken := &cands[ch.Take]
+	if taken.Warm() && (c.AvoidableMs > 0 || taken.MissingBytes > 0) && mayPrewarm(c, free) {
 		// A start is expensive while most slots are busy, which is when calls wait. Their waits may pay for it later,
 		// when more slots are free.
 		ch.Cold, _ = p.cheapest(cands, rng, func(k *Candidate) bool {
-			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && !k.CPUBound && prewarmPays(c, k, free)
+			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && !k.CPUBound && prewarmPays(c, k, taken, free)
 		})
 		ch.Prewarm = ch.Cold >= 0
 	}
@@ -127,7 +128,7 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		// estimates are wrong, so the wait need not be predicted to gain much.
 		run.ThresholdMs = thresholdBaseMs - secondStartGainMs(n)
 	}
-	delayMaxMs := p.cfg.MaxDelayMs(c)
+	delayMaxMs := max(p.cfg.MaxDelayMs(c), p.cfg.startDelayMs(n))
 	// A call that has waited that long for a start would only begin a later one. It queues instead, until it is old:
 	// the start may hang.
 	queues := c.WaitedMs >= delayMaxMs && c.WaitedMs < Ms(p.cfg.Old()) && b.Starting && n.Sandbox != api.SandboxWarm
@@ -208,48 +209,48 @@ func LatestStart(c *Call, k *Candidate) float64 {
 // secondStartGainMs is the gain that a second cold start must have, in ms.
 func secondStartGainMs(cold *Candidate) float64 { return secondStartShare * cold.Est.MedianMs() }
 
-// mayPrewarm reports whether calls of the function have waited for a sandbox, and enough slots are free for a start.
+// mayPrewarm reports whether the function may get another prewarm, and enough slots are free for it.
 func mayPrewarm(c *Call, free int) bool {
-	return c.AvoidableMs > 0 && c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots
+	return c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots
 }
 
-// prewarmPays reports whether the function's calls have waited for as long as another sandbox on k costs. Its start
+// prewarmPays reports whether the function's calls have lost as much time as another sandbox on k costs. Its start
 // takes a slot, which others only miss while all other slots are busy. The fourth power of the share of busy slots is
 // about the probability of that (by Erlang's C, for eight slots of which half are busy). A sandbox that takes a node's
 // last memory costs a whole start, since the next one there will evict.
-func prewarmPays(c *Call, k *Candidate, free int) bool {
+func prewarmPays(c *Call, k, taken *Candidate, free int) bool {
+	lostMs := c.AvoidableMs - k.ContentionMs
+	if taken.MissingBytes > 0 && k.MissingBytes == 0 { // the call downloads what that node has
+		lostMs += taken.Est.SetupMs
+	}
 	busy := float64(c.Slots-free+1) / float64(c.Slots)
 	if k.FillsMemory {
 		busy = 1
 	}
-	return c.AvoidableMs > c.ColdMs*busy*busy*busy*busy
+	return lostMs > c.ColdMs*busy*busy*busy*busy
 }
 
-// delayClause finds the reason that allows a wait with a gain; false if the deadline forbids it. Calls that will miss
-// their deadline anyway may wait too, instead of starting sandboxes that cannot help them. Without a bound, nothing
-// is known about the deadline, with one exception: a second cold start does not end before one of the same kind that
-// is in progress. Then half of the whole deadline must be left.
+// delayClause finds the reason that allows a wait with a gain; false if the deadline forbids it. Calls that will
+// probably miss their deadline anyway may wait too, instead of starting sandboxes that cannot help them. Without
+// bounds, the medians decide if they are far apart. And a second cold start does not end before one of the same kind
+// that is in progress: then half of the whole deadline must be left.
 func delayClause(c *Call, n, b *Candidate, latest float64) (Clause, bool) {
-	if math.IsInf(c.DeadlineMs, 1) {
-		return ClauseNoDeadline, true
-	}
-	if latest > MinWakeMs && b.StartMs+b.LinkMs+b.Est.UpperMs <= c.DeadlineMs {
-		return ClauseSafeWait, true
-	}
-	if n.UnderWay && b.Starting && math.IsInf(n.Est.UpperMs, 1) && c.WaitedMs+b.StartMs <= (c.WaitedMs+c.DeadlineMs)/2 {
-		return ClauseStartUnderWay, true
-	}
-	if math.IsInf(b.Est.UpperMs, 1) {
-		return 0, false // best may miss the deadline as well
-	}
-	missNow, missBest := MissProb(n, c.DeadlineMs), MissProb(b, c.DeadlineMs)
+	nowMs, bestMs := n.LinkMs+n.Est.MedianMs(), b.StartMs+b.LinkMs+b.Est.MedianMs()
+	bounded := !math.IsInf(n.Est.UpperMs, 1) && !math.IsInf(b.Est.UpperMs, 1)
 	switch {
-	case missNow > missBest+missGain:
+	case math.IsInf(c.DeadlineMs, 1):
+		return ClauseNoDeadline, true
+	case latest > MinWakeMs && b.StartMs+b.LinkMs+b.Est.UpperMs <= c.DeadlineMs:
+		return ClauseSafeWait, true
+	case n.UnderWay && b.Starting && math.IsInf(n.Est.UpperMs, 1) && c.WaitedMs+b.StartMs <= (c.WaitedMs+c.DeadlineMs)/2:
+		return ClauseStartUnderWay, true
+	case n.Est.Source == api.SourceNone && !n.UnderWay: // its median is only a placeholder
+		return 0, false
+	case bounded && MissProb(n, c.DeadlineMs) > MissProb(b, c.DeadlineMs)+missGain,
+		!bounded && nowMs > 2*bestMs && bestMs <= c.DeadlineMs:
 		return ClauseMissesLess, true
-	case missNow > MissCertain:
-		return ClauseMissesAnyway, true
 	}
-	return 0, false
+	return ClauseMissesAnyway, nowMs > c.DeadlineMs
 }
 
 // explore sends a small share of calls to a random node that is about as good as the chosen one. So nodes that were

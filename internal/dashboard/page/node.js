@@ -68,6 +68,7 @@ function describe(node) {
         ["Zone", el("a", {href: link("nodes", {zone: node.zone})}, node.zone)],
         ["Class", node.class], ["Architecture", labels.arch], ["Accelerator", labels.accelerator],
         ["Tags", labels.tags?.join(", ")], ["Link", node.link_mbps > 0 && `${node.link_mbps} Mbit/s`],
+        ["Download speed", node.measured_mbps > 0 && `${node.measured_mbps} Mbit/s`],
         ["S3 stores", node.s3_stores?.map((/** @type {any} */ store) => store.name).join(", ")],
       ]))),
   ];

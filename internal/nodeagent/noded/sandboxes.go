@@ -84,6 +84,9 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 		if text := b.output.endStart(err != nil); err != nil {
 			ev.Err, ev.Result = b.mask.text(err.Error()), text
 			ev.Outcome, ev.Code = classifyStart(err)
+		} else if m, ok := sb.(sandbox.Metered); ok {
+			usage, _ := m.Usage() // zero if it has exited
+			ev.Took = usage.CPUTime
 		}
 		running := s.loop.do(func() {
 			if b.closed {

@@ -404,11 +404,15 @@ func paid(c *policy.Call) *policy.Call {
 
 // Decide implements policy.Policy.
 func (p PushOut) Decide(c *policy.Call, cands []policy.Candidate, rng *rand.Rand) policy.Choice {
+	for i := range cands {
+		cands[i].EvictMs = 0
+	}
 	return p.Policy.Decide(paid(c), cands, rng)
 }
 
 // Admit implements policy.Policy.
 func (p PushOut) Admit(c *policy.Call, k *policy.Candidate, elsewhereMs, execBestMs float64) (bool, policy.Rank) {
+	k.EvictMs = 0
 	return p.Policy.Admit(paid(c), k, elsewhereMs, execBestMs)
 }
 

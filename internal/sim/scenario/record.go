@@ -66,6 +66,8 @@ type RecordNode struct {
 	CacheBytes int64   `json:"cache_bytes,omitempty"` // 0: not known
 	LinkMbps   float64 `json:"link_mbps,omitempty"`   // 0: no limit
 	Class      string  `json:"class,omitempty"`
+	// MeasuredMbps is the speed of its downloads; 0 if there were none yet.
+	MeasuredMbps float64 `json:"measured_mbps,omitempty"`
 
 	Labels       api.Labels `json:"labels,omitzero"`
 	PricePerHour float64    `json:"price_per_hour,omitempty"`
@@ -332,7 +334,8 @@ func (r *Record) node(n *RecordNode, known *recordNames) error {
 		return fmt.Errorf("node %s: no line of zone %.60q before it", n.Name, n.Zone)
 	case known.nodes[n.place()] != "" || len(r.Nodes) >= maxNodes:
 		return fmt.Errorf("node %s: want each once in a zone, and at most %d in all", n.Name, maxNodes)
-	case n.CacheBytes < 0 || !(n.LinkMbps >= 0 && n.LinkMbps <= 1e9) || len(n.Class) > api.MaxNameLen || n.Slots < 1 ||
+	case n.CacheBytes < 0 || min(n.LinkMbps, n.MeasuredMbps) < 0 || max(n.LinkMbps, n.MeasuredMbps) > 1e9 ||
+		len(n.Class) > api.MaxNameLen || n.Slots < 1 ||
 		n.MemoryMB < 1 ||
 		!(n.PricePerHour >= 0 && n.PricePerHour <= api.MaxPrice) || n.EnergyClass > api.MaxEnergyClass:
 		return fmt.Errorf("node %+v: want slots and memory, and nothing negative", *n)

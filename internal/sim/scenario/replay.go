@@ -44,6 +44,7 @@ func (r *Record) Replay() (*Scenario, error) {
 	if n := r.mergeRetries(); n > 0 {
 		s.note("%d records of calls that were rejected and retried are merged with those of their last attempts", n)
 	}
+	r.measureLinks()
 	if n := r.foldS3(); n > 0 {
 		s.note("%d calls read from S3 through the proxy: their downloads count as run time, so the replay does not "+
 			"show how placement changes cache hits", n)
@@ -111,6 +112,9 @@ func (s *Scenario) addNode(n *RecordNode, speed float64, rtt Duration) {
 		Count: 1, Class: n.Class, Slots: n.Slots, MemoryMB: n.MemoryMB, LinkMbps: n.LinkMbps, StoreRTT: rtt,
 		Speed: map[string]float64{"cpu": speed, "memory": speed, "io": speed}, Price: n.PricePerHour, Energy: n.EnergyClass,
 		Arch: n.Labels.Arch, Accelerator: n.Labels.Accelerator, Tags: n.Labels.Tags,
+	}
+	if n.LinkMbps == 0 && n.MeasuredMbps > 0 {
+		g.LinkMbps, g.Hidden = n.MeasuredMbps, []string{"link_mbps"}
 	}
 	if n.CacheBytes > 0 {
 		g.Cache = new(Bytes(n.CacheBytes))
@@ -210,11 +214,32 @@ func (r *Record) mergeRetries() int {
 	return n
 }
 
+// minDownloads is how many recorded downloads an estimate of a link's speed needs.
+const minDownloads = 5
+
+// measureLinks estimates the links that had not been measured when the recording began. Most downloads may have shared
+// their link, so it takes the 90th percentile of their speeds.
+func (r *Record) measureLinks() {
+	speeds := map[string][]float64{}
+	for i := range r.Calls {
+		if c := &r.Calls[i]; c.FetchedBytes >= api.LocalityBytes && c.FetchMs > 0 && c.Start != api.SandboxNone.String() {
+			speeds[c.place()] = append(speeds[c.place()], transferMs(c.FetchedBytes, 1)/c.FetchMs)
+		}
+	}
+	for i := range r.Nodes {
+		n := &r.Nodes[i]
+		if all := speeds[n.place()]; n.MeasuredMbps == 0 && len(all) >= minDownloads {
+			slices.Sort(all)
+			n.MeasuredMbps = all[len(all)*9/10]
+		}
+	}
+}
+
 // links returns the nodes' link speeds in Mbit/s, by place; 0 means no limit.
 func (r *Record) links() map[string]float64 {
 	link := map[string]float64{}
 	for i := range r.Nodes {
-		link[r.Nodes[i].place()] = r.Nodes[i].LinkMbps
+		link[r.Nodes[i].place()] = cmp.Or(r.Nodes[i].LinkMbps, r.Nodes[i].MeasuredMbps)
 	}
 	return link
 }

@@ -306,7 +306,7 @@ type Nodes struct {
 	Tags        []string           `yaml:"tags"`
 	KeepAlive   *Duration          `yaml:"keep_alive"` // default: as on a node
 	ByUse       bool               `yaml:"by_use"`
-	Hidden      bool               `yaml:"hidden"`
+	Hidden      []string           `yaml:"hidden"`
 	Server      *Server            `yaml:"model_server"`
 }
 
@@ -612,13 +612,14 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 		core.Scout = valueOr(s.Scheduler.Scout, core.Scout)
 		core.SlowStart = durationOr(s.Scheduler.SlowStart, core.SlowStart)
 		core.PolicyConfig.DelayMax = durationOr(s.PolicyConfig.DelayMax, core.PolicyConfig.DelayMax)
+		core.PolicyConfig.DelayGrows = core.PolicyConfig.DelayGrows && s.PolicyConfig.DelayMax == nil
 		core.PolicyConfig.Explore = valueOr(s.PolicyConfig.Explore, core.PolicyConfig.Explore)
 		core.PolicyConfig.FixedDelay = durationOr(s.PolicyConfig.FixedDelay, core.PolicyConfig.FixedDelay)
 		switch {
 		case strings.HasPrefix(p.Base, "fixed-delay") && p.Wait > 0:
 			core.PolicyConfig.FixedDelay = p.Wait
 		case p.Wait > 0 || p.Wait == 0 && p.Base != "rubato":
-			core.PolicyConfig.DelayMax = p.Wait
+			core.PolicyConfig.DelayMax, core.PolicyConfig.DelayGrows = p.Wait, false
 		}
 		if err := core.Validate(); err != nil {
 			return nil, fmt.Errorf("zone %s: %w", z.Name, err)
@@ -680,7 +681,17 @@ func (n *Nodes) group() (sim.Nodes, error) {
 		DriftPeriod: time.Duration(cmp.Or(n.DriftPeriod, Duration(time.Minute))), Distance: time.Duration(n.Distance),
 		StoreRTT: time.Duration(n.StoreRTT), FetchPerMB: time.Duration(n.FetchPerMB), Serial: n.Serial,
 		MTBF: time.Duration(n.MTBF), Repair: time.Duration(cmp.Or(n.Repair, Duration(10*time.Second))),
-		Server: n.Server.config(), Hidden: n.Hidden,
+		Server: n.Server.config(),
+	}
+	for _, key := range n.Hidden {
+		switch key {
+		case "link_mbps":
+			g.HideLink = true
+		case "class":
+			g.HideClass = true
+		default:
+			return g, fmt.Errorf("%w: hidden %.40q: want link_mbps or class", api.ErrInvalid, key)
+		}
 	}
 	for name, v := range n.Speed {
 		k, err := sim.ParseKernel(name)

@@ -1,0 +1,114 @@
+package zonesched
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/policy"
+)
+
+// The predictor estimates a download on an idle link, and a start on a whole core. The zone knows what else a node
+// does, and adds the time that the call loses to that, and the time that it takes from others.
+
+// contend adds both to a candidate.
+func (n *node) contend(now time.Time, c *call, k *policy.Candidate) {
+	if len(n.link.jobs) > 0 {
+		var stallMs float64
+		stallMs, k.ContentionMs = n.link.cost(now, k.StartMs, n.spec.transferMs(c.fn.fetchBytes(k.Sandbox, k.MissingBytes)))
+		k.Stall(max(stallMs, n.link.arrivalMs(now, k.StartMs, c)))
+	} else if k.Warm() && k.MissingBytes > 0 {
+		k.IdleLink = !n.fleet.hasAny(c.inputs)
+	}
+	if k.Warm() || !n.sharesCores() {
+		return
+	}
+	cpuMs := n.fleet.startCPUMs(c.fn)
+	stallMs, othersMs := n.cpu.cost(now, k.StartMs, cpuMs)
+	if h := c.fn.h; h.idle+h.refs > 0 { // it could do without this sandbox, and the calls that wait for n need the cores
+		othersMs += float64(k.Queued) * cpuMs / n.cpu.units
+	}
+	k.Stall(stallMs)
+	k.ContentionMs += othersMs + n.blockingMs(now, k)
+	k.CoresMs = cpuMs + stallMs + k.ContentionMs
+}
+
+// sharesCores reports whether a start can take CPU time from the other slots.
+func (n *node) sharesCores() bool { return n.cpu.units < float64(n.spec.slots) }
+
+// blockingMs is what a start costs if all other slots of n have starts too. Functions that are warm only there must
+// wait until the first one completes: rate * blocked^2 / 2.
+func (n *node) blockingMs(now time.Time, k *policy.Candidate) float64 {
+	if n.spec.slots < 2 || len(n.cpu.jobs)+1 < n.spec.slots {
+		return 0
+	}
+	blockedMs, perMs := k.Est.MedianMs(), 0.0
+	for _, j := range n.cpu.jobs[len(n.cpu.jobs)+1-n.spec.slots:] {
+		blockedMs = min(blockedMs, max(n.fleet.restMs(now, j.of)-k.StartMs, 0))
+	}
+	for i := range n.holdings {
+		if s := n.holdings[i].box(); s.idle > 0 && s.idle == s.h.idle && s.h.fn != nil {
+			perMs += s.h.fn.rate(now) / 1000
+		}
+	}
+	return perMs * blockedMs * blockedMs / 2
+}
+
+// fetchBytes is what a call of f downloads, if its node lacks missing bytes of inputs.
+func (f *function) fetchBytes(from api.SandboxState, missing int64) int64 {
+	if from == api.SandboxNone {
+		return missing + f.spec.ArtifactBytes
+	}
+	return missing
+}
+
+// assumedStartCPUMs holds until a process has started in the zone. It spreads the first starts over the nodes.
+const assumedStartCPUMs = 500
+
+// startCPUMs is the CPU time of a start of f, or before its first one that of the zone's recent starts. Nodes measure
+// it only for processes.
+func (fl *fleet) startCPUMs(f *function) float64 {
+	switch {
+	case f == nil || f.spec.Runtime != api.RuntimeProcess:
+		return 0
+	case f.startCPU.n > 0:
+		return f.startCPU.v
+	case fl.startCPU.n > 0:
+		return fl.startCPU.v
+	}
+	return assumedStartCPUMs
+}
+
+// beginStart counts r among the users of the cores.
+func (n *node) beginStart(r *running) {
+	n.cpu.add(r.start, r, n.fleet.startCPUMs(r.h.fn))
+	for _, j := range n.cpu.jobs {
+		j.of.stretch = max(j.of.stretch, n.cpu.stretch(len(n.cpu.jobs)))
+	}
+}
+
+// measure learns from the completion of a dispatch that still has its slot. It returns how long its start has waited
+// for a core.
+func (n *node) measure(now time.Time, m *wire.Completion) (stalledMs float64) {
+	i := slices.IndexFunc(n.running, func(r *running) bool { return r.id == m.ID })
+	if i < 0 || m.Outcome != api.OutcomeOK {
+		return 0
+	}
+	r := n.running[i]
+	if r.run != nil {
+		n.measureLink(now, r, m)
+	}
+	cpuMs := min(m.InitCPUMs, m.InitMs) // several threads count as one
+	if m.InitMs <= 0 || r.h.fn == nil || r.h.fn.spec.Runtime != api.RuntimeProcess {
+		return 0
+	}
+	r.h.fn.startCPU.add(cpuMs)
+	n.fleet.startCPU.add(cpuMs)
+	return r.stalledMs(m.InitMs, cpuMs)
+}
+
+// stalledMs is the part of a start of tookMs in which it waits for a core.
+func (r *running) stalledMs(tookMs, cpuMs float64) float64 {
+	return max(min(cpuMs*(r.stretch-1), tookMs-cpuMs), 0)
+}

@@ -1,0 +1,113 @@
+package zonesched
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// storeLink is a node's connection to the object stores. Its speed is measured from the downloads of ordinary calls.
+type storeLink struct {
+	resource
+	limitMbps float64 // the node's link_mbps; 0 if it has none
+	speed     throughput
+}
+
+// throughput has decaying sums over recent downloads, so large ones count more.
+type throughput struct {
+	bytes, ms float64
+	at        time.Time // of the last one
+}
+
+const (
+	// throughputDecay is the weight that earlier downloads keep with each new one.
+	throughputDecay = 0.8
+	// slowLinkTTL is how long a link counts as slower than the zone's others without a new download. Calls avoid such a
+	// link, so it would never be measured again.
+	slowLinkTTL = 5 * time.Minute
+)
+
+// mbps is 0 before the first download.
+func (t *throughput) mbps() float64 { return mbpsOf(t.bytes, t.ms) }
+
+func mbpsOf(bytes, tookMs float64) float64 { return bytes * 8 / 1000 / max(tookMs, 1e-3) }
+
+// add counts a download. One that has shared its link only shows that the link is at least that fast.
+func (t *throughput) add(now time.Time, bytes, tookMs float64, shared bool) {
+	if !shared || mbpsOf(bytes, tookMs) > t.mbps() {
+		t.bytes, t.ms = throughputDecay*t.bytes+bytes, throughputDecay*t.ms+tookMs
+	}
+	t.at = now
+}
+
+// measureLink learns from the completion of r.
+func (n *node) measureLink(now time.Time, r *running, m *wire.Completion) {
+	bytes := m.FetchedBytes
+	if m.Start == api.SandboxNone { // the artifact's time is part of the start
+		bytes -= r.run.Fn.ArtifactBytes
+	}
+	if len(r.run.Call.Hints) == 0 || r.run.Fn.CallsPerSandbox() > 1 || m.Streams { // their time is part of the run
+		bytes -= m.S3.DownloadedBytes
+	}
+	if bytes < api.LocalityBytes || m.FetchMs <= 0 {
+		return
+	}
+	shared := r.sharedLink || !r.downloads
+	n.link.speed.add(now, float64(bytes), m.FetchMs, shared)
+	n.fleet.linkSpeed.add(now, float64(bytes), m.FetchMs, shared)
+	n.updateLink(now)
+}
+
+// updateLink sets the speed that predictions use: the configured one, or else the node's measured one, or the zone's.
+func (n *node) updateLink(now time.Time) {
+	l, usual := &n.link, n.fleet.linkSpeed.mbps()
+	if now.Sub(l.speed.at) > slowLinkTTL && l.speed.mbps() < usual {
+		l.speed = throughput{}
+	}
+	if mbps := cmp.Or(l.limitMbps, l.speed.mbps(), usual); mbps != n.spec.linkMbps {
+		n.spec.linkMbps, n.columns = mbps, columns{}
+	}
+}
+
+// beginDownload counts r among the users of the link.
+func (l *storeLink) beginDownload(r *running) {
+	for _, j := range l.jobs {
+		j.of.sharedLink, r.sharedLink = true, true
+	}
+	l.add(r.start, r, r.fetchMs)
+}
+
+// download returns the job that fetches an object, or nil.
+func (l *storeLink) download(key uint64) *job {
+	for i := range l.jobs {
+		if slices.Contains(l.jobs[i].of.fetches, key) {
+			return &l.jobs[i]
+		}
+	}
+	return nil
+}
+
+// arrivalMs is how long c would wait for inputs that other calls download, if it began afterMs from now.
+func (l *storeLink) arrivalMs(now time.Time, afterMs float64, c *call) (waitMs float64) {
+	for _, o := range c.inputs {
+		if j := l.download(o.key); j != nil {
+			waitMs = max(waitMs, l.timeMs(l.progress(now, afterMs), j.workMs, 0))
+		}
+	}
+	return waitMs
+}
+
+// planDownload sets what the dispatch r of c fetches at once. A function reads hinted objects only after its start.
+func (n *node) planDownload(c *call, r *running) {
+	var bytes int64
+	for _, o := range c.inputs {
+		lacks := n.lacks(o)
+		if r.downloads = r.downloads || lacks > 0; lacks > 0 && (!o.hint || !r.cold) {
+			bytes, r.fetches = bytes+lacks, append(r.fetches, o.key)
+		}
+	}
+	r.fetchMs = n.spec.transferMs(c.fn.fetchBytes(r.from, bytes))
+}

@@ -1,0 +1,59 @@
+package zonesched
+
+import (
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// read dispatches a call that names an object without its size.
+func (b *bed) read(id, object string) api.Echo {
+	b.t.Helper()
+	acts := b.invoke(id, "f", func(inv *api.Invocation) {
+		inv.Hints = []api.Object{{Key: api.S3Key("t", "store", "bucket", object)}}
+	})
+	return find(acts, ActRun, id).Run.Echo
+}
+
+func (b *bed) downloaded(id string, bytes int64, tookMs float64) {
+	b.done(id, "n", func(m *wire.Completion) {
+		m.FetchedBytes, m.S3.DownloadedBytes, m.FetchMs, m.Sandboxes[0].Idle = bytes, bytes, tookMs, 4
+		m.Echo.Bins = make([]byte, api.NumFeatures)
+	})
+}
+
+func TestSizesAndSpeedsAreLearnedFromDownloads(t *testing.T) {
+	b := newBed(t, nil)
+	b.node("n", 4, 4)
+	b.read("1", "a")
+	b.downloaded("1", 1e6, 800)
+	if e := b.read("2", "b"); e.MissingBytes != 1e6 || e.LinkMbps != 10 || !e.LinkMeasured {
+		t.Errorf("a new object: %+v", e)
+	}
+	if e := b.read("3", "b"); e.MissingBytes != 0 || e.SetupMs != 800 {
+		t.Errorf("an object that is still arriving: %+v", e)
+	}
+	if e := b.read("4", "c"); e.SetupMs != 800 {
+		t.Errorf("a second download stalls for %v ms, want 800", e.SetupMs)
+	}
+	b.downloaded("2", 5e6, 8000)
+	if e := b.read("5", "b"); e.MissingBytes != 5e6 || e.LinkMbps != 10 {
+		t.Errorf("an evicted object, after a download that shared the link: %+v", e)
+	}
+}
+
+func TestASlowLinkIsTriedAgain(t *testing.T) {
+	b := newBed(t, nil)
+	b.node("n", 4, 4)
+	b.read("1", "a")
+	b.downloaded("1", 1e6, 800)
+	b.z.fleet.linkSpeed = throughput{bytes: 1e6, ms: 80}
+	n := b.z.fleet.byName["n"]
+	for _, want := range []float64{10, 100} {
+		b.after(slowLinkTTL)
+		if n.updateLink(b.now); n.spec.linkMbps != want {
+			t.Errorf("%v Mbit/s, want %v", n.spec.linkMbps, want)
+		}
+	}
+}
