@@ -35,12 +35,16 @@ func (t *throughput) mbps() float64 { return mbpsOf(t.bytes, t.ms) }
 
 func mbpsOf(bytes, tookMs float64) float64 { return bytes * 8 / 1000 / max(tookMs, 1e-3) }
 
-// add counts a download. One that has shared its link only shows that the link is at least that fast.
+// add counts a download. It proves that the link is at least that fast, but a slow one may have shared the link, or its
+// function may have read slowly. So the speed rises at once, and at most halves with each download.
 func (t *throughput) add(now time.Time, bytes, tookMs float64, shared bool) {
-	if !shared || mbpsOf(bytes, tookMs) > t.mbps() {
-		t.bytes, t.ms = throughputDecay*t.bytes+bytes, throughputDecay*t.ms+tookMs
-	}
 	t.at = now
+	switch mbps, known := mbpsOf(bytes, tookMs), t.mbps(); {
+	case mbps > 2*known:
+		t.bytes, t.ms = bytes, tookMs
+	case mbps > known || !shared:
+		t.bytes, t.ms = throughputDecay*t.bytes+bytes, throughputDecay*t.ms+tookMs*min(2*mbps/known, 1)
+	}
 }
 
 // measureLink learns from the completion of r.

@@ -43,6 +43,21 @@ func TestSizesAndSpeedsAreLearnedFromDownloads(t *testing.T) {
 	}
 }
 
+func TestASlowReaderDoesNotSpoilTheSpeed(t *testing.T) {
+	var speed throughput
+	speed.add(t0, 1e6, 80, false)
+	if speed.add(t0, 100e6, 600_000, false); speed.mbps() < 50 {
+		t.Errorf("%v Mbit/s after one slow download, want at least half of 100", speed.mbps())
+	}
+	for range 100 {
+		speed.add(t0, 1e6, 8000, false)
+	}
+	slow := speed.mbps()
+	if speed.add(t0, 1e6, 80, true); slow > 1.1 || speed.mbps() != 100 {
+		t.Errorf("%v Mbit/s after many slow downloads, and %v after a fast one; want 1 and 100", slow, speed.mbps())
+	}
+}
+
 func TestASlowLinkIsTriedAgain(t *testing.T) {
 	b := newBed(t, nil)
 	b.node("n", 4, 4)
