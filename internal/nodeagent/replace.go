@@ -51,13 +51,14 @@ func (all replacements) expire(now time.Time) {
 	maps.DeleteFunc(all, func(_ string, r replacement) bool { return now.Sub(r.at) >= 2*maxGrace })
 }
 
-// recordResult notes how a call has completed in s. It drains s after repeated failures.
+// recordResult notes how a call has completed in s. It drains s after repeated failures. Timeouts do not count: any
+// caller can cause them with a short deadline.
 func (n *Node) recordResult(now time.Time, s *sandboxState, o api.Outcome, serverError bool) {
 	switch h := &s.health; {
 	case s.single || s.model != "" || h.draining:
 	case o == api.OutcomeOK && !serverError:
 		h.succeeded, h.failures = true, 0
-	case o == api.OutcomeOK, o == api.OutcomeFunctionError, o == api.OutcomeTimeout, o == api.OutcomeCrash:
+	case o == api.OutcomeOK, o == api.OutcomeFunctionError, o == api.OutcomeCrash:
 		h.failures++
 		// A stream can stay open for days, so its sandbox drains only if a successor fits beside it.
 		fits := s.streams == 0 || n.busyMB()+s.memMB <= n.cfg.MemoryMB

@@ -58,6 +58,7 @@ func TestAFailingSandboxIsReplaced(t *testing.T) {
 		"errors":          {result: failure, replaced: true},
 		"status 500":      {result: Event{ServerError: true}, replaced: true},
 		"cancellations":   {result: Event{Outcome: api.OutcomeCanceled}},
+		"timeouts":        {result: Event{Outcome: api.OutcomeTimeout}},
 		"a single server": {result: failure, single: true},
 	} {
 		b := newFailingBed(t, func(m *wire.Run) { m.Fn.SingleServer = c.single })
