@@ -142,7 +142,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 		async.await(10)
 	}
 	progress()
-	standbyLearns(t, leader, standby)
+	standbyLearns(t, leader, standby, plain, keyed, async)
 	s.procs["edge-s1"].kill()
 	progress()
 	var z admin.ZoneView
@@ -156,6 +156,7 @@ type callers struct {
 	t         *testing.T
 	kind      string
 	succeeded atomic.Int64
+	pause     sync.RWMutex // each call holds a read lock
 }
 
 func startCallers(t *testing.T, kind string, call func(context.Context) error) *callers {
@@ -165,9 +166,11 @@ func startCallers(t *testing.T, kind string, call func(context.Context) error) *
 	for range 3 {
 		wg.Go(func() {
 			for t.Context().Err() == nil {
+				c.pause.RLock()
 				// The end of the test does not cancel a call, which would hide one that hangs.
 				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 				err := call(ctx)
+				c.pause.RUnlock()
 				if cancel(); err != nil {
 					t.Errorf("%s call: %v", kind, err)
 					return
@@ -209,9 +212,18 @@ func invokeAndPoll(ctx context.Context, c *client.Client, in client.Invocation) 
 	}
 }
 
-// standbyLearns waits until leader and standby have learned equally much.
-func standbyLearns(t *testing.T, leader, standby *client.Client) {
+// standbyLearns waits until leader and standby have learned equally much. It pauses the load meanwhile, since the two
+// counters cannot be read at the same instant.
+func standbyLearns(t *testing.T, leader, standby *client.Client, load ...*callers) {
 	t.Helper()
+	for _, c := range load {
+		c.pause.Lock()
+	}
+	defer func() {
+		for _, c := range load {
+			c.pause.Unlock()
+		}
+	}()
 	until(t, "equally much learned", func() error {
 		var l, f admin.ModelView
 		if err := leader.Look(context.Background(), "model", &l); err != nil {
