@@ -98,8 +98,8 @@ func (n *node) holdOnly(keys map[uint64]bool) {
 	}
 }
 
-// missing is how many bytes of the call's inputs n would have to fetch. holds is the number of an input that it is known
-// to have, counted from 1; 0 for none.
+// missing is how many bytes of the call's inputs n would have to fetch. holds is the number of an input that it is
+// known to have, counted from 1; 0 for none.
 func (n *node) missing(c *call, holds int) (bytes int64) {
 	for i, o := range c.inputs {
 		if i+1 != holds || o.hint {

@@ -51,7 +51,8 @@ func (ch *Chart) WriteSVG(w io.Writer) error {
 	c := draw.New(svg)
 	y := height - margin - line/2 // the middle of the current line
 	box := func(fill color.Color, x, y, w, h vg.Length) {
-		c.FillPolygon(fill, []vg.Point{{X: x, Y: y - h/2}, {X: x + w, Y: y - h/2}, {X: x + w, Y: y + h/2}, {X: x, Y: y + h/2}})
+		bottom, top := y-h/2, y+h/2
+		c.FillPolygon(fill, []vg.Point{{X: x, Y: bottom}, {X: x + w, Y: bottom}, {X: x + w, Y: top}, {X: x, Y: top}})
 	}
 	style := draw.TextStyle{
 		Color: color.Black, Font: font.Font{Typeface: "Liberation", Variant: "Sans", Size: fontSize},

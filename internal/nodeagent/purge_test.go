@@ -21,8 +21,8 @@ func TestArtifactsOfDeletedFunctionsAreDropped(t *testing.T) {
 	b.run("i2", "g", func(m *wire.Run) { m.Fn.Artifact = digest })
 	busy := b.want(ActStart).Sandbox
 	b.step(Event{Kind: EvStarted, Sandbox: busy})
-	if drops("t/g@1", true) || drops("t/f@1", true) || !slices.Equal(slices.Sorted(maps.Keys(b.n.artsOf)), []string{"t/g@1"}) {
-		t.Errorf("while another function has the artifact: %v, the node reports %v", b.acts, slices.Sorted(maps.Keys(b.n.artsOf)))
+	if drops("t/g@1", true) || drops("t/f@1", true) || !slices.Equal(b.n.functionKeys(), []string{"t/g@1"}) {
+		t.Errorf("while another function has the artifact: %v, the node reports %v", b.acts, b.n.functionKeys())
 	}
 	if drops("t/g@1", true) {
 		t.Error("dropped during a call")
@@ -31,8 +31,8 @@ func TestArtifactsOfDeletedFunctionsAreDropped(t *testing.T) {
 	if drops("t/g@1", false) {
 		t.Error("dropped for a version that was only replaced")
 	}
-	if !drops("t/g@1", true) || len(slices.Sorted(maps.Keys(b.n.artsOf))) > 0 {
-		t.Errorf("after the last function: %v, the node reports %v", b.acts, slices.Sorted(maps.Keys(b.n.artsOf)))
+	if !drops("t/g@1", true) || len(b.n.functionKeys()) > 0 {
+		t.Errorf("after the last function: %v, the node reports %v", b.acts, b.n.functionKeys())
 	}
 }
 
@@ -50,3 +50,5 @@ func TestArtifactsAreNotDroppedWhileFetched(t *testing.T) {
 	b.step(deleted)
 	b.want(ActDropArtifact)
 }
+
+func (n *Node) functionKeys() []string { return slices.Sorted(maps.Keys(n.artsOf)) }

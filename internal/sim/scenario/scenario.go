@@ -515,7 +515,9 @@ func (s *Scenario) Config(p Policy, seed uint64) (sim.Config, error) {
 		}
 		sets[o.Name] = i
 		cfg.Objects = append(cfg.Objects,
-			sim.ObjectSet{Name: o.Name, Count: o.Count, Bytes: int64(o.Size), MaxBytes: int64(o.MaxSize), Spread: o.Spread, Zipf: o.Zipf})
+			sim.ObjectSet{
+				Name: o.Name, Count: o.Count, Bytes: int64(o.Size), MaxBytes: int64(o.MaxSize), Spread: o.Spread, Zipf: o.Zipf,
+			})
 	}
 	shares, err := s.zones(&cfg, p)
 	if err != nil {
