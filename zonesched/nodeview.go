@@ -86,7 +86,7 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 	v := zoneview.Node{
 		Name: n.name, Zone: in.cfg.Zone, State: n.state(), Labels: n.listing.labels, Running: len(n.running),
 		Live: n.health.live, Draining: n.health.draining, Quarantined: n.health.quarantined,
-		Slots: n.spec.slots, Offered: n.spec.slots, ByUse: n.spec.usageBased, MemMB: n.spec.memMB,
+		Slots: n.spec.slots, Offered: n.spec.slots, Cores: n.spec.cores, ByUse: n.spec.usageBased, MemMB: n.spec.memMB,
 		LinkMbps: n.link.limitMbps, MeasuredMbps: math.Round(100*n.link.speed.mbps()) / 100,
 		Class: n.spec.className, PricePerH: n.spec.price, EnergyClass: n.spec.energy,
 		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.busyMB,

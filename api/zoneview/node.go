@@ -17,7 +17,8 @@ type Node struct {
 	Quarantined  bool                 `json:"quarantined"`
 	KeptFor      string               `json:"kept_for,omitempty"` // the large call for which it is kept free
 	Slots        int                  `json:"slots"`
-	Offered      int                  `json:"offered"` // the same as Slots
+	Offered      int                  `json:"offered"`         // the same as Slots
+	Cores        float64              `json:"cores,omitempty"` // its cores or CPU quota; 0: not known
 	Labels       api.Labels           `json:"labels,omitzero"`
 	Running      int                  `json:"running"`
 	SlotsTaken   float64              `json:"slots_taken"` // by running calls, of which each takes what it computes

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -86,7 +87,9 @@ type recording struct {
 	began time.Time
 	zones []*recordedZone
 	known map[string]bool // functions that were listed
-	end   scenario.RecordEnd
+	// called has the functions with recorded calls.
+	called map[string]bool
+	end    scenario.RecordEnd
 }
 
 // recordedZone is the position in the call list of a zone.
@@ -121,7 +124,7 @@ func recordTo(ctx context.Context, cmd *cobra.Command, c *client.Client, name st
 		defer func() { err = errors.Join(err, z.Close()) }()
 		w = z
 	}
-	r := &recording{c: c, began: time.Now(), known: map[string]bool{}}
+	r := &recording{c: c, began: time.Now(), known: map[string]bool{}, called: map[string]bool{}}
 	_, _ = rand.Read(r.salt[:]) // never fails
 	if r.w, err = scenario.NewRecorder(w, r.began); err != nil {
 		return nil, err
@@ -164,7 +167,7 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 			}
 			l := scenario.RecordNode{Name: n.Name, Zone: name, Slots: n.Slots, MemoryMB: n.MemMB, CacheBytes: n.CacheMax,
 				LinkMbps: n.LinkMbps, Class: n.Class, Labels: n.Labels, PricePerHour: n.PricePerH, EnergyClass: n.EnergyClass,
-				MeasuredMbps: n.MeasuredMbps}
+				MeasuredMbps: n.MeasuredMbps, Cores: n.Cores, ByUse: n.ByUse}
 			if err := r.w.Write(scenario.RecordLine{Node: &l}); err != nil {
 				return err
 			}
@@ -273,6 +276,9 @@ func (r *recording) follow(ctx context.Context, progress io.Writer, length time.
 	for _, z := range r.zones {
 		r.end.UnderWay += z.inFlight
 	}
+	if err := r.uses(ctx); err != nil {
+		return err
+	}
 	return r.w.Write(scenario.RecordLine{End: &r.end})
 }
 
@@ -327,7 +333,7 @@ func (r *recording) call(z *recordedZone, d *record.Decision) error {
 		PayloadBytes: d.PayloadBytes, BudgetMs: d.BudgetMs, Priority: d.Priority, Async: d.Async,
 		Sketch: d.Sketch, KeyRank: d.KeyRank,
 		Code: d.Code, Decision: d.Kind, Node: t.Node, Start: d.Start, DelayMs: t.DelayMs, QueueMs: t.QueueMs,
-		FetchMs: t.FetchMs, InitMs: t.InitMs, RunMs: t.RunMs, NetMs: t.NetMs,
+		FetchMs: t.FetchMs, InitMs: t.InitMs, StalledMs: d.StalledMs, RunMs: t.RunMs, NetMs: t.NetMs,
 		TotalMs: d.TotalMs, FetchedBytes: t.FetchedBytes, S3: t.S3,
 		Policy: d.Policy, Share: d.Share, Clause: d.Clause, Mode: d.Mode, Model: d.ModelVersion, Propensity: d.Propensity,
 	}
@@ -338,13 +344,39 @@ func (r *recording) call(z *recordedZone, d *record.Decision) error {
 		l.Affinity = r.hash(binary.LittleEndian.AppendUint64(nil, d.Affinity))
 	}
 	for _, in := range d.Inputs {
-		l.Inputs = append(l.Inputs,
-			scenario.RecordInput{Object: r.hash(binary.LittleEndian.AppendUint64(nil, in.Hash)), Bytes: in.Bytes})
+		l.Inputs = append(l.Inputs, r.object(in))
+	}
+	if len(d.Hints) == 1 {
+		l.Hint = new(r.object(d.Hints[0]))
 	}
 	if err := r.w.Write(scenario.RecordLine{Call: &l}); err != nil {
 		return fmt.Errorf("%w: %w", errWrite, err)
 	}
 	r.end.Calls++
+	r.called[d.Function] = true
+	return nil
+}
+
+func (r *recording) object(in record.Input) scenario.RecordInput {
+	return scenario.RecordInput{Object: r.hash(binary.LittleEndian.AppendUint64(nil, in.Hash)), Bytes: in.Bytes}
+}
+
+// uses writes the measured resource usage of the functions that were called, as far as finalPollTimeout allows.
+func (r *recording) uses(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalPollTimeout)
+	defer cancel()
+	for _, id := range slices.Sorted(maps.Keys(r.called)) {
+		tenant, name, _ := strings.Cut(id, "/")
+		var u api.FunctionUse
+		if err := r.c.Look(ctx, "functions/"+name+"."+tenant+"/use", &u); err != nil || u.PeakMB == 0 {
+			continue // a replay then uses what the function declares
+		}
+		use := scenario.RecordUse{HeldMB: u.HeldMB, PeakMB: u.PeakMB, Share: u.Share}
+		l := scenario.RecordFunction{Tenant: tenant, Name: name, Use: &use}
+		if err := r.w.Write(scenario.RecordLine{Function: &l}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

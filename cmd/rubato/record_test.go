@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -101,9 +102,15 @@ func TestARecordedRunIsReplayed(t *testing.T) {
 		}
 	}
 	if mine != calls || len(objects) != 1 || rec.End == nil || len(rec.Nodes) != 1 || rec.Nodes[0].Slots != 16 ||
-		rec.Nodes[0].CacheBytes == 0 || rec.Zones[0].Settings["max_waiting"] != 4096. {
+		rec.Nodes[0].CacheBytes == 0 || rec.Nodes[0].Cores == 0 || rec.Zones[0].Settings["max_waiting"] != 4096. {
 		t.Fatalf("%d calls with objects %v recorded, end %+v, nodes %+v, zones %+v; want %d with one object, on one node",
 			mine, objects, rec.End, rec.Nodes, rec.Zones, calls)
+	}
+	// The recorder asks for the usage of all tenants' functions with one token.
+	if other, err := client.New([]string{gateway}); err != nil {
+		t.Fatal(err)
+	} else if err := other.Look(t.Context(), "functions/echo.recorded/use", new(api.FunctionUse)); err != nil {
+		t.Error(err)
 	}
 	out := rubato(t.Context(), io.Discard, "sim", "run", "--replay", file, "--policy", "least-loaded", "-o", "csv")
 	if !strings.Contains(out, fmt.Sprintf("\nleast-loaded,replay,recorded/echo,1,%d,%d,0,0,", calls, calls)) &&

@@ -1196,6 +1196,7 @@ paths:
       operationId: getUse
       tags: [Functions]
       summary: Get measured resource usage
+      description: Operators name another tenant's function as `NAME.TENANT`.
       parameters:
         - $ref: '#/components/parameters/Name'
       responses:
@@ -2856,6 +2857,7 @@ components:
           description: 'How recently the sandbox had served the affinity key: 1 is last, 16 is never.'
         cold_cause: {type: string, enum: [first, busy, elsewhere, evicted, closed], description: See Starts.}
         started_ahead: {type: string, enum: [forecast, schedule], description: Why its sandbox was prewarmed.}
+        stalled_ms: {type: number, description: The part of its cold start spent waiting for a core.}
         key_saves_ms: {type: number, description: Time that the key's state saves.}
         predicted_run_ms: {type: number, description: Run time predicted from a known route or key.}
         at: {type: string, format: date-time, description: Time of the decision.}
@@ -3059,6 +3061,7 @@ components:
         mem_used_mb: {type: integer}
         promised_mb: {type: integer, description: Memory that running calls declare.}
         link_mbps: {type: number}
+        cores: {type: number, description: Its cores or CPU quota.}
         measured_mbps: {type: number, description: The speed of its recent downloads.}
         class: {type: string, description: Hardware class.}
         price_per_hour: {type: number}

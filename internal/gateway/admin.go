@@ -211,23 +211,27 @@ func (a *adminRoutes) prewarm(r *http.Request, c Caller) (any, error) {
 }
 
 // hour serves GET /v1/functions/{name}/hour: how long the function's calls took in each minute of the last hour.
-// Operators name the function of another tenant as its URL does: NAME.TENANT.
 func (a *adminRoutes) hour(r *http.Request, c Caller) (any, error) {
-	name := r.PathValue("name")
-	if first, tenant, named := strings.Cut(name, "."); named && c.Operator {
-		name, c.Tenant = first, tenant
-	}
-	f, err := a.finder.findAny(c.Tenant, name)
+	f, err := a.findQualified(r, c)
 	if err != nil {
 		return nil, err
 	}
 	return a.zones.admin.Hour(r.Context(), a.zoneOf(r), f.ID())
 }
 
+// findQualified finds the function in a request's path. An operator may name another tenant's as NAME.TENANT.
+func (a *adminRoutes) findQualified(r *http.Request, c Caller) (api.Function, error) {
+	name := r.PathValue("name")
+	if first, tenant, named := strings.Cut(name, "."); named && c.Operator {
+		name, c.Tenant = first, tenant
+	}
+	return a.finder.findAny(c.Tenant, name)
+}
+
 // use serves GET /v1/functions/{name}/use: what calls of the function's newest version were measured to use, in all
 // zones together.
 func (a *adminRoutes) use(r *http.Request, c Caller) (any, error) {
-	f, err := a.finder.findAny(c.Tenant, r.PathValue("name"))
+	f, err := a.findQualified(r, c)
 	if err != nil {
 		return nil, err
 	}

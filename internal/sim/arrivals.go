@@ -174,6 +174,8 @@ type Recorded struct {
 	// ExecMs is the run time on a core of speed 1. 0 means that it is drawn from the function's distribution.
 	ExecMs     float64
 	InputBytes int64
+	// Object is what the call reads from its function's S3 store; nothing if it has 0 bytes.
+	Object api.Object
 	// Call has the inputs, payload, budget, priority, affinity and sketch of the call. nil means none of them. The
 	// simulator does not modify it.
 	Call *api.Invocation
@@ -387,6 +389,9 @@ func (g *generator) replay() {
 		*inv = *r.Call
 	}
 	inv.Tenant, inv.Function = spec.Tenant, spec.Name
+	if r.Object.Bytes > 0 {
+		g.w.cfg.Functions[r.Function].nameObject(inv, r.Object.Key, r.Object.Bytes)
+	}
 	if r.ExecMs > 0 {
 		inv.Payload = request{recordedMs: r.ExecMs}.payload()
 	}

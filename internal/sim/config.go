@@ -49,6 +49,8 @@ type Nodes struct {
 	FetchPerMB time.Duration
 	// Serial makes the link carry one transfer after another. Otherwise they share it equally.
 	Serial bool
+	// Duplex gives uploads their own direction of a link that is not Serial. Otherwise they share it with downloads.
+	Duplex bool
 	// MTBF is the mean time between crashes of a node (exponential); 0 means none. Repair is how long it is down.
 	MTBF   time.Duration
 	Repair time.Duration

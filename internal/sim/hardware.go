@@ -227,6 +227,9 @@ func (h *hardware) planLink(n *node) {
 	h.plan(n, &n.link, &rates, evLink)
 }
 
+// uplink is the kernel of uploads on a duplex link. All other transfers have kernel 0.
+const uplink = KernelIO
+
 // linkRates returns the bytes per ms of each transfer. Without a limit, a transfer takes about a microsecond. On a
 // serial link, only the oldest transfer proceeds: the others get the rate of another kernel, which is nearly 0.
 func (n *node) linkRates() [kernels]float64 {
@@ -240,6 +243,12 @@ func (n *node) linkRates() [kernels]float64 {
 		}
 		return [kernels]float64{r, 1e-12, 1e-12}
 	}
-	r /= float64(max(len(n.link.jobs), 1))
-	return [kernels]float64{r, r, r}
+	var jobs, rates [kernels]float64
+	for i := range n.link.jobs {
+		jobs[n.link.jobs[i].kernel]++
+	}
+	for k := range rates {
+		rates[k] = r / max(jobs[k], 1)
+	}
+	return rates
 }

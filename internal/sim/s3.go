@@ -80,8 +80,11 @@ func (f *fleet) afterRoundTrip(n *node, then func()) {
 	})})
 }
 
-// cache adds an entry to n's proxy. The core may evict it at once.
+// cache adds an entry to n's proxy, which keeps no small objects. The core may evict it at once.
 func (f *fleet) cache(n *node, o api.Object, e *s3Entry, upload bool) {
+	if o.Bytes < api.LocalityBytes {
+		return
+	}
 	if n.s3 == nil {
 		n.s3 = map[string]*s3Entry{}
 	}
@@ -131,7 +134,11 @@ func (f *fleet) writeS3(n *node, w *work, done func()) {
 	name := strconv.FormatUint(noiseKey(id), 16)
 	o := api.Object{Key: api.S3Key(fn.Spec.Tenant, fn.Spec.S3, "sim", name), Bytes: bytes}
 	f.cache(n, o, &s3Entry{complete: true}, true)
-	f.hardware.transfer(n, work{left: float64(bytes), what: doS3, key: o.Key, done: func() {
+	var direction Kernel
+	if n.group.Duplex {
+		direction = uplink
+	}
+	f.hardware.transfer(n, work{left: float64(bytes), what: doS3, kernel: direction, key: o.Key, done: func() {
 		f.afterRoundTrip(n, func() {
 			if fn.S3.Next > 0 {
 				next := &f.cfg.Functions[fn.S3.Next-1]

@@ -9,17 +9,17 @@ runtimes: {process: {prepare: 5ms, start: 50ms, spread: 0.1}}
 objects:
   - {name: shards, count: 80, size: 100kB, max_size: 10MB, zipf: 0.9}
 functions:
-  - {name: input, artifact: 1kB, memory_mb: 160, deadline: 2s, start: 50ms, spread: 0.3,
-     uses: {held: 0.1, peak: 0.2, cores: 1}, run: 1ms, per_mb: 1ms,
+  - {name: input, artifact: 1kB, memory_mb: 160, deadline: 2s, start: 7ms, spread: 0.3,
+     uses: {held: 0.1, peak: 0.2, cores: 1}, run: 1ms, per_mb: 600us,
      calls: {per_s: 25, objects: shards, ramp: 10s, patience: 20s}}
 zones:
   - name: main
     nodes:
       - {count: 1, slots: 2, cores: 0.5, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         hidden: [link_mbps]}
+         duplex: true, hidden: [link_mbps]}
       - {count: 1, slots: 2, cores: 0.4, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         hidden: [link_mbps]}
+         duplex: true, hidden: [link_mbps]}
       - {count: 1, slots: 2, cores: 0.3, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         hidden: [link_mbps]}
+         duplex: true, hidden: [link_mbps]}
       - {count: 1, slots: 2, cores: 0.2, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         hidden: [link_mbps]}
+         duplex: true, hidden: [link_mbps]}

@@ -289,6 +289,9 @@ func (d *Decision) explainEnd(t *text) {
 	t.say("It %s after %.1f ms%s.", how, d.TotalMs, missed)
 	t.say("  Phases: queue %.1f ms, delay %.1f ms, fetch %.1f ms, %s %.1f ms, run %.1f ms.",
 		m.QueueMs, m.DelayMs, m.FetchMs, d.term("init", "load"), m.InitMs, m.RunMs)
+	if d.StalledMs >= 1 {
+		t.say("  The start waited %.1f ms for a core.", d.StalledMs)
+	}
 	if d.Decisions > 0 { // a throttled call has none
 		t.say("  Decisions: %d (last: %s).", d.Decisions, d.Final)
 	}

@@ -84,7 +84,7 @@ type Decision struct {
 	Affinity     uint64    `json:"affinity,string,omitempty"`
 	Async        bool      `json:"async,omitempty"`
 	// S3 is the function's store. Hints are the objects there that the request names. Those with 0 bytes did not count
-	// for the placement: they are small, or their size was not known.
+	// for the placement: their known or assumed size is too small for the cache.
 	S3    string  `json:"s3,omitempty"`
 	Hints []Input `json:"hints,omitempty"`
 	// Sketch is what the call asked for. KeyRank is the rank of its affinity key in the sandbox that ran it.
@@ -97,6 +97,8 @@ type Decision struct {
 	// Cold is the cause of its cold start. Ahead says why its sandbox was started before it came. Both may be empty.
 	Cold  string `json:"cold_cause,omitempty"`
 	Ahead string `json:"started_ahead,omitempty"`
+	// StalledMs is the part of its cold start that a whole core would have saved.
+	StalledMs float64 `json:"stalled_ms,omitempty"`
 
 	At     time.Time `json:"at"`
 	Kind   string    `json:"kind"`

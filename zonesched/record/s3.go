@@ -14,7 +14,7 @@ func (d *Decision) explainHints(t *text) {
 			float64(bytes)/1e6)
 		t.say("  These are hints: nothing is prefetched, and the function reads what it needs.")
 	case len(d.Hints) > 0:
-		t.say("S3 objects named in the request: %d. None counted for placement: small, or not cached in this zone.",
+		t.say("S3 objects named in the request: %d. None counted for placement: probably too small to be cached.",
 			len(d.Hints))
 	case d.S3 != "":
 		t.say("The request gave no hint of an S3 object, so cached objects did not affect its placement.")

@@ -68,6 +68,8 @@ type RecordNode struct {
 	Class      string  `json:"class,omitempty"`
 	// MeasuredMbps is the speed of its downloads; 0 if there were none yet.
 	MeasuredMbps float64 `json:"measured_mbps,omitempty"`
+	Cores        float64 `json:"cores,omitempty"` // or its CPU quota; 0: not known
+	ByUse        bool    `json:"by_use,omitempty"`
 
 	Labels       api.Labels `json:"labels,omitzero"`
 	PricePerHour float64    `json:"price_per_hour,omitempty"`
@@ -94,6 +96,16 @@ type RecordFunction struct {
 	PriceWeight float64    `json:"price_weight,omitempty"`
 	MissWeight  float64    `json:"miss_weight,omitempty"`
 	Concurrency int        `json:"concurrency,omitempty"` // calls that a sandbox takes at once; 0 means 1
+
+	// Use is set in a second line for the function, after the calls.
+	Use *RecordUse `json:"use,omitempty"`
+}
+
+// RecordUse is a function's measured resource usage, as in api.FunctionUse.
+type RecordUse struct {
+	HeldMB int `json:"held_mb"`
+	PeakMB int `json:"peak_mb"`
+	Share  int `json:"core_permille"`
 }
 
 // ID returns "tenant/name".
@@ -134,6 +146,7 @@ type RecordCall struct {
 	QueueMs      float64  `json:"queue_ms"`
 	FetchMs      float64  `json:"fetch_ms"`
 	InitMs       float64  `json:"init_ms"`
+	StalledMs    float64  `json:"stalled_ms,omitempty"` // part of InitMs, spent waiting for a core
 	RunMs        float64  `json:"run_ms"`
 	NetMs        float64  `json:"net_ms"`
 	TotalMs      float64  `json:"total_ms"`
@@ -141,6 +154,10 @@ type RecordCall struct {
 	// S3 counts the call's reads through the caching proxy. Its downloads are part of FetchedBytes, and may be part of
 	// FetchMs.
 	S3 api.S3Use `json:"s3,omitzero"`
+	// Hint is the S3 object that the request names, if it names exactly one. It has the size that the scheduler assumed.
+	Hint *RecordInput `json:"hint,omitempty"`
+
+	object api.Object // what a replay reads from S3, see replayS3
 
 	// These fields explain the decision, for analyses that weigh calls by their probability. Replays ignore them. Share
 	// is the share of calls that the policy decided. Propensity is the probability with which the policy made this
@@ -190,9 +207,10 @@ type Record struct {
 	Nodes     []RecordNode
 	Functions []RecordFunction
 	Calls     []RecordCall
-	fromMs    float64 // start of the replayed part; earlier calls are left out
-	early     int     // number of earlier calls
-	cut       int     // number of calls beyond MaxCalls
+	fromMs    float64              // start of the replayed part; earlier calls are left out
+	early     int                  // number of earlier calls
+	cut       int                  // number of calls beyond MaxCalls
+	uses      map[string]RecordUse // by function
 	// End is nil if the recording was cut off.
 	End *RecordEnd
 }
@@ -206,7 +224,7 @@ func ReadRecord(r io.Reader, from time.Duration) (*Record, error) {
 	}
 	lines := bufio.NewScanner(src)
 	lines.Buffer(nil, maxRecordLine)
-	rec := Record{fromMs: float64(from) / 1e6}
+	rec := Record{fromMs: float64(from) / 1e6, uses: map[string]RecordUse{}}
 	known := recordNames{map[string]string{}, map[string]string{}, map[string]string{}}
 	n := 0
 	for lines.Scan() {
@@ -335,8 +353,7 @@ func (r *Record) node(n *RecordNode, known *recordNames) error {
 	case known.nodes[n.place()] != "" || len(r.Nodes) >= maxNodes:
 		return fmt.Errorf("node %s: want each once in a zone, and at most %d in all", n.Name, maxNodes)
 	case n.CacheBytes < 0 || min(n.LinkMbps, n.MeasuredMbps) < 0 || max(n.LinkMbps, n.MeasuredMbps) > 1e9 ||
-		len(n.Class) > api.MaxNameLen || n.Slots < 1 ||
-		n.MemoryMB < 1 ||
+		len(n.Class) > api.MaxNameLen || n.Slots < 1 || n.MemoryMB < 1 || n.Cores < 0 ||
 		!(n.PricePerHour >= 0 && n.PricePerHour <= api.MaxPrice) || n.EnergyClass > api.MaxEnergyClass:
 		return fmt.Errorf("node %+v: want slots and memory, and nothing negative", *n)
 	}
@@ -354,7 +371,10 @@ func (r *Record) function(f *RecordFunction, known *recordNames) error {
 	}
 	id := f.ID()
 	if known.functions[id] != "" {
-		return nil // another version
+		if f.Use != nil {
+			r.uses[id] = *f.Use
+		}
+		return nil // otherwise another version
 	}
 	if len(r.Functions) >= maxTraceFunctions || len(f.Artifact) > 64 {
 		return fmt.Errorf("function %s: want at most %d, and a hash of the artifact", id, maxTraceFunctions)
@@ -388,7 +408,7 @@ func (r *Record) call(c *RecordCall, known *recordNames) error {
 	if zone == "" || fn == "" {
 		return fmt.Errorf("call of %.130q in zone %.60q: want both on lines before it", c.Function, c.Zone)
 	}
-	if !inMs(c.AtMs, c.DelayMs, c.QueueMs, c.FetchMs, c.InitMs, c.RunMs, c.NetMs, c.TotalMs) {
+	if !inMs(c.AtMs, c.DelayMs, c.QueueMs, c.FetchMs, c.InitMs, c.RunMs, c.NetMs, c.TotalMs, c.StalledMs) {
 		return fmt.Errorf("times %v, %v, %v, %v, %v, %v, %v, %v ms: want none negative or above %v", c.AtMs, c.DelayMs,
 			c.QueueMs, c.FetchMs, c.InitMs, c.RunMs, c.NetMs, c.TotalMs, MaxDuration)
 	}
@@ -397,6 +417,9 @@ func (r *Record) call(c *RecordCall, known *recordNames) error {
 		c.Priority <= 9 && len(c.Inputs) <= api.MaxInputs && len(c.Affinity) <= api.MaxKeyLen
 	for _, o := range c.Inputs {
 		ok = ok && api.CheckKey(o.Object) == nil && o.Bytes >= 0 && o.Bytes <= 1<<40
+	}
+	if c.Hint != nil {
+		ok = ok && len(c.Hint.Object) <= api.MaxNameLen && max(c.S3.SavedBytes, c.S3.DownloadedBytes) <= 1<<40
 	}
 	if !ok {
 		return fmt.Errorf(

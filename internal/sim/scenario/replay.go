@@ -45,9 +45,10 @@ func (r *Record) Replay() (*Scenario, error) {
 		s.note("%d records of calls that were rejected and retried are merged with those of their last attempts", n)
 	}
 	r.measureLinks()
-	if n := r.foldS3(); n > 0 {
-		s.note("%d calls read from S3 through the proxy: their downloads count as run time, so the replay does not "+
-			"show how placement changes cache hits", n)
+	r.unthrottle()
+	if n := r.replayS3(); n > 0 {
+		s.note("%d calls read from S3, but not one whole object that their request names: their downloads count as "+
+			"run time, so the replay does not show how placement changes their cache hits", n)
 	}
 	if r.cut > 0 {
 		s.note("the %d calls that completed last are left out: a replay has at most %d (use --from to begin later)", r.cut,
@@ -112,6 +113,7 @@ func (s *Scenario) addNode(n *RecordNode, speed float64, rtt Duration) {
 		Count: 1, Class: n.Class, Slots: n.Slots, MemoryMB: n.MemoryMB, LinkMbps: n.LinkMbps, StoreRTT: rtt,
 		Speed: map[string]float64{"cpu": speed, "memory": speed, "io": speed}, Price: n.PricePerHour, Energy: n.EnergyClass,
 		Arch: n.Labels.Arch, Accelerator: n.Labels.Accelerator, Tags: n.Labels.Tags,
+		Cores: n.sharedCores(), ByUse: n.ByUse,
 	}
 	if n.LinkMbps == 0 && n.MeasuredMbps > 0 {
 		g.LinkMbps, g.Hidden = n.MeasuredMbps, []string{"link_mbps"}
@@ -214,92 +216,6 @@ func (r *Record) mergeRetries() int {
 	return n
 }
 
-// minDownloads is how many recorded downloads an estimate of a link's speed needs.
-const minDownloads = 5
-
-// measureLinks estimates the links that had not been measured when the recording began. Most downloads may have shared
-// their link, so it takes the 90th percentile of their speeds.
-func (r *Record) measureLinks() {
-	speeds := map[string][]float64{}
-	for i := range r.Calls {
-		if c := &r.Calls[i]; c.FetchedBytes >= api.LocalityBytes && c.FetchMs > 0 && c.Start != api.SandboxNone.String() {
-			speeds[c.place()] = append(speeds[c.place()], transferMs(c.FetchedBytes, 1)/c.FetchMs)
-		}
-	}
-	for i := range r.Nodes {
-		n := &r.Nodes[i]
-		if all := speeds[n.place()]; n.MeasuredMbps == 0 && len(all) >= minDownloads {
-			slices.Sort(all)
-			n.MeasuredMbps = all[len(all)*9/10]
-		}
-	}
-}
-
-// links returns the nodes' link speeds in Mbit/s, by place; 0 means no limit.
-func (r *Record) links() map[string]float64 {
-	link := map[string]float64{}
-	for i := range r.Nodes {
-		link[r.Nodes[i].place()] = cmp.Or(r.Nodes[i].LinkMbps, r.Nodes[i].MeasuredMbps)
-	}
-	return link
-}
-
-// transferMs returns the time to transfer bytes over a link.
-func transferMs(bytes int64, mbps float64) float64 {
-	if mbps <= 0 {
-		return 0
-	}
-	return float64(bytes) * 8 / (mbps * 1000)
-}
-
-// foldS3 moves the time of S3 downloads into the run time, since a replay fetches only inputs. It returns how many
-// calls read from S3.
-func (r *Record) foldS3() (calls int) {
-	link := r.links()
-	for i := range r.Calls {
-		c := &r.Calls[i]
-		if c.S3.IsZero() {
-			continue
-		}
-		calls++
-		c.FetchedBytes, c.S3.DownloadedBytes = max(c.FetchedBytes-c.S3.DownloadedBytes, 0), 0
-		inputsMs := 0.0
-		if len(c.Inputs) > 0 {
-			inputsMs = min(transferMs(c.FetchedBytes, link[c.place()]), c.FetchMs)
-		}
-		c.FetchMs, c.RunMs = inputsMs, c.RunMs+c.FetchMs-inputsMs
-	}
-	return calls
-}
-
-// storeRTT returns the median time of a fetch beyond the transfer over the node's link. It ignores calls that also
-// fetched an artifact, because the time for that is not in their fetch time.
-func (r *Record) storeRTT() Duration {
-	link := r.links()
-	var over []float64
-	for i := range r.Calls {
-		if c := &r.Calls[i]; c.ran() && c.FetchedBytes > 0 && c.Node != "" && c.Start != api.SandboxNone.String() {
-			over = append(over, max(c.FetchMs-transferMs(c.FetchedBytes, link[c.place()]), 0))
-		}
-	}
-	return Duration(stats.Median(over) * 1e6)
-}
-
-// initOf returns the time to start a call's sandbox, without the transfer of its artifact. Nodes include the transfer
-// in this time, but the simulator adds it.
-func (r *Record) initOf(rtt Duration) func(*RecordCall) float64 {
-	link, artifact := r.links(), map[string]int64{}
-	for i := range r.Functions {
-		artifact[r.Functions[i].ID()] = r.Functions[i].ArtifactBytes
-	}
-	return func(c *RecordCall) float64 {
-		if c.Start != api.SandboxNone.String() {
-			return c.InitMs
-		}
-		return max(c.InitMs-transferMs(artifact[c.Function], link[c.place()])-float64(rtt)/1e6, c.InitMs/100)
-	}
-}
-
 // workload creates the functions and calls.
 func (r *Record) workload(s *Scenario, class map[string]string, speeds map[string]float64,
 	initMs func(*RecordCall) float64) (*replay, error) {
@@ -360,6 +276,8 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 		fn := sim.Function{Spec: f.spec(artifacts[f.Artifact]),
 			Run: max(time.Duration(math.Exp(stats.Median(runs))*1e6), time.Microsecond), Spread: min(deviation(runs), 4)}
 		fn.Run, fn.State = min(fn.Run, api.MaxTimeout), times.state()
+		fn.Uses = r.uses[f.ID()].of(f.MemoryMB)
+		useRecordedS3(&fn, calls)
 		if fn.State.Keep > 0 {
 			s.note("function %s has state: a sandbox keeps %d keys or more, and loads another one in %.0f ms", f.ID(),
 				fn.State.Keep, times.loadMs)
@@ -389,7 +307,7 @@ func (r *Record) workload(s *Scenario, class map[string]string, speeds map[strin
 // recorded returns the call for the replay. runMs is its run time at speed 1. If that is 0, the run time is drawn from
 // the function's distribution.
 func (c *RecordCall) recorded(fn int, runMs float64) sim.Recorded {
-	out := sim.Recorded{At: time.Duration(c.AtMs * 1e6), Function: fn}
+	out := sim.Recorded{At: time.Duration(c.AtMs * 1e6), Function: fn, Object: c.object}
 	if runMs > 0 {
 		out.ExecMs = min(max(runMs, .001), maxMs)
 	}

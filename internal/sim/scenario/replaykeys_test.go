@@ -99,7 +99,7 @@ func TestRecordRejectsAnUnknownKeyRank(t *testing.T) {
 	}
 }
 
-func TestReplayCountsS3DownloadsAsRunTime(t *testing.T) {
+func TestReplayCountsUnhintedS3DownloadsAsRunTime(t *testing.T) {
 	s, _ := replayOf(t, func(int, float64) string {
 		return `"fetch_ms":400,"run_ms":100,"fetched":5000000,"s3":{"misses":1,"downloaded_bytes":5000000}`
 	})

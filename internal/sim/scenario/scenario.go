@@ -297,6 +297,7 @@ type Nodes struct {
 	StoreRTT    Duration           `yaml:"store_rtt"`
 	FetchPerMB  Duration           `yaml:"fetch_per_mb"`
 	Serial      bool               `yaml:"serial_link"`
+	Duplex      bool               `yaml:"duplex"`
 	MTBF        Duration           `yaml:"mtbf"`
 	Repair      Duration           `yaml:"repair"`
 	Price       float64            `yaml:"price_per_hour"`
@@ -681,7 +682,7 @@ func (n *Nodes) group() (sim.Nodes, error) {
 	g := sim.Nodes{
 		Count: n.Count, Core: c, Cores: n.Cores, Drift: n.Drift,
 		DriftPeriod: time.Duration(cmp.Or(n.DriftPeriod, Duration(time.Minute))), Distance: time.Duration(n.Distance),
-		StoreRTT: time.Duration(n.StoreRTT), FetchPerMB: time.Duration(n.FetchPerMB), Serial: n.Serial,
+		StoreRTT: time.Duration(n.StoreRTT), FetchPerMB: time.Duration(n.FetchPerMB), Serial: n.Serial, Duplex: n.Duplex,
 		MTBF: time.Duration(n.MTBF), Repair: time.Duration(cmp.Or(n.Repair, Duration(10*time.Second))),
 		Server: n.Server.config(),
 	}
