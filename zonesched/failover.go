@@ -217,7 +217,8 @@ func (z *Zone) resumeOn(now time.Time, c *call, n *node, attempt uint8, out []Ac
 	z.records.placed(now, c, k, policy.ClauseRunsThere)
 	out = z.dispatch(now, c, &k, policy.ClauseRunsThere, 1, out)
 	n.running[len(n.running)-1].resent = true
-	c.resent, c.run.ownMs, c.run.forestMu = true, 0, 0 // its time from now on says nothing about the link or the forest
+	// Its time from now on says nothing about the link or the forest.
+	c.resent, c.run.seq, c.run.ownMs, c.run.forestMu = true, 0, 0, 0
 	return out
 }
 

@@ -407,15 +407,19 @@ func TestTheDefaultDelayGrowsWithTheStart(t *testing.T) {
 	for name, c := range map[string]struct {
 		delayMax          time.Duration
 		coresMs, waitedMs float64
+		waiting           int // the calls that got the last slots had waited for 4 s
 		want              Verb
 	}{
-		"within two starts": {defaultDelayMax, 5000, 9000, Delay},
-		"after two starts":  {defaultDelayMax, 5000, 11000, Run},
-		"enough cores":      {defaultDelayMax, 0, 3000, Run},
-		"another delay_max": {time.Second, 5000, 3000, Run},
+		"within two starts":  {defaultDelayMax, 5000, 9000, 1, Delay},
+		"after two starts":   {defaultDelayMax, 5000, 11000, 1, Run},
+		"in a backlog":       {defaultDelayMax, 5000, 11000, 100, Delay},
+		"beyond the backlog": {defaultDelayMax, 5000, 15000, 100, Run},
+		"enough cores":       {defaultDelayMax, 0, 3000, 100, Run},
+		"another delay_max":  {time.Second, 5000, 3000, 100, Run},
 	} {
 		cfg, call := DefaultConfig(), unbound()
 		cfg.DelayMax, call.WaitedMs = c.delayMax, c.waitedMs
+		call.Slots, call.Waiting, call.ServedMs = 8, c.waiting, 4000
 		free := timed(0, 0, 5000, none)
 		free.CoresMs = c.coresMs
 		if ch := NewRubato(cfg).Decide(&call, []Candidate{free, timed(1, 500, 10, warm)}, rng()); ch.Verb != c.want {

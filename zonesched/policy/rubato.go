@@ -128,7 +128,7 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		// estimates are wrong, so the wait need not be predicted to gain much.
 		run.ThresholdMs = thresholdBaseMs - secondStartGainMs(n)
 	}
-	delayMaxMs := max(p.cfg.MaxDelayMs(c), p.cfg.startDelayMs(n))
+	delayMaxMs := max(p.cfg.MaxDelayMs(c), p.cfg.grownDelayMs(c, n))
 	// A call that has waited that long for a start would only begin a later one. It queues instead, until it is old:
 	// the start may hang.
 	queues := c.WaitedMs >= delayMaxMs && c.WaitedMs < Ms(p.cfg.Old()) && b.Starting && n.Sandbox != api.SandboxWarm

@@ -224,15 +224,11 @@ var headOfQueue = broken("head of the queue",
 	func(p policy.Policy) policy.Policy { return naive.HeadOfQueue{Policy: p} })
 
 func stale(late time.Duration) Disaster {
-	d := Disaster{
+	return Disaster{
 		Name:     fmt.Sprintf("Reports that are %g s late", late.Seconds()),
 		Scenario: "stale.yaml", Late: late, reference: &neverWaits,
 		naive:  alwaysWait,
 		Failed: func(f *Outcome) bool { return f.Naive.MeanMs > 1.5*f.Reference.MeanMs },
 		Passed: func(f *Outcome) bool { return f.Ours.MeanMs < 1.25*f.Reference.MeanMs },
 	}
-	if late >= 20*time.Second {
-		d.Passed = func(f *Outcome) bool { return f.Ours.MeanMs < 1.5*f.Reference.MeanMs }
-	}
-	return d
 }
