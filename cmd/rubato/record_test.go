@@ -144,7 +144,10 @@ func TestInterruptedRecordingKeepsItsLastCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &recording{c: c, began: time.Now(), known: map[string]bool{}, zones: []*recordedZone{{name: "z", next: 1}}}
+	r := &recording{
+		c: c, began: time.Now(), known: map[string]bool{}, called: map[string]bool{},
+		zones: []*recordedZone{{name: "z", next: 1}},
+	}
 	if r.w, err = scenario.NewRecorder(io.Discard, r.began); err != nil {
 		t.Fatal(err)
 	}

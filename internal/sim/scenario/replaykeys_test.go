@@ -20,6 +20,16 @@ func replayOf(t *testing.T, call func(i int, noise float64) string) (*Scenario, 
 		text += fmt.Sprintf(`{"call":{"at_ms":%d,"zone":"z","fn":"t/f","start":"warm",%s}}`+"\n", 1000*i,
 			call(i, math.Exp(.1*rng.NormFloat64())))
 	}
+	s := replayText(t, text)
+	cfg, err := s.Config(policies(t, "rubato")[0], 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, cfg
+}
+
+func replayText(t *testing.T, text string) *Scenario {
+	t.Helper()
 	r, err := ReadRecord(strings.NewReader(text), 0)
 	if err != nil {
 		t.Fatal(err)
@@ -28,11 +38,7 @@ func replayOf(t *testing.T, call func(i int, noise float64) string) (*Scenario, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := s.Config(policies(t, "rubato")[0], 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s, cfg
+	return s
 }
 
 // keyedCall has one of two keys, and the ranks 1-5 and KeyMissing in turn. Ranks above 3 take loadMs longer.

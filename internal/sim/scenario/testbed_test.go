@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -87,15 +86,7 @@ func throttledRecording(t *testing.T) *Scenario {
 			`"hint":{"o":"o%d","b":1000000},"s3":{"hits":1,"saved_bytes":1000000}}}`+"\n", 5000*i, start, i%2)
 	}
 	text += `{"function":{"tenant":"t","name":"f","use":{"held_mb":50,"peak_mb":100,"core_permille":1000}}}`
-	r, err := ReadRecord(strings.NewReader(text), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := r.Replay()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
+	return replayText(t, text)
 }
 
 func TestAReplayKeepsCoresAndUsage(t *testing.T) {
@@ -106,7 +97,7 @@ func TestAReplayKeepsCoresAndUsage(t *testing.T) {
 	f := s.replay.functions[0]
 	if f.Start.Round(time.Millisecond) != 500*time.Millisecond || f.Run.Round(time.Millisecond) != 10*time.Millisecond ||
 		f.Uses != (sim.Uses{Held: 0.25, Peak: 0.5, Cores: 1}) {
-		t.Errorf("start %v, run %v, uses %+v; want the times on a whole core, and the recorded use", f.Start, f.Run, f.Uses)
+		t.Errorf("start %v, run %v, uses %+v; want the times on a whole core", f.Start, f.Run, f.Uses)
 	}
 }
 
