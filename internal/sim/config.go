@@ -57,6 +57,18 @@ type Nodes struct {
 	Server Server
 }
 
+// Configured returns what the group's nodes are told: Core with their cores, and without what is hidden.
+func (g *Nodes) Configured() nodeagent.Config {
+	cfg := g.Core
+	if cfg.Cores = g.Cores; g.HideLink {
+		cfg.LinkMbps = 0
+	}
+	if g.HideClass {
+		cfg.Class = ""
+	}
+	return cfg
+}
+
 // Zone is one simulated zone.
 type Zone struct {
 	// Core configures the scheduler. Core.Zone is the zone's name. If Core.Seed is 0, it is drawn from the world's

@@ -106,13 +106,7 @@ func (f *fleet) start(z *Zone, seed uint64) error {
 // boot starts a node's process. It knows only the epoch that is on its disk.
 func (f *fleet) boot(n *node) error {
 	f.boots++
-	cfg := n.group.Core
-	if cfg.Cores = n.group.Cores; n.group.HideLink {
-		cfg.LinkMbps = 0
-	}
-	if n.group.HideClass {
-		cfg.Class = ""
-	}
+	cfg := n.group.Configured()
 	cfg.Name, cfg.Zone = fmt.Sprintf("%s-%05d", f.loop.zone, n.index), f.loop.zone
 	if n.group.Server.Parallel > 0 {
 		cfg.Class = cmp.Or(cfg.Class, cfg.Name) // as in production

@@ -13,4 +13,4 @@ zones:
   - name: edge
     tier: edge
     nodes:
-      - {count: 4, slots: 4, cores: 4, link_mbps: 25, store_rtt: 30ms}
+      - {count: 4, slots: 4, cores: 4, link_mbps: 25, store_rtt: 30ms, hidden: [link_mbps]}

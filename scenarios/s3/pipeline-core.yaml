@@ -15,4 +15,4 @@ zones:
   - name: core
     tier: core
     nodes:
-      - {count: 8, slots: 4, cores: 4, link_mbps: 1000, store_rtt: 1ms}
+      - {count: 8, slots: 4, cores: 4, link_mbps: 1000, store_rtt: 1ms, hidden: [link_mbps]}

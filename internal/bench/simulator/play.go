@@ -186,8 +186,8 @@ func (h *hardware) configure(opts *daemons.Options, cfg *sim.Config) {
 	opts.Zone.Zone.Sched, opts.Node.Node.Heartbeat = sched, cfg.Heartbeat
 	opts.Hooks.Objects = func(s objectstore.Store) objectstore.Store { return sizedStore{s, h.sizes} }
 	opts.AdjustNode = func(i int, node *daemons.NodeConfig) {
-		core := groups[i].Core
-		core.Arch, core.Cores = node.Node.Node.Arch, groups[i].Cores
+		core := groups[i].Configured()
+		core.Arch = node.Node.Node.Arch
 		node.Node.Node, node.Hook = core, h.hook(i, groups[i])
 	}
 }
