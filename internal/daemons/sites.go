@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/pace"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
@@ -26,6 +27,8 @@ type sites struct {
 
 	mu   sync.Mutex
 	open map[string]*remoteBucket // by the name of the bucket
+	// links pace the reads from each site. Results, inputs, code and models share one.
+	links map[string]*pace.Window
 }
 
 // remoteBucket is a bucket of another site.
@@ -37,7 +40,10 @@ type remoteBucket struct {
 }
 
 func newSites(conn *connection, own string, cfg StoreConfig) *sites {
-	return &sites{conn: conn, own: cmp.Or(own, api.HubName), cfg: cfg, open: map[string]*remoteBucket{}}
+	return &sites{
+		conn: conn, own: cmp.Or(own, api.HubName), cfg: cfg, open: map[string]*remoteBucket{},
+		links: map[string]*pace.Window{},
+	}
 }
 
 // store returns this site's store, joined with those of the other sites.
@@ -66,7 +72,8 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		default:
 			cfg = cfg.at(site)
 		}
-		b := s.bucket(of(&cfg).Bucket)
+		b, link := s.bucket(site, of(&cfg).Bucket)
+		of(&cfg).Link = link
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.store != nil {
@@ -90,13 +97,16 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 	}
 }
 
-func (s *sites) bucket(name string) *remoteBucket {
+func (s *sites) bucket(site, name string) (*remoteBucket, *pace.Window) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open[name] == nil {
 		s.open[name] = &remoteBucket{}
 	}
-	return s.open[name]
+	if s.links[site] == nil {
+		s.links[site] = new(pace.Window)
+	}
+	return s.open[name], s.links[site]
 }
 
 // The buckets, for store and at.

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/chunks"
+	"github.com/rubato-faas/rubato/internal/base/pace"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 )
@@ -70,12 +71,17 @@ func (s *Calls) pull(
 		err   error
 	}
 	var pending []chan reply
+	var link pace.Window
 	next, wait := 0, wire.MinPullWait
 	request := func() {
 		p, got := &wire.Pull{ID: a.ID, N: next, WaitMs: wait.Milliseconds()}, make(chan reply, 1)
 		next, pending = next+1, append(pending, got)
+		ticket := link.Take(api.InlineBytes)
 		requests.Go(func() {
 			chunk, err := s.invoker.Pull(pulling, a, p)
+			if err == nil { // otherwise the stream ends
+				ticket.Done(len(chunk.Data))
+			}
 			got <- reply{chunk, err}
 		})
 	}
@@ -95,11 +101,12 @@ func (s *Calls) pull(
 		if c.Head != nil {
 			outcomeOf(ctx).responded(c.Head.Status)
 		}
-		// Idle connections poll less often. A bulk transfer keeps several chunks in flight.
+		// Idle connections poll less often. A bulk transfer keeps several chunks in flight, if the link is fast enough.
 		if wait = min(2*wait, wire.MaxPullWait); len(c.Data) > 0 {
 			wait = wire.MinPullWait
 		}
-		for !c.End && (len(pending) == 0 || len(c.Data) > api.InlineBytes/2 && len(pending) < wire.StreamWindow) {
+		bulk := len(c.Data) > api.InlineBytes/2
+		for !c.End && (len(pending) == 0 || bulk && len(pending) < wire.StreamWindow && link.Fits(api.InlineBytes)) {
 			request()
 		}
 		switch {
@@ -160,6 +167,7 @@ func (s *Calls) push(ctx context.Context, a *wire.Response, u *bodyStream) error
 	var requests sync.WaitGroup
 	// closed when the request with that number, modulo the size, has its reply
 	var window [wire.StreamWindow]chan struct{}
+	var link pace.Window
 	for n, end := 0, false; !end && ctx.Err() == nil; {
 		if earlier := window[n%len(window)]; earlier != nil && !tasks.Await(ctx, earlier) {
 			break
@@ -176,11 +184,16 @@ func (s *Calls) push(ctx context.Context, a *wire.Response, u *bodyStream) error
 		case len(data) == 0:
 			continue
 		}
+		ticket, _, err := link.Acquire(ctx, len(p.Data), 1)
+		if err != nil {
+			break
+		}
 		done := make(chan struct{})
 		window[n%len(window)], n, end = done, n+1, p.End
 		requests.Go(func() {
 			defer close(done)
 			defer u.memory.Free(len(p.Data))
+			defer ticket.Done(len(p.Data))
 			if reply, err := s.invoker.Pull(ctx, a, p); err != nil {
 				cancel(err)
 			} else if reply.End && !p.End {

@@ -45,6 +45,21 @@ func (r *reader) fetch() error {
 			<-r.store.reads
 		}
 	}()
+	link := r.store.cfg.Link
+	if link == nil {
+		return r.fetchUpTo(n)
+	}
+	chunkBytes := int(r.left) / max(r.chunks, 1)
+	ticket, allowed, err := link.Acquire(r.ctx, chunkBytes, n)
+	if err != nil {
+		return wrap("read", r.info.Key, err)
+	}
+	err = r.fetchUpTo(allowed)
+	ticket.Done(len(r.ahead) * chunkBytes)
+	return err
+}
+
+func (r *reader) fetchUpTo(n int) error {
 	for attempt := 1; ; attempt++ {
 		ctx, cancel := context.WithTimeout(r.ctx, r.store.cfg.OpTimeout)
 		chunks, err := r.request(ctx, n)

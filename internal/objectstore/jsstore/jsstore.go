@@ -27,6 +27,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/fair"
+	"github.com/rubato-faas/rubato/internal/base/pace"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -51,6 +52,8 @@ type Config struct {
 	ChunkBytes int `koanf:"chunk_bytes" doc:"chunk size, 1 KiB to 768 KiB"`
 	// OpTimeout limits each round trip (default 5s).
 	OpTimeout time.Duration `koanf:"op_timeout" doc:"timeout of one round trip"`
+	// Link, unless nil, paces the reads of a bucket at another site. All its buckets share one.
+	Link *pace.Window `koanf:"-"`
 }
 
 // DefaultConfig has one replica, on disk.

@@ -22,9 +22,13 @@ func (s *Store) Get(ctx context.Context, key string) (io.ReadCloser, objectstore
 	if objectstore.IsArtifact(key) {
 		record = s.artifact
 	}
+	asked := time.Now()
 	oi, err := record(ctx, key)
 	if err != nil {
 		return nil, objectstore.Info{}, wrap("get", key, err)
+	}
+	if s.cfg.Link != nil {
+		s.cfg.Link.RoundTrip(time.Since(asked))
 	}
 	in, err := info(oi)
 	if err != nil {
