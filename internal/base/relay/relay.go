@@ -1,19 +1,24 @@
-// Package relay forwards TCP connections over a link that can be cut. A cut link still accepts connections and reads,
-// but nothing arrives, as if packets were lost. `rubato up` has one for each site, and tests use it.
+// Package relay forwards TCP connections over a link that can be slowed down or cut. A cut link still accepts
+// connections and reads, but nothing arrives, as if packets were lost. `rubato up` has one for each site, and benchmarks
+// and tests use it. A Relay is safe for concurrent use.
 package relay
 
 import (
+	"bytes"
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Relay is a link to one address. Create it with New, and call Close at the end.
 type Relay struct {
-	ln    net.Listener
-	to    string
-	cut   atomic.Bool
-	loops sync.WaitGroup
+	ln       net.Listener
+	to       string
+	cut      atomic.Bool
+	up, down lane
+	closing  chan struct{}
+	loops    sync.WaitGroup
 
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
@@ -22,7 +27,7 @@ type Relay struct {
 
 // New returns a relay that forwards the connections of ln to an address.
 func New(ln net.Listener, to string) *Relay {
-	r := &Relay{ln: ln, to: to, conns: map[net.Conn]struct{}{}}
+	r := &Relay{ln: ln, to: to, conns: map[net.Conn]struct{}{}, closing: make(chan struct{})}
 	r.loops.Go(r.accept)
 	return r
 }
@@ -37,7 +42,10 @@ func (r *Relay) Cut(cut bool) { r.cut.Store(cut) }
 func (r *Relay) Close() {
 	_ = r.ln.Close()
 	r.mu.Lock()
-	r.closed = true
+	if !r.closed {
+		r.closed = true
+		close(r.closing)
+	}
 	for c := range r.conns {
 		_ = c.Close()
 	}
@@ -62,30 +70,66 @@ func (r *Relay) accept() {
 			_, _ = in.Close(), out.Close()
 		}
 		r.mu.Unlock()
-		r.loops.Go(func() { r.forward(in, out) })
-		r.loops.Go(func() { r.forward(out, in) })
+		r.loops.Go(func() { r.forward(in, out, &r.up) })
+		r.loops.Go(func() { r.forward(out, in, &r.down) })
 	}
 }
 
+// packet is data that arrives at a time. Without data, it closes the connection.
+type packet struct {
+	data []byte
+	due  time.Time
+}
+
+// maxPackets limits the packets of one connection that are on their way: 32 MiB at most.
+const maxPackets = 1024
+
 // forward drops everything after the first bytes that are lost, including the close.
-func (r *Relay) forward(from, to net.Conn) {
+func (r *Relay) forward(from, to net.Conn, l *lane) {
+	packets := make(chan packet, maxPackets)
+	r.loops.Go(func() { r.deliver(packets, to) })
 	defer func() {
+		close(packets)
 		_ = from.Close()
 		r.mu.Lock()
 		delete(r.conns, from)
 		r.mu.Unlock()
 	}()
-	buf := make([]byte, 32<<10)
+	buf := make([]byte, maxPacketBytes)
 	for lost := false; ; {
-		n, err := from.Read(buf)
+		n, err := from.Read(buf[:l.packetBytes()])
 		if lost = lost || r.cut.Load(); !lost {
-			_, _ = to.Write(buf[:n]) // if it fails, the other direction stops, too
+			admitted, due := l.enqueue(time.Now(), n)
+			r.sleepUntil(admitted)
+			if n > 0 {
+				packets <- packet{bytes.Clone(buf[:n]), due}
+			}
 			if err != nil {
-				_ = to.Close()
+				packets <- packet{due: due}
 			}
 		}
 		if err != nil {
 			return
+		}
+	}
+}
+
+func (r *Relay) deliver(packets <-chan packet, to net.Conn) {
+	for p := range packets {
+		if r.sleepUntil(p.due); p.data == nil {
+			_ = to.Close()
+		} else {
+			_, _ = to.Write(p.data) // if it fails, the other direction stops, too
+		}
+	}
+}
+
+// sleepUntil returns early when the relay closes.
+func (r *Relay) sleepUntil(t time.Time) {
+	if d := time.Until(t); d > 0 {
+		select {
+		case <-time.After(d):
+		case <-r.closing:
 		}
 	}
 }
