@@ -15,6 +15,8 @@ const (
 	MaxNodeKinds = 32
 	// MaxDigestZones limits each list of other zones in a digest.
 	MaxDigestZones = 64
+	// MaxDigestLinks limits the links of a digest.
+	MaxDigestLinks = 8
 	// MaxZones limits the zones of one coordinator.
 	MaxZones = 1024
 	// MaxShares limits the rows of the shares table, so that it fits into one entry of the raft log.
@@ -86,6 +88,9 @@ type Digest struct {
 	Distrusted bool   `msgpack:"ft,omitempty" json:"distrusted,omitempty"`
 	// Link is the load of the link between the zone's site and the hub. It is nil at the hub, and where it is not known.
 	Link *LinkLoad `msgpack:"lk,omitempty" json:"link,omitempty"`
+	// Links are the zone's estimates of its links to other zones. Budget is nil unless it has one.
+	Links  []LinkEstimate `msgpack:"le,omitempty" json:"links,omitempty"`
+	Budget *ForwardBudget `msgpack:"fb,omitempty" json:"forward_budget,omitempty"`
 	// Copying is the number of functions that wait for their code to be copied to the zone's site.
 	Copying int `msgpack:"cp,omitempty" json:"copying,omitempty"`
 	// Pins are the other zones that functions are pinned to, the most recently needed first. Speeds are the zones that
@@ -129,7 +134,7 @@ func (d *Digest) Validate() error {
 		v.Require(finite(l.InBytesPerS) && finite(l.OutBytesPerS),
 			"load of the link %v: want finite numbers of at least 0", *l)
 	}
-	v.Add(d.validateZones())
+	v.Add(d.validateZones(), d.validateLinks())
 	if len(d.Classes) > MaxDigestClasses {
 		v.Require(false, "%d classes: want at most %d", len(d.Classes), MaxDigestClasses)
 		return v.Err()

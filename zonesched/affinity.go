@@ -11,10 +11,28 @@ import (
 // affinities remembers where calls with an affinity key last ran. With this key, callers say that their calls run
 // faster where the same key ran before (Abdi et al., "Palette Load Balancing", EuroSys 2023). This index finds the
 // nodes to look at; keys.go knows the sandboxes.
-type affinities struct {
-	byKey map[uint64]affinity
+type affinities struct{ keyTable[affinity] }
+
+// keyTable has a value for each of up to maxAffinities keys.
+type keyTable[V any] struct {
+	byKey map[uint64]V
 	keys  []uint64 // a ring; a new key replaces the oldest one
 	next  int
+}
+
+func (t *keyTable[V]) put(key uint64, v V) {
+	if t.byKey == nil {
+		t.byKey = map[uint64]V{}
+	}
+	switch _, known := t.byKey[key]; {
+	case known:
+	case len(t.keys) < maxAffinities:
+		t.keys = append(t.keys, key)
+	default:
+		delete(t.byKey, t.keys[t.next])
+		t.keys[t.next], t.next = key, (t.next+1)%maxAffinities
+	}
+	t.byKey[key] = v
 }
 
 // affinity is where one key ran.
@@ -77,24 +95,12 @@ func recency(now time.Time, atNs int64) float64 {
 
 // ran notes that a key runs in the tagged sandbox of a node, and sets its delayMs.
 func (a *affinities) ran(now time.Time, key uint64, node int32, tag uint32, delayMs float64) {
-	if a.byKey == nil {
-		a.byKey = map[uint64]affinity{}
-	}
-	x, known := a.byKey[key]
-	switch {
-	case known:
-	case len(a.keys) < maxAffinities:
-		x, a.keys = nowhere, append(a.keys, key)
-	default:
-		delete(a.byKey, a.keys[a.next])
-		x, a.keys[a.next] = nowhere, key
-		a.next = (a.next + 1) % maxAffinities
-	}
+	x := a.of(key)
 	i := slices.Index(x.nodes[:], node)
 	if i < 0 {
 		i = len(x.nodes) - 1
 	}
 	copy(x.nodes[1:i+1], x.nodes[:i])
 	x.nodes[0], x.tag, x.at, x.delayMs = node, tag, now.UnixNano(), float32(delayMs)
-	a.byKey[key] = x
+	a.put(key, x)
 }

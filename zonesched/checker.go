@@ -327,6 +327,8 @@ func (ck *checker) checkLimits() error {
 		switch w := want[ck.fleet.limits.byName[c.fn.name]]; {
 		case c.state == callWaiting:
 			w.enqueue(1)
+		case c.state == callOutbound && !slices.Contains(c.departure.to.outbox, c):
+			return fmt.Errorf("call %s waits in no outbox", c.inv.ID)
 		case c.state == callHeld && (w == nil || !slices.Contains(ck.fleet.limits.holding, c.heldBy)):
 			return fmt.Errorf("call %s is held by no limit", c.inv.ID)
 		case c.state == callHeld:

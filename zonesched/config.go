@@ -77,6 +77,9 @@ type Config struct {
 	// ForwardForSpeed lets calls that could start here go to a zone that runs them faster, and a few calls measure
 	// other zones (see faster.go). Without it, only calls that would wait or cannot run here are forwarded.
 	ForwardForSpeed bool `koanf:"forward_for_speed" doc:"forward calls to zones that run them faster"`
+	// ForwardBudgetMB limits the bytes a day (UTC) that calls which could run here spend on links to other sites, in
+	// both directions (see budget.go). 0: no limit.
+	ForwardBudgetMB int64 `koanf:"forward_budget_mb" doc:"MB per day for optional forwards to other sites; 0 is unlimited"`
 	// PrewarmAhead starts sandboxes for calls that a forecast or a schedule predicts (see prewarmahead.go).
 	PrewarmAhead bool `koanf:"prewarm_ahead" doc:"start sandboxes ahead of predicted and scheduled calls"`
 	// Records is how many decisions are kept.
@@ -140,6 +143,7 @@ func (c Config) Validate() error {
 	v.Require(c.Candidates >= 2 && c.Candidates <= maxScored, "candidates %d: want 2-%d", c.Candidates, maxScored)
 	v.Require(c.SlowStart >= 0 && c.SlowStart <= 10*time.Minute, "slow_start %v: want 0-10m", c.SlowStart)
 	v.Require(c.GrantTTL > 0, "grant_ttl %v: want more than 0", c.GrantTTL)
+	v.Require(c.ForwardBudgetMB >= 0 && c.ForwardBudgetMB <= 1e9, "forward_budget_mb %d: want 0-1e9", c.ForwardBudgetMB)
 	v.Require(c.Records >= 1 && c.Records <= 1<<20, "records %d: want 1-1048576", c.Records)
 	return v.Err()
 }

@@ -71,17 +71,21 @@ const (
 	EvSecrets
 	// EvExpect: a schedule will make Call within schedule.Lead. Only its function and version count.
 	EvExpect
-	// EvHistories: an earlier leader has stored these Histories, see Inspector.Histories.
+	// EvHistories: an earlier leader has stored these Histories and Spending, see Inspector.Histories.
 	EvHistories
 	// EvConfirmed: etcd names no newer leader than this one. It follows EvLead, and is repeated while
 	// Inspector.InMinority holds. A leader that never gets it assumes that there are no elections.
 	EvConfirmed
+	// EvReceipt: another zone has received a forwarded call or an ActPing. Receipt.
+	EvReceipt
+	// EvStreamed: a gateway has moved a chunk of a stream to or from another zone. Stream.
+	EvStreamed
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought", "stage", "secrets", "expect", "histories", "confirmed",
+	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
@@ -115,6 +119,9 @@ type Event struct {
 	Epoch      api.Epoch
 	Shares     []api.Share
 	Grant      *wire.Grant
+	Receipt    *wire.Receipt
+	Stream     *wire.StreamUse
+	Spending   Spending
 
 	PolicyName   string
 	PolicyConfig policy.Config
@@ -201,11 +208,13 @@ const (
 	ActAskObjects
 	// ActCopy: copy the payload and the inputs of Call to this site, as far as they are at others. EvCopied follows. ID.
 	ActCopy
+	// ActPing: send a wire.Ping with ID to zone To. EvReceipt follows.
+	ActPing
 )
 
 var actionNames = [...]string{"run", "wake", "answer", "cancel_run", "cancel_forward", "ack", "sample", "forward",
 	"grant", "hello", "node_lost", "fenced", "retire", "rename",
-	"ask_held", "ask_objects", "bring"}
+	"ask_held", "ask_objects", "bring", "ping"}
 
 // Action is one output of Step.
 type Action struct {
@@ -242,7 +251,7 @@ func (a *Action) String() string {
 		return fmt.Sprintf("%s %s on %s", name, a.ID, a.Node)
 	case ActSample:
 		return fmt.Sprintf("%s %s on %s %.3fms", name, a.Sample.Echo.Function, a.Sample.Echo.Node, a.Sample.ExecMs())
-	case ActCancelForward, ActRename, ActAskHeld:
+	case ActCancelForward, ActRename, ActAskHeld, ActPing:
 		return fmt.Sprintf("%s %s to %s", name, a.ID, a.To)
 	case ActForward:
 		return fmt.Sprintf("%s %s to %s grant=%d", name, a.ID, a.To, a.GrantID)

@@ -189,7 +189,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 	case term.AtNode:
 		return z.resumeOn(now, c, n, before.Attempt, out), true
 	case term.AtZone:
-		return append(out, z.resumeAt(now, c, before.Zone)), true
+		return z.sendElsewhere(now, c, z.peers.grants[before.Zone], true, out), true
 	case term.HasResult:
 		if !c.inv.Async {
 			out = append(out, Action{Kind: ActAck, ID: before.Ended.ID, Node: before.Node})

@@ -105,10 +105,3 @@ func (g *grantIn) mayHave(now time.Time, inv *api.Invocation) bool {
 	}
 	return now.Sub(last) < 2*api.MaxTimeout // the longest wait and the longest run
 }
-
-// resumeAt sends a call to the zone that has it from an earlier leader.
-func (z *Zone) resumeAt(now time.Time, c *call, zone string) Action {
-	g := *z.peers.grants[zone] // a copy, since this call was counted when it was forwarded first
-	g.resumed = true
-	return z.sendElsewhere(now, c, &g)
-}

@@ -46,47 +46,50 @@ const (
 // forwardFaster forwards a call that could start on k now, if that is faster or the call serves as a probe. It
 // allocates nothing unless it forwards.
 func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Action, bool) {
-	if len(z.peers.byName) == 0 || !z.mayForwardForSpeed(c) {
+	if !z.mayForwardForSpeed(c) {
 		return Action{}, false
 	}
 	a, hereMs := &c.fn.remotes, k.LinkMs+k.Est.MedianMs()
-	if q, found := z.peers.fastest(now, c, k, hereMs); found {
+	var q quote
+	switch reason := z.peers.fastest(now, c, k, hereMs, &q); reason {
+	case record.ForwardFaster:
 		if a.forwards++; a.forwards > min(minCheckGap<<(2*min(a.checks, 8)), maxCheckGap) {
 			a.forwards = 0
 			c.trial = trial{version: c.fn.spec.Version, checkMs: q.runMs * math.Sqrt(q.ratio)}
 			return Action{}, false
 		}
-		c.fn.remoteIn(q.to.from).probes, z.peers.longCallAt = 0, now
-		return z.send(now, c, &q, k, record.ForwardFaster), true
+		z.peers.usedForSpeed(now, c, q.to)
+		return z.send(now, c, &q, k, reason), true
+	case record.ForwardLinkProbe:
+		return z.send(now, c, &q, k, reason), true
 	}
-	a.workMs += hereMs
-	if now.Before(a.probeAt) || hereMs < probeLinks*ms(z.cfg.ForwardRTT) {
-		return Action{}, false
+	if z.peers.probe(now, c, k, hereMs, &q) {
+		return z.send(now, c, &q, k, record.ForwardProbe), true
 	}
-	z.peers.longCallAt = now
-	q, found := z.peers.dueProbe(now, c, k, hereMs)
-	if !found {
-		return Action{}, false
-	}
-	a.workMs = 0
-	c.fn.addRemote(q.to.from).probes++
-	return z.send(now, c, &q, k, record.ForwardProbe), true
+	return Action{}, false
 }
 
 func (z *Zone) mayForwardForSpeed(c *call) bool {
-	return z.cfg.ForwardForSpeed && !c.noFwd && c.affinity == 0 && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
+	return z.cfg.ForwardForSpeed && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
 }
 
-// fastest returns the zone with the least cost among those that are measurably faster and clearly better than k.
-func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs float64) (best quote, found bool) {
+// usedForSpeed notes that a call goes to a faster zone, which therefore needs no probes but a share.
+func (pe *peers) usedForSpeed(now time.Time, c *call, g *grantIn) {
+	c.fn.remoteIn(g.from).probes, pe.longCallAt = 0, now
+}
+
+// fastest sets best to the cheapest of the zones that are measurably faster. It returns why the call should go there
+// instead of starting on k, or "" if it should not.
+func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs float64, best *quote) (reason string) {
 	var p forecast
+	found := false
 	for i := range c.fn.remotes.zones {
 		r := &c.fn.remotes.zones[i]
 		if r.ratio(now) >= 1 {
 			continue
 		}
 		g := pe.grants[r.zone]
-		if g.link.rtt.v >= hereMs || g.load > maxRemoteLoad || !pe.granted(now, c, g) {
+		if g.link.RTTMs(now) >= hereMs || g.load > maxRemoteLoad || !pe.granted(now, c, g) {
 			continue
 		}
 		if !p.reliable {
@@ -94,41 +97,69 @@ func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs flo
 				break
 			}
 		}
-		// A cold start here is no reason to leave: this zone would never get a sandbox for its short calls.
-		warmMs := math.Min(hereMs, k.LinkMs+p.runMs)
-		q := pe.quote(now, c, g, &p)
-		gain := warmMs - q.totalMs - q.extraPriceMs(k.PriceMs*warmMs/hereMs)
-		if gain > policy.Threshold(warmMs) && q.totalMs < warmMs && (!found || q.costMs() < best.costMs()) {
-			best, found = q, true
+		if q := pe.quote(now, c, g, &p); !found || q.costMs() < best.costMs() {
+			*best, found = q, true
 		}
 	}
-	return best, found
+	if !found {
+		return ""
+	}
+	pe.note(now, c, best)
+	// A cold start here is no reason to leave: this zone would never get a sandbox for its short calls.
+	warmMs := math.Min(hereMs, k.LinkMs+p.runMs)
+	gainMs, leastMs := warmMs-best.totalMs-best.extraPriceMs(k.PriceMs*warmMs/hereMs), policy.Threshold(warmMs)
+	switch {
+	case best.overBudget:
+	case gainMs > leastMs && best.totalMs < warmMs:
+		return record.ForwardFaster
+	case gainMs <= leastMs && best.retriesLink(now, c, gainMs, leastMs):
+		return record.ForwardLinkProbe
+	}
+	return ""
 }
 
-// dueProbe returns a zone that is due for a probe, if the call suits as one and the function has earned its cost.
-func (pe *peers) dueProbe(now time.Time, c *call, k *policy.Candidate, hereMs float64) (q quote, found bool) {
+// probe reports whether a call that would stay should measure another zone, and then sets q. It must suit as a probe,
+// and the function must have earned its cost.
+func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float64, q *quote) bool {
 	a := &c.fn.remotes
-	a.probeAt = now.Add(minProbeInterval / 4) // limits the time spent here
-	var due *grantIn
+	a.workMs += hereMs
+	if now.Before(a.probeAt) || hereMs < probeLinks*ms(pe.cfg.ForwardRTT) {
+		return false
+	}
+	pe.longCallAt, a.probeAt = now, now.Add(minProbeInterval/4) // limits the time spent here
+	g := pe.dueForProbe(now, c, hereMs)
+	if g == nil {
+		return false
+	}
+	p := pe.pricer.forecast(now, c)
+	*q = pe.quote(now, c, g, &p)
+	lossMs := math.Max(q.totalMs-p.warmMs+q.extraPriceMs(k.PriceMs*p.warmMs/hereMs), q.linkMs)
+	if c.affinity != 0 {
+		lossMs += (probeCalls - 1) * q.linkMs
+	}
+	inTime := c.soft.IsZero() || q.totalMs-q.startMs < ms(c.soft.Sub(now))
+	if !p.reliable || !inTime || q.overBudget || p.runMs < probeLinks*q.linkMs || lossMs > probeBudget*a.workMs {
+		return false
+	}
+	a.workMs = 0
+	c.fn.addRemote(g.from).probes++
+	return true
+}
+
+// dueForProbe returns the zone whose probe is overdue longest, or nil.
+func (pe *peers) dueForProbe(now time.Time, c *call, hereMs float64) (due *grantIn) {
 	var dueAt time.Time
 	for _, g := range pe.byName {
 		var at time.Time
 		if r := c.fn.remoteIn(g.from); r != nil {
 			at = r.sentAt.Add(min(minProbeInterval<<min(r.probes/2, 8), maxProbeInterval))
 		}
-		if !now.Before(at) && (due == nil || at.Before(dueAt)) && hereMs >= probeLinks*g.link.rtt.v &&
+		if !now.Before(at) && (due == nil || at.Before(dueAt)) && hereMs >= probeLinks*g.link.RTTMs(now) &&
 			g.load <= maxRemoteLoad && pe.granted(now, c, g) {
 			due, dueAt = g, at
 		}
 	}
-	if due == nil {
-		return q, false
-	}
-	p := pe.pricer.forecast(now, c)
-	q = pe.quote(now, c, due, &p)
-	lossMs := q.totalMs - p.warmMs + q.extraPriceMs(k.PriceMs*p.warmMs/hereMs)
-	inTime := c.soft.IsZero() || q.totalMs-q.startMs < ms(c.soft.Sub(now))
-	return q, p.reliable && inTime && p.runMs >= probeLinks*q.linkMs && math.Max(lossMs, q.linkMs) <= probeBudget*a.workMs
+	return due
 }
 
 // checked handles a call that has run here. If it was a check and ran about as fast as the other zone would, the
@@ -153,7 +184,7 @@ func (pe *peers) speeds(now time.Time) []api.ZoneSpeed {
 			if now.Sub(r.ranAt) > speedTTL || ratio == 1 && r.lnRatio.n < settledSamples {
 				continue
 			}
-			gain := 1 - ratio - pe.grants[r.zone].link.rtt.v/r.predictedMs.v
+			gain := 1 - ratio - pe.grants[r.zone].link.RTTMs(now)/r.predictedMs.v
 			gains[r.zone] = max(gains[r.zone], int(gain*api.MaxPermille))
 		}
 	}

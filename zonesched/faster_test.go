@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -120,13 +121,26 @@ func TestLongCallsGoToAFasterZone(t *testing.T) {
 	if faster, probes := w.calls(20, 50); faster+probes > 0 {
 		t.Errorf("%d calls of 50 ms left over a link of 40 ms", faster+probes)
 	}
-	for name, change := range map[string]func(*api.Invocation){
-		"with an affinity key": func(inv *api.Invocation) { inv.Affinity = "k" },
-		"of an unknown route":  func(inv *api.Invocation) { inv.Sketch = &api.Sketch{Route: 1} },
-	} {
-		if faster, probes := w.calls(20, 600, change); faster+probes > 0 {
-			t.Errorf("%d calls %s left", faster+probes, name)
-		}
+	if faster, probes := w.calls(20, 600, func(inv *api.Invocation) { inv.Sketch = &api.Sketch{Route: 1} }); faster+probes > 0 {
+		t.Errorf("%d calls of an unknown route left", faster+probes)
+	}
+}
+
+func TestAKeyMovesAsAWhole(t *testing.T) {
+	w := learned(t)
+	keyed := func(inv *api.Invocation) { inv.Affinity = "k" }
+	w.load = 1 // the hub is full, so the key begins here
+	reasons := w.call(600, keyed).Forward.Reason + "|"
+	w.load = 0
+	for range 9 {
+		reasons += w.call(600, keyed).Forward.Reason + "|"
+	}
+	reasons += w.call(50, keyed).Forward.Reason // alone, it would be faster here
+	if !regexp.MustCompile(`^\|{4,}move(\|home){2,}$`).MatchString(reasons) {
+		t.Errorf("reasons %q: want several calls here, one move, and then all at the new home", reasons)
+	}
+	if d := w.call(600, func(inv *api.Invocation) { inv.Affinity = "new" }); d.Forward.Reason != record.ForwardMove {
+		t.Errorf("a new key has no state to lose, but stays: %s", d.Explain())
 	}
 }
 

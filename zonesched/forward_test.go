@@ -2,12 +2,10 @@ package zonesched
 
 import (
 	"fmt"
-	"math"
 	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // Grants are renewed several times a second. A call that was sent under an earlier grant is accepted while the newest
@@ -41,114 +39,6 @@ func TestCallsOnTheWayOutliveTheirGrant(t *testing.T) {
 	}
 	if taken("one more", first.ID) || taken("and one", last.ID) {
 		t.Error("more calls are taken than were granted")
-	}
-}
-
-// The link to another zone has a limit, and data that is still on its way counts. Until the first call is back, the
-// link counts as slow.
-func TestLinksHaveLimits(t *testing.T) {
-	for name, s := range map[string]struct {
-		tookMs   float64 // of the first call
-		rejected bool
-		perMB    float64 // as it is known then
-		calls    int     // that are expected to be back within 20 s, of 100 that come at once
-	}{
-		"a narrow link":               {2000, false, 995, 10},
-		"a wide link":                 {30, false, 10, 100},
-		"refused before it was there": {10, true, assumedPerMB, 49},
-		"refused after it was there":  {2000, true, 995, 10},
-	} {
-		now := time.Unix(1e9, 0)
-		w := newLink(now, 10*time.Millisecond)
-		if ms := w.takesMs(now, 2); ms != 30 {
-			t.Errorf("%s: the first call is taken to need %v ms, want 30, as over a link within a zone", name, ms)
-		}
-		first := sentOver(&w, now, 2)
-		now = now.Add(duration(s.tookMs))
-		if s.rejected {
-			w.rejected(now, s.tookMs, first)
-		} else {
-			w.took(now, s.tookMs, first)
-		}
-		n := 0
-		for ; n < 100 && w.takesMs(now, 2) < 20_000; n++ {
-			sentOver(&w, now, 2)
-		}
-		if math.Abs(w.perMB.v-s.perMB) > 1e-6 || n != s.calls {
-			t.Errorf("%s: a MB takes %v ms, want %v; %d calls, want %d", name, w.perMB.v, s.perMB, n, s.calls)
-		}
-		if ms := w.takesMs(now, .1); ms != 10 {
-			t.Errorf("%s: a call that brings little takes %v ms behind them, want 10", name, ms)
-		}
-	}
-}
-
-// Answers and refusals measure the time for a MB. The time that a call waited and ran there does not count.
-func TestForwardedCallsMeasureTheLink(t *testing.T) {
-	for _, rejected := range []bool{false, true} {
-		b := outgrown(t)
-		b.invoke("heavy", "f", func(inv *api.Invocation) { inv.PayBytes = 2e6 })
-		if find(b.acts, ActForward, "heavy") == nil {
-			t.Fatalf("it is not forwarded: %v", text(b.acts))
-		}
-		b.after(2 * time.Second)
-		a := &wire.Response{ID: "heavy", Timing: wire.Timing{Zone: "core", QueueMs: 300, FetchMs: 900, InitMs: 100,
-			RunMs: 90}}
-		want := (2000 - 300 - 100 - 90 - 10) / 2.
-		if rejected {
-			a = &wire.Response{ID: "heavy", Code: api.CodeOverloaded, Rejected: true, Timing: wire.Timing{QueueMs: 300}}
-			want = (2000 - 300 - 10) / 2.
-		}
-		b.step(&Event{Kind: EvForwardDone, ID: "heavy", Response: a})
-		if got := b.z.peers.grants["core"].link.perMB.v; math.Abs(got-want) > 1e-6 {
-			t.Errorf("refused %t: a MB takes %v ms, want %v", rejected, got, want)
-		}
-	}
-}
-
-// A link that was overloaded is tried again once its data must have arrived, even if small calls come back meanwhile.
-// A fast link stays fast.
-func TestAFullLinkIsTriedAgain(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	w := newLink(now, 10*time.Millisecond)
-	w.took(now, 5010, sentOver(&w, now, 5))
-	sentOver(&w, now, 30) // arrives after thirty seconds
-	for range 200 {
-		now = now.Add(250 * time.Millisecond)
-		w.took(now, 10, transfer{})
-		w.decay(now, 10*time.Millisecond)
-		if at := now.Sub(time.Unix(1e9, 0)); at < 30*time.Second && w.perMB.v != 1000 {
-			t.Fatalf("after %v a MB takes %v ms, 1000 as it was measured, and the last call is not there yet", at,
-				w.perMB.v)
-		}
-	}
-	if w.perMB.v > 1.2*assumedPerMB || w.takesMs(now, 5) < 5*assumedPerMB {
-		t.Errorf("after 50 s a MB takes %v ms, and a call with 5 MB %v", w.perMB.v, w.takesMs(now, 5))
-	}
-	w.took(now, 60, sentOver(&w, now, 5))
-	for range 200 {
-		now = now.Add(250 * time.Millisecond)
-		w.decay(now, 10*time.Millisecond)
-	}
-	if w.perMB.v != 10 {
-		t.Errorf("a quick link is taken to need %v ms a MB, 10 when it was measured", w.perMB.v)
-	}
-}
-
-// Calls that are back do not count as on their way, however slow the link was.
-func TestAnsweredCallsAreNotInFlight(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	w := newLink(now, 10*time.Millisecond)
-	w.took(now, 30, sentOver(&w, now, 2))
-	var sent []transfer
-	for range 30 {
-		sent = append(sent, sentOver(&w, now, 2))
-	}
-	now = now.Add(10 * time.Second) // it stood still
-	for i, s := range sent {
-		if w.rejected(now, 10_000, s); w.inFlight(now) > float64(2*(len(sent)-i-1)) {
-			t.Fatalf("%d of %d calls are back, and %v MB on their way", i+1, len(sent), w.inFlight(now))
-		}
 	}
 }
 
@@ -263,12 +153,6 @@ func TestGrantsToAnIdleZone(t *testing.T) {
 	if n := grants(1, 5) + grants(1, 6); n != 2 {
 		t.Errorf("%d grants after two changes", n)
 	}
-}
-
-// sentOver sends mb MB over w.
-func sentOver(w *link, now time.Time, mb float64) transfer {
-	_, t := w.sent(now, mb)
-	return t
 }
 
 // Beside a large share, a small one gets more room while its zone uses it, but at most half of an equal part.

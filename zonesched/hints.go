@@ -6,6 +6,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/internal/link"
 )
 
 // A hint names an object of an S3 store that a call will probably read. It counts like an input, but no node fetches
@@ -91,7 +92,7 @@ func (fl *fleet) remoteDownloadMs(c *call) float64 {
 		return 0
 	}
 	bytes := c.inputBytes - c.inv.InputBytes()
-	return cmp.Or(fl.nodes[0].spec.transferMs(bytes), float64(bytes)/1e6*firstPerMB)
+	return cmp.Or(fl.nodes[0].spec.transferMs(bytes), float64(bytes)/1e6*link.FastPerMB)
 }
 
 // cacheChanged applies what a node announces of its cache between completions.

@@ -59,6 +59,14 @@ func (in *Inspector) RequestShares(now time.Time, d *api.Digest) {
 	}
 }
 
+// DescribeLinks adds the estimates of the links to other zones to a digest, and the budget for them.
+func (in *Inspector) DescribeLinks(now time.Time, d *api.Digest) {
+	d.Links = in.peers.estimates(now)
+	if b := in.peers.budget.view(now); b.LimitBytes > 0 {
+		d.Budget = &b
+	}
+}
+
 // Usage sums up what calls and sandboxes use. It looks at all nodes.
 func (in *Inspector) Usage() (u zoneview.Usage) {
 	taken := 0

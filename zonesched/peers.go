@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/internal/link"
 )
 
 // peers are the zones that accept calls from this one. It chooses among them; Zone.send forwards the call.
@@ -21,6 +22,8 @@ type peers struct {
 	grants map[string]*grantIn // by zone
 	byName []*grantIn          // the same, in order
 	copies copies              // of other sites' inputs at this site
+	homes  keyTable[home]
+	budget budget
 	// longCallAt is when a call last ran long enough to serve as a probe.
 	longCallAt time.Time
 }
@@ -39,10 +42,11 @@ type grantIn struct {
 	price      float64 // of a slot per hour, if priced
 	priced     bool
 	load       float64 // share of its slots that are busy
-	link       link
+	link       link.Link
+	receipts   bool     // its leader acknowledges calls and pings
+	outbox     []*call  // wait for the link, the oldest first
 	copies     copies   // those at that site
 	models     []uint64 // see wire.Grant
-	resumed    bool     // the zone has the call already
 	// silent: this leader has asked which calls of its zone that one has, and has no reply yet. unsure: it may have others
 	// than it has named.
 	silent, unsure bool
@@ -59,7 +63,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 			return 0
 		}
 		// Until now, another leader may have had grants of which this scheduler does not know.
-		in = &grantIn{from: g.From, expires: now, copies: copies{}, link: newLink(now, pe.cfg.ForwardRTT)}
+		in = &grantIn{from: g.From, expires: now, copies: copies{}, link: link.New(pe.cfg.ForwardRTT)}
 		if !g.InputsOnly {
 			in.forAll = now
 		}
@@ -69,18 +73,21 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 		})
 		pe.byName = slices.Insert(pe.byName, i, in)
 	}
-	if g.Epoch.Compare(in.epoch) < 0 {
+	switch order := g.Epoch.Compare(in.epoch); {
+	case order < 0:
 		return 0
+	case order > 0:
+		in.link.Reset()
 	}
+	in.link.Granted(now, g.ClockUs)
 	expires := now.Add(time.Duration(g.TTLMs) * time.Millisecond)
 	if !g.InputsOnly { // also by a grant of nothing: calls of pinned functions need no capacity
 		in.forAll = expires
 	}
-	in.load, in.models = g.Load, g.Models
+	in.load, in.models, in.receipts = g.Load, g.Models, g.ClockUs != 0
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
 	}
-	in.link.decay(now, pe.cfg.ForwardRTT)
 	in.id, in.epoch, in.left, in.site = g.ID, g.Epoch, g.Slots, g.Site
 	in.expires, in.inputsOnly, in.price = expires, g.InputsOnly, 0
 	if in.priced = g.Price != nil && *g.Price >= 0 && *g.Price <= api.MaxPrice; in.priced {
@@ -107,12 +114,12 @@ const maxZones = 1024
 
 // grant chooses the zone to which a call may go: the better one of two random zones with capacity. If every call took
 // the best zone, all calls would go there. If some are at the site of the call's inputs, one of the two is.
-// nil: no zone has capacity, or the call was sent to all of them before.
-func (pe *peers) grant(now time.Time, c *call) *grantIn {
+// nil: no zone had capacity at the time asOf, or the call was sent to all of them before.
+func (pe *peers) grant(now, asOf time.Time, c *call) *grantIn {
 	var near, far pair
 	for _, g := range pe.byName {
 		switch {
-		case !pe.granted(now, c, g):
+		case !pe.granted(asOf, c, g):
 		case g.hasInputs(c):
 			near.draw(pe.rng, g)
 		default:
@@ -154,6 +161,23 @@ func (pe *peers) mayGo(c *call, g *grantIn) bool {
 }
 
 func (g *grantIn) hasInputs(c *call) bool { return cmp.Or(g.site, api.HubName) == c.lacks.from }
+
+// estimate returns what is known of the link to the zone.
+func (g *grantIn) estimate(now time.Time) api.LinkEstimate {
+	up, down := g.link.Mbps(now)
+	return api.LinkEstimate{Zone: g.from, RTTMs: g.link.RTTMs(now), UpMbps: up, DownMbps: down}
+}
+
+// estimates returns the links that are in use, and at a site also those to the hub.
+func (pe *peers) estimates(now time.Time) (out []api.LinkEstimate) {
+	for _, g := range pe.byName {
+		toHub := g.site == "" && pe.cfg.Site != "" && g.grantedAt(now)
+		if len(out) < api.MaxDigestLinks && (toHub || g.link.Active(now)) {
+			out = append(out, g.estimate(now))
+		}
+	}
+	return out
+}
 
 // pair keeps two random ones of the zones that it is offered (reservoir sampling).
 type pair struct {

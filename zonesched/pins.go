@@ -31,46 +31,59 @@ func (f *function) whyPinned(here string) string {
 		f.spec.Name, strings.Join(f.spec.Sites, ", "), here)
 }
 
-// elsewhere chooses a zone for a call that no node here can run, or returns nil.
+// elsewhere chooses a zone for a call that no node here can run, or returns nil. If no zone has a valid grant, one
+// whose grant has only just expired will do: the call waits for the next one.
 func (pe *peers) elsewhere(now time.Time, c *call) *grantIn {
 	if c.inv.Forwarded != "" {
 		return nil
 	}
-	g := pe.grant(now, c)
-	if !c.fn.needsNoGrant() {
-		return g
+	if c.mustLeave = true; c.fn.needsNoGrant() {
+		c.fn.remotes.calledAt = now
 	}
-	c.fn.remotes.calledAt = now
-	if g != nil {
-		return g
-	}
-	var full pair
-	for _, g := range pe.byName {
-		if now.Before(g.forAll) && pe.mayGo(c, g) {
-			full.draw(pe.rng, g)
+	for _, asOf := range [...]time.Time{now, now.Add(-grantGrace)} {
+		if g := pe.grant(now, asOf, c); g != nil {
+			return g
+		}
+		var full pair
+		for _, g := range pe.byName {
+			if c.fn.needsNoGrant() && asOf.Before(g.forAll) && pe.mayGo(c, g) {
+				full.draw(pe.rng, g)
+			}
+		}
+		if full.a != nil {
+			return pe.better(now, c, full.a, full.b)
 		}
 	}
-	return pe.better(now, c, full.a, full.b)
+	return nil
 }
 
-// sendElsewhere forwards a waiting call that no node here can run.
-func (z *Zone) sendElsewhere(now time.Time, c *call, g *grantIn) Action {
+// sendElsewhere forwards a waiting call that no node here can run. resumed: that zone has it from an earlier leader.
+func (z *Zone) sendElsewhere(now time.Time, c *call, g *grantIn, resumed bool, out []Action) []Action {
+	if why := g.congestion(&z.cfg); why != "" && !resumed {
+		return z.respond(now, c, c.rejection(&rejection{api.CodeOverloaded, retryUnplaceableMs, why}), out)
+	}
 	p, reason := z.pricer.forecast(now, c), ""
-	if c.fn.excluded {
+	if c.mustLeave = true; c.fn.excluded {
 		reason = record.ForwardPinned
 	}
 	q := z.peers.quote(now, c, g, &p)
-	return z.send(now, c, &q, nil, reason)
+	q.resumed = resumed
+	return append(out, z.send(now, c, &q, nil, reason))
 }
 
 // forwardOrReject forwards a waiting call that no node here can run, or rejects it with r.
 func (z *Zone) forwardOrReject(now time.Time, c *call, r *rejection, out []Action) []Action {
 	if g := z.peers.elsewhere(now, c); g != nil {
-		return append(out, z.sendElsewhere(now, c, g))
+		return z.sendElsewhere(now, c, g, false, out)
 	}
-	return z.respond(now, c, &wire.Response{
+	return z.respond(now, c, c.rejection(r), out)
+}
+
+// rejection is the response to an accepted call that cannot run.
+func (c *call) rejection(r *rejection) *wire.Response {
+	return &wire.Response{
 		ID: c.inv.ID, Code: r.code, Message: r.why, RetryMs: r.retryMs, Rejected: c.losses == 0 && !c.resumed,
-	}, out)
+	}
 }
 
 // leavePinned handles a waiting call of a function that is pinned to other zones: it was parked, or has arrived before

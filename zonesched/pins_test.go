@@ -63,7 +63,7 @@ func TestPinnedCallsGoOnlyToTheirZones(t *testing.T) {
 	if a := b.responded("i1", api.CodeOverloaded); a.RetryMs != 3000 || !strings.Contains(a.Message, "too many calls") {
 		t.Errorf("answer %+v, want the reason of the core", a)
 	}
-	b.after(2 * time.Second)
+	b.after(2*time.Second + grantGrace)
 	b.invoke("expired", "f")
 	b.responded("expired", api.CodeUnavailable)
 	b.granted("core", 0)

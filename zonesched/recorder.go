@@ -72,7 +72,7 @@ func (rc *recorder) describe(d *record.Decision, c *call) {
 // end completes the record of a call that has completed.
 func (rc *recorder) end(now time.Time, c *call, a *wire.Response) {
 	d := rc.of(now, c)
-	d.Forward, d.Copied, d.KeyRank, d.Limit = c.sent, c.copied, c.rank, c.limited
+	d.Forward, d.Link, d.Copied, d.KeyRank, d.Limit = c.sent, c.compared, c.copied, c.rank, c.limited
 	if a.Code == api.CodeDeadline {
 		node, since := int32(-1), now
 		if c.run.node != nil {
@@ -217,7 +217,7 @@ func (rc *recorder) candidate(k *policy.Candidate, costMs float64) record.Candid
 func (rc *recorder) relabel(c *call, kind api.DecisionKind, clause policy.Clause) {
 	d := rc.At(c.rec)
 	if d != nil {
-		d.Forward = c.sent
+		d.Forward, d.Link = c.sent, c.compared
 	}
 	if d == nil || d.Kind == api.DecisionDelayed.String() && clause != policy.ClauseLate {
 		return

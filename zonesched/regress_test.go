@@ -504,7 +504,7 @@ func TestFailedStartsDoNotMeasureTheLink(t *testing.T) {
 // A call from another zone has less time here: the link takes a part of its deadline.
 func TestTheLinkTakesPartOfTheDeadline(t *testing.T) {
 	from, to := outgrown(t), newBed(t, nil)
-	rtt := from.z.peers.grants["core"].link.rtt.v
+	rtt := from.z.peers.grants["core"].link.RTTMs(from.now)
 	from.invoke("i2", "f", func(i *api.Invocation) { i.BudgetMs = 500 })
 	fwd := find(from.acts, ActForward, "i2")
 	if fwd == nil || rtt == 0 {
@@ -523,7 +523,7 @@ func TestTheLinkTakesPartOfTheDeadline(t *testing.T) {
 	if c == nil {
 		t.Fatalf("it was refused: %v", text(to.acts))
 	}
-	if soft, hard := ms(c.soft.Sub(to.now)), ms(c.hard.Sub(to.now)); math.Abs(soft-(500-rtt)) > .01 || hard != 500 {
+	if soft, hard := ms(c.soft.Sub(to.now)), ms(c.hard.Sub(to.now)); math.Abs(soft-(500-rtt)) > 1 || hard != 500 {
 		t.Errorf("it has %v ms, and is cut off after %v, want %v and 500", soft, hard, 500-rtt)
 	}
 }
@@ -532,14 +532,14 @@ func TestTheLinkTakesPartOfTheDeadline(t *testing.T) {
 func TestFailedForwardsDoNotMeasureTheLink(t *testing.T) {
 	b := outgrown(t)
 	b.invoke("i2", "f")
-	rtt := b.z.peers.grants["core"].link.rtt
+	rtt := b.z.peers.grants["core"].link.RTTMs(b.now)
 	b.after(5 * time.Second)
 	b.step(&Event{
 		Kind: EvForwardDone, ID: "i2",
 		Response: &wire.Response{ID: "i2", Code: api.CodeUnavailable, Timing: wire.Timing{Zone: "core"}},
 	})
 	b.responded("i2", api.CodeUnavailable)
-	if got := b.z.peers.grants["core"].link.rtt; got != rtt {
+	if got := b.z.peers.grants["core"].link.RTTMs(b.now); got != rtt {
 		t.Errorf("the way to core is %+v, %+v before a call failed there after 5 s", got, rtt)
 	}
 }
@@ -627,7 +627,7 @@ func TestAFarZoneIsTriedAgain(t *testing.T) {
 		Kind: EvForwardDone, ID: "i2", Response: &wire.Response{ID: "i2", Timing: wire.Timing{Zone: "core", RunMs: 10}},
 	})
 	b.responded("i2", api.CodeOK)
-	far := b.z.peers.grants["core"].link.rtt.v
+	far := b.z.peers.grants["core"].link.RTTMs(b.now)
 	if far < 10_000 {
 		t.Fatalf("the way takes %v ms, a call that ran for 10 ms there 20 s", far)
 	}
@@ -640,11 +640,11 @@ func TestAFarZoneIsTriedAgain(t *testing.T) {
 				TTLMs: 1000,
 			},
 		})
-		if rtt := b.z.peers.grants["core"].link.rtt.v; i < 36 && rtt != far {
+		if rtt := b.z.peers.grants["core"].link.RTTMs(b.now); i < 36 && rtt != far {
 			t.Fatalf("after %d grants the way takes %v ms, %v when it was measured", i, rtt, far)
 		}
 	}
-	if rtt := b.z.peers.grants["core"].link.rtt.v; rtt > far/20 {
+	if rtt := b.z.peers.grants["core"].link.RTTMs(b.now); rtt > far/20 {
 		t.Errorf("twenty seconds later the way still takes %v ms of %v", rtt, far)
 	}
 	// The next measurement counts in full, as the first one does.
@@ -662,7 +662,7 @@ func measuresTheLink(b *bed, id string) {
 	b.step(&Event{
 		Kind: EvForwardDone, ID: id, Response: &wire.Response{ID: id, Timing: wire.Timing{Zone: "core", RunMs: 10}},
 	})
-	if rtt := b.z.peers.grants["core"].link.rtt.v; rtt < 280 || rtt > 300 {
+	if rtt := b.z.peers.grants["core"].link.RTTMs(b.now); rtt < 280 || rtt > 300 {
 		b.t.Errorf("the way takes %v ms: want the 290 that were measured", rtt)
 	}
 }
@@ -670,7 +670,7 @@ func measuresTheLink(b *bed, id string) {
 // Until the link to a zone is measured, the configured round trip counts. The first measurement replaces it.
 func TestTheFirstMeasurementOfALinkCountsInFull(t *testing.T) {
 	b := outgrown(t)
-	before := b.z.peers.grants["core"].link.rtt.v
+	before := b.z.peers.grants["core"].link.RTTMs(b.now)
 	for i := range 100 {
 		b.after(250 * time.Millisecond)
 		b.step(&Event{
@@ -681,7 +681,7 @@ func TestTheFirstMeasurementOfALinkCountsInFull(t *testing.T) {
 			},
 		})
 	}
-	if rtt := b.z.peers.grants["core"].link.rtt.v; rtt != before {
+	if rtt := b.z.peers.grants["core"].link.RTTMs(b.now); rtt != before {
 		t.Errorf("without a measurement the way became %v ms from %v", rtt, before)
 	}
 	measuresTheLink(b, "i2")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/internal/link"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -33,12 +34,12 @@ func (m copies) add(until time.Time, inputs []api.Object) {
 // lacking is the data of a call that is not at this site.
 type lacking struct {
 	objects int
-	mb      float64
+	bytes   int64
 	from    string // the site of the first object
 }
 
 func (l *lacking) add(place string, bytes int64) {
-	l.objects, l.mb, l.from = l.objects+1, l.mb+float64(bytes)/1e6, cmp.Or(l.from, place)
+	l.objects, l.bytes, l.from = l.objects+1, l.bytes+bytes, cmp.Or(l.from, place)
 }
 
 // lacks returns what has to come before the call can run here.
@@ -54,22 +55,8 @@ func (pe *peers) lacks(now time.Time, inv *api.Invocation) (l lacking) {
 	return l
 }
 
-// moves returns how many MB have to move if the call goes to another zone.
-func (pe *peers) moves(now time.Time, c *call, g *grantIn) float64 {
-	if g.site == pe.cfg.Site {
-		return float64(c.inv.PayBytes+c.inv.InputBytes()) / 1e6
-	}
-	bytes := c.inv.PayBytes
-	for i := range c.inv.Inputs {
-		if o := &c.inv.Inputs[i]; o.Place() != cmp.Or(g.site, api.HubName) && !g.copies.has(now, o) {
-			bytes += o.Bytes
-		}
-	}
-	return float64(bytes) / 1e6
-}
-
 // linkTo returns the link to a zone at another site, or nil if none has granted capacity.
-func (pe *peers) linkTo(site string) *link {
+func (pe *peers) linkTo(site string) *link.Link {
 	for _, g := range pe.byName {
 		if cmp.Or(g.site, api.HubName) == site {
 			return &g.link
@@ -84,9 +71,10 @@ func (pe *peers) copyMs(now time.Time, c *call) float64 {
 		return 0
 	}
 	if l := pe.linkTo(c.lacks.from); l != nil {
-		return l.takesMs(now, c.lacks.mb)
+		return l.CopyMs(now, c.lacks.bytes)
 	}
-	return ms(pe.cfg.ForwardRTT) + c.lacks.mb*assumedPerMB
+	unknown := link.New(pe.cfg.ForwardRTT)
+	return unknown.CopyMs(now, c.lacks.bytes)
 }
 
 // copyInputs copies the data of a call here.
@@ -98,9 +86,11 @@ func (z *Zone) copyInputs(now time.Time, c *call, out []Action) []Action {
 		}
 	}
 	z.queue.leave(now, c, callCopying)
-	c.copied = record.Copied{At: now, From: c.lacks.from, MB: c.lacks.mb, ExpectedMs: z.peers.copyMs(now, c)}
+	c.copied = record.Copied{
+		At: now, From: c.lacks.from, MB: float64(c.lacks.bytes) / 1e6, ExpectedMs: z.peers.copyMs(now, c),
+	}
 	if l := z.peers.linkTo(c.lacks.from); l != nil {
-		_, c.transfer = l.sent(now, c.lacks.mb)
+		c.copying = l.Copy(now, c.lacks.bytes)
 	}
 	if c.hard.IsZero() {
 		c.gen++ // an earlier ActWake no longer counts
@@ -122,8 +112,8 @@ func (z *Zone) inputsCopied(now time.Time, ev *Event, out []Action) []Action {
 			ID: ev.ID, Code: api.CodeOf(ev.Err), Message: ev.Err.Error(), Rejected: c.losses == 0 && !c.resumed,
 		}, out)
 	}
-	if l := z.peers.linkTo(c.lacks.from); l != nil && c.transfer.queueMB > 0 {
-		l.took(now, c.copied.TookMs, c.transfer)
+	if l := z.peers.linkTo(c.lacks.from); l != nil && c.copying != nil {
+		l.Copied(now, c.copying)
 	}
 	out, ok := z.renew(now, c, "data was copied for the call", out)
 	if !ok {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/internal/link"
 )
 
 // object is an input with this name and size.
@@ -126,7 +127,7 @@ func TestBetterZoneWithTheInput(t *testing.T) {
 	b := newBed(t, func(cfg *Config) { cfg.Site = "shop" }) // without nodes, so that every call should leave
 	b.grants("far", "", false)
 	b.grants("near", "", false)
-	b.z.peers.grants["far"].link.rtt.v = 500
+	b.z.peers.grants["far"].link = link.New(500 * time.Millisecond)
 	for i := range 8 {
 		id := fmt.Sprint("i", i)
 		b.invoke(id, "f", object("hub:x", 1))

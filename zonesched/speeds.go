@@ -15,7 +15,7 @@ type remote struct {
 	// own prediction, so it does not matter that mostly long calls go there.
 	lnRatio, lnSquare ewma
 	predictedMs       ewma // run time here of the calls that went there
-	waitMs            ewma // queueing and unexpected cold starts there, as of respondedAt
+	waitMs            ewma // queueing, and unexpected cold starts and loads of state there, as of respondedAt
 	respondedAt       time.Time
 	ranAt             time.Time // when a call last succeeded there
 	sentAt            time.Time
@@ -99,7 +99,8 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	if now.Sub(r.ranAt) > speedTTL {
 		r.lnRatio.n, r.lnSquare.n = 0, 0
 	}
-	wait, lnRatio := t.QueueMs+t.DelayMs, 0.0 // a zone that fails calls is not faster
+	wait, lnRatio := t.QueueMs+t.DelayMs+t.NetMs, 0.0          // a zone that fails calls is not faster
+	compares := c.trial.runMs > 0 && !a.Rejected && !a.Streams // only the other zone knows how long a stream takes
 	switch {
 	case a.Rejected:
 		wait = ms(now.Sub(c.run.at))
@@ -107,11 +108,14 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		if c.trial.warm {
 			wait += t.InitMs
 		}
+		if ratio := r.ratio(now); compares && c.key.savesMs > 0 && t.RunMs > ratio*(c.trial.runMs+c.key.savesMs/2) {
+			wait, compares = wait+t.RunMs-ratio*c.trial.runMs, false // its key had lost its state there
+		}
 		lnRatio, r.ranAt = api.LnMs(t.RunMs)-api.LnMs(c.trial.runMs), now
 	}
 	r.waitMs.v, r.respondedAt = r.expectedWaitMs(now), now
 	r.waitMs.add(wait)
-	if c.trial.runMs > 0 && !a.Rejected && !a.Streams { // only the other zone knows how long a stream takes
+	if compares {
 		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
 		r.lnRatio.add(lnRatio)
 		r.lnSquare.add(lnRatio * lnRatio)
@@ -128,12 +132,12 @@ type trial struct {
 	checkMs float64
 }
 
-// forecast is the prediction for a call in this zone, on no node in particular.
+// forecast is the prediction for a call in this zone, on no node in particular, and with the state of its key.
 type forecast struct {
 	warmMs, startMs float64 // execution in a warm sandbox, and what a cold start adds
 	// runMs is warmMs by averages, which do not depend on the load of nodes. Speeds of other zones are relative to it.
 	runMs float64
-	// reliable: the function and the call's route have run here often enough, and no state of a key affects the time.
+	// reliable: the function and the call's route have run here often enough.
 	reliable bool
 }
 
@@ -154,8 +158,8 @@ func (pr *pricer) forecast(now time.Time, c *call) forecast {
 	b := &pr.buffers
 	b.req = c.request(now)
 	b.cands = [2]api.Candidate{{Sandbox: api.SandboxWarm, Slots: 1}, {Sandbox: api.SandboxPrepared, Slots: 1}}
-	if c.affinity != 0 { // another zone cannot be expected to have the key's state
-		b.cands[0].KeyRank, b.cands[1].KeyRank = api.KeyMissing, api.KeyMissing
+	if c.affinity != 0 {
+		b.cands[0].KeyRank, b.cands[1].KeyRank = api.KeyRankAt(1), api.KeyRankAt(1)
 	}
 	pr.pred.Estimate(&b.req, b.cands[:], b.ests[:])
 	var execMs [2]float64
@@ -167,7 +171,7 @@ func (pr *pricer) forecast(now time.Time, c *call) forecast {
 	}
 	return forecast{
 		warmMs: execMs[0], startMs: math.Max(execMs[1]-execMs[0], 0), runMs: math.Exp(b.ests[0].AveragesMu),
-		reliable: c.fn.runMs.n >= reliableCalls && c.affinity == 0 && b.ests[0].Source != api.SourceNone &&
+		reliable: c.fn.runMs.n >= reliableCalls && b.ests[0].Source != api.SourceNone &&
 			(c.inv.Sketch == nil || pr.pred.RunMs(&b.req, nil)),
 	}
 }

@@ -90,6 +90,7 @@ func New(cfg Config) (*Zone, error) {
 	z.records = recorder{Ring: record.NewRing(cfg.Records), fleet: &z.fleet, policies: &z.policies, pricer: &z.pricer}
 	z.peers = peers{
 		cfg: &z.cfg, rng: z.rng, fleet: &z.fleet, pricer: &z.pricer, grants: map[string]*grantIn{}, copies: copies{},
+		budget: budget{limit: cfg.ForwardBudgetMB * 1e6},
 	}
 	z.grantor = grantor{cfg: &z.cfg, fleet: &z.fleet, queue: &z.queue, given: map[string]*grantOut{}}
 	z.prewarms = prewarms{fleet: &z.fleet, counters: &z.counters, inProgress: map[string]prewarming{}}
@@ -144,6 +145,11 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.grantor.shares = ev.Shares
 	case EvGrant:
 		z.queue.offerRemote(z.peers.grantReceived(now, ev.Grant))
+		out = z.flush(now, z.peers.grants[ev.Grant.From], out)
+	case EvReceipt:
+		out = z.receipt(now, ev.Receipt, out)
+	case EvStreamed:
+		z.peers.streamed(now, ev.Stream)
 	case EvPolicy:
 		if z.policies.set(ev) {
 			z.queue.redoDelayed() // so that a change which forbids waiting works at once
@@ -154,6 +160,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.forecasts.expect(now, ev.Call)
 	case EvHistories:
 		z.forecasts.restoreHistories(ev.Histories)
+		z.peers.budget.restore(now, ev.Spending)
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}
@@ -177,7 +184,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	out = z.fillMinWarm(now, out)
 	out = z.warmAhead(now, out)
 	out = z.prewarms.expireStages(now, out)
-	return z.grantor.issueGrants(now, out)
+	return z.peers.ping(now, z.grantor.issueGrants(now, out))
 }
 
 // settle lets calls decide again whose plan no longer holds after this step, for example since their node is full

@@ -448,9 +448,7 @@ func TestDelayedCallsGoToOtherZones(t *testing.T) {
 		t.Fatalf("it is not delayed here, though it would start cold there: %v", text(b.acts))
 	}
 	c0 := b.z.calls["c0"] // as if it had run there
-	b.z.queue.leave(b.now, c0, callForwarded)
-	c0.run.at, c0.sent.Zone, c0.trial.version = b.now.Add(-20*time.Millisecond), "core", 1
-	c0.fn.addRemote("core")
+	b.z.send(b.now.Add(-20*time.Millisecond), c0, &quote{to: b.z.peers.grants["core"]}, nil, "")
 	b.step(&Event{Kind: EvForwardDone, ID: "c0", Response: &wire.Response{ID: "c0", Timing: wire.Timing{Zone: "core"}}})
 	b.invoke("goes", "f")
 	if find(b.acts, ActForward, "goes") == nil {

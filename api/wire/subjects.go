@@ -51,6 +51,12 @@ func SubjectForwardHTTP(zone string) string { return "rb.x." + zone + ".http" }
 // SubjectForwardExchange replaces SubjectForwardPull for streams with Response.Exchange.
 func SubjectForwardExchange(zone string) string { return "rb.x." + zone + ".exchange" }
 
+// SubjectPings is for a Ping from another zone to this one's leader.
+func SubjectPings(zone string) string { return "rb.x." + zone + ".ping" }
+
+// SubjectReceipts is for a Receipt from another zone to this one's leader.
+func SubjectReceipts(zone string) string { return "rb.x." + zone + ".receipt" }
+
 // SubjectGrants is for grants from other zones to this one.
 func SubjectGrants(zone string) string { return "rb.x." + zone + ".grants" }
 

@@ -30,12 +30,13 @@ func TestStatesInWords(t *testing.T) {
 			t.Errorf("zone: %q, want %q", got, want)
 		}
 	}
-	link := &api.LinkLoad{InBytesPerS: 1234, OutBytesPerS: 60}
-	for want, z := range map[string]coordinator.ZoneStatus{
-		"-": {}, "1.2 in, 0.1 out": {HasDigest: true, Digest: api.Digest{Link: link}},
-	} {
-		if got := linkOf(&z); got != want {
-			t.Errorf("link: %q, want %q", got, want)
+	site := &api.Digest{
+		Link: &api.LinkLoad{InBytesPerS: 1234, OutBytesPerS: 60}, Budget: &api.ForwardBudget{LimitBytes: 5e8, SpentBytes: 12e5},
+		Links: []api.LinkEstimate{{Zone: "core", RTTMs: 40, UpMbps: 9.81}},
+	}
+	for i, want := range []string{"1.2 in, 0.1 out", "1.2 of 500 MB", "core: RTT 40.0 ms, up 9.8 Mbit/s, down unknown"} {
+		if c := linkColumns()[i]; c.cell(site) != want || c.cell(&api.Digest{}) != "" {
+			t.Errorf("%s: %q, want %q; at the hub: %q", c.heading, c.cell(site), want, c.cell(&api.Digest{}))
 		}
 	}
 }

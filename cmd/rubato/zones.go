@@ -36,19 +36,31 @@ func newZones(g *globals) *cobra.Command {
 				return err
 			}
 			heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY\tMAY SEND TO"
-			if slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Digest.Link != nil }) {
-				heading += "\tLINK kB/s"
+			columns := slices.DeleteFunc(linkColumns(), func(c zoneColumn) bool {
+				return !slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return c.cell(&z.Digest) != "" })
+			})
+			for _, c := range columns {
+				heading += "\t" + c.heading
 			}
 			return show(cmd, g.output, s, heading, func(row func(...any)) {
 				for i := range s.Zones {
-					row(append(zoneCells(&s.Zones[i], s.Shares), linkOf(&s.Zones[i]))...)
+					z := &s.Zones[i]
+					cells := zoneCells(z, s.Shares)
+					for _, c := range columns {
+						cell := c.cell(&z.Digest)
+						if cell == "" || z.Stale {
+							cell = "-"
+						}
+						cells = append(cells, cell)
+					}
+					row(cells...)
 				}
 			})
 		}),
 	}
 }
 
-// zoneCells returns a zone's row, without its link.
+// zoneCells returns a zone's row, without the columns of linkColumns.
 func zoneCells(z *coordinator.ZoneStatus, shares []api.Share) []any {
 	d := &z.Digest
 	if !z.HasDigest { // its digest is empty and lacks the name
@@ -85,13 +97,34 @@ func sendsTo(zone string, shares []api.Share) string {
 	return strings.Join(to, ", ")
 }
 
-// linkOf returns the traffic on the link between a zone's site and the hub, if that is known.
-func linkOf(z *coordinator.ZoneStatus) string {
-	l := z.Digest.Link
-	if l == nil || z.Stale {
-		return "-"
+// zoneColumn is a column that is shown only if some zone has a value for it.
+type zoneColumn struct {
+	heading string
+	cell    func(*api.Digest) string
+}
+
+func linkColumns() []zoneColumn {
+	return []zoneColumn{
+		{"LINK kB/s", func(d *api.Digest) string {
+			if d.Link == nil {
+				return ""
+			}
+			return fmt.Sprintf("%.1f in, %.1f out", d.Link.InBytesPerS/1e3, d.Link.OutBytesPerS/1e3)
+		}},
+		{"BUDGET SPENT", func(d *api.Digest) string {
+			if d.Budget == nil {
+				return ""
+			}
+			return d.Budget.String()
+		}},
+		{"LINK SPEED", func(d *api.Digest) string {
+			var links []string
+			for _, l := range d.Links {
+				links = append(links, l.Zone+": "+l.Speeds())
+			}
+			return strings.Join(links, "; ")
+		}},
 	}
-	return fmt.Sprintf("%.1f in, %.1f out", l.InBytesPerS/1e3, l.OutBytesPerS/1e3)
 }
 
 // policyOf returns a zone's policy and mode, like "rubato on", and what circuit breakers have switched off, like

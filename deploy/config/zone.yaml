@@ -61,6 +61,7 @@ zone:
     when_late: run      # calls that will miss their deadline on every node: run, forward or refuse
     prewarm_ahead: true     # start sandboxes ahead of predicted and scheduled calls
     forward_for_speed: true # forward calls to zones that run them faster; see docs/guides/edge.md
+    forward_budget_mb: 0    # MB per day for optional forwards to other sites; 0 is unlimited
     node_timeout: 3s    # time without heartbeats before a node is lost
   drain_timeout: 20s    # time to wait for running calls at shutdown
   # If tenants may be hostile, set a secret number, the same on all schedulers of the zone. See

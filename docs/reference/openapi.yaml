@@ -2879,6 +2879,7 @@ components:
         limit: {$ref: '#/components/schemas/LimitWait'}
         copied: {$ref: '#/components/schemas/Copied'}
         forward: {$ref: '#/components/schemas/Forward'}
+        link: {$ref: '#/components/schemas/ComparedLink'}
         freed: {$ref: '#/components/schemas/Freed'}
         decisions: {type: integer, description: Number of decisions about the call.}
         final: {type: string, description: Clause of the last decision.}
@@ -2993,10 +2994,24 @@ components:
         back: {type: boolean, description: The other zone rejected the call.}
         reason:
           type: string
-          enum: [faster, probe, pinned]
+          enum: [faster, probe, link_probe, home, move, pinned]
           description: Absent if the call would have waited here, or no node could run it.
         speedup: {type: number, description: How many times faster that zone runs the function.}
         price_ms: {type: number, description: Additional cost there from `price_weight`.}
+    ComparedLink:
+      description: The other zone that was last compared with this one, whether the call went there or not.
+      type: object
+      required: [zone, rtt_ms, up_mbps, down_mbps, expected_ms, request_mb, response_mb]
+      properties:
+        zone: {type: string}
+        rtt_ms: {type: number}
+        up_mbps: {type: number, description: As in `LinkEstimate`.}
+        down_mbps: {type: number}
+        expected_ms: {type: number, description: Predicted latency there.}
+        request_mb: {type: number}
+        response_mb: {type: number, description: Predicted.}
+        budget: {$ref: '#/components/schemas/ForwardBudget'}
+        over_budget: {type: boolean, description: The call did not fit into the rest of the budget.}
     Copied:
       description: The wait for data from another site.
       type: object
@@ -3424,6 +3439,8 @@ components:
         guarded: {type: boolean, description: The circuit breaker has stopped delays.}
         distrusted: {type: boolean, description: Averages replace the forest.}
         link: {$ref: '#/components/schemas/LinkLoad'}
+        links: {type: array, items: {$ref: '#/components/schemas/LinkEstimate'}}
+        forward_budget: {$ref: '#/components/schemas/ForwardBudget'}
         copying: {type: integer, description: Functions whose code is being copied to the zone's site.}
         pins: {type: array, items: {type: string}, description: Other zones that functions are pinned to.}
         speeds: {type: array, items: {$ref: '#/components/schemas/ZoneSpeed'}}
@@ -3451,6 +3468,22 @@ components:
       properties:
         in_bytes_per_s: {type: number}
         out_bytes_per_s: {type: number}
+    LinkEstimate:
+      description: What a zone has measured of the link to another one.
+      type: object
+      required: [zone, rtt_ms, up_mbps, down_mbps]
+      properties:
+        zone: {type: string}
+        rtt_ms: {type: number}
+        up_mbps: {type: number, description: Speed towards that zone; 0 until a large body has measured it.}
+        down_mbps: {type: number, description: Speed back from it; likewise.}
+    ForwardBudget:
+      description: The bytes a day (UTC) for forwarding calls that the zone could run itself.
+      type: object
+      required: [limit_bytes, spent_bytes]
+      properties:
+        limit_bytes: {type: integer, format: int64}
+        spent_bytes: {type: integer, format: int64}
     ZoneSpeed:
       description: The measured speed of another zone.
       type: object

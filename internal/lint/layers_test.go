@@ -47,7 +47,8 @@ var layers = []struct {
 	}},
 	{layerNouns, []string{"sandbox/internal/rootfs", "sandbox/internal/prepare"}}, // prepare runs before all others
 	{layerCores, []string{
-		"zonesched", "zonesched/*", "coordinator", "coordinator/catalog", "nodeagent", "messaging", "membership",
+		"zonesched", "zonesched/*", "zonesched/internal/*", "coordinator", "coordinator/catalog", "nodeagent",
+		"messaging", "membership",
 		"objectstore", "sandbox", "sandbox/process/runtimes", "sandbox/internal/*", "gateway/internal/*",
 	}},
 	{layerLearner, []string{"learner"}},
@@ -75,6 +76,7 @@ var beside = [][3]string{
 	{"testkit/kubetest", "testkit/etcdtest", "the API server needs etcd"},
 	{"testkit/vmtest", "testkit/*", "it needs root, and caches its image"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},
+	{"zonesched", "zonesched/internal/*", "likewise"},
 	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
 	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
 	{"gateway", "zonesched/admin", "its routes for operators serve the admin API"},

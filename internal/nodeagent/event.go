@@ -92,9 +92,11 @@ type Event struct {
 	Code    api.Code
 	Result  []byte
 	Ref     string
-	HTTP    *api.HTTPResponse
-	Streams bool // Result is only the beginning; EvStreamClosed follows
-	Broken  bool
+	// ResultBytes is the size of the result of Ref, or of a whole stream.
+	ResultBytes int64
+	HTTP        *api.HTTPResponse
+	Streams     bool // Result is only the beginning; EvStreamClosed follows
+	Broken      bool
 	// ServerError: the result is an HTTP response with a status of 500 or more.
 	ServerError bool
 	// NotDelivered: the function never received the call. Its sandbox had died before (Broken), or it still worked on

@@ -99,6 +99,7 @@ func (n *Node) reportStream(now time.Time, s *stream, state wire.StreamState, ev
 	c.ID, c.Stream, c.Streams, c.Exchange = wire.AfterID(c.ID), state, false, false
 	c.Outcome, c.Code, c.Message = ev.Outcome, ev.Code, ev.Err[:min(len(ev.Err), wire.MaxMessage)]
 	c.FirstByteMs, c.RunMs, c.SoloMs = millis(ev.FirstByte), millis(ev.Took), n.soloMs(s.gpuFrom, s.head)
+	c.ResultBytes = ev.ResultBytes
 	if s.waits {
 		c.Echo = api.Echo{}
 	}

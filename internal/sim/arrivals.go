@@ -114,6 +114,8 @@ type Stream struct {
 	// PayloadBytes is the median size of the body; 0 means no body. Sizes are log-normal with PayloadSpread.
 	PayloadBytes  int64
 	PayloadSpread float64
+	// MaxPayloadBytes, if set, makes sizes log-uniform from PayloadBytes to it instead.
+	MaxPayloadBytes int64
 	// BudgetMs is how long callers wait for a response; 0 means no limit. Async is the share of asynchronous calls.
 	BudgetMs int64
 	Async    float64
@@ -137,6 +139,10 @@ func (s *Stream) validate(c *Config) error {
 		return invalid("stream %+v: want a function, a zone and a set that exist, a rate above 0, bursts shorter "+
 			"than the time between them and none of a timer, at most %d inputs, a priority of 0-%d, at most %d affinity keys",
 			*s, api.MaxInputs, maxPriority, MaxObjects)
+	}
+	if most := s.MaxPayloadBytes; most != 0 &&
+		(s.PayloadBytes == 0 || most < s.PayloadBytes || most > 1<<40 || s.PayloadSpread > 0) {
+		return invalid("payloads of %d to %d bytes: want a range above 0, and no spread", s.PayloadBytes, most)
 	}
 	if !(s.AffinityZipf >= 0 && s.AffinityZipf <= 4) {
 		return invalid("zipf %v of affinity keys: want 0-4", s.AffinityZipf)
@@ -353,6 +359,14 @@ func (g *generator) arrival(i int32) {
 	g.nextArrival(i)
 }
 
+func (s *Stream) drawPayload(rng *rand.Rand) int64 {
+	size := float64(s.PayloadBytes)
+	if s.MaxPayloadBytes > 0 {
+		return int64(size * math.Pow(float64(s.MaxPayloadBytes)/size, rng.Float64()))
+	}
+	return max(int64(size*min(math.Exp(s.PayloadSpread*rng.NormFloat64()), 100)), 1)
+}
+
 // draw makes a stream's next call.
 func (g *generator) draw(st *stream) *api.Invocation {
 	spec := &g.w.cfg.Functions[st.Function].Spec
@@ -363,7 +377,7 @@ func (g *generator) draw(st *stream) *api.Invocation {
 		g.w.cfg.Functions[st.Function].nameObject(inv, inv.Inputs[0].Key, inv.Inputs[0].Bytes)
 	}
 	if st.PayloadBytes > 0 {
-		inv.PayBytes = max(int64(float64(st.PayloadBytes)*min(math.Exp(st.PayloadSpread*st.rng.NormFloat64()), 100)), 1)
+		inv.PayBytes = st.drawPayload(st.rng)
 	}
 	if st.Async > 0 {
 		inv.Async = st.rng.Float64() < st.Async

@@ -32,6 +32,7 @@ type caller struct {
 	home    int32  // zone that forwarded the call; -1: it began here
 	by      origin // who calls again after the response
 	request request
+	copyMs  float64 // see forward
 	waking  bool
 	live    bool
 	counted bool

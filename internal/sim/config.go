@@ -111,16 +111,6 @@ type Learning struct {
 	Freeze time.Duration
 }
 
-// Link connects two zones, with equal properties in both directions.
-type Link struct {
-	A, B int
-	// Latency is the one-way time of a message. Mbps is the bandwidth for payloads and inputs of forwarded calls, in
-	// each direction, one call after another; 0 means no limit. Messages without payload and inputs do not wait for
-	// them.
-	Latency time.Duration
-	Mbps    float64
-}
-
 // Config configures a world. All random numbers follow from Seed.
 type Config struct {
 	Seed      uint64
@@ -203,8 +193,11 @@ func (c *Config) Validate() error {
 		l := &c.Links[i]
 		pair := [2]int{min(l.A, l.B), max(l.A, l.B)}
 		if l.A == l.B || pair[0] < 0 || pair[1] >= len(c.Zones) || pairs[pair] || l.Latency < 10*time.Microsecond ||
-			l.Latency > time.Minute || !(l.Mbps >= 0 && l.Mbps <= 1e6) {
-			return invalid("link %d: %+v: want two zones, each pair once, 10us-1m one way, 0-1e6 Mbit/s", i, *l)
+			l.Latency > time.Minute {
+			return invalid("link %d: %+v: want two zones, each pair once, 10us-1m one way", i, *l)
+		}
+		if err := l.validate(); err != nil {
+			return fmt.Errorf("link %d: %w", i, err)
 		}
 		pairs[pair] = true
 	}

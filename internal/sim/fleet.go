@@ -403,6 +403,7 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 	w := work{
 		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: serial, sandbox: box,
 		crashes: u < l.hang+l.crash, cpuMs: run / n.speed[l.kernel],
+		resultBytes: f.cfg.Functions[fn].responseBytes(requestOf(call.Payload)),
 	}
 	if objectOf(call).Bytes > 0 {
 		f.readS3(n, call, w)
@@ -482,6 +483,7 @@ func (f *fleet) executed(n *node, w *work) {
 		return
 	}
 	ev := nodeagent.Event{Kind: nodeagent.EvExecuted, ID: n.runs[i].id, Sandbox: w.sandbox, Result: okResult}
+	ev.ResultBytes = w.resultBytes
 	if w.s3 != nil {
 		ev.S3, ev.Download = w.s3.use, w.s3.download
 	}

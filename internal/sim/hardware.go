@@ -29,6 +29,8 @@ type work struct {
 	then    what    // for a copy: the finished transfer that waits for it; doExec: none yet
 	s3      *s3Call // of an execution that has read from S3, or nil
 	done    func()  // of doS3
+
+	resultBytes int64 // of an execution
 }
 
 type what uint8

@@ -34,12 +34,14 @@ const (
 	evSearch                // continue the search for a stream's next call. ref: stream
 	evCallers               // the number of a closed stream's callers changes. ref: stream
 	evCall                  // a caller of a closed stream calls. ref: stream, node: caller, gen: its turn
+	evPing                  // a ping, or the message of a forwarded call, comes from another zone. ref: payload
+	evReceipt               // its receipt. ref: payload
 )
 
 func (k kind) hasPayload() bool {
 	switch k {
 	case evDo, evReport, evComplete, evRun, evCancel, evAck, evHello, evNode, evForward, evForwarded, evGrant, evShares,
-		evDigest, evOffer, evPool:
+		evDigest, evOffer, evPool, evPing, evReceipt:
 		return true
 	}
 	return false

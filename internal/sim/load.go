@@ -45,7 +45,7 @@ func (c *Config) Load() float64 {
 				bytes += inputs[i].Bytes
 			}
 			if s.PayloadBytes > 0 {
-				bytes += int64(float64(s.PayloadBytes) * min(math.Exp(s.PayloadSpread*rng.NormFloat64()), 100))
+				bytes += s.drawPayload(rng)
 			}
 			sum += l.medianMs(drawRequest(l.routes, rng), bytes)
 		}

@@ -4,12 +4,12 @@ import "math/rand/v2"
 
 // network carries the messages of one zone: between its scheduler and its nodes, and to other shards.
 type network struct {
-	loop       *eventLoop
-	w          *World
-	zone       int32
-	rng        *rand.Rand // for latencies and losses
-	starting   bool       // messages take no time
-	linkFreeAt []int64    // by zone: when the link is free for the next forwarded call
+	loop     *eventLoop
+	w        *World
+	zone     int32
+	rng      *rand.Rand  // for latencies and losses
+	starting bool        // messages take no time
+	queues   []linkQueue // by zone
 }
 
 // delay draws the latency of a message between the scheduler and a node. ok is false if the message is lost.
@@ -38,16 +38,11 @@ func (net *network) toZone(n *node, k kind, body any) {
 	}
 }
 
-// post sends a message to another zone, or to the coordinator (-1). Payload and inputs of forwarded calls queue for the
-// link. Only the sender tracks this queue, so zones share no data within a window.
-func (net *network) post(to int32, k kind, body any) {
-	l, bytes, sendAt := net.w.link(net.zone, to), int64(0), net.loop.now
-	if f, ok := body.(*forward); ok {
-		bytes = f.inv.PayBytes + f.inv.InputBytes()
-	}
-	if bytes > 0 && l.Mbps > 0 {
-		sendAt = max(sendAt, net.linkFreeAt[to]) + ns(float64(bytes)*8/(l.Mbps*1e3))
-		net.linkFreeAt[to] = sendAt
-	}
-	net.loop.outbox = append(net.loop.outbox, message{at: sendAt + int64(l.Latency), to: to, kind: k, body: body})
+// toCoordinator sends a message that is never lost.
+func (net *network) toCoordinator(k kind, body any) { net.postAt(net.loop.now, -1, k, body) }
+
+// postAt delivers a message that leaves this zone at a time.
+func (net *network) postAt(leftAt int64, to int32, k kind, body any) {
+	at := leftAt + net.w.path(net.zone, to).latency
+	net.loop.outbox = append(net.loop.outbox, message{at: at, to: to, kind: k, body: body})
 }

@@ -30,6 +30,8 @@ type Route struct {
 	PerUnit  time.Duration
 	// BudgetMs replaces the budget of the stream, as the header X-Deadline-Ms does; 0 keeps it.
 	BudgetMs int64
+	// ResponseBytes replaces that of the function.
+	ResponseBytes int64
 }
 
 func checkRoutes(routes []Route) error {
@@ -59,6 +61,14 @@ func checkRoutes(routes []Route) error {
 		}
 	}
 	return nil
+}
+
+// responseBytes returns the size of the response to a request.
+func (f *Function) responseBytes(q request) int64 {
+	if q.route > 0 {
+		return f.Routes[q.route-1].ResponseBytes
+	}
+	return f.ResponseBytes
 }
 
 // request is the ground truth of one call. Its payload carries it to the simulated node, also in another zone.

@@ -77,7 +77,7 @@ func (s *shard) wire(seed uint64) {
 	// own sources, so they are the same under every policy.
 	loop, cfg, rng := &s.eventLoop, s.cfg, rand.New(rand.NewPCG(seed, 0xda3e39cb94b95bdb))
 	epoch := func() api.Epoch { return s.core.Epoch() }
-	s.net = network{loop: loop, w: s.w, zone: s.index, rng: rng, linkFreeAt: make([]int64, len(cfg.Zones))}
+	s.net = network{loop: loop, w: s.w, zone: s.index, rng: rng, queues: make([]linkQueue, len(cfg.Zones))}
 	s.fleet = fleet{loop: loop, net: &s.net, cfg: cfg, fnAt: s.w.fnAt, epoch: epoch, rng: rng, begin: s.begin}
 	s.calls = callTable{loop: loop, cfg: cfg, zone: s.index, named: map[string]int32{}}
 	s.generator = generator{loop: loop, w: s.w, begin: s.begin, repeated: make([]uint64, len(cfg.Functions))}
@@ -169,6 +169,12 @@ func (s *shard) do(e *event) {
 		s.step(&zonesched.Event{Kind: zonesched.EvForwardDone, ID: a.ID, Response: a})
 	case evGrant:
 		s.step(&zonesched.Event{Kind: zonesched.EvGrant, Grant: s.payloads.take(e.ref).(*wire.Grant)})
+	case evPing:
+		p := s.payloads.take(e.ref).(*wire.Ping)
+		r := &wire.Receipt{From: s.zone, ID: p.ID, ClockUs: s.clock().UnixMicro()}
+		s.net.send(s.w.zoneAt[p.From], controlBytes, evReceipt, r)
+	case evReceipt:
+		s.step(&zonesched.Event{Kind: zonesched.EvReceipt, Receipt: s.payloads.take(e.ref).(*wire.Receipt)})
 	case evPool:
 		s.predictor.adopt(s.payloads.take(e.ref).(*pooled))
 	case evShares:
@@ -183,7 +189,7 @@ func (s *shard) tick() {
 	s.predictor.tick()
 	if s.w.coord != nil {
 		if o := s.predictor.offer(); o != nil {
-			s.net.post(-1, evOffer, o)
+			s.net.toCoordinator(evOffer, o)
 		}
 	}
 	if s.ticks++; s.ticks%4 == 0 && s.w.coord != nil {
@@ -197,7 +203,7 @@ func (s *shard) tick() {
 			d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
 		}
 		s.core.Inspect().RequestShares(s.clock(), d)
-		s.net.post(-1, evDigest, d)
+		s.net.toCoordinator(evDigest, d)
 	}
 	s.at(s.now+int64(zonesched.TickInterval), event{kind: evTick})
 }
@@ -238,17 +244,9 @@ func (s *shard) accept(c *caller, inv *api.Invocation) {
 	s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: inv})
 }
 
-// forward is a call that is sent to another zone.
-type forward struct {
-	inv   *api.Invocation
-	home  int32
-	grant uint64
-	epoch api.Epoch
-}
-
 func (s *shard) forwardedIn(f *forward) {
 	c := s.calls.addNamed(f.inv.ID, s.w.fnAt[fnName{f.inv.Tenant, f.inv.Function}], f.home)
-	c.request = requestOf(f.inv.Payload)
+	c.request, c.copyMs = requestOf(f.inv.Payload), f.copyMs
 	s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: f.inv, GrantID: f.grant, GrantEpoch: f.epoch})
 }
 
@@ -268,7 +266,8 @@ func (s *shard) respond(a *wire.Response) {
 		s.stale++
 	}
 	if c.home >= 0 {
-		s.net.post(c.home, evForwarded, a)
+		a.Timing.FetchMs += c.copyMs
+		s.net.sendResponse(c.home, a)
 	} else if c.counted {
 		s.calls.countResponse(c, a)
 	}
@@ -341,9 +340,11 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 			s.toNode(int32(i), evHello, s.core.Epoch())
 		}
 	case zonesched.ActForward:
-		s.net.post(s.w.zoneAt[a.To], evForward, &forward{a.Call, s.index, a.GrantID, a.Epoch})
+		s.net.sendCall(s.w.zoneAt[a.To], &forward{inv: a.Call, home: s.index, grant: a.GrantID, epoch: a.Epoch})
+	case zonesched.ActPing:
+		s.net.send(s.w.zoneAt[a.To], controlBytes, evPing, &wire.Ping{From: s.zone, ID: a.ID})
 	case zonesched.ActGrant:
 		s.grants++
-		s.net.post(s.w.zoneAt[a.To], evGrant, a.Grant)
+		s.net.send(s.w.zoneAt[a.To], controlBytes, evGrant, a.Grant)
 	}
 }

@@ -42,8 +42,9 @@ type World struct {
 	fnAt     map[fnName]int32
 	sets     []objects
 	keys     map[keySet]popularity
-	links    map[[2]int32]Link // by sending and receiving zone
-	shortest int64             // lowest latency of all links, in ns
+	paths    map[[2]int32]*path // by sending and receiving zone
+	between  path               // of all other pairs
+	shortest int64              // lowest latency of all links, in ns
 	now      int64
 }
 
@@ -99,19 +100,20 @@ func New(cfg Config) (*World, error) {
 }
 
 func (w *World) makeLinks() {
-	w.links, w.shortest = map[[2]int32]Link{}, int64(w.cfg.Between)
+	w.paths, w.shortest, w.between = map[[2]int32]*path{}, int64(w.cfg.Between), path{latency: int64(w.cfg.Between)}
 	for _, l := range w.cfg.Links {
-		w.links[[2]int32{int32(l.A), int32(l.B)}], w.links[[2]int32{int32(l.B), int32(l.A)}] = l, l
+		up, down := l.paths()
+		w.paths[[2]int32{int32(l.A), int32(l.B)}], w.paths[[2]int32{int32(l.B), int32(l.A)}] = &up, &down
 		w.shortest = min(w.shortest, int64(l.Latency))
 	}
 }
 
-// link returns the link between two zones, or to the coordinator (-1).
-func (w *World) link(from, to int32) Link {
-	if l, ok := w.links[[2]int32{from, to}]; ok {
-		return l
+// path returns the way from one zone to another, or to the coordinator (-1).
+func (w *World) path(from, to int32) *path {
+	if p, ok := w.paths[[2]int32{from, to}]; ok {
+		return p
 	}
-	return Link{Latency: w.cfg.Between}
+	return &w.between
 }
 
 // Now returns the virtual time since the beginning.
@@ -238,6 +240,9 @@ func (c *eventLoop) at(t int64, e event) {
 	c.heap.push(e)
 }
 
+// call schedules a function.
+func (c *eventLoop) call(t int64, f func()) { c.at(t, event{kind: evDo, ref: c.payloads.put(f)}) }
+
 // executed adds an event to the trace hash. It leaves out the index of a payload, because that depends on the order of
 // storage. The content of payloads is added where they are used.
 func (c *eventLoop) executed(e *event) {
@@ -353,10 +358,7 @@ func (w *World) Open() int {
 }
 
 // At calls f at a time since the beginning, as an event of a zone. f may change only this zone.
-func (w *World) At(zone int, t time.Duration, f func()) {
-	s := w.shards[zone]
-	s.at(int64(t), event{kind: evDo, ref: s.payloads.put(f)})
-}
+func (w *World) At(zone int, t time.Duration, f func()) { w.shards[zone].call(int64(t), f) }
 
 // ZoneNow returns the zone's own time, for functions passed to At.
 func (w *World) ZoneNow(zone int) time.Duration { return time.Duration(w.shards[zone].now) }

@@ -69,6 +69,8 @@ type Function struct {
 	Spread float64
 	Kernel Kernel
 	Uses   Uses
+	// ResponseBytes is the size of each response. It takes time only on a link between zones.
+	ResponseBytes int64
 	// Routes, if any, divide the calls into kinds with their own run times. Such calls have an api.Sketch.
 	Routes []Route
 	State  State

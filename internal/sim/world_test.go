@@ -85,40 +85,32 @@ func advance(t *testing.T, cfg Config, d time.Duration) *World {
 	return w
 }
 
-// Payloads and inputs of forwarded calls cross a link one call after another, separately in each direction. Calls
-// without them do not wait.
+// Messages cross a link one after another, at the speed of their direction and of their time.
 func TestALinkFills(t *testing.T) {
 	cfg := several(1)
-	const way = 20 * time.Millisecond
-	cfg.Links = []Link{{A: 0, B: 1, Latency: way, Mbps: 80}}
+	const milli = time.Millisecond
+	cfg.Links = []Link{{A: 0, B: 1, Latency: 20 * milli, Mbps: 8, DownMbps: 80, Changes: []LinkChange{
+		{At: 150 * milli, Mbps: 4}, {At: 400 * milli, Cut: true},
+	}}}
 	w, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	near, far := w.shards[0], w.shards[1]
-	mb := func() *forward { return &forward{inv: &api.Invocation{PayBytes: 1 << 20}} }
-	begun := time.Duration(near.now)
-	for range 3 {
-		near.net.post(1, evForward, mb())
-	}
-	near.net.post(1, evForward, &forward{inv: &api.Invocation{}})
-	near.net.post(1, evForwarded, nil)
-	near.net.post(2, evForward, mb())
-	far.net.post(0, evForward, mb())
-	after := func(s *shard) (d []time.Duration) {
-		for i := range s.outbox {
-			d = append(d, time.Duration(s.outbox[i].at)-begun)
+	arrivals := func(from int, to ...int32) (at []time.Duration) {
+		s := w.shards[from]
+		for _, zone := range to {
+			if s.net.send(zone, 100_000, evGrant, nil) {
+				at = append(at, time.Duration(s.outbox[len(s.outbox)-1].at))
+			}
 		}
-		return d
+		return at
 	}
-	const each = (8 << 20) * time.Microsecond / 80
-	if got, want := after(near), []time.Duration{
-		way + each, way + 2*each, way + 3*each, way, way, cfg.Between,
-	}; !slices.Equal(got, want) {
-		t.Errorf("arrivals after %v, want %v", got, want)
+	// The second message slows down halfway, and the third one is cut off.
+	if got, want := arrivals(0, 1, 1, 1, 2), []time.Duration{120 * milli, 270 * milli, cfg.Between}; !slices.Equal(got, want) {
+		t.Errorf("arrivals at %v, want %v", got, want)
 	}
-	if got := after(far); !slices.Equal(got, []time.Duration{way + each}) {
-		t.Errorf("in the other direction: after %v, want %v", got, way+each)
+	if got := arrivals(1, 0); !slices.Equal(got, []time.Duration{30 * milli}) {
+		t.Errorf("in the other direction: at %v, want 30ms", got)
 	}
 }
 

@@ -251,6 +251,7 @@ func (d *Decision) explainLater(t *text) {
 			ms(c.At.Sub(d.Arrived)), c.From, c.MB, c.TookMs, c.ExpectedMs)
 	}
 	d.explainForward(t)
+	d.explainLink(t)
 	if f := d.Freed; f.By != "" {
 		index := ""
 		if f.Index > 0 {

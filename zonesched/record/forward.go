@@ -32,6 +32,27 @@ func (d *Decision) explainForward(t *text) {
 	}
 }
 
+// explainLink says what was expected of the link to another zone.
+func (d *Decision) explainLink(t *text) {
+	l := &d.Link
+	if l.Zone == "" {
+		return
+	}
+	if d.Forward.Zone == "" {
+		t.say("It stayed in this zone. Predicted latency in zone %s: %.1f ms.", l.Zone, l.ExpectedMs)
+	}
+	t.say("  Link to zone %s: %s.", l.Zone, l.Speeds())
+	if l.RequestMB >= .01 || l.ResponseMB >= .01 {
+		t.say("  Request: %.2f MB. Predicted response: %.2f MB.", l.RequestMB, l.ResponseMB)
+	}
+	switch {
+	case l.OverBudget:
+		t.say("  It did not fit into the forwarding budget: %s spent today.", l.Budget)
+	case l.Budget.LimitBytes > 0:
+		t.say("  Forwarding budget: %s spent today.", l.Budget)
+	}
+}
+
 // explainWhyForwarded says why the call did not stay in this zone. free means that a slot was free.
 func (d *Decision) explainWhyForwarded(t *text, free bool) {
 	switch reason := d.Forward.Reason; {
@@ -39,6 +60,12 @@ func (d *Decision) explainWhyForwarded(t *text, free bool) {
 		t.say("The function is pinned to other zones.")
 	case reason == ForwardProbe:
 		t.say("It could have run locally, but served as a probe of the function's speed in another zone.")
+	case reason == ForwardLinkProbe:
+		t.say("It could have run locally, but measured whether the link has become faster.")
+	case reason == ForwardHome:
+		t.say("The home of its affinity key is another zone.")
+	case reason == ForwardMove:
+		t.say("Its affinity key moved to another zone: the expected gain pays for loading its state there.")
 	case reason == ForwardFaster:
 		t.say("It could have run locally, but a faster zone was expected to complete it sooner.")
 	case free:

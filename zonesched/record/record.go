@@ -121,6 +121,7 @@ type Decision struct {
 	Limit        Limit       `json:"limit,omitzero"`
 	Copied       Copied      `json:"copied,omitzero"`
 	Forward      Forward     `json:"forward,omitzero"`
+	Link         Link        `json:"link,omitzero"`
 	Freed        Freed       `json:"freed,omitzero"` // the freed slot that it got, if it waited for one
 	Decisions    int         `json:"decisions"`      // number of decisions about the call
 	Final        string      `json:"final"`          // clause of the last decision
@@ -180,7 +181,23 @@ const (
 	ForwardFaster = "faster" // the other zone runs the function faster
 	ForwardProbe  = "probe"  // the call measures the other zone
 	ForwardPinned = "pinned" // the function may not run in this zone
+	// ForwardLinkProbe: the call measures whether the link has become faster.
+	ForwardLinkProbe = "link_probe"
+	ForwardHome      = "home" // the other zone is the home of its affinity key
+	ForwardMove      = "move" // the other zone becomes that home
 )
+
+// Link is the other zone that was last compared with this one, whether the call went there or not.
+type Link struct {
+	api.LinkEstimate
+	// ExpectedMs is the predicted latency there, with a request and a predicted response of these sizes.
+	ExpectedMs float64 `json:"expected_ms"`
+	RequestMB  float64 `json:"request_mb"`
+	ResponseMB float64 `json:"response_mb"`
+	// Budget is set if one applied to the call. OverBudget: too little of it was left.
+	Budget     api.ForwardBudget `json:"budget,omitzero"`
+	OverBudget bool              `json:"over_budget,omitempty"`
+}
 
 // Copied says how long a call waited for data of another site, if the data had to come first.
 type Copied struct {

@@ -51,6 +51,8 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 		s.deps.Elector.Observe(membership.Leadership{Epoch: a.Epoch})
 	case zonesched.ActGrant:
 		s.conn.Send(wire.SubjectGrants(a.To), a.Grant)
+	case zonesched.ActPing:
+		s.conn.Send(wire.SubjectPings(a.To), &wire.Ping{From: zone, ID: a.ID})
 	case zonesched.ActForward:
 		s.sessions.Forwarder.Forward(a, epoch)
 	case zonesched.ActCancelForward:

@@ -27,6 +27,14 @@ const (
 // storedHistories is the content of the object, as gzipped JSON.
 type storedHistories struct {
 	Functions []zonesched.StoredHistory `json:"functions"`
+	// Spending is that of the forwarding budget. A new leader must not get the day's budget again.
+	Spending zonesched.Spending `json:"forwarded,omitzero"`
+}
+
+// savedHistories identifies what was stored last.
+type savedHistories struct {
+	version  uint64
+	spending zonesched.Spending
 }
 
 // persistHistories gives the core the stored call histories, and then stores the core's until the term ends. It never
@@ -42,7 +50,7 @@ func (s *scheduler) persistHistories(term context.Context) {
 			return
 		}
 	}
-	for saved := uint64(0); tasks.Sleep(term, historiesInterval); {
+	for saved := (savedHistories{}); tasks.Sleep(term, historiesInterval); {
 		if err := s.saveHistories(term, &saved); err != nil && term.Err() == nil {
 			s.deps.Log.Warn("cannot store the call histories", "err", err)
 		}
@@ -72,17 +80,21 @@ func (s *scheduler) loadHistories(ctx context.Context) error {
 		s.deps.Log.Warn("the stored call histories are unreadable: forecasts start from scratch", "err", err)
 		return nil
 	}
-	s.post(zonesched.Event{Kind: zonesched.EvHistories, Histories: stored.Functions})
+	s.post(zonesched.Event{Kind: zonesched.EvHistories, Histories: stored.Functions, Spending: stored.Spending})
 	return nil
 }
 
-// saveHistories stores the histories, unless their version is saved.
-func (s *scheduler) saveHistories(ctx context.Context, saved *uint64) error {
+// saveHistories stores the histories, unless they have not changed.
+func (s *scheduler) saveHistories(ctx context.Context, saved *savedHistories) error {
 	ctx, cancel := context.WithTimeout(ctx, historiesTimeout)
 	defer cancel()
 	var stored storedHistories
-	var version uint64
-	if err := s.Wait(ctx, func() { stored.Functions, version = s.view.Histories() }); err != nil || version == *saved {
+	var current savedHistories
+	if err := s.Wait(ctx, func() {
+		stored.Functions, current.version = s.view.Histories()
+		stored.Spending = s.view.Spending()
+		current.spending = stored.Spending
+	}); err != nil || current == *saved {
 		return err
 	}
 	var b bytes.Buffer
@@ -93,6 +105,6 @@ func (s *scheduler) saveHistories(ctx context.Context, saved *uint64) error {
 	if _, err := s.deps.Objects.Put(ctx, objectstore.ZoneHistoriesKey(s.cfg.Zone), &b); err != nil {
 		return err
 	}
-	*saved = version
+	*saved = current
 	return nil
 }

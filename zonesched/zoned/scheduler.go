@@ -196,5 +196,6 @@ func (s *scheduler) sendDigest() {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
 	}
 	c.RequestShares(time.Now(), &d)
+	c.DescribeLinks(time.Now(), &d)
 	s.conn.Send(wire.SubjectDigest, &d)
 }

@@ -234,7 +234,7 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, began, dead
 			ev.Err = "result not stored: " + err.Error()
 			s.files.logHidden(err)
 		}
-		ev.Result = nil
+		ev.ResultBytes, ev.Result = int64(len(ev.Result)), nil
 	}
 	return ev, nil
 }

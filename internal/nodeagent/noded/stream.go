@@ -79,6 +79,8 @@ type stream struct {
 	firstByte, lastByte atomic.Int64
 	nextPullBy          atomic.Int64 // 0: the gateway may be waiting for a slow caller
 
+	sentBytes atomic.Int64 // of the response
+
 	hasHead bool        // the gateway has the head of the response
 	last    *wire.Chunk // see finish
 }
@@ -92,6 +94,7 @@ func (all *streams) open(m *wire.Run, ev *nodeagent.Event, body sandbox.Stream,
 		started: time.Now().Add(-ev.Took), hasHead: m.Call.HTTP == nil || ev.HTTP != nil, secrets: m.Secrets,
 	}
 	s.windows = newWindows(all.conn)
+	s.sentBytes.Store(int64(len(ev.Result)))
 	s.lastByte.Store(int64(ev.Took))
 	s.nextPullBy.Store(int64(ev.Took + gatewayTimeout))
 	if s.hasHead {
@@ -137,7 +140,9 @@ func (s *stream) serve(ctx context.Context, isIdle bool, idle func(nodeagent.Eve
 func (s *stream) age() time.Duration { return time.Since(s.started) }
 
 func (s *stream) event(kind nodeagent.EventKind) nodeagent.Event {
-	return nodeagent.Event{Kind: kind, ID: s.id, FirstByte: time.Duration(s.firstByte.Load()), Took: s.age()}
+	return nodeagent.Event{
+		Kind: kind, ID: s.id, FirstByte: time.Duration(s.firstByte.Load()), Took: s.age(), ResultBytes: s.sentBytes.Load(),
+	}
 }
 
 // supervise applies the stream's time limits until ctx is canceled.
@@ -193,6 +198,7 @@ func (s *stream) sendResponse(ctx context.Context) error {
 			}
 		}
 		if len(chunk.Data) > 0 || chunk.Head != nil {
+			s.sentBytes.Add(int64(len(chunk.Data)))
 			s.lastByte.Store(int64(s.age()))
 		}
 		switch {

@@ -18,6 +18,7 @@ type Route struct {
 	Number Number `yaml:"number"`
 	// Deadline is sent with each call, as the header X-Deadline-Ms.
 	Deadline Duration `yaml:"deadline"`
+	Response *Bytes   `yaml:"response"` // default: the function's
 }
 
 // Number is log-uniform from Min to Max. Each unit of it takes PerUnit.
@@ -39,7 +40,8 @@ func (f *Function) routes(vary float64) (out []sim.Route) {
 		out = append(out, sim.Route{
 			Name: r.Name, Share: valueOr(r.Share, 1), Run: time.Duration(float64(cmp.Or(r.Run, f.Run)) * vary),
 			Min: r.Number.Min, Max: r.Number.Max, PerUnit: time.Duration(float64(r.Number.PerUnit) * vary),
-			BudgetMs: (time.Duration(r.Deadline) + time.Millisecond - 1).Milliseconds(),
+			BudgetMs:      (time.Duration(r.Deadline) + time.Millisecond - 1).Milliseconds(),
+			ResponseBytes: int64(valueOr(r.Response, f.Response)),
 		})
 	}
 	return out

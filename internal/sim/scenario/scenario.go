@@ -144,15 +144,6 @@ type Network struct {
 	Links []Link `yaml:"links"`
 }
 
-// Link connects two zones. It has a round trip time, and a bandwidth for payloads and inputs of forwarded calls (0: no
-// limit).
-type Link struct {
-	From string   `yaml:"from"`
-	To   string   `yaml:"to"`
-	RTT  Duration `yaml:"rtt"`
-	Mbps float64  `yaml:"mbps"`
-}
-
 // Learn configures how zones learn.
 type Learn struct {
 	Every   *int     `yaml:"every"`
@@ -222,6 +213,7 @@ type Function struct {
 	Uses       *Uses     `yaml:"uses"`
 	Crash      float64   `yaml:"crash"`
 	Hang       float64   `yaml:"hang"`
+	Response   Bytes     `yaml:"response"`
 	Routes     []Route   `yaml:"routes"`
 	State      State     `yaml:"state"`
 	S3         *S3       `yaml:"s3"`
@@ -247,6 +239,7 @@ type Calls struct {
 	Inputs        int      `yaml:"inputs"`
 	Payload       Bytes    `yaml:"payload"`
 	PayloadSpread float64  `yaml:"payload_spread"`
+	MaxPayload    Bytes    `yaml:"max_payload"`
 	Patience      Duration `yaml:"patience"`
 	Async         float64  `yaml:"async"`
 	// Timer makes calls come at equal intervals, not at random.
@@ -651,23 +644,6 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 	return shares, nil
 }
 
-// links adds the links between zones.
-func (s *Scenario) links(cfg *sim.Config) error {
-	at := func(name string) int { return slices.IndexFunc(s.Zones, func(z Zone) bool { return z.Name == name }) }
-	for _, l := range s.Network.Links {
-		a, b := at(l.From), at(l.To)
-		if a < 0 || b < 0 {
-			return fmt.Errorf("%w: link from %.60q to %.60q: want the names of zones", api.ErrInvalid, l.From, l.To)
-		}
-		way := cfg.Between
-		if l.RTT > 0 {
-			way = time.Duration(l.RTT) / 2
-		}
-		cfg.Links = append(cfg.Links, sim.Link{A: a, B: b, Latency: way, Mbps: l.Mbps})
-	}
-	return nil
-}
-
 func (n *Nodes) group() (sim.Nodes, error) {
 	c := nodeagent.DefaultConfig()
 	c.Slots, c.MemoryMB, c.CacheBytes = cmp.Or(n.Slots, c.Slots), cmp.Or(n.MemoryMB, c.MemoryMB),
@@ -783,7 +759,7 @@ func (s *Scenario) function(f *Function, name string, index int, vary float64) (
 		Prepare: time.Duration(cold.Prepare), Start: time.Duration(cold.Start), ColdSpread: cold.Spread,
 		Run: time.Duration(float64(f.Run) * vary), PerMB: time.Duration(float64(f.PerMB) * vary), Power: f.Power,
 		Spread: f.Spread, Kernel: kernel, Uses: sim.Uses(valueOr(f.Uses, s.Uses)),
-		Crash: f.Crash, Hang: f.Hang, Routes: f.routes(vary),
+		Crash: f.Crash, Hang: f.Hang, Routes: f.routes(vary), ResponseBytes: int64(f.Response),
 		State: sim.State{Keep: f.State.Keep, Load: time.Duration(f.State.Load)},
 	}
 	if fn.Spec.IsModel() {
@@ -820,7 +796,7 @@ func (s *Scenario) calls(cfg *sim.Config, f *Function, rate float64, callers [][
 			From:          time.Duration(s.Zones[z].Opens),
 			Until:         time.Duration(min(cmp.Or(s.Zones[z].Closes, s.Duration), s.Duration)),
 			Ramp:          time.Duration(c.Ramp), Objects: objects, Inputs: inputs,
-			PayloadBytes: int64(c.Payload), PayloadSpread: c.PayloadSpread,
+			PayloadBytes: int64(c.Payload), PayloadSpread: c.PayloadSpread, MaxPayloadBytes: int64(c.MaxPayload),
 			BudgetMs: time.Duration(c.Patience).Milliseconds(), Async: c.Async, Timer: c.Timer, Priority: c.Priority,
 			Affinity: c.Affinity, AffinityZipf: c.AffinityZipf,
 		}

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/singleflight"
 
@@ -78,6 +79,22 @@ func (f *Forwarder) AskHeld(zone string, epoch api.Epoch) {
 func (f *Forwarder) onGrant(g *wire.Grant) {
 	f.leader(g.From).Update(func(v *delivery.LeaderView) *delivery.LeaderView { return v.Granted(g.Epoch) })
 	f.post(zonesched.Event{Kind: zonesched.EvGrant, Grant: g})
+}
+
+func (f *Forwarder) onReceipt(r *wire.Receipt) {
+	f.post(zonesched.Event{Kind: zonesched.EvReceipt, Receipt: r})
+}
+
+func (f *Forwarder) onStreamed(u *wire.StreamUse) {
+	f.post(zonesched.Event{Kind: zonesched.EvStreamed, Stream: u})
+}
+
+// sendReceipt tells another zone that its call or ping has arrived. It does not wait for the loop, whose queue is no
+// part of the link.
+func (e *env) sendReceipt(zone, id string) {
+	if api.CheckName("zone", zone) == nil {
+		e.Conn.Send(wire.SubjectReceipts(zone), &wire.Receipt{From: e.Zone, ID: id, ClockUs: time.Now().UnixMicro()})
+	}
 }
 
 func (f *Forwarder) leader(zone string) *Leader {

@@ -35,6 +35,7 @@ func (m *Manager) Pull(ctx context.Context, a *wire.Response, p *wire.Pull) (chu
 	case t.Zone != m.env.Zone:
 		subject = wire.SubjectForwardPull(t.Zone)
 	}
+	began := time.Now()
 	if p.Node = t.Node; a.Exchange && !p.Stop {
 		chunk, err = m.pullReliably(ctx, subject, p)
 	} else {
@@ -43,7 +44,20 @@ func (m *Manager) Pull(ctx context.Context, a *wire.Response, p *wire.Pull) (chu
 	if err != nil && ctx.Err() == nil {
 		return nil, fmt.Errorf("%w: node %s has failed or cannot be reached: %v", api.ErrUnavailable, t.Node, err)
 	}
+	if err == nil && t.Zone != m.env.Zone {
+		m.reportChunk(a, p, len(p.Data)+len(chunk.Data), time.Since(began))
+	}
 	return chunk, err
+}
+
+// reportChunk tells the leader of a chunk that has crossed the link to another zone, if it measures the link or counts
+// against the budget.
+func (m *Manager) reportChunk(a *wire.Response, p *wire.Pull, bytes int, took time.Duration) {
+	if bytes >= api.InlineBytes/4 || a.Metered && bytes > 0 {
+		m.env.Conn.Send(wire.SubjectLeader(m.env.Zone, "streamed"), &wire.StreamUse{
+			Zone: a.Timing.Zone, Push: p.Push, Bytes: int64(bytes), TookMs: took.Seconds() * 1000, Metered: a.Metered,
+		})
+	}
 }
 
 func (m *Manager) request(ctx context.Context, subject string, p *wire.Pull, timeout time.Duration) (*wire.Chunk,

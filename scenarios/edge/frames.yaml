@@ -1,0 +1,19 @@
+# A model of this scene of `rubato bench edge`.
+name: frames
+about: requests of 10 to 800 KB, 10 Mbit/s
+duration: 70s
+warmup: 30s
+learn: {publish: 100ms}
+network:
+  between_zones: 20ms
+  links:
+    - {from: site, to: core, mbps: 10}
+functions:
+  - name: app
+    artifact: 1kB
+    memory_mb: 128
+    run: 50ms
+    calls: {per_s: 6, payload: 13kB, max_payload: 1066kB} # in base64
+zones:
+  - {name: site, tier: edge, nodes: [{count: 1, slots: 4, memory_mb: 1024, speed: {cpu: 0.125}}]}
+  - {name: core, share: 0, nodes: [{count: 1, slots: 16, memory_mb: 4096}]}
