@@ -23,8 +23,8 @@ func newBench(getenv func(string) string) *cobra.Command {
 		Long:    "Run a benchmark and print a table. With -o json, print one document: {bench, results, env}.",
 		Example: "  rubato bench invoke -o json",
 	}
-	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchProxies(), newBenchReal(),
-		newBenchSandbox(), newBenchSwarm())
+	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchEdge(), newBenchProxies(),
+		newBenchReal(), newBenchSandbox(), newBenchSwarm())
 	return cmd
 }
 
@@ -87,6 +87,36 @@ host.stall_us.`,
 	f.IntVar(&o.Decisions, "decisions", o.Decisions, "decisions to measure per zone size")
 	f.BoolVar(&o.Dense, "dense", o.Dense, "give each node 128 warm sandboxes and 128 I/O-bound calls")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed for zones and calls")
+	return cmd
+}
+
+func newBenchEdge() *cobra.Command {
+	o := bench.DefaultEdgeOptions()
+	cmd := &cobra.Command{
+		Use: "edge", Short: "Compare choices between edge and data center on slow links (about 7 minutes)",
+		Long: `Start a hub and four edge sites in this process. Each site has its own link to the hub, with a round
+trip of 40 ms and limited bandwidth. A function takes 50 ms at the hub and 400 ms at a site; it waits instead of
+computing. All sites get the same requests at the same time. One leaves the choice to Rubato, one runs every call
+itself, one sends every call to the hub, and at the last one a caller who knows the link chooses by hand.
+
+Scenes:
+` + bench.DescribeEdgeScenes() + `
+Rubato starts untrained, with default settings. No root privileges are needed.`,
+		Example: "  rubato bench edge\n  rubato bench edge --only fading,cut --seeds 3 -o json",
+		Args:    cobra.NoArgs,
+	}
+	measure(cmd, &o.Progress, o.Validate,
+		func(ctx context.Context) (*bench.EdgeResult, error) { return bench.Edge(ctx, o) })
+	f := cmd.Flags()
+	f.StringSliceVar(&o.Only, "only", nil,
+		"run only these scenes: "+strings.Join(bench.EdgeScenes(), ", ")+" (default: all)")
+	complete(cmd, "only", bench.EdgeScenes()...)
+	f.StringVar(&o.Functions, "functions", builtFunctions(),
+		"directory of built example functions; if empty, the built-in ones are used")
+	f.DurationVar(&o.WarmUp, "warmup", o.WarmUp, "unmeasured load before each run")
+	f.DurationVar(&o.Duration, "duration", o.Duration, "measured time of each run")
+	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed of the first run")
+	f.IntVar(&o.Seeds, "seeds", o.Seeds, "runs of each scene, with consecutive seeds")
 	return cmd
 }
 

@@ -41,3 +41,21 @@ func TestIntegrationBenchProxies(t *testing.T) {
 		t.Errorf("loads of state: %v, want four systems, and fewer with hashing", misses)
 	}
 }
+
+// Requests and responses cross the links of real sites, also while they fade.
+func TestIntegrationBenchEdge(t *testing.T) {
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"),
+		"bench", "edge", "--only", "fading", "--warmup", "0s", "--duration", "4s", "-o", "json")
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	var res bench.EdgeResult
+	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Scenes) != 1 || len(res.Scenes[0].Contenders) != 4 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, c := range res.Scenes[0].Contenders {
+		if c.Calls == 0 || c.Failed > 0 {
+			t.Errorf("%+v: %v", c, res.Notes)
+		}
+	}
+}

@@ -48,7 +48,8 @@ func newDemo() *cobra.Command {
 		Long: `Start a cluster in this process, with one zone for each policy: round-robin, least-loaded,
 fixed-delay (with two different delays) and rubato. Send all of them the same calls at the same time, in four
 scenes: slow imports, health checks behind reports, state per customer, and a control that must come out level.
-Each verdict is against the best other policy.
+In a fifth scene, edge sites choose between their own nodes and a data center behind a slow link. Each verdict
+is against the best other policy.
 
 Functions run in real sandboxes, but their expensive steps wait instead of computing. Rubato starts untrained.
 If the machine is too busy for valid results, the demo stops after its warm-up, unless you pass -v or -o json.

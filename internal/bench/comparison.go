@@ -69,9 +69,8 @@ func compare(name, about string, names []string, calls [][]Call) Comparison {
 		return c
 	}
 	base := c.Contenders[rival].MeanMs
-	ratio := c.Contenders[own].MeanMs / base
-	half := ratioError(calls[own], calls[rival], ratio) / base
-	c.Rival, c.Difference, c.Low, c.High = names[rival], ratio-1, ratio-1-half, ratio-1+half
+	d, half := difference(calls[own], calls[rival])
+	c.Rival, c.Difference, c.Low, c.High = names[rival], d, d-half, d+half
 	switch least := max(half, noticeableShare, noticeableMs/base); {
 	case !c.Contenders[own].succeeded():
 		c.Verdict = "failed"
@@ -85,6 +84,13 @@ func compare(name, about string, names []string, calls [][]Call) Comparison {
 		c.Verdict = "level"
 	}
 	return c
+}
+
+// difference returns the mean latency of a divided by that of b, minus 1, and the half-width of its 95 % interval.
+func difference(a, b []Call) (d, half float64) {
+	base := contender("", b).MeanMs
+	ratio := contender("", a).MeanMs / base
+	return ratio - 1, ratioError(a, b, ratio) / base
 }
 
 // ratioError returns the half-width of the 95 % interval of the ratio of two mean latencies, times the mean of b. It

@@ -104,7 +104,7 @@ func TestDemoDetailsHaveChartsAndConditions(t *testing.T) {
 	}
 }
 
-func TestDemoFitsOneScreenAndHidesInvalidFigures(t *testing.T) {
+func TestDemoIsShortAndHidesInvalidFigures(t *testing.T) {
 	for want, res := range map[string]*DemoResult{
 		"=> level":             demoResult(2, HostCPU{1, 2}),
 		"took 50 ms longer":    demoResult(50, HostCPU{1, 2}),

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -150,9 +152,19 @@ func Demo(ctx context.Context, o DemoOptions) (*DemoResult, error) {
 	d, res := newDemo(o), &DemoResult{Env: Environment()}
 	o.Progress(0, 1, "starting")
 	bed := &Testbed{Loads: d.loads, Functions: o.Functions, Log: o.Log}
-	if err := bed.Run(ctx, d.configure, func(c *Client) error { return d.play(ctx, c, res) }); err != nil {
+	var edge []Comparison
+	both, bothCtx := errgroup.WithContext(ctx)
+	both.Go(func() error {
+		return bed.Run(bothCtx, d.configure, func(c *Client) error { return d.play(bothCtx, c, res) })
+	})
+	both.Go(func() (err error) {
+		edge, err = d.playEdge(bothCtx)
+		return err
+	})
+	if err := both.Wait(); err != nil {
 		return nil, fmt.Errorf("demo: %w", err)
 	}
+	res.Scenes = append(res.Scenes, edge...)
 	if o.Calls != nil {
 		if err := writeCalls(o.Calls, d.runs); err != nil {
 			return nil, fmt.Errorf("demo calls: %w", err)
@@ -234,6 +246,23 @@ func (d *demo) play(ctx context.Context, c *Client, res *DemoResult) (err error)
 	}
 	d.summarise(res, cpu)
 	return nil
+}
+
+// edgeSceneName names the scene of the demo that runs on a second cluster, with edge sites.
+const edgeSceneName = "edge or data center"
+
+// playEdge plays that scene, unless only some policies are compared.
+func (d *demo) playEdge(ctx context.Context) ([]Comparison, error) {
+	if len(d.o.Only) > 0 {
+		return nil, nil
+	}
+	t := edgeTrial{scene: demoEdgeScene(), functions: d.o.Functions, log: d.o.Log, progress: func(float64) {}}
+	t.scene.perS *= d.o.Rate
+	calls, _, err := t.run(ctx, d.o.Seed, d.warmUp, d.o.Duration)
+	if err != nil {
+		return nil, err
+	}
+	return []Comparison{compare(edgeSceneName, "400 or 50 ms; "+t.scene.about, edgeContenders(), calls)}, nil
 }
 
 // replay returns all calls, and the host's CPU time after the warm-up.

@@ -62,6 +62,7 @@ var demoNotes = []string{
 	"rubato starts untrained; calls during the warm-up are excluded for all policies",
 	"fixed-delay runs with two delays, and waits for a warm sandbox or for the one with the customer's state",
 	"only the control scene sets min_warm; of all policies, only rubato starts sandboxes to hold more customers' state",
+	"edge or data center has a site and a link for each choice; by hand, requests below 60 KB go to the hub",
 }
 
 func inScene(calls []Call, name string) []Call {
@@ -133,7 +134,7 @@ func writeCalls(w io.Writer, runs []*run) error {
 	return cw.Error()
 }
 
-// WriteText prints the verdicts on one screen. It omits invalid results.
+// WriteText prints a short chart and the verdict of each scene. It omits invalid results.
 func (res *DemoResult) WriteText(w io.Writer) error {
 	out := bufio.NewWriter(w) // Flush returns the first error
 	if b := res.Fairness.Breaches; len(b) > 0 {
@@ -145,7 +146,7 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	for i := range res.Scenes {
 		s := &res.Scenes[i]
 		s.writeChart(out, func(x *Contender) bool {
-			return s.Rival == "" || x.Name == ours || x.Name == s.Rival || x.Name == "least-loaded"
+			return s.Rival == "" || s.Name == edgeSceneName || x.Name == ours || x.Name == s.Rival || x.Name == "least-loaded"
 		})
 	}
 	fmt.Fprintln(out, "Verdicts are against the best other policy. For details, add -v.")
@@ -159,8 +160,10 @@ func (res *DemoResult) WriteDetails(w io.Writer) error {
 	for i := range res.Scenes {
 		res.Scenes[i].writeChart(out, showAll)
 		p("\n")
-		res.writeTable(out, res.Scenes[i].Name)
-		p("\n")
+		if res.Scenes[i].Name != edgeSceneName {
+			res.writeTable(out, res.Scenes[i].Name)
+			p("\n")
+		}
 	}
 	f := &res.Fairness
 	p("Conditions of the comparison\n")

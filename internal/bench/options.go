@@ -40,6 +40,18 @@ func (o *ProxiesOptions) Validate() error {
 }
 
 // Validate reports all errors in the options.
+func (o *EdgeOptions) Validate() error {
+	var v api.Validator
+	v.Require(o.Duration >= time.Second && o.Duration <= maxDuration, "duration %v: want 1s-%v", o.Duration, maxDuration)
+	v.Require(o.WarmUp >= 0 && o.WarmUp <= maxDuration, "warm-up %v: want 0s-%v", o.WarmUp, maxDuration)
+	v.Require(o.Seeds >= 1 && o.Seeds <= 100, "%d seeds: want 1-100", o.Seeds)
+	for _, s := range o.Only {
+		v.Require(slices.Contains(EdgeScenes(), s), "scene %.60q: want %s", s, strings.Join(EdgeScenes(), ", "))
+	}
+	return v.Err()
+}
+
+// Validate reports all errors in the options.
 func (o *InvokeOptions) Validate() error {
 	var v api.Validator
 	v.Require(o.Calls >= 1 && o.Calls <= 1e7, "%d calls: want 1-1e7", o.Calls)

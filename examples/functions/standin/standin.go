@@ -4,9 +4,13 @@
 package standin
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -26,9 +30,29 @@ const (
 	WorkHeader = "X-Work-Ms"
 	// CustomerHeader names the state that a request needs.
 	CustomerHeader = "X-Customer"
+	// ResponseHeader has the size of the response's body, at most MaxResponseBytes.
+	ResponseHeader = "X-Response-Bytes"
 	// MissHeader is in a response whose request had to load that state.
 	MissHeader = "X-State-Miss"
 )
+
+// MaxResponseBytes limits the body of a response.
+const MaxResponseBytes = 1 << 20
+
+// responseText is random, so that a link cannot compress it.
+var responseText = sync.OnceValue(func() string {
+	b := make([]byte, MaxResponseBytes)
+	_, _ = rand.Read(b) // it never fails
+	return base64.StdEncoding.EncodeToString(b)
+})
+
+// responseBody returns the body that a ResponseHeader asks for.
+func responseBody(header string) string {
+	if n, _ := strconv.Atoi(header); n > 0 { // without the header there is no body
+		return responseText()[:min(n, MaxResponseBytes)]
+	}
+	return ""
+}
 
 // Config describes the application. The zero value starts at once, and keeps no state.
 type Config struct {
@@ -42,6 +66,8 @@ type Config struct {
 	// Speeds has the speed of machines, which divides all times, by a file that only this machine can read. If it is
 	// empty, the speed is 1.
 	Speeds map[string]float64
+	// RunFactor multiplies run times alone; 0 means 1.
+	RunFactor float64 `json:",omitempty"`
 }
 
 // Encode returns the value for Variable.
@@ -112,7 +138,7 @@ func (a *App) serve(work, customer string) (missed bool) {
 		a.touch(customer, true)
 	}
 	ms, _ := strconv.ParseFloat(work, 64) // a request without the header costs nothing
-	a.wait(ms)
+	a.wait(ms * cmp.Or(a.cfg.RunFactor, 1))
 	return missed
 }
 
@@ -136,11 +162,14 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if a.serve(r.Header.Get(WorkHeader), r.Header.Get(CustomerHeader)) {
 		w.Header().Set(MissHeader, "1")
 	}
+	_, _ = io.WriteString(w, responseBody(r.Header.Get(ResponseHeader))) // the caller sees a failure
 }
 
 // Handle serves a request to its function URL as a handler of AWS Lambda.
 func (a *App) Handle(_ context.Context, r *events.LambdaFunctionURLRequest) (events.LambdaFunctionURLResponse, error) {
-	response := events.LambdaFunctionURLResponse{StatusCode: http.StatusOK}
+	response := events.LambdaFunctionURLResponse{
+		StatusCode: http.StatusOK, Body: responseBody(r.Headers["x-response-bytes"]),
+	}
 	if a.serve(r.Headers["x-work-ms"], r.Headers["x-customer"]) { // events have the names in lower case
 		response.Headers = map[string]string{MissHeader: "1"}
 	}
