@@ -93,7 +93,7 @@ host.stall_us.`,
 func newBenchEdge() *cobra.Command {
 	o := bench.DefaultEdgeOptions()
 	cmd := &cobra.Command{
-		Use: "edge", Short: "Compare choices between edge and data center on slow links (about 7 minutes)",
+		Use: "edge", Short: "Compare choices between edge and data center on slow links (about 8 minutes)",
 		Long: `Start a hub and four edge sites in this process. Each site has its own link to the hub, with a round
 trip of 40 ms and limited bandwidth. A function takes 50 ms at the hub and 400 ms at a site; it waits instead of
 computing. All sites get the same requests at the same time. One leaves the choice to Rubato, one runs every call

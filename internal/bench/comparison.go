@@ -128,6 +128,10 @@ func (x *Contender) succeeded() bool { return float64(x.Failed) <= maxFailedShar
 // barWidth is the length of a chart's longest bar, in characters.
 const barWidth = 24
 
+// maxBarRatio limits the scale to so many times the shortest bar. Longer ones are cut off, so that an overloaded
+// contender does not hide the differences between the others.
+const maxBarRatio = 8
+
 // writeChart draws the mean latency of the contenders that show selects, and prints the verdict. Write errors stay in
 // w.
 func (c *Comparison) writeChart(w io.Writer, show func(*Contender) bool) {
@@ -136,11 +140,17 @@ func (c *Comparison) writeChart(w io.Writer, show func(*Contender) bool) {
 	for _, x := range shown {
 		longest, width = max(longest, x.MeanMs), max(width, len(x.Name))
 	}
+	for _, x := range shown {
+		longest = min(longest, maxBarRatio*max(x.MeanMs, 1))
+	}
 	fmt.Fprintf(w, "%s: %s\n", c.Name, c.About)
 	for _, x := range shown {
-		bar := max(int(math.Round(barWidth*x.MeanMs/longest)), 1)
-		fmt.Fprintf(w, "  %-*s %s%s %6.1f ms  p50 %4.0f  p99 %5.0f", width, x.Name, strings.Repeat("█", bar),
-			strings.Repeat(" ", barWidth-bar), x.MeanMs, x.P50Ms, x.P99Ms)
+		bar := strings.Repeat("█", barWidth-1) + "»"
+		if x.MeanMs <= longest {
+			bar = strings.Repeat("█", max(int(math.Round(barWidth*x.MeanMs/longest)), 1))
+		}
+		fmt.Fprintf(w, "  %-*s %-*s %6.1f ms  p50 %4.0f  p99 %5.0f", width, x.Name, barWidth, bar, x.MeanMs, x.P50Ms,
+			x.P99Ms)
 		if x.Failed > 0 {
 			fmt.Fprintf(w, "  %d failed", x.Failed)
 		}
