@@ -17,6 +17,8 @@ var (
 	ErrExists = errors.New("exists already")
 	// ErrMismatch: the idempotency key was used before, with another payload or other inputs.
 	ErrMismatch = errors.New("mismatch")
+	// ErrPrecondition: the function has changed since the caller read it. See Precondition.
+	ErrPrecondition = errors.New("precondition failed")
 	// ErrTooLarge: a body or result is above its limit.
 	ErrTooLarge = errors.New("too large")
 	// ErrDenied: the credential is missing, unknown or not allowed to do this.
@@ -61,6 +63,8 @@ const (
 	CodeFunction    Code = "function_error"
 	CodeFenced      Code = "fenced"
 	CodeInternal    Code = "internal"
+
+	CodePrecondition Code = "precondition_failed"
 )
 
 var codes = []struct {
@@ -69,7 +73,7 @@ var codes = []struct {
 }{
 	{CodeInvalid, ErrInvalid}, {CodeNotFound, ErrNotFound}, {CodeExists, ErrExists}, {CodeTooLarge, ErrTooLarge},
 	{CodeMismatch, ErrMismatch}, {CodeDenied, ErrDenied}, {CodeOverloaded, ErrOverloaded},
-	{CodeUnavailable, ErrUnavailable},
+	{CodeUnavailable, ErrUnavailable}, {CodePrecondition, ErrPrecondition},
 	{CodeDeadline, ErrDeadline}, {CodeCanceled, ErrCanceled}, {CodeFunction, ErrFunction}, {CodeFenced, ErrFenced},
 }
 

@@ -167,6 +167,9 @@ type Function struct {
 	// WithMaxRunning is only for Deploy: it sets the concurrency limit in the same change, so that the version never runs
 	// without it.
 	WithMaxRunning *int `json:"-"`
+	// IfVersion is only for Deploy: it fails with api.ErrPrecondition unless this is the function's newest version. 0
+	// means that the function must not exist. Clusters with daemons of 0.5.0 may ignore it.
+	IfVersion *uint64 `json:"-"`
 	// Arch, Accelerator and Tags are what the function needs from its node; see api.Labels.
 	Arch        string   `json:"arch,omitempty"`
 	Accelerator string   `json:"accelerator,omitempty"`
@@ -258,6 +261,11 @@ func (c *Client) deploy(
 	h := http.Header{}
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
+	}
+	if v := f.IfVersion; v != nil && *v == 0 {
+		h.Set("If-None-Match", "*")
+	} else if v != nil {
+		h.Set("If-Match", `"`+strconv.FormatUint(*v, 10)+`"`)
 	}
 	r := request{method: http.MethodPut, path: path, header: h, idempotent: idempotencyKey != ""}
 	err = c.sendJSON(ctx, r, in, &out)

@@ -98,7 +98,7 @@ func (z *zone) Functions(string) []api.Function {
 	return []api.Function{f}
 }
 
-func (z *zone) Deploy(_ context.Context, f api.Function, _ string) (uint64, error) {
+func (z *zone) DeployIf(_ context.Context, f api.Function, _ *int, _ *api.Precondition, _ string) (uint64, error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	f.Version = z.deployed[f.ID()].Version + 1

@@ -112,15 +112,36 @@ func (a *applier) run() (err error) {
 		return err
 	}
 	return a.present(plan, func() error {
-		a.printNotes(plan)
-		if a.dryRun {
-			return nil
-		}
-		if err := a.confirm(plan); err != nil {
-			return err
-		}
-		return a.recorded(plan, func() error { return a.carryOut(plan) })
+		planned := true
+		return untilCurrent(a.cmd, "planning again", func() error {
+			if !planned {
+				next, err := a.plan(file)
+				if err != nil {
+					return err
+				}
+				*plan = *next
+				fmt.Fprint(a.progress(), plan)
+			}
+			planned = false
+			return a.execute(plan)
+		})
 	})
+}
+
+// execute carries out a plan if the user agrees. Each function must still have the version that it was planned with.
+func (a *applier) execute(plan *manifest.Plan) error {
+	if a.printNotes(plan); a.dryRun {
+		return nil
+	}
+	if err := a.confirm(plan); err != nil {
+		return err
+	}
+	for _, c := range plan.Changes {
+		if c.Deploy {
+			c.Function.Spec.IfVersion = new(a.state.Functions[c.Name].Version)
+		}
+	}
+	return a.recorded(plan, func() error { return a.carryOut(plan) })
 }
 
 // printNotes prints the warnings about the code that a plan would upload, while the user can still decline.

@@ -63,10 +63,12 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"--timeout applies to this command; use --run-timeout to set the function's timeout")
 			}
-			attempt := func(ctx context.Context, c *client.Client) error { return deploy(ctx, cmd, g, c, o) }
-			err := g.withClient(cmd, attempt)
+			attempt := func() error {
+				return g.withClient(cmd, func(ctx context.Context, c *client.Client) error { return deploy(ctx, cmd, g, c, o) })
+			}
+			err := untilCurrent(cmd, "merging again", attempt)
 			if errors.Is(err, api.ErrFunction) && o.dropInherited(cmd, a, o.inapplicable()) {
-				return g.withClient(cmd, attempt)
+				return untilCurrent(cmd, "merging again", attempt)
 			}
 			return err
 		},
@@ -298,6 +300,23 @@ func updated(before, named *client.Function, changed func(flag string) bool) cli
 	return f
 }
 
+// maxConflicts limits how often a command starts over because others have changed its functions. In each round, one of
+// the concurrent commands succeeds.
+const maxConflicts = 50
+
+// untilCurrent calls attempt until what it has read is still current when it writes. again says what it does then.
+func untilCurrent(cmd *cobra.Command, again string, attempt func() error) error {
+	for conflicts := 0; ; conflicts++ {
+		err := attempt()
+		e, ok := errors.AsType[*client.Error](err)
+		if !ok || e.Code != api.CodePrecondition || conflicts == maxConflicts {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "concurrent change: %s; %s\n",
+			strings.TrimPrefix(e.Message, api.ErrPrecondition.Error()+": "), again)
+	}
+}
+
 func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, o *deployOptions) error {
 	f := o.named
 	before, err := c.Function(ctx, f.Name)
@@ -315,7 +334,7 @@ func deploy(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Clien
 		}
 	}
 	o.dropUnusable(cmd, &f)
-	f.App = before.App // also with --reset: it is no setting
+	f.App, f.IfVersion = before.App, &before.Version // also with --reset: App is no setting
 	if err := o.finish(cmd, &f); err != nil {
 		return err
 	}

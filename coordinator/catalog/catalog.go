@@ -152,6 +152,9 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 		return c.change(index, &cmd)
 	}
 	key, sum := requestKey(&cmd), Hash(sha256.Sum256(raw))
+	if cmd.If != nil && cmd.If.Same != "" {
+		sum = sha256.Sum256([]byte(cmd.If.Same))
+	}
 	if old, ok := c.requests.find(key); ok {
 		if old.Sum != sum {
 			return reject(api.CodeInvalid, "request id %q was used for another command", cmd.RequestID)
@@ -168,6 +171,11 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 }
 
 func (c *Catalog) change(index uint64, cmd *Command) Result {
+	if cmd.If != nil {
+		if r := c.checkPrecondition(cmd); r.Code != api.CodeOK {
+			return r
+		}
+	}
 	switch cmd.Kind {
 	case PutFunction:
 		return c.putFunction(index, cmd.Function, cmd.Controls)

@@ -123,6 +123,8 @@ type Command struct {
 	Alias     *api.Alias        `msgpack:"a,omitempty"`
 	Controls  *api.Controls     `msgpack:"c,omitempty"`
 	Resource  *api.Resource     `msgpack:"r,omitempty"`
+	// If, unless nil, makes PutFunction or PutAlias conditional.
+	If *api.Precondition `msgpack:"if,omitempty"`
 }
 
 func (c Command) String() string {
@@ -161,6 +163,9 @@ func (c *Command) Validate() error {
 	if len(c.RequestID) > MaxRequestID {
 		return fmt.Errorf("%w: request id of %d bytes: want at most %d",
 			api.ErrInvalid, len(c.RequestID), MaxRequestID)
+	}
+	if err := c.validatePrecondition(); err != nil {
+		return err
 	}
 	switch c.Kind {
 	case PutFunction:

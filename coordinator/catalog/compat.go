@@ -16,7 +16,7 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.Kind == SetPrivate || c.Kind == Restart || c.Controls != nil && controlsVersion(c.Controls) == 6:
+	case c.Kind == SetPrivate || c.Kind == Restart || c.If != nil || c.Controls != nil && controlsVersion(c.Controls) == 6:
 		v = 6
 	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
 		v = 5
@@ -198,7 +198,6 @@ func (c *Command) ReplyError(code api.Code, message string) error {
 	if code != api.CodeInvalid || !tooOld || !strings.HasPrefix(message, "catalog decode command") {
 		return code.Err(message)
 	}
-	return fmt.Errorf("%w: this needs version %d of the coordinators' log, but their leader runs an older "+
-		"release, which reads %s. Upgrade all coordinators (rubato doctor lists their releases), then try again",
-		api.ErrInvalid, c.Version(), reads)
+	return fmt.Errorf("%w: this needs version %d of the coordinators' log, but %w, which reads %s. Upgrade all "+
+		"coordinators (rubato doctor lists their releases), then try again", api.ErrInvalid, c.Version(), ErrOldLeader, reads)
 }

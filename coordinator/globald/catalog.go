@@ -24,18 +24,19 @@ import (
 // catalogService commits the changes that schedulers request, and serves the catalog to them. It is safe for
 // concurrent use.
 type catalogService struct {
-	self       *replica
-	artifacts  *gc.Collector
-	quota      *quota
-	secret     sync.Mutex     // held during ensureSecret
-	rejections rate.Sometimes // limits the log messages about old schedulers
-	failures   rate.Sometimes // limits those about failed changes
+	self          *replica
+	artifacts     *gc.Collector
+	quota         *quota
+	secret        sync.Mutex     // held during ensureSecret
+	rejections    rate.Sometimes // limits the log messages about old schedulers
+	failures      rate.Sometimes // limits those about failed changes
+	unconditional rate.Sometimes // limits those about ignored preconditions
 }
 
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
 		self: self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
-		failures: rate.Sometimes{Interval: time.Second},
+		failures: rate.Sometimes{Interval: time.Second}, unconditional: rate.Sometimes{Interval: time.Minute},
 	}
 }
 
@@ -61,6 +62,12 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	cmd, err := catalog.DecodeCommand(c.Command)
 	if err != nil {
 		return catalog.Result{}, err
+	}
+	if cmd.If != nil && errors.Is(s.self.raft.MayWrite(ctx, catalog.PreconditionVersion), api.ErrInvalid) {
+		cmd.If = nil // deployments must work during an upgrade
+		s.unconditional.Do(func() {
+			s.self.warn("concurrent changes of a function can undo each other until all coordinators are upgraded")
+		})
 	}
 	release, err := s.quota.reserve(s.self.raft, &cmd)
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 
 // Replicas of earlier releases do not read the newest version of the log: see catalog.LogVersion.
 
-// mayWrite fails if a replica may not read entries of this version: it would stop at the first one. When the log has
+// MayWrite fails if a replica may not read entries of this version: it would stop at the first one. When the log has
 // one already, all replicas have been upgraded before, and nobody is asked. So a replica that is down matters only
 // once.
-func (l *Log) mayWrite(ctx context.Context, version int) error {
+func (l *Log) MayWrite(ctx context.Context, version int) error {
 	if version == 1 || l.readers == nil {
 		return nil
 	}

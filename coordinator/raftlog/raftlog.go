@@ -255,7 +255,7 @@ func (l *Log) Apply(ctx context.Context, cmd catalog.Command) (catalog.Result, e
 	if err != nil {
 		return catalog.Result{}, fmt.Errorf("raftlog apply: %w", err)
 	}
-	if err := l.mayWrite(ctx, cmd.Version()); err != nil {
+	if err := l.MayWrite(ctx, cmd.Version()); err != nil {
 		return catalog.Result{}, api.Hide(fmt.Errorf("raftlog apply %v: %w", cmd, err), err.Error())
 	}
 	var resp any

@@ -764,6 +764,8 @@ paths:
           description: Set the concurrency limit in the same change. Without it, the function keeps its limit.
           schema: {type: integer, minimum: 0, maximum: 1000000}
         - $ref: '#/components/parameters/ChangeKey'
+        - $ref: '#/components/parameters/IfVersion'
+        - $ref: '#/components/parameters/IfNew'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Deployment'}}}}
       responses:
         '200': {description: Deployed., content: {application/json: {schema: {$ref: '#/components/schemas/Deployed'}}}}
@@ -773,6 +775,7 @@ paths:
             Invalid settings; or no node in its zones can run the function; or a zip or the layers exceed
             their limits; or the WASM module cannot run with `memory_mb`.
         '401': {$ref: '#/components/responses/Unauthorized'}
+        '412': {$ref: '#/components/responses/Error', description: The function has another version.}
         '429': {$ref: '#/components/responses/Error', description: A limit on versions or names is reached.}
         '502':
           description: The start check failed.
@@ -794,6 +797,7 @@ paths:
       responses:
         '200':
           description: Its newest version.
+          headers: {ETag: {description: The number of that version., schema: {type: string}}}
           content: {application/json: {schema: {$ref: '#/components/schemas/Function'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NoFunction'}
@@ -900,11 +904,15 @@ paths:
       tags: [Functions]
       summary: Set an alias
       description: Also publishes the versions that it names.
+      parameters:
+        - $ref: '#/components/parameters/IfVersion'
+        - $ref: '#/components/parameters/IfNew'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Alias'}}}}
       responses:
         '200': {description: The alias., content: {application/json: {schema: {$ref: '#/components/schemas/Alias'}}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such function or version.}
+        '412': {$ref: '#/components/responses/Error', description: The alias names another version.}
         '429': {$ref: '#/components/responses/Error', description: Too many aliases.}
         default: {$ref: '#/components/responses/Error'}
     delete:
@@ -1817,6 +1825,12 @@ components:
       in: header
       description: Makes the change safe to retry.
       schema: {type: string, maxLength: 64}
+    IfVersion:
+      name: If-Match
+      in: header
+      description: The version that the function or the alias must have now, like `"7"`.
+      schema: {type: string}
+    IfNew: {name: If-None-Match, in: header, description: 'With `*`, it must not exist yet.', schema: {type: string}}
     IfNoneMatch: {name: If-None-Match, in: header, description: 'An `ETag`, or `*`.', schema: {type: string}}
     Input:
       name: X-Input
@@ -1993,7 +2007,8 @@ components:
     ErrorCode:
       type: string
       enum:
-        [invalid, denied, not_found, exists, too_large, mismatch, overloaded, canceled, internal, function_error,
+        [invalid, denied, not_found, exists, precondition_failed, too_large, mismatch, overloaded, canceled, internal,
+         function_error,
          unavailable, fenced, deadline]
       description: >-
         http.md lists the status and the cause of each code. `fenced` (503) means that the leader

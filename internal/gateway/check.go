@@ -174,17 +174,3 @@ func (c *startCheck) abandon(ctx context.Context) {
 	}
 	all.Wait()
 }
-
-// deployChecked deploys a version unless it fails to start. skipped is that of startCheck.run.
-func (s *Functions) deployChecked(
-	ctx context.Context, f *api.Function, id string, fast bool,
-) (version uint64, skipped string, err error) {
-	c := newStartCheck(s.zones, f, fast)
-	if skipped, err = c.run(ctx); err == nil {
-		version, err = s.deployer.Deploy(ctx, *f, id)
-	}
-	if err != nil {
-		c.abandon(ctx)
-	}
-	return version, skipped, err
-}

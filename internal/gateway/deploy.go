@@ -99,29 +99,53 @@ const (
 // put serves PUT /v1/functions/{name}. The body describes the whole function. With ?keep=true it has only the
 // fields to change, and its env is added to the function's environment. With ?check=true the version is deployed only
 // if it starts. ?max_running=N sets the concurrency limit in the same change.
-func (s *Functions) put(r *http.Request, c Caller) (any, error) {
+func (s *Functions) put(r *http.Request, c Caller) (_ any, err error) {
+	p := putRequest{tenant: c.Tenant}
+	if p.keep, err = boolParam(r, "keep"); err != nil {
+		return nil, err
+	}
+	if p.check, err = checkParam(r); err != nil {
+		return nil, err
+	}
+	if p.limit, err = limitParam(r); err != nil {
+		return nil, err
+	}
+	if p.changeRequest, err = readChange(r, c); err != nil {
+		return nil, err
+	}
+	if p.want != nil {
+		return s.putOnce(&p)
+	}
+	return Merge(r.Context(), func() (any, error) { return s.putOnce(&p) })
+}
+
+// putRequest is a PUT /v1/functions/{name}.
+type putRequest struct {
+	*changeRequest
+	tenant string
+	keep   bool
+	check  checkMode
+	limit  *int
+}
+
+// putOnce deploys on top of the version that this gateway knows.
+func (s *Functions) putOnce(r *putRequest) (any, error) {
 	d := deployment{MemoryMB: DefaultMemoryMB, TimeoutMs: defaultTimeoutMs}
-	before, exists := s.finder.Function(c.Tenant + "/" + r.PathValue("name"))
+	before, exists := s.finder.Function(r.tenant + "/" + r.PathValue("name"))
 	if before.IsModel() {
 		return nil, errIsModel(&before)
 	}
-	keep, err := boolParam(r, "keep")
+	precondition, err := r.precondition(before.Version, r.keep)
 	if err != nil {
 		return nil, err
 	}
-	check, err := checkParam(r)
-	if err != nil {
-		return nil, err
-	}
-	if s, err = s.withLimit(r); err != nil {
-		return nil, err
-	}
-	if keep = keep && exists; keep {
-		own := before.Clone() // the scheduler shares before, and readJSON writes to maps and lists
+	keep := r.keep && exists
+	if keep {
+		own := before.Clone() // the scheduler shares before, and decode writes to maps and lists
 		d = view(&own).deployment
 		d.Arch = "" // the new artifact may be for another one
 	}
-	if err := readJSON(r, &d); err != nil {
+	if err := r.decode(&d); err != nil {
 		return nil, err
 	}
 	if err := checkKnowsSecrets(&d, &before, keep); err != nil {
@@ -131,7 +155,7 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 		return nil, fmt.Errorf("%w: runtime model: models appear by themselves when an attached server has them",
 			api.ErrInvalid)
 	}
-	size, err := s.checkArtifacts(r.Context(), c.Tenant, &d)
+	size, err := s.checkArtifacts(r.Context(), r.tenant, &d)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +165,7 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 	if d.TimeoutMs > maxDeadlineMs || d.ObjectiveDeadlineMs > maxDeadlineMs {
 		return nil, fmt.Errorf("%w: timeout_ms and objective_deadline_ms: want at most %d", api.ErrInvalid, maxDeadlineMs)
 	}
-	f := d.function(c.Tenant, r.PathValue("name"), size)
+	f := d.function(r.tenant, r.PathValue("name"), size)
 	if f.SingleServer && len(f.Sites) == 0 {
 		f.Sites = []string{s.zones.own}
 	}
@@ -157,14 +181,10 @@ func (s *Functions) put(r *http.Request, c Caller) (any, error) {
 			return nil, err
 		}
 	}
-	id, err := requestID(r, c)
-	if err != nil {
-		return nil, err
-	}
-	if id == c.RequestID { // with an idempotency key, a retry must be the very same command
+	if !r.keyed { // with an idempotency key, a retry must be the very same command
 		f.ModifiedMs = time.Now().UnixMilli()
 	}
-	return s.commit(r.Context(), &f, id, check)
+	return s.commit(r, &f, precondition)
 }
 
 // deployed is the response to PUT /v1/functions/{name}.
@@ -177,17 +197,17 @@ type deployed struct {
 }
 
 // commit deploys a valid function; with check only if it starts, or if no zone can test it.
-func (s *Functions) commit(
-	ctx context.Context, f *api.Function, id string, check checkMode,
-) (out deployed, err error) {
-	var skipped string
-	if check.on {
-		out.Version, skipped, err = s.deployChecked(ctx, f, id, check.fast)
+func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) (out deployed, err error) {
+	ctx, check, skipped := r.Context(), newStartCheck(s.zones, f, r.check.fast), ""
+	if r.check.on {
+		skipped, err = check.run(ctx)
 		out.Checked = new(skipped == "")
-	} else {
-		out.Version, err = s.deployer.Deploy(ctx, *f, id)
+	}
+	if err == nil {
+		out.Version, err = s.deployer.DeployIf(ctx, *f, r.limit, p, r.id)
 	}
 	if err != nil {
+		check.abandon(ctx)
 		return out, err
 	}
 	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, f)...)
@@ -198,8 +218,12 @@ func (s *Functions) commit(
 	return out, nil
 }
 
-// Deploy validates a function, checks that a node can run it, and makes it the newest version. It sets f.Version.
+// Deploy validates a function, checks that a node can run it, and makes it the newest version. f.Version is the
+// version that f was made from, or 0 for a new function; if the newest one is another, the error is api.ErrPrecondition.
+// Deploy sets it to the new version.
 func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID string) (err error) {
+	base := &api.Precondition{Version: f.Version}
+	f.Version = 0 // the coordinator numbers versions
 	if err := s.validate(f); err != nil {
 		return err
 	}
@@ -209,7 +233,7 @@ func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID strin
 	if err := s.zones.placeable(ctx, f); err != nil {
 		return err
 	}
-	f.Version, err = s.deployer.Deploy(ctx, *f, requestID)
+	f.Version, err = s.deployer.DeployIf(ctx, *f, nil, base, requestID)
 	return err
 }
 

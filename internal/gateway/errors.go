@@ -35,18 +35,19 @@ type detailed struct {
 func (e detailed) Unwrap() error { return e.error }
 
 var statuses = map[api.Code]int{
-	api.CodeInvalid:     http.StatusBadRequest,
-	api.CodeNotFound:    http.StatusNotFound,
-	api.CodeExists:      http.StatusConflict,
-	api.CodeTooLarge:    http.StatusRequestEntityTooLarge,
-	api.CodeMismatch:    http.StatusUnprocessableEntity,
-	api.CodeDenied:      http.StatusForbidden,
-	api.CodeOverloaded:  http.StatusTooManyRequests,
-	api.CodeUnavailable: http.StatusServiceUnavailable,
-	api.CodeFenced:      http.StatusServiceUnavailable,
-	api.CodeDeadline:    http.StatusGatewayTimeout,
-	api.CodeCanceled:    httpio.StatusClientClosed,
-	api.CodeFunction:    http.StatusBadGateway,
+	api.CodeInvalid:      http.StatusBadRequest,
+	api.CodeNotFound:     http.StatusNotFound,
+	api.CodeExists:       http.StatusConflict,
+	api.CodePrecondition: http.StatusPreconditionFailed,
+	api.CodeTooLarge:     http.StatusRequestEntityTooLarge,
+	api.CodeMismatch:     http.StatusUnprocessableEntity,
+	api.CodeDenied:       http.StatusForbidden,
+	api.CodeOverloaded:   http.StatusTooManyRequests,
+	api.CodeUnavailable:  http.StatusServiceUnavailable,
+	api.CodeFenced:       http.StatusServiceUnavailable,
+	api.CodeDeadline:     http.StatusGatewayTimeout,
+	api.CodeCanceled:     httpio.StatusClientClosed,
+	api.CodeFunction:     http.StatusBadGateway,
 }
 
 // statusOf maps a code to its HTTP status.

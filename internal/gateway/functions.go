@@ -153,21 +153,42 @@ func (s *Functions) aliases(r *http.Request, c Caller) (any, error) {
 	return append([]api.Alias{}, s.finder.Published(f.ID()).Aliases...), nil
 }
 
-// putAlias serves PUT /v1/functions/{name}/aliases/{alias}.
+// putAlias serves PUT /v1/functions/{name}/aliases/{alias}. If-Match names the version of the alias.
 func (s *Functions) putAlias(r *http.Request, c Caller) (any, error) {
+	ch, err := readChange(r, c)
+	if err != nil {
+		return nil, err
+	}
 	var a api.Alias
-	if err := readJSON(r, &a); err != nil {
+	if err := ch.decode(&a); err != nil {
 		return nil, err
 	}
 	a.Name = r.PathValue("alias")
 	if err := a.Validate(); err != nil {
 		return nil, err
 	}
-	f, id, err := s.findForUpdate(r, c)
+	f, err := s.finder.Find(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
-	return a, s.deployer.PutAlias(r.Context(), f.Tenant, f.Name, a, id)
+	var p *api.Precondition
+	if ch.want != nil {
+		p = ch.basedOn(api.Precondition{Alias: s.expectedAlias(&f, a.Name, *ch.want)})
+	}
+	return a, s.deployer.PutAliasIf(r.Context(), f.Tenant, f.Name, a, p, ch.id)
+}
+
+// expectedAlias returns what an alias must be if it names a version, or nil for 0.
+func (s *Functions) expectedAlias(f *api.Function, name string, version uint64) *api.Alias {
+	if version == 0 {
+		return nil
+	}
+	for _, a := range s.finder.Published(f.ID()).Aliases {
+		if a.Name == name && a.Version == version {
+			return &a
+		}
+	}
+	return &api.Alias{Name: name, Version: version} // the catalog decides, since it may be ahead of this gateway
 }
 
 // deleteAlias serves DELETE /v1/functions/{name}/aliases/{alias}.

@@ -133,6 +133,9 @@ func (g *Gateway) respond(status int, op operation) HandlerFunc {
 		if err != nil {
 			return err
 		}
+		if f, ok := v.(functionView); ok {
+			w.Header().Set("ETag", f.etag())
+		}
 		return g.Pacer.JSON(w, status, v)
 	}
 }

@@ -13,8 +13,6 @@ import (
 type Limiter interface {
 	// SetMaxRunning limits a function's running calls in each zone. nil removes the limit.
 	SetMaxRunning(ctx context.Context, tenant, name string, limit *int, requestID string) error
-	// DeployLimited is Deployer.Deploy and SetMaxRunning in one change.
-	DeployLimited(ctx context.Context, fn api.Function, limit int, requestID string) (version uint64, err error)
 }
 
 // limitView is the response of the routes of /v1/functions/{name}/max-running.
@@ -90,28 +88,15 @@ func (s *Functions) limitOf(ctx context.Context, f *api.Function) limitView {
 	return v
 }
 
-// withLimit returns s, or for ?max_running=N a copy whose deployments also set that limit.
-func (s *Functions) withLimit(r *http.Request) (*Functions, error) {
+// limitParam returns the limit of ?max_running=N, or nil.
+func limitParam(r *http.Request) (*int, error) {
 	if !r.URL.Query().Has("max_running") {
-		return s, nil
+		return nil, nil
 	}
 	text := r.URL.Query().Get("max_running")
 	limit, err := strconv.Atoi(text)
 	if err != nil {
 		return nil, fmt.Errorf("%w: max_running=%.40q: want a number", api.ErrInvalid, text)
 	}
-	limited := *s
-	limited.deployer = limitedDeployer{s.deployer, s.limiter, limit}
-	return &limited, (&api.Controls{MaxRunning: &limit}).Validate()
-}
-
-// limitedDeployer sets a limit with each deployment.
-type limitedDeployer struct {
-	Deployer
-	limiter Limiter
-	limit   int
-}
-
-func (d limitedDeployer) Deploy(ctx context.Context, fn api.Function, requestID string) (uint64, error) {
-	return d.limiter.DeployLimited(ctx, fn, d.limit, requestID)
+	return &limit, (&api.Controls{MaxRunning: &limit}).Validate()
 }

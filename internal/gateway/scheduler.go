@@ -37,13 +37,14 @@ type Catalog interface {
 
 // Deployer changes functions, their versions and their aliases. Its methods return when Catalog has the change.
 type Deployer interface {
-	Deploy(ctx context.Context, fn api.Function, requestID string) (version uint64, err error)
+	// DeployIf adds a version. Unless they are nil, it sets the concurrency limit in the same change, and checks p.
+	DeployIf(ctx context.Context, fn api.Function, limit *int, p *api.Precondition, requestID string) (uint64, error)
 	Delete(ctx context.Context, tenant, name, requestID string) error
 	// Publish keeps a version; 0 means the newest one. Unpublish releases it. It fails if an alias uses the version.
 	Publish(ctx context.Context, tenant, name string, version uint64, requestID string) (uint64, error)
 	Unpublish(ctx context.Context, tenant, name string, version uint64, requestID string) error
-	// PutAlias adds or changes an alias, and publishes its versions. DeleteAlias leaves them published.
-	PutAlias(ctx context.Context, tenant, name string, a api.Alias, requestID string) error
+	// PutAliasIf adds or changes an alias, and publishes its versions. DeleteAlias leaves them published.
+	PutAliasIf(ctx context.Context, tenant, name string, a api.Alias, p *api.Precondition, requestID string) error
 	DeleteAlias(ctx context.Context, tenant, name, alias, requestID string) error
 }
 

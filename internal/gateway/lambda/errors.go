@@ -24,17 +24,18 @@ func (e awsError) Unwrap() error { return e.error }
 
 // errorTypes has the types of errors that clients know. They retry a request after 429 and after 5xx.
 var errorTypes = map[api.Code]awsError{
-	api.CodeInvalid:     {status: http.StatusBadRequest, kind: "InvalidParameterValueException"},
-	api.CodeNotFound:    {status: http.StatusNotFound, kind: "ResourceNotFoundException"},
-	api.CodeExists:      {status: http.StatusConflict, kind: "ResourceConflictException"},
-	api.CodeMismatch:    {status: http.StatusConflict, kind: "ResourceConflictException"},
-	api.CodeTooLarge:    {status: http.StatusRequestEntityTooLarge, kind: "RequestTooLargeException"},
-	api.CodeDenied:      {status: http.StatusForbidden, kind: "AccessDeniedException"},
-	api.CodeOverloaded:  {status: http.StatusTooManyRequests, kind: "TooManyRequestsException"},
-	api.CodeDeadline:    {status: http.StatusTooManyRequests, kind: "TooManyRequestsException"},
-	api.CodeUnavailable: {status: http.StatusServiceUnavailable, kind: "ServiceException"},
-	api.CodeFenced:      {status: http.StatusServiceUnavailable, kind: "ServiceException"},
-	api.CodeCanceled:    {status: httpio.StatusClientClosed, kind: "ServiceException"},
+	api.CodeInvalid:      {status: http.StatusBadRequest, kind: "InvalidParameterValueException"},
+	api.CodeNotFound:     {status: http.StatusNotFound, kind: "ResourceNotFoundException"},
+	api.CodeExists:       {status: http.StatusConflict, kind: "ResourceConflictException"},
+	api.CodeMismatch:     {status: http.StatusConflict, kind: "ResourceConflictException"},
+	api.CodePrecondition: {status: http.StatusConflict, kind: "ResourceConflictException"}, // of too many concurrent changes
+	api.CodeTooLarge:     {status: http.StatusRequestEntityTooLarge, kind: "RequestTooLargeException"},
+	api.CodeDenied:       {status: http.StatusForbidden, kind: "AccessDeniedException"},
+	api.CodeOverloaded:   {status: http.StatusTooManyRequests, kind: "TooManyRequestsException"},
+	api.CodeDeadline:     {status: http.StatusTooManyRequests, kind: "TooManyRequestsException"},
+	api.CodeUnavailable:  {status: http.StatusServiceUnavailable, kind: "ServiceException"},
+	api.CodeFenced:       {status: http.StatusServiceUnavailable, kind: "ServiceException"},
+	api.CodeCanceled:     {status: httpio.StatusClientClosed, kind: "ServiceException"},
 }
 
 // writeError responds with an error as AWS Lambda does.

@@ -80,7 +80,7 @@ func (z *zone) Functions(tenant string) []api.Function {
 	return out
 }
 
-func (z *zone) Deploy(_ context.Context, f api.Function, _ string) (uint64, error) {
+func (z *zone) DeployIf(_ context.Context, f api.Function, _ *int, _ *api.Precondition, _ string) (uint64, error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if f.Version != 0 {
@@ -131,7 +131,7 @@ func (z *zone) Unpublish(_ context.Context, tenant, name string, version uint64,
 	return nil
 }
 
-func (z *zone) PutAlias(_ context.Context, tenant, name string, a api.Alias, _ string) error {
+func (z *zone) PutAliasIf(_ context.Context, tenant, name string, a api.Alias, _ *api.Precondition, _ string) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	p := z.published[tenant+"/"+name]
@@ -141,7 +141,7 @@ func (z *zone) PutAlias(_ context.Context, tenant, name string, a api.Alias, _ s
 }
 
 func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
-	return z.PutAlias(context.Background(), tenant, name, api.Alias{}, "")
+	return z.PutAliasIf(context.Background(), tenant, name, api.Alias{}, nil, "")
 }
 
 func (z *zone) Rejected(string, api.Code, string) {}

@@ -58,7 +58,7 @@ func (fs *functions) findVersion(r *request) (f api.Function, published bool, er
 
 // deploy makes f the newest version of its function, and returns its configuration.
 func (fs *functions) deploy(r *request, f *api.Function, publish bool) (any, error) {
-	f.Version, f.ModifiedMs = 0, time.Now().UnixMilli() // the coordinator numbers versions
+	f.ModifiedMs = time.Now().UnixMilli()
 	err := fs.deployer.Deploy(r.Context(), f, r.RequestID)
 	if err == nil && publish {
 		err = fs.publish(r, f)

@@ -47,7 +47,8 @@ func serve(g *gateway.Gateway, status int, op operation) gateway.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		v, err := op(&request{r, c, body})
+		// After a concurrent change, the operation reads the function again. So it sees a stale RevisionId, too.
+		v, err := gateway.Merge(r.Context(), func() (any, error) { return op(&request{r, c, body}) })
 		if err != nil {
 			return err
 		}

@@ -113,6 +113,10 @@ func (fs *functions) putAlias(r *request) (any, error) {
 	}
 	adds := r.Method == http.MethodPost
 	a, err := fs.findAlias(&f, cmp.Or(r.PathValue("alias"), s.Name))
+	base := &api.Precondition{}
+	if err == nil {
+		base.Alias = new(a)
+	}
 	switch {
 	case err != nil && !adds:
 		return nil, err
@@ -140,7 +144,7 @@ func (fs *functions) putAlias(r *request) (any, error) {
 	if err := a.Validate(); err != nil {
 		return nil, err
 	}
-	return aliasDocument(&f, &a), fs.catalog.PutAlias(r.Context(), r.Tenant, f.Name, a, r.RequestID)
+	return aliasDocument(&f, &a), fs.catalog.PutAliasIf(r.Context(), r.Tenant, f.Name, a, base, r.RequestID)
 }
 
 func versionName(version uint64) string {

@@ -1,6 +1,7 @@
 package catalogcache
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,25 +30,36 @@ func (c *Cache) Deployer() Deployer { return Deployer{c} }
 
 // Deploy adds a new version of a function, and returns its number.
 func (d Deployer) Deploy(ctx context.Context, fn api.Function, requestID string) (uint64, error) {
-	return d.deploy(ctx, catalog.Command{Kind: catalog.PutFunction, RequestID: requestID, Function: &fn})
+	return d.DeployIf(ctx, fn, nil, nil, requestID)
 }
 
 // DeployLimited is Deploy and SetMaxRunning in one change, so that no zone has the version without the limit.
 func (d Deployer) DeployLimited(ctx context.Context, fn api.Function, limit int, requestID string) (uint64, error) {
-	return d.deploy(ctx, catalog.Command{
-		Kind: catalog.PutFunction, RequestID: requestID, Function: &fn, Controls: &api.Controls{MaxRunning: &limit},
-	})
+	return d.DeployIf(ctx, fn, &limit, nil, requestID)
 }
 
-func (d Deployer) deploy(ctx context.Context, cmd catalog.Command) (uint64, error) {
+// DeployIf is Deploy with a limit as in DeployLimited and a precondition; each may be nil. After api.ErrPrecondition,
+// the cache has the version that was in the way.
+func (d Deployer) DeployIf(ctx context.Context, fn api.Function, limit *int, p *api.Precondition,
+	requestID string) (uint64, error) {
+	cmd := catalog.Command{Kind: catalog.PutFunction, RequestID: requestID, Function: &fn, If: p}
+	if limit != nil {
+		cmd.Controls = &api.Controls{MaxRunning: limit}
+	}
 	r, err := d.Commit(ctx, cmd)
-	if err != nil {
+	cached := func() error {
+		return d.cache.await(ctx, fn.ID(), func() bool {
+			f, _ := d.cache.Function(fn.ID())
+			return f.Version >= r.Version
+		})
+	}
+	switch {
+	case errors.Is(err, api.ErrPrecondition):
+		return 0, cmp.Or(d.cache.AwaitRevision(ctx, r.Revision), cached(), err)
+	case err != nil:
 		return 0, err
 	}
-	return r.Version, d.cache.await(ctx, cmd.Function.ID(), func() bool {
-		f, ok := d.cache.Function(cmd.Function.ID())
-		return ok && f.Version >= r.Version
-	})
+	return r.Version, cached()
 }
 
 // Delete removes a function. Running calls complete normally.
@@ -80,8 +92,14 @@ func (d Deployer) Unpublish(ctx context.Context, tenant, name string, version ui
 
 // PutAlias adds or changes an alias, and publishes the versions that it names.
 func (d Deployer) PutAlias(ctx context.Context, tenant, name string, a api.Alias, requestID string) error {
+	return d.PutAliasIf(ctx, tenant, name, a, nil, requestID)
+}
+
+// PutAliasIf is PutAlias with a precondition, which may be nil.
+func (d Deployer) PutAliasIf(ctx context.Context, tenant, name string, a api.Alias, p *api.Precondition,
+	requestID string) error {
 	_, err := d.change(ctx, catalog.Command{
-		Kind: catalog.PutAlias, RequestID: requestID, Tenant: tenant, Name: name, Alias: &a,
+		Kind: catalog.PutAlias, RequestID: requestID, Tenant: tenant, Name: name, Alias: &a, If: p,
 	})
 	return err
 }
@@ -147,7 +165,9 @@ func (d Deployer) SetPaused(ctx context.Context, tenant, name string, paused boo
 // may also have to wait for its artifacts.
 func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint64, err error) {
 	r, err := d.Commit(ctx, cmd)
-	if err != nil {
+	if errors.Is(err, api.ErrPrecondition) {
+		return 0, cmp.Or(d.cache.AwaitRevision(ctx, r.Revision), err)
+	} else if err != nil {
 		return 0, err
 	}
 	if err := d.cache.AwaitRevision(ctx, r.Revision); err != nil {
@@ -166,8 +186,17 @@ func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint
 	})
 }
 
-// Commit asks the coordinator's leader to commit a command.
-func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (r wire.Reply, err error) {
+// Commit asks the coordinator's leader to commit a command. A leader of 0.5.0 gets it without its precondition.
+func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (wire.Reply, error) {
+	r, err := d.commit(ctx, cmd)
+	if cmd.If != nil && errors.Is(err, catalog.ErrOldLeader) {
+		cmd.If = nil
+		return d.commit(ctx, cmd)
+	}
+	return r, err
+}
+
+func (d Deployer) commit(ctx context.Context, cmd catalog.Command) (r wire.Reply, err error) {
 	if err := cmd.Validate(); err != nil {
 		return r, err
 	}

@@ -1,0 +1,64 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// PreconditionVersion is the oldest version of the log that has Command.If.
+const PreconditionVersion = 6
+
+func (c *Command) validatePrecondition() error {
+	switch p := c.If; {
+	case p == nil:
+		return nil
+	case c.Kind != PutFunction && c.Kind != PutAlias || len(p.Same) > 64:
+		return fmt.Errorf("%w: %v with this precondition", api.ErrInvalid, c.Kind)
+	case p.Alias != nil:
+		return p.Alias.Validate()
+	}
+	return nil
+}
+
+// checkPrecondition rejects a command that was based on another state. Rev and Version of the rejection are the
+// function's, so that the proposer can wait for them before it reads again.
+func (c *Catalog) checkPrecondition(cmd *Command) Result {
+	tenant, name := cmd.Tenant, cmd.Name
+	if cmd.Kind == PutFunction {
+		tenant, name = cmd.Function.Tenant, cmd.Function.Name
+	}
+	f, r := c.anyFunction(tenant+"/"+name), Result{}
+	if current := f.Current(); current != nil {
+		r.Version = current.Version
+	}
+	var err error
+	if cmd.Kind == PutFunction && r.Version != cmd.If.Version {
+		err = api.VersionChanged(name, cmd.If.Version, r.Version)
+	} else if cmd.Kind == PutAlias && r.Version != 0 { // a missing function has its own error
+		err = f.checkAlias(cmd.Alias.Name, cmd.If.Alias)
+	}
+	if err == nil {
+		return Result{}
+	}
+	if e := c.entries[entryID{FunctionEntry, tenant + "/" + name}]; e != nil {
+		r.Rev = e.Rev
+	}
+	r.Code, r.Message = api.CodePrecondition, err.Error()
+	return r
+}
+
+func (f *FunctionVersions) checkAlias(name string, expected *api.Alias) error {
+	switch i, exists := f.alias(name); {
+	case !exists && expected != nil:
+		return fmt.Errorf("%w: function %s has no alias %s", api.ErrPrecondition, f.Name, name)
+	case exists && (expected == nil || *expected != f.Aliases[i]):
+		return fmt.Errorf("%w: alias %s of function %s has changed: it names version %d", api.ErrPrecondition, name,
+			f.Name, f.Aliases[i].Version)
+	}
+	return nil
+}
+
+// ErrOldLeader is an api.ErrInvalid: the coordinators' leader cannot read a command. See Command.ReplyError.
+var ErrOldLeader = errors.New("their leader runs an older release")
