@@ -6,8 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -152,6 +157,42 @@ func TestARetryGetsTheFirstResultAfterOtherChanges(t *testing.T) {
 		}
 		if status, body := change(`{"memory_mb": 512}`); status != http.StatusBadRequest {
 			t.Errorf("%v with another request: %d %s", headers, status, body)
+		}
+	}
+}
+
+// Somebody deploys f just before each command's own deployment arrives.
+func TestCommandsStartOverAfterAConcurrentChange(t *testing.T) {
+	r := newRacing(t, "overtaken")
+	target, err := url.Parse(gateway)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var overtake atomic.Bool
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.Method == http.MethodPut && req.URL.Path == "/v1/functions/f" && overtake.Swap(false) {
+			r.send("PUT", "/v1/functions/f?keep=true", `{"memory_mb": 321}`)
+		}
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, req)
+	}))
+	defer proxy.Close()
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{"app.yaml": "app: a\nfunctions:\n  f: {path: " + function + ", env: {B: b}}\n"})
+	for _, c := range []struct {
+		args     []string
+		says     string
+		memoryMB int
+	}{
+		{[]string{"apply", "-f", dir}, `(?s)planning again.*321`, 128}, // the second plan shows what it resets
+		{[]string{"deploy", "f", function, "--env", "A=a"}, "merging again", 321},
+	} {
+		overtake.Store(true)
+		var out strings.Builder
+		args := append(c.args, "--no-check", "--server", proxy.URL, "--tenant", r.tenant)
+		code := run(t.Context(), args, func(string) string { return "" }, strings.NewReader(""), &out, &out)
+		f, _ := r.Function(t.Context(), "f")
+		if code != 0 || !regexp.MustCompile(c.says).MatchString(out.String()) || f.MemoryMB != c.memoryMB || f.Env["B"] != "b" {
+			t.Errorf("%s: exit code %d, %d MB, %v:\n%s", args[0], code, f.MemoryMB, f.Env, &out)
 		}
 	}
 }
