@@ -69,7 +69,7 @@ zones:
 	first := experiments("a")
 	write("a figure of something else", "a", "little.svg")
 	again, other := experiments("a"), experiments("b")
-	for _, name := range []string{"little.md", "little.svg", "README.md", "gains.svg", "forest.svg"} {
+	for _, name := range []string{"workloads.md", "little.svg", "README.md", "gains.svg", "forest.svg"} {
 		if len(first[name]) < 200 || again[name] != first[name] || other[name] != first[name] {
 			t.Errorf("%s: %d bytes, then %d, in another folder %d: want the same", name, len(first[name]), len(again[name]),
 				len(other[name]))

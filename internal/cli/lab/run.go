@@ -2,6 +2,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -26,7 +27,7 @@ func newExperiments(h Host) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "experiments PLAN", Short: "Run an experiment plan and generate its pages",
 		Long: `Run every experiment in a plan: a workload at several loads, under several policies, across
-several seeds. Write a page per experiment, a summary, and a page on the known failure modes of delay
+several seeds. Write a page with all experiments, a summary, and a page on the known failure modes of delay
 scheduling. Scenarios are read from ../scenarios, relative to the plan.
 
 Results are cached by inputs and binary, so an interrupted run resumes where it stopped.`,
@@ -115,11 +116,14 @@ func (r *runner) run(ctx context.Context) error {
 		if err := r.experiment(ctx, &all[i], hashes[i]); err != nil {
 			return fmt.Errorf("experiment %s: %w", all[i].Name, err)
 		}
-		if err := r.write(all[i].Name,
-			func(w io.Writer) error { return experiments.WritePage(w, r.plan, &all[i]) }); err != nil {
+		if err := experiments.PlotPage(&all[i], create); err != nil {
 			return err
 		}
-		if err := experiments.PlotPage(&all[i], create); err != nil {
+	}
+	if len(all) > 0 { // a single experiment does not replace the page of all
+		if err := r.write(cmp.Or(r.page, experiments.WorkloadsPage), func(w io.Writer) error {
+			return experiments.WriteWorkloads(w, r.plan, all)
+		}); err != nil {
 			return err
 		}
 	}

@@ -75,7 +75,7 @@ func TestPagesAndFigures(t *testing.T) {
 		r.Cells = append(r.Cells, again)
 	}
 	var page, summary bytes.Buffer
-	if err := errors.Join(WritePage(&page, p, &r), WriteSummary(&summary, p, []Results{r})); err != nil {
+	if err := errors.Join(WriteWorkloads(&page, p, []Results{r}), WriteSummary(&summary, p, []Results{r})); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"# Small calls\n\nDoes it run?", "seeds 1001-1002",
@@ -89,7 +89,7 @@ func TestPagesAndFigures(t *testing.T) {
 		}
 	}
 	for _, want := range []string{"20 runs, seeds 1001-1002. The policies were\ntuned on seeds 1-1000.",
-		"\n| [Small calls](tiny.md) | ", "## Effect of the forest"} {
+		"\n| [Small calls](workloads.md#small-calls) | ", "## Effect of the forest"} {
 		if !strings.Contains(summary.String(), want) {
 			t.Errorf("the summary lacks %q:\n%s", want, &summary)
 		}
@@ -144,11 +144,11 @@ func TestTheSummaryRestsOnUsageBasedAccounting(t *testing.T) {
 		all = append(all, Results{e, s, []Cell{*c}})
 	}
 	var page, summary strings.Builder
-	if err := errors.Join(WritePage(&page, p, &all[1]), WriteSummary(&summary, p, all)); err != nil {
+	if err := errors.Join(WriteWorkloads(&page, p, all[1:]), WriteSummary(&summary, p, all)); err != nil {
 		t.Fatal(err)
 	}
 	if text := summary.String(); strings.Contains(text, "| [No accounting]") ||
-		!strings.Contains(text, "**Faster:** small calls.") || !strings.Contains(text, "off: [no accounting](off.md)") {
+		!strings.Contains(text, "**Faster:** small calls.") || !strings.Contains(text, "accounting](workloads.md#no-accounting)") {
 		t.Errorf("the summary:\n%s", text)
 	}
 	if !strings.Contains(page.String(), "**off**") {

@@ -23,31 +23,50 @@ const tieShare = .02
 // slots.
 const leastLoaded = "least-loaded"
 
-// WritePage writes an experiment's page: question, setup, table, chart, result.
-func WritePage(w io.Writer, p *Plan, r *Results) error {
+// WorkloadsPage names the page of WriteWorkloads.
+const WorkloadsPage = "workloads"
+
+// WriteWorkloads writes one page with a section for each experiment.
+func WriteWorkloads(w io.Writer, p *Plan, all []Results) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "# Workloads\n\n%s\n", fill("The [summary](README.md) has the method. Every policy receives the same "+
+		"calls, on "+p.seeds()+". Tables show latency in ms, mean / p99. Unserved calls were rejected, failed or did not "+
+		"complete; latencies exclude them."))
+	for i := range all {
+		if err := writeSection(&b, &all[i]); err != nil {
+			return err
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// notInAnchor matches what Markdown leaves out of the anchor of a heading.
+var notInAnchor = regexp.MustCompile(`[^\pL\pN _-]`)
+
+// link returns the target of a link to the experiment's section.
+func (e *Experiment) link() string {
+	return WorkloadsPage + ".md#" + strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(e.Title), ""), " ", "-")
+}
+
+// writeSection writes an experiment's question, setup, table, chart and result.
+func writeSection(b *strings.Builder, r *Results) error {
 	s, err := r.World(r.Scene)
 	if err != nil {
 		return err
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "# %s\n\n%s\n\n", upper(r.Title), fill(r.Question))
 	setup := fmt.Sprintf("**Setup.** [%s](../../scenarios/%s): %s. %g s of simulated time, including %g s of "+
-		"unmeasured warm-up; %s. Every policy receives the same calls.", path.Base(r.Scenario), r.Scenario, s.About,
-		time.Duration(s.Duration).Seconds(), time.Duration(s.Warmup).Seconds(), p.seeds())
-	setup += accounting(r.Uses)
+		"unmeasured warm-up.", path.Base(r.Scenario), r.Scenario, s.About, time.Duration(s.Duration).Seconds(),
+		time.Duration(s.Warmup).Seconds())
 	if r.Declared {
 		setup += " Usage-based accounting (" + byUseLink + ") is **off**, although `rubato up` and `rubato init` " +
-			"enable it. So the [summary](README.md) leaves these figures out."
+			"enable it. So the summary leaves these figures out."
 	}
-	fmt.Fprintf(&b, "%s\n\nLatency in ms, mean / p99:\n\n", fill(setup))
-	writeTable(&b, r)
-	writeRoutes(&b, r)
-	if strings.Contains(b.String(), unservedSuffix) {
-		b.WriteString("\nUnserved calls were rejected, failed or did not complete. Latencies exclude them.\n")
-	}
-	fmt.Fprintf(&b, "\n![Mean latency by policy](%s.svg)\n\n%s\n", r.Name, fill("**Result.** "+r.conclusion()))
-	_, err = io.WriteString(w, b.String())
-	return err
+	fmt.Fprintf(b, "\n## %s\n\n%s\n\n%s\n\n", upper(r.Title), fill(r.Question), fill(setup))
+	writeTable(b, r)
+	writeRoutes(b, r)
+	fmt.Fprintf(b, "\n![Mean latency by policy](%s.svg)\n\n%s\n", r.Name, fill("**Result.** "+r.conclusion()))
+	return nil
 }
 
 const byUseLink = "[`by_use`](../reference/settings.md)"
@@ -200,7 +219,7 @@ func WriteSummary(w io.Writer, p *Plan, all []Results) error {
 	for i := range all {
 		runs += len(all[i].Cells) * len(all[i].main().rows()) * p.Seeds
 		if all[i].Declared {
-			declared = append(declared, fmt.Sprintf("[%s](%s.md)", all[i].Title, all[i].Name))
+			declared = append(declared, fmt.Sprintf("[%s](%s)", all[i].Title, all[i].link()))
 		}
 	}
 	all = headline(all)
@@ -221,7 +240,7 @@ func WriteSummary(w io.Writer, p *Plan, all []Results) error {
 		} else if x != nil {
 			free = change(ours.MeanMs, x.MeanMs)
 		}
-		fmt.Fprintf(&b, "| [%s](%s.md) | %s ms | %s ms (%s) | %s | %s | %s |\n", upper(all[i].Title), all[i].Name,
+		fmt.Fprintf(&b, "| [%s](%s) | %s ms | %s ms (%s) | %s | %s | %s |\n", upper(all[i].Title), all[i].link(),
 			ms(ours.MeanMs), ms(best.MeanMs), best.Policy, change(ours.MeanMs, best.MeanMs), change(ours.P99Ms, best.P99Ms),
 			free)
 	}
