@@ -20,7 +20,7 @@ jobs:
           - {name: lint, targets: lint}
           - {name: test, targets: test}
           - {name: integration, targets: integration}
-          - {name: demo, targets: demo-short experiments-short}
+          - {name: demo, targets: demo-short}
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
@@ -36,7 +36,7 @@ jobs:
           cache: ${{ matrix.name }}
       - run: .ci/run
         env:
-          CI_TARGETS: ${{ matrix.targets }} RACE=-race TEST_FLAGS=-shuffle=on
+          CI_TARGETS: ${{ matrix.targets }} RACE=-race TEST_FLAGS=-shuffle=1
 
   vulncheck:
     runs-on: ubuntu-24.04

@@ -12,7 +12,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [compat, soak, chaos, vulncheck]
+        name: [compat, soak, chaos, experiments-short, vulncheck]
+        include:
+          - {name: shuffled, targets: test integration TEST_FLAGS=-shuffle=on}
     runs-on: ubuntu-24.04
     timeout-minutes: 200
     container:
@@ -28,7 +30,7 @@ jobs:
           cache: ${{ matrix.name }}
       - run: .ci/run
         env:
-          CI_TARGETS: ${{ matrix.name }}
+          CI_TARGETS: ${{ matrix.targets || matrix.name }}
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v7
         with:

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build compat
 
 package terraform
 
@@ -16,7 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-func TestIntegrationWithProgram(t *testing.T) {
+func TestCompatWithProgram(t *testing.T) {
 	t.Parallel()
 	w := open(t, "")
 	rubato := progtest.Rubato(t)

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build compat
 
 // Package terraform tests deploy/terraform: the format and the tests of its modules, and the example that starts a
 // cluster on this machine. It needs the program terraform, and has no code to call.
@@ -89,12 +89,12 @@ func (w *workspace) run(dir string, args ...string) string {
 	return string(out)
 }
 
-func TestIntegrationFilesAreFormatted(t *testing.T) {
+func TestCompatFilesAreFormatted(t *testing.T) {
 	open(t, "").run("", "fmt", "-check", "-diff", "-recursive", "-no-color")
 }
 
 // Runs the tests of each module, with a stand-in for the AWS provider.
-func TestIntegrationModules(t *testing.T) {
+func TestCompatModules(t *testing.T) {
 	t.Parallel()
 	aws := t.TempDir()
 	w := open(t, aws)
