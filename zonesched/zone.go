@@ -1,7 +1,7 @@
 // Package zonesched is the core of a zone's scheduler: it decides where and when each call of the zone runs. It is a
 // plain state machine: no goroutine, no clock, no I/O, no lock. The caller passes the time and carries out the
-// returned actions, so the simulator and the daemon run the same code. Not safe for concurrent use: zoned gives it
-// one goroutine. It does not run functions (nodeagent), learn (learner) or elect leaders (membership).
+// returned actions, so the simulator and the daemon run the same code. Not safe for concurrent use: zoned runs one
+// step at a time. It does not run functions (nodeagent), learn (learner) or elect leaders (membership).
 //
 // Inside, times are float64 milliseconds relative to now. Events and actions have time.Time and time.Duration.
 package zonesched

@@ -65,5 +65,5 @@ zone:
     node_timeout: 3s    # time without heartbeats before a node is lost
   drain_timeout: 20s    # time to wait for running calls at shutdown
   # If tenants may be hostile, set a secret number, the same on all schedulers of the zone. See
-  # SECURITY.md.
+  # docs/reference/security.md.
   # model_seed: 1
