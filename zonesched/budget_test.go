@@ -77,7 +77,8 @@ func TestBudgetCountsStreams(t *testing.T) {
 		b.after(time.Second)
 	}
 	var d api.Digest
-	if b.view().DescribeLinks(b.now, &d); d.Budget.SpentBytes/1e4 != 25 || !strings.Contains(d.Links[0].Speeds(), "down 10.0") {
+	b.view().DescribeLinks(b.now, &d)
+	if d.Budget.SpentBytes/1e4 != 25 || !strings.Contains(d.Links[0].Speeds(), "down 10.0") {
 		t.Errorf("%v; %s", d.Budget, d.Links[0].Speeds())
 	}
 }

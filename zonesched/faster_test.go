@@ -121,7 +121,8 @@ func TestLongCallsGoToAFasterZone(t *testing.T) {
 	if faster, probes := w.calls(20, 50); faster+probes > 0 {
 		t.Errorf("%d calls of 50 ms left over a link of 40 ms", faster+probes)
 	}
-	if faster, probes := w.calls(20, 600, func(inv *api.Invocation) { inv.Sketch = &api.Sketch{Route: 1} }); faster+probes > 0 {
+	onRoute := func(inv *api.Invocation) { inv.Sketch = &api.Sketch{Route: 1} }
+	if faster, probes := w.calls(20, 600, onRoute); faster+probes > 0 {
 		t.Errorf("%d calls of an unknown route left", faster+probes)
 	}
 }

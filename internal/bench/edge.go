@@ -85,7 +85,8 @@ func Edge(ctx context.Context, o EdgeOptions) (*EdgeResult, error) {
 		r.add(&s, calls)
 	}
 	r.Note("Bars are mean latencies, including failed calls. A side with over 1 %% of failures is not the better one.")
-	r.Note("By hand, large bodies stay at the site, and all calls do from %v after an outage begins until %[1]v after it ends.",
+	r.Note("By hand, large bodies stay at the site, and all calls do from %v after an outage begins "+
+		"until %[1]v after it ends.",
 		byHandLag)
 	return r, nil
 }

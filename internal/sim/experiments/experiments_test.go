@@ -148,7 +148,8 @@ func TestTheSummaryRestsOnUsageBasedAccounting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text := summary.String(); strings.Contains(text, "| [No accounting]") ||
-		!strings.Contains(text, "**Faster:** small calls.") || !strings.Contains(text, "accounting](workloads.md#no-accounting)") {
+		!strings.Contains(text, "**Faster:** small calls.") ||
+		!strings.Contains(text, "accounting](workloads.md#no-accounting)") {
 		t.Errorf("the summary:\n%s", text)
 	}
 	if !strings.Contains(page.String(), "**off**") {
