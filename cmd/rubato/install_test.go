@@ -46,7 +46,7 @@ func TestInstallWithPip(t *testing.T) {
 	const hint = "the dependencies in requirements.txt are not in the package: deploy with --install"
 	sh("rubato deploy hello .", "warning: "+hint)
 	sh("! rubato deploy hello .", "did not start", hint)
-	sh(firstSnippet(t, "guides/dependencies.md", "bash")+"ls", "installing", `"hello"`, "!greet.py", "!"+hint)
+	sh(firstSnippet(t, "guides/dev.md", "bash")+"ls", "installing", `"hello"`, "!greet.py", "!"+hint)
 	sh(`echo >>app.py; rubato deploy hello .; rubato invoke hello {}`, "!installing", `"hello"`)
 	sh(`version=$(python3 -V | grep -o '3\.[0-9]*' | head -1); rubato deploy hello . --interpreter-version $version
 		rubato deploy hello . -o json | grep interpreter-version:$version; rubato nodes | grep -F "python3 ($version)"`)
@@ -66,7 +66,7 @@ func TestInstallWithNPM(t *testing.T) {
 		"index.js":     `module.exports = "hello"`,
 	})
 	writeSources(t, dir, map[string]string{
-		"app.yaml":                        firstSnippet(t, "guides/dependencies.md", "yaml"),
+		"app.yaml":                        firstSnippet(t, "guides/dev.md", "yaml"),
 		"web/package.json":                `{"dependencies": {"greet": "file:../greet.tgz"}}`,
 		"web/.npmrc":                      "offline=true\n//registry.example/:_authToken=secret",
 		"web/node_modules/greet/index.js": `module.exports = "stale"`,
