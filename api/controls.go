@@ -31,6 +31,9 @@ type AsyncPolicy struct {
 	OnFailure string `msgpack:"f,omitempty" json:"on_failure,omitempty"`
 }
 
+// DefaultRetryDelay is the wait before the first retry if the policy names none.
+const DefaultRetryDelay = time.Second
+
 // Limits of Controls. They are part of the log's format.
 const (
 	MaxMaxRunning = 1_000_000

@@ -8,10 +8,8 @@ import (
 	"strings"
 )
 
-// Extras are the settings of functions that the first release did not have. Only coordinators that read version 2 of
-// the replicated log know them, and version 3 for Kept, CallerHeaders, Isolated, Web and Concurrency. Sites,
-// AffinityFrom, NoSketch, SingleServer, Named, Model, S3, Secrets and App need version 4, and PathPrefix,
-// NoPrewarm, Calls and Forks version 5.
+// Extras are the optional settings of a function. Each needs coordinators that read its version of the replicated log:
+// see docs/reference/protocol.md.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a
 	// directory, where the function runs.

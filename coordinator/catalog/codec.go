@@ -13,11 +13,7 @@ import (
 // The first byte of every command is its version. A release reads LogVersion and those before it, so that replicas can
 // be upgraded one by one. Propose a new version only when every replica can read it.
 const (
-	// LogVersion is the newest version. Version 2 added api.Extras, capitals in names of functions, published versions
-	// and aliases. Version 3 added Kept, CallerHeaders, Isolated, Web and Concurrency to the extras. Version 4
-	// added resources, api.Controls and more extras, and is the first one in which Sites takes effect. Version 5 added
-	// PathPrefix, NoPrewarm, Calls, Concurrency for Python handlers, and schedules that are paused or have a path.
-	// Version 6 added the controls Private and Restarts.
+	// LogVersion is the newest version. docs/reference/protocol.md lists what each one added.
 	LogVersion    = 6
 	oldestCommand = 1
 )

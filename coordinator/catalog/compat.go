@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Which version of the log a command, a snapshot or a function needs. Release 0.1.0 reads version 1, 0.2.0 reads up to
@@ -28,7 +29,7 @@ func (c *Command) Version() int {
 		v = 2
 	}
 	if c.Function != nil {
-		v = max(v, extrasVersion(&c.Function.Extras))
+		v = max(v, settingsVersion(c.Function))
 	}
 	switch {
 	case c.Kind == PutFunction && c.Function != nil:
@@ -40,22 +41,20 @@ func (c *Command) Version() int {
 }
 
 // versionOf returns the oldest version that has all settings of a function.
-func versionOf(f *api.Function) int { return max(extrasVersion(&f.Extras), nameVersion(f.Name)) }
+func versionOf(f *api.Function) int { return max(settingsVersion(f), nameVersion(f.Name)) }
 
-func extrasVersion(e *api.Extras) int {
+// settingsVersion adds to the table's versions the values that came later than their setting.
+func settingsVersion(f *api.Function) int {
+	v := 1
 	switch {
-	case e.PathPrefix || e.NoPrewarm || len(e.Calls) > 0 || e.Forks():
-		return 5
-	case len(e.Sites) > 0 || e.AffinityFrom != "" || e.NoSketch || len(e.Named) > 0 || e.Model != "" || e.S3 != "" ||
-		len(e.Secrets) > 0 || e.App != "" || e.SingleServer:
-		return 4
-	case len(e.Kept) > 0 || namesCallers(e) || e.Isolated || e.Web != nil || e.Concurrency != 0 ||
-		e.Package == api.PackageImage:
-		return 3
-	case e.Used():
-		return 2
+	case f.Forks():
+		v = 5
+	case f.Package == api.PackageImage:
+		v = 3
+	case f.Used(): // also if only with empty values
+		v = 2
 	}
-	return 1
+	return max(v, setting.LogVersion(f))
 }
 
 // ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
@@ -85,8 +84,6 @@ func controlsVersion(c *api.Controls) int {
 	}
 	return 1
 }
-
-func namesCallers(e *api.Extras) bool { return e.HTTP != nil && len(e.HTTP.CallerHeaders) > 0 }
 
 // RunsFrom returns the oldest version from 4 on whose schedulers run a function as its owner wants. Without PathPrefix
 // only its links differ, and schedulers that do not know NoPrewarm start nothing ahead of calls.
@@ -184,9 +181,9 @@ func (e *Entry) SavedFrom() int {
 	controls.Restarts = 0 // only running sandboxes depend on it
 	v := controlsVersion(&controls)
 	for i := range e.Function.Versions {
-		extras := e.Function.Versions[i].Extras
-		extras.Named = nil
-		v = max(v, extrasVersion(&extras))
+		f := e.Function.Versions[i]
+		f.Named = nil
+		v = max(v, settingsVersion(&f))
 	}
 	return v
 }

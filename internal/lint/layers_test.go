@@ -37,6 +37,8 @@ var layers = []struct {
 	{layerTests, []string{"test/*"}},
 	{layerCommands, []string{"cmd/*"}},
 	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters"}},
+	{layerShells, []string{"cli/build", "cli/manifest"}},
+	{layerAdapters, []string{"cli/input", "cli/install", "cli/watch"}},
 	{layerSystems, []string{"daemons", "daemons/allinone", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
 		"zonesched/zoned", "zonesched/zoned/*", "coordinator/globald", "nodeagent/noded", "sim", "messaging/nearbus",
@@ -52,7 +54,7 @@ var layers = []struct {
 		"objectstore", "sandbox", "sandbox/process/runtimes", "sandbox/internal/*", "gateway/internal/*",
 	}},
 	{layerLearner, []string{"learner"}},
-	{layerNouns, []string{"api", "api/*", "base/*", "artifact/*", "daemons/cmdline", "lint"}},
+	{layerNouns, []string{"api", "api/*", "base/*", "artifact/*", "daemons/cmdline", "setting", "lint"}},
 }
 
 // beside lists imports that are allowed although they do not go down: from, to, reason.
@@ -63,6 +65,8 @@ var beside = [][3]string{
 	{"daemons/cmdline", "base/conf", "all commands share its flags and configuration"},
 	{"daemons/cmdline", "base/ops", "all commands share its logging and signals"},
 	{"daemons/cmdline", "api", "it prints the detail of errors"},
+	{"setting", "api", "it describes the fields of api.Function"},
+	{"setting", "base/*", "settings have durations, and the table has invariants"},
 	{"base/ops", "api", "it logs the detail of errors"},
 	{"base/conf", "base/duration", "settings have durations"},
 	{"base/cron", "base/duration", "@every has a duration"},
@@ -106,6 +110,7 @@ var beside = [][3]string{
 	{"cli/backup", "daemons", "it opens the cluster's buckets"},
 	{"cli/backup", "daemons/allinone", "it finds the servers in the configuration of machines"},
 	{"cli/backup", "cli/setup", "it saves and restores the directory of rubato init"},
+	{"cli/dev", "cli/deploy", "it deploys what it watches"},
 	{"cli/doctor", "daemons", "it reads the reports of schedulers"},
 	{"cli/setup", "daemons/allinone", "it writes the configuration of machines"},
 	{"cli/lab", "*/*", "the laboratory's commands run its parts"},
@@ -146,7 +151,7 @@ var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
-	"zonesched/async", "zonesched/followup", "zonesched/activity",
+	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

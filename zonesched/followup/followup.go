@@ -15,7 +15,7 @@ import (
 
 const (
 	// DefaultRetryDelay is the wait before the first retry if the policy names none.
-	DefaultRetryDelay = time.Second
+	DefaultRetryDelay = api.DefaultRetryDelay
 	// MaxDepth limits the calls that follow one another. A further destination becomes a dead letter.
 	MaxDepth = api.MaxDepth
 )
