@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Invocation is a call to make.
@@ -258,7 +259,7 @@ func (c *Client) deploy(
 		// Secrets is also sent if it is empty.
 		Secrets map[string]string `json:"secrets,omitzero"`
 	}{Function: body, Secrets: f.Secrets}
-	h := http.Header{}
+	h := http.Header{setting.KnownHeader: {strconv.Itoa(setting.Newest())}}
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)
 	}

@@ -766,6 +766,7 @@ paths:
         - $ref: '#/components/parameters/ChangeKey'
         - $ref: '#/components/parameters/IfVersion'
         - $ref: '#/components/parameters/IfNew'
+        - $ref: '#/components/parameters/SettingsVersion'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Deployment'}}}}
       responses:
         '200': {description: Deployed., content: {application/json: {schema: {$ref: '#/components/schemas/Deployed'}}}}
@@ -1831,6 +1832,11 @@ components:
       description: The version that the function or the alias must have now, like `"7"`.
       schema: {type: string}
     IfNew: {name: If-None-Match, in: header, description: 'With `*`, it must not exist yet.', schema: {type: string}}
+    SettingsVersion:
+      name: X-Settings-Version
+      in: header
+      description: The log version of the newest settings that the sender knows. Newer ones are kept.
+      schema: {type: integer, minimum: 1, default: 5}
     IfNoneMatch: {name: If-None-Match, in: header, description: 'An `ETag`, or `*`.', schema: {type: string}}
     Input:
       name: X-Input

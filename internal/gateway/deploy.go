@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // deployment is the body of PUT /v1/functions/{name}.
@@ -96,9 +97,9 @@ const (
 	defaultTimeoutMs = 30_000
 )
 
-// put serves PUT /v1/functions/{name}. The body describes the whole function. With ?keep=true it has only the
-// fields to change, and its env is added to the function's environment. With ?check=true the version is deployed only
-// if it starts. ?max_running=N sets the concurrency limit in the same change.
+// put serves PUT /v1/functions/{name}. The body has all settings that its sender knows; see knownSettings. With
+// ?keep=true it has only the fields to change, and its env is added to the function's environment. With ?check=true the
+// version is deployed only if it starts. ?max_running=N sets the concurrency limit in the same change.
 func (s *Functions) put(r *http.Request, c Caller) (_ any, err error) {
 	p := putRequest{tenant: c.Tenant}
 	if p.keep, err = boolParam(r, "keep"); err != nil {
@@ -108,6 +109,9 @@ func (s *Functions) put(r *http.Request, c Caller) (_ any, err error) {
 		return nil, err
 	}
 	if p.limit, err = limitParam(r); err != nil {
+		return nil, err
+	}
+	if p.known, p.stated, err = knownSettings(r); err != nil {
 		return nil, err
 	}
 	if p.changeRequest, err = readChange(r, c); err != nil {
@@ -126,25 +130,36 @@ type putRequest struct {
 	keep   bool
 	check  checkMode
 	limit  *int
+	known  int  // log version of the newest settings that the sender knows
+	stated bool // it has said so itself
 }
 
-// putOnce deploys on top of the version that this gateway knows.
-func (s *Functions) putOnce(r *putRequest) (any, error) {
-	d := deployment{MemoryMB: DefaultMemoryMB, TimeoutMs: defaultTimeoutMs}
-	before, exists := s.finder.Function(r.tenant + "/" + r.PathValue("name"))
-	if before.IsModel() {
-		return nil, errIsModel(&before)
-	}
-	precondition, err := r.precondition(before.Version, r.keep)
-	if err != nil {
-		return nil, err
-	}
-	keep := r.keep && exists
+// base returns the settings that the body is decoded over, and those of them that its sender cannot know.
+func (r *putRequest) base(before *api.Function, keep bool) (d deployment, unknown api.Function) {
 	if keep {
 		own := before.Clone() // the scheduler shares before, and decode writes to maps and lists
 		d = view(&own).deployment
 		d.Arch = "" // the new artifact may be for another one
+		return d, unknown
 	}
+	unknown = setting.Newer(before, r.known)
+	d = view(&unknown).deployment
+	d.MemoryMB, d.TimeoutMs = DefaultMemoryMB, defaultTimeoutMs
+	return d, unknown
+}
+
+// putOnce deploys on top of the version that this gateway knows.
+func (s *Functions) putOnce(r *putRequest) (any, error) {
+	before, exists := s.finder.Function(r.tenant + "/" + r.PathValue("name"))
+	if before.IsModel() {
+		return nil, errIsModel(&before)
+	}
+	precondition, err := r.precondition(before.Version, r.keep || r.known < setting.Newest())
+	if err != nil {
+		return nil, err
+	}
+	keep := r.keep && exists
+	d, unknown := r.base(&before, keep)
 	if err := r.decode(&d); err != nil {
 		return nil, err
 	}
@@ -166,7 +181,7 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 		return nil, fmt.Errorf("%w: timeout_ms and objective_deadline_ms: want at most %d", api.ErrInvalid, maxDeadlineMs)
 	}
 	f := d.function(r.tenant, r.PathValue("name"), size)
-	if f.SingleServer && len(f.Sites) == 0 {
+	if setting.DropUnfit(&f, &unknown); f.SingleServer && len(f.Sites) == 0 {
 		f.Sites = []string{s.zones.own}
 	}
 	if err := errors.Join(s.validate(&f), unsupported(&f)); err != nil {
@@ -184,7 +199,11 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	if !r.keyed { // with an idempotency key, a retry must be the very same command
 		f.ModifiedMs = time.Now().UnixMilli()
 	}
-	return s.commit(r, &f, precondition)
+	out, err := s.commit(r, &f, precondition)
+	if err == nil && !r.keep && !r.stated {
+		out.Warnings = append(out.Warnings, warnOfRemoved(s.log, &before, &f)...)
+	}
+	return out, err
 }
 
 // deployed is the response to PUT /v1/functions/{name}.

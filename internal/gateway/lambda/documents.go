@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // configuration is a function as AWS clients see it.
@@ -138,32 +139,8 @@ func (s *settings) apply(f *api.Function) error {
 	reject(len(s.FileSystemConfigs) > 0, "FileSystemConfigs")
 	reject(s.DurableConfig != nil, "DurableConfig")
 	reject(s.PackageType != "" && s.PackageType != "Zip", "PackageType "+s.PackageType)
-	for _, t := range []struct{ from, to *string }{
-		{s.Description, &f.Description}, {s.Handler, &f.Handler}, {s.Role, &f.Role}, {s.Runtime, &f.RuntimeName},
-	} {
-		if t.from != nil {
-			*t.to = *t.from
-		}
-	}
-	if s.Runtime != nil {
-		var ok bool
-		if f.Interpreter, ok = interpreterOf(*s.Runtime); !ok {
-			errs = append(errs, fmt.Errorf("%w: Runtime %.80q: want provided.al2023, provided.al2, or one that begins "+
-				"with python3 or nodejs", api.ErrInvalid, *s.Runtime))
-		}
-	}
-	if s.MemorySize != nil {
-		f.MemoryMB = *s.MemorySize
-	}
-	if s.Timeout != nil {
-		f.Timeout = time.Duration(min(*s.Timeout, int(api.MaxTimeout/time.Second)+1)) * time.Second
-	}
-	if s.Environment != nil {
-		f.Env = s.Environment.Variables
-	}
-	if s.Tags != nil {
-		f.Tags = s.Tags
-	}
+	patch, err := s.patch()
+	*f = patch.Apply(*f)
 	s.keep(f)
 	if s.ImageConfig != nil {
 		keep(f, keptImage, s.ImageConfig, "")
@@ -171,8 +148,38 @@ func (s *settings) apply(f *api.Function) error {
 	if s.CodeSigningConfigArn != nil {
 		keep(f, keptSigning, *s.CodeSigningConfigArn, "")
 	}
-	errs = append(errs, setArchitecture(f, s.Architectures))
-	return errors.Join(errs...)
+	return errors.Join(append(errs, err, setArchitecture(f, s.Architectures))...)
+}
+
+// patch translates the fields that have a counterpart here.
+func (s *settings) patch() (p setting.Patch, err error) {
+	for key, text := range map[string]*string{
+		"description": s.Description, "handler": s.Handler, "role": s.Role, "runtime-name": s.Runtime,
+	} {
+		if text != nil {
+			p.Set(key, *text)
+		}
+	}
+	if s.MemorySize != nil {
+		p.Set("memory", *s.MemorySize)
+	}
+	if s.Timeout != nil {
+		p.Set("run-timeout", time.Duration(min(*s.Timeout, int(api.MaxTimeout/time.Second)+1))*time.Second)
+	}
+	if s.Environment != nil {
+		p.Set("env", s.Environment.Variables)
+	}
+	if s.Tags != nil {
+		p.Set("owner-tags", s.Tags)
+	}
+	if s.Runtime != nil {
+		interpreter, ok := interpreterOf(*s.Runtime)
+		if p.Set("runtime", interpreter); !ok {
+			err = fmt.Errorf("%w: Runtime %.80q: want provided.al2023, provided.al2, or one that begins with python3 or "+
+				"nodejs", api.ErrInvalid, *s.Runtime)
+		}
+	}
+	return p, err
 }
 
 // interpreterOf returns what runs functions with this runtime of AWS; "" means that they are programs.
