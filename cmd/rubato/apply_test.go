@@ -41,7 +41,7 @@ func mustRead(t *testing.T, path string) []byte {
 // The published schema is a part of the command reference, and is updated with it.
 func TestCommandReferenceHasTheSchemaOfApply(t *testing.T) {
 	var want bytes.Buffer
-	if err := printSchema(&want, &globals{}); err != nil {
+	if err := printSchema(&want); err != nil {
 		t.Fatal(err)
 	}
 	if *update {
@@ -89,7 +89,7 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 		}
 		for _, key := range want {
 			text := "app: a\n" + c.section + ":\n  f:\n    " + key + ": true\n"
-			err := manifest.Parse("f", []byte(text), newDeploy(&globals{}).Flags(), nil).Err()
+			err := manifest.Parse("f", []byte(text), nil).Err()
 			if err != nil && strings.Contains(err.Error(), "unknown key") {
 				t.Error(err)
 			}
@@ -129,7 +129,7 @@ func TestApplySchemaAgreesWithTheParser(t *testing.T) {
 			t.Fatal(err)
 		}
 		bySchema := schema.Validate(doc)
-		byParser := manifest.Parse("f", []byte(text), newDeploy(&globals{}).Flags(), nil).Err()
+		byParser := manifest.Parse("f", []byte(text), nil).Err()
 		if (bySchema == nil) != valid || (byParser == nil) != valid {
 			t.Errorf("want valid=%v:\n%s\nschema: %v\nparser: %v", valid, text, bySchema, byParser)
 		}
@@ -238,31 +238,5 @@ func TestApplicationsGuide(t *testing.T) {
 		if _, rest, found = strings.Cut(rest, part); !found {
 			t.Fatalf("the guide has %q, which is missing or earlier in the output:\n%s", part, out)
 		}
-	}
-}
-
-func TestApplyKeepsOneCopyOfSharedCode(t *testing.T) {
-	dir := t.TempDir()
-	writeSources(t, dir, map[string]string{
-		"one/main.py": "def handler(event, context): return 1\n",
-		"two/main.py": "def handler(event, context): return 2\n",
-		"lib/lib.py":  "",
-		appFile: "app: shop\nfunctions:\n  a: {path: one, layer: lib}\n  b: {path: two, layer: lib}\n" +
-			"  c: {path: one}\n",
-	})
-	g := &globals{}
-	a := &applier{g: g, file: dir, cmd: newApply(g), builds: map[string]*build{}}
-	a.cmd.SetContext(t.Context())
-	file, err := a.read(newBuild)
-	if err != nil || file.Err() != nil {
-		t.Fatal(err, file.Err())
-	}
-	first, second, third := a.builds["a"], a.builds["b"], a.builds["c"]
-	if &first.content[0] != &third.content[0] || bytes.Equal(first.content, second.content) {
-		t.Error("want the same code for a and c, and other code for b")
-	}
-	layer := file.Functions[0].Spec.Layers[0].Artifact
-	if &first.layerContents[layer][0] != &second.layerContents[layer][0] {
-		t.Error("a and b have copies of their layer")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
@@ -77,7 +78,7 @@ func TestApplyDoesNotPackItsFile(t *testing.T) {
 	}
 	out, errs, _ := asTenant(t, "apply-own", "deploy", "g", dir, "--retries", "010", "-o", "json")
 	a, err := pack.Open(dir, "", "")
-	if err != nil || !pack.NamesIn(a.Content)["prod.yaml"] || !strings.Contains(out, digestOf(a.Content)) ||
+	if err != nil || !pack.NamesIn(a.Content)["prod.yaml"] || !strings.Contains(out, api.SHA256(a.Content)) ||
 		!strings.Contains(out, `"retries": 10`) {
 		t.Errorf("deploy: %v\n%s%s", err, out, errs)
 	}

@@ -30,8 +30,6 @@ type globals struct {
 	// timeout limits the whole command if --timeout was given, and otherwise its time without progress.
 	timeout      time.Duration
 	timeoutGiven bool
-	// stderr is that of the process, for progress: apply holds back what the deployment of a function prints.
-	stderr func() io.Writer
 }
 
 // runFunc is the type of cobra.Command.RunE.
@@ -64,7 +62,7 @@ func exitCode(err error) int {
 func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	root.AddCommand(newExamples())  // the only one that needs no gateway
 	root.AddCommand(newDev(getenv)) // finds its gateway itself
-	g := &globals{getenv: getenv, stderr: root.ErrOrStderr}
+	g := &globals{getenv: getenv}
 	cmds := []*cobra.Command{
 		newDeploy(g), newApply(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g), newRestart(g), newPrivate(g),
@@ -192,8 +190,13 @@ func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *
 }
 
 // within runs f with the time limit of --timeout.
-func (g *globals) within(cmd *cobra.Command, f func(ctx context.Context) error) (err error) {
-	ctx, cancel := g.withTimeout(explainWait(cmd.Context(), cmd.ErrOrStderr()))
+func (g *globals) within(cmd *cobra.Command, f func(ctx context.Context) error) error {
+	return g.limited(cmd.Context(), cmd, f)
+}
+
+// limited is within for another context than the command's.
+func (g *globals) limited(ctx context.Context, cmd *cobra.Command, f func(ctx context.Context) error) (err error) {
+	ctx, cancel := g.withTimeout(explainWait(ctx, cmd.ErrOrStderr()))
 	defer cancel()
 	switch err = f(ctx); {
 	case !errors.Is(ctx.Err(), context.DeadlineExceeded):

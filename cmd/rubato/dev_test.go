@@ -205,14 +205,6 @@ func TestDevRejectsOtherClustersAndWrongUsage(t *testing.T) {
 	}
 }
 
-func TestFunctionNameIsValid(t *testing.T) {
-	for path, want := range map[string]string{"/a/My Shop.v2": "my-shop-v2", "/_a_": "a", "/": "app", "/店": "app"} {
-		if got := functionName(path); got != want {
-			t.Errorf("%s: %q, want %q", path, got, want)
-		}
-	}
-}
-
 // The second version exits after 2 s without a connection, so it passes only the fast check.
 func TestDevWaitsUntilAServerAccepts(t *testing.T) {
 	t.Parallel()

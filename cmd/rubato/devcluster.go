@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/cli/dev"
 	"github.com/rubato-faas/rubato/internal/daemons"
 )
 
@@ -140,5 +141,5 @@ func (d *developer) dataDir() (string, error) {
 		project = filepath.Dir(project)
 	}
 	sum := sha256.Sum256([]byte(project))
-	return filepath.Join(cache, "rubato", "dev", fmt.Sprintf("%s-%x", functionName(project), sum[:4])), nil
+	return filepath.Join(cache, "rubato", "dev", fmt.Sprintf("%s-%x", dev.FunctionName(project), sum[:4])), nil
 }

@@ -2,10 +2,12 @@ package main
 
 import (
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/internal/cli/build"
 )
 
 func newExamples() *cobra.Command {
@@ -39,6 +41,27 @@ func exampleCall(s *functions.Spec, name string) string {
 	return strings.TrimSpace("rubato invoke " + name + " " + s.Call)
 }
 
+// minExampleMB is the least memory limit of a built-in example. It runs as this whole program, which needs more than
+// the example's own module.
+const minExampleMB = 64
+
+func findExample(name string) (e build.Example, err error) {
+	s, err := functions.Find(name)
+	if err != nil {
+		return e, err
+	}
+	e.Name, e.Script, e.MemoryMB = s.Name, s.Script(), max(s.MemoryMB, minExampleMB)
+	e.Timeout = time.Duration(s.TimeoutMs) * time.Millisecond
+	e.Objective.Deadline = time.Duration(s.ObjectiveDeadlineMs) * time.Millisecond
+	e.Usage = func(name string) string {
+		if strings.Contains(s.Call, "KEY") {
+			return "call it with " + exampleCall(&s, name) + " (upload an input with rubato put KEY FILE)"
+		}
+		return "call it with " + exampleCall(&s, name)
+	}
+	return e, nil
+}
+
 // exampleNames completes --example.
 func exampleNames() (names []string) {
 	specs, _ := functions.List() // a test reads the list
@@ -47,7 +70,3 @@ func exampleNames() (names []string) {
 	}
 	return names
 }
-
-// minExampleMB is the least memory limit of a built-in example. It runs as this whole program, which needs more than
-// the example's own module.
-const minExampleMB = 64

@@ -190,7 +190,8 @@ func TestRedeployDropsWhatDoesNotApply(t *testing.T) {
 		{"web", "boot --no-check", 0, `--command="node prod.js"`},
 		{
 			"web --concurrency=2 --network=host --isolation=process --single-server --layer=" + filepath.Join(dir, "node"),
-			"module.wasm", 0, `--concurrency="2" --isolation="process" --layer="node" --network="host" --web="true"`,
+			"module.wasm", 0, `--concurrency="2" --isolation="process" --layer="node" --network="host" ` +
+				`--single-server="true" --web="true"`,
 		},
 		{"first --handler=app.run", "star", 0, ""},
 		{"first --handler=app.run", "buggy", 3, ""},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,7 +17,10 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/cli/deploy"
 	"github.com/rubato-faas/rubato/internal/cli/doctor"
+	"github.com/rubato-faas/rubato/internal/cli/manifest"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 func newFunctions(g *globals) *cobra.Command {
@@ -137,13 +141,15 @@ func (g *globals) showFunction(
 		return nil
 	}
 	printURLs(cmd.OutOrStdout(), &fns[i])
-	printScheduling(cmd.OutOrStdout(), &fns[i])
+	if lines := setting.Describe(manifest.Stored(&fns[i])); lines != nil {
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", strings.Join(lines, "\n"))
+	}
 	if err := printAsync(cmd.OutOrStdout(), one.Controls.Async); err != nil {
 		return err
 	}
 	if one.Limit != nil {
 		fmt.Fprintln(cmd.OutOrStdout())
-		printLimit(cmd.OutOrStdout(), one.Limit)
+		deploy.PrintLimit(cmd.OutOrStdout(), one.Limit)
 		if err := printLimitUsage(cmd.OutOrStdout(), one.Limit); err != nil {
 			return err
 		}
@@ -202,35 +208,14 @@ func printUse(w io.Writer, declaredMB int, u *api.FunctionUse) error {
 	return err
 }
 
-// printScheduling prints the settings for zones, affinity keys, secrets and sketches, if the function has any.
-func printScheduling(w io.Writer, f *client.Function) {
-	var lines []string
-	if len(f.Sites) > 0 {
-		lines = append(lines, "Runs only in: "+strings.Join(f.Sites, ", "))
+// printURLs prints the URLs of a function and of its aliases.
+func printURLs(w io.Writer, f *client.Function) {
+	fmt.Fprintf(w, "\nURL: %s\n", f.URL)
+	for _, alias := range slices.Sorted(maps.Keys(f.AliasURLs)) {
+		fmt.Fprintf(w, "URL of alias %s: %s\n", alias, f.AliasURLs[alias])
 	}
-	if f.SingleServer {
-		lines = append(lines, "Servers: one for all calls")
-	}
-	if f.PathPrefix {
-		lines = append(lines, "Path prefix: visible to the application")
-	}
-	if f.AffinityFrom != "" {
-		lines = append(lines, "Affinity key from: "+string(f.AffinityFrom))
-	}
-	if len(f.Secrets) > 0 {
-		lines = append(lines, "Secrets: "+describeSecrets(f))
-	}
-	if len(f.Calls) > 0 {
-		lines = append(lines, "May call: "+strings.Join(f.Calls, ", "))
-	}
-	if f.NoPrewarm {
-		lines = append(lines, "Prewarming ahead of calls: off")
-	}
-	if f.NoSketch {
-		lines = append(lines, "Request sketches: off")
-	}
-	if lines != nil {
-		fmt.Fprintf(w, "\n%s\n", strings.Join(lines, "\n"))
+	if f.Controls.Private {
+		fmt.Fprintf(w, "Private: all versions require a token (to undo: rubato private %s --undo)\n", f.Name)
 	}
 }
 

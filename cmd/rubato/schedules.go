@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/cron"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 func newSchedule(g *globals) *cobra.Command {
@@ -78,7 +77,7 @@ A paused schedule stays paused when it is replaced.`,
 				return usage("--function is required: the function to call")
 			}
 			s.Method = strings.ToUpper(s.Method)
-			if s.Payload, err = schedulePayload(cmd.InOrStdin(), s.Payload, file); err != nil {
+			if s.Payload, err = input.Payload(cmd.InOrStdin(), s.Payload, file); err != nil {
 				return err
 			}
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
@@ -121,24 +120,6 @@ func showChanged(cmd *cobra.Command, output string, s *client.Schedule, text str
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 	}
 	return showText(cmd, output, s, text)
-}
-
-// schedulePayload returns the text of --payload or of --payload-file.
-func schedulePayload(stdin io.Reader, text, file string) (string, error) {
-	if file != "" {
-		if text != "" {
-			return "", usage("both --payload and --payload-file are set: use only one")
-		}
-		b, err := readFile(stdin, file, api.MaxSchedulePayload)
-		if err != nil {
-			return "", fmt.Errorf("read payload: %w", err)
-		}
-		text = string(bytes.TrimPrefix(b, []byte("\uFEFF")))
-	}
-	if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
-		return "", usage("the payload is binary or UTF-16: want UTF-8 text")
-	}
-	return text, nil
 }
 
 func newSchedules(g *globals) *cobra.Command {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -137,65 +136,6 @@ const secretsHeading = "SECRET\tMODIFIED\tKEY\tUSED BY"
 func secretRow(s *client.Secret) []any {
 	return []any{s.Name, time.UnixMilli(s.ModifiedMs).Format(time.RFC3339), s.KeyID,
 		cmp.Or(strings.Join(s.UsedBy, " "), "-")}
-}
-
-// secretFlags are the values of "deploy --secret".
-type secretFlags struct {
-	args []string
-	// plain are the variables of --env and --env-file.
-	plain []string
-}
-
-// check validates the flags before the upload, and notes the variables that the user has given values.
-func (s *secretFlags) check(env map[string]string) error {
-	s.plain = slices.Sorted(maps.Keys(env))
-	for _, arg := range s.args {
-		// The error does not quote what follows "=": it may be a value.
-		variable, name, _ := strings.Cut(arg, "=")
-		if arg != "" && (variable == "" || name != "" && api.CheckResourceName(api.KindSecret, name) != nil) {
-			return usage(`--secret %s=...: want VARIABLE, or VARIABLE=NAME with a name from "rubato secrets"`, variable)
-		}
-	}
-	return s.apply(&client.Function{})
-}
-
-// apply changes the secrets that f has inherited. A secret replaces a variable of the previous version or the package.
-func (s *secretFlags) apply(f *client.Function) error {
-	secrets := map[string]string{}
-	maps.Copy(secrets, f.Secrets)
-	for _, arg := range s.args {
-		switch variable, name, named := strings.Cut(arg, "="); {
-		case arg == "":
-			clear(secrets)
-		case named && name == "":
-			delete(secrets, variable)
-		default:
-			secrets[variable] = cmp.Or(name, variable)
-		}
-	}
-	for _, variable := range s.plain {
-		if name, ok := secrets[variable]; ok {
-			return usage("variable %s gets the secret %s, and a value from --env or --env-file: remove the value, or "+
-				"remove the secret with --secret %s=", variable, name, variable)
-		}
-	}
-	maps.DeleteFunc(f.Env, func(variable, _ string) bool { return secrets[variable] != "" })
-	if f.Secrets = secrets; len(secrets) == 0 {
-		f.Secrets = nil
-	}
-	return nil
-}
-
-// describeSecrets lists a function's secrets as "deploy --secret" takes them.
-func describeSecrets(f *client.Function) string {
-	var s []string
-	for _, variable := range slices.Sorted(maps.Keys(f.Secrets)) {
-		if name := f.Secrets[variable]; name != variable {
-			variable += "=" + name
-		}
-		s = append(s, variable)
-	}
-	return strings.Join(s, ", ")
 }
 
 // variablesOf returns all variables of a function, with or without a secret. Use only their names.

@@ -125,3 +125,14 @@ func Notify(ch chan<- struct{}) bool {
 		return false
 	}
 }
+
+// Background runs f in a goroutine. stop cancels its context, and waits for it.
+func Background(ctx context.Context, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { f(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

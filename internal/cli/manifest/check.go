@@ -6,11 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // anyName stands for names that the gateway adds, so that package api can validate the rest.
@@ -20,63 +20,62 @@ const anyName = "any"
 // after the functions have their Spec and Controls.
 func (f *File) Check() {
 	for _, fn := range f.Functions {
-		err := fn.Controls.Validate()
-		if !fn.Broken {
-			err = errors.Join(err, fn.validate())
+		broken := fn.Broken
+		var keys []string
+		for _, s := range slices.Backward(setting.All) { // details, such as port, before what they refine
+			keys = append(keys, s.Key)
 		}
-		f.rejectAll(&fn.Entry, err)
+		f.rejectAll(&fn.Entry, keys, func(without string) error { return fn.validate(without, broken) })
 	}
 	for _, s := range f.Schedules {
-		if s.Spec.Cron == "" || s.Spec.Function == "" {
-			continue
+		if s.Spec.Cron != "" && s.Spec.Function != "" {
+			keys := []string{"method", "path", "payload", PayloadFile, "zone", "time-zone", "function", "cron"}
+			f.rejectAll(&s.Entry, keys, s.validate)
 		}
-		_, err := cron.Parse(s.Spec.Cron, s.Spec.TimeZone)
-		r := api.Resource{Kind: api.KindSchedule, Tenant: anyName, Name: s.Name, Schedule: new(s.Spec)}
-		r.Schedule.Zone = cmp.Or(s.Spec.Zone, anyName)
-		f.rejectAll(&s.Entry, errors.Join(r.Validate(), err))
 	}
 }
 
-func (fn *Function) validate() error {
-	s := &fn.Spec
-	v := api.Function{
-		Tenant: anyName, Name: s.Name, Runtime: s.Runtime, Artifact: s.Artifact, ArtifactBytes: s.ArtifactBytes,
-		MemoryMB: s.MemoryMB, Timeout: time.Duration(s.TimeoutMs) * time.Millisecond, Env: s.Env, MinWarm: s.MinWarm,
-		Needs: api.Labels{Arch: s.Arch, Accelerator: s.Accelerator, Tags: s.Tags}, Extras: s.Extras,
-		Objective: api.Objective{
-			Deadline: time.Duration(s.ObjectiveDeadlineMs) * time.Millisecond, Share: s.ObjectiveShare,
-			PriceWeight: s.PriceWeight, MissWeight: s.MissWeight,
-		},
+// rejectAll reports each error of validate at the first of keys without which it disappears.
+func (f *File) rejectAll(e *Entry, keys []string, validate func(without string) error) {
+	for _, m := range messages(validate("")) {
+		line := e.Line
+		if i := slices.IndexFunc(keys, func(key string) bool {
+			return e.setting(key) != nil && !slices.Contains(messages(validate(key)), m)
+		}); i >= 0 {
+			line = e.LineOf(keys[i])
+		}
+		f.Reject(e, line, "%s", m)
+	}
+}
+
+// validate leaves out the version of a broken function, which has none.
+func (fn *Function) validate(without string, broken bool) error {
+	v, controls := Stored(&fn.Spec), fn.Controls
+	if v.Tenant = anyName; without != "" {
+		setting.Find(without).Clear(v, &controls)
+	}
+	if broken {
+		return controls.Validate()
 	}
 	if v.SingleServer && len(v.Sites) == 0 {
 		v.Sites = []string{anyName}
 	}
-	return gateway.Validate(&v)
+	return errors.Join(controls.Validate(), gateway.Validate(v))
 }
 
-// rejectAll reports each part of an error of package api at the key that it is about.
-func (f *File) rejectAll(e *Entry, err error) {
-	for _, m := range messages(err) {
-		f.Reject(e, e.lineFor(m), "%s", m)
+func (s *Schedule) validate(without string) error {
+	spec := s.Spec
+	fields := map[string]*string{
+		"cron": &spec.Cron, "function": &spec.Function, "time-zone": &spec.TimeZone, "zone": &spec.Zone,
+		"payload": &spec.Payload, PayloadFile: &spec.Payload, "path": &spec.Path, "method": &spec.Method,
 	}
-}
-
-// subjects has the words of messages that are not the key itself.
-var subjects = map[string]string{
-	"run-timeout": "timeout", "only-zone": "zone", "max-age": "maximum age", "cors-origin": "origin",
-}
-
-// lineFor returns the line of the key that a message names first, or else the entry's.
-func (e *Entry) lineFor(message string) int {
-	spaced := strings.NewReplacer("-", " ", "_", " ")
-	message = " " + spaced.Replace(message)
-	line, first := e.Line, len(message)
-	for _, s := range e.Settings {
-		if at := strings.Index(message, " "+spaced.Replace(cmp.Or(subjects[s.Key], s.Key))); at >= 0 && at < first {
-			line, first = s.Line, at
-		}
+	if without != "" {
+		*fields[without] = ""
 	}
-	return line
+	spec.Zone = cmp.Or(spec.Zone, anyName)
+	_, err := cron.Parse(spec.Cron, spec.TimeZone)
+	r := api.Resource{Kind: api.KindSchedule, Tenant: anyName, Name: s.Name, Schedule: &spec}
+	return errors.Join(r.Validate(), err)
 }
 
 // checkState reports what the file needs and the tenant lacks, and what belongs to somebody else.

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Field is a setting that changes. From or To is empty if the setting is not set.
@@ -24,13 +24,14 @@ type Field struct {
 // hidden stands for a value that may be confidential. Plans end up in logs.
 const hidden = "***"
 
-// keyOf has the keys for those JSON fields whose name is not the key with '_' for '-'.
-var keyOf = map[string]string{
-	"artifact": "code", "interpreter": "runtime", "runtime": "sandbox", "layers": "layer", "memory_mb": "memory",
-	"timeout_ms": "run-timeout", "objective_deadline_ms": "deadline", "objective_share": "share",
-	"delay_off": "no-delay", "tags": "tag", "sites": "only-zone", "secrets": "secret", "web.command": "command",
-	"web.port": "port", "http.public": "public", "http.origins": "cors-origin", "http.credentials": "cors-credentials",
-	"http.caller_headers": "caller-header", "retry_delay_ms": "retry-delay", "max_age_ms": "max-age",
+// keyOf returns the key for the path of a JSON field of a function or a schedule.
+func keyOf(path string) string {
+	for _, s := range setting.All {
+		if s.Field != "" && s.JSON == path {
+			return s.Key
+		}
+	}
+	return strings.ReplaceAll(path, "_", "-")
 }
 
 // settings are values as text, by key.
@@ -51,7 +52,7 @@ func settingsOf(v any) settings {
 func (s settings) add(prefix string, fields object) {
 	for name, value := range fields {
 		path := prefix + name
-		key := cmp.Or(keyOf[path], strings.ReplaceAll(path, "_", "-"))
+		key := keyOf(path)
 		switch v := value.(type) {
 		case object:
 			if path == "web" {

@@ -4,39 +4,40 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/rubato-faas/rubato/internal/base/conf"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Path is the key for the argument PATH of "rubato deploy". Every other key of a function is a flag.
 const Path = "path"
 
-// key is what an entry can have. kind is pflag's name for the type of a flag, or one of the constants below.
+// PayloadFile is the key of a schedule that names a file.
+const PayloadFile = "payload-file"
+
+// key is what an entry can have. kind is the Type of a setting, or one of the constants below.
 type key struct{ name, kind, description string }
 
 const (
 	kindText = "string"
 	kindBool = "bool"
 	// kindList is one value or a list, and kindPairs also a mapping, which stands for a list of NAME=VALUE.
-	kindList  = "stringArray"
+	kindList  = setting.List
 	kindPairs = "pairs"
 	// kindJSON is text, or a mapping or list that is converted to JSON.
 	kindJSON = "json"
 )
 
-// functionKeys returns the keys for the flags of "rubato deploy".
-func functionKeys(flags *pflag.FlagSet) []key {
-	keys := []key{{Path, kindText, "the function's directory, zip or file, relative to this file"}}
-	flags.VisitAll(func(f *pflag.Flag) {
-		switch f.Name {
-		case "reset": // apply always does
-		case "env", "secret":
-			keys = append(keys, key{f.Name, kindPairs, f.Usage})
+// functionKeys returns the keys for the flags of "rubato deploy", and Path.
+func functionKeys() (keys []key) {
+	for _, s := range setting.All {
+		switch {
+		case s.Help == "" || s.Key == "reset": // apply always does
+		case s.Inherit == setting.Merged:
+			keys = append(keys, key{s.Key, kindPairs, s.Help})
 		default:
-			keys = append(keys, key{f.Name, f.Value.Type(), f.Usage})
+			keys = append(keys, key{s.Key, s.Type(), s.Help})
 		}
-	})
+	}
 	return keys
 }
 
@@ -46,7 +47,7 @@ var scheduleKeys = []key{
 	{"function", kindText, "function to call, as NAME or NAME:ALIAS"},
 	{"time-zone", kindText, "time zone of the expression, such as Europe/Berlin (default: UTC)"},
 	{"payload", kindJSON, "payload of each call: text, or a mapping or list that is sent as JSON"},
-	{"payload-file", kindText, "file with the payload, relative to this file"},
+	{PayloadFile, kindText, "file with the payload, relative to this file"},
 	{"path", kindText, "path to request from a web server, such as /jobs/cleanup; the payload is the body"},
 	{"method", kindText, "HTTP method of the request to the path (default: POST)"},
 	{"zone", kindText, "zone that fires the schedule (default: the one that it has, or the gateway chooses)"},

@@ -1,7 +1,6 @@
 // Package manifest reads the file of "rubato apply", and plans the changes that make a tenant match it, or that
-// undo them. It does no I/O: the command packs the code, reads the tenant's state, stores the Record and carries out
-// the plan. A function's keys are the flags of "rubato deploy", which the command passes in. Nothing here is safe for
-// concurrent use.
+// undo them. It does no I/O: package deploy packs the code, reads the tenant's state, stores the Record and carries
+// out the plan. A function's keys are those of package setting. Nothing here is safe for concurrent use.
 package manifest
 
 import (

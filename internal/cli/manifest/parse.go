@@ -5,15 +5,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
-// Parse reads the content of the file with this name. flags are those of "rubato deploy"; their values are left to the
-// caller. variables replace the file's defaults. The result has all that could be read, and its Err the rest.
-func Parse(name string, content []byte, flags *pflag.FlagSet, variables map[string]Value) *File {
+// Parse reads the content of the file with this name. It leaves the values of functions' settings to the caller.
+// variables replace the file's defaults. The result has all that could be read, and its Err the rest.
+func Parse(name string, content []byte, variables map[string]Value) *File {
 	f := &File{name: name}
 	root := f.document(content)
 	if root == nil || !f.expand(root, variables) {
@@ -28,7 +27,7 @@ func Parse(name string, content []byte, flags *pflag.FlagSet, variables map[stri
 				f.errorf(p.line, "%s", m)
 			}
 		case p.key == "functions":
-			keys := functionKeys(flags)
+			keys := functionKeys()
 			for _, p := range f.pairs(p.value, "functions: want a mapping of names to settings") {
 				f.Functions = append(f.Functions, f.function(p, keys))
 			}

@@ -5,21 +5,13 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/spf13/pflag"
 	"golang.org/x/text/encoding/unicode"
 )
 
 func parse(text string) *File { return parseWith(text, nil) }
 
 func parseWith(text string, variables map[string]Value) *File {
-	flags := pflag.NewFlagSet("deploy", pflag.ContinueOnError)
-	flags.Int("memory", 0, "")
-	flags.Duration("run-timeout", 0, "")
-	flags.Bool("public", false, "")
-	flags.Bool("reset", false, "")
-	flags.StringArray("tag", nil, "")
-	flags.StringArray("env", nil, "")
-	return Parse("app.yaml", []byte(text), flags, variables)
+	return Parse("app.yaml", []byte(text), variables)
 }
 
 const sample = `app: shop

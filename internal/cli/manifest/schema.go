@@ -1,17 +1,13 @@
 package manifest
 
-import (
-	"encoding/json"
-
-	"github.com/spf13/pflag"
-)
+import "encoding/json"
 
 type object = map[string]any
 
-// Schema returns the JSON Schema of the file, for editors. flags are as for Parse. It checks keys and types, and
-// leaves values to "rubato apply".
-func Schema(flags *pflag.FlagSet) ([]byte, error) {
-	function, schedule := entrySchema(functionKeys(flags)), entrySchema(scheduleKeys)
+// Schema returns the JSON Schema of the file, for editors. It checks keys and types, and leaves values to
+// "rubato apply".
+func Schema() ([]byte, error) {
+	function, schedule := entrySchema(functionKeys()), entrySchema(scheduleKeys)
 	function["oneOf"] = []object{
 		{"required": []string{Path}}, {"required": []string{"image"}}, {"required": []string{"example"}},
 	}

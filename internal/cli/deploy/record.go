@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"bytes"
@@ -20,6 +20,8 @@ import (
 const (
 	// applyRecordDir is the prefix of the objects that hold records.
 	applyRecordDir = "rubato-apply/"
+	// maxApplyRecords limits those that are listed. There are two at most, unless deleting the others keeps failing.
+	maxApplyRecords = 10_000
 	// maxApplyRecordBytes limits what is read of one. A larger one counts as damaged.
 	maxApplyRecordBytes = 256 << 20
 	// finishTimeout limits the update of a record after the last step, which an interrupt does not cancel.
@@ -41,7 +43,8 @@ type applyRecords struct {
 
 // load returns the newest record, or nil. Call it first.
 func (s *applyRecords) load(ctx context.Context) (*manifest.Record, error) {
-	objects, _, err := listObjects(ctx, s.client, applyRecordDir+s.app+"/", "", 0)
+	objects, err := s.client.Objects(ctx, applyRecordDir+s.app+"/", maxApplyRecords)
+	s.keys = nil
 	for _, o := range objects {
 		if m := applyRecordKey.FindStringSubmatch(o.Key); m != nil {
 			s.keys = append(s.keys, o.Key)
@@ -108,18 +111,18 @@ func (s *applyRecords) remove(ctx context.Context, keys ...string) error {
 
 // recorded calls carryOut, and records what the plan replaces. The record is stored first, so that an apply that is
 // killed can be rolled back too. Without a record the apply still runs: it may be what frees a full store.
-func (a *applier) recorded(plan *manifest.Plan, carryOut func() error) error {
-	store := &applyRecords{client: a.client, app: plan.App}
+func (a *Applier) recorded(ctx context.Context, plan *manifest.Plan, carryOut func() error) error {
+	store := &applyRecords{client: a.Client, app: plan.App}
 	var r *manifest.Record
-	err := a.step(func(ctx context.Context) (err error) {
+	err := a.Step(ctx, func(ctx context.Context) (err error) {
 		r, err = a.beginRecord(ctx, store, plan)
 		return err
 	})
-	if err != nil && len(plan.Changes) > 0 && a.cmd.Context().Err() == nil {
-		a.warn([]string{"this apply is not recorded, and cannot be rolled back: " + err.Error()})
+	if err != nil && len(plan.Changes) > 0 && ctx.Err() == nil {
+		warn(a.Stderr, "this apply is not recorded, and cannot be rolled back: "+err.Error())
 	}
 	failure := carryOut()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.cmd.Context()), finishTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
 	switch {
 	case r != nil:
@@ -131,7 +134,7 @@ func (a *applier) recorded(plan *manifest.Plan, carryOut func() error) error {
 }
 
 // beginRecord returns the record to finish after the plan, or nil.
-func (a *applier) beginRecord(ctx context.Context, store *applyRecords, plan *manifest.Plan) (*manifest.Record, error) {
+func (a *Applier) beginRecord(ctx context.Context, store *applyRecords, plan *manifest.Plan) (*manifest.Record, error) {
 	last, err := store.load(ctx)
 	if err != nil && !errors.Is(err, errUnreadableRecord) {
 		return nil, err
@@ -148,8 +151,8 @@ func (a *applier) beginRecord(ctx context.Context, store *applyRecords, plan *ma
 
 // finishRecord replaces the previous record, unless the apply has failed without changing anything. It returns failure,
 // the error of the plan, with a hint.
-func (a *applier) finishRecord(ctx context.Context, store *applyRecords, r *manifest.Record, failure error) error {
-	state, err := readState(ctx, a.client)
+func (a *Applier) finishRecord(ctx context.Context, store *applyRecords, r *manifest.Record, failure error) error {
+	state, err := readState(ctx, a.Client)
 	switch {
 	case err != nil:
 	case failure != nil && r.Same(a.state, state):
@@ -162,7 +165,7 @@ func (a *applier) finishRecord(ctx context.Context, store *applyRecords, r *mani
 		}
 	}
 	if err != nil {
-		a.warn([]string{"the record for rubato rollback says that this apply was interrupted: " + err.Error()})
+		warn(a.Stderr, "the record for rubato rollback says that this apply was interrupted: "+err.Error())
 	}
 	return failure
 }

@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"context"
@@ -15,18 +15,24 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
-// devOutput prints whole lines, those of functions after their names. It is safe for concurrent use.
-type devOutput struct {
+// Output prints whole lines, those of functions after their names. It is safe for concurrent use.
+type Output struct {
 	mu    sync.Mutex
 	w     io.Writer
 	width int // of the longest name
 }
 
+// NewOutput returns an Output that writes to w.
+func NewOutput(w io.Writer) *Output { return &Output{w: w} }
+
+// Printf prints a line of the command itself.
+func (o *Output) Printf(format string, args ...any) { o.print("", fmt.Sprintf(format, args...)) }
+
 // colorRE matches the color codes that loggers such as morgan write. A terminal would get them escaped.
 var colorRE = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
 // print prints the lines of a function, or those of dev itself if the name is empty.
-func (o *devOutput) print(function, text string) {
+func (o *Output) print(function, text string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var b strings.Builder
@@ -39,17 +45,17 @@ func (o *devOutput) print(function, text string) {
 	_, _ = io.WriteString(o.w, b.String()) // deploying continues without a reader
 }
 
-func (o *devOutput) align(function string) {
+func (o *Output) align(function string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.width = max(o.width, len(function))
 }
 
 // of returns a writer for whole lines about a function.
-func (o *devOutput) of(function string) io.Writer { return functionOutput{o, function} }
+func (o *Output) of(function string) io.Writer { return functionOutput{o, function} }
 
 type functionOutput struct {
-	*devOutput
+	*Output
 	name string
 }
 
@@ -58,20 +64,20 @@ func (o functionOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// devLogs prints what functions write from now on.
-type devLogs struct {
+// logs prints what functions write from now on.
+type logs struct {
 	client *client.Client
-	out    *devOutput
+	out    *Output
 	names  []string // sorted
 	stop   func()
 }
 
-func newDevLogs(c *client.Client, out *devOutput) *devLogs {
-	return &devLogs{client: c, out: out, stop: func() {}}
+func newLogs(c *client.Client, out *Output) *logs {
+	return &logs{client: c, out: out, stop: func() {}}
 }
 
 // follow follows exactly these functions, which need not exist yet.
-func (l *devLogs) follow(ctx context.Context, names []string) {
+func (l *logs) follow(ctx context.Context, names []string) {
 	if names = slices.Sorted(slices.Values(names)); slices.Equal(names, l.names) {
 		return
 	}
@@ -83,14 +89,14 @@ func (l *devLogs) follow(ctx context.Context, names []string) {
 		l.out.align(name)
 	}
 	q := client.LogQuery{Functions: names, Since: time.Now()}
-	l.stop = background(ctx, func(ctx context.Context) {
+	l.stop = tasks.Background(ctx, func(ctx context.Context) {
 		// It fails if the cluster is down at the start, which the next save reports.
 		for l.client.FollowLogs(ctx, q, l.print) != nil && tasks.Sleep(ctx, time.Second) {
 		}
 	})
 }
 
-func (l *devLogs) print(page wire.LogPage) error {
+func (l *logs) print(page wire.LogPage) error {
 	for _, line := range page.Lines {
 		l.out.print(line.Function, line.Text)
 	}

@@ -1,4 +1,4 @@
-package main
+package input
 
 import (
 	"maps"
@@ -17,7 +17,7 @@ func TestEnvironmentFiles(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return environment(nil, []string{file}, nil)
+		return Variables("--env", nil, []string{file}, nil)
 	}
 	for _, same := range []string{
 		text, "\ufeff" + text, strings.ReplaceAll(text, "\n", "\r\n"), strings.ReplaceAll(text, "\n", "\r"),

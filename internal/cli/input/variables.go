@@ -1,4 +1,4 @@
-package main
+package input
 
 import (
 	"fmt"
@@ -9,31 +9,26 @@ import (
 	"unicode/utf8"
 )
 
-// environment returns the variables of --env-file and --env.
-func environment(stdin io.Reader, files, args []string) (map[string]string, error) {
-	return assignments("--env", stdin, files, args)
-}
-
-// assignments reads NAME=VALUE from the files of FLAG-file, then from the arguments of flag. A later value replaces an
+// Variables reads NAME=VALUE from the files of FLAG-file, then from the arguments of flag. A later value replaces an
 // earlier one.
-func assignments(flag string, stdin io.Reader, files, args []string) (map[string]string, error) {
+func Variables(flag string, stdin io.Reader, files, args []string) (map[string]string, error) {
 	env := map[string]string{}
 	for _, path := range files {
-		b, err := readFile(stdin, path, maxTextBytes)
+		b, err := File(stdin, path, MaxTextBytes)
 		if err != nil {
 			return nil, fmt.Errorf("read %s-file: %w", flag, err)
 		}
 		if !utf8.Valid(b) || strings.Contains(string(b), "\x00") {
-			return nil, usage("%s-file %s: not valid UTF-8 text: save the file as UTF-8", flag, path)
+			return nil, Usage("%s-file %s: not valid UTF-8 text: save the file as UTF-8", flag, path)
 		}
 		if err := parseEnvFile(string(b), env); err != nil {
-			return nil, usage("%s-file %s, %v", flag, path, err)
+			return nil, Usage("%s-file %s, %v", flag, path, err)
 		}
 	}
 	for _, kv := range args {
 		k, v, ok := strings.Cut(kv, "=")
 		if !ok {
-			return nil, usage("%s %q: want NAME=VALUE", flag, kv)
+			return nil, Usage("%s %q: want NAME=VALUE", flag, kv)
 		}
 		env[k] = v
 	}

@@ -1,0 +1,102 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/cli/input"
+	"github.com/rubato-faas/rubato/internal/cli/manifest"
+)
+
+// Previous deploys the last but one of a function's versions again. It has no condition: starting over after a
+// concurrent deployment would bring back the version that the user wants to leave.
+func (d *Deployer) Previous(
+	ctx context.Context, name string, versions []client.Function, noCheck bool,
+) (client.Function, error) {
+	if len(versions) < 2 {
+		return client.Function{}, fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, name)
+	}
+	f := versions[len(versions)-2]
+	f.App = versions[len(versions)-1].App // an application may have adopted the function since
+	return d.Version(ctx, f, nil, checkFor(&f, true, noCheck))
+}
+
+// Rollback restores what the application's record has, and returns what Apply does. With partial, it leaves out what
+// cannot be restored. The record stays, so that it is safe to retry.
+func (a *Applier) Rollback(ctx context.Context, app string, partial bool) (*manifest.Plan, error) {
+	if err := api.CheckName("app", app); err != nil {
+		return nil, input.Usage("%s", input.Message(err))
+	}
+	var record *manifest.Record
+	store := &applyRecords{client: a.Client, app: app}
+	return a.converge(func() (plan *manifest.Plan, err error) {
+		err = a.Step(ctx, func(ctx context.Context) (err error) {
+			if a.state, err = readState(ctx, a.Client); err == nil {
+				record, plan, err = planRollback(ctx, store, a.state)
+			}
+			return err
+		})
+		return plan, err
+	}, func(plan *manifest.Plan) error {
+		if len(plan.Skipped) > 0 && !partial {
+			return errors.New("not everything can be rolled back, so nothing was changed: resolve what the plan " +
+				"marks with \"!\", or use --partial to restore the rest")
+		}
+		if a.DryRun {
+			return nil
+		}
+		if err := a.confirm(plan); err != nil {
+			return err
+		}
+		if err := a.carryOut(ctx, plan); err != nil {
+			return err
+		}
+		if err := a.Step(ctx, func(ctx context.Context) error { return store.settle(ctx, record) }); err != nil {
+			warn(a.Stderr, "the next apply may count as a continuation of the last one: "+err.Error())
+		}
+		return nil
+	})
+}
+
+func planRollback(
+	ctx context.Context, store *applyRecords, state *manifest.State,
+) (*manifest.Record, *manifest.Plan, error) {
+	record, err := store.load(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if record == nil {
+		return nil, nil, errNoRecord(store.app, state)
+	}
+	var collected []string
+	for _, digest := range record.Artifacts() {
+		if stored, err := store.client.HasArtifact(ctx, digest); err != nil {
+			return nil, nil, err
+		} else if !stored {
+			collected = append(collected, digest)
+		}
+	}
+	return record, record.Rollback(state, collected), nil
+}
+
+func errNoRecord(app string, s *manifest.State) error {
+	apps := map[string]bool{}
+	for _, f := range s.Functions {
+		if f.App != "" {
+			apps[f.App] = true
+		}
+	}
+	hint := ""
+	if apps[app] {
+		hint = ": it was deployed by rubato dev, by an older rubato, or through the gateway of another site"
+	} else if len(apps) > 0 {
+		hint = fmt.Sprintf(" (the tenant's applications: %s)", strings.Join(slices.Sorted(maps.Keys(apps)), ", "))
+	}
+	return fmt.Errorf("%w: no apply of %s is recorded%s", api.ErrNotFound, app, hint)
+}

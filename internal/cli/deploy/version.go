@@ -1,0 +1,136 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/cli/build"
+	"github.com/rubato-faas/rubato/internal/cli/manifest"
+)
+
+const (
+	// A deployment that waits for its version to start says so after progressDelay, and then each progressInterval.
+	progressDelay    = 2 * time.Second
+	progressInterval = 10 * time.Second
+	// checkTimeout replaces the default of --timeout for that wait. The gateway gives up first, and says why.
+	checkTimeout = zoneview.StageTimeout + time.Minute
+	// readBackTimeout limits reading the deployed version after that wait.
+	readBackTimeout = 10 * time.Second
+)
+
+// Check says whether a version must start on a node before it is deployed.
+type Check int
+
+// The kinds of checks. For FastCheck, see client.DeployFastChecked.
+const (
+	NoCheck Check = iota
+	FullCheck
+	FastCheck
+)
+
+// checkFor skips the check of a first version that is no web server: it replaces nothing, and its first call shows the
+// same error.
+func checkFor(f *client.Function, exists, skip bool) Check {
+	if skip || !exists && f.Web == nil {
+		return NoCheck
+	}
+	return FullCheck
+}
+
+// Version uploads the code of a build, deploys f, and returns it with the fields that the cluster sets. b is nil if the
+// cluster has the code.
+func (d *Deployer) Version(
+	ctx context.Context, f client.Function, b *build.Build, check Check,
+) (client.Function, error) {
+	var warnings []string
+	stored := manifest.Stored(&f)
+	err := d.Step(ctx, func(step context.Context) (err error) {
+		if b != nil {
+			if err := b.Upload(step, d.Client, stored, d.Stderr); err != nil {
+				return err
+			}
+		}
+		if check == NoCheck {
+			f.Version, warnings, err = d.Client.DeployWithWarnings(step, f, "")
+			return err
+		}
+		if !d.TimeoutGiven {
+			var cancel context.CancelFunc
+			step, cancel = context.WithTimeout(ctx, checkTimeout)
+			defer cancel()
+		}
+		f.Version, warnings, err = d.deployChecked(step, f, check)
+		return err
+	})
+	if b != nil && errors.Is(err, api.ErrFunction) {
+		return f, b.Explain(err, stored)
+	} else if err != nil {
+		return f, err
+	}
+	if b != nil {
+		warnings = append(warnings, b.Warnings(stored, check != NoCheck)...)
+	}
+	warn(d.Stderr, warnings...)
+	ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
+	defer cancel()
+	if current, err := d.Client.Function(ctx, f.Name); err == nil && current.Version == f.Version {
+		return current, nil
+	}
+	return f, nil
+}
+
+// deployChecked deploys f if it starts. Otherwise it prints what f has printed.
+func (d *Deployer) deployChecked(
+	ctx context.Context, f client.Function, check Check,
+) (version uint64, warnings []string, err error) {
+	deploy := d.Client.DeployChecked
+	if check == FastCheck {
+		deploy = d.Client.DeployFastChecked
+	}
+	stop := tasks.Background(ctx, func(ctx context.Context) { d.showWaiting(ctx, f.Name) })
+	version, warnings, err = deploy(ctx, f, "")
+	stop()
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok && errors.Is(err, api.ErrDeadline) {
+		return 0, nil, fmt.Errorf("%w while the new version was starting (run rubato versions %s to see whether it "+
+			"was deployed)", api.ErrDeadline, f.Name)
+	}
+	if !ok || e.Code != api.CodeFunction && e.Code != api.CodeDeadline || !strings.Contains(e.Message, "not deployed") {
+		return version, warnings, err
+	}
+	message := strings.TrimPrefix(e.Message, e.Unwrap().Error()+": ")
+	if output := strings.TrimRight(client.StartOutput(err), "\n"); output != "" {
+		fmt.Fprintf(d.Stderr, "output of the new version:\n%s\n\n", output)
+		message = logExcerpt.ReplaceAllString(message, "")
+	}
+	return 0, nil, NotStartedError(message)
+}
+
+// logExcerpt is the part of a node's message that repeats the end of the output.
+var logExcerpt = regexp.MustCompile(` \(log ends in "(?:[^"\\]|\\.)*"\)`)
+
+// NotStartedError is the gateway's message about a version that did not start.
+type NotStartedError string
+
+func (e NotStartedError) Error() string { return string(e) + "\nuse --no-check to deploy it anyway" }
+
+func (NotStartedError) Unwrap() error { return api.ErrFunction }
+
+// showWaiting prints that the command waits, until ctx is done.
+func (d *Deployer) showWaiting(ctx context.Context, name string) {
+	if !tasks.Sleep(ctx, progressDelay) {
+		return
+	}
+	fmt.Fprintf(d.Stderr, "waiting for the new version of %s to start (--no-check skips this) ...\n", name)
+	for waited := progressDelay + progressInterval; tasks.Sleep(ctx, progressInterval); waited += progressInterval {
+		fmt.Fprintf(d.Stderr, "still waiting after %v ...\n", waited)
+	}
+}
