@@ -25,6 +25,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/hosts"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 //go:embed page
@@ -97,6 +98,7 @@ func (d *Dashboard) handler() http.Handler {
 	mux.HandleFunc("GET /api/diagnosis", d.guard(func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, d.Diagnose(r.Context()))
 	}))
+	mux.HandleFunc("GET /api/setting-labels", d.guard(settingLabels))
 	mux.HandleFunc("POST /api/request", d.guard(d.testRequest))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		maps.Copy(w.Header(), http.Header{
@@ -114,6 +116,17 @@ func (d *Dashboard) handler() http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// settingLabels tells the page which settings of a function to show, and how.
+func settingLabels(w http.ResponseWriter, _ *http.Request) {
+	var labels []map[string]string
+	for _, s := range setting.Versioned {
+		if s.Label != "" {
+			labels = append(labels, map[string]string{"json": s.JSON, "label": s.Label, "on": s.On})
+		}
+	}
+	writeJSON(w, http.StatusOK, labels)
 }
 
 // guard rejects cross-origin requests, and those without the key.

@@ -5,8 +5,17 @@ import {api, dateAndTime, el, link, ms, time} from "./lib.js";
 import {facts} from "./panel.js";
 import {badge, count, memory} from "./parts.js";
 
-/** @param {any} f as allFunctions() returns it */
-export function settings(f) {
+/** @typedef {{json: string, label: string, on: string}} Label a row of the table of settings */
+
+/** @param {any} value @param {string} on the text for true @returns {string} */
+function shownValue(value, on) {
+  if (!value) return "";
+  if (typeof value !== "object") return on || String(value);
+  return (Array.isArray(value) ? value : Object.keys(value)).join(", ");
+}
+
+/** @param {any} f as allFunctions() returns it @param {Label[]} labels */
+export function settings(f, labels) {
   if (f.model) {
     return el("p", {class: "quiet"}, `Model of attached servers · function ${f.name} · a cold start is a load · `,
       el("a", {href: link("llm")}, "Where it is loaded"));
@@ -26,15 +35,7 @@ export function settings(f) {
       ["Async retries", policy.retries && String(policy.retries)],
       ["On success", policy.on_success],
       ["On failure", policy.on_failure],
-      ["Secrets", Object.keys(f.secrets ?? {}).join(", ")],
-      ["Zones", f.sites?.join(", ")],
-      ["Affinity key", f.affinity_from],
-      ["Single server", f.single_server && "yes"],
-      ["Path prefix", f.path_prefix && "visible to the application"],
-      ["Prewarming ahead of calls", f.no_prewarm && "off"],
-      ["Request sketches", f.no_sketch && "off"],
-      ["May call", f.calls?.join(", ")],
-      ["S3 store", f.s3],
+      ...labels.map(s => /** @type {[string, string]} */ ([s.label, shownValue(f[s.json], s.on)])),
       ["Application", f.app],
     ]),
   ];

@@ -37,6 +37,8 @@ function one(root, id, minutes, stops) {
   const close = new AbortController();
   stops.push(() => close.abort());
   let redraw = () => {};
+  /** @type {import("./function-facts.js").Label[] | undefined} */
+  let labels;
   const deployments = deploymentLog(true, () => redraw());
   const about = live(stops, later, async () => {
     const f = (await allFunctions()).find(f => f.name === name && (!tenant || f.tenant === tenant));
@@ -47,7 +49,8 @@ function one(root, id, minutes, stops) {
       patch(heading, swatch(f.model ?? id), f.label);
       parts.append(...cards(f, own));
     }
-    return settings(f);
+    labels ??= await api("/setting-labels");
+    return settings(f, labels ?? []);
   });
   root.append(el("p", {}, el("a", {href: link("function")}, "All functions")),
     titleBar(heading, rangePicker("function", minutes)), about.element, parts);
