@@ -11,9 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/pflag"
-
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/setting"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -57,7 +56,8 @@ var projects = map[string]string{
 	"vars.env": "A=1\n",
 }
 
-// A deployment without flags changes nothing. Each flag of deploy that is a setting needs a row.
+// A deployment without flags changes nothing. Each setting that is not stored as it is written needs a row; package
+// setting tests all others.
 func TestRedeployKeepsEverySetting(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -109,14 +109,11 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 			}
 		})
 	}
-	newDeploy(&globals{}).Flags().VisitAll(func(f *pflag.Flag) {
-		// No node of the cluster has an accelerator. See install_test.go for the next three. The rest are not settings.
-		if !tested[f.Name] && !slices.Contains([]string{
-			"accelerator", "install", "install-scripts", "interpreter-version", "example", "image", "reset", "no-check",
-		}, f.Name) {
-			t.Errorf("no row has --%s", f.Name)
+	for _, s := range setting.Versioned {
+		if s.Option != "" && !tested[s.Key] {
+			t.Errorf("no row has --%s", s.Key)
 		}
-	})
+	}
 }
 
 func TestRedeployDetectsAgainWhatWasNotNamed(t *testing.T) {

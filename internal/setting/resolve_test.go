@@ -133,6 +133,24 @@ func TestResolve(t *testing.T) {
 	}
 }
 
+func TestEveryFlagIsStoredAndInherited(t *testing.T) {
+	code := &Code{Function: *version(t, server)}
+	for _, s := range Versioned {
+		var p Patch
+		if s.Help == "" || s.Option != "" {
+			continue
+		} else if p.Parse(s.Key, "1") != nil && p.Parse(s.Key, "1s") != nil {
+			t.Fatalf("no value for --%s", s.Key)
+		}
+		without, _, _ := Resolve(nil, &Patch{}, code)
+		with, _, _ := Resolve(&without, &p, code)
+		next, _, _ := Resolve(&with, &Patch{}, code)
+		if reflect.DeepEqual(with, without) || !reflect.DeepEqual(with, next) {
+			t.Errorf("--%s: %s, with it %s, then %s", s.Key, s.text(&without, ","), s.text(&with, ","), s.text(&next, ","))
+		}
+	}
+}
+
 func TestAVariableCannotHaveASecretAndAValue(t *testing.T) {
 	_, _, err := Resolve(version(t, `"secrets": {"A": "a"}`), patch(t, "env=A=hunter2"), &Code{})
 	if err == nil || !strings.Contains(err.Error(), "--secret A=") || strings.Contains(err.Error(), "hunter2") {
