@@ -69,7 +69,7 @@ func (z *Zone) collect(m metrics) {
 	m.breakers(&f)
 	m.schedules(z.Daemon.Ticker.Stats())
 	m.gauge("rubato_zone_secrets_without_key", "Stored secrets whose key this scheduler lacks.",
-		float64(z.secretsReport().withoutKey()))
+		float64(z.secretsReport().WithoutKey()))
 	m.retired()
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
@@ -46,7 +47,7 @@ func TestOpenAPIHasHealthRoutesAndTypes(t *testing.T) {
 	if slices.Sort(documented); !slices.Equal(documented, slices.Sorted(slices.Values(daemons.StatePaths))) {
 		t.Errorf("documented %v, served %v", documented, daemons.StatePaths)
 	}
-	must(t, errors.Join(spec.CheckType("HealthReport", daemons.Report{}),
+	must(t, errors.Join(spec.CheckType("HealthReport", report.Report{}),
 		spec.CheckType("Cluster", globald.Status{}, "replicas", "unix_ms", "tenants")))
 }
 

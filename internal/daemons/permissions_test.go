@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
@@ -143,7 +144,7 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for { // on a busy machine, some may answer too late
-		var r daemons.Report
+		var r report.Report
 		must(t, c.Look(ctx, "doctor", &r))
 		if whole(&r) {
 			return
@@ -157,10 +158,10 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 }
 
 // whole returns whether all have answered for a report, and the streams are as they should be.
-func whole(r *daemons.Report) bool {
+func whole(r *report.Report) bool {
 	return len(r.Errors) == 0 && len(r.Candidates) == 2 && len(r.Nodes) == 1 && r.Nodes[0].HealthCheck != nil &&
 		len(r.Coordinators) == 1 && r.Coordinators[0].HealthCheck != nil && r.Etcd[0].Error == "" &&
-		!slices.ContainsFunc(r.Streams, func(s daemons.StreamReport) bool {
+		!slices.ContainsFunc(r.Streams, func(s report.Stream) bool {
 			return s.Error != "" || s.Replicas != 1 || s.MaxBytes != s.WantMaxBytes
 		})
 }

@@ -37,7 +37,7 @@ var layers = []struct {
 	{layerTests, []string{"test/*"}},
 	{layerCommands, []string{"cmd/*"}},
 	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters"}},
-	{layerSystems, []string{"daemons", "daemons/allinone", "cli/*", "bench", "sim/scenario"}},
+	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
 		"zonesched/zoned", "zonesched/zoned/*", "coordinator/globald", "nodeagent/noded", "sim", "messaging/nearbus",
 	}},
@@ -106,7 +106,8 @@ var beside = [][3]string{
 	{"cli/backup", "daemons", "it opens the cluster's buckets"},
 	{"cli/backup", "daemons/allinone", "it finds the servers in the configuration of machines"},
 	{"cli/backup", "cli/setup", "it saves and restores the directory of rubato init"},
-	{"cli/doctor", "daemons", "it reads the reports of schedulers"},
+	{"daemons", "daemons/report", "schedulers write the reports"},
+	{"cli/doctor", "daemons/report", "it reads the reports of schedulers"},
 	{"cli/setup", "daemons/allinone", "it writes the configuration of machines"},
 	{"cli/lab", "*/*", "the laboratory's commands run its parts"},
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
-	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/health"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 // healthy returns the answers of a cluster of three machines without faults.
@@ -22,17 +22,17 @@ func healthy() []gatewayResponse {
 	var out []gatewayResponse
 	well := func() *wire.HealthCheck { return &wire.HealthCheck{Version: "v2", LogVersion: wire.OldestLogVersion} }
 	for _, name := range []string{"a", "b", "c"} {
-		r := &daemons.Report{
+		r := &report.Report{
 			Zone: "edge", Scheduler: name, Leader: "b", HealthCheck: well(), Candidates: []string{"a", "b", "c"},
 			Embedded: true, Errors: map[string]string{}, Zones: []coordinator.ZoneStatus{{Name: "edge", State: "live"}},
-			Streams: []daemons.StreamReport{{
+			Streams: []report.Stream{{
 				Name: "OBJ_rubato_objects", Bytes: 10, MaxBytes: 100, WantMaxBytes: 100, Replicas: 3, WantReplicas: 3,
 				Servers: []string{"a", "b", "c"},
 			}},
 		}
 		for _, m := range []string{"a", "b", "c"} {
-			r.Nodes = append(r.Nodes, daemons.NodeReport{Name: m, State: zoneview.NodeLive, HealthCheck: well()})
-			r.Etcd = append(r.Etcd, daemons.EtcdReport{Endpoint: "https://" + m})
+			r.Nodes = append(r.Nodes, report.Node{Name: m, State: zoneview.NodeLive, HealthCheck: well()})
+			r.Etcd = append(r.Etcd, report.Etcd{Endpoint: "https://" + m})
 			r.Coordinators = append(r.Coordinators, globald.Replica{Name: m, HealthCheck: well()})
 		}
 		out = append(out, gatewayResponse{URL: "https://" + name, Report: r})
@@ -77,14 +77,14 @@ func TestFindings(t *testing.T) {
 			g[b].Report.Leader, g[0].Report.Leader, g[2].Report.Leader = "", "", ""
 		}, nil, []string{"PROBLEM  zone edge: has no leader", "WARNING"}, 2},
 		{"versions without isolation", func(g []gatewayResponse) {
-			g[b].Report.Unisolated = daemons.VersionList{Names: []string{"t/f:1", "t/g:4"}, More: 3}
+			g[b].Report.Unisolated = report.VersionList{Names: []string{"t/f:1", "t/g:4"}, More: 3}
 			g[b].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}
 		}, nil, []string{
 			"WARNING  function t/f:1, t/g:4: runs without isolation", "SKIPPED  3 more versions without isolation",
 			"NOTE     function t/h:2: runs without isolation, as requested",
 		}, 1},
 		{"S3 stores without proxies", func(g []gatewayResponse) {
-			g[b].Report.S3 = []daemons.S3Report{
+			g[b].Report.S3 = []report.S3{
 				{Version: "t/f:1", Store: "a", Nodes: 2}, {Version: "t/g:1", Store: "b", Nodes: 2, Proxies: 1},
 				{Version: "t/h:1", Store: "c", Nodes: 2, Proxies: 2},
 			}
@@ -195,9 +195,9 @@ func TestFindings(t *testing.T) {
 			g[0], g[2] = gatewayResponse{URL: "https://a", Err: context.DeadlineExceeded}, gatewayResponse{URL: "https://c",
 				Err: context.DeadlineExceeded}
 			r := g[b].Report
-			r.Streams[0] = daemons.StreamReport{Name: "OBJ_rubato_objects", Error: "no answer", WantReplicas: 3}
+			r.Streams[0] = report.Stream{Name: "OBJ_rubato_objects", Error: "no answer", WantReplicas: 3}
 			r.Errors["candidates"], r.Nodes[0].State, r.Nodes[2].State = "no answer", zoneview.NodeLost, zoneview.NodeLost
-			r.Streams = append(r.Streams, daemons.StreamReport{ // its leader has not noticed the second loss
+			r.Streams = append(r.Streams, report.Stream{ // its leader has not noticed the second loss
 				Name: "x", Servers: []string{"a", "b", "c"}, Offline: []string{"c"}, Replicas: 3, WantReplicas: 3,
 			})
 		}, nil, []string{"PROBLEM  NATS server c, gateway https://a, https://c, node edge/a, edge/c: does not respond",
@@ -215,7 +215,7 @@ func TestFindings(t *testing.T) {
 		{"NATS server hangs", func(g []gatewayResponse) {
 			r := g[b].Report
 			r.Streams[0].Offline, r.Nodes[2].State = []string{"c"}, zoneview.NodeLost
-			r.Nodes = append(r.Nodes, daemons.NodeReport{Name: "d", State: zoneview.NodeLost})
+			r.Nodes = append(r.Nodes, report.Node{Name: "d", State: zoneview.NodeLost})
 		}, nil, []string{"PROBLEM  NATS server c: does not respond", "Restart that server",
 			"PROBLEM  node edge/c, edge/d: sends no heartbeats, possibly because"}, 2},
 		{"sync not known", func(g []gatewayResponse) {

@@ -1,4 +1,4 @@
-// Package doctor diagnoses a running cluster. It collects the reports of all gateways (daemons.Report), compares them,
+// Package doctor diagnoses a running cluster. It collects the reports of all gateways (report.Report), compares them,
 // and says what to do about each finding. It changes nothing. "rubato doctor" calls it, and its messages name that
 // command's flags. What a daemon checks on its own machine is in package health.
 package doctor
@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 // Options say whom to query.
@@ -63,7 +63,7 @@ func queryAll[T any](urls []string, query func(url string) T) []T {
 // gatewayResponse is what is known of a gateway. Without a Report, Err has the reason.
 type gatewayResponse struct {
 	URL    string
-	Report *daemons.Report
+	Report *report.Report
 	Err    error
 	// Ahead is its clock minus the local one.
 	Ahead time.Duration
@@ -107,7 +107,7 @@ func (o *Options) queryGateway(ctx context.Context, h *http.Client, a *gatewayRe
 		_ = json.Unmarshal(body, &e) // another server may respond with other text
 		return &statusError{resp.StatusCode, cmp.Or(e.Message, fmt.Sprintf("%.100s", bytes.TrimSpace(body)))}
 	}
-	var r daemons.Report
+	var r report.Report
 	if err := json.Unmarshal(body, &r); err != nil {
 		return err
 	}

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 func TestModelServersAreCompared(t *testing.T) {
 	zone := func(stamp, weights string) *gatewayResponse {
 		server := &api.ModelServer{Stamp: stamp, Models: []api.ServedModel{{Name: "embed", Weights: weights}}}
-		return &gatewayResponse{Report: &daemons.Report{Nodes: []daemons.NodeReport{
+		return &gatewayResponse{Report: &report.Report{Nodes: []report.Node{
 			{Name: "cpu", Live: true}, {Name: "gpu", Live: true, Server: server},
 		}}}
 	}

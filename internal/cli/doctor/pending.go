@@ -6,7 +6,7 @@ import (
 
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/internal/base/console"
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 // maxPending limits the pending functions of a zone that get a finding each.
@@ -15,7 +15,7 @@ const maxPending = 10
 const untilCopied = "Until then, the site runs the previous version, if there is one."
 
 // pending reports the functions whose code has not reached a site.
-func (c *checker) pending(r *daemons.Report) {
+func (c *checker) pending(r *report.Report) {
 	for _, p := range r.Pending[:min(len(r.Pending), maxPending)] {
 		what := fmt.Sprintf("version %d of function %s has been pending for %v", p.Version, p.Function,
 			(time.Duration(p.WaitedMs) * time.Millisecond).Round(time.Second))

@@ -4,12 +4,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 // s3Stores reports the versions whose S3 store has no proxy on some or all of the nodes that can run them.
 func (c *checker) s3Stores(zones map[string]*gatewayResponse) {
-	sums := map[string]daemons.S3Report{}
+	sums := map[string]report.S3{}
 	for _, g := range zones {
 		for _, s := range g.Report.S3 {
 			s.Nodes, s.Proxies = s.Nodes+sums[s.Version].Nodes, s.Proxies+sums[s.Version].Proxies

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 const copyKeyFix = `Give all schedulers the same secrets.key: run "rubato init renew" and copy the files, or set ` +
@@ -13,7 +13,7 @@ const copyKeyFix = `Give all schedulers the same secrets.key: run "rubato init r
 
 // secrets compares each scheduler's keys with those of the stored secrets, and with those that the others encrypt with.
 func (c *checker) secrets() {
-	var reports []*daemons.Report
+	var reports []*report.Report
 	encrypts := map[string]string{} // a scheduler that encrypts with each key
 	for _, g := range c.gateways {
 		if r := g.Report; r != nil && r.Secrets != nil { // older releases have no keys
@@ -44,7 +44,7 @@ func (c *checker) secrets() {
 }
 
 // missingKeys reports the keys that a scheduler needs besides its own.
-func (c *checker) missingKeys(where string, s *daemons.SecretsReport, encrypts map[string]string) {
+func (c *checker) missingKeys(where string, s *report.Secrets, encrypts map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(s.Stored)) {
 		if !slices.Contains(s.Keys, key) {
 			c.add(severityProblem, where,

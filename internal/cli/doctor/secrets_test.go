@@ -5,27 +5,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 func TestKeysForSecrets(t *testing.T) {
 	one := map[string]int{"k1": 1}
 	for name, c := range map[string]struct {
-		report daemons.SecretsReport // of the scheduler a; the others have the key k1
+		report report.Secrets // of the scheduler a; the others have the key k1
 		site   string
 		want   string
 		toDo   int
 	}{
-		"equal":          {daemons.SecretsReport{Keys: []string{"k1", "k0"}, Stored: one}, "", "FINE", 0},
-		"missing":        {daemons.SecretsReport{Stored: one}, "", "PROBLEM  scheduler edge/a: has no key", 1},
-		"not needed yet": {daemons.SecretsReport{}, "", "WARNING  scheduler edge/a: has no key", 1},
-		"edge site":      {daemons.SecretsReport{Stored: one}, "shop", "--site shop --secrets", 0},
-		"different":      {daemons.SecretsReport{Keys: []string{"k2"}, Stored: one}, "", "edge/a: lacks the key k1", 2},
-		"unreadable":     {daemons.SecretsReport{Error: "permission denied"}, "", "permission denied", 1},
+		"equal":          {report.Secrets{Keys: []string{"k1", "k0"}, Stored: one}, "", "FINE", 0},
+		"missing":        {report.Secrets{Stored: one}, "", "PROBLEM  scheduler edge/a: has no key", 1},
+		"not needed yet": {report.Secrets{}, "", "WARNING  scheduler edge/a: has no key", 1},
+		"edge site":      {report.Secrets{Stored: one}, "shop", "--site shop --secrets", 0},
+		"different":      {report.Secrets{Keys: []string{"k2"}, Stored: one}, "", "edge/a: lacks the key k1", 2},
+		"unreadable":     {report.Secrets{Error: "permission denied"}, "", "permission denied", 1},
 	} {
 		g := healthy()
 		for i := range g {
-			g[i].Report.Secrets = &daemons.SecretsReport{Keys: []string{"k1"}, Stored: c.report.Stored}
+			g[i].Report.Secrets = &report.Secrets{Keys: []string{"k1"}, Stored: c.report.Stored}
 		}
 		g[0].Report.Secrets, g[0].Report.Site = &c.report, c.site
 		if d := diagnose(g, nil, time.Now()); !strings.Contains(d.Text(500), c.want) || d.ToDo() != c.toDo {

@@ -7,13 +7,13 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 // redundant reports whether there are several NATS servers. With only one, the operator has chosen to have no failover.
 // If most servers are down, streams do not tell where they are, but the configuration still wants replicas.
-func redundant(r *daemons.Report) bool {
-	return slices.ContainsFunc(r.Streams, func(s daemons.StreamReport) bool {
+func redundant(r *report.Report) bool {
+	return slices.ContainsFunc(r.Streams, func(s report.Stream) bool {
 		return len(s.Servers) > 0 || s.WantReplicas > 1 || s.Error != ""
 	})
 }
@@ -102,7 +102,7 @@ func (c *checker) coordinators(g *gatewayResponse) bool {
 }
 
 // servers checks the NATS servers, as the leaders of streams see them. One leader may notice a loss before another.
-func (c *checker) servers(streams []daemons.StreamReport) {
+func (c *checker) servers(streams []report.Stream) {
 	offline := map[string]bool{}
 	for _, s := range streams {
 		for _, name := range s.Servers {
@@ -129,7 +129,7 @@ const (
 	streamFull    = 95
 )
 
-func (c *checker) stream(s *daemons.StreamReport) {
+func (c *checker) stream(s *report.Stream) {
 	where := c.part("stream", s.Name)
 	if s.Error != "" {
 		c.add(severityProblem, where, "does not respond: "+s.Error,

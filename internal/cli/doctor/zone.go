@@ -8,7 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/console"
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
 // removedAfter is the time after which a lost node was probably removed. The list of nodes still has it.
@@ -77,7 +77,7 @@ func (c *checker) onlyDisconnected(node string) bool {
 }
 
 // standbys looks for schedulers that were not asked, and for zones with a single one.
-func (c *checker) standbys(r *daemons.Report) {
+func (c *checker) standbys(r *report.Report) {
 	if why := r.Errors["candidates"]; why != "" {
 		c.add(severityProblem, "scheduler "+r.Zone+"/"+r.Scheduler, "cannot read the leader election from etcd: "+why,
 			"Check that etcd has a quorum. Without one, there is no failover.")
@@ -145,7 +145,7 @@ func (c *checker) tokens() {
 }
 
 // isolation reports the versions that run without isolation in a zone.
-func (c *checker) isolation(r *daemons.Report) {
+func (c *checker) isolation(r *report.Report) {
 	for _, name := range r.Unisolated.Names {
 		c.add(severityWarning, "function "+name,
 			"runs without isolation, because it was deployed before or during an upgrade", UnisolatedFix)

@@ -22,7 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/relay"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
-	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 )
 
@@ -307,7 +307,7 @@ func deploy(t *testing.T, c *client.Client, artifact []byte) error {
 
 // healthy checks what a gateway reports to `rubato doctor`. Refused subjects end the test by themselves: see denied.
 func healthy(t *testing.T, c *client.Client) error {
-	var r daemons.Report
+	var r report.Report
 	if err := c.Look(t.Context(), "doctor", &r); err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package daemons
+package report
 
 import (
 	"reflect"
@@ -22,18 +22,18 @@ func TestReportListsVersionsWithoutIsolation(t *testing.T) {
 	for newest, want := range map[uint64][]string{4: {"t/f:1", "t/f:4"}, 5: {"t/f:1", "t/f:4", "t/f:5"}} {
 		var r Report
 		f := version(newest, api.Extras{HoldMemory: true})
-		r.addUnisolated(callable(&f, published))
+		r.AddUnisolated(Callable(&f, published))
 		if !reflect.DeepEqual(r.Unisolated.Names, want) ||
 			!reflect.DeepEqual(r.UnisolatedOnRequest.Names, []string{"t/f:2"}) {
 			t.Errorf("newest version %d: %+v, on request %+v", newest, r.Unisolated, r.UnisolatedOnRequest)
 		}
 	}
 	var r Report
-	for n := range uint64(maxListed + 2) {
+	for n := range uint64(MaxListed + 2) {
 		f := version(n+1, api.Extras{})
-		r.addUnisolated(callable(&f, api.Published{}))
+		r.AddUnisolated(Callable(&f, api.Published{}))
 	}
-	if len(r.Unisolated.Names) != maxListed || r.Unisolated.More != 2 {
+	if len(r.Unisolated.Names) != MaxListed || r.Unisolated.More != 2 {
 		t.Errorf("%d names and %d more", len(r.Unisolated.Names), r.Unisolated.More)
 	}
 }
@@ -42,7 +42,7 @@ func TestReportCountsS3Proxies(t *testing.T) {
 	private := api.Labels{Runs: []string{api.NetworkOutbound}}
 	store := []wire.S3Store{{Name: "a", Tenants: []string{"t"}}}
 	r := Report{Zone: "edge"}
-	r.addS3([]api.Function{
+	r.AddS3([]api.Function{
 		{Tenant: "t", Name: "f", Extras: api.Extras{S3: "a"}}, {Tenant: "u", Name: "f", Extras: api.Extras{S3: "a"}},
 		{Tenant: "t", Name: "pinned", Extras: api.Extras{S3: "a", Sites: []string{"core"}}},
 		{Tenant: "t", Name: "plain"},
@@ -50,7 +50,7 @@ func TestReportCountsS3Proxies(t *testing.T) {
 		{Live: true, Labels: private, S3Stores: store}, {Live: true, S3Stores: store},
 		{Live: true, Labels: private}, {},
 	})
-	if want := []S3Report{{"t/f:0", "a", 3, 1}, {"u/f:0", "a", 3, 0}}; !slices.Equal(r.S3, want) {
+	if want := []S3{{"t/f:0", "a", 3, 1}, {"u/f:0", "a", 3, 0}}; !slices.Equal(r.S3, want) {
 		t.Errorf("got %v, want %v", r.S3, want)
 	}
 }

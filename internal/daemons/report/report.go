@@ -1,0 +1,172 @@
+// Package report has what a scheduler tells "rubato doctor". Package daemons collects it. The types are here because
+// the command also runs on systems for which the daemons do not compile.
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/coordinator"
+	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
+)
+
+// Report is the response to GET /v1/doctor: what a scheduler knows about itself and its dependencies. It has only
+// facts; "rubato doctor" decides which of them are problems.
+type Report struct {
+	Site      string `json:"site,omitempty"` // empty for the hub
+	Zone      string `json:"zone"`
+	Scheduler string `json:"scheduler"`
+	Leader    string `json:"leader"` // of the zone; empty if there is none
+	// UnixMs is the scheduler's clock. All AheadMs in the report are relative to it.
+	UnixMs      int64             `json:"unix_ms"`
+	HealthCheck *wire.HealthCheck `json:"checkup"`
+	// Tokens is a hash of the gateway's tokens. It is empty if callers need none, or if the file cannot be used.
+	Tokens string `json:"tokens,omitempty"`
+	// Candidates are the zone's schedulers, by etcd.
+	Candidates []string `json:"candidates"`
+	Nodes      []Node   `json:"nodes"`
+	Etcd       []Etcd   `json:"etcd"`
+	Streams    []Stream `json:"streams"`
+	// Embedded: NATS runs in this process, and so writes each message to disk before it acknowledges it.
+	Embedded bool `json:"nats_embedded"`
+	// Coordinators is empty if they have no leader. Zones are the coordinators' zones.
+	Coordinators []globald.Replica        `json:"coordinators"`
+	Zones        []coordinator.ZoneStatus `json:"zones"`
+	// Unisolated are the newest and the published versions that run without isolation although their owners did not ask
+	// for that. UnisolatedOnRequest are those with the isolation "process".
+	Unisolated          VersionList `json:"unisolated,omitzero"`
+	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
+	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
+	S3 []S3 `json:"s3,omitempty"`
+	// Pending are the functions that wait for their code to be copied to the site, at most MaxListed.
+	Pending []catalogcache.Pending `json:"pending,omitempty"`
+	// Secrets is nil from releases without secrets.
+	Secrets *Secrets `json:"secrets,omitempty"`
+	// Errors has the failed queries, by field name. "link" is that between a site and its hub.
+	Errors map[string]string `json:"errors,omitempty"`
+}
+
+// VersionList names versions of functions as TENANT/NAME:VERSION.
+type VersionList struct {
+	Names []string `json:"names"`
+	// More counts the versions beyond MaxListed.
+	More int `json:"more,omitempty"`
+}
+
+// MaxListed limits each list of versions in a report. Further ones are left out.
+const MaxListed = 1000
+
+// Callable returns the newest and the published versions of a function.
+func Callable(newest *api.Function, published api.Published) []api.Function {
+	if published.Has(newest.Version) {
+		return published.Versions
+	}
+	return append(slices.Clone(published.Versions), *newest)
+}
+
+// S3 counts the zone's live nodes that can run a version, and those of them that have a proxy for its S3 store.
+type S3 struct {
+	Version string `json:"version"` // TENANT/NAME:VERSION
+	Store   string `json:"store"`
+	Nodes   int    `json:"nodes"`
+	Proxies int    `json:"proxies"`
+}
+
+// AddS3 adds up to MaxListed versions that have an S3 store.
+func (r *Report) AddS3(versions []api.Function, nodes []zoneview.Node) {
+	for i := range versions {
+		f := &versions[i]
+		if f.S3 == "" || len(f.Sites) > 0 && !slices.Contains(f.Sites, r.Zone) || len(r.S3) == MaxListed {
+			continue
+		}
+		s, required := S3{Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Store: f.S3}, f.Requires()
+		for n := range nodes {
+			if nodes[n].Live && nodes[n].Labels.Meet(&required) {
+				s.Nodes++
+				if stores, proxied := nodes[n].StoresFor(f.Tenant); proxied && slices.Contains(stores, f.S3) {
+					s.Proxies++
+				}
+			}
+		}
+		r.S3 = append(r.S3, s)
+	}
+}
+
+// AddUnisolated adds the versions that run without isolation.
+func (r *Report) AddUnisolated(versions []api.Function) {
+	for i := range versions {
+		f, list := &versions[i], &r.Unisolated
+		unisolated, requested := f.Unisolated(f.Runtime)
+		if requested {
+			list = &r.UnisolatedOnRequest
+		}
+		switch {
+		case !unisolated:
+		case len(list.Names) == MaxListed:
+			list.More++
+		default:
+			list.Names = append(list.Names, fmt.Sprintf("%s:%d", f.ID(), f.Version))
+		}
+	}
+}
+
+// Etcd is an etcd server of the configuration.
+type Etcd struct {
+	Endpoint string `json:"endpoint"`
+	Error    string `json:"error,omitempty"`
+}
+
+// Stream is a stream of JetStream. The fields that begin with Want are from the scheduler's configuration.
+type Stream struct {
+	Name         string `json:"name"`
+	Error        string `json:"error,omitempty"`
+	Bytes        int64  `json:"bytes"`
+	MaxBytes     int64  `json:"max_bytes"`
+	WantMaxBytes int64  `json:"want_max_bytes"`
+	// DropsOldest: when the stream is full, it removes the oldest data instead of rejecting new data.
+	DropsOldest  bool `json:"drops_oldest"`
+	Replicas     int  `json:"replicas"`
+	WantReplicas int  `json:"want_replicas"`
+	// Servers are the NATS servers with a replica. It is empty if there is only one server. Offline names those that do
+	// not respond, Behind others whose replica is not up to date.
+	Servers []string `json:"servers,omitempty"`
+	Offline []string `json:"offline,omitempty"`
+	Behind  []string `json:"behind,omitempty"`
+}
+
+// Node has the fields of zoneview.Node that concern a node's health.
+type Node struct {
+	Name        string            `json:"name"`
+	State       string            `json:"state"`
+	SeenMs      float64           `json:"seen_ms_ago"`
+	Live        bool              `json:"live"`
+	Slower      float64           `json:"slower,omitempty"` // only the leader knows it
+	SlowMs      float64           `json:"slow_for_ms,omitempty"`
+	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
+	// Server is its model server, or nil.
+	Server *api.ModelServer `json:"server,omitempty"`
+}
+
+// Secrets has the fingerprints of a scheduler's keys, and of those that the stored secrets need.
+type Secrets struct {
+	// Keys is empty without a key file. The first one encrypts.
+	Keys []string `json:"keys"`
+	// Error says why the file cannot be read. Keys then has the last ones that were read.
+	Error string `json:"error,omitempty"`
+	// Stored counts the secrets of all tenants by their keys.
+	Stored map[string]int `json:"stored,omitempty"`
+}
+
+// WithoutKey counts the stored secrets that the scheduler cannot decrypt.
+func (r *Secrets) WithoutKey() (n int) {
+	for key, count := range r.Stored {
+		if !slices.Contains(r.Keys, key) {
+			n += count
+		}
+	}
+	return n
+}
