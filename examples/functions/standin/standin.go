@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/aws/aws-lambda-go/events"
@@ -115,8 +114,7 @@ func Start(config string) (*App, error) {
 		return nil, fmt.Errorf("standin: it can read the files of %d machines, want one: is it isolated?", readable)
 	}
 	if a.cfg.HoldMB > 0 { // outside the heap, where it would let as much garbage build up
-		const flags = syscall.MAP_ANON | syscall.MAP_PRIVATE | syscall.MAP_POPULATE
-		if _, err := syscall.Mmap(-1, 0, a.cfg.HoldMB<<20, syscall.PROT_READ|syscall.PROT_WRITE, flags); err != nil {
+		if err := hold(a.cfg.HoldMB << 20); err != nil {
 			return nil, fmt.Errorf("standin: hold %d MB: %w", a.cfg.HoldMB, err)
 		}
 	}

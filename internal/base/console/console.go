@@ -12,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/mattn/go-isatty"
-	"golang.org/x/sys/unix"
 )
 
 // screen writes to a terminal. It escapes control characters, like \x1b, because the terminal would interpret them: a
@@ -101,9 +100,9 @@ func Width(w io.Writer) int {
 	if f == nil {
 		return 0
 	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil || size.Col == 0 {
+	n, err := columns(f)
+	if err != nil || n == 0 {
 		return 0
 	}
-	return max(int(size.Col), MinWidth)
+	return max(n, MinWidth)
 }
