@@ -19,7 +19,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/base/stall"
-	"github.com/rubato-faas/rubato/internal/cli/backup"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 )
 
@@ -50,9 +49,17 @@ func usage(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{errUsage}, args...)...)
 }
 
+// asUsage marks an error about the user's input as wrong usage.
+func asUsage(err error) error {
+	if errors.Is(err, api.ErrInvalid) {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return err
+}
+
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errUsage), errors.Is(err, backup.ErrUsage):
+	case errors.Is(err, errUsage):
 		return 2
 	case errors.Is(err, api.ErrFunction):
 		return 3

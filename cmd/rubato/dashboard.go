@@ -93,11 +93,13 @@ func openPage(url string) (done func(), err error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return done, err
 	}
-	program := "xdg-open"
-	if runtime.GOOS == "darwin" {
-		program = "open"
+	cmd := exec.Command("xdg-open", f.Name())
+	switch runtime.GOOS {
+	case "darwin":
+		cmd = exec.Command("open", f.Name())
+	case "windows": // unlike "cmd /c start", it does not interpret the file's name
+		cmd = exec.Command("rundll32", "url.dll,FileProtocolHandler", f.Name())
 	}
-	cmd := exec.Command(program, f.Name())
 	if err := cmd.Start(); err != nil {
 		return done, err
 	}

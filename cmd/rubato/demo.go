@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -9,14 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/decor"
 
-	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/bench"
 )
@@ -125,44 +123,6 @@ type detailed struct{ *bench.DemoResult }
 
 func (d detailed) WriteText(w io.Writer) error { return d.WriteDetails(w) }
 
-func writeJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
-}
-
-// showProgress draws a progress bar on a terminal. Elsewhere it prints a line for each run.
-func showProgress(w io.Writer) (show bench.Progress, done func(ok bool)) {
-	if !console.IsTerminal(w) {
-		last := ""
-		return func(n, total int, doing string) {
-			if doing != last {
-				last = doing
-				fmt.Fprintf(w, "%3d %%  %s\n", 100*n/max(total, 1), doing)
-			}
-		}, func(bool) {}
-	}
-	p := mpb.New(mpb.WithOutput(console.Terminal(w)), mpb.WithWidth(48))
-	var doing atomic.Value // another goroutine draws the bar
-	doing.Store("starting")
-	bar := p.AddBar(0, mpb.BarRemoveOnComplete(),
-		mpb.PrependDecorators(decor.Any(func(decor.Statistics) string { return fmt.Sprintf("%-20s ", doing.Load()) })),
-		mpb.AppendDecorators(decor.Percentage(), decor.Elapsed(decor.ET_STYLE_GO, decor.WCSyncSpace)))
-	show = func(n, total int, what string) {
-		doing.Store(what)
-		bar.SetTotal(int64(total), false)
-		bar.SetCurrent(int64(n))
-	}
-	return show, func(ok bool) {
-		if ok {
-			bar.SetTotal(-1, true)
-		} else {
-			bar.Abort(true)
-		}
-		p.Wait()
-	}
-}
-
 // checkDemo checks what must be true for every demo, also for a short one.
 func checkDemo(stdin io.Reader, w io.Writer, path string) error {
 	b, err := readFile(stdin, path, maxTextBytes)
@@ -212,5 +172,3 @@ func checkDemo(stdin io.Reader, w io.Writer, path string) error {
 		res.Predictor.Samples, res.Predictor.MergedVersions, len(res.Predictor.Zones))
 	return err
 }
-
-func writeJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }

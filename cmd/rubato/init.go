@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -14,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
@@ -330,14 +331,6 @@ func (o *initOptions) open() (*setup.Cluster, error) {
 	}
 	c, err := setup.Open(o.out, time.Now(), validity)
 	return c, asUsage(err)
-}
-
-// asUsage marks an error about the user's input as wrong usage.
-func asUsage(err error) error {
-	if errors.Is(err, api.ErrInvalid) {
-		return fmt.Errorf("%w: %w", errUsage, err)
-	}
-	return err
 }
 
 func parse(a []string) (out []setup.Named, err error) {

@@ -11,21 +11,13 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/base/ops"
-	"github.com/rubato-faas/rubato/internal/base/pid1"
-	"github.com/rubato-faas/rubato/internal/daemons"
-	"github.com/rubato-faas/rubato/internal/daemons/allinone"
-	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
-	"github.com/rubato-faas/rubato/internal/daemons/servers"
 )
 
 func main() {
-	functions.Serve(os.Args[1:])
-	if code, supervised := pid1.Supervise(os.Stderr); supervised {
+	if code, done := serveOrSupervise(); done {
 		os.Exit(code)
 	}
 	os.Exit(run(context.Background(), os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr))
@@ -82,11 +74,9 @@ function failed.`,
 		SilenceUsage: true, SilenceErrors: true,
 	}
 	root.SetHelpFunc(help)
-	root.AddCommand(newDemo(), newBench(getenv), newSim(), newUp(), newVersion())
-	root.AddCommand(newInit(), newBackup(), newRestore())
-	addDaemons(root)
+	root.AddCommand(newSim(), newVersion())
+	addLinuxCommands(root, getenv)
 	addClientCommands(root, getenv)
-	addLab(root)
 	each(root, useNumberSyntax)
 	group(root)
 	return root
@@ -166,27 +156,4 @@ func topic(cmd *cobra.Command, a []string) error {
 		return usage("%v", err)
 	}
 	return known(found, rest)
-}
-
-// addDaemons adds the commands that services call: one for a whole machine, and one for each daemon.
-func addDaemons(root *cobra.Command) {
-	machine := cmdline.Command(allinone.Program(), "rubato site")
-	machine.Flags().VisitAll(func(f *pflag.Flag) { // hundreds of settings of its parts, which --print-config prints
-		f.Hidden = strings.Contains(f.Name, ".")
-	})
-	machine.AddCommand(newLinkCommands()...)
-	zone := cmdline.Command(daemons.ZoneProgram(), "rubato zone")
-	for _, cmd := range []*cobra.Command{machine, zone} { // the ones that use etcd
-		serve := cmd.RunE
-		cmd.RunE = func(cmd *cobra.Command, a []string) error {
-			servers.IgnoreProxies()
-			return serve(cmd, a)
-		}
-	}
-	root.AddCommand(
-		machine,
-		cmdline.Command(daemons.GlobalProgram(), "rubato global"),
-		zone,
-		cmdline.Command(daemons.NodeProgram(), "rubato node"),
-	)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -156,3 +157,11 @@ func showText(cmd *cobra.Command, output string, v any, text string) error {
 func short(digest string) string { return digest[:min(12, len(digest))] }
 
 func ms(x float64) string { return fmt.Sprintf("%.1f", x) }
+
+func writeJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+func writeJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }

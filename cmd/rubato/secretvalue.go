@@ -82,7 +82,7 @@ func promptSecret(ctx context.Context, tty *os.File, stderr io.Writer, name stri
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	line = bytes.TrimSuffix(line[:n], []byte("\n"))
+	line = bytes.TrimRight(line[:n], "\r\n")
 	more, err := readable(ctx, tty, pasteInterval)
 	if more || len(line) >= console.MaxTypedLine {
 		return nil, usage("the prompt takes one line of less than %d bytes: use --file", console.MaxTypedLine)

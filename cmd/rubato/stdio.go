@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -10,9 +9,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/console"
 )
 
 // stdinTimeout limits how long an open standard input may send nothing. After that, the call has no payload. Some
@@ -50,7 +49,7 @@ func piped(ctx context.Context, f *os.File, timeout time.Duration, stderr io.Wri
 const sharedInput = "the payload consumed the rest of the parent process's standard input; in a loop that reads from " +
 	"it, use invoke </dev/null"
 
-// readBy reports whether the standard input of a process is the same pipe as f.
+// readBy reports whether the standard input of a process is the same pipe as f. Only Linux can tell.
 func readBy(pid int, f *os.File) bool {
 	ours, err := f.Stat()
 	if err != nil || ours.Mode()&fs.ModeNamedPipe == 0 {
@@ -64,13 +63,13 @@ func readBy(pid int, f *os.File) bool {
 func readable(ctx context.Context, f *os.File, timeout time.Duration) (bool, error) {
 	for until := time.Now().Add(timeout); ; {
 		left := min(time.Until(until), stdinPollInterval)
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLIN}}, max(int(left/time.Millisecond), 0))
+		some, err := console.Readable(f, left)
 		switch {
 		case ctx.Err() != nil:
 			return false, context.Cause(ctx)
-		case err != nil && !errors.Is(err, unix.EINTR):
+		case err != nil:
 			return false, fmt.Errorf("wait for standard input: %w", err)
-		case n > 0:
+		case some:
 			return true, nil
 		case left <= 0:
 			return false, nil

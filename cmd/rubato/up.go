@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -11,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -25,25 +26,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/doctor"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
-	"github.com/rubato-faas/rubato/zonesched/baseline"
 )
-
-type upOptions struct {
-	data, listen, policy, level     string
-	domain                          string
-	zones, nodes, slots, schedulers int
-	sites                           int
-	hosts, attach, origins, s3      []string
-	linkMbps                        float64
-	memoryMB                        int
-}
-
-func defaultUpOptions() upOptions {
-	return upOptions{
-		listen: "127.0.0.1:7070", policy: "rubato", level: "warn", zones: 2, nodes: 4, slots: 4, schedulers: 2,
-		memoryMB: 2048, domain: "fn.localhost",
-	}
-}
 
 func newUp() *cobra.Command {
 	o := defaultUpOptions()
@@ -100,9 +83,6 @@ Authentication is off: anyone who can reach the port has full access.`,
 	_ = cmd.MarkFlagDirname("data") // the flag exists
 	return cmd
 }
-
-// policies are the names of the scheduling policies.
-var policies = baseline.Names()
 
 // check reports all wrong flags, each with the allowed values.
 func (o *upOptions) check() error {
@@ -302,17 +282,6 @@ func startDashboard(cmd *cobra.Command, cl *daemons.Cluster) (end func(), err er
 	return background(cmd.Context(), func(ctx context.Context) {
 		_ = d.Serve(ctx) // requests that were cut off are no error
 	}), nil
-}
-
-// background runs f in a goroutine. stop cancels its context and waits for it.
-func background(ctx context.Context, f func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() { f(ctx) })
-	return func() {
-		cancel()
-		wg.Wait()
-	}
 }
 
 func announce(w io.Writer, cl *daemons.Cluster, opts daemons.Options) error {

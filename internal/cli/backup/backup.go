@@ -15,11 +15,12 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
 // ErrUsage marks errors in the options or the file name.
-var ErrUsage = errors.New("usage")
+var ErrUsage = cmdline.ErrUsage
 
 // Options say how to reach a cluster, and what a restore may do.
 type Options struct {
