@@ -24,7 +24,17 @@ import (
 const maxArchiveBytes = 64 << 30
 
 // pathLike matches what is meant as a path. A misspelled file name must not be sent to a registry.
-var pathLike = regexp.MustCompile(`^[./]|\.(tar|tgz|tar\.(gz|zst|bz2|xz))$`)
+var pathLike = regexp.MustCompile(`^[./]|\\|^[A-Za-z]:/|\.(tar|tgz|tar\.(gz|zst|bz2|xz))$`)
+
+// driveRE matches the start of an absolute path of Windows. No image has such a name: a port or a tag would follow.
+var driveRE = regexp.MustCompile(`^[A-Za-z]:[/\\]`)
+
+// cutTag splits PATH:TAG.
+func cutTag(ref string) (path, tag string) {
+	drive := driveRE.FindString(ref)
+	path, tag, _ = strings.Cut(ref[len(drive):], ":")
+	return drive + path, tag
+}
 
 // localPath reports whether ref is PATH or PATH:TAG. A directory that only has the name of an image is not.
 func localPath(ref string) (path, tag string, ok bool) {
@@ -34,14 +44,15 @@ func localPath(ref string) (path, tag string, ok bool) {
 	if isLayout(ref) {
 		return ref, "", true
 	}
-	path, tag, _ = strings.Cut(ref, ":")
+	path, tag = cutTag(ref)
 	return path, tag, pathLike.MatchString(path) || isLayout(path)
 }
 
 // RelativeTo returns the reference for Open that means what ref means in the directory dir.
 func RelativeTo(dir, ref string) string {
-	path, _, _ := strings.Cut(ref, ":")
-	joined, err := filepath.Abs(filepath.Join(dir, ref))
+	path, _ := cutTag(ref)
+	joined, err := filepath.Abs(dir)
+	joined = filepath.Join(joined, path) + ref[len(path):] // a tag keeps its slashes
 	if err != nil || ref == "" || filepath.IsAbs(ref) {
 		return ref
 	}
@@ -70,7 +81,7 @@ func fromPath(ctx context.Context, path, tag, arch string) (*Image, error) {
 		return nil, errors.Join(errors.New("the directory is not an OCI layout: it has no file "+layoutMarker), f.Close())
 	} else if err == nil && st.Mode().IsRegular() {
 		if _, err := tar.NewReader(f).Next(); err == nil { // not compressed
-			return archive{f}.image(tag, arch)
+			return archive{file: f}.image(tag, arch)
 		}
 	}
 	defer func() { _ = f.Close() }()
@@ -91,7 +102,7 @@ func fromArchive(ctx context.Context, r io.Reader, tag, arch string) (*Image, er
 	if err != nil {
 		return nil, err
 	}
-	err = os.Remove(f.Name()) // it exists until it is closed
+	a := archive{file: f, temporary: os.Remove(f.Name()) != nil} // it exists until it is closed
 	const chunk = 16 << 20
 	for n := int64(0); err == nil; n += chunk {
 		if n >= maxArchiveBytes {
@@ -101,21 +112,34 @@ func fromArchive(ctx context.Context, r io.Reader, tag, arch string) (*Image, er
 		}
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, errors.Join(fmt.Errorf("unpack the archive: %w", err), f.Close())
+		return nil, errors.Join(fmt.Errorf("unpack the archive: %w", err), a.Close())
 	}
-	return archive{f}.image(tag, arch)
+	return a.image(tag, arch)
 }
 
 // archive is an uncompressed tar file.
-type archive struct{ file *os.File }
+type archive struct {
+	file *os.File
+	// temporary: Close must remove the file. Windows cannot remove one that is open.
+	temporary bool
+}
+
+// Close releases the file.
+func (a archive) Close() error {
+	err := a.file.Close()
+	if a.temporary {
+		err = errors.Join(err, os.Remove(a.file.Name()))
+	}
+	return err
+}
 
 // image returns the image in a, which then owns the file. After an error, the file is closed.
 func (a archive) image(tag, arch string) (*Image, error) {
 	i, err := a.find(tag, arch)
 	if err != nil {
-		return nil, errors.Join(err, a.file.Close())
+		return nil, errors.Join(err, a.Close())
 	}
-	i.archive = a.file
+	i.archive = a
 	return i, nil
 }
 
