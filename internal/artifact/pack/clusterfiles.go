@@ -94,9 +94,9 @@ var clusterFileRE = regexp.MustCompile(`\A(?:# Keys of Rubato's secrets\.|` +
 	`(?:apiVersion: v1\nkind: Namespace\n.*\n.*\n---\n)?apiVersion: v1\nkind: Secret\nmetadata:\n  labels:\n.*\n` +
 	`    app\.kubernetes\.io/name: rubato\n)`)
 
-// isClusterFile recognizes files with a cluster's keys outside its directories.
-func isClusterFile(f io.ReaderAt, size int64) bool {
+// isClusterFile recognizes files with a cluster's keys outside its directories. head is the start of f.
+func isClusterFile(f io.ReaderAt, head []byte, size int64) bool {
 	const block = 512 // a backup is a tar file whose last entry takes two blocks, and is followed by two empty ones
-	return clusterFileRE.Match(readAt(f, 0)) ||
+	return clusterFileRE.Match(head) ||
 		size%block == 0 && bytes.HasPrefix(readAt(f, size-4*block), []byte("index.sha256\x00"))
 }

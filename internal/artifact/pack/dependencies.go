@@ -19,13 +19,18 @@ type Dependencies struct {
 	Stateful string
 }
 
-// OpenDependencies packs a directory with packages in python or nodejs/node_modules.
-func OpenDependencies(dir string) (d Dependencies, err error) {
+// OpenDependencies packs a directory with packages in python or nodejs/node_modules. It adds links, which maps names in
+// the zip to targets: on Windows, most users cannot create symbolic links.
+func OpenDependencies(dir string, links map[string]string) (d Dependencies, err error) {
 	if !hasFiles(dir) {
 		return d, nil
 	}
-	a := &Artifact{}
-	if err := a.zipTrees(newListing(nil), tree{dir: dir}); err != nil {
+	a, l := &Artifact{}, newListing(nil)
+	if err := l.addTree(tree{dir: dir}); err != nil {
+		return d, err
+	}
+	l.addLinks(links)
+	if err := a.zipListed(l, dir); err != nil {
 		return d, err
 	}
 	z, err := openZip(a.Content)

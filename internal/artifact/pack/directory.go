@@ -3,6 +3,7 @@ package pack
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,11 +25,16 @@ func (a *Artifact) zipTrees(l *listing, trees ...tree) error {
 			return err
 		}
 	}
-	out := zipBuffer{dir: trees[0].dir}
+	return a.zipListed(l, trees[0].dir)
+}
+
+// zipListed packs what has been listed. Errors name dir.
+func (a *Artifact) zipListed(l *listing, dir string) error {
+	out := zipBuffer{dir: dir}
 	z := zip.NewWriter(&out)
 	packed := 0
 	for _, m := range l.members {
-		switch err := m.add(z); {
+		switch err := l.pack(z, m); {
 		case errors.Is(err, errClusterFile):
 			l.exclude(m.file)
 		case err != nil:
@@ -38,13 +44,17 @@ func (a *Artifact) zipTrees(l *listing, trees ...tree) error {
 		}
 	}
 	if packed == 0 && len(l.excluded) > 0 {
-		return fmt.Errorf("%s holds only keys or data of a Rubato cluster", trees[0].dir)
+		return fmt.Errorf("%s holds only keys or data of a Rubato cluster", dir)
 	} else if packed == 0 {
-		return fmt.Errorf("%s has no files, or all are ignored", trees[0].dir)
+		return fmt.Errorf("%s has no files, or all are ignored", dir)
 	}
 	if len(l.excluded) > 0 {
 		a.warn("left out keys and data of a Rubato cluster: %s", abridged(l.excluded))
 		a.warnBrokenLinks(l)
+	}
+	if len(l.crlf) > 0 {
+		a.warn("Linux cannot start scripts with CRLF line endings: %s. Convert them to LF; for Git, set eol=lf in "+
+			".gitattributes", abridged(l.crlf))
 	}
 	a.warnCopies(l)
 	err := z.Close()
@@ -55,9 +65,10 @@ func (a *Artifact) zipTrees(l *listing, trees ...tree) error {
 // warnBrokenLinks names links to what was left out, such as one to the cluster's CA certificate.
 func (a *Artifact) warnBrokenLinks(l *listing) {
 	for _, m := range l.members {
-		to, err := os.Readlink(m.file)
-		to = filepath.Join(filepath.Dir(m.file), to) + "/"
-		if err == nil && slices.ContainsFunc(l.excluded, func(e string) bool { return strings.HasPrefix(to, e+"/") }) {
+		const slash = string(filepath.Separator)
+		to, err := l.host.readLink(m.file)
+		to = filepath.Join(filepath.Dir(m.file), to) + slash
+		if err == nil && slices.ContainsFunc(l.excluded, func(e string) bool { return strings.HasPrefix(to, e+slash) }) {
 			a.warn("%s is a link to a file that was left out: replace it with a copy", m.file)
 		}
 	}
@@ -90,22 +101,18 @@ func Layer(path string, omit ...fs.FileInfo) (*Artifact, error) {
 	return a, nil
 }
 
-// add packs the file, or returns errClusterFile.
-func (m member) add(z *zip.Writer) error {
-	switch m.Mode().Type() {
+// pack adds a member to the zip, or returns errClusterFile.
+func (l *listing) pack(z *zip.Writer, m member) error {
+	if m.link != "" {
+		return m.writeLink(z, m.link)
+	}
+	switch l.host.fileType(m.file, m.Mode()) {
 	case fs.ModeSymlink:
-		to, err := os.Readlink(m.file)
+		to, err := l.host.readLink(m.file)
 		if err != nil {
 			return err
 		}
-		if filepath.IsAbs(to) || !filepath.IsLocal(path.Join(path.Dir(m.name), filepath.ToSlash(to))) {
-			if IsOptionalLink(m.name) {
-				return nil
-			}
-			return fmt.Errorf("%s is a symbolic link to %s, outside the directory: copy the files into the "+
-				"directory", m.file, to)
-		}
-		return write(z, m.name, fs.ModeSymlink|0o777, strings.NewReader(to))
+		return m.writeLink(z, to)
 	case 0:
 	default:
 		return fmt.Errorf("%s is neither a regular file nor a directory", m.file)
@@ -115,14 +122,27 @@ func (m member) add(z *zip.Writer) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	if isClusterFile(f, m.Size()) {
+	head := readAt(f, 0)
+	if isClusterFile(f, head, m.Size()) {
 		return errClusterFile
 	}
-	mode := fs.FileMode(0o644)
-	if m.Mode()&0o111 != 0 {
-		mode = 0o755
+	mode := l.host.fileMode(m.Mode(), head)
+	// Source files and those of packages are usually imported, not started.
+	if mode&0o111 != 0 && hasCRLFShebang(head) && languageOf(m.name) == "" && !strings.Contains(m.name, "node_modules/") {
+		l.crlf = append(l.crlf, m.name)
 	}
 	return write(z, m.name, mode, io.LimitReader(f, MaxBytes+1)) // it may have grown
+}
+
+func (m member) writeLink(z *zip.Writer, to string) error {
+	if path.IsAbs(to) || filepath.VolumeName(to) != "" || !isLocal(path.Join(path.Dir(m.name), to)) {
+		if IsOptionalLink(m.name) {
+			return nil
+		}
+		return fmt.Errorf("%s is a symbolic link to %s, outside the directory: copy the files into the directory",
+			cmp.Or(m.file, m.name), to)
+	}
+	return write(z, m.name, fs.ModeSymlink|0o777, strings.NewReader(to))
 }
 
 func zipFile(name string, content []byte) ([]byte, error) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path/filepath"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -71,7 +70,7 @@ func IsDir(f *zip.File) bool { return f.Mode().IsDir() || strings.HasSuffix(f.Na
 
 func checkEntry(f *zip.File) error {
 	switch kind := f.Mode().Type(); {
-	case !filepath.IsLocal(NameOf(f)):
+	case !isLocal(NameOf(f)):
 		return fmt.Errorf("the path %.200q leads out of the package", f.Name)
 	case !IsDir(f) && kind != 0 && kind != fs.ModeSymlink:
 		return fmt.Errorf("%.200q is a special file: want files, directories and links only", f.Name)

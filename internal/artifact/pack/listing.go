@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -33,10 +34,13 @@ type tree struct{ dir, under string }
 type member struct {
 	file, name string
 	fs.FileInfo
+	// link is the target of a link that exists only in the zip. There is no file and no FileInfo then.
+	link string
 }
 
 // listing selects the files to pack. It reads almost none, so that a directory above the limits fails at once.
 type listing struct {
+	host    host
 	omit    []fs.FileInfo
 	ignored *gitignore.Matcher // of names in the zip
 
@@ -44,10 +48,11 @@ type listing struct {
 	listed   map[string]bool // their names
 	usage    Usage
 	excluded []string // Rubato's own files and directories, which are left out
+	crlf     []string // the names of scripts that cannot start, see hasCRLFShebang
 }
 
 func newListing(omit []fs.FileInfo) *listing {
-	return &listing{omit: omit, ignored: gitignore.New(""), listed: map[string]bool{}}
+	return &listing{host: host(runtime.GOOS), omit: omit, ignored: gitignore.New(""), listed: map[string]bool{}}
 }
 
 // addTree lists a tree. Files that an earlier tree has are skipped.
@@ -70,6 +75,18 @@ func (l *listing) addTree(t tree) error {
 		})
 	}
 	return l.addEntries(t, entries)
+}
+
+// addLinks adds links, by name, at the places that they would have as files.
+func (l *listing) addLinks(links map[string]string) {
+	for name, to := range links {
+		if !slices.Contains(skipped, path.Base(name)) {
+			l.members = append(l.members, member{name: name, link: to})
+		}
+	}
+	slices.SortFunc(l.members, func(a, b member) int {
+		return slices.Compare(strings.Split(a.name, "/"), strings.Split(b.name, "/"))
+	})
 }
 
 func (l *listing) exclude(file string) bool {
@@ -125,7 +142,7 @@ func (l *listing) addFile(file, name string) error {
 	if err != nil || l.omits(info) {
 		return err
 	}
-	if info.Mode().Type() == fs.ModeSymlink {
+	if l.host.fileType(file, info.Mode()) == fs.ModeSymlink {
 		if entries, err := os.ReadDir(file); err == nil && isClusterDir(file, entries) {
 			l.exclude(file)
 			return nil
@@ -134,7 +151,7 @@ func (l *listing) addFile(file, name string) error {
 	if err := l.usage.add(uint64(info.Size())); err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	l.listed[name], l.members = true, append(l.members, member{file, name, info})
+	l.listed[name], l.members = true, append(l.members, member{file: file, name: name, FileInfo: info})
 	return nil
 }
 

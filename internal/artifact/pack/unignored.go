@@ -33,7 +33,7 @@ func originals(base string) (names []string) {
 func (a *Artifact) warnCopies(l *listing) {
 	var found []string
 	for _, m := range l.members {
-		for _, base := range originals(m.Name()) {
+		for _, base := range originals(path.Base(m.name)) {
 			info, err := os.Lstat(filepath.Join(filepath.Dir(m.file), base))
 			if err == nil && l.omits(info) || l.ignored.MatchPath(path.Join(path.Dir(m.name), base), false) {
 				found = append(found, m.name)

@@ -28,9 +28,13 @@ const (
 // lock: each installation has its own temporary directory, and renames the complete file.
 type Cache string
 
-// UserCache returns the cache in $XDG_CACHE_HOME or ~/.cache.
+// UserCache returns the cache in $XDG_CACHE_HOME or the system's default: ~/.cache, ~/Library/Caches or
+// %LocalAppData%.
 func UserCache() (Cache, error) {
 	dir, err := os.UserCacheDir()
+	if chosen := os.Getenv("XDG_CACHE_HOME"); filepath.IsAbs(chosen) { // Go reads it only on Linux
+		dir, err = chosen, nil
+	}
 	if err != nil {
 		return "", fmt.Errorf("--install needs a cache directory: %w", err)
 	}
@@ -76,7 +80,11 @@ func (c Cache) fill(key string, build func(work string) (*Layer, error)) (*Layer
 	if err := errors.Join(err, os.WriteFile(file, data, 0o600)); err != nil {
 		return nil, err
 	}
-	return l, os.Rename(file, filepath.Join(string(c), key))
+	// On Windows, it fails while another process reads the same entry.
+	if err := os.Rename(file, filepath.Join(string(c), key)); err != nil && c.get(key) == nil {
+		return nil, err
+	}
+	return l, nil
 }
 
 // evict enforces the limits. It ignores errors, since other processes remove files, too.

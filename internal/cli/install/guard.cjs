@@ -14,8 +14,9 @@ const spawn = Reflect.get(ChildProcess.prototype, "spawn");
  * @returns {unknown}
  */
 function spawnUnlessNpm(options) {
-  // A version manager that starts npm loads this file, too.
-  if (!process.title.startsWith("npm")) return spawn.call(this, options);
+  // A version manager that starts npm loads this file, too. On Windows, a process without a console has no title.
+  const isNpm = process.title.startsWith("npm") || process.argv[1]?.endsWith("npm-cli.js");
+  if (!isNpm) return spawn.call(this, options);
   const command = options.args.join(" ").replace(/\/\/[^/\s]*@/g, "//");
   throw Object.assign(new Error(`a dependency needs to run "${command}"`), { code: "ENEEDSCRIPTS" });
 }

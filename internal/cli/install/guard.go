@@ -21,17 +21,20 @@ var (
 )
 
 // pipDebugRE matches the directory that contains pip, and its interpreter, in the output of "pip debug".
-var pipDebugRE = regexp.MustCompile(`(?m)^pip version: pip \S+ from (.+)/pip \(python (?s:.*?)^sys\.executable: (.+)$`)
+var pipDebugRE = regexp.MustCompile(
+	`(?m)^pip version: pip \S+ from (.+)[/\\]pip \(python (?s:.*?)^sys\.executable: (.+)$`)
 
-// guardPip writes the guard to work, and returns the command that replaces pip in dir.
-func guardPip(ctx context.Context, pip, dir, work string) ([]string, error) {
-	out, err := run(ctx, dir, pipEnv, pip, "debug") // in some distributions, it fails after these lines
+// guardPip writes the guard to work, and returns the command that replaces pip in dir. machine is the target's
+// architecture, as wheels name it.
+func guardPip(ctx context.Context, pip []string, machine, dir, work string) ([]string, error) {
+	out, err := run(ctx, dir, pipEnv, append(pip, "debug")...) // in some distributions, it fails after these lines
 	found := pipDebugRE.FindStringSubmatch(out)
 	if found == nil {
-		return nil, cmp.Or(err, fmt.Errorf(`"%s debug" does not name its interpreter: use another pip, or uv`, pip))
+		return nil, cmp.Or(err, fmt.Errorf(`"%s debug" does not name its interpreter: use another pip, or uv`,
+			strings.Join(pip, " ")))
 	}
 	file := filepath.Join(work, "guard.py")
-	return []string{found[2], file, found[1]}, os.WriteFile(file, pipGuard, 0o600)
+	return []string{found[2], file, found[1], machine}, os.WriteFile(file, pipGuard, 0o600)
 }
 
 // npmBlockedRE matches the error codes for a dependency that guardNPM rejects.

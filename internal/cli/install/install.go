@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -50,12 +50,14 @@ type job struct {
 	located map[string]bool
 	// needsScripts is a dependency that package managers build, even if they are told to run no scripts.
 	needsScripts string
+	// programs are the layer's links to programs: their targets by their names.
+	programs map[string]string
 	// run installs into the directory layer, which is in the temporary directory work.
 	run func(ctx context.Context, t Target, work, layer string) (warnings []string, err error)
 }
 
 func newJob(from string) *job {
-	return &job{from: from, inputs: sha256.New(), located: map[string]bool{}}
+	return &job{from: from, inputs: sha256.New(), located: map[string]bool{}, programs: map[string]string{}}
 }
 
 func (p *Project) job(interpreter string) (*job, error) {
@@ -142,24 +144,11 @@ func (j *job) build(ctx context.Context, t Target, work string) (*Layer, error) 
 	if err != nil {
 		return nil, err
 	}
-	d, err := pack.OpenDependencies(dir)
+	d, err := pack.OpenDependencies(dir, j.programs)
 	if err != nil {
 		return nil, fmt.Errorf("pack the installed dependencies: %w", err)
 	}
 	return &Layer{Content: d.Content, Native: d.Native, Stateful: d.Stateful, Warnings: warnings}, nil
-}
-
-// linkPrograms links the programs in a directory of a layer into its bin, which is in a function's PATH.
-func linkPrograms(layer, dir string) error {
-	programs, err := os.ReadDir(filepath.Join(layer, dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	err = errors.Join(err, os.Mkdir(filepath.Join(layer, "bin"), 0o755))
-	for _, p := range programs {
-		err = errors.Join(err, os.Symlink(filepath.Join("..", dir, p.Name()), filepath.Join(layer, "bin", p.Name())))
-	}
-	return err
 }
 
 // npmUsageRE matches the help text that follows the error about an outdated lock file.
@@ -171,11 +160,13 @@ func run(ctx context.Context, dir string, env []string, args ...string) (string,
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.WaitDelay = dir, killDelay
 	cmd.Env = slices.DeleteFunc(append(cmd.Environ(), env...), func(v string) bool {
-		return strings.HasPrefix(v, "RUBATO_")
+		return strings.HasPrefix(strings.ToUpper(v), "RUBATO_")
 	})
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	if runtime.GOOS != windows { // which can only kill
+		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	}
 	out, err := cmd.CombinedOutput()
-	text := strings.TrimSpace(string(out))
+	text := strings.TrimSpace(strings.ReplaceAll(string(out), "\r\n", "\n"))
 	switch {
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("%s: %w", args[0], context.Cause(ctx))

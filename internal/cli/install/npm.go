@@ -41,7 +41,7 @@ var (
 	// gitRE matches a dependency in a Git repository, also in the form USER/REPOSITORY.
 	gitRE = regexp.MustCompile(`^(?:git[+:@]|(?:github|gitlab|bitbucket|gist):|\w[\w.-]*/[\w.-]+(?:#|$))`)
 	// localRE matches a dependency on this machine.
-	localRE   = regexp.MustCompile(`^(?:file:|link:|workspace:|\.{0,2}/)`)
+	localRE   = regexp.MustCompile(`^(?:file:|link:|workspace:|(?:\.{0,2}|[A-Za-z]:)[/\\])`)
 	tarballRE = regexp.MustCompile(`\.(?:tgz|tar|tar\.gz)$`)
 )
 
@@ -144,16 +144,30 @@ func (n *npmJob) scan(name, from string) error {
 
 // stage writes npm's files to dir. That is the project's path below root, so that paths with ".." work.
 func (n *npmJob) stage(root string) (dir string, err error) {
-	dir = filepath.Join(root, n.project.dir)
+	below := func(file string) string {
+		return filepath.Join(root, strings.TrimPrefix(file, filepath.VolumeName(file)))
+	}
+	dir = below(n.project.dir)
 	err = os.MkdirAll(dir, 0o755)
 	for name, text := range n.texts {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
+	link := os.Symlink
+	if n.project.host == windows { // where that takes a privilege
+		link = copyFile
+	}
 	for file := range n.links {
-		link := filepath.Join(root, file)
-		err = errors.Join(err, os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(file, link))
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(below(file)), 0o755), link(file, below(file)))
 	}
 	return dir, err
+}
+
+func copyFile(from, to string) error {
+	content, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(to, content, 0o600)
 }
 
 func (n *npmJob) install(ctx context.Context, t Target, work, layer string) (warnings []string, err error) {
@@ -179,7 +193,8 @@ func (n *npmJob) install(ctx context.Context, t Target, work, layer string) (war
 	if err != nil {
 		return nil, err
 	}
-	if out, err := run(ctx, dir, env, "npm", command, "--prefix", dir, "--omit=dev", "--no-audit", "--no-fund",
+	// No argument may have a path: on Windows, npm is a batch file, whose arguments cmd.exe interprets.
+	if out, err := run(ctx, dir, env, "npm", command, "--prefix", ".", "--omit=dev", "--no-audit", "--no-fund",
 		"--loglevel=error", "--package-lock", "--ignore-scripts="+strconv.FormatBool(!t.Scripts),
 		"--os=linux", "--libc=glibc", "--cpu="+archNames[t.Arch].npm); err != nil {
 		if npmBlockedRE.MatchString(out) {
@@ -197,11 +212,14 @@ func (n *npmJob) install(ctx context.Context, t Target, work, layer string) (war
 		warnings = append(warnings, fmt.Sprintf("npm 12 skips the install scripts of %s unless your allowScripts or "+
 			"allow-scripts setting approves them", names))
 	}
-	if err := errors.Join(os.RemoveAll(record), os.MkdirAll(filepath.Join(layer, "nodejs"), 0o755)); err != nil {
+	if n.project.host == windows {
+		err = n.replaceNPMShims(dir, record)
+	}
+	if err := errors.Join(err, os.RemoveAll(record), os.MkdirAll(filepath.Join(layer, "nodejs"), 0o755)); err != nil {
 		return nil, err
 	}
 	if err := os.Rename(modules, filepath.Join(layer, "nodejs/node_modules")); !errors.Is(err, fs.ErrNotExist) {
-		return warnings, errors.Join(err, linkPrograms(layer, "nodejs/node_modules/.bin"))
+		return warnings, errors.Join(err, n.linkPrograms(layer, "nodejs/node_modules/.bin"))
 	}
 	return warnings, nil // all dependencies were optional
 }
@@ -225,18 +243,23 @@ func (n *npmJob) allowScripts(ctx context.Context, dir string) ([]string, error)
 
 // checkTools fails if this machine's npm would install for another platform than the target.
 func (n *npmJob) checkTools(ctx context.Context, t Target) error {
-	major := func(program string) (int, error) {
+	version := func(program string) ([]int, error) {
 		out, err := run(ctx, n.project.dir, nil, program, "--version")
-		text, _, _ := strings.Cut(strings.TrimPrefix(out[strings.LastIndex(out, "\n")+1:], "v"), ".")
-		number, _ := strconv.Atoi(text) // 0 matches nothing
-		return number, err
+		var major, minor int // 0 matches nothing
+		_, _ = fmt.Sscanf(strings.TrimPrefix(out[strings.LastIndex(out, "\n")+1:], "v"), "%d.%d", &major, &minor)
+		return []int{major, minor}, err
 	}
 	if t.Scripts {
-		version, err := major("node")
-		return cmp.Or(err, t.checkLocal(strconv.Itoa(version)))
+		node, err := version("node")
+		return cmp.Or(err, t.checkLocal(strconv.Itoa(node[0])))
 	}
-	if t.Arch != runtime.GOARCH {
-		if version, err := major("npm"); err != nil || version < 10 { // it ignores --cpu
+	switch {
+	case n.project.host != linux:
+		if npm, err := version("npm"); err != nil || slices.Compare(npm, []int{10, 3}) < 0 { // it ignores --libc
+			return cmp.Or(err, errors.New("installing for Linux needs npm 10.3 or later"))
+		}
+	case t.Arch != runtime.GOARCH:
+		if npm, err := version("npm"); err != nil || npm[0] < 10 { // it ignores --cpu
 			return cmp.Or(err, fmt.Errorf("installing for %s needs npm 10 or later", t.Arch))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -32,6 +33,7 @@ const (
 type Project struct {
 	dir   string            // absolute
 	files map[string]string // by interpreter: the file that counts
+	host  string            // this machine's operating system, as in runtime.GOOS
 }
 
 // Find returns the project at path, or nil if that is no directory with one of the files above.
@@ -43,7 +45,7 @@ func Find(path string) *Project {
 	if err != nil {
 		return nil // packing reports it
 	}
-	p := &Project{dir: dir, files: map[string]string{}}
+	p := &Project{dir: dir, host: runtime.GOOS, files: map[string]string{}}
 	if file := p.first(uvLock, requirements, pyproject); file != "" {
 		p.files[pack.Python] = file
 	}

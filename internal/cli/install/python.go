@@ -52,7 +52,7 @@ func (p *Project) planPython(j *job) error {
 		}
 	}
 	j.empty = true
-	tool := pythonTool{dir: p.dir, uv: j.from == uvLock || doc.Tool.UV != nil || p.first("uv.toml") != ""}
+	tool := pythonTool{dir: p.dir, host: p.host, uv: j.from == uvLock || doc.Tool.UV != nil || p.first("uv.toml") != ""}
 	list := func(context.Context, Target, string) (string, error) { return requirements, nil }
 	var err error
 	switch s := (scanner{j, p}); j.from {
@@ -75,10 +75,13 @@ func (p *Project) planPython(j *job) error {
 		}
 		dir := filepath.Join(layer, "python")
 		warnings, err := tool.install(ctx, t, file, work, dir)
+		if err == nil && p.host == windows {
+			err = replacePythonLaunchers(dir)
+		}
 		if err != nil {
 			return nil, err
 		}
-		return warnings, errors.Join(removeLocalPaths(dir), linkPrograms(layer, "python/bin"))
+		return warnings, errors.Join(removeLocalPaths(dir), j.linkPrograms(layer, "python/bin"))
 	}
 	return err
 }
@@ -118,8 +121,8 @@ func (p *Project) scanLock(j *job) error {
 
 // pythonTool runs pip or uv. It does so in the project, for the relative paths and settings there.
 type pythonTool struct {
-	dir string
-	uv  bool // the project uses uv. Others get pip if it is installed, because uv ignores the indexes in pip.conf
+	dir, host string
+	uv        bool // the project uses uv. Others get pip if it is installed, because uv ignores the indexes in pip.conf
 }
 
 // export converts uv.lock to a file that "uv pip" can install for any platform.
@@ -135,12 +138,13 @@ func (p pythonTool) export(ctx context.Context, t Target, work string) (string, 
 
 // install installs the requirements in file into dir.
 func (p pythonTool) install(ctx context.Context, t Target, file, work, dir string) (warnings []string, err error) {
-	var pip, version string
+	var pip []string
+	var version string
 	if !p.uv {
 		pip, version = p.findPip(ctx, t.Version)
 	}
 	args := uvArgs(t)
-	if pip != "" {
+	if pip != nil {
 		if args, err = p.pipArgs(ctx, pip, t, work); err != nil {
 			return nil, err
 		}
@@ -169,24 +173,29 @@ var pipEnv = []string{"PIP_REQUIRE_VIRTUALENV=0", "PIP_USER=0"}
 
 var pipPythonRE = regexp.MustCompile(`\(python (\d+\.\d+)\)`)
 
-// findPip returns the user's pip and the version of its Python. It prefers the one for the version want.
-func (p pythonTool) findPip(ctx context.Context, want string) (pip, version string) {
-	for _, name := range []string{"pip", "pip3", "pip" + want} {
-		out, _ := run(ctx, p.dir, nil, name, "--version") // a version manager's shim can fail
+// findPip returns the command for the user's pip, and the version of its Python. It prefers the one for the version
+// want.
+func (p pythonTool) findPip(ctx context.Context, want string) (pip []string, version string) {
+	commands := [][]string{{"pip"}, {"pip3"}, {"pip" + want}}
+	if p.host == windows { // by default, Python's installer puts only this launcher into PATH
+		commands = append(commands, []string{"py", "-" + want, "-m", "pip"}, []string{"py", "-m", "pip"})
+	}
+	for _, command := range commands {
+		out, _ := run(ctx, p.dir, nil, append(command, "--version")...) // a version manager's shim can fail
 		found := pipPythonRE.FindStringSubmatch(out)
 		if found != nil && found[1] == want {
-			return name, want
-		} else if found != nil && pip == "" {
-			pip, version = name, found[1]
+			return command, want
+		} else if found != nil && pip == nil {
+			pip, version = command, found[1]
 		}
 	}
 	return pip, version
 }
 
-func (p pythonTool) pipArgs(ctx context.Context, pip string, t Target, work string) ([]string, error) {
+func (p pythonTool) pipArgs(ctx context.Context, pip []string, t Target, work string) ([]string, error) {
 	args := []string{"install", "--no-compile", "--no-input", "--disable-pip-version-check"}
 	if t.Scripts {
-		return append([]string{pip}, args...), nil
+		return slices.Concat(pip, args), nil
 	}
 	arch := archNames[t.Arch].wheel
 	args = append(args, "--only-binary=:all:", "--implementation=cp", "--python-version="+t.Version)
@@ -194,7 +203,7 @@ func (p pythonTool) pipArgs(ctx context.Context, pip string, t Target, work stri
 		args = append(args, fmt.Sprintf("--platform=manylinux_2_%d_%s", minor, arch))
 	}
 	args = append(args, "--platform=manylinux2014_"+arch, "--platform=linux_"+arch)
-	command, err := guardPip(ctx, pip, p.dir, work)
+	command, err := guardPip(ctx, pip, arch, p.dir, work)
 	return append(command, args...), err
 }
 

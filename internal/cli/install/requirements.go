@@ -22,6 +22,8 @@ var (
 	nameAtRE = regexp.MustCompile(`^[\w.-]+\s*(?:\[[^\]]*\])?\s*@\s*`)
 	// suffixRE matches what can follow a location: options, a marker, extras or a fragment.
 	suffixRE = regexp.MustCompile(`\s+--.*|\s*;.*|\[.*|#.*`)
+	// driveRE matches the start of an absolute path of Windows.
+	driveRE = regexp.MustCompile(`^[A-Za-z]:/`)
 	// archiveRE matches the name of a wheel or a source distribution.
 	archiveRE = regexp.MustCompile(`\.(?:whl|zip|tar|tgz|tbz|txz|tar\.\w+)$`)
 )
@@ -60,7 +62,7 @@ func (s scanner) text(file, text string, depth int) (err error) {
 }
 
 func (s scanner) option(file, name, value string, depth int) error {
-	local, isLocal := localPath(value)
+	local, isLocal := localPath(s.project.host, value)
 	if !filepath.IsAbs(local) {
 		local = filepath.Join(filepath.Dir(file), local)
 	}
@@ -88,7 +90,7 @@ const buildWheel = `build it with "pip wheel", and list the .whl file`
 func (s scanner) requirement(file, line string) error {
 	s.empty = false
 	location := suffixRE.ReplaceAllString(nameAtRE.ReplaceAllString(line, ""), "")
-	local, isLocal := localPath(location)
+	local, isLocal := localPath(s.project.host, location)
 	switch isArchive := archiveRE.MatchString(local); {
 	case isLocal && !isArchive && (strings.Contains(local, "/") || strings.HasPrefix(local, ".")):
 		return errDirectory(file, local, buildWheel)
@@ -109,10 +111,19 @@ func (s scanner) requirement(file, line string) error {
 }
 
 // localPath returns the path in a location, and whether that is on this machine.
-func localPath(location string) (path string, ok bool) {
+func localPath(host, location string) (path string, ok bool) {
+	if host == windows {
+		if location = strings.ReplaceAll(location, `\`, "/"); driveRE.MatchString(location) {
+			return location, true
+		}
+	}
 	u, err := url.Parse(location)
 	if err != nil || u.Scheme == "" {
 		return location, !strings.Contains(location, "://")
 	}
-	return u.Opaque + u.Path, u.Scheme == "file"
+	path = u.Opaque + u.Path
+	if rest := strings.TrimPrefix(path, "/"); host == windows && driveRE.MatchString(rest) { // file:///C:/a
+		path = rest
+	}
+	return path, u.Scheme == "file"
 }

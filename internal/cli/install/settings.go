@@ -27,6 +27,12 @@ func (p *Project) addSettings(j *job, interpreter string) {
 			"uv.toml", filepath.Join(config, "uv/uv.toml"), "/etc/uv/uv.toml",
 			filepath.Join(home, ".pip/pip.conf"), filepath.Join(config, "pip/pip.conf"), "/etc/pip.conf",
 		}
+		switch p.host {
+		case darwin:
+			files = append(files, filepath.Join(home, ".config/uv/uv.toml"), filepath.Join(home, ".config/pip/pip.conf"))
+		case windows:
+			files = append(files, filepath.Join(config, "pip/pip.ini"), filepath.Join(home, "pip/pip.ini"))
+		}
 	}
 	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(variable, "=")

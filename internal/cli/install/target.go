@@ -13,6 +13,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
+// Operating systems of this machine, as in runtime.GOOS. That of a target is always Linux, with glibc.
+const linux, darwin, windows = "linux", "darwin", "windows"
+
 // Target is what dependencies are installed for.
 type Target struct {
 	// Interpreter is pack.Python or pack.Node.
@@ -39,6 +42,14 @@ func (t Target) String() string {
 // Resolve fills in what the user has left empty, from the platforms of the nodes that can run the function. mixed
 // reports that some of those with this architecture have another version of the interpreter.
 func (t *Target) Resolve(platforms []api.Platform) (mixed bool, err error) {
+	return t.resolve(runtime.GOOS, platforms)
+}
+
+func (t *Target) resolve(host string, platforms []api.Platform) (mixed bool, err error) {
+	if t.Scripts && host != linux {
+		return false, errors.New("--install-scripts needs Linux: what packages build on this machine would not run on " +
+			"the nodes. Use --install with prebuilt packages, or deploy from WSL 2, a container or CI")
+	}
 	if t.Version != "" && !versionRE[t.Interpreter].MatchString(t.Version) {
 		return false, fmt.Errorf("--interpreter-version %.40q: want a version such as 3.12 for python3, or 22 for nodejs",
 			t.Version)
