@@ -53,7 +53,7 @@ func RelativeTo(dir, ref string) string {
 	path, _ := cutTag(ref)
 	joined, err := filepath.Abs(dir)
 	joined = filepath.Join(joined, path) + ref[len(path):] // a tag keeps its slashes
-	if err != nil || ref == "" || filepath.IsAbs(ref) {
+	if err != nil || ref == "" || filepath.IsAbs(ref) || os.IsPathSeparator(ref[0]) {
 		return ref
 	}
 	if st, err := os.Stat(joined); err == nil && !st.IsDir() || ref == "-" || pathLike.MatchString(path) ||

@@ -21,7 +21,7 @@ func TestRelativeToLeavesRegistriesAlone(t *testing.T) {
 		"saved": dir + "/saved", "oci:v1": dir + "/oci:v1", "./missing.tar:v1": dir + "/missing.tar:v1", "-": dir + "/-",
 		"/a.tar": "/a.tar", "nginx": "nginx", "nginx:stable": "nginx:stable", "example.org:5000/a": "example.org:5000/a",
 	} {
-		if got := RelativeTo(dir, ref); got != want {
+		if got := RelativeTo(dir, ref); filepath.ToSlash(got) != filepath.ToSlash(want) {
 			t.Errorf("%s: got %s, want %s", ref, got, want)
 		}
 	}

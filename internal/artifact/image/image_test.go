@@ -121,7 +121,7 @@ func TestFiles(t *testing.T) {
 		"two.tar:2": "riscv64", "two.tar:shop:1": "amd64", "two.tar": "PATH:TAG", "two.tar:3": `"shop:2"`,
 		"tags:v2": "riscv64", "tags": `["v1" "v2"]`, "./tags:v3": "PATH:TAG",
 		"cut.tgz": "unexpected EOF", "saved.xz": "xz -dc", "export.tar": "docker export", "Dockerfile": "tar archive",
-		"missing.tar": "no such file", ".": "not an OCI layout",
+		"missing.tar": "open missing.tar", ".": "not an OCI layout",
 	} {
 		expect(t, ref, zipped.Bytes(), want)
 	}

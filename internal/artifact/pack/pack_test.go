@@ -148,7 +148,7 @@ Resources:
 
 // A function that has not changed keeps its digest.
 func TestTheSameFilesGiveTheSameZip(t *testing.T) {
-	files := map[string]string{"app.py": python, "bin/tool*": "x", "lib/a.py": "", "lib.py": ""}
+	files := map[string]string{"app.py": python, "bin/tool*": "#!/bin/sh", "lib/a.py": "", "lib.py": ""}
 	first := folder(t, files)
 	files[".git/HEAD"], files["lib/__pycache__/a.pyc"], files["env/pyvenv.cfg"] = "x", "x", "x"
 	second := folder(t, files)
@@ -292,7 +292,7 @@ func TestBadFolders(t *testing.T) {
 	}
 	wide := folder(t, map[string]string{"app.py": "\xff\xfed\x00e\x00f\x00"})
 	for dir, want := range map[string]string{
-		wide: "UTF-16", out: "outside the directory", t.TempDir(): "no files", filepath.Join(out, "none"): "no such file",
+		wide: "UTF-16", out: "outside the directory", t.TempDir(): "no files", filepath.Join(out, "none"): "read artifact",
 	} {
 		if _, err := pack.Open(dir, "", ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)
