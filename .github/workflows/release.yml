@@ -29,6 +29,7 @@ jobs:
           init-shell: none
           generate-run-shell: false
           micromamba-binary-path: /usr/local/bin/micromamba
+      - run: apt-get update && apt-get install -y --no-install-recommends zip # for the archives of Windows
       - run: make release
       - uses: actions/upload-artifact@v7
         with:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds packages for Linux, without Docker; see README.md. "make package" calls it: build.sh OUTDIR
+# Builds the packages of a release, without Docker; see README.md. "make package" calls it: build.sh OUTDIR
 # It takes from the environment:
 #   VERSION  replaces what version.sh prints
 #   ARCHES   architectures, as Go names them
@@ -12,7 +12,8 @@ out=$(cd "$out" && pwd)
 cd "$(dirname "$0")"
 go=${GO:-go}
 ARCHES=${ARCHES:-amd64 arm64}
-KINDS=${KINDS:-deb rpm tar image runtimes sbom chart}
+all="deb rpm tar image runtimes sbom chart darwin windows"
+KINDS=${KINDS:-$all}
 COMMIT=${COMMIT:-}
 # The times in packages are the commit's, so that a commit always gives the same packages.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
@@ -26,13 +27,14 @@ case $VERSION in
 esac
 for kind in $KINDS; do
 	case $kind in
-	deb | rpm | tar | image | sbom | chart) ;;
+	deb | rpm | tar | image | sbom | chart | darwin) ;;
+	windows) command -v zip >/dev/null || { echo "package: windows needs zip: omit it from KINDS" >&2 && exit 2; } ;;
 	runtimes)
 		for tool in apt-get micromamba; do
 			command -v $tool >/dev/null || { echo "package: runtimes needs $tool: omit it from KINDS" >&2 && exit 2; }
 		done
 		;;
-	*) echo "package: KINDS=$kind: want some of deb, rpm, tar, image, runtimes, sbom and chart" >&2 && exit 2 ;;
+	*) echo "package: KINDS=$kind: want some of $all" >&2 && exit 2 ;;
 	esac
 done
 
@@ -41,20 +43,26 @@ trap 'rm -rf "$tmp"' EXIT
 trap 'exit 1' INT TERM
 
 ops=github.com/rubato-faas/rubato/internal/base/ops
-program() { # ARCH: builds the program, once
-	[ -e "$tmp/$1/rubato" ] || GOOS=linux GOARCH=$1 "$go" -C ../.. build -trimpath \
-		-ldflags "-s -w -X '$ops.commit=$COMMIT' -X '$ops.version=$VERSION'" \
-		-o "$tmp/$1/rubato" ./cmd/rubato
+build() { # OS ARCH FILE
+	GOOS=$1 GOARCH=$2 "$go" -C ../.. build -trimpath \
+		-ldflags "-s -w -X '$ops.commit=$COMMIT' -X '$ops.version=$VERSION'" -o "$3" ./cmd/rubato
 }
 
-# The licences of all modules in the program ask for their texts to go with it.
-"$go" -C ../.. list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' \
-	./cmd/rubato >"$tmp/modules"
-sort -u "$tmp/modules" | while read -r module version dir; do
-	for file in "$dir"/*LICEN[SC]E* "$dir"/COPYING* "$dir"/NOTICE*; do
-		[ ! -f "$file" ] || { printf '\n==== %s %s: %s\n\n' "$module" "$version" "${file##*/}" && cat "$file"; }
+program() { # ARCH: builds the program for Linux, once
+	[ -e "$tmp/$1/rubato" ] || build linux "$1" "$tmp/$1/rubato"
+}
+
+licenses() { # OS: the licences of all modules in the program ask for their texts to go with it
+	GOOS=$1 "$go" -C ../.. list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' \
+		./cmd/rubato >"$tmp/modules"
+	sort -u "$tmp/modules" | while read -r module version dir; do
+		for file in "$dir"/*LICEN[SC]E* "$dir"/COPYING* "$dir"/NOTICE*; do
+			[ ! -f "$file" ] || { printf '\n==== %s %s: %s\n\n' "$module" "$version" "${file##*/}" && cat "$file"; }
+		done
 	done
-done >"$tmp/licenses"
+}
+
+licenses linux >"$tmp/licenses"
 gzip -9n "$tmp/licenses"
 
 host=$("$go" env GOHOSTARCH)
@@ -88,6 +96,21 @@ archive() { # ARCH
 	pack "$name" "$name.tar.gz"
 }
 
+client() { # OS ARCH: the command for macOS or Windows
+	name=rubato_${VERSION}_$1_$2
+	mkdir "$tmp/$name"
+	(CGO_ENABLED=0 && build "$1" "$2" "$tmp/$name/") # Go adds .exe
+	licenses "$1" >"$tmp/$name/licenses.txt"
+	cp ../../LICENSE "$tmp/$name"
+	if [ "$1" = darwin ]; then
+		pack "$name" "$name.tar.gz"
+	else # without a directory: Windows extracts into one of the zip's name
+		chmod u=rwX,go=rX "$tmp/$name"/*
+		touch -d "@$SOURCE_DATE_EPOCH" "$tmp/$name"/*
+		(cd "$tmp/$name" && TZ=UTC zip -qX9 "$out/$name.zip" LICENSE licenses.txt rubato.exe)
+	fi
+}
+
 chart() {
 	cp -r ../helm/rubato "$tmp"
 	sed -i "s/^version: .*/version: $VERSION\nappVersion: \"$VERSION\"/" "$tmp/rubato/Chart.yaml"
@@ -111,14 +134,15 @@ bill() { # ARCH: the bill of materials
 }
 
 for arch in $ARCHES; do
-	program "$arch"
 	for kind in $KINDS; do
+		case $kind in chart | darwin | windows) ;; *) program "$arch" ;; esac
 		case $kind in
 		deb | rpm) system "$arch" "$kind" ;;
 		tar) archive "$arch" ;;
 		image) image "$arch" ;;
 		runtimes) runtimes "$arch" ;;
 		sbom) bill "$arch" ;;
+		darwin | windows) client "$kind" "$arch" ;;
 		esac
 	done
 done
