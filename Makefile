@@ -25,6 +25,12 @@ build: functions ## build the four binaries and the example functions into bin/
 functions: ## build the example functions into bin/functions/
 	@sh examples/functions/build.sh $(BIN)/functions
 
+# It neither optimizes nor links, which would take longer and find no further errors.
+.PHONY: cross
+cross: ## compile the command for macOS and Windows, one architecture of each
+	for target in darwin/arm64 windows/amd64; do CGO_ENABLED=0 GOOS=$${target%/*} GOARCH=$${target#*/} \
+		$(GO) list -export -gcflags='all=-N -l -dwarf=false' ./cmd/rubato >/dev/null || exit 1; done
+
 demo: build ## compare four policies on a live cluster (80 seconds; details: DEMO_FLAGS=-v)
 	$(BIN)/rubato demo $(DEMO_FLAGS)
 

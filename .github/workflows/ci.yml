@@ -38,6 +38,27 @@ jobs:
         env:
           CI_TARGETS: ${{ matrix.targets }} RACE=-race TEST_FLAGS=-shuffle=1
 
+  # The command also runs on these systems, and must make the same packages there as on Linux.
+  client:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    env:
+      CGO_ENABLED: '0'
+    steps:
+      - run: git config --global core.autocrlf false
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: '1.26'
+      - run: go run ./cmd/rubato version
+      - run: go test -skip TestAzureArgumentsStayText ./internal/artifact/... # that one runs a node's /bin/sh
+
   vulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
