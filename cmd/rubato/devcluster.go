@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/client"
@@ -60,15 +59,4 @@ func (d *developer) useGateway(url string) (err error) {
 	d.g.server = url
 	d.client, err = d.g.client()
 	return err
-}
-
-// background runs f in a goroutine. stop cancels its context and waits for it.
-func background(ctx context.Context, f func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() { f(ctx) })
-	return func() {
-		cancel()
-		wg.Wait()
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -282,6 +283,17 @@ func startDashboard(cmd *cobra.Command, cl *daemons.Cluster) (end func(), err er
 	return background(cmd.Context(), func(ctx context.Context) {
 		_ = d.Serve(ctx) // requests that were cut off are no error
 	}), nil
+}
+
+// background runs f in a goroutine. stop cancels its context and waits for it.
+func background(ctx context.Context, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { f(ctx) })
+	return func() {
+		cancel()
+		wg.Wait()
+	}
 }
 
 func announce(w io.Writer, cl *daemons.Cluster, opts daemons.Options) error {
