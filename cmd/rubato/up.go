@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -25,25 +27,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/doctor"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
-	"github.com/rubato-faas/rubato/zonesched/baseline"
 )
-
-type upOptions struct {
-	data, listen, policy, level     string
-	domain                          string
-	zones, nodes, slots, schedulers int
-	sites                           int
-	hosts, attach, origins, s3      []string
-	linkMbps                        float64
-	memoryMB                        int
-}
-
-func defaultUpOptions() upOptions {
-	return upOptions{
-		listen: "127.0.0.1:7070", policy: "rubato", level: "warn", zones: 2, nodes: 4, slots: 4, schedulers: 2,
-		memoryMB: 2048, domain: "fn.localhost",
-	}
-}
 
 func newUp() *cobra.Command {
 	o := defaultUpOptions()
@@ -100,9 +84,6 @@ Authentication is off: anyone who can reach the port has full access.`,
 	_ = cmd.MarkFlagDirname("data") // the flag exists
 	return cmd
 }
-
-// policies are the names of the scheduling policies.
-var policies = baseline.Names()
 
 // check reports all wrong flags, each with the allowed values.
 func (o *upOptions) check() error {

@@ -39,7 +39,7 @@ var layers = []struct {
 	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters"}},
 	{layerShells, []string{"cli/build", "cli/manifest"}},
 	{layerAdapters, []string{"cli/input", "cli/install", "cli/watch"}},
-	{layerSystems, []string{"daemons", "daemons/allinone", "cli/*", "bench", "sim/scenario"}},
+	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
 		"zonesched/zoned", "zonesched/zoned/*", "coordinator/globald", "nodeagent/noded", "sim", "messaging/nearbus",
 	}},
@@ -111,7 +111,8 @@ var beside = [][3]string{
 	{"cli/backup", "daemons/allinone", "it finds the servers in the configuration of machines"},
 	{"cli/backup", "cli/setup", "it saves and restores the directory of rubato init"},
 	{"cli/dev", "cli/deploy", "it deploys what it watches"},
-	{"cli/doctor", "daemons", "it reads the reports of schedulers"},
+	{"daemons", "daemons/report", "schedulers write the reports"},
+	{"cli/doctor", "daemons/report", "it reads the reports of schedulers"},
 	{"cli/setup", "daemons/allinone", "it writes the configuration of machines"},
 	{"cli/lab", "*/*", "the laboratory's commands run its parts"},
 }
