@@ -1,13 +1,16 @@
 package cgroup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -17,20 +20,41 @@ import (
 // taker is the variable that makes this test binary a program that takes so many bytes of memory and ends.
 const taker = "CGROUP_TEST_TAKE"
 
+// starter is the variable that makes this test binary run startOnMainThread.
+const starter = "CGROUP_TEST_START"
+
+func init() {
+	if os.Getenv(starter) != "" {
+		runtime.LockOSThread() // in init, this keeps TestMain on the main thread
+	}
+}
+
+// touch takes n bytes of memory, and keeps them.
+func touch(n int) {
+	b, err := syscall.Mmap(-1, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	if err != nil {
+		panic(err)
+	}
+	for i := 0; i < n; i += 4096 {
+		b[i] = 1
+	}
+}
+
 func TestMain(m *testing.M) {
 	if n, err := strconv.Atoi(os.Getenv(taker)); err == nil {
-		b, err := syscall.Mmap(-1, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
-		if err != nil {
-			panic(err)
-		}
-		for i := 0; i < n; i += 4096 {
-			b[i] = 1
-		}
+		touch(n)
 		fmt.Println("took it")
 		return
 	}
 	if controller := os.Getenv(mover); controller != "" {
 		if err := move(controller); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		return
+	}
+	if os.Getenv(starter) != "" {
+		if err := startOnMainThread(); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}
@@ -192,6 +216,57 @@ func TestThreadsReturn(t *testing.T) {
 			t.Errorf("%s is %q, want %q", file, now, before)
 		}
 	}
+}
+
+// Memory that this process takes while it starts a command is not charged to the command's group.
+func TestStartersMemoryIsNotCharged(t *testing.T) {
+	open(t)
+	cmd := exec.Command("/proc/self/exe")
+	cmd.Env = []string{starter + "=1"}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+// hookContext calls hook in Done, which exec.Cmd calls during Start.
+type hookContext struct {
+	context.Context
+	hook func()
+}
+
+func (c hookContext) Done() <-chan struct{} {
+	c.hook()
+	return nil
+}
+
+func startOnMainThread() (err error) {
+	const size = 32 << 20
+	p, err := Open("test" + strconv.Itoa(os.Getpid()))
+	if err != nil {
+		return err
+	}
+	g, err := p.New(Limits{})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, g.Close()) }()
+	touched := false
+	ctx := hookContext{context.Background(), sync.OnceFunc(func() { touch(size); touched = true })}
+	cmd := exec.CommandContext(ctx, "/bin/true")
+	if err := g.Start(cmd); err != nil {
+		return err
+	}
+	if !touched {
+		return errors.New("no memory was taken during the start")
+	}
+	if err := cmd.Wait(); err != nil {
+		return err
+	}
+	used, _, err := g.Used()
+	if used > size/2 {
+		return fmt.Errorf("the empty group uses %d MB", used>>20)
+	}
+	return err
 }
 
 func BenchmarkStart(b *testing.B) {

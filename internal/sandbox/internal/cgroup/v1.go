@@ -7,13 +7,22 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"syscall"
 )
 
-// startV1 moves the calling thread into the group, starts the command, and moves the thread back, so the child is in
-// the group from the start. Other threads stay where they are. So does the thread's memory, which is charged to the
-// whole process.
+// startV1 moves a thread into the group, starts the command, and moves the thread back, so the child is in the group
+// from the start. Other threads stay where they are.
+//
+// It never moves the main thread. The kernel charges the memory of all threads to the main thread's cgroup, so whatever
+// this process allocated meanwhile would count against the group's limit until it is freed.
 func (g *Group) startV1(cmd *exec.Cmd) error {
 	runtime.LockOSThread()
+	if syscall.Gettid() == os.Getpid() {
+		defer runtime.UnlockOSThread() // until then, no other goroutine runs on this thread
+		done := make(chan error)
+		go func() { done <- g.startV1(cmd) }()
+		return <-done
+	}
 	dirs := g.parent.location.dirs()
 	var err error
 	moved := 0
