@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // auditNow starts an audit at once.
@@ -28,7 +29,7 @@ func TestLostPartsLeaveTheSharedModel(t *testing.T) {
 	b.offered("y", 1, false)
 	b.offered("z", 1, false)
 	var version uint64
-	b.until("a shared model of both zones", func() bool {
+	polltest.Until(t, "a shared model of both zones", func() bool {
 		v, zones := b.newest()
 		version = v
 		return zones["y"] > 0 && zones["z"] > 0
@@ -43,7 +44,7 @@ func TestLostPartsLeaveTheSharedModel(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.leader().auditNow()
-	b.until("a model without the lost tree", func() bool {
+	polltest.Until(t, "a model without the lost tree", func() bool {
 		v, zones := b.newest() // bed has checked that the store has all of it
 		return v > version && zones["z"] > 0
 	})
@@ -68,14 +69,14 @@ func TestFunctionsWithoutCodeAreTold(t *testing.T) {
 		}
 		return ""
 	}
-	b.until("a look", func() bool { told(); return b.leader().auditor.missing.Load() != nil })
+	polltest.Until(t, "a look", func() bool { told(); return b.leader().auditor.missing.Load() != nil })
 	if got := told(); got != "" {
 		t.Errorf("with its code: %q", got)
 	}
 	if err := b.store.Delete(b.ctx, b.artifactKey(function("f"))); err != nil {
 		t.Fatal(err)
 	}
-	b.until("the function is named", func() bool { return strings.HasSuffix(told(), "cannot start them: t/f") })
+	polltest.Until(t, "the function is named", func() bool { return strings.HasSuffix(told(), "cannot start them: t/f") })
 	b.artifact(function("f"))
-	b.until("the function has its code", func() bool { return told() == "" })
+	polltest.Until(t, "the function has its code", func() bool { return told() == "" })
 }

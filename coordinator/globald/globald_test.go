@@ -26,6 +26,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
@@ -242,22 +243,9 @@ func (b *bed) newest() (version uint64, byZone map[string]int) {
 	return version, byZone
 }
 
-func (b *bed) until(what string, ok func() bool) {
-	b.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-b.ctx.Done():
-			b.t.Fatalf("gave up waiting: %s", what)
-		}
-	}
-}
-
 func (b *bed) leader() (lead *member) {
 	b.t.Helper()
-	b.until("a leader", func() bool {
+	polltest.Until(b.t, "a leader", func() bool {
 		for _, r := range b.replicas {
 			if !r.dead && r.Leads() {
 				lead = r
@@ -276,7 +264,7 @@ func request[T any](b *bed, subject string, v any) (reply T) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.until("an answer on "+subject, func() bool {
+	polltest.Until(b.t, "an answer on "+subject, func() bool {
 		ctx, cancel := context.WithTimeout(b.ctx, time.Second)
 		defer cancel()
 		got, err := b.bus.Request(ctx, subject, raw)
@@ -319,7 +307,7 @@ func (b *bed) offer(u *wire.ModelUpdate) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.until(u.Zone+" is registered", func() bool {
+	polltest.Until(b.t, u.Zone+" is registered", func() bool {
 		if err := b.bus.Publish(wire.SubjectDigest, raw); err != nil {
 			b.t.Fatal(err)
 		}
@@ -330,7 +318,7 @@ func (b *bed) offer(u *wire.ModelUpdate) {
 		}
 		return true
 	})
-	b.until("the offer of "+u.Zone+" is heard", func() bool {
+	polltest.Until(b.t, "the offer of "+u.Zone+" is heard", func() bool {
 		return request[wire.Reply](b, wire.SubjectUpdate, u).Code == api.CodeOK
 	})
 }
@@ -450,7 +438,7 @@ func TestOffersOfTwoZonesBecomeOnePool(t *testing.T) {
 	b := newBed(t, 1, quick, nil)
 	b.offered("x", 1, false)
 	b.offered("y", 2, false)
-	b.until("a pool of both", func() bool {
+	polltest.Until(t, "a pool of both", func() bool {
 		_, zones := b.newest()
 		return zones["x"] > 0 && zones["y"] > 0
 	})
@@ -474,7 +462,7 @@ func (b *bed) sweep() {
 	b.t.Helper()
 	d, swept := b.replicas[0], false
 	d.self.post(func() { d.sweeper.last = time.Time{} })
-	b.until("a sweep", func() bool {
+	polltest.Until(b.t, "a sweep", func() bool {
 		told := make(chan bool, 1)
 		d.self.post(func() { told <- !d.sweeper.last.IsZero() && !d.sweeper.running })
 		select {
@@ -499,7 +487,7 @@ func TestTheModelStoreIsSwept(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, 1, func(c *Config) { quick(c); c.KeepModels = 0 }, nil)
 	b.offered("z1", 1, false)
-	b.until("a pool with its trees", func() bool { _, zones := b.newest(); return zones["z1"] > 0 })
+	polltest.Until(t, "a pool with its trees", func() bool { _, zones := b.newest(); return zones["z1"] > 0 })
 	b.sweep() // a new leader sweeps by itself: after this, only the test starts sweeps
 	useless := objectstore.PredictorKey(b.put([]byte("a scorecard that was merged long ago")))
 	b.sweep()
@@ -511,7 +499,10 @@ func TestTheModelStoreIsSwept(t *testing.T) {
 		t.Error("still there after two sweeps")
 	}
 	b.offered("z2", 1, false)
-	b.until("a pool that is whole", func() bool { _, zones := b.newest(); return zones["z1"] > 0 && zones["z2"] > 0 })
+	polltest.Until(t, "a pool that is whole", func() bool {
+		_, zones := b.newest()
+		return zones["z1"] > 0 && zones["z2"] > 0
+	})
 }
 
 // An artifact that no version of a function names any more goes, those of others stay, and none is named once it is
@@ -567,12 +558,15 @@ func TestBadTreeIsLeftOut(t *testing.T) {
 	b := newBed(t, 1, quick, nil)
 	b.offered("bad", 1, true)
 	b.offered("good", 2, false)
-	b.until("a pool of the good zone", func() bool { _, zones := b.newest(); return zones["good"] > 0 })
+	polltest.Until(t, "a pool of the good zone", func() bool { _, zones := b.newest(); return zones["good"] > 0 })
 	if _, zones := b.newest(); zones["bad"] != 0 {
 		t.Fatalf("trees by zone: %v", zones)
 	}
 	b.offered("bad", 3, false) // it mends its ways
-	b.until("a pool of both", func() bool { _, zones := b.newest(); return zones["good"] > 0 && zones["bad"] > 0 })
+	polltest.Until(t, "a pool of both", func() bool {
+		_, zones := b.newest()
+		return zones["good"] > 0 && zones["bad"] > 0
+	})
 }
 
 func TestTreesOfAnotherZoneAreLeftOut(t *testing.T) {
@@ -583,7 +577,7 @@ func TestTreesOfAnotherZoneAreLeftOut(t *testing.T) {
 	u.Zone = "thief"
 	b.offer(u)
 	b.offered("y", 1, false) // a later merge, after the thief's
-	b.until("a pool with y", func() bool { _, zones := b.newest(); return zones["y"] > 0 })
+	polltest.Until(t, "a pool with y", func() bool { _, zones := b.newest(); return zones["y"] > 0 })
 	if _, zones := b.newest(); zones["thief"] != 0 {
 		t.Fatalf("trees by zone: %v", zones)
 	}
@@ -602,7 +596,7 @@ func TestLeaderWithoutABusHandsOver(t *testing.T) {
 	if old.Ready() == nil {
 		t.Error("a replica that no zone can reach says that it is ready")
 	}
-	b.until("another leader", func() bool { return !old.Leads() && b.leader() != old })
+	polltest.Until(t, "another leader", func() bool { return !old.Leads() && b.leader() != old })
 }
 
 func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
@@ -630,10 +624,10 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 	if next.ID() == old.ID() {
 		t.Fatal("the dead replica leads")
 	}
-	b.until("a pool under the new leader", func() bool { _, zones := b.newest(); return zones["x"] > 0 })
+	polltest.Until(t, "a pool under the new leader", func() bool { _, zones := b.newest(); return zones["x"] > 0 })
 	b.offered("y", 2, false)
-	b.until("the next pool", func() bool { _, zones := b.newest(); return zones["x"] > 0 && zones["y"] > 0 })
-	b.until("equal hash chains", func() bool {
+	polltest.Until(t, "the next pool", func() bool { _, zones := b.newest(); return zones["x"] > 0 && zones["y"] > 0 })
+	polltest.Until(t, "equal hash chains", func() bool {
 		var sums []string
 		for _, r := range b.replicas {
 			if r.dead {
@@ -661,7 +655,7 @@ func TestStoppedLeaderHandsOver(t *testing.T) {
 		if r == first {
 			continue
 		}
-		b.until("the follower is a member", func() bool { leader, _ := r.Log().Leader(); return leader != "" })
+		polltest.Until(t, "the follower is a member", func() bool { leader, _ := r.Log().Leader(); return leader != "" })
 		if err := r.kill(); err != nil {
 			t.Fatal(err)
 		}
@@ -670,11 +664,11 @@ func TestStoppedLeaderHandsOver(t *testing.T) {
 		b.start(cfg, nil)
 	}
 	b.artifact(function("f"))
-	b.until("all set up", func() bool { // unless the leader has just lost its place
+	polltest.Until(t, "all set up", func() bool { // unless the leader has just lost its place
 		r := b.control(catalog.Command{Kind: catalog.PutFunction, RequestID: "r1", Function: function("f")})
 		return r.Code == api.CodeOK && r.Version == 1
 	})
-	b.until("all replicas have the function", func() bool {
+	polltest.Until(t, "all replicas have the function", func() bool {
 		return !slices.ContainsFunc(b.replicas, func(r *member) (lacks bool) {
 			err := r.Log().ReadStale(func(c *catalog.Catalog) { lacks = c.Function("t", "f") == nil })
 			return !r.dead && (err != nil || lacks)

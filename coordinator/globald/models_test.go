@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/learner"
 )
 
@@ -42,7 +43,7 @@ func TestAveragesAreCheckedAndKept(t *testing.T) {
 		u.Averages = digest
 		b.offer(u)
 	}
-	b.until("a pool with trees of all zones", func() bool { _, zones := b.newest(); return len(zones) == 4 })
+	polltest.Until(t, "a pool with trees of all zones", func() bool { _, zones := b.newest(); return len(zones) == 4 })
 	if got, want := b.averages(), map[string]string{"good": good.Averages}; !maps.Equal(got, want) {
 		t.Errorf("averages %v, want %v", got, want)
 	}

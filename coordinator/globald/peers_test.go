@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -31,7 +32,8 @@ func TestTheLeaderKnowsWhichReplicasAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	var s Status
-	b.until("the leader reports the replicas that live", func() bool { // on a busy machine, one can reply too late
+	// On a busy machine, one can reply too late.
+	polltest.Until(t, "the leader reports the replicas that live", func() bool {
 		raw, err := b.bus.Request(b.ctx, wire.SubjectStatus, ask)
 		var r wire.QueryReply
 		s = Status{}

@@ -6,6 +6,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func (b *bed) secret() string {
@@ -45,7 +46,7 @@ func TestSecretIsMadeOnce(t *testing.T) {
 	// The catalog of an earlier release has functions and no secret.
 	b.control(catalog.Command{Kind: catalog.PutPolicy, Policy: map[string]string{catalog.SketchSecret: ""}})
 	b.restartLeader()
-	b.until("the new leader has made a secret", func() bool { return b.secret() != "" })
+	polltest.Until(t, "the new leader has made a secret", func() bool { return b.secret() != "" })
 	if b.secret() == first {
 		t.Error("the secret is not random")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -38,7 +39,7 @@ func TestLargeTableIsNotAnnounced(t *testing.T) {
 		}
 		return last.Load()
 	}
-	b.until("the table is left out", func() bool { a := report(); return len(a.Shares) == 0 && a.PullShares })
+	polltest.Until(t, "the table is left out", func() bool { a := report(); return len(a.Shares) == 0 && a.PullShares })
 	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, pull("z7", 0))
 	if len(ch.Shares) != 2 || ch.SharesRev == 0 {
 		t.Errorf("z7 gets %v at revision %d, want one row from it and one to it", ch.Shares, ch.SharesRev)

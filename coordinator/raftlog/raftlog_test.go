@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/testkit/logtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -87,23 +88,9 @@ func (c *cluster) kill(id string) {
 	delete(c.logs, id)
 }
 
-// until polls, since what it waits for happens on other replicas.
-func (c *cluster) until(what string, ok func() bool) {
-	c.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-c.ctx.Done():
-			c.t.Fatalf("gave up waiting: %s", what)
-		}
-	}
-}
-
 func (c *cluster) leader() (id string) {
 	c.t.Helper()
-	c.until("a leader", func() bool {
+	polltest.Until(c.t, "a leader", func() bool {
 		for k, l := range c.logs {
 			if _, mine := l.Leader(); mine {
 				id = k
@@ -119,7 +106,7 @@ func (c *cluster) leader() (id string) {
 func (c *cluster) put(key, value string) {
 	c.t.Helper()
 	cmd := catalog.Command{Kind: catalog.PutPolicy, Policy: map[string]string{key: value}}
-	c.until("commit "+key, func() bool {
+	polltest.Until(c.t, "commit "+key, func() bool {
 		r, err := c.logs[c.leader()].Apply(c.ctx, cmd)
 		if err != nil && !errors.Is(err, api.ErrUnavailable) {
 			c.t.Fatal(err)
@@ -143,9 +130,9 @@ func (c *cluster) chain(id string) (index uint64, hash catalog.Hash, policy map[
 func (c *cluster) agree(key, value string) {
 	c.t.Helper()
 	for id := range c.logs {
-		c.until(id+" has "+key, func() bool { _, _, p := c.chain(id); return p[key] == value })
+		polltest.Until(c.t, id+" has "+key, func() bool { _, _, p := c.chain(id); return p[key] == value })
 	}
-	c.until("equal chains", func() bool {
+	polltest.Until(c.t, "equal chains", func() bool {
 		hashes, indexes := map[catalog.Hash]bool{}, map[uint64]bool{}
 		for id := range c.logs {
 			index, hash, _ := c.chain(id)
@@ -164,7 +151,8 @@ func TestCommitLeaderLossAndRestart(t *testing.T) {
 	c.put("k", "1")
 	c.agree("k", "1")
 	var first string
-	c.until("followers reject requests and name the leader", func() bool { // the leader can change on a busy machine
+	// The leader can change on a busy machine.
+	polltest.Until(t, "followers reject requests and name the leader", func() bool {
 		first = c.leader()
 		for id, l := range c.logs {
 			if id == first {
@@ -187,7 +175,7 @@ func TestCommitLeaderLossAndRestart(t *testing.T) {
 
 	c.kill(first)
 	c.put("k", "2")
-	c.until("a read", func() bool {
+	polltest.Until(t, "a read", func() bool {
 		return c.logs[c.leader()].Read(c.ctx, func(s *catalog.Catalog) {
 			if s.Policy()["k"] != "2" {
 				t.Errorf("read %v after the commit of 2", s.Policy())
@@ -214,7 +202,7 @@ func TestRestartFromDiskAlone(t *testing.T) {
 	for k := range c.peers {
 		c.open(k, nil)
 	}
-	c.until("the same index", func() bool { i, _, _ := c.chain(id); return i >= index })
+	polltest.Until(t, "the same index", func() bool { i, _, _ := c.chain(id); return i >= index })
 	if i, h, _ := c.chain(id); i != index || h != hash {
 		t.Fatalf("chain at %d is %x, was %x at %d", i, h[:4], hash[:4], index)
 	}
@@ -278,7 +266,7 @@ func TestSnapshot(t *testing.T) {
 		c.put("k", fmt.Sprint(i))
 	}
 	for _, l := range c.logs {
-		c.until("caught up", func() bool {
+		polltest.Until(t, "caught up", func() bool {
 			ok := false
 			if err := l.ReadStale(func(s *catalog.Catalog) { ok = s.Policy()["k"] == "9" }); err != nil {
 				t.Fatal(err)
@@ -312,7 +300,8 @@ func TestLeadershipIsTold(t *testing.T) {
 	case <-c.ctx.Done():
 		t.Fatal("no signal of the change")
 	}
-	c.until("handed over", func() bool { // a slow disk makes raft give up a transfer, and even then it may come about
+	// A slow disk makes raft give up a transfer, and even then it may come about.
+	polltest.Until(t, "handed over", func() bool {
 		_, mine := c.logs[old].Leader()
 		return !mine || c.logs[old].TransferLeadership(c.ctx) == nil
 	})
@@ -321,7 +310,7 @@ func TestLeadershipIsTold(t *testing.T) {
 			break
 		}
 	}
-	c.until("another leader", func() bool { id := c.leader(); return id != old })
+	polltest.Until(t, "another leader", func() bool { id := c.leader(); return id != old })
 	c.put("k", "2")
 	c.agree("k", "2")
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/testkit/openapitest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -52,24 +52,20 @@ func TestFailedCallsOutliveTheLeader(t *testing.T) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url+"/v1/activity/calls", nil)
 		must(t, err)
 		req.Header.Set("Authorization", "Bearer "+token)
-		for range tasks.Poll(ctx, 50*time.Millisecond) {
+		var got admin.CallList
+		polltest.Until(t, "a new leader lists the calls", func() bool {
 			resp, err := http.DefaultClient.Do(req)
 			must(t, err)
-			var got admin.CallList
 			must(t, json.NewDecoder(resp.Body).Decode(&got))
 			must(t, resp.Body.Close())
-			if resp.StatusCode != http.StatusOK {
-				continue
-			}
-			for _, call := range got.Calls.Calls {
-				rows = append(rows, fmt.Sprint(call.Status, " ", call.Function, " ",
-					call.Error != "" || strings.Contains(call.Message, "private-name")))
-			}
-			slices.Sort(rows)
-			return rows
+			return resp.StatusCode == http.StatusOK
+		})
+		for _, call := range got.Calls.Calls {
+			rows = append(rows, fmt.Sprint(call.Status, " ", call.Function, " ",
+				call.Error != "" || strings.Contains(call.Message, "private-name")))
 		}
-		t.Fatal("no leader")
-		return nil
+		slices.Sort(rows)
+		return rows
 	}
 	for token, want := range map[string]string{
 		tenantToken: "[failed acme/sleep true rejected  true]", operatorToken: "[failed acme/sleep false rejected  false]",

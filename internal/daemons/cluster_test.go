@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // up starts a cluster as small as they come on a folder and gives a client of its edge zone.
@@ -84,26 +85,22 @@ func reader(b []byte) func() (io.Reader, error) {
 // finished waits for an asynchronous call and gives its result.
 func finished(ctx context.Context, t *testing.T, c *client.Client, id string) string {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	var result string
+	polltest.Until(t, id+" is done", func() bool {
 		s, err := c.Result(ctx, id)
 		if err != nil || s.Code != api.CodeOK {
 			t.Fatalf("result of %s: %+v, %v", id, s, err)
 		}
-		if s.State == "done" {
-			return string(s.Result)
-		}
-		<-tick.C
-	}
+		result = string(s.Result)
+		return s.State == "done"
+	})
+	return result
 }
 
 // metricsTell waits until a door's metrics are at least as large as wanted, on the tick after the next.
 func metricsTell(ctx context.Context, t *testing.T, door string, want map[string]float64) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	polltest.NoError(t, "metrics", func() error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, door+"/metrics", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -130,15 +127,11 @@ func metricsTell(ctx context.Context, t *testing.T, door string, want map[string
 				missing += fmt.Sprintf(" %s is %v, want %v;", name, got, least)
 			}
 		}
-		if missing == "" {
-			return
+		if missing != "" {
+			return errors.New(missing)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal(missing)
-		}
-	}
+		return nil
+	})
 }
 
 // coordinators returns the sums of their metrics.
@@ -214,16 +207,12 @@ func TestRestartKeepsFunctionsObjectsAndResults(t *testing.T) {
 		"rubato_zone_calls_total": 1, "rubato_zone_slots": 1, "rubato_model_samples_total": 1,
 		"rubato_model_regrow_samples": 48, "rubato_zone_leader": 1,
 	})
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for sum := coordinators(t, cl); sum["rubato_global_leader"] != 1 || sum["rubato_global_revision"] < 1; {
-		select {
-		case <-tick.C: // on a busy machine, they may elect a leader again
-			sum = coordinators(t, cl)
-		case <-ctx.Done():
-			t.Fatalf("coordinators say %v", sum)
+	polltest.NoError(t, "one coordinator leads", func() error { // on a busy machine, they may elect a leader again
+		if sum := coordinators(t, cl); sum["rubato_global_leader"] != 1 || sum["rubato_global_revision"] < 1 {
+			return fmt.Errorf("coordinators say %v", sum)
 		}
-	}
+		return nil
+	})
 	// The coordinator came back too, and goes on counting versions where it was.
 	wordcount(ctx, t, c)
 	if f, err := c.Function(ctx, "wordcount"); err != nil || f.Version <= 1 {

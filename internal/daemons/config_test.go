@@ -3,6 +3,7 @@ package daemons
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/conf"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -180,27 +182,13 @@ func TestNodeSaysWhetherItIsReady(t *testing.T) {
 	runCtx, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(runCtx) }()
-	until := func(what string, ok func(error) bool) {
-		t.Helper()
-		tick := time.NewTicker(5 * time.Millisecond)
-		defer tick.Stop()
-		for {
-			err := n.Ready()
-			if ok(err) {
-				return
-			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				t.Fatalf("%s: ready says %v", what, err)
-			}
-		}
-	}
-	until("it runs", func(err error) bool { return err == nil })
+	polltest.NoError(t, "the node is ready", n.Ready)
 	s.Shutdown()
-	until("NATS is gone", func(err error) bool {
-		return err != nil &&
-			strings.Contains(err.Error(), "not connected to NATS")
+	polltest.NoError(t, "the node reports that NATS is gone", func() error {
+		if got := fmt.Sprint(n.Ready()); !strings.Contains(got, "not connected to NATS") {
+			return errors.New(got)
+		}
+		return nil
 	})
 	stop()
 	<-ended // the bus is gone: how it ends is not the question
@@ -222,15 +210,12 @@ func TestDaemonsEndWithTheirBus(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(t.Context()) }()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for n.Ready() != nil { // it has subscribed: nothing tells it any more
-		select {
-		case <-tick.C:
-		case err := <-ended:
-			t.Fatal(err)
+	polltest.NoError(t, "the node has subscribed", func() error {
+		if len(ended) > 0 {
+			t.Fatal(<-ended)
 		}
-	}
+		return n.Ready()
+	})
 	n.conn.bus.Conn().Close()
 	select {
 	case err := <-ended:

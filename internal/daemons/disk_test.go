@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/testkit/disktest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestIntegrationFullDisk(t *testing.T) {
@@ -42,16 +42,6 @@ func TestIntegrationFullDisk(t *testing.T) {
 			t.Fatalf("%s: %v; want 507", what, err)
 		}
 	}
-	eventually := func(what string, f func() error) {
-		t.Helper()
-		var err error
-		for range tasks.Poll(ctx, 20*time.Millisecond) {
-			if err = f(); err == nil {
-				return
-			}
-		}
-		t.Fatalf("%s: %v", what, err)
-	}
 	for _, key := range []string{"kept", "deleted"} {
 		must(t, put(key, content))
 	}
@@ -67,13 +57,13 @@ func TestIntegrationFullDisk(t *testing.T) {
 	rejected("asynchronous call", err)
 	_, err = c.Invoke(ctx, call)
 	must(t, err)
-	eventually("delete an object", func() error { return c.Remove(ctx, "deleted") })
+	polltest.NoError(t, "delete an object", func() error { return c.Remove(ctx, "deleted") })
 
 	// A client that does not check the disk makes a write of NATS fail, which closes the stream.
 	nc, err := nats.Connect(cl.Servers.NATSURL, nats.ReconnectWait(20*time.Millisecond))
 	must(t, err)
 	defer nc.Close()
-	eventually("close the stream", func() error {
+	polltest.NoError(t, "close the stream", func() error {
 		disk.Fill(0)
 		if _, err := nc.Request("$O.rubato_objects.C.other", content, 200*time.Millisecond); err == nil {
 			return errors.New("the message is stored")
@@ -83,7 +73,7 @@ func TestIntegrationFullDisk(t *testing.T) {
 	rejected("upload to a closed stream", put("new", content))
 
 	disk.Free()
-	eventually("restart of NATS", func() error {
+	polltest.NoError(t, "restart of NATS", func() error {
 		if nc.Stats().Reconnects == 0 {
 			return errors.New("the server has not restarted on its port")
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // floods are the things that tenants share, and how one of them uses each up. send makes one request and returns its
@@ -63,7 +64,7 @@ func TestFloodsLeaveRoomForOthers(t *testing.T) {
 	for _, f := range floods {
 		t.Run(f.name, func(t *testing.T) {
 			held := quiet.invoke(ctx, "hold", "Prefer", "respond-async").id
-			quiet.until(ctx, t, "invocations/"+held+"/explain", func(a answer) bool { return a.status == http.StatusOK })
+			quiet.awaitGet(ctx, t, "invocations/"+held+"/explain", func(a answer) bool { return a.status == http.StatusOK })
 			quiet.invoke(ctx, "work") // it ends after the one that is held has begun
 			defer flood(ctx, t, func(ctx context.Context) int { return f.send(ctx, loud) }, f.answered)()
 			for range 3 {
@@ -71,7 +72,9 @@ func TestFloodsLeaveRoomForOthers(t *testing.T) {
 				if now.status != http.StatusOK || later.status != http.StatusAccepted {
 					t.Fatalf("calls: %v, asynchronous: %v", now, later)
 				}
-				quiet.until(ctx, t, "invocations/"+later.id, func(a answer) bool { return strings.Contains(a.body, `"done"`) })
+				quiet.awaitGet(ctx, t, "invocations/"+later.id, func(a answer) bool {
+					return strings.Contains(a.body, `"done"`)
+				})
 				logs := quiet.do(ctx, "GET", "functions/f/logs", nil)
 				if !strings.Contains(logs.body, now.id) || !strings.Contains(logs.body, later.id) {
 					t.Errorf("no output of %s and %s: %v", now.id, later.id, logs)
@@ -83,7 +86,7 @@ func TestFloodsLeaveRoomForOthers(t *testing.T) {
 			if a := quiet.do(ctx, "DELETE", "invocations/"+held, nil); a.status != http.StatusAccepted {
 				t.Errorf("cancel: %v", a)
 			}
-			quiet.until(ctx, t, "invocations/"+held, func(a answer) bool { return strings.Contains(a.body, `"canceled"`) })
+			quiet.awaitGet(ctx, t, "invocations/"+held, func(a answer) bool { return strings.Contains(a.body, `"canceled"`) })
 		})
 	}
 }
@@ -237,16 +240,13 @@ func (n *neighbour) invoke(ctx context.Context, what string, header ...string) a
 	return n.do(ctx, "POST", "functions/f/invoke", strings.NewReader(`"`+what+`"`), header...)
 }
 
-// until asks again and again, until the answer is as wanted.
-func (n *neighbour) until(ctx context.Context, t *testing.T, path string, wanted func(answer) bool) {
+// awaitGet repeats a GET until the response is as wanted.
+func (n *neighbour) awaitGet(ctx context.Context, t *testing.T, path string, wanted func(answer) bool) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for a := n.do(ctx, "GET", path, nil); !wanted(a); a = n.do(ctx, "GET", path, nil) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", path, a)
+	polltest.NoError(t, path, func() error {
+		if a := n.do(ctx, "GET", path, nil); !wanted(a) {
+			return fmt.Errorf("got %v", a)
 		}
-	}
+		return nil
+	})
 }

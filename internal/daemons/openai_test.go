@@ -14,10 +14,10 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // chatter calls a gateway without authentication as the tenant "guest".
@@ -68,19 +68,9 @@ func (c chatter) want(part, path, body string, headers ...string) http.Header {
 	return h
 }
 
-func (c chatter) until(what string, done func() bool) {
-	c.t.Helper()
-	for range tasks.Poll(c.ctx, 10*time.Millisecond) {
-		if done() {
-			return
-		}
-	}
-	c.t.Fatalf("timeout: %s", what)
-}
-
 func (c chatter) untilHas(path, part string, has bool) {
 	c.t.Helper()
-	c.until(fmt.Sprintf("%s has %s: %v", path, part, has), func() bool {
+	polltest.Until(c.t, fmt.Sprintf("%s has %s: %v", path, part, has), func() bool {
 		_, got := c.read(path, "")
 		return strings.HasPrefix(got, "200") && strings.Contains(got, part) == has
 	})
@@ -105,7 +95,7 @@ func (c chatter) leaves(server *servertest.Server, model string) {
 	c.t.Helper()
 	held := func(stage servertest.Stage, n int) {
 		c.t.Helper()
-		c.until(fmt.Sprint(n, " requests at stage ", stage), func() bool { return server.Held(stage) == n })
+		polltest.Until(c.t, fmt.Sprint(n, " requests at stage ", stage), func() bool { return server.Held(stage) == n })
 	}
 	release := server.Hold(servertest.Loading)
 	leave := c.background(chatBody(model, "unwanted", false))
@@ -197,7 +187,7 @@ func TestModelsOfHubAndSite(t *testing.T) {
 	site.leaves(large, "cold2")
 	release := large.Hold(servertest.Streaming)
 	hub.want(`"code":"deadline"}}`, chatPath, chatBody("cold2", "", true), "X-Deadline-Ms", "500")
-	hub.until("the end of the late stream", func() bool { return large.Held(servertest.Streaming) == 0 })
+	polltest.Until(t, "the end of the late stream", func() bool { return large.Held(servertest.Streaming) == 0 })
 	release()
 
 	down(t, atHub)

@@ -25,6 +25,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/openapitest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 const (
@@ -146,13 +147,10 @@ func (c *specClient) do(status int, id, target, body string, headers ...string) 
 // await repeats a GET until its response contains text.
 func (c *specClient) await(id, target, text string) {
 	c.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for range tick.C { // do fails when the context expires
-		if _, body := c.do(200, id, target, ""); strings.Contains(body, text) || c.t.Failed() {
-			return
-		}
-	}
+	polltest.Until(c.t, id+" returns "+text, func() bool {
+		_, body := c.do(200, id, target, "")
+		return strings.Contains(body, text) || c.t.Failed()
+	})
 }
 
 func (c *specClient) script(example string) []byte {

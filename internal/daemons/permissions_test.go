@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -76,15 +77,7 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 		must(t, err)
 		serve(z.Run)
 		doors = append(doors, "http://"+z.Addr)
-		tick := time.NewTicker(20 * time.Millisecond)
-		for z.Daemon.Ready() != nil {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				t.Fatalf("%s: %v", name, z.Daemon.Ready())
-			}
-		}
-		tick.Stop()
+		polltest.NoError(t, name+" is ready", z.Daemon.Ready)
 	}
 	nc := daemons.DefaultNodeConfig()
 	as(&nc.NATS, "edge-n1")
@@ -140,20 +133,13 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 	}
 	must(t, c.Remove(ctx, "in"))
 
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for { // on a busy machine, some may answer too late
+	polltest.NoError(t, "a complete report", func() error { // on a busy machine, some may reply too late
 		var r daemons.Report
-		must(t, c.Look(ctx, "doctor", &r))
-		if whole(&r) {
-			return
+		if must(t, c.Look(ctx, "doctor", &r)); !whole(&r) {
+			return fmt.Errorf("got %+v", r)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("report: %+v", r)
-		}
-	}
+		return nil
+	})
 }
 
 // whole returns whether all have answered for a report, and the streams are as they should be.

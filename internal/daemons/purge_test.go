@@ -2,6 +2,7 @@ package daemons_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestDeletedFunctionsLeaveNoFilesOnNodes(t *testing.T) {
@@ -40,9 +42,10 @@ func TestDeletedFunctionsLeaveNoFilesOnNodes(t *testing.T) {
 	if err := c.Delete(ctx, "f"); err != nil {
 		t.Fatal(err)
 	}
-	for tick := time.Tick(20 * time.Millisecond); len(files()) > 0; <-tick {
-		if ctx.Err() != nil {
-			t.Fatalf("nodes still have %v", files())
+	polltest.NoError(t, "the files are removed", func() error {
+		if left := files(); len(left) > 0 {
+			return fmt.Errorf("nodes still have %v", left)
 		}
-	}
+		return nil
+	})
 }

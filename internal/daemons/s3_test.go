@@ -9,16 +9,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache/s3test"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // downloader is a function that returns the size of what is at the URL in its payload.
@@ -100,10 +99,9 @@ func TestNodesCacheTheStoresInTheirSettings(t *testing.T) {
 	}
 
 	must(t, c.Flush(ctx, "edge"))
-	for range tasks.Poll(ctx, 10*time.Millisecond) {
+	polltest.Until(t, "the cache is empty", func() bool {
 		files, err := os.ReadDir(filepath.Join(o.Dir, "nodes", "edge-n1", "s3"))
-		if must(t, err); len(files) == 0 {
-			break
-		}
-	}
+		must(t, err)
+		return len(files) == 0
+	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/examples/functions"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
 
@@ -30,14 +30,13 @@ func TestScheduleRunsEveryTickAcrossARestart(t *testing.T) {
 	must(t, err)
 	added, err := c.PutSchedule(ctx, "s", api.Schedule{Cron: "@every 1s", Function: "upper", Overlap: true})
 	must(t, err)
-	resultAfter := func(c *client.Client, after time.Time) client.Schedule {
-		for range tasks.Poll(ctx, 50*time.Millisecond) {
-			if s, err := c.Schedule(ctx, "s"); err == nil && s.Last != nil && s.Last.Tick.After(after) {
-				return s
-			}
-		}
-		t.Fatal("no run has completed")
-		return client.Schedule{}
+	resultAfter := func(c *client.Client, after time.Time) (s client.Schedule) {
+		polltest.Until(t, "a run has completed", func() bool {
+			var err error
+			s, err = c.Schedule(ctx, "s")
+			return err == nil && s.Last != nil && s.Last.Tick.After(after)
+		})
+		return s
 	}
 	resultAfter(c, time.Time{})
 	down(t, cl)

@@ -19,10 +19,10 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/internal/testkit/openapitest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // secretStem begins all values, so that one search finds them.
@@ -187,14 +187,16 @@ func (b *secretsBed) otherKeys(file string) {
 		b.t.Errorf("set with another key: %v", err)
 	}
 	metricsTell(b.ctx, b.t, b.url, map[string]float64{"rubato_zone_secrets_without_key": 1})
-	for range tasks.Poll(b.ctx, 50*time.Millisecond) { // until the leader has read the file
-		if status, text := b.send("POST", "/v1/functions/f/invoke", `"echo"`); status != http.StatusOK {
-			if status != http.StatusServiceUnavailable || !strings.Contains(text, "different key") {
-				b.t.Errorf("a call with another key: %d %s", status, text)
-			}
-			break
+	polltest.Until(b.t, "the leader has read the file", func() bool {
+		status, text := b.send("POST", "/v1/functions/f/invoke", `"echo"`)
+		if status == http.StatusOK {
+			return false
 		}
-	}
+		if status != http.StatusServiceUnavailable || !strings.Contains(text, "different key") {
+			b.t.Errorf("a call with another key: %d %s", status, text)
+		}
+		return true
+	})
 	_, err := b.c.ForceSecret(b.ctx, "db", secretStem+"3")
 	must(b.t, err)
 	b.sees("f", "3")

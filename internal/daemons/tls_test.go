@@ -3,6 +3,7 @@ package daemons
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -195,22 +197,16 @@ func TestDoorWaitsAsLongAsItIsTold(t *testing.T) {
 // answers waits until /readyz does with this status.
 func (s *secured) answers(z *Zone, files ops.TLSFiles, want int) {
 	s.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	polltest.NoError(s.t, fmt.Sprint("status ", want), func() error {
 		status, body, err := s.get("https://"+z.Addr+"/readyz", files)
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		if status == want {
-			return
+		if status != want {
+			return fmt.Errorf("got %d %s", status, body)
 		}
-		select {
-		case <-tick.C:
-		case <-s.ctx.Done():
-			s.t.Fatalf("status %d %s, want %d", status, body, want)
-		}
-	}
+		return nil
+	})
 }
 
 // refused are clients that the door must not serve.

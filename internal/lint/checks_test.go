@@ -262,7 +262,7 @@ func sleeps(files []*file) []string {
 				out = append(
 					out,
 					fmt.Sprintf(
-						"%s: time.Sleep in a test: wait on a channel, use testing/synctest, or poll with a ticker and a deadline, "+
+						"%s: time.Sleep in a test: wait on a channel, use testing/synctest, or poll with polltest, "+
 							"because a sleep makes tests slow and unreliable",
 						at,
 					),

@@ -72,7 +72,7 @@ var beside = [][3]string{
 	{"artifact/pack", "api", "it enforces the limits of artifacts"},
 	{"base/profile", "api", "its errors are answers of daemons"},
 	{"testkit/etcdtest", "base/freeport", "an etcd that restarts needs the same port again"},
-	{"testkit/kubetest", "base/tasks", "it polls the API server"},
+	{"testkit/kubetest", "testkit/polltest", "it polls the API server"},
 	{"testkit/kubetest", "testkit/etcdtest", "the API server needs etcd"},
 	{"testkit/vmtest", "testkit/*", "it needs root, and caches its image"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},

@@ -3,6 +3,7 @@ package lint
 import (
 	"fmt"
 	"go/ast"
+	"go/types"
 	"os"
 	"regexp"
 	"slices"
@@ -21,6 +22,7 @@ var maySkip = map[string]string{
 
 func TestNoTestIsSkippedInCI(t *testing.T) { check(t, skips) }
 func TestEveryTestHasATarget(t *testing.T) { check(t, testNames) }
+func TestOnePollingHelper(t *testing.T)    { check(t, pollers) }
 
 // skips finds calls of Skip that CI would not notice. Fuzz targets may skip inputs.
 func skips(files []*file) (problems []string) {
@@ -39,6 +41,45 @@ func skips(files []*file) (problems []string) {
 		})
 	}
 	return problems
+}
+
+var (
+	pollerName    = regexp.MustCompile(`(?i)^(eventually|until|poll|a?wait|retry)`)
+	conditionType = regexp.MustCompile(`^func\(\) (bool|error)$`)
+)
+
+// pollers finds copies of polltest: functions and closures that are named like one, and take a condition.
+func pollers(files []*file) (problems []string) {
+	for _, f := range files {
+		if f.pkg == "internal/testkit/polltest" || !f.test && !isHelper(f.pkg) {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			if name, params := namedFunc(n); pollerName.MatchString(name) && slices.ContainsFunc(params, isCondition) {
+				problems = append(problems, f.at(n.Pos())+": "+name+": use package polltest, because its timeout is long "+
+					"enough for a busy machine, and it reports the last error")
+			}
+			return true
+		})
+	}
+	return problems
+}
+
+func isCondition(param *ast.Field) bool {
+	return conditionType.MatchString(types.ExprString(param.Type))
+}
+
+// namedFunc returns the name and the parameters if n declares a function or assigns a closure.
+func namedFunc(n ast.Node) (name string, params []*ast.Field) {
+	switch n := n.(type) {
+	case *ast.FuncDecl:
+		return n.Name.Name, n.Type.Params.List
+	case *ast.AssignStmt:
+		if fn, ok := n.Rhs[0].(*ast.FuncLit); ok {
+			return types.ExprString(n.Lhs[0]), fn.Type.Params.List
+		}
+	}
+	return "", nil
 }
 
 // tests returns the names of a file's tests.
@@ -147,6 +188,9 @@ func TestTheChecksOfTestsCanFail(t *testing.T) {
 	}{
 		{skips, plain + "func TestA(t *testing.T) { t.Skip() }", "needtest"},
 		{skips, plain + "func FuzzA(f *testing.F) { f.Fuzz(func(t *testing.T) { t.Skip() }) }", ""},
+		{pollers, plain + "func (b *bed) until(what string, ok func() bool) {}", "use package polltest"},
+		{pollers, plain + "func TestA() { eventually := func(f func() error) {} }", "use package polltest"},
+		{pollers, plain + "func awaitLog(want string) {}\nfunc every(do func() error) {}", ""},
 		{testNames, tagged + "func TestIntegrationA() {}\nfunc TestMain() {}", ""},
 		{testNames, tagged + "func TestA() {}", "make integration"},
 		{testNames, plain + "func TestCompatA() {}", "make compat"},

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/testkit/logtest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/messagingtest"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
@@ -129,15 +129,8 @@ func TestMissingPermissionsAreRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	tick := time.NewTicker(time.Millisecond) // the client library reports a refusal on a goroutine of its own
-	defer tick.Stop()
-	for len(b.Denied()) == 0 {
-		select {
-		case <-tick.C:
-		case <-t.Context().Done():
-			t.Fatal("no refusal")
-		}
-	}
+	// The client library reports it on another goroutine.
+	polltest.Until(t, "a subject is denied", func() bool { return len(b.Denied()) > 0 })
 	if got := b.Denied(); len(got) != 1 || got[0] != `Publish to "bad"` {
 		t.Errorf("denied %q", got)
 	}
@@ -203,9 +196,7 @@ func TestReconnects(t *testing.T) {
 	}
 	s.Shutdown()
 	s.WaitForShutdown()
-	for b.Conn().IsConnected() {
-		runtime.Gosched()
-	}
+	polltest.Until(t, "the connection is lost", func() bool { return !b.Conn().IsConnected() })
 	if n := b.Cuts(); n != 1 {
 		t.Errorf("%d cuts while the server is away, want 1", n)
 	}

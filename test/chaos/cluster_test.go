@@ -285,7 +285,7 @@ func (c *cluster) deploy() error {
 // serving waits until all nodes are live, and every gateway has served a call.
 func (z *zone) serving() error {
 	for i, url := range z.gateways {
-		if err := until(time.Minute, "serving at "+url, func() error {
+		if err := poller.Wait("serving at "+url, func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 			defer cancel()
 			var nodes []zoneview.Node
@@ -309,7 +309,7 @@ func (z *zone) serving() error {
 // leader returns the number of the scheduler that leads the zone, as one of the living says.
 func (z *zone) leader() (int, error) {
 	lead := -1
-	err := until(time.Minute, "led: "+z.name, func() error {
+	err := poller.Wait("led: "+z.name, func() error {
 		var errs []error
 		for i := range z.gateways {
 			if z.schedulers[i].ended() {

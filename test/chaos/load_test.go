@@ -242,7 +242,7 @@ func (l *load) result(c *call) {
 		if z.name != c.zone {
 			continue
 		}
-		c.err = until(time.Minute, "ended", func() error {
+		c.err = poller.Wait("ended", func() error {
 			st, err := z.at(0, len(z.gateways)).Result(context.Background(), id)
 			switch {
 			case err != nil:

@@ -14,7 +14,12 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
+
+// poller has a fixed interval, since the report has the times that some waits take.
+var poller = polltest.Poller{Timeout: time.Minute, Interval: 20 * time.Millisecond}
 
 // process is a daemon that can be killed and started again. One goroutine uses it at a time.
 type process struct {
@@ -87,9 +92,9 @@ func (p *process) up() error {
 	probe := &http.Client{
 		Timeout: 2 * time.Second, Transport: &http.Transport{TLSClientConfig: p.tls, DisableKeepAlives: true},
 	}
-	return until(time.Minute, p.name+" ready", func() error {
-		if p.ended() {
-			return errEnded
+	err := poller.Wait(p.name+" is ready", func() error {
+		if p.ended() { // it will not become ready
+			return nil
 		}
 		resp, err := probe.Get(p.ready)
 		if err != nil {
@@ -101,6 +106,10 @@ func (p *process) up() error {
 		}
 		return nil
 	})
+	if p.ended() {
+		return errors.New("the process has ended")
+	}
+	return err
 }
 
 // logged returns the first line of the process's log that contains text, or "".
@@ -129,27 +138,6 @@ func (p *process) tail() string {
 		b = b[bytes.IndexByte(b, '\n')+1:]
 	}
 	return fmt.Sprintf("== %s\n%s", filepath.Base(p.log), b)
-}
-
-// errEnded ends a wait, because a process that has ended does not become ready.
-var errEnded = errors.New("the process has ended")
-
-// until polls until ok returns nil, or the time is over.
-func until(d time.Duration, what string, ok func() error) error {
-	late := time.After(d)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ok()
-		if err == nil || errors.Is(err, errEnded) {
-			return err
-		}
-		select {
-		case <-tick.C:
-		case <-late:
-			return fmt.Errorf("after %v still not %s: %w", d, what, err)
-		}
-	}
 }
 
 // all runs f for each of them at once, and returns an error of one.

@@ -209,12 +209,12 @@ func TestIntegrationShopSurvivesKilledLeaders(t *testing.T) {
 		}
 		return l.checkTicks(applied, ended)
 	}
-	if err := until(time.Minute, "complete", complete); err != nil {
+	if err := poller.Wait("complete", complete); err != nil {
 		t.Fatal(err)
 	}
 	// A call that a killed leader had not removed from the queue resumes within 5 s, and could run again then.
 	ended = ended.Add(7 * time.Second)
-	if err := until(time.Minute, "complete after redeliveries", complete); err != nil {
+	if err := poller.Wait("complete after redeliveries", complete); err != nil {
 		t.Fatal(err)
 	}
 	l.mu.Lock()

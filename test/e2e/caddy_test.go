@@ -23,6 +23,7 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/testkit/doctest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -162,7 +163,7 @@ func (g *caddyGuide) startMachine() {
 	g.write("settings", g.files("yaml")[0])
 	g.want("cat settings >>rubato-cluster/m1/site.yaml; mkdir shop; cp " + webProgram(g.t) + " shop/server")
 	g.start(progtest.Rubato(g.t), "site", "-c", "rubato-cluster/m1/site.yaml")
-	until(g.t, "serving", func() error {
+	polltest.NoError(g.t, "serving", func() error {
 		_, err := g.shell("rubato nodes | grep m1")
 		return err
 	})
@@ -179,7 +180,7 @@ func (g *caddyGuide) startCaddy() {
 	g.write("Caddyfile", strings.Replace(files[0], "{\n", options, 1))
 	g.requireInternalCA(caddy)
 	g.start(caddy, "run")
-	until(g.t, "asking", func() error {
+	polltest.NoError(g.t, "asking", func() error {
 		out, err := g.shell("curl http://127.0.0.1:7079")
 		if err == nil && !strings.Contains(out, "want a host name") {
 			err = fmt.Errorf("response %q", out)

@@ -21,13 +21,14 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // nodesUp waits until the zone's leader sees n nodes.
 func nodesUp(t *testing.T, c *client.Client, n int) {
 	t.Helper()
-	until(t, fmt.Sprintf("%d nodes up", n), func() error {
+	polltest.NoError(t, fmt.Sprintf("%d nodes up", n), func() error {
 		var nodes []zoneview.Node
 		if err := c.Look(context.Background(), "nodes", &nodes); err != nil {
 			return err
@@ -121,7 +122,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 	nodesUp(t, standby, 2)
 	deployNoop(t, a)
 	noop := client.Invocation{Function: "noop"}
-	until(t, "known at the standby", func() error {
+	polltest.NoError(t, "known at the standby", func() error {
 		_, err := standby.Invoke(t.Context(), noop)
 		return err
 	})
@@ -186,7 +187,7 @@ func startCallers(t *testing.T, kind string, call func(context.Context) error) *
 func (c *callers) await(n int64) {
 	c.t.Helper()
 	before := c.succeeded.Load()
-	until(c.t, fmt.Sprintf("%d more %s calls", n, c.kind), func() error {
+	polltest.NoError(c.t, fmt.Sprintf("%d more %s calls", n, c.kind), func() error {
 		if got := c.succeeded.Load() - before; got < n {
 			return fmt.Errorf("%d succeeded", got)
 		}
@@ -224,7 +225,7 @@ func standbyLearns(t *testing.T, leader, standby *client.Client, load ...*caller
 			c.pause.Unlock()
 		}
 	}()
-	until(t, "equally much learned", func() error {
+	polltest.NoError(t, "equally much learned", func() error {
 		var l, f admin.ModelView
 		if err := leader.Look(context.Background(), "model", &l); err != nil {
 			return err
@@ -255,7 +256,7 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 	nodesUp(t, cc, 1)
 	rubato(t, edge, "deploy", "matmul", example(t, "matmul"), "--memory", "128")
 	call := client.Invocation{Function: "matmul", Payload: []byte(`{"n":300}`)}
-	until(t, "known in core", func() error {
+	polltest.NoError(t, "known in core", func() error {
 		_, err := cc.Invoke(context.Background(), call)
 		return err
 	})
@@ -308,7 +309,7 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 		}()
 	}
 	// Make so many calls that one message per call would exceed the periodic messages.
-	until(t, "forwarding", func() error {
+	polltest.NoError(t, "forwarding", func() error {
 		if anyway := periodicLimit(began); forwarded.Load() < 3 || done.Load() < 2*anyway {
 			return fmt.Errorf("%d of %d calls forwarded, want 3 of %d", forwarded.Load(), done.Load(), 2*anyway)
 		}
@@ -354,9 +355,9 @@ func usesForeignTrees(t *testing.T, zone, origin string, c *client.Client) {
 		}
 		return nil
 	}
-	until(t, "predicting with trees of "+origin, foreign)
+	polltest.NoError(t, "predicting with trees of "+origin, foreign)
 	var res *client.Result
-	until(t, "estimated by the forest", func() (err error) {
+	polltest.NoError(t, "estimated by the forest", func() (err error) {
 		// Make one call at a time: after 50 samples before the next model, the zone would use trees of its own.
 		if res, err = c.Invoke(context.Background(), client.Invocation{Function: "noop"}); err != nil {
 			return err
@@ -399,7 +400,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 	defer func() { cancel(); wg.Wait() }()
 	for _, z := range []string{"edge", "core"} {
 		c := gateways[z]
-		until(t, "known in "+z, func() error {
+		polltest.NoError(t, "known in "+z, func() error {
 			var all []map[string]any
 			if err := c.Look(context.Background(), "functions", &all); err != nil || len(all) == 0 {
 				return fmt.Errorf("%d functions (%v)", len(all), err)
@@ -427,7 +428,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		return st, gateways["edge"].Look(context.Background(), "zones", &st)
 	}
 	var first globald.Status
-	until(t, "a pool of both zones in use", func() (err error) {
+	polltest.NoError(t, "a pool of both zones in use", func() (err error) {
 		if first, err = status(); err != nil {
 			return err
 		}
@@ -444,7 +445,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		return nil
 	})
 	s.procs[first.Leader].kill()
-	until(t, "merging under a new leader", func() error {
+	polltest.NoError(t, "merging under a new leader", func() error {
 		st, err := status()
 		if err != nil {
 			return err
@@ -454,7 +455,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		}
 		return nil
 	})
-	until(t, "the new pool in use", func() error {
+	polltest.NoError(t, "the new pool in use", func() error {
 		var m admin.ModelView
 		if err := gateways["core"].Look(context.Background(), "model", &m); err != nil {
 			return err

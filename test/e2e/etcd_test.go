@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -39,7 +40,7 @@ func TestZoneGoesOnWithoutEtcd(t *testing.T) {
 	defer func() { cancel(); wg.Wait() }()
 	var done atomic.Int64
 	for name, c := range gateways {
-		until(t, "known at the "+name, func() error {
+		polltest.NoError(t, "known at the "+name, func() error {
 			_, err := c.Invoke(context.Background(), client.Invocation{Function: "noop"})
 			return err
 		})
@@ -69,7 +70,7 @@ func TestZoneGoesOnWithoutEtcd(t *testing.T) {
 	more := func(what string, d time.Duration) { // check that calls succeed for this long
 		t.Helper()
 		began, n := time.Now(), done.Load()
-		until(t, what, func() error {
+		polltest.NoError(t, what, func() error {
 			if time.Since(began) < d || done.Load() < n+100 {
 				return fmt.Errorf("%d calls in %v", done.Load()-n, time.Since(began))
 			}
@@ -86,7 +87,7 @@ func TestZoneGoesOnWithoutEtcd(t *testing.T) {
 	etcd.Cut()
 	forgotten(t, etcd.Direct)
 	etcd.Heal()
-	until(t, "leading under a new epoch", func() error {
+	polltest.NoError(t, "leading under a new epoch", func() error {
 		if v := view(); v.Leader == before.Leader && v.Epoch == before.Epoch {
 			return errors.New("the epoch is the old one")
 		}
@@ -107,7 +108,7 @@ func forgotten(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	until(t, "forgotten by etcd", func() error {
+	polltest.NoError(t, "forgotten by etcd", func() error {
 		r, err := c.Get(context.Background(), "/rubato/leaders/", clientv3.WithPrefix())
 		if err == nil && len(r.Kvs) > 0 {
 			err = fmt.Errorf("%d keys", len(r.Kvs))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -27,7 +28,7 @@ func TestLeaderKilledOverLongCalls(t *testing.T) {
 	rubato(t, a, "deploy", "sleeper", guest(t), "--memory", "64")
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	until(t, "known at the standby", func() error {
+	polltest.NoError(t, "known at the standby", func() error {
 		_, err := cb.Invoke(ctx, client.Invocation{Function: "sleeper", Payload: []byte(`"echo"`)})
 		return err
 	})
@@ -54,7 +55,7 @@ func TestLeaderKilledOverLongCalls(t *testing.T) {
 		}()
 	}
 	all := len(accepted) + cap(keyed)
-	until(t, "all sent to nodes", func() error {
+	polltest.NoError(t, "all sent to nodes", func() error {
 		var z admin.ZoneView
 		if err := ca.Look(ctx, "zone", &z); err != nil {
 			return err
@@ -71,7 +72,7 @@ func TestLeaderKilledOverLongCalls(t *testing.T) {
 		}
 	}
 	for _, id := range accepted {
-		until(t, id+" ended", func() error {
+		polltest.NoError(t, id+" ended", func() error {
 			st, err := cb.Result(ctx, id)
 			if err == nil && (st.State != "done" || st.Code != "") {
 				err = fmt.Errorf("%+v", st)

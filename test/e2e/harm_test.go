@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // Functions that crash, panic, loop or hang give their callers typed errors within their timeout, in both runtimes. The
@@ -34,7 +35,7 @@ func TestFunctionsThatFailHarmNobody(t *testing.T) {
 	rubato(t, gateway, "deploy", "bad-process", guest(t), "--memory", "64", "--run-timeout", timeout.String())
 	rubato(t, gateway, "deploy", "bad-wasm", wasm, "--memory", "64", "--run-timeout", timeout.String())
 	for _, f := range []string{"noop", "bad-process", "bad-wasm"} {
-		until(t, f+" runs", func() error {
+		polltest.NoError(t, f+" runs", func() error {
 			_, err := c.Invoke(context.Background(), client.Invocation{Function: f, Payload: []byte(`"echo"`)})
 			return err
 		})
@@ -74,7 +75,7 @@ func TestFunctionsThatFailHarmNobody(t *testing.T) {
 				t.Errorf("%s %s: no other call was answered at the same time", f, payload)
 			}
 		}
-		until(t, f+" runs again", func() error {
+		polltest.NoError(t, f+" runs again", func() error {
 			_, err := c.Invoke(context.Background(), client.Invocation{Function: f, Payload: []byte(`"echo"`)})
 			return err
 		})

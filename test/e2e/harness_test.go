@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -171,7 +172,7 @@ func up(t *testing.T, flags ...string) (string, *proc) {
 			t.Log(tail(p.log.String(), 4000))
 		}
 	})
-	until(t, "started", func() error {
+	polltest.NoError(t, "started", func() error {
 		if log := p.log.String(); !strings.Contains(log, "http://"+addr) {
 			return errors.New(log)
 		}
@@ -258,25 +259,6 @@ func connect(t *testing.T, tenant string, addrs ...string) *client.Client {
 		t.Fatal(err)
 	}
 	return c
-}
-
-// until polls until ok returns nil. It fails after a minute, which is much longer than anything takes on a busy
-// machine.
-func until(t *testing.T, what string, ok func() error) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("after a minute still not %s: %v", what, err)
-		}
-		<-tick.C
-	}
 }
 
 // rubato runs the command line with a gateway.

@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/learner"
 )
 
@@ -221,7 +222,7 @@ func (m *mergers) load() {
 			// Do not use a WASM module: with the race detector, compiling it in this process takes half a minute.
 			rubato(m.t, addr, "deploy", "matmul", example(m.t, "matmul"), "--memory", "128")
 		}
-		until(m.t, "known in "+zone, func() error {
+		polltest.NoError(m.t, "known in "+zone, func() error {
 			_, err := c.Invoke(context.Background(), call)
 			return err
 		})
@@ -253,9 +254,9 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 			return nil
 		}
 	}
-	until(t, "a pool in use in both zones", both(0))
+	polltest.NoError(t, "a pool in use in both zones", both(0))
 	m.armed.Store(true)
-	until(t, "killed in the middle of a merge", func() error {
+	polltest.NoError(t, "killed in the middle of a merge", func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.victim == "" {
@@ -267,9 +268,9 @@ func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 	if m.before.Digest == m.orphan {
 		t.Fatalf("pool %d of the killed merge is committed", m.before.Version)
 	}
-	until(t, "the next pool in use in both zones", both(m.before.Version))
+	polltest.NoError(t, "the next pool in use in both zones", both(m.before.Version))
 	// The slower zone may have missed two merges.
-	until(t, "a pool with trees of both zones in use", func() error {
+	polltest.NoError(t, "a pool with trees of both zones in use", func() error {
 		p := m.pool()
 		man, err := learner.DecodeManifest(m.object(p.Digest))
 		if err != nil {

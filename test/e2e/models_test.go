@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -41,7 +42,7 @@ func twoOllamas(t *testing.T, start func(testing.TB, ...servertest.Model) server
 		"--attach", gpu1.BaseURL()+",name=gpu1,memory=1MB", "--attach", gpu2.BaseURL()+",name=gpu2")
 	f := &fleet{t, "http://" + addr + "/v1", call, connect(t, "default", addr),
 		map[string]servertest.AnyOllama{"gpu1": gpu1, "gpu2": gpu2}}
-	until(t, "listed", func() error {
+	polltest.NoError(t, "listed", func() error {
 		list, err := call(f.base, "list", "")
 		if err == nil && strings.ReplaceAll(list, ":latest", "") != "a b both broken embed" {
 			err = fmt.Errorf("the list is %q", list)
@@ -132,7 +133,7 @@ func (f *fleet) node(name string) (zoneview.Node, error) {
 // awaitIdle waits until a server is up and runs nothing, and it and the zone agree that these models are loaded.
 func (f *fleet) awaitIdle(name string, loaded ...string) (state *api.ModelServer) {
 	f.t.Helper()
-	until(f.t, fmt.Sprintf("%s idle with %v", name, loaded), func() error {
+	polltest.NoError(f.t, fmt.Sprintf("%s idle with %v", name, loaded), func() error {
 		n, err := f.node(name)
 		if err != nil {
 			return err
@@ -167,7 +168,7 @@ func TestLeaderKilledOverModelCalls(t *testing.T) {
 	nodesUp(t, leader, 1)
 	ollama.Restart()
 	base := "http://" + s.zone("edge", "edge", "edge-s2") + "/v1"
-	until(t, "known at the standby", func() error {
+	polltest.NoError(t, "known at the standby", func() error {
 		_, err := plainClient(base, "chat", "a")
 		return err
 	})
@@ -180,7 +181,7 @@ func TestLeaderKilledOverModelCalls(t *testing.T) {
 			text, err := plainClient(base, []string{"stream", "chat"}[i], "a")
 			results <- fmt.Sprint(len(strings.Fields(text)), err)
 		}()
-		until(t, "at the server", func() error {
+		polltest.NoError(t, "at the server", func() error {
 			if ollama.Held(stage) == 0 {
 				return fmt.Errorf("no call at stage %d", stage)
 			}
@@ -188,7 +189,7 @@ func TestLeaderKilledOverModelCalls(t *testing.T) {
 		})
 	}
 	s.procs["edge-s1"].kill()
-	until(t, "listed by the next leader", func() error {
+	polltest.NoError(t, "listed by the next leader", func() error {
 		_, err := plainClient(base, "list", "")
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // officialClients is a modelClient with the packages of OpenAI and Anthropic. It has further operations:
@@ -97,7 +98,7 @@ func TestCompatClientsSeeABrokenStream(t *testing.T) {
 			}
 		})
 	}
-	until(t, "held at the server", func() error {
+	polltest.NoError(t, "held at the server", func() error {
 		if n := server.Held(servertest.Generating); n < 3 {
 			return fmt.Errorf("%d calls", n)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache/s3test"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -102,7 +103,7 @@ func notify(t *testing.T, c *client.Client, key string, size int) string {
 func timingOf(t *testing.T, c *client.Client, id string) *wire.Timing {
 	t.Helper()
 	var state client.State
-	until(t, "completed", func() (err error) {
+	polltest.NoError(t, "completed", func() (err error) {
 		if state, err = c.Result(t.Context(), id); err == nil && (state.Timing == nil || state.Message != "") {
 			err = fmt.Errorf("%+v", state)
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // cacheable is a small size that nodes cache.
@@ -44,7 +46,7 @@ func TestCompatS3SDKs(t *testing.T) {
 }
 
 func (c comparison) runAll() {
-	until(c.T, "a bucket", func() error {
+	polltest.NoError(c.T, "a bucket", func() error {
 		out, _, err := c.direct.call(c.T, c.request("CreateBucket", nil, nil))
 		if err == nil && out["Status"] != nil {
 			err = fmt.Errorf("the result is %v", out)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // fields are the parameters or the result of an operation, by their names in AWS' API.
@@ -157,7 +158,7 @@ func (c comparison) outside(op string, params fields, body *content) fields {
 // await polls the store directly until a GetObject has this error status, or nil.
 func (c comparison) await(status any) {
 	c.Helper()
-	until(c.T, fmt.Sprint("status ", status, " for ", c.signer), func() error {
+	polltest.NoError(c.T, fmt.Sprint("status ", status, " for ", c.signer), func() error {
 		if out, _ := c.call(c.direct, "GetObject", nil, nil); fmt.Sprint(out["Status"]) != fmt.Sprint(status) {
 			return fmt.Errorf("the result is %v", out)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -44,7 +45,7 @@ func siteUp(t *testing.T) (hub, site string) {
 			t.Errorf("rubato up: %v\n%s", err, tail(out.String(), 4000))
 		}
 	})
-	until(t, "started", func() error {
+	polltest.NoError(t, "started", func() error {
 		if !strings.Contains(out.String(), "site site1") {
 			return fmt.Errorf("its output: %s", out)
 		}
@@ -82,7 +83,7 @@ func TestFullSiteForwards(t *testing.T) {
 		}
 		return nil
 	}
-	until(t, "running at the site", func() error { return call(read, "site1") })
+	polltest.NoError(t, "running at the site", func() error { return call(read, "site1") })
 	busy, free := context.WithCancel(ctx)
 	defer free()
 	ended := make(chan struct{})
@@ -93,17 +94,17 @@ func TestFullSiteForwards(t *testing.T) {
 		}
 	}()
 	// A call that took the slot first would send the long one to the hub, and the site would stay empty.
-	until(t, "full", func() error {
+	polltest.NoError(t, "full", func() error {
 		var nodes []zoneview.Node
 		if err := here.Look(ctx, "nodes", &nodes); err != nil || len(nodes) != 1 || nodes[0].Running == 0 {
 			return fmt.Errorf("the site's nodes are %+v: %v", nodes, err)
 		}
 		return nil
 	})
-	until(t, "running at the hub", func() error { return call(read, "edge") })
+	polltest.NoError(t, "running at the hub", func() error { return call(read, "edge") })
 	free()
 	<-ended
-	until(t, "running at the site again", func() error { return call(read, "site1") })
+	polltest.NoError(t, "running at the site again", func() error { return call(read, "site1") })
 }
 
 // A function that is pinned to a site runs only there. If its zone is out of reach, the error says so.
@@ -115,7 +116,7 @@ func TestPinnedFunctionRunsOnlyInItsZone(t *testing.T) {
 	ctx, there := t.Context(), connect(t, "default", hub)
 	call := client.Invocation{Function: "guest", Payload: []byte(`"sleep:1ms"`), Affinity: "customer"}
 	for _, c := range []*client.Client{here, there} {
-		until(t, "called", func() error {
+		polltest.NoError(t, "called", func() error {
 			res, err := c.Invoke(ctx, call)
 			if err == nil && res.Header.Get("X-Zone") != "site1" {
 				t.Fatalf("it ran in zone %s", res.Header.Get("X-Zone"))
@@ -127,14 +128,14 @@ func TestPinnedFunctionRunsOnlyInItsZone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, "run asynchronously", func() error {
+	polltest.NoError(t, "run asynchronously", func() error {
 		if s, err := there.Result(ctx, id); err != nil || s.Code != "" || s.Timing == nil || s.Timing.Zone != "site1" {
 			return fmt.Errorf("%+v: %v", s, err)
 		}
 		return nil
 	})
 	rubato(t, hub, "deploy", "guest", guest(t), "--only-zone", "nowhere")
-	until(t, "rejected", func() error {
+	polltest.NoError(t, "rejected", func() error {
 		if _, err := there.Invoke(ctx, call); err == nil || !strings.Contains(err.Error(), "is pinned to nowhere") {
 			return fmt.Errorf("got %v", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -27,7 +28,7 @@ func mixedZone(t *testing.T, release string, old ...string) (s *system, leader, 
 	s.globals(1)
 	leader = s.zone("core", "core", "s1")
 	s.node("core", "n1", 2)
-	until(t, "reported", func() error {
+	polltest.NoError(t, "reported", func() error {
 		var n []zoneview.Node
 		if err := connect(t, "default", leader).Look(t.Context(), "nodes", &n); err != nil || len(n) == 0 {
 			return errors.Join(err, errors.New("no node"))
@@ -64,7 +65,7 @@ const tooOld = "runs a release older than 0.5.0"
 
 func (s *system) awaitLog(daemon, want string) {
 	s.t.Helper()
-	until(s.t, "logged by "+daemon, func() error {
+	polltest.NoError(s.t, "logged by "+daemon, func() error {
 		if !strings.Contains(s.procs[daemon].log.String(), want) {
 			return errors.New(want)
 		}
@@ -75,7 +76,7 @@ func (s *system) awaitLog(daemon, want string) {
 // wantRejectedNode checks that the leader has drained the node, and that "rubato doctor" says why.
 func wantRejectedNode(t *testing.T, leader, why string) {
 	t.Helper()
-	until(t, "drained", func() error {
+	polltest.NoError(t, "drained", func() error {
 		var n []zoneview.Node
 		if err := connect(t, "default", leader).Look(t.Context(), "nodes", &n); err != nil || !n[0].Draining {
 			return fmt.Errorf("%+v, %w", n, err)

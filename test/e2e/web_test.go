@@ -23,6 +23,8 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // A web server behaves behind Rubato as it does alone, in its own zone and through another one.
@@ -40,7 +42,7 @@ func TestWebServerBehindRubato(t *testing.T) {
 	cmd := exec.Command(webProgram(t))
 	cmd.Env = append(os.Environ(), "PORT="+port)
 	t.Cleanup(spawn(t, "web", cmd).kill)
-	until(t, "listening", func() error { _, err := visit(alone).get("/"); return err })
+	polltest.NoError(t, "listening", func() error { _, err := visit(alone).get("/"); return err })
 
 	for name, gateway := range map[string]string{"same zone": core, "second zone": edge} {
 		t.Run(name, func(t *testing.T) {

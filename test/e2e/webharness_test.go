@@ -15,6 +15,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -33,7 +34,7 @@ func deployWeb(t *testing.T, gateways []string, flags ...string) {
 	args := []string{"deploy", "web", server, "--command", "./server", "--memory", "256"}
 	rubato(t, gateways[0], append(args, flags...)...)
 	for _, g := range gateways {
-		until(t, "serving at "+g, func() error {
+		polltest.NoError(t, "serving at "+g, func() error {
 			_, err := visitor{addr: g, base: "http://" + g + "/function/web"}.get("/instance")
 			return err
 		})

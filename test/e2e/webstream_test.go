@@ -15,13 +15,14 @@ import (
 
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // running waits until the zone counts so many calls on its nodes.
 func running(t *testing.T, c *client.Client, want int) {
 	t.Helper()
-	until(t, fmt.Sprint(want, " calls running"), func() error {
+	polltest.NoError(t, fmt.Sprint(want, " calls running"), func() error {
 		var nodes []zoneview.Node
 		got, err := 0, c.Look(t.Context(), "nodes", &nodes)
 		for _, n := range nodes {
@@ -37,7 +38,7 @@ func running(t *testing.T, c *client.Client, want int) {
 // closed waits for the end of a call's stream, and returns its record.
 func closed(t *testing.T, c *client.Client, id string) (d record.Decision) {
 	t.Helper()
-	until(t, "closed", func() error {
+	polltest.NoError(t, "closed", func() error {
 		if err := c.Look(t.Context(), "invocations/"+id+"/explain", &d); err != nil {
 			return err
 		}
@@ -125,7 +126,7 @@ func TestStreamsFromFirstToLastByte(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.procs["edge-s1"].kill()
-	until(t, "serving with the next leader", func() error { _, err := v.get("/"); return err })
+	polltest.NoError(t, "serving with the next leader", func() error { _, err := v.get("/"); return err })
 	if err := errors.Join(events.read(200), echoes(socket, "after the failover")); err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ func checkAdmission(t *testing.T, c *kubetest.ControlPlane, userNamespacesLevel 
 	for _, level := range levels {
 		c.Must(fmt.Sprintf("kubectl create namespace %s; kubectl label namespace %[1]s %s=%[1]s", level,
 			"pod-security.kubernetes.io/enforce"))
-		eventually(t, "a service account", func() error {
+		poller.NoError(t, "a service account", func() error {
 			return c.Do(http.MethodGet, "/api/v1/namespaces/"+level+"/serviceaccounts/default", nil, nil)
 		})
 	}

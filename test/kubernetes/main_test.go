@@ -6,7 +6,6 @@
 package kubernetes
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,9 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/testkit/kubetest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
+
+// poller keeps the load on the API server low.
+var poller = polltest.Poller{Interval: 250 * time.Millisecond}
 
 const (
 	chart = "../../deploy/helm/rubato"
@@ -81,17 +83,4 @@ func run(stdin, name string, args ...string) (string, error) {
 		err = fmt.Errorf("%s %s: %w\n%s%s", name, strings.Join(args, " "), err, out, &stderr)
 	}
 	return string(out), err
-}
-
-func eventually(t *testing.T, what string, f func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
-	defer cancel()
-	var err error
-	for range tasks.Poll(ctx, 250*time.Millisecond) {
-		if err = f(); err == nil {
-			return
-		}
-	}
-	t.Fatalf("%s: %v", what, err)
 }

@@ -73,7 +73,7 @@ func (r *release) must(args string) string {
 // awaitNodes waits until a zone has exactly n live nodes, and returns them.
 func (r *release) awaitNodes(zone string, n int) (live []zoneview.Node) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprint(n, " nodes"), func() error {
+	poller.NoError(r.t, fmt.Sprint(n, " nodes"), func() error {
 		var all []zoneview.Node
 		err := r.client.Look(r.t.Context(), "nodes?zone="+zone, &all)
 		live = nil
@@ -144,7 +144,7 @@ func TestCompatReleaseSurvivesChanges(t *testing.T) {
 	stop()
 
 	r.kill(last)
-	eventually(t, "doctor accepts a replaced pod", func() error {
+	poller.NoError(t, "doctor accepts a replaced pod", func() error {
 		out, err := r.rubato("doctor")
 		if !strings.Contains(out, "has left its pool") || strings.Contains(out, "PROBLEM") {
 			return errors.Join(err, errors.New(out))
@@ -166,12 +166,12 @@ func (r *release) openStreamDelaysNoShutdown() {
 	}
 	ip, _ := r.ips.Load(resp.Header.Get("X-Node"))
 	r.Must("kubectl -n rubato delete pods --all --wait=false")
-	eventually(r.t, "unready while it drains", func() error {
+	poller.NoError(r.t, "unready while it drains", func() error {
 		_, err := r.Run("", fmt.Sprintf("curl -s %s:7060/readyz | grep 'shutting down'", ip))
 		return err
 	})
 	r.Must("kubectl -n rubato wait --for=delete --timeout 90s pod/" + resp.Header.Get("X-Node"))
-	eventually(r.t, "all pods are back, with their data", func() error {
+	poller.NoError(r.t, "all pods are back, with their data", func() error {
 		_, err := r.rubato("invoke hello {}")
 		return err
 	})
@@ -212,7 +212,7 @@ pools:
 	r.Must(kubetest.Guide(t, "--site shop"))
 	r.awaitNodes("shop", 2)
 	r.must("deploy hello testdata/hello/")
-	eventually(t, "a call at the site", func() error {
+	poller.NoError(t, "a call at the site", func() error {
 		out, err := r.rubato("invoke hello {} -v --server https://rubato-shop.rubato.svc:7070 2>&1")
 		if !strings.Contains(out, "rubato-shop-node-default-") {
 			return errors.Join(err, errors.New(out))

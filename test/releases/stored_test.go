@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 	"github.com/rubato-faas/rubato/learner"
 )
@@ -178,12 +179,10 @@ func checkContent(t *testing.T, cl *daemons.Cluster, dir string) {
 		t.Errorf("notes.txt has %q, %v", text, err)
 	}
 	var versions []client.Function
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick { // the coordinators may still be electing a leader
-		if versions, err = c.Versions(ctx, "noop"); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
-	check(t, err)
+	polltest.NoError(t, "the coordinators have a leader", func() (err error) {
+		versions, err = c.Versions(ctx, "noop")
+		return err
+	})
 	if len(versions) != 2 || !slices.ContainsFunc(versions, func(f client.Function) bool { return f.Env["A"] == "b" }) {
 		t.Errorf("noop has the versions %+v, want two", versions)
 	}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -153,15 +153,16 @@ func (m *machine) up(program string) (stop func()) {
 	m.t.Cleanup(stop)
 	ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Minute)
 	defer cancel()
-	for range tasks.Poll(ctx, 50*time.Millisecond) {
+	polltest.Poller{Timeout: 2 * time.Minute}.NoError(m.t, program+" has started", func() error {
 		var nodes []struct{ Live bool }
-		if m.client.Look(ctx, "nodes", &nodes) == nil && len(nodes) == 1 && nodes[0].Live &&
-			strings.Contains(string(read(m.t, m.dir, "log")), "nats://") {
-			return stop
+		err := m.client.Look(ctx, "nodes", &nodes)
+		log := string(read(m.t, m.dir, "log"))
+		if err != nil || len(nodes) != 1 || !nodes[0].Live || !strings.Contains(log, "nats://") {
+			return fmt.Errorf("nodes %v, %v\n%s", nodes, err, log)
 		}
-	}
-	m.t.Fatalf("%s does not start:\n%s", program, read(m.t, m.dir, "log"))
-	return nil
+		return nil
+	})
+	return stop
 }
 
 // look calls each function in each way, and returns all that they report, with keys like "wsgi url.env.HOME".

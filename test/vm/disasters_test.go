@@ -80,7 +80,7 @@ func (m *machine) testPowerCut(t *testing.T) {
 	}
 	for id, want := range calls {
 		var state client.State
-		vmtest.Await(t, "call "+id, func() (err error) {
+		vmtest.Poller.NoError(t, "call "+id, func() (err error) {
 			if state, err = m.api.Result(t.Context(), id); err == nil && state.State != "done" {
 				err = fmt.Errorf("it is %s", state.State)
 			}
@@ -123,7 +123,7 @@ func (m *machine) testClockSteps(t *testing.T) {
 	var ticks []string // the scheduled times of all runs
 	awaitTicks := func(n int) {
 		t.Helper()
-		vmtest.Await(t, "ticks", func() error {
+		vmtest.Poller.NoError(t, "ticks", func() error {
 			lines, err := m.api.Logs(t.Context(), "tick", 1000)
 			ticks = nil
 			for _, line := range lines {

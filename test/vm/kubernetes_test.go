@@ -100,7 +100,7 @@ func kubeStart(t *testing.T) *kubeCluster {
 	}
 	node.Must(t, vmtest.Root, fmt.Sprint("bash /opt/kube/kubelet.sh ", kubelet.Port))
 	check(t, containerd.Wait())
-	vmtest.Await(t, "the node", func() error {
+	vmtest.Poller.NoError(t, "the node", func() error {
 		_, err := k.Run("", "kubectl wait --for condition=Ready node/localhost")
 		return err
 	})
@@ -111,7 +111,7 @@ func kubeStart(t *testing.T) *kubeCluster {
 // awaitPods waits until the three servers and the node are ready.
 func (k *kubeCluster) awaitPods() {
 	k.t.Helper()
-	vmtest.Await(k.t, "ready pods", func() error {
+	vmtest.Poller.NoError(k.t, "ready pods", func() error {
 		out, err := k.Run("", "kubectl -n rubato get pods")
 		if strings.Count(out, " 1/1 ") != 4 {
 			events, _ := k.Run("", "kubectl -n rubato events --types Warning")
@@ -143,7 +143,7 @@ RUBATO_SERVER=https://localhost:${address#*:}
 // emulation causes timeouts. Wrong output and a function's error are not.
 func (k *kubeCluster) expect(script string, patterns ...string) (out string) {
 	k.t.Helper()
-	vmtest.Await(k.t, "a script to succeed", func() (err error) {
+	vmtest.Poller.NoError(k.t, "a script to succeed", func() (err error) {
 		out, err = k.Run("", kubeClient+script)
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 3 {
 			k.t.Fatalf("a function has failed: %v", err)

@@ -90,7 +90,7 @@ func (m *machine) fails(t *testing.T, script string, patterns ...string) {
 // await retries a script until it succeeds.
 func (m *machine) await(t *testing.T, script string) {
 	t.Helper()
-	vmtest.Await(t, "a command", func() error {
+	vmtest.Poller.NoError(t, "a command", func() error {
 		_, err := m.Run(m.user, m.env+"\n"+script)
 		return err
 	})
@@ -141,7 +141,7 @@ func (m *machine) expect(t *testing.T, function, action string, arguments args, 
 // awaitCalls waits until the function "probe" can be called.
 func (m *machine) awaitCalls(t *testing.T) {
 	t.Helper()
-	vmtest.Await(t, "a call", func() error {
+	vmtest.Poller.NoError(t, "a call", func() error {
 		if got := m.call(t, "probe", "echo", args{"text": "ready"}); got != `"ready"` {
 			return fmt.Errorf("got %s", got)
 		}

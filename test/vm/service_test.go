@@ -108,7 +108,7 @@ func (m *machine) testAccounting(t *testing.T) {
 
 func (m *machine) awaitNode(t *testing.T, what string, ok func(zoneview.Node) bool) {
 	t.Helper()
-	vmtest.Await(t, what, func() error {
+	vmtest.Poller.NoError(t, what, func() error {
 		var nodes []zoneview.Node
 		check(t, m.api.Look(t.Context(), "nodes", &nodes))
 		if !slices.ContainsFunc(nodes, ok) {

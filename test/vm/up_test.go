@@ -92,7 +92,7 @@ func (m *machine) up(t *testing.T, prefix string) (stop func() string) {
 			t.Log(up.Output())
 		}
 	})
-	vmtest.Await(t, "the start", func() error {
+	vmtest.Poller.NoError(t, "the start", func() error {
 		if !strings.Contains(up.Output(), "cluster is up") {
 			return errors.New(up.Output())
 		}

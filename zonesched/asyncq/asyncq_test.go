@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
@@ -70,7 +71,7 @@ func TestAcceptServeDone(t *testing.T) {
 	if a, pending, err := b.result("i1"); a != nil || !pending || err != nil {
 		t.Fatalf("before it ran: %v %v %v", a, pending, err)
 	}
-	poll(t, "Pending replies within its short timeout", func() bool {
+	polltest.Until(t, "Pending replies within its short timeout", func() bool {
 		n, err := b.q.Pending(b.ctx)
 		if n != 1 && err == nil {
 			t.Fatalf("%d calls are pending, want 1", n)
@@ -113,7 +114,7 @@ func TestFirstRecordWins(t *testing.T) {
 // empty waits until the queue has no call left.
 func (b *bed) empty() {
 	b.t.Helper()
-	poll(b.t, "the queue is empty", func() bool {
+	polltest.Until(b.t, "the queue is empty", func() bool {
 		info, err := b.q.stream.Info(b.ctx)
 		if err != nil {
 			b.t.Fatal(err)

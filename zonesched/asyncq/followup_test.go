@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/async"
 	"github.com/rubato-faas/rubato/zonesched/followup"
 )
@@ -27,7 +28,7 @@ import (
 // drained waits for an empty queue, and returns the dead letters.
 func (b *bed) drained() []deadletter.Letter {
 	b.t.Helper()
-	poll(b.t, "the queue is empty", func() bool {
+	polltest.Until(b.t, "the queue is empty", func() bool {
 		n, err := b.q.Pending(b.ctx)
 		return n == 0 && err == nil
 	})
@@ -72,7 +73,7 @@ func TestRetriesThenDestinationAndDeadLetter(t *testing.T) {
 	if _, pending, err := c.result("i1"); !pending {
 		t.Errorf("not pending during its backoff: %v", err)
 	}
-	poll(t, "the first backoff would have expired", func() bool { return time.Since(began) > 2*time.Second })
+	polltest.Until(t, "the first backoff would have expired", func() bool { return time.Since(began) > 2*time.Second })
 	c.stop()
 	c = c.lead(p) // it neither repeats the failed attempt, nor starts the retry early
 	second := c.run("f", boom)

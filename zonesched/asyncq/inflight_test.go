@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // pair is a cluster of two NATS servers whose replication can be paused. Writes then stay in flight at the leader, as
@@ -56,7 +57,7 @@ func newPair(t *testing.T) *pair {
 			}
 		}))
 	}
-	poll(t, "JetStream has a leader", func() bool {
+	polltest.Until(t, "JetStream has a leader", func() bool {
 		return slices.ContainsFunc(p.servers, func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == 2 })
 	})
 	cfg := DefaultConfig()
@@ -71,7 +72,7 @@ func newPair(t *testing.T) *pair {
 		if err != nil {
 			t.Fatal(err)
 		}
-		poll(t, "the queue is open", func() bool { // a new cluster can lose requests
+		polltest.Until(t, "the queue is open", func() bool { // a new cluster can lose requests
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			q, err := Open(ctx, js, memstore.New(1<<20), cfg, slog.New(slog.DiscardHandler))
@@ -127,7 +128,7 @@ func (p pausable) Write(b []byte) (int, error) {
 // pause stops replication, and returns the queue at the leader of a stream. conflict resumes replication when it has
 // seen the error with this code twice: the client has then retried.
 func (p *pair) pause(t *testing.T, stream string, code jetstream.ErrorCode) (q *Queue, conflict func(error)) {
-	poll(t, stream+" has a leader", func() bool {
+	polltest.Until(t, stream+" has a leader", func() bool {
 		for i, s := range p.servers {
 			if s.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, stream) {
 				q = p.queues[i]
@@ -143,19 +144,6 @@ func (p *pair) pause(t *testing.T, stream string, code jetstream.ErrorCode) (q *
 			if seen++; seen == 2 {
 				resume()
 			}
-		}
-	}
-}
-
-func poll(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick, late := time.NewTicker(5*time.Millisecond), time.After(time.Minute)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("timeout: %s", what)
 		}
 	}
 }

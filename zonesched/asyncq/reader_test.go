@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
@@ -142,7 +143,7 @@ func TestUnlistedCallsAreFound(t *testing.T) {
 	stream := b.countReads()
 	stream.hidden.Store(b.store("missed"))
 	l := b.lead(nil)
-	poll(t, "the stream was read", func() bool { return stream.reads.Load() > 0 })
+	polltest.Until(t, "the stream was read", func() bool { return stream.reads.Load() > 0 })
 	b.store("twice")
 	b.store("twice")
 	l.expect("twice")
@@ -186,7 +187,9 @@ func TestReadOutlivesRestartsOfTheServer(t *testing.T) {
 		reconnects := nc.Stats().Reconnects
 		dir = next
 		s = start()
-		poll(t, "the client has reconnected", func() bool { return nc.Stats().Reconnects > reconnects && nc.IsConnected() })
+		polltest.Until(t, "the client has reconnected", func() bool {
+			return nc.Stats().Reconnects > reconnects && nc.IsConnected()
+		})
 		_, err := Open(b.ctx, js, b.q.bodies, b.q.cfg, b.q.log)
 		b.must(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // A key that comes again with something else is a caller's mistake: the answer of another call would pass for its own.
@@ -56,7 +57,7 @@ func TestIdempotencyKeyOfAnotherCall(t *testing.T) {
 				id := fmt.Sprint("i", n)
 				w.holdAll()
 				got := b.ask(b.ctx, gateway, invocation(id, c.first, key))
-				b.until("the first runs", func() bool { return len(w.ran()) == n })
+				polltest.Until(t, "the first runs", func() bool { return len(w.ran()) == n })
 				if c.code != api.CodeOK {
 					if a := gateway.Sessions.Invoke(b.ctx,
 						invocation(id+"-meanwhile", c.next, key)); a.Code != c.code || !a.Rejected {
@@ -176,20 +177,20 @@ func TestKeysOutliveTheLeader(t *testing.T) {
 		if a := lead.Sessions.Invoke(b.ctx, invocation("ended", keyed("1"))); a.Code != api.CodeOK {
 			t.Fatalf("%+v", a)
 		}
-		b.until("the standby has heard of it", func() (heard bool) {
+		polltest.Until(t, "the standby has heard of it", func() (heard bool) {
 			b.must(follow.sched.Wait(b.ctx, func() { heard = len(follow.Sessions.Callers.Core.Remembered()) == 1 }))
 			return heard
 		})
 		w.holdAll()
 		b.ask(b.ctx, lead, invocation("runs", keyed("2")))
 		b.ask(b.ctx, lead, invocation("ends", keyed("3")))
-		b.until("both run", func() bool { return len(w.ran()) == 3 })
+		polltest.Until(t, "both run", func() bool { return len(w.ran()) == 3 })
 		lead.Kill()
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		b.must(follow.sched.Wait(b.ctx, func() {})) // it listens, too: this node does not repeat a completion
 		w.finish("ends")
 		got := b.ask(b.ctx, follow, invocation("repeated", keyed("2")))
-		b.until("the node gets it again", func() bool { return len(w.ran()) == 4 })
+		polltest.Until(t, "the node gets it again", func() bool { return len(w.ran()) == 4 })
 		w.finish("runs")
 		if a := b.answer(got); a.Code != api.CodeOK || a.ID != "runs" {
 			t.Errorf("the running call: %+v", a)
@@ -221,12 +222,12 @@ func TestLateStandbyLearnsKeptAnswers(t *testing.T) {
 			t.Fatalf("%+v", a)
 		}
 		late := b.scheduler("b", nil)
-		b.until("it has heard of the answer", func() (heard bool) {
+		polltest.Until(t, "it has heard of the answer", func() (heard bool) {
 			b.must(late.sched.Wait(b.ctx, func() { heard = len(late.Sessions.Callers.Core.Remembered()) == 1 }))
 			return heard
 		})
 		lead.Kill()
-		b.until("it leads", late.leads)
+		polltest.Until(t, "it leads", late.leads)
 		if a := late.Sessions.Invoke(b.ctx, invocation("again", keyed)); a.ID != "first" {
 			t.Errorf("%+v", a)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
 
@@ -28,7 +29,7 @@ func TestAcceptedCallsOutliveACatalogueThatLags(t *testing.T) {
 	b.ended(s, "first") // the queue is served: what comes now is handed out at once
 	b.must(q.Accept(b.ctx, invocation("late", of("g"))))
 	b.must(q.Accept(b.ctx, invocation("gone", of("deleted"))))
-	b.until("both were refused", func() (refused bool) {
+	polltest.Until(t, "both were refused", func() (refused bool) {
 		b.must(s.sched.Wait(b.ctx, func() { refused = s.sched.view.Counters().Rejected >= 2 }))
 		return refused
 	})
@@ -107,7 +108,7 @@ func TestLateAsynchronousCallNeverRuns(t *testing.T) {
 	q := b.queue(nil)
 	accepted := time.Now()
 	b.must(q.Accept(b.ctx, invocation("late", func(i *api.Invocation) { i.Async, i.BudgetMs = true, 1 })))
-	b.until("its millisecond is over", func() bool { return time.Since(accepted) > 10*time.Millisecond })
+	polltest.Until(t, "its millisecond is over", func() bool { return time.Since(accepted) > 10*time.Millisecond })
 	s := b.scheduler("a", func(_ *Config, d *Deps) { d.Async = q })
 	w := b.worker("n1", 1, s)
 	if a := b.ended(s, "late"); a.Code != api.CodeDeadline || !strings.Contains(a.Message, "queue") {
@@ -128,7 +129,7 @@ func TestAsynchronousCallWaitsForALargeEnoughNode(t *testing.T) {
 	b.memMB = b.fn.MemoryMB / 2
 	b.worker("small", 1, s)
 	b.must(s.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
-	b.until("it was refused", func() (refused bool) {
+	polltest.Until(t, "it was refused", func() (refused bool) {
 		b.must(s.sched.Wait(b.ctx, func() { refused = s.sched.view.Counters().Rejected > 0 }))
 		return refused
 	})
@@ -169,12 +170,12 @@ func TestCancelAsynchronousCalls(t *testing.T) {
 				}
 			}
 			submit("runs")
-			b.until("the first call runs", func() bool { return len(w.ran()) == 1 })
+			polltest.Until(t, "the first call runs", func() bool { return len(w.ran()) == 1 })
 			submit("waits")
 			submit("last")
 			cancel("waits")
 			cancel("runs")
-			b.until("the running call is stopped", func() bool { return slices.Contains(w.canceled(), "runs") })
+			polltest.Until(t, "the running call is stopped", func() bool { return slices.Contains(w.canceled(), "runs") })
 			if a := b.ended(s, "last"); a.Code != api.CodeOK {
 				t.Fatalf("the call behind the canceled ones: %+v", a)
 			}

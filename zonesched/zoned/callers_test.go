@@ -12,13 +12,14 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 )
 
 // joined waits until so many callers wait for a call.
 func (b *bed) joined(s *instance, id string, n int) {
 	b.t.Helper()
-	b.until(fmt.Sprintf("%d wait for %s", n, id), func() (yes bool) {
+	polltest.Until(b.t, fmt.Sprintf("%d wait for %s", n, id), func() (yes bool) {
 		b.must(s.sched.Wait(b.ctx, func() { yes = s.Sessions.Callers.Core.Waiting(id) == n }))
 		return yes
 	})
@@ -63,7 +64,7 @@ func TestJoinedCallersDoNotShareTheFirstOnesPatience(t *testing.T) {
 			if a := b.answer(first); a.Code != api.CodeDeadline {
 				t.Fatalf("whose time was up: %+v", a)
 			}
-			b.until("the other's call runs", func() bool { return len(w.ran()) == 2 })
+			polltest.Until(t, "the other's call runs", func() bool { return len(w.ran()) == 2 })
 			w.finish("i2")
 			if a := b.answer(second); a.Code != api.CodeOK || a.ID != "i2" {
 				t.Errorf("who had time: %+v", a)
@@ -105,9 +106,9 @@ func TestWhoJoinsKeepsItsDeadline(t *testing.T) {
 			lead.arrive(&callers.Arrival{Respond: func(a *wire.Response) { told <- a },
 				Call: invocation("a2", func(i *api.Invocation) { i.IdemKey, i.BudgetMs = "a", 1 })})
 		}))
-		b.until("its time is up", func() bool { return len(told) > 0 })
+		polltest.Until(t, "its time is up", func() bool { return len(told) > 0 })
 		w.finish("a1")
-		b.until("the call has ended", func() (ended bool) {
+		polltest.Until(t, "the call has ended", func() (ended bool) {
 			b.must(lead.sched.Wait(b.ctx, func() { ended = !lead.Sessions.Callers.Core.Knows("a1") }))
 			return ended
 		})
@@ -140,7 +141,7 @@ func TestTheLastToLeaveEndsTheCall(t *testing.T) {
 			t.Fatalf("canceled while one waits: %v", c)
 		}
 		leave[2]()
-		b.until("it is stopped on its node", func() bool { return slices.Contains(w.canceled(), "i0") })
+		polltest.Until(t, "it is stopped on its node", func() bool { return slices.Contains(w.canceled(), "i0") })
 	})
 }
 
@@ -172,7 +173,7 @@ func TestIdempotencyKeyJoinsAndRepeats(t *testing.T) {
 		w.holdAll()
 		keyed := func(i *api.Invocation) { i.IdemKey, i.Payload = "k", []byte("i1") }
 		one := b.ask(b.ctx, s, invocation("i1", keyed))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		two := b.ask(b.ctx, s, invocation("i2", keyed))
 		b.joined(s, "i1", 2)
 		w.finish("i1")
@@ -200,12 +201,14 @@ func TestCallerWhoLeavesCancels(t *testing.T) {
 			id := fmt.Sprint("i", i)
 			ctx, cancel := context.WithCancel(b.ctx)
 			got := b.ask(ctx, s, invocation(id))
-			b.until(id+" runs", func() bool { return len(w.ran()) == i+1 })
+			polltest.Until(t, id+" runs", func() bool { return len(w.ran()) == i+1 })
 			cancel()
 			if a := b.answer(got); a.Code == api.CodeOK {
 				t.Fatalf("%s: %+v", id, a)
 			}
-			b.until(id+" is stopped on its node", func() bool { return strings.Contains(strings.Join(w.canceled(), " "), id) })
+			polltest.Until(t, id+" is stopped on its node", func() bool {
+				return strings.Contains(strings.Join(w.canceled(), " "), id)
+			})
 		}
 	})
 }
@@ -231,14 +234,14 @@ func TestCallersDeadlineLeavesTheCoresTimer(t *testing.T) {
 			}
 			if ids[0] != ids[1] { // the node runs i1 for an earlier leader
 				b.ask(b.ctx, s, invocation("i1", func(i *api.Invocation) { i.IdemKey, i.Payload = "k", nil }))
-				b.until("it runs", func() bool { return len(w.ran()) == 1 })
+				polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 				s.Kill()
 				s = b.scheduler("b", soon)
-				b.until("the next one leads", s.leads)
+				polltest.Until(t, "the next one leads", s.leads)
 			}
 			before := len(w.ran())
 			arrive(ids[0])
-			b.until("it is dispatched", func() bool { return len(w.ran()) > before })
+			polltest.Until(t, "it is dispatched", func() bool { return len(w.ran()) > before })
 			arrive(ids[1])
 			b.joined(s, "i1", 2)
 			for range ids {

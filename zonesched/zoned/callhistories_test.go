@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestCallHistoriesOutliveAllSchedulers(t *testing.T) {
@@ -20,14 +21,14 @@ func TestCallHistoriesOutliveAllSchedulers(t *testing.T) {
 		b.worker("n1", 4, a)
 		b.mustRun(a, "i1")
 		<-time.After(historiesInterval)
-		b.until("the histories are stored", func() bool {
+		polltest.Until(t, "the histories are stored", func() bool {
 			info, err := b.store.Stat(b.ctx, key)
 			return err == nil && info.Bytes != damaged.Bytes
 		})
 		a.Kill()
 		a.wait()
 		next := b.scheduler("b", nil)
-		b.until("the next leader expects a call", func() bool {
+		polltest.Until(t, "the next leader expects a call", func() bool {
 			use, err := next.Admin.Use(b.ctx, "z", "t/f")
 			return err == nil && use.Starts.NextChance > 0
 		})

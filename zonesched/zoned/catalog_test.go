@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/testkit/logtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -34,17 +35,17 @@ func TestCatalogueOfTheZonesLeader(t *testing.T) {
 			b.deploy(large)
 		}
 		all := wire.MaxChanges + 11
-		b.until("the leader knows all, and the setting", func() bool {
+		polltest.Until(t, "the leader knows all, and the setting", func() bool {
 			return len(lead.Catalog.Functions("")) == all && len(lead.committedSettings(b)) == 1
 		})
 		b.quiet()
 		follow := b.start("b", nil)
-		b.until("the standby serves", func() bool { return follow.Ready() == nil })
+		polltest.Until(t, "the standby serves", func() bool { return follow.Ready() == nil })
 		if n := len(follow.Catalog.Functions("")); n != all {
 			t.Errorf("%d functions, want %d", n, all)
 		}
 		lead.Kill()
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		b.worker("n1", 1, follow)
 		b.mustRun(follow, "i1")
 		if z := b.view(follow); z.Policy != "fixed-delay" || z.WaitMs != 123 {
@@ -83,7 +84,7 @@ func TestNoCatalogue(t *testing.T) {
 	dir, q := t.TempDir(), b.queue(nil)
 	at := func(c *Config, d *Deps) { c.Dir, d.Async, d.Elector = dir, q, &standing{d.Elector, &stands} }
 	s := b.start("a", at)
-	b.until("it has asked a few times", func() bool { return asked.Load() >= 3 })
+	polltest.Until(t, "it has asked a few times", func() bool { return asked.Load() >= 3 })
 	err = s.Ready()
 	if api.CodeOf(err) != api.CodeUnavailable || !strings.Contains(err.Error(), "no catalog") || stands.Load() {
 		t.Errorf("ready: %v, stands for election: %t", err, stands.Load())
@@ -95,7 +96,7 @@ func TestNoCatalogue(t *testing.T) {
 		t.Errorf("an asynchronous call: %v", err)
 	}
 	empty.Store(true)
-	b.until("it leads and serves", func() bool { return s.Ready() == nil && s.leads() })
+	polltest.Until(t, "it leads and serves", func() bool { return s.Ready() == nil && s.leads() })
 	if a := s.Sessions.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeNotFound {
 		t.Errorf("a call, once it is known that there are no functions: %+v", a)
 	}
@@ -103,7 +104,7 @@ func TestNoCatalogue(t *testing.T) {
 	s.wait()
 	b.must(sub.Stop())
 	s = b.start("a2", at)
-	b.until("it serves again", func() bool { return s.Ready() == nil })
+	polltest.Until(t, "it serves again", func() bool { return s.Ready() == nil })
 }
 
 // The copy on disk lacks the latest functions, because the scheduler was killed before it saved them. After its restart
@@ -127,7 +128,7 @@ func TestOldCopyOfTheCatalogue(t *testing.T) {
 			t.Errorf("a call before the coordinator has answered: %+v", a)
 		}
 		close(answer)
-		b.until("it serves", func() bool { return s.Ready() == nil })
+		polltest.Until(t, "it serves", func() bool { return s.Ready() == nil })
 		if _, ok := s.Catalog.Function(b.fn.ID()); !ok {
 			t.Error("it serves without the function")
 		}
@@ -152,7 +153,7 @@ func TestOldCopyIsCompletedByTheLeader(t *testing.T) {
 		standby := b.start("b", func(c *Config, _ *Deps) {
 			b.must(os.WriteFile(filepath.Join(c.Dir, "catalog.json"), saved, 0o600))
 		})
-		b.until("the standby serves", func() bool { return standby.Ready() == nil })
+		polltest.Until(t, "the standby serves", func() bool { return standby.Ready() == nil })
 		for id, want := range map[string]uint64{"t/f": 1, "t/g": 2, "t/h": 2} {
 			if f, _ := standby.Catalog.Function(id); f.Version != want {
 				t.Errorf("%s has version %d, want %d", id, f.Version, want)
@@ -191,16 +192,16 @@ func TestCatalogueInTwoHalves(t *testing.T) {
 			b.send(b.bus, m.Reply, ch)
 		})
 		s := b.start("a", nil)
-		b.until("half of it is here", func() bool { return len(s.Catalog.Functions("")) == 1 })
+		polltest.Until(t, "half of it is here", func() bool { return len(s.Catalog.Functions("")) == 1 })
 		if s.Ready() == nil {
 			t.Error("ready with half a catalog")
 		}
 		serve(wire.SubjectLeader("z", "catalog"), func(m *messaging.Msg) {
 			b.send(b.bus, m.Reply, &wire.CatalogChanges{Functions: []api.Function{b.fn, g}})
 		})
-		b.until("it serves by another scheduler's", func() bool { return s.Ready() == nil })
+		polltest.Until(t, "it serves by another scheduler's", func() bool { return s.Ready() == nil })
 		back.Store(true)
-		b.until("the coordinators have told all", func() bool { return s.Catalog.Covers(time.Time{}) })
+		polltest.Until(t, "the coordinators have told all", func() bool { return s.Catalog.Covers(time.Time{}) })
 		if n := len(s.Catalog.Functions("")); n != 2 {
 			t.Errorf("%d functions, want 2", n)
 		}
@@ -227,13 +228,13 @@ func TestUnchangedCatalogueIsNotFetched(t *testing.T) {
 		b.must(err)
 		defer func() { b.must(sub.Stop()) }()
 		s := b.scheduler("a", func(c *Config, _ *Deps) { c.CatalogInterval = time.Hour })
-		b.until("it has asked", func() bool { return asked.Load() > 0 })
+		polltest.Until(t, "it has asked", func() bool { return asked.Load() > 0 })
 		before := asked.Load()
 		for i := range 20 {
 			b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{
 				CatalogRev: 1, Shares: []api.Share{{Class: "*", From: "a", To: "b", Permille: i + 1}},
 			})
-			b.until("the announcement is there", func() (there bool) {
+			polltest.Until(t, "the announcement is there", func() (there bool) {
 				b.must(s.sched.Wait(b.ctx,
 					func() { there = len(s.sched.shares.table) > 0 && s.sched.shares.table[0].Permille == i+1 }))
 				return there
@@ -243,7 +244,7 @@ func TestUnchangedCatalogueIsNotFetched(t *testing.T) {
 		g.Name = "g"
 		b.deploy(g)
 		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{CatalogRev: 2})
-		b.until("the change is there", func() bool { _, known := s.Catalog.Function("t/g"); return known })
+		polltest.Until(t, "the change is there", func() bool { _, known := s.Catalog.Function("t/g"); return known })
 		if n := asked.Load() - before; n != 1 {
 			t.Errorf("the catalog was fetched %d times, want once", n)
 		}
@@ -277,7 +278,7 @@ func TestCatalogueThatWasLost(t *testing.T) {
 		b.lose()
 		b.deploy(api.FunctionOf("t", &api.ServedModel{ID: "found by another zone"}))
 		again := b.scheduler("a2", at)
-		b.until("the catalog taken", func() bool { return again.Catalog.Covers(time.Time{}) })
+		polltest.Until(t, "the catalog taken", func() bool { return again.Catalog.Covers(time.Time{}) })
 		b.worker("n1", 1, again)
 		b.mustRun(again, "i1")
 	})
@@ -302,9 +303,9 @@ func TestCatalogueOfABackup(t *testing.T) {
 		b.deploy(lost)
 		b.deploy(lost) // above where the backup begins
 		knows := func(s *instance) bool { _, ok := s.Catalog.Function(lost.ID()); return ok }
-		b.until("the function known", func() bool { return knows(first) })
+		polltest.Until(t, "the function known", func() bool { return knows(first) })
 		b.restore()
-		b.until("a word of it", func() bool {
+		polltest.Until(t, "a word of it", func() bool {
 			select {
 			case line := <-says:
 				return strings.Contains(line, "restart all schedulers")
@@ -315,7 +316,7 @@ func TestCatalogueOfABackup(t *testing.T) {
 		first.stop()
 		first.wait()
 		again := b.scheduler("a2", at)
-		b.until("the function gone", func() (gone bool) { // from the core, which hears of it after the gateway
+		polltest.Until(t, "the function gone", func() (gone bool) { // from the core, which hears of it after the gateway
 			b.must(again.sched.Wait(b.ctx, func() {
 				_, known := again.sched.view.Function(lost.ID())
 				gone = !known

@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -24,9 +25,9 @@ func TestGatewayWaitsForALeaderWhoseCatalogueLags(t *testing.T) {
 		g := b.fn
 		g.Name = "g"
 		b.deploy(g)
-		b.until("the follower knows it", func() bool { _, known := follow.Catalog.Function("t/g"); return known })
+		polltest.Until(t, "the follower knows it", func() bool { _, known := follow.Catalog.Function("t/g"); return known })
 		got := b.ask(b.ctx, follow, invocation("i1", func(i *api.Invocation) { i.Function = "g" }))
-		b.until("the leader refused it", func() (refused bool) {
+		polltest.Until(t, "the leader refused it", func() (refused bool) {
 			b.must(lead.sched.Wait(b.ctx, func() { refused = lead.sched.view.Counters().Rejected > 0 }))
 			return refused
 		})
@@ -50,7 +51,7 @@ func TestAloneWithoutTheElectionsStore(t *testing.T) {
 		b := newBed(t)
 		// Time enough to be ready first.
 		s := b.scheduler("b", func(c *Config, d *Deps) { c.AskAfter, d.Elector = time.Second, silent{} })
-		b.until("it is not ready", func() bool { return s.Ready() != nil })
+		polltest.Until(t, "it is not ready", func() bool { return s.Ready() != nil })
 		if a := s.Sessions.Invoke(b.ctx, invocation("i1")); a.Code != api.CodeUnavailable ||
 			!strings.Contains(a.Message, "zone z has no leader") {
 			t.Errorf("%+v", a)
@@ -89,7 +90,7 @@ func TestLeaderKnowsCallsInProgress(t *testing.T) {
 			b.must(err)
 			return known
 		}
-		b.until("the leader has the call", known)
+		polltest.Until(t, "the leader has the call", known)
 		w.finish("i2")
 		if a := b.answer(answer); a.Code != api.CodeOK || known() {
 			t.Errorf("%+v, known afterwards: %t", a, known())

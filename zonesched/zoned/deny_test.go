@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -49,7 +50,7 @@ func TestLeadersTellNodesTheDenyList(t *testing.T) {
 
 		first.stop()
 		first.wait()
-		b.until("b leads", second.leads)
+		polltest.Until(t, "b leads", second.leads)
 		want(received(wire.SubjectAllNodes("z", "deny")), "rb.z.z.all.deny[gpu:1]")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
@@ -64,7 +65,7 @@ func (f *far) take(lead *instance) (sent wire.Invoke, got chan *wire.Response) {
 	w := b.worker("n1", 1, lead)
 	w.holdAll()
 	b.ask(b.ctx, lead, invocation("runs"))
-	b.until("it runs", func() bool { return len(w.ran()) == 1 })
+	polltest.Until(b.t, "it runs", func() bool { return len(w.ran()) == 1 })
 	f.grant(1)
 	for i := 0; sent.Call.ID == ""; i++ { // the grant may still be under way
 		got = b.ask(b.ctx, lead, invocation(fmt.Sprint("i", i)))
@@ -132,7 +133,7 @@ func TestForwardedAsyncCallRunsOnce(t *testing.T) {
 	f := newFar(b)
 	b.must(lead.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
 	var sent wire.Invoke
-	b.until("the call is forwarded", func() bool {
+	polltest.Until(t, "the call is forwarded", func() bool {
 		f.grant(1)
 		select {
 		case sent = <-f.calls:

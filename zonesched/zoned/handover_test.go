@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/takeover"
 )
@@ -19,14 +20,16 @@ func TestStoppingLeaderHandsOver(t *testing.T) {
 		quick := func(c *Config, _ *Deps) { c.Sched.NodeTimeout = 500 * time.Millisecond }
 		lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
 		w := b.worker("n1", 4, lead, follow)
-		b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
+		polltest.Until(t, "the standby knows all nodes", func() bool {
+			return lead.election.askStandby(b.ctx) == takeover.Yes
+		})
 		w.holdAll()
 		calls := map[string]chan *wire.Response{"here": b.ask(b.ctx, lead, invocation("here")),
 			"there": b.ask(b.ctx, follow, invocation("there"))}
-		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		polltest.Until(t, "both run", func() bool { return len(w.ran()) == 2 })
 		lead.stop()
-		b.until("the standby leads", follow.leads)
-		b.until("both are with their node again", func() bool { return len(w.ran()) == 4 })
+		polltest.Until(t, "the standby leads", follow.leads)
+		polltest.Until(t, "both are with their node again", func() bool { return len(w.ran()) == 4 })
 		calls["new"] = b.ask(b.ctx, follow, invocation("new"))
 		for id, got := range calls {
 			w.finish(id)
@@ -55,16 +58,18 @@ func TestStoppingLeaderAcknowledgesInItsTerm(t *testing.T) {
 			b.must(wire.Decode(m.Data, a))
 			acks <- a
 		})
-		b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
+		polltest.Until(t, "the standby knows all nodes", func() bool {
+			return lead.election.askStandby(b.ctx) == takeover.Yes
+		})
 		term := lead.leader.Load().Epoch
 		w.holdAll()
 		b.ask(b.ctx, follow, invocation("runs")) // keeps the leader from exiting at once
 		ended := b.ask(b.ctx, lead, invocation("ended"))
-		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		polltest.Until(t, "both run", func() bool { return len(w.ran()) == 2 })
 		w.finish("ended")
 		b.answer(ended)
 		lead.stop()
-		b.until("an acknowledgement", func() bool { return len(acks) > 0 })
+		polltest.Until(t, "an acknowledgement", func() bool { return len(acks) > 0 })
 		if a := <-acks; a.Epoch != term || !slices.Equal(a.IDs, []string{"ended"}) {
 			t.Errorf("acknowledgement %+v, want one of epoch %v", a, term)
 		}
@@ -79,14 +84,14 @@ func TestStoppingLeaderWithoutAStandby(t *testing.T) {
 		w := b.worker("n1", 1, lead)
 		w.holdAll()
 		runs := b.ask(b.ctx, lead, invocation("runs"))
-		b.until("one runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "one runs", func() bool { return len(w.ran()) == 1 })
 		waits := b.ask(b.ctx, lead, invocation("waits"))
-		b.until("one waits", func() (both bool) {
+		polltest.Until(t, "one waits", func() (both bool) {
 			b.must(lead.sched.Wait(b.ctx, func() { both = lead.Sessions.Callers.Core.Len() == 2 }))
 			return both
 		})
 		lead.stop()
-		b.until("it stops", lead.life.draining.Load)
+		polltest.Until(t, "it stops", lead.life.draining.Load)
 		if a := lead.Sessions.Invoke(b.ctx, invocation("new")); a.Code != api.CodeUnavailable || !a.Rejected {
 			t.Errorf("a new call: %+v", a)
 		}
@@ -109,15 +114,17 @@ func TestAllSchedulersStopTogether(t *testing.T) {
 			b := newBed(t)
 			lead, follow := b.scheduler("a", quick), b.scheduler("b", quick)
 			w := b.worker("n1", 4, lead, follow)
-			b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
-			b.until("it has forgotten its promise", func() bool { return !follow.life.hasPromised() })
+			polltest.Until(t, "the standby knows all nodes", func() bool {
+				return lead.election.askStandby(b.ctx) == takeover.Yes
+			})
+			polltest.Until(t, "it has forgotten its promise", func() bool { return !follow.life.hasPromised() })
 			w.holdAll()
 			calls := []chan *wire.Response{b.ask(b.ctx, lead, invocation("here")), b.ask(b.ctx, follow, invocation("there"))}
-			b.until("both run", func() bool { return len(w.ran()) == 2 })
+			polltest.Until(t, "both run", func() bool { return len(w.ran()) == 2 })
 			lead.stop()
 			follow.stop()
 			began := time.Now()
-			b.until("the leader has decided", func() bool { return time.Since(began) > takeover.OfferTimeout })
+			polltest.Until(t, "the leader has decided", func() bool { return time.Since(began) > takeover.OfferTimeout })
 			w.finish("here")
 			w.finish("there")
 			for _, got := range calls {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // What callers felt when a leader failed is known even after the next leader has failed, too.
@@ -17,9 +18,9 @@ func TestHistoryOfLeadersOutlivesThem(t *testing.T) {
 		w := b.worker("n1", 2, first, second, third)
 		w.holdAll()
 		got := b.ask(b.ctx, third, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		first.Kill()
-		b.until("a standby leads", func() bool { return second.leads() || third.leads() })
+		polltest.Until(t, "a standby leads", func() bool { return second.leads() || third.leads() })
 		if third.leads() {
 			second, third = third, second
 		}
@@ -30,7 +31,7 @@ func TestHistoryOfLeadersOutlivesThem(t *testing.T) {
 		}
 		<-time.After(historyDelay + time.Second)
 		second.Kill()
-		b.until("the other one leads", third.leads)
+		polltest.Until(t, "the other one leads", third.leads)
 
 		v := b.view(third)
 		if len(v.Leaders) != 3 || v.Leaders[0].Leader != "a" || v.Leaders[1].Leader != second.cfg.Name ||

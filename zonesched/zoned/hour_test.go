@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -17,10 +18,12 @@ func TestHourOutlivesTheLeader(t *testing.T) {
 		b.worker("n1", 2, lead, follow)
 		b.mustRun(lead, "i1")
 		b.mustRun(follow, "i2")
-		b.until("the standby has received both calls", func() bool { return follow.Predictor.View().Stats.Usable == 2 })
+		polltest.Until(t, "the standby has received both calls", func() bool {
+			return follow.Predictor.View().Stats.Usable == 2
+		})
 		lead.Kill()
 		var v admin.HourView
-		b.until("the standby leads", func() bool {
+		polltest.Until(t, "the standby leads", func() bool {
 			var err error
 			v, err = follow.Admin.Hour(b.ctx, "z", "t/f")
 			if err != nil && !errors.Is(err, api.ErrUnavailable) {

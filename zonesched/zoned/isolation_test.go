@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // flakyElector does not reply to Latest while it is down.
@@ -34,7 +35,7 @@ func TestOnlyAnIsolatedLeaderHoldsRetries(t *testing.T) {
 			far := b.worker("far", 1, lead)
 			far.holdAll()
 			got := b.ask(b.ctx, lead, invocation("i", func(inv *api.Invocation) { inv.IdemKey = "k" }))
-			b.until("the call runs", func() bool { return len(far.ran()) == 1 })
+			polltest.Until(t, "the call runs", func() bool { return len(far.ran()) == 1 })
 			b.worker("near", 1, lead)
 			if third := b.worker("third", 1, lead); c.mostNodes {
 				b.must(third.bus.Close())
@@ -49,7 +50,7 @@ func TestOnlyAnIsolatedLeaderHoldsRetries(t *testing.T) {
 			if a := b.answer(got); a.Code != api.CodeOK {
 				t.Errorf("with etcd: %+v", a)
 			}
-			b.until("the leader is ready", func() bool { return lead.Ready() == nil })
+			polltest.Until(t, "the leader is ready", func() bool { return lead.Ready() == nil })
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -71,7 +72,7 @@ func TestSharesComeWithTheCatalogue(t *testing.T) {
 		s := b.scheduler("a", nil)
 		b.share(table[1:])
 		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{PullShares: true})
-		b.until("the zone grants room", func() bool { return len(granted) > 0 })
+		polltest.Until(t, "the zone grants room", func() bool { return len(granted) > 0 })
 		shown := func() []api.Share { return b.view(s).Shares }
 		if got := shown(); !slices.Equal(got, table[1:]) {
 			t.Errorf("without a coordinator, the view has %v", got)
@@ -81,6 +82,6 @@ func TestSharesComeWithTheCatalogue(t *testing.T) {
 			b.send(b.bus, m.Reply, wire.NewQueryReply(&wire.Query{}, status, err))
 		})
 		b.must(err)
-		b.until("the view has the whole table", func() bool { return slices.Equal(shown(), table) })
+		polltest.Until(t, "the view has the whole table", func() bool { return slices.Equal(shown(), table) })
 	})
 }

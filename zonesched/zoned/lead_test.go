@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/takeover"
@@ -75,11 +76,11 @@ func TestLeaderGoesOnUnderANewEpoch(t *testing.T) {
 		calls := map[string]chan *wire.Response{
 			"here": b.ask(b.ctx, lead, invocation("here")), "there": b.ask(b.ctx, follow, invocation("there")),
 		}
-		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		polltest.Until(t, "both run", func() bool { return len(w.ran()) == 2 })
 
 		b.reg.Kill("z", "a")
 		var second api.Epoch
-		b.until("a new epoch", func() bool {
+		polltest.Until(t, "a new epoch", func() bool {
 			var mine bool
 			_, second, mine = lead.Leader()
 			return mine && second != first
@@ -90,10 +91,10 @@ func TestLeaderGoesOnUnderANewEpoch(t *testing.T) {
 				break
 			}
 		}
-		b.until("the standby knows", func() bool { _, e, _ := follow.Leader(); return e == second })
+		polltest.Until(t, "the standby knows", func() bool { _, e, _ := follow.Leader(); return e == second })
 		calls["next"] = b.ask(b.ctx, follow, invocation("next"))
 		for id, got := range calls {
-			b.until(id+" runs under the new epoch", func() bool {
+			polltest.Until(t, id+" runs under the new epoch", func() bool {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				return w.running[id] != nil && w.running[id].Epoch == second
@@ -139,7 +140,7 @@ func TestLeaderHearsThatItWasReplaced(t *testing.T) {
 			_, first, _ := s.Leader()
 			plain := b.ask(b.ctx, s, invocation("i1"))
 			keyed := b.ask(b.ctx, s, invocation("i2", func(i *api.Invocation) { i.IdemKey = "k" }))
-			b.until("both run", func() bool { return len(w.ran()) == 2 })
+			polltest.Until(t, "both run", func() bool { return len(w.ran()) == 2 })
 			higher := first
 			higher.Revision += 10
 			w.holdNone()
@@ -150,7 +151,10 @@ func TestLeaderHearsThatItWasReplaced(t *testing.T) {
 				}
 			}
 			// Nobody else stands: it leads again, above what it heard of.
-			b.until("it leads again", func() bool { _, e, mine := s.Leader(); return mine && e.Compare(higher) > 0 })
+			polltest.Until(t, "it leads again", func() bool {
+				_, e, mine := s.Leader()
+				return mine && e.Compare(higher) > 0
+			})
 		})
 	}
 }
@@ -217,17 +221,17 @@ func TestTakeOverRunsNothingTwice(t *testing.T) {
 		keyed[id] = b.ask(b.ctx, follow, invocation(id, func(i *api.Invocation) { i.IdemKey = id }))
 		b.must(lead.Sessions.InvokeAsync(b.ctx, invocation(fmt.Sprint("a", i), func(i *api.Invocation) { i.Async = true })))
 	}
-	b.until("all run", func() bool { return len(ran()) == 6 })
+	polltest.Until(t, "all run", func() bool { return len(ran()) == 6 })
 	first := ran()
 	lead.Kill()
-	b.until("the standby leads", follow.leads)
+	polltest.Until(t, "the standby leads", follow.leads)
 	b.must(follow.sched.Wait(b.ctx, func() {})) // and is subscribed: these nodes send nothing twice
 	for _, w := range nodes {                   // one has ended meanwhile
 		if slices.Contains(w.ran(), "a0") {
 			w.finish("a0")
 		}
 	}
-	b.until("all others were sent again", func() bool { return len(ran()) >= 6+5 })
+	polltest.Until(t, "all others were sent again", func() bool { return len(ran()) >= 6+5 })
 	for i, id := range slices.Compact(ran()) {
 		if i >= len(first) || id != first[i] {
 			t.Fatalf("ran at first: %v, in all: %v", first, ran())
@@ -265,13 +269,13 @@ func TestReplacedLeaderStillAnswers(t *testing.T) {
 		w := b.worker("n1", 1, lead, follow)
 		w.holdAll()
 		got := b.ask(b.ctx, follow, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		next := first
 		next.Revision++
 		other.say <- membership.Leadership{Leader: "dead", Epoch: next}
-		b.until("the next leader is known", func() bool { return follow.leader.Load().Leader == "dead" })
+		polltest.Until(t, "the next leader is known", func() bool { return follow.leader.Load().Leader == "dead" })
 		named := time.Now()
-		b.until("the next leader should accept calls", func() bool { return time.Since(named) > time.Second })
+		polltest.Until(t, "the next leader should accept calls", func() bool { return time.Since(named) > time.Second })
 		w.finish("i1")
 		if a := b.answer(got); a.Code != api.CodeOK {
 			t.Errorf("%+v", a)
@@ -294,7 +298,7 @@ func TestAnswerMayBeLostWithTheConnection(t *testing.T) {
 		w := b.worker("n1", 2, lead, follow)
 		w.holdAll()
 		runs, ended := b.ask(b.ctx, follow, invocation("runs")), b.ask(b.ctx, follow, invocation("ended"))
-		b.until("both run", func() bool { return len(w.ran()) == 2 })
+		polltest.Until(t, "both run", func() bool { return len(w.ran()) == 2 })
 		w.mu.Lock()
 		delete(w.running, "ended")
 		w.mu.Unlock()
@@ -303,7 +307,7 @@ func TestAnswerMayBeLostWithTheConnection(t *testing.T) {
 		if a := b.answer(ended); a.Code != api.CodeUnavailable || a.Rejected {
 			t.Errorf("the lost one: %+v", a)
 		}
-		b.until("the next leader takes the other one over", func() bool { return len(w.ran()) == 3 })
+		polltest.Until(t, "the next leader takes the other one over", func() bool { return len(w.ran()) == 3 })
 		w.finish("runs")
 		if a := b.answer(runs); a.Code != api.CodeOK {
 			t.Errorf("the other one: %+v", a)
@@ -326,9 +330,9 @@ func TestPausedLeaderAsksFirst(t *testing.T) {
 			lead.arrive(&callers.Arrival{Call: invocation("i1"), Respond: func(a *wire.Response) { got <- a }})
 		})
 		b.reg.Kill("z", "a")
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		began := time.Now()
-		b.until("the pause is long enough", func() bool { return time.Since(began) > pauseThreshold })
+		polltest.Until(t, "the pause is long enough", func() bool { return time.Since(began) > pauseThreshold })
 		close(wake)
 		if a := b.answer(got); !a.Rejected {
 			t.Errorf("the old call: %+v", a)
@@ -348,7 +352,7 @@ func TestReportsInTheMailboxCount(t *testing.T) {
 		w := b.worker("n1", 1, lead)
 		w.holdAll()
 		got := b.ask(b.ctx, lead, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		const part = 5 * time.Millisecond
 		for range 2 * lead.cfg.Sched.NodeTimeout / part {
 			lead.sched.Do(func() { <-time.After(part) })
@@ -374,7 +378,7 @@ func TestNewStandbyIsWaitedFor(t *testing.T) {
 			t.Fatalf("the new standby says %q", answer)
 		}
 		lead.HandOver(b.ctx)
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		var knew bool
 		b.must(follow.sched.Wait(b.ctx, func() { knew = follow.sched.view.KnowsNodes(time.Now()) }))
 		if !knew {
@@ -396,11 +400,11 @@ func TestLeaderWithoutItsBusLetsAnotherLead(t *testing.T) {
 		follow := b.scheduler("b", nil)
 		b.worker("n1", 1, lead, follow)
 		cut.Store(true)
-		b.until("the other leads", func() bool { return follow.leads() && !lead.leads() })
+		polltest.Until(t, "the other leads", func() bool { return follow.leads() && !lead.leads() })
 		cut.Store(false)
-		b.until("the first follows", func() bool { l, _, _ := lead.Leader(); return l == "b" })
+		polltest.Until(t, "the first follows", func() bool { l, _, _ := lead.Leader(); return l == "b" })
 		follow.Kill()
-		b.until("the first leads again", lead.leads)
+		polltest.Until(t, "the first leads again", lead.leads)
 		b.mustRun(lead, "i1")
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
 )
@@ -38,14 +39,14 @@ func (b *bed) learned(s *instance, calls int) {
 	for i := range calls {
 		b.mustRun(s, fmt.Sprint(s.cfg.Name, i))
 	}
-	b.until("it has learned", func() bool { return s.Predictor.View().Stats.Usable >= uint64(calls) })
+	polltest.Until(b.t, "it has learned", func() bool { return s.Predictor.View().Stats.Usable >= uint64(calls) })
 }
 
 // stored waits until the leader has stored its model.
 func (b *bed) stored() {
 	b.t.Helper()
 	<-time.After(2 * time.Minute)
-	b.until("the model is stored", func() bool {
+	polltest.Until(b.t, "the model is stored", func() bool {
 		_, err := b.store.Stat(b.ctx, objectstore.ZoneTablesKey("z"))
 		return err == nil
 	})
@@ -61,8 +62,8 @@ func TestModelOutlivesAllSchedulers(t *testing.T) {
 		a.Kill()
 		a.wait()
 		next := b.scheduler("b", nil)
-		b.until("it has the model", func() bool { return next.Predictor.View().Stats.Usable == 20 })
-		b.until("it predicts with it", func() bool { return next.Predictor.Forest() != nil })
+		polltest.Until(t, "it has the model", func() bool { return next.Predictor.View().Stats.Usable == 20 })
+		polltest.Until(t, "it predicts with it", func() bool { return next.Predictor.Forest() != nil })
 	})
 }
 
@@ -98,7 +99,7 @@ func TestModelThatComesLate(t *testing.T) {
 			t.Errorf("%d runs", n)
 		}
 		close(store.answers)
-		b.until("it has the model", func() bool { return next.Predictor.View().Stats.Usable >= 20 })
+		polltest.Until(t, "it has the model", func() bool { return next.Predictor.View().Stats.Usable >= 20 })
 	})
 }
 
@@ -128,10 +129,10 @@ func TestModelForTheLastRelease(t *testing.T) {
 		b.worker("n1", 4, lead, follow)
 		b.learned(lead, 5)
 		b.send(b.bus, wire.SubjectAnnounce, &wire.Announce{CatalogRev: 1, PoolVersion: 1, PoolDigest: b.pool(1, "")})
-		b.until("it has the shared model", func() bool { return lead.Predictor.Stats().Version == 1 })
+		polltest.Until(t, "it has the shared model", func() bool { return lead.Predictor.Stats().Version == 1 })
 		same := func(s *instance) {
 			t.Helper()
-			b.until("the checkpoint continues the stream", func() bool {
+			polltest.Until(t, "the checkpoint continues the stream", func() bool {
 				var cp wire.Checkpoint
 				b.must(s.conn.Request(b.ctx, wire.SubjectLeader("z", "checkpoint"), &wire.Query{Kind: "checkpoint"}, &cp))
 				r, _, err := b.store.Get(b.ctx, objectstore.PredictorKey(cp.Digest))
@@ -154,9 +155,9 @@ func TestModelForTheLastRelease(t *testing.T) {
 		}
 		same(lead)
 		lead.Kill()
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		b.learned(follow, 5)
-		b.until("the stream goes on", func() bool { mu.Lock(); defer mu.Unlock(); return next == 10 })
+		polltest.Until(t, "the stream goes on", func() bool { mu.Lock(); defer mu.Unlock(); return next == 10 })
 		same(follow)
 	})
 }

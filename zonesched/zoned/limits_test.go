@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
 
@@ -28,7 +29,7 @@ func TestBacklogOfALimitedFunction(t *testing.T) {
 		b.must(q.Accept(b.ctx, invocation(id, func(i *api.Invocation) { i.Async, i.Function = true, function })))
 	}
 	state := func(running, waiting int) {
-		b.until(fmt.Sprintf("%d calls run and %d wait", running, waiting), func() bool {
+		polltest.Until(t, fmt.Sprintf("%d calls run and %d wait", running, waiting), func() bool {
 			l, err := s.Admin.Limits(b.ctx, "z", "t/f")
 			return err == nil && l[0].Running == running && l[0].Waiting == waiting
 		})
@@ -47,7 +48,7 @@ func TestBacklogOfALimitedFunction(t *testing.T) {
 	w.holdAll()
 	limit(2)
 	state(2, backlog-2)
-	b.until("both have arrived", func() bool { return len(w.ran()) == 2 })
+	polltest.Until(t, "both have arrived", func() bool { return len(w.ran()) == 2 })
 	held := w.ran()
 	w.holdNone()
 	accept("other", "g")

@@ -8,6 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/handover"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/takeover"
 )
@@ -45,18 +46,20 @@ func TestNestedCallsOutliveTheirLeader(t *testing.T) {
 			w := b.worker("n1", 2, lead, follow)
 			w.holdAll()
 			w.on(wire.SubjectNode("z", "n1", "nested"), func(m *messaging.Msg) { b.send(w.bus, m.Reply, &wire.Reply{}) })
-			b.until("the standby knows all nodes", func() bool { return lead.election.askStandby(b.ctx) == takeover.Yes })
+			polltest.Until(t, "the standby knows all nodes", func() bool {
+				return lead.election.askStandby(b.ctx) == takeover.Yes
+			})
 			var response wire.NestedResponse
 			done := make(chan error)
 			go func() {
 				done <- follow.conn.Request(b.ctx, wire.SubjectLeader("z", "query"),
 					&wire.Query{Kind: wire.KindNested, Nested: &wire.NestedRequest{ID: "r", Node: "n1"}}, &response)
 			}()
-			b.until("the leader has the call", func() bool {
+			polltest.Until(t, "the leader has the call", func() bool {
 				return lead.queries.nestedActive.Load() == 1 && len(w.ran()) == c.dispatches
 			})
 			lead.stop()
-			b.until("the next leader resumes it", func() bool { return len(w.ran()) == c.dispatches+1 })
+			polltest.Until(t, "the next leader resumes it", func() bool { return len(w.ran()) == c.dispatches+1 })
 			if c.accepts {
 				lead.wait()
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // The retry of a call with an idempotency key runs, although the first error is cached. The call's ID cancels it.
@@ -21,9 +22,9 @@ func TestCancelStopsARunningRetry(t *testing.T) {
 	w.ends = func(c *wire.Completion) { c.Outcome, c.Code = api.OutcomeFunctionError, api.CodeFunction }
 	w.mu.Unlock()
 	b.must(s.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async, i.IdemKey = true, "k" })))
-	b.until("the retry runs", func() bool { return len(w.ran()) == 2 })
+	polltest.Until(t, "the retry runs", func() bool { return len(w.ran()) == 2 })
 	b.must(s.Sessions.Cancel(b.ctx, "t", "i1"))
-	b.until("the retry is stopped", func() bool { return slices.Contains(w.canceled(), w.ran()[1]) })
+	polltest.Until(t, "the retry is stopped", func() bool { return slices.Contains(w.canceled(), w.ran()[1]) })
 	if a := b.ended(s, "i1"); a.Code != api.CodeCanceled {
 		t.Errorf("result %+v", a)
 	}
@@ -39,13 +40,13 @@ func TestCancelOfAJoinedCallStopsTheRun(t *testing.T) {
 	for _, id := range []string{"first", "joined"} {
 		b.must(s.Sessions.InvokeAsync(b.ctx,
 			invocation(id, func(i *api.Invocation) { i.Async, i.IdemKey, i.Payload = true, "k", nil })))
-		b.until(id+" is in progress", func() (known bool) {
+		polltest.Until(t, id+" is in progress", func() (known bool) {
 			b.must(s.sched.Wait(b.ctx, func() { known = s.Sessions.Callers.Core.Knows(id) }))
 			return known && len(w.ran()) == 1
 		})
 	}
 	b.must(s.Sessions.Cancel(b.ctx, "t", "joined"))
-	b.until("the run is stopped", func() bool { return slices.Contains(w.canceled(), "first") })
+	polltest.Until(t, "the run is stopped", func() bool { return slices.Contains(w.canceled(), "first") })
 	if a := b.ended(s, "first"); a.Code != api.CodeCanceled {
 		t.Errorf("result %+v", a)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/policy"
@@ -49,9 +50,9 @@ func TestSwitchesSurvive(t *testing.T) {
 			b.must(s.sched.Wait(b.ctx, func() { rule = s.sched.view.PolicyName() }))
 			return rule == "cidre"
 		}
-		b.until("the standby has heard", func() bool { return applied(follow) })
+		polltest.Until(t, "the standby has heard", func() bool { return applied(follow) })
 		lead.Kill()
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		if z := b.view(follow); z.Leader != "b" || !is(z) {
 			t.Fatalf("under the next leader: %+v", z)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/testkit/logtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 )
@@ -48,10 +49,10 @@ func TestKilledLeadersAreReplaced(t *testing.T) {
 		third := b.scheduler("c", nil)
 		b.worker("n1", 4, first, second, third)
 		first.Kill()
-		b.until("the oldest standby leads", second.leads)
+		polltest.Until(t, "the oldest standby leads", second.leads)
 		b.mustRun(third, "i1")
 		second.Kill()
-		b.until("the last one leads", third.leads)
+		polltest.Until(t, "the last one leads", third.leads)
 		b.mustRun(third, "i2")
 		if gone, silent := third.Replaced(); gone == 0 || silent != 0 {
 			t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
@@ -76,7 +77,7 @@ func (p *probes) Request(ctx context.Context, subject string, data []byte) ([]by
 
 // hang makes a leader hang until the returned channel is closed, once the standby on this bus has heard of it.
 func (b *bed) hang(lead *instance, standby *probes) (goOn chan struct{}) {
-	b.until("the leader answers", func() bool { return standby.answered.Load() > 0 })
+	polltest.Until(b.t, "the leader answers", func() bool { return standby.answered.Load() > 0 })
 	goOn = make(chan struct{})
 	lead.sched.Do(func() { <-goOn })
 	return goOn
@@ -93,10 +94,10 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 		})
 		b.worker("n1", 4, lead, follow)
 		goOn := b.hang(lead, bus)
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		b.mustRun(follow, "i1")
 		close(goOn)
-		b.until("the first one follows", func() bool { name, _, _ := lead.Leader(); return name == "b" })
+		polltest.Until(t, "the first one follows", func() bool { name, _, _ := lead.Leader(); return name == "b" })
 		b.mustRun(lead, "i2")
 		if gone, silent := follow.Replaced(); gone != 0 || silent != 1 {
 			t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
@@ -127,7 +128,7 @@ func TestStandbyOfASilentLeaderReadsTheElection(t *testing.T) {
 			bus.Bus, d.Bus = d.Bus, bus
 		})
 		goOn := b.hang(lead, bus)
-		b.until("the standby reads the election", func() bool { return elector.reads.Load() > 0 })
+		polltest.Until(t, "the standby reads the election", func() bool { return elector.reads.Load() > 0 })
 		close(goOn)
 	})
 }
@@ -174,7 +175,7 @@ func TestStandbyThatWakesReplacesNobody(t *testing.T) {
 			t.Errorf("replaced %d leaders that had ended, and %d silent ones", gone, silent)
 		}
 		bus.away.Store(true) // now it is awake: a leader that nobody reaches has ended
-		b.until("the leader is replaced", func() bool { gone, _ := follow.Replaced(); return gone == 1 })
+		polltest.Until(t, "the leader is replaced", func() bool { gone, _ := follow.Replaced(); return gone == 1 })
 	})
 }
 
@@ -193,7 +194,7 @@ func TestIsolatedStandbyDoesNotAct(t *testing.T) {
 		b.worker("n1", 4, lead, follow)
 		_, epoch, _ := lead.Leader()
 		cut.Store(true)
-		b.until("it says so", func() bool {
+		polltest.Until(t, "it says so", func() bool {
 			select {
 			case line := <-lines:
 				return strings.Contains(line, "cut off")

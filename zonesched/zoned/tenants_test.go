@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -43,12 +44,12 @@ func TestTenantsOfAllZones(t *testing.T) {
 		w := b.worker("n1", 1, lead, follow)
 		w.holdAll()
 		runs := b.ask(b.ctx, lead, invocation("runs"))
-		b.until("a call runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "a call runs", func() bool { return len(w.ran()) == 1 })
 		waits := b.ask(b.ctx, follow, invocation("waits"))
 		follow.Admin.Rejected("greedy", api.CodeOverloaded, "too\x1bmany")
 		lead.Admin.Rejected("greedy", api.CodeOverloaded, "too many")
 
-		b.until("one call runs, one waits, and the leader knows both refusals", func() bool {
+		polltest.Until(t, "one call runs, one waits, and the leader knows both refusals", func() bool {
 			v := b.tenants(follow, 10)
 			calls, refused := v.of("t"), v.of("greedy").Rejected
 			return calls.Running == 1 && calls.Waiting == 1 && len(refused) == 1 && refused[0].Count == 2

@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/membership/memreg"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/zonesched/callers"
@@ -161,20 +162,6 @@ func (b *bed) must(err error) {
 	}
 }
 
-// until polls, since what it waits for happens on other goroutines.
-func (b *bed) until(what string, ok func() bool) {
-	b.t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-b.ctx.Done():
-			b.t.Fatalf("gave up waiting: %s", what)
-		}
-	}
-}
-
 // instance is a daemon that runs.
 type instance struct {
 	*Daemon
@@ -186,7 +173,10 @@ type instance struct {
 func (b *bed) scheduler(name string, change func(*Config, *Deps)) *instance {
 	b.t.Helper()
 	s := b.start(name, change)
-	b.until(name+" serves", func() bool { _, known := s.Catalog.Function("t/f"); return s.Ready() == nil && known })
+	polltest.Until(b.t, name+" serves", func() bool {
+		_, known := s.Catalog.Function("t/f")
+		return s.Ready() == nil && known
+	})
 	b.must(s.sched.Wait(b.ctx, func() {})) // a leader's loop has begun to lead, too
 	return s
 }
@@ -325,7 +315,7 @@ func (b *bed) worker(name string, slots int, schedulers ...*instance) *worker {
 		}
 	})
 	for _, s := range schedulers {
-		b.until("node "+name+" is known", func() bool {
+		polltest.Until(b.t, "node "+name+" is known", func() bool {
 			known := false
 			if err := s.sched.Wait(b.ctx, func() {
 				for _, n := range s.sched.view.Nodes(time.Now()) {
@@ -365,7 +355,7 @@ func (w *worker) finish(id string) {
 	w.b.t.Helper()
 	var r *wire.Run
 	var fail bool
-	w.b.until(id+" runs at "+w.name, func() bool {
+	polltest.Until(w.b.t, id+" runs at "+w.name, func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		r, fail = w.running[id], w.fail

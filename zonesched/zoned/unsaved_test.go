@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
@@ -27,7 +28,7 @@ func (b *bed) unsaved() (*instance, *worker, *natstest.Faulty) {
 	s := b.scheduler("a", func(c *Config, d *Deps) { d.Async, c.DrainTimeout = q, time.Minute })
 	w := b.worker("n1", 1, s)
 	b.must(s.Sessions.InvokeAsync(b.ctx, invocation("i1", func(i *api.Invocation) { i.Async = true })))
-	b.until("a write has failed", servers.Failed.Load)
+	polltest.Until(b.t, "a write has failed", servers.Failed.Load)
 	return s, w, servers
 }
 
@@ -46,12 +47,12 @@ func TestNodeKeepsAnUnsavedResult(t *testing.T) {
 	_, epoch, _ := s.Leader()
 	b.send(w.bus, wire.SubjectDone("z"), &wire.Completion{Epoch: epoch, Node: "n1", Boot: 1, ID: "i1", Resent: true})
 	b.mustRun(s, "later")
-	b.until("a later completion is acknowledged", laterAcked.Load)
+	polltest.Until(t, "a later completion is acknowledged", laterAcked.Load)
 	if repeatedAcked.Load() {
 		t.Error("the node was told to forget a result that is not saved")
 	}
 	servers.Up.Store(true)
-	b.until("the saved result is acknowledged", repeatedAcked.Load)
+	polltest.Until(t, "the saved result is acknowledged", repeatedAcked.Load)
 }
 
 func TestReplacedLeaderSavesResultsBeforeItExits(t *testing.T) {
@@ -62,10 +63,10 @@ func TestReplacedLeaderSavesResultsBeforeItExits(t *testing.T) {
 	name, epoch, _ := s.Leader()
 	_, err := next.deps.Elector.Depose(b.ctx, membership.Leadership{Leader: name, Epoch: epoch})
 	b.must(err)
-	b.until("the leader is replaced", func() bool { return !s.leads() })
+	polltest.Until(t, "the leader is replaced", func() bool { return !s.leads() })
 	b.must(s.sched.Wait(b.ctx, func() {}))
 	s.stop()
-	b.until("it shuts down", s.life.Closing)
+	polltest.Until(t, "it shuts down", s.life.Closing)
 	servers.Up.Store(true)
 	s.wait()
 	if a, _, err := s.Sessions.Result(b.ctx, "t", "i1"); err != nil || a == nil || a.Code != api.CodeOK {

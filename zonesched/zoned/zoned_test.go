@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/membus"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -77,15 +78,15 @@ func TestLeaderLostInTheMiddle(t *testing.T) {
 		plain := b.ask(b.ctx, follow, invocation("plain"))
 		keyed := b.ask(b.ctx, gateway, invocation("keyed", func(i *api.Invocation) { i.IdemKey = "k" }))
 		atLead := b.ask(b.ctx, lead, invocation("at-lead"))
-		b.until("all run", func() bool { return len(w.ran()) == 3 })
+		polltest.Until(t, "all run", func() bool { return len(w.ran()) == 3 })
 		began := time.Now() // a gateway's patience begins when it is refused, not with the call
-		b.until(
+		polltest.Until(t,
 			"they have run for longer than a gateway looks for a leader",
 			func() bool { return time.Since(began) > delivery.LeaderTimeout },
 		)
 		_, old, _ := lead.Leader()
 		lead.Kill()
-		b.until("the standby leads", follow.leads)
+		polltest.Until(t, "the standby leads", follow.leads)
 		if _, e, _ := follow.Leader(); e.Compare(old) <= 0 {
 			t.Fatalf("epoch %v after %v", e, old)
 		}
@@ -93,16 +94,16 @@ func TestLeaderLostInTheMiddle(t *testing.T) {
 			t.Fatalf("the call of a gateway that failed with the leader: %+v", a)
 		}
 		// The others go on under the new leader.
-		b.until("both are with their node again", func() bool { return len(w.ran()) == 5 })
+		polltest.Until(t, "both are with their node again", func() bool { return len(w.ran()) == 5 })
 		w.finish("plain")
 		if a := b.answer(plain); a.Code != api.CodeOK {
 			t.Fatalf("a call that was running: %+v", a)
 		}
 		// And under the one after: a gateway looks for each of them as long.
 		began = time.Now()
-		b.until("it has run for as long again", func() bool { return time.Since(began) > delivery.LeaderTimeout })
+		polltest.Until(t, "it has run for as long again", func() bool { return time.Since(began) > delivery.LeaderTimeout })
 		follow.Kill()
-		b.until("the keyed call is there once more", func() bool { return len(w.ran()) == 6 })
+		polltest.Until(t, "the keyed call is there once more", func() bool { return len(w.ran()) == 6 })
 		w.finish("keyed")
 		if a := b.answer(keyed); a.Code != api.CodeOK {
 			t.Fatalf("the keyed call: %+v", a)
@@ -163,18 +164,20 @@ func TestLeaderThatLosesItsLeaseStepsDown(t *testing.T) {
 		w := b.worker("n1", 4, a, s)
 		w.holdAll()
 		got := b.ask(b.ctx, a, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
-		b.until("its figures are there", func() bool { return a.Stats().Slots == 4 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "its figures are there", func() bool { return a.Stats().Slots == 4 })
 		b.reg.Kill("z", "a")
-		b.until("the other leads", s.leads)
-		b.until("the call is with its node again", func() bool { return len(w.ran()) == 2 })
+		polltest.Until(t, "the other leads", s.leads)
+		polltest.Until(t, "the call is with its node again", func() bool { return len(w.ran()) == 2 })
 		w.finish("i1")
 		if ans := b.answer(got); ans.Code != api.CodeOK {
 			t.Fatalf("answer %+v", ans)
 		}
-		b.until("only the other reports the zone", func() bool { return s.Stats().Slots == 4 && a.Stats().Slots == 0 })
+		polltest.Until(t, "only the other reports the zone", func() bool {
+			return s.Stats().Slots == 4 && a.Stats().Slots == 0
+		})
 		got = b.ask(b.ctx, a, invocation("i2"))
-		b.until("i2 runs", func() bool { return len(w.ran()) == 3 })
+		polltest.Until(t, "i2 runs", func() bool { return len(w.ran()) == 3 })
 		w.finish("i2")
 		if ans := b.answer(got); ans.Code != api.CodeOK {
 			t.Fatalf("through the former leader: %+v", ans)
@@ -184,7 +187,7 @@ func TestLeaderThatLosesItsLeaseStepsDown(t *testing.T) {
 
 func (b *bed) sameModel(seq uint64, ss ...*instance) {
 	b.t.Helper()
-	b.until("equal models", func() bool {
+	polltest.Until(b.t, "equal models", func() bool {
 		first := ss[0].Predictor.View()
 		for _, s := range ss[1:] {
 			if m := s.Predictor.View(); m.Digest != first.Digest || m.Stats.Seq != first.Stats.Seq {
@@ -212,7 +215,7 @@ func TestStandbyLearnsWhatTheLeaderLearns(t *testing.T) {
 		b.mustRun(lead, "more")
 		b.sameModel(31, lead, follow, late)
 		lead.Kill()
-		b.until("a standby leads", func() bool { return follow.leads() || late.leads() })
+		polltest.Until(t, "a standby leads", func() bool { return follow.leads() || late.leads() })
 		b.mustRun(follow, "after")
 		b.sameModel(32, follow, late)
 	})
@@ -229,7 +232,7 @@ func TestLongCallThroughAFollower(t *testing.T) {
 		w := b.worker("n1", 4, lead, follow)
 		w.holdAll()
 		got := b.ask(b.ctx, follow, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		select {
 		case a := <-got:
 			t.Fatalf("answered before it was done: %+v", a)
@@ -268,7 +271,7 @@ func TestCancelGoesWhereTheCallWent(t *testing.T) {
 			defer func() { b.must(sub.Stop()) }()
 		}
 		b.ask(b.ctx, lead, invocation("runs"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		b.send(b.bus, wire.SubjectGrants("z"), &wire.Grant{
 			ID: 1, From: "core", To: "z", Epoch: api.Epoch{Generation: 1, Revision: 1}, Slots: 1, TTLMs: 60_000,
 		})
@@ -308,12 +311,12 @@ func TestForwardedCallIsCanceledFromElsewhere(t *testing.T) {
 		w := b.worker("n1", 4, lead)
 		w.holdAll()
 		got := b.ask(b.ctx, lead, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		b.send(b.bus, wire.SubjectForwardCancel("z"), &wire.Cancel{ID: "i1"})
 		if a := b.answer(got); a.Code != api.CodeCanceled {
 			t.Fatalf("%+v", a)
 		}
-		b.until("it is stopped on its node", func() bool { return slices.Contains(w.canceled(), "i1") })
+		polltest.Until(t, "it is stopped on its node", func() bool { return slices.Contains(w.canceled(), "i1") })
 	})
 }
 
@@ -324,9 +327,9 @@ func TestGracefulStopAnswersEverybody(t *testing.T) {
 		w := b.worker("n1", 4, s)
 		w.holdAll()
 		got := b.ask(b.ctx, s, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		s.stop()
-		b.until("it takes no more", func() bool { return s.Ready() != nil })
+		polltest.Until(t, "it takes no more", func() bool { return s.Ready() != nil })
 		if a := s.Sessions.Invoke(b.ctx, invocation("i2")); a.Code != api.CodeUnavailable || !a.Rejected {
 			t.Fatalf("a call to a stopping scheduler: %+v", a)
 		}
@@ -345,7 +348,7 @@ func TestStopGivesUpOnCallsThatDoNotEnd(t *testing.T) {
 		w := b.worker("n1", 4, s)
 		w.holdAll()
 		got := b.ask(b.ctx, s, invocation("i1"))
-		b.until("it runs", func() bool { return len(w.ran()) == 1 })
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		s.stop()
 		if a := b.answer(got); a.Code != api.CodeUnavailable {
 			t.Fatalf("answer %+v", a)
@@ -386,7 +389,7 @@ func TestReplay(t *testing.T) {
 		b.worker("n1", 2, s)
 		b.worker("n2", 1, s)
 		b.mustRun(s, "first")
-		b.until("the core has a model", func() bool {
+		polltest.Until(t, "the core has a model", func() bool {
 			known := false
 			if err := s.sched.Wait(b.ctx, func() { known = s.Predictor.Forest() != nil }); err != nil {
 				t.Fatal(err)
@@ -499,7 +502,7 @@ func (b *bed) queue(change func(*asyncq.Config)) *asyncq.Queue {
 func (b *bed) ended(s *instance, id string) *wire.Response {
 	b.t.Helper()
 	var a *wire.Response
-	b.until(id+" has ended", func() bool {
+	polltest.Until(b.t, id+" has ended", func() bool {
 		var err error
 		if a, _, err = s.Sessions.Result(b.ctx, "t", id); err != nil {
 			b.t.Fatal(err)

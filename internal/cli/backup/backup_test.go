@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -22,12 +23,12 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/base/conf"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 	"github.com/rubato-faas/rubato/learner"
 )
@@ -72,22 +73,15 @@ func (l *lost) command(host string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// until repeats a command until it succeeds.
-func (l *lost) until(host string, args ...string) {
+// retry repeats a command until it succeeds.
+func (l *lost) retry(host string, args ...string) {
 	l.t.Helper()
-	tick, late := time.NewTicker(100*time.Millisecond), time.After(3*time.Minute)
-	defer tick.Stop()
-	for {
-		code, out := l.try(host, args...)
-		if code == 0 {
-			return
+	polltest.Poller{Interval: 100 * time.Millisecond}.NoError(l.t, "rubato "+strings.Join(args, " "), func() error {
+		if code, out := l.try(host, args...); code != 0 {
+			return errors.New(out)
 		}
-		select {
-		case <-tick.C:
-		case <-late:
-			l.t.Fatalf("rubato %s: %s", strings.Join(args, " "), out)
-		}
-	}
+		return nil
+	})
 }
 
 // start runs a machine until stop is called.
@@ -206,7 +200,7 @@ func (l *lost) discover(model string) {
 // the ticks after the restore.
 func (l *lost) checkGuarded(host string, restored time.Time) {
 	l.t.Helper()
-	l.until(host, "invoke", "guarded", "x")
+	l.retry(host, "invoke", "guarded", "x")
 	if out := l.rubato(3, host, "invoke", "guarded", "fail (some text)"); !strings.Contains(out, "(***)") {
 		l.t.Errorf("the node does not know the secret's value, since it did not mask it: %s", out)
 	}
@@ -221,18 +215,14 @@ func (l *lost) checkGuarded(host string, restored time.Time) {
 		}
 		return nil
 	})
-	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
-	defer cancel()
 	var all []client.Schedule
-	for range tasks.Poll(ctx, 200*time.Millisecond) {
+	polltest.Until(l.t, "the schedule has run", func() bool {
 		if err := json.Unmarshal([]byte(l.rubato(0, host, "schedules", "-o", "json")), &all); err != nil || len(all) != 1 {
 			l.t.Fatalf("schedules %+v: %v", all, err)
 		}
-		if all[0].Last != nil {
-			break
-		}
-	}
-	if s := all[0]; s.SinceMs < restored.UnixMilli() || s.Last == nil || s.Last.Tick.Before(restored) || s.Missed > 0 {
+		return all[0].Last != nil
+	})
+	if s := all[0]; s.SinceMs < restored.UnixMilli() || s.Last.Tick.Before(restored) || s.Missed > 0 {
 		l.t.Errorf("after a restore at %v, the schedule is %+v with the run %+v", restored, s, s.Last)
 	}
 }
@@ -275,9 +265,9 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	if err := os.WriteFile(text, []byte("some text"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l.until(hub, "put", "at-hub", text)
-	l.until(shop, "put", "at-shop", text)
-	l.until(hub, "deploy", "echo", function)
+	l.retry(hub, "put", "at-hub", text)
+	l.retry(shop, "put", "at-shop", text)
+	l.retry(hub, "deploy", "echo", function)
 	l.rubato(0, hub, "publish", "echo")
 	for range 4 { // more than are kept: the numbers have a gap
 		l.rubato(0, hub, "deploy", "echo", function, "--env", "A=B")
@@ -352,7 +342,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 
 	l.start("m")
 	l.start("till")
-	l.until(hub, "restore", file, "--cluster", l.dir, "--dry-run")
+	l.retry(hub, "restore", file, "--cluster", l.dir, "--dry-run")
 	if out := l.rubato(0, hub, "functions"); strings.Contains(out, "echo") {
 		t.Errorf("--dry-run has written: %s", out)
 	}
@@ -362,8 +352,8 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	if out := l.rubato(0, hub, "restore", file, "--cluster", l.dir); !strings.Contains(out, "increase etcd.generation") {
 		t.Errorf("restored: %s", out)
 	}
-	l.until(hub, "invoke", "echo", "again")
-	l.until(hub, "invoke", "echo:stable", "again")
+	l.retry(hub, "invoke", "echo", "again")
+	l.retry(hub, "invoke", "echo:stable", "again")
 	if after := l.rubato(0, hub, "versions", "echo", "-o", "json"); after != before {
 		t.Errorf("versions were\n%s\nand are now\n%s", before, after)
 	}

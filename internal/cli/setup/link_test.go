@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // trial is a hub and a site, with accounts and certificates as `rubato init` makes them.
@@ -118,15 +119,11 @@ func TestRightsOfASite(t *testing.T) {
 		}},
 	} {
 		for _, s := range c.subjects {
-			_, err := c.from.Request(s, nil, 5*time.Second)
-			for late := time.After(20 * time.Second); errors.Is(err, nats.ErrNoResponders); {
-				select {
-				case <-late:
-					t.Fatalf("%s: %v", s, err)
-				case <-time.After(20 * time.Millisecond):
-					_, err = c.from.Request(s, nil, 5*time.Second)
-				}
-			}
+			var err error
+			polltest.Until(t, s+" has a responder", func() bool {
+				_, err = c.from.Request(s, nil, 5*time.Second)
+				return !errors.Is(err, nats.ErrNoResponders)
+			})
 			if err != nil {
 				t.Errorf("%s: %v", s, err)
 			}

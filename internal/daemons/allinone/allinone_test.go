@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func must(t *testing.T, err error) {
@@ -131,24 +132,6 @@ func connect(t *testing.T, dir string, gateways ...string) *client.Client {
 	return c
 }
 
-// eventually repeats f until it succeeds.
-func eventually(t *testing.T, what string, f func() error) {
-	t.Helper()
-	deadline, tick := time.After(3*time.Minute), time.NewTicker(50*time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
-}
-
 // Three machines form a cluster over TLS, go on without one of them, and take a replacement with an empty disk.
 func TestThreeMachinesSurviveTheLossOfOne(t *testing.T) {
 	t.Parallel()
@@ -169,13 +152,13 @@ func TestThreeMachinesSurviveTheLossOfOne(t *testing.T) {
 			return err
 		}
 	}
-	eventually(t, "store an object", put("first"))
+	polltest.NoError(t, "store an object", put("first"))
 	machines["b"].end(t)
 	must(t, os.RemoveAll(machines["b"].cfg.Dir))
-	eventually(t, "store an object without b", put("second"))
+	polltest.NoError(t, "store an object without b", put("second"))
 	machines["b"] = start(t, file("b"), values)
 	other := connect(t, dir, gateways[1])
-	eventually(t, "read an object from the new b", func() error {
+	polltest.NoError(t, "read an object from the new b", func() error {
 		r, _, err := other.Get(t.Context(), "second")
 		if err != nil {
 			return err
@@ -191,7 +174,7 @@ func TestThreeMachinesSurviveTheLossOfOne(t *testing.T) {
 			m.stop()
 		}
 	}()
-	eventually(t, "see all nodes", func() error {
+	polltest.NoError(t, "see all nodes", func() error {
 		var nodes []struct {
 			Live bool `json:"live"`
 		}
@@ -218,7 +201,7 @@ func TestMachineAloneStops(t *testing.T) {
 	create(t, dir, three())
 	values := ports(t)
 	m := start(t, filepath.Join(dir, "a", "site.yaml"), values)
-	eventually(t, "connect to the port of NATS", func() error {
+	polltest.NoError(t, "connect to the port of NATS", func() error {
 		conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", fmt.Sprint(values["ports.nats"])))
 		if err == nil {
 			err = conn.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func appendTo(t *testing.T, file, format string, args ...any) {
@@ -63,7 +64,7 @@ func TestMachinesAttachModelServers(t *testing.T) {
 		gateway := connect(t, dir, "https://"+net.JoinHostPort(addr, fmt.Sprint(values["ports.gateway"])))
 		body := fmt.Appendf(nil, `{"model": %q, "stream": true, "messages": [{"role": "user", "content": %q}]}`, model,
 			long)
-		eventually(t, "chat with "+model, func() error {
+		polltest.NoError(t, "chat with "+model, func() error {
 			res, err := gateway.Do(t.Context(), http.MethodPost, "/v1/chat/completions", nil, body)
 			if err != nil {
 				return err

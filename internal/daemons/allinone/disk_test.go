@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/testkit/disktest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // Gateways reject uploads only when a majority lacks space, whatever the state of their own disk.
@@ -45,17 +46,17 @@ func TestIntegrationFullDisksOfASite(t *testing.T) {
 		_, err := c.Put(t.Context(), fmt.Sprint("k", n), 1, func() (io.Reader, error) { return strings.NewReader("x"), nil })
 		return err
 	}
-	eventually(t, "store an object", put)
+	polltest.NoError(t, "store an object", put)
 
 	const low = disktest.Size / 40
 	disks[0].Fill(low)
 	disks[1].Fill(low)
-	eventually(t, "reject an upload", func() error {
+	polltest.NoError(t, "reject an upload", func() error {
 		if err := put(); !strings.Contains(fmt.Sprint(err), "not enough disk space on a and b") {
 			return fmt.Errorf("upload: %w", err)
 		}
 		return nil
 	})
 	disks[1].Free()
-	eventually(t, "store an object through the full machine", put)
+	polltest.NoError(t, "store an object through the full machine", put)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // withHealth returns values with a health port, and a function that waits for a text there.
@@ -23,7 +24,7 @@ func withHealth(t *testing.T, values map[string]any) (_ map[string]any, await fu
 	values["ports.health"] = port
 	return values, func(path, want string) {
 		t.Helper()
-		eventually(t, path, func() error {
+		polltest.NoError(t, path, func() error {
 			resp, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d%s", port, path))
 			if err != nil {
 				return err

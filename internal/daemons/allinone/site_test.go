@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // edgeSite is a hub and a site as `rubato init` makes them, with one machine and one slot each, and their link.
@@ -58,7 +59,7 @@ func newEdgeSite(t *testing.T) *edgeSite {
 	}
 	s.there = gateway("127.0.0.1")
 	s.startHub()
-	eventually(t, "store an object at the hub", s.put(s.there, "old", "old"))
+	polltest.NoError(t, "store an object at the hub", s.put(s.there, "old", "old"))
 	s.hub.end(t)
 
 	port, err := freeport.Port()
@@ -81,7 +82,7 @@ func newEdgeSite(t *testing.T) *edgeSite {
 	must(t, err)
 	s.artifact, err = os.ReadFile(binary)
 	must(t, err)
-	eventually(t, "deploy", func() error { return deploy(t, s.there, s.artifact) })
+	polltest.NoError(t, "deploy", func() error { return deploy(t, s.there, s.artifact) })
 	return s
 }
 
@@ -121,12 +122,12 @@ func (s *edgeSite) logging(inputs ...string) client.Invocation {
 // serves checks that the site runs calls with these inputs, whose contents are their keys.
 func (s *edgeSite) serves(when string, inputs ...string) {
 	s.t.Helper()
-	eventually(s.t, "call "+when, func() error {
+	polltest.NoError(s.t, "call "+when, func() error {
 		_, err := s.here.Invoke(s.t.Context(), s.logging(inputs...))
 		return err
 	})
 	for _, key := range inputs {
-		eventually(s.t, "read "+key+" "+when, s.read(s.here, "shop", key, key))
+		polltest.NoError(s.t, "read "+key+" "+when, s.read(s.here, "shop", key, key))
 	}
 }
 
@@ -134,7 +135,7 @@ func (s *edgeSite) serves(when string, inputs ...string) {
 func (s *edgeSite) collectLogs(c *client.Client) {
 	s.t.Helper()
 	var lines []wire.LogLine
-	eventually(s.t, "read the logs", func() error {
+	polltest.NoError(s.t, "read the logs", func() error {
 		return c.Look(s.t.Context(), "functions/guest/logs?last=100", &lines)
 	})
 	for _, l := range lines {
@@ -148,7 +149,7 @@ func (s *edgeSite) collectLogs(c *client.Client) {
 func (s *edgeSite) succeeded(ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
-		eventually(s.t, "result of an asynchronous call", func() error {
+		polltest.NoError(s.t, "result of an asynchronous call", func() error {
 			st, err := s.here.Result(s.t.Context(), id)
 			if err == nil && (st.State != "done" || st.Code != "") {
 				err = fmt.Errorf("%+v", st)
@@ -170,8 +171,8 @@ func TestEdgeSiteGoesOnWithoutItsHub(t *testing.T) {
 	); err != nil {
 		t.Errorf("deploy and list zones at the site: %v", err)
 	}
-	eventually(t, "see that the hub is healthy", func() error { return healthy(t, s.there) })
-	eventually(t, "see that the site is healthy", func() error { return healthy(t, s.here) })
+	polltest.NoError(t, "see that the hub is healthy", func() error { return healthy(t, s.there) })
+	polltest.NoError(t, "see that the site is healthy", func() error { return healthy(t, s.here) })
 	s.losesItsLink()
 	s.losesItsHub()
 
@@ -191,11 +192,11 @@ func TestEdgeSiteGoesOnWithoutItsHub(t *testing.T) {
 // sharesData checks that objects stay where they were put, and that calls on the other side can read them.
 func (s *edgeSite) sharesData() {
 	t := s.t
-	eventually(t, "store an object at the site", s.put(s.here, "new", "new"))
+	polltest.NoError(t, "store an object at the site", s.put(s.here, "new", "new"))
 	s.serves("with the hub", "new")
-	eventually(t, "call at the site, with an input of the hub", s.read(s.here, "", "old", "old"))
-	eventually(t, "the same by its full name", s.read(s.here, "", "hub:old", "old"))
-	eventually(t, "call at the hub, with an input of the site", s.read(s.there, "", "shop:new", "new"))
+	polltest.NoError(t, "call at the site, with an input of the hub", s.read(s.here, "", "old", "old"))
+	polltest.NoError(t, "the same by its full name", s.read(s.here, "", "hub:old", "old"))
+	polltest.NoError(t, "call at the hub, with an input of the site", s.read(s.there, "", "shop:new", "new"))
 	if all, err := s.there.Objects(t.Context(), "", 9); err != nil || len(all) != 1 || all[0].Key != "old" {
 		t.Errorf("the hub has the objects %v, want only its own: %v", all, err)
 	}
@@ -213,16 +214,16 @@ func (s *edgeSite) forwardsWhenFull() {
 		}
 	}()
 	// A call that took the slot first would send the long one to the hub, and the site would stay empty.
-	eventually(t, "fill the site", func() error {
+	polltest.NoError(t, "fill the site", func() error {
 		var nodes []zoneview.Node
 		if err := s.here.Look(t.Context(), "nodes", &nodes); err != nil || len(nodes) != 1 || nodes[0].Running == 0 {
 			return fmt.Errorf("the site's nodes are %+v: %v", nodes, err)
 		}
 		return nil
 	})
-	eventually(t, "call at the full site", s.read(s.here, "core", "big", big))
+	polltest.NoError(t, "call at the full site", s.read(s.here, "core", "big", big))
 	free()
-	eventually(t, "call at the site when its slot is free again", s.read(s.here, "shop", "new", "new"))
+	polltest.NoError(t, "call at the site when its slot is free again", s.read(s.here, "shop", "new", "new"))
 }
 
 // losesItsLink drops all packets, so that neither side is told. The site restarts meanwhile.
@@ -247,7 +248,7 @@ func (s *edgeSite) losesItsLink() {
 	s.serves("after a restart without the link", "new", "meanwhile")
 
 	s.link.Cut(false)
-	eventually(t, "read the site's object at the hub", func() error {
+	polltest.NoError(t, "read the site's object at the hub", func() error {
 		body, _, err := s.there.Get(t.Context(), "shop:meanwhile")
 		if err != nil {
 			return err
@@ -284,9 +285,9 @@ func (s *edgeSite) losesItsHub() {
 	start(t, s.file("till"), s.values)
 	s.serves("after a restart without the hub", "new", "alone")
 	s.startHub()
-	eventually(t, "call the hub again", s.read(s.there, "", "shop:new", "new"))
+	polltest.NoError(t, "call the hub again", s.read(s.there, "", "shop:new", "new"))
 	for _, c := range []*client.Client{s.there, s.here} {
-		eventually(t, "deploy with the hub again", func() error { return deploy(t, c, s.artifact) })
+		polltest.NoError(t, "deploy with the hub again", func() error { return deploy(t, c, s.artifact) })
 	}
 	s.serves("with the hub again", "new")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/relay"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 )
 
@@ -25,24 +26,6 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// eventually waits until ok returns nil.
-func eventually(t *testing.T, ok func() error) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.After(time.Minute); ; {
-		err := ok()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatal(err)
-		}
 	}
 }
 
@@ -97,7 +80,7 @@ func (s *side) serve(t *testing.T, subject string) {
 func has(t *testing.T, js jetstream.JetStream, stream string, want uint64) {
 	t.Helper()
 	var s jetstream.Stream
-	eventually(t, func() (err error) {
+	polltest.NoError(t, "the stream is visible", func() (err error) {
 		s, err = js.Stream(t.Context(), stream)
 		return err
 	})
@@ -136,7 +119,7 @@ func TestSiteGoesOnWithoutItsHub(t *testing.T) {
 	hub.serve(t, "at.hub")
 	site.serve(t, "at.site")
 	other.serve(t, "at.other")
-	eventually(t, func() error {
+	polltest.NoError(t, "the links are up", func() error {
 		return errors.Join(site.ask("at.hub"), hub.ask("at.site"), site.ask("at.other"), other.ask("at.site"))
 	})
 	for _, s := range []*side{hub, site} {
@@ -162,7 +145,7 @@ func TestSiteGoesOnWithoutItsHub(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, alone)
+	polltest.NoError(t, "the site notices the cut", alone)
 	t.Logf("the site noticed after %v", time.Since(since))
 	must(t, errors.Join(site.ask("at.site"), other.ask("at.hub"), hub.ask("at.other")))
 	put(t, site.js, "of.edge.3")
@@ -173,7 +156,7 @@ func TestSiteGoesOnWithoutItsHub(t *testing.T) {
 	must(t, alone())
 	must(t, site.ask("at.site"))
 	put(t, site.js, "of.edge.4")
-	eventually(t, func() error {
+	polltest.NoError(t, "the hub notices the cut", func() error {
 		if err := hub.ask("at.site"); !errors.Is(err, nats.ErrNoResponders) {
 			return fmt.Errorf("a request to the site without a link: %v", err)
 		}
@@ -184,7 +167,9 @@ func TestSiteGoesOnWithoutItsHub(t *testing.T) {
 
 	link.Cut(false)
 	since = time.Now()
-	eventually(t, func() error { return errors.Join(site.ask("at.hub"), hub.ask("at.site")) })
+	polltest.NoError(t, "the link works in both directions", func() error {
+		return errors.Join(site.ask("at.hub"), hub.ask("at.site"))
+	})
 	t.Logf("connected again after %v", time.Since(since))
 	has(t, site.at(t, "hub"), "of_hub", 3)
 	has(t, hub.at(t, "edge"), "of_edge", 4)
@@ -270,7 +255,7 @@ func TestDomainIsAddedInARollingRestart(t *testing.T) {
 	js, err := jetstream.New(nc)
 	must(t, err)
 	try := func(what func(context.Context) error) { // again, if the leader of something has just changed
-		eventually(t, func() error {
+		polltest.NoError(t, "JetStream replies", func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			return what(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // A site with three NATS servers has three links. Its load is that of all of them, and not that of another site.
@@ -41,7 +42,7 @@ func TestMeterCountsAllLinksOfASite(t *testing.T) {
 		_, err := nc.Request("at.hub", nil, time.Second)
 		return err
 	}
-	eventually(t, func() error {
+	polltest.NoError(t, "the links are up", func() error {
 		return errors.Join(ask(clients["a"]), ask(clients["b"]), ask(clients["c"]), ask(other.nc))
 	})
 
@@ -56,7 +57,7 @@ func TestMeterCountsAllLinksOfASite(t *testing.T) {
 	}
 	ours, theirs := meter(clients["a"], "shop"), meter(other.nc, "other")
 	for _, from := range []string{"a", "b", "c"} {
-		eventually(t, func() error {
+		polltest.NoError(t, "the load is measured", func() error {
 			must(t, clients[from].Publish("at.hub", make([]byte, 100_000)))
 			l, quiet := ours.Load(), theirs.Load()
 			if l == nil || quiet == nil {
@@ -67,7 +68,7 @@ func TestMeterCountsAllLinksOfASite(t *testing.T) {
 			}
 			return nil
 		})
-		eventually(t, func() error {
+		polltest.NoError(t, "the links are idle", func() error {
 			if l := ours.Load(); l.OutBytesPerS > 50_000 {
 				return fmt.Errorf("load of the idle links: %+v", l)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/membership/membershiptest"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
 	"github.com/rubato-faas/rubato/internal/testkit/logtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func dial(t *testing.T, url string) *clientv3.Client {
@@ -149,16 +150,13 @@ func TestForgottenWhileAway(t *testing.T) {
 	first := a.Until("leadership", func(l membership.Leadership) bool { return l.Mine })
 	client := dial(t, etcd.Direct)
 	etcd.Cut()
-	for { // etcd forgets who does not report
+	polltest.Until(t, "the lease has expired", func() bool {
 		resp, err := client.Get(context.Background(), "/rubato/leaders/", clientv3.WithPrefix())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(resp.Kvs) == 0 {
-			break
-		}
-		settle(20 * time.Millisecond)
-	}
+		return len(resp.Kvs) == 0
+	})
 	if l := a.Last(); l != first {
 		t.Fatalf("while cut off it was told %+v", l)
 	}

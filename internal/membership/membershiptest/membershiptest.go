@@ -4,6 +4,7 @@ package membershiptest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // Lease is the lease of candidates, if they have one. It is so long that none expires because a busy machine delays its
@@ -362,21 +364,16 @@ func (c *Candidate) snapshot() []membership.Leadership {
 
 func leaderAbove(t *testing.T, h Harness, all map[string]*Candidate, names []string, above api.Epoch) string {
 	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(h.Timeout)
-	for {
-		for _, n := range names {
-			if l := all[n].Last(); l.Mine && l.Epoch.Compare(above) > 0 {
-				return n
+	var leader string
+	polltest.Poller{Timeout: h.Timeout}.NoError(t, "a new leader", func() error {
+		for _, leader = range names {
+			if l := all[leader].Last(); l.Mine && l.Epoch.Compare(above) > 0 {
+				return nil
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("no leader above epoch %v", above)
-		}
-	}
+		return fmt.Errorf("none is above epoch %v", above)
+	})
+	return leader
 }
 
 func independentZones(t *testing.T, h Harness, zone string) {

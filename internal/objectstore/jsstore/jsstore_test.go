@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/storetest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // dial is a client of the server at url, or of an embedded one.
@@ -105,22 +106,13 @@ func TestObjectsGoWithTheirAge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(storetest.Timeout); ; {
+	polltest.Until(t, "all messages have expired", func() bool {
 		info, err := stream.Info(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info.State.Msgs == 0 {
-			break
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("%d messages left", info.State.Msgs)
-		}
-	}
+		return info.State.Msgs == 0
+	})
 	if _, err := s.Stat(t.Context(), "t/a/b/1/result"); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("stat: %v, want ErrNotFound", err)
 	}

@@ -21,22 +21,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/storetest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 )
-
-// eventually polls until ok.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick, late := time.NewTicker(20*time.Millisecond), time.After(60*time.Second)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
 
 // threeServers is a NATS cluster of three, with a client at each, and a bucket with three replicas.
 func threeServers(t *testing.T) ([]*server.Server, []jetstream.JetStream) {
@@ -62,7 +49,7 @@ func threeServers(t *testing.T) ([]*server.Server, []jetstream.JetStream) {
 		js := dial(t, srv.ClientURL())
 		servers, clients = append(servers, srv), append(clients, js)
 	}
-	eventually(t, "a leader of JetStream that knows all three", func() bool {
+	polltest.Until(t, "a leader of JetStream that knows all three", func() bool {
 		for _, s := range servers {
 			if s.JetStreamIsLeader() && len(s.JetStreamClusterPeers()) == len(servers) {
 				return true
@@ -70,7 +57,7 @@ func threeServers(t *testing.T) ([]*server.Server, []jetstream.JetStream) {
 		}
 		return false
 	})
-	eventually(t, "the bucket", func() bool { // a new stream loses requests, and the default timeout is long
+	polltest.Until(t, "the bucket", func() bool { // a new stream loses requests, and the default timeout is long
 		cfg := jsstore.DefaultConfig()
 		cfg.Replicas, cfg.OpTimeout = 3, 2*time.Second
 		s, err := jsstore.New(t.Context(), clients[0], cfg)
@@ -89,7 +76,7 @@ func TestArtifactsWithoutALeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	const direct = "$JS.API.DIRECT.GET.OBJ_rubato"
-	eventually(t, "three replicas that answer", func() bool {
+	polltest.Until(t, "three replicas that answer", func() bool {
 		return !slices.ContainsFunc(servers, func(s *server.Server) bool {
 			z, err := s.Subsz(&server.SubszOptions{Subscriptions: true, Test: direct})
 			return err != nil || !slices.ContainsFunc(z.Subs, func(d server.SubDetail) bool { return d.Subject == direct })
@@ -182,7 +169,7 @@ func TestReadsIgnoreAStaleReplica(t *testing.T) {
 			if _, err := s.Put(t.Context(), "k", strings.NewReader("v")); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the chunk and the record in the mirror", func() bool {
+			polltest.Until(t, "the chunk and the record in the mirror", func() bool {
 				info, err := replica.Info(t.Context())
 				return stale.Mirror == nil || err == nil && info.State.Msgs >= 2
 			})

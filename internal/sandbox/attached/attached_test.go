@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 var twoModels = []servertest.Model{{Name: "a", FileMB: 1000, LoadedMB: 1500}, {Name: "b"}}
@@ -82,7 +83,7 @@ func TestLoadWaitsForItsVictims(t *testing.T) {
 		_, err := n.Load(t.Context(), "b")
 		done <- err
 	}()
-	eventually(t, "the server has the unload", func() bool { return o.Held(servertest.Unloading) == 1 })
+	polltest.Until(t, "the server has the unload", func() bool { return o.Held(servertest.Unloading) == 1 })
 	n.Refresh(t.Context())
 	n.wantLoaded("") // although the server still lists it
 	release()
@@ -202,7 +203,9 @@ func TestCallsThatEndBeforeTheirFirstByte(t *testing.T) {
 	n := attach(t, attached.Config{URL: o.URL})
 	o.Hold(servertest.Generating)
 	held := func(calls int) {
-		eventually(t, fmt.Sprint("the server has ", calls), func() bool { return o.Held(servertest.Generating) == calls })
+		polltest.Until(t, fmt.Sprint("the server has ", calls), func() bool {
+			return o.Held(servertest.Generating) == calls
+		})
 	}
 	for _, cause := range []error{api.ErrCanceled, api.ErrDeadline} {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -233,14 +236,14 @@ func TestServerStaysUpWhileALoadBlocksItsList(t *testing.T) {
 		_, err := n.Load(t.Context(), "b")
 		done <- err
 	}()
-	eventually(t, "the load has begun", func() bool { return o.Held(servertest.Loading) == 1 })
+	polltest.Until(t, "the load has begun", func() bool { return o.Held(servertest.Loading) == 1 })
 	o.Add(servertest.Model{Name: "new"})
 	if n.Refresh(t.Context()); n.State().Down != "" || n.State().Find("new") == nil {
 		t.Errorf("%+v", n.State())
 	}
 	n.wantLoaded("a")
 	n.Unload("a")
-	eventually(t, "the unload has completed", func() bool { return !n.Unloading() })
+	polltest.Until(t, "the unload has completed", func() bool { return !n.Unloading() })
 	n.wantLoaded("")
 	if release(); <-done != nil {
 		t.Error("the load has failed")

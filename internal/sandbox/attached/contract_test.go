@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 var contractModels = []servertest.Model{
@@ -45,7 +46,7 @@ func contract(t *testing.T, o servertest.AnyOllama) {
 			for _, name := range o.Loaded() {
 				o.Unload(name)
 			}
-			eventually(t, "nothing is loaded", func() bool { return len(o.Loaded()) == 0 })
+			polltest.Until(t, "nothing is loaded", func() bool { return len(o.Loaded()) == 0 })
 			c.run(t, attach(t, attached.Config{URL: o.BaseURL()}), o)
 		})
 	}
@@ -108,7 +109,7 @@ func cancels(t *testing.T, n *node, o servertest.AnyOllama) {
 	if err := res.Rest.Close(); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "the generation has stopped", func() bool { return len(o.Loaded()) == 0 })
+	polltest.Until(t, "the generation has stopped", func() bool { return len(o.Loaded()) == 0 })
 }
 
 func embeds(t *testing.T, n *node, o servertest.AnyOllama) {
@@ -123,7 +124,7 @@ func embeds(t *testing.T, n *node, o servertest.AnyOllama) {
 		t.Errorf("chat: %+v, %s", head, body)
 	}
 	n.Unload("embed")
-	eventually(t, "it is unloaded", func() bool { return len(o.Loaded()) == 0 })
+	polltest.Until(t, "it is unloaded", func() bool { return len(o.Loaded()) == 0 })
 }
 
 func sharesCopies(t *testing.T, n *node, o servertest.AnyOllama) {
@@ -136,7 +137,7 @@ func sharesCopies(t *testing.T, n *node, o servertest.AnyOllama) {
 	}
 	n.Unload("alias")
 	n.wantLoaded("")
-	eventually(t, "the copy is unloaded", func() bool { return len(o.Loaded()) == 0 })
+	polltest.Until(t, "the copy is unloaded", func() bool { return len(o.Loaded()) == 0 })
 }
 
 func keepsVariantsApart(t *testing.T, n *node, o servertest.AnyOllama) {
@@ -154,7 +155,7 @@ func keepsVariantsApart(t *testing.T, n *node, o servertest.AnyOllama) {
 func hasOneStamp(t *testing.T, n *node, o servertest.AnyOllama) {
 	n.load("a")
 	twin := attach(t, attached.Config{URL: strings.Replace(o.BaseURL(), "127.0.0.1", "localhost", 1)})
-	eventually(t, "both nodes have one stamp", func() bool {
+	polltest.Until(t, "both nodes have one stamp", func() bool {
 		return n.State().Stamp != "" && n.State().Stamp == twin.State().Stamp
 	})
 }
@@ -216,7 +217,7 @@ func TestRouterLoadIsAbortedAtItsTimeout(t *testing.T) {
 	router := servertest.Router(t, routerModels...)
 	n := attach(t, attached.Config{URL: router.URL})
 	defer router.Hold(servertest.Loading)()
-	eventually(t, "a load has begun before its timeout", func() bool {
+	polltest.Until(t, "a load has begun before its timeout", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		_, err := n.Load(ctx, "a")
@@ -235,9 +236,9 @@ func TestRouterLoadIsAbortedAtItsTimeout(t *testing.T) {
 
 func followsOutsideChanges(t *testing.T, n *node, o servertest.AnyOllama) {
 	o.Load("c")
-	eventually(t, "a poll shows the load", func() bool { return n.State().Find("c").Loaded })
+	polltest.Until(t, "a poll shows the load", func() bool { return n.State().Find("c").Loaded })
 	o.Unload("c")
-	eventually(t, "a poll shows the unload", func() bool { return !n.State().Find("c").Loaded })
+	polltest.Until(t, "a poll shows the unload", func() bool { return !n.State().Find("c").Loaded })
 	o.Remove("deleted")
 	wantError(t, <-n.invoke(t.Context(), "deleted", chat("deleted", "")), api.ErrUnavailable, "no longer has")
 	if n.State().Find("deleted") != nil {
@@ -278,6 +279,6 @@ func recoversFromKill(t *testing.T, n *node, o servertest.AnyOllama) {
 	}
 	o.OnLoad(nil)
 	o.Restart()
-	eventually(t, "the server is up", func() bool { return n.State().Down == "" })
+	polltest.Until(t, "the server is up", func() bool { return n.State().Down == "" })
 	n.load("c")
 }

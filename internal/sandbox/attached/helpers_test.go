@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
 )
@@ -43,18 +42,6 @@ func attach(t *testing.T, cfg attached.Config) *node {
 	t.Cleanup(n.stop)
 	s.Refresh(ctx)
 	return n
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	for range tasks.Poll(ctx, 10*time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatal("timeout while waiting until ", what)
 }
 
 func (n *node) load(model string) {

@@ -19,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox/process"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // needs skips the test if this machine lacks a capability: namespaces, outbound networks or images.
@@ -262,12 +263,12 @@ func TestIsolatedFunctionsEndWithTheirNode(t *testing.T) {
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return running(t, arg) })
+	polltest.Until(t, "the process runs", func() bool { return running(t, arg) })
 	if err := node.Process.Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	_ = node.Wait() // killed
-	eventually(t, func() bool { return !running(t, arg) })
+	polltest.Until(t, "the process is gone", func() bool { return !running(t, arg) })
 }
 
 // A node can run as root, or as an ordinary user. These tests run as root in most places.

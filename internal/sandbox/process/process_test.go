@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/process"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // newRuntime makes a runtime whose configuration change may alter.
@@ -127,21 +128,10 @@ func TestChildrenDieWithTheSandbox(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool {
+	polltest.Until(t, "the child is gone", func() bool {
 		_, err := os.Stat("/proc/" + strings.TrimSpace(string(b)))
 		return errors.Is(err, os.ErrNotExist)
 	})
-}
-
-func eventually(t *testing.T, so func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); !so(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatal("still not so after a minute")
-		}
-	}
 }
 
 // A process that died while it was idle has not seen the next call: another sandbox can take it.
@@ -165,7 +155,10 @@ func TestDeadSandboxTakesNoCall(t *testing.T) {
 			t.Fatal(err)
 		}
 		killed++
-		eventually(t, func() bool { _, err := os.Stat(filepath.Dir(f)); return errors.Is(err, os.ErrNotExist) })
+		polltest.Until(t, "the directory is removed", func() bool {
+			_, err := os.Stat(filepath.Dir(f))
+			return errors.Is(err, os.ErrNotExist)
+		})
 	}
 	_, err = s.Invoke(t.Context(), &sandbox.Call{ID: "1", Payload: []byte(`"echo:1"`), Deadline: time.Now().Add(time.Minute)})
 	if killed != 1 || !errors.Is(err, sandbox.ErrNotDelivered) || !errors.Is(err, sandbox.ErrCrashed) {

@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/process"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // storeClient adds to tcpClient: ask sends a request with this Host, in TLS if sni is given, and returns the body.
@@ -148,7 +149,9 @@ node, aws = (open(os.environ[name]).read() for name in ("NODE_EXTRA_CA_CERTS", "
 result = node.count("BEGIN CERTIFICATE"), aws.startswith(node), "PRIVATE KEY" in aws`, "(2, True, False)")
 	log := wantResult(t, s, at, `result = attempt(lambda: open_to(*peer, "localhost", capath="/tmp"))`,
 		"SSLCertVerificationError")
-	eventually(t, func() bool { return strings.Contains(log+out.String(), "trust the file $SSL_CERT_FILE") })
+	polltest.Until(t, "the hint is logged", func() bool {
+		return strings.Contains(log+out.String(), "trust the file $SSL_CERT_FILE")
+	})
 }
 
 func TestOtherHostsOnTheStoresPortPassUntouched(t *testing.T) {

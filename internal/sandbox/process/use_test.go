@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/process"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // after makes a call and returns what the sandbox uses then.
@@ -109,11 +110,13 @@ func TestPeakIsSampledDuringCalls(t *testing.T) {
 		}
 		released := make(chan error)
 		go func() {
-			deadline := time.Now().Add(30 * time.Second)
-			for process.SampledPeak(s) < 32<<20 && time.Now().Before(deadline) {
-				<-time.After(10 * time.Millisecond)
-			}
-			released <- os.WriteFile(pipe, nil, 0)
+			err := polltest.Poller{}.Wait("a sample of the child", func() error {
+				if peak := process.SampledPeak(s); peak < 32<<20 {
+					return fmt.Errorf("the peak is %d", peak)
+				}
+				return nil
+			})
+			released <- errors.Join(err, os.WriteFile(pipe, nil, 0))
 		}()
 		u := after(t, s, "child:take:32,read:"+pipe+",exit:0 temp:80")
 		if err := <-released; err != nil || u.Peak < 32<<20 {

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache/s3test"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -39,7 +40,7 @@ func startMinIO(t *testing.T) (url string) {
 	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
 	url = "http://" + address
 	c := newClient(t, url, url)
-	eventually(t, "MinIO makes a bucket", func() bool { return c.do("PUT", "/bucket", nil).status == http.StatusOK })
+	polltest.Until(t, "MinIO makes a bucket", func() bool { return c.do("PUT", "/bucket", nil).status == http.StatusOK })
 	return url
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache/s3test"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -39,15 +40,6 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
-}
-
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for tick, end := time.Tick(time.Millisecond), time.Now().Add(20*time.Second); !ok(); <-tick {
-		if time.Now().After(end) {
-			t.Fatal("timeout: want that " + what)
-		}
-	}
 }
 
 // client sends requests with a store's Host to an address, which may be that of a proxy.
@@ -299,7 +291,7 @@ func (r *rig) wantUse(hits, misses int64) api.S3Use {
 func (r *rig) audit() {
 	r.t.Helper()
 	c := r.cache
-	eventually(r.t, "the proxy is idle", func() bool { return r.active.Load() == 0 })
+	polltest.Until(r.t, "the proxy is idle", func() bool { return r.active.Load() == 0 })
 	c.mu.Lock()
 	sizes, total, files := map[string]int64{}, int64(0), 0
 	for key, e := range c.entries {
@@ -328,7 +320,7 @@ func (r *rig) audit() {
 		r.t.Errorf("%d bytes and %d transfers, want %d and 0", c.bytes, c.transfers, total)
 	}
 	c.mu.Unlock()
-	eventually(r.t, "reports and files match the entries", func() bool {
+	polltest.Until(r.t, "reports and files match the entries", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		found, _ := os.ReadDir(c.cfg.Dir) // a test may have removed it

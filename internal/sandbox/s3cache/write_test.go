@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache/s3test"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestUploadsAreCached(t *testing.T) {
@@ -95,9 +96,9 @@ func TestReadWaitsForTheResponseToAnUpload(t *testing.T) {
 				}
 				r.mu.Unlock()
 				wg.Go(func() { r.get("/bucket/a", a) })
-				eventually(t, "the read has arrived", func() bool { return r.active.Load() == 2 })
+				polltest.Until(t, "the read has arrived", func() bool { return r.active.Load() == 2 })
 			})
-			eventually(t, "the proxy is idle", func() bool { return r.active.Load() == 0 })
+			polltest.Until(t, "the proxy is idle", func() bool { return r.active.Load() == 0 })
 			upload()
 			wg.Wait()
 			if r.wantUse(1, 0); r.store.Sent.Load() != 1 {
@@ -176,6 +177,6 @@ func TestUnfinishedMultipartUploadsEnd(t *testing.T) {
 		r.part(m, 1, a)
 		r.wantSize("a", big)
 		end(m)
-		eventually(t, name+" frees its parts", func() bool { return r.size("a") == 0 })
+		polltest.Until(t, name+" frees its parts", func() bool { return r.size("a") == 0 })
 	}
 }

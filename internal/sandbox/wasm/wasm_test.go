@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/internal/sandbox/wasm"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // newRuntime makes a runtime over dir.
@@ -218,7 +219,7 @@ func TestEndlessModulesStop(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			waitForGuests(t, r)
+			polltest.Until(t, "no abandoned guest runs", func() bool { return r.Abandoned() == 0 })
 		})
 	}
 }
@@ -232,18 +233,6 @@ func TestEndlessRecursionIsNamed(t *testing.T) {
 	_, err := s.Invoke(t.Context(), &sandbox.Call{})
 	if !errors.Is(err, sandbox.ErrCrashed) || !strings.Contains(err.Error(), "stack overflow") {
 		t.Error(err)
-	}
-}
-
-// waitForGuests waits until no module runs that the runtime has left behind.
-func waitForGuests(t *testing.T, r *wasm.Runtime) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); r.Abandoned() != 0; <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatal("a guest still runs")
-		}
 	}
 }
 
@@ -282,7 +271,7 @@ func TestGuestThatCannotStopIsLeftBehind(t *testing.T) {
 	if err := disk.Close(); err != nil {
 		t.Error(err)
 	}
-	waitForGuests(t, r)
+	polltest.Until(t, "no abandoned guest runs", func() bool { return r.Abandoned() == 0 })
 }
 
 // Each call of a command has an environment of its own, so the trace of the call can be there.

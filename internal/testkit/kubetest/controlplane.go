@@ -2,7 +2,6 @@ package kubetest
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // startTimeout limits the wait for the API server.
@@ -68,15 +67,11 @@ func Start(t testing.TB, address, apiServer string, flags ...string) *ControlPla
 }
 
 func (c *ControlPlane) awaitReady() {
-	ctx, cancel := context.WithTimeout(c.t.Context(), startTimeout)
-	defer cancel()
-	var err error
-	for range tasks.Poll(ctx, 250*time.Millisecond) {
-		if err = c.Do(http.MethodGet, "/readyz", nil, nil); err == nil {
-			return
-		}
+	poller := polltest.Poller{Timeout: startTimeout, Interval: 250 * time.Millisecond}
+	err := poller.Wait("the API server", func() error { return c.Do(http.MethodGet, "/readyz", nil, nil) })
+	if err != nil {
+		c.t.Fatalf("%v\n%s", err, c.Must("tail *.log"))
 	}
-	c.t.Fatalf("timeout waiting for the API server: %v\n%s", err, c.Must("tail *.log"))
 }
 
 // Daemon runs a Program until the test completes, or until stop is called. Its output is in NAME.log.

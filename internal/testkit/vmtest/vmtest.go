@@ -21,6 +21,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -94,7 +95,7 @@ func (m *Machine) Boot(t testing.TB) {
 	go func() { _ = qemu.Wait(); close(exited) }()
 	m.kill, m.exited, m.logins = func() { _ = qemu.Process.Kill() }, exited, map[string]*ssh.Client{}
 
-	Await(t, "boot", func() error {
+	Poller.NoError(t, "boot", func() error {
 		console, _ := os.ReadFile(m.dir + "/console")
 		select {
 		case <-exited:
@@ -186,18 +187,8 @@ func (m *Machine) login(user string) (*ssh.Client, error) {
 	return m.logins[user], nil
 }
 
-// Await calls check every second until it returns nil. After Timeout, it fails the test with the last error.
-func Await(t testing.TB, what string, check func() error) {
-	t.Helper()
-	deadline := time.Now().Add(Timeout)
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for err := check(); err != nil; err = check() {
-		if now := <-tick.C; now.After(deadline) {
-			t.Fatalf("timeout waiting for %s: %v", what, err)
-		}
-	}
-}
+// Poller waits for a state of a machine, where each check is expensive.
+var Poller = polltest.Poller{Timeout: Timeout, Interval: time.Second}
 
 func must(t testing.TB, err error) {
 	t.Helper()

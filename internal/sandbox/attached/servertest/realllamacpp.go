@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rubato-faas/rubato/internal/base/freeport"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // RealLlamaCpp installs and starts llama.cpp with one model, and returns its URL. With an embedding model, it reranks.
@@ -66,13 +65,10 @@ func killGroup(cmd *exec.Cmd) {
 
 func awaitServer(t testing.TB, url string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), polltest.Timeout)
 	defer cancel()
-	var err error
-	for range tasks.Poll(ctx, 50*time.Millisecond) {
-		if _, err = try(ctx, http.MethodGet, url, nil); err == nil {
-			return
-		}
-	}
-	t.Fatal("the server does not start: ", err)
+	polltest.NoError(t, "the server has started", func() error {
+		_, err := try(ctx, http.MethodGet, url, nil)
+		return err
+	})
 }

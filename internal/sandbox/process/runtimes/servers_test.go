@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/sandbox/process/runtimes"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 const patience = time.Minute
@@ -60,14 +61,14 @@ func start(t *testing.T, interpreter, handler string, env ...string) *server {
 		"PYTHONDONTWRITEBYTECODE=1")
 	must(t, s.Start())
 	t.Cleanup(func() { _ = s.Wait() }) // it is killed
-	for deadline := time.Now().Add(patience); ; <-time.After(5 * time.Millisecond) {
-		if c, err := net.Dial("tcp", s.address); err == nil {
+	polltest.NoError(t, "the server listens", func() error {
+		c, err := net.Dial("tcp", s.address)
+		if err == nil {
 			must(t, c.Close())
-			return s
-		} else if time.Now().After(deadline) {
-			t.Fatal(err)
 		}
-	}
+		return err
+	})
+	return s
 }
 
 func forEachServer(t *testing.T, test func(*testing.T, *server)) {
