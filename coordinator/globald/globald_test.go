@@ -583,7 +583,6 @@ func TestTreesOfAnotherZoneAreLeftOut(t *testing.T) {
 	}
 }
 
-// The leader dies in the middle of a merge, before it committed: the offers are not lost with it.
 // Raft does not need the bus, zones do: a leader that does not reach it says so, and lets another one lead.
 func TestLeaderWithoutABusHandsOver(t *testing.T) {
 	t.Parallel()
@@ -599,6 +598,7 @@ func TestLeaderWithoutABusHandsOver(t *testing.T) {
 	polltest.Until(t, "another leader", func() bool { return !old.Leads() && b.leader() != old })
 }
 
+// The leader dies in the middle of a merge, before it committed: the offers are not lost with it.
 func TestLeaderKilledInTheMiddleOfAMerge(t *testing.T) {
 	t.Parallel()
 	inMerge, release := make(chan struct{}), make(chan struct{})

@@ -59,8 +59,6 @@ type Hooks struct {
 	Zone func(zoned.Deps) zoned.Deps
 	// Objects wraps the object store of gateways.
 	Objects func(objectstore.Store) objectstore.Store
-	// Merging is called in the middle of a coordinator's merge, when the manifest is stored but not committed yet.
-	Merging func(replica, digest string)
 }
 
 // NewZone connects a scheduler and begins to listen for HTTP. Run serves.
@@ -390,8 +388,7 @@ type Global struct {
 }
 
 // NewGlobal connects a coordinator and opens its raft log. Run serves. If raftLn is not nil, it replaces raft.bind.
-func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn net.Listener,
-	hooks Hooks) (*Global, error) {
+func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn net.Listener) (*Global, error) {
 	g := &Global{host: newHost(log)}
 	var err error
 	defer func() {
@@ -413,9 +410,6 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 	deps := globald.Deps{
 		Bus: g.conn.bus, Models: g.conn.models, Artifacts: g.conn.objects, Log: log, Raft: raftlog.Deps{Listener: raftLn},
 		Connected: func() bool { return g.conn.connected() == nil }, HealthCheck: g.conn.health.Result,
-	}
-	if hooks.Merging != nil {
-		deps.Merging = func(digest string) { hooks.Merging(cfg.Raft.ID, digest) }
 	}
 	if g.Daemon, err = globald.New(dc, deps); err != nil {
 		return nil, err

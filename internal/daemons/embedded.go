@@ -232,7 +232,7 @@ func (c *Cluster) startGlobals(ctx context.Context, o Options) error {
 		cfg.NATS.InProcess, cfg.HTTP.Listen = c.Servers.NATS, ""
 		cfg.Raft.ID, cfg.Raft.Peers = fmt.Sprintf("g%d", i+1), peers
 		cfg.Raft.Bind, cfg.Raft.Dir = ln.Addr().String(), filepath.Join(o.Dir, "global", cfg.Raft.ID)
-		g, err := NewGlobal(ctx, cfg, o.Log, ln, o.Hooks)
+		g, err := NewGlobal(ctx, cfg, o.Log, ln)
 		if err != nil {
 			return err
 		}

@@ -63,7 +63,7 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 	must(t, err)
 	gc.HTTP.Listen, gc.Raft.ID, gc.Raft.Dir, gc.Raft.Peers = "", "g1", filepath.Join(dir, "g1"),
 		map[string]string{"g1": ln.Addr().String()}
-	g, err := daemons.NewGlobal(ctx, gc, log, ln, daemons.Hooks{})
+	g, err := daemons.NewGlobal(ctx, gc, log, ln)
 	must(t, err)
 	serve(g.Run)
 

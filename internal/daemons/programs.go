@@ -68,7 +68,7 @@ do not pass through them. Run three or five. Requires NATS with JetStream.`,
 		Default: DefaultGlobalConfig(),
 		Log:     func(c *GlobalConfig) (string, string) { return c.Log.Level, c.Log.Format },
 		Run: func(ctx context.Context, cfg GlobalConfig, log *slog.Logger) error {
-			g, err := NewGlobal(ctx, cfg, log, nil, Hooks{})
+			g, err := NewGlobal(ctx, cfg, log, nil)
 			if err != nil {
 				return UnlessStopped(ctx, err)
 			}

@@ -62,6 +62,14 @@ func TestIntegrationLeadersKilled(t *testing.T) {
 	}
 }
 
+// TestIntegrationLeadersKilled injects the same fault in every run.
+func TestIntegrationFaultsInTheShop(t *testing.T) {
+	if os.Getenv(tableOf) == "" || os.Getenv(onlyOf) != "" {
+		t.Skip("runs under make chaos, without FAULT")
+	}
+	testShopSurvivesKilledLeaders(t)
+}
+
 // Injects all faults, one after another, each into a cluster of its own. It writes the table of what callers saw.
 func TestIntegrationFaults(t *testing.T) {
 	file := os.Getenv(tableOf)

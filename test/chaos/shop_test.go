@@ -165,7 +165,7 @@ func (c *cluster) applyShop(t *testing.T, gateway, ledger string) {
 
 // The leaders are killed again and again while examples/shop takes orders. By the functions' own ledger, every tick,
 // retry and step runs, and none twice. Each declined order leaves one dead letter, and the limit holds.
-func TestIntegrationShopSurvivesKilledLeaders(t *testing.T) {
+func testShopSurvivesKilledLeaders(t *testing.T) {
 	c := newCluster(t, options{nodesLive: true, secrets: true})
 	l := &shopLedger{runs: map[string]map[string]int{"charge": {}, "ship": {}, "report": {}}, declined: map[string]bool{}}
 	ledger, gateway := httptest.NewServer(l), httptest.NewServer(c.balancer())

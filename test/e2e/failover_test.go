@@ -9,12 +9,14 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
+	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // The leader of a zone is killed while nodes run its calls. Asynchronous calls, and calls with an idempotency key whose
 // gateway survives, are answered. None runs twice.
 func TestLeaderKilledOverLongCalls(t *testing.T) {
+	soaktest.Only(t, "TestLeaderKilledUnderLoad and TestIntegrationLeadersKilled do it with shorter calls")
 	t.Parallel()
 	s := newSystem(t)
 	s.globals(1)

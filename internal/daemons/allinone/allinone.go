@@ -100,7 +100,7 @@ func (c *Config) parts(log *slog.Logger) []*part {
 	var out []*part
 	if c.Coordinates() {
 		out = append(out, &part{name: "coordinator", start: func(ctx context.Context) (*instance, error) {
-			g, err := daemons.NewGlobal(ctx, c.Coordinator, log, nil, daemons.Hooks{})
+			g, err := daemons.NewGlobal(ctx, c.Coordinator, log, nil)
 			if err != nil {
 				return nil, err
 			}
