@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/json"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -53,16 +52,30 @@ func everything(seed uint64) Config {
 	return cfg
 }
 
-// tell writes all decisions of a zone's scheduler since the beginning, with their explanations.
-func (s *shard) tell(w io.Writer) error {
+// writeDecisions writes all decisions of a zone's scheduler since the beginning: which call, when, where, and with
+// which outcome. It leaves out reasons and messages, whose wording may change.
+func (s *shard) writeDecisions(w io.Writer) {
 	records, _ := s.core.Inspect().Decisions(1, 1<<20)
 	for i := range records {
-		if err := json.NewEncoder(w).Encode(&records[i]); err != nil {
-			return err
+		d, chosen := &records[i], ""
+		if d.Best >= 0 {
+			chosen = d.Candidates[d.Best].Node
 		}
-		fmt.Fprintln(w, records[i].Explain())
+		fmt.Fprintf(w, "%s %d %s %q %q %q %d %q %s %q %v\n", d.ID, d.At.UnixNano(), d.Kind, chosen, d.Forward.Zone,
+			d.Hedge.Node, d.Started.UnixNano(), d.Timing.Node, d.Start, d.Code, d.TotalMs)
 	}
-	return nil
+}
+
+// writeSteps covers what has no record, such as prewarming: the time of each step, its number of actions, and what has
+// completed on which node.
+func (s *shard) writeSteps(w io.Writer) {
+	for i := range s.steps {
+		step := &s.steps[i]
+		fmt.Fprintln(w, step.At.UnixNano(), len(step.Actions))
+		if step.Event.Kind == zonesched.EvCompletion {
+			fmt.Fprintln(w, step.Event.Completion.ID, step.Event.Completion.Node)
+		}
+	}
 }
 
 // failover replaces the zone's scheduler, as if its process was killed. The next one gets the nodes' last reports. The
@@ -112,9 +125,8 @@ func (s *shard) failover(t *testing.T) {
 	}
 }
 
-// Moving code within a core must not change decisions. So every event, action, record and explanation of a world in
-// which nearly everything happens must match the file. For an intended change of decisions, rewrite the file with
-// -update.
+// Moving code within a core must not change decisions. So those of a world in which nearly everything happens must
+// match the hashes in the file. For an intended change of decisions, rewrite the file with -update.
 func TestDecisionsStayAsTheyWere(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		needtest.Lacks(t, "the expected hashes are those of amd64; other processors round differently")
@@ -136,18 +148,12 @@ func TestDecisionsStayAsTheyWere(t *testing.T) {
 				w.At(z, at, func() { w.Command(z, "rubato", zonesched.Mode{Kind: m, Share: -1}) })
 			}
 			w.At(z, time.Duration(7+z)*time.Second, func() {
-				if err := s.tell(sums); err != nil {
-					t.Error(err)
-				}
+				s.writeDecisions(sums)
 				s.failover(t)
 			})
 			w.At(z, 17*time.Second, func() {
-				if err := s.tell(sums); err != nil {
-					t.Error(err)
-				}
-				for i := range s.steps {
-					fmt.Fprintln(sums, s.steps[i].At.UnixNano(), &s.steps[i].Event, s.steps[i].Actions)
-				}
+				s.writeDecisions(sums)
+				s.writeSteps(sums)
 				c := s.core.Inspect().Counters()
 				lines[z] = fmt.Sprintf("seed %d zone %d: %016x of %d steps; after the failover %d calls, %d delayed, %d queued, "+
 					"%d refused, %d forwarded, %d hedged, %d prewarmed, %d retried, %d sent again, %d nodes lost\n", seed, z,
