@@ -108,8 +108,7 @@ func settle(d time.Duration) {
 }
 
 // TestSilentEtcd: a leader goes on while etcd is gone, beyond its lease, and under the same epoch when etcd is back
-// with its data: etcd gives every lease its whole time again. What is heard meanwhile counts at once. Run ends
-// promptly.
+// with its data: etcd gives every lease its whole time again. Run returns without etcd.
 func TestSilentEtcd(t *testing.T) {
 	t.Parallel() // it mostly waits
 	etcd := etcdtest.StartRestartable(t)
@@ -130,16 +129,33 @@ func TestSilentEtcd(t *testing.T) {
 		t.Fatalf("was %+v, is %+v", first, l)
 	}
 	etcd.Stop()
-	start := time.Now()
+	a.Stop()
+	b.Stop()
+}
+
+// A leader that sees a higher epoch in a message steps down without etcd. Requests to etcd time out with the lease, so
+// one that waited for them would take longer than Until allows.
+func TestObserveDoesNotWaitForEtcd(t *testing.T) {
+	t.Parallel()
+	etcd := etcdtest.StartRestartable(t)
+	client := dial(t, etcd.URL)
+	h := harness(client)
+	h.Elector = func(t *testing.T, zone, candidate string) membership.Elector {
+		cfg := config(zone, candidate)
+		cfg.TTL = time.Minute
+		r, err := etcdreg.New(client, cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	a := h.Start(t, "z", "a")
+	first := a.Until("leadership", func(l membership.Leadership) bool { return l.Mine })
+	etcd.Stop()
 	a.Elector.Observe(membership.Leadership{
 		Leader: "c", Epoch: api.Epoch{Generation: 7, Revision: first.Epoch.Revision + 100},
 	})
 	a.Until("the end of leadership", func(l membership.Leadership) bool { return l.Leader == "c" && !l.Mine })
-	if took := time.Since(start); took > membershiptest.Lease/2 { // requests to etcd may take as long as the lease
-		t.Errorf("led for %v after it had heard of another", took)
-	}
-	a.Stop()
-	b.Stop()
 }
 
 // TestForgottenWhileAway: etcd comes back without the leader's key. It takes a new one and leads under a new epoch.

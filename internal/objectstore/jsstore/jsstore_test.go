@@ -2,6 +2,7 @@ package jsstore_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -130,11 +131,12 @@ func TestFullBucketIsOverloaded(t *testing.T) {
 	}
 }
 
-// The library's own Get waits for its deadline here.
+// The library's own Get waits for its deadline here. A reader that did so would get the error of its context.
 func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 	t.Parallel()
-	timeout := time.Minute // nobody waits as long as that
-	s := open(t, natstest.JetStream(t), func(c *jsstore.Config) { c.OpTimeout = timeout })
+	s := open(t, natstest.JetStream(t), func(c *jsstore.Config) { c.OpTimeout = 24 * time.Hour })
+	ctx, cancel := context.WithTimeout(t.Context(), polltest.Timeout)
+	defer cancel()
 	for _, change := range []struct {
 		name string
 		do   func() error
@@ -145,7 +147,7 @@ func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 		if _, err := s.Put(t.Context(), "k", bytes.NewReader(storetest.Bytes(1, 2<<20))); err != nil {
 			t.Fatal(err)
 		}
-		r, _, err := s.Get(t.Context(), "k")
+		r, _, err := s.Get(ctx, "k")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,12 +157,8 @@ func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 		if err := change.do(); err != nil {
 			t.Fatal(err)
 		}
-		begin := time.Now()
-		if n, err := io.Copy(io.Discard, r); !errors.Is(err, api.ErrNotFound) {
+		if n, err := io.Copy(io.Discard, r); !errors.Is(err, api.ErrNotFound) || ctx.Err() != nil {
 			t.Errorf("%s: read %d more bytes, %v; want ErrNotFound", change.name, n, err)
-		}
-		if d := time.Since(begin); d > timeout/2 {
-			t.Errorf("%s: the reader heard of it after %v", change.name, d)
 		}
 		if err := r.Close(); err != nil {
 			t.Error(err)
