@@ -136,7 +136,8 @@ func (c webRequest) observe(t *testing.T, v visitor) observed {
 	t.Helper()
 	var body io.Reader
 	if c.bytes > 0 {
-		if body = bytes.NewReader(bytes.Repeat([]byte("\xff\x00rubato\n"), c.bytes)[:c.bytes]); c.chunked {
+		pattern := []byte("\xff\x00rubato\n")
+		if body = bytes.NewReader(bytes.Repeat(pattern, c.bytes/len(pattern)+1)[:c.bytes]); c.chunked {
 			body = io.MultiReader(body)
 		}
 	}
