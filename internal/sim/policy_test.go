@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
+	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/policy"
@@ -190,7 +191,7 @@ func TestRanksChangeNoDecision(t *testing.T) {
 					return struct{ policy.Policy }{p}
 				}
 			}
-			w := advance(t, cfg, 6*time.Second)
+			w := advance(t, cfg, soaktest.Pick(3*time.Second, 6*time.Second))
 			hashes = append(hashes, w.Hash())
 			var all Stats
 			for _, s := range w.FunctionStats() {
