@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/sim"
+	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
@@ -236,7 +237,8 @@ func cv(at []float64) float64 {
 // Bursts give intervals the published variation. A timer has equal intervals.
 func TestIntervalsVaryAsPublished(t *testing.T) {
 	for _, want := range []float64{.5, 1.5, 3, 5} {
-		f := Function{Name: "f", Run: Duration(100 * time.Microsecond), Kernel: "io", Calls: Calls{PerS: 150}}
+		f := Function{Name: "f", Run: Duration(100 * time.Microsecond), Kernel: "io"}
+		f.Calls.PerS = soaktest.Pick(30.0, 150)
 		f.Calls.bursts(want)
 		s := read(
 			t,
