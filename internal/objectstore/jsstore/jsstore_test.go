@@ -2,6 +2,7 @@ package jsstore_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/storetest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // dial is a client of the server at url, or of an embedded one.
@@ -105,22 +107,13 @@ func TestObjectsGoWithTheirAge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(storetest.Timeout); ; {
+	polltest.Until(t, "all messages have expired", func() bool {
 		info, err := stream.Info(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info.State.Msgs == 0 {
-			break
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("%d messages left", info.State.Msgs)
-		}
-	}
+		return info.State.Msgs == 0
+	})
 	if _, err := s.Stat(t.Context(), "t/a/b/1/result"); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("stat: %v, want ErrNotFound", err)
 	}
@@ -138,11 +131,12 @@ func TestFullBucketIsOverloaded(t *testing.T) {
 	}
 }
 
-// The library's own Get waits for its deadline here.
+// The library's own Get waits for its deadline here. A reader that did so would get the error of its context.
 func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 	t.Parallel()
-	timeout := time.Minute // nobody waits as long as that
-	s := open(t, natstest.JetStream(t), func(c *jsstore.Config) { c.OpTimeout = timeout })
+	s := open(t, natstest.JetStream(t), func(c *jsstore.Config) { c.OpTimeout = 24 * time.Hour })
+	ctx, cancel := context.WithTimeout(t.Context(), polltest.Timeout)
+	defer cancel()
 	for _, change := range []struct {
 		name string
 		do   func() error
@@ -153,7 +147,7 @@ func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 		if _, err := s.Put(t.Context(), "k", bytes.NewReader(storetest.Bytes(1, 2<<20))); err != nil {
 			t.Fatal(err)
 		}
-		r, _, err := s.Get(t.Context(), "k")
+		r, _, err := s.Get(ctx, "k")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -163,12 +157,8 @@ func TestObjectThatChangesUnderItsReaderIsAnErrorSoon(t *testing.T) {
 		if err := change.do(); err != nil {
 			t.Fatal(err)
 		}
-		begin := time.Now()
-		if n, err := io.Copy(io.Discard, r); !errors.Is(err, api.ErrNotFound) {
+		if n, err := io.Copy(io.Discard, r); !errors.Is(err, api.ErrNotFound) || ctx.Err() != nil {
 			t.Errorf("%s: read %d more bytes, %v; want ErrNotFound", change.name, n, err)
-		}
-		if d := time.Since(begin); d > timeout/2 {
-			t.Errorf("%s: the reader heard of it after %v", change.name, d)
 		}
 		if err := r.Close(); err != nil {
 			t.Error(err)
