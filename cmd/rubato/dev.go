@@ -12,7 +12,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/cli/dev"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
-	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
@@ -74,8 +73,10 @@ func (d *developer) run(ctx context.Context) (err error) {
 	}
 	d.out = dev.NewOutput(d.cmd.OutOrStdout())
 	stop, err := d.connect(ctx)
-	if err != nil {
-		return daemons.UnlessStopped(ctx, err)
+	if err != nil && ctx.Err() != nil { // an interrupt is no failure
+		return nil
+	} else if err != nil {
+		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 	deployer, err := d.g.deployer(d.cmd)
