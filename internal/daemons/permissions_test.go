@@ -134,20 +134,10 @@ func TestDaemonsKeepToTheirPermissions(t *testing.T) {
 	}
 	must(t, c.Remove(ctx, "in"))
 
-<<<<<<< HEAD
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for { // on a busy machine, some may answer too late
-		var r report.Report
-		must(t, c.Look(ctx, "doctor", &r))
-		if whole(&r) {
-			return
-=======
 	polltest.NoError(t, "a complete report", func() error { // on a busy machine, some may reply too late
-		var r daemons.Report
+		var r report.Report
 		if must(t, c.Look(ctx, "doctor", &r)); !whole(&r) {
 			return fmt.Errorf("got %+v", r)
->>>>>>> tests
 		}
 		return nil
 	})
