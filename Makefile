@@ -181,18 +181,16 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (22 minutes; 
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-# The demo and many tests wait. The CPU time that they leave goes to compiling for later tests, linters and
-# simulations. With -o, make integration leaves the simulations out. The order of tests is fixed, so that a failure
-# repeats; the nightly workflow varies it.
+# What only computes runs first, and then nothing runs beside the tests that depend on real time. With -o, make
+# integration leaves the simulations out. The order of tests is fixed, so that a failure repeats; the nightly workflow
+# varies it.
 CI_FLAGS = -shuffle=1 -vet=off
 ci: tools build ## what CI runs, or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
-	nice -n 19 sh -c '$(GO) list -race -export ./cmd/rubato >/dev/null && \
-		$(MAKE) lint simulations TEST_FLAGS="$(CI_FLAGS) -timeout 1h"' >$(BIN)/background.log 2>&1 & \
-	$(MAKE) -o simulations demo-short test integration RACE=-race TEST_FLAGS='$(CI_FLAGS)'; tests=$$?; \
-	wait $$!; background=$$?; cat $(BIN)/background.log; [ $$tests = 0 ] && [ $$background = 0 ]
+	$(MAKE) -j2 -O lint simulations cross TEST_FLAGS='$(CI_FLAGS)'
+	$(MAKE) -o simulations demo-short test integration RACE=-race TEST_FLAGS='$(CI_FLAGS)'
 endif
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64
