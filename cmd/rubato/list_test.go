@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // Nodes measure what calls use, and people see it: for one function, and for the whole zone.
@@ -38,15 +40,12 @@ func TestMeasurementsReachPeople(t *testing.T) {
 	rubato("invoke", "echo", "hello")
 	until := func(what string, see func() string, want string) {
 		t.Helper()
-		tick, deadline := time.NewTicker(50*time.Millisecond), time.After(20*time.Second)
-		defer tick.Stop()
-		for !regexp.MustCompile(want).MatchString(see()) {
-			select {
-			case <-tick.C:
-			case <-deadline:
-				t.Fatalf("%s: %s; want %s", what, see(), want)
+		polltest.NoError(t, what, func() error {
+			if got := see(); !regexp.MustCompile(want).MatchString(got) {
+				return fmt.Errorf("%s; want %s", got, want)
 			}
-		}
+			return nil
+		})
 	}
 	until("function", func() string { return rubato("functions", "echo") }, `CPU SHARE\n1 +[1-9]\d* MB +[1-9]\d* MB `)
 	until("zone", metrics, `rubato_zone_memory_used_bytes\{[^}]*\} [1-9]`)

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,10 +14,10 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 // runCompact runs a command line against a gateway, and returns its output with single spaces between columns.
@@ -111,13 +112,12 @@ func TestCommandsWithAModelServer(t *testing.T) {
 	}
 	await := func(line, want string) {
 		t.Helper()
-		var out string
-		for range tasks.Poll(ctx, 20*time.Millisecond) {
-			if _, out = runCompact(t.Context(), url, line); strings.Contains(out, want) {
-				return
+		polltest.NoError(t, line, func() error {
+			if _, out := runCompact(t.Context(), url, line); !strings.Contains(out, want) {
+				return fmt.Errorf("want %q in\n%s", want, out)
 			}
-		}
-		t.Fatalf("%s: want %q in\n%s", line, want, out)
+			return nil
+		})
 	}
 
 	prints("llm", 0, "hf.co/acme/tiny:q4 gpu available")
