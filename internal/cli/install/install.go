@@ -45,6 +45,7 @@ type Layer struct {
 type job struct {
 	from   string    // the file that messages name
 	inputs hash.Hash // of all files that determine the result
+	files  []string  // their paths
 	empty  bool      // there are no dependencies
 	// located has the direct dependencies by name. It is true for those with a path or URL.
 	located map[string]bool
@@ -64,10 +65,10 @@ func (p *Project) job(interpreter string) (*job, error) {
 	j := newJob(p.files[interpreter])
 	if interpreter == pack.Node {
 		err := p.planNPM(j)
-		return j, cmp.Or(p.checkSiblings(j, nodeMember, packTarball), err)
+		return j, cmp.Or(p.checkSiblings(j, p.workspace(nodeMember), packTarball), err)
 	}
 	err := p.planPython(j)
-	return j, cmp.Or(p.checkSiblings(j, pythonMember, buildWheel), err)
+	return j, cmp.Or(p.checkSiblings(j, p.workspace(pythonMember), buildWheel), err)
 }
 
 // variableRE matches the start of ${NAME}, which package managers expand.
@@ -75,6 +76,7 @@ var variableRE = regexp.MustCompile(`\$\{(\w+)`)
 
 // read returns the text of a file. It adds that to the inputs, with the environment variables that it refers to.
 func (j *job) read(file string) (string, error) {
+	j.files = append(j.files, file)
 	text, err := readText(file)
 	fmt.Fprintf(j.inputs, "%q\n", text)
 	for _, found := range variableRE.FindAllStringSubmatch(text, -1) {
@@ -96,6 +98,7 @@ func (j *job) addArchives(dir string) (err error) {
 
 // addArchive adds a local wheel or tarball to the inputs.
 func (j *job) addArchive(file string) error {
+	j.files = append(j.files, file)
 	f, err := os.Open(file)
 	if err != nil {
 		return err

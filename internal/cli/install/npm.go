@@ -45,6 +45,11 @@ var (
 	tarballRE = regexp.MustCompile(`\.(?:tgz|tar|tar\.gz)$`)
 )
 
+// isLocated reports whether a dependency has a path, a URL or an alias instead of a range of versions.
+func isLocated(from string) bool {
+	return strings.ContainsAny(from, ":/") || tarballRE.MatchString(from)
+}
+
 // npmJob installs in a copy of the few files that npm needs.
 type npmJob struct {
 	*job
@@ -114,7 +119,7 @@ func (n *npmJob) readManifest() error {
 	n.empty, n.allowList = len(dependencies) == 0, all["allowScripts"] != nil
 	for _, name := range slices.Sorted(maps.Keys(dependencies)) {
 		from := dependencies[name]
-		n.located[name] = strings.ContainsAny(from, ":/") || tarballRE.MatchString(from)
+		n.located[name] = isLocated(from)
 		err = errors.Join(err, n.scan(name, from))
 	}
 	delete(all, "scripts")

@@ -24,6 +24,9 @@ type Target struct {
 	Arch, Version string
 	// Scripts allows packages to run code during the installation.
 	Scripts bool
+	// OwnScripts runs the postinstall script of a Node.js project on its production dependencies. It is for a copy in
+	// which InstallForBuild has run, since the script can need development dependencies.
+	OwnScripts bool
 }
 
 // archNames has the names that wheels and npm use for an architecture.
