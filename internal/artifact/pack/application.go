@@ -28,9 +28,12 @@ var modules = []string{
 	"main.js", "main.mjs", "server.js", "server.mjs", "app.js", "app.mjs",
 }
 
+// pythonPrograms are the usual files of Python applications, the most likely first.
+var pythonPrograms = []string{"app.py", "wsgi.py", "asgi.py", "main.py", "application.py", "server.py"}
+
 // application looks for an application in the usual files. A single file can have any name.
 func (a *Artifact) application(names map[string]*zip.File) error {
-	scripts, programs := modules, []string{"app.py", "wsgi.py", "asgi.py", "main.py", "application.py", "server.py"}
+	scripts, programs := modules, pythonPrograms
 	for _, file := range []string{"wrangler.toml", "wrangler.jsonc", "wrangler.json"} {
 		text, err := source(names[file])
 		if err != nil {
@@ -74,22 +77,30 @@ func (a *Artifact) application(names map[string]*zip.File) error {
 }
 
 // namedApplication checks the application that the user named: a module with a fetch handler, like src/worker.js, or
-// MODULE.NAME in Python, also written as for gunicorn, MODULE:NAME.
+// MODULE.NAME in Python, also written as for gunicorn: MODULE:NAME, or MODULE:NAME(ARGUMENTS) for a factory.
 func (a *Artifact) namedApplication(names map[string]*zip.File) error {
 	if file := path.Clean(a.Handler); languageOf(file) == Node && names[file] != nil {
 		a.Interpreter, a.Handler = Node, file
 		return nil
 	}
-	handler := strings.Replace(a.Handler, ":", ".", 1)
+	handler, call := cutFactory(a.Handler)
+	handler = strings.Replace(handler, ":", ".", 1)
 	name := path.Ext(handler)
 	module := strings.ReplaceAll(strings.TrimSuffix(handler, name), ".", "/")
-	found := names[module+".py"] != nil || names[module+"/__init__.py"] != nil
-	if !found || !pythonName.MatchString(name) || name == ".py" {
+	file := pythonModule(names, module)
+	if file == nil || !pythonName.MatchString(name) || name == ".py" {
 		return fmt.Errorf("%w: --handler %s is not in the package: want MODULE.NAME of a Python application, like "+
 			"shop.web.app, or a JavaScript file with a fetch handler", ErrUnclear, a.Handler)
 	}
-	a.Interpreter, a.Handler = Python, handler
-	return nil
+	if call == "" { // flask takes the name of a factory alone
+		text, _ := source(file) // the interpreter reports what it cannot read
+		if factory, required := findFactory(text); factory == name[1:] && required == "" {
+			call = "()"
+		}
+	}
+	call, err := storedCall(call)
+	a.Interpreter, a.Handler = Python, handler+call
+	return err
 }
 
 // pythonName is the last part of MODULE.NAME.

@@ -92,6 +92,7 @@ func (a *Artifact) candidates(names map[string]*zip.File) ([]candidate, error) {
 			start += ".js"
 		}
 	}
+	server, _ := findBuiltServer(names) // the loop reports files that matter and cannot be read
 	var out []candidate
 	for name, f := range names {
 		lang := languageOf(name)
@@ -109,7 +110,10 @@ func (a *Artifact) candidates(names map[string]*zip.File) ([]candidate, error) {
 		if found == nil || !plain && lang == Node && !exports.Match(text) { // a web server exports no handlers
 			continue
 		}
-		base := strings.TrimSuffix(name, path.Ext(name))
+		base := withoutExtension(name)
+		if lang == Node && (base == server.listener || name == server.entry && !plain) {
+			continue
+		}
 		c := candidate{file: name, interpreter: lang, rank: slices.Index(handlerFileNames, base)}
 		if c.rank < 0 {
 			c.rank = len(handlerFileNames)

@@ -13,6 +13,7 @@ import (
 // LacksHandler reports whether the file of a handler in a zip never mentions the handler's function.
 func LacksHandler(content []byte, handler string) bool {
 	z, err := openZip(content)
+	handler, _ = cutFactory(handler)
 	name := path.Ext(handler)
 	if err != nil || name == "" || languageOf(handler) != "" { // a module with a fetch handler names no function
 		return false
@@ -63,7 +64,7 @@ var (
 	// fileArgument matches a word of a command that names a script or a program of the package.
 	fileArgument = regexp.MustCompile(`^(?:\./[\w./-]+|\w[\w./-]*\.(?:[cm]?js|ts|py|sh|jar|rb|php|dll))$`)
 	// moduleArgument matches MODULE:NAME, as gunicorn and uvicorn take it.
-	moduleArgument = regexp.MustCompile(`^(?:\w+\.)*(\w+):[A-Za-z_]\w*(?:\(\))?$`)
+	moduleArgument = regexp.MustCompile(`^(?:\w+\.)*(\w+):[A-Za-z_]\w*(?:\(.*)?$`)
 )
 
 // Lack reports whether a shell command names a script or a module that is missing. If it names none, Lack reports

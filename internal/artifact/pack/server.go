@@ -74,6 +74,7 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 		err = a.findServer(names)
 	}
 	if err == nil && a.Command != "" {
+		a.Command = quoteFactories(a.Command)
 		a.Interpreter = cmp.Or(a.Interpreter, interpreterOf(a.Command))
 		err = errors.Join(a.pipPrograms(names), a.nextCache(names))
 	}
@@ -94,7 +95,7 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 func (a *Artifact) findServer(names map[string]*zip.File) error {
 	kinds := []func(map[string]*zip.File) error{a.openLambda, a.declared}
 	if names[Bootstrap] == nil {
-		kinds = append(kinds, a.application, a.django)
+		kinds = append(kinds, a.application, a.django, a.built, a.packagedApplication)
 	}
 	for _, detect := range kinds {
 		if err := detect(names); err != nil || a.Command != "" || a.Handler != "" {

@@ -92,7 +92,7 @@ func (b *Build) detectPath(f *api.Function) ([]byte, error) {
 // open reads a function or a web server. A directory without a handler can say how its web server starts.
 func (b *Build) open(f *api.Function, interpreter string) (*pack.Artifact, error) {
 	p, omit := b.patch, b.omit
-	if p.Web || p.Has("command") || p.Has("port") {
+	if p.Web || p.Has("command") || p.Has("port") || pack.IsFactory(p.Handler) && !p.Has("web") {
 		f.Web = &api.Web{Port: p.Port}
 		if p.Handler != "" && p.Command == "" {
 			return pack.OpenApplication(p.Path, p.Handler, omit...)

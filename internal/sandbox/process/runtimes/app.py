@@ -1,6 +1,7 @@
 """Runs a Python application as a web server: one for WSGI or ASGI, or a function of OpenLambda.
 
-The node starts this file with the application's name in _HANDLER, like app.app, and the port in PORT.
+The node starts this file with the application's name in _HANDLER, like app.app, or app.create_app() for a factory,
+and the port in PORT.
 """
 import json
 import os
@@ -65,13 +66,38 @@ def load(file: str, name: str) -> "Callable":
     return application
 
 
+def create(factory: "Callable", call: str) -> "Callable":
+    """Calls an application factory. call is like create_app("production", debug=False)."""
+    import ast
+    try:
+        node = ast.parse(call, mode="eval").body
+        args = [ast.literal_eval(value) for value in node.args]
+        keywords = {k.arg: ast.literal_eval(k.value) for k in node.keywords}
+    except (AttributeError, SyntaxError, ValueError):
+        sys.exit(f"rubato: {call}: the arguments of a factory must be Python literals")
+    application = factory(*args, **keywords)
+    if not callable(application):
+        sys.exit(f"rubato: {call} returned {type(application).__name__}, not a WSGI or ASGI application")
+    return application
+
+
+def has_module(directory: str, name: str) -> bool:
+    return any(os.path.exists(os.path.join(directory, name + end)) for end in ("/", ".py"))
+
+
 def main() -> None:
-    file, _, name = os.environ["_HANDLER"].rpartition(".")
-    sys.path.insert(0, os.environ.setdefault("LAMBDA_TASK_ROOT", os.getcwd()))
+    target, parenthesis, arguments = os.environ["_HANDLER"].partition("(")
+    file, _, name = target.rpartition(".")
+    root, package = os.environ.setdefault("LAMBDA_TASK_ROOT", os.getcwd()), file.partition(".")[0]
+    sys.path.insert(0, root)
+    if not has_module(root, package) and has_module(os.path.join(root, "src"), package):
+        sys.path.insert(1, os.path.join(root, "src"))
     if "RUBATO_CACHE" in os.environ:
         from python3 import keep_compiled
         keep_compiled(os.environ["RUBATO_CACHE"])
     application, port = load(file, name), int(os.environ["PORT"])
+    if parenthesis:
+        application = create(application, f"{name}({arguments}")
     asgi = is_async(application)
     if "django.core.wsgi" in sys.modules or "django.core.asgi" in sys.modules:
         import rubato_django
@@ -79,7 +105,7 @@ def main() -> None:
     if asgi:
         import rubato_asgi
         rubato_asgi.serve(application, port)
-    elif name == "f":
+    elif name == "f" and not parenthesis:
         serve_openlambda(application, port)
     else:
         rubato_wsgi.Server(application, port).run()

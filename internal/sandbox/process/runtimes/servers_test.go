@@ -314,6 +314,13 @@ func TestWSGIApplicationsCanTerminateTheirChildren(t *testing.T) {
 	}
 }
 
+func TestFactoriesGetTheirArguments(t *testing.T) {
+	t.Parallel()
+	c := start(t, "python3", `shop.create_app('a\x2eb', ratio=0.5)`).dial(t) // in src
+	c.send("GET /", "")
+	c.expect("200 shop a.b 0.5")
+}
+
 func TestOpenLambdaRunsInTheThreadOfItsImport(t *testing.T) {
 	t.Parallel()
 	s := start(t, "python3", "f.f")
