@@ -22,6 +22,8 @@ const (
 	progressInterval = 10 * time.Second
 	// checkTimeout replaces the default of --timeout for that wait. The gateway gives up first, and says why.
 	checkTimeout = zoneview.StageTimeout + time.Minute
+	// warningTimeout limits that wait for a WarningCheck.
+	warningTimeout = 15 * time.Second
 	// readBackTimeout limits reading the deployed version after that wait.
 	readBackTimeout = 10 * time.Second
 )
@@ -29,20 +31,25 @@ const (
 // Check says whether a version must start on a node before it is deployed.
 type Check int
 
-// The kinds of checks. For FastCheck, see client.DeployFastChecked.
+// The kinds of checks. For FastCheck, see client.DeployFastChecked. A version that fails WarningCheck is deployed too.
 const (
 	NoCheck Check = iota
 	FullCheck
 	FastCheck
+	WarningCheck
 )
 
-// checkFor skips the check of a first version that is no web server: it replaces nothing, and its first call shows the
-// same error.
+// checkFor does not let the first version of a handler fail: it replaces nothing, and scripts may deploy what it needs
+// later. One that is no zip is not checked, since it has no dependencies that could be missing.
 func checkFor(f *client.Function, exists, skip bool) Check {
-	if skip || !exists && f.Web == nil {
-		return NoCheck
+	switch {
+	case skip:
+	case exists || f.Web != nil:
+		return FullCheck
+	case f.Package == api.PackageZip:
+		return WarningCheck
 	}
-	return FullCheck
+	return NoCheck
 }
 
 // Version uploads the code of a build, deploys f, and returns it with the fields that the cluster sets. b is nil if the
@@ -51,6 +58,7 @@ func (d *Deployer) Version(
 	ctx context.Context, f client.Function, b *build.Build, check Check,
 ) (client.Function, error) {
 	var warnings []string
+	started := check != NoCheck
 	stored := manifest.Stored(&f)
 	err := d.Step(ctx, func(step context.Context) (err error) {
 		if b != nil {
@@ -58,8 +66,12 @@ func (d *Deployer) Version(
 				return err
 			}
 		}
-		if check == NoCheck {
+		switch check {
+		case NoCheck:
 			f.Version, warnings, err = d.Client.DeployWithWarnings(step, f, "")
+			return err
+		case WarningCheck:
+			f.Version, warnings, started, err = d.deployAnyway(step, f)
 			return err
 		}
 		if !d.TimeoutGiven {
@@ -76,7 +88,7 @@ func (d *Deployer) Version(
 		return f, err
 	}
 	if b != nil {
-		warnings = append(warnings, b.Warnings(stored, check != NoCheck)...)
+		warnings = append(warnings, b.Warnings(stored, started)...)
 	}
 	warn(d.Stderr, warnings...)
 	ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
@@ -85,6 +97,28 @@ func (d *Deployer) Version(
 		return current, nil
 	}
 	return f, nil
+}
+
+// deployAnyway deploys f with a warning if it does not start, and without one if its start takes long.
+func (d *Deployer) deployAnyway(
+	ctx context.Context, f client.Function,
+) (version uint64, warnings []string, started bool, err error) {
+	limit := warningTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	check, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	version, warnings, err = d.deployChecked(check, f, FullCheck)
+	reason, failed := errors.AsType[NotStartedError](err)
+	if !failed && (err == nil || check.Err() == nil) {
+		return version, warnings, err == nil, err
+	}
+	if version, warnings, err = d.Client.DeployWithWarnings(ctx, f, ""); failed {
+		_, cause, _ := strings.Cut(string(reason), "because ")
+		warnings = append(warnings, f.Name+" is deployed, but "+cause)
+	}
+	return version, warnings, false, err
 }
 
 // deployChecked deploys f if it starts. Otherwise it prints what f has printed.
