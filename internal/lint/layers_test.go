@@ -37,7 +37,7 @@ var layers = []struct {
 	{layerTests, []string{"test/*"}},
 	{layerCommands, []string{"cmd/*"}},
 	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters"}},
-	{layerShells, []string{"cli/build", "cli/manifest"}},
+	{layerShells, []string{"cli/build", "cli/compile", "cli/manifest"}},
 	{layerAdapters, []string{"cli/input", "cli/install", "cli/watch"}},
 	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
@@ -110,6 +110,7 @@ var beside = [][3]string{
 	{"cli/backup", "daemons", "it opens the cluster's buckets"},
 	{"cli/backup", "daemons/allinone", "it finds the servers in the configuration of machines"},
 	{"cli/backup", "cli/setup", "it saves and restores the directory of rubato init"},
+	{"cli/build", "cli/compile", "it packs what that has built"},
 	{"cli/dev", "cli/deploy", "it deploys what it watches"},
 	{"daemons", "daemons/report", "schedulers write the reports"},
 	{"cli/doctor", "daemons/report", "it reads the reports of schedulers"},

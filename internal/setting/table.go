@@ -242,6 +242,20 @@ var Instructions = []*Setting{
 		Help: "file of variables in the format of Docker Compose, but $ is literal (repeatable; -: standard input)",
 	},
 	{
+		Key: "build", Option: "Build",
+		Help: "build a copy of the project on this machine, which runs its code, and deploy the output with its " +
+			"dependencies: a build script in package.json, a TypeScript handler or Worker, or a Go program (not inherited)",
+	},
+	{
+		Key: "build-command", Option: "BuildCommand",
+		Help: `like --build, with this shell command, such as "make dist" (not inherited)`,
+	},
+	{
+		Key: "build-output", Option: "BuildOutput",
+		Help: "directory or file to deploy after a build script or command, relative to the project (default: the " +
+			"whole project)",
+	},
+	{
 		Key: "install", Option: "Install",
 		Help: "install the dependencies in requirements.txt, pyproject.toml or package.json for the nodes, with this " +
 			"machine's pip, uv or npm",
@@ -264,8 +278,9 @@ type Options struct {
 	Path, Example, Image           string
 	Runtime, Handler, Command      string
 	Arch, InterpreterVersion       string
+	BuildCommand, BuildOutput      string
 	Port                           int
 	Layers, Env, EnvFiles, Secrets []string
 	Web, Install, InstallScripts   bool
-	Reset, NoCheck                 bool
+	Build, Reset, NoCheck          bool
 }

@@ -22,6 +22,8 @@ var (
 	pythonAppRE = regexp.MustCompile(`(?m)^(?:async\s+)?(?:def\s+)?(app|application)\s*(?:[=(]|:[^=\n]*=)`)
 )
 
+var wranglerFiles = []string{"wrangler.toml", "wrangler.jsonc", "wrangler.json"}
+
 // modules are the usual paths of modules with a fetch handler, the most likely first.
 var modules = []string{
 	"worker.js", "worker.mjs", "_worker.js", "src/worker.js", "src/index.js", "src/index.mjs", "index.js", "index.mjs",
@@ -34,7 +36,7 @@ var pythonPrograms = []string{"app.py", "wsgi.py", "asgi.py", "main.py", "applic
 // application looks for an application in the usual files. A single file can have any name.
 func (a *Artifact) application(names map[string]*zip.File) error {
 	scripts, programs := modules, pythonPrograms
-	for _, file := range []string{"wrangler.toml", "wrangler.jsonc", "wrangler.json"} {
+	for _, file := range wranglerFiles {
 		text, err := source(names[file])
 		if err != nil {
 			return err

@@ -1,12 +1,28 @@
 package pack
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
+	"path"
+	"path/filepath"
 )
 
-// Files returns the files that are packed for a file or directory, by path. It does not read their contents.
-func Files(path string) (map[string]fs.FileInfo, error) {
+// IgnoreFile is the name of the files that list what is not packed.
+const IgnoreFile = ignoreFile
+
+// Skip reports whether to leave out a file or a whole directory.
+type Skip func(file string, isDir bool) bool
+
+// Selection is the arguments of Files. Name tells selections of one path apart.
+type Selection struct {
+	Path, Name string
+	Skip       Skip
+}
+
+// Files returns the files that are packed for a file or directory, by path. It does not read their contents. skip can
+// be nil.
+func Files(path string, skip Skip) (map[string]fs.FileInfo, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -15,6 +31,7 @@ func Files(path string) (map[string]fs.FileInfo, error) {
 		return map[string]fs.FileInfo{path: info}, nil
 	}
 	l := newListing(nil)
+	l.skip = skip
 	if err := l.addTree(tree{dir: path}); err != nil {
 		return nil, err
 	}
@@ -23,4 +40,15 @@ func Files(path string) (map[string]fs.FileInfo, error) {
 		files[m.file] = m.FileInfo
 	}
 	return files, nil
+}
+
+// WranglerMain returns the module that the settings of a Cloudflare Worker name, or "".
+func WranglerMain(dir string) (main string) {
+	for _, name := range wranglerFiles {
+		text, _ := ReadFile(filepath.Join(dir, name), maxSourceBytes) // most projects have none
+		if found := wranglerMainRE.FindSubmatch(bytes.TrimPrefix(text, []byte("\ufeff"))); found != nil {
+			main = path.Clean(string(found[1]))
+		}
+	}
+	return main
 }

@@ -42,6 +42,7 @@ type member struct {
 type listing struct {
 	host    host
 	omit    []fs.FileInfo
+	skip    Skip
 	ignored *gitignore.Matcher // of names in the zip
 
 	members  []member
@@ -102,7 +103,8 @@ func (l *listing) addEntries(t tree, entries []fs.DirEntry) error {
 	}
 	for _, e := range entries {
 		file, name := filepath.Join(t.dir, e.Name()), path.Join(t.under, e.Name())
-		if l.listed[name] || slices.Contains(skipped, e.Name()) || l.ignored.MatchPath(name, e.IsDir()) {
+		if l.listed[name] || slices.Contains(skipped, e.Name()) || l.ignored.MatchPath(name, e.IsDir()) ||
+			l.skip != nil && l.skip(file, e.IsDir()) {
 			continue
 		}
 		add := l.addFile

@@ -1,6 +1,6 @@
-// Package build turns the code that a setting.Patch names into what a cluster stores. It packs a directory or opens an
-// image, detects how the code starts, and installs its dependencies. It changes nothing in a cluster before Upload;
-// package deploy calls it. A Build is not safe for concurrent use.
+// Package build turns the code that a setting.Patch names into what a cluster stores. It builds and packs a directory
+// or opens an image, detects how the code starts, and installs its dependencies. It changes nothing in a cluster before
+// Upload; package deploy calls it. A Build is not safe for concurrent use.
 package build
 
 import (
@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/image"
+	"github.com/rubato-faas/rubato/internal/cli/compile"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 	"github.com/rubato-faas/rubato/internal/setting"
@@ -59,6 +60,7 @@ type Build struct {
 	content      []byte            // of the artifact
 	layers       map[string][]byte // contents of new layers, by digest
 	image        *image.Image
+	built        *compile.Result // nil without --build
 	dependencies dependencies
 	stateful     string // see pack.Artifact
 }
@@ -96,7 +98,7 @@ func (b *Build) check() error {
 		return usage("s3", "--s3: want the name of a store in the nodes' setting s3_stores, such as minio: in lower "+
 			"case, and not a URL")
 	}
-	return nil
+	return checkBuild(b.given)
 }
 
 // Name returns the function's name.
@@ -115,8 +117,8 @@ func (b *Build) Inherits() bool {
 	return known && !b.given.Reset
 }
 
-// Prepare packs the code, and installs its dependencies. previous is nil for a new function, and unless b Inherits. If
-// another version has replaced it, call Prepare again: it does nothing if that one passes on the same.
+// Prepare builds and packs the code, and installs its dependencies. previous is nil for a new function, and unless b
+// Inherits. If another version has replaced it, call Prepare again: it does nothing if that one passes on the same.
 func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 	kind, _ := b.kind()
 	patch, install := b.given.Repeat(previous, kind), inheritedInstall(previous)
@@ -125,6 +127,12 @@ func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 		return nil
 	}
 	b.inherited, b.patch, b.layers = inherited, patch, map[string][]byte{}
+	if builds(patch) {
+		if err := b.compile(ctx, previous); err != nil {
+			return err
+		}
+		defer b.built.Close()
+	}
 	if err := b.findProject(install); err != nil {
 		return err
 	}
@@ -151,12 +159,15 @@ func (b *Build) Resolve(previous *api.Function) (api.Function, error) {
 		return f, usage("secret", "%v", err)
 	}
 	b.addInstalled(&f)
+	b.setNodeEnv(&f)
 	return f, nil
 }
 
 // ForgetInapplicable is for a version that has failed to start. It reports whether the code contradicts inherited
 // settings, and has been prepared without them. It does not if the code merely has a bug.
-func (b *Build) ForgetInapplicable(ctx context.Context) bool { return b.forget(ctx, b.inapplicable()) }
+func (b *Build) ForgetInapplicable(ctx context.Context) bool {
+	return b.built == nil && b.forget(ctx, b.inapplicable()) // another command may have replaced a build's output
+}
 
 // forget detects the code without those of keys that were inherited. It reports whether there were any, and it worked.
 func (b *Build) forget(ctx context.Context, keys []string) bool {
@@ -182,7 +193,7 @@ func (b *Build) withRepeated(err error) error {
 // Explain adds likely causes to the error of a version that did not start.
 func (b *Build) Explain(err error, f *api.Function) error {
 	err = b.withRepeated(err)
-	if hint := b.installHint(f); hint != "" {
+	if hint := cmp.Or(b.buildHint(f), b.installHint(f)); hint != "" {
 		return fmt.Errorf("%w\n%s", err, hint)
 	}
 	return err
@@ -190,7 +201,7 @@ func (b *Build) Explain(err error, f *api.Function) error {
 
 // Warnings are about a version that was deployed. started means that it has passed a start check.
 func (b *Build) Warnings(f *api.Function, started bool) (warnings []string) {
-	if hint := b.installHint(f); hint != "" && !started {
+	if hint := cmp.Or(b.buildHint(f), b.installHint(f)); hint != "" && !started {
 		warnings = append(warnings, hint)
 	}
 	if b.stateful != "" && !f.SingleServer {

@@ -51,15 +51,24 @@ func inheritedInstall(previous *api.Function) (i installation) {
 	return i
 }
 
-// findProject decides whether to install.
+// findProject decides whether to install, and what to leave out of the package.
 func (b *Build) findProject(inherited installation) error {
 	p, d := b.patch, &b.dependencies
-	*d = dependencies{installation: installation{p.Install, p.InterpreterVersion}}
-	if p.Example == "" && p.Image == "" {
+	*d, b.omit = dependencies{installation: installation{p.Install, p.InterpreterVersion}}, b.Omit
+	switch {
+	case b.built != nil:
+		if b.omit = b.built.Omit; b.built.Project != "" {
+			d.project = install.Find(b.built.Project)
+		}
+		d.on = d.project != nil && (p.Install || !p.Has("install"))
+	case p.Example == "" && p.Image == "":
 		d.project = install.Find(p.Path)
-	}
-	if !p.Has("install") {
-		if d.on = p.InstallScripts || inherited.on && d.project != nil; inherited.on && !d.on {
+		fallthrough
+	default:
+		if !p.Has("install") {
+			d.on = p.InstallScripts || inherited.on && d.project != nil
+		}
+		if inherited.on && !d.on && !p.Has("install") {
 			b.notef(Info, "", "dropped the inherited --install: the new code declares no dependencies")
 		}
 	}
@@ -72,9 +81,7 @@ func (b *Build) findProject(inherited installation) error {
 	case d.on && d.project == nil:
 		return usage("install", "--install: want a directory with requirements.txt, pyproject.toml or package.json")
 	case d.on:
-		b.omit = slices.Concat(b.Omit, d.project.Omit())
-	default:
-		b.omit = b.Omit
+		b.omit = slices.Concat(b.omit, d.project.Omit())
 	}
 	return nil
 }
@@ -87,7 +94,10 @@ func (b *Build) install(ctx context.Context, previous *api.Function) error {
 	}
 	named, _ := pack.ParseRuntime(b.patch.Runtime)
 	interpreter, err := d.project.Interpreter(cmp.Or(b.code.Interpreter, named))
-	if err != nil {
+	if b.built != nil && !b.patch.Install && (err != nil || b.code.Interpreter == "" && b.code.Needs.Arch != "") {
+		d.installation = installation{} // the output is in another language, and the dependencies were for its build
+		return nil
+	} else if err != nil {
 		return usage("install", "--install: %v", err)
 	}
 	f, _, _ := setting.Resolve(previous, b.patch, &b.code) // only for its nodes; Build.Resolve reports the rest
@@ -97,6 +107,7 @@ func (b *Build) install(ctx context.Context, previous *api.Function) error {
 	}
 	d.target = install.Target{
 		Interpreter: interpreter, Arch: b.code.Needs.Arch, Version: d.version, Scripts: b.patch.InstallScripts,
+		OwnScripts: b.built != nil,
 	}
 	mixed, err := d.target.Resolve(platforms.Platforms)
 	if err != nil && d.version != "" && !b.patch.Has("interpreter-version") {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 
@@ -62,17 +63,17 @@ func (b *Build) detect(ctx context.Context) (err error) {
 }
 
 func (b *Build) detectPath(f *api.Function) ([]byte, error) {
-	p := b.patch
+	p := b.source()
 	interpreter, ok := pack.ParseRuntime(p.Runtime)
 	if !ok && p.Runtime != "" && p.Runtime != string(api.RuntimeProcess) {
 		if f.Runtime = api.RuntimeWasm; p.Runtime != string(f.Runtime) {
 			return nil, usage("runtime", "--runtime %s: want process, wasm, python3 or nodejs", p.Runtime)
 		}
 	}
-	art, err := b.open(f, interpreter)
+	art, err := open(f, p, interpreter, b.omit)
 	switch {
 	case errors.Is(err, pack.ErrUnclear):
-		return nil, input.Usage("%v", err)
+		return nil, b.errUnclear(err)
 	case errors.Is(err, os.ErrNotExist) && strings.Contains(p.Path, ":"): // like nginx:latest
 		return nil, fmt.Errorf("%w (for a container image, use rubato deploy %s --image %s)", err, b.name, p.Path)
 	case err != nil:
@@ -90,8 +91,7 @@ func (b *Build) detectPath(f *api.Function) ([]byte, error) {
 }
 
 // open reads a function or a web server. A directory without a handler can say how its web server starts.
-func (b *Build) open(f *api.Function, interpreter string) (*pack.Artifact, error) {
-	p, omit := b.patch, b.omit
+func open(f *api.Function, p *setting.Patch, interpreter string, omit []fs.FileInfo) (*pack.Artifact, error) {
 	if p.Web || p.Has("command") || p.Has("port") || pack.IsFactory(p.Handler) && !p.Has("web") {
 		f.Web = &api.Web{Port: p.Port}
 		if p.Handler != "" && p.Command == "" {

@@ -55,6 +55,19 @@ func (l Location) Locate(key, value string) string {
 	return value
 }
 
+// Patch returns the valid settings of a function, and calls reject for each other value.
+func (l Location) Patch(e *manifest.Entry, reject func(s manifest.Setting, value string, err error)) *setting.Patch {
+	patch := &setting.Patch{}
+	for _, s := range e.Settings {
+		for _, value := range s.Values {
+			if err := patch.Parse(s.Key, l.Locate(s.Key, value)); err != nil {
+				reject(s, value, err)
+			}
+		}
+	}
+	return patch
+}
+
 // Package is a function of an application, ready for its upload.
 type Package struct {
 	// Build is nil if the function's settings are invalid.
@@ -155,14 +168,9 @@ func identify(stdin io.Reader, name string) (found []fs.FileInfo) {
 
 // Pack is Function with --reset, up to the upload. It sets fn.Spec and fn.Controls, and reports errors to file.
 func (d *Deployer) Pack(ctx context.Context, at Location, file *manifest.File, fn *manifest.Function) *Package {
-	patch := &setting.Patch{}
-	for _, s := range fn.Settings {
-		for _, value := range s.Values {
-			if err := patch.Parse(s.Key, at.Locate(s.Key, value)); err != nil {
-				file.Reject(&fn.Entry, s.Line, "%s %.80q: %v", s.Key, value, err)
-			}
-		}
-	}
+	patch := at.Patch(&fn.Entry, func(s manifest.Setting, value string, err error) {
+		file.Reject(&fn.Entry, s.Line, "%s %.80q: %v", s.Key, value, err)
+	})
 	fn.Controls = patch.Controls(api.Controls{}) // File.Check validates them
 	var err error
 	if fn.Spec.Secrets, err = patch.MergeSecrets(nil); err != nil { // a plan checks them, also for a broken function

@@ -12,10 +12,10 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/cli/build"
 	"github.com/rubato-faas/rubato/internal/cli/deploy"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
-	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Project is what the loop deploys.
@@ -134,22 +134,14 @@ func (l *loop) packChanged(
 	return p
 }
 
-// watchInputs watches the files that an entry's settings name. The result changes with either.
+// watchInputs watches the files that the build of an entry reads. The result changes with them, and with its settings.
 func (l *loop) watchInputs(at deploy.Location, e *manifest.Entry) string {
 	var inputs strings.Builder
 	for _, s := range e.Settings {
 		fmt.Fprintf(&inputs, "%s %q ", s.Key, s.Values)
-		for _, value := range s.Values {
-			path := at.Locate(s.Key, value)
-			if s.Key == "image" && filepath.IsAbs(path) { // not in a registry
-				if _, err := os.Stat(path); err != nil {
-					path, _, _ = strings.Cut(path, ":") // PATH:TAG
-				}
-			} else if value == "" || !setting.Find(s.Key).File {
-				continue
-			}
-			fmt.Fprintln(&inputs, l.watcher.Version(path))
-		}
+	}
+	for _, files := range build.Inputs(at.Patch(e, func(manifest.Setting, string, error) {})) { // Pack reports errors
+		fmt.Fprintln(&inputs, l.watcher.VersionOf(files))
 	}
 	return inputs.String()
 }

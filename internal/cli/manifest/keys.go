@@ -58,7 +58,7 @@ var scheduleKeys = []key{
 var foreignKeys = map[string]string{
 	"name": "app", "service": "app", "services": "functions",
 	"timeout": "run-timeout", "environment": "env", "memory-size": "memory", "code": Path, "source": Path, "dir": Path,
-	"build": Path, "schedule": "cron", "tz": "time-zone", "input": "payload",
+	"schedule": "cron", "tz": "time-zone", "input": "payload",
 }
 
 // suggest returns " (did you mean X?)" if a known name is similar, or else "".

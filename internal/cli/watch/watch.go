@@ -34,13 +34,16 @@ var scratchRE = regexp.MustCompile(
 
 // Watcher watches files and directories. The zero value watches none. It is not safe for concurrent use.
 type Watcher struct {
-	roots    map[string]*root
+	roots    map[key]*root
 	versions uint64        // the last one that was assigned
 	scanTime time.Duration // of the last scan
 }
 
+type key struct{ path, name string }
+
 // root is a watched path as it was last seen.
 type root struct {
+	skip    pack.Skip
 	files   map[string]fs.FileInfo
 	failure string // why it cannot be listed
 	version uint64
@@ -49,22 +52,26 @@ type root struct {
 
 // Version watches a path, which need not exist. It returns a number that differs after Wait has seen a change there.
 // Call it before reading the files, so that no change is lost.
-func (w *Watcher) Version(path string) uint64 {
-	if w.roots[path] == nil {
+func (w *Watcher) Version(path string) uint64 { return w.VersionOf(pack.Selection{Path: path}) }
+
+// VersionOf is Version for a part of a directory.
+func (w *Watcher) VersionOf(s pack.Selection) uint64 {
+	k := key{s.Path, s.Name}
+	if w.roots[k] == nil {
 		if w.roots == nil {
-			w.roots = map[string]*root{}
+			w.roots = map[key]*root{}
 		}
 		w.versions++
-		w.roots[path] = &root{version: w.versions}
-		w.roots[path].scan(path)
+		w.roots[k] = &root{skip: s.Skip, version: w.versions}
+		w.roots[k].scan(s.Path)
 	}
-	w.roots[path].used = true
-	return w.roots[path].version
+	w.roots[k].used = true
+	return w.roots[k].version
 }
 
 // Prune stops watching the paths that were not passed to Version since the last Prune.
 func (w *Watcher) Prune() {
-	maps.DeleteFunc(w.roots, func(_ string, r *root) bool { return !r.used })
+	maps.DeleteFunc(w.roots, func(_ key, r *root) bool { return !r.used })
 	for _, r := range w.roots {
 		r.used = false
 	}
@@ -91,8 +98,8 @@ func (w *Watcher) Wait(ctx context.Context) (changed []string) {
 
 func (w *Watcher) scan() (changed []string) {
 	start := time.Now()
-	for path, r := range w.roots {
-		if files := r.scan(path); len(files) > 0 {
+	for k, r := range w.roots {
+		if files := r.scan(k.path); len(files) > 0 {
 			w.versions++
 			r.version, changed = w.versions, append(changed, files...)
 		}
@@ -104,7 +111,7 @@ func (w *Watcher) scan() (changed []string) {
 // scan lists the files again, and returns those that differ. An error counts as a state of the path: whoever reads the
 // files reports it.
 func (r *root) scan(path string) (changed []string) {
-	files, err := pack.Files(path)
+	files, err := pack.Files(path, r.skip)
 	if err != nil {
 		if err.Error() != r.failure {
 			changed = []string{path}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+)
+
+// goCache returns the user's build cache, for tests that set XDG_CACHE_HOME.
+func goCache(t *testing.T) string {
+	out, err := exec.CommandContext(t.Context(), "go", "env", "GOCACHE").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func TestBuildIsAskedForEachTime(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "node")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{
+		"f/src/app.ts": `import { text } from "./text";
+			export const handler = async (): Promise<string> => text + " in " + process.env.NODE_ENV;`,
+		"f/src/text.ts": `export const text: string = "hello";`,
+	})
+	sh := installShell(t, dir)
+	const advice = "rubato: usage: f is a TypeScript project: deploy it with --build (app.yaml: build: true)\n"
+	sh("! rubato deploy hello f", advice)
+	sh(snippetWith(t, "guides/dev.md", "--build")+"\nls -R f", "building f with esbuild", `"hello in production"`, "!.js")
+	sh("rubato deploy hello f --build --env NODE_ENV=test --no-check; rubato invoke hello {}", "!building", "in test")
+	sh("! rubato deploy hello f", advice)
+	sh("echo 'export const text = ;' >f/src/text.ts; ! rubato deploy hello f --build", "src/text.ts:1:", "!.cache")
+	sh("! rubato deploy hello f --build-output dist", "--build-output requires --build")
+}
+
+// snippetWith returns the first block of shell commands in a page that has this text.
+func snippetWith(t *testing.T, page, text string) string {
+	content, err := os.ReadFile(filepath.Join("../../docs", page))
+	for _, rest := range strings.Split(string(content), "```bash\n")[1:] {
+		if block, _, _ := strings.Cut(rest, "```"); strings.Contains(block, text) {
+			return block
+		}
+	}
+	t.Fatalf("%s has no commands with %s: %v", page, text, err)
+	return ""
+}
+
+func TestTheFirstVersionIsDeployedWithAWarningIfItCannotStart(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "python3")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{"app.py": "import not_listed\ndef handler(event, context): pass\n"})
+	out, errs, code := asTenant(t, "first-version", "deploy", "f", dir)
+	if code != 0 || !strings.Contains(out, "python3") ||
+		!strings.Contains(errs, "warning: f is deployed, but it did not start") || !strings.Contains(errs, "not_listed") {
+		t.Errorf("exit code %d:\n%s%s", code, out, errs)
+	}
+}

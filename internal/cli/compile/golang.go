@@ -1,0 +1,142 @@
+package compile
+
+import (
+	"cmp"
+	"context"
+	"debug/buildinfo"
+	"fmt"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
+)
+
+// golang builds a Go main package into the package's bootstrap.
+type golang struct {
+	module string   // the directory of go.mod
+	work   string   // that of go.work, or ""
+	mains  []string // packages, relative to the project
+}
+
+// findGo finds the main package in a directory, or else those in its cmd.
+func findGo(dir string) *golang {
+	dir = realPath(dir)
+	g := &golang{module: above(dir, "go.mod"), work: above(dir, "go.work")}
+	if g.module == "" {
+		return nil
+	}
+	if isMain(dir) {
+		g.mains = []string{"."}
+		return g
+	}
+	commands, _ := os.ReadDir(filepath.Join(dir, "cmd")) // then it has none
+	for _, c := range commands {
+		if isMain(filepath.Join(dir, "cmd", c.Name())) {
+			g.mains = append(g.mains, "./cmd/"+c.Name())
+		}
+	}
+	if g.mains == nil {
+		return nil
+	}
+	return g
+}
+
+// above returns the nearest directory with this file, or "".
+func above(dir, name string) string {
+	for ; !exists(dir, name); dir = filepath.Dir(dir) {
+		if dir == filepath.Dir(dir) {
+			return ""
+		}
+	}
+	return dir
+}
+
+func isMain(dir string) bool {
+	entries, _ := os.ReadDir(dir) // then it is no package
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		if name := e.Name(); filepath.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
+			return false
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, e.Name()), nil,
+			parser.PackageClauseOnly|parser.ParseComments)
+		if err != nil || f.Name.Name != "main" {
+			return false
+		}
+		// Generators and tools have such a constraint, beside other packages.
+		return len(f.Comments) == 0 || !toolRE.MatchString(f.Comments[0].List[0].Text)
+	})
+}
+
+var (
+	toolRE = regexp.MustCompile(`^//go:build (?:ignore|tools|mage|generate)\b`)
+	// localRE matches a directory in go.mod's replace, or in go.work's use.
+	localRE = regexp.MustCompile(`(?m)(?:=>|^\s*use|^)[ \t]*"?(\.\.?(?:/[^\s"]*)?)"?\s*(?://.*)?$`)
+)
+
+func (g *golang) String() string { return "go build" }
+
+// inputs returns the module, and the local modules that it or its workspace refers to.
+func (g *golang) inputs() []string {
+	paths, files := []string{g.module}, []string{filepath.Join(g.module, "go.mod")}
+	if g.work != "" {
+		files = append(files, filepath.Join(g.work, "go.work"))
+		paths = append(paths, files[1], files[1]+".sum")
+	}
+	for _, file := range files {
+		text, _ := pack.ReadFile(file, maxTextBytes) // go reports it
+		for _, found := range localRE.FindAllSubmatch(text, -1) {
+			paths = append(paths, filepath.Join(filepath.Dir(file), string(found[1])))
+		}
+	}
+	return paths
+}
+
+// lambdaModule makes a program a client of the Runtime API. Any other is taken for a web server.
+const lambdaModule = "github.com/aws/aws-lambda-go"
+
+func (g *golang) build(ctx context.Context, w *workspace, out *Result) error {
+	if len(g.mains) > 1 {
+		return fmt.Errorf("%s has several programs (%s): deploy the directory of one", w.Dir, strings.Join(g.mains, ", "))
+	}
+	arch, err := w.Arch()
+	if err != nil {
+		return err
+	}
+	out.Path, err = w.once(arch, func(dir string) error {
+		env := []string{"GOOS=linux", "GOARCH=" + arch, "CGO_ENABLED=" + cmp.Or(os.Getenv("CGO_ENABLED"), "0")}
+		if g.work == "" {
+			env = append(env, "GOWORK=off") // not one above the cache
+		}
+		if err := copyAssets(w, dir); err != nil {
+			return err
+		}
+		return w.run(ctx, g.String(), w.project, env,
+			"go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, pack.Bootstrap), g.mains[0])
+	})
+	if err != nil {
+		return err
+	}
+	out.Omit = leftovers(out.Path)
+	info, err := buildinfo.ReadFile(filepath.Join(out.Path, pack.Bootstrap))
+	if err == nil && !slices.ContainsFunc(info.Deps, func(m *debug.Module) bool { return m.Path == lambdaModule }) {
+		out.Start.Command = "./" + pack.Bootstrap
+	}
+	return err
+}
+
+// goSourceRE matches what only a build needs, and an earlier one's program.
+var goSourceRE = regexp.MustCompile(`\.go$|(?:^|/)(?:go\.(?:mod|sum|work|work\.sum)$|vendor/|testdata/)|^bootstrap$`)
+
+// copyAssets copies the project's other files, such as templates, which the program may read.
+func copyAssets(w *workspace, dir string) error {
+	project := &sources{root: realPath(w.Dir), files: w.sources.files}
+	return project.copyTo(dir, func(file string) bool {
+		return contains(project.root, file) && !goSourceRE.MatchString(filepath.ToSlash(project.name(file)))
+	})
+}
