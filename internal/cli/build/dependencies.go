@@ -98,6 +98,10 @@ func (b *Build) install(ctx context.Context, previous *api.Function) error {
 	d.target = install.Target{
 		Interpreter: interpreter, Arch: b.code.Needs.Arch, Version: d.version, Scripts: b.patch.InstallScripts,
 	}
+	// The user's own layer may have the server.
+	if f.Web != nil && f.Web.Command == "" && len(slices.DeleteFunc(slices.Clone(f.Layers), api.Layer.Installed)) == 0 {
+		d.target.Application = f.Handler
+	}
 	mixed, err := d.target.Resolve(platforms.Platforms)
 	if err != nil && d.version != "" && !b.patch.Has("interpreter-version") {
 		return usage("install", `%v (the version is inherited: clear it with --interpreter-version "")`, err)

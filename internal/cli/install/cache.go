@@ -14,7 +14,7 @@ import (
 )
 
 // cacheFormat is part of each key. Increase it when the same inputs give another layer.
-const cacheFormat = 2
+const cacheFormat = 3
 
 // Limits of a cache. Each installation removes the least recently used layers beyond them.
 const (

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// Neither pip nor npm has an option that keeps all indirect dependencies from running code. These scripts do that from
-// inside the package manager's process. uv needs none.
+// pip, npm and Yarn have no option that keeps all indirect dependencies from running code. These scripts do that from
+// inside the package manager's process. uv and pnpm need none.
 var (
 	//go:embed guard.py
 	pipGuard []byte
@@ -37,11 +37,20 @@ func guardPip(ctx context.Context, pip []string, machine, dir, work string) ([]s
 	return []string{found[2], file, found[1], machine}, os.WriteFile(file, pipGuard, 0o600)
 }
 
-// npmBlockedRE matches the error codes for a dependency that guardNPM rejects.
-var npmBlockedRE = regexp.MustCompile(`\b(?:ENEEDSCRIPTS|EALLOWGIT)\b`)
+// nodeBlockedRE matches the errors for a dependency that guardNode rejects.
+var nodeBlockedRE = regexp.MustCompile(`\b(?:ENEEDSCRIPTS|EALLOWGIT|a dependency needs to run)\b`)
 
-// guardNPM writes the guard to work, and returns the environment that makes npm load it.
-func guardNPM(work string) ([]string, error) {
+// explainBlocked adds advice to the error of a package manager whose output shows that guardNode has stopped it.
+func explainBlocked(out string, err error) error {
+	if err == nil || !nodeBlockedRE.MatchString(out) {
+		return err
+	}
+	return fmt.Errorf("%w\na Git repository or a directory is built from source, which runs its code on this "+
+		"machine: allow that with --install-scripts", err)
+}
+
+// guardNode writes the guard to work, and returns the environment that makes npm and Yarn load it.
+func guardNode(work string) ([]string, error) {
 	file := filepath.Join(work, "guard.cjs")
 	escaped := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file)
 	env := []string{`NODE_OPTIONS=--require "` + escaped + `" ` + os.Getenv("NODE_OPTIONS"), "npm_config_allow_git=none"}

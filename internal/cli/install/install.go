@@ -53,22 +53,47 @@ type job struct {
 	needsScripts string
 	// programs are the layer's links to programs: their targets by their names.
 	programs map[string]string
+	// sources are the siblings whose files go into the layer, by directory.
+	sources map[string]*source
+	// warnings are those that need no installation. unbuilt is one that does not apply after a build.
+	warnings []string
+	unbuilt  string
+	// hasPostinstall: the project has a script for Target.OwnScripts.
+	hasPostinstall bool
+	// own is a Python project with a src layout, and protocol that of its application.
+	own      *pythonPackage
+	protocol protocol
 	// run installs into the directory layer, which is in the temporary directory work.
 	run func(ctx context.Context, t Target, work, layer string) (warnings []string, err error)
 }
 
 func newJob(from string) *job {
-	return &job{from: from, inputs: sha256.New(), located: map[string]bool{}, programs: map[string]string{}}
+	return &job{
+		from: from, inputs: sha256.New(),
+		located: map[string]bool{}, programs: map[string]string{}, sources: map[string]*source{},
+	}
 }
 
 func (p *Project) job(interpreter string) (*job, error) {
 	j := newJob(p.files[interpreter])
 	if interpreter == pack.Node {
-		err := p.planNPM(j)
-		return j, cmp.Or(p.checkSiblings(j, p.workspace(nodeMember), packTarball), err)
+		_, err := p.planNode(j, false)
+		return j, err
 	}
-	err := p.planPython(j)
-	return j, cmp.Or(p.checkSiblings(j, p.workspace(pythonMember), buildWheel), err)
+	return j, p.planPython(j)
+}
+
+func (j *job) warnf(format string, args ...any) {
+	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
+}
+
+// abridged lists the first few names.
+func abridged(names []string) string {
+	const most = 5
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
 }
 
 // variableRE matches the start of ${NAME}, which package managers expand.
@@ -113,24 +138,31 @@ func (j *job) addArchive(file string) error {
 // that it installs them.
 func (p *Project) Install(ctx context.Context, t Target, cache Cache, progress io.Writer) (*Layer, error) {
 	j, err := p.job(t.Interpreter)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case j.empty:
-		return &Layer{}, nil
-	case j.needsScripts != "" && !t.Scripts:
-		return nil, fmt.Errorf("%s: %s is built from source, which runs its code on this machine: allow that with "+
-			"--install-scripts", j.from, j.needsScripts)
+	}
+	if t.Interpreter == pack.Python {
+		j.protocol = p.protocol(t.Application)
+	}
+	if j.empty && j.own == nil && j.protocol != asgi {
+		return &Layer{Warnings: j.warnings}, nil
+	}
+	if err := cmp.Or(j.checkScripts(t.Scripts), j.packSources()); err != nil {
+		return nil, err
 	}
 	p.addSettings(j, t.Interpreter)
-	fmt.Fprintln(j.inputs, cacheFormat, j.from, t, t.Scripts)
+	postinstall := t.OwnScripts && j.hasPostinstall
+	fmt.Fprintln(j.inputs, cacheFormat, j.from, t, t.Scripts, postinstall, j.protocol)
 	key := hex.EncodeToString(j.inputs.Sum(nil))
 	l := cache.get(key)
-	if l == nil {
+	if l == nil || postinstall { // which can read anything
 		fmt.Fprintf(progress, "installing %s for %v ...\n", filepath.Join(filepath.Base(p.dir), j.from), t)
 		if l, err = cache.fill(key, func(work string) (*Layer, error) { return j.build(ctx, t, work) }); err != nil {
 			return nil, err
 		}
+	}
+	if l.Warnings = append(l.Warnings, j.warnings...); j.unbuilt != "" && !t.OwnScripts {
+		l.Warnings = append(l.Warnings, j.unbuilt)
 	}
 	if t.Interpreter == pack.Python && p.installed(pack.Python) {
 		l.Warnings = append(l.Warnings, `the directory has packages from "pip install -t", which take precedence over `+
@@ -139,8 +171,21 @@ func (p *Project) Install(ctx context.Context, t Target, cache Cache, progress i
 	return l, nil
 }
 
+// checkScripts fails if a dependency needs scripts, and they are not allowed.
+func (j *job) checkScripts(allowed bool) error {
+	if j.needsScripts == "" || allowed {
+		return nil
+	}
+	return fmt.Errorf("%s: %s is built from source, which runs its code on this machine: allow that with "+
+		"--install-scripts", j.from, j.needsScripts)
+}
+
+func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, installTimeout, fmt.Errorf("timeout after %v", installTimeout))
+}
+
 func (j *job) build(ctx context.Context, t Target, work string) (*Layer, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, installTimeout, fmt.Errorf("timeout after %v", installTimeout))
+	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	dir := filepath.Join(work, "layer")
 	warnings, err := j.run(ctx, t, work, dir)

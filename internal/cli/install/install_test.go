@@ -133,7 +133,7 @@ func TestDependenciesAreClassified(t *testing.T) {
 		{npm("user/repo#v1"), scripts},
 		{npm("../a"), directory},
 		{files{packageJSON: "\ufeff" + `{"devDependencies": {"a": "1"}}`}, empty},
-		{files{packageJSON: `{"workspaces": ["a"]}`}, "workspaces"},
+		{npm("workspace:*"), "no workspace lists"},
 		{files{packageJSON: `{`}, "package.json: unexpected end"},
 		{files{
 			packageJSON:         `{"dependencies": {"a": "1"}}`,

@@ -1,6 +1,6 @@
 // Package install installs the dependencies of a Python or Node.js project for "rubato deploy --install". It runs the
-// user's pip, uv or npm in a cache directory, and returns the result as a layer. It never writes to the project, and
-// does not contact a cluster. Any number of goroutines and processes can share a cache.
+// user's pip, uv, npm, pnpm or Yarn in a cache directory, and returns the result as a layer. Only InstallForBuild
+// writes to the project, and nothing contacts a cluster. Any number of goroutines and processes can share a cache.
 package install
 
 import (
@@ -69,12 +69,7 @@ func (p *Project) first(names ...string) string {
 }
 
 // path resolves a path that is relative to the project.
-func (p *Project) path(name string) string {
-	if filepath.IsAbs(name) {
-		return name
-	}
-	return filepath.Join(p.dir, name)
-}
+func (p *Project) path(name string) string { return resolvePath(p.dir, name) }
 
 // Interpreter returns the interpreter whose dependencies to install. detected is that of the function, if it is known.
 func (p *Project) Interpreter(detected string) (string, error) {
@@ -93,16 +88,17 @@ func (p *Project) Interpreter(detected string) (string, error) {
 }
 
 // toolSettings are files in which package managers keep credentials.
-var toolSettings = []string{".npmrc", ".yarnrc.yml", "pip.conf", "pip.ini", "uv.toml", ".pypirc", ".netrc"}
+var toolSettings = []string{npmrc, yarnrc, yarnrcYAML, "pip.conf", "pip.ini", "uv.toml", ".pypirc", ".netrc"}
 
 // Omit returns what must not be packed: packages that were installed for this machine, and the settings of package
 // managers.
 func (p *Project) Omit() (omit []fs.FileInfo) {
+	members := p.workspace(nodeMember).members
 	_ = filepath.WalkDir(p.dir, func(file string, d fs.DirEntry, err error) error { // packing reports errors
 		if err != nil || file == p.dir {
 			return nil //nolint:nilerr // see above
 		}
-		replaced := file == p.path(".venv") || file == p.path("node_modules") && p.files[pack.Node] != ""
+		replaced := file == p.path(".venv") || d.Name() == nodeModules && members[filepath.Dir(file)].dir != ""
 		if replaced || slices.Contains(toolSettings, d.Name()) {
 			if info, err := d.Info(); err == nil {
 				omit = append(omit, info)

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,13 +22,21 @@ const glibcMinor = 28
 // pyprojectFile is what matters of pyproject.toml.
 type pyprojectFile struct {
 	Project struct {
-		Name                  string
+		Name, Version         string
 		Dependencies, Dynamic []string
+		Extras                map[string][]string `toml:"optional-dependencies"`
+		Scripts               map[string]string
 	}
+	BuildSystem struct {
+		Backend string `toml:"build-backend"`
+	} `toml:"build-system"`
 	Tool struct {
 		UV *struct {
 			Sources   map[string]any
 			Workspace struct{ Members, Exclude []string }
+			Backend   struct {
+				ModuleRoot *string `toml:"module-root"`
+			} `toml:"build-backend"`
 		}
 		Poetry struct{ Dependencies map[string]any }
 	}
@@ -45,6 +54,12 @@ func (j *job) readTOML(file string, into any) error {
 }
 
 func (p *Project) planPython(j *job) error {
+	w := p.workspace(pythonMember)
+	if j.from == uvLock && w.root != p.dir { // a lock file of its own
+		w = p.alone(pythonMember)
+	} else if p.usesRootLock(j, w) {
+		j.from = uvLock
+	}
 	var doc pyprojectFile
 	if p.first(pyproject) != "" || j.from == uvLock {
 		if err := j.readTOML(p.path(pyproject), &doc); err != nil {
@@ -57,33 +72,50 @@ func (p *Project) planPython(j *job) error {
 	var err error
 	switch s := (scanner{j, p}); j.from {
 	case uvLock:
-		list, err = tool.export, p.scanLock(j)
+		list, err = tool.export, p.scanLock(j, w)
 	case requirements:
 		err = s.file(p.path(requirements), 0)
+		err = cmp.Or(p.checkSiblings(j, w, buildWheel), err)
 	case pyproject:
 		text := strings.Join(doc.Project.Dependencies, "\n")
 		err = errors.Join(p.checkUnlocked(&doc), s.text(pyproject, text, 0))
+		err = cmp.Or(p.checkSiblings(j, w, `run "uv lock" there`), err)
 		list = func(_ context.Context, _ Target, work string) (string, error) {
 			file := filepath.Join(work, requirements)
 			return file, os.WriteFile(file, []byte(text), 0o600)
 		}
 	}
-	j.run = func(ctx context.Context, t Target, work, layer string) ([]string, error) {
-		file, err := list(ctx, t, work)
-		if err != nil {
-			return nil, err
+	if j.own = p.srcLayout(); j.own != nil {
+		fmt.Fprintf(j.inputs, "%#v\n", *j.own)
+	}
+	j.run = func(ctx context.Context, t Target, work, layer string) (warnings []string, err error) {
+		if !j.empty {
+			file, err := list(ctx, t, work)
+			if err != nil {
+				return nil, err
+			}
+			if warnings, err = tool.install(ctx, t, work, filepath.Join(layer, "python"), "-r", file); err != nil {
+				return nil, err
+			}
 		}
-		dir := filepath.Join(layer, "python")
-		warnings, err := tool.install(ctx, t, file, work, dir)
-		if err == nil && p.host == windows {
-			err = replacePythonLaunchers(dir)
-		}
-		if err != nil {
-			return nil, err
-		}
-		return warnings, errors.Join(removeLocalPaths(dir), j.linkPrograms(layer, "python/bin"))
+		more, err := tool.complete(ctx, t, j, work, layer)
+		return append(warnings, more...), err
 	}
 	return err
+}
+
+// complete adds what the installer has not put into the layer, and makes that independent of this machine.
+func (p pythonTool) complete(ctx context.Context, t Target, j *job, work, layer string) ([]string, error) {
+	dir := filepath.Join(layer, "python")
+	warnings, err := p.addServer(ctx, t, j.protocol, work, dir)
+	if err == nil && p.host == windows {
+		err = replacePythonLaunchers(dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return warnings, errors.Join(removeLocalPaths(dir), j.addSiblings(dir), customizeSite(dir, j.own),
+		j.linkPrograms(layer, "python/bin"))
 }
 
 // checkUnlocked rejects a project whose list of dependencies in pyproject.toml is not the whole truth.
@@ -99,26 +131,6 @@ func (p *Project) checkUnlocked(doc *pyprojectFile) error {
 	return nil
 }
 
-// scanLock reads uv.lock, and rejects what uv would build in place.
-func (p *Project) scanLock(j *job) error {
-	var lock struct {
-		Package []struct {
-			Name   string
-			Source struct{ Editable, Directory, Virtual string }
-		}
-	}
-	if err := j.readTOML(p.path(uvLock), &lock); err != nil {
-		return err
-	}
-	j.empty = false // uv must check that the lock file is up to date
-	for _, pkg := range lock.Package {
-		if dir := pkg.Source.Editable + pkg.Source.Directory; dir != "" && dir != "." {
-			return errDirectory(uvLock, pkg.Name, `build it with "uv build", and add the .whl file`)
-		}
-	}
-	return nil
-}
-
 // pythonTool runs pip or uv. It does so in the project, for the relative paths and settings there.
 type pythonTool struct {
 	dir, host string
@@ -128,7 +140,7 @@ type pythonTool struct {
 // export converts uv.lock to a file that "uv pip" can install for any platform.
 func (p pythonTool) export(ctx context.Context, t Target, work string) (string, error) {
 	file := filepath.Join(work, "pylock.toml")
-	args := []string{"uv", "export", "--quiet", "--locked", "--no-default-groups", "--no-emit-project", "-o", file}
+	args := []string{"uv", "export", "--quiet", "--locked", "--no-default-groups", "--no-emit-workspace", "-o", file}
 	if !t.Scripts {
 		args = append(args, "--no-build")
 	}
@@ -136,8 +148,10 @@ func (p pythonTool) export(ctx context.Context, t Target, work string) (string, 
 	return file, err
 }
 
-// install installs the requirements in file into dir.
-func (p pythonTool) install(ctx context.Context, t Target, file, work, dir string) (warnings []string, err error) {
+// install installs into dir. files are the arguments that name the requirements.
+func (p pythonTool) install(ctx context.Context, t Target, work, dir string, files ...string) ([]string, error) {
+	var warnings []string
+	var err error
 	var pip []string
 	var version string
 	if !p.uv {
@@ -161,7 +175,7 @@ func (p pythonTool) install(ctx context.Context, t Target, file, work, dir strin
 		warnings = append(warnings, fmt.Sprintf("pip evaluates markers such as python_version for its own Python %s, "+
 			"so dependencies that only %s needs may be missing: install pip%[2]s, or use uv", version, t.Version))
 	}
-	_, err = run(ctx, p.dir, pipEnv, append(args, "--quiet", "--target", dir, "-r", file)...)
+	_, err = run(ctx, p.dir, pipEnv, slices.Concat(args, []string{"--quiet", "--target", dir}, files)...)
 	if err != nil && !t.Scripts && ctx.Err() == nil {
 		err = fmt.Errorf("%w\nonly wheels for %v are installed; --install-scripts also builds from source", err, t)
 	}

@@ -21,7 +21,10 @@ var fileVariables = []string{
 func (p *Project) addSettings(j *job, interpreter string) {
 	home, _ := os.UserHomeDir() // without one, there are no such files
 	config, _ := os.UserConfigDir()
-	prefixes, files := []string{"NPM_CONFIG_"}, []string{".npmrc", filepath.Join(home, ".npmrc")}
+	prefixes, files := []string{"NPM_CONFIG_", "PNPM_CONFIG_", "YARN_"}, []string{
+		filepath.Join(home, npmrc), filepath.Join(home, yarnrc), filepath.Join(home, yarnrcYAML),
+		filepath.Join(config, "pnpm/rc"), filepath.Join(config, "pnpm/config.yaml"),
+	}
 	if interpreter == pack.Python {
 		prefixes, files = []string{"PIP_", "UV_"}, []string{
 			"uv.toml", filepath.Join(config, "uv/uv.toml"), "/etc/uv/uv.toml",

@@ -27,6 +27,9 @@ type Target struct {
 	// OwnScripts runs the postinstall script of a Node.js project on its production dependencies. It is for a copy in
 	// which InstallForBuild has run, since the script can need development dependencies.
 	OwnScripts bool
+	// Application is the handler of a Python application that Rubato serves, like "app.app". If that is for ASGI, and
+	// uvicorn is not among the dependencies, it is added.
+	Application string
 }
 
 // archNames has the names that wheels and npm use for an architecture.

@@ -60,6 +60,9 @@ func (p *Project) alone(read func(dir string) member) workspace {
 // dirs returns the directories of all members, in order.
 func (w workspace) dirs() []string { return slices.Sorted(maps.Keys(w.members)) }
 
+// rootNeeds returns the dependencies of the root.
+func (w workspace) rootNeeds() map[string]string { return w.members[w.root].needs }
+
 // named returns the directory of the member with a name, or "".
 func (w workspace) named(name string) (found string) {
 	for dir, m := range w.members {
@@ -166,13 +169,9 @@ func (p *Project) Inputs() []string {
 		j, _ := p.job(interpreter) // the installation reports errors
 		inputs = append(inputs, j.files...)
 	}
-	for _, w := range p.workspaces() {
-		for _, dir := range w.dirs() {
-			inputs = append(inputs, filepath.Join(dir, packageJSON), filepath.Join(dir, pyproject))
-		}
-		for _, name := range []string{"package-lock.json", "pnpm-lock.yaml", "pnpm-workspace.yaml", "yarn.lock", ".npmrc", uvLock} {
-			inputs = append(inputs, filepath.Join(w.root, name))
-		}
+	if p.files[pack.Node] != "" {
+		n, _ := p.planNode(newJob(packageJSON), true)
+		inputs = append(inputs, n.files...)
 	}
 	slices.Sort(inputs)
 	return slices.DeleteFunc(slices.Compact(inputs), func(file string) bool {
@@ -180,17 +179,6 @@ func (p *Project) Inputs() []string {
 			return dir != file && within(dir, file)
 		})
 	})
-}
-
-// within reports whether a path is dir, or is below it.
-func within(dir, file string) bool {
-	rel, err := filepath.Rel(dir, file)
-	return err == nil && filepath.IsLocal(rel)
-}
-
-func exists(file string) bool {
-	_, err := os.Stat(file)
-	return err == nil
 }
 
 // memberDirs returns the set of paths that a workspace's patterns select.
@@ -219,7 +207,7 @@ type sourceFS struct{ fs.FS }
 func (s sourceFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(s.FS, name)
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return e.Name() == "node_modules" || strings.HasPrefix(e.Name(), ".")
+		return e.Name() == nodeModules || strings.HasPrefix(e.Name(), ".")
 	}), err
 }
 
@@ -243,7 +231,7 @@ func nodeMember(dir string) member {
 	if json.Unmarshal(doc.Workspaces, &workspace.Packages) != nil {
 		_ = json.Unmarshal(doc.Workspaces, &workspace) // Yarn's form, or none
 	}
-	decodeOptional(dir, "pnpm-workspace.yaml", yaml.Unmarshal, &workspace)
+	decodeOptional(dir, pnpmWorkspace, yaml.Unmarshal, &workspace)
 	m := member{name: doc.Name, needs: doc.all(), devNeeds: doc.DevDependencies, patterns: workspace.Packages}
 	if exists(filepath.Join(dir, packageJSON)) {
 		m.dir = dir
@@ -255,12 +243,15 @@ func nodeMember(dir string) member {
 func pythonMember(dir string) member {
 	var doc pyprojectFile
 	decodeOptional(dir, pyproject, toml.Unmarshal, &doc)
-	m := member{name: pythonName(doc.Project.Name), needs: map[string]string{}}
+	m := member{name: pythonName(doc.Project.Name), needs: map[string]string{}, devNeeds: map[string]string{}}
 	if exists(filepath.Join(dir, pyproject)) {
 		m.dir = dir
 	}
 	for _, requirement := range doc.Project.Dependencies {
 		m.needs[pythonName(requirement)] = ""
+	}
+	for _, requirement := range slices.Concat(slices.Collect(maps.Values(doc.Project.Extras))...) {
+		m.devNeeds[pythonName(requirement)] = ""
 	}
 	if uv := doc.Tool.UV; uv != nil && len(uv.Workspace.Members) > 0 {
 		m.patterns = append([]string{"."}, uv.Workspace.Members...)
