@@ -29,6 +29,10 @@ type Extras struct {
 	AtMostOnce bool `msgpack:"amo,omitempty" json:"at_most_once,omitempty"`
 	// HTTP configures the function URL.
 	HTTP *HTTP `msgpack:"ht,omitempty" json:"http,omitempty"`
+	// EventFormat is that of the events that a handler gets for HTTP requests: EventFormat1, or by default EventFormat2.
+	EventFormat string `msgpack:"evf,omitempty" json:"event_format,omitempty"`
+	// Routes are the only HTTP requests that reach the function, like "GET /items/{id}"; empty means all. See CheckRoute.
+	Routes []string `msgpack:"rts,omitempty" json:"http_routes,omitempty"`
 	// Network is what the function may reach: NetworkNone, NetworkOutbound or NetworkHost; empty means the node's default.
 	Network string `msgpack:"nw,omitempty" json:"network,omitempty"`
 	// Isolated requests the strongest isolation that the node supports. Functions of earlier releases do not have it.
@@ -241,6 +245,7 @@ func (e *Extras) validate(rt Runtime) error {
 	v.Require(!e.SingleServer || len(e.Sites) == 1, "single server in %d zones: want one zone", len(e.Sites))
 	v.Add(e.AffinityFrom.Validate())
 	e.validateCalls(&v, rt)
+	e.validateRoutes(&v)
 	if e.S3 != "" {
 		v.Add(CheckName("s3 store", e.S3))
 	}

@@ -331,14 +331,14 @@ func functionBytes(f *api.Function) int {
 // extraBytes is 0 for functions that version 1 has.
 func extraBytes(e *api.Extras) int {
 	n := len(e.Package) + len(e.Interpreter) + len(e.Handler) + len(e.Network) + len(e.Isolation) +
-		len(e.Description) + len(e.Role) + len(e.RuntimeName) + len(e.AffinityFrom) + e.KeptBytes()
+		len(e.Description) + len(e.Role) + len(e.RuntimeName) + len(e.AffinityFrom) + len(e.EventFormat) + e.KeptBytes()
 	if e.Web != nil {
 		n += len(e.Web.Command) + 16
 	}
 	for _, l := range e.Layers {
 		n += len(l.Artifact) + len(l.Name) + 16
 	}
-	lists := [][]string{e.Sites, e.Named, e.Calls}
+	lists := [][]string{e.Sites, e.Named, e.Calls, e.Routes}
 	if h := e.HTTP; h != nil {
 		lists = append(lists, h.Origins, h.Methods, h.Headers, h.Exposed, h.CallerHeaders)
 		n += 32

@@ -85,9 +85,15 @@ func controlsVersion(c *api.Controls) int {
 	return 1
 }
 
+// routesVersion is the oldest version of the log whose gateways know api.Extras.Routes and EventFormat.
+const routesVersion = 6
+
 // RunsFrom returns the oldest version from 4 on whose schedulers run a function as its owner wants. Without PathPrefix
 // only its links differ, and schedulers that do not know NoPrewarm start nothing ahead of calls.
 func RunsFrom(f *api.Function) int {
+	if len(f.Routes) > 0 || f.EventFormat == api.EventFormat1 {
+		return routesVersion
+	}
 	// Schedulers of 0.4.0 reject their whole cache file if it has a handler that forks, and would drop Calls.
 	if f.Forks() || len(f.Calls) > 0 {
 		return 5
@@ -155,13 +161,27 @@ func (e *Entry) version() int {
 // ForReader returns the newest version that a scheduler runs rightly if it reads this version of the log; nil if there
 // is none. So zones with older schedulers keep what they can run. But they get no version from before a pin: it would
 // run in a zone that the owner has excluded. Nor one from before secrets, which may have a password that was replaced.
+// Nor one from before routes or an event format: it would accept other requests, or get events that it cannot read.
 func (f *FunctionVersions) ForReader(reads int) *api.Function {
 	for i := len(f.Versions) - 1; i >= 0; i-- {
 		if RunsFrom(&f.Versions[i]) <= reads {
 			return &f.Versions[i]
 		}
-		if len(f.Versions[i].Sites)+len(f.Versions[i].Secrets) > 0 {
+		if len(f.Versions[i].Sites)+len(f.Versions[i].Secrets) > 0 || RunsFrom(&f.Versions[i]) == routesVersion {
 			break
+		}
+	}
+	return nil
+}
+
+// CheckWriter rejects a deployment through a gateway that reads this version of the log, if it would drop the routes or
+// the event format. Any kept version counts, because a rollback looks like other deployments.
+func (f *FunctionVersions) CheckWriter(reads int) error {
+	for i := range slices.Backward(f.Versions) {
+		if reads < routesVersion && RunsFrom(&f.Versions[i]) >= routesVersion {
+			return fmt.Errorf("%w: version %d of function %s has routes or an event format, which this gateway's release "+
+				"would drop. Upgrade its scheduler, or use the gateway of one that is upgraded",
+				api.ErrInvalid, f.Versions[i].Version, f.Name)
 		}
 	}
 	return nil

@@ -77,6 +77,9 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.self.raft.Apply(ctx, cmd)
 	}
+	if err := s.checkWriter(ctx, cmd.Function, c.Reads); err != nil {
+		return catalog.Result{}, err
+	}
 	s.artifacts.Referencing.RLock()
 	defer s.artifacts.Referencing.RUnlock()
 	if err := s.checkArtifacts(ctx, cmd.Function); err != nil {

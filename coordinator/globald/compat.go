@@ -1,6 +1,7 @@
 package globald
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,6 +19,19 @@ func (s *catalogService) rejectScheduler(who string) error {
 	err := wire.TooOldError(who)
 	s.rejections.Do(func() { s.self.log.Error("scheduler rejected", "err", err) })
 	return err
+}
+
+// checkWriter applies catalog.FunctionVersions.CheckWriter to the deployment of an older gateway.
+func (s *catalogService) checkWriter(ctx context.Context, f *api.Function, reads int) (rejection error) {
+	if reads >= catalog.LogVersion {
+		return nil
+	}
+	err := s.self.raft.Read(ctx, func(c *catalog.Catalog) {
+		if kept := c.Function(f.Tenant, f.Name); kept != nil {
+			rejection = kept.CheckWriter(reads)
+		}
+	})
+	return cmp.Or(err, rejection)
 }
 
 // errOldCommand is for a backup or a restore that does not know all that the catalog holds.

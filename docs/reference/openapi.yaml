@@ -2255,6 +2255,15 @@ components:
           type: array
           items: {type: string}
           description: Functions of the tenant that this one may call, at the URL in `RUBATO_CALLS_URL`.
+        http_routes:
+          type: array
+          maxItems: 128
+          items: {type: string}
+          description: 'The only requests that the function URL accepts, like `GET /items/{id}`. Default: all.'
+        event_format:
+          type: string
+          enum: ['', '1.0', '2.0']
+          description: 'Payload format of the events that a handler gets for HTTP requests. Default: 2.0.'
         no_prewarm: {type: boolean, description: Do not start sandboxes ahead of predicted or scheduled calls.}
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:

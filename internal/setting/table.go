@@ -178,6 +178,18 @@ var Versioned = []*Setting{
 		Help: "header that identifies the caller, such as X-Shop, and scopes its Idempotency-Key; common ones such as " +
 			`Authorization, X-Api-Key and X-Forwarded-User always do (repeatable; "" clears the list)`,
 	},
+	{
+		Key: "route", Field: "Routes", JSON: "http_routes", Log: 6, Label: "Allowed routes",
+		Help: `method and path that the function URL accepts, such as "GET /items/{id}" or "ANY /files/{path+}"; a ` +
+			`method alone means every path; other requests get 404 or 405 (repeatable; "": all requests)`,
+	},
+	{
+		Key: "event-format", Field: "EventFormat", Log: 6, Label: "Event format",
+		Choices: []string{api.EventFormat1, api.EventFormat2},
+		Fits:    func(f *api.Function) bool { return f.Web == nil || f.EventFormat != api.EventFormat1 },
+		Help: "format of a handler's HTTP events: 1.0, as from a REST API of Amazon API Gateway, or 2.0 (default: " +
+			"2.0)",
+	},
 	{Key: "http.methods", Field: "HTTP.Methods", Log: 2},
 	{Key: "http.headers", Field: "HTTP.Headers", Log: 2},
 	{Key: "http.exposed", Field: "HTTP.Exposed", Log: 2},
