@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/httpevent"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 )
 
@@ -85,6 +86,10 @@ func describeError(h http.Header, id string, err error) (status int, e Error, re
 		e.Code, status = api.CodeTooLarge, http.StatusRequestEntityTooLarge
 	case errors.Is(err, api.ErrNoSpace):
 		status = http.StatusInsufficientStorage
+	}
+	if m, ok := errors.AsType[*httpevent.MethodError](err); ok {
+		h.Set("Allow", m.Allow)
+		status = http.StatusMethodNotAllowed
 	}
 	if errors.Is(err, api.ErrCutOff) {
 		retryMs = cutOffRetryMs

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/httpevent"
 	"github.com/rubato-faas/rubato/internal/base/httptext"
 )
 
@@ -25,6 +26,7 @@ type event struct {
 	Cookies        []string          `json:"cookies,omitempty"`
 	Headers        map[string]string `json:"headers"`
 	Query          map[string]string `json:"queryStringParameters,omitempty"`
+	Parameters     map[string]string `json:"pathParameters,omitempty"`
 	Context        eventContext      `json:"requestContext"`
 	Body           any               `json:"body,omitempty"` // a string, or bytes, which become Base64
 	IsBase64       bool              `json:"isBase64Encoded"`
@@ -50,16 +52,54 @@ type eventHTTP struct {
 	UserAgent string `json:"userAgent"`
 }
 
-// defaultRoute is the name of the only route, and of the only stage. Frameworks remove any other stage from paths.
-const defaultRoute = "$default"
-
 // event describes a request to the function, as a JSON document.
 func (v *urlRequest) event(r *http.Request, id string, body []byte, at time.Time) ([]byte, error) {
+	describe := v.httpEvent
+	if v.rest {
+		describe = v.restEvent
+	}
+	var out bytes.Buffer
+	enc := json.NewEncoder(&out)
+	enc.SetEscapeHTML(false) // it would make HTML in bodies longer
+	if err := enc.Encode(describe(r, id, body, at)); err != nil {
+		return nil, fmt.Errorf("event: %w", err)
+	}
+	if n := out.Len(); n > api.MaxPayloadBytes {
+		return nil, fmt.Errorf("%w: the request is an event of %d bytes for the function: want at most %d, "+
+			"which is about %d of binary data", api.ErrTooLarge, n, api.MaxPayloadBytes, api.MaxPayloadBytes/4*3)
+	}
+	return out.Bytes(), nil
+}
+
+// restEvent returns an event of payload format 1.0. As from a REST API, text of any type comes as it is.
+func (v *urlRequest) restEvent(r *http.Request, id string, body []byte, at time.Time) any {
+	header := v.requestHeader(r)
+	delete(header, api.RemoteAddrHeader)
+	if header.Set("Host", r.Host); r.Header["Content-Length"] != nil {
+		header.Set("Content-Length", r.Header.Get("Content-Length"))
+	}
+	e := httpevent.Request{
+		ID: id, Function: v.name, Method: r.Method, Protocol: r.Proto, Path: v.path, Query: r.URL.RawQuery,
+		SourceIP: v.remoteAddr, Header: header, Time: at, Route: v.route,
+	}
+	switch {
+	case len(body) == 0:
+	case isText("", body):
+		e.Body = string(body)
+	default:
+		e.Body = body
+	}
+	return e.REST()
+}
+
+// httpEvent returns an event of payload format 2.0.
+func (v *urlRequest) httpEvent(r *http.Request, id string, body []byte, at time.Time) any {
+	key := v.route.Key()
 	e := event{
-		Version: "2.0", RouteKey: defaultRoute, RawPath: v.path, RawQueryString: escaped(r.URL.RawQuery),
-		Headers: v.headers(r), Context: eventContext{
-			AccountID: "anonymous", APIID: v.name, DomainName: httptext.UTF8(r.Host), RequestID: id, RouteKey: defaultRoute,
-			Stage: defaultRoute, Time: at.UTC().Format("02/Jan/2006:15:04:05 -0700"), TimeEpoch: at.UnixMilli(),
+		Version: api.EventFormat2, RouteKey: key, RawPath: v.path, RawQueryString: escaped(r.URL.RawQuery),
+		Headers: v.headers(r), Parameters: v.route.Decoded(), Context: eventContext{
+			AccountID: "anonymous", APIID: v.name, DomainName: httptext.UTF8(r.Host), RequestID: id, RouteKey: key,
+			Stage: httpevent.Default, Time: at.UTC().Format(httpevent.TimeLayout), TimeEpoch: at.UnixMilli(),
 			HTTP: eventHTTP{
 				Method: r.Method, Path: v.path, Protocol: r.Proto, SourceIP: v.remoteAddr, UserAgent: httptext.UTF8(r.UserAgent()),
 			},
@@ -80,17 +120,7 @@ func (v *urlRequest) event(r *http.Request, id string, body []byte, at time.Time
 	default:
 		e.Body, e.IsBase64 = body, true
 	}
-	var out bytes.Buffer
-	enc := json.NewEncoder(&out)
-	enc.SetEscapeHTML(false) // it would make HTML in bodies longer
-	if err := enc.Encode(&e); err != nil {
-		return nil, fmt.Errorf("event: %w", err)
-	}
-	if n := out.Len(); n > api.MaxPayloadBytes {
-		return nil, fmt.Errorf("%w: the request is an event of %d bytes for the function: want at most %d, "+
-			"which is about %d of binary data", api.ErrTooLarge, n, api.MaxPayloadBytes, api.MaxPayloadBytes/4*3)
-	}
-	return out.Bytes(), nil
+	return &e
 }
 
 // headers returns the headers of an event: names in lower case, and several lines as one.

@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/hosts"
+	"github.com/rubato-faas/rubato/internal/base/httpevent"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 )
 
@@ -41,6 +42,8 @@ type urlRequest struct {
 	names        *hostNames
 	remoteAddr   string       // the caller's IP address
 	fn           api.Function // the version that is called; see version
+	route        httpevent.Route
+	rest         bool // the event and the response have api.EventFormat1
 	preflight    bool
 	anonymous    bool // the function is public, and the caller has no credential of its tenant
 	// bearer means that Authorization has a token of the gateway, which is never passed to the function.
@@ -273,6 +276,9 @@ func (u *functionURLs) invocation(
 	if v.queued && r.Method != http.MethodPost {
 		return nil, fmt.Errorf("%w: %s %s%s: want POST", api.ErrInvalid, r.Method, asyncPrefix, v.name)
 	}
+	if err := u.checkRoutes(r, v); err != nil {
+		return nil, err
+	}
 	if v.queued && r.Header.Get("X-Callback-Url") != "" {
 		return nil, fmt.Errorf("%w: header X-Callback-Url: the gateway sends no requests to addresses that callers name. "+
 			"Get the result from the address in the header Location, or let the function send it", api.ErrInvalid)
@@ -318,6 +324,9 @@ func (u *functionURLs) readEvent(r *http.Request, c Caller, v *urlRequest, inv *
 
 func (u *functionURLs) attachEvent(ctx context.Context, r *http.Request, c Caller, v *urlRequest, inv *api.Invocation,
 	body []byte) error {
+	if err := u.chooseEvent(r, v, inv); err != nil {
+		return err
+	}
 	event, err := v.event(r, c.RequestID, body, c.Began)
 	if err != nil {
 		return err

@@ -397,11 +397,12 @@ func FuzzReply(f *testing.F) {
 	for _, seed := range []string{
 		`{"statusCode":200,"headers":{"a":"b","c":1,"d":true},"cookies":["a=b"],"body":"aGk=","isBase64Encoded":true}`,
 		`{"statusCode":"404","headers":null,"body":{"a":[1]}}`, `{"statusCode":1e2}`, `[]`, `"`, "",
+		`{"statusCode":200,"multiValueHeaders":{"a":["b",1,null]}}`,
 	} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, result []byte) {
-		p, err := parseReply(result)
+		p, err := parseReply(result, len(result)%2 == 1)
 		if err != nil {
 			if api.CodeOf(err) != api.CodeFunction {
 				t.Fatalf("%v: want a fault of the function", err)

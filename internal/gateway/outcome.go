@@ -114,7 +114,7 @@ func (g *Gateway) AsyncAttempted(inv *api.Invocation, a *wire.Response, final bo
 		}
 	}
 	if inv.FromURL && a.Code == api.CodeOK && o.HTTPStatus == 0 { // a handler's status causes no retry or dead letter
-		if p, err := parseReply(a.Result); err == nil {
+		if p, err := parseReply(a.Result, false); err == nil {
 			o.responded(p.status)
 		}
 	}

@@ -49,7 +49,7 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 		}
 		result = whole.Bytes()
 	}
-	p, err := parseReply(result)
+	p, err := parseReply(result, v.rest)
 	if err != nil {
 		return err
 	}
@@ -83,8 +83,9 @@ func (u *functionURLs) reply(w http.ResponseWriter, r *http.Request, c Caller, v
 }
 
 // parseReply reads {statusCode, headers, cookies, body, isBase64Encoded}, or a streamed response, in which the body
-// follows after api.StreamSeparator. Anything without a statusCode is a body.
-func parseReply(result []byte) (*reply, error) {
+// follows after api.StreamSeparator. Anything without a statusCode is a body. With rest it reads payload format 1.0,
+// which adds multiValueHeaders, and needs a statusCode and a string as the body.
+func parseReply(result []byte, rest bool) (*reply, error) {
 	p := &reply{status: http.StatusOK, header: http.Header{}, body: result}
 	head, body, streamed := bytes.Cut(result, []byte(api.StreamSeparator))
 	if streamed = streamed && httpio.IsJSON(head); streamed {
@@ -93,45 +94,24 @@ func parseReply(result []byte) (*reply, error) {
 	fields := map[string]json.RawMessage{} // not a struct: its fields would match in any case
 	valid := httpio.IsJSON(result)
 	if !valid || json.Unmarshal(result, &fields) != nil || fields["statusCode"] == nil {
+		if rest {
+			return nil, badReply("want an object with a statusCode, because the event format is %s", api.EventFormat1)
+		}
 		p.header.Set("Content-Type", typeOf(result, valid))
 		return p, nil
 	}
-	bad := func(format string, args ...any) (*reply, error) {
-		return nil, fmt.Errorf("%w: the function's response: "+format, append([]any{api.ErrFunction}, args...)...)
-	}
 	status, err := strconv.Atoi(strings.Trim(string(fields["statusCode"]), `"`)) // some functions send text
 	if err != nil || status < 200 || status > 599 {
-		return bad("statusCode %.40s: want 200-599", fields["statusCode"])
+		return nil, badReply("statusCode %.40s: want 200-599", fields["statusCode"])
 	}
 	p.status = status
-	var headers map[string]any
-	var cookies []string
-	if err := decode(fields["headers"], &headers); err != nil {
-		return bad("headers: want an object: %w", err)
+	if err := p.setHeaders(fields["headers"], fields["cookies"]); err != nil {
+		return nil, err
 	}
-	if err := decode(fields["cookies"], &cookies); err != nil {
-		return bad("cookies: want a list of strings: %w", err)
-	}
-	for _, k := range slices.Sorted(maps.Keys(headers)) { // the order counts for names that differ only in case
-		switch headers[k].(type) {
-		case nil: // a header without a value, as from headers.get("origin")
-			continue
-		case string, json.Number, bool:
-		default:
-			return bad("header %.80q: want a string", k)
+	if rest {
+		if err := p.addREST(fields); err != nil {
+			return nil, err
 		}
-		value := fmt.Sprint(headers[k])
-		if !httpguts.ValidHeaderFieldName(k) || !httpguts.ValidHeaderFieldValue(value) {
-			return bad("header %.80q: %.80q: want a name of letters, digits and '-', and a value without line breaks",
-				k, value)
-		}
-		p.header.Set(k, value)
-	}
-	for _, c := range cookies {
-		if !httpguts.ValidHeaderFieldValue(c) {
-			return bad("cookie %.80q: want no line breaks", c)
-		}
-		p.header.Add("Set-Cookie", c)
 	}
 	if streamed {
 		if p.body = body; p.header.Get("Content-Type") == "" && len(body) > 0 {
@@ -140,6 +120,81 @@ func parseReply(result []byte) (*reply, error) {
 		return p, nil
 	}
 	return p, p.setBody(fields["body"], string(fields["isBase64Encoded"]) == "true")
+}
+
+func badReply(format string, args ...any) error {
+	return fmt.Errorf("%w: the function's response: "+format, append([]any{api.ErrFunction}, args...)...)
+}
+
+func (p *reply) setHeaders(rawHeaders, rawCookies json.RawMessage) error {
+	var headers map[string]any
+	var cookies []string
+	if err := decode(rawHeaders, &headers); err != nil {
+		return badReply("headers: want an object: %w", err)
+	}
+	if err := decode(rawCookies, &cookies); err != nil {
+		return badReply("cookies: want a list of strings: %w", err)
+	}
+	for _, k := range slices.Sorted(maps.Keys(headers)) { // the order counts for names that differ only in case
+		if err := putHeader(p.header.Set, k, headers[k]); err != nil {
+			return err
+		}
+	}
+	for _, c := range cookies {
+		if !httpguts.ValidHeaderFieldValue(c) {
+			return badReply("cookie %.80q: want no line breaks", c)
+		}
+		p.header.Add("Set-Cookie", c)
+	}
+	return nil
+}
+
+// putHeader passes a valid header to put.
+func putHeader(put func(name, value string), name string, v any) error {
+	switch v.(type) {
+	case nil: // a header without a value, as from headers.get("origin")
+		return nil
+	case string, json.Number, bool:
+	default:
+		return badReply("header %.80q: want a string", name)
+	}
+	value := fmt.Sprint(v)
+	if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+		return badReply("header %.80q: %.80q: want a name of letters, digits and '-', and a value without line breaks",
+			name, value)
+	}
+	put(name, value)
+	return nil
+}
+
+// addREST applies the rules of payload format 1.0. A value that is in both headers and multiValueHeaders is sent once.
+func (p *reply) addREST(fields map[string]json.RawMessage) error {
+	body := fields["body"]
+	if len(body) > 0 && body[0] != '"' && string(body) != "null" {
+		return badReply("body: want a string, because the event format is %s", api.EventFormat1)
+	}
+	var lists map[string][]any
+	if err := decode(fields["multiValueHeaders"], &lists); err != nil {
+		return badReply("multiValueHeaders: want an object of lists: %w", err)
+	}
+	all := http.Header{}
+	for _, k := range slices.Sorted(maps.Keys(lists)) {
+		for _, v := range lists[k] {
+			if err := putHeader(all.Add, k, v); err != nil {
+				return err
+			}
+		}
+	}
+	for k, values := range all {
+		if single := p.header[k]; len(single) != 1 || !slices.Contains(values, single[0]) {
+			values = append(values, single...)
+		}
+		p.header[k] = values
+	}
+	if p.header.Get("Content-Type") == "" && len(body) > 0 {
+		p.header.Set("Content-Type", "application/json")
+	}
+	return nil
 }
 
 // setBody takes a string, or any other JSON as it is.
@@ -151,15 +206,14 @@ func (p *reply) setBody(raw json.RawMessage, encoded bool) error {
 	case raw[0] == '"':
 		var s string
 		if err := json.Unmarshal(raw, &s); err != nil {
-			return fmt.Errorf("%w: the function's response: body: %w", api.ErrFunction, err)
+			return badReply("body: %w", err)
 		}
 		p.body = []byte(s)
 	}
 	if encoded {
 		b, err := io.ReadAll(base64.NewDecoder(base64.StdEncoding, bytes.NewReader(p.body)))
 		if err != nil {
-			return fmt.Errorf("%w: the function's response: body: want Base64, because isBase64Encoded is true: %w",
-				api.ErrFunction, err)
+			return badReply("body: want Base64, because isBase64Encoded is true: %w", err)
 		}
 		p.body = b
 	}

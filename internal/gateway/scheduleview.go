@@ -122,7 +122,11 @@ func (s *schedules) describe(r *api.Resource, reply *zoneSchedules) (_ scheduleV
 	}
 	v.Problem = status.Problem
 	name, qualifier, _ := strings.Cut(v.Function, ":")
-	if _, _, err := s.finder.Resolve(r.Tenant, name, qualifier); err != nil {
+	f, _, err := s.finder.Resolve(r.Tenant, name, qualifier)
+	if err == nil {
+		_, err = schedule.Route(r.Schedule, &f)
+	}
+	if err != nil {
 		v.Problem = err.Error()
 	}
 	if reply.err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/httpevent"
 	"github.com/rubato-faas/rubato/internal/base/httptext"
 )
 
@@ -37,9 +38,9 @@ func (d *Definition) call(tick time.Time) *api.Invocation {
 	inv := &api.Invocation{ID: CallID(d.Tenant, d.Name, tick.UnixMilli()), Tenant: d.Tenant, Async: true}
 	inv.Function, inv.Qualifier, _ = strings.Cut(d.Function, ":")
 	at := tick.UTC().Format(time.RFC3339)
-	inv.Payload = []byte(strings.ReplaceAll(d.Payload, timePlaceholder, at))
+	inv.Payload = []byte(d.payload(tick))
 	if d.Path != "" {
-		inv.Payload, inv.FromURL = d.request(inv, tick), true
+		inv.Payload, inv.FromURL = d.request(inv, tick, "", &httpevent.Route{}), true
 	} else if d.Payload == "" {
 		inv.Payload, _ = json.Marshal(map[string]any{ // has only strings
 			"version": "0", "id": inv.ID, "detail-type": "Scheduled Event", "source": "aws.events", "time": at,
@@ -54,36 +55,83 @@ func (d *Definition) call(tick time.Time) *api.Invocation {
 	return inv
 }
 
-// request returns the HTTP event (payload format 2.0 of AWS) that an asynchronous request to the function's URL would
-// be. Nodes send it to a web server as a request. Its body is the payload of inv.
-func (d *Definition) request(inv *api.Invocation, tick time.Time) []byte {
-	const agent = "rubato-schedule"
-	path, query, _ := strings.Cut(d.Path, "?")
-	headers := map[string]string{
-		"host": "localhost", "user-agent": agent, "x-call-id": inv.ID,
-		"x-schedule-name": d.Name, "x-scheduled-time": tick.UTC().Format(time.RFC3339),
+func (d *Definition) payload(tick time.Time) string {
+	return strings.ReplaceAll(d.Payload, timePlaceholder, tick.UTC().Format(time.RFC3339))
+}
+
+// Route returns the route of f that the schedule's requests match, or the error of httpevent.Match.
+func Route(s *api.Schedule, f *api.Function) (httpevent.Route, error) {
+	if s.Path == "" { // its calls are not requests
+		return httpevent.Route{}, nil
 	}
-	if json.Valid(inv.Payload) {
-		headers["content-type"] = "application/json"
-	} else if len(inv.Payload) > 0 {
-		headers["content-type"] = "text/plain; charset=utf-8"
+	path, _, _ := strings.Cut(s.Path, "?")
+	return httpevent.Match(f.Routes, cmp.Or(s.Method, "POST"), path)
+}
+
+// CallFor returns the Call of an ActFire for the version that will run it: a request gets that version's event format
+// and route. The error is that of Route.
+func (a *Action) CallFor(f *api.Function) (*api.Invocation, error) {
+	route, err := Route(&a.definition.Schedule, f)
+	if err != nil || !a.Call.FromURL {
+		return a.Call, err
 	}
-	event := map[string]any{
-		"version": "2.0", "routeKey": "$default", "rawPath": path, "rawQueryString": query, "headers": headers,
-		"body": string(inv.Payload), "isBase64Encoded": false,
-		"requestContext": map[string]any{
-			"accountId": "anonymous", "apiId": inv.Function, "domainName": "localhost", "requestId": inv.ID,
-			"routeKey": "$default", "stage": "$default", "timeEpoch": tick.UnixMilli(),
-			"time": tick.UTC().Format("02/Jan/2006:15:04:05 -0700"),
-			"http": map[string]string{
-				"method": cmp.Or(d.Method, "POST"), "path": path, "protocol": "HTTP/1.1", "sourceIp": "127.0.0.1",
-				"userAgent": agent,
-			},
+	inv := *a.Call
+	inv.Payload = a.definition.request(&inv, time.UnixMilli(a.Ticks[0]), f.EventFormat, &route)
+	inv.PayBytes = int64(len(inv.Payload))
+	return &inv, nil
+}
+
+// request returns the HTTP event that an asynchronous request to the function's URL would be. Nodes send one of payload
+// format 2.0 to a web server as a request.
+func (d *Definition) request(inv *api.Invocation, tick time.Time, format string, route *httpevent.Route) []byte {
+	r := httpevent.Request{
+		ID: inv.ID, Function: inv.Function, Method: cmp.Or(d.Method, "POST"), Protocol: "HTTP/1.1", SourceIP: "127.0.0.1",
+		Time: tick, Route: *route, Header: map[string][]string{
+			"Host": {"localhost"}, "User-Agent": {"rubato-schedule"}, "X-Call-Id": {inv.ID},
+			"X-Schedule-Name": {d.Name}, "X-Scheduled-Time": {tick.UTC().Format(time.RFC3339)},
 		},
 	}
-	if query != "" {
-		event["queryStringParameters"] = httptext.Query(query)
+	r.Path, r.Query, _ = strings.Cut(d.Path, "?")
+	body := d.payload(tick)
+	if json.Valid([]byte(body)) {
+		r.Body, r.Header["Content-Type"] = body, []string{"application/json"}
+	} else if body != "" {
+		r.Body, r.Header["Content-Type"] = body, []string{"text/plain; charset=utf-8"}
+	}
+	var event any
+	if format == api.EventFormat1 {
+		event = r.REST()
+	} else {
+		event = httpEvent(&r, body)
 	}
 	b, _ := json.Marshal(event) // has only strings, numbers and booleans
 	return b
+}
+
+// httpEvent returns a schedule's request in payload format 2.0.
+func httpEvent(r *httpevent.Request, body string) map[string]any {
+	headers := map[string]string{}
+	for name, values := range r.Header {
+		headers[strings.ToLower(name)] = values[0]
+	}
+	event := map[string]any{
+		"version": api.EventFormat2, "routeKey": r.Route.Key(), "rawPath": r.Path, "rawQueryString": r.Query,
+		"headers": headers, "body": body, "isBase64Encoded": false,
+		"requestContext": map[string]any{
+			"accountId": "anonymous", "apiId": r.Function, "domainName": headers["host"], "requestId": r.ID,
+			"routeKey": r.Route.Key(), "stage": httpevent.Default, "timeEpoch": r.Time.UnixMilli(),
+			"time": r.Time.UTC().Format(httpevent.TimeLayout),
+			"http": map[string]string{
+				"method": r.Method, "path": r.Path, "protocol": r.Protocol, "sourceIp": r.SourceIP,
+				"userAgent": headers["user-agent"],
+			},
+		},
+	}
+	if r.Query != "" {
+		event["queryStringParameters"] = httptext.Query(r.Query)
+	}
+	if r.Route.Parameters != nil {
+		event["pathParameters"] = r.Route.Decoded()
+	}
+	return event
 }

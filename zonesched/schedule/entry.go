@@ -110,7 +110,7 @@ func (c *Core) announce(e *entry, tick time.Time) time.Time {
 }
 
 func (c *Core) start(e *entry, a Action) {
-	a.Tenant, a.Name, a.entry, e.busy = e.Tenant, e.Name, e, true
+	a.Tenant, a.Name, a.entry, a.definition, e.busy = e.Tenant, e.Name, e, e.Definition, true
 	c.out = append(c.out, a)
 }
 

@@ -59,7 +59,7 @@ type Request struct {
 type ActionKind uint8
 
 const (
-	// ActFire queues Call, for the tick in Ticks.
+	// ActFire queues Call, for the tick in Ticks. See Action.CallFor.
 	ActFire ActionKind = iota
 	// ActLookUp looks up the calls of Ticks in order, until the queue knows one.
 	ActLookUp
@@ -81,7 +81,7 @@ const (
 	Queued     Outcome = iota
 	Missed             // in an outage longer than MaxCatchUp
 	Overlapped         // the previous run had not completed
-	Rejected           // the function, version or alias does not exist
+	Rejected           // the function, version, alias or route does not exist
 	Outcomes           // their number
 )
 
@@ -100,7 +100,8 @@ type Action struct {
 	Run          Run
 	Err          error
 
-	entry *entry
+	entry      *entry
+	definition Definition // a copy, since the entry's may change
 }
 
 // State is what outlives a leader. Its JSON is a stored format. Times are Unix ms.

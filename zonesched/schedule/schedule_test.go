@@ -469,3 +469,25 @@ func TestOnlyARequestFailsByItsStatus(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestsFollowTheFunctionsRoutesAndFormat(t *testing.T) {
+	d := Definition{Schedule: api.Schedule{Function: "f", Path: "/jobs/7?a=1", Payload: "text"}}
+	a := Action{Ticks: []int64{origin.UnixMilli()}, Call: d.call(origin), definition: d}
+	for _, c := range []struct{ format, route, want string }{
+		{"", "POST /jobs/{id}", `"routeKey":"POST /jobs/{id}"`},
+		{"", "POST /jobs/{id}", `"pathParameters":{"id":"7"}`},
+		{"1.0", "POST /jobs/{id}", `"resource":"/jobs/{id}"`},
+		{"1.0", "ANY", `{"body":"text",`},
+		{"", "GET", "want GET"},
+		{"", "POST /other", "no route"},
+	} {
+		inv, err := a.CallFor(&api.Function{Extras: api.Extras{EventFormat: c.format, Routes: []string{c.route}}})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = string(inv.Payload[:inv.PayBytes])
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}

@@ -119,6 +119,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.Ticker = ticker.New(cfg.Zone, ticker.Deps{
 		Log: deps.Log, Queue: d.Sessions, Objects: deps.Objects, Changed: d.sched.schedulesChanged,
 		Schedules: func() []api.Resource { return d.Catalog.Resources(api.KindSchedule, "") },
+		Target:    d.Catalog.Target,
 		Expect: func(inv *api.Invocation) {
 			if inv, err := d.Catalog.Resolve(inv); err == nil { // otherwise the tick reports it
 				d.sched.post(zonesched.Event{Kind: zonesched.EvExpect, Call: inv})

@@ -8,16 +8,25 @@ import (
 	"unicode/utf8"
 )
 
-// Query decodes a query. Package url would drop pairs with a semicolon or a lone percent sign, as in real URLs.
-func Query(query string) map[string]string {
-	all := map[string][]string{}
+// QueryValues decodes a query; nil if it has no pairs. Package url would drop those with a semicolon or a lone percent
+// sign, as in real URLs.
+func QueryValues(query string) (all map[string][]string) {
 	for pair := range strings.SplitSeq(query, "&") {
 		if pair != "" {
+			if all == nil {
+				all = map[string][]string{}
+			}
 			k, v, _ := strings.Cut(strings.ReplaceAll(pair, "+", " "), "=")
 			k = Unescape(k)
 			all[k] = append(all[k], Unescape(v))
 		}
 	}
+	return all
+}
+
+// Query is QueryValues with the values of each name joined by commas.
+func Query(query string) map[string]string {
+	all := QueryValues(query)
 	out := make(map[string]string, len(all))
 	for k, values := range all {
 		out[k] = strings.Join(values, ",")

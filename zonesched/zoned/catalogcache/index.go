@@ -72,6 +72,20 @@ func (x *Index) Resolve(inv *api.Invocation) (*api.Invocation, error) {
 	return &resolved, nil
 }
 
+// Target returns the version that a call would run now.
+func (x *Index) Target(inv *api.Invocation) (api.Function, bool) {
+	inv, err := x.Resolve(inv)
+	if err != nil {
+		return api.Function{}, false
+	}
+	for _, f := range x.Published(inv.FunctionID()).Versions {
+		if f.Version == inv.Version {
+			return f, true
+		}
+	}
+	return x.Function(inv.FunctionID())
+}
+
 // apply adds and removes functions. It returns the published versions of the added ones, and deleted together with the
 // keys of versions that are no longer published.
 func (x *Index) apply(functions []api.Function, published map[string]api.Published,

@@ -57,6 +57,8 @@ type Deps struct {
 	// Schedules returns those of all zones. Changed has a value after they may have changed.
 	Schedules func() []api.Resource
 	Changed   <-chan struct{}
+	// Target returns the version that will run a call, if there is one.
+	Target func(*api.Invocation) (api.Function, bool)
 	// Expect gets each call schedule.Lead before its tick. It may block.
 	Expect func(*api.Invocation)
 }
@@ -215,7 +217,7 @@ func (t *Ticker) execute(ctx context.Context, a *schedule.Action) schedule.Event
 	defer cancel()
 	switch a.Kind {
 	case schedule.ActFire:
-		ev.Err = t.deps.Queue.InvokeAsync(limited, a.Call)
+		ev.Err = t.fire(limited, a)
 		t.warn(ctx, "cannot queue the tick of a schedule", ev.Err, "tenant", a.Tenant, "schedule", a.Name)
 	case schedule.ActLookUp:
 		ev.Found, ev.Result, ev.Err = t.lookUp(limited, a)
@@ -224,6 +226,17 @@ func (t *Ticker) execute(ctx context.Context, a *schedule.Action) schedule.Event
 		t.warn(ctx, "cannot store the last ticks of schedules; retrying", ev.Err)
 	}
 	return ev
+}
+
+func (t *Ticker) fire(ctx context.Context, a *schedule.Action) (err error) {
+	call := a.Call
+	if call.FromURL {
+		f, _ := t.deps.Target(call) // the queue rejects a call without one
+		if call, err = a.CallFor(&f); err != nil {
+			return err
+		}
+	}
+	return t.deps.Queue.InvokeAsync(ctx, call)
 }
 
 func (t *Ticker) lookUp(ctx context.Context, a *schedule.Action) (found int64, _ *wire.Response, _ error) {
