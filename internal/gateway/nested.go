@@ -40,8 +40,23 @@ func nestedOf(r *http.Request) *nestedCaller {
 	return c
 }
 
+// NestedAPI is an API with which functions call others.
+type NestedAPI struct {
+	// Callee returns the function that Handler would call for a request, or an error if that is not a call. tenant is
+	// empty unless the request names one.
+	Callee func(*http.Request) (tenant, name string, err error)
+	// Handler gets the requests that are allowed. It authenticates them with Auth.Check.
+	Handler    http.Handler
+	WriteError func(w http.ResponseWriter, requestID string, err error)
+}
+
 // ServeNested serves a function's request. Canceling ctx cancels its call.
 func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.NestedResponse {
+	return g.ServeNestedAPI(ctx, m, &NestedAPI{Callee: calleeOf, Handler: g.Handler(), WriteError: writeError})
+}
+
+// ServeNestedAPI is ServeNested for a request of any API.
+func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via *NestedAPI) *wire.NestedResponse {
 	w := &bufferedResponse{header: http.Header{}, memory: g.Admission.Meter(m.Tenant, nil)}
 	defer w.memory.Release()
 	caller := &nestedCaller{
@@ -56,10 +71,10 @@ func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.
 		}
 		caller.requestID = earlier.ID
 	}
-	if err := g.serveNested(context.WithValue(ctx, nestedKey{}, caller), w, m); err != nil {
+	if err := g.serveNested(context.WithValue(ctx, nestedKey{}, caller), w, m, via); err != nil {
 		w.reset()
 		w.header.Set("X-Request-Id", caller.requestID)
-		writeError(w, caller.requestID, err)
+		via.WriteError(w, caller.requestID, err)
 	}
 	if earlier != nil && earlier.Resumed && !caller.accepted { // the response would say that the call has not started
 		return &wire.NestedResponse{Code: api.CodeUnavailable, Message: fmt.Sprintf(
@@ -73,7 +88,9 @@ func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.
 	return &wire.NestedResponse{Status: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: body}
 }
 
-func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.NestedRequest) (err error) {
+func (g *Gateway) serveNested(
+	ctx context.Context, w *bufferedResponse, m *wire.NestedRequest, via *NestedAPI,
+) (err error) {
 	u, err := url.ParseRequestURI(m.Target)
 	if err != nil || checkID(m.ID) != nil || api.CheckName("tenant", m.Tenant) != nil {
 		return notStarted{fmt.Errorf("%w: malformed request for %.200q", api.ErrInvalid, m.Target)}
@@ -91,7 +108,7 @@ func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.
 	}
 	maps.Copy(r.Header, m.Header)
 	r.Header.Del("Upgrade")
-	if err := g.authorizeNested(m, r); err != nil {
+	if err := g.authorizeNested(m, r, via); err != nil {
 		return notStarted{err}
 	}
 	defer func() {
@@ -102,7 +119,7 @@ func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.
 			err = cmp.Or(w.err, fmt.Errorf("%w: its response is incomplete", api.ErrFunction))
 		}
 	}()
-	g.Handler().ServeHTTP(w, r.WithContext(ctx))
+	via.Handler.ServeHTTP(w, r.WithContext(ctx))
 	return nil
 }
 
@@ -139,7 +156,7 @@ func (s *Calls) storedBefore(ctx context.Context, inv *api.Invocation) bool {
 }
 
 // authorizeNested allows calls of the functions that the caller lists, and requests about the calls that it has made.
-func (g *Gateway) authorizeNested(m *wire.NestedRequest, r *http.Request) error {
+func (g *Gateway) authorizeNested(m *wire.NestedRequest, r *http.Request, via *NestedAPI) error {
 	caller, err := g.Finder.Find(m.Tenant, m.Function)
 	if errors.Is(err, api.ErrNotFound) {
 		return fmt.Errorf("%w: %s is not deployed. If it calls functions while it starts, deploy it with --no-check",
@@ -161,34 +178,34 @@ func (g *Gateway) authorizeNested(m *wire.NestedRequest, r *http.Request) error 
 		}
 		return nil
 	}
-	callee, err := calleeOf(r)
+	tenant, callee, err := via.Callee(r)
 	switch {
 	case err != nil:
 		return err
-	case callee.tenant != "" && callee.tenant != caller.Tenant:
+	case tenant != "" && tenant != caller.Tenant:
 		return fmt.Errorf("%w: a function can call only functions of its own tenant", ErrForbidden)
-	case !slices.Contains(caller.Calls, callee.name):
+	case !slices.Contains(caller.Calls, callee):
 		return fmt.Errorf("%w: %s may call only %s: deploy it with --calls %s",
-			ErrForbidden, caller.Name, strings.Join(caller.Calls, ", "), callee.name)
+			ErrForbidden, caller.Name, strings.Join(caller.Calls, ", "), callee)
 	case m.Depth >= api.MaxDepth:
 		return fmt.Errorf("%w: the chain exceeds %d calls: does %s call itself in a loop?",
-			api.ErrInvalid, api.MaxDepth, callee.name)
+			api.ErrInvalid, api.MaxDepth, callee)
 	}
 	return nil
 }
 
 // calleeOf returns the function that a request calls.
-func calleeOf(r *http.Request) (t target, err error) {
+func calleeOf(r *http.Request) (tenant, name string, err error) {
 	if isFunctionURL(r) {
 		var v urlRequest
 		err = v.parsePath(r.URL)
-		return v.target, err
+		return v.tenant, v.name, err
 	}
 	if ok, _ := path.Match("/v1/functions/*/invoke", r.URL.Path); ok && r.Method == http.MethodPost {
-		t.name, t.qualifier, err = split(path.Base(path.Dir(r.URL.Path)))
-		return t, err
+		name, _, err = split(path.Base(path.Dir(r.URL.Path)))
+		return "", name, err
 	}
-	return t, fmt.Errorf("%w: no route %.20s %.200q at %s: want POST /v1/functions/NAME/invoke, %sNAME, %sNAME or "+
+	return "", "", fmt.Errorf("%w: no route %.20s %.200q at %s: want POST /v1/functions/NAME/invoke, %sNAME, %sNAME or "+
 		"/v1/invocations/ID", api.ErrNotFound, r.Method, r.URL.Path, api.CallsURLVariable, syncPrefix, asyncPrefix)
 }
 

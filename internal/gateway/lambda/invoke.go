@@ -37,6 +37,13 @@ type invoker struct {
 	log       *slog.Logger
 }
 
+func newInvoker(g *gateway.Gateway) *invoker {
+	return &invoker{
+		calls: g.Calls, admission: g.Admission, finder: g.Finder, logs: g.Deps.Admin.Logs, results: g.Deps.Results,
+		pacer: g.Pacer, log: g.Deps.Log,
+	}
+}
+
 // invoke serves POST /2015-03-31/functions/{name}/invocations. The headers of Rubato's own route work here, too.
 func (s *invoker) invoke(w http.ResponseWriter, r *http.Request, c gateway.Caller) error {
 	return s.calls.Serve(w, r, c, s.read, s.respond)

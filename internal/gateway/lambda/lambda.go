@@ -42,19 +42,20 @@ func isLambda(p string) bool {
 	return len(p) > 12 && p[:3] == "/20" && p[5] == '-' && p[8] == '-' && p[11] == '/'
 }
 
+// admitted returns the handler of an operation. calls is gateway.Protocol.Calls.
+func admitted(g *gateway.Gateway, auth func(*http.Request) (gateway.Identity, error), calls bool,
+	h gateway.HandlerFunc) http.Handler {
+	return g.Admission.Handler(gateway.Protocol{Authenticate: auth, WriteError: writeError, Calls: calls},
+		func(w http.ResponseWriter, r *http.Request, c gateway.Caller) error {
+			w.Header().Set("X-Amzn-RequestId", c.RequestID)
+			return h(w, r, c)
+		})
+}
+
 // routes returns the operations, and the handler of all other paths.
 func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown http.Handler) {
-	admit := func(calls bool, h gateway.HandlerFunc) http.Handler {
-		return g.Admission.Handler(gateway.Protocol{Authenticate: auth.check, WriteError: writeError, Calls: calls},
-			func(w http.ResponseWriter, r *http.Request, c gateway.Caller) error {
-				w.Header().Set("X-Amzn-RequestId", c.RequestID)
-				return h(w, r, c)
-			})
-	}
-	calls := &invoker{
-		calls: g.Calls, admission: g.Admission, finder: g.Finder, logs: g.Deps.Admin.Logs, results: g.Deps.Results,
-		pacer: g.Pacer, log: g.Deps.Log,
-	}
+	admit := func(calls bool, h gateway.HandlerFunc) http.Handler { return admitted(g, auth.check, calls, h) }
+	calls := newInvoker(g)
 	ls := &layers{store: g.Deps.Objects, artifacts: g.Objects}
 	fs := &functions{
 		catalog: g.Deps.Deployer, finder: g.Finder, deployer: g.Functions, artifacts: g.Objects, layers: ls,
