@@ -45,6 +45,9 @@ func (b *box) environment() ([]string, error) {
 	if b.prog.Opt != "" {
 		env = append(env, "RUBATO_OPT="+b.sandboxPath(b.prog.Opt))
 	}
+	if b.fn.Interpreter != "" && slices.ContainsFunc(b.fn.Layers, api.Layer.Installed) {
+		env = append(env, "RUBATO_INSTALLED=1") // the runtime then warns of imports from the node
+	}
 	if b.fn.Web != nil {
 		if b.fn.PathPrefix {
 			env = append(env, "RUBATO_PATH_PREFIX=1")
@@ -80,6 +83,9 @@ func (b *box) defaultEnv(image []string) []string {
 		"AWS_LAMBDA_LOG_GROUP_NAME=/aws/lambda/" + b.fn.Name,
 		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
 		"PYTHONUNBUFFERED=1", // otherwise Python buffers its output until it exits
+	}
+	if b.fn.Web == nil { // a framework could take it for a sign that it gets events
+		env = append(env, "AWS_LAMBDA_INITIALIZATION_TYPE=on-demand")
 	}
 	if b.s3.endpoint != "" {
 		env = append(env, "AWS_ENDPOINT_URL_S3="+b.s3.endpoint)
@@ -155,10 +161,16 @@ func (b *box) paths() map[string][]string {
 		add("PATH", filepath.Join(opt, "bin"))
 		add("LD_LIBRARY_PATH", filepath.Join(opt, "lib"))
 		add("NODE_PATH", filepath.Join(opt, "nodejs/node_modules"))
+		if version := runtimes.Versions()["nodejs"]; version != "" && b.fn.Interpreter == "nodejs" {
+			add("NODE_PATH", filepath.Join(opt, "nodejs/node"+version, "node_modules"))
+		}
 		add("PYTHONPATH", filepath.Join(opt, "python"))
 		// The pattern is valid, so there is no error.
 		versions, _ := filepath.Glob(filepath.Join(opt, "python/lib/python3*/site-packages"))
 		add("PYTHONPATH", versions...)
+	}
+	if b.prog.Root != "" && b.fn.Interpreter == "nodejs" && b.fn.Web == nil {
+		add("NODE_PATH", b.prog.Root) // last, so that a file of the package hides no module of a layer
 	}
 	return out
 }

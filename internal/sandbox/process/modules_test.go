@@ -2,11 +2,16 @@ package process_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox"
+	"github.com/rubato-faas/rubato/internal/sandbox/process"
+	"github.com/rubato-faas/rubato/internal/sandbox/process/runtimes"
 )
 
 // Whichever loader gets a module, it runs once, and its handler is found.
@@ -57,6 +62,61 @@ func TestNodeModuleFormats(t *testing.T) {
 			}
 			if runs.Load() != 1 {
 				t.Errorf("it was evaluated %d times", runs.Load())
+			}
+		})
+	}
+}
+
+func TestNodePathIsLambdas(t *testing.T) {
+	t.Parallel()
+	fn, file := source(t, "nodejs", "index.handler", map[string]string{
+		"index.js":   `exports.handler = async () => ["versioned", "lib/own", "both"].map(require).join()`,
+		"lib/own.js": "module.exports = 2", "both.js": "module.exports = 'hides the layer'",
+	})
+	addLayer(t, fn, file, "", map[string]string{
+		"nodejs/node" + runtimes.Versions()["nodejs"] + "/node_modules/versioned.js": "module.exports = 1",
+		"nodejs/node_modules/both.js": "module.exports = 3",
+	})
+	if res, err := do(t, started(t, newRuntime(t, nil), fn, file), ""); err != nil || string(res.Payload) != `"1,2,3"` {
+		t.Errorf("%q, %q, %v", res.Payload, res.FunctionError, err)
+	}
+}
+
+func addLayer(t *testing.T, fn *api.Function, artifact, name string, of map[string]string) {
+	t.Helper()
+	dir := filepath.Join(filepath.Dir(artifact), "layers")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	fn.Layers = append(fn.Layers, api.Layer{Artifact: zipped(t, dir, files(of)...), Bytes: 1, Name: name})
+}
+
+func TestImportsFromTheNodeAreReportedOnce(t *testing.T) {
+	t.Parallel()
+	host := t.TempDir()
+	for _, name := range []string{"site-packages/stray.py", "node_modules/stray.js"} {
+		name = filepath.Join(host, name)
+		if err := errors.Join(os.Mkdir(filepath.Dir(name), 0o755), os.WriteFile(name, nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := newRuntime(t, func(c *process.Config) { c.SharedPaths = []string{host} })
+	for _, interpreter := range api.Interpreters {
+		t.Run(interpreter, func(t *testing.T) {
+			fn, file := source(t, interpreter, "app.handler", map[string]string{
+				"app.py": "def handler(event, context):\n  import csv, dep, stray",
+				"app.js": `exports.handler = async () => { require("dep"); require("stray") }`,
+			})
+			fn.Env = map[string]string{
+				"PYTHONPATH": host + "/site-packages", "NODE_PATH": host + "/node_modules",
+				"TMPDIR": "/nowhere", // what is below it is the function's own
+			}
+			addLayer(t, fn, file, api.InstalledLayer, map[string]string{"python/dep.py": "", "nodejs/node_modules/dep.js": ""})
+			s := started(t, r, fn, file)
+			for _, want := range []bool{true, false} {
+				if _, log, err := doLogged(t, s, "{}"); err != nil || strings.Contains(log, "imports stray from") != want {
+					t.Errorf("%q, %v", log, err)
+				}
 			}
 		})
 	}

@@ -200,7 +200,7 @@ func TestEnvironmentIsTheFunctionsOwn(t *testing.T) {
 	for name, want := range map[string]string{
 		"COLOUR": "blue", "SECRET_OF_THE_NODE": "", "AWS_LAMBDA_FUNCTION_NAME": "guest",
 		"AWS_LAMBDA_FUNCTION_VERSION": "1", "AWS_LAMBDA_FUNCTION_MEMORY_SIZE": "128",
-		"PATH": "/opt/bin:/bin", "LANG": "C.UTF-8", "PYTHONUNBUFFERED": "",
+		"PATH": "/opt/bin:/bin", "LANG": "C.UTF-8", "PYTHONUNBUFFERED": "", "AWS_LAMBDA_INITIALIZATION_TYPE": "on-demand",
 	} {
 		res, err := s.Invoke(t.Context(), &sandbox.Call{ID: name, Payload: []byte(`"env:` + name + `"`)})
 		if err != nil || string(res.Payload) != `"`+want+`"` {

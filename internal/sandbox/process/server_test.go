@@ -162,3 +162,22 @@ func TestWebServersThatDoNotListen(t *testing.T) {
 		r.Forget(fn.Artifact)
 	}
 }
+
+func TestWebServerOnAnotherPortIsNamed(t *testing.T) {
+	t.Parallel()
+	fn, file := source(t, "python3", "server.none", map[string]string{
+		"s.py": "import socket, time\ns = socket.create_server(('', 3000))\ntime.sleep(100)",
+	})
+	fn.Web = &api.Web{Command: "python3 s.py; true"}
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	defer time.AfterFunc(time.Minute, func() { cancel(nil) }).Stop()
+	_, err := isolated(t).Start(ctx, fn, file, func(text []byte) {
+		if strings.Contains(string(text), "--port 3000") {
+			cancel(api.ErrDeadline)
+		}
+	})
+	if err == nil || !strings.Contains(err.Error(), ": the server listens on port 3000, but not on port 8080") {
+		t.Errorf("%v", err)
+	}
+}

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,8 @@ func (s *webServer) dial(ctx context.Context) (net.Conn, error) { return s.liste
 
 // awaitListen waits until the server accepts connections.
 func (s *webServer) awaitListen(ctx context.Context) error {
+	look, noted := time.NewTicker(portsInterval), ""
+	defer look.Stop()
 	for {
 		if c, err := s.dial(ctx); err == nil {
 			return c.Close()
@@ -52,9 +55,15 @@ func (s *webServer) awaitListen(ctx context.Context) error {
 		case <-s.group.exited:
 			return fmt.Errorf("%w (it exited before it listened on port %d)", s.crashError(), s.port)
 		case <-time.After(connectInterval):
+		case <-look.C:
+			if noted == "" {
+				if noted = s.otherPorts(); noted != "" {
+					s.out.note("rubato: " + noted + "\n")
+				}
+			}
 		case <-ctx.Done():
 			hint := fmt.Sprintf("the server does not listen on port %d, which the variable PORT names", s.port)
-			return s.startTimeout(ctx, hint)
+			return s.startTimeout(ctx, cmp.Or(s.otherPorts(), hint))
 		}
 	}
 }

@@ -67,11 +67,16 @@ def load(file: str, name: str) -> "Callable":
 
 def main() -> None:
     file, _, name = os.environ["_HANDLER"].rpartition(".")
+    installed = os.environ.pop("RUBATO_INSTALLED", "")
+    if installed:
+        import rubato_host
     sys.path.insert(0, os.environ.setdefault("LAMBDA_TASK_ROOT", os.getcwd()))
     if "RUBATO_CACHE" in os.environ:
         from python3 import keep_compiled
         keep_compiled(os.environ["RUBATO_CACHE"])
     application, port = load(file, name), int(os.environ["PORT"])
+    if installed:
+        rubato_host.check()
     asgi = is_async(application)
     if "django.core.wsgi" in sys.modules or "django.core.asgi" in sys.modules:
         import rubato_django

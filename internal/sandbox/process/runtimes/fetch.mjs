@@ -174,6 +174,7 @@ function fail(to, error) {
 }
 
 const handle = await load(process.env._HANDLER);
+if (process.env.RUBATO_INSTALLED) module.createRequire(import.meta.url)("./host.cjs").check();
 const open = new Set(); // responses that are not complete
 // Without timeouts: the node closes idle connections, and limits the time of a request.
 const options = { keepAliveTimeout: 0, requestTimeout: 0, headersTimeout: 0, maxHeaderSize: MAX_HEADER_BYTES };

@@ -416,6 +416,8 @@ async function main() {
     await ask("POST", "init/error", ...describe(error));
     process.exit(1);
   }
+  let host = env.RUBATO_INSTALLED ? createRequire(import.meta.url)("./host.cjs") : null;
+  host?.check();
   for (let next = null; ;) {
     if (next?.status !== 200) next = await ask("GET", "invocation/next"); // the last answer has brought no call
     if (next.status !== 200) process.exit(0); // the sandbox is closed
@@ -427,6 +429,8 @@ async function main() {
     } catch (error) {
       answer = ["error", ...describe(error)];
     }
+    host?.check();
+    host = null; // a check takes longer than many calls, so later ones have none
     whenIdle = null;
     const id = callId;
     callId = "";

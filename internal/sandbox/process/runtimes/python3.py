@@ -265,12 +265,21 @@ def fork_workers(limit: int, address: str) -> "Worker":
     return worker
 
 
+def host_check() -> "Callable[[], None]":
+    """Returns what warns of imports from the node, if the function has installed its dependencies."""
+    if not os.environ.pop("RUBATO_INSTALLED", ""):
+        return lambda: None
+    import rubato_host
+    return rubato_host.check
+
+
 def main() -> None:
     global call_id
     api = Connection(os.environ["AWS_LAMBDA_RUNTIME_API"])
     sys.meta_path.insert(0, LoggingFinder)
     if not os.environ["_HANDLER"]:  # pre-started; it imports nothing ahead, which would hide modules of the package
         os.environ.update(json.loads(api.ask("GET", "function")[1]))
+    check_imports = host_check()
     sys.path.insert(0, os.environ["LAMBDA_TASK_ROOT"])
     if "RUBATO_CACHE" in os.environ:
         keep_compiled(os.environ["RUBATO_CACHE"])
@@ -279,6 +288,7 @@ def main() -> None:
     workers, worker = int(os.environ.pop("RUBATO_WORKERS", "0")), None
     try:
         handler = load(os.environ["_HANDLER"])
+        check_imports()
         if workers:
             api.socket.close()
             try:
@@ -302,6 +312,7 @@ def main() -> None:
             answer, kind, doc = "response", "", run(handler, Context(lasting, fields), body)
         except Exception as e:
             answer, (kind, doc) = "error", describe(e)
+        check_imports()
         if worker:
             worker.end()
         fields, body = api.ask("POST", f"invocation/{call_id}/{answer}", doc, kind)
