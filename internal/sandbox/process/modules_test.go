@@ -94,9 +94,9 @@ func addLayer(t *testing.T, fn *api.Function, artifact, name string, of map[stri
 func TestImportsFromTheNodeAreReportedOnce(t *testing.T) {
 	t.Parallel()
 	host := t.TempDir()
-	for _, name := range []string{"site-packages/stray.py", "node_modules/stray.js"} {
+	for _, name := range []string{"site-packages/stray.py", "node_modules/stray/index.js"} {
 		name = filepath.Join(host, name)
-		if err := errors.Join(os.Mkdir(filepath.Dir(name), 0o755), os.WriteFile(name, nil, 0o644)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, nil, 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
