@@ -34,7 +34,8 @@ func TestRoutesGuardEveryFunctionURL(t *testing.T) {
 	}
 	d.want(d.do("POST", "/v1/functions/f/invoke", acmeToken, ""), 200, "")
 	d.want(d.do("GET", "/run/f/items/a%20b", acmeToken, ""), 200, "")
-	if _, e := d.last(); e.RouteKey != "GET /items/{id}" || e.Context.RouteKey != e.RouteKey || e.Parameters["id"] != "a b" {
+	_, e := d.last()
+	if e.RouteKey != "GET /items/{id}" || e.Context.RouteKey != e.RouteKey || e.Parameters["id"] != "a b" {
 		t.Errorf("event %+v", e)
 	}
 }
@@ -109,7 +110,8 @@ func TestRESTResponse(t *testing.T) {
 	d.answers(string(result))
 	w := d.do("GET", "/function/f", acmeToken, "")
 	d.want(w, 201, "hi")
-	if h := w.Header(); fmt.Sprint(h["A"], h["Set-Cookie"], h["Content-Type"]) != "[1 2] [a=1 b=2 c=3] [application/json]" {
+	h := w.Header()
+	if fmt.Sprint(h["A"], h["Set-Cookie"], h["Content-Type"]) != "[1 2] [a=1 b=2 c=3] [application/json]" {
 		t.Errorf("headers %v", h)
 	}
 	for _, malformed := range []string{
