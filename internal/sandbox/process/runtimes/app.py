@@ -86,6 +86,9 @@ def has_module(directory: str, name: str) -> bool:
 
 
 def main() -> None:
+    installed = os.environ.pop("RUBATO_INSTALLED", "")
+    if installed:
+        import rubato_host
     target, parenthesis, arguments = os.environ["_HANDLER"].partition("(")
     file, _, name = target.rpartition(".")
     root, package = os.environ.setdefault("LAMBDA_TASK_ROOT", os.getcwd()), file.partition(".")[0]
@@ -98,6 +101,8 @@ def main() -> None:
     application, port = load(file, name), int(os.environ["PORT"])
     if parenthesis:
         application = create(application, f"{name}({arguments}")
+    if installed:
+        rubato_host.check()
     asgi = is_async(application)
     if "django.core.wsgi" in sys.modules or "django.core.asgi" in sys.modules:
         import rubato_django
