@@ -13,6 +13,13 @@ const (
 	LentShare = 1
 )
 
+// Parent is the caller of a nested call. It never changes, so copies of the call share it.
+type Parent struct {
+	Function string `msgpack:"f" json:"function"` // its name; the tenant is that of the nested call
+	// ID is the call that the function was working on. It is empty if the node cannot tell.
+	ID string `msgpack:"i,omitempty" json:"id,omitempty"`
+}
+
 func (e *Extras) validateCalls(v *Validator, rt Runtime) {
 	v.Require(len(e.Calls) == 0 || rt == RuntimeProcess, "calls: only for process functions")
 	v.Require(len(e.Calls) <= MaxCallees, "calls with %d functions: want at most %d", len(e.Calls), MaxCallees)

@@ -16,6 +16,15 @@ type FunctionTally struct {
 	Tenant   string `msgpack:"t" json:"tenant"`
 	Function string `msgpack:"f" json:"function"`
 	Tally    Tally  `msgpack:"n" json:"tally"`
+	// Versions counts the part of Tally whose version is known, in order of version. Gateways of 0.5.0 send none.
+	Versions []VersionTally `msgpack:"v,omitempty" json:"versions,omitempty"`
+}
+
+// VersionTally counts the completed calls of one version. Errors are the failed and the rejected ones.
+type VersionTally struct {
+	Version uint64 `msgpack:"v" json:"version"`
+	Calls   uint64 `msgpack:"n" json:"calls"`
+	Errors  uint64 `msgpack:"e,omitempty" json:"errors"`
 }
 
 // Tally counts completed calls. The other counts are parts of Calls.
@@ -52,6 +61,8 @@ type CallSummary struct {
 	Tenant   string `msgpack:"t" json:"tenant"`
 	Function string `msgpack:"f" json:"function"`
 	Model    string `msgpack:"md,omitempty" json:"model,omitempty"`
+	// Version is 0 unless the call has completed after a dispatch to a node.
+	Version uint64 `msgpack:"v,omitempty" json:"version,omitempty"`
 	// UnixMs is when the call completed, or when it arrived if it has not.
 	UnixMs     int64      `msgpack:"u" json:"unix_ms"`
 	DurationMs float64    `msgpack:"d" json:"duration_ms"`
@@ -76,4 +87,6 @@ type CallSummary struct {
 	Attempt int    `msgpack:"an,omitempty" json:"attempt,omitempty"`
 	FirstID string `msgpack:"fi,omitempty" json:"first_id,omitempty"`
 	NextID  string `msgpack:"ni,omitempty" json:"next_id,omitempty"`
+	// Parent is api.Invocation.Parent.
+	Parent *api.Parent `msgpack:"pa,omitempty" json:"parent,omitempty"`
 }

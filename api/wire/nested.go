@@ -28,6 +28,8 @@ type NestedRequest struct {
 	Function string `msgpack:"f"`
 	Version  uint64 `msgpack:"v"`
 	Depth    int    `msgpack:"d"`
+	// Parent is the ID of that call, if the node can tell. Nodes of 0.5.0 send none.
+	Parent string `msgpack:"p,omitempty"`
 
 	Method string         `msgpack:"m"`
 	Target string         `msgpack:"u"` // path and query, percent-encoded

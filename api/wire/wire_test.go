@@ -72,9 +72,12 @@ func messages() []any {
 			Policy: "rubato", Mode: "on", Guarded: true, Distrusted: true, FallbackDecides: true,
 		},
 		&Activity{
-			Scheduler: "s", Functions: []FunctionTally{{"t", "t/f", Tally{Calls: 2, First: 9, Buckets: []uint32{1, 0, 1}}}},
-			Failures: []CallSummary{{ID: "i", Status: CallFailed, DurationMs: 1.5}},
+			Scheduler: "s", Functions: []FunctionTally{
+				{"t", "t/f", Tally{Calls: 2, First: 9, Buckets: []uint32{1, 0, 1}}, []VersionTally{{3, 2, 1}}},
+			},
+			Failures: []CallSummary{{ID: "i", Status: CallFailed, DurationMs: 1.5, Parent: &api.Parent{Function: "g"}}},
 		},
+		&SandboxesPull{Function: "t/f"}, &Sandboxes{List: []Sandbox{{Version: 3, State: SandboxIdle, AgeMs: 9}}},
 		&Rejections{List: []Rejection{{Tenant: "t", Code: api.CodeOverloaded, Count: 2, Message: "m"}}},
 		&LogsPull{Function: "t/f", Last: 3}, &Logs{Lines: []LogLine{{ID: "i", Node: "n", UnixMs: 1, Text: "x"}}},
 		&Heartbeat{

@@ -1253,6 +1253,24 @@ paths:
           description: No such function.
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/sandboxes:
+    get:
+      operationId: listSandboxes
+      tags: [Functions]
+      summary: List the sandboxes of all versions in all zones
+      description: >-
+        Covers up to 32 nodes of each zone, and the 64 oldest sandboxes of each node. Operators name
+        another tenant's function as `NAME.TENANT`.
+      parameters:
+        - $ref: '#/components/parameters/Name'
+      responses:
+        '200':
+          description: The sandboxes, by zone and node.
+          content: {application/json: {schema: {$ref: '#/components/schemas/SandboxList'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/prewarm:
     post:
       operationId: prewarm
@@ -2697,7 +2715,16 @@ components:
               items:
                 allOf:
                   - $ref: '#/components/schemas/CallStats'
-                  - {type: object, required: [function], properties: {function: {type: string}}}
+                  - type: object
+                    required: [function]
+                    properties:
+                      function: {type: string}
+                      versions:
+                        type: array
+                        items: {$ref: '#/components/schemas/VersionStats'}
+                        description: >-
+                          Only with the parameter `function`. Omits calls that reached no node, those
+                          that a scheduler of 0.5.0 counted, and those beyond 16 versions in a minute.
             zones:
               type: array
               description: By the zone whose gateway received the call.
@@ -2707,6 +2734,13 @@ components:
                   - type: object
                     required: [zone, since_ms]
                     properties: {zone: {type: string}, since_ms: {type: integer}}
+    VersionStats:
+      type: object
+      required: [version, calls, errors]
+      properties:
+        version: {type: integer, format: int64}
+        calls: {type: integer}
+        errors: {type: integer, description: Failed and rejected calls.}
     CallList:
       allOf:
         - $ref: '#/components/schemas/Coverage'
@@ -2725,6 +2759,8 @@ components:
         tenant: {type: string, description: The caller's.}
         function: {type: string, description: '`TENANT/NAME`, or `""` if the request names no deployed function.'}
         model: {type: string}
+        version: {type: integer, format: int64, description: Absent unless it has completed on a node.}
+        parent: {$ref: '#/components/schemas/Parent'}
         unix_ms: {type: integer, description: 'When it completed, or else when it arrived.'}
         duration_ms: {type: number}
         status: {type: string, enum: [waiting, running, succeeded, failed, rejected, canceled]}
@@ -2743,6 +2779,36 @@ components:
         first_id: {type: string, description: 'ID of attempt 1, which the caller has received.'}
         next_id: {type: string, description: ID of the attempt that follows.}
         dead_letter: {type: string, description: 'ID of its dead letter, if this gateway can resend it.'}
+    Parent:
+      description: The caller of a nested call.
+      type: object
+      required: [function]
+      properties:
+        function: {type: string, description: Its name. The tenant is that of the nested call.}
+        id: {type: string, description: 'The call that it was working on, if its node can tell.'}
+    SandboxList:
+      type: object
+      required: [sandboxes, truncated, missing]
+      properties:
+        sandboxes: {type: array, items: {$ref: '#/components/schemas/Sandbox'}}
+        truncated: {type: boolean, description: A limit has left some out.}
+        missing:
+          type: array
+          items: {type: string}
+          description: >-
+            Each `ZONE` or `ZONE/NODE` that did not reply or runs 0.5.0, and `coordinator` if the
+            other zones are not known.
+    Sandbox:
+      type: object
+      required: [zone, node, version, state, running, age_ms, idle_ms]
+      properties:
+        zone: {type: string}
+        node: {type: string}
+        version: {type: integer, format: int64}
+        state: {type: string, enum: [starting, busy, idle, draining]}
+        running: {type: integer, description: Calls in progress.}
+        age_ms: {type: integer, format: int64, description: Time since its start began.}
+        idle_ms: {type: integer, format: int64, description: 0 unless it is idle.}
     Hour:
       description: Per-minute statistics of a function in one zone.
       type: object
@@ -2857,6 +2923,7 @@ components:
         id: {type: string}
         function: {type: string, description: '`TENANT/NAME`.'}
         caller: {type: string, description: 'The calling tenant, if it is not the function''s. Only for models.'}
+        parent: {$ref: '#/components/schemas/Parent'}
         model: {type: string, description: The model that the function stands for.}
         version: {type: integer, format: int64}
         arrived: {type: string, format: date-time}

@@ -295,6 +295,7 @@ func (c *specClient) calls() {
 	c.do(404, "searchLogs", "?app=missing", "")
 	c.do(200, "getUse", "wordcount", "")
 	c.do(200, "getHour", "wordcount", "")
+	c.do(200, "listSandboxes", "wordcount", "")
 }
 
 func (c *specClient) functionURLs() {

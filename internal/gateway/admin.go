@@ -219,6 +219,15 @@ func (a *adminRoutes) hour(r *http.Request, c Caller) (any, error) {
 	return a.zones.admin.Hour(r.Context(), a.zoneOf(r), f.ID())
 }
 
+// sandboxes serves GET /v1/functions/{name}/sandboxes.
+func (a *adminRoutes) sandboxes(r *http.Request, c Caller) (any, error) {
+	f, err := a.findQualified(r, c)
+	if err != nil {
+		return nil, err
+	}
+	return a.zones.admin.Sandboxes(r.Context(), f.ID()), nil
+}
+
 // findQualified finds the function in a request's path. An operator may name another tenant's as NAME.TENANT.
 func (a *adminRoutes) findQualified(r *http.Request, c Caller) (api.Function, error) {
 	name := r.PathValue("name")

@@ -28,6 +28,8 @@ type Identity struct {
 	CallOnly bool   `json:"call_only"`
 	// Depth is api.Invocation.Depth of its calls: 0 unless the caller is a function.
 	Depth int `json:"-"`
+	// Parent is api.Invocation.Parent of its calls.
+	Parent *api.Parent `json:"-"`
 }
 
 func getIdentity(_ *http.Request, c Caller) (any, error) { return c.Identity, nil }

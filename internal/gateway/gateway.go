@@ -209,6 +209,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/functions/{name}/use", ok(g.admin.use))
 	tenant("GET /v1/functions/{name}/routes", ok(g.admin.routes))
 	tenant("GET /v1/functions/{name}/hour", ok(g.admin.hour))
+	tenant("GET /v1/functions/{name}/sandboxes", ok(g.admin.sandboxes))
 	tenant("POST /v1/functions/{name}/prewarm", g.respond(http.StatusAccepted, g.admin.prewarm))
 	tenant("GET /v1/invocations/{id}/explain", ok(g.admin.explain))
 	tenant("GET /v1/decisions", ok(g.admin.decisions))

@@ -14,3 +14,10 @@ func TestHourOfAFunction(t *testing.T) {
 	d.wantQuery(d.do("GET", "/v1/functions/own.acme/hour?zone=far", opToken, ""), 200, "far hour acme/own")
 	d.want(d.do("GET", "/v1/functions/own.acme/hour?zone=far", otherToken, ""), 404, "tenant other")
 }
+
+func TestSandboxesOfAnotherTenantAreOnlyForOperators(t *testing.T) {
+	d := newFixture(t, "on")
+	d.z.put(api.Function{Tenant: "acme", Name: "own", Version: 1})
+	d.want(d.do("GET", "/v1/functions/own.acme/sandboxes", opToken, ""), 200, `"sandboxes":[]`)
+	d.want(d.do("GET", "/v1/functions/own.acme/sandboxes", otherToken, ""), 404, "tenant other")
+}

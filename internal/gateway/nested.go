@@ -45,7 +45,7 @@ func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.
 	w := &bufferedResponse{header: http.Header{}, memory: g.Admission.Meter(m.Tenant, nil)}
 	defer w.memory.Release()
 	caller := &nestedCaller{
-		Identity: Identity{Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1},
+		Identity: Identity{Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m)},
 		// ULIDs may differ only in what Mark replaces.
 		requestID: callid.Mark(callid.Derive(newULID(), rand.Text()), m.Function),
 	}
@@ -71,6 +71,14 @@ func (g *Gateway) ServeNested(ctx context.Context, m *wire.NestedRequest) *wire.
 		return &wire.NestedResponse{Code: api.CodeUnavailable, Message: "response not stored: " + err.Error()}
 	}
 	return &wire.NestedResponse{Status: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: body}
+}
+
+func parentOf(m *wire.NestedRequest) *api.Parent {
+	p := &api.Parent{Function: m.Function}
+	if m.Parent != "" && checkID(m.Parent) == nil {
+		p.ID = m.Parent
+	}
+	return p
 }
 
 func (g *Gateway) serveNested(ctx context.Context, w *bufferedResponse, m *wire.NestedRequest) (err error) {

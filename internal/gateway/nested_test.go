@@ -78,6 +78,18 @@ func TestNestedCallsReachOnlyListedFunctions(t *testing.T) {
 	}
 }
 
+func TestNestedCallsNameTheirCaller(t *testing.T) {
+	for sent, want := range map[string]string{"c1": "c1", "": "", "not an ID": ""} {
+		for _, target := range []string{"/v1/functions/f/invoke", "/function/f"} {
+			d, send := nestedFixture(t, "on")
+			send("POST", target, func(m *wire.NestedRequest) { m.Parent = sent })
+			if got := d.z.seen[0].Parent; got == nil || *got != (api.Parent{Function: "front", ID: want}) {
+				t.Errorf("%s with the parent %q: got %+v", target, sent, got)
+			}
+		}
+	}
+}
+
 func TestNestedCallersSeeOnlyTheirOwnResults(t *testing.T) {
 	_, send := nestedFixture(t, "on")
 	a, _ := send("POST", "/async-function/f")

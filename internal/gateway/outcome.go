@@ -56,7 +56,7 @@ func (rec *recorder) completed(inv *api.Invocation, a *wire.Response, ms float64
 		ID: inv.ID, Tenant: inv.Tenant, Function: inv.FunctionID(), DurationMs: ms, Route: inv.Route,
 		Status: activity.StatusOf(a.Code, a.Rejected), Code: a.Code, Message: a.Message, Error: followup.ErrorMessage(a),
 		Zone: cmp.Or(a.Timing.Zone, rec.zone), Node: a.Timing.Node, Cold: a.Timing.Cold(), Late: a.Timing.Missed,
-		Async: inv.Async,
+		Async: inv.Async, Version: a.Timing.Version, Parent: inv.Parent,
 	}}
 	if a.HTTP != nil {
 		o.responded(a.HTTP.Status)
@@ -81,7 +81,7 @@ func (rec *recorder) rejected(r *http.Request, c Caller, inv *api.Invocation, er
 	o := &outcome{wire.CallSummary{
 		ID: c.RequestID, Tenant: c.Tenant, Function: c.Tenant + "/" + r.PathValue("name"), Zone: rec.zone,
 		DurationMs: time.Since(c.Began).Seconds() * 1000, Status: activity.StatusOf(code, true), Code: code,
-		Message: err.Error(),
+		Message: err.Error(), Parent: c.Parent,
 	}}
 	if inv != nil {
 		o.Function, o.Route, o.Async = inv.FunctionID(), inv.Route, inv.Async

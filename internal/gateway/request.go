@@ -34,7 +34,7 @@ func ParseInvocation(h http.Header, c Caller, name string) (*api.Invocation, err
 
 // parseCallHeaders returns an invocation without a function.
 func parseCallHeaders(h http.Header, c Caller) (*api.Invocation, error) {
-	inv := &api.Invocation{ID: c.RequestID, Tenant: c.Tenant, Depth: c.Depth}
+	inv := &api.Invocation{ID: c.RequestID, Tenant: c.Tenant, Depth: c.Depth, Parent: c.Parent}
 	bad := func(header, value, want string) error {
 		if len(value) > 80 {
 			value = value[:80] + "..."

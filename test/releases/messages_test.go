@@ -30,6 +30,7 @@ var messages = []any{
 	&wire.Activity{}, &wire.CallSummary{}, &wire.Deny{}, &wire.FunctionTally{}, &wire.S3Store{}, &wire.Tally{},
 	&wire.NestedBody{}, &wire.NestedProbe{}, &wire.NestedRequest{}, &wire.NestedResponse{},
 	&wire.LogFilter{}, &wire.LogPage{},
+	&wire.Sandboxes{}, &wire.SandboxesPull{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.

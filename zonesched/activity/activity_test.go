@@ -226,3 +226,44 @@ func TestCountsFollowAClockThatHasGoneBack(t *testing.T) {
 		t.Errorf("executions: %+v", got)
 	}
 }
+
+func TestCallsAreCountedByVersion(t *testing.T) {
+	t.Parallel()
+	of := func(version uint64, status wire.CallStatus) wire.CallSummary {
+		c := call("", "a/f", status, 1)
+		c.Version = version
+		return c
+	}
+	edge, core, now := NewHistory(start), NewHistory(start), start.Add(2*time.Minute)
+	report(t, edge, start, of(2, wire.CallFailed), of(1, wire.CallSucceeded), of(0, wire.CallRejected))
+	report(t, edge, now, of(2, wire.CallSucceeded))
+	report(t, core, now, of(2, wire.CallFailed), of(3, wire.CallCanceled))
+	versions := func(scope Scope) []wire.VersionTally {
+		return Summarize(now, scope.Minutes, []Tallies{edge.Tallies(now, scope), core.Tallies(now, scope)}).
+			Functions[0].Versions
+	}
+	for scope, want := range map[Scope]string{
+		{Function: "a/f", Minutes: 5}: "[{1 1 0} {2 3 2} {3 1 0}]",
+		{Function: "a/f", Minutes: 1}: "[{2 2 1} {3 1 0}]",
+		{Minutes: 5}:                  "[]",
+	} {
+		if got := fmt.Sprint(versions(scope)); got != want {
+			t.Errorf("%+v: got %s, want %s", scope, got, want)
+		}
+	}
+	for version := range uint64(2 * maxVersions) {
+		report(t, edge, now, of(version, wire.CallSucceeded))
+	}
+	if n := len(versions(Scope{Function: "a/f", Minutes: 1})); n != maxVersions {
+		t.Errorf("%d versions in a minute, want %d", n, maxVersions)
+	}
+}
+
+func TestCountingAVersionAgainAllocatesNothing(t *testing.T) {
+	var r Recorder
+	c := call("", "a/f", wire.CallSucceeded, 1)
+	c.Version = 7
+	if n := testing.AllocsPerRun(100, func() { r.Add(&c) }); n != 0 {
+		t.Errorf("%v allocations per call", n)
+	}
+}

@@ -15,6 +15,8 @@ const (
 	// maxPerList limits a tenant's failed calls, and its rejected calls. The oldest are dropped. If all lists together
 	// exceed maxFailures, the longest ones are cut.
 	maxPerList, maxFailures = 500, 20_000
+	// maxRangeVersions limits a function's versions in a range of minutes.
+	maxRangeVersions = MaxMinutes * maxVersions
 
 	minuteMs = 60_000
 	// maxRewind is by how many minutes the clock may go back while calls still count toward the newest minute. After a
@@ -22,7 +24,7 @@ const (
 	maxRewind = 5
 )
 
-// History is a zone's last hour. A function with calls in each minute takes about 25 kB.
+// History is a zone's last hour. A function with calls in each minute takes about 28 kB.
 type History struct {
 	startMs   int64
 	functions map[functionKey]*series
@@ -32,7 +34,12 @@ type History struct {
 }
 
 // series has the minutes with calls, oldest first.
-type series []Minute
+type series []functionMinute
+
+type functionMinute struct {
+	Minute
+	versions []wire.VersionTally
+}
 
 type list struct {
 	calls     []wire.CallSummary // in the order of arrival
@@ -65,9 +72,11 @@ func (h *History) Merge(now time.Time, report *wire.Activity) {
 			continue
 		}
 		if len(*s) == 0 || (*s)[len(*s)-1].UnixMs != h.current {
-			*s = append(*s, Minute{UnixMs: h.current})
+			*s = append(*s, functionMinute{Minute: Minute{UnixMs: h.current}})
 		}
-		merge(&(*s)[len(*s)-1].Tally, &f.Tally)
+		m := &(*s)[len(*s)-1]
+		merge(&m.Tally, &f.Tally)
+		m.versions = mergeVersions(m.versions, maxVersions, f.Versions...)
 	}
 	for _, c := range report.Failures {
 		k := listKey{c.Tenant, c.Status}
@@ -98,7 +107,7 @@ func (l *list) keep(n int) int {
 
 func (h *History) expire(beforeMs int64) {
 	maps.DeleteFunc(h.functions, func(_ functionKey, s *series) bool {
-		*s = slices.DeleteFunc(*s, func(m Minute) bool { return m.UnixMs < beforeMs })
+		*s = slices.DeleteFunc(*s, func(m functionMinute) bool { return m.UnixMs < beforeMs })
 		return len(*s) == 0
 	})
 	h.failures = 0
@@ -109,7 +118,7 @@ func (h *History) expire(beforeMs int64) {
 	})
 }
 
-// Tallies returns the counts of the calls in a scope.
+// Tallies returns the counts of the calls in a scope. Only a scope of one function has counts by version.
 func (h *History) Tallies(now time.Time, scope Scope) Tallies {
 	from := RangeStart(now, scope.Minutes)
 	out, minutes := Tallies{SinceMs: max(from, h.startMs)}, minuteSums{}
@@ -119,9 +128,13 @@ func (h *History) Tallies(now time.Time, scope Scope) Tallies {
 		}
 		f := wire.FunctionTally{Tenant: k.tenant, Function: k.function}
 		for _, m := range *h.functions[k] {
-			if m.UnixMs >= from {
-				merge(&f.Tally, &m.Tally)
-				minutes.add(&m)
+			if m.UnixMs < from {
+				continue
+			}
+			merge(&f.Tally, &m.Tally)
+			minutes.add(&m.Minute)
+			if scope.Function != "" {
+				f.Versions = mergeVersions(f.Versions, maxRangeVersions, m.versions...)
 			}
 		}
 		if f.Tally.Calls > 0 {

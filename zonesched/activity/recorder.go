@@ -22,6 +22,8 @@ const (
 	pendingPerList, maxPending = 100, 2000
 	// reportEntries limits the functions and the failures in one message.
 	reportEntries = 200
+	// maxVersions limits a function's versions in a report, and in a minute. Calls of further ones have no version.
+	maxVersions = 16
 	// maxText limits each text of a failure, in bytes.
 	maxText = 500
 )
@@ -51,7 +53,7 @@ type listKey struct {
 
 // Recorder counts a gateway's calls until they are reported. The zero value is empty.
 type Recorder struct {
-	tallies  map[functionKey]*wire.Tally
+	tallies  map[functionKey]*wire.FunctionTally
 	failures []wire.CallSummary
 	lengths  map[listKey]int
 }
@@ -59,10 +61,14 @@ type Recorder struct {
 // Add counts a completed call.
 func (r *Recorder) Add(c *wire.CallSummary) {
 	if r.tallies == nil {
-		r.tallies, r.lengths = map[functionKey]*wire.Tally{}, map[listKey]int{}
+		r.tallies, r.lengths = map[functionKey]*wire.FunctionTally{}, map[listKey]int{}
 	}
 	if t := entry(r.tallies, functionKey{c.Tenant, c.Function}); t != nil {
-		count(t, c)
+		count(&t.Tally, c)
+		if c.Version != 0 {
+			t.Versions = mergeVersions(t.Versions, maxVersions,
+				wire.VersionTally{Version: c.Version, Calls: 1, Errors: one(isFailure(c.Status))})
+		}
 	}
 	k := listKey{c.Tenant, c.Status}
 	if !isFailure(c.Status) || r.lengths[k] >= pendingPerList || len(r.failures) >= maxPending {
@@ -89,8 +95,9 @@ func (r *Recorder) Take(scheduler string) (reports []*wire.Activity) {
 	for len(keys)+len(failures) > 0 {
 		report := &wire.Activity{Scheduler: scheduler, Failures: failures[:min(len(failures), reportEntries)]}
 		for _, k := range keys[:min(len(keys), reportEntries)] {
-			report.Functions = append(report.Functions,
-				wire.FunctionTally{Tenant: k.tenant, Function: k.function, Tally: *r.tallies[k]})
+			t := r.tallies[k]
+			t.Tenant, t.Function = k.tenant, k.function
+			report.Functions = append(report.Functions, *t)
 		}
 		keys, failures = keys[len(report.Functions):], failures[len(report.Failures):]
 		reports = append(reports, report)

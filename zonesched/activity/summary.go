@@ -71,6 +71,8 @@ type MinuteStats struct {
 type FunctionStats struct {
 	Function string `json:"function"`
 	Stats
+	// Versions is as in wire.FunctionTally, if the scope is this function.
+	Versions []wire.VersionTally `json:"versions,omitempty"`
 }
 
 // ZoneStats describes the calls that a zone's gateways have received since SinceMs.
@@ -85,7 +87,7 @@ func Summarize(now time.Time, minutes int, zones []Tallies) Summary {
 	from, nowMs := RangeStart(now, minutes), now.UnixMilli()
 	s := Summary{SinceMs: nowMs, NowMs: nowMs, Functions: []FunctionStats{}, Zones: []ZoneStats{}}
 	var total wire.Tally
-	byMinute, byFunction := minuteSums{}, map[string]*wire.Tally{}
+	byMinute, byFunction := minuteSums{}, map[string]*wire.FunctionTally{}
 	for _, z := range zones {
 		var sum wire.Tally
 		for i := range z.Minutes {
@@ -94,9 +96,11 @@ func Summarize(now time.Time, minutes int, zones []Tallies) Summary {
 		}
 		for _, f := range z.Functions {
 			if byFunction[f.Function] == nil {
-				byFunction[f.Function] = &wire.Tally{}
+				byFunction[f.Function] = &wire.FunctionTally{}
 			}
-			merge(byFunction[f.Function], &f.Tally)
+			into := byFunction[f.Function]
+			merge(&into.Tally, &f.Tally)
+			into.Versions = mergeVersions(into.Versions, maxRangeVersions, f.Versions...)
 		}
 		since := max(z.SinceMs, from)
 		s.SinceMs, s.Zones = min(s.SinceMs, since), append(s.Zones, ZoneStats{z.Zone, since, statsOf(&sum, nowMs-since)})
@@ -108,7 +112,8 @@ func Summarize(now time.Time, minutes int, zones []Tallies) Summary {
 		s.Minutes = append(s.Minutes, MinuteStats{at, statsOf(byMinute[at], min(at+minuteMs, nowMs)-max(at, s.SinceMs))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(byFunction)) {
-		s.Functions = append(s.Functions, FunctionStats{name, statsOf(byFunction[name], nowMs-s.SinceMs)})
+		f := byFunction[name]
+		s.Functions = append(s.Functions, FunctionStats{name, statsOf(&f.Tally, nowMs-s.SinceMs), f.Versions})
 	}
 	return s
 }

@@ -1,6 +1,7 @@
 package activity
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -64,6 +65,22 @@ func merge(t, more *wire.Tally) {
 			into[i] += n
 		}
 	}
+}
+
+// mergeVersions adds more to all, which is in order of version. It ignores new versions once all has limit of them.
+func mergeVersions(all []wire.VersionTally, limit int, more ...wire.VersionTally) []wire.VersionTally {
+	for _, v := range more {
+		i, found := slices.BinarySearchFunc(all, v.Version, func(t wire.VersionTally, version uint64) int {
+			return cmp.Compare(t.Version, version)
+		})
+		if found {
+			all[i].Calls += v.Calls
+			all[i].Errors += v.Errors
+		} else if len(all) < limit {
+			all = slices.Insert(all, i, v)
+		}
+	}
+	return all
 }
 
 // percentile returns the middle of the bucket that contains the quantile q, or 0 if there are no latencies.

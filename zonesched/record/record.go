@@ -73,6 +73,8 @@ type Decision struct {
 	Version  uint64 `json:"version"`
 	// Caller is the calling tenant if it is not the function's, as for a model. See Tenant.
 	Caller string `json:"caller,omitempty"`
+	// Parent is api.Invocation.Parent.
+	Parent *api.Parent `json:"parent,omitempty"`
 	// What is known of the call itself. Arrived is earlier by the time that the call waited in the zone From.
 	// BudgetMs is the caller's (0: none). Affinity is a hash (0: none). Inputs has at most api.MaxInputs entries.
 	Arrived      time.Time `json:"arrived"`

@@ -68,6 +68,15 @@ func (q *queries) logNodes(ctx context.Context, function string) ([]string, erro
 	return slices.Compact(names), err
 }
 
+// sandboxes asks the nodes that have code of a function.
+func (q *queries) sandboxes(ctx context.Context, function string) (admin.SandboxList, error) {
+	nodes, err := read(ctx, q.sched, func() []string { return q.sched.view.LogNodes(function, 0) })
+	if err != nil {
+		return admin.SandboxList{}, err
+	}
+	return q.admin.PullSandboxes(ctx, function, nodes), nil
+}
+
 // drain takes a node out of service, or with undo back into it. The node stores that itself. drain returns when its
 // heartbeat has arrived, so that this leader dispatches accordingly.
 func (q *queries) drain(ctx context.Context, name string, undo bool) (zoneview.Node, error) {

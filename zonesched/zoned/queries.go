@@ -89,6 +89,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.drain(ctx, arg, kind == "undrain")
 	case "printers":
 		return q.logNodes(ctx, arg)
+	case "sandboxes":
+		return q.sandboxes(ctx, arg)
 	case "explain":
 		return q.explain(ctx, arg)
 	case "decisions", "ended", "timeline":

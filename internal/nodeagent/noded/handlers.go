@@ -24,6 +24,7 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 		messaging.On(c, own("retire"), d.onRetire), messaging.OnRequest(c, own("drain"), d.onDrain),
 		messaging.OnRequest(c, own("logs"), d.onLogs), messaging.OnRequest(c, own("profile"), d.onProfile),
 		messaging.OnRequest(c, own("nested"), d.boxes.nested.onProbe),
+		messaging.OnRequest(c, own("sandboxes"), d.onSandboxes),
 		{Pattern: own("objects"), Handler: d.onObjects}, messaging.OnRequest(c, own("pull"), d.boxes.streams.onPull),
 	} {
 		handlers[r.Pattern] = r.Handler
@@ -63,6 +64,13 @@ func (d *Daemon) onObjects(m *messaging.Msg) {
 	list := make(chan wire.Objects, 1)
 	if d.loop.do(func() { list <- d.core.Objects() }) {
 		d.conn.Send(m.Reply, new(<-list))
+	}
+}
+
+func (d *Daemon) onSandboxes(p *wire.SandboxesPull, replyTo string) {
+	var list wire.Sandboxes
+	if d.loop.do(func() { list = d.core.Sandboxes(time.Now(), p.Function) }) {
+		d.conn.Send(replyTo, &list)
 	}
 }
 

@@ -138,6 +138,22 @@ func (c *caller) depth(id string) int {
 	return depth
 }
 
+// parent returns the ID of the call that a request belongs to: the one that id names, or without an id the only one in
+// progress. Otherwise it returns "".
+func (c *caller) parent(id string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, named := c.depths[id]; named {
+		return id
+	}
+	if id == "" && len(c.depths) == 1 {
+		for only := range c.depths {
+			return only
+		}
+	}
+	return ""
+}
+
 func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case c.slots <- struct{}{}:
@@ -147,8 +163,8 @@ func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			fmt.Sprintf("the sandbox has %d calls of other functions in progress, its limit", maxNested))
 		return
 	}
-	m := c.template
-	m.ID, m.Depth = rand.Text(), c.depth(r.Header.Get("X-Request-Id"))
+	m, named := c.template, r.Header.Get("X-Request-Id")
+	m.ID, m.Depth, m.Parent = rand.Text(), c.depth(named), c.parent(named)
 	m.Method, m.Target, m.Header = r.Method, r.URL.RequestURI(), r.Header
 	delete(m.Header, "X-Request-Id") // the callee gets its own
 	if headBytes(r) > wire.MaxNestedHeadBytes {

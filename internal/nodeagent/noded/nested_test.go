@@ -40,6 +40,24 @@ func TestDepthOfNestedCalls(t *testing.T) {
 	want("after the last call", "", 7)
 }
 
+func TestParentOfNestedCalls(t *testing.T) {
+	c := (&nested{cfg: &Config{}}).newCaller(1, callerRun(0))
+	want := func(when, id, parent string) {
+		t.Helper()
+		if got := c.parent(id); got != parent {
+			t.Errorf("%s: parent %q, want %q", when, got, parent)
+		}
+	}
+	want("during the start", "", "")
+	endFirst := c.begin(&api.Invocation{ID: "first"})
+	want("with one call", "", "first")
+	c.begin(&api.Invocation{ID: "second"})
+	want("with two calls", "", "")
+	want("with an ID", "first", "first")
+	endFirst()
+	want("with the ID of a completed call", "first", "")
+}
+
 func TestPollingLendsASlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mailbox := make(chan nodeagent.Event, 4)
