@@ -4,12 +4,16 @@ package dashboard
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // cluster answers requests from a table of "METHOD /path?query", where GET is left out and answers that begin with a
@@ -356,7 +360,7 @@ func TestIntegrationChartsHaveTicksAndDeployments(t *testing.T) {
 			all(5, ".ticks span", tick => tick.style.left), all(5, ".deployment", mark => mark.getAttribute("d")),
 			draw(5).querySelectorAll("title")[1].textContent].join("\n");`, evil))
 	want := "09:58 09:59 10:00 10:01 10:02\n10:00 10:05 10:10\n10:00 10:15 10:30 10:45\n0% 20% 40% 60% 80%\n" +
-		"M30.0 0V100\n09:59\ndeployed: acme/" + evil + " version 3"
+		"M30.0 100v5\n09:59\ndeployed: acme/" + evil + " version 3"
 	if got != want {
 		t.Errorf("the charts have\n%s\nwant\n%s", got, want)
 	}
@@ -420,4 +424,107 @@ func TestIntegrationSchedulesShowTheirTicks(t *testing.T) {
 		t.Errorf("the page sent %q", c)
 	}
 	visit(t, cluster(map[string]string{"/schedules": `[]`}, nil), "schedules", text("has no schedules"))
+}
+
+// The URL has the application. Those of two tenants are different, even if they have one name.
+func TestIntegrationFunctionsAreFilteredByApplication(t *testing.T) {
+	t.Parallel()
+	got := visit(t, cluster(map[string]string{
+		"/functions?all=1": `[{"tenant":"default","name":"cart","app":"shop"},{"tenant":"default","name":"alone"},
+			{"tenant":"acme","name":"pay","app":"shop"}]`,
+	}, nil), "function?app=default/shop", `
+		const names = () => [...document.querySelectorAll("tbody th")].map(th => th.innerText).join();
+		await until(() => names() === "cart");
+		const apps = document.querySelector("[name=app]"), seen = [apps.value, ...[...apps.options].map(o => o.text)];
+		for (const [app, want] of [["acme/shop", "acme/pay"], ["", "cart,alone,acme/pay"]]) {
+			apps.value = app;
+			apps.dispatchEvent(new Event("change"));
+			await until(() => names() === want);
+			seen.push(location.hash);
+		}
+		location.hash = "function?app=default/gone";
+		await until(() => document.body.innerText.includes("Application gone has no functions"));
+		return seen.join(" ");`)
+	if want := "default/shop All acme/shop shop #function?app=acme%2Fshop #function"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestIntegrationFunctionShowsSettingsVersionsAndSandboxes(t *testing.T) {
+	t.Parallel()
+	f, err := json.Marshal(api.Extras{SingleServer: true, Calls: []string{"g", "h"}, AffinityFrom: evil, App: "shop"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	function := `{"tenant":"acme","name":"f","version":2,` + string(f[1:])
+	responses := map[string]string{
+		"/functions?all=1": "[" + function + "]", "/functions/f": function,
+		"/activity?minutes=15&function=acme%2Ff": activity(allCovered),
+	}
+	visit(t, cluster(responses, nil), "function?name=acme/f", // as from a cluster of 0.5.0
+		text("Without a version: 100 calls, 8 errors", "the gateway runs an older release"))
+
+	responses = maps.Clone(responses)
+	maps.Copy(responses, map[string]string{
+		"/activity?minutes=15&function=acme%2Ff": strings.Replace(activity(allCovered), `"acme/f",`,
+			`"acme/f","versions":[{"version":1,"calls":89,"errors":0},{"version":2,"calls":10,"errors":7}],`, 1),
+		"/functions/f/aliases": `[{"name":"live","version":1,"other":2,"other_permille":100}]`,
+		"/functions/f/sandboxes": `{"truncated":true,"missing":["edge/n9"],"sandboxes":[
+			{"zone":"edge","node":"n1","version":1,"state":"idle","running":0,"age_ms":185000,"idle_ms":2000},
+			{"zone":"edge","node":"n1","version":2,"state":"busy","running":3,"age_ms":4000,"idle_ms":0}]}`,
+	})
+	got := visit(t, cluster(responses, nil), "function?name=acme/f",
+		`await until(() => document.querySelector('.facts a[href="#function?app=acme%2Fshop"]'));`+
+			text("Error rate", "Idle for"))
+	got = strings.Join(strings.Fields(got), " ")
+	for _, want := range []string{
+		"Servers one for all calls", "Affinity key from " + evil, "May call g, h",
+		"2 live 10 % 10 7 70 % 1 live 90 % 89 0 0 %", "Without a version: 1 call, 1 error",
+		"n1 idle 1 0 3 min 5 s 2 s n1 busy 2 3 4 s –", "more than can be listed", "older release): edge/n9",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in:\n%s", want, got)
+		}
+	}
+	if strings.Contains(got, "Path prefix") {
+		t.Errorf("the page shows a setting that is not set:\n%s", got)
+	}
+}
+
+func TestIntegrationNestedCallLinksToItsCaller(t *testing.T) {
+	t.Parallel()
+	visit(t, cluster(map[string]string{
+		"/activity/calls?id=c0&attempts=true": callList(`"status":"failed","parent":{"function":"front","id":"a"}`),
+		"/invocations/a/explain?zone=core": `{"id":"a","function":"acme/front","arrived":"2026-01-01T00:00:00Z",
+			"kind":"run","timing":{},"candidates":[],"parent":{"function":"web"}}`,
+	}, nil), "call?id=c0", `
+		await until(() => document.querySelector('.facts a[href="#call?id=a"]'));
+		location.hash = "call?id=a&zone=core";
+		await until(() => document.querySelector('.facts a[href="#function?name=acme%2Fweb"]') &&
+			document.body.innerText.includes("call unknown"));`)
+}
+
+// The doctor checks only the cluster, so its findings alone do not mean "no problems".
+func TestIntegrationHealthListsFailingFunctions(t *testing.T) {
+	t.Parallel()
+	failing := func(n string) string { return strings.ReplaceAll(activity(allCovered), `"failed":7`, `"failed":`+n) }
+	got := visit(t, cluster(map[string]string{
+		"/zones": `{"zones":[]}`, "/activity?minutes=5": failing("96"), "/activity?minutes=15": failing("4"),
+		"/activity?minutes=60": failing("3"),
+	}, nil), "schedules", `
+		const send = fetch, seen = [];
+		window.fetch = (url, init) => url === "/api/diagnosis" ? Promise.resolve(new Response("{}")) : send(url, init);
+		const health = () => document.querySelector(".findings")?.parentNode.innerText.replace(/\s+/g, " ");
+		for (const [minutes, want] of [[5, "97 %"], [15, "5 %"], [60, "no problems"]]) {
+			location.hash = "overview?minutes=" + minutes;
+			await until(() => health()?.includes(want));
+			seen.push(health());
+		}
+		return seen.join("\n");`)
+	want := "problem acme/f has errors in 97 % of its calls 97 errors in 100 calls of the last 5 minutes. " +
+		"rubato doctor.\nwarning acme/f has errors in 5 % of its calls 5 errors in 100 calls of the last 15 minutes. " +
+		"rubato doctor.\nno problems rubato doctor."
+	if got != want {
+		t.Errorf("Health says\n%s\nwant\n%s", got, want)
+	}
 }

@@ -35,7 +35,9 @@ const evil = `<img src=x onerror="document.title='owned'">`
 
 func TestMain(m *testing.M) {
 	functions.Serve(os.Args[1:]) // the nodes are in this process, so it is the program that runs the functions
-	handlers := map[string]any{"evil": func() error { return errors.New(evil) }, "flaky": flaky, "uneven": uneven}
+	handlers := map[string]any{
+		"evil": func() error { return errors.New(evil) }, "flaky": flaky, "uneven": uneven, "front": front,
+	}
 	if len(os.Args) > 1 && handlers[os.Args[1]] != nil {
 		lambda.Start(handlers[os.Args[1]])
 	}
@@ -88,7 +90,7 @@ func start(t *testing.T, change func(*daemons.Options)) *world {
 }
 
 // deploy deploys an artifact that this program runs.
-func (w *world) deploy(t *testing.T, name string, artifact []byte, startMs string) {
+func (w *world) deploy(t *testing.T, name string, artifact []byte, startMs string, calls ...string) {
 	t.Helper()
 	sum := sha256.Sum256(artifact)
 	digest := hex.EncodeToString(sum[:])
@@ -100,7 +102,7 @@ func (w *world) deploy(t *testing.T, name string, artifact []byte, startMs strin
 	}
 	if _, err := w.client.Deploy(t.Context(), client.Function{
 		Name: name, Runtime: api.RuntimeProcess, Artifact: digest, MemoryMB: 128, TimeoutMs: 20_000,
-		Env: map[string]string{"START_MS": startMs},
+		Env: map[string]string{"START_MS": startMs}, Extras: api.Extras{Calls: calls},
 	}, ""); err != nil {
 		t.Fatal(err)
 	}

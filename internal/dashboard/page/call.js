@@ -112,7 +112,8 @@ function show(call, d, log, attempts, reload) {
       ["Time", time(call.unix_ms)], ["Duration", call.duration_ms >= 0 && ms(call.duration_ms)],
       ["Request", call.route && el("code", {}, call.route)], ["HTTP status", call.http_status], ["Code", call.code],
       ["Node", call.node && el("a", {href: link("node", {name: call.node, zone: call.zone})}, call.node)],
-      ["Zone", call.zone], ["ID", el("code", {}, call.id)],
+      ["Zone", call.zone], ["Version", !call.model && (call.version || d?.timing.version)],
+      ["Called by", caller(call, call.parent ?? d?.parent)], ["ID", el("code", {}, call.id)],
     ]),
     reason(call) && el("p", {class: failed ? "notice error" : "notice"}, reason(call)),
     call.dead_letter && el("div", {class: "row"}, resendButton(call, reload)),
@@ -123,6 +124,14 @@ function show(call, d, log, attempts, reload) {
     !failed && log?.text && wrote,
     d && el("details", {class: "card"}, el("summary", {}, "Full explanation"), el("pre", {}, d.words)),
   ].flat().filter(Boolean);
+}
+
+/** Links a nested call to the call that has made it, or to that function if the call is not known. */
+function caller(call, parent) {
+  if (!parent) return null;
+  const id = `${call.tenant || call.function.split("/")[0]}/${parent.function}`;
+  return [functionLink(id), parent.id ? [", call ", el("a", {href: link("call", {id: parent.id})}, parent.id)] :
+    el("span", {class: "quiet"}, ", call unknown")];
 }
 
 /** Links the attempts of an asynchronous call. They are sorted, and id is that of the open one. */

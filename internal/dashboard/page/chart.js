@@ -41,7 +41,7 @@ export function chart(label, times, lines, text, deployments, least = 0) {
       marks.map(value => svg("path", {class: "grid", d: `M0 ${y(value)}H100`})),
       ticks.map(i => svg("path", {class: "grid", d: `M${i * slot} 0V100`})),
       [...new Set(deployments.map(d => (minuteOf(d) * slot).toFixed(1)))]
-        .map(at => svg("path", {class: "deployment", d: `M${at} 0V100`})),
+        .map(at => svg("path", {class: "deployment", d: `M${at} 100v5`})),
       lines.map(({kind, values}, n) => kind.startsWith("bars") ?
         values.map((value, i) => value > 0 && svg("rect", { // side by side
           class: kind, x: x(i) + (n / lines.length - .5) * .8 * slot, width: .8 * slot / lines.length,

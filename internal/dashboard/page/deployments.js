@@ -37,7 +37,7 @@ export function deploymentLog(ofOneFunction, changed) {
 
 /** Names the marks of the charts above it. @param {Deployment[]} all @param {number} minutes */
 export const deploymentLegend = (all, minutes) => all.length > 0 && el("p", {class: "legend"},
-  svg("svg", {viewBox: "0 0 20 8", "aria-hidden": "true"}, svg("path", {class: "deployment", d: "M1 4H19"})),
+  svg("svg", {viewBox: "0 0 20 8", "aria-hidden": "true"}, svg("path", {class: "deployment", d: "M10 1v6"})),
   "Deployed: ", all.length > mostNamed && `${all.length - mostNamed} earlier, `,
   all.slice(-mostNamed).map((d, i) => [i > 0 && ", ",
     d.id ? el("a", {href: link("function", {name: d.id, minutes})}, d.name) : d.name, ` at ${time(d.at)}`]), ".");

@@ -36,7 +36,7 @@ export function settings(f, labels) {
       ["On success", policy.on_success],
       ["On failure", policy.on_failure],
       ...labels.map(s => /** @type {[string, string]} */ ([s.label, shownValue(f[s.json], s.on)])),
-      ["Application", f.app],
+      ["Application", f.app && el("a", {href: link("function", {app: f.appID})}, f.app)],
     ]),
   ];
 }

@@ -1,5 +1,5 @@
-// One function: its settings, rates, errors, routes, schedules, versions and output, and a form that calls it. Without
-// a name, a list.
+// One function: its settings, rates, errors, sandboxes, routes, schedules, versions and output, and a form that calls
+// it. Without a name, a list.
 import {api, bytes, dateAndTime, el, link, query, time} from "./lib.js";
 import {badge, change, confirmed, count, memory, short, swatch} from "./parts.js";
 import {failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
@@ -13,6 +13,8 @@ import {card, closer, live, titleBar} from "./panel.js";
 import {patch} from "./patch.js";
 import {requestForm} from "./request-form.js";
 import {routes} from "./routes.js";
+import {sandboxes} from "./sandboxes.js";
+import {versionErrors} from "./version-errors.js";
 
 export const title = "Functions";
 
@@ -20,13 +22,13 @@ const soon = 5000, later = 10_000;
 
 /**
  * @param {HTMLElement} root
- * @param {{name?: string, minutes?: string}} parameters name: "NAME", or "TENANT/NAME"
+ * @param {{name?: string, minutes?: string, app?: string}} parameters name: "NAME", or "TENANT/NAME"
  * @returns {() => void} closes the view
  */
 export function open(root, parameters) {
   const stops = [];
   if (parameters.name) one(root, parameters.name, minutesOf(parameters), stops);
-  else functionList(root, minutesOf(parameters), stops);
+  else functionList(root, minutesOf(parameters), stops, parameters.app);
   return closer(stops);
 }
 
@@ -58,8 +60,15 @@ function one(root, id, minutes, stops) {
   function cards(f, own) {
     const scope = {minutes, function: f.id};
     const part = (heading, pause, read) => card(heading, live(stops, pause, read).element);
-    const hour = hours(own ? name : `${name}.${f.tenant}`, headers, stops, deployments), prediction = hour.element;
-    const totals = live(stops, soon, async () => totalsAndCharts(await readActivity("", scope), scope, deployments));
+    const qualified = own ? name : `${name}.${f.tenant}`;
+    const hour = hours(qualified, headers, stops, deployments), prediction = hour.element;
+    const byVersion = el("div", {}, el("p", {class: "quiet"}, "No statistics yet.")); // totals shows why
+    const totals = live(stops, soon, async () => {
+      const [a, aliases] = await Promise.all([readActivity("", scope),
+        own && !f.model ? api(`${path}/aliases`, {headers}).catch(() => []) : []]); // the counts are useful without
+      patch(byVersion, versionErrors(a, aliases));
+      return totalsAndCharts(a, scope, deployments);
+    });
     redraw = () => {
       if (close.signal.aborted) return;
       totals.reload();
@@ -67,6 +76,8 @@ function one(root, id, minutes, stops) {
     };
     const common = [
       el("section", {class: "card"}, totals.element),
+      ...f.model ? [] : [el("div", {class: "cards halves"},
+        card("Errors by version", byVersion), part("Sandboxes", soon, () => sandboxes(qualified, headers)))],
       card(["Recent errors ", el("a", {href: failuresLink(scope), class: "more"}, "All errors"), " ",
         el("a", {href: link("calls", scope), class: "more"}, "All calls")],
       callList(stops, () => ({...scope, status: "failed,rejected", limit: 5}), ["Function"]).element),

@@ -1,12 +1,13 @@
 // @ts-check
 // The first page: rates, errors and latencies, the findings of doctor, and each zone's capacity and queue.
-import {errors, errorsCell, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
+import {errors, errorsCell, failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {deploymentLog} from "./deployments.js";
 import {deadLetters} from "./call-list.js";
 import {allFunctions} from "./function-list.js";
 import {api, el, every, link} from "./lib.js";
 import {card, closer, live, titleBar} from "./panel.js";
-import {allZones, badge, count, functionLink} from "./parts.js";
+import {allZones, badge, count, functionLink, percent} from "./parts.js";
+import {patch} from "./patch.js";
 import {zoneCards} from "./zone-card.js";
 
 export const title = "Overview";
@@ -15,20 +16,35 @@ export const title = "Overview";
 const mostFunctions = 5, mostPlaces = 8;
 /** How many dead letters are counted. Each costs a read from the store. */
 const mostLetters = 100;
+/** From these shares of errors on, Health lists a function as a warning, and as a problem. */
+const warningShare = 0.05, problemShare = 0.5;
+
+/**
+ * @typedef {{findings: {severity: string, where: string[], problem: string, fix: string}[] | null,
+ *   examined: {kind: string, count: number}[] | null}} Diagnosis
+ */
 
 /** @param {HTMLElement} root @param {{minutes?: string}} parameters */
 export function open(root, parameters) {
   /** @type {import("./panel.js").Stops} */
   const stops = [];
   const minutes = minutesOf(parameters);
-  const health = card("Health", live(stops, 30_000, async () => {
+  /** @type {{diagnosis?: Diagnosis, activity?: import("./activity.js").Activity}} */
+  const known = {};
+  const found = el("div");
+  const drawHealth = () => known.diagnosis && patch(found, findings(known.diagnosis, known.activity, minutes));
+  const health = card("Health", found, live(stops, 30_000, async () => {
     const {denied: tenant} = await allZones();
     health.hidden = !!tenant;
-    return tenant ? null : findings(await api("/diagnosis"));
+    if (!tenant) known.diagnosis = await api("/diagnosis");
+    drawHealth();
+    return null;
   }).element);
   const deployments = deploymentLog(false, () => stops.length && totals.reload());
   const totals = live(stops, 5000, async () => {
     const a = await readActivity("", {minutes});
+    known.activity = a;
+    drawHealth();
     return [totalsAndCharts(a, {minutes}, deployments), a.total.calls ? failing(a, minutes) : await firstSteps()];
   });
   stops.push(every(30_000, () => allFunctions().then(deployments.add, () => {}))); // charts are useful without marks
@@ -84,19 +100,35 @@ async function firstSteps() {
 const tones = {problem: "bad", warning: "warn"};
 
 /**
- * @param {{findings: {severity: string, where: string[], problem: string, fix: string}[] | null,
- *   examined: {kind: string, count: number}[] | null}} diagnosis
+ * Lists the functions that fail, and the findings of doctor, which checks only the cluster.
+ * @param {Diagnosis} diagnosis @param {import("./activity.js").Activity | undefined} a @param {number} minutes
  */
-function findings(diagnosis) {
+function findings(diagnosis, a, minutes) {
   const all = diagnosis.findings ?? [];
   const checked = (diagnosis.examined ?? []).map(part => count(part.count, part.kind)).join(", ");
+  const unhealthy = (a?.functions ?? []).filter(f => f.function && errorShare(f) >= warningShare)
+    .sort((x, y) => errorShare(y) - errorShare(x));
+  const healthy = a && !unhealthy.length && !all.some(f => tones[f.severity]);
   return [
-    el("ul", {class: "plain findings"}, all.map(f => el("li", {}, badge(f.severity, tones[f.severity]),
-      el("div", {}, places(f.where), ` ${f.problem}`, el("div", {class: "quiet"}, f.fix))))),
-    el("p", {class: "quiet"}, !all.some(f => tones[f.severity]) && [badge("no problems", "good"), " "],
+    el("ul", {class: "plain findings"},
+      unhealthy.slice(0, mostFunctions).map(f => finding(errorShare(f) >= problemShare ? "problem" : "warning",
+        [el("b", {}, functionLink(f.function)), ` has errors in ${percent(errorShare(f))} of its calls`],
+        [el("a", {href: failuresLink({minutes, function: f.function})}, count(errors(f), "error")),
+          ` in ${count(f.calls, "call")} of the last ${minutes} minutes.`])),
+      all.map(f => finding(f.severity, [places(f.where), ` ${f.problem}`], f.fix))),
+    el("p", {class: "quiet"}, healthy && [badge("no problems", "good"), " "],
+      unhealthy.length > mostFunctions && [el("a", {href: link("function", {minutes, sort: "-Errors"})},
+        `${count(unhealthy.length - mostFunctions, "more function")} with errors`), ". "],
       el("code", {}, "rubato doctor"), checked && ` checked ${checked}`, "."),
   ];
 }
+
+/** @param {import("./activity.js").Stats} s */
+const errorShare = s => errors(s) / s.calls;
+
+/** @param {string} severity @param {any} problem @param {any} detail */
+const finding = (severity, problem, detail) =>
+  el("li", {}, badge(severity, tones[severity]), el("div", {}, problem, el("div", {class: "quiet"}, detail)));
 
 /** @param {string[]} where like "node edge/n1" */
 function places(where) {

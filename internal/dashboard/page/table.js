@@ -61,6 +61,17 @@ export function table(label, columns, key, {href, fixed} = {}) {
   };
 }
 
+/**
+ * Makes a table with its rows, for content that is made again on each load.
+ * @param {string} label @param {Column[]} columns @param {(row: any) => string} key @param {any[]} rows
+ * @returns {HTMLElement}
+ */
+export function fixedTable(label, columns, key, rows) {
+  const made = table(label, columns, key, {fixed: true});
+  made.update(rows);
+  return made.element;
+}
+
 const kind = column => [column.num && "num", column.wrap && "wrap"].filter(Boolean).join(" ") || null;
 
 const compare = (a, b) => typeof a === "number" && typeof b === "number" ? a - b :
