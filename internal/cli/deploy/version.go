@@ -17,10 +17,7 @@ import (
 )
 
 const (
-	// A deployment that waits for its version to start says so after progressDelay, and then each progressInterval.
-	progressDelay    = 2 * time.Second
-	progressInterval = 10 * time.Second
-	// checkTimeout replaces the default of --timeout for that wait. The gateway gives up first, and says why.
+	// checkTimeout replaces the default of --timeout for a start check. The gateway gives up first, and says why.
 	checkTimeout = zoneview.StageTimeout + time.Minute
 	// warningTimeout limits that wait for a WarningCheck.
 	warningTimeout = 15 * time.Second
@@ -129,7 +126,7 @@ func (d *Deployer) deployChecked(
 	if check == FastCheck {
 		deploy = d.Client.DeployFastChecked
 	}
-	stop := tasks.Background(ctx, func(ctx context.Context) { d.showWaiting(ctx, f.Name) })
+	stop := tasks.Background(ctx, func(ctx context.Context) { d.showWaiting(ctx, &f) })
 	version, warnings, err = deploy(ctx, f, "")
 	stop()
 	e, ok := errors.AsType[*client.Error](err)
@@ -157,14 +154,3 @@ type NotStartedError string
 func (e NotStartedError) Error() string { return string(e) + "\nuse --no-check to deploy it anyway" }
 
 func (NotStartedError) Unwrap() error { return api.ErrFunction }
-
-// showWaiting prints that the command waits, until ctx is done.
-func (d *Deployer) showWaiting(ctx context.Context, name string) {
-	if !tasks.Sleep(ctx, progressDelay) {
-		return
-	}
-	fmt.Fprintf(d.Stderr, "waiting for the new version of %s to start (--no-check skips this) ...\n", name)
-	for waited := progressDelay + progressInterval; tasks.Sleep(ctx, progressInterval); waited += progressInterval {
-		fmt.Fprintf(d.Stderr, "still waiting after %v ...\n", waited)
-	}
-}
