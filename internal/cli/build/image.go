@@ -24,7 +24,7 @@ func (b *Build) detectImage(ctx context.Context, f *api.Function) (_ []byte, err
 			"and --port are for web servers")
 	}
 	if b.image == nil { // standard input can be read only once
-		if b.image, err = image.Open(ctx, p.Image, cmp.Or(p.Arch, runtime.GOARCH), b.Stdin); err != nil {
+		if b.image, err = image.Open(ctx, p.Image, b.imageArch(ctx), b.Stdin); err != nil {
 			return nil, err
 		}
 	}
@@ -52,6 +52,17 @@ func (b *Build) detectImage(ctx context.Context, f *api.Function) (_ []byte, err
 		}
 	}
 	return i.Config, err
+}
+
+// imageArch chooses among the platforms of an image. A Linux machine takes its own, as Docker does. That of a laptop
+// with macOS or Windows says nothing about the nodes.
+func (b *Build) imageArch(ctx context.Context) string {
+	if runtime.GOOS != "linux" {
+		if arch, err := b.nodesArch(ctx, nil); err == nil {
+			return arch
+		}
+	}
+	return cmp.Or(b.patch.Arch, runtime.GOARCH)
 }
 
 // checkImage rejects an image that cannot run, before its layers are uploaded.
