@@ -7,7 +7,8 @@ import (
 )
 
 var declarationRE = regexp.MustCompile(`^(?:package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-.*\.yaml|` +
-	`\.pnpmfile\..*|\.yarnrc|(?:yarn|uv)\.lock|pyproject\.toml|(?:requirements|constraints).*\.txt|.*\.(?:patch|tgz|whl))$`)
+	`\.pnpmfile\..*|\.yarnrc|(?:yarn|uv)\.lock|pyproject\.toml|(?:requirements|constraints).*\.txt|` +
+	`.*\.(?:patch|tgz|whl))$`)
 
 // Declares reports whether a file with this name determines what is installed.
 func Declares(name string) bool {
