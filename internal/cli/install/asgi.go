@@ -25,19 +25,20 @@ const (
 )
 
 var (
-	asgiRE = regexp.MustCompile(`\b(?:FastAPI|Starlette|Quart|Litestar|ASGIApp|WsgiToAsgi|get_asgi_application|asgi\.App)\(` +
-		`|\basync def \w+\((?:self,\s*)?scope\b`)
+	asgiRE = regexp.MustCompile(`\basync def \w+\((?:self,\s*)?scope\b|` +
+		`\b(?:FastAPI|Starlette|Quart|Litestar|ASGIApp|WsgiToAsgi|get_asgi_application|asgi\.App)\(`)
 	wsgiRE         = regexp.MustCompile(`\b(?:Flask|Bottle|get_wsgi_application)\(|\bstart_response\b|(?m:^def f\()`)
 	asgiFrameworks = []string{"starlette", "quart", "litestar", "blacksheep", "sanic"}
 	// indexOptionRE matches the lines of a requirements file that say where packages are.
 	indexOptionRE = regexp.MustCompile(`(?m)^(?:-[if]|--(?:(?:extra-)?index-url|no-index|find-links|trusted-host)).*\n`)
 )
 
-// protocol reads the module of an application, which is named like "shop.web.app".
+// protocol reads the module of an application, which is named like "shop.web.app" or "shop.create_app()".
 func (p *Project) protocol(application string) protocol {
 	if application == "" || p.first("uvicorn") != "" {
 		return notASGI
 	}
+	application, _, _ = strings.Cut(application, "(")
 	module := strings.ReplaceAll(strings.TrimSuffix(application, path.Ext(application)), ".", "/")
 	file := p.first(module+".py", module+"/__init__.py", "src/"+module+".py", "src/"+module+"/__init__.py")
 	switch text, _ := readText(p.path(file)); { // without a text, the frameworks decide
@@ -61,9 +62,11 @@ func (p pythonTool) addServer(ctx context.Context, t Target, kind protocol, work
 		constraints += strings.Replace(strings.TrimSuffix(info, ".dist-info"), "-", "==", 1) + "\n"
 	}
 	own, _ := readText(filepath.Join(p.dir, requirements)) // there may be none
-	list, pinned, added := filepath.Join(work, "server.txt"), filepath.Join(work, "pinned.txt"), filepath.Join(work, "server")
+	added := filepath.Join(work, "server")
+	list, pinned := added+".txt", added+"-constraints.txt"
 	options := strings.Join(indexOptionRE.FindAllString(own+"\n", -1), "")
-	err := errors.Join(os.WriteFile(list, []byte(options+"uvicorn\n"), 0o600), os.WriteFile(pinned, []byte(constraints), 0o600))
+	err := errors.Join(os.WriteFile(list, []byte(options+"uvicorn\n"), 0o600),
+		os.WriteFile(pinned, []byte(constraints), 0o600))
 	if err == nil {
 		_, err = p.install(ctx, t, work, added, "-r", list, "-c", pinned)
 	}

@@ -1,6 +1,7 @@
 // @ts-check
 // Keeps npm and Yarn from starting any process. Despite --ignore-scripts, Yarn and npm 10 and older run the prepare
-// script of a Git repository or a directory, which any package can depend on. Installing tarballs takes no other process.
+// script of a Git repository or a directory, which any package can depend on. Installing tarballs takes no other
+// process.
 const { ChildProcess } = require("node:child_process");
 
 /** @typedef {{args: string[], cwd?: string}} SpawnOptions */

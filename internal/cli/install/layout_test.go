@@ -54,7 +54,7 @@ func TestProtocol(t *testing.T) {
 		"def f(event): ...": notASGI, "app = create_app()": maybeASGI,
 	} {
 		p := Find(write(t, t.TempDir(), files{requirements: "", "web/main.py": text}))
-		if got := p.protocol("web.main.app"); got != want || p.protocol("") != notASGI {
+		if got := p.protocol("web.main.app(1.5)"); got != want || p.protocol("") != notASGI {
 			t.Errorf("%s: got %v, want %v", text, got, want)
 		}
 	}

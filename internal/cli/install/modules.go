@@ -41,7 +41,8 @@ type collector struct {
 	visible map[string]*module // by path in the layer, with the links
 }
 
-// collectModules moves what the project needs from the stage to the layer. It returns the packages with install scripts.
+// collectModules moves what the project needs from the stage to the layer. It returns the packages with install
+// scripts.
 func (n *nodeJob) collectModules(t Target, s copyStage, layer string) (scripted []string, err error) {
 	project := &module{dir: s.path(n.project.dir), at: "nodejs", manifest: n.manifests[n.project.dir]}
 	c := &collector{nodeJob: n, target: t, stage: s, modules: []*module{project}}
@@ -179,8 +180,8 @@ func (c *collector) fits(m manifest) bool {
 	for key, want := range c.target.supportedArchitectures() {
 		var list []string
 		_ = json.Unmarshal(m[key], &list) // without a list, it is for all
-		allows := slices.ContainsFunc(list, func(entry string) bool { return !strings.HasPrefix(entry, "!") })
-		if slices.Contains(list, "!"+want[0]) || allows && !slices.Contains(list, want[0]) && !slices.Contains(list, "any") {
+		selects := slices.ContainsFunc(list, func(e string) bool { return e != "any" && !strings.HasPrefix(e, "!") })
+		if slices.Contains(list, "!"+want[0]) || selects && !slices.Contains(list, want[0]) {
 			return false
 		}
 	}

@@ -373,7 +373,8 @@ func (n *nodeJob) write(t Target, s stage) (err error) {
 
 // InstallForBuild installs all dependencies of a Node.js project, its Siblings and its Root in place, for this machine.
 // The project must be a copy, with its Inputs. scripts allows dependencies and hooks to run code. The scripts of the
-// workspace's own packages do not run. It reports warnings to progress.
+// workspace's own packages do not run. Start those with "npm run": pnpm and Yarn would load their hooks, and may
+// install again.
 func (p *Project) InstallForBuild(ctx context.Context, scripts bool, progress io.Writer) (err error) {
 	n, err := p.planNode(newJob(packageJSON), true)
 	if err = cmp.Or(err, n.checkScripts(scripts)); err != nil {
@@ -389,8 +390,8 @@ func (p *Project) InstallForBuild(ctx context.Context, scripts bool, progress io
 	defer cancel()
 	fmt.Fprintf(progress, "installing %s for the build ...\n", filepath.Join(filepath.Base(p.dir), n.from))
 	warnings, err := n.runManager(ctx, Target{Scripts: scripts}, s, work)
-	for _, w := range warnings {
-		if len(n.members[p.dir].needs) == 0 { // otherwise Install returns the same
+	if n.empty { // otherwise Install returns the same warnings
+		for _, w := range warnings {
 			fmt.Fprintln(progress, "warning:", w)
 		}
 	}

@@ -87,8 +87,9 @@ func nodeWorkspaceFor(t *testing.T, tool, manager string) string {
 		"optionalDependencies": {"for-x64": "1.0.0", "for-arm64": "1.0.0"}`)
 	sibling := map[bool]string{true: "*", false: "workspace:*"}[manager == npm || tool == "yarn1"]
 	root := write(t, t.TempDir(), files{
-		packageJSON: `{"name": "shop", "private": true, "workspaces": ["apps/*", "libs/*"], "devDependencies": {"tool": "1"}}`,
-		npmrc:       "registry=" + r.URL,
+		packageJSON: `{"name": "shop", "private": true, "workspaces": ["apps/*", "libs/*"],
+			"devDependencies": {"tool": "1"}}`,
+		npmrc: "registry=" + r.URL,
 		"apps/api/package.json": `{"name": "api", "version": "1.0.0", "devDependencies": {"lint": "1"},
 			"scripts": {"postinstall": "tool && cp fix.js node_modules/dep/index.js && touch $RAN"},
 			"dependencies": {"common": "` + sibling + `", "dep": "^1.0.0", "native": "1"}}`,
@@ -107,13 +108,16 @@ func nodeWorkspaceFor(t *testing.T, tool, manager string) string {
 	install := manager + " install --ignore-scripts"
 	switch {
 	case manager == pnpm:
-		write(t, root, files{pnpmWorkspace: "packages: [apps/*, libs/*]", ".pnpmfile.cjs": hook + "{hooks: {readPackage: p => p}}"})
+		write(t, root, files{
+			pnpmWorkspace: "packages: [apps/*, libs/*]", ".pnpmfile.cjs": hook + "{hooks: {readPackage: p => p}}",
+		})
 	case tool == "yarn1":
 		write(t, root, files{yarnrc: `registry "` + r.URL + `"`})
 	case manager == yarn:
 		install = "yarn install --mode=skip-build --no-immutable"
 		write(t, root, files{
-			yarnrcYAML: "npmRegistryServer: " + r.URL + "\nunsafeHttpWhitelist: [127.0.0.1]\nplugins: [hook.cjs]\nenableScripts: true",
+			yarnrcYAML: "npmRegistryServer: " + r.URL + "\nunsafeHttpWhitelist: [127.0.0.1]\n" +
+				"plugins: [hook.cjs]\nenableScripts: true",
 			"hook.cjs": hook + "{name: 'hook', factory: () => ({})}",
 		})
 	}

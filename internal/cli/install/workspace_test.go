@@ -87,7 +87,8 @@ func TestInputs(t *testing.T) {
 		"fix/a.patch": "", "README.md": "", "api/.npmrc": "",
 	})
 	list := func(paths []string) string { return strings.ReplaceAll(strings.Join(paths, " "), p.Root()+"/", "") }
-	const want = ".npmrc .pnpmfile.cjs db fix/a.patch lint log package.json pnpm-lock.yaml pnpm-workspace.yaml web/package.json"
+	const want = ".npmrc .pnpmfile.cjs db fix/a.patch lint log package.json pnpm-lock.yaml " +
+		"pnpm-workspace.yaml web/package.json"
 	if inputs, siblings := list(p.Inputs()), list(p.Siblings()); inputs != want || siblings != "log db lint" {
 		t.Errorf("the inputs are %s, and the siblings %s", inputs, siblings)
 	}
