@@ -2,13 +2,10 @@ package pack
 
 import (
 	"archive/zip"
-	"cmp"
 	"fmt"
 	"path"
 	"regexp"
 	"strings"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // Applications that Rubato serves itself.
@@ -126,46 +123,6 @@ func (a *Artifact) script(names map[string]*zip.File) error {
 			a.Command = program + " " + name
 			a.Guessed = "detected a web server: " + a.Command
 		}
-	}
-	return nil
-}
-
-// openLambda reads an OpenLambda function: f.py with a function f or an application, and the settings in ol.yaml.
-func (a *Artifact) openLambda(names map[string]*zip.File) error {
-	var doc struct {
-		Environment map[string]string
-		Triggers    map[string]yaml.Node
-	}
-	text, err := source(names["ol.yaml"])
-	if err != nil {
-		return err
-	}
-	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return fmt.Errorf("ol.yaml: %w", err)
-	}
-	file := cmp.Or(doc.Environment["OL_ENTRY_FILE"], "f.py")
-	if names[file] == nil {
-		return nil
-	}
-	if text, err = source(names[file]); err != nil {
-		return err
-	}
-	entry := cmp.Or(doc.Environment["OL_ASGI_ENTRY"], doc.Environment["OL_WSGI_ENTRY"], "f")
-	if entry == "f" && !regexp.MustCompile(`(?m)^def\s+f\s*\(`).Match(text) {
-		if entry = "app"; !pythonAppRE.Match(text) {
-			return nil
-		}
-	}
-	a.Interpreter, a.Handler, a.Env = Python, strings.TrimSuffix(file, ".py")+"."+entry, doc.Environment
-	a.Guessed = "an OpenLambda function, " + a.Handler
-	if entry == "f" {
-		a.Concurrency = 1 // it takes one call at a time, so more calls need more sandboxes
-	}
-	if _, ok := doc.Triggers["cron"]; ok {
-		a.Guessed += ", without its trigger cron (use rubato schedule add)"
-	}
-	if _, ok := doc.Triggers["kafka"]; ok {
-		a.Guessed += ", without its trigger kafka, which Rubato does not support"
 	}
 	return nil
 }

@@ -47,6 +47,8 @@ type Artifact struct {
 	Guessed string
 	// Warnings say what will not work as its author may expect, and what to do.
 	Warnings []string
+	// Expects are settings that the files of another platform ask for. They are not applied.
+	Expects []Expectation
 	// Missing names a Python package that the content needs to start, but does not have.
 	Missing string
 	// Stateful names the feature that fails unless all calls reach one process; empty if none is known.
@@ -55,6 +57,14 @@ type Artifact struct {
 	MemoryMB, Concurrency int
 
 	replaced map[string][]byte // see replace
+}
+
+// Expectation is a setting that the content needs to work as on its own platform.
+type Expectation struct {
+	// Key names the setting, like "event-format".
+	Key string
+	// Warning is for a user who has not set it.
+	Warning string
 }
 
 // warn adds a warning, unless it is there.
@@ -88,6 +98,7 @@ func Open(path, interpreter, handler string, omit ...fs.FileInfo) (*Artifact, er
 	if err := a.detect(); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	a.Expects = TemplateExpects(path, a.Handler)
 	return a, nil
 }
 

@@ -4,7 +4,10 @@ import (
 	"archive/zip"
 	"cmp"
 	"fmt"
+	"os"
 	"path"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -45,6 +48,9 @@ func (a *Artifact) named(names map[string]*zip.File) (advice string, syntaxErr e
 			add(at(of.Content[i], "handler").Value, "")
 		}
 		if len(all) > 0 {
+			if strings.HasPrefix(file, "template") {
+				all[len(all)-1] += "\nto deploy all its functions, run rubato import " + file + ", and then rubato apply"
+			}
 			return file + " names " + strings.Join(all, "; "), nil
 		}
 	}
@@ -65,6 +71,53 @@ func (a *Artifact) advice(names map[string]*zip.File, handler, dir string) strin
 	}
 	return fmt.Sprintf("the handler %s in the directory %s: deploy that directory with --handler "+
 		"%[1]s", handler, dir)
+}
+
+// Limits of the search for a template. Others are not found.
+const (
+	maxTemplateLevels = 3 // directories above the code
+	maxTemplateBytes  = 1 << 20
+)
+
+// TemplateExpects returns what an AWS SAM template in or above a directory asks for the function whose code that is.
+// handler is empty for a program.
+func TemplateExpects(dir, handler string) []Expectation {
+	code, err := filepath.Abs(dir)
+	if info, statErr := os.Stat(dir); err != nil || statErr != nil || !info.IsDir() {
+		return nil
+	}
+	for level := range maxTemplateLevels + 1 {
+		for _, name := range []string{"template.yaml", "template.yml"} {
+			up := strings.Repeat("../", level)
+			file := filepath.Join(code, up, name)
+			if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && hasRESTEvent(file, code, handler) {
+				return []Expectation{{"event-format", fmt.Sprintf("%s has an Api event, so the handler expects events in "+
+					"format 1.0, and 2.0 is the default: set --event-format 1.0, or use rubato import %[1]s, which also "+
+					"translates the routes", filepath.Join(dir, up, name))}}
+			}
+		}
+	}
+	return nil
+}
+
+// hasRESTEvent reports whether a template gives the function with this code and handler an event of a REST API.
+func hasRESTEvent(file, code, handler string) bool {
+	var doc yaml.Node
+	text, err := ReadFile(file, maxTemplateBytes)
+	if err != nil || yaml.Unmarshal(text, &doc) != nil || len(doc.Content) == 0 {
+		return false // the deployment does not need it
+	}
+	resources, common := at(doc.Content[0], "Resources"), at(doc.Content[0], "Globals", "Function")
+	for i := 1; i < len(resources.Content); i += 2 {
+		props := at(resources.Content[i], "Properties")
+		get := func(key string) string { return cmp.Or(at(props, key).Value, at(common, key).Value) }
+		if filepath.Join(filepath.Dir(file), get("CodeUri")) == code &&
+			(handler == "" || path.Base(handler) == path.Base(get("Handler"))) &&
+			slices.ContainsFunc(at(props, "Events").Content, func(n *yaml.Node) bool { return at(n, "Type").Value == "Api" }) {
+			return true
+		}
+	}
+	return false
 }
 
 // at returns the node under these keys, or an empty one.

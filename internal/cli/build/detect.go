@@ -87,6 +87,9 @@ func (b *Build) detectPath(f *api.Function) ([]byte, error) {
 		return nil, input.Usage("%s: want a directory, a zip, a Linux executable (ELF), a script that starts with #!, a "+
 			"WASM module, or Python or JavaScript source (--runtime process accepts any file)", p.Path)
 	}
+	if b.built != nil && f.Web == nil && len(art.Expects) == 0 { // the template is beside the source
+		b.warnUnset(pack.TemplateExpects(b.patch.Path, b.patch.Handler))
+	}
 	return art.Content, nil
 }
 
@@ -129,9 +132,19 @@ func (b *Build) usePackage(f *api.Function, art *pack.Artifact) {
 	for _, w := range art.Warnings {
 		b.warnf("%s", w)
 	}
+	b.warnUnset(art.Expects)
 	if art.Missing != "" && !b.dependencies.on {
 		b.warnf("%s is not in the package. Unless a layer or the nodes have it, list it in requirements.txt, and deploy "+
 			"with --install", art.Missing)
+	}
+}
+
+// warnUnset warns of the settings that the code expects, and that the patch does not name.
+func (b *Build) warnUnset(expected []pack.Expectation) {
+	for _, e := range expected {
+		if !b.patch.Has(e.Key) {
+			b.warnf("%s", e.Warning)
+		}
 	}
 }
 
