@@ -67,8 +67,8 @@ func exitCode(err error) int {
 
 // addClientCommands adds the commands that talk to a gateway.
 func addClientCommands(root *cobra.Command, getenv func(string) string) {
-	root.AddCommand(newExamples())  // the only one that needs no gateway
-	root.AddCommand(newDev(getenv)) // finds its gateway itself
+	root.AddCommand(newExamples(), newImport()) // they need no gateway
+	root.AddCommand(newDev(getenv))             // finds its gateway itself
 	g := &globals{getenv: getenv}
 	cmds := []*cobra.Command{
 		newDeploy(g), newApply(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),

@@ -150,7 +150,7 @@ var groups = []struct {
 	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
 	{"Deploy and call functions", []string{
 		"examples", "dev", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit",
-		"restart", "private", "versions", "publish", "alias", "rollback", "delete",
+		"restart", "private", "versions", "publish", "alias", "rollback", "delete", "import",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
