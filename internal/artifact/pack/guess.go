@@ -207,6 +207,7 @@ func handlerFiles(handler string) []string {
 	return []string{
 		module + ".py", module + "/__init__.py", script + ".js", script + ".mjs", script + ".cjs",
 		script + "/index.js", script + "/index.mjs", script + "/index.cjs",
+		"src/" + module + ".py", "src/" + module + "/__init__.py", // an installation puts src on the path
 	}
 }
 
