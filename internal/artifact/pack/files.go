@@ -11,18 +11,18 @@ import (
 // IgnoreFile is the name of the files that list what is not packed.
 const IgnoreFile = ignoreFile
 
-// Skip reports whether to leave out a file or a whole directory.
-type Skip func(file string, isDir bool) bool
+// Filter reports whether to leave out a file or a whole directory.
+type Filter func(file string, isDir bool) bool
 
 // Selection is the arguments of Files. Name tells selections of one path apart.
 type Selection struct {
 	Path, Name string
-	Skip       Skip
+	Filter     Filter
 }
 
 // Files returns the files that are packed for a file or directory, by path. It does not read their contents. skip can
 // be nil.
-func Files(path string, skip Skip) (map[string]fs.FileInfo, error) {
+func Files(path string, skip Filter) (map[string]fs.FileInfo, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err

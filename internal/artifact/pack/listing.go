@@ -42,7 +42,7 @@ type member struct {
 type listing struct {
 	host    host
 	omit    []fs.FileInfo
-	skip    Skip
+	skip    Filter
 	ignored *gitignore.Matcher // of names in the zip
 
 	members  []member

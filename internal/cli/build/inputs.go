@@ -14,10 +14,10 @@ import (
 
 // Inputs returns what a build reads if it inherits nothing. The files need not exist.
 func Inputs(p *setting.Patch) (inputs []pack.Selection) {
-	add := func(name string, skip pack.Skip, paths ...string) {
+	add := func(name string, skip pack.Filter, paths ...string) {
 		for _, path := range paths {
 			if path != "" {
-				inputs = append(inputs, pack.Selection{Path: path, Name: name, Skip: skip})
+				inputs = append(inputs, pack.Selection{Path: path, Name: name, Filter: skip})
 			}
 		}
 	}

@@ -28,7 +28,7 @@ func TestInputsAreWhatIsRead(t *testing.T) {
 	} {
 		var names []string
 		for _, s := range Inputs(&setting.Patch{Options: options}) {
-			files, err := pack.Files(s.Path, s.Skip)
+			files, err := pack.Files(s.Path, s.Filter)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -33,7 +33,7 @@ var intermediate = []string{
 var outputs = []string{"dist", "build", "out", "lib", "target", "coverage"}
 
 // Generated returns the filter for what earlier builds and installations have left in a project.
-func Generated(r Request) pack.Skip {
+func Generated(r Request) pack.Filter {
 	output := filepath.Join(r.Dir, r.Output)
 	return func(file string, isDir bool) bool {
 		name := filepath.Base(file)

@@ -43,7 +43,7 @@ type key struct{ path, name string }
 
 // root is a watched path as it was last seen.
 type root struct {
-	skip    pack.Skip
+	skip    pack.Filter
 	files   map[string]fs.FileInfo
 	failure string // why it cannot be listed
 	version uint64
@@ -62,7 +62,7 @@ func (w *Watcher) VersionOf(s pack.Selection) uint64 {
 			w.roots = map[key]*root{}
 		}
 		w.versions++
-		w.roots[k] = &root{skip: s.Skip, version: w.versions}
+		w.roots[k] = &root{skip: s.Filter, version: w.versions}
 		w.roots[k].scan(s.Path)
 	}
 	w.roots[k].used = true
