@@ -2724,16 +2724,13 @@ components:
               items:
                 allOf:
                   - $ref: '#/components/schemas/CallStats'
-                  - type: object
-                    required: [function]
-                    properties:
-                      function: {type: string}
-                      versions:
-                        type: array
-                        items: {$ref: '#/components/schemas/VersionStats'}
-                        description: >-
-                          Only with the parameter `function`. Omits calls that reached no node, those
-                          that a scheduler of 0.5.0 counted, and those beyond 16 versions in a minute.
+                  - {type: object, required: [function], properties: {function: {type: string}}}
+            versions:
+              type: array
+              items: {$ref: '#/components/schemas/VersionStats'}
+              description: >-
+                Only with the parameter `function`. Omits calls that reached no node, those that a
+                scheduler of 0.5.0 counted, and those beyond 16 versions in a minute.
             zones:
               type: array
               description: By the zone whose gateway received the call.

@@ -466,8 +466,8 @@ func TestIntegrationFunctionShowsSettingsVersionsAndSandboxes(t *testing.T) {
 
 	responses = maps.Clone(responses)
 	maps.Copy(responses, map[string]string{
-		"/activity?minutes=15&function=acme%2Ff": strings.Replace(activity(allCovered), `"acme/f",`,
-			`"acme/f","versions":[{"version":1,"calls":89,"errors":0},{"version":2,"calls":10,"errors":7}],`, 1),
+		"/activity?minutes=15&function=acme%2Ff": strings.Replace(activity(allCovered), `"functions":`,
+			`"versions":[{"version":1,"calls":89,"errors":0},{"version":2,"calls":10,"errors":7}],"functions":`, 1),
 		"/functions/f/aliases": `[{"name":"live","version":1,"other":2,"other_permille":100}]`,
 		"/functions/f/sandboxes": `{"truncated":true,"missing":["edge/n9"],"sandboxes":[
 			{"zone":"edge","node":"n1","version":1,"state":"idle","running":0,"age_ms":185000,"idle_ms":2000},

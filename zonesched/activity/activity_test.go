@@ -239,8 +239,7 @@ func TestCallsAreCountedByVersion(t *testing.T) {
 	report(t, edge, now, of(2, wire.CallSucceeded))
 	report(t, core, now, of(2, wire.CallFailed), of(3, wire.CallCanceled))
 	versions := func(scope Scope) []wire.VersionTally {
-		return Summarize(now, scope.Minutes, []Tallies{edge.Tallies(now, scope), core.Tallies(now, scope)}).
-			Functions[0].Versions
+		return Summarize(now, scope.Minutes, []Tallies{edge.Tallies(now, scope), core.Tallies(now, scope)}).Versions
 	}
 	for scope, want := range map[Scope]string{
 		{Function: "a/f", Minutes: 5}: "[{1 1 0} {2 3 2} {3 1 0}]",

@@ -59,6 +59,8 @@ type Summary struct {
 	Minutes   []MinuteStats   `json:"minutes"`
 	Functions []FunctionStats `json:"functions"`
 	Zones     []ZoneStats     `json:"zones"`
+	// Versions is as in wire.FunctionTally, if the scope is one function.
+	Versions []wire.VersionTally `json:"versions,omitempty"`
 }
 
 // MinuteStats describes the minute that starts at UnixMs.
@@ -71,8 +73,6 @@ type MinuteStats struct {
 type FunctionStats struct {
 	Function string `json:"function"`
 	Stats
-	// Versions is as in wire.FunctionTally, if the scope is this function.
-	Versions []wire.VersionTally `json:"versions,omitempty"`
 }
 
 // ZoneStats describes the calls that a zone's gateways have received since SinceMs.
@@ -87,7 +87,7 @@ func Summarize(now time.Time, minutes int, zones []Tallies) Summary {
 	from, nowMs := RangeStart(now, minutes), now.UnixMilli()
 	s := Summary{SinceMs: nowMs, NowMs: nowMs, Functions: []FunctionStats{}, Zones: []ZoneStats{}}
 	var total wire.Tally
-	byMinute, byFunction := minuteSums{}, map[string]*wire.FunctionTally{}
+	byMinute, byFunction := minuteSums{}, map[string]*wire.Tally{}
 	for _, z := range zones {
 		var sum wire.Tally
 		for i := range z.Minutes {
@@ -96,11 +96,10 @@ func Summarize(now time.Time, minutes int, zones []Tallies) Summary {
 		}
 		for _, f := range z.Functions {
 			if byFunction[f.Function] == nil {
-				byFunction[f.Function] = &wire.FunctionTally{}
+				byFunction[f.Function] = &wire.Tally{}
 			}
-			into := byFunction[f.Function]
-			merge(&into.Tally, &f.Tally)
-			into.Versions = mergeVersions(into.Versions, maxRangeVersions, f.Versions...)
+			merge(byFunction[f.Function], &f.Tally)
+			s.Versions = mergeVersions(s.Versions, maxRangeVersions, f.Versions...)
 		}
 		since := max(z.SinceMs, from)
 		s.SinceMs, s.Zones = min(s.SinceMs, since), append(s.Zones, ZoneStats{z.Zone, since, statsOf(&sum, nowMs-since)})
@@ -112,8 +111,7 @@ func Summarize(now time.Time, minutes int, zones []Tallies) Summary {
 		s.Minutes = append(s.Minutes, MinuteStats{at, statsOf(byMinute[at], min(at+minuteMs, nowMs)-max(at, s.SinceMs))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(byFunction)) {
-		f := byFunction[name]
-		s.Functions = append(s.Functions, FunctionStats{name, statsOf(&f.Tally, nowMs-s.SinceMs), f.Versions})
+		s.Functions = append(s.Functions, FunctionStats{name, statsOf(byFunction[name], nowMs-s.SinceMs)})
 	}
 	return s
 }

@@ -10,7 +10,7 @@ import {few, percent, stat} from "./parts.js";
  *   p50_ms: number, p99_ms: number}} Stats
  * @typedef {{missing: string[]}} Coverage
  * @typedef {Coverage & {since_ms: number, now_ms: number, total: Stats, minutes: (Stats & {unix_ms: number})[],
- *   functions: (Stats & {function: string, versions?: VersionStats[]})[],
+ *   functions: (Stats & {function: string})[], versions?: VersionStats[],
  *   zones: (Stats & {zone: string, since_ms: number})[]}} Activity
  * @typedef {{version: number, calls: number, errors: number}} VersionStats
  * @typedef {{minutes: number, function?: string}} Scope
