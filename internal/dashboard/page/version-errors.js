@@ -13,7 +13,7 @@ const mostVersions = 10;
 /** @param {import("./activity.js").Activity} a of one function @param {Alias[]} aliases */
 export function versionErrors(a, aliases) {
   if (!a.total.calls) return el("p", {class: "quiet"}, "No call has completed in this range.");
-  const all = (a.versions ?? []).toSorted((x, y) => y.version - x.version);
+  const all = [...a.versions ?? []].sort((x, y) => y.version - x.version);
   const rows = all.map(v => ({...v, aliases: aliasesOf(v.version, aliases)}))
     .filter((v, i) => i < mostVersions || v.aliases.length);
   const calls = all.reduce((n, v) => n - v.calls, a.total.calls);

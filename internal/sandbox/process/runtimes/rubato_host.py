@@ -17,7 +17,7 @@ seen = set(sys.modules)  # with what the node's .pth files have imported
 def package_of(module: object) -> str:
     """Returns the top-level name of a module of the node, or "". getattr could make a lazy module load."""
     try:
-        file = object.__getattribute__(module, "__dict__")["__file__"]
+        file: str = object.__getattribute__(module, "__dict__")["__file__"]
         return next(file[len(site):] for site in sites if file.startswith(site)).split("/")[0].split(".")[0]
     except Exception:
         return ""
