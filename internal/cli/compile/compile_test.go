@@ -128,6 +128,18 @@ func TestOnlyChangesBuildAgain(t *testing.T) {
 	}
 }
 
+func TestACopyKeepsInstalledPackagesAndSourcesWithAnOutputsName(t *testing.T) {
+	r := project(t, files{"members/lib/package.json": "{}", "src/lib/a": "1", ".gitignore": "lib"})
+	r.Command = "cat src/lib/a && mkdir dist dist/node_modules && touch dist/package.json && " +
+		"mkdir -p members/lib/node_modules && echo built >>members/lib/node_modules/log"
+	run(t, r)
+	write(t, r.Dir, files{"src/lib/a": "2"})
+	out, _ := run(t, r)
+	if log, err := os.ReadFile(filepath.Join(out.Path, "members/lib/node_modules/log")); string(log) != "built\nbuilt\n" {
+		t.Errorf("the member's node_modules has %q: %v", log, err)
+	}
+}
+
 func TestExclusionsCoverTheOutput(t *testing.T) {
 	t.Setenv("RUBATO_TOKEN", "hunter2")
 	r := project(t, files{"secret.txt": "hunter2", "app.txt": "", pack.IgnoreFile: "secret.txt\n*.map\n/dist/stats\n"})

@@ -36,9 +36,10 @@ var outputs = []string{"dist", "build", "out", "lib", "target", "coverage"}
 func Generated(r Request) pack.Filter {
 	output := filepath.Join(r.Dir, r.Output)
 	return func(file string, isDir bool) bool {
-		name := filepath.Base(file)
+		dir, name := filepath.Dir(file), filepath.Base(file)
+		usual := isDir && isOutput(name) && (dir == filepath.Clean(r.Dir) || exists(dir, packageJSON))
 		return slices.Contains(intermediate, name) || strings.HasSuffix(name, ".tsbuildinfo") ||
-			(isDir && slices.Contains(outputs, name) || file == output) && gitIgnores(file, isDir)
+			(usual || file == output) && gitIgnores(file, isDir)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -127,7 +126,7 @@ func (w *workspace) update(project string) error {
 	if exists(w.path("out", digest)) && !exists(w.path("running")) {
 		return nil
 	}
-	if err := errors.Join(os.RemoveAll(w.path("out")), clean(w.root)); err != nil {
+	if err := errors.Join(os.RemoveAll(w.path("out")), w.clean(".")); err != nil {
 		return err
 	}
 	if err := w.sources.copyTo(w.root, func(string) bool { return true }); err != nil {
@@ -137,18 +136,18 @@ func (w *workspace) update(project string) error {
 		os.MkdirAll(w.path("out", digest), 0o700))
 }
 
-// clean removes all but the node_modules beside a package.json, and the directories that lead to them.
-func clean(dir string) error {
-	entries, err := os.ReadDir(dir)
+// clean empties a directory of the copy, except for the node_modules of the packages among the sources.
+func (w *workspace) clean(dir string) error {
+	entries, err := os.ReadDir(filepath.Join(w.root, dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	isPackage := exists(dir, packageJSON)
 	for _, e := range entries {
-		switch file := filepath.Join(dir, e.Name()); {
-		case e.Name() == nodeModules && isPackage:
-		case e.IsDir() && !slices.Contains(intermediate, e.Name()) && !slices.Contains(outputs, e.Name()):
-			err = errors.Join(err, clean(file))
+		name := filepath.Join(dir, e.Name())
+		switch file := filepath.Join(w.root, name); {
+		case e.Name() == nodeModules && w.sources.files[filepath.Join(w.sources.root, dir, packageJSON)] != nil:
+		case e.IsDir() && e.Name() != nodeModules:
+			err = errors.Join(err, w.clean(name))
 			_ = os.Remove(file) // unless something is kept
 		default:
 			err = errors.Join(err, os.RemoveAll(file))
