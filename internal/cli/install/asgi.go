@@ -70,8 +70,10 @@ func (p pythonTool) addServer(ctx context.Context, t Target, kind protocol, work
 	if err == nil {
 		_, err = p.install(ctx, t, work, added, "-r", list, "-c", pinned)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("add uvicorn, which serves the ASGI application: %w", err)
+	if ctx.Err() != nil {
+		return nil, err
+	} else if err != nil { // the nodes may have it
+		return []string{fmt.Sprintf("the ASGI application needs uvicorn, which could not be added: %v", err)}, nil
 	}
 	entries, err := os.ReadDir(added)
 	err = cmp.Or(err, os.MkdirAll(dir, 0o755))
