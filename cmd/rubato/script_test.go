@@ -243,7 +243,7 @@ var silent = []string{
 	"rubato lab experiments", "rubato sim experiments", "rubato up", "rubato get", "rubato delete", "rubato rm",
 	"rubato cancel", "rubato flush", "rubato global", "rubato zone", "rubato node",
 	"rubato site", "rubato site cut", "rubato site heal", "rubato init", "rubato init add", "rubato init move",
-	"rubato init renew", "rubato init kubernetes", "rubato dev",
+	"rubato init renew", "rubato init kubernetes", "rubato dev", "rubato import",
 }
 
 func TestEveryCommandExplainsItself(t *testing.T) {

@@ -58,7 +58,8 @@ func TestIntegrationFunctionsSeeTheSameAfterAnUpgrade(t *testing.T) {
 			after := m.look(slices.Sorted(maps.Keys(functions)))
 			for _, key := range slices.Sorted(maps.Keys(before)) {
 				got, exists := after[key]
-				if (!exists || got != before[key] && !volatile.MatchString(key)) && !differs.MatchString(key) {
+				extended := strings.HasSuffix(key, ".NODE_PATH") && strings.HasPrefix(got, before[key]+":")
+				if (!exists || got != before[key] && !volatile.MatchString(key) && !extended) && !differs.MatchString(key) {
 					t.Errorf("%s was %q, and is %q", key, before[key], got)
 				}
 			}
