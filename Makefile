@@ -11,7 +11,7 @@ COMMIT = $(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && \
 BUILD = $(GO) build -ldflags "-X 'github.com/rubato-faas/rubato/internal/base/ops.commit=$(COMMIT)'"
 
 .DEFAULT_GOAL := help
-.PHONY: help build functions demo test race integration simulations compat vm-test soak tools lint law apidiff fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
+.PHONY: help build functions demo test race integration simulations clusters programs compat vm-test soak tools lint law apidiff fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
 
 help: ## print the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-21s %s\n", $$1, $$2}'
@@ -44,11 +44,13 @@ RACE ?=
 # times slower. The scripts of cmd/rubato run the goroutines of sim and bench under it.
 COMPUTING = ./internal/sim/... ./internal/bench ./learner ./zonesched ./internal/nodeagent ./api/... ./coordinator \
 	./coordinator/catalog ./internal/base/conf ./internal/lint ./zonesched/activity ./zonesched/baseline \
-	./zonesched/breaker ./zonesched/policy
+	./zonesched/breaker ./zonesched/policy ./zonesched/schedule ./internal/setting ./internal/cli/manifest \
+	./internal/cli/importer
 # The tests of these packages start clusters or many processes, or simulate for long. The slowest come first.
 # make test runs only their tests in QUICK, and make integration all others.
-LONG = ./test/e2e ./cmd/rubato ./internal/daemons ./internal/sandbox/process ./internal/cli/backup \
-	./internal/daemons/allinone ./internal/daemons/servers ./test/releases ./internal/bench $(SIMULATIONS)
+LONG = $(PROGRAMS) $(CLUSTERS) $(SIMULATIONS)
+PROGRAMS = ./test/e2e ./cmd/rubato ./test/releases ./internal/cli/backup ./internal/bench
+CLUSTERS = ./internal/daemons ./internal/sandbox/process ./internal/daemons/allinone ./internal/daemons/servers
 SIMULATIONS = ./internal/sim/disasters ./internal/sim ./internal/sim/scenario ./internal/sim/experiments
 QUICK = TestProcessesServeCalls TestLeaderKilledUnderLoad TestScripts TestCommandReference TestConformance \
 	TestPython TestNode TestPeakWithTemporaryFiles TestDecisionsStayAsTheyWere TestEveryCallIsAnsweredOnce \
@@ -76,7 +78,7 @@ test-rest = $(call test-packages,$(call list,$(1)),-tags integration -skip '^$(Q
 export GORACE ?= atexit_sleep_ms=50
 
 # Property tests try the same cases in each run, here and in CI. make soak tries new ones.
-test integration simulations: export RAPID_SEED ?= 1
+test simulations clusters programs: export RAPID_SEED ?= 1
 test: ## the fast tests, with real NATS, etcd, raft and functions (needs only Go; 2 minutes on two cores)
 	$(call test-packages,$(filter-out $(call list,$(LONG)),$(call list,$(FIRST) ./...)))
 	$(call test-packages,$(call list,$(QUICK_PACKAGES)),-run '^$(QUICK_NAMES)$$')
@@ -84,11 +86,16 @@ test: ## the fast tests, with real NATS, etcd, raft and functions (needs only Go
 race: ## make test with the race detector
 	$(MAKE) test RACE=-race
 
-# Chaos tests run alone: after a failover, nodes have only half a second to report their calls. Of the
-# others, test/install takes longest, so it starts first.
-integration: tools simulations ## the other tests: clusters, chaos, packages, browser (as root; see CONTRIBUTING.md)
-	$(call test-rest,$(filter-out $(SIMULATIONS),$(LONG)))
+integration: simulations clusters programs ## the other tests, in these three parts (as root; see CONTRIBUTING.md)
+
+# Chaos tests run alone: after a failover, nodes have only half a second to report their calls.
+clusters: ## the part of make integration that tests daemons, sandboxes and failures
+	$(call test-rest,$(CLUSTERS))
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/chaos
+
+# test/install takes longest of the second step, so it starts first.
+programs: tools ## the part of make integration that uses the commands, packages, earlier releases and a browser
+	$(call test-rest,$(PROGRAMS))
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/install/ \
 		$(filter-out ./test/chaos/ ./test/install/ $(LONG:=/),$(call tagged,integration))
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
@@ -126,8 +133,8 @@ $(TOOLS)/installed: .ci/install-tools
 apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
 	sh .ci/apidiff $(TOOLS) 1130bbe3
 
-# A shared cache would report findings under the paths of another clone, where //nolint comments are not found.
-lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/.cache/lint
+# One cache for all clones would report findings under the paths of another, where //nolint comments are not found.
+lint: export GOLANGCI_LINT_CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/golangci-lint$(CURDIR)
 lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
 	GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run
 	for module in deploy/package deploy/terraform/aws-schema; do \
@@ -181,16 +188,17 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (22 minutes; 
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-# What only computes runs first, and then nothing runs beside the tests that depend on real time. With -o, make
-# integration leaves the simulations out. The order of tests is fixed, so that a failure repeats; the nightly workflow
-# varies it.
+# What only computes runs first, and then nothing runs beside the tests that depend on real time. The race detector
+# would add five minutes to make programs, so that gets it only in the workflows, whose jobs run in parallel. The order
+# of tests is fixed, so that a failure repeats; the nightly workflow varies it.
 CI_FLAGS = -shuffle=1 -vet=off
 ci: tools build ## what CI runs, or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
 	$(MAKE) -j2 -O lint simulations cross TEST_FLAGS='$(CI_FLAGS)'
-	$(MAKE) -o simulations demo-short test integration RACE=-race TEST_FLAGS='$(CI_FLAGS)'
+	$(MAKE) demo-short test clusters RACE=-race TEST_FLAGS='$(CI_FLAGS)'
+	$(MAKE) programs TEST_FLAGS='$(CI_FLAGS)'
 endif
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64

@@ -14,7 +14,7 @@ jobs:
       matrix:
         name: [compat, soak, chaos, experiments-short, vulncheck]
         include:
-          - {name: shuffled, targets: test integration TEST_FLAGS=-shuffle=on}
+          - {name: shuffled, targets: test integration RACE=-race TEST_FLAGS=-shuffle=on}
     runs-on: ubuntu-24.04
     timeout-minutes: 200
     container:
