@@ -60,10 +60,12 @@ QUICK_PACKAGES = $(dir $(shell grep -lE '^func $(QUICK_NAMES)\b' $(LONG:=/*_test
 # Of the other packages, these wait longest, so they start first.
 FIRST = ./zonesched/asyncq ./internal/gateway ./internal/objectstore/jsstore ./internal/membership/etcdreg
 # Most other tests wait for processes and timers, so more of them run at once than there are cores. Under the race
-# detector they compute, and too many clusters at once would miss their heartbeats.
+# detector and in the integration tests they compute, and too many clusters at once would miss their heartbeats.
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 TEST_FLAGS ?=
-TEST = $(GO) test $(if $(RACE),-p $(CORES) -parallel 3,-p $$((2 * $(CORES))) -parallel 6) -timeout 20m $(TEST_FLAGS)
+PARALLEL = $(if $(RACE),-p $(CORES) -parallel 3,-p $$((2 * $(CORES))) -parallel 6)
+clusters programs: PARALLEL = -p $(CORES) -parallel $(if $(RACE),3,4)
+TEST = $(GO) test $(PARALLEL) -timeout 20m $(TEST_FLAGS)
 # The packages that have tests with a build tag.
 tagged = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build $(1)' .)))
 list = $(or $(shell $(GO) list -e $(1)),$(error go list $(1) failed))
@@ -189,7 +191,7 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (22 minutes; 
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
 # What only computes runs first, and then nothing runs beside the tests that depend on real time. The race detector
-# would add five minutes to make programs, so that gets it only in the workflows, whose jobs run in parallel. The order
+# would add minutes to make programs, so that gets it only in the workflows, whose jobs run in parallel. The order
 # of tests is fixed, so that a failure repeats; the nightly workflow varies it.
 CI_FLAGS = -shuffle=1 -vet=off
 ci: tools build ## what CI runs, or only the targets in CI_TARGETS
