@@ -24,18 +24,21 @@ func TestBuildIsAskedForEachTime(t *testing.T) {
 	needtest.Programs(t, "node")
 	dir := t.TempDir()
 	writeSources(t, dir, map[string]string{
-		"f/src/app.ts": `import { text } from "./text";
+		"project/src/app.ts": `import { text } from "./text";
 			export const handler = async (): Promise<string> => text + " in " + process.env.NODE_ENV;`,
-		"f/src/text.ts": `export const text: string = "hello";`,
+		"project/src/text.ts": `export const text: string = "hello";`,
 	})
 	sh := installShell(t, dir)
-	const advice = "rubato: usage: f is a TypeScript project: deploy it with --build (app.yaml: build: true)\n"
-	sh("! rubato deploy hello f", advice)
-	sh(snippetWith(t, "guides/dev.md", "--build")+"\nls -R f", "building f with esbuild", `"hello in production"`, "!.js")
-	sh("rubato deploy hello f --build --env NODE_ENV=test --no-check; rubato invoke hello {}", "!building", "in test")
-	sh("! rubato deploy hello f", advice)
-	sh("echo 'export const text = ;' >f/src/text.ts; ! rubato deploy hello f --build", "src/text.ts:1:", "!.cache")
-	sh("! rubato deploy hello f --build-output dist", "--build-output requires --build")
+	const advice = "rubato: usage: project is a TypeScript project: deploy it with --build (app.yaml: build: true)\n"
+	sh("! rubato deploy hello project", advice)
+	sh(snippetWith(t, "guides/dev.md", "--build")+"\nls -R project",
+		"building ./project with esbuild", `"hello in production"`, "!.js")
+	sh("rubato deploy hello project --build --env NODE_ENV=test --no-check; rubato invoke hello {}",
+		"!building", "in test")
+	sh("! rubato deploy hello project", advice)
+	sh("echo 'export const text = ;' >project/src/text.ts; ! rubato deploy hello project --build",
+		"src/text.ts:1:", "!.cache")
+	sh("! rubato deploy hello project --build-output dist", "--build-output requires --build")
 }
 
 // snippetWith returns the first block of shell commands in a page that has this text.
