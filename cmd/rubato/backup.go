@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/backup"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 // backupFlags are the flags of "rubato backup" and "rubato restore".
@@ -69,7 +70,7 @@ Protect FILE like the cluster directory: it grants full access to the cluster.`,
 
 func (o *backupFlags) save(cmd *cobra.Command, file string) (*backup.Summary, error) {
 	switch {
-	case file != stdio:
+	case file != input.Stdio:
 		return backup.SaveFile(cmd.Context(), file, &o.Options)
 	case console.IsTerminal(cmd.OutOrStdout()):
 		return nil, usage("standard output is a terminal, and a backup contains keys: redirect the output or specify " +

@@ -19,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/base/stall"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 )
 
@@ -43,9 +44,7 @@ const defaultTimeout = time.Minute
 // errUsage marks wrong usage. The exit code is then 2.
 var errUsage = cmdline.ErrUsage
 
-func usage(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{errUsage}, args...)...)
-}
+var usage = input.Usage
 
 // asUsage marks an error about the user's input as wrong usage.
 func asUsage(err error) error {
@@ -172,7 +171,7 @@ func (g *globals) roots() (*x509.CertPool, error) {
 	if g.ca == "" {
 		return nil, nil
 	}
-	pem, err := pack.ReadFile(g.ca, maxTextBytes)
+	pem, err := pack.ReadFile(g.ca, input.MaxTextBytes)
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(pem) {
 		return nil, usage("--ca %s: want a PEM file with a certificate (%v)", g.ca, err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/bench"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 // functionsDir returns the directory in which `make build` puts the example functions. It is next to this program.
@@ -73,7 +74,7 @@ behind.`,
 			if o.Log, err = ops.NewLogger(cmd.ErrOrStderr(), level, "text"); err != nil {
 				return usage("--log: %v", err)
 			}
-			if calls == stdio {
+			if calls == input.Stdio {
 				return usage("--calls -: want a file, because the results go to standard output")
 			}
 			if calls != "" {
@@ -125,7 +126,7 @@ func (d detailed) WriteText(w io.Writer) error { return d.WriteDetails(w) }
 
 // checkDemo checks what must be true for every demo, also for a short one.
 func checkDemo(stdin io.Reader, w io.Writer, path string) error {
-	b, err := readFile(stdin, path, maxTextBytes)
+	b, err := input.File(stdin, path, input.MaxTextBytes)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (r *devRun) output() string {
 func (r *devRun) getenv(name string) string { return r.env[name] }
 
 func (r *devRun) start(args ...string) {
-	r.stop = background(r.t.Context(), func(ctx context.Context) {
+	r.stop = tasks.Background(r.t.Context(), func(ctx context.Context) {
 		root := newRoot(r.getenv)
 		root.SetArgs(append([]string{"dev"}, args...))
 		root.SetOut(r)

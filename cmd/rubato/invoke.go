@@ -19,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 func newInvoke(g *globals) *cobra.Command {
@@ -150,10 +151,10 @@ func payload(ctx context.Context, stdin io.Reader, stderr io.Writer, a []string,
 	switch {
 	case file != "" && len(a) > 0:
 		return nil, usage("both PAYLOAD and --file are set: use only one")
-	case file == stdio, len(a) > 0 && a[0] == stdio: // without a time limit
+	case file == input.Stdio, len(a) > 0 && a[0] == input.Stdio: // without a time limit
 		return io.ReadAll(io.LimitReader(stdin, api.MaxPayloadBytes+1))
 	case file != "":
-		b, err := readFile(stdin, file, api.MaxPayloadBytes)
+		b, err := input.File(stdin, file, api.MaxPayloadBytes)
 		if err != nil {
 			return nil, fmt.Errorf("read payload: %w", err)
 		}

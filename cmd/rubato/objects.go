@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 func newPut(g *globals) *cobra.Command {
@@ -53,7 +54,7 @@ uploading the same content again succeeds, and uploading different content fails
 // regular returns a file that has a known length and can be read again. It copies standard input and pipes to a
 // temporary file.
 func regular(stdin io.Reader, name string) (file string, cleanup func(), err error) {
-	if name != stdio {
+	if name != input.Stdio {
 		f, err := os.Open(name)
 		if err != nil {
 			return "", nil, fmt.Errorf("read file: %w", err)
@@ -96,7 +97,7 @@ func newGet(g *globals) *cobra.Command {
 			}
 			defer body.Close()
 			w := cmd.OutOrStdout()
-			if len(a) == 2 && a[1] != stdio {
+			if len(a) == 2 && a[1] != input.Stdio {
 				f, cerr := os.Create(a[1])
 				if cerr != nil {
 					return cerr

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/profile"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 func newProfile(g *globals) *cobra.Command {
@@ -53,7 +54,7 @@ profile. Requires an operator token.`,
 				if err != nil {
 					return err
 				}
-				if file == stdio {
+				if file == input.Stdio {
 					_, err := cmd.OutOrStdout().Write(content)
 					return err
 				}

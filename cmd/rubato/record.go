@@ -25,6 +25,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/record"
@@ -106,7 +107,7 @@ type recordedZone struct {
 func recordTo(ctx context.Context, cmd *cobra.Command, c *client.Client, name string, length time.Duration,
 	zones []string) (end *scenario.RecordEnd, err error) {
 	var to io.Writer
-	if name == stdio {
+	if name == input.Stdio {
 		to = takeStdout(cmd)
 	} else {
 		f, openErr := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 func newSecret(g *globals) *cobra.Command {
@@ -70,7 +71,7 @@ with the old value. Warnings name the zones that cannot use the secret or have n
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&file, "file", stdio, "file with the value (-: standard input)")
+	f.StringVar(&file, "file", input.Stdio, "file with the value (-: standard input)")
 	f.BoolVar(&raw, "raw", false, "store the input unchanged, including a trailing newline")
 	f.BoolVar(&force, "force", false, "after the cluster's key was lost: encrypt with the new key")
 	return cmd

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 // maxSecretInput limits what is read for a secret. It is larger than any valid value, also in UTF-16 with CRLF.
@@ -24,9 +25,9 @@ const maxSecretInput = 1 << 20
 // readSecret reads the value of the secret name from a file, standard input or a prompt.
 func readSecret(cmd *cobra.Command, name, file string, raw bool) (value string, err error) {
 	var b []byte
-	if tty, ok := cmd.InOrStdin().(*os.File); ok && file == stdio && console.IsTerminal(tty) {
+	if tty, ok := cmd.InOrStdin().(*os.File); ok && file == input.Stdio && console.IsTerminal(tty) {
 		b, err = promptSecret(cmd.Context(), tty, cmd.ErrOrStderr(), name)
-	} else if b, err = readFile(cmd.InOrStdin(), file, maxSecretInput); errors.Is(err, api.ErrTooLarge) {
+	} else if b, err = input.File(cmd.InOrStdin(), file, maxSecretInput); errors.Is(err, api.ErrTooLarge) {
 		err = usage("the secret's value has more than %d bytes", api.MaxSecretBytes)
 	}
 	if err != nil {

@@ -60,7 +60,7 @@ func startSite(ctx context.Context, hub daemons.Options, i int) (*edgeSite, erro
 		return nil, err
 	}
 	link := relay.New(ln, net.JoinHostPort("127.0.0.1", strconv.Itoa(hub.Leaves)))
-	stop := background(context.WithoutCancel(ctx), func(ctx context.Context) {
+	stop := tasks.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
 		for range tasks.Poll(ctx, linkInterval) {
 			_, err := os.Stat(cutFile(hub.Dir, name))
 			link.Cut(err == nil)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/base/console"
 )
 
@@ -75,20 +74,6 @@ func readable(ctx context.Context, f *os.File, timeout time.Duration) (bool, err
 			return false, nil
 		}
 	}
-}
-
-// stdio is the file name for standard input or standard output. "./-" names a file.
-const stdio = "-"
-
-// maxTextBytes limits files of variables, certificates and results. A larger one was named by mistake.
-const maxTextBytes = 64 << 20
-
-// readFile reads a file, or stdin if name is stdio. It fails if there are more than limit bytes.
-func readFile(stdin io.Reader, name string, limit int64) ([]byte, error) {
-	if name == stdio {
-		return pack.ReadAll(stdin, "standard input", limit)
-	}
-	return pack.ReadFile(name, limit)
 }
 
 // takeStdout returns standard output for a command that writes a file to it. What the command prints afterwards, such

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -24,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/hosts"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/cli/doctor"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
@@ -280,20 +280,9 @@ func startDashboard(cmd *cobra.Command, cl *daemons.Cluster) (end func(), err er
 		return nil, err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "see what it does: %s\n", d.URL())
-	return background(cmd.Context(), func(ctx context.Context) {
+	return tasks.Background(cmd.Context(), func(ctx context.Context) {
 		_ = d.Serve(ctx) // requests that were cut off are no error
 	}), nil
-}
-
-// background runs f in a goroutine. stop cancels its context and waits for it.
-func background(ctx context.Context, f func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() { f(ctx) })
-	return func() {
-		cancel()
-		wg.Wait()
-	}
 }
 
 func announce(w io.Writer, cl *daemons.Cluster, opts daemons.Options) error {
