@@ -79,6 +79,15 @@ var checkouts = map[string]checkout{
 		},
 		deploy: "rubato deploy f f --build", want: "Hello Hono",
 	},
+	"express-tsx": {
+		files: map[string]string{
+			"f/package.json": `{"scripts": {"start": "tsx src/server.ts"}, "dependencies": {"express": "5"}}`,
+			"f/src/server.ts": `import express from "express";
+				express().use(express.static("public")).listen(Number(process.env.PORT));`,
+			"f/public/index.html": "a static page",
+		},
+		deploy: "rubato deploy f f --build", want: "a static page",
+	},
 	"pnpm-workspace": {
 		files: map[string]string{
 			"package.json":        `{"private": true}`,

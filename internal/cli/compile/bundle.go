@@ -16,13 +16,14 @@ import (
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
-// bundle builds a handler or a Worker into one file, as AWS SAM and Wrangler do.
+// bundle builds a handler, a Worker or a server into one file, as AWS SAM and Wrangler do.
 type bundle struct {
 	node  nodePackage
 	entry string // relative to the project, with slashes
 	// export is the handler's function, such as ".handler". It is empty for a module with a fetch handler.
 	export string
 	named  bool // by Request.Handler
+	server bool // the entry listens by itself
 }
 
 var (
@@ -32,7 +33,10 @@ var (
 
 	handlerRE = regexp.MustCompile(`\bexport\s+(?:async\s+)?(?:function|const|let|var)\s+(handler|lambdaHandler)\b|` +
 		`\bexport\s*\{[^}]*\b(handler|lambdaHandler)\b`)
-	fetchRE = regexp.MustCompile(`(?m)^export\s+default\b`)
+	fetchRE  = regexp.MustCompile(`(?m)^export\s+default\b`)
+	serverRE = regexp.MustCompile(`^(?:tsx|ts-node|node)(?: +--\S+)* +([\w./-]+\.[cm]?ts)$`)
+	// bundledRE matches the sources of a bundle.
+	bundledRE = regexp.MustCompile(`\.(?:[cm]?ts|tsx)$`)
 )
 
 func isTypeScript(file string) bool { return slices.Contains(typeScript, path.Ext(file)) }
@@ -64,19 +68,24 @@ func splitHandler(handler string) (file, export string) {
 func namedBundle(dir string, node nodePackage, handler string) *bundle {
 	file, export := splitHandler(handler)
 	if entry := findFile(dir, file, typeScript); entry != "" {
-		return &bundle{node, entry, export, true}
+		return &bundle{node: node, entry: entry, export: export, named: true}
 	}
 	main := pack.WranglerMain(dir)
 	isSource := isTypeScript(main) || node.Scripts["build"] == ""
 	if isSource && filepath.IsLocal(main) && exists(dir, main) {
 		built, _ := splitHandler(main)
-		return &bundle{node, main, "", built == file}
+		return &bundle{node: node, entry: main, named: built == file}
 	}
 	return nil
 }
 
-// guessBundle looks for a TypeScript handler in the usual files, and then for a fetch handler.
+// guessBundle takes the TypeScript file that the start script runs. Otherwise it looks for a handler in the usual
+// files, and then for a fetch handler. With another start script, a default export is probably a framework's plugin.
 func guessBundle(dir string, node nodePackage) (worker *bundle) {
+	start := node.Scripts["start"]
+	if found := serverRE.FindStringSubmatch(start); found != nil && filepath.IsLocal(found[1]) && exists(dir, found[1]) {
+		return &bundle{node: node, entry: path.Clean(found[1]), server: true}
+	}
 	for _, under := range []string{".", "src"} {
 		for _, name := range entryNames {
 			entry := findFile(dir, path.Join(under, name), typeScript)
@@ -86,7 +95,7 @@ func guessBundle(dir string, node nodePackage) (worker *bundle) {
 			text, _ := pack.ReadFile(filepath.Join(dir, entry), maxTextBytes) // then it has no handler
 			if found := handlerRE.FindSubmatch(text); found != nil {
 				return &bundle{node: node, entry: entry, export: "." + string(found[1]) + string(found[2])}
-			} else if worker == nil && fetchRE.Match(text) {
+			} else if worker == nil && start == "" && fetchRE.Match(text) {
 				worker = &bundle{node: node, entry: entry}
 			}
 		}
@@ -99,7 +108,7 @@ func (b *bundle) inputs() []string { return b.node.inputs() }
 
 func (b *bundle) isModule() bool {
 	ext := path.Ext(b.entry)
-	return b.export == "" || ext == ".mts" || b.node.Type == "module" && ext != ".cts"
+	return b.export == "" && !b.server || ext == ".mts" || b.node.Type == "module" && ext != ".cts"
 }
 
 func (b *bundle) build(ctx context.Context, w *workspace, out *Result) (err error) {
@@ -112,10 +121,20 @@ func (b *bundle) build(ctx context.Context, w *workspace, out *Result) (err erro
 		if err := w.prepareNode(ctx, out); err != nil {
 			return err
 		}
+		if b.server {
+			if err := copyAssets(w, dir, bundledRE); err != nil {
+				return err
+			}
+		}
 		return b.esbuild(w.project, filepath.Join(dir, file), out)
 	})
-	if out.Start = (Start{Handler: base + b.export}); b.export == "" {
+	switch {
+	case b.server:
+		out.Start.Command, out.Omit = "node "+file, leftovers(out.Path)
+	case b.export == "":
 		out.Start = Start{Handler: file, Web: true}
+	default:
+		out.Start.Handler = base + b.export
 	}
 	if b.named {
 		out.Handler = out.Start.Handler

@@ -84,6 +84,8 @@ func TestChoose(t *testing.T) {
 		{files{"go.mod": "", "main.go": "package main", "package.json": script}, "", "go build"},
 		{files{"go.mod": "", "cmd/a/a.go": "package main"}, "", "go build"},
 		{files{"go.mod": "", "a.go": "package a", "gen.go": "//go:build ignore\n\npackage main"}, "", ""},
+		{files{"a.ts": "", "package.json": `{"scripts": {"start": "tsx --env-file=.env ./a.ts"}}`}, "", "esbuild a.ts"},
+		{files{"app.ts": "export default plugin", "package.json": `{"scripts": {"start": "fastify start"}}`}, "", ""},
 		{files{"types.ts": "export type A = 1"}, "", ""},
 		{files{"a/b.ts": ""}, "../a/b.run", ""},
 	} {

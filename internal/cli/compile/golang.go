@@ -113,7 +113,7 @@ func (g *golang) build(ctx context.Context, w *workspace, out *Result) error {
 		if g.work == "" {
 			env = append(env, "GOWORK=off") // not one above the cache
 		}
-		if err := copyAssets(w, dir); err != nil {
+		if err := copyAssets(w, dir, goSourceRE); err != nil {
 			return err
 		}
 		return w.run(ctx, g.String(), w.project, env,
@@ -132,11 +132,3 @@ func (g *golang) build(ctx context.Context, w *workspace, out *Result) error {
 
 // goSourceRE matches what only a build needs, and an earlier one's program.
 var goSourceRE = regexp.MustCompile(`\.go$|(?:^|/)(?:go\.(?:mod|sum|work|work\.sum)$|vendor/|testdata/)|^bootstrap$`)
-
-// copyAssets copies the project's other files, such as templates, which the program may read.
-func copyAssets(w *workspace, dir string) error {
-	project := &sources{root: realPath(w.Dir), files: w.sources.files}
-	return project.copyTo(dir, func(file string) bool {
-		return contains(project.root, file) && !goSourceRE.MatchString(filepath.ToSlash(project.name(file)))
-	})
-}

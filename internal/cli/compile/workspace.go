@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -198,4 +199,12 @@ func evict(cache string, now time.Time) {
 			_, _ = os.RemoveAll(dir), os.Remove(dir+".lock")
 		}
 	}
+}
+
+// copyAssets copies the project's files that are not compiled, such as templates, which a server may read.
+func copyAssets(w *workspace, dir string, compiled *regexp.Regexp) error {
+	project := &sources{root: realPath(w.Dir), files: w.sources.files}
+	return project.copyTo(dir, func(file string) bool {
+		return contains(project.root, file) && !compiled.MatchString(filepath.ToSlash(project.name(file)))
+	})
 }
