@@ -43,6 +43,7 @@ function one(root, id, minutes, stops) {
   let labels;
   const deployments = deploymentLog(true, () => redraw());
   const about = live(stops, later, async () => {
+    labels ??= await api("/setting-labels");
     const f = (await allFunctions()).find(f => f.name === name && (!tenant || f.tenant === tenant));
     if (!f) return el("p", {class: "notice error"}, "Function not found. It may have been deleted.");
     deployments.add([f]);
@@ -51,7 +52,6 @@ function one(root, id, minutes, stops) {
       patch(heading, swatch(f.model ?? id), f.label);
       parts.append(...cards(f, own));
     }
-    labels ??= await api("/setting-labels");
     return settings(f, labels ?? []);
   });
   root.append(el("p", {}, el("a", {href: link("function")}, "All functions")),
