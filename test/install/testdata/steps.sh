@@ -35,7 +35,7 @@ mkdir three && cd three
 sh -e /mnt/tutorial-start-a-local-cluster-1.sh >/tmp/log/up.log 2>&1 &
 RUBATO_CA= ready http://127.0.0.1:7070/readyz
 block tutorial-deploy-a-function-1.sh
-block tutorial-deploy-a-function-2.sh 'Hello, Ada!' cold warm
+block tutorial-deploy-a-function-2.sh 'Hello, Ada!' warm
 block tutorial-deploy-a-function-3.sh 'Hello, Grace!' 'greeting Ada'
 block tutorial-explain-a-scheduling-decision-1.sh greet '^NODE .*FREE .*SANDBOX .*EXEC MS .*COST MS' '\* .*warm'
 block tutorial-release-a-second-version-1.sh 'Welcome, Ada!' 'Hello, Ada!'
