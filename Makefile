@@ -190,17 +190,15 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (22 minutes; 
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-# What only computes runs first, and then nothing runs beside the tests that depend on real time. The race detector
-# would add minutes to make programs, so that gets it only in the workflows, whose jobs run in parallel. The order
-# of tests is fixed, so that a failure repeats; the nightly workflow varies it.
+# What only computes runs first, and then nothing runs beside the tests that depend on real time. The order of tests is
+# fixed, so that a failure repeats; the nightly workflow varies it.
 CI_FLAGS = -shuffle=1 -vet=off
 ci: tools build ## what CI runs, or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
 	$(MAKE) -j2 -O lint simulations cross TEST_FLAGS='$(CI_FLAGS)'
-	$(MAKE) demo-short test clusters RACE=-race TEST_FLAGS='$(CI_FLAGS)'
-	$(MAKE) programs TEST_FLAGS='$(CI_FLAGS)'
+	$(MAKE) demo-short test clusters programs RACE=-race TEST_FLAGS='$(CI_FLAGS)'
 endif
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64
