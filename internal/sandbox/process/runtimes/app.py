@@ -20,27 +20,31 @@ def serve_openlambda(function: "Callable[[object], object]", port: int) -> None:
     """Gives a function the JSON of each request, and returns its result as JSON. As in OpenLambda, it runs in the
     thread that imported it, one call at a time."""
     import queue
-    calls: "queue.SimpleQueue[tuple[bytes, queue.SimpleQueue] | None]" = queue.SimpleQueue()
+    tasks: "queue.SimpleQueue[Callable[[], object] | None]" = queue.SimpleQueue()  # for this thread
+
+    def call(event: bytes) -> "tuple[str, str, str]":
+        try:
+            return "200 OK", "application/json", json.dumps(function(json.loads(event or b"{}")))
+        except Exception:
+            traceback.print_exc()
+            return "500 Internal Server Error", "text/plain", traceback.format_exc()
 
     def application(env: dict, start: "Callable") -> "list[bytes]":
+        event = env["wsgi.input"].read()
         result: "queue.SimpleQueue[tuple[str, str, str]]" = queue.SimpleQueue()
-        calls.put((env["wsgi.input"].read(), result))
+        tasks.put(lambda: result.put(call(event)))
         status, kind, body = result.get()
         start(status, [("Content-Type", kind)])
         return [body.encode()]
 
     def serve() -> None:
-        server.run()
-        calls.put(None)
+        server.run(wake_main=lambda: tasks.put(lambda: None))
+        tasks.put(None)
 
     server = rubato_wsgi.Server(application, port)
     threading.Thread(target=serve, daemon=True).start()
-    for event, result in iter(calls.get, None):
-        try:
-            result.put(("200 OK", "application/json", json.dumps(function(json.loads(event or b"{}")))))
-        except Exception:
-            traceback.print_exc()
-            result.put(("500 Internal Server Error", "text/plain", traceback.format_exc()))
+    for task in iter(tasks.get, None):
+        task()
 
 
 def is_async(application: object) -> bool:

@@ -292,8 +292,9 @@ class Server(socketserver.ThreadingTCPServer):
             self.running += change
             self.changed.notify()
 
-    def run(self) -> None:
-        """Serves until SIGTERM, and then until the running requests are complete."""
+    def run(self, wake_main: "Callable[[], object]" = lambda: None) -> None:
+        """Serves until SIGTERM, and then until the running requests are complete. Outside of the main thread, pass
+        wake_main: it is called after each signal, and must make that thread run Python code."""
         with selectors.PollSelector() as selector:
             selector.register(self.socket, selectors.EVENT_READ)
             selector.register(self.signaled, selectors.EVENT_READ)
@@ -302,6 +303,7 @@ class Server(socketserver.ThreadingTCPServer):
                     self.handle_request()
                 else:
                     self.signaled.recv(64)
+                    wake_main()
         with self.changed:
             self.changed.wait_for(lambda: self.running == 0)
 

@@ -171,23 +171,25 @@ func TestBodiesStreamBothWays(t *testing.T) {
 }
 
 // The kernel may deliver a signal to any thread, but Python handles it only in the main one.
-func TestWSGIServerStopsIfAnotherThreadGetsTheSignal(t *testing.T) {
+func TestPythonServersStopIfAnotherThreadGetsTheSignal(t *testing.T) {
 	t.Parallel()
-	s := start(t, "python3", "wsgi.app")
-	c := s.dial(t)
-	c.send("POST /echo", "ab", "Content-Length: 2")
-	_, err := io.ReadAll(c.head(http.MethodPost).Body)
-	must(t, err)
-	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", s.Process.Pid))
-	must(t, err)
-	for _, thread := range threads {
-		if id, _ := strconv.Atoi(thread.Name()); id != s.Process.Pid {
-			_ = syscall.Tgkill(s.Process.Pid, id, syscall.SIGTERM) // it may have exited
+	for _, handler := range []string{"wsgi.app", "f.f"} {
+		s := start(t, "python3", handler)
+		c := s.dial(t)
+		c.send("POST /echo", "{}", "Content-Length: 2")
+		_, err := io.ReadAll(c.head(http.MethodPost).Body)
+		must(t, err)
+		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", s.Process.Pid))
+		must(t, err)
+		for _, thread := range threads {
+			if id, _ := strconv.Atoi(thread.Name()); id != s.Process.Pid {
+				_ = syscall.Tgkill(s.Process.Pid, id, syscall.SIGTERM) // it may have exited
+			}
 		}
-	}
-	hung := time.AfterFunc(patience, func() { _ = s.Process.Kill() })
-	if err := s.Wait(); !hung.Stop() { // a second thread's signal may end it during its exit
-		t.Errorf("it has ignored the signal: %v", err)
+		hung := time.AfterFunc(patience, func() { _ = s.Process.Kill() })
+		if err := s.Wait(); !hung.Stop() { // a second thread's signal may end it during its exit
+			t.Errorf("%s has ignored the signal: %v", handler, err)
+		}
 	}
 }
 
