@@ -17,7 +17,7 @@ var (
 	ErrExists = errors.New("exists already")
 	// ErrMismatch: the idempotency key was used before, with another payload or other inputs.
 	ErrMismatch = errors.New("mismatch")
-	// ErrPrecondition: the function has changed since the caller read it. See Precondition.
+	// ErrPrecondition: the function or resource has changed since the caller read it. See Precondition.
 	ErrPrecondition = errors.New("precondition failed")
 	// ErrTooLarge: a body or result is above its limit.
 	ErrTooLarge = errors.New("too large")

@@ -16,8 +16,8 @@ const (
 	KindSecret   ResourceKind = "secret"
 )
 
-// Resource is something that a tenant keeps in the catalog beside its functions. It has the value of its kind, or none
-// after its deletion.
+// Resource is something that the catalog keeps beside functions. It has the value of its kind, or none after its
+// deletion.
 type Resource struct {
 	Kind   ResourceKind `msgpack:"k" json:"kind"`
 	Tenant string       `msgpack:"t" json:"tenant"`
@@ -26,6 +26,9 @@ type Resource struct {
 	Rev      uint64    `msgpack:"r,omitempty" json:"rev,omitempty"`
 	Schedule *Schedule `msgpack:"sc,omitempty" json:"schedule,omitempty"`
 	Secret   *Secret   `msgpack:"se,omitempty" json:"secret,omitempty"`
+	Account  *Account  `msgpack:"ac,omitempty" json:"account,omitempty"`
+	Token    *Token    `msgpack:"to,omitempty" json:"token,omitempty"`
+	Issuer   *Issuer   `msgpack:"is,omitempty" json:"issuer,omitempty"`
 }
 
 // Schedule calls a function at the times of a cron expression.
@@ -79,6 +82,20 @@ type Secret struct {
 	ModifiedMs int64  `msgpack:"m,omitempty" json:"modified_ms,omitempty"`
 }
 
+func (s *Secret) clone() *Secret {
+	if s == nil {
+		return nil
+	}
+	c := *s
+	c.Ciphertext = slices.Clone(s.Ciphertext)
+	return &c
+}
+
+func (s *Secret) validate(v *Validator) {
+	v.Require(len(s.Ciphertext) > 0 && len(s.Ciphertext) <= maxCiphertext && len(s.KeyID) <= MaxNameLen,
+		"secret: want a value of at most %d bytes", MaxSecretBytes)
+}
+
 // Limits of resources. They are part of the log's format.
 const (
 	MaxSchedulePayload = 16 << 10
@@ -98,7 +115,23 @@ func ResourceKey(kind ResourceKind, tenant, name string) string {
 func (r *Resource) Key() string { return ResourceKey(r.Kind, r.Tenant, r.Name) }
 
 // Deleted reports whether the resource has no value.
-func (r *Resource) Deleted() bool { return r.Schedule == nil && r.Secret == nil }
+func (r *Resource) Deleted() bool { return len(r.values()) == 0 }
+
+// values returns the kinds whose value is set.
+func (r *Resource) values() (kinds []ResourceKind) {
+	for _, v := range [...]struct {
+		kind ResourceKind
+		set  bool
+	}{
+		{KindSchedule, r.Schedule != nil}, {KindSecret, r.Secret != nil}, {KindAccount, r.Account != nil},
+		{KindToken, r.Token != nil}, {KindIssuer, r.Issuer != nil},
+	} {
+		if v.set {
+			kinds = append(kinds, v.kind)
+		}
+	}
+	return kinds
+}
 
 // Clone returns a copy that shares nothing with r.
 func (r *Resource) Clone() Resource {
@@ -106,9 +139,17 @@ func (r *Resource) Clone() Resource {
 	if r.Schedule != nil {
 		c.Schedule = new(*r.Schedule)
 	}
-	if r.Secret != nil {
-		c.Secret = new(*r.Secret)
-		c.Secret.Ciphertext = slices.Clone(r.Secret.Ciphertext)
+	c.Secret = r.Secret.clone()
+	if r.Account != nil {
+		c.Account = new(*r.Account)
+		c.Account.Limits.Zones = slices.Clone(r.Account.Limits.Zones)
+	}
+	if r.Token != nil {
+		c.Token = new(*r.Token)
+		c.Token.Hash, c.Token.AWS = slices.Clone(r.Token.Hash), r.Token.AWS.clone()
+	}
+	if r.Issuer != nil {
+		c.Issuer = r.Issuer.clone()
 	}
 	return c
 }
@@ -124,11 +165,16 @@ func CheckResourceName(kind ResourceKind, s string) error {
 
 // Validate reports all errors at once.
 func (r *Resource) Validate() error {
-	if (r.Kind != KindSchedule || r.Secret != nil) && (r.Kind != KindSecret || r.Schedule != nil) {
-		return fmt.Errorf("%w: resource of kind %q: want a schedule or a secret", ErrInvalid, clip(string(r.Kind)))
+	deletion := r.Deleted() && (r.Kind == KindSchedule || r.Kind == KindSecret)
+	if !deletion && !slices.Equal(r.values(), []ResourceKind{r.Kind}) {
+		return fmt.Errorf("%w: resource of kind %q: want a schedule, secret, tenant, token or issuer, with its value",
+			ErrInvalid, clip(string(r.Kind)))
 	}
 	var v Validator
-	v.Add(CheckName("tenant", r.Tenant), CheckResourceName(r.Kind, r.Name))
+	if r.Kind != KindIssuer {
+		v.Add(CheckName("tenant", r.Tenant))
+	}
+	v.Add(CheckResourceName(r.Kind, r.Name))
 	if s := r.Schedule; s != nil {
 		v.Add(CheckTarget(s.Function), CheckName("zone", s.Zone))
 		v.Require(s.Cron != "" && len(s.Cron) <= maxText, "cron expression of %d bytes: want 1-%d", len(s.Cron), maxText)
@@ -140,9 +186,17 @@ func (r *Resource) Validate() error {
 			v.Add(CheckName("app", s.App))
 		}
 	}
-	if s := r.Secret; s != nil {
-		v.Require(len(s.Ciphertext) > 0 && len(s.Ciphertext) <= maxCiphertext && len(s.KeyID) <= MaxNameLen,
-			"secret: want a value of at most %d bytes", MaxSecretBytes)
+	switch {
+	case r.Secret != nil:
+		r.Secret.validate(&v)
+	case r.Account != nil:
+		v.Require(r.Name == r.Tenant, "account %q: want the name of its tenant", clip(r.Name))
+		r.Account.validate(&v)
+	case r.Token != nil:
+		r.Token.validate(&v, r.Name)
+	case r.Issuer != nil:
+		v.Require(r.Tenant == "", "an issuer has no tenant")
+		r.Issuer.validate(&v)
 	}
 	return v.Err()
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/accesstest"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
@@ -144,7 +145,7 @@ func serve(t *testing.T) *client.Client {
 	cfg.Auth = "off"
 	g, err := gateway.New(cfg, gateway.Deps{
 		Zone: "edge", Invoker: z, Catalog: z, Deployer: z, Admin: admintest.New("edge", respond),
-		Objects: store, Results: store,
+		Objects: store, Results: store, Access: accesstest.New(),
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {

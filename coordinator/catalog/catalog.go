@@ -206,6 +206,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.setPaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSchedule, int64(cmd.Target))
 	case SetResource:
 		return c.setResource(index, cmd.Resource.Clone())
+	case SetAccess:
+		return c.setAccess(index, cmd.Resource.Clone())
 	}
 	return reject(api.CodeInvalid, "%v", cmd.Kind)
 }

@@ -59,6 +59,8 @@ const (
 	SetPrivate Kind = 20
 	// Restart increments Controls.Restarts of Tenant/Name.
 	Restart Kind = 21
+	// SetAccess is SetResource for an account, a token or an issuer. Resource.Rev is the revision that it replaces.
+	SetAccess Kind = 22
 )
 
 var kinds = [...]string{
@@ -69,6 +71,7 @@ var kinds = [...]string{
 	PutAlias: "put-alias", DeleteAlias: "delete-alias",
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
+	SetAccess: "set-access",
 }
 
 func (k Kind) String() string {
@@ -133,7 +136,7 @@ func (c Command) String() string {
 		if c.Function != nil {
 			return fmt.Sprintf("%v %s", c.Kind, c.Function.ID())
 		}
-	case SetResource:
+	case SetResource, SetAccess:
 		if c.Resource != nil {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
@@ -212,9 +215,12 @@ func (c *Command) Validate() error {
 			return fmt.Errorf("%w: no controls", api.ErrInvalid)
 		}
 		return errors.Join(c.validateName(), c.Controls.Validate())
-	case SetResource:
+	case SetResource, SetAccess:
 		if c.Resource == nil {
 			return fmt.Errorf("%w: no resource", api.ErrInvalid)
+		}
+		if c.Resource.Kind.IsAccess() != (c.Kind == SetAccess) {
+			return fmt.Errorf("%w: %v cannot set a resource of kind %.80q", api.ErrInvalid, c.Kind, c.Resource.Kind)
 		}
 		return c.Resource.Validate()
 	case PauseSchedule, ResumeSchedule:

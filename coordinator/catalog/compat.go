@@ -17,7 +17,8 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.Kind == SetPrivate || c.Kind == Restart || c.If != nil || c.Controls != nil && controlsVersion(c.Controls) == 6:
+	case c.Kind >= SetPrivate && c.Kind <= SetAccess || c.If != nil ||
+		c.Controls != nil && controlsVersion(c.Controls) == 6:
 		v = 6
 	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
 		v = 5
@@ -60,6 +61,9 @@ func settingsVersion(f *api.Function) int {
 // ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
 // would fire a paused schedule, or call a function without the path.
 func ResourceVersion(r *api.Resource) int {
+	if r.Kind.IsAccess() {
+		return AccessVersion
+	}
 	if s := r.Schedule; s != nil && (s.Paused || s.Path != "") {
 		return 5
 	}

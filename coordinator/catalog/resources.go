@@ -15,6 +15,14 @@ func resourceUsage(r *api.Resource) Usage {
 	if s := r.Secret; s != nil {
 		u.Bytes = 256 + len(s.Ciphertext)
 	}
+	switch {
+	case r.Account != nil:
+		u.Bytes = 256 + len(r.Account.Limits.Zones)*api.MaxNameLen
+	case r.Token != nil:
+		u.Bytes = 512
+	case r.Issuer != nil:
+		u.Bytes = 256 + r.Issuer.Bytes()
+	}
 	return u
 }
 

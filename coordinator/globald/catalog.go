@@ -176,7 +176,9 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 			others := func(s api.Share) bool { return s.From != p.Zone && s.To != p.Zone }
 			ch.Shares, ch.SharesRev = slices.DeleteFunc(slices.Clone(e.Shares), others), e.Rev
 		case catalog.ResourceEntry:
-			ch.Resources = append(ch.Resources, catalog.ReadableResource(*e.Resource, reads))
+			if !e.Resource.Kind.IsAccess() || reads >= catalog.AccessVersion {
+				ch.Resources = append(ch.Resources, catalog.ReadableResource(*e.Resource, reads))
+			}
 		case catalog.FunctionEntry:
 			newest := e.Function.ForReader(reads)
 			if newest == nil || newest.IsModel() && p.Reads < reads { // older commands would back up a model as code

@@ -113,6 +113,10 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if hooks.Objects != nil {
 		stored = hooks.Objects(objects)
 	}
+	resources := struct {
+		*catalogcache.Index
+		catalogcache.Deployer
+	}{&z.Daemon.Catalog.Index, z.Daemon.Catalog.Deployer()}
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
 		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Deployer: z.Daemon.Catalog.Deployer(),
 		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(), Vault: z.Daemon.Vault,
@@ -121,10 +125,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report, CheckSpace: z.conn.checkSpace,
 		Async: z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
-		Schedules: struct {
-			*catalogcache.Index
-			catalogcache.Deployer
-		}{&z.Daemon.Catalog.Index, z.Daemon.Catalog.Deployer()},
+		Schedules: resources, Access: resources,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
@@ -54,6 +55,9 @@ type Deps struct {
 	Loopback bool
 	// Schedules is Catalog and Deployer for schedules.
 	Schedules ScheduleStore
+	Access    AccessStore
+	// HubKey returns the key that only the hub has, or an error that says why this scheduler has none.
+	HubKey func() (keyring.Ring, error)
 }
 
 // Gateway wires the components that serve the HTTP API of one scheduler. Its exported fields are for further APIs, such

@@ -23,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/accesstest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
@@ -244,6 +245,7 @@ type fixture struct {
 	cfg     Config
 	store   objectstore.Store
 	results objectstore.Store
+	access  *accesstest.Store
 	h       http.Handler
 	// loopback: only this machine reaches the gateway
 	loopback bool
@@ -260,7 +262,7 @@ func newFixture(t testing.TB, auth string) *fixture {
 		},
 	}}
 	d.admin = admintest.New("test", d.z.respond)
-	d.cfg = DefaultConfig()
+	d.cfg, d.access = DefaultConfig(), accesstest.New()
 	d.cfg.Auth = auth
 	d.cfg.Tokens = []Token{{Token: acmeToken, Tenant: "acme", AccessKey: "acme-key"}, {Token: otherToken, Tenant: "other"},
 		{Token: opToken, Tenant: "ops", Operator: true}}
@@ -275,7 +277,7 @@ func (d *fixture) deps() Deps {
 	return Deps{
 		Zone: "test", Invoker: d.z, Catalog: d.z, Deployer: d.z, Admin: d.admin, Objects: d.store, Results: d.results,
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Loopback: d.loopback, Tracer: d.tracer,
-		Schedules: scheduleMap{},
+		Schedules: scheduleMap{}, Access: d.access,
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/testkit/accesstest"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
 
@@ -176,7 +177,7 @@ func newFixture(t testing.TB, auth string) *fixture {
 		"acme/f": {Tenant: "acme", Name: "f", Version: 1}, "default/f": {Tenant: "default", Name: "f", Version: 1},
 	}}
 	d := &fixture{t: t, z: z, cfg: gateway.DefaultConfig(), deps: gateway.Deps{
-		Zone: "test", Invoker: z, Catalog: z, Deployer: z,
+		Zone: "test", Invoker: z, Catalog: z, Deployer: z, Access: accesstest.New(),
 		Objects: memstore.New(64 << 20), Results: memstore.New(64 << 20),
 		Log:   slog.New(slog.DiscardHandler),
 		Admin: admintest.New("test", func(_, _, _ string) (string, error) { return "[]", nil }),

@@ -17,6 +17,8 @@ type Index struct {
 	functions sync.Map // ID -> *api.Function, which is never modified
 	published sync.Map // ID -> *api.Published, likewise
 	resources sync.Map // key -> api.Resource
+	accounts  sync.Map // tenant -> *api.Account
+	tokens    sync.Map // hash -> *api.Resource
 	settings  atomic.Pointer[map[string]string]
 }
 

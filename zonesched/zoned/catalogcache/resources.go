@@ -7,7 +7,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// Resource returns a schedule or a secret. Do not modify its value.
+// Resource returns one resource. Do not modify its value.
 func (x *Index) Resource(kind api.ResourceKind, tenant, name string) (api.Resource, bool) {
 	r, ok := x.resources.Load(api.ResourceKey(kind, tenant, name))
 	if !ok {
@@ -30,6 +30,7 @@ func (x *Index) Resources(kind api.ResourceKind, tenant string) []api.Resource {
 
 func (c *Cache) changeResources(changed []api.Resource) {
 	for _, r := range changed {
+		c.indexAccess(r)
 		if r.Deleted() {
 			c.resources.Delete(r.Key())
 		} else {

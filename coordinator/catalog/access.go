@@ -1,0 +1,36 @@
+package catalog
+
+import (
+	"reflect"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// AccessVersion is the oldest version of the log that has accounts, tokens and issuers.
+const AccessVersion = 6
+
+// Account returns a tenant's account, or nil if it has none.
+func (c *Catalog) Account(tenant string) *api.Account {
+	if e := c.get(ResourceEntry, api.ResourceKey(api.KindAccount, tenant, tenant)); e != nil {
+		return e.Resource.Account
+	}
+	return nil
+}
+
+// setAccess stores an account, a token or an issuer, if r.Rev is its current revision, or 0 for a new one. So
+// concurrent changes do not undo each other, and a signed command cannot be replayed.
+func (c *Catalog) setAccess(index uint64, r api.Resource) Result {
+	var old api.Resource
+	if e := c.get(ResourceEntry, r.Key()); e != nil {
+		old = *e.Resource
+	}
+	if r.Rev != old.Rev {
+		changed := reject(api.CodePrecondition, "%s %s has changed", r.Kind, r.Name)
+		changed.Rev = old.Rev
+		return changed
+	}
+	if old.Token != nil && old.Token.RevokedMs != 0 && !reflect.DeepEqual(old.Token, r.Token) {
+		return reject(api.CodeInvalid, "token %s is revoked", r.Name)
+	}
+	return c.setResource(index, r)
+}

@@ -1,0 +1,85 @@
+// Package accesstest keeps accounts, tokens and issuers in a real catalog without raft, for tests of gateways. It is
+// safe for concurrent use.
+package accesstest
+
+import (
+	"context"
+	"crypto/sha256"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+)
+
+// Store is a gateway.AccessStore.
+type Store struct {
+	mu      sync.Mutex
+	catalog *catalog.Catalog
+	index   uint64
+}
+
+// New returns an empty store.
+func New() *Store { return &Store{catalog: catalog.New()} }
+
+// Account returns a tenant's account, or nil.
+func (s *Store) Account(tenant string) *api.Account {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.catalog.Account(tenant)
+}
+
+// Token returns the token with a hash, or nil.
+func (s *Store) Token(hash [sha256.Size]byte) *api.Resource {
+	for _, r := range s.Resources(api.KindToken, "") {
+		if slices.Equal(r.Token.Hash, hash[:]) {
+			return &r
+		}
+	}
+	return nil
+}
+
+// Resources lists those of a kind and a tenant, or with "" of all tenants, sorted by key.
+func (s *Store) Resources(kind api.ResourceKind, tenant string) (all []api.Resource) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	entries, _, _ := s.catalog.Changes(0, math.MaxInt)
+	for _, e := range entries {
+		if r := e.Resource; r.Kind == kind && (tenant == "" || r.Tenant == tenant) {
+			all = append(all, *r)
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Resource) int { return strings.Compare(a.Key(), b.Key()) })
+	return all
+}
+
+// ChangeAccess applies change to a resource. It fails after a concurrent change of the same one.
+func (s *Store) ChangeAccess(_ context.Context, kind api.ResourceKind, tenant, name, _ string,
+	change func(*api.Resource) error) (api.Resource, error) {
+	r := api.Resource{Kind: kind, Tenant: tenant, Name: name}
+	for _, old := range s.Resources(kind, tenant) {
+		if old.Name == name {
+			r = old.Clone()
+		}
+	}
+	if err := change(&r); err != nil {
+		return r, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index++
+	result := s.catalog.Apply(s.index, catalog.Command{Kind: catalog.SetAccess, Tenant: tenant, Resource: &r})
+	r.Rev = result.Rev
+	return r, result.Err()
+}
+
+// SetAccount replaces a tenant's account.
+func (s *Store) SetAccount(tenant string, a api.Account) error {
+	_, err := s.ChangeAccess(context.Background(), api.KindAccount, tenant, tenant, "", func(r *api.Resource) error {
+		r.Account = &a
+		return nil
+	})
+	return err
+}
