@@ -41,6 +41,15 @@ type Account struct {
 	// SinceMs is the Unix time of the last change of State.
 	SinceMs int64        `msgpack:"t,omitempty" json:"since_ms,omitempty"`
 	Limits  TenantLimits `msgpack:"l,omitempty" json:"limits"`
+	// DeletedMs is the Unix time at which its latest deletion began, or 0. It identifies that deletion, and stays when
+	// the name is created again. Purging are the zones that have not confirmed it yet, sorted. The catalog sets both.
+	DeletedMs int64    `msgpack:"d,omitempty" json:"deleted_ms,omitempty"`
+	Purging   []string `msgpack:"p,omitempty" json:"purging,omitempty"`
+}
+
+// Gone reports whether the tenant is deleted, or being deleted.
+func (a *Account) Gone() bool {
+	return a != nil && (a.State == TenantDeleting || a.State == TenantDeleted)
 }
 
 // Blocked reports whether the tenant may neither send requests nor run calls.

@@ -21,6 +21,9 @@ type ClaimRule struct {
 	Claims map[string]string `msgpack:"c" json:"claims"`
 	Tenant string            `msgpack:"t" json:"tenant"`
 	Role   Role              `msgpack:"r" json:"role"`
+	// Disabled is set when its tenant is deleted. The rule then rejects the tokens that match it: without it, a later
+	// rule could give them another tenant.
+	Disabled bool `msgpack:"x,omitempty" json:"disabled,omitempty"`
 }
 
 // MaxIssuerBytes limits an issuer with its rules. It is part of the log's format.

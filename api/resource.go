@@ -143,6 +143,7 @@ func (r *Resource) Clone() Resource {
 	if r.Account != nil {
 		c.Account = new(*r.Account)
 		c.Account.Limits.Zones = slices.Clone(r.Account.Limits.Zones)
+		c.Account.Purging = slices.Clone(r.Account.Purging)
 	}
 	if r.Token != nil {
 		c.Token = new(*r.Token)

@@ -80,12 +80,14 @@ const (
 	EvReceipt
 	// EvStreamed: a gateway has moved a chunk of a stream to or from another zone. Stream.
 	EvStreamed
+	// EvPurge: the tenant ID was deleted. Its calls are canceled, and their records removed.
+	EvPurge
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed",
+	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed", "purge",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not

@@ -129,6 +129,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = z.functions(now, ev, out)
 	case EvSecrets:
 		z.secretsChanged(ev.Secrets)
+	case EvPurge:
+		out = z.purge(now, ev.ID, out)
 	case EvLead:
 		out = z.lead(now, ev.Epoch, ev.Resumed, out)
 	case EvDepose:

@@ -7,7 +7,7 @@ package wire
 func SubjectRun(zone, node string) string { return "rb.z." + zone + ".n." + node + ".run" }
 
 // SubjectNode is for all other messages to a node. kind is hello, prewarm, cancel, ack, retire, drain, flush, logs,
-// pull, objects, nested or profile.
+// pull, objects, nested, purge or profile.
 func SubjectNode(zone, node, kind string) string { return "rb.z." + zone + ".n." + node + "." + kind }
 
 // SubjectAllNodes is for messages to every node of a zone. kind is hello or flush.

@@ -42,6 +42,7 @@ func messages() []any {
 		&Deny{Addresses: []string{"gpu1:11434"}},
 		&Ack{Epoch: epoch, IDs: []string{"a"}}, &Cancel{Epoch: epoch, ID: "i"},
 		&Flush{Epoch: epoch}, &Retire{Epoch: epoch, Function: "t/f@1"},
+		&Purge{Tenants: []Deletion{{Tenant: "t", DeletedMs: 1, Recreated: true}}},
 		&Invoke{
 			Call: call, GrantEpoch: epoch, GrantID: 1,
 		}, &Invoke{Call: api.Invocation{ID: "i", AwayMs: 2}}, &Response{

@@ -32,5 +32,8 @@ func (c *Catalog) setAccess(index uint64, r api.Resource) Result {
 	if old.Token != nil && old.Token.RevokedMs != 0 && !reflect.DeepEqual(old.Token, r.Token) {
 		return reject(api.CodeInvalid, "token %s is revoked", r.Name)
 	}
+	if r.Account != nil {
+		return c.setAccount(index, r, old.Account)
+	}
 	return c.setResource(index, r)
 }

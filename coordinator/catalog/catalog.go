@@ -99,6 +99,7 @@ type Catalog struct {
 	names    [numEntryKinds]int // including deleted ones
 	live     [numEntryKinds]int
 	usage    map[string]Usage // by tenant
+	deleting int              // accounts in the state api.TenantDeleting
 }
 
 // New returns an empty catalog. Every replica starts with it.
@@ -171,6 +172,9 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 }
 
 func (c *Catalog) change(index uint64, cmd *Command) Result {
+	if r := c.checkGone(cmd); r.Code != api.CodeOK {
+		return r
+	}
 	if cmd.If != nil {
 		if r := c.checkPrecondition(cmd); r.Code != api.CodeOK {
 			return r
@@ -185,6 +189,10 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putZone(index, *cmd.Zone)
 	case DeleteZone:
 		return c.remove(index, entryID{ZoneEntry, cmd.Name})
+	case RetireZone:
+		return c.retireZone(index, cmd.Name)
+	case ConfirmPurge:
+		return c.confirmPurge(index, cmd.Tenant, cmd.Name, int64(cmd.Target))
 	case PutTenant:
 		return c.putTenant(index, cmd.Tenant)
 	case DeleteTenant:

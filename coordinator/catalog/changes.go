@@ -52,6 +52,8 @@ type Entry struct {
 	Shares   []api.Share       `msgpack:"s,omitempty"`
 	Policy   map[string]string `msgpack:"o,omitempty"`
 	Resource *api.Resource     `msgpack:"rs,omitempty"`
+	// Retired marks a deleted zone that an operator has given up, see RetireZone.
+	Retired bool `msgpack:"rt,omitempty"`
 }
 
 type entryID struct {
@@ -130,6 +132,9 @@ func (c *Catalog) count(e *Entry, by int) {
 		u, of := resourceUsage(e.Resource), e.Resource.Tenant
 		c.bytes += by * u.Bytes
 		c.usage[of] = c.usage[of].add(u, by)
+		if a := e.Resource.Account; a != nil && a.State == api.TenantDeleting {
+			c.deleting += by
+		}
 	}
 }
 

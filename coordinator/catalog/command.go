@@ -61,6 +61,10 @@ const (
 	Restart Kind = 21
 	// SetAccess is SetResource for an account, a token or an issuer. Resource.Rev is the revision that it replaces.
 	SetAccess Kind = 22
+	// ConfirmPurge says that zone Name has nothing left of Tenant. Target is the api.Account.DeletedMs of the deletion.
+	ConfirmPurge Kind = 23
+	// RetireZone removes zone Name, and keeps deletions of tenants from waiting for it, until it registers again.
+	RetireZone Kind = 24
 )
 
 var kinds = [...]string{
@@ -71,7 +75,7 @@ var kinds = [...]string{
 	PutAlias: "put-alias", DeleteAlias: "delete-alias",
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
-	SetAccess: "set-access",
+	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
 }
 
 func (k Kind) String() string {
@@ -147,8 +151,10 @@ func (c Command) String() string {
 		if c.Zone != nil {
 			return fmt.Sprintf("%v %s", c.Kind, c.Zone.Name)
 		}
-	case DeleteZone:
+	case DeleteZone, RetireZone:
 		return fmt.Sprintf("%v %s", c.Kind, c.Name)
+	case ConfirmPurge:
+		return fmt.Sprintf("%v %s in %s", c.Kind, c.Tenant, c.Name)
 	case PutTenant, DeleteTenant:
 		return fmt.Sprintf("%v %s", c.Kind, c.Tenant)
 	case RollbackPool:
@@ -180,8 +186,10 @@ func (c *Command) Validate() error {
 		return c.validateName()
 	case PutZone:
 		return c.validateZone()
-	case DeleteZone:
+	case DeleteZone, RetireZone:
 		return api.CheckName("zone", c.Name)
+	case ConfirmPurge:
+		return errors.Join(api.CheckName("tenant", c.Tenant), api.CheckName("zone", c.Name))
 	case PutTenant, DeleteTenant:
 		return api.CheckName("tenant", c.Tenant)
 	case PutPool:

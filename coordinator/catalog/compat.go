@@ -17,7 +17,7 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.Kind >= SetPrivate && c.Kind <= SetAccess || c.If != nil ||
+	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:
 		v = 6
 	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
@@ -146,6 +146,9 @@ func (s *Snapshot) version() byte {
 
 // version returns the oldest version of snapshots that has everything in the entry.
 func (e *Entry) version() int {
+	if e.Retired {
+		return AccessVersion
+	}
 	if e.Resource != nil {
 		return ResourceVersion(e.Resource)
 	}

@@ -1,6 +1,9 @@
 package catalog
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // request is the stored result of a command.
 type request struct {
@@ -45,6 +48,17 @@ func (l *requestLog) add(r request) {
 	l.ring[l.next] = r
 	l.at[r.Key] = l.next
 	l.next = (l.next + 1) % MaxRequests
+}
+
+// forget removes the results of a tenant.
+func (l *requestLog) forget(tenant string) {
+	all := l.list()
+	*l = newRequestLog()
+	for _, r := range all {
+		if !strings.HasPrefix(r.Key, tenant+"/") {
+			l.add(r)
+		}
+	}
 }
 
 // list returns the results, oldest first.

@@ -17,7 +17,7 @@ func resourceUsage(r *api.Resource) Usage {
 	}
 	switch {
 	case r.Account != nil:
-		u.Bytes = 256 + len(r.Account.Limits.Zones)*api.MaxNameLen
+		u.Bytes = 256 + (len(r.Account.Limits.Zones)+len(r.Account.Purging))*api.MaxNameLen
 	case r.Token != nil:
 		u.Bytes = 512
 	case r.Issuer != nil:

@@ -27,6 +27,7 @@ type catalogService struct {
 	self          *replica
 	artifacts     *gc.Collector
 	quota         *quota
+	checkSilent   func(ctx context.Context, zone string) error
 	secret        sync.Mutex     // held during ensureSecret
 	rejections    rate.Sometimes // limits the log messages about old schedulers
 	failures      rate.Sometimes // limits those about failed changes
@@ -68,6 +69,11 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 		s.unconditional.Do(func() {
 			s.self.warn("concurrent changes of a function can undo each other until all coordinators are upgraded")
 		})
+	}
+	if cmd.Kind == catalog.RetireZone {
+		if err := s.checkSilent(ctx, cmd.Name); err != nil {
+			return catalog.Result{}, err
+		}
 	}
 	release, err := s.quota.reserve(s.self.raft, &cmd)
 	if err != nil {

@@ -7,6 +7,7 @@
 //   - announcer tells the zones what is new;
 //   - sharedModel merges the zones' trees, and commits the manifest;
 //   - sweeper deletes unused objects, and auditor finds lost ones;
+//   - purger removes deleted tenants from the catalog;
 //   - peers queries the other replicas.
 //
 // No call waits for it, and no message of a single call comes here. Run owns all goroutines and returns when they
@@ -98,6 +99,7 @@ type Daemon struct {
 	announcer *announcer
 	sweeper   *sweeper
 	auditor   *auditor
+	purger    *purger
 	peers     *peers
 
 	allStop atomic.Bool // see ExpectFullStop
@@ -135,6 +137,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 			self: self, collectors: []*gc.Collector{sharedModel.collector, artifacts}, interval: cfg.SweepInterval,
 		},
 	}
+	d.purger, d.catalog.checkSilent = &purger{self: self}, d.planning.checkSilent
 	d.auditor = &auditor{self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer}
 	d.peers = &peers{
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
@@ -184,6 +187,7 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.announcer.announce()
 			d.handOver()
 			d.sweeper.startIfDue()
+			d.purger.startIfDue()
 			d.auditor.startIfDue()
 		case <-ctx.Done():
 			return

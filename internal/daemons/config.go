@@ -78,7 +78,7 @@ func DefaultStores() StoreConfig {
 	s := StoreConfig{Objects: jsstore.DefaultConfig(), Results: jsstore.DefaultConfig(), Models: jsstore.DefaultConfig()}
 	s.Objects.Bucket, s.Results.Bucket, s.Models.Bucket = "rubato_objects", "rubato_results", "rubato_models"
 	s.Objects.MaxBytes, s.Results.MaxBytes, s.Models.MaxBytes = 64<<30, 16<<30, 4<<30
-	s.Results.TTL, s.Results.DropOldest = 2*time.Hour, true
+	s.Results.TTL, s.Results.DropOldest, s.Results.NoConsumer = 2*time.Hour, true, true
 	return s
 }
 

@@ -68,12 +68,14 @@ const (
 	EvCached
 	// EvNested: a sandbox waits for one more nested call (1), or for one less (-1). Sandbox, Nested.
 	EvNested
+	// EvPurge: a tenant was deleted. Repeat it while Node.Holds it. Key (the tenant).
+	EvPurge
 )
 
 var eventNames = [...]string{
 	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
 	"deadline", "ack", "flush", "retire", "drain", "service", "tick", "stream_idle", "stream_closed", "load",
-	"server", "cached", "nested",
+	"server", "cached", "nested", "purge",
 }
 
 // Event is one input of Step.

@@ -147,6 +147,8 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 				out = n.purge(ev.Key, out)
 			}
 		}
+	case EvPurge:
+		out = n.purgeTenant(now, ev.Key, out)
 	case EvDrain:
 		n.draining = true
 		out = n.report(out)

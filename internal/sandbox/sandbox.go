@@ -39,6 +39,12 @@ type Capabilities interface {
 	Capabilities() []string
 }
 
+// TenantForgetter is implemented by a Runtime that keeps files for each tenant of an artifact.
+type TenantForgetter interface {
+	// ForgetTenant removes those of a tenant that has no sandboxes, also if other tenants use the same artifacts.
+	ForgetTenant(tenant string)
+}
+
 // MemoryLimited is implemented by a Runtime whose sandboxes can share limits below the machine's memory, such as that
 // of a systemd unit or a pod.
 type MemoryLimited interface {

@@ -118,6 +118,17 @@ func (h *History) expire(beforeMs int64) {
 	})
 }
 
+// Forget removes the counts and failures of a tenant.
+func (h *History) Forget(tenant string) {
+	maps.DeleteFunc(h.functions, func(k functionKey, _ *series) bool { return k.tenant == tenant })
+	maps.DeleteFunc(h.lists, func(k listKey, l *list) bool {
+		if k.tenant == tenant {
+			h.failures -= len(l.calls)
+		}
+		return k.tenant == tenant
+	})
+}
+
 // Tallies returns the counts of the calls in a scope. Only a scope of one function has counts by version.
 func (h *History) Tallies(now time.Time, scope Scope) Tallies {
 	from := RangeStart(now, scope.Minutes)

@@ -57,6 +57,14 @@ func (a *Activity) merge(report *wire.Activity) {
 	a.history.Merge(time.Now(), report)
 }
 
+// Forget is activity.History.Forget.
+func (a *Activity) Forget(tenant string) {
+	a.Flush()
+	a.historyMu.Lock()
+	defer a.historyMu.Unlock()
+	a.history.Forget(tenant)
+}
+
 // Tallies is activity.History.Tallies.
 func (a *Activity) Tallies(scope activity.Scope) activity.Tallies {
 	a.Flush()

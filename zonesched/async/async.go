@@ -86,6 +86,8 @@ func (q *Queue) Step(now time.Time, ev *Event, out []Action) []Action {
 	case ev.Kind == EvScanned:
 		q.scanned = true
 		q.refreshAll()
+	case ev.Kind == EvPurged:
+		q.purged(ev.Tenant)
 	case c == nil:
 	case ev.Kind == EvCancel:
 		q.cancel(c, ev.Reason)

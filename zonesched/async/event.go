@@ -62,6 +62,8 @@ const (
 	EvSaved
 	// EvFinished means that ActFinish has completed, or failed with Err.
 	EvFinished
+	// EvPurged means that all messages of Tenant were removed from the queue. Repeat it while Queue.Tenants has it.
+	EvPurged
 )
 
 // Event is what a Queue reacts to.
@@ -78,6 +80,7 @@ type Event struct {
 	Response     *wire.Response
 	CatalogStale bool
 	Reason       string
+	Tenant       string
 	Err          error
 }
 

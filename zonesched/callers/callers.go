@@ -111,6 +111,10 @@ func (c *Callers) Step(now time.Time, ev *Event, out []Action) []Action {
 		}
 	case EvRemember:
 		c.results.put(ev.Keyed, ev.Response, now)
+	case EvPurge:
+		for c.results.owners[ev.ID] != nil {
+			c.results.drop(c.results.owners[ev.ID])
+		}
 	case EvStop:
 		for _, id := range slices.Sorted(maps.Keys(c.calls)) {
 			out = c.complete(now, id, &wire.Response{ID: id, Code: api.CodeUnavailable, RetryMs: 100,

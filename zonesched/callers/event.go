@@ -35,6 +35,8 @@ const (
 	EvRemember
 	// EvStop means that this scheduler stops. Everybody who still waits gets a response, and resumes at the next leader.
 	EvStop
+	// EvPurge means that the tenant ID was deleted. Its cached results are removed.
+	EvPurge
 )
 
 // Event is what Callers react to.

@@ -71,6 +71,8 @@ type Decision struct {
 	Function string `json:"function"`
 	Model    string `json:"model,omitempty"` // of attached servers, if Function stands for one
 	Version  uint64 `json:"version"`
+	// forgotten marks an empty slot of a Ring.
+	forgotten bool
 	// Caller is the calling tenant if it is not the function's, as for a model. See Tenant.
 	Caller string `json:"caller,omitempty"`
 	// Parent is api.Invocation.Parent.

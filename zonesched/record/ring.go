@@ -42,12 +42,30 @@ func (r *Ring) Add(id string) (*Decision, uint64) {
 	return d, seq
 }
 
-// At finds the record with this number; nil if it was overwritten.
+// At finds the record with this number; nil if it was overwritten or forgotten.
 func (r *Ring) At(seq uint64) *Decision {
 	if seq == 0 || seq >= r.next || r.next-seq > uint64(len(r.slots)) {
 		return nil
 	}
-	return &r.slots[seq%uint64(len(r.slots))]
+	if d := &r.slots[seq%uint64(len(r.slots))]; !d.forgotten {
+		return d
+	}
+	return nil
+}
+
+// Forget removes the records of a tenant.
+func (r *Ring) Forget(tenant string) {
+	for i := range r.slots {
+		if d := &r.slots[i]; d.Tenant() == tenant {
+			delete(r.byID, d.ID)
+			*d = Decision{forgotten: true}
+		}
+	}
+	for id, e := range r.open.byID { // the order does not matter
+		if e.Value.(*Decision).Tenant() == tenant {
+			r.open.forget(id)
+		}
+	}
 }
 
 // End notes that the call with this record has completed.

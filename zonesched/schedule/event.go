@@ -31,6 +31,8 @@ const (
 	EvDone
 	// EvRun asks for a run outside of the ticks. It gets one ActReply.
 	EvRun
+	// EvPurge drops the stored states of Tenant's deleted schedules, and plans a write.
+	EvPurge
 )
 
 // Event is an input of Core.Step.
@@ -38,6 +40,7 @@ type Event struct {
 	Kind        EventKind
 	Definitions []Definition
 	Request     *Request
+	Tenant      string
 
 	Action *Action
 	Err    error

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -69,6 +70,9 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	switch {
 	case ev.Kind == EvDefinitions:
 		c.define(ev.Definitions)
+	case ev.Kind == EvPurge:
+		maps.DeleteFunc(c.orphans, func(key string, _ State) bool { return strings.HasPrefix(key, ev.Tenant+"/") })
+		c.changed(urgentSaveInterval)
 	case ev.Kind == EvRun:
 		c.accept(ev.Request)
 	case ev.Kind == EvDone && ev.Action.Kind == ActSave:

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -50,11 +51,27 @@ func (s *scheduler) persistHistories(term context.Context) {
 			return
 		}
 	}
-	for saved := (savedHistories{}); tasks.Sleep(term, historiesInterval); {
-		if err := s.saveHistories(term, &saved); err != nil && term.Err() == nil {
-			s.deps.Log.Warn("cannot store the call histories", "err", err)
+	for saved := (savedHistories{}); ; {
+		select {
+		case <-time.After(historiesInterval):
+			if err := s.saveHistories(term, &saved); err != nil && term.Err() == nil {
+				s.deps.Log.Warn("cannot store the call histories", "err", err)
+			}
+		case reply := <-s.historyFlushes:
+			reply <- s.saveHistories(term, &saved)
+		case <-term.Done():
+			return
 		}
 	}
+}
+
+// flushHistories stores the histories now, if they have changed. Only a leader can.
+func (s *scheduler) flushHistories(ctx context.Context) error {
+	reply := make(chan error, 1)
+	if !tasks.Send[chan<- error](ctx, s.historyFlushes, reply) {
+		return fmt.Errorf("store the call histories: %w", ctx.Err())
+	}
+	return <-reply
 }
 
 func (s *scheduler) loadHistories(ctx context.Context) error {

@@ -127,6 +127,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		},
 	})
 	d.queries.ticker = d.Ticker
+	d.sched.purger = newPurger(d)
 	d.election = newElection(e, d.sched, d.leaderChanged)
 	d.watcher = newWatcher(e, d.sched, d.Admin)
 	return d, nil
@@ -221,6 +222,7 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	d.tasks.Go(func() { d.Predictor.Offer(ctx, epoch) })
 	d.tasks.Go(func() { d.models.run(ctx) })
 	d.tasks.Go(func() { d.sched.persistHistories(ctx) })
+	d.tasks.Go(func() { d.sched.purger.run(ticking) })
 }
 
 // stepDown ends the term. Gateways resume the calls of this scheduler at the next leader. Call it on the loop.

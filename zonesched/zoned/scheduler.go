@@ -43,6 +43,7 @@ type Stats struct {
 type scheduler struct {
 	*env
 	sessions *session.Manager
+	purger   *purger
 	controls func(function string) api.Controls
 	copying  func() int // see api.Digest
 	mailbox  *tasks.Mailbox[message]
@@ -51,6 +52,8 @@ type scheduler struct {
 	schedulesChanged chan struct{}
 	rejections       rate.Sometimes // limits the log messages about old nodes
 	isolation        isolation
+	// historyFlushes asks persistHistories to store the histories now, and to reply.
+	historyFlushes chan chan<- error
 
 	// Owned by the loop.
 	core      *zonesched.Zone
@@ -74,7 +77,7 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.settings.pending = map[string]*pendingSetting{}
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
-	s.schedulesChanged = make(chan struct{}, 1)
+	s.schedulesChanged, s.historyFlushes = make(chan struct{}, 1), make(chan chan<- error)
 	s.stats.Store(&Stats{})
 	return s, err
 }

@@ -24,7 +24,7 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 		messaging.On(c, own("retire"), d.onRetire), messaging.OnRequest(c, own("drain"), d.onDrain),
 		messaging.OnRequest(c, own("logs"), d.onLogs), messaging.OnRequest(c, own("profile"), d.onProfile),
 		messaging.OnRequest(c, own("nested"), d.boxes.nested.onProbe),
-		messaging.OnRequest(c, own("sandboxes"), d.onSandboxes),
+		messaging.OnRequest(c, own("sandboxes"), d.onSandboxes), messaging.OnRequest(c, own("purge"), d.onPurge),
 		{Pattern: own("objects"), Handler: d.onObjects}, messaging.OnRequest(c, own("pull"), d.boxes.streams.onPull),
 	} {
 		handlers[r.Pattern] = r.Handler

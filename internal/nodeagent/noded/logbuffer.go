@@ -31,6 +31,8 @@ type logBuffer struct {
 	order   []string // functions by last use
 	bytes   int
 	seq     uint64 // of the last line outside of calls
+	// muted has the last sandbox of each deleted tenant.
+	muted map[string]uint64
 }
 
 // logEntry is a line with its time: when the call began, or when the text was printed. by is set if the line belongs to
@@ -49,7 +51,7 @@ type logSource struct {
 }
 
 func newLogBuffer() *logBuffer {
-	return &logBuffer{running: map[*runningLog]bool{}, byFn: map[string][]logEntry{}}
+	return &logBuffer{running: map[*runningLog]bool{}, byFn: map[string][]logEntry{}, muted: map[string]uint64{}}
 }
 
 // continuedBy reports whether next continues this line.
@@ -62,6 +64,9 @@ func (l *logEntry) continuedBy(next *logEntry) bool {
 func (l *logBuffer) print(fn, node string, by logSource, now time.Time, text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if last := l.muted[tenantOf(fn)]; last > 0 && by.box <= last {
+		return
+	}
 	for part := range splitText(text, api.MaxLogBytes) {
 		line := wire.LogLine{Node: node, UnixMs: now.UnixMilli(), Text: strings.Clone(part)}
 		l.noteLocked(fn, logEntry{line, now, now, by})

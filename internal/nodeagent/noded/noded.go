@@ -113,6 +113,8 @@ type Daemon struct {
 	core     *nodeagent.Node
 	acts     []nodeagent.Action
 	timers   map[string]*time.Timer // deadlines, by the call's ID
+	started  time.Time
+	purged   map[string]int64 // wire.Deletion.DeletedMs of the completed deletions, by tenant
 	deny     denyList
 	pressure pressureMeter
 	cpu      cpuMeter
@@ -150,6 +152,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		cfg: cfg, deps: deps, log: log, conn: messaging.NewConn(ctx, deps.Bus, log), cancel: cancel, files: files,
 		core: core, timers: map[string]*time.Timer{}, stores: &stores{all: deps.S3Stores},
 		pressure: pressureMeter{files: pressureFiles}, cpu: cpuMeter{proc: "/proc"},
+		started: time.Now(), purged: map[string]int64{},
 	}
 	d.loop = newLoop(ctx, d.handle)
 	d.boxes = &sandboxes{

@@ -41,6 +41,8 @@ type Config struct {
 	// earlier for tenants with more than fair.Times the free space. With DropOldest, the oldest objects are deleted
 	// instead.
 	MaxBytes int64 `koanf:"max_bytes" doc:"maximum bucket size, which JetStream reserves"`
+	// NoConsumer lists objects one by one, for a bucket on which daemons have no permission to create consumers.
+	NoConsumer bool `koanf:"-"`
 	// TTL is the age at which objects are deleted. 0 (default) keeps them.
 	TTL time.Duration `koanf:"ttl" doc:"age at which objects expire; 0s means never"`
 	// DropOldest makes a full bucket delete its oldest objects instead of rejecting new ones.

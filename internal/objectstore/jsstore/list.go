@@ -53,6 +53,9 @@ func (s *Store) scan(ctx context.Context, next uint64, visit func(objectstore.In
 			visit(s.infoOf(m.Subject, m.Data))
 			next = m.Sequence + 1
 		}
+		if s.cfg.NoConsumer {
+			continue
+		}
 		var err error
 		if next, err = s.follow(ctx, next, visit); err != nil {
 			return next, err

@@ -32,6 +32,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -278,6 +279,19 @@ func (r *Runtime) Forget(digest string) {
 	r.store.Forget(digest)
 	r.trash.Put(r.executable(digest))
 	r.trash.Put(r.cacheDir(digest))
+}
+
+// ForgetTenant implements sandbox.TenantForgetter.
+func (r *Runtime) ForgetTenant(tenant string) {
+	artifacts, _ := os.ReadDir(r.cacheDir("")) // it is missing until a function has run
+	for _, artifact := range artifacts {
+		caches, _ := os.ReadDir(r.cacheDir(artifact.Name())) // or has just been removed
+		for _, cache := range caches {
+			if owner, _, _ := strings.Cut(cache.Name(), "+"); owner == tenant { // see box.cache
+				r.trash.Put(filepath.Join(r.cacheDir(artifact.Name()), cache.Name()))
+			}
+		}
+	}
 }
 
 // Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions.

@@ -98,6 +98,18 @@ func (c *Cache) Drop(key string) {
 	}
 }
 
+// DropTenant is Drop for all entries of a tenant.
+func (c *Cache) DropTenant(tenant string) {
+	c.mu.Lock()
+	entries := slices.Collect(maps.Values(c.entries))
+	c.mu.Unlock()
+	for _, e := range entries {
+		if e.tenant == tenant {
+			c.Drop(e.key)
+		}
+	}
+}
+
 // Close removes all entries, and closes idle connections. After it, Changed is not called, and handlers cache nothing.
 func (c *Cache) Close() error {
 	c.reportMu.Lock()

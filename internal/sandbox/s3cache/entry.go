@@ -25,6 +25,7 @@ const (
 // entry is all that the node is charged for under one key. Cache.mu guards it, and its content and uploads.
 type entry struct {
 	key     string
+	tenant  string
 	bytes   int64
 	content *content // may be nil
 	uploads []*upload
@@ -89,9 +90,9 @@ func (o *content) missing(want span) span {
 	return want
 }
 
-func (c *Cache) entryLocked(key string) *entry {
+func (c *Cache) entryLocked(tenant, key string) *entry {
 	if c.entries[key] == nil {
-		c.entries[key] = &entry{key: key}
+		c.entries[key] = &entry{key: key, tenant: tenant}
 	}
 	return c.entries[key]
 }
@@ -216,9 +217,9 @@ func (c *Cache) pinLocked(o *content, want span) []*segment {
 
 // admit decides about a response with the bytes got of version v. If they are cached, or being downloaded, it returns
 // their segments, pinned. Otherwise it may return a segment to fill.
-func (c *Cache) admit(key string, v version, got span) (held []*segment, fill *segment) {
+func (c *Cache) admit(tenant, key string, v version, got span) (held []*segment, fill *segment) {
 	c.mu.Lock()
-	e := c.entryLocked(key)
+	e := c.entryLocked(tenant, key)
 	before := e.bytes
 	if e.content == nil || !e.content.confirm(v) {
 		c.setContentLocked(e, &content{version: v})

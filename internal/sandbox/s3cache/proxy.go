@@ -105,7 +105,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, in *http.Request) {
 	if in.ContentLength == 0 && in.ProtoAtLeast(1, 1) && strings.EqualFold(in.Header.Get("Expect"), "100-continue") {
 		w.WriteHeader(http.StatusContinue)
 	}
-	r := &request{Request: in, target: in.Host + path, body: &requestBody{from: in.Body}}
+	r := &request{Request: in, tenant: p.tenant, target: in.Host + path, body: &requestBody{from: in.Body}}
 	defer r.body.detach()
 	r.parse()
 	var key string

@@ -97,7 +97,7 @@ func (p *proxy) learn(r *request, resp *http.Response, start time.Time) {
 		p.countMiss(r, resp, start)
 		return
 	}
-	held, fill := c.admit(r.key, v, got)
+	held, fill := c.admit(r.tenant, r.key, v, got)
 	if held != nil { // the store has begun to send what is here, or what another request is downloading
 		_ = resp.Body.Close()
 		resp.Body = &hit{proxy: p, request: r, version: v, want: got, segments: held}

@@ -434,7 +434,7 @@ func TestDamagedHitDoesNotContinueWithAnotherVersion(t *testing.T) {
 func TestFailedWriteEndsOnlyTheCopy(t *testing.T) {
 	t.Parallel()
 	r, a := newRig(t, 64<<20), data(1, big)
-	_, s := r.cache.admit(keyOf("a"), version{size: big}, span{0, big})
+	_, s := r.cache.admit("t", keyOf("a"), version{size: big}, span{0, big})
 	d := &download{body: io.NopCloser(bytes.NewReader(a)), key: keyOf("a"), filler: r.cache.newFiller(s)}
 	_ = d.filler.file.Close() // each write fails, as on a full disk
 	if got, err := io.ReadAll(d); err != nil || !bytes.Equal(got, a) {

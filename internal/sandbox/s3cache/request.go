@@ -23,6 +23,7 @@ type request struct {
 	// key is the api.S3Key of the object. It is empty if the request names none, or names it ambiguously.
 	key    string
 	bucket string
+	tenant string
 	// operation has the sorted names of the query parameters that are not harmless, such as "partNumber&uploadId".
 	operation string
 	query     url.Values

@@ -51,7 +51,7 @@ func (c *Cache) begin(r *request, id string) *upload {
 	if id != "" && len(c.multiparts) >= maxMultiparts {
 		c.abandonLocked(c.multiparts[0])
 	}
-	e := c.entryLocked(r.key)
+	e := c.entryLocked(r.tenant, r.key)
 	u := &upload{
 		entry: e, target: r.target, id: id, parts: map[int]*part{}, used: time.Now(), done: make(chan struct{}),
 	}

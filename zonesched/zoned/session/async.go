@@ -152,6 +152,9 @@ func (r *asyncRunner) store(a *async.Action) {
 	case async.ActSave:
 		ev = r.Async.Save(ctx, a)
 	case async.ActFinish:
+		if r.Catalog.Account(a.Message.Call.Tenant).Gone() { // neither a destination nor a dead letter
+			a.FollowUp = &async.FollowUp{}
+		}
 		ev = r.Async.Finish(ctx, a, r.Catalog, r.Results)
 	default:
 		if ev = r.Async.Load(ctx, a); ev.Message != nil {
@@ -164,6 +167,11 @@ func (r *asyncRunner) store(a *async.Action) {
 		})
 	}
 	r.Loop.Do(func() { r.step(ev) })
+}
+
+// Purged tells the core of asynchronous calls that a tenant's calls were removed from the queue.
+func (c *Callers) Purged(tenant string) {
+	c.async.step(&async.Event{Kind: async.EvPurged, Tenant: tenant})
 }
 
 // Queue returns the core of asynchronous calls, for reading.

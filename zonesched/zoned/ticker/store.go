@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
@@ -37,6 +39,26 @@ func (t *Ticker) load(ctx context.Context) (map[string]schedule.State, error) {
 		return nil, nil
 	}
 	return s.Schedules, nil
+}
+
+// Purge starts to remove the stored states of tenants whose schedules are deleted. It reports whether there were any.
+func (t *Ticker) Purge(ctx context.Context, tenants []string) (found bool, err error) {
+	states, err := t.load(ctx)
+	if err != nil {
+		return false, err
+	}
+	stored := map[string]bool{}
+	for key := range states {
+		tenant, _, _ := strings.Cut(key, "/")
+		stored[tenant] = true
+	}
+	for _, tenant := range tenants {
+		if stored[tenant] && !tasks.Send(ctx, t.purges, tenant) {
+			return true, t.errNotRunning()
+		}
+		found = found || stored[tenant]
+	}
+	return found, nil
 }
 
 func (t *Ticker) save(ctx context.Context, states map[string]schedule.State) error {

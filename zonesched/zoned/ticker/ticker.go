@@ -70,6 +70,7 @@ type Ticker struct {
 	running  chan struct{} // semaphore of Run
 	requests chan struct{} // semaphore; see maxRequests
 	manual   chan manualRun
+	purges   chan string // tenants, see Purge
 	ticks    [schedule.Outcomes]atomic.Uint64
 	warnings rate.Sometimes
 	parsed   map[[2]string]schedule.Definition // by expression and time zone; owned by Run
@@ -88,7 +89,7 @@ type manualRun struct {
 func New(zone string, deps Deps) *Ticker {
 	return &Ticker{
 		zone: zone, deps: deps, running: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests),
-		warnings: rate.Sometimes{Interval: time.Minute}, manual: make(chan manualRun),
+		warnings: rate.Sometimes{Interval: time.Minute}, manual: make(chan manualRun), purges: make(chan string),
 	}
 }
 
@@ -172,6 +173,8 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 		case m := <-t.manual:
 			replies[m.request] = m.reply
 			ev = schedule.Event{Kind: schedule.EvRun, Request: m.request}
+		case tenant := <-t.purges:
+			ev = schedule.Event{Kind: schedule.EvPurge, Tenant: tenant}
 		case <-t.deps.Changed:
 			ev = t.definitions()
 		case <-timer.C:
