@@ -12,6 +12,8 @@ type Issuer struct {
 	Audience string `msgpack:"a" json:"audience"`
 	// Rules are checked in order. A token that matches none is rejected.
 	Rules []ClaimRule `msgpack:"r,omitempty" json:"rules,omitempty"`
+	// AddedMs is the Unix time at which it was added. It tells whether a copy is from before or after a removal.
+	AddedMs int64 `msgpack:"t,omitempty" json:"added_ms,omitempty"`
 	// RemovedMs is the Unix time of its removal, or 0.
 	RemovedMs int64 `msgpack:"x,omitempty" json:"removed_ms,omitempty"`
 }

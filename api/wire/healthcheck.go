@@ -19,6 +19,9 @@ type HealthCheck struct {
 	Remarks []Remark `msgpack:"r,omitempty" json:"remarks,omitempty"`
 	// LogVersion is the newest version of the replicated log that a coordinator reads.
 	LogVersion int `msgpack:"lv,omitempty" json:"log_version,omitempty"`
+	// HubKeys are the fingerprints of a coordinator's hub keys. HubKeyError says why it cannot read their file.
+	HubKeys     []string `msgpack:"hk,omitempty" json:"hub_keys,omitempty"`
+	HubKeyError string   `msgpack:"he,omitempty" json:"hub_key_error,omitempty"`
 	// Ephemeral: the node is one of a pool, which replaces it under another name when it fails.
 	Ephemeral bool `msgpack:"ep,omitempty" json:"ephemeral,omitempty"`
 }
@@ -47,6 +50,11 @@ func (c *HealthCheck) Received(now time.Time) *HealthCheck {
 func (c *HealthCheck) Limit() {
 	c.Version = c.Version[:min(len(c.Version), MaxRemark)]
 	c.Remarks = c.Remarks[:min(len(c.Remarks), MaxRemarks)]
+	c.HubKeyError = c.HubKeyError[:min(len(c.HubKeyError), MaxRemark)]
+	c.HubKeys = c.HubKeys[:min(len(c.HubKeys), MaxRemarks)]
+	for i, id := range c.HubKeys {
+		c.HubKeys[i] = id[:min(len(id), MaxRemark)]
+	}
 	for i := range c.Remarks {
 		r := &c.Remarks[i]
 		r.Problem, r.Fix = r.Problem[:min(len(r.Problem), MaxRemark)], r.Fix[:min(len(r.Fix), MaxRemark)]

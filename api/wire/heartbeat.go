@@ -252,6 +252,10 @@ func (r *reader) healthCheck(to **HealthCheck) {
 			list(r, &c.Remarks, (*reader).remark)
 		case "lv":
 			integer(r, &c.LogVersion)
+		case "hk":
+			list(r, &c.HubKeys, (*reader).text)
+		case "he":
+			r.text(&c.HubKeyError)
 		case "ep":
 			r.flag(&c.Ephemeral)
 		default:

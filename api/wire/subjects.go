@@ -23,7 +23,7 @@ func SubjectHeartbeat(zone string) string { return "rb.z." + zone + ".heartbeat"
 func SubjectSamples(zone string) string { return "rb.z." + zone + ".samples" }
 
 // SubjectLeader is for requests to a zone's leader, or to its standbys. kind is invoke, resume, http, kept, standby,
-// cancel, query, checkpoint, catalog or activity.
+// cancel, query, checkpoint, catalog, saved or activity.
 func SubjectLeader(zone, kind string) string { return "rb.z." + zone + ".leader." + kind }
 
 // SubjectUnheard is where a dispatch bounces if its node has no subscription. It ends with the

@@ -196,6 +196,7 @@ func newInitRenew(o *initOptions) *cobra.Command {
 		Long: `Write new certificates and NATS users, and the tokens in admin/tokens.yaml, to the directory of
 every machine. Then copy the directories to the machines again. The changes take effect within seconds,
 without a restart. A cluster without a key for secrets gets one, in admin/secrets.key and for its schedulers.
+One without a hub key gets admin/hub.key, for the hub's schedulers and coordinators.
 
 On a machine without a scheduler, the new NATS user also permits the model servers in the setting attach of
 its site.yaml. Restart that machine after the copy.`,
@@ -224,6 +225,11 @@ func (o *initOptions) printTokenHint(w io.Writer, c *setup.Cluster) error {
 		"A removed token stays valid until every gateway has the new files: check with \"rubato doctor\".\n"
 	if c.NewKey {
 		text += "The cluster now has a key for secrets. Take a new backup.\n" + keyOwner
+	}
+	if c.NewHubKey {
+		text += "The cluster now has a hub key, for tenants and tokens. Take a new backup.\n" +
+			"The hub's machines load the new file hub.key without a restart, once they can read it:\n" +
+			"  chown rubato /etc/rubato/hub.key\n"
 	}
 	if c.StaleClient() {
 		text += fmt.Sprintf("%s contains a token that is no longer in %s: replace it\n",
@@ -387,6 +393,10 @@ func (o *initOptions) next(w io.Writer, c *setup.Cluster, machines []string) err
 	if len(c.Keyless) > 0 {
 		fmt.Fprintf(&out, "Delete /etc/rubato/secrets.key on %s: only the hub's schedulers and sites with --secrets "+
 			"get it\n", strings.Join(c.Keyless, ", "))
+	}
+	for _, file := range slices.Sorted(maps.Keys(c.Withdrawn)) {
+		fmt.Fprintf(&out, "Delete /etc/rubato/%s on %s, which must no longer have it\n", file,
+			strings.Join(c.Withdrawn[file], ", "))
 	}
 	local, remote = o.steps(c, machines, "")
 	say("Start it", local)

@@ -63,6 +63,11 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if err != nil {
 		return catalog.Result{}, err
 	}
+	if cmd.Kind == catalog.SetAccess {
+		if err := s.verify(c); err != nil {
+			return catalog.Result{}, err
+		}
+	}
 	if cmd.If != nil && errors.Is(s.self.raft.MayWrite(ctx, catalog.PreconditionVersion), api.ErrInvalid) {
 		cmd.If = nil // deployments must work during an upgrade
 		s.unconditional.Do(func() {

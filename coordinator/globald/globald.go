@@ -28,6 +28,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/gc"
@@ -49,6 +50,8 @@ type Config struct {
 	KeepArtifacts time.Duration
 	// KeepModels is the same for trees and manifests, since a merge may be about to use them.
 	KeepModels time.Duration
+	// HubKeyFile may appear or change while the replica runs. Without it, no account, token or issuer can change.
+	HubKeyFile string
 }
 
 // DefaultConfig sets everything except the replica's identity.
@@ -119,7 +122,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	group := tasks.NewGroup()
 	self := &replica{
 		id: cfg.Raft.ID, ctx: group.Ctx, log: deps.Log, conn: messaging.NewConn(group.Ctx, deps.Bus, deps.Log),
-		mailbox: make(chan func(), mailboxSize), tasks: group,
+		mailbox: make(chan func(), mailboxSize), tasks: group, hubKey: &keyring.HubSource{Path: cfg.HubKeyFile},
 	}
 	artifacts := artifactCollector(self, deps.Artifacts, cfg.KeepArtifacts)
 	sharedModel := &sharedModel{
@@ -248,6 +251,7 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 		c.Remarks = append(d.auditor.remarks(), c.Remarks...)
 	}
 	c.LogVersion = catalog.LogVersion
+	d.self.checkHubKey(&c)
 	return &c
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 )
@@ -27,6 +28,7 @@ type replica struct {
 	conn    *messaging.Conn
 	mailbox chan func()
 	tasks   *tasks.Group // work that must not block the loop
+	hubKey  *keyring.HubSource
 
 	leads bool // owned by the loop
 }

@@ -14,6 +14,8 @@ store:
   models: {replicas: 1}
 http:             # metrics and health checks
   listen: 127.0.0.1:7080
+# The same file as zone.hub_key_file. Tenants and tokens cannot be changed until it exists.
+hub_key_file: /etc/rubato/hub.key
 raft:
   id: g1          # cannot change later
   bind: 127.0.0.1:7081

@@ -44,6 +44,9 @@ zone:
   # The key for secrets, the same on all schedulers and on no other machine. Secrets are off until
   # the file exists. Create it once: (umask 077; openssl rand -base64 32 > secrets.key)
   secrets_key_file: /etc/rubato/secrets.key
+  # The hub key, for tenants and tokens in the catalog: another file like the one above, the same on
+  # the hub's schedulers and the coordinators, and on no node or edge site.
+  hub_key_file: /etc/rubato/hub.key
   scheduler:
     policy: rubato      # or another one from docs/reference/baselines.md
     mode: "on"          # on, canary, shadow or off; "rubato policy --mode" overrides it

@@ -3718,6 +3718,8 @@ components:
         ahead_ms: {type: integer, format: int64, description: How far its clock is ahead of the scheduler's.}
         remarks: {type: array, items: {$ref: '#/components/schemas/Remark'}}
         log_version: {type: integer, description: The newest version of the replicated log that a coordinator reads.}
+        hub_keys: {type: array, items: {type: string}, description: Fingerprints of a coordinator's hub keys.}
+        hub_key_error: {type: string, description: Why it cannot read their file.}
         ephemeral: {type: boolean, description: The node is one of a pool.}
     Remark:
       description: A problem that a daemon has found.

@@ -125,7 +125,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report, CheckSpace: z.conn.checkSpace,
 		Async: z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
-		Schedules: resources, Access: resources,
+		Schedules: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)

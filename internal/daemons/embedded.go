@@ -104,7 +104,7 @@ func Up(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := o.ensureSecretsKey(); err != nil {
+	if err := errors.Join(o.ensureSecretsKey(), o.ensureHubKey()); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	c := &Cluster{log: o.Log, lock: lock}

@@ -58,7 +58,7 @@ func TestCompatUnits(t *testing.T) {
 		cd /etc/rubato
 		cp /usr/share/doc/rubato/examples/zone.yaml /usr/share/doc/rubato/examples/node.yaml .
 		grep -v "^ *g[23]:" /usr/share/doc/rubato/examples/global.yaml >global.yaml
-		sed -i -e "s/auth: \"on\"/auth: \"off\"/" -e /tokens_file/d -e /secrets_key_file/d zone.yaml
+		sed -i -e "s/auth: \"on\"/auth: \"off\"/" -e /tokens_file/d -e /_key_file/d zone.yaml
 		systemctl enable --now rubato-global rubato-zone rubato-node'`)
 	m.connect(t, "", "")
 	m.await(t, "curl -fsS 127.0.0.1:7080/readyz 127.0.0.1:7070/readyz 127.0.0.1:7090/readyz --fail-early")

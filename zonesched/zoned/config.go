@@ -26,6 +26,8 @@ type Config struct {
 	Sched zonesched.Config `koanf:"scheduler"`
 	// SecretsKeyFile may appear or change while the scheduler runs. Without it, functions with secrets cannot run here.
 	SecretsKeyFile string `koanf:"secrets_key_file" doc:"key file for secrets, equal on all schedulers"`
+	// HubKeyFile may appear or change, too. Without it, no account, token or issuer can change here. Sites ignore it.
+	HubKeyFile string `koanf:"hub_key_file" doc:"hub key file, equal on the hub's schedulers and the coordinators"`
 	// SampleFlush is the longest time that a sample waits until its batch is published.
 	SampleFlush time.Duration `koanf:"sample_flush" doc:"maximum delay before a training sample is published"`
 	// OfferInterval is how often the leader offers trees to the coordinator.

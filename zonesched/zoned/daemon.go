@@ -47,6 +47,7 @@ type Daemon struct {
 	Admin     *admin.Client
 	Ticker    *ticker.Ticker
 	Vault     *Vault
+	HubKey    *HubKey
 
 	*env
 	sched    *scheduler
@@ -79,7 +80,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	deps.Log = deps.Log.With("zone", cfg.Zone)
 	e := &env{cfg: cfg, deps: deps, tasks: tasks.NewGroup(), leader: session.NewLeader()}
 	e.conn = messaging.NewConn(e.tasks.Ctx, deps.Bus, deps.Log)
-	d := &Daemon{env: e, timer: time.NewTimer(time.Hour)}
+	d := &Daemon{env: e, HubKey: newHubKey(e), timer: time.NewTimer(time.Hour)}
 	var err error
 	if d.sched, err = newScheduler(e, d.handle); err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		Zone: cfg.Zone, Site: cfg.Sched.Site, Dir: cfg.Dir, Interval: cfg.CatalogInterval,
 	}, catalogcache.Deps{
 		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Listener: d.sched, Leads: e.leader.Mine,
-		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked,
+		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked, Sign: d.HubKey.sign,
 	})
 	d.sched.controls = func(function string) api.Controls { return d.Catalog.Published(function).Controls }
 	d.sched.copying = d.Catalog.PendingCount
@@ -137,6 +138,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 func (d *Daemon) Run(ctx context.Context) error {
 	defer d.tasks.Close()
 	d.Vault.start()
+	d.tasks.Go(d.HubKey.follow)
 	if err := d.Catalog.Load(); err != nil {
 		return err
 	}

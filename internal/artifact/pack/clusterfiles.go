@@ -88,8 +88,8 @@ func readAt(f io.ReaderAt, offset int64) []byte {
 	return b[:n]
 }
 
-// clusterFileRE matches the key for secrets, tokens.yaml, and the output of "rubato init kubernetes".
-var clusterFileRE = regexp.MustCompile(`\A(?:# Keys of Rubato's secrets\.|` +
+// clusterFileRE matches the key for secrets, the hub key, tokens.yaml, and the output of "rubato init kubernetes".
+var clusterFileRE = regexp.MustCompile(`\A(?:# Keys of Rubato's secrets\.|# Rubato's hub key\.|` +
 	`# \{token: at least 16 characters, tenant: name|` +
 	`(?:apiVersion: v1\nkind: Namespace\n.*\n.*\n---\n)?apiVersion: v1\nkind: Secret\nmetadata:\n  labels:\n.*\n` +
 	`    app\.kubernetes\.io/name: rubato\n)`)

@@ -1,6 +1,6 @@
 // Package keyring encrypts secrets with AES-256-GCM, and reads and writes the file with their keys. Schedulers use it
-// to encrypt and decrypt; "rubato init", "up" and "restore" write the file. It stores no secrets. A Ring is immutable,
-// and so safe for concurrent use.
+// to encrypt and decrypt; "rubato init", "up" and "restore" write the file. It stores no secrets. The hub key has a
+// file of the same format, and also signs. A Ring and a Hub are immutable, and so safe for concurrent use.
 package keyring
 
 import (
@@ -98,8 +98,12 @@ func Read(path string) (Ring, error) {
 
 // Text returns the content of the ring's file.
 func (r Ring) Text() []byte {
-	text := []byte("# Keys of Rubato's secrets. The first one encrypts, and all decrypt.\n" +
+	return r.text("# Keys of Rubato's secrets. The first one encrypts, and all decrypt.\n" +
 		"# Give this file only to schedulers, and keep a backup: without it, all secrets are lost.\n")
+}
+
+func (r Ring) text(comment string) []byte {
+	text := []byte(comment)
 	for _, k := range r {
 		text = append(base64.StdEncoding.AppendEncode(text, k.secret), '\n')
 	}

@@ -140,7 +140,7 @@ func (c *Cluster) RenewRelease(name string, hosts []string) error {
 	if err := c.Add(c.Plan.Zones[c.Plan.Releases[name].Zone].Site, nil, Pools{}, hosts...); err != nil {
 		return err
 	}
-	if err := c.ensureKey(); err != nil {
+	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
 		return err
 	}
 	return c.machines(c.Plan.membersOf(name), false)

@@ -47,6 +47,9 @@ type Cluster struct {
 	// NewKey: the key for secrets was just created. Keyless are the machines that must no longer have it.
 	NewKey  bool
 	Keyless []string
+	// NewHubKey: the hub key was just created. Withdrawn has other files, and the machines that must no longer have them.
+	NewHubKey bool
+	Withdrawn map[string][]string
 
 	hub      []string // addresses for the servers of new sites
 	ca       *authority
@@ -107,7 +110,7 @@ func Create(dir string, p *Plan, now time.Time, validity time.Duration) (*Cluste
 	}); err != nil {
 		return nil, err
 	}
-	if err := c.ensureKey(); err != nil {
+	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
 		return nil, err
 	}
 	if err := c.machines(p.names(), true); err != nil {
@@ -235,9 +238,9 @@ func (c *Cluster) addHosts(place string, hosts []string) error {
 }
 
 // Renew makes new certificates and NATS users for all machines, and gives them the tokens of the directory "admin".
-// Their configuration stays as it is. A cluster without a key for secrets gets one.
+// Their configuration stays as it is. A cluster without a key for secrets, or without a hub key, gets one.
 func (c *Cluster) Renew() error {
-	if err := c.ensureKey(); err != nil {
+	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
 		return err
 	}
 	return c.machines(c.Plan.names(), false)
@@ -280,6 +283,9 @@ func (c *Cluster) machines(names []string, configure bool) error {
 			return err
 		}
 		if _, err := c.placeKey(name); err != nil {
+			return err
+		}
+		if err := c.placeHubKey(name); err != nil {
 			return err
 		}
 	}

@@ -165,6 +165,9 @@ func (c *Config) Derive(file string) error {
 	s.Gateway.DomainTenant, s.Models, s.Zone.SecretsKeyFile = FirstTenant, c.Models, c.file(keyring.File)
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
 	s.Zone.Dir, s.Site = filepath.Join(c.Dir, "scheduler"), c.Site
+	if c.Site == "" {
+		g.HubKeyFile, s.Zone.HubKeyFile = c.file(keyring.HubFile), c.file(keyring.HubFile)
+	}
 
 	n := &c.Node
 	n.Log, n.Store, n.NATS.URLs, n.NATS.TLS.CA, n.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileNode)

@@ -50,6 +50,8 @@ type Deps struct {
 	Objects  objectstore.Store
 	Fetch    func(ctx context.Context, key string, report func(copied int64, err error)) error
 	Linked   func(ctx context.Context) error
+	// Sign returns the hub key's signature, or says why the scheduler has no key. If it is nil, nothing is signed.
+	Sign func(message []byte) ([]byte, error)
 }
 
 const (

@@ -204,6 +204,11 @@ func (d Deployer) commit(ctx context.Context, cmd catalog.Command) (r wire.Reply
 	if request.Command, err = catalog.EncodeCommand(cmd); err != nil {
 		return r, err
 	}
+	if sign := d.cache.deps.Sign; sign != nil {
+		if request.Signature, err = sign(request.Signed()); err != nil && cmd.Kind == catalog.SetAccess {
+			return r, err
+		}
+	}
 	for range commitAttempts {
 		if r, err = d.send(ctx, request); err == nil && r.Code != api.CodeUnavailable {
 			return r, cmd.ReplyError(r.Code, r.Message)

@@ -15,6 +15,7 @@ output "machines" {
       site         = yamlencode(local.sites[name])
       disk         = var.data_disk
       schedules    = contains(m.roles, "scheduler")
+      signs        = contains(m.roles, "scheduler") || m.server
       interpreters = contains(m.roles, "node") ? var.install_interpreters : ""
     }))
   } }
@@ -29,6 +30,7 @@ output "pools" {
       site         = yamlencode(local.pool_sites[zone])
       disk         = null
       schedules    = false
+      signs        = false
       interpreters = var.install_interpreters
     }))
   } }
