@@ -42,8 +42,9 @@ func (o *backupFlags) run(do func(cmd *cobra.Command, file string) (*backup.Summ
 		if err != nil || s == nil {
 			return err
 		}
-		return show(cmd, o.output, s, "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE\tSCHEDULES\tSECRETS",
-			oneRow(s.Functions, s.Objects, s.Models, s.Settings, console.Size(s.Bytes), s.Schedules, s.Secrets))
+		const heading = "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE\tSCHEDULES\tSECRETS\tTENANTS\tTOKENS"
+		return show(cmd, o.output, s, heading, oneRow(s.Functions, s.Objects, s.Models, s.Settings,
+			console.Size(s.Bytes), s.Schedules, s.Secrets, s.Tenants, s.Tokens))
 	}
 }
 
@@ -56,8 +57,8 @@ func newBackup() *cobra.Command {
 cluster directory of "rubato init" is, and restore with "rubato restore".
 
 The backup contains functions (code, versions, aliases and limits), schedules, secrets, dead letters, policy
-settings, input objects including those of edge sites, the shared model, and the cluster directory with its keys.
-It does not contain asynchronous calls.
+settings, input objects including those of edge sites, tenants, tokens, issuers, usage and audit records, the
+shared model, and the cluster directory with its keys. It does not contain asynchronous calls.
 
 Protect FILE like the cluster directory: it grants full access to the cluster.`,
 		Example: "  rubato backup rubato-$(date +%F).tar\n  rubato backup rubato.tar --without shop\n" +
@@ -89,6 +90,9 @@ whole file is verified first, and a summary of the changes is printed.
 If the cluster has other functions, objects or settings, nothing is written unless you pass --overwrite. A
 restore never deletes what the backup does not contain.
 
+A restore undoes no revocation, lifts no suspension, and restores nothing of a deleted tenant. It lists the tokens
+and issuers that it activates.
+
 If the cluster directory of "rubato init" is missing, only that directory is restored. Start the machines with
 its files, then run the command again. If etcd also lost its data, increase etcd.generation on all schedulers.`,
 		Example: "  rubato restore rubato.tar --dry-run\n  rubato restore rubato.tar",
@@ -96,6 +100,8 @@ its files, then run the command again. If etcd also lost its data, increase etcd
 	}
 	o.add(cmd)
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "verify the backup and print the changes without applying them")
+	cmd.Flags().StringVar(&o.HubKey, "hub-key", "",
+		"file of the hub key, which signs changes of tenants and tokens (default: that in the cluster directory)")
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false,
 		"restore into a non-empty cluster, replacing items with the same name")
 	return cmd

@@ -1,7 +1,7 @@
-// Package backup saves a running cluster to a tar file, and restores it: functions, schedules, secrets, policy
-// settings, objects, the shared model, and the directory of "rubato init". It connects to NATS as an unrestricted
-// user, and does not use the gateways. "rubato backup" and "rubato restore" call it, and its messages name their
-// flags.
+// Package backup saves a running cluster to a tar file, and restores it: functions, schedules, secrets, tenants,
+// tokens, issuers, policy settings, objects, the shared model, and the directory of "rubato init". It connects to NATS
+// as an unrestricted user, and does not use the gateways. "rubato backup" and "rubato restore" call it, and its
+// messages name their flags.
 package backup
 
 import (
@@ -29,6 +29,8 @@ type Options struct {
 	// NATS are URLs of the servers of a cluster without "rubato init". Creds and CA are files for that connection.
 	NATS      []string
 	Creds, CA string
+	// HubKey is the file of the key that signs a restore's changes. If it is empty, that in Dir is used.
+	HubKey string
 	// Without names edge sites to leave out.
 	Without []string
 	// DryRun makes a restore print its plan only. Overwrite lets it write into a cluster that has other content.
@@ -44,6 +46,9 @@ type Summary struct {
 	Functions int       `json:"functions"`
 	Schedules int       `json:"schedules"`
 	Secrets   int       `json:"secrets"`
+	Tenants   int       `json:"tenants"`
+	Tokens    int       `json:"tokens"`
+	Issuers   int       `json:"issuers"`
 	Settings  int       `json:"policy_settings"`
 	Objects   int       `json:"objects"` // also artifacts and dead letters
 	Models    int       `json:"model_parts"`
@@ -56,6 +61,10 @@ func newSummary(c *savedCatalog, all sites) *Summary {
 		Functions: len(c.Functions), Schedules: c.Resources.count(api.KindSchedule),
 		Secrets: c.Resources.count(api.KindSecret), Settings: countSettings(c.Policy), Sites: all.edges(),
 	}
+}
+
+func (s *Summary) countAccess(r savedResources) {
+	s.Tenants, s.Tokens, s.Issuers = r.count(api.KindAccount), r.count(api.KindToken), r.count(api.KindIssuer)
 }
 
 func (s *Summary) count(e *entry) {
@@ -116,6 +125,8 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if err != nil {
 		return nil, err
 	}
+	gone := saved.goneTenants()
+	saved.drop(gone)
 	to.index.savedCatalog, to.index.Version = *saved, saved.version()
 	var objects []entry
 	var bytes int64
@@ -125,7 +136,9 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 			return nil, err
 		}
 		for _, i := range found {
-			objects, bytes = append(objects, entry{Kind: kindObject, Site: s.name, Key: i.Key}), bytes+i.Bytes
+			if !gone[objectstore.TenantOf(i.Key)] {
+				objects, bytes = append(objects, entry{Kind: kindObject, Site: s.name, Key: i.Key}), bytes+i.Bytes
+			}
 		}
 	}
 	bar := console.NewTransfer(o.Progress, "saving", bytes)
@@ -140,6 +153,7 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	}
 	s := newSummary(saved, all)
 	s.Created = to.index.Created
+	s.countAccess(saved.Resources)
 	for i := range to.index.Entries {
 		s.count(&to.index.Entries[i])
 	}

@@ -76,6 +76,8 @@ type savedCatalog struct {
 	Functions []savedFunction   `json:"functions"`
 	Policy    map[string]string `json:"policy"`
 	Resources savedResources    `json:"resources,omitempty"`
+	// revisions are those of Resources in the cluster that they were read from.
+	revisions map[string]uint64
 }
 
 // countSettings counts the policy settings that operators have made.
@@ -89,6 +91,7 @@ func countSettings(policy map[string]string) int {
 // functions reads the coordinators' state.
 func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 	out := &savedCatalog{Functions: []savedFunction{}, Policy: map[string]string{}, Resources: savedResources{}}
+	out.revisions = map[string]uint64{}
 	for since, more := uint64(0), true; more; {
 		ch, err := request[wire.CatalogChanges](ctx, s, wire.SubjectCatalog,
 			&wire.CatalogPull{Since: since, Reads: catalog.LogVersion})
@@ -119,6 +122,9 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 			out.Functions = append(out.Functions, saved)
 		}
 		out.Resources.apply(ch.Resources)
+		for i := range ch.Resources {
+			out.revisions[ch.Resources[i].Key()] = ch.Resources[i].Rev
+		}
 		maps.Copy(out.Policy, ch.Policy)
 		since, more = ch.Rev, ch.More
 	}
@@ -193,6 +199,7 @@ func (s *site) change(ctx context.Context, cmd catalog.Command) (uint64, error) 
 		return 0, err
 	}
 	control := &wire.Control{RequestID: cmd.RequestID, Command: b, Reads: catalog.LogVersion}
+	control.Signature = s.hubKey.Sign(control.Signed())
 	r, err := request[wire.Reply](ctx, s, wire.SubjectControl, control)
 	if err != nil {
 		return 0, err

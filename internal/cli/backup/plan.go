@@ -21,6 +21,7 @@ type restorePlan struct {
 	functions []savedFunction
 	replaced  map[string]bool // functions that exist with other code or settings
 	resources savedResources
+	access    accessPlan
 	policy    map[string]string
 	pool      bool
 	same      int      // objects, functions and resources that are there already
@@ -37,6 +38,7 @@ func (r *restorePlan) String() string {
 		fmt.Fprintf(&b, "also to write: schedules %d, which fire no past ticks; secrets %d\n",
 			r.resources.count(api.KindSchedule), r.resources.count(api.KindSecret))
 	}
+	r.access.print(&b)
 	if len(r.others) > 0 {
 		fmt.Fprintf(&b, "only in the cluster, or different there: %s\n", abbreviate(r.others))
 	}
@@ -56,56 +58,75 @@ func abbreviate(all []string) string {
 	return strings.Join(all, ", ")
 }
 
-// compare finds out what a restore will write, and what the cluster has that is not the same in the backup.
+// compare finds out what a restore will write, and what the cluster has that is not the same in the backup. It
+// removes the data of deleted tenants from ix.
 func (all sites) compare(ctx context.Context, ix *index, without []string) (*restorePlan, error) {
+	now, err := all.hub().functions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	objects := map[*site][]objectstore.Info{}
+	for _, s := range all {
+		if objects[s], err = s.list(ctx); err != nil {
+			return nil, err
+		}
+	}
+	access, err := all.hub().compareAccess(ctx, ix, now, objects)
+	if err != nil {
+		return nil, err
+	}
+	ix.drop(access.gone)
 	plan := &restorePlan{
 		objects: map[*entry]bool{}, replaced: map[string]bool{}, policy: map[string]string{}, skipped: without,
+		access: *access, same: access.same,
 	}
+	if err := plan.compareObjects(ctx, all, ix, objects); err != nil {
+		return nil, err
+	}
+	err = plan.compareFunctions(ctx, all.hub(), ix, now)
+	plan.others = append(plan.others, access.others...)
+	return plan, err
+}
+
+func (r *restorePlan) compareObjects(ctx context.Context, all sites, ix *index,
+	existing map[*site][]objectstore.Info) error {
 	entries := map[[2]string]*entry{} // by site and key
 	for i := range ix.Entries {
 		e := &ix.Entries[i]
-		if e.Kind == kindFile || slices.Contains(without, e.Site) {
+		if e.Kind == kindFile || slices.Contains(r.skipped, e.Site) {
 			continue
 		}
 		if all.at(e.Site) == nil {
-			return nil, fmt.Errorf("%w: the backup contains objects of edge site %s, which is unreachable: add the "+
+			return fmt.Errorf("%w: the backup contains objects of edge site %s, which is unreachable: add the "+
 				"site first, or skip it with --without %[2]s", api.ErrNotFound, e.Site)
 		}
 		entries[[2]string{e.Site, e.Key}] = e
-		plan.objects[e] = true
+		r.objects[e] = true
 	}
 	for _, s := range all {
-		existing, err := s.list(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for _, i := range existing {
+		for _, i := range existing[s] {
 			if e := entries[[2]string{s.name, i.Key}]; e != nil && e.Digest == i.Digest {
-				delete(plan.objects, e)
-				plan.same++
+				delete(r.objects, e)
+				r.same++
 			} else if !objectstore.IsArtifact(i.Key) && !objectstore.Expires(i.Key) { // these are deleted in time
-				plan.others = append(plan.others, "object "+strings.Replace(strings.TrimPrefix(i.Key, "t/"), "/o/", "/", 1))
+				r.others = append(r.others, "object "+strings.Replace(strings.TrimPrefix(i.Key, "t/"), "/o/", "/", 1))
 			}
 		}
 	}
-	for e := range plan.objects {
+	for e := range r.objects {
 		if e.Kind == kindModel {
 			if _, err := all.hub().models.Stat(ctx, e.Key); err == nil { // its key is its digest
-				delete(plan.objects, e)
-				plan.same++
+				delete(r.objects, e)
+				r.same++
 				continue
 			}
 		}
-		plan.bytes += e.Bytes
+		r.bytes += e.Bytes
 	}
-	return plan, plan.compareFunctions(ctx, all.hub(), ix)
+	return nil
 }
 
-func (r *restorePlan) compareFunctions(ctx context.Context, hub *site, ix *index) error {
-	now, err := hub.functions(ctx)
-	if err != nil {
-		return err
-	}
+func (r *restorePlan) compareFunctions(ctx context.Context, hub *site, ix *index, now *savedCatalog) error {
 	existing := map[string]*savedFunction{}
 	for i := range now.Functions {
 		existing[now.Functions[i].id()] = &now.Functions[i]

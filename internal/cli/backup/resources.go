@@ -12,7 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
-// savedResources are schedules and encrypted secrets, by key.
+// savedResources are schedules, encrypted secrets, accounts, tokens and issuers, by key.
 type savedResources map[string]api.Resource
 
 // apply adds a page of the catalog's changes. It clears what a restore assigns again, so that a resource equals its
@@ -21,6 +21,9 @@ func (s savedResources) apply(changes []api.Resource) {
 	for _, r := range changes {
 		if r.Rev = 0; r.Schedule != nil {
 			r.Schedule.SinceMs = 0
+		}
+		if r.Account != nil {
+			r.Account.Purging = nil
 		}
 		if s[r.Key()] = r; r.Deleted() {
 			delete(s, r.Key())
@@ -38,13 +41,16 @@ func (s savedResources) count(kind api.ResourceKind) (n int) {
 }
 
 func (r *restorePlan) compareResources(existing, saved savedResources) {
-	r.resources = maps.Clone(saved)
+	isAccess := func(_ string, r api.Resource) bool { return r.Kind.IsAccess() } // see planAccess
+	r.resources, existing = maps.Clone(saved), maps.Clone(existing)
+	maps.DeleteFunc(r.resources, isAccess)
+	maps.DeleteFunc(existing, isAccess)
 	for _, key := range slices.Sorted(maps.Keys(existing)) {
 		if old := existing[key]; reflect.DeepEqual(old, saved[key]) {
 			delete(r.resources, key)
 			r.same++
 		} else {
-			r.others = append(r.others, fmt.Sprintf("%s %s/%s", old.Kind, old.Tenant, old.Name))
+			r.others = append(r.others, describe(&old))
 		}
 	}
 }

@@ -30,17 +30,24 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	if _, err := os.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) && len(o.NATS) == 0 {
 		return nil, o.restoreDir(f, ix)
 	}
+	hubKey, err := o.readHubKey()
+	if err != nil {
+		return nil, err
+	}
 	all, err := o.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer all.close()
+	all.hub().hubKey = hubKey
 	plan, err := all.compare(ctx, ix, o.Without)
 	if err != nil {
 		return nil, err
 	}
 	fmt.Fprint(o.Progress, plan)
 	switch {
+	case len(plan.access.write) > 0 && hubKey.Empty():
+		return nil, errNoHubKey
 	case o.DryRun:
 		return nil, nil
 	case len(plan.others) > 0 && !o.Overwrite:
@@ -54,6 +61,9 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	}
 	if err := o.restoreKeys(f, ix); err != nil {
 		return nil, fmt.Errorf("the restore lacks only the key for secrets: %w", err)
+	}
+	if err := o.restoreHubKeys(f, ix); err != nil {
+		return nil, fmt.Errorf("the restore lacks only the hub key for AWS secrets: %w", err)
 	}
 	s.File, s.Created = name, ix.Created
 	fmt.Fprintf(o.Progress, "If etcd also lost its data, increase etcd.generation on all schedulers (currently %d) "+
@@ -105,11 +115,16 @@ func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 	return err
 }
 
-// write carries out a plan. Functions follow their code and secrets, and schedules follow their functions.
+// write carries out a plan. Accounts come first, so that nothing of a suspended tenant runs. Functions follow their
+// code and secrets, and schedules follow their functions.
 func (all sites) write(
 	ctx context.Context, f io.ReadSeeker, ix *index, plan *restorePlan, progress io.Writer,
 ) (*Summary, error) {
 	s := newSummary(&savedCatalog{Functions: plan.functions, Policy: plan.policy, Resources: plan.resources}, all)
+	s.countAccess(plan.access.write)
+	if err := all.hub().setAccess(ctx, plan.access.write, progress); err != nil {
+		return nil, err
+	}
 	if err := all.store(ctx, f, ix, plan, s, progress); err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/conf"
+	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
@@ -30,6 +31,7 @@ type site struct {
 	bus        *natsbus.Bus
 	objects    objectstore.Store
 	models     objectstore.Store // only at the hub
+	hubKey     keyring.Hub       // signs changes; set by a restore
 }
 
 // sites are the hub, and then the edge sites.
