@@ -17,6 +17,23 @@ func (c *Catalog) Account(tenant string) *api.Account {
 	return nil
 }
 
+// AccessSum is a checksum of which accounts, tokens and issuers exist at which revisions. With it, a scheduler notices
+// that it has missed changes because the catalog was replaced.
+type AccessSum uint64
+
+// Add adds a resource, or with by = -1 removes it. Other kinds, and revision 0, do not count.
+func (s *AccessSum) Add(r *api.Resource, by int) {
+	if r.Kind.IsAccess() {
+		*s += AccessSum(by) * AccessSum((api.Hash(r.Key())|1)*r.Rev)
+	}
+}
+
+// Wire returns the value for wire.CatalogChanges, which is never 0.
+func (s AccessSum) Wire() uint64 { return uint64(s)<<1 | 1 }
+
+// AccessSum returns the checksum of this catalog.
+func (c *Catalog) AccessSum() AccessSum { return c.accessSum }
+
 // setAccess stores an account, a token or an issuer, if r.Rev is its current revision, or 0 for a new one. So
 // concurrent changes do not undo each other, and a signed command cannot be replayed.
 func (c *Catalog) setAccess(index uint64, r api.Resource) Result {

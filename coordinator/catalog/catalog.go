@@ -94,11 +94,12 @@ type Catalog struct {
 	requests requestLog
 
 	// Sums over the entries, updated with each change, so that checking a limit is fast.
-	versions int
-	bytes    int
-	names    [numEntryKinds]int // including deleted ones
-	live     [numEntryKinds]int
-	usage    map[string]Usage // by tenant
+	versions  int
+	bytes     int
+	names     [numEntryKinds]int // including deleted ones
+	live      [numEntryKinds]int
+	usage     map[string]Usage // by tenant
+	accessSum AccessSum
 }
 
 // New returns an empty catalog. Every replica starts with it.

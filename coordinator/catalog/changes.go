@@ -129,6 +129,7 @@ func (c *Catalog) count(e *Entry, by int) {
 	if e.Kind == ResourceEntry {
 		u, of := resourceUsage(e.Resource), e.Resource.Tenant
 		c.bytes += by * u.Bytes
+		c.accessSum.Add(e.Resource, by)
 		c.usage[of] = c.usage[of].add(u, by)
 	}
 }

@@ -150,6 +150,20 @@ func (c *Catalog) Zones() []Zone {
 	return out
 }
 
+// DeletedZones lists the names of the zones that were deleted, in order.
+func (c *Catalog) DeletedZones() (names []string) {
+	if c.names[ZoneEntry] == c.live[ZoneEntry] {
+		return nil
+	}
+	for id, e := range c.entries {
+		if id.kind == ZoneEntry && e.Deleted {
+			names = append(names, e.Key)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Tenants lists the tenants, in order of name.
 func (c *Catalog) Tenants() []Tenant {
 	var out []Tenant

@@ -166,9 +166,27 @@ func (s *catalogService) onPull(p *wire.CatalogPull, replyTo string) {
 	})
 }
 
+// maxPageEntries limits a page with accounts, tokens and issuers, which are small and many.
+const maxPageEntries = 4 * wire.MaxChanges
+
+// pageOf is Catalog.Changes, where accounts, tokens and issuers do not count for wire.MaxChanges.
+func pageOf(c *catalog.Catalog, since uint64) (entries []catalog.Entry, rev uint64, more bool) {
+	entries, rev, more = c.Changes(since, maxPageEntries)
+	others := 0
+	for i := range entries {
+		if r := entries[i].Resource; r != nil && r.Kind.IsAccess() {
+			continue
+		}
+		if others++; others > wire.MaxChanges {
+			return entries[:i], entries[i-1].Rev, true
+		}
+	}
+	return entries, rev, more
+}
+
 func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
-	entries, rev, more := c.Changes(p.Since, wire.MaxChanges)
-	ch := wire.CatalogChanges{Rev: rev, More: more, Latest: c.Revision()}
+	entries, rev, more := pageOf(c, p.Since)
+	ch := wire.CatalogChanges{Rev: rev, More: more, Latest: c.Revision(), AccessSum: c.AccessSum().Wire()}
 	reads := max(p.Reads, wire.OldestLogVersion)
 	for _, e := range entries {
 		if p.Zone == "" && e.SavedFrom() > max(p.Reads, 1) {

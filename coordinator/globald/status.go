@@ -26,6 +26,8 @@ type Status struct {
 	UnixMs   int64     `json:"unix_ms,omitempty"`
 	// Tenants is what each tenant has in the catalog. Only a query of the kind "tenants" gets it.
 	Tenants map[string]catalog.Usage `json:"tenants,omitzero"`
+	// Forgotten are the zones that were dropped after a long silence. Only a query of the kind "forgotten" gets them.
+	Forgotten []string `json:"forgotten,omitempty"`
 }
 
 // PoolStatus describes the shared model in use.
@@ -75,6 +77,9 @@ func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 		s.Shares, s.Revision, s.Pool = c.Shares(), c.Revision(), poolStatus(c.Pool())
 		if q.Kind == "tenants" {
 			s.Tenants = c.Usages()
+		}
+		if q.Kind == "forgotten" {
+			s.Forgotten = c.DeletedZones()
 		}
 	})
 	var a wire.Announce

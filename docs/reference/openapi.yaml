@@ -1693,6 +1693,27 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/reach:
+    get:
+      operationId: getReach
+      tags: [Operations]
+      summary: Check which zones have saved a change of a tenant, token or issuer
+      description: Waits up to 3 s for the zones.
+      security: [{operatorToken: []}]
+      parameters:
+        - name: revision
+          in: query
+          required: true
+          description: The `revision` in the response of the change.
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: The zones that have saved it, and the others.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Reach'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/doctor:
     get:
       operationId: getHealthReport
@@ -2410,6 +2431,32 @@ components:
         async: {$ref: '#/components/schemas/AsyncPolicy'}
         private: {type: boolean, description: All versions require a token.}
         restarts: {type: integer, format: int64, description: How often the function was restarted.}
+    Reach:
+      description: Where a change of a tenant, token or issuer is in effect.
+      type: object
+      required: [revision, reached, unreached]
+      properties:
+        revision: {type: integer, format: int64}
+        reached: {type: array, items: {type: string}, description: The zones whose schedulers have all saved it.}
+        unreached: {type: array, items: {$ref: '#/components/schemas/SchedulerReach'}}
+        holding:
+          type: array
+          items: {$ref: '#/components/schemas/SchedulerReach'}
+          description: The schedulers that have `held`.
+    SchedulerReach:
+      description: Whether a scheduler has saved a change.
+      type: object
+      required: [zone, state]
+      properties:
+        zone: {type: string}
+        scheduler: {type: string, description: Absent if the whole zone does not reply.}
+        state: {type: string, enum: [saved, pending, silent, older, diverged, offline, forgotten]}
+        held:
+          type: array
+          items: {type: string}
+          maxItems: 20
+          description: What it keeps although the coordinators have an older state, as KIND/TENANT/NAME.
+        held_count: {type: integer, description: 'Their number, including those beyond the list.'}
     Rollout:
       description: Where a change is in effect.
       type: object
@@ -3705,6 +3752,7 @@ components:
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
+        access: {$ref: '#/components/schemas/AccessHealth'}
         errors:
           type: object
           additionalProperties: {type: string}
@@ -3773,6 +3821,18 @@ components:
       properties:
         name: {type: string}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
+    AccessHealth:
+      description: What tenants, tokens and issuers in the catalog depend on.
+      type: object
+      required: [used, hub_keys]
+      properties:
+        used: {type: boolean, description: The catalog has any.}
+        hub_keys: {type: array, items: {type: string}, description: Fingerprints of the scheduler's hub keys.}
+        hub_key_error: {type: string, description: Why it cannot read their file.}
+        schedulers:
+          type: array
+          items: {$ref: '#/components/schemas/SchedulerReach'}
+          description: Those of all zones that are `older` or `diverged`, or have `held`.
     SecretsHealth:
       description: Fingerprints of the keys for secrets.
       type: object

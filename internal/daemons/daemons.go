@@ -179,7 +179,7 @@ func (z *Zone) deps(ctx context.Context) (zoned.Deps, error) {
 	return zoned.Deps{
 		Bus: z.conn.messages(z.cfg.Near), Connected: z.conn.bus.Conn().IsConnected, Cuts: z.conn.bus.Cuts,
 		Results: z.conn.results, Linked: z.conn.linked(z.cfg.Site, z.cfg.Store), LinkLoad: load,
-		Elector: z.elector, Lease: elect.TTL, Async: queue, Log: z.log,
+		Elector: z.elector, Candidates: z.elector.Candidates, Lease: elect.TTL, Async: queue, Log: z.log,
 	}, nil
 }
 

@@ -2,11 +2,31 @@ package daemons
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/daemons/report"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
+
+func (z *Zone) accessReport(ctx context.Context) *report.Access {
+	keys, err := z.Daemon.HubKey.Fingerprints()
+	r := &report.Access{Used: z.Daemon.Catalog.HasAccess(), HubKeys: keys}
+	if err != nil {
+		r.HubKeyError = err.Error()
+	}
+	if !r.Used {
+		return r
+	}
+	reach, _ := z.Daemon.Admin.Reach(ctx, 0) // the report has the coordinators' error already
+	r.Schedulers = slices.Concat(reach.Holding, slices.DeleteFunc(reach.Unreached, func(s admin.SchedulerReach) bool {
+		return s.State != admin.ReachOlder && s.State != admin.ReachDiverged
+	}))
+	return r
+}
 
 // ensureHubKey gives the schedulers and coordinators of an embedded hub the same hub key. Unless one of them names a
 // file, it is in the cluster's directory, and is created if needed.

@@ -49,7 +49,7 @@ func TestOpenAPIHasHealthRoutesAndTypes(t *testing.T) {
 		t.Errorf("documented %v, served %v", documented, daemons.StatePaths)
 	}
 	must(t, errors.Join(spec.CheckType("HealthReport", report.Report{}),
-		spec.CheckType("Cluster", globald.Status{}, "replicas", "unix_ms", "tenants")))
+		spec.CheckType("Cluster", globald.Status{}, "replicas", "unix_ms", "tenants", "forgotten")))
 }
 
 // Every operation succeeds on a real cluster, and all responses match the document.
@@ -366,6 +366,8 @@ func (c *specClient) operations() {
 		c.do(200, id, "", "")
 	}
 	c.await("listZones", "", `"live"`)
+	c.await("getReach", "?revision=1", `"reached":["edge"]`)
+	c.do(400, "getReach", "?revision=x", "")
 	c.do(200, "listCalls", "?since=1", "")
 	c.do(403, "getZone", "", "", "Authorization", "Bearer "+tenantToken)
 	c.do(503, "getZone", "?zone=missing", "")

@@ -52,6 +52,7 @@ func (z *Zone) report(ctx context.Context) any {
 	queries.Go(func() { r.Candidates, candidates = z.elector.Candidates(ctx) })
 	queries.Go(func() { coordinators = z.queryCoordinators(ctx, r) })
 	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
+	queries.Go(func() { r.Access = z.accessReport(ctx) })
 	queries.Wait()
 	for name, err := range map[string]error{
 		"candidates": candidates, "coordinators": coordinators, "nodes": nodes,
@@ -65,6 +66,9 @@ func (z *Zone) report(ctx context.Context) any {
 	}
 	var unusable error
 	r.Tokens, unusable = z.cfg.Gateway.TokensHash()
+	if g := &z.cfg.Gateway; g.TokensFile == "" && len(g.Tokens) == 0 { // it has only the catalog's
+		r.Tokens = ""
+	}
 	now := time.Now()
 	r.UnixMs, r.HealthCheck = now.UnixMilli(), z.conn.health.Result().Received(now)
 	if unusable != nil { // the error may have a part of a token

@@ -30,8 +30,9 @@ type status struct {
 		Name  string
 		Stale bool
 	}
-	Shares  []api.Share
-	Tenants map[string]catalog.Usage
+	Shares    []api.Share
+	Forgotten []string
+	Tenants   map[string]catalog.Usage
 }
 
 // OtherZones returns the names of all zones that the coordinator knows, except this one.

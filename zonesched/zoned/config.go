@@ -105,6 +105,8 @@ type Deps struct {
 	// may be nil itself.
 	LinkLoad func() *api.LinkLoad
 	Elector  membership.Elector
+	// Candidates lists the zone's schedulers that take part in the election. It may be nil.
+	Candidates func(ctx context.Context) ([]string, error)
 	// Lease is the TTL of a leader's lease in Elector. A slow leader that was replaced gets up to this time to reply
 	// when it leads again.
 	Lease time.Duration

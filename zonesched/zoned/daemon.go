@@ -55,6 +55,7 @@ type Daemon struct {
 	watcher  *watcher
 	queries  *queries
 	models   *discovery
+	roster   *roster
 
 	// Owned by the loop.
 	term     *term       // nil unless this scheduler leads
@@ -93,20 +94,23 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	}); err != nil {
 		return nil, err
 	}
+	guard := &restrictionGuard{key: d.HubKey}
 	d.Catalog = catalogcache.New(catalogcache.Config{
 		Zone: cfg.Zone, Site: cfg.Sched.Site, Dir: cfg.Dir, Interval: cfg.CatalogInterval,
 	}, catalogcache.Deps{
 		Tasks: e.tasks, Conn: e.conn, Log: deps.Log, Listener: d.sched, Leads: e.leader.Mine,
-		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked, Sign: d.HubKey.sign,
+		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked, Sign: d.HubKey.sign, MayRestrict: guard.check,
 	})
 	d.sched.controls = func(function string) api.Controls { return d.Catalog.Published(function).Controls }
 	d.sched.copying = d.Catalog.PendingCount
 	d.Vault = &Vault{env: e, sched: d.sched, catalog: d.Catalog}
-	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, predictor: d.Predictor}
+	d.roster = newRoster(e, d.Catalog)
+	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, predictor: d.Predictor, roster: d.roster}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{
 		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,
 		Functions: d.Catalog.Functions, Scheduler: cfg.Name,
 	})
+	guard.admin = d.Admin
 	d.Sessions = session.New(session.Config{
 		Zone: cfg.Zone, Site: cfg.Sched.Site, AskAfter: cfg.AskAfter, AsyncGiveUp: cfg.AsyncGiveUp,
 		DispatchGrace: cfg.Sched.DispatchGrace, CopiesFor: cfg.Sched.CopiesFor,
@@ -151,6 +155,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		}),
 		messaging.On(d.conn, wire.SubjectSamples(d.cfg.Zone), d.onBatch),
 		d.Admin.Activity.Route(),
+		d.roster.route(),
 		messaging.On(d.conn, wire.SubjectAnnounce, func(a *wire.Announce) {
 			d.Catalog.Announced(a.CatalogRev)
 			d.sched.sharesAnnounced(a)
@@ -163,6 +168,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	defer unsubscribe()
 	d.Predictor.Start()
 	d.Catalog.Start()
+	defer tasks.Background(d.tasks.Ctx, d.roster.run)()
 	d.tasks.Go(func() { d.election.run(d.Catalog.Loaded()) })
 	d.tasks.Go(d.watcher.run)
 	d.tasks.Go(d.Sessions.FetchResults)

@@ -35,6 +35,7 @@ type queries struct {
 	catalog   *catalogcache.Cache
 	predictor *predictor.Trainer
 	models    *discovery
+	roster    *roster
 	ticker    *ticker.Ticker
 	admin     *admin.Client
 	nested    NestedHandler
@@ -139,6 +140,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return withJSON(ctx, arg, func(ctx context.Context, revision uint64) (struct{}, error) {
 			return struct{}{}, q.catalog.AwaitRevision(ctx, revision)
 		})
+	case "saved":
+		return withJSON(ctx, arg, q.roster.await)
 	case "flush":
 		return onLoop(func() any {
 			q.conn.Send(wire.SubjectAllNodes(q.cfg.Zone, "flush"), &wire.Flush{Epoch: core.Epoch()})

@@ -69,6 +69,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 	c.modelServers(zones)
 	c.tokens()
 	c.secrets()
+	c.access()
 	c.shared(zones)
 	c.sync(zones, nats)
 	c.versions()

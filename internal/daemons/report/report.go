@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 )
 
@@ -46,6 +47,8 @@ type Report struct {
 	Pending []catalogcache.Pending `json:"pending,omitempty"`
 	// Secrets is nil from releases without secrets.
 	Secrets *Secrets `json:"secrets,omitempty"`
+	// Access is nil from releases without accounts.
+	Access *Access `json:"access,omitempty"`
 	// Errors has the failed queries, by field name. "link" is that between a site and its hub.
 	Errors map[string]string `json:"errors,omitempty"`
 }
@@ -149,6 +152,17 @@ type Node struct {
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
 	// Server is its model server, or nil.
 	Server *api.ModelServer `json:"server,omitempty"`
+}
+
+// Access is about the catalog's accounts, tokens and issuers.
+type Access struct {
+	// Used: the catalog has any.
+	Used bool `json:"used"`
+	// HubKeys are the fingerprints of the scheduler's hub keys. HubKeyError says why it cannot read their file.
+	HubKeys     []string `json:"hub_keys"`
+	HubKeyError string   `json:"hub_key_error,omitempty"`
+	// Schedulers are those of all zones that are older, have diverged or hold something, if Used is set.
+	Schedulers []admin.SchedulerReach `json:"schedulers,omitempty"`
 }
 
 // Secrets has the fingerprints of a scheduler's keys, and of those that the stored secrets need.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
@@ -23,7 +24,18 @@ func (x *Index) Token(hash [sha256.Size]byte) *api.Resource {
 	return token
 }
 
-// indexAccess updates the maps that each request reads, before the resource itself changes.
+// HasAccess reports whether the catalog has any account, token or issuer.
+func (x *Index) HasAccess() bool {
+	for _, kind := range []api.ResourceKind{api.KindAccount, api.KindToken, api.KindIssuer} {
+		for range x.ofKind(kind).Range {
+			return true
+		}
+	}
+	return false
+}
+
+// indexAccess updates the maps that each request reads, before the resource itself changes. r is valid, or has no
+// value.
 func (x *Index) indexAccess(r api.Resource) {
 	switch {
 	case r.Account != nil:
@@ -52,6 +64,12 @@ func (d Deployer) ChangeAccess(ctx context.Context, kind api.ResourceKind, tenan
 		r.Kind, r.Tenant, r.Name = kind, tenant, name
 		if err := change(&r); err != nil {
 			return r, err
+		}
+		stampAfter(&r, &old, time.Now())
+		if check := d.cache.deps.MayRestrict; check != nil && restricts(old.Account, r.Account) {
+			if err := check(ctx); err != nil {
+				return old, err
+			}
 		}
 		_, err = d.change(ctx, catalog.Command{Kind: catalog.SetAccess, RequestID: requestID, Tenant: tenant, Resource: &r})
 		if !errors.Is(err, api.ErrPrecondition) {

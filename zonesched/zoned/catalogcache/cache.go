@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
@@ -52,6 +54,8 @@ type Deps struct {
 	Linked   func(ctx context.Context) error
 	// Sign returns the hub key's signature, or says why the scheduler has no key. If it is nil, nothing is signed.
 	Sign func(message []byte) ([]byte, error)
+	// MayRestrict says why an account cannot be restricted now. It may be nil.
+	MayRestrict func(ctx context.Context) error
 }
 
 const (
@@ -83,14 +87,22 @@ type Cache struct {
 	revision atomic.Uint64 // of the copy, for those who wait for a change
 	// restored is set if the coordinator's catalog is older than the copy.
 	restored atomic.Bool
+	// diverged is set for good when the copy may have missed changes, whatever its revision is.
+	diverged     atomic.Bool
+	behind       atomic.Int64 // consecutive pulls that found the catalog below since
+	held         held
+	heldLog      rate.Sometimes
+	savedChanged chan struct{}
 
 	// Owned by follow.
 
 	firstPull time.Time // when the first one was complete
 	// since is 0 at startup, so that the first pull fetches everything: the catalog may have been restored from a
 	// backup.
-	since  uint64
-	behind int // consecutive pulls that found the catalog below since
+	since uint64
+	// unsaved are the changes of access in the pages of an incomplete pull.
+	unsaved   []api.Resource
+	accessSum catalog.AccessSum // of the Index
 	// fallback: there is a copy from a file or another scheduler. It may lack the latest functions, so it is used only
 	// if the coordinator does not reply.
 	fallback bool
@@ -105,10 +117,11 @@ type Cache struct {
 func New(cfg Config, deps Deps) *Cache {
 	c := &Cache{
 		cfg: cfg, deps: deps, refresh: make(chan struct{}, 1), loaded: make(chan struct{}), unconfirmed: map[string]bool{},
-		unconfirmedResources: map[string]api.Resource{},
+		unconfirmedResources: map[string]api.Resource{}, held: held{keys: map[string]bool{}},
+		heldLog: rate.Sometimes{Interval: time.Minute}, savedChanged: make(chan struct{}, 1),
 	}
 	c.settings.Store(&map[string]string{})
-	c.file = newFile(cfg.Dir, deps.Log, c.snapshot)
+	c.file = newFile(cfg.Dir, deps.Log, c.snapshot, func() { tasks.Notify(c.savedChanged) })
 	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse)
 	c.copier = newCopier(&c.deps, func() bool { return !c.isLoaded() || deps.Leads() })
 	return c
@@ -298,6 +311,7 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	}
 	c.detectRestore(ch.Latest)
 	if ch.Rev <= c.since {
+		c.checkAccessSum(&ch)
 		return false, nil
 	}
 	c.artifacts.copies.Referencing.RLock() // so that no copy is deleted just before it is needed
@@ -306,8 +320,10 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	ch.Resources = c.withoutInvalid(ch.Resources)
+	c.keepDenials(ch.Resources)
 	c.confirm(&ch)
-	c.since = ch.Rev
+	c.since, c.unsaved = ch.Rev, append(c.unsaved, c.changedAccess(ch.Resources)...)
 	c.changeResources(ch.Resources) // first, so that a function never lacks its secret
 	c.changeFunctions(&ch, missing)
 	c.revision.Store(c.since)
@@ -318,6 +334,9 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 		c.deps.Listener.SharesChanged(ch.Shares)
 	}
 	if !ch.More {
+		c.checkAccessSum(&ch)
+		c.file.journal.add(c.unsaved, c.since)
+		c.unsaved = nil
 		c.file.markDirty()
 	}
 	return ch.More, nil
@@ -339,6 +358,7 @@ func (c *Cache) useFallback(s snapshot) {
 }
 
 // confirm adds to the last page of a pull, as deleted, what the fallback has and the coordinator does not know.
+// Revocations and suspensions stay.
 func (c *Cache) confirm(ch *wire.CatalogChanges) {
 	for i := range ch.Functions {
 		delete(c.unconfirmed, ch.Functions[i].ID())
@@ -350,12 +370,15 @@ func (c *Cache) confirm(ch *wire.CatalogChanges) {
 	if ch.More || len(c.unconfirmed)+len(c.unconfirmedResources) == 0 {
 		return
 	}
-	if c.received {
-		ch.Deleted = append(ch.Deleted, slices.Sorted(maps.Keys(c.unconfirmed))...)
-		for _, key := range slices.Sorted(maps.Keys(c.unconfirmedResources)) {
-			r := c.unconfirmedResources[key]
+	for _, key := range slices.Sorted(maps.Keys(c.unconfirmedResources)) {
+		if r := c.unconfirmedResources[key]; r.Kind.IsAccess() {
+			ch.Resources = append(ch.Resources, c.unknownAccess(r, !c.received))
+		} else if c.received {
 			ch.Resources = append(ch.Resources, api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name})
 		}
+	}
+	if c.received {
+		ch.Deleted = append(ch.Deleted, slices.Sorted(maps.Keys(c.unconfirmed))...)
 	} else { // most likely the coordinator has lost its data: keep what runs
 		c.deps.Log.Error("the coordinator has no functions, so the local copy stays in use: "+
 			"restore the coordinator from a backup, or deploy the functions again", "functions", len(c.unconfirmed))
@@ -370,9 +393,15 @@ func (c *Cache) confirm(ch *wire.CatalogChanges) {
 func (c *Cache) detectRestore(latest uint64) {
 	const threshold = 3
 	if latest == 0 || latest >= c.since {
-		c.behind = 0
 		c.restored.Store(false)
-	} else if c.behind++; c.behind >= threshold && !c.restored.Swap(true) {
+		if c.behind.Swap(0) > 0 {
+			tasks.Notify(c.savedChanged)
+		}
+		return
+	}
+	defer tasks.Notify(c.savedChanged)
+	if c.behind.Add(1) >= threshold && !c.restored.Swap(true) {
+		c.diverged.Store(true)
 		c.deps.Log.Error("the coordinator's catalog is older than this scheduler's: "+
 			"if it was restored from a backup, restart all schedulers", "revision", latest, "seen", c.since)
 	}

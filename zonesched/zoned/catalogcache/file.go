@@ -31,7 +31,7 @@ type snapshot struct {
 
 // A write takes longer the more functions there are. So the next one waits saveBackoff times as long as the last one
 // took, and at most maxSaveDelay. This limits the cost to about 1 % of a core. What the file lacks after a crash comes
-// from the coordinator.
+// from the coordinator, or from the journal.
 const (
 	saveBackoff  = 100
 	maxSaveDelay = time.Minute
@@ -44,12 +44,14 @@ type file struct {
 	content func() snapshot
 	write   func(path string, b []byte) error
 	dirty   chan struct{} // has one entry while the file is out of date
+	journal *journal
 }
 
-func newFile(dir string, log *slog.Logger, content func() snapshot) *file {
+func newFile(dir string, log *slog.Logger, content func() snapshot, saved func()) *file {
 	return &file{
 		path: filepath.Join(dir, "catalog.json"), log: log, content: content, write: durable.Write,
-		dirty: make(chan struct{}, 1),
+		dirty:   make(chan struct{}, 1),
+		journal: &journal{path: filepath.Join(dir, "access.jsonl"), urgent: make(chan struct{}, 1), advanced: saved},
 	}
 }
 
@@ -67,7 +69,8 @@ func (f *file) read() (snapshot, error) {
 		f.log.Warn("ignored the copy of the catalog: it cannot be read", "path", f.path, "err", err)
 		return snapshot{}, nil
 	}
-	return s, nil
+	s.Resources, err = f.journal.replay(s.Resources)
+	return s, err
 }
 
 // parse rejects the whole file if one function is invalid, since no scheduler writes such a function.
@@ -100,16 +103,21 @@ func (f *file) keepSaved(ctx context.Context) {
 			return
 		}
 		started := time.Now()
-		b, err := json.Marshal(f.content())
-		if err == nil {
-			err = f.write(f.path, b)
-		}
-		delay := min(saveBackoff*time.Since(started), maxSaveDelay)
-		if err != nil {
+		if err := f.journal.replace(f.save); err != nil {
 			f.log.Warn("copy of the catalog not saved; retrying later", "err", err)
 			f.markDirty()
-			delay = maxSaveDelay
+			tasks.Sleep(ctx, maxSaveDelay)
+		} else if err := f.journal.follow(ctx, min(saveBackoff*time.Since(started), maxSaveDelay)); err != nil {
+			f.log.Warn("changes of tenants and tokens not appended; saving the whole catalog", "err", err)
+			f.markDirty()
 		}
-		tasks.Sleep(ctx, delay)
 	}
+}
+
+func (f *file) save() error {
+	b, err := json.Marshal(f.content())
+	if err != nil {
+		return err
+	}
+	return f.write(f.path, b)
 }

@@ -14,11 +14,11 @@ import (
 
 // Index is the catalog's content. Reads take no lock, since each call needs some. IDs are "tenant/name".
 type Index struct {
-	functions sync.Map // ID -> *api.Function, which is never modified
-	published sync.Map // ID -> *api.Published, likewise
-	resources sync.Map // key -> api.Resource
-	accounts  sync.Map // tenant -> *api.Account
-	tokens    sync.Map // hash -> *api.Resource
+	functions sync.Map                         // ID -> *api.Function, which is never modified
+	published sync.Map                         // ID -> *api.Published, likewise
+	resources [len(resourceKinds) + 1]sync.Map // key -> *api.Resource; see ofKind
+	accounts  sync.Map                         // tenant -> *api.Account
+	tokens    sync.Map                         // hash -> *api.Resource
 	settings  atomic.Pointer[map[string]string]
 }
 

@@ -29,8 +29,6 @@ const (
 	maxPageBytes = wire.MaxMessageBytes / 2
 	// resourceCursor, followed by a key, asks for the resources after that one. It sorts after all IDs of functions.
 	resourceCursor = "~"
-	// resourcesPerPage keeps a page of the largest resources below maxPageBytes.
-	resourcesPerPage = 24
 )
 
 // servePeers serves the catalog to other schedulers, once this one has it.
@@ -59,10 +57,7 @@ func (c *Cache) servePeers(ctx context.Context) {
 // and resources that need a newer log version than the peer reads.
 func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 	if key, ok := strings.CutPrefix(after, resourceCursor); ok {
-		rest := slices.DeleteFunc(x.Resources("", ""), func(r api.Resource) bool {
-			return r.Key() <= key || catalog.ResourceVersion(&r) > reads
-		})
-		return &wire.CatalogChanges{Resources: rest[:min(len(rest), resourcesPerPage)], More: len(rest) > resourcesPerPage}
+		return x.resourcePage(key, reads)
 	}
 	var ids []string
 	for id, f := range x.functions.Range {
@@ -96,8 +91,25 @@ func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 	return ch
 }
 
+// resourcePage returns the resources whose keys come after the given one, as many as fit into maxPageBytes.
+func (x *Index) resourcePage(after string, reads int) *wire.CatalogChanges {
+	const envelopeBytes = 1 << 10
+	rest := x.sorted("", func(key string, r *api.Resource) bool {
+		return key > after && catalog.ResourceVersion(r) <= reads
+	})
+	size := envelopeBytes
+	for i := range rest {
+		b, _ := wire.Encode(&rest[i]) // sending the page reports an error
+		if size += len(b); size > maxPageBytes && i > 0 {
+			return &wire.CatalogChanges{Resources: rest[:i], More: true}
+		}
+	}
+	return &wire.CatalogChanges{Resources: rest}
+}
+
 // loadFromPeer loads the catalog from another scheduler of the zone, and reports whether one replied. If there is a
 // copy already, it only adds missing functions and newer versions, since the peer's copy may be the older one.
+// Revocations and suspensions win, whichever copy has them.
 func (c *Cache) loadFromPeer(ctx context.Context) bool {
 	s := snapshot{Published: map[string]api.Published{}}
 	for after := ""; ; {
@@ -121,6 +133,7 @@ func (c *Cache) loadFromPeer(ctx context.Context) bool {
 			after = ch.Functions[len(ch.Functions)-1].ID()
 		}
 	}
+	s.Resources = c.withoutInvalid(s.Resources)
 	if c.fallback {
 		s.Policy = *c.settings.Load()
 		s.Functions = slices.DeleteFunc(s.Functions, func(other api.Function) bool {
@@ -129,7 +142,7 @@ func (c *Cache) loadFromPeer(ctx context.Context) bool {
 		})
 		s.Resources = slices.DeleteFunc(s.Resources, func(other api.Resource) bool {
 			own, ok := c.Resource(other.Kind, other.Tenant, other.Name)
-			return ok && own.Rev >= other.Rev
+			return ok && !outranks(&other, &own) && (own.Rev >= other.Rev || outranks(&own, &other))
 		})
 	}
 	c.useFallback(s)

@@ -1,0 +1,101 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+const hubKeyFix = `Give the hub's schedulers and the coordinators the same hub.key: run "rubato init renew" and copy ` +
+	"the files, or set zone.hub_key_file and hub_key_file. No restart is needed."
+
+// hubKeys is what one daemon has.
+type hubKeys struct {
+	ids []string
+	err string
+}
+
+// access checks what accounts, tokens and issuers in the catalog depend on.
+func (c *checker) access() {
+	used, holders := false, map[string]hubKeys{}
+	for _, g := range c.gateways {
+		r := g.Report
+		if r == nil || r.Access == nil { // older releases have none
+			continue
+		}
+		if used = used || r.Access.Used; r.Site == "" {
+			holders["scheduler "+r.Zone+"/"+r.Scheduler] = hubKeys{r.Access.HubKeys, r.Access.HubKeyError}
+		}
+		for _, replica := range r.Coordinators {
+			if h := replica.HealthCheck; h != nil && h.LogVersion >= catalog.AccessVersion {
+				holders["coordinator "+replica.Name] = hubKeys{h.HubKeys, h.HubKeyError}
+			}
+		}
+		for i := range r.Access.Schedulers {
+			c.schedulerAccess(&r.Access.Schedulers[i])
+		}
+	}
+	c.hubKeys(holders, used)
+}
+
+// hubKeys compares the keys of the hub's daemons. In a cluster that does not use them yet, the findings are notes, and
+// there are none if no daemon has a key.
+func (c *checker) hubKeys(holders map[string]hubKeys, used bool) {
+	severity := severityNote
+	if used {
+		severity = severityProblem
+	}
+	var keys []string // that sign
+	for _, h := range holders {
+		keys = append(keys, h.ids[:min(len(h.ids), 1)]...)
+	}
+	slices.Sort(keys)
+	for _, where := range slices.Sorted(maps.Keys(holders)) {
+		h := holders[where]
+		lacks := slices.IndexFunc(keys, func(id string) bool { return !slices.Contains(h.ids, id) })
+		switch {
+		case h.err != "":
+			c.add(severity, where, "cannot read its hub key: "+h.err,
+				"Correct the file, and make the daemon's user its owner: chown rubato /etc/rubato/hub.key")
+		case len(h.ids) == 0 && (used || len(keys) > 0):
+			c.add(severity, where, "has no hub key, so changes of tenants and tokens fail there", hubKeyFix)
+		case lacks >= 0:
+			c.add(severity, where, fmt.Sprintf("lacks the hub key %s, with which others sign; its own is %s", keys[lacks],
+				h.ids[0]), hubKeyFix)
+		}
+	}
+}
+
+func (c *checker) schedulerAccess(s *admin.SchedulerReach) {
+	where := strings.TrimSuffix("scheduler "+s.Zone+"/"+s.Scheduler, "/")
+	switch s.State {
+	case admin.ReachOlder:
+		c.add(severityProblem, where, "runs an older release, which rejects the catalog's tokens and ignores the limits "+
+			"and suspensions of tenants", "Upgrade it, or stop it.")
+	case admin.ReachDiverged:
+		c.add(severityProblem, where, "misses changes of tenants and tokens, since the coordinators were restored",
+			"Restart it.")
+	}
+	for _, key := range s.Held {
+		kind, rest, _ := strings.Cut(key, "/")
+		tenant, name, _ := strings.Cut(rest, "/")
+		what, fix := "the issuer "+name, "Remove the issuer again. To use it after all, then add it again."
+		switch api.ResourceKind(kind) {
+		case api.KindAccount:
+			what = "the tenant " + tenant
+			fix = "Suspend or delete the tenant again. To let it run after all, then resume or create it."
+		case api.KindToken:
+			what, fix = fmt.Sprintf("the token %s of tenant %s", name, tenant), "Revoke the token again."
+		}
+		c.add(severityProblem, where, "keeps a newer state of "+what+" than the coordinators, so zones may disagree",
+			fix+" If the coordinators have lost their data, restore a backup first.")
+	}
+	if more := s.HeldCount - len(s.Held); more > 0 {
+		c.skipped("%d more tenants, tokens and issuers of which %s keeps a newer state.", more, where)
+	}
+}
