@@ -41,8 +41,8 @@ func (c *Cache) Owners() map[string]bool {
 	for _, f := range c.functions.Range {
 		owners[f.(*api.Function).Tenant] = true
 	}
-	for _, v := range c.resources.Range {
-		if r := v.(api.Resource); !r.Kind.IsAccess() {
+	for _, kind := range []api.ResourceKind{api.KindSchedule, api.KindSecret} {
+		for _, r := range c.Resources(kind, "") {
 			owners[r.Tenant] = true
 		}
 	}
