@@ -34,6 +34,7 @@ type Client struct {
 	base     []string // URLs of the gateways
 	token    string
 	tenant   string
+	acting   string // see ActingAs
 	http     *http.Client
 	roots    *x509.CertPool
 	gateway  atomic.Int64                // index of the last one that responded; the next request begins there
@@ -311,7 +312,7 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 			return nil, err
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, r.method, c.base[at]+r.path, body)
+	req, err := http.NewRequestWithContext(ctx, r.method, c.base[at]+c.route(r.path), body)
 	if err != nil {
 		return nil, err
 	}

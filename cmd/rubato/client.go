@@ -25,8 +25,8 @@ import (
 
 // globals are the flags that all commands share that talk to a gateway.
 type globals struct {
-	server, token, tenant, ca, output string
-	getenv                            func(string) string
+	server, token, tenant, as, ca, output string
+	getenv                                func(string) string
 	// timeout limits the whole command if --timeout was given, and otherwise its time without progress.
 	timeout      time.Duration
 	timeoutGiven bool
@@ -77,6 +77,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
 		newSchedule(g), newSchedules(g),
 		newSecret(g), newSecrets(g),
+		newTenant(g),
 		newAsync(g), newDeadLetters(g),
 	}
 	root.AddCommand(cmds...)
@@ -95,6 +96,7 @@ func (g *globals) addFlags(c *cobra.Command) {
 	f.StringVar(&g.token, "token", "", "bearer token (env RUBATO_TOKEN)")
 	f.StringVar(&g.tenant, "tenant", g.getenv("RUBATO_TENANT"),
 		"tenant, if authentication is off; otherwise it must be the token's (env RUBATO_TENANT)")
+	f.StringVar(&g.as, "as", "", "act as this tenant (operators only)")
 	f.StringVar(&g.ca, "ca", g.getenv("RUBATO_CA"),
 		"CA certificate (PEM) of the gateways (env RUBATO_CA; default: system roots)")
 	limit := defaultTimeout
@@ -108,7 +110,7 @@ func (g *globals) addFlags(c *cobra.Command) {
 		g.timeout, g.timeoutGiven = *timeout, f.Changed("timeout")
 		return g.checkTenant(c)
 	}
-	for _, name := range []string{"server", "token", "tenant", "ca", "timeout"} {
+	for _, name := range []string{"server", "token", "tenant", "as", "ca", "timeout"} {
 		_ = f.SetAnnotation(name, connectionFlag, nil) // the flag exists
 	}
 	addOutput(c, &g.output)
@@ -137,7 +139,7 @@ func (g *globals) client() (*client.Client, error) {
 	if g.timeout < 0 {
 		return nil, usage("--timeout %v: want 0 or more", g.timeout)
 	}
-	opts := []client.Option{client.WithToken(g.bearer()), client.WithTenant(g.tenant)}
+	opts := []client.Option{client.WithToken(g.bearer()), client.WithTenant(g.tenant), client.ActingAs(g.as)}
 	roots, err := g.roots()
 	if err != nil {
 		return nil, err

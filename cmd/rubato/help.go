@@ -155,6 +155,7 @@ var groups = []struct {
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
 	{"Retry and chain asynchronous calls", []string{"async", "dead-letters"}},
+	{"Manage tenants and access", []string{"tenant", "token", "issuer", "usage", "audit"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
 		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,9 @@ const identityTimeout = 5 * time.Second
 // checkTenant compares --tenant with the tenant of the token, which is the one that a gateway acts for. RUBATO_TENANT
 // only gets a warning, since it may be left over from a local cluster.
 func (g *globals) checkTenant(cmd *cobra.Command) error {
+	if cmd.Flags().Changed("as") {
+		return g.checkActing(cmd)
+	}
 	if g.tenant == "" || g.bearer() == "" {
 		return nil
 	}
@@ -49,6 +53,8 @@ func (g *globals) checkTenant(cmd *cobra.Command) error {
 	case id.Tenant == "" && required:
 		fmt.Fprintf(stderr, "warning: this gateway cannot confirm --tenant %s: the token determines the tenant\n", g.tenant)
 	case id.Tenant == "" || id.Tenant == g.tenant || id.Operator && readOnly:
+	case explicit && id.Operator:
+		return usage("--tenant %s: the token belongs to the tenant %s. To act as another one, use --as", g.tenant, id.Tenant)
 	case explicit:
 		return usage("--tenant %s: the token belongs to the tenant %s", g.tenant, id.Tenant)
 	default:
@@ -56,4 +62,24 @@ func (g *globals) checkTenant(cmd *cobra.Command) error {
 		g.tenant = id.Tenant
 	}
 	return nil
+}
+
+// checkActing checks --as once, since commands take "not found" for a missing function.
+func (g *globals) checkActing(cmd *cobra.Command) error {
+	switch err := api.CheckName("tenant", g.as); {
+	case err != nil:
+		return usage("--as: %v", err)
+	case cmd.Flags().Changed("tenant") && g.tenant != g.as:
+		return usage("want --as or --tenant, not both")
+	case cmd.Name() == "doctor":
+		return usage("--as: doctor checks the whole cluster, which a tenant cannot")
+	}
+	g.tenant = g.as
+	return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+		err := c.Look(ctx, "identity", &gw.Identity{})
+		if errors.Is(err, api.ErrNotFound) && strings.Contains(err.Error(), "no route") {
+			return errors.New("--as: this gateway's release cannot act as a tenant: upgrade it")
+		}
+		return err
+	})
 }

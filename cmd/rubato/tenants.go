@@ -14,7 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// allTenants is the most that a gateway lists at once, and the most that a cluster can have.
+// allTenants is the most that a gateway lists at once.
 const allTenants = 10_000
 
 func newTenants(g *globals) *cobra.Command {

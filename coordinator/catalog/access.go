@@ -9,6 +9,9 @@ import (
 // AccessVersion is the oldest version of the log that has accounts, tokens and issuers.
 const AccessVersion = 6
 
+// HasTenant reports whether Tenants has a name.
+func (c *Catalog) HasTenant(name string) bool { return c.get(TenantEntry, name) != nil }
+
 // Account returns a tenant's account, or nil if it has none.
 func (c *Catalog) Account(tenant string) *api.Account {
 	if e := c.get(ResourceEntry, api.ResourceKey(api.KindAccount, tenant, tenant)); e != nil {

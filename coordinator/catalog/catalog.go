@@ -30,7 +30,7 @@ const (
 	MaxVersions = 100_000
 	// MaxFunctions limits the names of functions and resources ever used. A deleted name keeps its entry forever.
 	MaxFunctions = 200_000
-	// MaxTenants limits tenants, including deleted ones.
+	// MaxTenants limits tenants, including deleted ones. Those with an account can exceed it: accounts are resources.
 	MaxTenants = 10_000
 	// MaxZoneNames limits the zone names ever used. At most api.MaxZones zones can exist at a time.
 	MaxZoneNames = 4 * api.MaxZones

@@ -34,8 +34,8 @@ func (c *Catalog) putTenant(index uint64, name string) Result {
 	if old != nil && !old.Deleted {
 		return Result{Rev: old.Rev}
 	}
-	if old == nil && c.names[TenantEntry] >= MaxTenants {
-		return reject(api.CodeOverloaded, "the catalog has %d tenants, which is its limit", MaxTenants)
+	if old == nil && c.names[TenantEntry] >= MaxTenants && c.Account(name) == nil {
+		return reject(api.CodeOverloaded, `the catalog has %d tenants: further ones need "rubato tenant create"`, MaxTenants)
 	}
 	c.set(&Entry{Rev: index, Kind: TenantEntry, Key: name, Tenant: &Tenant{Name: name}})
 	return Result{Rev: index}

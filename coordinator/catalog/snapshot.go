@@ -135,7 +135,7 @@ func restore(in *recordReader) (*Catalog, error) {
 		return nil, err
 	}
 	if head.Pools < 0 || head.Pools > KeepPools || head.Requests < 0 || head.Requests > MaxRequests ||
-		head.Entries < 0 || head.Entries > MaxFunctions+MaxTenants+MaxZoneNames+int(numEntryKinds) {
+		head.Entries < 0 || head.Entries > 2*MaxFunctions+MaxTenants+MaxZoneNames+int(numEntryKinds) {
 		return nil, fmt.Errorf("%w: counts %d, %d, %d above their limits",
 			api.ErrInvalid, head.Pools, head.Requests, head.Entries)
 	}

@@ -113,9 +113,7 @@ func (s *catalogService) checkArtifacts(ctx context.Context, f *api.Function) er
 // ensureTenant adds a tenant before its first function.
 func (s *catalogService) ensureTenant(ctx context.Context, name string) error {
 	known := false
-	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {
-		known = slices.Contains(c.Tenants(), catalog.Tenant{Name: name})
-	})
+	err := s.self.raft.ReadStale(func(c *catalog.Catalog) { known = c.HasTenant(name) })
 	if err == nil && !known {
 		_, err = s.self.commit(ctx, catalog.Command{Kind: catalog.PutTenant, Tenant: name})
 	}

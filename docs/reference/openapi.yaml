@@ -32,6 +32,10 @@ tags:
   - {name: Functions, description: Deploy and inspect functions.}
   - {name: Schedules, description: Call functions at fixed times.}
   - {name: Secrets, description: Store passwords and keys for functions.}
+  - name: Tenants
+    description: >-
+      Manage tenants. Changes need a gateway of the hub. An operator acts as a tenant by sending its
+      requests to `/v1/tenants/{tenant}/as/` in place of `/v1/`.
   - {name: Operations, description: Operate zones and nodes.}
   - {name: Health, description: Probes and metrics.}
 
@@ -1611,6 +1615,106 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: createTenant
+      tags: [Tenants]
+      summary: Add a tenant
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewAccount'}}}
+      responses:
+        '201': {description: Created., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Error', description: It exists or is being deleted.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/accounts:
+    get:
+      operationId: listAccounts
+      tags: [Tenants]
+      summary: List the tenants that operators have created or changed
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: The tenants by name, also deleted ones.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tenants/{tenant}:
+    parameters: [{$ref: '#/components/parameters/Tenant'}]
+    get:
+      operationId: getTenant
+      tags: [Tenants]
+      summary: Get a tenant's state and limits
+      security: [{operatorToken: []}]
+      responses:
+        '200': {description: The tenant., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteTenant
+      tags: [Tenants]
+      summary: Delete a tenant and its data
+      description: The deletion cannot be undone. It is complete when the state is `deleted`.
+      security: [{operatorToken: []}]
+      responses:
+        '202': {description: Started., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tenants/{tenant}/limits:
+    parameters: [{$ref: '#/components/parameters/Tenant'}]
+    patch:
+      operationId: setTenantLimits
+      tags: [Tenants]
+      summary: Change a tenant's limits
+      description: Limits that the body does not name stay.
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TenantLimits'}}}
+      responses:
+        '200': {description: Changed., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tenants/{tenant}/suspend:
+    parameters: [{$ref: '#/components/parameters/Tenant'}]
+    post:
+      operationId: suspendTenant
+      tags: [Tenants]
+      summary: Stop a tenant's requests, calls and schedules
+      security: [{operatorToken: []}]
+      responses:
+        '200': {description: Suspended., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tenants/{tenant}/resume:
+    parameters: [{$ref: '#/components/parameters/Tenant'}]
+    post:
+      operationId: resumeTenant
+      tags: [Tenants]
+      summary: End a tenant's suspension
+      security: [{operatorToken: []}]
+      responses:
+        '200': {description: Resumed., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
 
   /v1/llm:
     get:
@@ -1811,6 +1915,7 @@ components:
       in: query
       description: The range, of which the current minute is the last.
       schema: {type: integer, minimum: 1, maximum: 60, default: 60}
+    Tenant: {name: tenant, in: path, required: true, schema: {type: string}}
     CalledFunction:
       name: function
       in: query
@@ -3638,6 +3743,34 @@ components:
         model: {type: string}
         waiting: {type: integer}
         longest_wait_ms: {type: number}
+    Account:
+      description: A tenant's state and limits.
+      type: object
+      required: [name, state, limits, revision]
+      properties:
+        name: {type: string}
+        state: {type: string, enum: [active, suspended, deleting, deleted]}
+        since_ms: {type: integer, format: int64, description: Unix time of the last change of `state`.}
+        limits: {$ref: '#/components/schemas/TenantLimits'}
+        revision: {type: integer, format: int64, description: The catalog's revision at its last change.}
+        warnings: {type: array, items: {type: string}}
+    NewAccount:
+      description: A new tenant.
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        limits: {$ref: '#/components/schemas/TenantLimits'}
+    TenantLimits:
+      description: A tenant's limits. Zero or an empty list is no limit.
+      type: object
+      properties:
+        max_running: {type: integer, minimum: 0, description: Running calls in each zone.}
+        calls_per_second: {type: integer, minimum: 0, description: At each gateway.}
+        memory_mb: {type: integer, minimum: 0, description: Of each function.}
+        functions: {type: integer, minimum: 0}
+        stored_bytes: {type: integer, format: int64, minimum: 0, description: At the hub and at each site.}
+        zones: {type: array, items: {type: string}, description: Where its calls may run.}
     Tenants:
       description: Tenants by usage and rejections, highest first.
       type: object

@@ -13,6 +13,7 @@ type AccessStore interface {
 	Account(tenant string) *api.Account
 	// Token returns the token with a hash, also if it has expired or is revoked; nil if there is none.
 	Token(hash [sha256.Size]byte) *api.Resource
+	Resource(kind api.ResourceKind, tenant, name string) (api.Resource, bool)
 	// Resources lists those of a kind and a tenant, or with "" of all tenants. It reads the whole catalog.
 	Resources(kind api.ResourceKind, tenant string) []api.Resource
 	// ChangeAccess calls change with a copy of a resource, which has no value if it is new, and again after a concurrent

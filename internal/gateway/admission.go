@@ -46,6 +46,7 @@ type Admission struct {
 	maxInFlight, maxTenantInFlight, maxBytes int64 // see Config
 
 	auth     *Auth
+	accounts *accounts
 	report   func(tenant string, code api.Code, why string) // see admin.Client.Rejected
 	gauge    prometheus.Gauge                               // of requests in progress
 	log      *slog.Logger
@@ -118,6 +119,9 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	who, err := p.Authenticate(r)
 	if err == nil {
 		err = a.auth.checkOrigin(r, p.cors)
+	}
+	if tenant := actingAs(r); err == nil && tenant != "" {
+		who, err = a.accounts.actAs(who, tenant)
 	}
 	if err == nil && who.CallOnly && !p.Calls {
 		err = fmt.Errorf("%w: this token can only call functions and models, so it cannot use %s %s",

@@ -28,6 +28,8 @@ type Identity struct {
 	CallOnly bool   `json:"call_only"`
 	// Credential names what has authenticated the caller, for the audit log. It is no secret.
 	Credential string `json:"-"`
+	// Acting is set for an operator who acts as the tenant.
+	Acting bool `json:"-"`
 	// Depth is api.Invocation.Depth of its calls: 0 unless the caller is a function.
 	Depth int `json:"-"`
 	// Parent is api.Invocation.Parent of its calls.
@@ -85,6 +87,16 @@ func newTokenSet(tokens []Token) *tokenSet {
 		c.tokens[sha256.Sum256([]byte(t.Token))] = t.Identity()
 	}
 	return c
+}
+
+// hasFileToken reports whether the configuration or the tokens file has a token of a tenant.
+func (a *Auth) hasFileToken(tenant string) bool {
+	for _, id := range a.valid().tokens {
+		if id.Tenant == tenant {
+			return true
+		}
+	}
+	return false
 }
 
 // Off reports whether callers need no credential.

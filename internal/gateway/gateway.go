@@ -73,10 +73,11 @@ type Gateway struct {
 	Functions *Functions
 	Objects   *Objects
 
-	urls  *functionURLs
-	llm   *modelRoutes
-	admin *adminRoutes
-	mux   *http.ServeMux
+	urls     *functionURLs
+	llm      *modelRoutes
+	admin    *adminRoutes
+	accounts *accounts
+	mux      *http.ServeMux
 }
 
 // New makes a gateway.
@@ -91,7 +92,9 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
 	recorder := &recorder{deps.Zone, finder, deps.Admin.Activity.Record}
+	accounts := &accounts{deps.Access, finder, auth, zones}
 	admission := &Admission{
+		accounts:    accounts,
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,
 		failures: rate.NewLimiter(loggedFailuresPerSecond, loggedFailuresBurst),
@@ -121,7 +124,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		admin: &adminRoutes{
 			zones: zones, finder: finder, models: models, byFunction: byFunction, report: deps.Report, pacer: pacer,
 		},
-		mux: http.NewServeMux(),
+		accounts: accounts, mux: http.NewServeMux(),
 	}
 	g.register()
 	return g, nil
@@ -230,6 +233,13 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	operator("GET /v1/llm", ok(g.admin.llm))
 	operator("GET /v1/zones", ok(g.admin.listZones))
 	operator("GET /v1/tenants", ok(g.admin.tenants))
+	operator("GET /v1/accounts", ok(g.accounts.list))
+	operator("POST /v1/tenants", g.respond(http.StatusCreated, g.accounts.create))
+	operator("GET /v1/tenants/{tenant}", ok(g.accounts.get))
+	operator("PATCH /v1/tenants/{tenant}/limits", ok(g.accounts.setLimits))
+	operator("POST /v1/tenants/{tenant}/suspend", ok(g.accounts.setState(api.TenantSuspended)))
+	operator("POST /v1/tenants/{tenant}/resume", ok(g.accounts.setState(api.TenantActive)))
+	operator("DELETE /v1/tenants/{tenant}", g.respond(http.StatusAccepted, g.accounts.setState(api.TenantDeleting)))
 	operator("GET /v1/metrics", g.admin.metrics)
 	operator("GET /v1/doctor", ok(g.admin.doctor))
 	operator("GET /v1/profile/{kind}", g.admin.profile)
@@ -263,6 +273,9 @@ func (g *Gateway) register() {
 // Handler serves the routes under /v1/ and the function URLs. Any other path gets a JSON error.
 func (g *Gateway) Handler() http.Handler {
 	return g.Pacer.Handler(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/v1/tenants/") && !g.IsFunctionHost(r.Host) {
+			r = unwrapActing(r)
+		}
 		p := r.URL.Path
 		if strings.HasPrefix(p, "/v1/models/") { // a model's name may be any path; clients escape it
 			p = r.URL.EscapedPath()

@@ -65,7 +65,7 @@ func NeverRan(inv *api.Invocation, a *wire.Response) bool {
 func (s *Calls) WriteResult(w http.ResponseWriter, r *http.Request, c Caller, a *wire.Response,
 	inv *api.Invocation) error {
 	if a == nil {
-		w.Header().Set("Location", "/v1/invocations/"+inv.ID)
+		w.Header().Set("Location", apiPath(r, "invocations/"+inv.ID))
 		w.Header().Set("Preference-Applied", "respond-async")
 		return s.pacer.JSON(w, http.StatusAccepted, state{ID: inv.ID, State: "pending"})
 	}

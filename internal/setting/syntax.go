@@ -72,18 +72,21 @@ var milliseconds = syntax{"duration", func(s string) (any, error) {
 
 var memoryRE = regexp.MustCompile(`(?i)^([0-9]{1,9})(?: ?([mg])i?b?)?$`)
 
-// megabytes also takes 512Mi, 512MB and 1G, as other tools write them. As on AWS Lambda, 1 MB has 1024 * 1024 bytes.
-var megabytes = syntax{"MB", func(s string) (any, error) {
+var megabytes = syntax{"MB", func(s string) (any, error) { return ParseMB(s) }}
+
+// ParseMB reads a number of MB, or 512Mi, 512MB and 1G, as other tools write them. As on AWS Lambda, 1 MB has
+// 1024 * 1024 bytes.
+func ParseMB(s string) (int, error) {
 	found := memoryRE.FindStringSubmatch(s)
 	if found == nil {
-		return nil, errors.New("want a number of MB such as 256, or a size such as 256MB or 1GB")
+		return 0, errors.New("want a number of MB such as 256, or a size such as 256MB or 1GB")
 	}
 	n, err := strconv.Atoi(found[1])
 	if strings.EqualFold(found[2], "g") {
 		n *= 1024
 	}
 	return n, err
-}}
+}
 
 var limit = syntax{"N|none", func(s string) (any, error) {
 	if s = strings.ToLower(strings.TrimSpace(s)); s == "none" || s == "unlimited" {

@@ -41,6 +41,16 @@ func (s *Store) Token(hash [sha256.Size]byte) *api.Resource {
 	return nil
 }
 
+// Resource returns one resource.
+func (s *Store) Resource(kind api.ResourceKind, tenant, name string) (api.Resource, bool) {
+	for _, r := range s.Resources(kind, tenant) {
+		if r.Name == name {
+			return r, true
+		}
+	}
+	return api.Resource{}, false
+}
+
 // Resources lists those of a kind and a tenant, or with "" of all tenants, sorted by key.
 func (s *Store) Resources(kind api.ResourceKind, tenant string) (all []api.Resource) {
 	s.mu.Lock()
@@ -58,12 +68,9 @@ func (s *Store) Resources(kind api.ResourceKind, tenant string) (all []api.Resou
 // ChangeAccess applies change to a resource. It fails after a concurrent change of the same one.
 func (s *Store) ChangeAccess(_ context.Context, kind api.ResourceKind, tenant, name, _ string,
 	change func(*api.Resource) error) (api.Resource, error) {
-	r := api.Resource{Kind: kind, Tenant: tenant, Name: name}
-	for _, old := range s.Resources(kind, tenant) {
-		if old.Name == name {
-			r = old.Clone()
-		}
-	}
+	old, _ := s.Resource(kind, tenant, name)
+	r := old.Clone()
+	r.Kind, r.Tenant, r.Name = kind, tenant, name
 	if err := change(&r); err != nil {
 		return r, err
 	}
