@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -125,10 +126,16 @@ are in "rubato tenants".`,
 
 func newTenantDelete(g *globals) *cobra.Command {
 	var yes bool
+	var forget []string
 	remove := func(c *client.Client, ctx context.Context, name string) (client.Tenant, error) {
 		if !yes {
 			return client.Tenant{}, usage("this deletes all functions and data of the tenant %s, and cannot be undone. "+
 				`Confirm it with --yes, or use "rubato tenant suspend"`, name)
+		}
+		for _, zone := range forget { // first, since a mistake must not start a deletion
+			if err := c.ForgetZone(ctx, zone); err != nil {
+				return client.Tenant{}, fmt.Errorf("--forget-zone %s: %w", zone, err)
+			}
 		}
 		return c.DeleteTenant(ctx, name)
 	}
@@ -138,10 +145,12 @@ func newTenantDelete(g *globals) *cobra.Command {
 results, dead letters and logs. Usage and audit records stay. This cannot be undone.
 
 The cluster completes the deletion by itself, also after a failure. The name is blocked until all zones have
-confirmed it.`,
-		Example: "  rubato tenant delete acme --yes",
+confirmed it, also those that are offline. "rubato tenant show" lists the missing ones.`,
+		Example: "  rubato tenant delete acme --yes\n  rubato tenant delete acme --yes --forget-zone shop",
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the deletion")
+	cmd.Flags().StringSliceVar(&forget, "forget-zone", nil,
+		"zones that are gone for good: no deletion waits for them any more, so erase their disks")
 	return cmd
 }
 
@@ -152,7 +161,11 @@ func tenantRow(t *client.Tenant) []any {
 	if t.SinceMs > 0 {
 		since = time.UnixMilli(t.SinceMs).Format(time.RFC3339)
 	}
-	return []any{t.Name, t.State, since, formatLimits(&t.Limits)}
+	state := string(t.State)
+	if len(t.Purging) > 0 {
+		state += " (waits for " + strings.Join(t.Purging, ", ") + ")"
+	}
+	return []any{t.Name, state, since, formatLimits(&t.Limits)}
 }
 
 func (g *globals) showTenant(cmd *cobra.Command, t *client.Tenant) error {

@@ -64,7 +64,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if err != nil {
 		return catalog.Result{}, err
 	}
-	if cmd.Kind == catalog.SetAccess {
+	if cmd.Kind == catalog.SetAccess || cmd.Kind == catalog.RetireZone {
 		if err := s.verify(c); err != nil {
 			return catalog.Result{}, err
 		}

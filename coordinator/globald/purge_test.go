@@ -1,6 +1,7 @@
 package globald
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,13 +10,18 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
 func TestLeaderCompletesADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBed(t, 1, func(c *Config) { c.AnnounceInterval = time.Second }, nil)
+		key, keyFile := keyring.NewHub(keyring.Generate()), filepath.Join(t.TempDir(), keyring.HubFile)
+		if err := key.Write(keyFile); err != nil {
+			t.Fatal(err)
+		}
+		b := newBed(t, 1, func(c *Config) { c.AnnounceInterval, c.HubKeyFile = time.Second, keyFile }, nil)
 		f, log := function("f"), b.leader().Log()
 		want := func(state api.TenantState) {
 			t.Helper()
@@ -44,11 +50,20 @@ func TestLeaderCompletesADeletion(t *testing.T) {
 		want(api.TenantDeleting)
 
 		retire := catalog.Command{Kind: catalog.RetireZone, Name: "z"}
-		if r := b.control(retire); !strings.Contains(r.Message, "zone z is connected") {
+		if r := b.control(retire); !strings.Contains(r.Message, "not signed") {
+			t.Errorf("without the hub key: %+v", r)
+		}
+		raw, err := catalog.EncodeCommand(retire)
+		if err != nil {
+			t.Fatal(err)
+		}
+		signed := &wire.Control{Command: raw, Reads: catalog.LogVersion}
+		signed.Signature = key.Sign(signed.Signed())
+		if r := request[wire.Reply](b, wire.SubjectControl, signed); !strings.Contains(r.Message, "zone z is connected") {
 			t.Errorf("a zone that reports: %+v", r)
 		}
 		tasks.Sleep(b.ctx, 5*time.Second)
-		if r := b.control(retire); r.Code != api.CodeOK {
+		if r := request[wire.Reply](b, wire.SubjectControl, signed); r.Code != api.CodeOK {
 			t.Errorf("a silent zone: %+v", r)
 		}
 		want(api.TenantDeleted)

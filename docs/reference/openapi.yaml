@@ -1600,6 +1600,24 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/zones/{zone}:
+    parameters: [{name: zone, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: forgetZone
+      tags: [Tenants]
+      summary: Give up a zone that is gone for good
+      description: Deletions of tenants do not wait for it any more, unless it connects again.
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: Forgotten.
+          content: {application/json: {schema: {type: object, required: [name], properties: {name: {type: string}}}}}
+        '400': {$ref: '#/components/responses/Error', description: The zone is connected.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such zone.}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/tenants:
     get:
       operationId: listTenants
@@ -3798,6 +3816,8 @@ components:
         name: {type: string}
         state: {type: string, enum: [active, suspended, deleting, deleted]}
         since_ms: {type: integer, format: int64, description: Unix time of the last change of `state`.}
+        deleted_ms: {type: integer, format: int64, description: Unix time at which the name's latest deletion began.}
+        purging: {type: array, items: {type: string}, description: The zones that have not confirmed the deletion.}
         limits: {$ref: '#/components/schemas/TenantLimits'}
         revision: {type: integer, format: int64, description: The catalog's revision at its last change.}
         warnings: {type: array, items: {type: string}}

@@ -20,4 +20,6 @@ type AccessStore interface {
 	// change. It returns the result when the reads have it.
 	ChangeAccess(ctx context.Context, kind api.ResourceKind, tenant, name, requestID string,
 		change func(*api.Resource) error) (api.Resource, error)
+	// ForgetZone gives up a zone that is not connected, so that deletions of tenants do not wait for it.
+	ForgetZone(ctx context.Context, zone, requestID string) error
 }

@@ -138,6 +138,12 @@ func (a *accounts) setState(state api.TenantState) operation {
 	}
 }
 
+// forgetZone serves DELETE /v1/zones/{zone}.
+func (a *accounts) forgetZone(r *http.Request, c Caller) (any, error) {
+	zone := r.PathValue("zone")
+	return map[string]string{"name": zone}, a.store.ForgetZone(r.Context(), zone, c.RequestID)
+}
+
 func checkNotDeleted(tenant string, a *api.Account) error {
 	switch a.State {
 	case api.TenantDeleting:

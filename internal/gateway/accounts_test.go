@@ -13,7 +13,7 @@ func TestOnlyOperatorsManageTenants(t *testing.T) {
 	for _, r := range [][2]string{
 		{"POST", "/v1/tenants"}, {"GET", "/v1/accounts"}, {"GET", "/v1/tenants/acme"}, {"DELETE", "/v1/tenants/other"},
 		{"PATCH", "/v1/tenants/acme/limits"}, {"POST", "/v1/tenants/other/suspend"}, {"POST", "/v1/tenants/acme/resume"},
-		{"GET", "/v1/tenants/other/as/functions"}, {"GET", "/v1/tenants/acme/as/functions"},
+		{"GET", "/v1/tenants/other/as/functions"}, {"GET", "/v1/tenants/acme/as/functions"}, {"DELETE", "/v1/zones/z"},
 	} {
 		d.want(d.do(r[0], r[1], acmeToken, "{}"), http.StatusForbidden, "only operators")
 		d.want(d.do(r[0], r[1], "", "{}"), http.StatusUnauthorized, "")

@@ -232,6 +232,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	operator("GET /v1/model", ok(g.admin.model))
 	operator("GET /v1/llm", ok(g.admin.llm))
 	operator("GET /v1/zones", ok(g.admin.listZones))
+	operator("DELETE /v1/zones/{zone}", ok(g.accounts.forgetZone))
 	operator("GET /v1/reach", ok(g.admin.reach))
 	operator("GET /v1/tenants", ok(g.admin.tenants))
 	operator("GET /v1/accounts", ok(g.accounts.list))

@@ -82,6 +82,14 @@ func (s *Store) ChangeAccess(_ context.Context, kind api.ResourceKind, tenant, n
 	return r, result.Err()
 }
 
+// ForgetZone retires a zone.
+func (s *Store) ForgetZone(_ context.Context, zone, _ string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index++
+	return s.catalog.Apply(s.index, catalog.Command{Kind: catalog.RetireZone, Name: zone}).Err()
+}
+
 // SetAccount replaces a tenant's account.
 func (s *Store) SetAccount(tenant string, a api.Account) error {
 	_, err := s.ChangeAccess(context.Background(), api.KindAccount, tenant, tenant, "", func(r *api.Resource) error {
