@@ -3,6 +3,7 @@ package zonesched
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
@@ -237,7 +238,7 @@ func (ck *checker) checkProfiles() error {
 	for _, f := range ck.fleet.fns {
 		on := 0
 		for id, p := range ck.fleet.profiles {
-			meets := p.labels.Meet(&f.needs) && mayRunIn(f.spec, ck.cfg.Zone) && f.secretError == ""
+			meets := p.labels.Meet(&f.needs) && !ck.fleet.excludes(f.spec) && f.secretError == ""
 			if f.fits[id] != meets || meets && (on >= len(f.on) || f.on[on] != p) {
 				return fmt.Errorf(
 					"function %s that needs %s and profile %d of %s: fits %v", f.id, &f.needs, id, &p.labels,
@@ -314,28 +315,38 @@ func (ck *checker) checkReservations() error {
 
 // checkLimits checks the counts of the concurrency limits, and the held calls.
 func (ck *checker) checkLimits() error {
-	want, held := map[*limit]*limit{}, 0
-	for _, l := range ck.fleet.limits.byName {
+	want, held, as := map[*limit]*limit{}, 0, ck.fleet.accounts
+	all := maps.Clone(ck.fleet.limits.byName)
+	for tenant, a := range as {
+		for level, l := range a.levels {
+			all[fmt.Sprintf("level %d of tenant %s", level, tenant)] = l
+		}
+	}
+	for _, l := range all {
 		want[l] = &limit{}
 	}
 	for _, n := range ck.fleet.nodes {
 		for _, r := range n.running {
 			want[ck.fleet.limits.of(r.h.key)].count(n, r, 1)
+			want[as.limitOfRun(r)].count(n, r, 1)
 		}
 	}
 	for _, c := range ck.calls {
-		switch w := want[ck.fleet.limits.byName[c.fn.name]]; {
+		own := [...]*limit{ck.fleet.limits.byName[c.fn.name], as.limitOf(c)}
+		switch w := want[c.heldBy]; {
 		case c.state == callWaiting:
-			w.enqueue(1)
+			want[own[0]].enqueue(1)
+			want[own[1]].enqueue(1)
 		case c.state == callOutbound && !slices.Contains(c.departure.to.outbox, c):
 			return fmt.Errorf("call %s waits in no outbox", c.inv.ID)
-		case c.state == callHeld && (w == nil || !slices.Contains(ck.fleet.limits.holding, c.heldBy)):
+		case c.state == callHeld && (w == nil || !slices.Contains(own[:], c.heldBy) ||
+			!slices.Contains(ck.fleet.limits.holding, c.heldBy)):
 			return fmt.Errorf("call %s is held by no limit", c.inv.ID)
 		case c.state == callHeld:
 			w.held, held = append(w.held, c), held+1
 		}
 	}
-	for name, l := range ck.fleet.limits.byName {
+	for name, l := range all {
 		if w := want[l]; w.running != l.running || w.queued != l.queued || len(w.held) != len(l.held) {
 			return fmt.Errorf("%s has %d running, %d queued and %d held calls; counted %d, %d, %d", name,
 				w.running, w.queued, len(w.held), l.running, l.queued, len(l.held))

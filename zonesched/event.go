@@ -80,12 +80,14 @@ const (
 	EvReceipt
 	// EvStreamed: a gateway has moved a chunk of a stream to or from another zone. Stream.
 	EvStreamed
+	// EvAccounts: an operator has changed tenants. Accounts.
+	EvAccounts
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
-	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed",
+	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed", "accounts",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
@@ -115,6 +117,7 @@ type Event struct {
 	MaxRunning map[string]int
 	Restarts   map[string]uint64
 	Secrets    []SecretState
+	Accounts   map[string]*api.Account // by tenant; nil for one that has none any more
 	Histories  []StoredHistory
 	Epoch      api.Epoch
 	Shares     []api.Share

@@ -35,6 +35,7 @@ type fleet struct {
 	totals      totals
 	affine      affinities
 	limits      limits
+	accounts    accounts
 	linkMs      ewma                    // dispatch overhead in ms: latency without the execution
 	linkP99     tail                    // 99th percentile of the same
 	refetchRate ewma                    // share of evicted objects that are soon fetched again
@@ -58,7 +59,7 @@ func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {
 		holdings: map[string]*holding{}, objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, refetchRate: ewma{w: .1, v: .5, n: 2},
 		nearestMs: math.Inf(1), serverClasses: map[string]uint8{}, limits: limits{byName: map[string]*limit{}},
-		secrets:  map[string]SecretState{},
+		secrets: map[string]SecretState{}, accounts: accounts{},
 		restarts: map[string]uint64{}, startCPU: ewma{w: 0.2},
 	}
 }

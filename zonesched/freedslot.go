@@ -66,8 +66,8 @@ func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed
 	if z.isolation.blocks(now, &z.cfg, c) {
 		return z.parkIsolated(now, c, out)
 	}
-	if z.overMax(now, c, true) { // calls were adopted, or a stream has become active again
-		return z.hold(now, c, out)
+	if l := z.overMax(now, c, true); l != nil { // calls were adopted, or a stream has become active again
+		return z.hold(now, c, l, out)
 	}
 	why.Waiting = len(z.queue.waiting)
 	c.account(now)

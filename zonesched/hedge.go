@@ -54,11 +54,13 @@ func (z *Zone) mayHedge(c *call) bool {
 // hedge sends c to a second node, if that is expected to complete clearly sooner.
 func (z *Zone) hedge(now time.Time, c *call, out []Action) ([]Action, bool) {
 	left := c.timeoutAt.Add(-z.cfg.DispatchGrace).Sub(now) // what is left of the call's timeout
-	if !z.mayHedge(c) || left < time.Millisecond {
+	if !z.mayHedge(c) || left < time.Millisecond || z.fleet.accounts.blocks(c.inv) {
 		return out, false
 	}
-	if l := c.fn.h.limit; l != nil && (!l.hasCapacity() || !z.countsAll(now)) {
-		return out, false
+	for _, l := range [...]*limit{c.fn.h.limit, z.fleet.accounts.limitOf(c)} {
+		if l != nil && (!l.hasCapacity() || !z.countsAll(now)) {
+			return out, false
+		}
 	}
 	o := z.pricer.gather(now, c, nil)
 	best := -1

@@ -1,7 +1,9 @@
 package zonesched
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,9 +15,11 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
-// limit is api.Controls.MaxRunning of a function, for all its versions. Calls beyond it are held outside the queue, so
-// they reserve no node, start no sandbox, are not forwarded, and do not make the zone look overloaded.
+// limit is api.Controls.MaxRunning of a function, for all its versions, or api.TenantLimits.MaxRunning. Calls beyond it
+// are held outside the queue, so they reserve no node, start no sandbox, are not forwarded, and do not make the zone
+// look overloaded.
 type limit struct {
+	tenant  string // empty for the limit of a function
 	max     int
 	running int     // calls that have a slot, changed by node.begin and node.end
 	queued  int     // calls in the queue, changed by queue.join and queue.leave
@@ -28,12 +32,12 @@ type limit struct {
 // limits are those of all functions.
 type limits struct {
 	byName  map[string]*limit // by "tenant/name"
-	holding []*limit          // those with held calls; the order depends on events only
+	holding []*limit          // those with held calls, also of tenants; the order depends on events only
 	held    int               // all their calls; at most Config.MaxWaiting
 }
 
 const (
-	// maxHeld limits the held calls of a function. Further ones are rejected.
+	// maxHeld limits the held calls of a limit. Further ones are rejected.
 	maxHeld = 1000
 	// maxHeldAsync limits the asynchronous ones among them. Further ones return to their queue, where they take no
 	// capacity from other functions.
@@ -114,16 +118,23 @@ func (z *Zone) recount() {
 	for _, l := range z.fleet.limits.byName {
 		l.running, l.queued = 0, 0
 	}
+	for _, a := range z.fleet.accounts {
+		for _, l := range a.levels {
+			l.running, l.queued = 0, 0
+		}
+	}
 	for key, h := range z.fleet.holdings {
 		h.limit = z.fleet.limits.of(key)
 	}
 	for _, n := range z.fleet.nodes {
 		for _, r := range n.running {
 			r.h.limit.count(n, r, 1)
+			z.fleet.accounts.limitOfRun(r).count(n, r, 1)
 		}
 	}
 	for _, c := range z.queue.waiting {
 		c.fn.h.limit.enqueue(1)
+		z.fleet.accounts.limitOf(c).enqueue(1)
 	}
 }
 
@@ -141,24 +152,31 @@ func (in *Inspector) KnowsRunning(now time.Time) bool {
 }
 
 // noteHeld adds the time that an asynchronous call has waited for its limit in its queue, for its record.
-func (c *call) noteHeld(d time.Duration) {
-	if l := c.fn.h.limit; l != nil && d > 0 {
-		c.limited = record.Limit{Reached: true, MaxRunning: l.max, WaitedMs: ms(d)}
+func (c *call) noteHeld(d time.Duration, as accounts) {
+	if d <= 0 {
+		return
+	}
+	if l := cmp.Or(c.fn.h.limit, as.limitOf(c)); l != nil {
+		c.limited = record.Limit{Reached: true, MaxRunning: l.max, OfTenant: l.tenant != "", WaitedMs: ms(d)}
 	}
 }
 
-// overMax reports whether a call in the queue must be held. starts: it has a slot, so it goes before the other calls in
-// the queue.
-func (z *Zone) overMax(now time.Time, c *call, starts bool) bool {
-	l := c.fn.h.limit
-	return l != nil && (l.running >= l.max || !starts && l.running+l.queued > l.max || !z.countsAll(now))
+// overMax returns the limit that must hold a call in the queue, or nil. starts: it has a slot, so it goes before the
+// other calls in the queue.
+func (z *Zone) overMax(now time.Time, c *call, starts bool) *limit {
+	for _, l := range [...]*limit{c.fn.h.limit, z.fleet.accounts.limitOf(c)} {
+		if l != nil && (l.running >= l.max || !starts && l.running+l.queued > l.max || !z.countsAll(now)) {
+			return l
+		}
+	}
+	return nil
 }
 
 // hold takes a call out of the queue until its limit allows it, or rejects it.
-func (z *Zone) hold(now time.Time, c *call, out []Action) []Action {
-	l, ls := c.fn.h.limit, &z.fleet.limits
+func (z *Zone) hold(now time.Time, c *call, l *limit, out []Action) []Action {
+	ls := &z.fleet.limits
 	c.account(now)
-	c.limited.MaxRunning, c.limited.Reached = l.max, true
+	c.limited.MaxRunning, c.limited.OfTenant, c.limited.Reached = l.max, l.tenant != "", true
 	until := c.heldUntil()
 	switch {
 	case l.max == 0:
@@ -254,12 +272,18 @@ func (z *Zone) throttle(now time.Time, c *call, l *limit, why string, out []Acti
 		l.throttled++
 	}
 	c.limited.MaxRunning, c.limited.Rejected = l.max, true
-	return z.rejectLimited(now, c, fmt.Sprintf("function %s is at its concurrency limit in zone %s (max-running %d): %s",
-		c.fn.spec.Name, z.cfg.Zone, l.max, why), out)
+	message := fmt.Sprintf("function %s is at its concurrency limit in zone %s (max-running %d): %s",
+		c.fn.spec.Name, z.cfg.Zone, l.max, why)
+	if l.tenant != "" {
+		message = fmt.Sprintf("%s in zone %s: %s", why, z.cfg.Zone,
+			api.DescribeLimit(l.tenant, "max-running", fmt.Sprintf("%d running calls per zone", l.max)))
+	}
+	return z.rejectLimited(now, c, api.CodeOverloaded, message, out)
 }
 
-// rejectLimited rejects a call for a limit in this zone or in another one.
-func (z *Zone) rejectLimited(now time.Time, c *call, message string, out []Action) []Action {
+// rejectLimited rejects a call for a limit or a blocked tenant, in this zone or in another one. An asynchronous call
+// returns to its queue.
+func (z *Zone) rejectLimited(now time.Time, c *call, code api.Code, message string, out []Action) []Action {
 	if c.losses == 0 {
 		c.kind = api.DecisionRefused
 		if d := z.records.At(c.rec); d != nil {
@@ -267,22 +291,27 @@ func (z *Zone) rejectLimited(now time.Time, c *call, message string, out []Actio
 		}
 	}
 	return z.respond(now, c, &wire.Response{
-		ID: c.inv.ID, Code: api.CodeOverloaded, Message: message, RetryMs: limitRetryMs, Limited: true,
+		ID: c.inv.ID, Code: code, Message: message, RetryMs: limitRetryMs, Limited: true,
 		Rejected: c.losses == 0 && !c.resumed,
 	}, out)
 }
 
-// mayWarm reports whether f's limit lets calls use one more sandbox. A staged version needs one to be checked.
+// mayWarm reports whether f's limits let calls use one more sandbox. A staged version needs one to be checked.
 func (f *function) mayWarm() bool {
-	l := f.h.limit
-	if l == nil {
-		return true
+	most := math.MaxInt
+	if l := f.h.limit; l != nil {
+		most = l.max
 	}
-	most := l.max
+	switch a := f.account; {
+	case a.blocked():
+		most = 0
+	case a != nil && a.Limits.MaxRunning > 0:
+		most = min(most, a.Limits.MaxRunning)
+	}
 	if f.staged {
 		most = max(most, 1)
 	}
-	return f.boxes(most) < most
+	return most == math.MaxInt || f.boxes(most) < most
 }
 
 // Limits returns the limit of "tenant/name" if it has one, or with "" all limits in order of name.
@@ -302,14 +331,23 @@ func (in *Inspector) Limits(function string) []zoneview.Limit {
 	return out
 }
 
-// Backlogged returns the record of an asynchronous call that is still in its queue because of its function's limit.
+// Backlogged returns the record of an asynchronous call that is still in its queue because of a limit.
 func (in *Inspector) Backlogged(id, function string) (record.Decision, bool) {
 	f := in.fleet.fns[function]
-	if f == nil || f.h.limit == nil {
+	if f == nil {
+		return record.Decision{}, false
+	}
+	var reached record.Limit
+	switch {
+	case f.h.limit != nil:
+		reached = record.Limit{MaxRunning: f.h.limit.max, Reached: true}
+	case f.account != nil && f.account.Limits.MaxRunning > 0:
+		reached = record.Limit{MaxRunning: f.account.Limits.MaxRunning, OfTenant: true, Reached: true}
+	default:
 		return record.Decision{}, false
 	}
 	d := record.New(id)
 	d.Function, d.Version, d.Policy, d.Async = f.name, f.spec.Version, in.policies.configured.Name(), true
-	d.Kind, d.Limit = api.DecisionQueued.String(), record.Limit{MaxRunning: f.h.limit.max, Reached: true}
+	d.Kind, d.Limit = api.DecisionQueued.String(), reached
 	return d, true
 }

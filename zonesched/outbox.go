@@ -119,7 +119,7 @@ func (z *Zone) recall(now time.Time, c *call, out []Action) []Action {
 		return out
 	}
 	z.queue.join(now, c)
-	if code, why := z.fleet.whyUnplaceable(c.fn); why != "" {
+	if code, why := z.fleet.whyNotHere(c); why != "" {
 		return z.forwardOrReject(now, c, &rejection{code, retryUnplaceableMs, why}, out)
 	}
 	return z.decide(now, c, out)

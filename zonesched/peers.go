@@ -44,6 +44,7 @@ type grantIn struct {
 	load       float64 // share of its slots that are busy
 	link       link.Link
 	receipts   bool     // its leader acknowledges calls and pings
+	accounts   bool     // see wire.Grant
 	outbox     []*call  // wait for the link, the oldest first
 	copies     copies   // those at that site
 	models     []uint64 // see wire.Grant
@@ -84,7 +85,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 	if !g.InputsOnly { // also by a grant of nothing: calls of pinned functions need no capacity
 		in.forAll = expires
 	}
-	in.load, in.models, in.receipts = g.Load, g.Models, g.ClockUs != 0
+	in.load, in.models, in.receipts, in.accounts = g.Load, g.Models, g.ClockUs != 0, g.Accounts
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
 	}
@@ -157,7 +158,8 @@ func (pe *peers) mayGo(c *call, g *grantIn) bool {
 			return false
 		}
 	}
-	return mayRunIn(c.fn.spec, g.from) && !slices.Contains(c.asked, g.from) && pe.reachable(g, c.inv)
+	return mayRunIn(c.fn.spec, g.from) && pe.fleet.accounts[c.inv.Tenant].mayForward(g) &&
+		!slices.Contains(c.asked, g.from) && pe.reachable(g, c.inv)
 }
 
 func (g *grantIn) hasInputs(c *call) bool { return cmp.Or(g.site, api.HubName) == c.lacks.from }

@@ -13,9 +13,20 @@ import (
 
 // A function is pinned if api.Extras.Sites names the zones where it may run. In all other zones it fits no node, so
 // nothing runs or prewarms it there. Its calls have no other place to go, so they need no capacity in a grant: the zone
-// that receives them admits or rejects them like its own.
+// that receives them admits or rejects them like its own. A tenant's limit on zones pins all its functions.
 
-func (f *function) pinned() bool { return len(f.spec.Sites) > 0 }
+func (f *function) pinned() bool {
+	return len(f.spec.Sites) > 0 || f.account != nil && len(f.account.Limits.Zones) > 0
+}
+
+// zones returns those to which f is pinned.
+func (f *function) zones() []string {
+	if f.account == nil {
+		return f.spec.Sites
+	}
+	zones, _ := f.account.Limits.ZonesOf(f.spec)
+	return zones
+}
 
 // needsNoGrant reports whether calls of f need no capacity in a grant. Models do not, since few zones may have their
 // servers.
@@ -25,8 +36,21 @@ func mayRunIn(spec *api.Function, zone string) bool {
 	return len(spec.Sites) == 0 || slices.Contains(spec.Sites, zone)
 }
 
+// excludes reports whether a version may not run in this zone.
+func (fl *fleet) excludes(spec *api.Function) bool {
+	return !mayRunIn(spec, fl.cfg.Zone) || !fl.accounts.of(spec).allowsZone(fl.cfg.Zone)
+}
+
 // whyPinned is the error of a call that cannot get to any zone of its function.
 func (f *function) whyPinned(here string) string {
+	if a := f.account; a != nil {
+		if err := a.Limits.CheckZones(f.spec); err != nil {
+			return strings.TrimPrefix(err.Error(), api.ErrDenied.Error()+": ")
+		}
+		if mayRunIn(f.spec, here) {
+			return a.whyElsewhere(here)
+		}
+	}
 	return fmt.Sprintf("function %s is pinned to %s: zone %s cannot run it, and cannot forward the call there now",
 		f.spec.Name, strings.Join(f.spec.Sites, ", "), here)
 }
@@ -96,12 +120,19 @@ func (z *Zone) leavePinned(now time.Time, c *call, out []Action) []Action {
 // pinnedZones returns the other zones that functions are pinned to, those with the most recent calls first.
 func (pe *peers) pinnedZones() []string {
 	called := map[string]time.Time{}
-	for _, f := range pe.fleet.fns {
-		for _, zone := range f.spec.Sites {
-			if at, seen := called[zone]; zone != pe.cfg.Zone && len(zone) <= api.MaxNameLen &&
-				(!seen || f.remotes.calledAt.After(at)) {
-				called[zone] = f.remotes.calledAt
+	add := func(zones []string, calledAt time.Time) {
+		for _, zone := range zones {
+			if at, seen := called[zone]; zone != pe.cfg.Zone && len(zone) <= api.MaxNameLen && (!seen || calledAt.After(at)) {
+				called[zone] = calledAt
 			}
+		}
+	}
+	for _, f := range pe.fleet.fns {
+		add(f.zones(), f.remotes.calledAt)
+	}
+	for _, a := range pe.fleet.accounts { // a tenant without functions may call models
+		if !a.allowsZone(pe.cfg.Zone) {
+			add(a.Limits.Zones, time.Time{})
 		}
 	}
 	zones := sortedKeys(called)

@@ -15,12 +15,12 @@ func (fl *fleet) retire(now time.Time, n *node, out []Action) []Action {
 	purge := now.Sub(n.purgedAt) >= purgeInterval
 	for i := range n.holdings {
 		s := n.holdings[i].box()
-		if s.idle == 0 && !purge || !fl.outdated(now, s.h) {
+		if s.idle == 0 && !purge || !fl.outdated(now, s.h) && !fl.barred(s.h) {
 			continue
 		}
 		id, _, _ := strings.Cut(s.h.key, "@")
 		deleted := fl.fns[id] == nil
-		if s.idle > 0 || deleted {
+		if s.idle > 0 || deleted || s.busy > 0 && fl.barred(s.h) { // idle connections keep a sandbox busy
 			out = append(out, Action{Kind: ActRetire, ID: s.h.key, Node: n.name, Deleted: deleted})
 		}
 	}
@@ -28,6 +28,12 @@ func (fl *fleet) retire(now time.Time, n *node, out []Action) []Action {
 		n.purgedAt = now
 	}
 	return out
+}
+
+// barred reports whether the tenant of a version may run nothing here. The next call finds its files, but no sandbox.
+func (fl *fleet) barred(h *holding) bool {
+	f := h.fn
+	return f != nil && !f.staged && (f.account.blocked() || !f.account.allowsZone(fl.cfg.Zone))
 }
 
 // purgeInterval is how often a node is told of deleted functions of which it has only files. Nodes of earlier releases

@@ -71,6 +71,9 @@ type running struct {
 	rank   api.KeyRank
 	// tenant is charged for the slot; nil for calls of an earlier leader.
 	tenant *usage
+	// caller and level are those of its call, for the tenant's limit; likewise unknown for those calls.
+	caller string
+	level  int
 	// stream is the completed call whose stream has the slot now, or nil.
 	stream *call
 	// run is the message that was sent last, at sentAt. resent: it was sent more than once.
@@ -93,6 +96,7 @@ func (n *node) begin(r *running) {
 	n.load.add(r, 1)
 	r.h.refs++
 	r.h.limit.count(n, r, 1)
+	n.fleet.accounts.limitOfRun(r).count(n, r, 1)
 	if r.fetchMs > 0 || r.downloads {
 		n.link.beginDownload(r)
 	}
@@ -131,6 +135,7 @@ func (n *node) end(now time.Time, i int) {
 	}
 	r.h.refs--
 	r.h.limit.count(n, r, -1)
+	n.fleet.accounts.limitOfRun(r).count(n, r, -1)
 	n.fleet.release(r.h)
 	n.fleet.touch(n)
 }

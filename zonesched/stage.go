@@ -93,8 +93,9 @@ func (pw *prewarms) admits(tenant string) bool {
 // version asks for, or as many as the present load needs.
 func (pw *prewarms) newStage(now time.Time, id string, spec api.Function) *stage {
 	f := &function{
-		spec: &spec, name: spec.ID(), needs: spec.Requires(), excluded: !mayRunIn(&spec, pw.fleet.cfg.Zone), staged: true,
+		spec: &spec, name: spec.ID(), needs: spec.Requires(), excluded: pw.fleet.excludes(&spec), staged: true,
 		coldMs: ewma{w: .2}, prepMs: ewma{w: .2}, freshMs: ewma{w: .2}, startCPU: ewma{w: .2},
+		account: pw.fleet.accounts.of(&spec),
 	}
 	s := &stage{id: id, f: f, want: max(spec.MinWarm, 1), beganAt: now}
 	s.view.State = zoneview.StageStarting

@@ -84,7 +84,7 @@ func New(cfg Config) (*Zone, error) {
 	z.fleet = newFleet(&z.cfg, z.rng, &z.term)
 	z.queue = queue{
 		cfg: &z.cfg, totals: &z.fleet.totals, policies: &z.policies, tenants: tenants{byName: map[string]*usage{}},
-		servedMs: ewma{w: 0.1},
+		servedMs: ewma{w: 0.1}, accounts: z.fleet.accounts,
 	}
 	z.pricer = newPricer(&z.fleet, &z.queue, &z.policies)
 	z.records = recorder{Ring: record.NewRing(cfg.Records), fleet: &z.fleet, policies: &z.policies, pricer: &z.pricer}
@@ -129,6 +129,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = z.functions(now, ev, out)
 	case EvSecrets:
 		z.secretsChanged(ev.Secrets)
+	case EvAccounts:
+		out = z.accountsChanged(now, ev.Accounts, out)
 	case EvLead:
 		out = z.lead(now, ev.Epoch, ev.Resumed, out)
 	case EvDepose:

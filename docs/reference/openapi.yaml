@@ -2450,11 +2450,12 @@ components:
         waiting: {type: integer, description: 'Calls that wait because of the limit, also asynchronous ones.'}
         throttled: {type: integer, format: int64, description: Synchronous calls that this leader has rejected.}
     LimitWait:
-      description: Present if the call found its function at the concurrency limit.
+      description: Present if the call found its function or its tenant at a concurrency limit.
       type: object
       properties:
         reached: {type: boolean}
         max_running: {type: integer}
+        of_tenant: {type: boolean, description: 'It is the limit of the tenant, and not that of the function.'}
         waited_ms: {type: number}
         rejected: {type: boolean}
     Deployed:

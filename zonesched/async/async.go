@@ -42,7 +42,18 @@ type Zone interface {
 type Settings struct {
 	api.Controls
 	AtMostOnce, Web bool
+	Tenant          TenantSettings
 }
+
+// TenantSettings are those of a function's api.Account, or the zero value.
+type TenantSettings struct {
+	State      api.TenantState
+	SinceMs    int64
+	MaxRunning int
+}
+
+// blocked reports whether calls must wait. They do not age meanwhile.
+func (t *TenantSettings) blocked() bool { return t.State != "" && t.State != api.TenantActive }
 
 // Queue has the asynchronous calls of one scheduler, in all its terms.
 type Queue struct {

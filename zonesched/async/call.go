@@ -125,17 +125,34 @@ func (q *Queue) setTimer(c *call) {
 
 // checkTime returns when a call must be looked up even if it cannot start, or zero.
 func (c *call) checkTime() time.Time {
-	if c.storageFailed {
+	if c.storageFailed || c.fn.Tenant.blocked() {
 		return c.checkAt
 	}
 	at := c.checkAt
 	if c.budget > 0 {
-		at = earliest(at, c.accepted.Add(c.budget))
+		at = earliest(at, c.agesFrom().Add(c.budget))
 	}
 	if ms := c.fn.Async.MaxAgeMs; ms > 0 {
-		at = earliest(at, c.accepted.Add(time.Duration(ms+1)*time.Millisecond))
+		at = earliest(at, c.agesFrom().Add(time.Duration(ms+1)*time.Millisecond))
 	}
 	return at
+}
+
+// agesFrom is when the call was accepted, or when its tenant was resumed if that is later. The catalog does not know
+// for how long it was suspended.
+func (c *call) agesFrom() time.Time {
+	if ms := c.fn.Tenant.SinceMs; ms > c.accepted.UnixMilli() {
+		return time.UnixMilli(ms)
+	}
+	return c.accepted
+}
+
+// age is what counts against the call's budget and maximum age.
+func (c *call) age(now time.Time) time.Duration {
+	if c.fn.Tenant.blocked() {
+		return 0
+	}
+	return max(now.Sub(c.agesFrom()), 0)
 }
 
 // earliest ignores a zero a.
@@ -190,7 +207,7 @@ func (q *Queue) emit(c *call, a Action) {
 // start gives a waiting call a slot, and loads it.
 func (q *Queue) start(now time.Time, c *call) {
 	f := c.fn
-	if c.held = 0; f.MaxRunning != nil && now.After(c.queuedAt) {
+	if c.held = 0; (f.MaxRunning != nil || f.Tenant.MaxRunning > 0) && now.After(c.queuedAt) {
 		c.held = min(now.Sub(c.accepted), now.Sub(c.due))
 	}
 	if !c.inherited {
@@ -293,7 +310,7 @@ func (c *call) nextAttempt(now time.Time) *api.Invocation {
 		}
 	}
 	if c.budget > 0 {
-		inv.BudgetMs = max((c.budget - now.Sub(c.accepted)).Milliseconds(), 1)
+		inv.BudgetMs = max((c.budget - c.age(now)).Milliseconds(), 1)
 	}
 	return inv
 }
@@ -303,7 +320,7 @@ func (q *Queue) facts(now time.Time, c *call) *followup.Call {
 	f := c.fn
 	q.refresh(f)
 	facts := &followup.Call{
-		ID: c.id, Policy: f.Async, Retries: c.retries, Age: now.Sub(c.accepted), Budget: c.budget,
+		ID: c.id, Policy: f.Async, Retries: c.retries, Age: c.age(now), Budget: c.budget,
 		AtMostOnce: f.AtMostOnce, Web: f.Web,
 	}
 	if c.msg != nil {

@@ -36,7 +36,7 @@ func lost(a *wire.Response) bool {
 // Requeues reports whether a response is no result of the function, so that the same attempt is repeated. That can
 // succeed after a rejection: a node that is large enough may come back, for example.
 func Requeues(a *wire.Response) bool {
-	return a.Moved || lost(a) || a.Rejected && a.RetryMs > 0 ||
+	return a.Moved || a.Limited || lost(a) || a.Rejected && a.RetryMs > 0 ||
 		a.Code == api.CodeExists || a.Code == api.CodeOverloaded || a.Code == api.CodeUnavailable
 }
 
@@ -46,7 +46,7 @@ func (q *Queue) responded(now time.Time, c *call, a *wire.Response, catalogStale
 	if lost(a) {
 		c.lost++
 	}
-	switch age := now.Sub(c.accepted); {
+	switch age := c.age(now); {
 	case a.Rejected && a.Code == api.CodeNotFound && catalogStale: // the function existed when the call was accepted
 		q.backOff(now, c, time.Second)
 	case !Requeues(a):

@@ -93,10 +93,12 @@ func (q *Queue) refreshAll() {
 
 // refresh reads a function's settings again.
 func (q *Queue) refresh(f *function) {
-	maxAge := f.Async.MaxAgeMs
-	if f.Settings = q.zone.Settings(f.name); f.Async.MaxAgeMs != maxAge {
+	maxAge, tenant := f.Async.MaxAgeMs, f.Tenant
+	if f.Settings = q.zone.Settings(f.name); f.Async.MaxAgeMs != maxAge || f.Tenant != tenant {
 		for _, c := range f.waiting {
-			if c.slot == noSlot && !c.wantsCheck {
+			if f.Tenant.State == api.TenantDeleted { // its message is gone, so the lookup forgets it
+				q.check(c)
+			} else if c.slot == noSlot && !c.wantsCheck {
 				q.setTimer(c)
 			}
 		}
@@ -113,7 +115,7 @@ func (q *Queue) markReady(f *function) {
 
 // mayStart reports whether a function's oldest waiting call may start, if it gets a slot.
 func (q *Queue) mayStart(now time.Time, f *function) bool {
-	if len(f.waiting) == 0 || now.Before(f.resumeAt) {
+	if len(f.waiting) == 0 || now.Before(f.resumeAt) || f.Tenant.blocked() {
 		return false
 	}
 	knowsOlder := f.waiting[0].inherited || q.scanned && len(q.inherited) == 0
@@ -148,7 +150,8 @@ func (q *Queue) next(now time.Time) (best *function) {
 	most := q.cfg.MaxRunning
 	for _, f := range q.ready {
 		spare := f.running == 0 && most-q.running > most/reserveDivisor
-		if fair.Over(int64(f.tenant.running), int64(q.running), int64(most)) && !spare {
+		if fair.Over(int64(f.tenant.running), int64(q.running), int64(most)) && !spare ||
+			f.Tenant.MaxRunning > 0 && f.tenant.running >= f.Tenant.MaxRunning {
 			continue
 		}
 		if best == nil || cmp.Or(cmp.Compare(f.tenant.running, best.tenant.running), cmp.Compare(f.running, best.running),

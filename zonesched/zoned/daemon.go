@@ -99,6 +99,9 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		Objects: deps.Objects, Fetch: deps.Fetch, Linked: deps.Linked,
 	})
 	d.sched.controls = func(function string) api.Controls { return d.Catalog.Published(function).Controls }
+	if deps.Async != nil {
+		deps.Async.Letters.Account = d.Catalog.Account
+	}
 	d.sched.copying = d.Catalog.PendingCount
 	d.Vault = &Vault{env: e, sched: d.sched, catalog: d.Catalog}
 	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, predictor: d.Predictor}
@@ -118,7 +121,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.sched.sessions, d.queries.admin, d.queries.models = d.Sessions, d.Admin, d.models
 	d.Ticker = ticker.New(cfg.Zone, ticker.Deps{
 		Log: deps.Log, Queue: d.Sessions, Objects: deps.Objects, Changed: d.sched.schedulesChanged,
-		Schedules: func() []api.Resource { return d.Catalog.Resources(api.KindSchedule, "") },
+		Schedules: func() []api.Resource { return activeSchedules(&d.Catalog.Index) },
 		Target:    d.Catalog.Target,
 		Expect: func(inv *api.Invocation) {
 			if inv, err := d.Catalog.Resolve(inv); err == nil { // otherwise the tick reports it

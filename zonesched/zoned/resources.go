@@ -8,5 +8,6 @@ import (
 // ResourcesChanged implements catalogcache.Listener.
 func (s *scheduler) ResourcesChanged(changed []api.Resource) {
 	s.Do(func() { s.secretsChanged(changed) })
+	s.accountsChanged(changed)
 	tasks.Notify(s.schedulesChanged)
 }

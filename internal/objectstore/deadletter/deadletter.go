@@ -74,6 +74,9 @@ type header struct {
 
 // Store has the dead letters of a site, as one of its zones sees them.
 type Store struct {
+	// Account, if set, returns a tenant's account or nil. Set it before Sweep runs.
+	Account func(tenant string) *api.Account
+
 	cfg     Config
 	zone    string
 	objects objectstore.Store

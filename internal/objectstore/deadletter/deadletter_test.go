@@ -135,6 +135,22 @@ func TestSweep(t *testing.T) {
 	}
 }
 
+func TestSweepSparesASuspendedTenant(t *testing.T) {
+	s := New(DefaultConfig(), "z", memstore.New(1<<20))
+	must(t, add(t, s, "t", "a", "f", nil))
+	resumed := time.Now().Add(2 * s.cfg.Keep)
+	for _, c := range []struct {
+		state api.TenantState
+		after time.Duration
+		want  int
+	}{{api.TenantSuspended, 2 * s.cfg.Keep, 0}, {api.TenantActive, time.Hour, 0}, {api.TenantActive, 2 * s.cfg.Keep, 1}} {
+		s.Account = func(string) *api.Account { return &api.Account{State: c.state, SinceMs: resumed.UnixMilli()} }
+		if n, err := s.Sweep(t.Context(), resumed.Add(c.after)); n != c.want || err != nil {
+			t.Errorf("%+v: %d deleted; %v", c, n, err)
+		}
+	}
+}
+
 // Earlier releases let users store objects beside the payloads for destinations.
 func TestObjectsOfUsersAreNoHandoffs(t *testing.T) {
 	ctx, objects, cfg := t.Context(), memstore.New(1<<20), DefaultConfig()

@@ -10,7 +10,7 @@ import (
 )
 
 // Sweep deletes the dead letters, handoffs and claims of all tenants that have expired by now, and counts them. Their
-// age begins when they are stored or restored.
+// age begins when they are stored or restored, or when their tenant is resumed: a suspended one loses none.
 func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err error) {
 	var keys []string
 	if err := s.objects.Each(ctx, "t/", func(info objectstore.Info) {
@@ -28,7 +28,7 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err erro
 		if err != nil {
 			return deleted, err
 		}
-		if age := now.Sub(info.Stored); age > s.cfg.Keep || objectstore.IsResent(key) && age > claimTTL {
+		if age := s.age(now, key, info.Stored); age > s.cfg.Keep || objectstore.IsResent(key) && age > claimTTL {
 			if err := s.objects.Delete(ctx, key); err != nil {
 				return deleted, err
 			}
@@ -36,4 +36,18 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err erro
 		}
 	}
 	return deleted, nil
+}
+
+func (s *Store) age(now time.Time, key string, stored time.Time) time.Duration {
+	var a *api.Account
+	if s.Account != nil {
+		a = s.Account(objectstore.TenantOf(key))
+	}
+	switch {
+	case a == nil:
+		return now.Sub(stored)
+	case a.State == api.TenantSuspended:
+		return 0
+	}
+	return min(now.Sub(stored), now.Sub(time.UnixMilli(a.SinceMs)))
 }

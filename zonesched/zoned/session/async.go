@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -95,7 +96,12 @@ func newAsyncRunner(e *env, c *Callers) *asyncRunner {
 // Settings implements async.Zone.
 func (r *asyncRunner) Settings(function string) async.Settings {
 	f, _ := r.Catalog.Function(function)
-	return async.Settings{Controls: r.Catalog.Published(function).Controls, AtMostOnce: f.AtMostOnce, Web: f.Web != nil}
+	s := async.Settings{Controls: r.Catalog.Published(function).Controls, AtMostOnce: f.AtMostOnce, Web: f.Web != nil}
+	tenant, _, _ := strings.Cut(function, "/")
+	if a := r.Catalog.Account(tenant); a != nil {
+		s.Tenant = async.TenantSettings{State: a.State, SinceMs: a.SinceMs, MaxRunning: a.Limits.MaxRunning}
+	}
+	return s
 }
 
 // KnowsRunning implements async.Zone.
