@@ -27,6 +27,7 @@ type catalogService struct {
 	self          *replica
 	artifacts     *gc.Collector
 	quota         *quota
+	limits        tenantLimits
 	secret        sync.Mutex     // held during ensureSecret
 	rejections    rate.Sometimes // limits the log messages about old schedulers
 	failures      rate.Sometimes // limits those about failed changes
@@ -74,6 +75,11 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 		return catalog.Result{}, err
 	}
 	defer release()
+	leave, err := s.limits.reserve(ctx, s.self.raft, &cmd)
+	if err != nil {
+		return catalog.Result{}, err
+	}
+	defer leave()
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.self.raft.Apply(ctx, cmd)
 	}
