@@ -51,6 +51,7 @@ type Admission struct {
 	log      *slog.Logger
 	failures *rate.Limiter // of logHidden
 	recorder *recorder
+	limits   *tenantLimits
 
 	total    load
 	tenants  sync.Map // tenant -> *load
@@ -133,7 +134,10 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		p.WriteError(w, id, notStarted{err})
 		return
 	}
-	own, err := a.enter(who.Tenant)
+	var own *load
+	if err = a.limits.admitRequest(r, &p, &who); err == nil {
+		own, err = a.enter(who.Tenant)
+	}
 	if err == nil {
 		defer a.leave(own)
 		err = h(w, r, Caller{who, id, began})
@@ -187,11 +191,11 @@ func (a *Admission) leave(own *load) {
 	a.gauge.Dec()
 }
 
-// rejected counts a request that failed because of a limit, or because the cluster cannot serve it now. Other errors
-// are the caller's own, or the function's.
+// rejected counts a request that failed because of a limit or its tenant's state, or because the cluster cannot serve
+// it now. Other errors are the caller's own, or the function's.
 func (a *Admission) rejected(tenant string, code api.Code, why string) {
 	switch code {
-	case api.CodeOverloaded, api.CodeTooLarge, api.CodeUnavailable:
+	case api.CodeOverloaded, api.CodeTooLarge, api.CodeUnavailable, api.CodeDenied:
 		kind := strings.ReplaceAll(string(code), "_", " ") // errors begin with it
 		a.report(tenant, code, strings.TrimPrefix(why, kind+": "))
 	}

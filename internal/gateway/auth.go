@@ -28,6 +28,8 @@ type Identity struct {
 	CallOnly bool   `json:"call_only"`
 	// Credential names what has authenticated the caller, for the audit log. It is no secret.
 	Credential string `json:"-"`
+	// Acting marks an operator who acts as Tenant.
+	Acting bool `json:"-"`
 	// Depth is api.Invocation.Depth of its calls: 0 unless the caller is a function.
 	Depth int `json:"-"`
 	// Parent is api.Invocation.Parent of its calls.

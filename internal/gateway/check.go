@@ -40,6 +40,7 @@ type startCheck struct {
 	id    string
 	f     api.Function
 	fast  bool
+	sites []string // f.Sites within the limit of its tenant
 
 	mu    sync.Mutex
 	views map[string]zoneview.Stage // the last reply of each zone that was asked
@@ -52,8 +53,8 @@ type startFailure struct {
 	Output string `json:"output"`
 }
 
-func newStartCheck(z zones, f *api.Function, fast bool) *startCheck {
-	c := &startCheck{zones: z, id: rand.Text(), f: *f, fast: fast, views: map[string]zoneview.Stage{}}
+func newStartCheck(z zones, f *api.Function, sites []string, fast bool) *startCheck {
+	c := &startCheck{zones: z, id: rand.Text(), f: *f, fast: fast, sites: sites, views: map[string]zoneview.Stage{}}
 	if f.Runtime == api.RuntimeProcess {
 		c.f.HoldMemory, c.f.Isolated = true, true // as the coordinators will
 	}
@@ -91,8 +92,8 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 
 // otherZones returns the other zones in which the function may run, as far as they are known.
 func (c *startCheck) otherZones(ctx context.Context) []string {
-	if len(c.f.Sites) > 0 {
-		sites := slices.Compact(slices.Sorted(slices.Values(c.f.Sites)))
+	if len(c.sites) > 0 {
+		sites := slices.Compact(slices.Sorted(slices.Values(c.sites)))
 		return slices.DeleteFunc(sites, func(zone string) bool { return zone == c.zones.own })
 	}
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
@@ -158,8 +159,8 @@ func (c *startCheck) started() bool {
 // whySkipped returns the reason of this zone, or that of the first one to which the function is pinned.
 func (c *startCheck) whySkipped() string {
 	zone := c.zones.own
-	if len(c.f.Sites) > 0 && !slices.Contains(c.f.Sites, zone) {
-		zone = c.f.Sites[0]
+	if len(c.sites) > 0 && !slices.Contains(c.sites, zone) {
+		zone = c.sites[0]
 	}
 	return fmt.Sprintf("zone %s: %s", zone, c.views[zone].Reason)
 }

@@ -182,7 +182,7 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	}
 	f := d.function(r.tenant, r.PathValue("name"), size)
 	if setting.DropUnfit(&f, &unknown); f.SingleServer && len(f.Sites) == 0 {
-		f.Sites = []string{s.zones.own}
+		f.Sites = []string{s.limits.home(f.Tenant, s.zones.own)}
 	}
 	if err := errors.Join(s.validate(&f), unsupported(&f)); err != nil {
 		return nil, err
@@ -192,7 +192,7 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	}
 	needs, had := f.Requires(), before.Requires()
 	if !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB || !slices.Equal(f.Sites, before.Sites) {
-		if err := s.zones.placeable(r.Context(), &f); err != nil {
+		if err := s.zones.placeable(r.Context(), s.limits.placed(&f)); err != nil {
 			return nil, err
 		}
 	}
@@ -217,7 +217,8 @@ type deployed struct {
 
 // commit deploys a valid function; with check only if it starts, or if no zone can test it.
 func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) (out deployed, err error) {
-	ctx, check, skipped := r.Context(), newStartCheck(s.zones, f, r.check.fast), ""
+	placed := s.limits.placed(f)
+	ctx, check, skipped := r.Context(), newStartCheck(s.zones, f, placed.Sites, r.check.fast), ""
 	if r.check.on {
 		skipped, err = check.run(ctx)
 		out.Checked = new(skipped == "")
@@ -229,7 +230,7 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 		check.abandon(ctx)
 		return out, err
 	}
-	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, f)...)
+	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, placed)...)
 	out.Warnings = append(out.Warnings, accessWarnings(f, s.finder.Published(f.ID()))...)
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
@@ -249,7 +250,7 @@ func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID strin
 	if err := s.checkContent(ctx, f); err != nil {
 		return err
 	}
-	if err := s.zones.placeable(ctx, f); err != nil {
+	if err := s.zones.placeable(ctx, s.limits.placed(f)); err != nil {
 		return err
 	}
 	f.Version, err = s.deployer.DeployIf(ctx, *f, nil, base, requestID)
@@ -264,6 +265,9 @@ func Validate(f *api.Function) error {
 
 func (s *Functions) validate(f *api.Function) error {
 	if err := Validate(f); err != nil {
+		return err
+	}
+	if err := s.limits.of(f.Tenant).CheckVersion(f); err != nil { // the coordinators would only after the start check
 		return err
 	}
 	return s.secrets.checkExist(f)

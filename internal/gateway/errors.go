@@ -91,10 +91,7 @@ func describeError(h http.Header, id string, err error) (status int, e Error, re
 		h.Set("Allow", m.Allow)
 		status = http.StatusMethodNotAllowed
 	}
-	if errors.Is(err, api.ErrCutOff) {
-		retryMs = cutOffRetryMs
-	}
-	return status, e, retryMs
+	return status, e, RetryMs(err)
 }
 
 // cutOffRetryMs is when a caller should retry what needs the link to the hub. Clients that retry, like package client,

@@ -18,6 +18,7 @@ type Functions struct {
 	finder     Finder
 	store      objectstore.Store // has the artifacts
 	zones      zones
+	limits     *tenantLimits
 	secrets    *secrets
 	names      *hostNames
 	log        *slog.Logger

@@ -76,7 +76,13 @@ func (u *functionURLs) serve(w http.ResponseWriter, r *http.Request) {
 		setCORS(w.Header(), r, v.fn.HTTP, v.preflight) // also for errors, so that pages can read them
 		return who, err
 	}
-	protocol := Protocol{Authenticate: check, WriteError: writeError, Calls: true}
+	write := func(w http.ResponseWriter, id string, err error) {
+		if v.anonymous || v.preflight {
+			err = forVisitor(err)
+		}
+		writeError(w, id, err)
+	}
+	protocol := Protocol{Authenticate: check, WriteError: write, Calls: true}
 	u.admission.serve(w, r, protocol, func(w http.ResponseWriter, r *http.Request, c Caller) error {
 		if v.preflight {
 			w.WriteHeader(http.StatusNoContent)
@@ -261,6 +267,8 @@ func sanitized(a *wire.Response, id string, neverRan bool) Error {
 		e.Message = "the function failed; callers with a token of its tenant see the reason"
 	case api.CodeOverloaded, api.CodeUnavailable:
 		e.Message = "the function cannot run now; try again later"
+	case api.CodeDenied:
+		e.Message = deniedToVisitor
 	case api.CodeDeadline:
 		e.Message = "the function took too long"
 	default:

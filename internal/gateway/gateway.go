@@ -91,10 +91,12 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
 	recorder := &recorder{deps.Zone, finder, deps.Admin.Activity.Record}
+	limits := &tenantLimits{access: deps.Access, authOff: auth.off}
+	deps.Objects = &limitedStore{Store: deps.Objects, limits: limits}
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,
-		failures: rate.NewLimiter(loggedFailuresPerSecond, loggedFailuresBurst),
+		failures: rate.NewLimiter(loggedFailuresPerSecond, loggedFailuresBurst), limits: limits,
 	}
 	objects := &Objects{
 		store: deps.Objects, linked: deps.Linked, space: deps.CheckSpace, maxBytes: cfg.MaxObjectBytes, pacer: pacer,
@@ -111,7 +113,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Functions: &Functions{
 			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
 			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter, controller: deps.Controller,
-			secrets: &secrets{deps.Vault, finder, zones},
+			secrets: &secrets{deps.Vault, finder, zones}, limits: limits,
 		},
 		Objects: objects,
 		urls: &functionURLs{
@@ -179,14 +181,14 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("DELETE /v1/functions/{name}/private", ok(g.Functions.setPrivate))
 	tenant("POST /v1/functions/{name}/restart", ok(g.Functions.restart))
 
-	schedules := &schedules{g.Deps.Schedules, g.Finder, g.admin.zones}
+	schedules := &schedules{g.Deps.Schedules, g.Finder, g.admin.zones, g.Admission.limits}
 	tenant("GET /v1/schedules", ok(schedules.list))
 	tenant("GET /v1/schedules/{name}", ok(schedules.get))
 	tenant("PUT /v1/schedules/{name}", ok(schedules.put))
 	tenant("DELETE /v1/schedules/{name}", noContent(schedules.delete))
 	tenant("POST /v1/schedules/{name}/pause", ok(schedules.setPaused(true)))
 	tenant("POST /v1/schedules/{name}/resume", ok(schedules.setPaused(false)))
-	tenant("POST /v1/schedules/{name}/run", g.respond(http.StatusAccepted, schedules.run))
+	tenant("POST /v1/schedules/{name}/run", g.respond(http.StatusAccepted, schedules.limits.asCall(schedules.run)))
 
 	tenant("GET /v1/secrets", ok(g.Functions.secrets.list))
 	tenant("PUT /v1/secrets/{name}", ok(g.Functions.secrets.put))
@@ -197,7 +199,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/dead-letters", ok(g.listLetters))
 	tenant("GET /v1/dead-letters/{id}", ok(g.getLetter))
 	tenant("GET /v1/dead-letters/{id}/payload", g.getLetterPayload)
-	tenant("POST /v1/dead-letters/{id}/resend", g.respond(http.StatusAccepted, g.resendLetter))
+	tenant("POST /v1/dead-letters/{id}/resend", g.respond(http.StatusAccepted, g.Admission.limits.asCall(g.resendLetter)))
 	tenant("DELETE /v1/dead-letters/{id}", noContent(g.deleteLetter))
 
 	tenant("GET /v1/platforms", ok(g.admin.zones.platforms))

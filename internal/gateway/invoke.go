@@ -57,7 +57,12 @@ func (s *Calls) serve(w http.ResponseWriter, r *http.Request, c Caller,
 	respond func(http.ResponseWriter, *http.Request, Caller, *wire.Response,
 		*api.Invocation) error, asEvent fallback) error {
 	r = s.startSpan(r, c.Began)
-	inv, err := read(r, c)
+	var inv *api.Invocation
+	limits := s.admission.limits
+	err := limits.admitCall(r.Context(), &c.Identity)
+	if err == nil {
+		inv, err = read(r, c)
+	}
 	switch {
 	case err != nil:
 		s.recorder.rejected(r, c, inv, err)
@@ -72,6 +77,7 @@ func (s *Calls) serve(w http.ResponseWriter, r *http.Request, c Caller,
 		}
 		return respond(w, r, c, nil, inv)
 	}
+	inv.Exempt = limits.exempt(&c.Identity)
 	a, err := s.run(r.Context(), inv, c.Began, asEvent)
 	if err != nil {
 		s.recorder.rejected(r, c, inv, err)

@@ -76,7 +76,8 @@ func (s *Functions) limitOf(ctx context.Context, f *api.Function) limitView {
 	known := s.finder.Published(f.ID())
 	var only []string
 	for _, version := range append([]api.Function{*f}, known.Versions...) {
-		if only = append(only, version.Sites...); len(version.Sites) == 0 {
+		zones, all := s.limits.of(f.Tenant).ZonesOf(&version)
+		if only = append(only, zones...); all {
 			only = nil
 			break
 		}

@@ -35,6 +35,9 @@ const (
 // s3Events serves POST /v1/functions/{name}/s3-events. It responds when each record's call is on disk. After an error
 // the store sends all records again, and those that were queued are duplicates then.
 func (s *Calls) s3Events(r *http.Request, c Caller) (any, error) {
+	if err := s.admission.limits.admitCall(r.Context(), &c.Identity); err != nil {
+		return nil, err
+	}
 	filter, err := s3event.ParseFilter(r.URL.RawQuery)
 	if err != nil {
 		return nil, err
@@ -63,6 +66,9 @@ func (s *Calls) s3Events(r *http.Request, c Caller) (any, error) {
 				// Not wrapped: earlier records have started, so it must not be notStarted.
 				return nil, api.CodeOf(err).Err(fmt.Sprintf("%v (record %d of %d)", err, i+1, len(records)))
 			}
+		}
+		if i > 0 && o.State == eventQueued { // a rejection halfway would make the store send all records again
+			s.admission.limits.chargeCall(c.Tenant)
 		}
 		s.metrics.s3Events.WithLabelValues(o.State).Inc()
 		out.Records = append(out.Records, o)

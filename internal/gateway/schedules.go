@@ -32,6 +32,7 @@ type schedules struct {
 	store  ScheduleStore
 	finder Finder
 	zones  zones
+	limits *tenantLimits
 }
 
 func (s *schedules) list(r *http.Request, c Caller) (any, error) {
@@ -160,6 +161,14 @@ func (s *schedules) complete(ctx context.Context, r *api.Resource) error {
 
 // chooseZone returns the zone of a schedule of f. requested and old may be empty.
 func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, old string) (zone string, _ error) {
+	limits := s.limits.of(f.Tenant)
+	if err := limits.CheckZones(f); err != nil {
+		return "", err
+	}
+	if requested != "" && !limits.AllowsZone(requested) {
+		return "", fmt.Errorf("%w: zone %.80q: %s", api.ErrDenied, requested, limits.DescribeZones(f.Tenant))
+	}
+	f = s.limits.placed(f)
 	allowed := func(zone string) bool { return len(f.Sites) == 0 || slices.Contains(f.Sites, zone) }
 	switch {
 	case requested != "":
@@ -169,7 +178,7 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 	case len(f.Sites) == 1:
 		zone = f.Sites[0]
 	default:
-		zone = s.zones.own
+		zone = s.limits.home(f.Tenant, s.zones.own)
 	}
 	if !allowed(zone) {
 		return "", fmt.Errorf("%w: zone %.80q: function %s runs only in %s: choose from these (--zone)",

@@ -126,6 +126,9 @@ func (s *schedules) describe(r *api.Resource, reply *zoneSchedules) (_ scheduleV
 	if err == nil {
 		_, err = schedule.Route(r.Schedule, &f)
 	}
+	if blocked := s.limits.access.Account(r.Tenant).CheckActive(r.Tenant); blocked != nil {
+		err, v.Next = blocked, v.Next[:0]
+	}
 	if err != nil {
 		v.Problem = err.Error()
 	}

@@ -55,7 +55,7 @@ func writeError(w http.ResponseWriter, id string, err error) {
 	case errors.Is(err, gateway.ErrForbidden):
 		e = awsError{status: http.StatusForbidden, kind: "AccessDeniedException"}
 	}
-	writeFailure(w, id, e, &wire.Response{Message: err.Error()})
+	writeFailure(w, id, e, &wire.Response{Message: err.Error(), RetryMs: gateway.RetryMs(err)})
 }
 
 func writeFailure(w http.ResponseWriter, id string, e awsError, a *wire.Response) {
@@ -64,7 +64,7 @@ func writeFailure(w http.ResponseWriter, id string, e awsError, a *wire.Response
 	h.Set("X-Amzn-ErrorType", e.kind)
 	doc := map[string]string{"Type": "User", "Message": a.Message}
 	switch {
-	case a.Limited:
+	case a.Limited && e.status == http.StatusTooManyRequests:
 		doc["Reason"] = "ReservedFunctionConcurrentInvocationLimitExceeded"
 	case e.status == http.StatusTooManyRequests:
 		doc["Reason"] = "ConcurrentInvocationLimitExceeded"

@@ -1,0 +1,149 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/handover"
+)
+
+// tenantLimits enforces a tenant's state, and its calls per second. For stored bytes see limitedStore.
+type tenantLimits struct {
+	access  AccessStore
+	authOff bool
+	rates   sync.Map // tenant -> *rate.Limiter; only for accounts that have had the limit
+}
+
+// accountError is a rejection because of a tenant's state or limits. Anonymous callers do not get its text.
+type accountError struct {
+	error
+	retryAfter time.Duration
+}
+
+func (e accountError) Unwrap() error { return e.error }
+
+// RetryMs returns when the caller may retry after an error, or 0 if that is not known.
+func RetryMs(err error) int64 {
+	if errors.Is(err, api.ErrCutOff) {
+		return cutOffRetryMs
+	}
+	e, _ := errors.AsType[accountError](err)
+	return e.retryAfter.Milliseconds()
+}
+
+// forVisitor returns an error as an anonymous caller may see it.
+func forVisitor(err error) error {
+	e, ok := errors.AsType[accountError](err)
+	switch {
+	case !ok:
+		return err
+	case errors.Is(err, api.ErrOverloaded):
+		e.error = fmt.Errorf("%w: the function cannot run now; try again later", api.ErrOverloaded)
+	default:
+		e.error = fmt.Errorf("%w: %s", api.ErrDenied, deniedToVisitor)
+	}
+	return notStarted{e}
+}
+
+const deniedToVisitor = "the function is not available; its owner can see the reason"
+
+// of returns a tenant's limits. Do not modify them.
+func (t *tenantLimits) of(tenant string) *api.TenantLimits {
+	if a := t.access.Account(tenant); a != nil {
+		return &a.Limits
+	}
+	return &api.TenantLimits{}
+}
+
+// exempt reports whether the state of its tenant does not apply to a caller. With auth off, everybody is an operator,
+// and speaks for the tenant in X-Tenant.
+func (t *tenantLimits) exempt(who *Identity) bool { return who.Operator && !who.Acting && !t.authOff }
+
+// admitRequest rejects the request of a blocked tenant. An operator who acts as one may still read and delete.
+func (t *tenantLimits) admitRequest(r *http.Request, p *Protocol, who *Identity) error {
+	a := t.access.Account(who.Tenant)
+	if !a.Blocked() || p.operatorOnly || t.exempt(who) {
+		return nil
+	}
+	if who.Acting && (r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodDelete) {
+		return nil
+	}
+	return notStarted{accountError{error: a.CheckActive(who.Tenant)}}
+}
+
+// admitCall rejects a call of a blocked tenant, or one beyond its rate. Up to one second's calls may come at once.
+func (t *tenantLimits) admitCall(ctx context.Context, who *Identity) error {
+	a := t.access.Account(who.Tenant)
+	switch {
+	case a == nil:
+		return nil
+	case a.Blocked() && !t.exempt(who):
+		return notStarted{accountError{error: a.CheckActive(who.Tenant)}}
+	case a.Limits.CallsPerSecond == 0, handover.FromContext(ctx).Earlier() != nil: // another gateway has counted it
+		return nil
+	}
+	most, now := a.Limits.CallsPerSecond, time.Now()
+	bucket := t.bucket(who.Tenant, most)
+	if bucket.AllowN(now, 1) {
+		return nil
+	}
+	return notStarted{accountError{
+		fmt.Errorf("%w: too many calls at this gateway: %s", api.ErrOverloaded,
+			api.DescribeLimit(who.Tenant, "calls-per-second", fmt.Sprintf("%d calls per second", most))),
+		time.Duration((1 - bucket.TokensAt(now)) / float64(most) * float64(time.Second)),
+	}}
+}
+
+// chargeCall counts a further call of an admitted request. Later requests are rejected until the rate has covered it.
+func (t *tenantLimits) chargeCall(tenant string) {
+	if most, now := t.of(tenant).CallsPerSecond, time.Now(); most > 0 {
+		t.bucket(tenant, most).ReserveN(now, 1)
+	}
+}
+
+// bucket returns a tenant's token bucket. It starts full when the limit has changed.
+func (t *tenantLimits) bucket(tenant string, perSecond int) *rate.Limiter {
+	for {
+		old, known := t.rates.Load(tenant)
+		if known && old.(*rate.Limiter).Burst() == perSecond {
+			return old.(*rate.Limiter)
+		}
+		if fresh := rate.NewLimiter(rate.Limit(perSecond), perSecond); known {
+			t.rates.CompareAndSwap(tenant, old, fresh)
+		} else {
+			t.rates.LoadOrStore(tenant, fresh)
+		}
+	}
+}
+
+// asCall is an operation that queues a call.
+func (t *tenantLimits) asCall(op operation) operation {
+	return func(r *http.Request, c Caller) (any, error) {
+		if err := t.admitCall(r.Context(), &c.Identity); err != nil {
+			return nil, err
+		}
+		return op(r, c)
+	}
+}
+
+// placed returns a copy of a version that is pinned to the zones where it may run. It has passed CheckZones.
+func (t *tenantLimits) placed(f *api.Function) *api.Function {
+	placed := *f
+	placed.Sites, _ = t.of(f.Tenant).ZonesOf(f)
+	return &placed
+}
+
+// home returns the zone own, or the tenant's first one if its limit excludes that.
+func (t *tenantLimits) home(tenant, own string) string {
+	if l := t.of(tenant); !l.AllowsZone(own) {
+		return l.Zones[0]
+	}
+	return own
+}
