@@ -70,6 +70,13 @@ func TestOperatorsAreNotBlocked(t *testing.T) {
 		t.Error("a tenant's call is exempt")
 	}
 
+	d.setAccount("acme", api.TenantSuspended, api.TenantLimits{})
+	const as = "/v1/tenants/acme/as/"
+	d.want(d.do("GET", as+"functions/f", opToken, ""), 200, "")
+	d.want(d.do("POST", as+"functions/f/invoke", opToken, ""), 403, "suspended")
+	d.want(d.do("PUT", as+"objects/k", opToken, "x"), 403, "suspended")
+	d.want(d.do("DELETE", as+"functions/f", opToken, ""), 204, "")
+
 	d = newFixture(t, "off")
 	d.setAccount("default", api.TenantSuspended, api.TenantLimits{})
 	d.want(d.do("GET", "/v1/zone", "", ""), 200, "")
