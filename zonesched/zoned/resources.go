@@ -8,6 +8,7 @@ import (
 // ResourcesChanged implements catalogcache.Listener.
 func (s *scheduler) ResourcesChanged(changed []api.Resource) {
 	s.Do(func() { s.secretsChanged(changed) })
+	s.accountsChanged(changed)
 	s.purger.accountsChanged(changed)
 	tasks.Notify(s.schedulesChanged)
 }
