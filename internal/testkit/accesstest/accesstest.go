@@ -41,6 +41,16 @@ func (s *Store) Token(hash [sha256.Size]byte) *api.Resource {
 	return nil
 }
 
+// Issuer returns the issuer with a URL and an audience, or nil.
+func (s *Store) Issuer(url, audience string) *api.Resource {
+	for _, r := range s.Resources(api.KindIssuer, "") {
+		if i := r.Issuer; i.URL == url && i.Audience == audience && i.RemovedMs == 0 {
+			return &r
+		}
+	}
+	return nil
+}
+
 // Resources lists those of a kind and a tenant, or with "" of all tenants, sorted by key.
 func (s *Store) Resources(kind api.ResourceKind, tenant string) (all []api.Resource) {
 	s.mu.Lock()

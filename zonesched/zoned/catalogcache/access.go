@@ -42,6 +42,8 @@ func (x *Index) indexAccess(r api.Resource) {
 		x.accounts.Store(r.Tenant, r.Account)
 	case r.Token != nil:
 		x.tokens.Store([sha256.Size]byte(r.Token.Hash), &r)
+	case r.Kind == api.KindIssuer:
+		x.indexIssuer(&r)
 	case r.Kind == api.KindAccount:
 		x.accounts.Delete(r.Tenant)
 	case r.Kind == api.KindToken:

@@ -19,6 +19,7 @@ type Index struct {
 	resources [len(resourceKinds) + 1]sync.Map // key -> *api.Resource; see ofKind
 	accounts  sync.Map                         // tenant -> *api.Account
 	tokens    sync.Map                         // hash -> *api.Resource
+	issuers   sync.Map                         // issuerKey -> []*api.Resource, sorted by name
 	settings  atomic.Pointer[map[string]string]
 }
 
