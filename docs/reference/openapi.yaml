@@ -32,6 +32,7 @@ tags:
   - {name: Functions, description: Deploy and inspect functions.}
   - {name: Schedules, description: Call functions at fixed times.}
   - {name: Secrets, description: Store passwords and keys for functions.}
+  - {name: Tokens, description: Manage tokens and OpenID Connect issuers.}
   - {name: Operations, description: Operate zones and nodes.}
   - {name: Health, description: Probes and metrics.}
 
@@ -644,7 +645,11 @@ paths:
               schema:
                 type: object
                 required: [tenant, operator, call_only]
-                properties: {tenant: {type: string}, operator: {type: boolean}, call_only: {type: boolean}}
+                properties:
+                  tenant: {type: string}
+                  operator: {type: boolean}
+                  call_only: {type: boolean}
+                  read_only: {type: boolean, description: The role is `read`.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
@@ -1455,6 +1460,108 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such secret.}
         '409': {$ref: '#/components/responses/Error', description: A newest or published version uses it.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tokens:
+    get:
+      operationId: listTokens
+      tags: [Tokens]
+      summary: List the catalog's tokens, without their text
+      security: [{operatorToken: []}]
+      parameters:
+        - {name: tenant, in: query, description: 'Default: all.', schema: {type: string}}
+        - {name: name, in: query, schema: {type: string}}
+        - {name: all, in: query, description: Also expired and revoked ones., schema: {type: boolean, default: false}}
+        - {name: after, in: query, description: '`next` of the previous page.', schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+      responses:
+        '200':
+          description: The tokens, by tenant and ID.
+          content: {application/json: {schema: {$ref: '#/components/schemas/TokenPage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: createToken
+      tags: [Tokens]
+      summary: Create a token
+      security: [{operatorToken: []}]
+      description: Only this response has the token and the secret key. Each request creates another token.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TokenSettings'}}}
+      responses:
+        '201':
+          description: Created.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tokens/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string, pattern: '^[0-9a-f]{16}$'}}
+    delete:
+      operationId: revokeToken
+      tags: [Tokens]
+      summary: Revoke a token
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: Revoked, now or earlier.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such token.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/issuers:
+    get:
+      operationId: listIssuers
+      tags: [Tokens]
+      summary: List the issuers whose ID tokens are accepted
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: The issuers, by name.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Issuer'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/issuers/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+    put:
+      operationId: setIssuer
+      tags: [Tokens]
+      summary: Add an issuer, or replace it with all its rules
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/IssuerSettings'}}}
+      responses:
+        '200':
+          description: Stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Issuer'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: The tenant of a rule does not exist.}
+        '409': {$ref: '#/components/responses/Error', description: Another issuer has this URL and audience.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: removeIssuer
+      tags: [Tokens]
+      summary: Remove an issuer
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: Removed, now or earlier.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Issuer'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such issuer.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/activity:
@@ -2624,6 +2731,83 @@ components:
           type: array
           items: {type: string}
           description: After a change, the zones that lack the key or have not confirmed it.
+    Role:
+      description: Each role includes those before it.
+      type: string
+      enum: [call, read, deploy, operator]
+    TokenSettings:
+      description: A new token.
+      type: object
+      required: [name, tenant, role]
+      properties:
+        name: {type: string, description: Like a function name. It need not be unique.}
+        tenant: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+        lifetime_ms: {type: integer, format: int64, description: 'Time until it expires; default: never.'}
+        aws: {type: boolean, description: Also issue an access key and a secret key.}
+    Token:
+      description: A token of the catalog. Times are Unix times.
+      type: object
+      required: [id, name, tenant, role, state, created_ms, revision]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        tenant: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+        state: {type: string, enum: [active, expired, revoked]}
+        created_ms: {type: integer, format: int64}
+        expires_ms: {type: integer, format: int64}
+        revoked_ms: {type: integer, format: int64}
+        access_key: {type: string, description: For AWS clients. It is not secret.}
+        revision: {type: integer, format: int64, description: The catalog's revision of its last change.}
+        token: {type: string, description: 'The bearer token, only when it is created.'}
+        secret_key: {type: string, description: 'The secret of `access_key`, only when it is created.'}
+        warnings: {type: array, items: {type: string}}
+    TokenPage:
+      description: A page of tokens.
+      type: object
+      required: [tokens]
+      properties:
+        tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}
+        next: {type: string, description: Pass it as `after`. The last page has none.}
+    ClaimRule:
+      description: Gives a tenant and a role to the ID tokens that have all its claims.
+      type: object
+      required: [claims, tenant, role]
+      properties:
+        claims:
+          type: object
+          additionalProperties: {type: string}
+          description: >-
+            One `*` in a value stands for any text. A claim that is a list must contain the value. Dots
+            in a name lead into objects.
+        tenant: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+    IssuerSettings:
+      description: An OpenID Connect provider. At most 16 KiB.
+      type: object
+      required: [url, audience, rules]
+      properties:
+        url: {type: string, description: 'The claim `iss`. It needs `https`, except on loopback.'}
+        audience: {type: string, description: The claim `aud`.}
+        rules:
+          type: array
+          description: The first rule whose claims a token all has gives it its tenant and role.
+          items: {$ref: '#/components/schemas/ClaimRule'}
+    Issuer:
+      description: A stored issuer.
+      type: object
+      required: [name, url, audience, rules, revision]
+      properties:
+        name: {type: string}
+        url: {type: string, description: 'The claim `iss`. It needs `https`, except on loopback.'}
+        audience: {type: string, description: The claim `aud`.}
+        rules:
+          type: array
+          description: The first rule whose claims a token all has gives it its tenant and role.
+          items: {$ref: '#/components/schemas/ClaimRule'}
+        revision: {type: integer, format: int64, description: The catalog's revision of its last change.}
+        warnings: {type: array, items: {type: string}, description: 'After a change, why its tokens may not work.'}
     Artifact:
       description: A stored artifact.
       type: object

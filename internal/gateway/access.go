@@ -13,6 +13,8 @@ type AccessStore interface {
 	Account(tenant string) *api.Account
 	// Token returns the token with a hash, also if it has expired or is revoked; nil if there is none.
 	Token(hash [sha256.Size]byte) *api.Resource
+	// Issuer returns the issuer with a URL and an audience; nil if there is none, or it was removed.
+	Issuer(url, audience string) *api.Resource
 	// Resources lists those of a kind and a tenant, or with "" of all tenants. It reads the whole catalog.
 	Resources(kind api.ResourceKind, tenant string) []api.Resource
 	// ChangeAccess calls change with a copy of a resource, which has no value if it is new, and again after a concurrent

@@ -119,9 +119,8 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	if err == nil {
 		err = a.auth.checkOrigin(r, p.cors)
 	}
-	if err == nil && who.CallOnly && !p.Calls {
-		err = fmt.Errorf("%w: this token can only call functions and models, so it cannot use %s %s",
-			ErrForbidden, r.Method, r.URL.Path)
+	if err == nil && !p.Calls {
+		err = who.checkRole(r)
 	}
 	if err == nil && p.operatorOnly && !who.Operator {
 		err = fmt.Errorf("%w: only operators can use %s %s", ErrForbidden, r.Method, r.URL.Path)

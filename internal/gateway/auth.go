@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ type Identity struct {
 	Tenant   string `json:"tenant"`
 	Operator bool   `json:"operator"`
 	CallOnly bool   `json:"call_only"`
+	ReadOnly bool   `json:"read_only,omitempty"`
 	// Credential names what has authenticated the caller, for the audit log. It is no secret.
 	Credential string `json:"-"`
 	// Depth is api.Invocation.Depth of its calls: 0 unless the caller is a function.
@@ -33,6 +35,12 @@ type Identity struct {
 	// Parent is api.Invocation.Parent of its calls.
 	Parent *api.Parent `json:"-"`
 }
+
+// Values of Identity.Credential for callers without one.
+const (
+	authOff   = "no token (auth off)"
+	anonymous = "anonymous"
+)
 
 func getIdentity(_ *http.Request, c Caller) (any, error) { return c.Identity, nil }
 
@@ -44,9 +52,10 @@ type Auth struct {
 	names    *hostNames
 	file     *tokensFile
 	current  atomic.Pointer[tokenSet] // use valid
+	catalog  *catalogCredentials
 }
 
-// tokenSet has all tokens that are valid at a time. It stores and looks up tokens by their hash, so that the time of a
+// tokenSet has the file's tokens at one time. It stores and looks up tokens by their hash, so that the time of a
 // lookup reveals nothing about a token.
 type tokenSet struct {
 	tokens map[[sha256.Size]byte]Identity
@@ -61,7 +70,7 @@ func newAuth(cfg Config, deps Deps, names *hostNames) (*Auth, error) {
 	}
 	a := &Auth{
 		off: cfg.Auth == "off", loopback: deps.Loopback, hosts: cfg.Hosts, names: names,
-		file: &tokensFile{cfg: cfg, log: deps.Log, used: text},
+		file: &tokensFile{cfg: cfg, log: deps.Log, used: text}, catalog: newCatalogCredentials(deps),
 	}
 	cfg.Tokens, cfg.TokensFile = slices.Concat(cfg.Tokens, tokens), ""
 	a.current.Store(newTokenSet(cfg.Tokens))
@@ -90,10 +99,12 @@ func newTokenSet(tokens []Token) *tokenSet {
 // Off reports whether callers need no credential.
 func (a *Auth) Off() bool { return a.off }
 
-// ByAccessKey finds the token that is the secret of an access key.
-func (a *Auth) ByAccessKey(key string) (Token, bool) {
-	t, ok := a.valid().keys[key]
-	return t, ok
+// ByAccessKey returns the secret of an access key, and what a signature with it stands for.
+func (a *Auth) ByAccessKey(key string) (secret string, _ Identity, _ error) {
+	if t, ok := a.valid().keys[key]; ok {
+		return t.Token, t.Identity(), nil
+	}
+	return a.catalog.byAccessKey(key)
 }
 
 // Check authenticates a request by its bearer token, or with auth off by X-Tenant.
@@ -107,22 +118,22 @@ func (a *Auth) Check(r *http.Request) (Identity, error) {
 		if err := api.CheckName("tenant", tenant); err != nil {
 			return Identity{}, fmt.Errorf("header X-Tenant: %w", err)
 		}
-		return Identity{Tenant: tenant, Operator: true}, nil
+		return Identity{Tenant: tenant, Operator: true, Credential: authOff}, nil
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	// RFC 9110: the scheme is not case-sensitive
 	if token = strings.TrimLeft(token, " "); !strings.EqualFold(scheme, "Bearer") || token == "" {
 		return Identity{}, fmt.Errorf("%w: want the header Authorization: Bearer TOKEN", ErrUnauthorized)
 	}
-	return a.checkToken(token)
+	return a.checkToken(r.Context(), token)
 }
 
-func (a *Auth) checkToken(token string) (Identity, error) {
-	id, ok := a.valid().tokens[sha256.Sum256([]byte(token))]
-	if !ok {
-		return Identity{}, fmt.Errorf("%w: unknown bearer token", ErrUnauthorized)
+func (a *Auth) checkToken(ctx context.Context, token string) (Identity, error) {
+	hash := sha256.Sum256([]byte(token))
+	if id, ok := a.valid().tokens[hash]; ok {
+		return id, nil
 	}
-	return id, nil
+	return a.catalog.check(ctx, token, hash)
 }
 
 // Web pages: with auth off, every caller has full access, and browsers send the requests of any page

@@ -23,7 +23,7 @@ type Token struct {
 
 // Identity returns what the token stands for.
 func (t Token) Identity() Identity {
-	return Identity{Tenant: t.Tenant, Operator: t.Operator, CallOnly: t.CallOnly}
+	return Identity{Tenant: t.Tenant, Operator: t.Operator, CallOnly: t.CallOnly, Credential: "file token of " + t.Tenant}
 }
 
 // Config of a gateway.

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/rubato-faas/rubato/api"
@@ -51,6 +52,10 @@ func (g *Gateway) getLetter(r *http.Request, c Caller) (any, error) {
 
 // getLetterPayload serves GET /v1/dead-letters/{id}/payload.
 func (g *Gateway) getLetterPayload(w http.ResponseWriter, r *http.Request, c Caller) error {
+	if c.ReadOnly {
+		return fmt.Errorf("%w: the payload of a dead letter can have its caller's cookies and keys, so it needs the role "+
+			"deploy", ErrForbidden)
+	}
 	_, payload, err := g.letter(r, c)
 	if err == nil {
 		g.Pacer.Bytes(w, http.StatusOK, payload, false)

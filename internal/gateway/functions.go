@@ -42,7 +42,7 @@ func (s *Functions) list(r *http.Request, c Caller) (any, error) {
 	}
 	for _, f := range s.finder.Functions(tenant) {
 		v := s.viewWithURLs(r, &f)
-		v.Mode = modes[f.ID()]
+		v.Mode, v.Env = modes[f.ID()], c.VisibleEnv(f.Env)
 		if all {
 			v.Env = nil
 		}
@@ -56,6 +56,7 @@ func (s *Functions) get(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.Env = c.VisibleEnv(f.Env)
 	return s.viewWithURLs(r, &f), nil
 }
 
@@ -88,6 +89,7 @@ func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
 	published := s.finder.Published(c.Tenant + "/" + r.PathValue("name"))
 	for i := range known {
 		v := view(&known[i])
+		v.Env = c.VisibleEnv(v.Env)
 		if v.Secrets == nil && len(known[len(known)-1].Secrets) > 0 {
 			v.Secrets = map[string]string{} // so that a rollback can send it back, see checkKnowsSecrets
 		}

@@ -131,9 +131,9 @@ func (u *functionURLs) authenticate(r *http.Request, v *urlRequest) (Identity, e
 	}
 	who, denied := u.auth.Check(r)
 	if v.dedicated && u.auth.off { // X-Tenant is a header like any other
-		who, denied = Identity{Operator: true}, nil
+		who, denied = Identity{Operator: true, Credential: authOff}, nil
 	}
-	v.bearer = denied == nil && !u.auth.off && nestedOf(r) == nil
+	v.bearer = (denied == nil || isOwnToken(denied)) && !u.auth.off && nestedOf(r) == nil
 	switch {
 	case v.tenant == "" && denied != nil:
 		return Identity{}, fmt.Errorf("%w; functions that are public are at %s%s.TENANT", denied, syncPrefix, v.name)
@@ -151,14 +151,14 @@ func (u *functionURLs) authenticate(r *http.Request, v *urlRequest) (Identity, e
 	v.fn, v.preflight = fn, isPreflight(r) && hasCORS(fn.HTTP) // browsers send no credentials with it
 	switch {
 	case v.preflight && (own || public || allows(fn.HTTP, r.Header.Get("Origin"))):
-		return Identity{Tenant: v.tenant}, nil
+		return Identity{Tenant: v.tenant, Credential: anonymous}, nil
 	case own && fn.IsModel():
 		return Identity{}, errIsModel(&fn)
 	case own && exists:
 		return who, nil
 	case public:
 		v.anonymous = true
-		return Identity{Tenant: v.tenant}, nil
+		return Identity{Tenant: v.tenant, Credential: anonymous}, nil
 	}
 	if !allows(fn.HTTP, r.Header.Get("Origin")) {
 		v.fn = api.Function{} // so that no header reveals that it exists

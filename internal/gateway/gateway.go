@@ -220,6 +220,15 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/timeline", ok(g.admin.timeline))
 	tenant("GET /v1/activity", ok(g.getActivity))
 	tenant("GET /v1/activity/calls", ok(g.listCalls))
+
+	tokens, issuers := &tokenRoutes{g.Auth, g.Finder}, &issuerRoutes{g.Auth, g.Finder}
+	operator("GET /v1/tokens", ok(tokens.list))
+	operator("POST /v1/tokens", g.respond(http.StatusCreated, tokens.create))
+	operator("DELETE /v1/tokens/{id}", ok(tokens.revoke))
+	operator("GET /v1/issuers", ok(issuers.list))
+	operator("PUT /v1/issuers/{name}", ok(issuers.put))
+	operator("DELETE /v1/issuers/{name}", ok(issuers.remove))
+
 	operator("GET /v1/nodes", ok(ofZone(g.admin, g.Deps.Admin.Nodes)))
 	operator("GET /v1/nodes/{node}", ok(g.admin.node))
 	operator("PUT /v1/nodes/{node}/drain", ok(g.admin.drain))

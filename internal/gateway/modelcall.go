@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -50,8 +49,8 @@ func (o *modelRoutes) preflight(w http.ResponseWriter, r *http.Request) {
 // tenant is the models' owner: few clients can send X-Tenant.
 func (o *modelRoutes) authenticate(r *http.Request) (Identity, error) {
 	who, err := o.auth.Check(r)
-	if key := r.Header.Get("X-Api-Key"); key != "" && errors.Is(err, ErrUnauthorized) {
-		who, err = o.auth.checkToken(key)
+	if key := r.Header.Get("X-Api-Key"); key != "" && err != nil && !o.auth.off {
+		who, err = o.auth.checkToken(r.Context(), key)
 	}
 	if o.auth.off && r.Header.Get("X-Tenant") == "" {
 		who.Tenant = o.models.Tenant

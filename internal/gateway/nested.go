@@ -60,7 +60,10 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 	w := &bufferedResponse{header: http.Header{}, memory: g.Admission.Meter(m.Tenant, nil)}
 	defer w.memory.Release()
 	caller := &nestedCaller{
-		Identity: Identity{Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m)},
+		Identity: Identity{
+			Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m),
+			Credential: "function " + m.Function,
+		},
 		// ULIDs may differ only in what Mark replaces.
 		requestID: callid.Mark(callid.Derive(newULID(), rand.Text()), m.Function),
 	}

@@ -52,7 +52,8 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 	for schema, v := range map[string]any{
 		"Error": Error{}, "StartFailure": startFailure{}, "Invocation": state{}, "ObjectPage": objectPage{},
 		"Deployment": deployment{}, "Deployed": deployed{}, "Function": functionView{}, "Alias": api.Alias{},
-		"Secret":  secretView{},
+		"Secret": secretView{}, "TokenSettings": tokenSettings{}, "Token": tokenView{}, "TokenPage": tokenPage{},
+		"IssuerSettings": issuerSettings{}, "Issuer": issuerView{},
 		"LogLine": wire.LogLine{}, "FunctionUse": api.FunctionUse{}, "FunctionRoutes": api.FunctionRoutes{},
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zoneview.Node{}, "Zone": admin.ZoneView{},

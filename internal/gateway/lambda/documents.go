@@ -47,7 +47,7 @@ var archs = map[string]string{"x86_64": "amd64", "arm64": "arm64"}
 
 // describe returns the configuration of a version. published says that the caller asked for this version, and not for
 // the latest one.
-func describe(f *api.Function, published bool) configuration {
+func (r *request) describe(f *api.Function, published bool) configuration {
 	c := configuration{
 		FunctionName: f.Name, FunctionArn: sandbox.ARN(f.Tenant, f.Name), Runtime: f.RuntimeName, Handler: f.Handler,
 		Role: f.Role, Description: f.Description, CodeSize: f.ArtifactBytes,
@@ -76,7 +76,7 @@ func describe(f *api.Function, published bool) configuration {
 		c.Architectures[0] = "arm64"
 	}
 	if len(f.Env) > 0 {
-		c.Environment = &environment{f.Env}
+		c.Environment = &environment{r.VisibleEnv(f.Env)}
 	}
 	for i := range f.Layers {
 		c.Layers = append(c.Layers, layerRef{layerARN(f.Tenant, &f.Layers[i]), f.Layers[i].Bytes})

@@ -63,7 +63,7 @@ func (fs *functions) deploy(r *request, f *api.Function, publish bool) (any, err
 	if err == nil && publish {
 		err = fs.publish(r, f)
 	}
-	return describe(f, publish), err
+	return r.describe(f, publish), err
 }
 
 func (fs *functions) create(r *request) (any, error) {
@@ -119,7 +119,7 @@ func (fs *functions) updateCode(r *request, f *api.Function) (any, error) {
 		return nil, err
 	}
 	if s.DryRun {
-		return describe(f, false), nil
+		return r.describe(f, false), nil
 	}
 	return fs.deploy(r, f, s.Publish)
 }
@@ -149,7 +149,7 @@ func (fs *functions) get(r *request) (any, error) {
 		kept(&f, keptCodeKey, "", &key)
 		code[keptCodeKey] = key
 	}
-	out := map[string]any{"Configuration": describe(&f, published), "Code": code, "Tags": f.Tags}
+	out := map[string]any{"Configuration": r.describe(&f, published), "Code": code, "Tags": f.Tags}
 	if c := fs.concurrencyOf(&f); c.ReservedConcurrentExecutions != nil {
 		out["Concurrency"] = c
 	}
@@ -158,7 +158,7 @@ func (fs *functions) get(r *request) (any, error) {
 
 func (fs *functions) getConfiguration(r *request) (any, error) {
 	f, published, err := fs.findVersion(r)
-	return describe(&f, published), err
+	return r.describe(&f, published), err
 }
 
 // list serves GET /2015-03-31/functions. With FunctionVersion=ALL, the published versions of each function follow its
@@ -169,13 +169,13 @@ func (fs *functions) list(r *request) (any, error) {
 	}
 	var all []item
 	for _, f := range fs.own(r) {
-		all = append(all, versionItem(f.Name, &f, false))
+		all = append(all, r.versionItem(f.Name, &f, false))
 		if r.URL.Query().Get("FunctionVersion") != "ALL" {
 			continue
 		}
 		// a comma sorts before all that names can have, so functions stay together
 		for _, v := range fs.finder.Published(f.ID()).Versions {
-			all = append(all, versionItem(fmt.Sprintf("%s,%020d", f.Name, v.Version), &v, true))
+			all = append(all, r.versionItem(fmt.Sprintf("%s,%020d", f.Name, v.Version), &v, true))
 		}
 	}
 	slices.SortFunc(all, func(a, b item) int { return cmp.Compare(a.marker, b.marker) })
@@ -187,8 +187,8 @@ func (fs *functions) own(r *request) []api.Function {
 	return slices.DeleteFunc(fs.finder.Functions(r.Tenant), func(f api.Function) bool { return f.IsModel() })
 }
 
-func versionItem(marker string, f *api.Function, published bool) item {
-	return item{marker, func() any { return describe(f, published) }}
+func (r *request) versionItem(marker string, f *api.Function, published bool) item {
+	return item{marker, func() any { return r.describe(f, published) }}
 }
 
 // delete removes a function, or one published version of it. A qualifier that names no such version removes

@@ -2,6 +2,7 @@ package lambda
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -36,11 +37,12 @@ func (a *signatures) check(r *http.Request) (gateway.Identity, error) {
 	if err != nil {
 		return gateway.Identity{}, fmt.Errorf("%w: %w", gateway.ErrUnauthorized, err)
 	}
-	key, ok := a.auth.ByAccessKey(s.AccessKey)
-	if !ok {
-		return gateway.Identity{}, awsError{http.StatusForbidden, "UnrecognizedClientException", fmt.Errorf(
-			"%w: no token has the access key %.128q (access_key in the gateway's tokens file)",
-			gateway.ErrUnauthorized, s.AccessKey)}
+	secret, who, err := a.auth.ByAccessKey(s.AccessKey)
+	if errors.Is(err, gateway.ErrUnauthorized) {
+		err = awsError{http.StatusForbidden, "UnrecognizedClientException", err}
+	}
+	if err != nil {
+		return gateway.Identity{}, err
 	}
 	sum := sha256.Sum256(nil)
 	switch {
@@ -61,10 +63,10 @@ func (a *signatures) check(r *http.Request) (gateway.Identity, error) {
 		sum = sha256.Sum256(b)
 		r.Body = io.NopCloser(&net.Buffers{b}) // releases b once it has been read
 	}
-	if err := s.Check(r, key.Token, sum); err != nil {
+	if err := s.Check(r, secret, sum); err != nil {
 		return gateway.Identity{}, fmt.Errorf("%w: %w", gateway.ErrUnauthorized, err)
 	}
-	return key.Identity(), nil
+	return who, nil
 }
 
 func wrongBody([]byte) error {

@@ -19,7 +19,7 @@ func (fs *functions) publishVersion(r *request, f *api.Function) (any, error) {
 	if err := errors.Join(r.decode(&s), checkRevision(s.RevisionId, "function", f.Name, revision(f))); err != nil {
 		return nil, err
 	}
-	doc := describe(f, true)
+	doc := r.describe(f, true)
 	if s.CodeSha256 != "" && s.CodeSha256 != doc.CodeSha256 {
 		return nil, fmt.Errorf("%w: CodeSha256 %.80q: function %s has other code now",
 			api.ErrInvalid, s.CodeSha256, f.Name)
@@ -34,9 +34,9 @@ func (fs *functions) publish(r *request, f *api.Function) error {
 }
 
 func (fs *functions) listVersions(r *request, f *api.Function) (any, error) {
-	all := []item{versionItem(fmt.Sprintf("%020d", 0), f, false)} // the latest one is first, and has no number
+	all := []item{r.versionItem(fmt.Sprintf("%020d", 0), f, false)} // the latest one is first, and has no number
 	for _, v := range fs.finder.Published(f.ID()).Versions {
-		all = append(all, versionItem(fmt.Sprintf("%020d", v.Version), &v, true))
+		all = append(all, r.versionItem(fmt.Sprintf("%020d", v.Version), &v, true))
 	}
 	return r.page("Versions", all)
 }

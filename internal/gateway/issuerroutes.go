@@ -1,0 +1,123 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/gateway/internal/idtoken"
+)
+
+// issuerRoutes serves /v1/issuers.
+type issuerRoutes struct {
+	auth   *Auth
+	finder Finder
+}
+
+// issuerSettings is client.IssuerSettings, which describes the fields.
+type issuerSettings struct {
+	URL      string          `json:"url"`
+	Audience string          `json:"audience"`
+	Rules    []api.ClaimRule `json:"rules"`
+}
+
+// issuerView is client.Issuer.
+type issuerView struct {
+	Name string `json:"name"`
+	issuerSettings
+	Revision uint64   `json:"revision"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+func viewIssuer(r *api.Resource) issuerView {
+	i := r.Issuer
+	return issuerView{
+		Name: r.Name, Revision: r.Rev,
+		issuerSettings: issuerSettings{i.URL, i.Audience, append([]api.ClaimRule{}, i.Rules...)},
+	}
+}
+
+// list serves GET /v1/issuers.
+func (s *issuerRoutes) list(*http.Request, Caller) (any, error) {
+	if err := s.finder.Ready(); err != nil {
+		return nil, err
+	}
+	out := []issuerView{}
+	for _, r := range s.auth.catalog.store.Resources(api.KindIssuer, "") {
+		if r.Issuer.RemovedMs == 0 {
+			out = append(out, viewIssuer(&r))
+		}
+	}
+	return out, nil
+}
+
+// put serves PUT /v1/issuers/{name}. An issuer whose keys this gateway cannot fetch is stored with a warning: other
+// gateways may reach it.
+func (s *issuerRoutes) put(r *http.Request, c Caller) (any, error) {
+	var p issuerSettings
+	if err := readJSON(r, &p); err != nil {
+		return nil, err
+	}
+	name, issuer := r.PathValue("name"), &api.Issuer{URL: p.URL, Audience: p.Audience, Rules: p.Rules}
+	if err := s.check(name, issuer); err != nil {
+		return nil, err
+	}
+	stored, err := s.auth.catalog.store.ChangeAccess(r.Context(), api.KindIssuer, "", name, c.RequestID,
+		func(r *api.Resource) error {
+			r.Issuer = issuer
+			return nil
+		})
+	if err != nil {
+		return nil, err
+	}
+	v := viewIssuer(&stored)
+	v.Warnings = s.auth.warnIfOff()
+	if err := s.auth.catalog.idTokens.Probe(r.Context(), issuer.URL); err != nil {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("this gateway cannot fetch the issuer's keys: %v", err))
+	}
+	return v, nil
+}
+
+func (s *issuerRoutes) check(name string, issuer *api.Issuer) error {
+	r := api.Resource{Kind: api.KindIssuer, Name: name, Issuer: issuer}
+	if err := cmp.Or(errors.Join(r.Validate(), idtoken.CheckIssuer(issuer)), s.finder.Ready()); err != nil {
+		return err
+	}
+	if other := s.auth.catalog.store.Issuer(issuer.URL, issuer.Audience); other != nil && other.Name != name {
+		return fmt.Errorf("%w: issuer %s has this URL and audience: add the rules there, or use another audience",
+			api.ErrExists, other.Name)
+	}
+	checked := map[string]bool{}
+	for _, rule := range issuer.Rules {
+		if !checked[rule.Tenant] {
+			if err := s.auth.checkTenantExists(rule.Tenant); err != nil {
+				return err
+			}
+		}
+		checked[rule.Tenant] = true
+	}
+	return nil
+}
+
+// remove serves DELETE /v1/issuers/{name}. A second request changes nothing, and has the same response.
+func (s *issuerRoutes) remove(r *http.Request, c Caller) (any, error) {
+	name := r.PathValue("name")
+	if err := cmp.Or(api.CheckResourceName(api.KindIssuer, name), s.finder.Ready()); err != nil {
+		return nil, err
+	}
+	stored, err := s.auth.catalog.store.ChangeAccess(r.Context(), api.KindIssuer, "", name, c.RequestID,
+		func(r *api.Resource) error {
+			if r.Issuer == nil {
+				return fmt.Errorf("%w: no issuer %s", api.ErrNotFound, name)
+			}
+			r.Issuer.Rules, r.Issuer.RemovedMs = nil, cmp.Or(r.Issuer.RemovedMs, time.Now().UnixMilli())
+			return nil
+		})
+	if err != nil {
+		return nil, err
+	}
+	return viewIssuer(&stored), nil
+}

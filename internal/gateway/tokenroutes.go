@@ -1,0 +1,217 @@
+package gateway
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// tokenRoutes serves /v1/tokens.
+type tokenRoutes struct {
+	auth   *Auth
+	finder Finder
+}
+
+// tokenSettings is client.TokenSettings, which describes the fields.
+type tokenSettings struct {
+	Name       string   `json:"name"`
+	Tenant     string   `json:"tenant"`
+	Role       api.Role `json:"role"`
+	LifetimeMs int64    `json:"lifetime_ms,omitempty"`
+	AWS        bool     `json:"aws,omitempty"`
+}
+
+// maxTokenLifetime keeps the expiry in range. A longer lifetime is rejected.
+const maxTokenLifetime = 100 * 365 * 24 * time.Hour
+
+var tokenIDRE = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// IsTokenID reports whether s has the form of a token's ID. No token has such a name.
+func IsTokenID(s string) bool { return tokenIDRE.MatchString(s) }
+
+func (s *tokenSettings) validate() error {
+	var v api.Validator
+	v.Add(api.CheckResourceName(api.KindToken, s.Name), api.CheckName("tenant", s.Tenant), s.Role.Validate())
+	v.Require(!IsTokenID(s.Name) && !tokenRE.MatchString(s.Name), "the name looks like a token or its ID: want one like ci")
+	v.Require(s.LifetimeMs >= 0 && s.LifetimeMs <= maxTokenLifetime.Milliseconds(),
+		"lifetime_ms %d: want at most 100 years, or 0 for no expiry", s.LifetimeMs)
+	return v.Err()
+}
+
+// tokenView is client.Token, which describes the fields.
+type tokenView struct {
+	ID        string   `json:"id"`
+	Name      string   `json:"name"`
+	Tenant    string   `json:"tenant"`
+	Role      api.Role `json:"role"`
+	State     string   `json:"state"`
+	CreatedMs int64    `json:"created_ms"`
+	ExpiresMs int64    `json:"expires_ms,omitempty"`
+	RevokedMs int64    `json:"revoked_ms,omitempty"`
+	AccessKey string   `json:"access_key,omitempty"`
+	Revision  uint64   `json:"revision"`
+	Token     string   `json:"token,omitempty"`
+	SecretKey string   `json:"secret_key,omitempty"`
+	Warnings  []string `json:"warnings,omitempty"`
+}
+
+func viewToken(r *api.Resource, now time.Time) tokenView {
+	t := r.Token
+	v := tokenView{
+		ID: r.Name, Name: t.Label, Tenant: r.Tenant, Role: t.Role, State: stateOf(t, now), CreatedMs: t.CreatedMs,
+		ExpiresMs: t.ExpiresMs, RevokedMs: t.RevokedMs, Revision: r.Rev,
+	}
+	if t.AWS != nil {
+		v.AccessKey = accessKeyOf(t)
+	}
+	return v
+}
+
+// create serves POST /v1/tokens. Only this response has the token and the AWS secret.
+func (s *tokenRoutes) create(r *http.Request, c Caller) (any, error) {
+	var p tokenSettings
+	if err := readJSON(r, &p); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(p.validate(), s.finder.Ready()); err != nil {
+		return nil, err
+	}
+	if err := s.auth.checkTenantExists(p.Tenant); err != nil {
+		return nil, err
+	}
+	now, text, secret := time.Now(), newTokenText(), ""
+	hash := sha256.Sum256([]byte(text))
+	id, t := api.TokenID(hash[:]), &api.Token{Label: p.Name, Role: p.Role, Hash: hash[:], CreatedMs: now.UnixMilli()}
+	if p.LifetimeMs > 0 {
+		t.ExpiresMs = t.CreatedMs + p.LifetimeMs
+	}
+	if p.AWS {
+		ring, err := s.auth.catalog.hubKey()
+		if err != nil {
+			return nil, err
+		}
+		secret = rand.Text() + rand.Text()
+		t.AWS = &api.Secret{KeyID: ring[0].ID, Ciphertext: ring[0].Seal(p.Tenant, awsSecretName(id), secret)}
+	}
+	// Not the Idempotency-Key: the token of an earlier attempt cannot be shown again.
+	stored, err := s.auth.catalog.store.ChangeAccess(r.Context(), api.KindToken, p.Tenant, id, c.RequestID,
+		func(r *api.Resource) error {
+			if r.Token != nil && !slices.Equal(r.Token.Hash, t.Hash) {
+				return fmt.Errorf("%w: token %s: try again", api.ErrExists, id)
+			}
+			r.Token = t
+			return nil
+		})
+	if err != nil {
+		return nil, err
+	}
+	v := viewToken(&stored, now)
+	v.Token, v.SecretKey, v.Warnings = text, secret, s.auth.warnIfOff()
+	return v, nil
+}
+
+// warnIfOff returns the warnings for a change of credentials.
+func (a *Auth) warnIfOff() []string {
+	if a.off {
+		return []string{"this gateway checks no tokens (gateway.auth is off): every caller has full access"}
+	}
+	return nil
+}
+
+// checkTenantExists keeps a misspelled name from becoming a tenant. One without an account exists if it has tokens or
+// functions.
+func (a *Auth) checkTenantExists(tenant string) error {
+	if account := a.catalog.store.Account(tenant); account != nil {
+		if account.State == api.TenantDeleting || account.State == api.TenantDeleted {
+			return fmt.Errorf("%w: tenant %s is %s", api.ErrNotFound, tenant, account.State)
+		}
+		return nil
+	}
+	for _, id := range a.valid().tokens {
+		if id.Tenant == tenant {
+			return nil
+		}
+	}
+	if len(a.catalog.catalog.Functions(tenant)) > 0 || len(a.catalog.store.Resources(api.KindToken, tenant)) > 0 {
+		return nil
+	}
+	return fmt.Errorf(`%w: no tenant %s: create it with "rubato tenant create %[2]s"`, api.ErrNotFound, tenant)
+}
+
+// Tokens in a page: by default, and at most.
+const (
+	defaultTokens = 1000
+	maxTokens     = 10_000
+)
+
+// tokenPage is one page of tokens. Next is the value of after for the next page, "" on the last one.
+type tokenPage struct {
+	Tokens []tokenView `json:"tokens"`
+	Next   string      `json:"next,omitempty"`
+}
+
+// list serves GET /v1/tokens.
+func (s *tokenRoutes) list(r *http.Request, _ Caller) (any, error) {
+	q := r.URL.Query()
+	tenant, name, after := q.Get("tenant"), q.Get("name"), q.Get("after")
+	limit, limitErr := countParam(r, "limit", defaultTokens, maxTokens)
+	all, err := boolParam(r, "all")
+	if tenant != "" {
+		err = errors.Join(err, api.CheckName("tenant", tenant))
+	}
+	if err := cmp.Or(errors.Join(limitErr, err), s.finder.Ready()); err != nil {
+		return nil, err
+	}
+	page, now, last := tokenPage{Tokens: []tokenView{}}, time.Now(), ""
+	for _, t := range s.auth.catalog.store.Resources(api.KindToken, tenant) {
+		position := t.Tenant + "/" + t.Name // in the order of the list
+		if position <= after || name != "" && t.Token.Label != name || !all && stateOf(t.Token, now) != tokenActive {
+			continue
+		}
+		if len(page.Tokens) == limit {
+			page.Next = last
+			break
+		}
+		page.Tokens, last = append(page.Tokens, viewToken(&t, now)), position
+	}
+	return page, nil
+}
+
+// revoke serves DELETE /v1/tokens/{id}. A second request changes nothing, and has the same response.
+func (s *tokenRoutes) revoke(r *http.Request, c Caller) (any, error) {
+	id, store, now := r.PathValue("id"), s.auth.catalog.store, time.Now()
+	if !IsTokenID(id) { // not quoted, since it may be the token
+		return nil, fmt.Errorf("%w: want the ID of a token, 16 hexadecimal digits", api.ErrInvalid)
+	}
+	if err := s.finder.Ready(); err != nil {
+		return nil, err
+	}
+	all := store.Resources(api.KindToken, "")
+	i := slices.IndexFunc(all, func(t api.Resource) bool { return t.Name == id })
+	missing := fmt.Errorf("%w: no token %s", api.ErrNotFound, id)
+	if i < 0 {
+		return nil, missing
+	}
+	stored, err := store.ChangeAccess(r.Context(), api.KindToken, all[i].Tenant, id, c.RequestID,
+		func(r *api.Resource) error {
+			if r.Token == nil {
+				return missing
+			}
+			r.Token.RevokedMs = cmp.Or(r.Token.RevokedMs, now.UnixMilli())
+			return nil
+		})
+	if err != nil {
+		return nil, err
+	}
+	v := viewToken(&stored, now)
+	v.Warnings = s.auth.warnIfOff()
+	return v, nil
+}
