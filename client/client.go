@@ -32,7 +32,7 @@ import (
 // Client calls one gateway, or one of several that serve the same cluster.
 type Client struct {
 	base     []string // URLs of the gateways
-	token    string
+	token    func(context.Context) (string, error)
 	tenant   string
 	http     *http.Client
 	roots    *x509.CertPool
@@ -44,7 +44,18 @@ type Client struct {
 type Option func(*Client)
 
 // WithToken sends a bearer token with every request.
-func WithToken(token string) Option { return func(c *Client) { c.token = token } }
+func WithToken(token string) Option {
+	return WithTokenSource(func(context.Context) (string, error) { return token, nil })
+}
+
+// WithTokenSource is WithToken for tokens that expire soon, such as ID tokens. source is called for each request, also
+// concurrently, so it should cache its token. If it fails, the request is not sent.
+func WithTokenSource(source func(context.Context) (string, error)) Option {
+	return func(c *Client) { c.token = source }
+}
+
+// errNoToken means that the token source has failed.
+var errNoToken = errors.New("no token")
 
 // WithTenant names the tenant. A gateway with authentication ignores it: there, the token decides.
 func WithTenant(tenant string) Option { return func(c *Client) { c.tenant = tenant } }
@@ -187,7 +198,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		case err == nil:
 			return resp, nil
 		case !errors.As(err, &e):
-			if !r.idempotent {
+			if !r.idempotent || errors.Is(err, errNoToken) {
 				return nil, backoff.Permanent(err)
 			}
 			return nil, err
@@ -331,8 +342,8 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 	if r.size > expectContinueBytes {
 		req.Header.Set("Expect", "100-continue")
 	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	if err := c.authorize(req); err != nil {
+		return nil, err
 	}
 	if c.tenant != "" {
 		req.Header.Set("X-Tenant", c.tenant)
@@ -357,6 +368,20 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 		api.ErrUnavailable, err)
 }
 
+func (c *Client) authorize(req *http.Request) error {
+	if c.token == nil {
+		return nil
+	}
+	token, err := c.token(req.Context())
+	if err != nil {
+		return fmt.Errorf("%w: %w", errNoToken, err)
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return nil
+}
+
 // unwrapDial removes the URL from errors that name the address anyway.
 func unwrapDial(err error) error {
 	var urlErr *url.Error
@@ -373,8 +398,8 @@ const expectContinueBytes = 256 << 10
 // isDial reports whether the connection could not be opened. Then the request cannot have arrived.
 func isDial(err error) bool {
 	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial" || errors.Is(err, errHandshake) ||
-		errors.As(err, new(*tls.CertificateVerificationError))
+	return !errors.Is(err, errNoToken) && (errors.As(err, &op) && op.Op == "dial" || errors.Is(err, errHandshake) ||
+		errors.As(err, new(*tls.CertificateVerificationError)))
 }
 
 // checked turns a response with a status of 300 or more into an Error.
