@@ -30,6 +30,7 @@ type globals struct {
 	// timeout limits the whole command if --timeout was given, and otherwise its time without progress.
 	timeout      time.Duration
 	timeoutGiven bool
+	tokenCommand tokenCommand
 }
 
 // runFunc is the type of cobra.Command.RunE.
@@ -76,7 +77,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
 		newSchedule(g), newSchedules(g),
-		newSecret(g), newSecrets(g),
+		newSecret(g), newSecrets(g), newToken(g), newIssuer(g),
 		newAsync(g), newDeadLetters(g),
 	}
 	root.AddCommand(cmds...)
@@ -137,7 +138,7 @@ func (g *globals) client() (*client.Client, error) {
 	if g.timeout < 0 {
 		return nil, usage("--timeout %v: want 0 or more", g.timeout)
 	}
-	opts := []client.Option{client.WithToken(g.bearer()), client.WithTenant(g.tenant)}
+	opts := []client.Option{client.WithTokenSource(g.currentToken), client.WithTenant(g.tenant)}
 	roots, err := g.roots()
 	if err != nil {
 		return nil, err
@@ -152,7 +153,7 @@ func (g *globals) client() (*client.Client, error) {
 	return c, nil
 }
 
-// bearer returns the token. RUBATO_TOKEN is not the flag's default, because help would print it.
+// bearer returns the fixed token. RUBATO_TOKEN is not the flag's default, because help would print it.
 func (g *globals) bearer() string { return cmp.Or(g.token, g.getenv("RUBATO_TOKEN")) }
 
 // withTimeout applies --timeout.

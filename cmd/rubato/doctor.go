@@ -13,7 +13,9 @@ import (
 // doctorOptions names the cluster of the flags, which g.client must have checked.
 func (g *globals) doctorOptions() *doctor.Options {
 	roots, _ := g.roots()
-	return &doctor.Options{Gateways: strings.Split(g.server, ","), Token: g.bearer(), Tenant: g.tenant, Roots: roots}
+	return &doctor.Options{
+		Gateways: strings.Split(g.server, ","), TokenSource: g.currentToken, Tenant: g.tenant, Roots: roots,
+	}
 }
 
 func newDoctor(g *globals) *cobra.Command {

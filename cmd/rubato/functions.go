@@ -97,7 +97,7 @@ func (g *globals) deployer(cmd *cobra.Command) (*deploy.Deployer, error) {
 	c, err := g.client()
 	return &deploy.Deployer{
 		Client: c, Stdin: cmd.InOrStdin(), Stderr: cmd.ErrOrStderr(), TimeoutGiven: g.timeoutGiven,
-		HasToken: g.bearer() != "", Example: findExample,
+		HasToken: g.hasToken(), Example: findExample,
 		Step: func(ctx context.Context, f func(context.Context) error) error { return g.limited(ctx, cmd, f) },
 	}, err
 }

@@ -154,6 +154,7 @@ var groups = []struct {
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
+	{"Manage tokens", []string{"token", "issuer"}},
 	{"Retry and chain asynchronous calls", []string{"async", "dead-letters"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
@@ -172,7 +173,7 @@ var foreignCommands = map[string]string{
 	"top": "nodes", "upload": "put", "download": "get", "history": "versions", "undo": "rollback",
 	"ui": "dashboard", "web": "dashboard", "gui": "dashboard", "console": "dashboard",
 	"cordon": "drain", "uncordon": "drain", "models": "llm", "servers": "llm",
-	"cron": "schedule", "crontab": "schedules",
+	"cron": "schedule", "crontab": "schedules", "tokens": "token", "issuers": "issuer",
 }
 
 // group assigns the commands to their groups.

@@ -13,7 +13,7 @@ import (
 	gw "github.com/rubato-faas/rubato/internal/gateway"
 )
 
-// anyTenant marks read-only commands in which an operator may name any tenant.
+// anyTenant marks commands in which an operator may name any tenant: they only read, or the request names the tenant.
 const anyTenant = "any-tenant"
 
 // identityTimeout limits the lookup of a token's tenant if the command can do without it.
@@ -22,7 +22,7 @@ const identityTimeout = 5 * time.Second
 // checkTenant compares --tenant with the tenant of the token, which is the one that a gateway acts for. RUBATO_TENANT
 // only gets a warning, since it may be left over from a local cluster.
 func (g *globals) checkTenant(cmd *cobra.Command) error {
-	if g.tenant == "" || g.bearer() == "" {
+	if g.tenant == "" || !g.hasToken() {
 		return nil
 	}
 	explicit, readOnly := cmd.Flags().Changed("tenant"), cmd.Annotations[anyTenant] != ""

@@ -28,6 +28,8 @@ type Options struct {
 	Gateways      []string
 	Token, Tenant string
 	Roots         *x509.CertPool
+	// TokenSource replaces Token, unless it is nil.
+	TokenSource func(context.Context) (string, error)
 	// NATS are URLs of the monitoring ports of NATS servers.
 	NATS []string
 }
@@ -84,8 +86,14 @@ func (o *Options) queryGateway(ctx context.Context, h *http.Client, a *gatewayRe
 	if err != nil {
 		return err
 	}
-	if o.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+o.Token)
+	token := o.Token
+	if o.TokenSource != nil {
+		if token, err = o.TokenSource(ctx); err != nil {
+			return err
+		}
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	if o.Tenant != "" {
 		req.Header.Set("X-Tenant", o.Tenant)
