@@ -136,7 +136,10 @@ the first site sets ports.sites on the hub's servers: copy their files again and
 With --host, the gateways of the site, or otherwise of the hub, get additional host names, and existing
 machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".
 
-An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.`,
+An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.
+
+If admin/cluster.yaml has "catalog_tokens: true", a new site gets no token file, and accepts only the tokens of
+"rubato token create".`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add --pool edge\n" +
 			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
@@ -287,6 +290,10 @@ func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
 	urls, err := c.Gateways(o.site)
 	if err != nil {
 		return err
+	}
+	if c.Plan.Tokenless(o.site) {
+		fmt.Fprintln(cmd.OutOrStdout(), `The site has no token file. Create tokens at the hub with "rubato token create", `+
+			"and set RUBATO_TOKEN to one.")
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Use the site from this machine:\n  . %s\n  export RUBATO_SERVER=%s\n",
 		filepath.Join(o.out, setup.Client), strings.Join(urls, ","))

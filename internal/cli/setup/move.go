@@ -97,6 +97,9 @@ func (c *Cluster) moveFile(name string) error {
 	if len(now.Hub) > 0 {
 		change(now.Hub, "hub")
 	}
+	if file := now.Scheduler.Gateway.TokensFile; file != nil {
+		change(*file, "scheduler", "gateway", "tokens_file")
+	}
 	// The site's etcd counts leaders from the beginning. With the old generation, nodes would ignore the next ones.
 	change(max(was.Scheduler.Etcd.Generation, 1)+1, "scheduler", "etcd", "generation")
 	if err != nil {

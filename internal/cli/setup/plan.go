@@ -31,6 +31,10 @@ type Plan struct {
 	SiteHosts map[string][]string `yaml:"site_hosts,omitempty"`
 	// SecretSites are the edge sites whose schedulers get the key for secrets.
 	SecretSites []string `yaml:"secret_sites,omitempty,flow"`
+	// CatalogTokens makes new edge sites accept only the catalog's tokens. They get no token file, and so no operator's
+	// token. TokenlessSites are the sites that were added so.
+	CatalogTokens  bool     `yaml:"catalog_tokens,omitempty"`
+	TokenlessSites []string `yaml:"tokenless_sites,omitempty,flow"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
 	Releases map[string]Release `yaml:"releases,omitempty"`
 }
@@ -166,8 +170,14 @@ func (p *Plan) newSite(place string, machines []Named) error {
 		p.Sites = map[string][]string{}
 	}
 	p.Sites[place] = firstServers(machines)
+	if p.CatalogTokens {
+		p.TokenlessSites = append(p.TokenlessSites, place)
+	}
 	return nil
 }
+
+// Tokenless reports whether the gateways of an edge site have no token file.
+func (p *Plan) Tokenless(site string) bool { return slices.Contains(p.TokenlessSites, site) }
 
 // Pools names the zones that get a pool of nodes, and one of gateways. Both may be empty.
 type Pools struct{ Nodes, Gateways string }

@@ -331,7 +331,11 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 		}
 	}
 	if schedules {
-		out[allinone.FileTokens] = c.tokens
+		if c.Plan.Tokenless(place) {
+			err = errors.Join(err, c.withdraw(name, allinone.FileTokens))
+		} else {
+			out[allinone.FileTokens] = c.tokens
+		}
 		user(allinone.FileScheduler, schedulerUser(m.Zone), func(u string) *permissions {
 			return schedulerPermissions(place, m.Zone, u)
 		})

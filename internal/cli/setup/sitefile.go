@@ -39,7 +39,8 @@ type settings struct {
 	// Scheduler has only what differs from the defaults.
 	Scheduler struct {
 		Gateway struct {
-			Domain string `yaml:"domain"`
+			Domain     string  `yaml:"domain,omitempty"`
+			TokensFile *string `yaml:"tokens_file,omitempty"`
 		} `yaml:"gateway"`
 	} `yaml:"scheduler,omitempty"`
 }
@@ -53,6 +54,9 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
+		if p.Tokenless(z.Site) {
+			s.Scheduler.Gateway.TokensFile = new("")
+		}
 	}
 	switch { // machines that share their files use their host names
 	case m.Release != "" || m.Pool && slices.Contains(m.Roles, allinone.RoleScheduler):

@@ -299,7 +299,10 @@ func (c *Config) checkFiles() error {
 		}
 	}
 	if c.Runs(RoleScheduler) {
-		want = append(want, FileTokens, FileScheduler)
+		if c.Scheduler.Gateway.TokensFile != "" { // otherwise it has only the catalog's tokens
+			want = append(want, FileTokens)
+		}
+		want = append(want, FileScheduler)
 	}
 	if c.Runs(RoleNode) || len(c.Attach) > 0 && !c.Runs(RoleScheduler) {
 		want = append(want, FileNode)
