@@ -52,7 +52,8 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 	for schema, v := range map[string]any{
 		"Error": Error{}, "StartFailure": startFailure{}, "Invocation": state{}, "ObjectPage": objectPage{},
 		"Deployment": deployment{}, "Deployed": deployed{}, "Function": functionView{}, "Alias": api.Alias{},
-		"Secret": secretView{}, "TokenSettings": tokenSettings{}, "Token": tokenView{}, "TokenPage": tokenPage{},
+		"Secret": secretView{}, "Account": accountView{}, "NewAccount": newAccount{},
+		"TokenSettings": tokenSettings{}, "Token": tokenView{}, "TokenPage": tokenPage{},
 		"IssuerSettings": issuerSettings{}, "Issuer": issuerView{},
 		"LogLine": wire.LogLine{}, "FunctionUse": api.FunctionUse{}, "FunctionRoutes": api.FunctionRoutes{},
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
