@@ -14,7 +14,7 @@ import (
 	gw "github.com/rubato-faas/rubato/internal/gateway"
 )
 
-// anyTenant marks read-only commands in which an operator may name any tenant.
+// anyTenant marks commands in which an operator may name any tenant: they only read, or the request names the tenant.
 const anyTenant = "any-tenant"
 
 // identityTimeout limits the lookup of a token's tenant if the command can do without it.
@@ -26,7 +26,7 @@ func (g *globals) checkTenant(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("as") {
 		return g.checkActing(cmd)
 	}
-	if g.tenant == "" || g.bearer() == "" {
+	if g.tenant == "" || !g.hasToken() {
 		return nil
 	}
 	explicit, readOnly := cmd.Flags().Changed("tenant"), cmd.Annotations[anyTenant] != ""

@@ -53,6 +53,8 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"Error": Error{}, "StartFailure": startFailure{}, "Invocation": state{}, "ObjectPage": objectPage{},
 		"Deployment": deployment{}, "Deployed": deployed{}, "Function": functionView{}, "Alias": api.Alias{},
 		"Secret": secretView{}, "Account": accountView{}, "NewAccount": newAccount{},
+		"TokenSettings": tokenSettings{}, "Token": tokenView{}, "TokenPage": tokenPage{},
+		"IssuerSettings": issuerSettings{}, "Issuer": issuerView{},
 		"LogLine": wire.LogLine{}, "FunctionUse": api.FunctionUse{}, "FunctionRoutes": api.FunctionRoutes{},
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zoneview.Node{}, "Zone": admin.ZoneView{},
