@@ -2907,6 +2907,7 @@ components:
             in a name lead into objects.
         tenant: {type: string}
         role: {$ref: '#/components/schemas/Role'}
+        disabled: {type: boolean, description: Set when its tenant is deleted. Tokens that match are rejected.}
     IssuerSettings:
       description: An OpenID Connect provider. At most 16 KiB.
       type: object

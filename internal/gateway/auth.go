@@ -114,7 +114,8 @@ func (a *Auth) Off() bool { return a.off }
 // ByAccessKey returns the secret of an access key, and what a signature with it stands for.
 func (a *Auth) ByAccessKey(key string) (secret string, _ Identity, _ error) {
 	if t, ok := a.valid().keys[key]; ok {
-		return t.Token, t.Identity(), nil
+		id, err := a.checkFileToken(t.Identity())
+		return t.Token, id, err
 	}
 	return a.catalog.byAccessKey(key)
 }
@@ -143,7 +144,7 @@ func (a *Auth) Check(r *http.Request) (Identity, error) {
 func (a *Auth) checkToken(ctx context.Context, token string) (Identity, error) {
 	hash := sha256.Sum256([]byte(token))
 	if id, ok := a.valid().tokens[hash]; ok {
-		return id, nil
+		return a.checkFileToken(id)
 	}
 	return a.catalog.check(ctx, token, hash)
 }

@@ -103,7 +103,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	objects := &Objects{
 		store: deps.Objects, linked: deps.Linked, space: deps.CheckSpace, maxBytes: cfg.MaxObjectBytes, pacer: pacer,
-		stats: statCache{entries: map[string]statEntry{}},
+		stats: statCache{entries: map[string]statEntry{}}, access: deps.Access,
 	}
 	calls := &Calls{
 		invoker: deps.Invoker, finder: finder, zones: zones, admission: admission, objects: objects,

@@ -92,6 +92,9 @@ func (s *issuerRoutes) check(name string, issuer *api.Issuer) error {
 	}
 	checked := map[string]bool{}
 	for _, rule := range issuer.Rules {
+		if rule.Disabled {
+			continue
+		}
 		if !checked[rule.Tenant] {
 			if err := s.auth.checkTenantExists(rule.Tenant); err != nil {
 				return err

@@ -21,6 +21,7 @@ import (
 // Objects stores the artifacts and input objects of tenants.
 type Objects struct {
 	store    objectstore.Store
+	access   AccessStore
 	linked   func(context.Context) error // see Deps; may be nil
 	space    func() error                // see Deps.CheckSpace
 	maxBytes int64                       // of an object
@@ -65,9 +66,10 @@ func (o *Objects) create(ctx context.Context, key string, body io.Reader) (objec
 	if err := o.checkSpace(); err != nil {
 		return objectstore.Info{}, err
 	}
-	r := &checkedReader{r: body, check: o.checkSpace}
+	exists := untilDeleted(o.access, objectstore.TenantOf(key))
+	r := &checkedReader{r: body, check: func() error { return cmp.Or(o.checkSpace(), exists()) }}
 	info, err := o.store.Create(ctx, key, r)
-	if errors.Is(err, api.ErrNoSpace) {
+	if errors.Is(err, api.ErrNoSpace) || errors.Is(err, api.ErrDenied) {
 		err = cmp.Or(r.err, err) // without the store's prefix
 	}
 	return info, err

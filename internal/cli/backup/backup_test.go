@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -82,6 +83,13 @@ func (l *lost) retry(host string, args ...string) {
 		}
 		return nil
 	})
+}
+
+// token creates a token of a tenant.
+func (l *lost) token(host, tenant string) string {
+	l.t.Helper()
+	out := l.rubato(0, host, "token", "create", "ci", "--tenant", tenant, "--role", "deploy")
+	return regexp.MustCompile(`rubato_\w+`).FindString(out)
 }
 
 // start runs a machine until stop is called.
@@ -267,6 +275,11 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	l.retry(hub, "put", "at-hub", text)
 	l.retry(shop, "put", "at-shop", text)
+	l.rubato(0, hub, "tenant", "create", "gone")
+	l.retry(shop, "put", "x", text, "--as", "gone")
+	l.rubato(0, hub, "tenant", "delete", "gone", "--yes") // it completes while the test continues
+	l.rubato(0, hub, "tenant", "create", "acme", "--functions", "3")
+	token := l.token(hub, "acme")
 	l.retry(hub, "deploy", "echo", function)
 	l.rubato(0, hub, "publish", "echo")
 	for range 4 { // more than are kept: the numbers have a gap
@@ -287,6 +300,15 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	for !strings.Contains(letters, "for good") && !t.Failed() { // it is stored right after the result
 		letters = l.rubato(0, hub, "dead-letters", "-o", "json")
 	}
+
+	polltest.Until(t, "the hub and the site have confirmed the deletion", func() bool {
+		return strings.Contains(l.rubato(0, hub, "tenant", "show", "gone"), "deleted")
+	})
+	l.rubato(0, hub, "tenant", "create", "gone")
+	polltest.Until(t, "the site has nothing of the old tenant", func() bool {
+		_, out := l.try(shop, "objects", "--as", "gone", "-o", "json")
+		return strings.TrimSpace(out) == "[]"
+	})
 
 	file := filepath.Join(work, "backup.tar")
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
@@ -361,6 +383,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 		t.Errorf("dead letters were %s, and are now %s", letters, again)
 	}
 	l.checkGuarded(hub, restored)
+	l.retry(hub, "functions", "--token", token)
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)
 	}
@@ -384,7 +407,11 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	if out := l.rubato(1, hub, "restore", file, "--cluster", l.dir); !strings.Contains(out, "it has function main/echo") {
 		t.Errorf("with a newer function: %s", out)
 	}
+	l.rubato(0, hub, "token", "revoke", "ci", "--tenant", "acme")
 	l.rubato(0, hub, "restore", file, "--cluster", l.dir, "--overwrite")
+	if code, out := l.try(hub, "functions", "--token", token); code == 0 || !strings.Contains(out, "was revoked") {
+		t.Errorf("a token that was revoked after the backup: %s", out)
+	}
 	if out := l.rubato(0, hub, "versions", "echo", "-o", "json"); strings.Contains(out, `"C"`) {
 		t.Errorf("--overwrite left the newer function: %s", out)
 	}

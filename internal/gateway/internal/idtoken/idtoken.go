@@ -136,7 +136,7 @@ func (v *Verifier) verify(ctx context.Context, token string) (*verified, error) 
 	if id.Expiry.Before(result.until) {
 		result.until = id.Expiry
 	}
-	if rule := claims.firstMatch(r.Issuer.Rules); rule != nil {
+	if rule := claims.firstMatch(r.Issuer.Rules); rule != nil && !rule.Disabled {
 		result.grant = Grant{rule.Tenant, rule.Role, "oidc " + r.Name + " " + printable(id.Subject)}
 	} else {
 		result.err = fmt.Errorf("%w of issuer %s matches the ID token of %s", ErrNoRule, r.Name, printable(id.Subject))
