@@ -150,6 +150,14 @@ func TestKnownTokenIsNotVerifiedAgain(t *testing.T) {
 	f.wantFetches(1)
 }
 
+func TestDisabledRuleDoesNotFallThrough(t *testing.T) {
+	f := newFixture(t)
+	i := f.issuer.Issuer
+	i.Rules = append(i.Rules, api.ClaimRule{Claims: i.Rules[0].Claims, Tenant: "other", Role: api.RoleRead})
+	i.Rules[0].Disabled = true
+	f.want(f.token("a", ""), "no rule")
+}
+
 func TestKeysRotate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
