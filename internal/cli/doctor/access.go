@@ -84,16 +84,16 @@ func (c *checker) schedulerAccess(s *admin.SchedulerReach) {
 	for _, key := range s.Held {
 		kind, rest, _ := strings.Cut(key, "/")
 		tenant, name, _ := strings.Cut(rest, "/")
-		what, fix := "the issuer "+name, "Remove the issuer again. To use it after all, then add it again."
+		what, fix := "the issuer "+name, "remove the issuer again. To keep it, add it afterwards."
 		switch api.ResourceKind(kind) {
 		case api.KindAccount:
 			what = "the tenant " + tenant
-			fix = "Suspend or delete the tenant again. To let it run after all, then resume or create it."
+			fix = "suspend or delete the tenant again. To keep it active, resume or create it afterwards."
 		case api.KindToken:
-			what, fix = fmt.Sprintf("the token %s of tenant %s", name, tenant), "Revoke the token again."
+			what, fix = fmt.Sprintf("the token %s of tenant %s", name, tenant), "revoke the token again."
 		}
 		c.add(severityProblem, where, "keeps a newer state of "+what+" than the coordinators, so zones may disagree",
-			fix+" If the coordinators have lost their data, restore a backup first.")
+			"If the coordinators have lost their data, restore a backup. If this remains, "+fix)
 	}
 	if more := s.HeldCount - len(s.Held); more > 0 {
 		c.skipped("%d more tenants, tokens and issuers of which %s keeps a newer state.", more, where)
