@@ -86,7 +86,7 @@ type Role string
 const (
 	// RoleCall calls functions and models.
 	RoleCall Role = "call"
-	// RoleRead also reads the tenant's settings, logs and objects.
+	// RoleRead also reads the tenant's settings, logs and objects, but no values of variables.
 	RoleRead Role = "read"
 	// RoleDeploy also changes them.
 	RoleDeploy Role = "deploy"

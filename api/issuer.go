@@ -7,7 +7,7 @@ import (
 
 // Issuer is an OpenID Connect provider whose ID tokens the gateways accept.
 type Issuer struct {
-	// URL and Audience are what the claims iss and aud must be.
+	// URL and Audience are what the claims iss and aud must be. No other issuer has both.
 	URL      string `msgpack:"u" json:"url"`
 	Audience string `msgpack:"a" json:"audience"`
 	// Rules are checked in order. A token that matches none is rejected.
@@ -20,9 +20,14 @@ type Issuer struct {
 
 // ClaimRule gives a tenant and a role to the tokens that have all its claims.
 type ClaimRule struct {
+	// Claims has the value of each claim, in which one "*" stands for any text. A list must contain the value. Dots
+	// in a name lead into objects.
 	Claims map[string]string `msgpack:"c" json:"claims"`
 	Tenant string            `msgpack:"t" json:"tenant"`
 	Role   Role              `msgpack:"r" json:"role"`
+	// Disabled is set when its tenant is deleted. The rule then rejects the tokens that match it: without it, a later
+	// rule could give them another tenant.
+	Disabled bool `msgpack:"x,omitempty" json:"disabled,omitempty"`
 }
 
 // MaxIssuerBytes limits an issuer with its rules. It is part of the log's format.

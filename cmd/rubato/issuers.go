@@ -132,7 +132,11 @@ func issuerRows(issuers ...client.Issuer) rowsFunc {
 	return func(row func(...any)) {
 		for _, i := range issuers {
 			for _, r := range i.Rules {
-				row(i.Name, i.URL, i.Audience, formatRule(r))
+				text := formatRule(r)
+				if r.Disabled {
+					text += " (disabled)"
+				}
+				row(i.Name, i.URL, i.Audience, text)
 			}
 			if len(i.Rules) == 0 {
 				row(i.Name, i.URL, i.Audience, "-")

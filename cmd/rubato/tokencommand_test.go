@@ -27,7 +27,8 @@ func TestTokenCommandGivesTheToken(t *testing.T) {
 		var stderr strings.Builder
 		run(t.Context(), []string{"secrets"}, func(name string) string { return env[name] }, nil, io.Discard, &stderr)
 		server.Close()
-		if got := stderr.String(); sent.Load() != c.sent || !strings.Contains(got, c.stderr) || strings.Contains(got, "hunter2") {
+		got := stderr.String()
+		if sent.Load() != c.sent || !strings.Contains(got, c.stderr) || strings.Contains(got, "hunter2") {
 			t.Errorf("%+v: sent %q: %s", c, sent.Load(), got)
 		}
 	}

@@ -2888,6 +2888,7 @@ components:
             in a name lead into objects.
         tenant: {type: string}
         role: {$ref: '#/components/schemas/Role'}
+        disabled: {type: boolean, description: 'Its tenant was deleted, so it rejects the tokens that match it.'}
     IssuerSettings:
       description: An OpenID Connect provider. At most 16 KiB.
       type: object

@@ -33,7 +33,7 @@ func viewAccount(r *api.Resource) accountView {
 	return accountView{Name: r.Name, Account: *r.Account, Revision: r.Rev}
 }
 
-// find returns a tenant's account. A tenant that only a tokens file or its functions name is active and unlimited.
+// find returns a tenant's account. A tenant that only its tokens or functions name is active and unlimited.
 func (a *accounts) find(tenant string) (*api.Account, error) {
 	if err := errors.Join(api.CheckName("tenant", tenant), a.finder.Ready()); err != nil {
 		return nil, err
@@ -41,7 +41,8 @@ func (a *accounts) find(tenant string) (*api.Account, error) {
 	if account := a.store.Account(tenant); account != nil {
 		return account, nil
 	}
-	if a.auth.hasFileToken(tenant) || len(a.finder.Functions(tenant)) > 0 {
+	if a.auth.hasFileToken(tenant) || len(a.finder.Functions(tenant)) > 0 ||
+		len(a.store.Resources(api.KindToken, tenant)) > 0 {
 		return &api.Account{State: api.TenantActive}, nil
 	}
 	return nil, fmt.Errorf(`%w: no tenant %s ("rubato tenant create %[2]s" adds it)`, api.ErrNotFound, tenant)

@@ -197,7 +197,7 @@ func TestBadTokenRequests(t *testing.T) {
 		{`"tenant": "other"`, 201, ""},   // has a file token
 		{`"tenant": "default"`, 201, ""}, // has a function
 		{`"tenant": "acmee"`, 404, "rubato tenant create acmee"},
-		{`"tenant": "deleting"`, 404, "is deleting"},
+		{`"tenant": "deleting"`, 400, "is being deleted"},
 		{`"tenant": "deleted"`, 404, "is deleted"},
 		{`"tenant": ""`, 400, "tenant"},
 		{`"role": "admin"`, 400, "want call, read"},
@@ -246,7 +246,8 @@ func newTestIssuer(t testing.TB) *testIssuer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	provider := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.ES256}}}
+	public := oidctest.PublicKey{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.ES256}
+	provider := &oidctest.Server{PublicKeys: []oidctest.PublicKey{public}}
 	server := httptest.NewServer(provider)
 	t.Cleanup(server.Close)
 	provider.SetIssuer(server.URL)
@@ -260,8 +261,8 @@ func (i *testIssuer) token(audience, subject string) string {
 
 // settings returns an issuer's, with one rule.
 func (i *testIssuer) settings(tenant string, role api.Role) string {
-	return fmt.Sprintf(`{"url": %q, "audience": "rubato", "rules": [{"claims": {"sub": "ci"}, "tenant": %q, "role": %q}]}`,
-		i.url, tenant, role)
+	return fmt.Sprintf(`{"url": %q, "audience": "rubato",
+		"rules": [{"claims": {"sub": "ci"}, "tenant": %q, "role": %q}]}`, i.url, tenant, role)
 }
 
 func TestIDTokensFollowTheirIssuer(t *testing.T) {

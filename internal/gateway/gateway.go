@@ -224,10 +224,11 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/activity", ok(g.getActivity))
 	tenant("GET /v1/activity/calls", ok(g.listCalls))
 
-	tokens, issuers := &tokenRoutes{g.Auth, g.Finder}, &issuerRoutes{g.Auth, g.Finder}
+	tokens := &tokenRoutes{g.Auth, g.Finder, g.Deps.Access, g.accounts}
 	operator("GET /v1/tokens", ok(tokens.list))
 	operator("POST /v1/tokens", g.respond(http.StatusCreated, tokens.create))
 	operator("DELETE /v1/tokens/{id}", ok(tokens.revoke))
+	issuers := &issuerRoutes{g.Auth, g.Finder, g.Deps.Access, g.accounts}
 	operator("GET /v1/issuers", ok(issuers.list))
 	operator("PUT /v1/issuers/{name}", ok(issuers.put))
 	operator("DELETE /v1/issuers/{name}", ok(issuers.remove))

@@ -13,8 +13,10 @@ import (
 
 // issuerRoutes serves /v1/issuers.
 type issuerRoutes struct {
-	auth   *Auth
-	finder Finder
+	auth     *Auth
+	finder   Finder
+	store    AccessStore
+	accounts *accounts
 }
 
 // issuerSettings is client.IssuerSettings, which describes the fields.
@@ -46,7 +48,7 @@ func (s *issuerRoutes) list(*http.Request, Caller) (any, error) {
 		return nil, err
 	}
 	out := []issuerView{}
-	for _, r := range s.auth.catalog.store.Resources(api.KindIssuer, "") {
+	for _, r := range s.store.Resources(api.KindIssuer, "") {
 		if r.Issuer.RemovedMs == 0 {
 			out = append(out, viewIssuer(&r))
 		}
@@ -65,7 +67,7 @@ func (s *issuerRoutes) put(r *http.Request, c Caller) (any, error) {
 	if err := s.check(name, issuer); err != nil {
 		return nil, err
 	}
-	stored, err := s.auth.catalog.store.ChangeAccess(r.Context(), api.KindIssuer, "", name, c.RequestID,
+	stored, err := s.store.ChangeAccess(r.Context(), api.KindIssuer, "", name, c.RequestID,
 		func(r *api.Resource) error {
 			r.Issuer = issuer
 			return nil
@@ -86,16 +88,17 @@ func (s *issuerRoutes) check(name string, issuer *api.Issuer) error {
 	if err := cmp.Or(errors.Join(r.Validate(), idtoken.CheckIssuer(issuer)), s.finder.Ready()); err != nil {
 		return err
 	}
-	if other := s.auth.catalog.store.Issuer(issuer.URL, issuer.Audience); other != nil && other.Name != name {
+	if other := s.store.Issuer(issuer.URL, issuer.Audience); other != nil && other.Name != name {
 		return fmt.Errorf("%w: issuer %s has this URL and audience: add the rules there, or use another audience",
 			api.ErrExists, other.Name)
 	}
 	checked := map[string]bool{}
 	for _, rule := range issuer.Rules {
-		if !checked[rule.Tenant] {
-			if err := s.auth.checkTenantExists(rule.Tenant); err != nil {
-				return err
-			}
+		if rule.Disabled || checked[rule.Tenant] {
+			continue
+		}
+		if err := s.accounts.checkGrantee(rule.Tenant); err != nil {
+			return err
 		}
 		checked[rule.Tenant] = true
 	}
@@ -108,7 +111,7 @@ func (s *issuerRoutes) remove(r *http.Request, c Caller) (any, error) {
 	if err := cmp.Or(api.CheckResourceName(api.KindIssuer, name), s.finder.Ready()); err != nil {
 		return nil, err
 	}
-	stored, err := s.auth.catalog.store.ChangeAccess(r.Context(), api.KindIssuer, "", name, c.RequestID,
+	stored, err := s.store.ChangeAccess(r.Context(), api.KindIssuer, "", name, c.RequestID,
 		func(r *api.Resource) error {
 			if r.Issuer == nil {
 				return fmt.Errorf("%w: no issuer %s", api.ErrNotFound, name)

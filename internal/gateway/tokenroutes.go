@@ -16,8 +16,10 @@ import (
 
 // tokenRoutes serves /v1/tokens.
 type tokenRoutes struct {
-	auth   *Auth
-	finder Finder
+	auth     *Auth
+	finder   Finder
+	store    AccessStore
+	accounts *accounts
 }
 
 // tokenSettings is client.TokenSettings, which describes the fields.
@@ -40,7 +42,8 @@ func IsTokenID(s string) bool { return tokenIDRE.MatchString(s) }
 func (s *tokenSettings) validate() error {
 	var v api.Validator
 	v.Add(api.CheckResourceName(api.KindToken, s.Name), api.CheckName("tenant", s.Tenant), s.Role.Validate())
-	v.Require(!IsTokenID(s.Name) && !tokenRE.MatchString(s.Name), "the name looks like a token or its ID: want one like ci")
+	v.Require(!IsTokenID(s.Name) && !tokenRE.MatchString(s.Name),
+		"the name looks like a token or its ID: want one like ci")
 	v.Require(s.LifetimeMs >= 0 && s.LifetimeMs <= maxTokenLifetime.Milliseconds(),
 		"lifetime_ms %d: want at most 100 years, or 0 for no expiry", s.LifetimeMs)
 	return v.Err()
@@ -81,10 +84,10 @@ func (s *tokenRoutes) create(r *http.Request, c Caller) (any, error) {
 	if err := readJSON(r, &p); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.validate(), s.finder.Ready()); err != nil {
+	if err := p.validate(); err != nil {
 		return nil, err
 	}
-	if err := s.auth.checkTenantExists(p.Tenant); err != nil {
+	if err := s.accounts.checkGrantee(p.Tenant); err != nil {
 		return nil, err
 	}
 	now, text, secret := time.Now(), newTokenText(), ""
@@ -102,7 +105,7 @@ func (s *tokenRoutes) create(r *http.Request, c Caller) (any, error) {
 		t.AWS = &api.Secret{KeyID: ring[0].ID, Ciphertext: ring[0].Seal(p.Tenant, awsSecretName(id), secret)}
 	}
 	// Not the Idempotency-Key: the token of an earlier attempt cannot be shown again.
-	stored, err := s.auth.catalog.store.ChangeAccess(r.Context(), api.KindToken, p.Tenant, id, c.RequestID,
+	stored, err := s.store.ChangeAccess(r.Context(), api.KindToken, p.Tenant, id, c.RequestID,
 		func(r *api.Resource) error {
 			if r.Token != nil && !slices.Equal(r.Token.Hash, t.Hash) {
 				return fmt.Errorf("%w: token %s: try again", api.ErrExists, id)
@@ -126,24 +129,13 @@ func (a *Auth) warnIfOff() []string {
 	return nil
 }
 
-// checkTenantExists keeps a misspelled name from becoming a tenant. One without an account exists if it has tokens or
-// functions.
-func (a *Auth) checkTenantExists(tenant string) error {
-	if account := a.catalog.store.Account(tenant); account != nil {
-		if account.State == api.TenantDeleting || account.State == api.TenantDeleted {
-			return fmt.Errorf("%w: tenant %s is %s", api.ErrNotFound, tenant, account.State)
-		}
-		return nil
+// checkGrantee fails unless a tenant can get a credential. So a misspelled name does not become a tenant.
+func (a *accounts) checkGrantee(tenant string) error {
+	account, err := a.find(tenant)
+	if err != nil {
+		return err
 	}
-	for _, id := range a.valid().tokens {
-		if id.Tenant == tenant {
-			return nil
-		}
-	}
-	if len(a.catalog.catalog.Functions(tenant)) > 0 || len(a.catalog.store.Resources(api.KindToken, tenant)) > 0 {
-		return nil
-	}
-	return fmt.Errorf(`%w: no tenant %s: create it with "rubato tenant create %[2]s"`, api.ErrNotFound, tenant)
+	return checkNotDeleted(tenant, account)
 }
 
 // Tokens in a page: by default, and at most.
@@ -171,7 +163,7 @@ func (s *tokenRoutes) list(r *http.Request, _ Caller) (any, error) {
 		return nil, err
 	}
 	page, now, last := tokenPage{Tokens: []tokenView{}}, time.Now(), ""
-	for _, t := range s.auth.catalog.store.Resources(api.KindToken, tenant) {
+	for _, t := range s.store.Resources(api.KindToken, tenant) {
 		position := t.Tenant + "/" + t.Name // in the order of the list
 		if position <= after || name != "" && t.Token.Label != name || !all && stateOf(t.Token, now) != tokenActive {
 			continue
@@ -187,20 +179,20 @@ func (s *tokenRoutes) list(r *http.Request, _ Caller) (any, error) {
 
 // revoke serves DELETE /v1/tokens/{id}. A second request changes nothing, and has the same response.
 func (s *tokenRoutes) revoke(r *http.Request, c Caller) (any, error) {
-	id, store, now := r.PathValue("id"), s.auth.catalog.store, time.Now()
+	id, now := r.PathValue("id"), time.Now()
 	if !IsTokenID(id) { // not quoted, since it may be the token
 		return nil, fmt.Errorf("%w: want the ID of a token, 16 hexadecimal digits", api.ErrInvalid)
 	}
 	if err := s.finder.Ready(); err != nil {
 		return nil, err
 	}
-	all := store.Resources(api.KindToken, "")
+	all := s.store.Resources(api.KindToken, "")
 	i := slices.IndexFunc(all, func(t api.Resource) bool { return t.Name == id })
 	missing := fmt.Errorf("%w: no token %s", api.ErrNotFound, id)
 	if i < 0 {
 		return nil, missing
 	}
-	stored, err := store.ChangeAccess(r.Context(), api.KindToken, all[i].Tenant, id, c.RequestID,
+	stored, err := s.store.ChangeAccess(r.Context(), api.KindToken, all[i].Tenant, id, c.RequestID,
 		func(r *api.Resource) error {
 			if r.Token == nil {
 				return missing

@@ -24,7 +24,8 @@ func TestIssuersAreFoundByURLAndAudience(t *testing.T) {
 		c.changeResources([]api.Resource{{Kind: api.KindIssuer, Name: step.name, Issuer: step.issuer}})
 		for audience, want := range map[string]string{"x": step.x, "y": step.y} {
 			got := c.Issuer(url, audience)
-			if (got == nil) != (want == "") || got != nil && (got.Name != want || want == step.name && got.Issuer != step.issuer) {
+			if (got == nil) != (want == "") ||
+				got != nil && (got.Name != want || want == step.name && got.Issuer != step.issuer) {
 				t.Errorf("step %d, audience %s: got %+v, want %q", i, audience, got, want)
 			}
 		}

@@ -1,6 +1,6 @@
 // Package idtoken verifies OpenID Connect ID tokens for the gateway, and maps their claims to a tenant and a role. It
-// contacts only the issuers of the catalog, and keeps their keys in memory. It has no login flow. A Verifier is safe for
-// concurrent use.
+// contacts only the issuers of the catalog, and keeps their keys in memory. It has no login flow. A Verifier is safe
+// for concurrent use.
 package idtoken
 
 import (
@@ -136,10 +136,14 @@ func (v *Verifier) verify(ctx context.Context, token string) (*verified, error) 
 	if id.Expiry.Before(result.until) {
 		result.until = id.Expiry
 	}
-	if rule := claims.firstMatch(r.Issuer.Rules); rule != nil {
-		result.grant = Grant{rule.Tenant, rule.Role, "oidc " + r.Name + " " + printable(id.Subject)}
-	} else {
-		result.err = fmt.Errorf("%w of issuer %s matches the ID token of %s", ErrNoRule, r.Name, printable(id.Subject))
+	switch rule, subject := claims.firstMatch(r.Issuer.Rules), printable(id.Subject); {
+	case rule == nil:
+		result.err = fmt.Errorf("%w of issuer %s matches the ID token of %s", ErrNoRule, r.Name, subject)
+	case rule.Disabled:
+		result.err = fmt.Errorf("%w of issuer %s accepts the ID token of %s: its tenant %s was deleted", ErrNoRule,
+			r.Name, subject, rule.Tenant)
+	default:
+		result.grant = Grant{rule.Tenant, rule.Role, "oidc " + r.Name + " " + subject}
 	}
 	return result, nil
 }

@@ -79,7 +79,8 @@ func (f *fixture) key(id string) *ecdsa.PrivateKey {
 
 // publish replaces the issuer's keys.
 func (f *fixture) publish(id string) {
-	s := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: f.key(id).Public(), KeyID: id, Algorithm: oidc.ES256}}}
+	public := oidctest.PublicKey{PublicKey: f.key(id).Public(), KeyID: id, Algorithm: oidc.ES256}
+	s := &oidctest.Server{PublicKeys: []oidctest.PublicKey{public}}
 	s.SetIssuer(issuerURL)
 	f.handler = s
 }
@@ -139,6 +140,14 @@ func TestInvalidTokens(t *testing.T) {
 		f.want(short, "expired at")
 		f.wantFetches(1)
 	})
+}
+
+func TestDisabledRuleRejectsItsTokens(t *testing.T) {
+	f := newFixture(t)
+	rule := f.issuer.Issuer.Rules[0]
+	rule.Tenant, rule.Disabled = "gone", true
+	f.issuer.Issuer.Rules = append([]api.ClaimRule{rule}, f.issuer.Issuer.Rules...)
+	f.want(f.token("a", ""), "its tenant gone was deleted")
 }
 
 func TestKnownTokenIsNotVerifiedAgain(t *testing.T) {
