@@ -75,6 +75,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.deployments()
 	c.do(200, "listPlatforms", "?zone=edge", "")
 	c.secrets()
+	c.tokens()
 	c.objects()
 	c.calls()
 	c.deadLetters()
@@ -202,6 +203,25 @@ func (c *specClient) deployments() {
 	c.do(403, "listFunctions", "?all=1", "")
 	c.do(401, "listFunctions", "", "", "Authorization", "")
 	c.do(202, "prewarm", "sleep", `{"count": 1}`)
+}
+
+func (c *specClient) tokens() {
+	_, body := c.do(201, "createToken", "",
+		`{"name": "ci", "tenant": "acme", "role": "read", "lifetime_ms": 3600000, "aws": true}`)
+	var token struct{ ID, Token string }
+	must(c.t, json.Unmarshal([]byte(body), &token))
+	c.do(404, "createToken", "", `{"name": "ci", "tenant": "missing", "role": "read"}`)
+	c.do(200, "getIdentity", "", "", "Authorization", "Bearer "+token.Token)
+	c.do(200, "listTokens", "?tenant=acme", "")
+	c.do(200, "revokeToken", token.ID, "")
+	c.do(401, "getIdentity", "", "", "Authorization", "Bearer "+token.Token)
+
+	issuer := `{"url": "` + c.url + `", "audience": "a", "rules": [{"claims": {"sub": "ci"}, "tenant": "acme", ` +
+		`"role": "call"}]}`
+	c.do(200, "setIssuer", "idp", issuer)
+	c.do(409, "setIssuer", "second", issuer)
+	c.do(200, "listIssuers", "", "")
+	c.do(200, "removeIssuer", "idp", "")
 }
 
 func (c *specClient) secrets() {
