@@ -79,7 +79,8 @@ func (f *fixture) key(id string) *ecdsa.PrivateKey {
 
 // publish replaces the issuer's keys.
 func (f *fixture) publish(id string) {
-	s := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: f.key(id).Public(), KeyID: id, Algorithm: oidc.ES256}}}
+	public := oidctest.PublicKey{PublicKey: f.key(id).Public(), KeyID: id, Algorithm: oidc.ES256}
+	s := &oidctest.Server{PublicKeys: []oidctest.PublicKey{public}}
 	s.SetIssuer(issuerURL)
 	f.handler = s
 }
@@ -141,6 +142,14 @@ func TestInvalidTokens(t *testing.T) {
 	})
 }
 
+func TestDisabledRuleRejectsItsTokens(t *testing.T) {
+	f := newFixture(t)
+	rule := f.issuer.Issuer.Rules[0]
+	rule.Tenant, rule.Disabled = "gone", true
+	f.issuer.Issuer.Rules = append([]api.ClaimRule{rule}, f.issuer.Issuer.Rules...)
+	f.want(f.token("a", ""), "its tenant gone was deleted")
+}
+
 func TestKnownTokenIsNotVerifiedAgain(t *testing.T) {
 	f := newFixture(t)
 	token := f.token("a", "")
@@ -148,14 +157,6 @@ func TestKnownTokenIsNotVerifiedAgain(t *testing.T) {
 	f.keySets.Purge()
 	f.want(token, "")
 	f.wantFetches(1)
-}
-
-func TestDisabledRuleDoesNotFallThrough(t *testing.T) {
-	f := newFixture(t)
-	i := f.issuer.Issuer
-	i.Rules = append(i.Rules, api.ClaimRule{Claims: i.Rules[0].Claims, Tenant: "other", Role: api.RoleRead})
-	i.Rules[0].Disabled = true
-	f.want(f.token("a", ""), "no rule")
 }
 
 func TestKeysRotate(t *testing.T) {
