@@ -6,7 +6,7 @@
 //   - catalogService commits changes of the catalog, and serves them to zones;
 //   - announcer tells the zones what is new;
 //   - sharedModel merges the zones' trees, and commits the manifest;
-//   - sweeper deletes unused objects, and auditor finds lost ones;
+//   - sweeper deletes unused objects, and inspector finds lost ones;
 //   - peers queries the other replicas.
 //
 // No call waits for it, and no message of a single call comes here. Run owns all goroutines and returns when they
@@ -97,7 +97,7 @@ type Daemon struct {
 	catalog   *catalogService
 	announcer *announcer
 	sweeper   *sweeper
-	auditor   *auditor
+	inspector *inspector
 	peers     *peers
 
 	allStop atomic.Bool // see ExpectFullStop
@@ -135,7 +135,9 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 			self: self, collectors: []*gc.Collector{sharedModel.collector, artifacts}, interval: cfg.SweepInterval,
 		},
 	}
-	d.auditor = &auditor{self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer}
+	d.inspector = &inspector{
+		self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer,
+	}
 	d.peers = &peers{
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
 	}
@@ -184,7 +186,7 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.announcer.announce()
 			d.handOver()
 			d.sweeper.startIfDue()
-			d.auditor.startIfDue()
+			d.inspector.startIfDue()
 		case <-ctx.Done():
 			return
 		case <-d.self.ctx.Done():
@@ -245,7 +247,7 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 		c = *d.deps.HealthCheck()
 	}
 	if d.Leads() {
-		c.Remarks = append(d.auditor.remarks(), c.Remarks...)
+		c.Remarks = append(d.inspector.remarks(), c.Remarks...)
 	}
 	c.LogVersion = catalog.LogVersion
 	return &c
@@ -305,5 +307,5 @@ func (d *Daemon) catalogChanged() {
 		return
 	}
 	d.announcer.announce()
-	d.auditor.startIfDue()
+	d.inspector.startIfDue()
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
-// auditor finds lost objects. The catalog names objects that are stored elsewhere, and can outlive them: when NATS
+// inspector finds lost objects. The catalog names objects that are stored elsewhere, and can outlive them: when NATS
 // has lost its data, or only the catalog was restored from a backup. The leader repairs the shared model, and tells
 // "rubato doctor" which functions have no code.
-type auditor struct {
+type inspector struct {
 	self      *replica
 	artifacts objectstore.Store
 	repair    func(context.Context) (version uint64, err error)
@@ -26,60 +26,61 @@ type auditor struct {
 
 	// Owned by the loop.
 	running bool
-	next    time.Time // of the audit of functions
-	failed  bool      // the last audit of the shared model
+	next    time.Time // of the inspection of functions
+	failed  bool      // the last inspection of the shared model
 
-	missing atomic.Pointer[[]string] // functions without code, as the last audit found them
+	missing atomic.Pointer[[]string] // functions without code, as the last inspection found them
 }
 
 const (
-	// auditInterval is the minimum time between two audits of functions. They take at most a twentieth of the time.
-	auditInterval = 15 * time.Second
-	auditTimeout  = time.Minute
+	// inspectInterval is the minimum time between two inspections of functions. They take at most a
+	// twentieth of the time.
+	inspectInterval = 15 * time.Second
+	inspectTimeout  = time.Minute
 )
 
-// startIfDue starts an audit if one is due, or if the shared model is new. Call it on the loop.
-func (a *auditor) startIfDue() {
-	if !a.self.leads || a.running {
+// startIfDue starts an inspection if one is due, or if the shared model is new. Call it on the loop.
+func (in *inspector) startIfDue() {
+	if !in.self.leads || in.running {
 		return
 	}
 	var version uint64
-	if err := a.self.raft.ReadStale(func(c *catalog.Catalog) { version = c.PoolVersion() }); err != nil {
+	if err := in.self.raft.ReadStale(func(c *catalog.Catalog) { version = c.PoolVersion() }); err != nil {
 		return // catalogChanged logs it
 	}
-	due := !time.Now().Before(a.next)
-	if version == a.announcer.pool && !due {
+	due := !time.Now().Before(in.next)
+	if version == in.announcer.pool && !due {
 		return
 	}
-	a.running = true
-	a.self.spawn(auditTimeout, func(ctx context.Context) {
+	in.running = true
+	in.self.spawn(inspectTimeout, func(ctx context.Context) {
 		began := time.Now()
-		complete, err := a.repair(ctx)
+		complete, err := in.repair(ctx)
 		if due {
-			a.findMissingArtifacts(ctx)
+			in.findMissingArtifacts(ctx)
 		}
 		took := time.Since(began)
-		a.self.post(func() {
-			a.running = false
+		in.self.post(func() {
+			in.running = false
 			if due {
-				a.next = time.Now().Add(max(auditInterval, 20*took))
+				in.next = time.Now().Add(max(inspectInterval, 20*took))
 			}
-			if err != nil && !a.failed {
-				a.self.warn("cannot check the shared model", "err", err)
+			if err != nil && !in.failed {
+				in.self.warn("cannot check the shared model", "err", err)
 			}
-			if a.failed = err != nil; err == nil && complete != a.announcer.pool {
-				a.announcer.pool = complete
-				a.announcer.announce()
+			if in.failed = err != nil; err == nil && complete != in.announcer.pool {
+				in.announcer.pool = complete
+				in.announcer.announce()
 			}
 		})
 	})
 }
 
 // findMissingArtifacts lists functions whose artifacts are lost. If the store does not respond, the last result stays.
-func (a *auditor) findMissingArtifacts(ctx context.Context) {
+func (in *inspector) findMissingArtifacts(ctx context.Context) {
 	type code struct{ id, key string }
 	var all []code
-	if err := a.self.raft.ReadStale(func(c *catalog.Catalog) {
+	if err := in.self.raft.ReadStale(func(c *catalog.Catalog) {
 		for _, f := range c.Functions("") {
 			for i := range f.Versions {
 				v := &f.Versions[i]
@@ -96,20 +97,20 @@ func (a *auditor) findMissingArtifacts(ctx context.Context) {
 	}
 	ids := []string{}
 	for _, c := range all {
-		if _, err := a.artifacts.Stat(ctx, c.key); errors.Is(err, api.ErrNotFound) {
+		if _, err := in.artifacts.Stat(ctx, c.key); errors.Is(err, api.ErrNotFound) {
 			ids = append(ids, c.id)
 		} else if err != nil {
-			a.self.log.Debug("cannot look for the code of functions", "replica", a.self.id, "err", err)
+			in.self.log.Debug("cannot look for the code of functions", "replica", in.self.id, "err", err)
 			return
 		}
 	}
 	ids = slices.Compact(ids) // they are in order
-	a.missing.Store(&ids)
+	in.missing.Store(&ids)
 }
 
 // remarks returns a remark for the health check if functions have no code.
-func (a *auditor) remarks() []wire.Remark {
-	ids := a.missing.Load()
+func (in *inspector) remarks() []wire.Remark {
+	ids := in.missing.Load()
 	if ids == nil || len(*ids) == 0 {
 		return nil
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
-// auditNow starts an audit at once.
-func (r *member) auditNow() {
+// inspectNow starts an inspection at once.
+func (r *member) inspectNow() {
 	r.self.post(func() {
-		r.auditor.next = time.Time{}
-		r.auditor.startIfDue()
+		r.inspector.next = time.Time{}
+		r.inspector.startIfDue()
 	})
 }
 
@@ -43,7 +43,7 @@ func TestLostPartsLeaveTheSharedModel(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	b.leader().auditNow()
+	b.leader().inspectNow()
 	polltest.Until(t, "a model without the lost tree", func() bool {
 		v, zones := b.newest() // bed has checked that the store has all of it
 		return v > version && zones["z"] > 0
@@ -58,7 +58,7 @@ func TestFunctionsWithoutCodeAreTold(t *testing.T) {
 		t.Fatal(r)
 	}
 	told := func() string {
-		b.leader().auditNow()
+		b.leader().inspectNow()
 		r := request[wire.QueryReply](b, wire.SubjectStatus, &wire.Query{Kind: "replicas"})
 		var s Status
 		if err := json.Unmarshal(r.Data, &s); err != nil {
@@ -69,7 +69,7 @@ func TestFunctionsWithoutCodeAreTold(t *testing.T) {
 		}
 		return ""
 	}
-	polltest.Until(t, "a look", func() bool { told(); return b.leader().auditor.missing.Load() != nil })
+	polltest.Until(t, "a look", func() bool { told(); return b.leader().inspector.missing.Load() != nil })
 	if got := told(); got != "" {
 		t.Errorf("with its code: %q", got)
 	}
