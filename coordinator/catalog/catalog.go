@@ -1,6 +1,7 @@
 // Package catalog is the replicated state of the coordinator: tenants, functions, resources, zones, the shared
-// model's manifest, the table of shares and the policy settings. It holds decisions, and not who is alive. It is not a
-// database: one command changes one entry. The raft log applies commands to it, and zones copy it with Changes.
+// model's manifest, the table of shares, the policy settings and the audit log. It holds decisions, and not who is
+// alive. It is not a database: one command changes one entry. The raft log applies commands to it, and zones copy it
+// with Changes.
 //
 // Apply depends only on the state and the command. It uses no time, no randomness, no floating point and no map
 // order, so that all replicas agree to the bit. Chain shows whether they do.
@@ -92,6 +93,7 @@ type Catalog struct {
 
 	pools    []*Pool // oldest first; the last one is in use
 	requests requestLog
+	audit    auditLog
 
 	// Sums over the entries, updated with each change, so that checking a limit is fast.
 	versions int
@@ -103,7 +105,10 @@ type Catalog struct {
 
 // New returns an empty catalog. Every replica starts with it.
 func New() *Catalog {
-	return &Catalog{version: 1, entries: map[entryID]*Entry{}, requests: newRequestLog(), usage: map[string]Usage{}}
+	return &Catalog{
+		version: 1, entries: map[entryID]*Entry{}, requests: newRequestLog(), audit: newAuditLog(),
+		usage: map[string]Usage{},
+	}
 }
 
 // Version returns the newest version of the commands that this catalog is known to have applied. So all replicas read
@@ -149,9 +154,12 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 		return reject(api.CodeOf(err), "%v", err)
 	}
 	if cmd.RequestID == "" {
-		return c.change(index, &cmd)
+		return c.auditedChange(index, &cmd)
 	}
 	key, sum := requestKey(&cmd), Hash(sha256.Sum256(raw))
+	if cmd.Stamp != nil {
+		sum = cmd.Stamp.Sum
+	}
 	if cmd.If != nil && cmd.If.Same != "" {
 		sum = sha256.Sum256([]byte(cmd.If.Same))
 	}
@@ -163,7 +171,7 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 		r.Repeated = true
 		return r
 	}
-	r := c.change(index, &cmd)
+	r := c.auditedChange(index, &cmd)
 	if r.Code == api.CodeOK {
 		c.requests.add(request{Key: key, Sum: sum, Result: r})
 	}
@@ -200,6 +208,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putShares(index, cmd.Shares)
 	case PutPolicy:
 		return c.putPolicy(index, cmd.Policy)
+	case RecordAction, RestoreAudit:
+		return c.addRecords(index, cmd)
 	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync, SetPrivate, Restart:
 		return c.changeFunction(index, cmd)
 	case PauseSchedule, ResumeSchedule:

@@ -61,12 +61,16 @@ const (
 	Restart Kind = 21
 	// SetAccess is SetResource for an account, a token or an issuer. Resource.Rev is the revision that it replaces.
 	SetAccess Kind = 22
+	// RecordAction adds Records, which has one, to the audit log. It gets its time and its author from Stamp.
+	RecordAction Kind = 25
+	// RestoreAudit adds those of Records that the audit log lacks. They stay verified only if Stamp is.
+	RestoreAudit Kind = 26
 )
 
 var kinds = [...]string{
 	PutFunction: "put-function", DeleteFunction: "delete-function", PutZone: "put-zone", DeleteZone: "delete-zone",
 	PutTenant: "put-tenant", DeleteTenant: "delete-tenant", PutPool: "put-pool", RollbackPool: "rollback-pool",
-	PutShares: "put-shares", PutPolicy: "put-policy",
+	PutShares: "put-shares", PutPolicy: "put-policy", RecordAction: "record-action", RestoreAudit: "restore-audit",
 	PublishVersion: "publish-version", UnpublishVersion: "unpublish-version",
 	PutAlias: "put-alias", DeleteAlias: "delete-alias",
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
@@ -75,7 +79,7 @@ var kinds = [...]string{
 }
 
 func (k Kind) String() string {
-	if k >= PutFunction && int(k) < len(kinds) {
+	if k >= PutFunction && int(k) < len(kinds) && kinds[k] != "" {
 		return kinds[k]
 	}
 	return fmt.Sprintf("kind(%d)", uint8(k))
@@ -126,6 +130,9 @@ type Command struct {
 	Alias     *api.Alias        `msgpack:"a,omitempty"`
 	Controls  *api.Controls     `msgpack:"c,omitempty"`
 	Resource  *api.Resource     `msgpack:"r,omitempty"`
+	Records   []api.AuditRecord `msgpack:"ar,omitempty"`
+	// Stamp, unless nil, makes the command leave an audit record.
+	Stamp *Stamp `msgpack:"st,omitempty"`
 	// If, unless nil, makes PutFunction or PutAlias conditional.
 	If *api.Precondition `msgpack:"if,omitempty"`
 }
@@ -195,6 +202,8 @@ func (c *Command) Validate() error {
 		return validateShares(c.Shares)
 	case PutPolicy:
 		return validatePolicy(c.Policy)
+	case RecordAction, RestoreAudit:
+		return c.validateRecords()
 	case UnpublishVersion:
 		if c.Target == 0 {
 			return fmt.Errorf("%w: no version", api.ErrInvalid)

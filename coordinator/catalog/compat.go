@@ -20,6 +20,8 @@ func (c *Command) Version() int {
 	case c.Kind >= SetPrivate && c.Kind <= SetAccess || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:
 		v = 6
+	case c.Stamp != nil || c.Records != nil || c.Kind == RecordAction || c.Kind == RestoreAudit:
+		v = AuditVersion
 	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
 		v = 5
 	case c.Resource != nil:
@@ -138,6 +140,9 @@ func nameVersion(name string) int {
 // version returns the oldest version that has everything in the snapshot.
 func (s *Snapshot) version() byte {
 	v := 1
+	if len(s.audit) > 0 {
+		v = AuditVersion
+	}
 	for _, e := range s.entries {
 		v = max(v, e.version())
 	}

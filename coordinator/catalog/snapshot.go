@@ -9,13 +9,14 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
 // A snapshot has the magic, one byte of version, and then records. Each record is a length of four bytes,
-// then msgpack. The first is the header, with the numbers of the others: pools, requests and entries, in this order.
-// At the end is the SHA-256 of everything before it.
+// then msgpack. The first is the header, with the numbers of the others: pools, requests, entries and audit records,
+// in this order. At the end is the SHA-256 of everything before it.
 const (
 	snapshotMagic = "RBTOCTLG"
 	// snapshotVersion is the newest version. It has everything that commands can make.
@@ -31,6 +32,7 @@ type snapshotHeader struct {
 	Pools    int    `msgpack:"p"`
 	Requests int    `msgpack:"q"`
 	Entries  int    `msgpack:"e"`
+	Audit    int    `msgpack:"au,omitempty"`
 }
 
 // Snapshot is the catalog at one index. It shares the entries, which are never modified. So it is cheap to take, and
@@ -40,6 +42,7 @@ type Snapshot struct {
 	pools    []*Pool
 	requests []request
 	entries  []*Entry
+	audit    records
 }
 
 // Snapshot returns the current state.
@@ -50,8 +53,10 @@ func (c *Catalog) Snapshot() *Snapshot {
 			s.entries = append(s.entries, e)
 		}
 	}
+	s.audit = slices.Clone(c.audit.all)
 	s.head = snapshotHeader{
 		Index: c.index, Chain: c.chain, Pools: len(s.pools), Requests: len(s.requests), Entries: len(s.entries),
+		Audit: len(s.audit),
 	}
 	return s
 }
@@ -71,6 +76,9 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	}
 	for _, e := range s.entries {
 		out.record(e)
+	}
+	for _, r := range s.audit {
+		out.record(r)
 	}
 	out.write(sum.Sum(nil))
 	if out.err == nil {
@@ -170,6 +178,18 @@ func (c *Catalog) restoreRecords(in *recordReader, head *snapshotHeader) error {
 		if err := c.admit(e); err != nil {
 			return err
 		}
+	}
+	return c.restoreAudit(in, head.Audit)
+}
+
+// restoreAudit reads n audit records. Their limits are not part of the format, so it evicts those beyond them.
+func (c *Catalog) restoreAudit(in *recordReader, n int) error {
+	for range n {
+		var r api.AuditRecord
+		if err := in.record(&r); err != nil {
+			return err
+		}
+		c.audit.add(tidy(r))
 	}
 	return nil
 }
