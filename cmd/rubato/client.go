@@ -74,7 +74,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g), newRestart(g), newPrivate(g),
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
-		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
+		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g), newAudit(g),
 		newSchedule(g), newSchedules(g),
 		newSecret(g), newSecrets(g),
 		newAsync(g), newDeadLetters(g),

@@ -27,6 +27,7 @@ type catalogService struct {
 	self          *replica
 	artifacts     *gc.Collector
 	quota         *quota
+	audit         *auditLog
 	secret        sync.Mutex     // held during ensureSecret
 	rejections    rate.Sometimes // limits the log messages about old schedulers
 	failures      rate.Sometimes // limits those about failed changes
@@ -35,7 +36,8 @@ type catalogService struct {
 
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
-		self: self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
+		audit: &auditLog{self: self},
+		self:  self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
 		failures: rate.Sometimes{Interval: time.Second}, unconditional: rate.Sometimes{Interval: time.Minute},
 	}
 }
@@ -80,7 +82,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	}
 	defer release()
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
-		return s.self.raft.Apply(ctx, cmd)
+		return s.commit(ctx, c, cmd)
 	}
 	if err := s.checkWriter(ctx, cmd.Function, c.Reads); err != nil {
 		return catalog.Result{}, err
@@ -97,7 +99,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if f := cmd.Function; f.Runtime == api.RuntimeProcess { // only versions of 0.1.0 and 0.2.0 lack these
 		f.HoldMemory, f.Isolated = true, true
 	}
-	return s.self.raft.Apply(ctx, cmd)
+	return s.commit(ctx, c, cmd)
 }
 
 // checkArtifacts fails if a sweep has deleted an artifact of f. The gateway saw them a moment ago.

@@ -4,6 +4,7 @@
 // Daemon wires components that have their own state:
 //   - planning feeds the planner, and commits its table of shares;
 //   - catalogService commits changes of the catalog, and serves them to zones;
+//   - auditLog stamps those changes, and serves their records;
 //   - announcer tells the zones what is new;
 //   - sharedModel merges the zones' trees, and commits the manifest;
 //   - sweeper deletes unused objects, and inspector finds lost ones;
@@ -190,6 +191,7 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.handOver()
 			d.sweeper.startIfDue()
 			d.inspector.startIfDue()
+			d.catalog.audit.checkIfDue()
 		case <-ctx.Done():
 			return
 		case <-d.self.ctx.Done():

@@ -1457,6 +1457,24 @@ paths:
         '409': {$ref: '#/components/responses/Error', description: A newest or published version uses it.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/audit:
+    get:
+      operationId: listAuditRecords
+      tags: [Operations]
+      summary: List who changed what and when, newest first
+      description: Tenants see their own records, operators all.
+      parameters:
+        - {name: tenant, in: query, description: Only operators can name another tenant., schema: {type: string}}
+        - {name: since_ms, in: query, description: Unix time of the oldest record., schema: {type: integer, format: int64}}
+        - {name: before, in: query, description: '`next` of the previous page.', schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 500, default: 100}}
+      responses:
+        '200':
+          description: A page. It can have fewer records than `limit` although more follow.
+          content: {application/json: {schema: {$ref: '#/components/schemas/AuditPage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/activity:
     get:
       operationId: getActivity
@@ -2624,6 +2642,29 @@ components:
           type: array
           items: {type: string}
           description: After a change, the zones that lack the key or have not confirmed it.
+    AuditPage:
+      description: A page of the audit log.
+      type: object
+      required: [records]
+      properties:
+        records: {type: array, items: {$ref: '#/components/schemas/AuditRecord'}}
+        next: {type: string, description: The `before` of the next page. The last page has none.}
+        'off': {type: string, description: 'Why changes are not being recorded, during an upgrade.'}
+    AuditRecord:
+      description: A change. Its time and its revision identify it.
+      type: object
+      required: [unix_ms, revision, author, verified, tenant, action, name, detail]
+      properties:
+        unix_ms: {type: integer, format: int64}
+        revision: {type: integer, format: int64}
+        author: {type: string, description: The request's credential; empty if it is unknown.}
+        verified: {type: boolean, description: Whether the change was signed with the hub key.}
+        tenant: {type: string, description: Empty for what belongs to the cluster.}
+        action: {type: string, description: 'A noun and a verb, such as `function.deploy`.'}
+        name: {type: string}
+        version: {type: integer, format: int64, description: The function's version that the change made or names.}
+        detail: {type: string, description: Text for people. Its wording can change.}
+        former: {type: boolean, description: The record is of a deleted tenant whose name was used again.}
     Artifact:
       description: A stored artifact.
       type: object

@@ -123,7 +123,8 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Controller: z.Daemon.Catalog.Deployer(),
 		Objects:    stored, Results: z.conn.results, Log: log, Registry: z.reg,
 		Linked: z.conn.linked(cfg.Site, cfg.Store), Report: z.report, CheckSpace: z.conn.checkSpace,
-		Async: z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
+		RecordAction: z.Daemon.Catalog.Deployer().RecordAction,
+		Async:        z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
 		Schedules: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 	})

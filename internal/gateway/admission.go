@@ -133,6 +133,9 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		p.WriteError(w, id, notStarted{err})
 		return
 	}
+	if !p.Calls { // calls change nothing, and save the allocations
+		r = withAuthor(r, who)
+	}
 	own, err := a.enter(who.Tenant)
 	if err == nil {
 		defer a.leave(own)

@@ -43,6 +43,8 @@ type Deps struct {
 	// Async and DeadLetters serve the retry policies and dead letters of asynchronous calls.
 	Async       AsyncSetter
 	DeadLetters *deadletter.Store
+	// RecordAction adds an action that changes nothing in the catalog to the audit log. It may be nil.
+	RecordAction func(ctx context.Context, r api.AuditRecord, requestID string) error
 	// Tracer makes spans of calls. It is nil if traces are off.
 	Tracer trace.Tracer
 	// Linked fails with api.ErrCutOff while this site does not reach the hub. It is nil at the hub.
@@ -218,12 +220,13 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/invocations/{id}/explain", ok(g.admin.explain))
 	tenant("GET /v1/decisions", ok(g.admin.decisions))
 	tenant("GET /v1/timeline", ok(g.admin.timeline))
+	tenant("GET /v1/audit", ok(g.admin.audit))
 	tenant("GET /v1/activity", ok(g.getActivity))
 	tenant("GET /v1/activity/calls", ok(g.listCalls))
 	operator("GET /v1/nodes", ok(ofZone(g.admin, g.Deps.Admin.Nodes)))
 	operator("GET /v1/nodes/{node}", ok(g.admin.node))
-	operator("PUT /v1/nodes/{node}/drain", ok(g.admin.drain))
-	operator("DELETE /v1/nodes/{node}/drain", ok(g.admin.drain))
+	operator("PUT /v1/nodes/{node}/drain", ok(g.recorded("node.drain", g.admin.drain)))
+	operator("DELETE /v1/nodes/{node}/drain", ok(g.recorded("node.undrain", g.admin.drain)))
 	operator("GET /v1/zone", ok(ofZone(g.admin, g.Deps.Admin.Zone)))
 	operator("GET /v1/calls", ok(g.admin.calls))
 	operator("GET /v1/model", ok(g.admin.model))
@@ -235,7 +238,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	operator("GET /v1/doctor", ok(g.admin.doctor))
 	operator("GET /v1/profile/{kind}", g.admin.profile)
 	operator("POST /v1/policy", ok(g.admin.setPolicy))
-	operator("POST /v1/flush", ok(ofZone(g.admin, g.Deps.Admin.Flush)))
+	operator("POST /v1/flush", ok(g.recorded("zone.flush", ofZone(g.admin, g.Deps.Admin.Flush))))
 }
 
 // register fills the mux.

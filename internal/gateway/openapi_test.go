@@ -64,7 +64,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"Schedule": scheduleView{}, "ScheduleSettings": api.Schedule{},
 		"LogPage":  wire.LogPage{},
 		"Activity": admin.ActivityView{}, "CallList": admin.CallList{},
-		"Platforms": api.Platforms{}, "SandboxList": admin.SandboxList{},
+		"Platforms": api.Platforms{}, "AuditPage": api.AuditPage{}, "SandboxList": admin.SandboxList{},
 	} {
 		errs = append(errs, spec.CheckType(schema, v))
 	}

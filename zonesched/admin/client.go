@@ -39,6 +39,8 @@ type Deps struct {
 	Local func(ctx context.Context, kind, arg string) (any, error)
 	// Linked fails with api.ErrCutOff while the site cannot reach the hub.
 	Linked func(context.Context) error
+	// Sign returns the hub key's signature, or fails without a key. It may be nil.
+	Sign func(message []byte) ([]byte, error)
 	// Functions lists a tenant's functions, or with "" all.
 	Functions func(tenant string) []api.Function
 }
@@ -177,6 +179,9 @@ func query[T any](ctx context.Context, c *Client, zone, kind, arg string) (resul
 	defer cancel()
 	var reply wire.QueryReply
 	request := &wire.Query{Kind: kind, Arg: arg, TakesZip: true}
+	if kind == "policy" || kind == "mode" { // the leader commits these
+		c.setAuthor(ctx, zone, request)
+	}
 	switch err := c.deps.Conn.Request(ctx, wire.SubjectLeader(zone, "query"), request, &reply); {
 	case errors.Is(err, messaging.ErrNoResponders):
 		return result, fmt.Errorf("%w: zone %q has no leader now, or there is no such zone (rubato zones lists them): %w",

@@ -105,10 +105,12 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.sched.copying = d.Catalog.PendingCount
 	d.Vault = &Vault{env: e, sched: d.sched, catalog: d.Catalog}
 	d.roster = newRoster(e, d.Catalog)
-	d.queries = &queries{env: e, sched: d.sched, catalog: d.Catalog, predictor: d.Predictor, roster: d.roster}
+	d.queries = &queries{
+		env: e, sched: d.sched, catalog: d.Catalog, predictor: d.Predictor, roster: d.roster, hubKey: d.HubKey,
+	}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{
 		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,
-		Functions: d.Catalog.Functions, Scheduler: cfg.Name,
+		Functions: d.Catalog.Functions, Scheduler: cfg.Name, Sign: d.HubKey.sign,
 	})
 	guard.admin = d.Admin
 	d.Sessions = session.New(session.Config{

@@ -38,6 +38,7 @@ type queries struct {
 	roster    *roster
 	ticker    *ticker.Ticker
 	admin     *admin.Client
+	hubKey    *HubKey
 	nested    NestedHandler
 	// nestedActive counts the requests of functions in progress. A shutdown waits for them.
 	nestedActive atomic.Int64
@@ -58,7 +59,7 @@ func (q *queries) route() messaging.Route {
 			ctx, cancel := context.WithTimeout(q.tasks.Ctx, admin.Timeout-time.Second) // so that an error reaches the sender
 			defer cancel()
 			var b []byte
-			v, err := q.serve(ctx, req.Kind, req.Arg)
+			v, err := q.serve(q.hubKey.withAuthor(ctx, req), req.Kind, req.Arg)
 			if err == nil {
 				b, err = json.Marshal(v)
 			}

@@ -54,8 +54,10 @@ type index struct {
 	Version int       `json:"version"`
 	Created time.Time `json:"created"`
 	savedCatalog
-	Pool    string  `json:"pool,omitempty"` // digest of the shared model's manifest
-	Entries []entry `json:"entries"`
+	// Audit does not raise Version: a release without an audit log can restore all the rest.
+	Audit   []api.AuditRecord `json:"audit,omitempty"`
+	Pool    string            `json:"pool,omitempty"` // digest of the shared model's manifest
+	Entries []entry           `json:"entries"`
 }
 
 // archive writes a backup.

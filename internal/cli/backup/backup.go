@@ -45,6 +45,7 @@ type Summary struct {
 	Schedules int       `json:"schedules"`
 	Secrets   int       `json:"secrets"`
 	Settings  int       `json:"policy_settings"`
+	Audit     int       `json:"audit_records"`
 	Objects   int       `json:"objects"` // also artifacts and dead letters
 	Models    int       `json:"model_parts"`
 	Bytes     int64     `json:"bytes"`
@@ -138,8 +139,11 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if err := all.hub().saveModel(ctx, to, bar); err != nil {
 		return nil, err
 	}
+	if to.index.Audit, err = all.hub().auditRecords(ctx); err != nil {
+		return nil, err
+	}
 	s := newSummary(saved, all)
-	s.Created = to.index.Created
+	s.Created, s.Audit = to.index.Created, len(to.index.Audit)
 	for i := range to.index.Entries {
 		s.count(&to.index.Entries[i])
 	}

@@ -196,6 +196,17 @@ func (l *lost) discover(model string) {
 	})
 }
 
+// checkAudit checks that the audit log has the saved table of records, and then those of the restore.
+func (l *lost) checkAudit(host, saved string) {
+	l.t.Helper()
+	words := func(table string) string { return strings.Join(strings.Fields(table), " ") }
+	now := l.rubato(0, host, "audit")
+	rest, ok := strings.CutPrefix(words(now), words(saved))
+	if !ok || !strings.Contains(saved, "alias.set") || !strings.Contains(rest, " restore main alias.set echo:stable ") {
+		l.t.Errorf("the audit log was\n%s\nand is now\n%s", saved, now)
+	}
+}
+
 // checkGuarded checks that the function "guarded" has its secret and controls, and that its schedule has fired exactly
 // the ticks after the restore.
 func (l *lost) checkGuarded(host string, restored time.Time) {
@@ -288,6 +299,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 		letters = l.rubato(0, hub, "dead-letters", "-o", "json")
 	}
 
+	records := l.rubato(0, hub, "audit")
 	file := filepath.Join(work, "backup.tar")
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
 	l.rubato(2, hub, "backup", file, "--cluster", l.dir) // it does not replace a file
@@ -360,6 +372,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	if again := l.rubato(0, hub, "dead-letters", "-o", "json"); again != letters {
 		t.Errorf("dead letters were %s, and are now %s", letters, again)
 	}
+	l.checkAudit(hub, records)
 	l.checkGuarded(hub, restored)
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)

@@ -192,7 +192,7 @@ func (s *site) change(ctx context.Context, cmd catalog.Command) (uint64, error) 
 	if err != nil {
 		return 0, err
 	}
-	control := &wire.Control{RequestID: cmd.RequestID, Command: b, Reads: catalog.LogVersion}
+	control := &wire.Control{RequestID: cmd.RequestID, Command: b, Reads: catalog.LogVersion, Author: restoreAuthor}
 	r, err := request[wire.Reply](ctx, s, wire.SubjectControl, control)
 	if err != nil {
 		return 0, err

@@ -52,6 +52,9 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 		return nil, fmt.Errorf("the restore is incomplete: run the command again, and add --overwrite if it then "+
 			"lists functions from this backup: %w", err)
 	}
+	if s.Audit, err = all.hub().restoreAudit(ctx, ix.Audit, o.Progress); err != nil {
+		return nil, fmt.Errorf("the restore is incomplete: run the command again: %w", err)
+	}
 	if err := o.restoreKeys(f, ix); err != nil {
 		return nil, fmt.Errorf("the restore lacks only the key for secrets: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/author"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 )
@@ -200,11 +201,11 @@ func (d Deployer) commit(ctx context.Context, cmd catalog.Command) (r wire.Reply
 	if err := cmd.Validate(); err != nil {
 		return r, err
 	}
-	request := &wire.Control{RequestID: cmd.RequestID, Reads: catalog.LogVersion}
+	request := &wire.Control{RequestID: cmd.RequestID, Reads: catalog.LogVersion, Author: author.Of(ctx)}
 	if request.Command, err = catalog.EncodeCommand(cmd); err != nil {
 		return r, err
 	}
-	if sign := d.cache.deps.Sign; sign != nil {
+	if sign := d.cache.deps.Sign; sign != nil && !author.IsClaimed(ctx) {
 		if request.Signature, err = sign(request.Signed()); err != nil && cmd.Kind == catalog.SetAccess {
 			return r, err
 		}
