@@ -132,10 +132,14 @@ func TestIntegrationTenantsSeeTheirCalls(t *testing.T) {
 	denied := `403 {"code":"denied","message":"this route is for operators"}`
 	got := visit(t, cluster(map[string]string{
 		"/zones": denied, "/zone": denied, "/nodes": denied, "/activity?minutes=15": activity(allCovered),
+		"/accounts": denied, "/tenants?limit=10000": denied,
 	}, nil), "overview", `
 		const view = document.getElementById("view");
 		await until(() => view.innerText.includes("Your queue") && !view.innerText.includes("Loading"));
 		const said = view.innerText;
+		location.hash = "tenants";
+		await until(() => view.innerText.includes("This view requires an operator token"));
+		view.replaceChildren();
 		location.hash = "nodes"; // they can change nothing there
 		await until(() => view.innerText.includes("requires an operator token"));
 		return said + [...view.querySelectorAll("button:not(.sort)")].map(b => "button " + b.innerText);`)

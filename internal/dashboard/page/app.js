@@ -9,6 +9,7 @@ const views = {
   function: "Functions",
   schedules: "Schedules",
   nodes: "Nodes",
+  tenants: "Tenants",
   llm: "Models",
   timeline: "Timeline",
   call: "",

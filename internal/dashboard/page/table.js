@@ -17,11 +17,11 @@ import {patch} from "./patch.js";
  * @param {string} label what the table has, for those who cannot see it
  * @param {Column[]} columns the first one names the row
  * @param {(row: any) => string} key tells rows apart
- * @param {{href?: (row: any) => string, fixed?: boolean}} [options] href is opened by a click on the row; fixed
- *   tables cannot be sorted
+ * @param {{href?: (row: any) => string, fixed?: boolean, most?: number}} [options] href is opened by a click on the
+ *   row; fixed tables cannot be sorted; most limits the rows that are shown, after sorting
  * @returns {{element: HTMLElement, update: (rows: any[]) => void}}
  */
-export function table(label, columns, key, {href, fixed} = {}) {
+export function table(label, columns, key, {href, fixed, most} = {}) {
   let rows = [], by = null, down = false;
   const body = el("tbody", {onclick: ({target}) => {
     const to = target.closest("tr")?.dataset.href;
@@ -46,7 +46,7 @@ export function table(label, columns, key, {href, fixed} = {}) {
 
   function draw() {
     const sorted = by ? [...rows].sort((a, b) => (down ? -1 : 1) * compare(by.value(a), by.value(b))) : rows;
-    patch(body, sorted.map(row => el("tr", {"data-key": key(row), "data-href": href?.(row)},
+    patch(body, sorted.slice(0, most).map(row => el("tr", {"data-key": key(row), "data-href": href?.(row)},
       columns.map((column, i) => el(i ? "td" : "th", {scope: i ? null : "row", class: kind(column)},
         (column.show ?? column.value)(row))))));
   }
@@ -74,5 +74,6 @@ export function fixedTable(label, columns, key, rows) {
 
 const kind = column => [column.num && "num", column.wrap && "wrap"].filter(Boolean).join(" ") || null;
 
-const compare = (a, b) => typeof a === "number" && typeof b === "number" ? a - b :
-  String(a).localeCompare(String(b), "en", {numeric: true});
+const collator = new Intl.Collator("en", {numeric: true}); // localeCompare would make one for each comparison
+
+const compare = (a, b) => typeof a === "number" && typeof b === "number" ? a - b : collator.compare(a, b);

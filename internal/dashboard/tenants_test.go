@@ -1,0 +1,51 @@
+//go:build integration
+
+package dashboard
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// Filters and order apply to all tenants, although the table has few. A card that fails hides no other.
+func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
+	t.Parallel()
+	accounts := make([]string, 10_000)
+	for i := range accounts {
+		accounts[i] = fmt.Sprintf(`{"name":"t%d","state":"active","limits":{}}`, i)
+	}
+	const acme = `{"name":"acme","state":"suspended","limits":{"max_running":8,"zones":["eu"]}}`
+	got := visit(t, cluster(map[string]string{
+		"/accounts": "[" + strings.Join(accounts, ",") + "," + acme + `,{"name":"gone","state":"deleted","limits":{}}]`,
+		"/tenants?limit=10000": `{"tenants":[{"tenant":"filed","functions":3,"running":2,"waiting":1,"share":1,
+			"refused":[{"count":4},{"count":3}]}],"missing":["edge"]}`,
+		"/tenants/acme":                 acme,
+		"/usage?tenant=acme&by=tenant":  `503 {"code":"unavailable","message":"no usage now"}`,
+		"/tokens?tenant=acme&limit=100": `{"tokens":[{"id":"0a","name":"ci","role":"deploy","created_ms":1}]}`,
+		"/audit?tenant=acme&limit=20": fmt.Sprintf(`{"records":[{"unix_ms":1,"revision":1,"author":%q,"verified":false,
+			"action":"function.deploy","name":"shop","version":3,"detail":"memory 64"}]}`, evil),
+	}, nil), "tenants", `
+		const view = document.getElementById("view"), rows = () => view.querySelectorAll("tbody tr");
+		await until(() => view.innerText.includes("10002 of 10003 tenants; the first 200 are shown"));
+		const seen = [rows().length, rows()[0].innerText, view.querySelector(".notice").innerText];
+		view.querySelector(".sort").click();
+		view.querySelector(".sort").click();
+		seen.push(rows()[0].dataset.key);
+		const search = view.querySelector("[name=search]");
+		search.value = "ACM";
+		search.dispatchEvent(new Event("input"));
+		seen.push(rows()[0].innerText, location.hash);
+		view.querySelector("tbody td").click();
+		await until(() => view.innerText.includes("Tenant acme") && !view.innerText.includes("Loading"));
+		return [...seen, document.images.length, view.innerText].join("|").replace(/\s+/g, " ");`)
+	for _, want := range []string{
+		"200|filed active 3 2 1 100 % 7 none|No stats from edge.|t9999|acme suspended 0 0 0 0 % 0 Running calls per zone: 8",
+		"|#tenants?sort=-Tenant&search=ACM|0|", "Zones eu", "no usage now", "ci 0a deploy",
+		evil + " unverified function.deploy shop version 3 memory 64",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in:\n%s", want, got)
+		}
+	}
+}
