@@ -150,13 +150,13 @@ func (c *Catalog) Zones() []Zone {
 	return out
 }
 
-// DeletedZones lists the names of the zones that were deleted, in order.
+// DeletedZones lists the names of the zones that were deleted and are not retired, in order.
 func (c *Catalog) DeletedZones() (names []string) {
 	if c.names[ZoneEntry] == c.live[ZoneEntry] {
 		return nil
 	}
 	for id, e := range c.entries {
-		if id.kind == ZoneEntry && e.Deleted {
+		if id.kind == ZoneEntry && e.Deleted && !e.Retired {
 			names = append(names, e.Key)
 		}
 	}

@@ -8,6 +8,7 @@
 //   - announcer tells the zones what is new;
 //   - sharedModel merges the zones' trees, and commits the manifest;
 //   - sweeper deletes unused objects, and inspector finds lost ones;
+//   - purger removes deleted tenants from the catalog;
 //   - peers queries the other replicas.
 //
 // No call waits for it, and no message of a single call comes here. Run owns all goroutines and returns when they
@@ -102,6 +103,7 @@ type Daemon struct {
 	announcer *announcer
 	sweeper   *sweeper
 	inspector *inspector
+	purger    *purger
 	peers     *peers
 
 	allStop atomic.Bool // see ExpectFullStop
@@ -142,6 +144,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.inspector = &inspector{
 		self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer,
 	}
+	d.purger, d.catalog.checkSilent = &purger{self: self}, d.planning.checkSilent
 	d.peers = &peers{
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
 	}
@@ -192,6 +195,7 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.sweeper.startIfDue()
 			d.inspector.startIfDue()
 			d.catalog.audit.checkIfDue()
+			d.purger.startIfDue()
 		case <-ctx.Done():
 			return
 		case <-d.self.ctx.Done():
