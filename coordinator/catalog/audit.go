@@ -41,11 +41,10 @@ func (c Command) Stamped(unixMs int64, author string, verified bool) (Command, e
 	return c, err
 }
 
-// IsAudited reports whether the command is one that people or their programs ask for. Zones, shares and models are
-// what daemons find out.
+// IsAudited reports whether the command should get a stamp. The others are what daemons find out, or their bookkeeping.
 func (c *Command) IsAudited() bool {
 	switch c.Kind {
-	case PutZone, DeleteZone, PutPool, RollbackPool, PutShares:
+	case PutZone, DeleteZone, PutTenant, DeleteTenant, PutPool, RollbackPool, PutShares, ConfirmPurge:
 		return false
 	case PutFunction:
 		return c.Function == nil || !c.Function.IsModel()
@@ -97,8 +96,7 @@ func (c *Catalog) subject(cmd *Command) *Entry {
 
 // isRecreation reports whether r gives the name of a deleted tenant to a new one.
 func isRecreation(old *Entry, r *api.Resource) bool {
-	return r.Account != nil && r.Account.State != api.TenantDeleted && r.Account.State != api.TenantDeleting &&
-		old.Resource != nil && old.Resource.Account.State == api.TenantDeleted
+	return r.Account != nil && !r.Account.Gone() && old.Resource != nil && old.Resource.Account.Gone()
 }
 
 func (c *Catalog) record(index uint64, s *Stamp, r api.AuditRecord) {

@@ -200,6 +200,7 @@ func TestAFloodDisplacesOnlyItsTenantsRecords(t *testing.T) {
 func TestANewTenantDoesNotSeeItsPredecessor(t *testing.T) {
 	s := newScript(t)
 	s.stamped("ci", Command{Kind: PutFunction, Function: function("acme", "f")})
+	s.ok(Command{Kind: DeleteFunction, Tenant: "acme", Name: "f"})
 	for _, state := range []api.TenantState{api.TenantDeleting, api.TenantDeleted, api.TenantActive} {
 		s.setAccount(state, api.TenantLimits{})
 	}

@@ -20,6 +20,7 @@ var actions = map[Kind]string{
 	PublishVersion: "version.publish", UnpublishVersion: "version.unpublish",
 	PutAlias: "alias.set", DeleteAlias: "alias.delete",
 	PauseSchedule: "schedule.pause", ResumeSchedule: "schedule.resume", PutPolicy: "policy.set",
+	RetireZone: "zone.retire",
 }
 
 // describe returns what a successful command did to the entry old. It copies only fields that are no secret.
@@ -208,7 +209,11 @@ func describeIssuer(i *api.Issuer) (verb, detail string) {
 		for _, k := range slices.Sorted(maps.Keys(rule.Claims)) {
 			claims = append(claims, k+"="+rule.Claims[k])
 		}
-		parts = append(parts, fmt.Sprintf("%s of %s if %s", rule.Role, rule.Tenant, strings.Join(claims, " ")))
+		grant := fmt.Sprintf("%s of %s", rule.Role, rule.Tenant)
+		if rule.Disabled {
+			grant = "rejected"
+		}
+		parts = append(parts, grant+" if "+strings.Join(claims, " "))
 	}
 	return "set", strings.Join(parts, "; ")
 }

@@ -14,6 +14,9 @@ import (
 // purgeBatch limits the commands that are committed after one read of the catalog.
 const purgeBatch = 256
 
+// purgeAuthor is the author of a deletion's steps in the audit log.
+const purgeAuthor = "coordinator"
+
 // purger removes deleted tenants from the catalog, see catalog.Catalog.PurgeSteps. The loop owns it.
 type purger struct {
 	self    *replica
@@ -58,6 +61,11 @@ func (p *purger) commitBatch() (revision uint64, more bool, err error) {
 		return 0, false, err
 	}
 	for _, cmd := range steps {
+		if cmd.IsAudited() { // the log has an account, so all replicas read stamps
+			if cmd, err = cmd.Stamped(time.Now().UnixMilli(), purgeAuthor, true); err != nil {
+				return 0, false, err
+			}
+		}
 		r, err := p.self.commit(ctx, cmd)
 		if r.Code == api.CodePrecondition || r.Code == api.CodeNotFound { // it has just changed
 			break
