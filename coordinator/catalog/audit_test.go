@@ -55,7 +55,8 @@ func audited(t *testing.T, c *Catalog, q AuditRequest) (all []api.AuditRecord) {
 
 func auditLines(records []api.AuditRecord) (lines []string) {
 	for _, r := range records {
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s %s/%s %d %s", r.Action, r.Tenant, r.Name, r.Version, r.Detail)))
+		line := fmt.Sprintf("%s %s/%s %d %s", r.Action, r.Tenant, r.Name, r.Version, r.Detail)
+		lines = append(lines, strings.TrimSpace(line))
 	}
 	return lines
 }

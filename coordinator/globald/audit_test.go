@@ -69,7 +69,8 @@ func TestRecordsBeginAfterAnUpgrade(t *testing.T) {
 		a.check(ctx)
 		change(2) // a retry
 		page := change(3)
-		if r := page.Records; page.Off != "" || len(r) != 1 || r[0].Detail != "2 -> 3" || r[0].Author != "ci" || r[0].Verified {
+		if r := page.Records; page.Off != "" || len(r) != 1 || r[0].Detail != "2 -> 3" ||
+			r[0].Author != "ci" || r[0].Verified {
 			t.Errorf("after the upgrade: %+v", page)
 		}
 	})

@@ -30,7 +30,8 @@ const quiet = text => el("p", {class: "quiet"}, text);
 const warning = text => el("p", {class: "notice warn"}, text);
 
 /** @param {string} command that lists the rest @param {string} name of the tenant */
-const more = (command, name) => el("p", {class: "quiet"}, "More: ", el("code", {}, `rubato ${command} --tenant ${name}`));
+const more = (command, name) =>
+  el("p", {class: "quiet"}, "More: ", el("code", {}, `rubato ${command} --tenant ${name}`));
 
 /** Returns the names and values of the limits that are set. @param {Limits} l @returns {[string, string][]} */
 export function limitTexts(l) {
