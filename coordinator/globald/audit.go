@@ -2,124 +2,112 @@ package globald
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
-	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
-// auditor finds lost objects. The catalog names objects that are stored elsewhere, and can outlive them: when NATS
-// has lost its data, or only the catalog was restored from a backup. The leader repairs the shared model, and tells
-// "rubato doctor" which functions have no code.
-type auditor struct {
-	self      *replica
-	artifacts objectstore.Store
-	repair    func(context.Context) (version uint64, err error)
-	announcer *announcer
+// auditLog stamps the changes that it commits, so that the catalog records them, and serves the records. It is safe for
+// concurrent use, except for checkIfDue.
+type auditLog struct {
+	self *replica
+	// blocked: the last check found a replica that may not read stamps. Changes then go without, and do not wait for
+	// another check.
+	blocked atomic.Bool
 
-	// Owned by the loop.
-	running bool
-	next    time.Time // of the audit of functions
-	failed  bool      // the last audit of the shared model
-
-	missing atomic.Pointer[[]string] // functions without code, as the last audit found them
+	next time.Time // of checkIfDue; owned by the loop
 }
 
-const (
-	// auditInterval is the minimum time between two audits of functions. They take at most a twentieth of the time.
-	auditInterval = 15 * time.Second
-	auditTimeout  = time.Minute
-)
+// auditCheckInterval is how often a blocked leader asks the other replicas again.
+const auditCheckInterval = 2 * time.Second
 
-// startIfDue starts an audit if one is due, or if the shared model is new. Call it on the loop.
-func (a *auditor) startIfDue() {
-	if !a.self.leads || a.running {
-		return
-	}
-	var version uint64
-	if err := a.self.raft.ReadStale(func(c *catalog.Catalog) { version = c.PoolVersion() }); err != nil {
-		return // catalogChanged logs it
-	}
-	due := !time.Now().Before(a.next)
-	if version == a.announcer.pool && !due {
-		return
-	}
-	a.running = true
-	a.self.spawn(auditTimeout, func(ctx context.Context) {
-		began := time.Now()
-		complete, err := a.repair(ctx)
-		if due {
-			a.findMissingArtifacts(ctx)
-		}
-		took := time.Since(began)
-		a.self.post(func() {
-			a.running = false
-			if due {
-				a.next = time.Now().Add(max(auditInterval, 20*took))
-			}
-			if err != nil && !a.failed {
-				a.self.warn("cannot check the shared model", "err", err)
-			}
-			if a.failed = err != nil; err == nil && complete != a.announcer.pool {
-				a.announcer.pool = complete
-				a.announcer.announce()
-			}
-		})
-	})
+var errAuditOff = fmt.Errorf("%w: %s", api.ErrInvalid, catalog.AuditOff)
+
+// commit applies the command of a request, with the request's author.
+func (s *catalogService) commit(ctx context.Context, c *wire.Control, cmd catalog.Command) (catalog.Result, error) {
+	return s.audit.commit(ctx, cmd, c.Author, s.verify(c) == nil)
 }
 
-// findMissingArtifacts lists functions whose artifacts are lost. If the store does not respond, the last result stays.
-func (a *auditor) findMissingArtifacts(ctx context.Context) {
-	type code struct{ id, key string }
-	var all []code
-	if err := a.self.raft.ReadStale(func(c *catalog.Catalog) {
-		for _, f := range c.Functions("") {
-			for i := range f.Versions {
-				v := &f.Versions[i]
-				if v != f.Current() && !slices.Contains(f.Published, v.Version) {
-					continue
-				}
-				for _, digest := range v.Artifacts() {
-					all = append(all, code{v.ID(), objectstore.ArtifactKey(v.Tenant, digest)})
-				}
-			}
-		}
-	}); err != nil {
-		return
+// commit applies a command, with a stamp if all replicas can read it.
+func (a *auditLog) commit(ctx context.Context, cmd catalog.Command, author string, verified bool) (catalog.Result,
+	error) {
+	cmd.Stamp = nil // only the leader says who is verified
+	if !cmd.IsAudited() || cmd.Validate() != nil {
+		return a.self.raft.Apply(ctx, cmd)
 	}
-	ids := []string{}
-	for _, c := range all {
-		if _, err := a.artifacts.Stat(ctx, c.key); errors.Is(err, api.ErrNotFound) {
-			ids = append(ids, c.id)
-		} else if err != nil {
-			a.self.log.Debug("cannot look for the code of functions", "replica", a.self.id, "err", err)
-			return
-		}
+	optional := cmd.Version() < catalog.AuditVersion
+	if a.isOff() && cmd.Kind == catalog.RecordAction {
+		return catalog.Result{}, errAuditOff
 	}
-	ids = slices.Compact(ids) // they are in order
-	a.missing.Store(&ids)
+	if a.isOff() && optional {
+		return a.self.raft.Apply(ctx, cmd)
+	}
+	stamped, err := cmd.Stamped(time.Now().UnixMilli(), author, verified)
+	if err != nil {
+		return catalog.Result{}, err
+	}
+	r, err := a.self.raft.Apply(ctx, stamped)
+	if optional && errors.Is(err, api.ErrInvalid) { // the command is valid, so it was the check of the readers
+		a.block(err)
+		return a.self.raft.Apply(ctx, cmd)
+	}
+	return r, err
 }
 
-// remarks returns a remark for the health check if functions have no code.
-func (a *auditor) remarks() []wire.Remark {
-	ids := a.missing.Load()
-	if ids == nil || len(*ids) == 0 {
-		return nil
+func (a *auditLog) block(why error) {
+	if !a.blocked.Swap(true) {
+		a.self.warn(catalog.AuditOff, "err", why)
 	}
-	const most = 3
-	names := strings.Join((*ids)[:min(len(*ids), most)], ", ")
-	if n := len(*ids) - most; n > 0 {
-		names += fmt.Sprintf(" and %d more", n)
+}
+
+// isOff reports whether changes go without stamps. They never do once the log has an entry of catalog.AuditVersion.
+func (a *auditLog) isOff() bool {
+	version := 0
+	_ = a.self.raft.ReadStale(func(c *catalog.Catalog) { version = c.Version() }) // after an error, Apply fails too
+	return a.blocked.Load() && version < catalog.AuditVersion
+}
+
+// check asks the other replicas, unless the log shows that they read stamps.
+func (a *auditLog) check(ctx context.Context) {
+	if err := a.self.raft.MayWrite(ctx, catalog.AuditVersion); err == nil {
+		a.blocked.Store(false)
+	} else if errors.Is(err, api.ErrInvalid) {
+		a.block(err)
 	}
-	return []wire.Remark{{
-		Urgent: true, Problem: "the artifacts of functions are missing, so nodes cannot start them: " + names,
-		Fix: "Recover them with \"rubato restore\", or redeploy these functions.",
-	}}
+}
+
+// checkIfDue finds out in the background when an upgrade is complete. Call it on the loop.
+func (a *auditLog) checkIfDue() {
+	if now := time.Now(); a.self.leads && a.blocked.Load() && !now.Before(a.next) {
+		a.next = now.Add(auditCheckInterval)
+		a.self.spawn(requestTimeout, a.check)
+	}
+}
+
+// page replies to a query whose argument is a catalog.AuditRequest.
+func (a *auditLog) page(ctx context.Context, q *wire.Query) *wire.QueryReply {
+	var request catalog.AuditRequest
+	if err := json.Unmarshal([]byte(q.Arg), &request); err != nil {
+		return wire.NewQueryReply(q, nil, fmt.Errorf("%w: audit query: %w", api.ErrInvalid, err))
+	}
+	if !a.blocked.Load() {
+		a.check(ctx)
+	}
+	var page api.AuditPage
+	var rejection error
+	err := a.self.raft.Read(ctx, func(c *catalog.Catalog) { page, rejection = c.Audit(request) })
+	if err = errors.Join(err, rejection); err != nil {
+		return wire.NewQueryReply(q, nil, err)
+	}
+	if a.isOff() {
+		page.Off = catalog.AuditOff
+	}
+	b, err := json.Marshal(&page)
+	return wire.NewQueryReply(q, b, err)
 }

@@ -1,82 +1,77 @@
 package globald
 
 import (
+	"context"
 	"encoding/json"
-	"errors"
-	"strings"
+	"fmt"
+	"log/slog"
+	"strconv"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
-	"github.com/rubato-faas/rubato/internal/objectstore"
-	"github.com/rubato-faas/rubato/internal/testkit/polltest"
+	"github.com/rubato-faas/rubato/coordinator/raftlog"
 )
 
-// auditNow starts an audit at once.
-func (r *member) auditNow() {
-	r.self.post(func() {
-		r.auditor.next = time.Time{}
-		r.auditor.startIfDue()
-	})
-}
-
-// A shared model that has lost parts is not announced again before it is whole. Zones would refuse it each time.
-func TestLostPartsLeaveTheSharedModel(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1, quick, nil)
-	b.offered("y", 1, false)
-	b.offered("z", 1, false)
-	var version uint64
-	polltest.Until(t, "a shared model of both zones", func() bool {
-		v, zones := b.newest()
-		version = v
-		return zones["y"] > 0 && zones["z"] > 0
-	})
-	b.mu.Lock()
-	digest := b.pools[version]
-	b.mu.Unlock()
-	lost := b.update("y", 1).Trees[0] // the same as in the offer
-	if err := errors.Join(
-		b.store.Delete(b.ctx, objectstore.PredictorKey(digest)), b.store.Delete(b.ctx, objectstore.PredictorKey(lost)),
-	); err != nil {
+func auditPage(t *testing.T, r *wire.QueryReply) (page api.AuditPage) {
+	t.Helper()
+	text, err := r.JSON()
+	if err == nil {
+		err = json.Unmarshal(text, &page)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	b.leader().auditNow()
-	polltest.Until(t, "a model without the lost tree", func() bool {
-		v, zones := b.newest() // bed has checked that the store has all of it
-		return v > version && zones["z"] > 0
-	})
+	return page
 }
 
-func TestFunctionsWithoutCodeAreTold(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, 1, quick, nil)
-	b.artifact(function("f"))
-	if r := b.control(catalog.Command{Kind: catalog.PutFunction, Function: function("f")}); r.Code != api.CodeOK {
-		t.Fatal(r)
-	}
-	told := func() string {
-		b.leader().auditNow()
-		r := request[wire.QueryReply](b, wire.SubjectStatus, &wire.Query{Kind: "replicas"})
-		var s Status
-		if err := json.Unmarshal(r.Data, &s); err != nil {
+// While a replica is old, changes work without records, and only the first one waits for a check.
+func TestRecordsBeginAfterAnUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln, leads, ctx := &idleListener{closed: make(chan struct{})}, make(chan bool, 8), t.Context()
+		cfg := raftlog.DefaultConfig()
+		cfg.ID, cfg.Peers, cfg.Dir = "a", map[string]string{"a": ln.Addr().String()}, t.TempDir()
+		self, checks, old := &replica{ctx: ctx, log: slog.New(slog.DiscardHandler)}, 0, true
+		var err error
+		if self.raft, err = raftlog.Open(cfg, raftlog.Deps{
+			Log: self.log, Listener: ln, LeaderChanged: func(_ string, mine bool) { leads <- mine },
+			CheckReaders: func(context.Context, int, []string) error {
+				if checks++; old {
+					return fmt.Errorf("%w: an old replica", api.ErrInvalid)
+				}
+				return nil
+			},
+		}); err != nil {
 			t.Fatal(err)
 		}
-		if c := s.Replicas[0].HealthCheck; c != nil && len(c.Remarks) > 0 {
-			return c.Remarks[0].Problem
+		defer func() { _ = self.raft.Close(ctx) }()
+		for !<-leads {
 		}
-		return ""
-	}
-	polltest.Until(t, "a look", func() bool { told(); return b.leader().auditor.missing.Load() != nil })
-	if got := told(); got != "" {
-		t.Errorf("with its code: %q", got)
-	}
-	if err := b.store.Delete(b.ctx, b.artifactKey(function("f"))); err != nil {
-		t.Fatal(err)
-	}
-	polltest.Until(t, "the function is named", func() bool { return strings.HasSuffix(told(), "cannot start them: t/f") })
-	b.artifact(function("f"))
-	polltest.Until(t, "the function has its code", func() bool { return told() == "" })
+		a := &auditLog{self: self}
+		change := func(n int) api.AuditPage {
+			t.Helper()
+			cmd := catalog.Command{
+				Kind: catalog.PutPolicy, RequestID: strconv.Itoa(n), Policy: map[string]string{"k": strconv.Itoa(n)},
+				Stamp: &catalog.Stamp{Author: "forged", Verified: true},
+			}
+			if r, err := a.commit(ctx, cmd, "ci", false); err != nil || r.Err() != nil {
+				t.Fatal(r, err)
+			}
+			return auditPage(t, a.page(ctx, &wire.Query{Arg: "{}"}))
+		}
+		change(1)
+		if page := change(2); len(page.Records) != 0 || page.Off == "" || checks != 1 {
+			t.Errorf("with an old replica: %+v after %d checks", page, checks)
+		}
+		old = false
+		a.check(ctx)
+		change(2) // a retry
+		page := change(3)
+		if r := page.Records; page.Off != "" || len(r) != 1 || r[0].Detail != "2 -> 3" ||
+			r[0].Author != "ci" || r[0].Verified {
+			t.Errorf("after the upgrade: %+v", page)
+		}
+	})
 }

@@ -4,9 +4,10 @@
 // Daemon wires components that have their own state:
 //   - planning feeds the planner, and commits its table of shares;
 //   - catalogService commits changes of the catalog, and serves them to zones;
+//   - auditLog stamps those changes, and serves their records;
 //   - announcer tells the zones what is new;
 //   - sharedModel merges the zones' trees, and commits the manifest;
-//   - sweeper deletes unused objects, and auditor finds lost ones;
+//   - sweeper deletes unused objects, and inspector finds lost ones;
 //   - purger removes deleted tenants from the catalog;
 //   - peers queries the other replicas.
 //
@@ -101,7 +102,7 @@ type Daemon struct {
 	catalog   *catalogService
 	announcer *announcer
 	sweeper   *sweeper
-	auditor   *auditor
+	inspector *inspector
 	purger    *purger
 	peers     *peers
 
@@ -140,8 +141,10 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 			self: self, collectors: []*gc.Collector{sharedModel.collector, artifacts}, interval: cfg.SweepInterval,
 		},
 	}
+	d.inspector = &inspector{
+		self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer,
+	}
 	d.purger, d.catalog.checkSilent = &purger{self: self}, d.planning.checkSilent
-	d.auditor = &auditor{self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer}
 	d.peers = &peers{
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
 	}
@@ -190,8 +193,9 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.announcer.announce()
 			d.handOver()
 			d.sweeper.startIfDue()
+			d.inspector.startIfDue()
+			d.catalog.audit.checkIfDue()
 			d.purger.startIfDue()
-			d.auditor.startIfDue()
 		case <-ctx.Done():
 			return
 		case <-d.self.ctx.Done():
@@ -252,7 +256,7 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 		c = *d.deps.HealthCheck()
 	}
 	if d.Leads() {
-		c.Remarks = append(d.auditor.remarks(), c.Remarks...)
+		c.Remarks = append(d.inspector.remarks(), c.Remarks...)
 	}
 	c.LogVersion = catalog.LogVersion
 	d.self.checkHubKey(&c)
@@ -313,5 +317,5 @@ func (d *Daemon) catalogChanged() {
 		return
 	}
 	d.announcer.announce()
-	d.auditor.startIfDue()
+	d.inspector.startIfDue()
 }

@@ -137,6 +137,9 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		p.WriteError(w, id, notStarted{err})
 		return
 	}
+	if !p.Calls { // calls change nothing, and save the allocations
+		r = withAuthor(r, who)
+	}
 	var own *load
 	if err = a.limits.admitRequest(r, &p, &who); err == nil {
 		own, err = a.enter(who.Tenant)

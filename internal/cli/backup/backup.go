@@ -50,6 +50,7 @@ type Summary struct {
 	Tokens    int       `json:"tokens"`
 	Issuers   int       `json:"issuers"`
 	Settings  int       `json:"policy_settings"`
+	Audit     int       `json:"audit_records"`
 	Objects   int       `json:"objects"` // also artifacts and dead letters
 	Models    int       `json:"model_parts"`
 	Bytes     int64     `json:"bytes"`
@@ -151,8 +152,11 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if err := all.hub().saveModel(ctx, to, bar); err != nil {
 		return nil, err
 	}
+	if to.index.Audit, err = all.hub().auditRecords(ctx); err != nil {
+		return nil, err
+	}
 	s := newSummary(saved, all)
-	s.Created = to.index.Created
+	s.Created, s.Audit = to.index.Created, len(to.index.Audit)
 	s.countAccess(saved.Resources)
 	for i := range to.index.Entries {
 		s.count(&to.index.Entries[i])
