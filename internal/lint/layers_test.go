@@ -53,7 +53,7 @@ var layers = []struct {
 		"messaging", "membership",
 		"objectstore", "sandbox", "sandbox/process/runtimes", "sandbox/internal/*", "gateway/internal/*",
 	}},
-	{layerLearner, []string{"learner"}},
+	{layerLearner, []string{"learner", "meter"}},
 	{layerNouns, []string{"api", "api/*", "base/*", "artifact/*", "daemons/cmdline", "setting", "lint"}},
 }
 
@@ -86,6 +86,7 @@ var beside = [][3]string{
 	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
 	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
 	{"gateway", "zonesched/admin", "its routes for operators serve the admin API"},
+	{"gateway", "objectstore/usagestore", "it serves usage reports"},
 	{"gateway", "objectstore/deadletter", "it lists, resends and deletes dead letters"},
 	{"zonesched/asyncq", "objectstore/deadletter", "calls that fail for good become dead letters"},
 	{"gateway", "sandbox/wasm", "it rejects modules that no node can run"},
@@ -155,7 +156,7 @@ var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
-	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting",
+	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

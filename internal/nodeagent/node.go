@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/meter"
 )
 
 // Node owns the slots and caches of one node.
@@ -51,6 +52,7 @@ type Node struct {
 	draining  bool   // it stops
 	out       bool   // an operator has taken it out of service
 	unacked   []*unacked
+	metered   meter.Tally // see TakeUsage
 
 	// Counters since the start of the process.
 	fetchedBytes int64

@@ -41,9 +41,10 @@ type run struct {
 	pending  int    // inputs that are not here yet
 	joins    bool   // its sandbox was starting for another dispatch
 	stopping bool
-	reported bool // a report has contained it
-	measured bool // m.Share is from loadMeasured
-	lent     bool // see lend
+	reported bool     // a report has contained it
+	measured bool     // m.Share is from loadMeasured
+	lent     bool     // see lend
+	billed   *ongoing // of work after a result
 	why      struct {
 		outcome api.Outcome
 		code    api.Code
@@ -416,6 +417,7 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 	sb.end(r)
 	r.bodyMs = float64(ev.Body) / float64(time.Millisecond)
 	o, code, msg := r.outcome(now, ev)
+	metered := n.meterExecution(r.m, ev)
 	switch {
 	case ev.Broken:
 		out = n.dropSandbox(sb, out)
@@ -442,7 +444,9 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 	}
 	if c.FetchedBytes += ev.S3.DownloadedBytes; ev.Streams {
 		c.Streams, c.Exchange = true, r.m.Exchange
-		n.openStream(r, sb, c, ev.ServerError)
+		if n.openStream(r, sb, c, ev.ServerError); metered {
+			n.streams[c.ID].billed = new(billed(r.m, now))
+		}
 		if r.stopping { // the shell may have seen ActStop too late
 			out = append(out, Action{Kind: ActStop, ID: c.ID, Sandbox: sb.id, Outcome: r.why.outcome})
 		}
@@ -468,7 +472,7 @@ func (n *Node) working(now time.Time, ev *Event) {
 	if sb == nil || len(sb.after) == sb.concurrency {
 		return
 	}
-	n.occupyAfter(now, sb, ev.Run)
+	n.occupyAfter(now, sb, ev.Run).billed = new(billed(ev.Run, now))
 }
 
 // occupyAfter takes a slot for a function's remaining work on the completed call m.
@@ -509,6 +513,9 @@ func (n *Node) ready(now time.Time, ev *Event, out []Action) []Action {
 
 // vacate frees r's slot.
 func (n *Node) vacate(r *run) {
+	if r != nil {
+		n.meterOngoing(n.now, r.billed)
+	}
 	n.order = slices.DeleteFunc(n.order, func(k *run) bool { return k == r })
 }
 
@@ -558,7 +565,7 @@ func (n *Node) completionOf(
 		Epoch: r.m.Epoch, Node: n.cfg.Name, Boot: n.boot, ID: r.m.Call.ID, Attempt: r.m.Call.Attempt, Seq: r.m.Seq,
 		Outcome: o, Code: code, Message: msg,
 		FetchMs: r.fetchMs, InitMs: r.initMs, RunMs: runMs, BodyMs: r.bodyMs, InitCPUMs: millis(r.initCPU),
-		FetchedBytes: r.fetched, Start: r.start, Echo: r.m.Echo, Keyed: r.m.Call.Keyed, Tag: r.tag,
+		FetchedBytes: r.fetched, Start: r.start, Echo: r.m.Echo, Keyed: r.m.Call.Keyed, Tag: r.tag, Metered: true,
 	}
 	if r.joins {
 		c.JoinedMs, c.InitMs = r.initMs, 0

@@ -20,6 +20,7 @@ type stream struct {
 	early         *wire.Completion // without its result
 	head          *api.HTTPResponse
 	gpuFrom       float64
+	billed        *ongoing
 	serverError   bool // as in Event
 	waits         bool // it has been idle, even if it had to keep its slot
 }
@@ -64,6 +65,7 @@ func (n *Node) streamClosed(now time.Time, ev *Event, out []Action) []Action {
 		return out
 	}
 	delete(n.streams, ev.ID)
+	n.meterOngoing(now, s.billed)
 	sb := s.sb
 	sb.streams--
 	if s.slot != nil {

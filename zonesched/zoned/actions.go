@@ -110,6 +110,7 @@ func (s *scheduler) leaderRoutes() []messaging.Route {
 }
 
 func (s *scheduler) onCompletion(c *wire.Completion) {
+	s.metering.observe(c)
 	if c.Keyed == nil || c.Outcome == api.OutcomeRefused {
 		s.mailbox.Run(message{ev: zonesched.Event{Kind: zonesched.EvCompletion, Completion: c}})
 		return

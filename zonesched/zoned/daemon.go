@@ -31,12 +31,13 @@ import (
 
 // env is what the parts of this package share.
 type env struct {
-	cfg    Config
-	deps   Deps // Log names the zone
-	tasks  *tasks.Group
-	conn   *messaging.Conn
-	leader *session.Leader
-	life   lifecycle
+	cfg      Config
+	deps     Deps // Log names the zone
+	tasks    *tasks.Group
+	conn     *messaging.Conn
+	leader   *session.Leader
+	life     lifecycle
+	metering metering
 }
 
 // Daemon runs one scheduler.
@@ -217,6 +218,7 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	d.sched.lead(epoch, failover, d.Predictor.Position())
 	ticking, stopTicks := context.WithCancel(ctx)
 	d.term = &term{unsubscribe, cancel, d.Sessions.ServeQueue(ctx), stopTicks}
+	d.keepUsage(ctx, epoch)
 	d.tasks.Go(func() { d.Ticker.Run(ticking) })
 	d.tasks.Go(func() { d.Predictor.Offer(ctx, epoch) })
 	d.tasks.Go(func() { d.models.run(ctx) })

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/conf"
+	"github.com/rubato-faas/rubato/internal/meter"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -79,6 +80,8 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.node(ctx, arg)
 	case "activity":
 		return withJSON(ctx, arg, q.tallies)
+	case meter.QueryKind:
+		return withJSON(ctx, arg, q.metering.receive)
 	case "search":
 		return withJSON(ctx, arg, q.search)
 	case "log":

@@ -205,6 +205,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		defer e.start()() // it stops after the sandboxes, which print while they exit
 	}
 	defer d.shutdown(unsubscribe)
+	defer d.reportUsage()()
 	d.log.Info("node up", "zone", d.cfg.Zone, "slots", d.cfg.Node.Slots, "drained", out)
 	d.loop.tasks.Go(func() { d.warnIfLeaderless(leaderCheckInterval) })
 	var serverChanged <-chan struct{}

@@ -26,6 +26,7 @@ const (
 	noRecordLookup       // a leader does not see the final records of earlier ones
 	ignoresIsolation     // a leader without etcd and most nodes retries their calls
 	waitsForTurn         // a call that an earlier leader has started waits for its function's limit
+	forgetsBatches       // a leader continues the usage ledger without knowing which batches it has
 )
 
 // fault is something that happens to a process, and ends after a while.
@@ -105,6 +106,7 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 			}
 		}
 	}
+	w.checkUsage()
 	return w
 }
 
@@ -247,6 +249,7 @@ func TestPlantedBugs(t *testing.T) {
 		{"a call that runs again after its record", noRecordLookup, []fault{disconnect}},
 		{"retries of a partitioned leader", ignoresIsolation, []fault{isolate}},
 		{"a paused call that runs again", waitsForTurn, []fault{pauseSerial}},
+		{"usage that counts twice", forgetsBatches, []fault{kill}},
 	} {
 		t.Run(b.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 300; seed++ {

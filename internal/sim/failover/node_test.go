@@ -5,6 +5,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/meter"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
@@ -17,6 +18,7 @@ type node struct {
 	late    map[*wire.Run]bool // from leaders that were replaced
 	running map[string]*run    // what its sandboxes work on, by id
 	drains  bool
+	outbox  *meter.Outbox
 }
 
 // run is one execution of a function.
@@ -38,6 +40,7 @@ func (n *node) start() {
 	}
 	n.core, n.up, n.upAt, n.running, n.late = core, true, n.now, map[string]*run{}, map[*wire.Run]bool{}
 	n.drains = false
+	n.startMeter()
 	n.note("", "%s starts", n.name)
 	n.repeat(500*time.Millisecond, func() { n.step(&nodeagent.Event{Kind: nodeagent.EvTick}) })
 	n.step(&nodeagent.Event{Kind: nodeagent.EvTick})
@@ -143,6 +146,10 @@ func (n *node) ended(id string, box uint64, o api.Outcome) {
 	if n.running[id] == nil {
 		return
 	}
+	took := max(n.now.Sub(n.running[id].began), 1)
 	delete(n.running, id)
-	n.in(0, func() { n.step(&nodeagent.Event{Kind: nodeagent.EvExecuted, ID: id, Sandbox: box, Outcome: o}) })
+	n.in(0, func() {
+		n.zone.executed = append(n.zone.executed, execution{n, n.life})
+		n.step(&nodeagent.Event{Kind: nodeagent.EvExecuted, ID: id, Sandbox: box, Outcome: o, Took: took})
+	})
 }

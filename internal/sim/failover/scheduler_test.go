@@ -8,6 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/meter"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/async"
@@ -22,6 +23,7 @@ type zone struct {
 	nodes      []*node
 	queue      []*queued
 	paused     bool // the function serial has the limit 0
+	usage
 }
 
 // scheduler models the shell of a scheduler, package zoned, with its gateway. It runs the production cores.
@@ -39,6 +41,7 @@ type memory struct {
 	watched int                            // number of the watcher's last ActWake
 	views   map[*zone]*delivery.LeaderView // who leads, as far as it knows
 	serves  bool                           // it listens to what is for the leader
+	book    *meter.Book                    // of its term
 	callers *callers.Callers
 	async   *async.Queue
 	// fetching: it reads its queue. scanned: it has done so in this term, up to the call at listed.
@@ -76,6 +79,7 @@ func (s *scheduler) start() {
 	s.repeat(leaseTTL/3, s.elector.keep)
 	s.repeat(zonesched.TickInterval, s.tick)
 	s.repeat(50*time.Millisecond, s.readQueue)
+	s.repeat(time.Second, s.keepUsage)
 }
 
 func (s *scheduler) readCatalog() {
@@ -157,7 +161,7 @@ func (s *scheduler) stepDown() {
 	s.step(&zonesched.Event{Kind: zonesched.EvDepose})
 	s.stepCallers(&callers.Event{Kind: callers.EvDepose})
 	s.stopQueue()
-	s.serves = false
+	s.serves, s.book = false, nil
 }
 
 // wake continues after a pause. A leader first asks etcd whether it still leads (Daemon.awake).

@@ -1,0 +1,107 @@
+package noded
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/durable"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	usage "github.com/rubato-faas/rubato/internal/meter"
+)
+
+const (
+	// usageFile has the usage that no leader had stored when the node stopped.
+	usageFile = "usage.json"
+	// usageTimeout limits the wait for a receipt, and at a shutdown for all of them.
+	usageTimeout = 2 * time.Second
+	// usageWarnAfter is the number of failed deliveries in a row after which the node warns.
+	usageWarnAfter = 60
+)
+
+// reportUsage delivers the core's usage to the leader until stop is called. Call that when the loop has exited.
+func (d *Daemon) reportUsage() (stop func()) {
+	file := filepath.Join(d.cfg.Dir, usageFile)
+	var left []usage.Queue
+	if err := readUsage(file, &left); err != nil {
+		d.log.Error("the usage from before the restart is lost", "err", err)
+		left = nil
+	}
+	outbox, failures := usage.NewOutbox(d.cfg.Name+"/"+rand.Text(), left), 0
+	stopReports := tasks.Background(d.loop.ctx, func(ctx context.Context) {
+		tasks.Every(ctx, usage.ReportInterval, func() {
+			var used usage.Tally
+			var epoch api.Epoch
+			if !d.loop.do(func() { used, epoch = d.core.TakeUsage(time.Now()), d.core.Epoch() }) {
+				return
+			}
+			outbox.Add(time.Now(), used)
+			if err := outbox.Deliver(false, d.sendUsage(ctx, epoch)); err == nil {
+				failures = 0
+			} else if failures++; failures == usageWarnAfter {
+				d.log.Warn("the leader does not take usage; the node keeps it", "err", err)
+			}
+		})
+	})
+	return func() {
+		if stopReports(); d.loop.ctx.Err() != nil && d.failed == nil { // Kill
+			return
+		}
+		ctx, cancel := context.WithTimeout(d.loop.ctx, usageTimeout)
+		defer cancel()
+		outbox.Add(time.Now(), d.core.TakeUsage(time.Now()))
+		_ = outbox.Deliver(true, d.sendUsage(ctx, d.core.Epoch())) // the file gets the rest
+		if err := writeUsage(file, outbox.Close()); err != nil {
+			d.log.Error("usage that no leader has stored is lost", "err", err)
+		}
+	}
+}
+
+func (d *Daemon) sendUsage(ctx context.Context, epoch api.Epoch) func(*usage.Report) (usage.Receipt, error) {
+	return func(r *usage.Report) (receipt usage.Receipt, err error) {
+		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+		defer cancel()
+		r.Epoch = epoch
+		var reply wire.QueryReply
+		b, err := json.Marshal(r)
+		if err == nil {
+			query := &wire.Query{Kind: usage.QueryKind, Arg: string(b)}
+			err = d.conn.Request(ctx, wire.SubjectLeader(d.cfg.Zone, "query"), query, &reply)
+		}
+		if err == nil {
+			b, err = reply.JSON()
+		}
+		if err == nil {
+			err = json.Unmarshal(b, &receipt)
+		}
+		return receipt, err
+	}
+}
+
+func readUsage(file string, left *[]usage.Queue) error {
+	b, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, left)
+}
+
+func writeUsage(file string, left []usage.Queue) error {
+	if len(left) == 0 {
+		return os.RemoveAll(file)
+	}
+	b, err := json.Marshal(left)
+	if err != nil {
+		return err
+	}
+	return durable.Write(file, b)
+}

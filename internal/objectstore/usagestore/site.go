@@ -1,0 +1,135 @@
+package usagestore
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/stall"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/meter"
+	"github.com/rubato-faas/rubato/internal/objectstore"
+)
+
+const (
+	// sampleCheckInterval is how often a leader checks whether its site has the current sample. The leaders of a site
+	// check at different times, so mostly only one of them lists the objects.
+	sampleCheckInterval = time.Minute
+	// An edge site copies its ledgers to the hub once in copyInterval, after a burst of copyBurst rounds.
+	copyInterval = time.Minute
+	copyBurst    = 5
+)
+
+func (k *Keeper) sampleSite() {
+	var sampled time.Time
+	for range tasks.Poll(k.term, sampleCheckInterval) {
+		now := time.Now()
+		if interval := now.Truncate(meter.SampleInterval); !interval.Equal(sampled) {
+			ctx, cancel := context.WithTimeout(k.term, meter.SampleInterval)
+			err := k.sample(ctx, now)
+			if cancel(); err == nil {
+				sampled = interval
+			}
+			k.warn("cannot measure the stored bytes of tenants", err)
+		}
+	}
+}
+
+// sample measures the stored bytes of each tenant, and deletes expired ledgers. If two leaders do so at once, both add
+// a sample to the same ledger, and one result replaces the other.
+func (k *Keeper) sample(ctx context.Context, now time.Time) error {
+	month := meter.MonthOf(now)
+	key := keyAt(month, meter.Place{Site: k.Site}, live)
+	if l, err := read(ctx, k.Objects, key); err == nil && l.Sampled(now) {
+		return nil
+	}
+	stored, expired := map[string]int64{}, []string{}
+	if err := k.Objects.Each(ctx, "", func(i objectstore.Info) {
+		// An edge site's artifacts are copies of the hub's.
+		if t := objectstore.TenantOf(i.Key); t != "" && (k.Site == api.HubName || !objectstore.IsArtifact(i.Key)) {
+			stored[t] += i.Bytes
+		} else if m, _, ok := parseKey(i.Key); ok && m.Expired(now) {
+			expired = append(expired, i.Key)
+		}
+	}); err != nil {
+		return err
+	}
+	put := k.Objects.Put
+	l, err := read(ctx, k.Objects, key) // again, since the listing can take long
+	if errors.Is(err, api.ErrNotFound) {
+		l, put = meter.NewLedger(now, rand.Text(), month, "", k.Site), k.Objects.Create
+	} else if err != nil {
+		return err
+	}
+	l.Sample(now, stored)
+	if _, err = write(ctx, put, l); errors.Is(err, api.ErrExists) {
+		return nil
+	}
+	for _, key := range expired {
+		err = errors.Join(err, k.Objects.Delete(ctx, key))
+	}
+	return err
+}
+
+// copyToHub keeps the hub's copies of the ledgers of this zone and site up to date. Without a link they only wait.
+func (k *Keeper) copyToHub() {
+	copied := map[string]string{} // digests by key
+	rounds := rate.NewLimiter(rate.Every(copyInterval), copyBurst)
+	tasks.Every(k.term, meter.SaveInterval, func() {
+		if rounds.Tokens() < 1 {
+			return
+		}
+		ctx, cancel := stall.WithTimeout(k.term, storeTimeout)
+		defer cancel()
+		n, err := k.copyChanged(ctx, copied)
+		if n > 0 {
+			rounds.Allow()
+		}
+		if err != nil {
+			k.Log.Debug("usage is not copied to the hub yet", "err", err)
+		}
+	})
+}
+
+// copyChanged returns the number of ledgers that it has copied.
+func (k *Keeper) copyChanged(ctx context.Context, copied map[string]string) (n int, err error) {
+	all, err := objectstore.List(ctx, k.Objects, prefix, maxObjects)
+	for _, i := range all {
+		_, p, ok := parseKey(i.Key)
+		if !ok || p.Zone != k.Zone && p.Site != k.Site || !strings.HasSuffix(i.Key, "/"+live) || copied[i.Key] == i.Digest {
+			continue
+		}
+		if err := k.copy(ctx, i); err != nil && !errors.Is(err, errUnreadable) {
+			return n, err
+		}
+		copied[i.Key] = i.Digest
+		n++
+	}
+	return n, err
+}
+
+func (k *Keeper) copy(ctx context.Context, i objectstore.Info) error {
+	hub, err := k.ObjectsAt(ctx, api.HubName)
+	if err != nil {
+		return err
+	}
+	content, err := readBytes(ctx, k.Objects, i.Key)
+	if err != nil {
+		return err
+	}
+	l, err := decode(content)
+	if err != nil {
+		return err
+	}
+	there, err := hub.Stat(ctx, keyOf(l, l.ID))
+	if errors.Is(err, api.ErrNotFound) || err == nil && there.Digest != i.Digest {
+		_, err = hub.Put(ctx, keyOf(l, l.ID), bytes.NewReader(content))
+	}
+	return err
+}
