@@ -138,6 +138,9 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if err := all.hub().saveModel(ctx, to, bar); err != nil {
 		return nil, err
 	}
+	if err := all.saveUsage(ctx, to); err != nil {
+		return nil, err
+	}
 	s := newSummary(saved, all)
 	s.Created = to.index.Created
 	for i := range to.index.Entries {

@@ -361,6 +361,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 		t.Errorf("dead letters were %s, and are now %s", letters, again)
 	}
 	l.checkGuarded(hub, restored)
+	l.checkUsage(hub, file)
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)
 	}

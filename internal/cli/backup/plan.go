@@ -64,7 +64,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 	entries := map[[2]string]*entry{} // by site and key
 	for i := range ix.Entries {
 		e := &ix.Entries[i]
-		if e.Kind == kindFile || slices.Contains(without, e.Site) {
+		if e.Kind == kindFile || e.Kind == kindUsage || slices.Contains(without, e.Site) {
 			continue
 		}
 		if all.at(e.Site) == nil {

@@ -122,6 +122,9 @@ func (all sites) write(
 	if err := all.hub().setResources(ctx, plan.resources, api.KindSchedule); err != nil {
 		return nil, err
 	}
+	if err := all.restoreUsage(ctx, f, ix); err != nil {
+		return nil, err
+	}
 	if len(plan.policy) > 0 {
 		if _, err := all.hub().change(ctx, catalog.Command{Kind: catalog.PutPolicy, Policy: plan.policy}); err != nil {
 			return nil, fmt.Errorf("policy settings: %w", err)
