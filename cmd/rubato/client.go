@@ -77,7 +77,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
 		newSchedule(g), newSchedules(g),
 		newSecret(g), newSecrets(g),
-		newAsync(g), newDeadLetters(g),
+		newAsync(g), newDeadLetters(g), newUsage(g),
 	}
 	root.AddCommand(cmds...)
 	for _, c := range runnable(cmds) {

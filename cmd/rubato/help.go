@@ -156,6 +156,7 @@ var groups = []struct {
 	{"Manage secrets", []string{"secret", "secrets"}},
 	{"Retry and chain asynchronous calls", []string{"async", "dead-letters"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
+	{"Bill tenants", []string{"usage"}},
 	{"Inspect and control scheduling", []string{
 		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
 	}},

@@ -125,6 +125,11 @@ func printColumns(b *strings.Builder, t [][]string, widths []int, keys, from, to
 
 // addOutput adds the flag -o and its shell completion. checkOutput checks its value.
 func addOutput(cmd *cobra.Command, output *string) {
+	if cmd.Annotations[withCSV] != "" {
+		cmd.Flags().StringVarP(output, "output", "o", "table", "output format: table, json or csv")
+		complete(cmd, "output", "table", "json", "csv")
+		return
+	}
 	cmd.Flags().StringVarP(output, "output", "o", "table", "output format: table or json")
 	complete(cmd, "output", "table", "json")
 }

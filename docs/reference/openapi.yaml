@@ -1457,6 +1457,34 @@ paths:
         '409': {$ref: '#/components/responses/Error', description: A newest or published version uses it.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/usage:
+    get:
+      operationId: getUsage
+      tags: [Operations]
+      summary: Get the usage of a month
+      description: |
+        Tenants see their own usage, operators that of all tenants. Only a gateway of the hub has
+        that of all zones.
+      parameters:
+        - name: month
+          in: query
+          description: A month in UTC, at most 24 months ago. The default is the current one.
+          schema: {type: string, pattern: '^[0-9]{4}-[0-9]{2}$'}
+        - {name: tenant, in: query, description: Only this tenant., schema: {type: string}}
+        - name: by
+          in: query
+          description: With `tenant`, each tenant has one row.
+          schema: {type: string, enum: [function, tenant], default: function}
+        - {name: after, in: query, description: The `next` of the previous page., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
+      responses:
+        '200':
+          description: A page of the report.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UsageReport'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/activity:
     get:
       operationId: getActivity
@@ -3629,6 +3657,51 @@ components:
         parallel: {type: integer, description: Replaces the server's `parallel`.}
         context_length: {type: integer, description: Tokens that one call can have.}
         ejected_for_ms: {type: number, description: 'How much longer its calls avoid this server, after failures.'}
+    UsageReport:
+      description: A page of a month's usage.
+      type: object
+      required: [month, rows, included, missing]
+      properties:
+        month: {type: string}
+        rows: {type: [array, 'null'], items: {$ref: '#/components/schemas/UsageRow'}}
+        next: {type: string, description: The `after` of the next page. The last page has none.}
+        included: {type: [array, 'null'], items: {$ref: '#/components/schemas/UsagePeriod'}}
+        missing:
+          type: [array, 'null']
+          items: {$ref: '#/components/schemas/UsageGap'}
+          description: Empty if the report is complete.
+    UsageRow:
+      description: The executions of a function in a zone, the stored bytes at a site, or a tenant's total.
+      type: object
+      required: [tenant, calls, run_seconds, gb_seconds, stored_bytes, peak_stored_bytes]
+      properties:
+        tenant: {type: string}
+        function: {type: string, description: '`model:NAME` for a language model.'}
+        zone: {type: string}
+        site: {type: string}
+        calls: {type: integer, description: 'Executions, including retries.'}
+        run_seconds: {type: number}
+        gb_seconds: {type: number, description: Run seconds times the memory setting in units of 1024 MB.}
+        stored_bytes: {type: integer, description: The mean over the month so far.}
+        peak_stored_bytes: {type: integer, description: The largest sample.}
+    UsagePeriod:
+      description: The time for which a report has a zone's executions, or without `zone` a site's stored bytes.
+      type: object
+      required: [site, since_ms, until_ms]
+      properties:
+        zone: {type: string}
+        site: {type: string}
+        since_ms: {type: integer, description: Unix time.}
+        until_ms: {type: integer, description: Unix time.}
+        samples: {type: integer, description: Samples of stored bytes.}
+    UsageGap:
+      description: Something that a report lacks.
+      type: object
+      required: [message]
+      properties:
+        zone: {type: string}
+        site: {type: string}
+        message: {type: string}
     ModelQueue:
       description: The calls that wait for a model in one zone.
       type: object

@@ -134,6 +134,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		return nil, errors.Join(err, z.ln.Close())
 	}
 	deps.Async.Attempted = gw.AsyncAttempted
+	z.Daemon.OnCanceled(gw.ExecutionCanceled)
 	z.Daemon.HandleNested(lambda.Nested(gw))
 	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.Ready, z.conn.remark), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout

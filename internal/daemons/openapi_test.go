@@ -83,6 +83,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.do(200, "deletePrivate", "orders", "")
 	c.do(200, "restartFunction", "orders", "")
 	c.do(200, "getIdentity", "", "")
+	c.await("getUsage", "?by=tenant", `"included":[{`)
 	c.guides()
 	c.operations()
 	c.schedules()

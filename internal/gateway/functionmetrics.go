@@ -3,6 +3,7 @@ package gateway
 import (
 	"maps"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -181,14 +182,25 @@ func (m *functionMetrics) reconcile(now time.Time, deployed []api.Function) {
 	m.known.Store(&known)
 }
 
-// observeSync counts a synchronous call.
-func (c *functionCounts) observeSync(a *wire.Response, took time.Duration) {
+// observeSync counts a synchronous call. One that repeats an idempotency key has the response of an earlier call, and
+// has not run.
+func (c *functionCounts) observeSync(inv *api.Invocation, a *wire.Response, took time.Duration) {
 	c.total.Observe(took.Seconds())
-	c.observe(a)
+	c.outcomes.count(a.Code)
+	if inv.IdemKey == "" || a.ID == inv.ID {
+		c.observeAttempt(a)
+	}
 }
 
-func (c *functionCounts) observe(a *wire.Response) {
-	c.outcomes.count(a.Code)
+// ExecutionCanceled counts the run time of a canceled execution of the function "tenant/name".
+func (g *Gateway) ExecutionCanceled(function string, runMs float64) {
+	if tenant, name, ok := strings.Cut(function, "/"); ok {
+		g.Calls.byFunction.of(&api.Invocation{Tenant: tenant, Function: name}, time.Now()).
+			observeAttempt(&wire.Response{Code: api.CodeCanceled, Timing: wire.Timing{RunMs: runMs}})
+	}
+}
+
+func (c *functionCounts) observeAttempt(a *wire.Response) {
 	c.starts.count(a)
 	if a.Timing.RunMs > 0 {
 		c.run.Observe(a.Timing.RunMs / 1000)

@@ -47,6 +47,27 @@ func TestOnlyOperatorsSeeMetricsOfFunctions(t *testing.T) {
 	}
 }
 
+func TestRunSecondsAreThoseThatRan(t *testing.T) {
+	d := newFixture(t, "on")
+	g := d.serve(t, d.deps())
+	ran := func(id string, ms float64) *wire.Response {
+		return &wire.Response{ID: id, Timing: wire.Timing{RunMs: ms}}
+	}
+	for _, id := range []string{"first", "repeats it"} {
+		inv := &api.Invocation{ID: id, Tenant: "acme", Function: "f", IdemKey: "k"}
+		g.Calls.byFunction.of(inv, time.Now()).observeSync(inv, ran("first", 1000), time.Second)
+	}
+	g.AsyncAttempted(&api.Invocation{Tenant: "acme", Function: "f"}, ran("a", 10_000), false)
+	g.AsyncAttempted(&api.Invocation{Tenant: "acme", Function: "f"}, ran("a", 10_000), true)
+	g.ExecutionCanceled("acme/f", 100_000)
+	for _, want := range []string{
+		`rubato_function_calls_total{code="ok",function="f",tenant="acme",zone="test"} 3`,
+		`rubato_function_phase_seconds_total{function="f",phase="run",tenant="acme",zone="test"} 121`,
+	} {
+		d.want(d.do("GET", "/v1/metrics", opToken, ""), 200, want+"\n")
+	}
+}
+
 func TestFunctionsWithMetricsHaveALimit(t *testing.T) {
 	m, now := newFunctionMetrics("z"), time.Now()
 	count := func(name string, at time.Time) *functionCounts {
@@ -103,7 +124,7 @@ func series(t *testing.T, c prometheus.Collector) int {
 func TestCountingByFunctionAllocatesNothing(t *testing.T) {
 	m, now := newFunctionMetrics("z"), time.Now()
 	inv, a := &api.Invocation{Tenant: "t", Function: "f"}, &wire.Response{Timing: wire.Timing{RunMs: 1}}
-	if n := testing.AllocsPerRun(100, func() { m.of(inv, now).observeSync(a, time.Millisecond) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { m.of(inv, now).observeSync(inv, a, time.Millisecond) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -115,7 +136,7 @@ func BenchmarkCountByFunction(b *testing.B) {
 	}
 	a, i := &wire.Response{Timing: wire.Timing{RunMs: 1}}, 0
 	for b.Loop() {
-		m.of(calls[i%maxTracked], now).observeSync(a, time.Millisecond)
+		m.of(calls[i%maxTracked], now).observeSync(calls[i%maxTracked], a, time.Millisecond)
 		i++
 	}
 	if m.of(calls[0], now) == m.others {

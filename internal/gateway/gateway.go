@@ -218,6 +218,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/invocations/{id}/explain", ok(g.admin.explain))
 	tenant("GET /v1/decisions", ok(g.admin.decisions))
 	tenant("GET /v1/timeline", ok(g.admin.timeline))
+	tenant("GET /v1/usage", ok(g.usageRoute()))
 	tenant("GET /v1/activity", ok(g.getActivity))
 	tenant("GET /v1/activity/calls", ok(g.listCalls))
 	operator("GET /v1/nodes", ok(ofZone(g.admin, g.Deps.Admin.Nodes)))

@@ -226,7 +226,7 @@ func (s *Calls) run(
 	}
 	took := time.Since(began)
 	s.metrics.observe(a, took)
-	counts.observeSync(a, took)
+	counts.observeSync(inv, a, took)
 	s.endSpan(ctx, inv, a)
 	if a.Rejected {
 		s.admission.rejected(inv.Tenant, a.Code, a.Message)

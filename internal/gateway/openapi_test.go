@@ -56,7 +56,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"LogLine": wire.LogLine{}, "FunctionUse": api.FunctionUse{}, "FunctionRoutes": api.FunctionRoutes{},
 		"Hour": admin.HourView{}, "Timeline": admin.Timeline{}, "Explanation": admin.Explanation{},
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zoneview.Node{}, "Zone": admin.ZoneView{},
-		"ConcurrencyLimit": limitView{}, "Rollout": rollout{},
+		"ConcurrencyLimit": limitView{}, "Rollout": rollout{}, "UsageReport": api.UsageReport{},
 		"Policy": admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
 		"AsyncPolicySet": asyncView{}, "DeadLetterPage": letterPage{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},

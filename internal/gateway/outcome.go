@@ -94,8 +94,9 @@ func (rec *recorder) rejected(r *http.Request, c Caller, inv *api.Invocation, er
 
 // AsyncAttempted counts an attempt of an asynchronous call. The scheduler that has stored its result calls it.
 func (g *Gateway) AsyncAttempted(inv *api.Invocation, a *wire.Response, final bool) {
-	if final {
-		g.Calls.byFunction.of(inv, time.Now()).observe(a)
+	counts := g.Calls.byFunction.of(inv, time.Now())
+	if counts.observeAttempt(a); final {
+		counts.outcomes.count(a.Code)
 	}
 	rec, t := g.Calls.recorder, &a.Timing
 	o := rec.completed(inv, a, t.FetchMs+t.InitMs+t.RunMs) // its time in the queue is not a caller's latency

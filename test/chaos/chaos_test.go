@@ -93,6 +93,7 @@ func TestIntegrationFaults(t *testing.T) {
 				t.Error(err)
 			}
 			v := finish(t, l)
+			checkUsage(t, l)
 			rows = append(rows, row{f.title, v})
 			if most := f.late * float64(v.keyed); float64(v.late) > most {
 				t.Errorf("%d of %d calls with a key failed within 2 s, want at most %.0f", v.late, v.keyed, most)

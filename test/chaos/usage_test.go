@@ -1,0 +1,79 @@
+//go:build integration
+
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/meter"
+)
+
+// checkUsage compares the usage of each zone with the function's own count, after the load has ended. The bound is that
+// of docs/guides/usage.md: only a node's crash loses any, and nothing counts twice.
+func checkUsage(t *testing.T, l *load) {
+	t.Helper()
+	runs, err := readLedger(l.c.ledger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	canceled := 0 // such a call may have reached its sandbox, which was killed before the function wrote a line
+	for _, c := range l.calls {
+		if c.err != nil && !c.notStarted {
+			canceled++
+		}
+	}
+	pause(2 * meter.SaveInterval) // until all is stored, also what would count twice
+	for _, z := range l.c.zones {
+		var least, most int
+		var ran time.Duration
+		for _, r := range runs {
+			if !l.c.site && !strings.HasPrefix(r.node, z.name+"-") {
+				continue
+			}
+			if most++; l.c.release == "" && !slices.ContainsFunc(l.events, r.unmeteredBy) { // older nodes report none
+				least, ran = least+1, ran+max(r.ended.Sub(r.began), 0)
+			}
+		}
+		var got api.UsageRow
+		err := poller.Wait("metered: "+z.name, func() (err error) {
+			if got, err = z.usage(t, l.calls[0].began); err == nil && (got.Calls < int64(least) || got.Calls == 0) {
+				err = fmt.Errorf("%d calls", got.Calls)
+			}
+			return err
+		})
+		summary := fmt.Sprintf("usage of zone %s: %d calls and %.1f s; the function counted %d, and at least %d with %.1f s "+
+			"must be in it", z.name, got.Calls, got.RunSeconds, most, least, ran.Seconds())
+		if t.Log(summary); err != nil || got.Calls > int64(most+canceled) || got.RunSeconds < ran.Seconds() {
+			t.Errorf("%s (%v)", summary, err)
+		}
+	}
+}
+
+// unmeteredBy reports whether an event may have lost the usage of an execution: its node was killed before the next
+// report. That may be late by its own interval on a busy host.
+func (r run) unmeteredBy(e event) bool {
+	return e.node == r.node && r.began.Before(e.at) &&
+		(r.ended.IsZero() || r.ended.After(e.at.Add(-2*meter.ReportInterval)))
+}
+
+// usage returns the sum of the zone's executions since the month of a time.
+func (z *zone) usage(t *testing.T, since time.Time) (sum api.UsageRow, err error) {
+	for m := meter.MonthOf(since); m <= meter.MonthOf(time.Now()); m = m.Plus(1) {
+		report, err := z.at(0, len(z.gateways)).Usage(t.Context(), client.UsageQuery{Month: string(m)})
+		if err != nil {
+			return sum, err
+		}
+		for _, r := range report.Rows {
+			if r.Zone == z.name {
+				sum.Calls, sum.RunSeconds = sum.Calls+r.Calls, sum.RunSeconds+r.RunSeconds
+			}
+		}
+	}
+	return sum, nil
+}
