@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,7 +50,9 @@ the zone, and exits with 1. Use a gateway of the hub: an edge site knows only it
 			}
 			output := g.output
 			if output == "csv" {
-				g.output = "table"
+				g.output = "table" // the client's check knows no csv
+			} else if checkOutput(output) != nil {
+				return usage("--output %q: want table, json or csv", output)
 			}
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				r, err := c.Usage(ctx, q)
@@ -118,10 +119,9 @@ func cellText(name string) string {
 
 // explainUsage prints what a report includes, and returns what it lacks.
 func explainUsage(w io.Writer, r *api.UsageReport) error {
-	at := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 	for _, p := range r.Included {
-		fmt.Fprintf(w, "%v: included from %s until %s\n", meter.Place{Zone: p.Zone, Site: p.Site}, at(p.SinceMs),
-			at(p.UntilMs))
+		fmt.Fprintf(w, "%v: included from %s until %s\n", meter.Place{Zone: p.Zone, Site: p.Site},
+			meter.FormatMs(p.SinceMs), meter.FormatMs(p.UntilMs))
 	}
 	if len(r.Missing) == 0 {
 		return nil

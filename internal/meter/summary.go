@@ -43,10 +43,14 @@ type Summary struct {
 func Summarize(now time.Time, month Month, copies []*Ledger, expected []Place, missing []api.UsageGap) *Summary {
 	s := &Summary{month: month, included: []api.UsagePeriod{}, missing: append([]api.UsageGap{}, missing...)}
 	joined, want := map[Place]*Ledger{}, map[Place]bool{}
-	for _, l := range Newest(copies) {
+	ledgers := Newest(copies)
+	slices.SortStableFunc(ledgers, func(a, b *Ledger) int { return cmp.Compare(a.SinceMs, b.SinceMs) })
+	for _, l := range ledgers {
 		p := Place{l.Zone, l.Site}
-		if joined[p] == nil {
+		if before := joined[p]; before == nil {
 			joined[p] = &Ledger{SinceMs: l.SinceMs}
+		} else if before.UntilMs < l.SinceMs { // its store was lost
+			s.lacks(p, "has lost its record from %s until %s", FormatMs(before.UntilMs), FormatMs(l.SinceMs))
 		}
 		joined[p].join(l)
 		want[Place{Site: l.Site}] = true
@@ -69,7 +73,7 @@ func Summarize(now time.Time, month Month, copies []*Ledger, expected []Place, m
 		if untilMs, ok := newest[p]; !ok {
 			s.lacks(p, "has no record of %s", month)
 		} else if untilMs < s.dueMs(now) {
-			s.lacks(p, "is included only until %s", time.UnixMilli(untilMs).UTC().Format(time.RFC3339))
+			s.lacks(p, "is included only until %s", FormatMs(untilMs))
 		}
 	}
 	slices.SortFunc(s.rows, compareRows)
@@ -77,8 +81,12 @@ func Summarize(now time.Time, month Month, copies []*Ledger, expected []Place, m
 	return s
 }
 
+// FormatMs formats a Unix time of a report.
+func FormatMs(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+
+// join adds a ledger that began later.
 func (l *Ledger) join(o *Ledger) {
-	l.SinceMs, l.UntilMs = min(l.SinceMs, o.SinceMs), max(l.UntilMs, o.UntilMs)
+	l.UntilMs = max(l.UntilMs, o.UntilMs)
 	l.Unmetered, l.Samples = sum(l.Unmetered, o.Unmetered), sum(l.Samples, o.Samples)
 	if l.Tally.Len() == 0 {
 		l.Tally.rows = maps.Clone(o.Tally.rows)

@@ -291,7 +291,7 @@ func TestRestoreNeverCountsTwice(t *testing.T) {
 		want(t, report(t, second, january), 1)
 		restore(second)
 		restore(second)
-		want(t, report(t, second, january), 2)
+		want(t, report(t, second, january), 2, "zone z has lost its record from 2000-01-01T00:00:02Z until")
 	})
 }
 
