@@ -40,6 +40,9 @@ the zone, and exits with 1. Use a gateway of the hub: an edge site knows only it
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			q := client.UsageQuery{Month: month, ByTenant: by == "tenant"}
 			if cmd.Flags().Changed("tenant") { // RUBATO_TENANT must not silently narrow a bill
+				if err := api.CheckName("tenant", g.tenant); err != nil { // an empty one must not mean all
+					return asUsage(err)
+				}
 				q.Tenant = g.tenant
 			}
 			if _, err := meter.ParseMonth(month); err != nil && cmd.Flags().Changed("month") {
