@@ -79,6 +79,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newSchedule(g), newSchedules(g),
 		newSecret(g), newSecrets(g),
 		newTenant(g), newToken(g), newIssuer(g),
+		newUsage(g),
 		newAsync(g), newDeadLetters(g),
 	}
 	root.AddCommand(cmds...)

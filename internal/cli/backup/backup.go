@@ -155,6 +155,9 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	if to.index.Audit, err = all.hub().auditRecords(ctx); err != nil {
 		return nil, err
 	}
+	if err := all.saveUsage(ctx, to); err != nil {
+		return nil, err
+	}
 	s := newSummary(saved, all)
 	s.Created, s.Audit = to.index.Created, len(to.index.Audit)
 	s.countAccess(saved.Resources)

@@ -397,6 +397,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.checkAudit(hub, records)
 	l.checkGuarded(hub, restored)
 	l.retry(hub, "functions", "--token", token)
+	l.checkUsage(hub, file)
 	if again := l.model(); again != model {
 		t.Errorf("the shared model was %q, and is now %q", model, again)
 	}

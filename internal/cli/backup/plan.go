@@ -93,7 +93,7 @@ func (r *restorePlan) compareObjects(ctx context.Context, all sites, ix *index,
 	entries := map[[2]string]*entry{} // by site and key
 	for i := range ix.Entries {
 		e := &ix.Entries[i]
-		if e.Kind == kindFile || slices.Contains(r.skipped, e.Site) {
+		if e.Kind == kindFile || e.Kind == kindUsage || slices.Contains(r.skipped, e.Site) {
 			continue
 		}
 		if all.at(e.Site) == nil {
