@@ -89,16 +89,30 @@ func (fl *fleet) whyNotHere(c *call) (api.Code, string) {
 	return fl.whyUnplaceable(c.fn)
 }
 
+// countZones counts an account in peers.tenantZones once more (sign 1) or once less (-1).
+func (pe *peers) countZones(a *account, sign int) {
+	if a.allowsZone(pe.cfg.Zone) {
+		return
+	}
+	for _, zone := range a.Limits.Zones {
+		if pe.tenantZones[zone] += sign; pe.tenantZones[zone] == 0 {
+			delete(pe.tenantZones, zone)
+		}
+	}
+}
+
 // accountsChanged handles EvAccounts.
 func (z *Zone) accountsChanged(now time.Time, all map[string]*api.Account, out []Action) []Action {
 	changed := map[string]bool{}
 	for tenant, a := range all { // the order does not matter
-		switch {
-		case a.Restricted():
-			z.fleet.accounts[tenant], changed[tenant] = &account{Account: *a, tenant: tenant}, true
-		case z.fleet.accounts[tenant] != nil:
+		if old := z.fleet.accounts[tenant]; old != nil {
+			z.peers.countZones(old, -1)
 			delete(z.fleet.accounts, tenant)
 			changed[tenant] = true
+		}
+		if a.Restricted() {
+			z.fleet.accounts[tenant], changed[tenant] = &account{Account: *a, tenant: tenant}, true
+			z.peers.countZones(z.fleet.accounts[tenant], 1)
 		}
 	}
 	if len(changed) == 0 {

@@ -58,7 +58,7 @@ func TestTenantLimitHoldsCallsOfAllItsFunctions(t *testing.T) {
 	wake := *find(b.acts, ActWake, "i4")
 	b.now = wake.At
 	b.step(&Event{Kind: EvWake, ID: "i4", Gen: wake.Gen})
-	b.rejectedWith("i4", api.CodeOverloaded, "tenant t is limited to 2 running calls per zone; the cluster's")
+	b.rejectedWith("i4", api.CodeOverloaded, "tenant t is limited to 2 per zone; the cluster's")
 	b.invoke("i5", "f")
 	b.ran("i5", "")
 	b.account(api.TenantActive, api.TenantLimits{})
@@ -234,6 +234,11 @@ func TestModelCallsFollowTheAccountOfTheirCaller(t *testing.T) {
 	b.account(api.TenantActive, api.TenantLimits{Zones: []string{"far"}})
 	b.chat("excluded", "owner")
 	b.rejectedWith("excluded", api.CodeUnavailable, "limited to zone far")
+	b.step(&Event{Kind: EvFunctions, Deleted: []string{"t/f", "t/deadline"}})
+	b.account(api.TenantActive, api.TenantLimits{Zones: []string{"farther"}})
+	if pins := b.z.peers.pinnedZones(); !slices.Equal(pins, []string{"farther"}) {
+		t.Errorf("it asks for shares towards %v", pins)
+	}
 }
 
 // BenchmarkArrivalWithAccounts is BenchmarkArrival in a zone of 10 nodes, for a tenant with limits.

@@ -275,8 +275,8 @@ func (z *Zone) throttle(now time.Time, c *call, l *limit, why string, out []Acti
 	message := fmt.Sprintf("function %s is at its concurrency limit in zone %s (max-running %d): %s",
 		c.fn.spec.Name, z.cfg.Zone, l.max, why)
 	if l.tenant != "" {
-		message = fmt.Sprintf("%s in zone %s: %s", why, z.cfg.Zone,
-			api.DescribeLimit(l.tenant, "max-running", fmt.Sprintf("%d running calls per zone", l.max)))
+		message = fmt.Sprintf("too many running calls in zone %s (%s): %s", z.cfg.Zone, why,
+			api.DescribeLimit(l.tenant, "max-running", fmt.Sprintf("%d per zone", l.max)))
 	}
 	return z.rejectLimited(now, c, api.CodeOverloaded, message, out)
 }

@@ -24,6 +24,8 @@ type peers struct {
 	copies copies              // of other sites' inputs at this site
 	homes  keyTable[home]
 	budget budget
+	// tenantZones counts, for each zone, the tenants whose limit allows it and excludes this one.
+	tenantZones map[string]int
 	// longCallAt is when a call last ran long enough to serve as a probe.
 	longCallAt time.Time
 }

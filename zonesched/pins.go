@@ -130,11 +130,7 @@ func (pe *peers) pinnedZones() []string {
 	for _, f := range pe.fleet.fns {
 		add(f.zones(), f.remotes.calledAt)
 	}
-	for _, a := range pe.fleet.accounts { // a tenant without functions may call models
-		if !a.allowsZone(pe.cfg.Zone) {
-			add(a.Limits.Zones, time.Time{})
-		}
-	}
+	add(sortedKeys(pe.tenantZones), time.Time{}) // a tenant without functions may call models
 	zones := sortedKeys(called)
 	slices.SortStableFunc(zones, func(a, b string) int { return called[b].Compare(called[a]) })
 	return zones[:min(len(zones), api.MaxDigestZones)]

@@ -124,6 +124,6 @@ func checkCount(c *catalog.Catalog, most int, f *api.Function, deploying []strin
 	if count < most {
 		return nil
 	}
-	return fmt.Errorf("%w: function %s would be number %d: %s", api.ErrDenied, f.Name, count+1,
-		api.DescribeLimit(f.Tenant, "functions", fmt.Sprintf("%d functions", most)))
+	return fmt.Errorf("%w: too many functions to add %s: %s", api.ErrDenied, f.Name,
+		api.DescribeLimit(f.Tenant, "functions", fmt.Sprint(most)))
 }

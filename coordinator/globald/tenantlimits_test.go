@@ -71,7 +71,7 @@ func TestTenantLimits(t *testing.T) {
 	if byCount[2] != 4 || byCount[1] != 0 {
 		t.Errorf("names by their successful deployments: %v, want both of 4 names", byCount)
 	}
-	want(deploy("h", 64), "would be number 6: tenant t is limited to 5 functions")
+	want(deploy("h", 64), "too many functions to add h: tenant t is limited to 5;")
 	want(deploy("f", 64), "")
 	want(catalog.Command{Kind: catalog.DeleteFunction, Tenant: "t", Name: "f"}, "")
 	want(deploy("h", 64), "")

@@ -96,7 +96,7 @@ func (t *tenantLimits) admitCall(ctx context.Context, who *Identity) error {
 	}
 	return notStarted{accountError{
 		fmt.Errorf("%w: too many calls at this gateway: %s", api.ErrOverloaded,
-			api.DescribeLimit(who.Tenant, "calls-per-second", fmt.Sprintf("%d calls per second", most))),
+			api.DescribeLimit(who.Tenant, "calls-per-second", fmt.Sprintf("%d per second", most))),
 		time.Duration((1 - bucket.TokensAt(now)) / float64(most) * float64(time.Second)),
 	}}
 }

@@ -92,7 +92,7 @@ func TestCallsPerSecond(t *testing.T) {
 		d.want(d.do("POST", "/async-function/open.acme", "", ""), 202, "")
 		for _, path := range waysOfCalling {
 			w := d.do("POST", path, acmeToken, "{}")
-			if d.wantBody(w, 429, "tenant acme is limited to 2 calls per second"); w.Header().Get("Retry-After") != "1" {
+			if d.wantBody(w, 429, "tenant acme is limited to 2 per second"); w.Header().Get("Retry-After") != "1" {
 				t.Errorf("%s: %v", path, w.Header())
 			}
 		}
