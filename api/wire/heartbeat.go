@@ -88,6 +88,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			integer(r, &to.Flushed)
 		case "ck":
 			r.healthCheck(&to.HealthCheck)
+		case "gv":
+			r.flag(&to.GVisor)
 		case "by":
 			r.flag(&to.ByUse)
 		case "jo":

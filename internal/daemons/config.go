@@ -251,6 +251,8 @@ type NodeConfig struct {
 	AcceleratorDevices []string `koanf:"accelerator_devices" doc:"devices for functions that request an accelerator"`
 	// SharedPaths is process.Config.SharedPaths.
 	SharedPaths []string `koanf:"shared_paths" doc:"paths or globs that isolated functions can read; not for images"`
+	// GVisor is process.Config.GVisor.
+	GVisor string `koanf:"gvisor" doc:"path or name of runsc, to run all process functions in gVisor; empty is off"`
 	// S3Stores are for functions that opt in with api.Extras.S3.
 	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache, each {name, url, ca_file, tenants}"`
 }
@@ -298,6 +300,7 @@ func (c *NodeConfig) process(log *slog.Logger) process.Config {
 	p := process.DefaultConfig()
 	p.Dir, p.Log = filepath.Join(c.Node.Dir, "process"), log
 	p.Closed, p.AcceleratorDevices, p.SharedPaths = c.closed(), c.AcceleratorDevices, c.SharedPaths
+	p.GVisor = c.GVisor
 	return p
 }
 

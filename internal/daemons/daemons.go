@@ -319,6 +319,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		deps.Server, err = attached.New(cfg.Attach, keepAlive, log.With("node", cfg.Node.Name))
 	} else {
 		cfg.Node.Node.Cores = cmp.Or(cfg.Node.Node.Cores, min(process.Cores(), float64(cfg.Node.Node.Slots)))
+		cfg.Node.Node.GVisor = cfg.GVisor != ""
 		err = n.startRuntimes(&cfg, &deps)
 	}
 	if err != nil {

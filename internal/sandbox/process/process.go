@@ -66,6 +66,8 @@ type Config struct {
 	// SharedPaths are files and directories that isolated functions can read, besides the node's programs: absolute
 	// paths or patterns. Images do not get them. Those that do not exist are ignored.
 	SharedPaths []string
+	// GVisor is the path or name of runsc. If set, all functions run in gVisor, and New fails if they cannot.
+	GVisor string
 	// Watch makes the node poll processes to limit their memory, even if it could use cgroups.
 	Watch bool
 }
