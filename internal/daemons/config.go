@@ -275,6 +275,8 @@ func (c *NodeConfig) Validate() error {
 		c.HTTP.noLinger(), c.Node.Validate(), c.Attach.Validate(),
 		process.CheckPaths("accelerator_devices", c.AcceleratorDevices), process.CheckPaths("shared_paths", c.SharedPaths))
 	v.Add(invalid("s3_stores", CheckS3Stores(c.S3Stores)))
+	v.Require(c.GVisor == "" || c.Node.Node.Accelerator == "" || c.Attach.Enabled(),
+		"gvisor: functions get no devices there; remove it or node.node.accelerator")
 	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
 	for _, addr := range c.Closed {
 		_, port, err := net.SplitHostPort(addr)

@@ -131,6 +131,9 @@ func (g *group) signal(s syscall.Signal) {
 	}
 	groups := map[int]bool{g.cmd.Process.Pid: true}
 	if g.init != nil && s != syscall.SIGKILL {
+		if g.init.SignalGuest(s) {
+			return
+		}
 		for _, child := range g.init.Children() {
 			if id, err := syscall.Getpgid(child); err == nil {
 				groups[id] = true

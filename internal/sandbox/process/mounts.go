@@ -146,6 +146,9 @@ func (b *box) sandboxPath(file string) string {
 
 // launch starts the process, isolated or not. With namespaces, it returns its init.
 func (b *box) launch(cmd *exec.Cmd) (*launch.Init, error) {
+	if err := b.checkGVisor(); err != nil {
+		return nil, err
+	}
 	if b.mounts == nil && b.rt.isolation.restricts(b.fn) {
 		return nil, b.restrict(cmd)
 	}
@@ -194,6 +197,7 @@ func (b *box) launch(cmd *exec.Cmd) (*launch.Init, error) {
 			return nil, err
 		}
 	}
+	b.useGVisor(s)
 	inside, first, err := launch.Start(cmd, s, b.quota.start)
 	if err != nil || !private {
 		return first, err

@@ -13,6 +13,8 @@
 // write to their inputs (hard links to the node's copies). They also use the node's network, while isolated functions
 // have a private one: see package outbound.
 //
+// With Config.GVisor, all functions are isolated, and run in gVisor inside their namespaces.
+//
 // The memory of functions with HoldMemory is limited: by cgroups where the node may create them, and otherwise by
 // polling their processes a few times a second.
 //
@@ -100,6 +102,7 @@ type Runtime struct {
 	pool    *warmpool.Pool[prestarted]
 
 	isolation *isolation
+	gvisor    *gvisor
 	outbound  *outbound.Host
 }
 
@@ -142,6 +145,9 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	if err := r.isolation.imageErr; err != nil && !errors.Is(err, r.isolation.why) {
 		cfg.Log.Warn("this machine cannot run images", "reason", err)
+	}
+	if err := r.openGVisor(); err != nil {
+		return nil, errors.Join(fmt.Errorf("gvisor: %w", err), r.Close())
 	}
 	return r, nil
 }
@@ -193,7 +199,7 @@ func (r *Runtime) executable(digest string) string { return filepath.Join(r.cfg.
 // Prepare makes an executable file from the artifact, or unpacks it, once for each digest. It also unpacks the layers,
 // once for each list of them.
 func (r *Runtime) Prepare(ctx context.Context, fn *api.Function, artifact string) error {
-	p, err := r.open(ctx, fn, artifact)
+	p, err := r.open(ctx, r.gvisor.confine(fn), artifact)
 	if err != nil {
 		return fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
@@ -236,6 +242,7 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 // StartWith is Start with links. Only a private network has a proxy for an S3 store.
 func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
 	links sandbox.Links) (sandbox.Sandbox, error) {
+	fn = r.gvisor.confine(fn)
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
@@ -282,8 +289,12 @@ func (r *Runtime) Forget(digest string) {
 	r.trash.Put(r.cacheDir(digest))
 }
 
-// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions.
+// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions,
+// and then ",gvisor" if they run in gVisor.
 func (r *Runtime) Isolation() string {
+	if r.gvisor != nil {
+		return r.isolation.level + ",cgroup,gvisor"
+	}
 	if r.groups != nil {
 		return r.isolation.level + ",cgroup"
 	}

@@ -30,7 +30,8 @@ const (
 type quota struct {
 	fn    *api.Function
 	group *cgroup.Group // nil without cgroups: then the watcher enforces the limit
-	// init is the memory of the sandbox's init, in bytes. It is in the group, but does not count against the function.
+	// init is the memory of the sandbox's init and of gVisor, in bytes. It is in the group, but does not count against
+	// the function.
 	init int64
 	// excess is how much memory the watcher found above the limit, in bytes. 0: none.
 	excess atomic.Int64
@@ -44,7 +45,7 @@ func (q *quota) declared() int64 { return int64(q.fn.MemoryMB) << 20 }
 func (r *Runtime) newQuota(fn *api.Function) *quota {
 	q := &quota{fn: fn}
 	if r.isolation.isolates(fn) {
-		q.init = r.isolation.initBytes
+		q.init = r.isolation.initBytes + r.gvisor.memory()
 	}
 	if r.groups == nil {
 		return q

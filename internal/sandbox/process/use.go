@@ -51,6 +51,8 @@ func (b *box) Usage() (u sandbox.Usage, err error) {
 	}
 	// The overhead of the kernel and shared libraries adds up where many sandboxes are idle.
 	u.Memory, u.Peak = u.Memory+overhead, b.meter.peak+overhead
+	// A function's peak applies on all nodes, so it leaves out gVisor. What a sandbox holds now takes this node's memory.
+	u.Peak = max(u.Peak-b.rt.gvisor.memory(), u.Memory)
 	return u, nil
 }
 

@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -16,15 +17,32 @@ import (
 type Init struct {
 	cmd    *exec.Cmd
 	status *os.File // delivers the program's wait status, and then EOF
+	guest  *os.File // takes signals for the processes in gVisor; nil without it
 }
 
-func newInit(cmd *exec.Cmd) (*Init, error) {
+func newInit(cmd *exec.Cmd, gvisor bool) (*Init, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	cmd.ExtraFiles = append(cmd.ExtraFiles, w)
-	return &Init{cmd: cmd, status: r}, nil
+	i := &Init{cmd: cmd, status: r}
+	if gvisor {
+		if cmd.Stdin, i.guest, err = os.Pipe(); err != nil {
+			return nil, errors.Join(err, r.Close())
+		}
+	}
+	return i, nil
+}
+
+// SignalGuest sends a signal to all processes in gVisor, and reports whether the sandbox has gVisor. A signal to runsc
+// would kill them at once.
+func (i *Init) SignalGuest(s syscall.Signal) bool {
+	if i.guest == nil {
+		return false
+	}
+	_, _ = i.guest.Write([]byte{byte(s)}) // EPIPE: they have exited
+	return true
 }
 
 // Wait waits until the program has exited, and returns how. Other processes of the sandbox can still run.
@@ -64,6 +82,9 @@ func (i *Init) Children() (pids []int) {
 func (i *Init) Close() error {
 	if i == nil {
 		return nil
+	}
+	if i.guest != nil {
+		return errors.Join(i.guest.Close(), i.status.Close())
 	}
 	return i.status.Close()
 }

@@ -69,13 +69,16 @@ func Start(cmd *exec.Cmd, s *prepare.Spec, start func(*exec.Cmd) error) (*Inside
 	var initProc *Init
 	if s.Root != "" {
 		isolate(cmd.SysProcAttr, s)
-		initProc, err = newInit(cmd)
+		initProc, err = newInit(cmd, s.GVisor != nil)
 	}
 	if err == nil {
 		err = start(cmd)
 	}
 	for _, f := range cmd.ExtraFiles {
 		_ = f.Close() // only the sandbox writes
+	}
+	if signals, ok := cmd.Stdin.(*os.File); ok && s.GVisor != nil {
+		_ = signals.Close() // only the sandbox reads
 	}
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("new namespaces: %w", err), initProc.Close())

@@ -31,14 +31,19 @@ func (s *Spec) fields(c *codec) {
 	}
 	numbers(c, &s.User)
 	numbers(c, &s.Tasks)
-	list(c, &s.Mounts, func(m *Mount) {
-		texts(c, &m.From, &m.To)
-		flags(c, &m.Link, &m.Write)
-	})
+	mounts(c, &s.Mounts)
 	list(c, &s.Filter, func(i *Instruction) {
 		numbers(c, &i.Op)
 		numbers(c, &i.Jt, &i.Jf)
 		numbers(c, &i.K)
+	})
+	optional(c, &s.GVisor, func(g *GVisor) {
+		texts(c, &g.ID, &g.InitDir)
+		numbers(c, &g.MemoryMB)
+		mounts(c, &g.Mounts)
+		for _, l := range []*[]string{&g.Init, &g.Shared} {
+			list(c, l, func(v *string) { texts(c, v) })
+		}
 	})
 	optional(c, &s.Network, func(n *Network) {
 		numbers(c, &n.Port, &n.Sockets)
@@ -47,6 +52,13 @@ func (s *Spec) fields(c *codec) {
 			numbers(c, &p.Port, &p.Backlog, &p.Mark)
 			texts(c, &p.Rules)
 		})
+	})
+}
+
+func mounts(c *codec, l *[]Mount) {
+	list(c, l, func(m *Mount) {
+		texts(c, &m.From, &m.To)
+		flags(c, &m.Link, &m.Write)
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 
 // buildImage builds the sandbox's root file system at s.Root from an image. The image decides what is there: its links
 // must not lead to the machine's files. So all paths go through os.Root, and mount targets are passed as open files.
-func (s *Spec) buildImage() error {
+func (s *Spec) buildImage(private []fileSystem, points map[string]string) error {
 	if err := s.mountImage(); err != nil {
 		return err
 	}
@@ -35,7 +35,6 @@ func (s *Spec) buildImage() error {
 	if _, err := rootfs.MkdirAll(root, s.Dir, s.User); err != nil {
 		return err
 	}
-	points := map[string]string{}
 	for _, m := range private {
 		if points[m.dir], err = mountPoint(root, m.dir, true, s.User); err != nil {
 			return err

@@ -21,11 +21,13 @@ const (
 // maxTerminals is how many pseudo-terminals a sandbox can have. The kernel has some thousands for the whole machine.
 const maxTerminals = 64
 
-// private are the file systems that each sandbox gets a new instance of.
-var private = []struct {
+// fileSystem is one that each sandbox gets a new instance of.
+type fileSystem struct {
 	kind, dir, options string
 	flags              uintptr
-}{
+}
+
+var privateFileSystems = []fileSystem{
 	{"proc", "/proc", "", syscall.MS_NOSUID | syscall.MS_NODEV | syscall.MS_NOEXEC},
 	{"tmpfs", "/dev/shm", "mode=1777", syscall.MS_NOSUID | syscall.MS_NODEV},
 	{
@@ -34,8 +36,17 @@ var private = []struct {
 	},
 }
 
-// build builds the sandbox's root file system at s.Root.
-func (s *Spec) build() error {
+// buildRoot builds the sandbox's root file system at s.Root. For an image, it returns where each mount is in there.
+func (s *Spec) buildRoot(private []fileSystem) (points map[string]string, err error) {
+	if len(s.Image) == 0 {
+		return nil, s.build(private)
+	}
+	points = map[string]string{}
+	return points, s.buildImage(private, points)
+}
+
+// build builds the sandbox's root file system at s.Root from its mounts.
+func (s *Spec) build(private []fileSystem) error {
 	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return failed("mount", "/", err)
 	}

@@ -26,6 +26,11 @@ const (
 )
 
 func init() {
+	// Functions that are built into this binary start it by the same path, with arguments.
+	if len(os.Args) == 1 && os.Args[0] == GuestInit {
+		runGuest()
+		os.Exit(0)
+	}
 	if len(os.Args) == 0 || os.Args[0] != Name {
 		return
 	}
@@ -73,12 +78,11 @@ func (s *Spec) setUp() error {
 			return err
 		}
 	}
-	umask := syscall.Umask(0o022) // the sandbox's user can be another one
-	build := s.build
-	if len(s.Image) > 0 {
-		build = s.buildImage
+	if s.GVisor != nil {
+		return s.setUpGVisor()
 	}
-	if err := build(); err != nil {
+	umask := syscall.Umask(0o022) // the sandbox's user can be another one
+	if _, err := s.buildRoot(privateFileSystems); err != nil {
 		return err
 	}
 	if err := s.enter(); err != nil {

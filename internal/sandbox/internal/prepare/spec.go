@@ -45,6 +45,8 @@ type Spec struct {
 	SessionDir string
 	// Filter is a seccomp BPF program. Its instructions have the same fields in the same order as the kernel's.
 	Filter []Instruction
+	// GVisor, if set, runs the program in gVisor, without Filter. It needs Root.
+	GVisor *GVisor
 }
 
 // Instruction is one BPF instruction of a Filter.

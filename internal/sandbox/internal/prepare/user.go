@@ -21,6 +21,9 @@ const maxAccountBytes = 1 << 20
 // fail without a name.
 func (s *Spec) addUser(root string) error {
 	uid, gid := strconv.Itoa(cmp.Or(s.User, os.Getuid())), strconv.Itoa(cmp.Or(s.User, os.Getgid()))
+	if s.GVisor != nil {
+		uid, gid = strconv.Itoa(guestUser), strconv.Itoa(guestUser)
+	}
 	home := s.getenv("HOME")
 	if bytes.ContainsAny([]byte(home), ":\n") {
 		home = "/"
