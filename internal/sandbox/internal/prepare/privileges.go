@@ -40,8 +40,7 @@ func (s *Spec) dropPrivileges() error {
 		}
 	}
 	if id := s.User; id != 0 {
-		// The user must own the pipe of its output to open /dev/stdout and /dev/stderr.
-		err := errors.Join(syscall.Fchown(syscall.Stdout, id, id), syscall.Setgroups(nil), syscall.Setresgid(id, id, id),
+		err := errors.Join(givePipe(syscall.Stdout, id), syscall.Setgroups(nil), syscall.Setresgid(id, id, id),
 			syscall.Setresuid(id, id, id))
 		if err != nil {
 			return failed("setuid", strconv.Itoa(id), err)
@@ -61,6 +60,16 @@ func (s *Spec) dropPrivileges() error {
 		err = syscall.ESRCH
 	}
 	return failed("prctl", s.Path, err)
+}
+
+// givePipe makes the user the owner of the pipe of its output, to open /dev/stdout and /dev/stderr. Any other file
+// keeps its owner: the output of a probe is the machine's /dev/null.
+func givePipe(fd, user int) error {
+	var st syscall.Stat_t
+	if err := syscall.Fstat(fd, &st); err != nil || st.Mode&syscall.S_IFMT != syscall.S_IFIFO {
+		return err
+	}
+	return syscall.Fchown(fd, user, user)
 }
 
 // filter installs the seccomp filter, irreversibly.
