@@ -105,7 +105,9 @@ func (n *node) measure(now time.Time, m *wire.Completion) (stalledMs float64) {
 	}
 	r.h.fn.startCPU.add(cpuMs)
 	n.fleet.startCPU.add(cpuMs)
-	return r.stalledMs(m.InitMs, cpuMs)
+	stalledMs = r.stalledMs(m.InitMs, cpuMs)
+	r.h.fn.byKernel.add(n, m.InitMs-stalledMs)
+	return stalledMs
 }
 
 // stalledMs is the part of a start of tookMs in which it waits for a core.

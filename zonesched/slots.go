@@ -97,13 +97,14 @@ func (s *slotNode) adjust(pr *pricer, now time.Time, c *call, n *node, k *policy
 // adjustStart makes sure that a cold start is expected to take as long as those that were measured or are in progress.
 func (s *slotNode) adjustStart(pr *pricer, now time.Time, f *function, n *node, k *policy.Candidate) {
 	web := f.spec.CallsPerSandbox() != 1
+	k.Stall(n.gvisorMs(f))
 	// The predictor learns only from calls, so it knows nothing of prewarms: a call would start a web server for seconds
 	// instead of waiting a moment for a warm one.
 	if web && f.coldMs.n > 0 {
-		k.Stall(s.startMs(n, f, k.Sandbox) - k.Est.MedianMs())
+		k.Stall(min(s.startMs(n, f, k.Sandbox), n.maxStartMs(f)) - k.Est.MedianMs())
 	}
 	if f.startCPU.n > 0 { // no start is shorter than its CPU time
-		k.Stall(f.startCPU.v - k.Est.MedianMs())
+		k.Stall(min(f.startCPU.v, n.maxStartMs(f)) - k.Est.MedianMs())
 	}
 	// A second start of a web server must never look better than joining the first.
 	known := k.Est.Source == api.SourceForest && !web

@@ -63,6 +63,17 @@ func DefaultConfig() Config {
 	}
 }
 
+// className returns the hardware class that the node reports. Functions run slower in gVisor, so that is part of it.
+func (c Config) className() string {
+	switch {
+	case !c.GVisor:
+		return c.Class
+	case c.Class == "":
+		return "gvisor"
+	}
+	return c.Class + "-gvisor"
+}
+
 // Validate reports all errors.
 func (c Config) Validate() error {
 	var v api.Validator
@@ -73,7 +84,8 @@ func (c Config) Validate() error {
 	v.Require(c.Artifacts >= 0 && c.Artifacts <= wire.MaxSandboxes,
 		"artifacts %d: want 0-%d", c.Artifacts, wire.MaxSandboxes)
 	v.Require(c.LinkMbps >= 0, "link_mbps %v: want at least 0", c.LinkMbps)
-	v.Require(len(c.Class) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class), api.MaxNameLen)
+	v.Require(len(c.className()) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class),
+		api.MaxNameLen-len(c.className())+len(c.Class))
 	v.Require(c.PricePerHour >= 0 && c.PricePerHour <= api.MaxPrice,
 		"price_per_hour %v: want 0-%v", c.PricePerHour, float64(api.MaxPrice))
 	v.Require(c.EnergyClass <= api.MaxEnergyClass, "energy_class %d: want 0-%d", c.EnergyClass, api.MaxEnergyClass)

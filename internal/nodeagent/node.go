@@ -242,7 +242,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 	hb := &wire.Heartbeat{
 		Zone: n.cfg.Zone, Node: n.cfg.Name, Boot: n.boot, Epoch: n.epoch, SeenSeq: n.seenSeq, CompletionSeq: n.told,
 		Slots: n.cfg.Slots, Cores: n.cfg.Cores, MemMB: n.cfg.MemoryMB, MemUsedMB: n.usedMB(), LinkMbps: n.cfg.LinkMbps,
-		Class: api.HardwareClass(n.cfg.Class), ClassName: n.cfg.Class,
+		Class: api.HardwareClass(n.cfg.className()), ClassName: n.cfg.className(),
 		PricePerHour: n.cfg.PricePerHour, EnergyClass: n.cfg.EnergyClass, Labels: n.labels,
 		Draining: n.draining || n.out || n.leaderTooOld, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
