@@ -55,11 +55,13 @@ type ZoneSpeed struct {
 type NodeKind struct {
 	Labels   Labels `msgpack:"l" json:"labels"`
 	MemoryMB int    `msgpack:"m" json:"memory_mb"`
+	// Excludes names the classes of functions that the nodes' Restrictions forbid.
+	Excludes []string `msgpack:"ex,omitempty" json:"excludes,omitempty"`
 }
 
 // Covers reports whether every function that fits nodes of kind o also fits nodes of kind k.
 func (k *NodeKind) Covers(o *NodeKind) bool {
-	return k.MemoryMB >= o.MemoryMB && k.Labels.Meet(&o.Labels)
+	return k.MemoryMB >= o.MemoryMB && k.Labels.Meet(&o.Labels) && containsAll(o.Excludes, k.Excludes)
 }
 
 // Digest is a summary of a zone. Its leader sends one to the coordinator each second. The size is limited, so it
@@ -149,6 +151,7 @@ func (d *Digest) Validate() error {
 			v.Add(fmt.Errorf("kind of nodes: %w", err))
 		}
 		v.Require(k.MemoryMB >= 0, "nodes of %d MB: want at least 0", k.MemoryMB)
+		v.Require(len(k.Excludes) <= MaxTags, "nodes with %d exclusions: want at most %d", len(k.Excludes), MaxTags)
 	}
 	for i := range d.Classes {
 		c := &d.Classes[i]

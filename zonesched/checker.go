@@ -213,7 +213,7 @@ func (ck *checker) checkProfiles() error {
 			}
 		}
 		for _, q := range ck.queue.lanes {
-			if p.labels.Meet(&q.calls[0].fn.needs) {
+			if p.takes(q.calls[0].fn) {
 				wanted++
 			}
 		}
@@ -237,7 +237,7 @@ func (ck *checker) checkProfiles() error {
 	for _, f := range ck.fleet.fns {
 		on := 0
 		for id, p := range ck.fleet.profiles {
-			meets := p.labels.Meet(&f.needs) && mayRunIn(f.spec, ck.cfg.Zone) && f.secretError == ""
+			meets := p.takes(f) && mayRunIn(f.spec, ck.cfg.Zone) && f.secretError == ""
 			if f.fits[id] != meets || meets && (on >= len(f.on) || f.on[on] != p) {
 				return fmt.Errorf(
 					"function %s that needs %s and profile %d of %s: fits %v", f.id, &f.needs, id, &p.labels,

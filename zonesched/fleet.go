@@ -208,6 +208,8 @@ type listing struct {
 	memMB   int        // as the profile's largest counts it
 	openAt  int        // its index in its profile's open nodes; -1 if it is not open
 	lost    bool       // it is in fleet.lost
+	// restrictions are as reported, and may be nil. They also choose its profile.
+	restrictions *api.Restrictions
 }
 
 // counts is n's part of the totals.

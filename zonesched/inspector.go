@@ -118,7 +118,7 @@ func (in *Inspector) Kinds(limit int) []api.NodeKind {
 	}
 	var out []api.NodeKind
 	for _, p := range in.fleet.profiles {
-		k := api.NodeKind{MemoryMB: min(p.largestIn(), asked.MemoryMB)}
+		k := api.NodeKind{MemoryMB: min(p.largestIn(), asked.MemoryMB), Excludes: p.restrictions.Excludes()}
 		if k.Labels.Models = p.labels.Models; slices.Contains(p.labels.Runs, api.RunsModels) {
 			k.MemoryMB = 0
 		}

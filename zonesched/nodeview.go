@@ -65,7 +65,7 @@ func (in *Inspector) Node(now time.Time, name string) *zoneview.Node {
 	return &v
 }
 
-// Largest returns the node with the most memory for each set of labels. Lost and drained ones count.
+// Largest returns the node with the most memory for each set of labels and restrictions. Lost and drained ones count.
 func (in *Inspector) Largest(now time.Time) []zoneview.Node {
 	out := []zoneview.Node{}
 	for _, p := range in.fleet.profiles {
@@ -93,6 +93,7 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
 		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), HealthCheck: n.contact.healthCheck, Server: n.spec.server,
 		S3Stores: n.s3Stores, CPUPressure: n.spec.pressure, CPUUsed: float64(n.spec.cpuUsed) / 1000,
+		Restrictions: n.listing.restrictions, GVisor: n.spec.gvisor,
 	}
 	if times, since := n.slower(); times > 0 && n.health.live && n.spec.server == nil { // servers are unequal by nature
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))

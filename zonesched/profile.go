@@ -7,8 +7,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// profile is one set of labels and the nodes that have it. There are few sets, however many nodes there are. A
-// function knows which profiles it fits, so a check is one look into an array.
+// profile is one set of labels and restrictions, and the nodes that have it. There are few sets, however many nodes
+// there are. A function knows which profiles it fits, so a check is one look into an array.
 type profile struct {
 	id     int
 	labels api.Labels // sorted
@@ -19,6 +19,8 @@ type profile struct {
 	largest int
 	// wanted is how many lanes with waiting calls belong to functions that fit here.
 	wanted int
+	// restrictions are equivalent to those of each node, and may be nil.
+	restrictions *api.Restrictions
 }
 
 // openNodes are a profile's nodes of one hardware class that are in service and have a free slot, in no order.
@@ -45,14 +47,16 @@ const maxProfiles = 256
 // fits reports whether n has the labels that f needs. Memory is checked elsewhere.
 func (n *node) fits(f *function) bool { return f.fits[n.profile.id] }
 
-// setLabels puts n into the profile of the labels that it reports.
-func (fl *fleet) setLabels(n *node, l *api.Labels) {
+// setLabels puts n into the profile of the labels and restrictions that it reports.
+func (fl *fleet) setLabels(n *node, l *api.Labels, r *api.Restrictions) {
+	same := n.profile != nil && n.listing.labels.Equal(l) && n.profile.restrictions.Equivalent(r)
+	n.listing.restrictions = r
 	// a node that only counts as one without labels may have a profile of its own now
-	if n.profile != nil && n.listing.labels.Equal(l) && (n.profile != fl.profiles[0] || l.IsZero()) {
+	if same && (n.profile != fl.profiles[0] || l.IsZero()) {
 		return
 	}
 	n.listing.labels = *l
-	p := fl.profileOf(l)
+	p := fl.profileOf(l, r)
 	if p == n.profile {
 		return
 	}
@@ -67,23 +71,23 @@ func (fl *fleet) setLabels(n *node, l *api.Labels) {
 	fl.touch(n)
 }
 
-// profileOf returns the profile of a node's labels, and makes it if needed.
-func (fl *fleet) profileOf(l *api.Labels) *profile {
+// profileOf returns the profile of a node's labels and restrictions, and makes it if needed.
+func (fl *fleet) profileOf(l *api.Labels, r *api.Restrictions) *profile {
 	none := fl.profiles[0]
-	if l.IsZero() || l.Validate() != nil {
-		return none
+	var labels api.Labels
+	if l.Validate() == nil {
+		labels = l.Clone()
 	}
-	labels := l.Clone()
 	unused := -1
 	for i, p := range fl.profiles {
-		if p.labels.Equal(&labels) {
+		if p.labels.Equal(&labels) && p.restrictions.Equivalent(r) {
 			return p
 		}
 		if i > 0 && len(p.nodes) == 0 {
 			unused = i
 		}
 	}
-	p := &profile{id: len(fl.profiles), labels: labels, largest: -1}
+	p := &profile{id: len(fl.profiles), labels: labels, restrictions: r, largest: -1}
 	switch {
 	case unused >= 0:
 		p.id = unused
@@ -103,7 +107,27 @@ func (fl *fleet) profileOf(l *api.Labels) *profile {
 }
 
 func (f *function) suits(p *profile) bool {
-	return !f.excluded && f.secretError == "" && p.labels.Meet(&f.needs)
+	return !f.excluded && f.secretError == "" && p.takes(f)
+}
+
+// takes reports whether p's nodes have the labels that f needs, and allow it.
+func (p *profile) takes(f *function) bool {
+	return p.labels.Meet(&f.needs) && p.restrictions.Forbids(f.spec) == ""
+}
+
+// misfits reports whether f.fits is out of date: a new version may differ in what some nodes forbid.
+func (fl *fleet) misfits(f *function) bool {
+	return slices.ContainsFunc(fl.profiles, func(p *profile) bool { return f.fits[p.id] != f.suits(p) })
+}
+
+// whyForbidden returns a restriction of nodes in service that could otherwise run f, or "".
+func (fl *fleet) whyForbidden(f *function) string {
+	for _, p := range fl.profiles {
+		if why := p.restrictions.Forbids(f.spec); why != "" && p.totals.slots > 0 && p.labels.Meet(&f.needs) {
+			return why
+		}
+	}
+	return ""
 }
 
 // matchProfile checks whether f fits a new profile.
@@ -256,6 +280,10 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 			}
 			fits = true
 		}
+	}
+	if why := fl.whyForbidden(f); why != "" && !fits {
+		return api.CodeUnavailable, fmt.Sprintf("no node in service in zone %s allows function %s: %s",
+			fl.cfg.Zone, f.spec.Name, why)
 	}
 	needs := f.needs.String()
 	switch {

@@ -147,7 +147,7 @@ func (n *node) restart(now time.Time) (lost []*running) {
 
 // describe updates what a node says of itself.
 func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
-	fl.setLabels(n, &hb.Labels)
+	fl.setLabels(n, &hb.Labels, hb.Restrictions)
 	n.health.live, n.health.draining, n.health.unreachable = true, hb.Draining, false
 	n.contact.lastSeen, n.seq.boot, n.s3Stores = now, hb.Boot, hb.S3Stores
 	spec := specOf(hb)

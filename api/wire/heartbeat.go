@@ -54,6 +54,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			integer(r, &to.EnergyClass)
 		case "lb":
 			r.labels(&to.Labels)
+		case "rs":
+			r.restrictions(&to.Restrictions)
 		case "up":
 			integer(r, &to.UptimeMs)
 		case "is":
@@ -151,6 +153,33 @@ func (r *reader) labels(to *api.Labels) {
 			list(r, &to.Runs, (*reader).text)
 		case "md":
 			list(r, &to.Models, (*reader).text)
+		default:
+			r.fail()
+		}
+	}
+}
+
+func (r *reader) restrictions(to **api.Restrictions) {
+	if *to == nil {
+		*to = new(api.Restrictions)
+	}
+	s := *to
+	for key := range r.keys {
+		switch string(key) {
+		case "mi":
+			r.text(&s.MinIsolation)
+		case "nh":
+			r.flag(&s.NoHostNetwork)
+		case "nw":
+			r.flag(&s.NoWasm)
+		case "na":
+			r.flag(&s.NoAccelerators)
+		case "t":
+			list(r, &s.Tenants, (*reader).text)
+		case "cr":
+			list(r, &s.ClosedRanges, (*reader).text)
+		case "u":
+			r.flag(&s.Untrusted)
 		default:
 			r.fail()
 		}

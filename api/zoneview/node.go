@@ -45,8 +45,17 @@ type Node struct {
 	Server *api.ModelServer `json:"server,omitempty"`
 	// S3Stores are as in wire.Heartbeat.
 	S3Stores []wire.S3Store `json:"s3_stores,omitempty"`
+	// Restrictions are nil if the node allows everything, or if the leader's release does not know them.
+	Restrictions *api.Restrictions `json:"restrictions,omitempty"`
+	// GVisor: its process functions run in gVisor.
+	GVisor bool `json:"gvisor,omitempty"`
 	// HealthCheck is the node's last health check.
 	HealthCheck *wire.HealthCheck `json:"-"`
+}
+
+// Suits reports whether the node has the labels in required, which is f.Requires(), and allows f.
+func (v *Node) Suits(f *api.Function, required *api.Labels) bool {
+	return v.Labels.Meet(required) && v.Restrictions.Forbids(f) == ""
 }
 
 // StoresFor returns the names of the S3 stores that the node offers to a tenant. proxied is false if it has no proxy

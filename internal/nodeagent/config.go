@@ -43,6 +43,8 @@ type Config struct {
 	Runs []string `koanf:"-"`
 	// GVisor means that the node runs its process functions in gVisor. Package daemons sets it.
 	GVisor bool `koanf:"-"`
+	// Restrictions say which functions the node rejects. They may be nil.
+	Restrictions *api.Restrictions `koanf:"-"`
 	// KeepAlive is the duration after which an idle sandbox expires; with "0s", it stays until its memory is needed.
 	// With "auto" it is api.DefaultKeepAlive, and single servers and functions with MinWarm are exempt.
 	KeepAlive string `koanf:"keep_alive" doc:"idle time until a sandbox expires; 0s: never; auto: 1h, with exemptions"`

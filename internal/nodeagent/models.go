@@ -67,7 +67,7 @@ func (n *Node) cannotRun(f *api.Function) string {
 	case n.server == nil && f.IsModel():
 		return "the node has no model server"
 	case n.server == nil:
-		return ""
+		return n.cfg.Restrictions.Forbids(f)
 	case !f.IsModel():
 		return "the node runs only the models of its server"
 	case n.server.Down != "":

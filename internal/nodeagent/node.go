@@ -248,7 +248,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
 		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.cfg.ByUse, Joins: true, Stages: true,
 		HTTP: true, WantsHello: n.helloEpoch != n.epoch || n.epoch.IsZero(), Server: n.server,
-		LowMemory: now.Before(n.lowUntil), GVisor: n.cfg.GVisor,
+		LowMemory: now.Before(n.lowUntil), GVisor: n.cfg.GVisor, Restrictions: n.cfg.Restrictions,
 	}
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{
