@@ -14,6 +14,8 @@ store:
   models: {replicas: 1}
 http:             # metrics and health checks
   listen: 127.0.0.1:7090
+# Safe defaults for untrusted code: see "Node restrictions" in docs/guides/configuration.md.
+# untrusted_tenants: true
 # Devices for functions that request an accelerator (default: all GPUs).
 # accelerator_devices: [/dev/nvidia1, /dev/nvidiactl, /dev/nvidia-uvm*]
 # Extra paths that isolated functions of all tenants can read.

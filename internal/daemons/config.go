@@ -245,8 +245,12 @@ type NodeConfig struct {
 	Attach attached.Config `koanf:"attach"`
 	// CompileWorkers is how many threads compile one WASM module.
 	CompileWorkers int `koanf:"compile_workers" doc:"threads that compile one WASM module"`
-	// Closed are servers of the cluster that isolated functions cannot reach. Those of NATS.URLs are always blocked.
-	Closed []string `koanf:"closed" doc:"HOST:PORT addresses blocked for isolated functions, besides NATS"`
+
+	RestrictionsConfig `koanf:",squash"`
+	// Closed are servers and ranges that isolated functions cannot reach. Servers and NATS.URLs are always blocked.
+	Closed []string `koanf:"closed" doc:"HOST:PORT addresses and CIDR ranges blocked for isolated functions, besides NATS"`
+	// Servers are the addresses of the cluster's servers, each HOST:PORT, where "rubato site" knows them.
+	Servers []string `koanf:"-"`
 	// AcceleratorDevices is process.Config.AcceleratorDevices. Narrow it to run one node per GPU on a machine.
 	AcceleratorDevices []string `koanf:"accelerator_devices" doc:"devices for functions that request an accelerator"`
 	// SharedPaths is process.Config.SharedPaths.
@@ -264,7 +268,7 @@ func DefaultNodeConfig() NodeConfig {
 	return NodeConfig{
 		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Store: stores,
 		HTTP: defaultHTTP("127.0.0.1:7090"), Node: noded.DefaultConfig(), CompileWorkers: wasm.DefaultConfig().CompileWorkers,
-		AcceleratorDevices: process.DefaultConfig().AcceleratorDevices,
+		AcceleratorDevices: process.DefaultConfig().AcceleratorDevices, RestrictionsConfig: defaultRestrictions(),
 	}
 }
 
@@ -276,10 +280,7 @@ func (c *NodeConfig) Validate() error {
 		process.CheckPaths("accelerator_devices", c.AcceleratorDevices), process.CheckPaths("shared_paths", c.SharedPaths))
 	v.Add(invalid("s3_stores", CheckS3Stores(c.S3Stores)))
 	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
-	for _, addr := range c.Closed {
-		_, port, err := net.SplitHostPort(addr)
-		v.Require(err == nil && port != "", "closed %q: want HOST:PORT, like 10.0.0.1:2379", addr)
-	}
+	v.Add(c.validateRestrictions())
 	return v.Err()
 }
 
@@ -299,6 +300,7 @@ func CheckS3Stores(stores []s3cache.Store) error {
 func (c *NodeConfig) process(log *slog.Logger) process.Config {
 	p := process.DefaultConfig()
 	p.Dir, p.Log = filepath.Join(c.Node.Dir, "process"), log
+	p.Restrictions = c.restrictions()
 	p.Closed, p.AcceleratorDevices, p.SharedPaths = c.closed(), c.AcceleratorDevices, c.SharedPaths
 	p.GVisor = c.GVisor
 	return p
@@ -306,7 +308,7 @@ func (c *NodeConfig) process(log *slog.Logger) process.Config {
 
 // closed returns the addresses that are blocked for isolated functions.
 func (c *NodeConfig) closed() []string {
-	all := slices.Clone(c.Closed)
+	all := slices.Concat(c.Closed, c.Servers)
 	for _, server := range c.NATS.URLs {
 		if !strings.Contains(server, "://") {
 			server = "nats://" + server

@@ -320,6 +320,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	} else {
 		cfg.Node.Node.Cores = cmp.Or(cfg.Node.Node.Cores, min(process.Cores(), float64(cfg.Node.Node.Slots)))
 		cfg.Node.Node.GVisor = cfg.GVisor != ""
+		cfg.Node.Node.Restrictions = cfg.restrictions()
 		err = n.startRuntimes(&cfg, &deps)
 	}
 	if err != nil {
@@ -354,6 +355,11 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	n.runtimes = append(n.runtimes, p)
 	n.conn.health.Static = health.SandboxRemarks(p)
 	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
+	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p}
+	deps.Deny, deps.S3Stores = p.DenyModelServers, cfg.S3Stores
+	if !cfg.Wasm {
+		return nil
+	}
 	wc := wasm.DefaultConfig()
 	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), n.log
 	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cmp.Or(cfg.Node.Node.Artifacts, wc.MaxKept)
@@ -361,9 +367,7 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	if err != nil {
 		return err
 	}
-	n.runtimes = append(n.runtimes, w)
-	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p, api.RuntimeWasm: w}
-	deps.Deny, deps.S3Stores = p.DenyModelServers, cfg.S3Stores
+	n.runtimes, deps.Runtimes[api.RuntimeWasm] = append(n.runtimes, w), w
 	return nil
 }
 

@@ -170,7 +170,7 @@ func (c *Config) Derive(file string) error {
 	n.Log, n.Store, n.NATS.URLs, n.NATS.TLS.CA, n.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileNode)
 	n.HTTP.Listen, n.HTTP.TLS = at(c.Listen, c.Ports.NodeHTTP), serverTLS
 	n.Node.Zone, n.Node.Name, n.Node.Dir = c.Zone, c.Name, filepath.Join(c.Dir, "node")
-	n.Site, n.Closed, n.Ephemeral = c.Site, closed, pooled
+	n.Site, n.Servers, n.Ephemeral = c.Site, closed, pooled
 	n.Store.Wait, n.Store.NoRepair = true, true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
@@ -187,7 +187,7 @@ func (c *Config) Derive(file string) error {
 			to.Inbox = "_INBOX." + user.Name // the prefix of the replies that this user may read
 		}
 	}
-	return nil
+	return n.Derive(file)
 }
 
 // setDefaults sets the names, addresses and directories that are unset. pooled means that the machine is one of many

@@ -19,6 +19,11 @@ func Lacks(capability string) error {
 	return fmt.Errorf("no %s: %w", capability, errors.Join(i.why, i.outboundErr, i.imageErr))
 }
 
+// Reaches checks a machine against a floor. why is what keeps it from a higher level, and from private networks.
+func Reaches(level string, why error, floor *api.Restrictions) error {
+	return (&isolation{level: level, why: why, outboundErr: why}).reaches(floor)
+}
+
 // AwaitPrestart waits until the interpreter that is being started waits for a function.
 func (r *Runtime) AwaitPrestart() { r.pool.Wait() }
 

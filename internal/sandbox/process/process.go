@@ -58,8 +58,12 @@ type Config struct {
 	// StopGrace is the time between SIGTERM and SIGKILL when a sandbox is closed (default 1 s).
 	// Until then it uses its memory.
 	StopGrace time.Duration
-	// Closed are addresses that functions with a private network cannot reach: HOST:PORT of the cluster's servers.
+	// Closed are addresses that functions with a private network cannot reach: HOST:PORT of the cluster's servers,
+	// and ranges in CIDR notation.
 	Closed []string
+	// Restrictions set the least isolation; New fails if the machine has less. They may be nil. The runtime does not
+	// reject the functions that they forbid: package nodeagent does.
+	Restrictions *api.Restrictions
 	// AcceleratorDevices are the device files and directories that an isolated function gets, writable, if it asks for an
 	// accelerator: absolute paths or patterns (default: all GPUs). Those that do not exist are ignored.
 	AcceleratorDevices []string
@@ -140,6 +144,9 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Log.Info("this machine limits the isolation of functions", "isolation", r.isolation.level,
 			"reason", r.isolation.why)
 	}
+	if err := r.isolation.reaches(cfg.Restrictions); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
 	if err := r.isolation.imageErr; err != nil && !errors.Is(err, r.isolation.why) {
 		cfg.Log.Warn("this machine cannot run images", "reason", err)
 	}
@@ -193,7 +200,7 @@ func (r *Runtime) executable(digest string) string { return filepath.Join(r.cfg.
 // Prepare makes an executable file from the artifact, or unpacks it, once for each digest. It also unpacks the layers,
 // once for each list of them.
 func (r *Runtime) Prepare(ctx context.Context, fn *api.Function, artifact string) error {
-	p, err := r.open(ctx, fn, artifact)
+	p, err := r.open(ctx, r.raise(fn), artifact)
 	if err != nil {
 		return fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
@@ -236,6 +243,7 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 // StartWith is Start with links. Only a private network has a proxy for an S3 store.
 func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
 	links sandbox.Links) (sandbox.Sandbox, error) {
+	fn = r.raise(fn)
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)

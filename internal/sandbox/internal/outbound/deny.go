@@ -2,13 +2,18 @@ package outbound
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
+
+// errClosedRange is the result of a connection to a denied range.
+var errClosedRange = fmt.Errorf("the address is in a denied range: %w", syscall.ECONNREFUSED)
 
 // lookupTimeout limits the DNS lookup of one server. After it, the name counts as unresolved.
 const lookupTimeout = 10 * time.Second
@@ -20,6 +25,7 @@ const lookupTimeout = 10 * time.Second
 // the first connection after DNS has recovered is allowed again. It is safe for concurrent use.
 type denyList struct {
 	servers map[int][]*server // by port
+	ranges  []netip.Prefix
 	log     *slog.Logger
 
 	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
@@ -39,6 +45,10 @@ func newDenyList(servers []string, log *slog.Logger) *denyList {
 		servers: map[int][]*server{}, log: log, lookup: net.DefaultResolver.LookupNetIP, localAddrs: net.InterfaceAddrs,
 	}
 	for _, s := range servers {
+		if p, err := netip.ParsePrefix(s); err == nil {
+			d.ranges = append(d.ranges, p)
+			continue
+		}
 		host, service, err := net.SplitHostPort(s)
 		if err != nil {
 			continue
@@ -50,7 +60,12 @@ func newDenyList(servers []string, log *slog.Logger) *denyList {
 	return d
 }
 
-// allows reports whether a function may connect to an IPv4 address.
+// inRange reports whether an address is in one of the denied ranges.
+func (d *denyList) inRange(ip netip.Addr) bool {
+	return slices.ContainsFunc(d.ranges, func(p netip.Prefix) bool { return p.Contains(ip) })
+}
+
+// allows reports whether a function may connect to an IPv4 address that is in no denied range.
 func (d *denyList) allows(ctx context.Context, to netip.AddrPort) bool {
 	ip, port := to.Addr(), int(to.Port())
 	if !ip.IsGlobalUnicast() {

@@ -77,3 +77,18 @@ func TestDenyListFailsClosedWithoutLocalAddresses(t *testing.T) {
 	n := &network{localErr: syscall.EMFILE}
 	wantAllowed(t, n.denyList("127.0.0.1:2379"), map[string]bool{"192.0.2.100:2379": false, "192.0.2.100:443": true})
 }
+
+func TestClosedRangesSpareNameServers(t *testing.T) {
+	h := &Host{
+		deny:      new(network).denyList("192.0.2.0/25", "198.51.100.7/24"),
+		resolvers: func() []netip.AddrPort { return []netip.AddrPort{netip.MustParseAddrPort("192.0.2.2:53")} },
+	}
+	for to, closed := range map[string]bool{
+		"192.0.2.127:443": true, "192.0.2.128:443": false, "198.51.100.1:1": true,
+		"192.0.2.2:53": false, "192.0.2.2:54": true, "192.0.2.3:53": true,
+	} {
+		if got := h.closes(netip.MustParseAddrPort(to)); got != closed {
+			t.Errorf("%s: closed is %v", to, got)
+		}
+	}
+}

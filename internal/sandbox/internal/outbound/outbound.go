@@ -21,6 +21,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -56,7 +57,7 @@ type Host struct {
 }
 
 // NewHost returns a host whose functions cannot connect to the denied servers, each HOST:PORT. A loopback, unspecified
-// or empty HOST stands for all addresses of this machine.
+// or empty HOST stands for all addresses of this machine. An entry can also be a range in CIDR notation.
 func NewHost(denied []string, log *slog.Logger) *Host {
 	h := &Host{
 		deny: newDenyList(denied, log), models: newModelServers(), resolvers: systemResolvers,
@@ -112,10 +113,19 @@ func (h *Host) connect(ctx context.Context, to netip.AddrPort) (s *socket, err e
 	if h.models.has(ctx, to) {
 		return nil, errModelServer
 	}
+	if h.closes(to) {
+		return nil, errClosedRange
+	}
 	if !h.deny.allows(ctx, to) {
 		return nil, syscall.ECONNREFUSED
 	}
 	return dial(ctx, to)
+}
+
+// closes reports whether a denied range has the address. The node's name servers are exempt: they are often in a
+// private range, and large responses need TCP.
+func (h *Host) closes(to netip.AddrPort) bool {
+	return h.deny.inRange(to.Addr()) && (to.Port() != dnsPort || !slices.Contains(h.resolvers(), to))
 }
 
 // Intervals of poll.

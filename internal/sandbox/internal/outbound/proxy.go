@@ -40,8 +40,8 @@ type Proxy struct {
 	hint     *loopbackHint
 	store    *Store // can be nil
 	// These add their line to the function's log once.
-	noteFull, noteModelServer func()
-	noteTLS                   func(error)
+	noteFull, noteModelServer, noteRange func()
+	noteTLS                              func(error)
 
 	slots   chan struct{} // has an element for each connection
 	mu      sync.Mutex
@@ -80,6 +80,9 @@ func (h *Host) Open(s Sandbox) (*Proxy, error) {
 		}),
 		noteModelServer: sync.OnceFunc(func() {
 			s.Note("rubato: a connection to an attached model server was denied: call its models through a gateway\n")
+		}),
+		noteRange: sync.OnceFunc(func() {
+			s.Note("rubato: a connection was denied, because its address is in a range that the operator has closed\n")
 		}),
 		noteTLS: func(err error) {
 			tlsNoted.Do(func() {
@@ -208,6 +211,8 @@ func (p *Proxy) establish(ctx context.Context, f flow, h *handshake) (inner, out
 	outer, err := p.connect(ctx, f.to)
 	if errors.Is(err, errModelServer) {
 		p.noteModelServer()
+	} else if errors.Is(err, errClosedRange) {
+		p.noteRange()
 	}
 	if err == nil {
 		p.mu.Lock()

@@ -1,0 +1,72 @@
+package daemons
+
+import (
+	"net"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// RestrictionsConfig is what the operator allows on a node: see api.Restrictions.
+type RestrictionsConfig struct {
+	// UntrustedTenants changes defaults: see NodeConfig.Derive.
+	UntrustedTenants bool     `koanf:"untrusted_tenants" doc:"default to the safe values for untrusted code"`
+	MinIsolation     string   `koanf:"min_isolation" doc:"least isolation: process, landlock, namespaces or users"`
+	HostNetwork      bool     `koanf:"host_network" doc:"allow functions on the node's network"`
+	Wasm             bool     `koanf:"wasm" doc:"allow WASM modules, which run inside the daemon"`
+	Accelerators     bool     `koanf:"accelerators" doc:"allow functions that request an accelerator"`
+	Tenants          []string `koanf:"tenants" doc:"the only tenants whose functions run here, at most 256; empty: all"`
+}
+
+func defaultRestrictions() RestrictionsConfig {
+	return RestrictionsConfig{MinIsolation: api.IsolationProcess, HostNetwork: true, Wasm: true, Accelerators: true}
+}
+
+// DefaultGVisor is the setting gvisor for untrusted tenants.
+const DefaultGVisor = "runsc"
+
+// Derive sets the defaults for untrusted tenants. The floor is not users, which needs root and excludes images.
+func (c *NodeConfig) Derive(string) error {
+	if c.UntrustedTenants {
+		c.MinIsolation, c.HostNetwork, c.Wasm, c.Accelerators = api.IsolationNamespaces, false, false, false
+		c.Closed, c.GVisor = api.PrivateRanges(), DefaultGVisor
+	}
+	return nil
+}
+
+// isRange tells the two kinds of entries in NodeConfig.Closed apart.
+func isRange(entry string) bool { return strings.Contains(entry, "/") }
+
+// restrictions returns nil if the node has none. A model server has none, since its node runs no functions.
+func (c *NodeConfig) restrictions() *api.Restrictions {
+	r := &api.Restrictions{
+		NoHostNetwork: !c.HostNetwork, NoWasm: !c.Wasm, NoAccelerators: !c.Accelerators,
+		Tenants: slices.Compact(slices.Sorted(slices.Values(c.Tenants))), Untrusted: c.UntrustedTenants,
+	}
+	if c.MinIsolation != api.IsolationProcess {
+		r.MinIsolation = c.MinIsolation
+	}
+	for _, entry := range c.Closed {
+		if isRange(entry) {
+			r.ClosedRanges = append(r.ClosedRanges, entry)
+		}
+	}
+	if c.Attach.Enabled() || reflect.ValueOf(*r).IsZero() {
+		return nil
+	}
+	return r
+}
+
+func (c *NodeConfig) validateRestrictions() error {
+	var v api.Validator
+	v.Add(c.restrictions().Validate())
+	v.Require(!c.Attach.Enabled() || len(c.Tenants) == 0, "tenants: not with attach; a model server serves all callers")
+	for _, entry := range c.Closed {
+		_, port, err := net.SplitHostPort(entry)
+		v.Require(isRange(entry) || err == nil && port != "",
+			"closed %q: want HOST:PORT, like 10.0.0.1:2379, or a range, like 10.0.0.0/8", entry)
+	}
+	return v.Err()
+}
