@@ -191,10 +191,9 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 		return nil, err
 	}
 	needs, had := f.Requires(), before.Requires()
-	if !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB || !slices.Equal(f.Sites, before.Sites) {
-		if err := s.zones.placeable(r.Context(), &f); err != nil {
-			return nil, err
-		}
+	needsMore := !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB || !slices.Equal(f.Sites, before.Sites)
+	if err := s.zones.placeable(r.Context(), &f); err != nil && (needsMore || isNotAllowed(err)) {
+		return nil, err
 	}
 	if !r.keyed { // with an idempotency key, a retry must be the very same command
 		f.ModifiedMs = time.Now().UnixMilli()
@@ -230,6 +229,7 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 		return out, err
 	}
 	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, f)...)
+	out.Warnings = append(out.Warnings, s.zones.raised(ctx, f)...)
 	out.Warnings = append(out.Warnings, accessWarnings(f, s.finder.Published(f.ID()))...)
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)

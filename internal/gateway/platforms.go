@@ -13,7 +13,7 @@ import (
 
 // platforms serves GET /v1/platforms?zone=ZONE&tag=TAG&accelerator=CLASS: what the nodes that meet these needs can
 // run. As for a deployment, lost and drained nodes count.
-func (z zones) platforms(r *http.Request, _ Caller) (any, error) {
+func (z zones) platforms(r *http.Request, c Caller) (any, error) {
 	q := r.URL.Query()
 	need := api.Labels{Accelerator: q.Get("accelerator"), Tags: q["tag"]}
 	if err := need.Validate(); err != nil {
@@ -30,7 +30,7 @@ func (z zones) platforms(r *http.Request, _ Caller) (any, error) {
 	}
 	distinct := map[string]api.Platform{}
 	for _, n := range slices.Concat(found...) {
-		if n.Labels.Meet(&need) {
+		if n.Labels.Meet(&need) && n.Restrictions.Admits(c.Tenant) {
 			p := api.Platform{Zone: n.Zone, Arch: n.Labels.Arch, Interpreters: n.Labels.Interpreters()}
 			distinct[fmt.Sprint(p)] = p
 		}

@@ -54,7 +54,7 @@ func (z zones) unproxied(ctx context.Context, f *api.Function) (warnings []strin
 			return nil
 		}
 		for i := range nodes {
-			if stores, proxied := nodes[i].StoresFor(f.Tenant); nodes[i].Labels.Meet(&required) {
+			if stores, proxied := nodes[i].StoresFor(f.Tenant); nodes[i].Suits(f, &required) {
 				if proxied && slices.Contains(stores, f.S3) {
 					return nil
 				}

@@ -74,6 +74,7 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	nodes, largest, required := 0, 0, f.Requires()
+	var reasons []string // of the nodes that could run it, but do not allow it
 	fits := func(zone string) bool {
 		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
 			return false
@@ -84,8 +85,10 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 		}
 		nodes += len(all)
 		for i := range all {
-			if all[i].Labels.Meet(&required) {
+			if all[i].Suits(f, &required) {
 				largest = max(largest, all[i].MemMB)
+			} else if all[i].Labels.Meet(&required) {
+				reasons = append(reasons, all[i].Restrictions.Forbids(f))
 			}
 		}
 		return largest >= f.MemoryMB
@@ -104,6 +107,8 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 	switch {
 	case nodes == 0:
 		return nil
+	case largest == 0 && len(reasons) > 0:
+		return notAllowed(f, where, reasons)
 	case largest == 0:
 		hint := ""
 		if f.Web != nil && f.Network == "" {
