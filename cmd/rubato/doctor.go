@@ -22,7 +22,8 @@ func newDoctor(g *globals) *cobra.Command {
 		Use: "doctor", Short: "Diagnose cluster problems and suggest fixes", Args: cobra.NoArgs,
 		Long: `Run health checks through every gateway in --server: unreachable components, version and clock
 skew, certificates, disks, permissions, storage capacity and replication, model servers, and function versions
-that run without isolation. The checks are read-only and require an operator token.
+that run without isolation. The checks are read-only and require an operator token. If a node has the
+setting untrusted_tenants, they also list what each node leaves open to such tenants.
 
 A PROBLEM needs action now and a WARNING soon. A NOTE is informational. The exit code is 1 if there is a
 problem or a warning.`,

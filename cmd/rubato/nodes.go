@@ -35,6 +35,9 @@ func newNodes(g *globals) *cobra.Command {
   SLOWER     slowdown relative to equivalent nodes, and for how long;
              shown only if a node is slow
 
+RESTRICTIONS, shown only if a node has any, are what its operator does not allow there; -o json has the full
+lists of tenants and closed ranges.
+
 A node with the label "models" stands for an attached model server, and is down if its server is.
 "rubato llm" has the details.
 
@@ -67,6 +70,10 @@ const maxListedNodes = 50
 
 func (g *globals) showNodes(cmd *cobra.Command, nodes []zoneview.Node) error {
 	heading := "NODE\tZONE\tSTATE\tCALLS\tSLOTS\tMEMORY\tPROMISED\tLABELS\tOBJECTS\tSANDBOXES"
+	restricted := slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return n.Restrictions != nil || n.GVisor })
+	if restricted {
+		heading += "\tRESTRICTIONS"
+	}
 	if slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return n.Slower > 0 }) {
 		heading += "\tSLOWER"
 	}
@@ -79,10 +86,14 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zoneview.Node) error {
 			if n.Server != nil {
 				declared, objects = "-", "-"
 			}
-			row(
+			cells := []any{
 				n.Name, n.Zone, nodeState(n), n.Running, slots, fmt.Sprintf("%d/%d MB", n.MemUsedMB, n.MemMB),
-				declared, labels(n.Labels), objects, sandboxes(n), console.Slowdown(n.Slower, n.SlowForMs),
-			)
+				declared, labels(n.Labels), objects, sandboxes(n),
+			}
+			if restricted {
+				cells = append(cells, restrictions(n))
+			}
+			row(append(cells, console.Slowdown(n.Slower, n.SlowForMs))...)
 		}
 	})
 }

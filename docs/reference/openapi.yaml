@@ -3184,6 +3184,19 @@ components:
         sandboxes: {type: [array, 'null'], items: {$ref: '#/components/schemas/Sandboxes'}}
         server: {$ref: '#/components/schemas/ModelServer'}
         s3_stores: {type: array, items: {$ref: '#/components/schemas/S3Store'}}
+        restrictions: {$ref: '#/components/schemas/Restrictions'}
+        gvisor: {type: boolean, description: Its process functions run in gVisor.}
+    Restrictions:
+      description: What the operator of a node does not allow there. Whatever is missing is allowed.
+      type: object
+      properties:
+        min_isolation: {type: string, description: The node isolates functions that ask for less.}
+        no_host_network: {type: boolean}
+        no_wasm: {type: boolean}
+        no_accelerators: {type: boolean}
+        tenants: {type: array, items: {type: string}, maxItems: 256, description: The only tenants that it admits.}
+        closed_ranges: {type: array, items: {type: string}, maxItems: 256, description: Denied IPv4 ranges.}
+        untrusted_tenants: {type: boolean, description: The node is meant for untrusted tenants.}
     S3Store:
       description: An S3 store in a node's settings.
       type: object
@@ -3555,6 +3568,7 @@ components:
       properties:
         labels: {$ref: '#/components/schemas/Labels'}
         memory_mb: {type: integer, description: Of the largest one.}
+        excludes: {type: array, items: {type: string}, description: Classes of functions that they do not allow.}
     LinkLoad:
       description: Traffic between an edge site and the hub.
       type: object
@@ -3702,6 +3716,7 @@ components:
         unisolated_on_request:
           $ref: '#/components/schemas/VersionList'
           description: Those deployed with the isolation `process`.
+        restrictions: {$ref: '#/components/schemas/RestrictionsHealth'}
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
@@ -3740,7 +3755,24 @@ components:
         slower: {type: number, description: Slowdown relative to equal nodes; 2.7 can mean more. Only for slow nodes.}
         slow_for_ms: {type: number, description: How long the node has been slow.}
         server: {$ref: '#/components/schemas/ModelServer'}
+        accelerator: {type: string}
+        restrictions: {$ref: '#/components/schemas/Restrictions'}
+        gvisor: {type: boolean}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
+    RestrictionsHealth:
+      description: What follows from the restrictions of a zone's nodes.
+      type: object
+      properties:
+        forbidden: {type: array, items: {$ref: '#/components/schemas/ForbiddenVersion'}, maxItems: 1000}
+        isolates: {type: boolean, description: All nodes isolate every function.}
+    ForbiddenVersion:
+      description: A newest or published version that no node of the zone allows.
+      type: object
+      required: [version, reason]
+      properties:
+        version: {type: string, description: '`TENANT/NAME:VERSION`.'}
+        reason: {type: string}
+        zones: {type: integer, description: The number of zones that it is pinned to.}
     EtcdHealth:
       description: An etcd server.
       type: object

@@ -150,9 +150,11 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions []api.
 	for _, n := range nodes {
 		r.Nodes = append(r.Nodes, report.Node{
 			Name: n.Name, State: n.State, SeenMs: n.SeenMsAgo, Live: n.Live, Slower: n.Slower, SlowMs: n.SlowForMs,
-			HealthCheck: n.HealthCheck, Server: n.Server,
+			HealthCheck: n.HealthCheck, Server: n.Server, Accelerator: n.Labels.Accelerator, Restrictions: n.Restrictions,
+			GVisor: n.GVisor,
 		})
 	}
 	r.AddS3(versions, nodes)
+	r.AddRestrictions(versions, nodes)
 	return err
 }

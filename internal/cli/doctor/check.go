@@ -65,6 +65,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 		c.isolation(zones[name].Report)
 		c.pending(zones[name].Report)
 	}
+	c.restrictions(zones)
 	c.s3Stores(zones)
 	c.modelServers(zones)
 	c.tokens()

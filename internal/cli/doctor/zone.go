@@ -146,6 +146,9 @@ func (c *checker) tokens() {
 
 // isolation reports the versions that run without isolation in a zone.
 func (c *checker) isolation(r *report.Report) {
+	if r.Restrictions != nil && r.Restrictions.Isolates {
+		return
+	}
 	for _, name := range r.Unisolated.Names {
 		c.add(severityWarning, "function "+name,
 			"runs without isolation, because it was deployed before or during an upgrade", UnisolatedFix)

@@ -40,6 +40,8 @@ type Report struct {
 	// for that. UnisolatedOnRequest are those with the isolation "process".
 	Unisolated          VersionList `json:"unisolated,omitzero"`
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
+	// Restrictions is nil from releases without restrictions of nodes.
+	Restrictions *Restrictions `json:"restrictions,omitempty"`
 	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
 	S3 []S3 `json:"s3,omitempty"`
 	// Pending are the functions that wait for their code to be copied to the site, at most MaxListed.
@@ -85,7 +87,7 @@ func (r *Report) AddS3(versions []api.Function, nodes []zoneview.Node) {
 		}
 		s, required := S3{Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Store: f.S3}, f.Requires()
 		for n := range nodes {
-			if nodes[n].Live && nodes[n].Labels.Meet(&required) {
+			if nodes[n].Live && nodes[n].Suits(f, &required) {
 				s.Nodes++
 				if stores, proxied := nodes[n].StoresFor(f.Tenant); proxied && slices.Contains(stores, f.S3) {
 					s.Proxies++
@@ -149,6 +151,10 @@ type Node struct {
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
 	// Server is its model server, or nil.
 	Server *api.ModelServer `json:"server,omitempty"`
+	// Accelerator is its label.
+	Accelerator  string            `json:"accelerator,omitempty"`
+	Restrictions *api.Restrictions `json:"restrictions,omitempty"`
+	GVisor       bool              `json:"gvisor,omitempty"`
 }
 
 // Secrets has the fingerprints of a scheduler's keys, and of those that the stored secrets need.

@@ -1,0 +1,52 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/zoneview"
+)
+
+// Restrictions is what follows from the restrictions of a zone's nodes.
+type Restrictions struct {
+	// Forbidden are the newest and the published versions that no node of the zone allows, at most MaxListed.
+	Forbidden []Forbidden `json:"forbidden,omitempty"`
+	// Isolates: the zone has nodes, and all of them isolate every function.
+	Isolates bool `json:"isolates,omitempty"`
+}
+
+// Forbidden is a version that may run in a zone, but that no node there allows.
+type Forbidden struct {
+	Version string `json:"version"` // TENANT/NAME:VERSION
+	Reason  string `json:"reason"`  // of one of the nodes
+	// Zones is the number of zones that it is pinned to; 0 if it may run in all.
+	Zones int `json:"zones,omitempty"`
+}
+
+// AddRestrictions compares versions with the restrictions of the nodes that run functions. Lost ones count.
+func (r *Report) AddRestrictions(versions []api.Function, nodes []zoneview.Node) {
+	var distinct []*api.Restrictions
+	for i := range nodes {
+		if n := &nodes[i]; n.Server == nil && !slices.ContainsFunc(distinct, n.Restrictions.Equivalent) {
+			distinct = append(distinct, n.Restrictions)
+		}
+	}
+	out := &Restrictions{}
+	if r.Restrictions = out; len(distinct) == 0 {
+		return
+	}
+	out.Isolates = !slices.ContainsFunc(distinct, func(n *api.Restrictions) bool {
+		return n.Floor() == api.IsolationProcess
+	})
+	for i := 0; i < len(versions) && len(out.Forbidden) < MaxListed; i++ {
+		f := &versions[i]
+		allows := func(n *api.Restrictions) bool { return n.Forbids(f) == "" }
+		if f.IsModel() || len(f.Sites) > 0 && !slices.Contains(f.Sites, r.Zone) || slices.ContainsFunc(distinct, allows) {
+			continue
+		}
+		out.Forbidden = append(out.Forbidden, Forbidden{
+			Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Reason: distinct[0].Forbids(f), Zones: len(f.Sites),
+		})
+	}
+}
