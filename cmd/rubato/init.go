@@ -30,6 +30,7 @@ type initOptions struct {
 	site           string
 	domain         string
 	secrets        bool
+	untrusted      untrustedOptions
 }
 
 // secretsFlag adds --secrets.
@@ -102,6 +103,10 @@ With --domain fn.example.com, each function gets a host name such as shop.fn.exa
 certificates cover. Point the DNS record *.fn.example.com at the gateways. Browsers trust the cluster's CA
 only after you import it. To use certificates from a public CA, set scheduler.gateway.certificates.
 
+With --untrusted-tenants, nodes isolate every function and run it in gVisor. They allow no host network, WASM
+or accelerators, and deny private address ranges. A node that cannot do this does not start. Machines that you
+add later get the same settings. "rubato doctor" then lists what is still open.
+
 Keep the "admin" directory private: anyone who has it can add machines and decrypt secrets.`,
 		Example: "  rubato init\n  rubato init a=10.0.0.1 b=10.0.0.2 c=10.0.0.3\n" +
 			"  rubato init edge/a=10.0.0.1 core/b=10.1.0.1 --host rubato.example.com",
@@ -118,6 +123,7 @@ Keep the "admin" directory private: anyone who has it can add machines and decry
 	f.StringSliceVar(&o.hosts, "host", nil,
 		"additional host names at which callers and edge sites reach the machines, such as a load balancer")
 	o.domainFlag(cmd)
+	o.untrusted.addFlags(cmd)
 	cmd.AddCommand(newInitAdd(o), newInitMove(o), newInitRenew(o), newInitKubernetes(o))
 	return cmd
 }
@@ -136,7 +142,9 @@ the first site sets ports.sites on the hub's servers: copy their files again and
 With --host, the gateways of the site, or otherwise of the hub, get additional host names, and existing
 machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".
 
-An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.`,
+An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.
+
+With --untrusted-tenants, all nodes of the cluster get the settings that "rubato init" describes, and must restart.`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add --pool edge\n" +
 			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
@@ -148,6 +156,7 @@ An edge site runs functions with secrets only if you add it with --secrets. That
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
 	o.domainFlag(cmd)
 	o.secretsFlag(cmd)
+	o.untrusted.addFlags(cmd)
 	return cmd
 }
 
@@ -259,10 +268,14 @@ func (o *initOptions) create(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return asUsage(err)
 	}
+	if plan.Untrusted, err = o.untrusted.plan(); err != nil {
+		return err
+	}
 	c, err := setup.Create(o.out, plan, time.Now(), validity)
 	if err != nil {
 		return asUsage(err)
 	}
+	printNodeNeeds(cmd, c)
 	if err := o.next(cmd.OutOrStdout(), c, c.New); err != nil {
 		return err
 	}
@@ -288,7 +301,11 @@ func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
 }
 
 func (o *initOptions) add(cmd *cobra.Command, a []string) error {
-	if len(a) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 {
+	untrusted, err := o.untrusted.plan()
+	if err != nil {
+		return err
+	}
+	if len(a) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 && untrusted == nil {
 		return usage("nothing to add: specify a machine such as d=10.0.0.4, --pool ZONE, --host NAME or --domain " +
 			"DOMAIN")
 	}
@@ -305,6 +322,14 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	}
 	if err := c.Add(o.site, machines, o.pools, o.names()...); err != nil {
 		return asUsage(err)
+	}
+	if untrusted != nil {
+		if err := c.Distrust(*untrusted); err != nil {
+			return asUsage(err)
+		}
+	}
+	if untrusted != nil || len(c.New) > 0 {
+		printNodeNeeds(cmd, c)
 	}
 	keyed, err := o.shareKey(c)
 	if err != nil {

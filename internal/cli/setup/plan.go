@@ -31,6 +31,8 @@ type Plan struct {
 	SiteHosts map[string][]string `yaml:"site_hosts,omitempty"`
 	// SecretSites are the edge sites whose schedulers get the key for secrets.
 	SecretSites []string `yaml:"secret_sites,omitempty,flow"`
+	// Untrusted is nil unless the tenants' code is not trusted.
+	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
 	Releases map[string]Release `yaml:"releases,omitempty"`
 }

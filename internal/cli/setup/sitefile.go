@@ -42,6 +42,7 @@ type settings struct {
 			Domain string `yaml:"domain"`
 		} `yaml:"gateway"`
 	} `yaml:"scheduler,omitempty"`
+	Node *nodeSettings `yaml:"node,omitempty"`
 }
 
 // settings returns those of a machine. hub has the addresses for the servers of a site.
@@ -49,7 +50,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	m, z := p.Machines[name], p.Zones[p.Machines[name].Zone]
 	s := &settings{
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
-		ByUse: slices.Contains(m.Roles, allinone.RoleNode),
+		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name),
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
