@@ -26,10 +26,10 @@ func (i *isolation) reaches(want *api.Restrictions) error {
 	return nil
 }
 
-// raise returns fn as it runs on this node. If there is a floor, a function without isolation gets the node's best,
+// raise returns fn as it runs on this node. With a floor or gVisor, a function without isolation gets the node's best,
 // like all others.
 func (r *Runtime) raise(fn *api.Function) *api.Function {
-	if wantsIsolation(fn) || r.cfg.Restrictions.Floor() == api.IsolationProcess {
+	if wantsIsolation(fn) || r.gvisor == nil && r.cfg.Restrictions.Floor() == api.IsolationProcess {
 		return fn
 	}
 	raised := *fn

@@ -13,6 +13,8 @@
 // write to their inputs (hard links to the node's copies). They also use the node's network, while isolated functions
 // have a private one: see package outbound.
 //
+// With Config.GVisor, all functions are isolated, and run in gVisor inside their namespaces.
+//
 // The memory of functions with HoldMemory is limited: by cgroups where the node may create them, and otherwise by
 // polling their processes a few times a second.
 //
@@ -104,6 +106,7 @@ type Runtime struct {
 	pool    *warmpool.Pool[prestarted]
 
 	isolation *isolation
+	gvisor    *gvisor
 	outbound  *outbound.Host
 }
 
@@ -149,6 +152,9 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	if err := r.isolation.imageErr; err != nil && !errors.Is(err, r.isolation.why) {
 		cfg.Log.Warn("this machine cannot run images", "reason", err)
+	}
+	if err := r.openGVisor(); err != nil {
+		return nil, errors.Join(fmt.Errorf("gvisor: %w", err), r.Close())
 	}
 	return r, nil
 }
@@ -290,8 +296,12 @@ func (r *Runtime) Forget(digest string) {
 	r.trash.Put(r.cacheDir(digest))
 }
 
-// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions.
+// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions,
+// and then ",gvisor" if they run in gVisor.
 func (r *Runtime) Isolation() string {
+	if r.gvisor != nil {
+		return r.isolation.level + ",cgroup,gvisor"
+	}
 	if r.groups != nil {
 		return r.isolation.level + ",cgroup"
 	}
