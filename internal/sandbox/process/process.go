@@ -154,7 +154,7 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Log.Warn("this machine cannot run images", "reason", err)
 	}
 	if err := r.openGVisor(); err != nil {
-		return nil, errors.Join(fmt.Errorf("gvisor: %w", err), r.Close())
+		return nil, errors.Join(fmt.Errorf("%w: gvisor: %w", api.ErrInvalid, err), r.Close())
 	}
 	return r, nil
 }
