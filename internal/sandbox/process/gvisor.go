@@ -45,7 +45,7 @@ func (r *Runtime) openGVisor() error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("install runsc, or set its path: %w", err)
+		return fmt.Errorf(`install runsc (on Debian: apt install runsc) or set its path; gvisor: "" turns it off: %w`, err)
 	case r.groups == nil:
 		return fmt.Errorf("it needs cgroups, since polling does not see the memory in gVisor: %w",
 			cmp.Or(CheckCgroup(), errors.New("the node has none")))
@@ -87,16 +87,6 @@ func (r *Runtime) probeGVisor() error {
 		err = fmt.Errorf("%s did not run a test program%s", r.gvisor.runsc, out.excerpt())
 	}
 	return errors.Join(err, inside.Close())
-}
-
-// confine returns fn as this node runs it: with gVisor, it has namespaces whatever it asks for.
-func (g *gvisor) confine(fn *api.Function) *api.Function {
-	if g == nil || wantsIsolation(fn) {
-		return fn
-	}
-	confined := *fn
-	confined.Isolated, confined.Isolation = true, ""
-	return &confined
 }
 
 // memory is what gVisor adds to the limit of each sandbox, in bytes.
