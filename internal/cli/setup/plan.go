@@ -35,6 +35,8 @@ type Plan struct {
 	// token. TokenlessSites are the sites that were added so.
 	CatalogTokens  bool     `yaml:"catalog_tokens,omitempty"`
 	TokenlessSites []string `yaml:"tokenless_sites,omitempty,flow"`
+	// Untrusted is nil unless the tenants' code is not trusted.
+	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
 	Releases map[string]Release `yaml:"releases,omitempty"`
 }

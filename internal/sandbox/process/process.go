@@ -13,6 +13,8 @@
 // write to their inputs (hard links to the node's copies). They also use the node's network, while isolated functions
 // have a private one: see package outbound.
 //
+// With Config.GVisor, all functions are isolated, and run in gVisor inside their namespaces.
+//
 // The memory of functions with HoldMemory is limited: by cgroups where the node may create them, and otherwise by
 // polling their processes a few times a second.
 //
@@ -58,14 +60,20 @@ type Config struct {
 	// StopGrace is the time between SIGTERM and SIGKILL when a sandbox is closed (default 1 s).
 	// Until then it uses its memory.
 	StopGrace time.Duration
-	// Closed are addresses that functions with a private network cannot reach: HOST:PORT of the cluster's servers.
+	// Closed are addresses that functions with a private network cannot reach: HOST:PORT of the cluster's servers,
+	// and ranges in CIDR notation.
 	Closed []string
+	// Restrictions set the least isolation; New fails if the machine has less. They may be nil. The runtime does not
+	// reject the functions that they forbid: package nodeagent does.
+	Restrictions *api.Restrictions
 	// AcceleratorDevices are the device files and directories that an isolated function gets, writable, if it asks for an
 	// accelerator: absolute paths or patterns (default: all GPUs). Those that do not exist are ignored.
 	AcceleratorDevices []string
 	// SharedPaths are files and directories that isolated functions can read, besides the node's programs: absolute
 	// paths or patterns. Images do not get them. Those that do not exist are ignored.
 	SharedPaths []string
+	// GVisor is the path or name of runsc. If set, all functions run in gVisor, and New fails if they cannot.
+	GVisor string
 	// Watch makes the node poll processes to limit their memory, even if it could use cgroups.
 	Watch bool
 }
@@ -98,6 +106,7 @@ type Runtime struct {
 	pool    *warmpool.Pool[prestarted]
 
 	isolation *isolation
+	gvisor    *gvisor
 	outbound  *outbound.Host
 }
 
@@ -138,8 +147,14 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Log.Info("this machine limits the isolation of functions", "isolation", r.isolation.level,
 			"reason", r.isolation.why)
 	}
+	if err := r.isolation.reaches(cfg.Restrictions); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
 	if err := r.isolation.imageErr; err != nil && !errors.Is(err, r.isolation.why) {
 		cfg.Log.Warn("this machine cannot run images", "reason", err)
+	}
+	if err := r.openGVisor(); err != nil {
+		return nil, errors.Join(fmt.Errorf("%w: gvisor: %w", api.ErrInvalid, err), r.Close())
 	}
 	return r, nil
 }
@@ -191,7 +206,7 @@ func (r *Runtime) executable(digest string) string { return filepath.Join(r.cfg.
 // Prepare makes an executable file from the artifact, or unpacks it, once for each digest. It also unpacks the layers,
 // once for each list of them.
 func (r *Runtime) Prepare(ctx context.Context, fn *api.Function, artifact string) error {
-	p, err := r.open(ctx, fn, artifact)
+	p, err := r.open(ctx, r.raise(fn), artifact)
 	if err != nil {
 		return fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
@@ -234,6 +249,7 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 // StartWith is Start with links. Only a private network has a proxy for an S3 store.
 func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
 	links sandbox.Links) (sandbox.Sandbox, error) {
+	fn = r.raise(fn)
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
@@ -280,8 +296,12 @@ func (r *Runtime) Forget(digest string) {
 	r.trash.Put(r.cacheDir(digest))
 }
 
-// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions.
+// Isolation returns the best isolation of this node, with ",cgroup" if the kernel limits the memory of functions,
+// and then ",gvisor" if they run in gVisor.
 func (r *Runtime) Isolation() string {
+	if r.gvisor != nil {
+		return r.isolation.level + ",cgroup,gvisor"
+	}
 	if r.groups != nil {
 		return r.isolation.level + ",cgroup"
 	}
