@@ -144,10 +144,8 @@ machines get new certificates. --domain sets the domain for function host names 
 
 An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.
 
-If admin/cluster.yaml has "catalog_tokens: true", a new site gets no token file, and accepts only the tokens of
-"rubato token create".
-
-With --untrusted-tenants, all nodes of the cluster get the settings that "rubato init" describes, and must restart.`,
+With --untrusted-tenants, all nodes of the cluster get the settings that "rubato init" describes, and must restart.
+Sites that you add later get no token file, and accept only the tokens of "rubato token create".`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add --pool edge\n" +
 			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",

@@ -174,8 +174,10 @@ func flagTable(flags *pflag.FlagSet, selected func(*pflag.Flag) bool) string {
 			return
 		}
 		name, about := describeFlag(f)
-		value, local := localDefaults[f.Name]
-		if !local && hasDefault(f) {
+		value := ""
+		if local, ok := localDefaults[f.Name]; ok && f.Value.Type() == "string" {
+			value = local
+		} else if hasDefault(f) {
 			value = "`" + strings.Trim(f.DefValue, "[]") + "`"
 		}
 		fmt.Fprintf(&rows, "| `%s` | %s | %s |\n", strings.TrimSpace(name), value, markdown(about))

@@ -32,7 +32,7 @@ type Plan struct {
 	// SecretSites are the edge sites whose schedulers get the key for secrets.
 	SecretSites []string `yaml:"secret_sites,omitempty,flow"`
 	// CatalogTokens makes new edge sites accept only the catalog's tokens. They get no token file, and so no operator's
-	// token. TokenlessSites are the sites that were added so.
+	// token. Untrusted implies it. TokenlessSites are the sites that were added so.
 	CatalogTokens  bool     `yaml:"catalog_tokens,omitempty"`
 	TokenlessSites []string `yaml:"tokenless_sites,omitempty,flow"`
 	// Untrusted is nil unless the tenants' code is not trusted.
@@ -172,7 +172,7 @@ func (p *Plan) newSite(place string, machines []Named) error {
 		p.Sites = map[string][]string{}
 	}
 	p.Sites[place] = firstServers(machines)
-	if p.CatalogTokens {
+	if p.CatalogTokens || p.Untrusted != nil {
 		p.TokenlessSites = append(p.TokenlessSites, place)
 	}
 	return nil
