@@ -245,12 +245,18 @@ type NodeConfig struct {
 	Attach attached.Config `koanf:"attach"`
 	// CompileWorkers is how many threads compile one WASM module.
 	CompileWorkers int `koanf:"compile_workers" doc:"threads that compile one WASM module"`
-	// Closed are servers of the cluster that isolated functions cannot reach. Those of NATS.URLs are always blocked.
-	Closed []string `koanf:"closed" doc:"HOST:PORT addresses blocked for isolated functions, besides NATS"`
+
+	RestrictionsConfig `koanf:",squash"`
+	// Closed are servers and ranges that isolated functions cannot reach. Servers and NATS.URLs are always blocked.
+	Closed []string `koanf:"closed" doc:"HOST:PORT addresses and CIDR ranges blocked for isolated functions, besides NATS"`
+	// Servers are the addresses of the cluster's servers, each HOST:PORT, where "rubato site" knows them.
+	Servers []string `koanf:"-"`
 	// AcceleratorDevices is process.Config.AcceleratorDevices. Narrow it to run one node per GPU on a machine.
 	AcceleratorDevices []string `koanf:"accelerator_devices" doc:"devices for functions that request an accelerator"`
 	// SharedPaths is process.Config.SharedPaths.
 	SharedPaths []string `koanf:"shared_paths" doc:"paths or globs that isolated functions can read; not for images"`
+	// GVisor is process.Config.GVisor.
+	GVisor string `koanf:"gvisor" doc:"path or name of runsc, to run all process functions in gVisor; empty is off"`
 	// S3Stores are for functions that opt in with api.Extras.S3.
 	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache, each {name, url, ca_file, tenants}"`
 }
@@ -262,7 +268,7 @@ func DefaultNodeConfig() NodeConfig {
 	return NodeConfig{
 		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Store: stores,
 		HTTP: defaultHTTP("127.0.0.1:7090"), Node: noded.DefaultConfig(), CompileWorkers: wasm.DefaultConfig().CompileWorkers,
-		AcceleratorDevices: process.DefaultConfig().AcceleratorDevices,
+		AcceleratorDevices: process.DefaultConfig().AcceleratorDevices, RestrictionsConfig: defaultRestrictions(),
 	}
 }
 
@@ -273,11 +279,10 @@ func (c *NodeConfig) Validate() error {
 		c.HTTP.noLinger(), c.Node.Validate(), c.Attach.Validate(),
 		process.CheckPaths("accelerator_devices", c.AcceleratorDevices), process.CheckPaths("shared_paths", c.SharedPaths))
 	v.Add(invalid("s3_stores", CheckS3Stores(c.S3Stores)))
+	v.Require(c.GVisor == "" || c.Node.Node.Accelerator == "" || c.Attach.Enabled(),
+		"gvisor: functions get no devices there; remove it or node.node.accelerator")
 	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
-	for _, addr := range c.Closed {
-		_, port, err := net.SplitHostPort(addr)
-		v.Require(err == nil && port != "", "closed %q: want HOST:PORT, like 10.0.0.1:2379", addr)
-	}
+	v.Add(c.validateRestrictions())
 	return v.Err()
 }
 
@@ -297,13 +302,15 @@ func CheckS3Stores(stores []s3cache.Store) error {
 func (c *NodeConfig) process(log *slog.Logger) process.Config {
 	p := process.DefaultConfig()
 	p.Dir, p.Log = filepath.Join(c.Node.Dir, "process"), log
+	p.Restrictions = c.restrictions()
 	p.Closed, p.AcceleratorDevices, p.SharedPaths = c.closed(), c.AcceleratorDevices, c.SharedPaths
+	p.GVisor = c.GVisor
 	return p
 }
 
 // closed returns the addresses that are blocked for isolated functions.
 func (c *NodeConfig) closed() []string {
-	all := slices.Clone(c.Closed)
+	all := slices.Concat(c.Closed, c.Servers)
 	for _, server := range c.NATS.URLs {
 		if !strings.Contains(server, "://") {
 			server = "nats://" + server
@@ -352,6 +359,7 @@ type GlobalConfig struct {
 	PoolLimit     int            `koanf:"pool_limit" doc:"maximum number of trees in the shared model"`
 	PlanInterval  time.Duration  `koanf:"plan_every" doc:"interval for planning the shares that zones may forward"`
 	MergeInterval time.Duration  `koanf:"merge_every" doc:"minimum interval between merges into the shared model"`
+	HubKeyFile    string         `koanf:"hub_key_file" doc:"hub key file, equal on the coordinators and the hub's schedulers"`
 }
 
 // DefaultGlobalConfig has defaults for everything except the coordinator's id, directory and peers.
@@ -375,6 +383,7 @@ func (c *GlobalConfig) daemon() globald.Config {
 	g.PoolLimit, g.Planner.PlanInterval, g.Planner.MergeInterval = c.PoolLimit, c.PlanInterval, c.MergeInterval
 	g.Planner.StaleAfter = max(g.Planner.StaleAfter, 2*c.PlanInterval)
 	g.Planner.MergeTimeout = max(g.Planner.MergeTimeout, c.MergeInterval)
+	g.HubKeyFile = c.HubKeyFile
 	return g
 }
 

@@ -225,6 +225,16 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("GET /v1/timeline", ok(g.admin.timeline))
 	tenant("GET /v1/activity", ok(g.getActivity))
 	tenant("GET /v1/activity/calls", ok(g.listCalls))
+
+	tokens := &tokenRoutes{g.Auth, g.Finder, g.Deps.Access, g.accounts}
+	operator("GET /v1/tokens", ok(tokens.list))
+	operator("POST /v1/tokens", g.respond(http.StatusCreated, tokens.create))
+	operator("DELETE /v1/tokens/{id}", ok(tokens.revoke))
+	issuers := &issuerRoutes{g.Auth, g.Finder, g.Deps.Access, g.accounts}
+	operator("GET /v1/issuers", ok(issuers.list))
+	operator("PUT /v1/issuers/{name}", ok(issuers.put))
+	operator("DELETE /v1/issuers/{name}", ok(issuers.remove))
+
 	operator("GET /v1/nodes", ok(ofZone(g.admin, g.Deps.Admin.Nodes)))
 	operator("GET /v1/nodes/{node}", ok(g.admin.node))
 	operator("PUT /v1/nodes/{node}/drain", ok(g.admin.drain))
@@ -234,6 +244,7 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	operator("GET /v1/model", ok(g.admin.model))
 	operator("GET /v1/llm", ok(g.admin.llm))
 	operator("GET /v1/zones", ok(g.admin.listZones))
+	operator("GET /v1/reach", ok(g.admin.reach))
 	operator("GET /v1/tenants", ok(g.admin.tenants))
 	operator("GET /v1/accounts", ok(g.accounts.list))
 	operator("POST /v1/tenants", g.respond(http.StatusCreated, g.accounts.create))

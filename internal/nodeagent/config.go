@@ -41,6 +41,10 @@ type Config struct {
 	Tags        []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
 	// Runs is what the node's runtimes can do, see api.Labels. noded sets it.
 	Runs []string `koanf:"-"`
+	// GVisor means that the node runs its process functions in gVisor. Package daemons sets it.
+	GVisor bool `koanf:"-"`
+	// Restrictions say which functions the node rejects. They may be nil.
+	Restrictions *api.Restrictions `koanf:"-"`
 	// KeepAlive is the duration after which an idle sandbox expires; with "0s", it stays until its memory is needed.
 	// With "auto" it is api.DefaultKeepAlive, and single servers and functions with MinWarm are exempt.
 	KeepAlive string `koanf:"keep_alive" doc:"idle time until a sandbox expires; 0s: never; auto: 1h, with exemptions"`
@@ -61,6 +65,17 @@ func DefaultConfig() Config {
 	}
 }
 
+// className returns the hardware class that the node reports. Functions run slower in gVisor, so that is part of it.
+func (c Config) className() string {
+	switch {
+	case !c.GVisor:
+		return c.Class
+	case c.Class == "":
+		return "gvisor"
+	}
+	return c.Class + "-gvisor"
+}
+
 // Validate reports all errors.
 func (c Config) Validate() error {
 	var v api.Validator
@@ -71,7 +86,8 @@ func (c Config) Validate() error {
 	v.Require(c.Artifacts >= 0 && c.Artifacts <= wire.MaxSandboxes,
 		"artifacts %d: want 0-%d", c.Artifacts, wire.MaxSandboxes)
 	v.Require(c.LinkMbps >= 0, "link_mbps %v: want at least 0", c.LinkMbps)
-	v.Require(len(c.Class) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class), api.MaxNameLen)
+	v.Require(len(c.className()) <= api.MaxNameLen, "class of %d characters: want at most %d", len(c.Class),
+		api.MaxNameLen-len(c.className())+len(c.Class))
 	v.Require(c.PricePerHour >= 0 && c.PricePerHour <= api.MaxPrice,
 		"price_per_hour %v: want 0-%v", c.PricePerHour, float64(api.MaxPrice))
 	v.Require(c.EnergyClass <= api.MaxEnergyClass, "energy_class %d: want 0-%d", c.EnergyClass, api.MaxEnergyClass)

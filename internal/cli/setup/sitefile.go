@@ -39,9 +39,11 @@ type settings struct {
 	// Scheduler has only what differs from the defaults.
 	Scheduler struct {
 		Gateway struct {
-			Domain string `yaml:"domain"`
+			Domain     string  `yaml:"domain,omitempty"`
+			TokensFile *string `yaml:"tokens_file,omitempty"`
 		} `yaml:"gateway"`
 	} `yaml:"scheduler,omitempty"`
+	Node *nodeSettings `yaml:"node,omitempty"`
 }
 
 // settings returns those of a machine. hub has the addresses for the servers of a site.
@@ -49,10 +51,13 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	m, z := p.Machines[name], p.Zones[p.Machines[name].Zone]
 	s := &settings{
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
-		ByUse: slices.Contains(m.Roles, allinone.RoleNode),
+		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name),
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
+		if p.Tokenless(z.Site) {
+			s.Scheduler.Gateway.TokensFile = new("")
+		}
 	}
 	switch { // machines that share their files use their host names
 	case m.Release != "" || m.Pool && slices.Contains(m.Roles, allinone.RoleScheduler):

@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 )
 
@@ -40,12 +41,16 @@ type Report struct {
 	// for that. UnisolatedOnRequest are those with the isolation "process".
 	Unisolated          VersionList `json:"unisolated,omitzero"`
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
+	// Restrictions is nil from releases without restrictions of nodes.
+	Restrictions *Restrictions `json:"restrictions,omitempty"`
 	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
 	S3 []S3 `json:"s3,omitempty"`
 	// Pending are the functions that wait for their code to be copied to the site, at most MaxListed.
 	Pending []catalogcache.Pending `json:"pending,omitempty"`
 	// Secrets is nil from releases without secrets.
 	Secrets *Secrets `json:"secrets,omitempty"`
+	// Access is nil from releases without accounts.
+	Access *Access `json:"access,omitempty"`
 	// Errors has the failed queries, by field name. "link" is that between a site and its hub.
 	Errors map[string]string `json:"errors,omitempty"`
 }
@@ -85,7 +90,7 @@ func (r *Report) AddS3(versions []api.Function, nodes []zoneview.Node) {
 		}
 		s, required := S3{Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Store: f.S3}, f.Requires()
 		for n := range nodes {
-			if nodes[n].Live && nodes[n].Labels.Meet(&required) {
+			if nodes[n].Live && nodes[n].Suits(f, &required) {
 				s.Nodes++
 				if stores, proxied := nodes[n].StoresFor(f.Tenant); proxied && slices.Contains(stores, f.S3) {
 					s.Proxies++
@@ -149,6 +154,21 @@ type Node struct {
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
 	// Server is its model server, or nil.
 	Server *api.ModelServer `json:"server,omitempty"`
+	// Accelerator is its label.
+	Accelerator  string            `json:"accelerator,omitempty"`
+	Restrictions *api.Restrictions `json:"restrictions,omitempty"`
+	GVisor       bool              `json:"gvisor,omitempty"`
+}
+
+// Access is about the catalog's accounts, tokens and issuers.
+type Access struct {
+	// Used: the catalog has any.
+	Used bool `json:"used"`
+	// HubKeys are the fingerprints of the scheduler's hub keys. HubKeyError says why it cannot read their file.
+	HubKeys     []string `json:"hub_keys"`
+	HubKeyError string   `json:"hub_key_error,omitempty"`
+	// Schedulers are those of all zones that are older, have diverged or hold something, if Used is set.
+	Schedulers []admin.SchedulerReach `json:"schedulers,omitempty"`
 }
 
 // Secrets has the fingerprints of a scheduler's keys, and of those that the stored secrets need.
