@@ -214,7 +214,7 @@ func (ck *checker) checkProfiles() error {
 			}
 		}
 		for _, q := range ck.queue.lanes {
-			if p.labels.Meet(&q.calls[0].fn.needs) {
+			if p.takes(q.calls[0].fn) {
 				wanted++
 			}
 		}
@@ -238,7 +238,7 @@ func (ck *checker) checkProfiles() error {
 	for _, f := range ck.fleet.fns {
 		on := 0
 		for id, p := range ck.fleet.profiles {
-			meets := p.labels.Meet(&f.needs) && !ck.fleet.excludes(f.spec) && f.secretError == ""
+			meets := p.takes(f) && !ck.fleet.excludes(f.spec) && f.secretError == ""
 			if f.fits[id] != meets || meets && (on >= len(f.on) || f.on[on] != p) {
 				return fmt.Errorf(
 					"function %s that needs %s and profile %d of %s: fits %v", f.id, &f.needs, id, &p.labels,
