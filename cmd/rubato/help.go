@@ -159,7 +159,6 @@ var groups = []struct {
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
 		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
-		"audit",
 	}},
 	{"Benchmark and simulate", []string{"demo", "sim", "record", "bench", "lab"}},
 	{"Run a single daemon (with external NATS and etcd)", []string{"global", "zone", "node"}},
