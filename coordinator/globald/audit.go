@@ -54,15 +54,16 @@ func (a *auditLog) commit(ctx context.Context, cmd catalog.Command, author strin
 	}
 	r, err := a.self.raft.Apply(ctx, stamped)
 	if optional && errors.Is(err, api.ErrInvalid) { // the command is valid, so it was the check of the readers
-		a.block(err)
+		a.block()
 		return a.self.raft.Apply(ctx, cmd)
 	}
 	return r, err
 }
 
-func (a *auditLog) block(why error) {
+// block notes that a check has just failed.
+func (a *auditLog) block() {
 	if !a.blocked.Swap(true) {
-		a.self.warn(catalog.AuditOff, "err", why)
+		a.self.warn("the audit log is off: " + catalog.AuditOff)
 	}
 }
 
@@ -78,7 +79,7 @@ func (a *auditLog) check(ctx context.Context) {
 	if err := a.self.raft.MayWrite(ctx, catalog.AuditVersion); err == nil {
 		a.blocked.Store(false)
 	} else if errors.Is(err, api.ErrInvalid) {
-		a.block(err)
+		a.block()
 	}
 }
 

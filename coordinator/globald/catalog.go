@@ -73,6 +73,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	}
 	if cmd.If != nil && errors.Is(s.self.raft.MayWrite(ctx, catalog.PreconditionVersion), api.ErrInvalid) {
 		cmd.If = nil // deployments must work during an upgrade
+		s.audit.block()
 		s.unconditional.Do(func() {
 			s.self.warn("concurrent changes of a function can undo each other until all coordinators are upgraded")
 		})

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Filters and order apply to all tenants, although the table has few. A card that fails hides no other.
+// Filters and order apply to all tenants, although the table has few.
 func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 	t.Parallel()
 	accounts := make([]string, 10_000)
@@ -20,8 +20,9 @@ func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 		"/accounts": "[" + strings.Join(accounts, ",") + "," + acme + `,{"name":"gone","state":"deleted","limits":{}}]`,
 		"/tenants?limit=10000": `{"tenants":[{"tenant":"filed","functions":3,"running":2,"waiting":1,"share":1,
 			"refused":[{"count":4},{"count":3}]}],"missing":["edge"]}`,
-		"/tenants/acme":                 acme,
-		"/usage?tenant=acme&by=tenant":  `503 {"code":"unavailable","message":"no usage now"}`,
+		"/tenants/acme": acme,
+		"/usage?tenant=acme&by=tenant": `{"month":"2026-12","missing":[{"message":"zone us is missing"}],
+			"rows":[{"calls":12345,"run_seconds":1.25,"gb_seconds":7,"stored_bytes":2048}]}`,
 		"/tokens?tenant=acme&limit=100": `{"tokens":[{"id":"0a","name":"ci","role":"deploy","created_ms":1}]}`,
 		"/audit?tenant=acme&limit=20": fmt.Sprintf(`{"records":[{"unix_ms":1,"revision":1,"author":%q,"verified":false,
 			"action":"function.deploy","name":"shop","version":3,"detail":"memory 64"}]}`, evil),
@@ -41,7 +42,8 @@ func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 		return [...seen, document.images.length, view.innerText].join("|").replace(/\s+/g, " ");`)
 	for _, want := range []string{
 		"200|filed active 3 2 1 100 % 7 none|No stats from edge.|t9999|acme suspended 0 0 0 0 % 0 Running calls per zone: 8",
-		"|#tenants?sort=-Tenant&search=ACM|0|", "Zones eu", "no usage now", "ci 0a deploy",
+		"|#tenants?sort=-Tenant&search=ACM|0|", "Zones eu", "12,345 calls", "2 KiB mean storage",
+		"zone us is missing", "ci 0a deploy",
 		evil + " unverified function.deploy shop version 3 memory 64",
 	} {
 		if !strings.Contains(got, want) {
