@@ -30,6 +30,7 @@ type globals struct {
 	// timeout limits the whole command if --timeout was given, and otherwise its time without progress.
 	timeout      time.Duration
 	timeoutGiven bool
+	tokenCommand tokenCommand
 }
 
 // runFunc is the type of cobra.Command.RunE.
@@ -77,7 +78,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g),
 		newSchedule(g), newSchedules(g),
 		newSecret(g), newSecrets(g),
-		newTenant(g),
+		newTenant(g), newToken(g), newIssuer(g),
 		newAsync(g), newDeadLetters(g),
 	}
 	root.AddCommand(cmds...)
@@ -139,7 +140,7 @@ func (g *globals) client() (*client.Client, error) {
 	if g.timeout < 0 {
 		return nil, usage("--timeout %v: want 0 or more", g.timeout)
 	}
-	opts := []client.Option{client.WithToken(g.bearer()), client.WithTenant(g.tenant), client.ActingAs(g.as)}
+	opts := []client.Option{client.WithTokenSource(g.currentToken), client.WithTenant(g.tenant), client.ActingAs(g.as)}
 	roots, err := g.roots()
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (g *globals) client() (*client.Client, error) {
 	return c, nil
 }
 
-// bearer returns the token. RUBATO_TOKEN is not the flag's default, because help would print it.
+// bearer returns the fixed token. RUBATO_TOKEN is not the flag's default, because help would print it.
 func (g *globals) bearer() string { return cmp.Or(g.token, g.getenv("RUBATO_TOKEN")) }
 
 // withTimeout applies --timeout.

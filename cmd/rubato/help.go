@@ -173,7 +173,7 @@ var foreignCommands = map[string]string{
 	"top": "nodes", "upload": "put", "download": "get", "history": "versions", "undo": "rollback",
 	"ui": "dashboard", "web": "dashboard", "gui": "dashboard", "console": "dashboard",
 	"cordon": "drain", "uncordon": "drain", "models": "llm", "servers": "llm",
-	"cron": "schedule", "crontab": "schedules",
+	"cron": "schedule", "crontab": "schedules", "tokens": "token", "issuers": "issuer",
 }
 
 // group assigns the commands to their groups.

@@ -36,6 +36,7 @@ tags:
     description: >-
       Manage tenants. Changes need a gateway of the hub. An operator acts as a tenant by sending its
       requests to `/v1/tenants/{tenant}/as/` in place of `/v1/`.
+  - {name: Tokens, description: Manage tokens and OpenID Connect issuers.}
   - {name: Operations, description: Operate zones and nodes.}
   - {name: Health, description: Probes and metrics.}
 
@@ -648,7 +649,11 @@ paths:
               schema:
                 type: object
                 required: [tenant, operator, call_only]
-                properties: {tenant: {type: string}, operator: {type: boolean}, call_only: {type: boolean}}
+                properties:
+                  tenant: {type: string}
+                  operator: {type: boolean}
+                  call_only: {type: boolean}
+                  read_only: {type: boolean, description: The role is `read`.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
@@ -1459,6 +1464,108 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such secret.}
         '409': {$ref: '#/components/responses/Error', description: A newest or published version uses it.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tokens:
+    get:
+      operationId: listTokens
+      tags: [Tokens]
+      summary: List the catalog's tokens, without their text
+      security: [{operatorToken: []}]
+      parameters:
+        - {name: tenant, in: query, description: 'Default: all.', schema: {type: string}}
+        - {name: name, in: query, schema: {type: string}}
+        - {name: all, in: query, description: Also expired and revoked ones., schema: {type: boolean, default: false}}
+        - {name: after, in: query, description: '`next` of the previous page.', schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+      responses:
+        '200':
+          description: The tokens, by tenant and ID.
+          content: {application/json: {schema: {$ref: '#/components/schemas/TokenPage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: createToken
+      tags: [Tokens]
+      summary: Create a token
+      security: [{operatorToken: []}]
+      description: Only this response has the token and the secret key. Each request creates another token.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/TokenSettings'}}}
+      responses:
+        '201':
+          description: Created.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such tenant.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/tokens/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string, pattern: '^[0-9a-f]{16}$'}}
+    delete:
+      operationId: revokeToken
+      tags: [Tokens]
+      summary: Revoke a token
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: Revoked, now or earlier.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such token.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/issuers:
+    get:
+      operationId: listIssuers
+      tags: [Tokens]
+      summary: List the issuers whose ID tokens are accepted
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: The issuers, by name.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Issuer'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/issuers/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+    put:
+      operationId: setIssuer
+      tags: [Tokens]
+      summary: Add an issuer, or replace it with all its rules
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/IssuerSettings'}}}
+      responses:
+        '200':
+          description: Stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Issuer'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: The tenant of a rule does not exist.}
+        '409': {$ref: '#/components/responses/Error', description: Another issuer has this URL and audience.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: removeIssuer
+      tags: [Tokens]
+      summary: Remove an issuer
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: Removed, now or earlier.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Issuer'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/Error', description: No such issuer.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/activity:
@@ -2729,6 +2836,84 @@ components:
           type: array
           items: {type: string}
           description: After a change, the zones that lack the key or have not confirmed it.
+    Role:
+      description: Each role includes those before it.
+      type: string
+      enum: [call, read, deploy, operator]
+    TokenSettings:
+      description: A new token.
+      type: object
+      required: [name, tenant, role]
+      properties:
+        name: {type: string, description: Like a function name. It need not be unique.}
+        tenant: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+        lifetime_ms: {type: integer, format: int64, description: 'Time until it expires; default: never.'}
+        aws: {type: boolean, description: Also issue an access key and a secret key.}
+    Token:
+      description: A token of the catalog. Times are Unix times.
+      type: object
+      required: [id, name, tenant, role, state, created_ms, revision]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        tenant: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+        state: {type: string, enum: [active, expired, revoked]}
+        created_ms: {type: integer, format: int64}
+        expires_ms: {type: integer, format: int64}
+        revoked_ms: {type: integer, format: int64}
+        access_key: {type: string, description: For AWS clients. It is not secret.}
+        revision: {type: integer, format: int64, description: The catalog's revision of its last change.}
+        token: {type: string, description: 'The bearer token, only when it is created.'}
+        secret_key: {type: string, description: 'The secret of `access_key`, only when it is created.'}
+        warnings: {type: array, items: {type: string}}
+    TokenPage:
+      description: A page of tokens.
+      type: object
+      required: [tokens]
+      properties:
+        tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}
+        next: {type: string, description: Pass it as `after`. The last page has none.}
+    ClaimRule:
+      description: Gives a tenant and a role to the ID tokens that have all its claims.
+      type: object
+      required: [claims, tenant, role]
+      properties:
+        claims:
+          type: object
+          additionalProperties: {type: string}
+          description: >-
+            One `*` in a value stands for any text. A claim that is a list must contain the value. Dots
+            in a name lead into objects.
+        tenant: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+        disabled: {type: boolean, description: 'Its tenant was deleted, so it rejects the tokens that match it.'}
+    IssuerSettings:
+      description: An OpenID Connect provider. At most 16 KiB.
+      type: object
+      required: [url, audience, rules]
+      properties:
+        url: {type: string, description: 'The claim `iss`. It needs `https`, except on loopback.'}
+        audience: {type: string, description: The claim `aud`.}
+        rules:
+          type: array
+          description: The first rule whose claims a token all has gives it its tenant and role.
+          items: {$ref: '#/components/schemas/ClaimRule'}
+    Issuer:
+      description: A stored issuer.
+      type: object
+      required: [name, url, audience, rules, revision]
+      properties:
+        name: {type: string}
+        url: {type: string, description: 'The claim `iss`. It needs `https`, except on loopback.'}
+        audience: {type: string, description: The claim `aud`.}
+        rules:
+          type: array
+          description: The first rule whose claims a token all has gives it its tenant and role.
+          items: {$ref: '#/components/schemas/ClaimRule'}
+        revision: {type: integer, format: int64, description: The catalog's revision of its last change.}
+        warnings: {type: array, items: {type: string}, description: 'After a change, why its tokens may not work.'}
     Artifact:
       description: A stored artifact.
       type: object
@@ -3336,6 +3521,19 @@ components:
         sandboxes: {type: [array, 'null'], items: {$ref: '#/components/schemas/Sandboxes'}}
         server: {$ref: '#/components/schemas/ModelServer'}
         s3_stores: {type: array, items: {$ref: '#/components/schemas/S3Store'}}
+        restrictions: {$ref: '#/components/schemas/Restrictions'}
+        gvisor: {type: boolean, description: Its process functions run in gVisor.}
+    Restrictions:
+      description: What the operator of a node does not allow there. Whatever is missing is allowed.
+      type: object
+      properties:
+        min_isolation: {type: string, description: The node isolates functions that ask for less.}
+        no_host_network: {type: boolean}
+        no_wasm: {type: boolean}
+        no_accelerators: {type: boolean}
+        tenants: {type: array, items: {type: string}, maxItems: 256, description: The only tenants that it admits.}
+        closed_ranges: {type: array, items: {type: string}, maxItems: 256, description: Denied IPv4 ranges.}
+        untrusted_tenants: {type: boolean, description: The node is meant for untrusted tenants.}
     S3Store:
       description: An S3 store in a node's settings.
       type: object
@@ -3707,6 +3905,7 @@ components:
       properties:
         labels: {$ref: '#/components/schemas/Labels'}
         memory_mb: {type: integer, description: Of the largest one.}
+        excludes: {type: array, items: {type: string}, description: Classes of functions that they do not allow.}
     LinkLoad:
       description: Traffic between an edge site and the hub.
       type: object
@@ -3882,6 +4081,7 @@ components:
         unisolated_on_request:
           $ref: '#/components/schemas/VersionList'
           description: Those deployed with the isolation `process`.
+        restrictions: {$ref: '#/components/schemas/RestrictionsHealth'}
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
@@ -3923,7 +4123,24 @@ components:
         slower: {type: number, description: Slowdown relative to equal nodes; 2.7 can mean more. Only for slow nodes.}
         slow_for_ms: {type: number, description: How long the node has been slow.}
         server: {$ref: '#/components/schemas/ModelServer'}
+        accelerator: {type: string}
+        restrictions: {$ref: '#/components/schemas/Restrictions'}
+        gvisor: {type: boolean}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
+    RestrictionsHealth:
+      description: What follows from the restrictions of a zone's nodes.
+      type: object
+      properties:
+        forbidden: {type: array, items: {$ref: '#/components/schemas/ForbiddenVersion'}, maxItems: 1000}
+        isolates: {type: boolean, description: All nodes isolate every function.}
+    ForbiddenVersion:
+      description: A newest or published version that no node of the zone allows.
+      type: object
+      required: [version, reason]
+      properties:
+        version: {type: string, description: '`TENANT/NAME:VERSION`.'}
+        reason: {type: string}
+        zones: {type: integer, description: The number of zones that it is pinned to.}
     EtcdHealth:
       description: An etcd server.
       type: object
