@@ -32,9 +32,11 @@ func TestBlockedTenantGets403(t *testing.T) {
 	for _, auth := range []string{"on", "off"} {
 		d := newFixture(t, auth)
 		d.publish(api.HTTP{})
-		for state, want := range map[api.TenantState]string{
-			api.TenantSuspended: "tenant acme is suspended", api.TenantDeleting: "has deleted tenant acme",
-		} {
+		d.setAccount("acme", api.TenantSuspended, api.TenantLimits{})
+		d.setAccount("acme", api.TenantActive, api.TenantLimits{})
+		d.want(d.do("GET", "/v1/functions", acmeToken, "", "X-Tenant: acme"), 200, "")
+		for i, state := range []api.TenantState{api.TenantSuspended, api.TenantDeleting} { // the second one is final
+			want := []string{"tenant acme is suspended", "has deleted tenant acme"}[i]
 			d.setAccount("acme", state, api.TenantLimits{})
 			for _, path := range waysOfCalling {
 				d.wantBody(d.do("POST", path, acmeToken, "{}", "X-Tenant: acme"), 403, want)
@@ -52,8 +54,6 @@ func TestBlockedTenantGets403(t *testing.T) {
 			len(d.z.seen)+len(d.z.accepted) > 0 {
 			t.Errorf("rejections %+v, calls %v and %v", got, d.z.seen, d.z.accepted)
 		}
-		d.setAccount("acme", api.TenantActive, api.TenantLimits{})
-		d.want(d.do("POST", invokeF, acmeToken, "", "X-Tenant: acme"), 200, "")
 	}
 }
 

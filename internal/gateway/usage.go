@@ -30,6 +30,9 @@ func (g *Gateway) usageRoute() operation {
 		if err != nil {
 			return nil, err
 		}
+		if err := checkOwnMonth(g.Deps.Access, c, month); err != nil {
+			return nil, err
+		}
 		s, err := reader.Summary(r.Context(), month)
 		if err != nil {
 			return nil, err
