@@ -20,6 +20,8 @@ http:             # metrics and health checks
 # accelerator_devices: [/dev/nvidia1, /dev/nvidiactl, /dev/nvidia-uvm*]
 # Extra paths that isolated functions of all tenants can read.
 # shared_paths: [/opt/google/chrome, /etc/krb5.conf]
+# Run all process functions in gVisor: see docs/guides/configuration.md.
+# gvisor: runsc
 # To serve the models of a server instead of functions: see docs/guides/models.md.
 # attach: {url: "http://gpu1:11434", memory_mb: 24576, parallel: 4}
 node:

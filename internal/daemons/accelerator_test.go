@@ -24,3 +24,15 @@ func TestAcceleratorDevicesReachTheRuntime(t *testing.T) {
 		}
 	}
 }
+
+func TestGVisorExcludesAnAccelerator(t *testing.T) {
+	c := DefaultNodeConfig()
+	c.Node.Zone, c.Node.Name, c.Node.Dir, c.GVisor = "z", "n", "x", "runsc"
+	if err := c.Validate(); err != nil || c.process(nil).GVisor != "runsc" {
+		t.Errorf("the runtime gets %q: %v", c.process(nil).GVisor, err)
+	}
+	c.Node.Node.Accelerator = "gpu-a100"
+	if err := c.Validate(); !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "gvisor") {
+		t.Errorf("with an accelerator: %v", err)
+	}
+}

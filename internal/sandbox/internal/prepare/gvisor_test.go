@@ -12,7 +12,8 @@ import (
 
 func TestOCIConfig(t *testing.T) {
 	const odd = "/a\"},{\\\n\x01ü" // an image's links decide the destinations
-	text, err := ociConfig([]string{"/ld.so", GuestInit}, []Mount{{From: "/0", To: odd}, {From: "/1", To: "/tmp", Write: true}})
+	binds := []Mount{{From: "/0", To: odd}, {From: "/1", To: "/tmp", Write: true}}
+	text, err := ociConfig([]string{"/ld.so", GuestInit}, binds)
 	if err != nil {
 		t.Fatal(err)
 	}
