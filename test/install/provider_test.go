@@ -19,7 +19,8 @@ import (
 func TestIntegrationProviderGuide(t *testing.T) { providerGuide(t, "--no-gvisor") }
 
 // providerGuide runs the blocks of docs/guides/providers.md, and checks their effects. flag is for "rubato init".
-func providerGuide(t *testing.T, flag string) {
+// path has further directories for PATH.
+func providerGuide(t *testing.T, flag string, path ...string) {
 	own := namespaces(t)
 	t.Parallel()
 	steps, err := os.ReadFile("testdata/provider.sh")
@@ -42,6 +43,6 @@ func providerGuide(t *testing.T, flag string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", append(own, "bash", "-c", string(steps))...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PATH="+strings.Join(append(path, dir, os.Getenv("PATH")), ":"))
 	run(t, cmd)
 }
