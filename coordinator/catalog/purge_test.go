@@ -66,7 +66,8 @@ func TestDeletionRemovesOnlyItsTenant(t *testing.T) {
 				Kind: api.KindSecret, Tenant: tenant, Name: "s", Secret: &api.Secret{Ciphertext: []byte("x")},
 			}},
 			{Kind: SetResource, Resource: &api.Resource{
-				Kind: api.KindSchedule, Tenant: tenant, Name: "s", Schedule: &api.Schedule{Function: "f", Zone: "z", Cron: "@daily"},
+				Kind: api.KindSchedule, Tenant: tenant, Name: "s",
+				Schedule: &api.Schedule{Function: "f", Zone: "z", Cron: "@daily"},
 			}},
 			s.access(api.Resource{
 				Kind: api.KindToken, Tenant: tenant, Name: api.TokenID(hash[:]),
@@ -100,14 +101,15 @@ func TestDeletionRemovesOnlyItsTenant(t *testing.T) {
 	entries, _, _ := s.c.Changes(before, 100)
 	for _, e := range entries {
 		r := e.Resource
-		if e.Deleted || r != nil && (r.Token != nil && r.Token.RevokedMs != 0 || r.Issuer != nil && r.Issuer.Rules[0].Disabled) {
+		if e.Deleted || r != nil && r.Account == nil && len(beneficiaries(r)) == 0 {
 			changed = append(changed, e.Key)
 		}
 	}
 	hash := sha256.Sum256([]byte("acme"))
 	want := []string{
 		api.ResourceKey(api.KindToken, "acme", api.TokenID(hash[:])), api.ResourceKey(api.KindIssuer, "", "acme"),
-		"acme/f", "acme/g", api.ResourceKey(api.KindSecret, "acme", "s"), api.ResourceKey(api.KindSchedule, "acme", "s"), "acme",
+		"acme/f", "acme/g", api.ResourceKey(api.KindSecret, "acme", "s"), api.ResourceKey(api.KindSchedule, "acme", "s"),
+		"acme",
 	}
 	if !slices.Equal(changed, want) || len(s.c.Policy()) != 1 || s.c.Policy()["b"] == "" {
 		t.Errorf("removed %q, want %q; policy %v", changed, want, s.c.Policy())

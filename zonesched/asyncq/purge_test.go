@@ -13,7 +13,8 @@ func TestPurgeRemovesCallsAndRecordsOfOneTenant(t *testing.T) {
 	b := newBed(t, nil)
 	for _, tenant := range []string{"t", "t2"} {
 		_, err := b.q.createRecord(b.ctx, tenant, "done", &wire.Response{})
-		if err := errors.Join(err, b.q.Accept(b.ctx, &api.Invocation{ID: tenant, Tenant: tenant, Function: "f"})); err != nil {
+		queued := &api.Invocation{ID: tenant, Tenant: tenant, Function: "f"}
+		if err := errors.Join(err, b.q.Accept(b.ctx, queued)); err != nil {
 			t.Fatal(err)
 		}
 	}

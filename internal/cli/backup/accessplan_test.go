@@ -111,7 +111,8 @@ func TestRestoreListsTheTokensThatItActivates(t *testing.T) {
 	expired.Token.ExpiresMs = 1
 	in := accessSources{saved: resources(token("valid", 0), token("revoked", 1), expired), now: time.Now()}
 	text := (&restorePlan{access: *planAccess(&in)}).String()
-	if strings.Count(text, "activates") != 1 || !strings.Contains(text, "token valid of tenant t: ci, with the role deploy") {
+	const want = "activates token valid of tenant t: ci, with the role deploy"
+	if strings.Count(text, "activates") != 1 || !strings.Contains(text, want) {
 		t.Error(text)
 	}
 }
