@@ -62,10 +62,13 @@ func (g *globals) tenantCommand(change tenantChange, cmd *cobra.Command) *cobra.
 	cmd.Args, cmd.ValidArgsFunction = tenantName, cobra.NoFileCompletions
 	cmd.RunE = g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
 		t, err := change(c, ctx, a[0])
+		if err == nil {
+			err = g.showTenant(cmd, &t)
+		}
 		if err != nil {
 			return err
 		}
-		return g.showTenant(cmd, &t)
+		return awaitReach(ctx, cmd, c, t.Revision)
 	})
 	return cmd
 }
