@@ -3,7 +3,7 @@ set -eu
 ip link set lo up
 for i in 0 1 2; do ip address add 10.$i.0.1/32 dev lo; done
 eu=https://10.0.0.1:7070 us=https://10.1.0.1:7070 shop=https://10.2.0.1:7070
-trap '[ $? = 0 ] || tail -n 5 ./*.log out' EXIT
+trap '[ $? = 0 ] || { tail -n 5 ./*.log; cat out; }' EXIT
 
 # has PATTERN...: the last output matches all patterns.
 has() {
@@ -27,7 +27,7 @@ prints() {
 }
 
 await() {
-	for _ in $(seq 600); do
+	for _ in $(seq 300); do
 		if "$@" >/dev/null 2>&1; then return; fi
 		sleep .2
 	done
@@ -64,9 +64,6 @@ old=$ACME
 block replace-a-token-1
 everywhere revoked "$old"
 
-await prints '^acme +3 ' rubato usage --by tenant
-block bill-it-1 '^acme,wordcount,'
-
 block suspend-it-1 suspended
 everywhere suspended "$ACME"
 block suspend-it-2 active
@@ -77,4 +74,6 @@ await prints '^acme +deleted' rubato tenant show acme
 rubato tenant create acme
 everywhere revoked "$ACME"
 for list in functions objects schedules; do test "$(rubato $list --as acme -o json | grep -c 'wordcount\|notes')" = 0; done
-await prints '^acme +4 ' rubato usage --by tenant
+
+# Usage is stored within seconds, and outlives the tenant.
+await block bill-it-1 ',acme,wordcount,(eu|us),hub,[1-9]'
