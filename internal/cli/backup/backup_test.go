@@ -208,7 +208,7 @@ func (l *lost) discover(model string) {
 func (l *lost) checkAudit(host, saved string) {
 	l.t.Helper()
 	words := func(table string) string { return strings.Join(strings.Fields(table), " ") }
-	now := l.rubato(0, host, "audit")
+	now := l.rubato(0, host, "audit", "--last", "0")
 	rest, ok := strings.CutPrefix(words(now), words(saved))
 	if !ok || !strings.Contains(saved, "alias.set") || !strings.Contains(rest, " restore main alias.set echo:stable ") {
 		l.t.Errorf("the audit log was\n%s\nand is now\n%s", saved, now)
@@ -286,7 +286,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	l.retry(hub, "put", "at-hub", text)
 	l.retry(shop, "put", "at-shop", text)
-	l.rubato(0, hub, "tenant", "create", "gone")
+	l.retry(hub, "tenant", "create", "gone")
 	l.retry(shop, "put", "x", text, "--as", "gone")
 	l.rubato(0, hub, "tenant", "delete", "gone", "--yes") // it completes while the test continues
 	l.rubato(0, hub, "tenant", "create", "acme", "--functions", "3")
@@ -315,13 +315,13 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	polltest.Until(t, "the hub and the site have confirmed the deletion", func() bool {
 		return strings.Contains(l.rubato(0, hub, "tenant", "show", "gone"), "deleted")
 	})
-	l.rubato(0, hub, "tenant", "create", "gone")
+	l.retry(hub, "tenant", "create", "gone")
 	polltest.Until(t, "the site has nothing of the old tenant", func() bool {
 		_, out := l.try(shop, "objects", "--as", "gone", "-o", "json")
 		return strings.TrimSpace(out) == "[]"
 	})
 
-	records := l.rubato(0, hub, "audit")
+	records := l.rubato(0, hub, "audit", "--last", "0")
 	file := filepath.Join(work, "backup.tar")
 	l.rubato(0, hub, "backup", file, "--cluster", l.dir)
 	l.rubato(2, hub, "backup", file, "--cluster", l.dir) // it does not replace a file
