@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/daemons"
@@ -91,6 +92,10 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.schedules()
 	c.deletions()
 	c.models()
+	_, err = cl.Leader("edge").Daemon.Catalog.Deployer().Commit(ctx,
+		catalog.Command{Kind: catalog.PutZone, Zone: &catalog.Zone{Name: "lost"}})
+	must(t, err)
+	c.tenants()
 	for id := range c.ops {
 		if !c.succeeded[id] {
 			t.Errorf("this test has no successful request for the operation %s", id)
@@ -205,6 +210,21 @@ func (c *specClient) deployments() {
 	c.do(403, "listFunctions", "?all=1", "")
 	c.do(401, "listFunctions", "", "", "Authorization", "")
 	c.do(202, "prewarm", "sleep", `{"count": 1}`)
+}
+
+// tenants needs the zone "lost", which is registered and silent.
+func (c *specClient) tenants() {
+	c.do(201, "createTenant", "", `{"name": "shop", "limits": {"functions": 1}}`)
+	c.do(409, "createTenant", "", `{"name": "shop"}`)
+	c.do(200, "setTenantLimits", "shop", `{"zones": ["edge"]}`)
+	c.do(200, "suspendTenant", "shop", "")
+	c.do(200, "resumeTenant", "shop", "")
+	c.do(200, "listAccounts", "", "")
+	c.do(404, "getTenant", "missing", "")
+	c.do(202, "deleteTenant", "shop", "")
+	c.await("getTenant", "shop", `"lost"`)
+	c.do(400, "forgetZone", "edge", "")
+	c.do(200, "forgetZone", "lost", "")
 }
 
 func (c *specClient) tokens() {
