@@ -78,12 +78,12 @@ func (c *Catalog) auditedChange(index uint64, cmd *Command) Result {
 // subject returns the entry that a command is about, or an empty one.
 func (c *Catalog) subject(cmd *Command) *Entry {
 	var e *Entry
-	switch {
-	case cmd.Kind == PutFunction:
+	switch cmd.Kind {
+	case PutFunction:
 		e = c.get(FunctionEntry, cmd.Function.ID())
-	case cmd.Kind == PutPolicy:
+	case PutPolicy:
 		e = c.get(PolicyEntry, singleKey)
-	case cmd.Kind == SetResource || cmd.Kind == SetAccess:
+	case SetResource, SetAccess:
 		e = c.get(ResourceEntry, cmd.Resource.Key())
 	default:
 		e = c.get(FunctionEntry, cmd.Tenant+"/"+cmd.Name)
