@@ -82,8 +82,8 @@ func (c *Client) DeleteTenant(ctx context.Context, name string) (Tenant, error) 
 	return c.changeTenant(ctx, http.MethodDelete, tenantPath(name, ""))
 }
 
-// ForgetZone gives up a zone that is gone for good. Deletions of tenants do not wait for it any more, unless it connects
-// again. It fails for a zone that is connected.
+// ForgetZone gives up a zone that is gone for good. Deletions of tenants do not wait for it any more, unless it
+// connects again. It fails for a zone that is connected.
 func (c *Client) ForgetZone(ctx context.Context, zone string) error {
 	r := request{method: http.MethodDelete, path: "/v1/zones/" + url.PathEscape(zone), idempotent: true}
 	return c.json(ctx, r, &struct{}{})

@@ -19,8 +19,8 @@ func (s *scheduler) accountsChanged(changed []api.Resource) {
 	}
 }
 
-// activeSchedules returns all schedules, those of blocked tenants as paused. They keep their position, so the time until
-// the tenant is resumed counts like an outage.
+// activeSchedules returns all schedules, those of blocked tenants as paused. They keep their position, so the time
+// until the tenant is resumed counts like an outage.
 func activeSchedules(x *catalogcache.Index) []api.Resource {
 	all := x.Resources(api.KindSchedule, "")
 	for i := range all {
