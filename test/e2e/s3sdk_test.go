@@ -135,8 +135,9 @@ func (c comparison) request(op string, params fields, body *content) s3Request {
 func (c comparison) call(f sdkFunction, op string, params fields, body *content) (fields, api.S3Use) {
 	c.Helper()
 	out, use, err := f.call(c.T, c.request(op, params, body))
-	if out["Code"] == "ServiceUnavailable" { // MinIO rarely resets a connection. The SDKs' own retries are off.
-		c.Logf("%s: retrying %s %q after a 503", f.name, op, c.key)
+	// MinIO rarely resets a connection, and the SDKs' own retries are off. The proxy turns that into a 503.
+	if out["Code"] == "ServiceUnavailable" || err != nil && f == c.direct {
+		c.Logf("%s: retrying %s %q after %v, %v", f.name, op, c.key, out["Code"], err)
 		out, use, err = f.call(c.T, c.request(op, params, body))
 	}
 	if err != nil {
