@@ -359,7 +359,7 @@ type GlobalConfig struct {
 	PoolLimit     int            `koanf:"pool_limit" doc:"maximum number of trees in the shared model"`
 	PlanInterval  time.Duration  `koanf:"plan_every" doc:"interval for planning the shares that zones may forward"`
 	MergeInterval time.Duration  `koanf:"merge_every" doc:"minimum interval between merges into the shared model"`
-	HubKeyFile    string         `koanf:"hub_key_file" doc:"hub key file, equal on the coordinators and the hub's schedulers"`
+	HubKeyFile    string         `koanf:"hub_key_file" doc:"hub key file, equal on coordinators and hub schedulers"`
 }
 
 // DefaultGlobalConfig has defaults for everything except the coordinator's id, directory and peers.

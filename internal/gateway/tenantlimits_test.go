@@ -167,7 +167,8 @@ func TestDeploymentsAndSchedulesStayWithinTheLimits(t *testing.T) {
 	deploy(`,"memory_mb":257`, 403, "is limited to 256 MB per function")
 	deploy(`,"sites":["test"]`, 403, "can run in no zone: it is pinned to test")
 	deploy(`,"memory_mb":256`, 400, "the largest node in zone far has 200 MB")
-	if deploy(`,"sites":["test","far"]`, 200, ""); !slices.Equal(d.z.deployed["default/g"].Sites, []string{"test", "far"}) {
+	deploy(`,"sites":["test","far"]`, 200, "")
+	if !slices.Equal(d.z.deployed["default/g"].Sites, []string{"test", "far"}) {
 		t.Errorf("the limit has changed the version: %v", d.z.deployed["default/g"].Sites)
 	}
 }

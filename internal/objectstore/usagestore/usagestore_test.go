@@ -228,7 +228,8 @@ func TestStoredBytesCountOnceForEachSite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hub, shop := newStore(), newStore()
 		for _, s := range []objectstore.Store{hub, shop} {
-			for key, size := range map[string]int{objectstore.ObjectKey("acme", "k"): 1000, "t/acme/a/code": 20, "z/a/model": 5} {
+			sizes := map[string]int{objectstore.ObjectKey("acme", "k"): 1000, "t/acme/a/code": 20, "z/a/model": 5}
+			for key, size := range sizes {
 				_, err := s.Put(t.Context(), key, bytes.NewReader(make([]byte, size)))
 				must(t, err)
 			}
