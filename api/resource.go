@@ -23,12 +23,13 @@ type Resource struct {
 	Tenant string       `msgpack:"t" json:"tenant"`
 	Name   string       `msgpack:"n" json:"name"`
 	// Rev is the catalog's revision of the last change. The catalog assigns it.
-	Rev      uint64    `msgpack:"r,omitempty" json:"rev,omitempty"`
-	Schedule *Schedule `msgpack:"sc,omitempty" json:"schedule,omitempty"`
-	Secret   *Secret   `msgpack:"se,omitempty" json:"secret,omitempty"`
-	Account  *Account  `msgpack:"ac,omitempty" json:"account,omitempty"`
-	Token    *Token    `msgpack:"to,omitempty" json:"token,omitempty"`
-	Issuer   *Issuer   `msgpack:"is,omitempty" json:"issuer,omitempty"`
+	Rev      uint64       `msgpack:"r,omitempty" json:"rev,omitempty"`
+	Schedule *Schedule    `msgpack:"sc,omitempty" json:"schedule,omitempty"`
+	Secret   *Secret      `msgpack:"se,omitempty" json:"secret,omitempty"`
+	Account  *Account     `msgpack:"ac,omitempty" json:"account,omitempty"`
+	Token    *Token       `msgpack:"to,omitempty" json:"token,omitempty"`
+	Issuer   *Issuer      `msgpack:"is,omitempty" json:"issuer,omitempty"`
+	Source   *EventSource `msgpack:"so,omitempty" json:"source,omitempty"`
 }
 
 // Schedule calls a function at the times of a cron expression.
@@ -124,7 +125,7 @@ func (r *Resource) values() (kinds []ResourceKind) {
 		set  bool
 	}{
 		{KindSchedule, r.Schedule != nil}, {KindSecret, r.Secret != nil}, {KindAccount, r.Account != nil},
-		{KindToken, r.Token != nil}, {KindIssuer, r.Issuer != nil},
+		{KindToken, r.Token != nil}, {KindIssuer, r.Issuer != nil}, {KindSource, r.Source != nil},
 	} {
 		if v.set {
 			kinds = append(kinds, v.kind)
@@ -139,7 +140,7 @@ func (r *Resource) Clone() Resource {
 	if r.Schedule != nil {
 		c.Schedule = new(*r.Schedule)
 	}
-	c.Secret = r.Secret.clone()
+	c.Secret, c.Source = r.Secret.clone(), r.Source.clone()
 	if r.Account != nil {
 		c.Account = new(*r.Account)
 		c.Account.Limits.Zones = slices.Clone(r.Account.Limits.Zones)
@@ -166,10 +167,10 @@ func CheckResourceName(kind ResourceKind, s string) error {
 
 // Validate reports all errors at once.
 func (r *Resource) Validate() error {
-	deletion := r.Deleted() && (r.Kind == KindSchedule || r.Kind == KindSecret)
+	deletion := r.Deleted() && (r.Kind == KindSchedule || r.Kind == KindSecret || r.Kind == KindSource)
 	if !deletion && !slices.Equal(r.values(), []ResourceKind{r.Kind}) {
-		return fmt.Errorf("%w: resource of kind %q: want a schedule, secret, tenant, token or issuer, with its value",
-			ErrInvalid, clip(string(r.Kind)))
+		return fmt.Errorf("%w: resource of kind %q: want a schedule, source, secret, tenant, token or issuer, with its "+
+			"value", ErrInvalid, clip(string(r.Kind)))
 	}
 	var v Validator
 	if r.Kind != KindIssuer {
@@ -188,6 +189,8 @@ func (r *Resource) Validate() error {
 		}
 	}
 	switch {
+	case r.Source != nil:
+		r.Source.validate(&v)
 	case r.Secret != nil:
 		r.Secret.validate(&v)
 	case r.Account != nil:

@@ -42,18 +42,20 @@ var layers = []struct {
 	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
 		"zonesched/zoned", "zonesched/zoned/*", "coordinator/globald", "nodeagent/noded", "sim", "messaging/nearbus",
+		"source/sourced",
 	}},
 	{layerAdapters, []string{
 		"messaging/*", "membership/*", "objectstore/*", "sandbox/*", "gateway", "gateway/lambda", "client", "dashboard",
 		"daemons/health", "daemons/servers", "coordinator/raftlog", "zonesched/asyncq", "zonesched/admin", "sim/naive",
+		"broker/*",
 	}},
 	{layerNouns, []string{"sandbox/internal/rootfs", "sandbox/internal/prepare"}}, // prepare runs before all others
 	{layerCores, []string{
 		"zonesched", "zonesched/*", "zonesched/internal/*", "coordinator", "coordinator/catalog", "nodeagent",
-		"messaging", "membership",
+		"messaging", "membership", "source", "source/batch",
 		"objectstore", "sandbox", "sandbox/process/runtimes", "sandbox/internal/*", "gateway/internal/*",
 	}},
-	{layerLearner, []string{"learner", "meter"}},
+	{layerLearner, []string{"learner", "meter", "broker"}},
 	{layerNouns, []string{"api", "api/*", "base/*", "artifact/*", "daemons/cmdline", "setting", "lint"}},
 }
 
@@ -156,7 +158,7 @@ var pure = []string{
 	"zonesched", "zonesched/policy", "zonesched/baseline", "zonesched/breaker",
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
-	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter",
+	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter", "source", "source/batch",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.
@@ -171,6 +173,7 @@ var technology = []struct {
 	{"github.com/nats-io/nats.go", []string{
 		"messaging/natsbus", "objectstore/jsstore", "zonesched/asyncq", "daemons", "daemons/servers", "cli/setup",
 		"cli/backup", "bench", "base/dedup", "testkit/natstest", "cmd/*", "test/*",
+		"broker/natsbroker", "broker/spool",
 	}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},
 	{"github.com/vmihailenco/msgpack/v5", []string{"api/wire", "learner", "coordinator/catalog", "test/releases"}},

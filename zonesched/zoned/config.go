@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/learner"
@@ -121,7 +122,9 @@ type Deps struct {
 	ObjectsAt, ResultsAt objectstore.Opener
 	// Async keeps asynchronous calls. If it is nil, they are rejected.
 	Async *asyncq.Queue
-	Log   *slog.Logger
+	// Brokers are those that sources can consume. Nil means none.
+	Brokers broker.Directory
+	Log     *slog.Logger
 	// Tap, if set, receives every step of the core, on the core's goroutine. It is for recording and replay.
 	Tap func(now time.Time, ev *zonesched.Event, acts []zonesched.Action)
 }
