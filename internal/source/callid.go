@@ -1,0 +1,33 @@
+package source
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// The ID of a call is as long as a ULID. It ends with the lane and the source's ID, so a new leader can tell from the
+// nodes' reports which lanes are still busy.
+const (
+	idLen    = 26
+	laneLen  = 2
+	laneFrom = idLen - api.SourceIDLen - laneLen
+)
+
+// CallID replaces the end of a new ULID.
+func CallID(ulid, sourceID string, lane int) string {
+	return fmt.Sprintf("%s%0*d%s", ulid[:laneFrom], laneLen, lane, sourceID)
+}
+
+// LaneOfCall returns the lane of a call whose ID ends with the source's, or the empty set if CallID has not made it.
+func LaneOfCall(id string) LaneSet {
+	if len(id) != idLen {
+		return 0
+	}
+	lane, err := strconv.ParseUint(id[laneFrom:laneFrom+laneLen], 10, 8)
+	if err != nil {
+		return 0
+	}
+	return 1 << lane
+}

@@ -1,0 +1,187 @@
+// Package source decides how the messages of one source reach its function: batches, retries, dead letters, and what
+// is committed. It is a plain state machine without goroutines, clock or I/O. Package sourced is its shell, and the
+// failover simulation drives it too. DESIGN.md has the rules. Core is not safe for concurrent use.
+package source
+
+import (
+	"math"
+	"time"
+
+	"github.com/rubato-faas/rubato/internal/broker"
+)
+
+const (
+	// Lanes limits a source's concurrent calls. It is the number of bits in a LaneSet.
+	Lanes = 64
+	// AllLanes has every lane.
+	AllLanes LaneSet = math.MaxUint64
+	// entryBytes is the memory of a buffered message besides its key and data.
+	entryBytes = 256
+)
+
+// Config of one source.
+type Config struct {
+	// BatchSize limits the records of a batch, and BatchBytes the sum of their Data. A larger record is sent alone.
+	BatchSize, BatchBytes int
+	// BufferBytes is the size of unfinished messages at which fetching stops. One fetch can exceed it.
+	BufferBytes int
+}
+
+// Counters count since New.
+type Counters struct{ Delivered, FailedCalls, DeadLetters uint64 }
+
+// Core has the messages of one broker.Consumer from their fetch to their commit. All lanes are held until EvRelease.
+type Core struct {
+	cfg      Config
+	paused   bool
+	fetching bool
+	counters Counters
+	// The messages that are neither finished nor dropped.
+	buffered, bufferedBytes int
+
+	lanes     [Lanes]lane
+	released  LaneSet
+	turn      int // the lane that gets the next call, if not all can
+	unordered int // the lane of the last record without a key
+	running   int
+	calls     uint64 // started so far
+	succeeded uint64 // the highest Batch.number with a handled message
+
+	parked   map[string]*parkedKey // by Record.Key
+	failing  int                   // parked keys, also those of records without one
+	stuck    int                   // those of them that have used up their retries
+	outage   outage
+	throttle throttle
+	letters  letters
+	commits  commits
+}
+
+// New returns a Core without messages.
+func New(cfg Config) *Core {
+	return &Core{
+		cfg: cfg, parked: map[string]*parkedKey{}, throttle: throttle{window: Lanes},
+		commits: commits{byName: map[broker.Partition]*partition{}},
+	}
+}
+
+// Step handles an event, and appends the resulting actions to out.
+func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
+	switch ev.Kind {
+	case EvFetched:
+		c.fetching = false
+		for i := range ev.Records {
+			c.add(ev.Records[i])
+		}
+	case EvCalled:
+		c.called(now, ev.Batch, &ev.Result)
+	case EvStored:
+		c.stored(now, ev.Letter, ev.Err)
+	case EvCommitted:
+		c.commits.completed(now, ev.Err)
+	case EvRelease:
+		c.released |= ev.Lanes
+	case EvPause, EvResume:
+		c.paused = ev.Kind == EvPause
+	case EvSkip:
+		c.skip()
+	case EvRevoke:
+		c.revoke(ev.Partitions)
+	case EvResize:
+		c.cfg.BufferBytes = ev.BufferBytes
+	case EvTimer:
+	}
+	out = c.letters.start(now, out)
+	out = c.startCalls(now, out)
+	out = c.commits.start(now, out)
+	if !c.fetching && !c.paused && c.bufferedBytes < c.cfg.BufferBytes {
+		c.fetching, out = true, append(out, Action{Kind: ActFetch})
+	}
+	return out
+}
+
+// Until returns the time until the core needs an EvTimer, at most limit. Call it with the time of the last Step.
+func (c *Core) Until(now time.Time, limit time.Duration) time.Duration {
+	consider := func(at time.Time) {
+		if at.After(now) {
+			limit = min(limit, at.Sub(now))
+		}
+	}
+	consider(c.outage.probeAt)
+	consider(c.throttle.retryAt)
+	consider(c.letters.retryAt)
+	if c.commits.changed {
+		consider(c.commits.nextAt)
+	}
+	for i := range c.lanes {
+		if waiting := c.lanes[i].retries; len(waiting) > 0 {
+			consider(waiting[0].retryAt)
+		}
+	}
+	return limit
+}
+
+// entry is a buffered record.
+type entry struct {
+	Record
+	lane      *lane
+	partition *partition
+	// prev and next link the partition's unfinished entries.
+	prev, next *entry
+	// suspectedAt is the number of the first call with this entry that has failed, or 0.
+	suspectedAt uint64
+}
+
+func (e *entry) bytes() int { return entryBytes + len(e.Key) + len(e.Data) }
+
+func (c *Core) add(r Record) {
+	p := c.commits.partition(r.Partition)
+	if p.revoked {
+		return
+	}
+	e := &entry{Record: r, partition: p}
+	p.push(e)
+	c.buffered, c.bufferedBytes = c.buffered+1, c.bufferedBytes+e.bytes()
+	if r.TooLarge != "" {
+		c.letters.waiting = append(c.letters.waiting, tooLarge(e))
+		return
+	}
+	e.lane = c.laneOf(r.Key)
+	e.lane.queue = append(e.lane.queue, e)
+}
+
+// finish lets the partition's position pass an entry that is handled, or stored as a dead letter.
+func (c *Core) finish(e *entry) {
+	c.commits.changed = e.partition.remove(e) || c.commits.changed
+	c.forget(e)
+}
+
+func (c *Core) forget(e *entry) {
+	c.buffered, c.bufferedBytes = c.buffered-1, c.bufferedBytes-e.bytes()
+}
+
+// Status describes a Core.
+type Status struct {
+	Counters
+	// Buffered is the number of unfinished messages.
+	Buffered int
+	// FailingKeys have a message that has failed alone. For StuckKeys it has used up its retries, and it is no dead letter
+	// because no other message has succeeded since.
+	FailingKeys, StuckKeys int
+	// Outage means that the function seems to fail for every message.
+	Outage bool
+	// RejectedSince is when the zone began to reject all calls, or zero.
+	RejectedSince time.Time
+	// LetterErr says why a dead letter cannot be stored, and CommitErr why the last commit has failed.
+	LetterErr, CommitErr error
+}
+
+// Status returns the current state.
+func (c *Core) Status() Status {
+	return Status{
+		Counters: c.counters, Buffered: c.buffered, FailingKeys: c.failing, StuckKeys: c.stuck,
+		Outage: c.outage.active(), RejectedSince: c.throttle.since, LetterErr: c.letters.err, CommitErr: c.commits.err,
+	}
+}
+
+// backoff returns first, doubled n times, and at most limit.
+func backoff(first, limit time.Duration, n int) time.Duration { return min(first<<min(n, 20), limit) }
