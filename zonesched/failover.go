@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -256,6 +257,30 @@ func (p *previous) drain(now time.Time, hb *wire.Heartbeat) {
 
 // Inherited reports whether a node or another zone has a call of an earlier leader that nobody has resumed yet.
 func (in *Inspector) Inherited(id string) bool { return in.term.Knows(id) }
+
+// Unfinished returns the calls whose IDs have a suffix and that wait or run, also for earlier leaders. Each has "", or
+// the zone to which an earlier leader has forwarded it.
+func (in *Inspector) Unfinished(suffix string) map[string]string {
+	found := map[string]string{}
+	for id, zone := range in.term.Forwarded {
+		if strings.HasSuffix(id, suffix) {
+			found[id] = zone
+		}
+	}
+	for id := range in.calls {
+		if strings.HasSuffix(id, suffix) {
+			found[id] = ""
+		}
+	}
+	for _, n := range in.fleet.nodes {
+		for _, r := range n.running {
+			if r.adopted && strings.HasSuffix(r.id, suffix) {
+				found[r.id] = ""
+			}
+		}
+	}
+	return found
+}
 
 // MayKeep reports whether a node's completion is that of an Inherited call, and may stay unacknowledged. That would
 // delay the shutdown of a node that drains.

@@ -25,7 +25,7 @@ const (
 
 // hedgeAt is when a call that was just dispatched will pass its bound; zero if it must not have a second attempt.
 func (z *Zone) hedgeAt(now time.Time, c *call, k *policy.Candidate) time.Time {
-	if !c.fn.spec.Idempotent || c.inv.HTTP.Duplex() || z.cfg.HedgeBudget == 0 ||
+	if !c.fn.spec.Idempotent || c.inv.HTTP.Duplex() || c.inv.Batch || z.cfg.HedgeBudget == 0 ||
 		math.IsInf(k.Est.UpperMs, 1) || !(k.Est.UpperMs > 0) {
 		return time.Time{}
 	}

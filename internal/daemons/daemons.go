@@ -137,6 +137,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	deps.Async.Attempted = gw.AsyncAttempted
 	z.Daemon.OnCanceled(gw.ExecutionCanceled)
 	z.Daemon.HandleNested(lambda.Nested(gw))
+	z.Daemon.HandleBatches(gw.Calls.RunBatch)
 	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.Ready, z.conn.remark), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()

@@ -124,6 +124,15 @@ func (t *Term) Knows(id string) bool {
 	return known
 }
 
+// Forwarded yields the ID and the zone of each call that another zone has reported as unfinished, in any order.
+func (t *Term) Forwarded(yield func(id, zone string) bool) {
+	for id, c := range t.calls {
+		if c.Zone != "" && !c.Over && !yield(id, c.Zone) {
+			return
+		}
+	}
+}
+
 // Keyed returns the id of the known call with an idempotency key, or "".
 func (t *Term) Keyed(key string) string {
 	if id := t.keys[key]; t.Knows(id) {

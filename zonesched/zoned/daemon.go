@@ -1,7 +1,7 @@
 // Package zoned is the shell of a zone's scheduler. Its loop gives the core zonesched one event at a time. It takes
-// part in the zone's election, and wires five components: session (calls and their callers), catalogcache (functions
-// and settings), predictor (training), ticker (schedules) and admin (the operator's API). It decides nothing about
-// calls.
+// part in the zone's election, and wires six components: session (calls and their callers), catalogcache (functions
+// and settings), predictor (training), ticker (schedules), sourced (brokers) and admin (the operator's API). It decides
+// nothing about calls.
 //
 // Only the leader schedules. Standbys receive the same heartbeats and samples, so that a failover starts with current
 // data. Run owns all goroutines and returns when they have exited.
@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/source/sourced"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -47,6 +48,7 @@ type Daemon struct {
 	Predictor *predictor.Trainer
 	Admin     *admin.Client
 	Ticker    *ticker.Ticker
+	Sources   *sourced.Manager
 	Vault     *Vault
 	HubKey    *HubKey
 
@@ -57,6 +59,7 @@ type Daemon struct {
 	queries  *queries
 	models   *discovery
 	roster   *roster
+	batches  BatchHandler
 
 	// Owned by the loop.
 	term     *term       // nil unless this scheduler leads
@@ -137,7 +140,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 			}
 		},
 	})
-	d.queries.ticker = d.Ticker
+	d.Sources = newSources(d)
+	d.queries.ticker, d.queries.sources = d.Ticker, d.Sources
 	d.sched.purger = newPurger(d)
 	d.election = newElection(e, d.sched, d.leaderChanged)
 	d.watcher = newWatcher(e, d.sched, d.Admin)
@@ -234,6 +238,7 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	d.term = &term{unsubscribe, cancel, d.Sessions.ServeQueue(ctx), stopTicks}
 	d.keepUsage(ctx, epoch)
 	d.tasks.Go(func() { d.Ticker.Run(ticking) })
+	d.tasks.Go(func() { d.Sources.Run(ctx) })
 	d.tasks.Go(func() { d.Predictor.Offer(ctx, epoch) })
 	d.tasks.Go(func() { d.models.run(ctx) })
 	d.tasks.Go(func() { d.sched.persistHistories(ctx) })
@@ -263,7 +268,11 @@ func (d *Daemon) endTerm() {
 
 // HandOver prepares the scheduler's shutdown. Ready returns an error, so that load balancers choose another gateway. A
 // standby takes over if there is one. Calls that still arrive are served. It returns early if ctx is done.
-func (d *Daemon) HandOver(ctx context.Context) { d.election.handOver(ctx) }
+func (d *Daemon) HandOver(ctx context.Context) {
+	d.life.leave()
+	d.Sources.Drain(ctx)
+	d.election.handOver(ctx)
+}
 
 // StopFetching leaves further asynchronous calls in their queue, for the rest of the term.
 func (d *Daemon) StopFetching() {

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/internal/source/sourced"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/callers"
@@ -46,6 +47,7 @@ type purger struct {
 	sched    *scheduler
 	catalog  *catalogcache.Cache
 	ticker   *ticker.Ticker
+	sources  *sourced.Manager
 	activity *admin.Activity
 	changed  chan struct{} // has a value after accounts has changed
 	warnings rate.Sometimes
@@ -56,7 +58,7 @@ type purger struct {
 
 func newPurger(d *Daemon) *purger {
 	return &purger{
-		env: d.env, sched: d.sched, catalog: d.Catalog, ticker: d.Ticker, activity: d.Admin.Activity,
+		env: d.env, sched: d.sched, catalog: d.Catalog, ticker: d.Ticker, sources: d.Sources, activity: d.Admin.Activity,
 		changed: make(chan struct{}, 1), warnings: rate.Sometimes{Interval: time.Minute},
 		accounts: map[string]*api.Account{},
 	}
@@ -274,6 +276,6 @@ func (p *purger) purgeZone(ctx context.Context, t *purgeTerm, tenants []string) 
 	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
 	defer cancel()
 	hadTicks, ticksErr := p.ticker.Purge(ctx, tenants)
-	err = errors.Join(nodesErr, ticksErr, p.sched.flushHistories(ctx))
+	err = errors.Join(nodesErr, ticksErr, p.sources.Sweep(ctx), p.sched.flushHistories(ctx))
 	return nodesDone && !hadTicks && err == nil, err
 }

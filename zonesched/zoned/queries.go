@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/conf"
 	"github.com/rubato-faas/rubato/internal/meter"
+	"github.com/rubato-faas/rubato/internal/source/sourced"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -38,6 +39,7 @@ type queries struct {
 	models    *discovery
 	roster    *roster
 	ticker    *ticker.Ticker
+	sources   *sourced.Manager
 	admin     *admin.Client
 	hubKey    *HubKey
 	nested    NestedHandler
@@ -112,6 +114,16 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 	case "run-schedule":
 		tenant, name, _ := strings.Cut(arg, "/")
 		return q.ticker.RunNow(ctx, tenant, name)
+	case "brokers":
+		return q.sources.Brokers(arg), nil
+	case "sources":
+		return q.sourceStatuses(arg), nil
+	case "check-source":
+		return withJSON(ctx, arg, q.sources.Check)
+	case "await-source":
+		return withJSON(ctx, arg, q.awaitSource)
+	case "skip-source":
+		return withJSON(ctx, arg, q.sources.Skip)
 	case "llm":
 		return onLoop(func() any { return view.ModelServers(time.Now()) })
 	case "hour":

@@ -11,4 +11,5 @@ func (s *scheduler) ResourcesChanged(changed []api.Resource) {
 	s.accountsChanged(changed)
 	s.purger.accountsChanged(changed)
 	tasks.Notify(s.schedulesChanged)
+	tasks.Notify(s.sourcesChanged)
 }

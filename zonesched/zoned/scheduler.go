@@ -48,8 +48,9 @@ type scheduler struct {
 	copying  func() int // see api.Digest
 	mailbox  *tasks.Mailbox[message]
 	stats    atomic.Pointer[Stats]
-	// schedulesChanged is ticker.Deps.Changed.
+	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
+	sourcesChanged   chan struct{}
 	rejections       rate.Sometimes // limits the log messages about old nodes
 	isolation        isolation
 	// historyFlushes asks persistHistories to store the histories now, and to reply.
@@ -77,7 +78,8 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.settings.pending = map[string]*pendingSetting{}
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
-	s.schedulesChanged, s.historyFlushes = make(chan struct{}, 1), make(chan chan<- error)
+	s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.historyFlushes = make(chan chan<- error)
 	s.stats.Store(&Stats{})
 	return s, err
 }
@@ -142,6 +144,7 @@ func (s *scheduler) FunctionsChanged(functions, published []api.Function, delete
 		Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted, MaxRunning: limits,
 		Restarts: restarts,
 	})
+	tasks.Notify(s.sourcesChanged)
 }
 
 func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }
