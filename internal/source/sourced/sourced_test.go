@@ -1,0 +1,198 @@
+package sourced
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/source"
+)
+
+func inWorld(t *testing.T, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t)) })
+}
+
+func TestPauseAndSuspensionKeepTheConsumer(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		m, _ := w.lead()
+		if s, _ := m.Await(t.Context(), readings()); s.State != api.SourceRunning {
+			t.Fatalf("Await: %+v", s)
+		}
+		w.put(func(s *api.EventSource) { s.Paused = true })
+		w.after(time.Second)
+		w.publish("a", "1", "2")
+		w.after(time.Minute)
+		if s := expect(t, m, api.SourcePaused, ""); s.Lag != 2 {
+			t.Errorf("lag %d, want 2", s.Lag)
+		}
+		w.change(func() { w.account = &api.Account{State: api.TenantSuspended} })
+		w.put(func(*api.EventSource) {})
+		w.after(time.Minute)
+		expect(t, m, api.SourceSuspended, "")
+		w.change(func() { w.account = nil })
+		w.after(5*time.Second, "1", "2")
+		if s := expect(t, m, api.SourceRunning, ""); s.Lag != 0 || s.Delivered != 2 || s.Rate != 0.2 || len(w.opened) != 1 {
+			t.Errorf("%+v after %d consumers", s, len(w.opened))
+		}
+	})
+}
+
+func TestSuccessorWaitsOnlyInBusyLanes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		forwarded := source.CallID(strings.Repeat("0", 26), "abcd1234", source.LaneOf("away"))
+		_, stop := w.lead()
+		w.publish("slow", "1m", "behind")
+		w.after(time.Second)
+		stop()
+		w.do(func() { w.running[forwarded], w.unreported = "core", true })
+		w.publish("free", "free")
+		w.publish("away", "away")
+		w.lead()
+		w.after(time.Second)
+		w.do(func() { w.unreported = false })
+		w.after(time.Second, "free")
+		w.do(func() { delete(w.running, forwarded) })
+		w.after(time.Second, "away")
+		w.after(time.Minute, "1m", "behind")
+		w.after(time.Minute, "1m", "behind")
+	})
+}
+
+func TestDrainCommitsSoThatNothingRepeats(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		m, _ := w.lead()
+		w.publish("a", "1s")
+		w.after(time.Second / 2)
+		w.publish("a", "next")
+		m.Drain(t.Context())
+		w.after(time.Minute, "1s")
+		w.lead()
+		w.after(time.Minute, "next")
+	})
+}
+
+func TestChangeReopensWithoutRepeats(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		m, _ := w.lead()
+		w.publish("a", "1s")
+		w.after(time.Second / 2)
+		w.put(func(s *api.EventSource) { s.Secret = "login" })
+		w.after(time.Minute, "1s")
+		secret := api.Resource{Kind: api.KindSecret, Tenant: "acme", Name: "login", Rev: 9}
+		w.change(func() { w.resources[secret.Key()] = secret })
+		w.after(time.Minute)
+		s, last := expect(t, m, api.SourceRunning, ""), w.opened[len(w.opened)-1]
+		if len(w.opened) != 3 || s.Delivered != 1 || last.Password != "value of login" ||
+			last.ClientID != "rubato_acme_readings_abcd1234_edge" {
+			t.Errorf("%+v after %d consumers, the last with %+v", s, len(w.opened), last)
+		}
+	})
+}
+
+func TestRepeatedMessageBecomesOneDeadLetter(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		m, stop := w.lead()
+		w.publish("a", "bad", "behind")
+		w.after(time.Minute)
+		expect(t, m, api.SourceBackoff, "boom. Fix the function")
+		if n, err := m.Skip(t.Context(), readings()); n != 1 || err != nil {
+			t.Fatalf("skipped %d: %v", n, err)
+		}
+		w.after(time.Second, "behind")
+		stop()
+		w.do(func() { w.committed = 0 })
+		w.lead()
+		w.after(time.Second)
+		w.publish("b", "other")
+		w.after(time.Minute, "other", "behind")
+		letters, _, err := w.letters.List(t.Context(), "acme", "detect", "", 10)
+		if err != nil || len(letters) != 1 || letters[0].Reason != "boom (message abcd1234-edge-0 of source readings)" {
+			t.Fatalf("%+v: %v", letters, err)
+		}
+		if _, payload, _ := w.letters.Get(t.Context(), "acme", letters[0].ID); !strings.Contains(string(payload), `"data":"bad"`) {
+			t.Errorf("payload %s", payload)
+		}
+	})
+}
+
+func TestBrokerErrors(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.openErr = fmt.Errorf("%w: wrong password", api.ErrInvalid)
+		m, _ := w.lead()
+		w.after(time.Minute)
+		expect(t, m, api.SourceDisconnected, "wrong password")
+		if _, err := m.Check(t.Context(), readings()); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("Check: %v", err)
+		}
+		w.do(func() { w.openErr, w.state.Err = nil, fmt.Errorf("%w: no route", api.ErrUnavailable) })
+		w.after(time.Minute)
+		if expect(t, m, api.SourceDisconnected, "no route"); len(w.opened) != 1 {
+			t.Errorf("%d consumers, although the first reconnects by itself", len(w.opened))
+		}
+		w.do(func() { w.state.Err = fmt.Errorf("%w: expired certificate", api.ErrInvalid) })
+		w.after(15 * time.Second)
+		w.do(func() { w.state.Err, w.state.SpoolFull = nil, true })
+		if s := expect(t, m, api.SourceRunning, "The spool is full"); len(w.opened) != 2 || s.LastError != "expired certificate" {
+			t.Errorf("%+v after %d consumers", s, len(w.opened))
+		}
+	})
+}
+
+func TestOnlyACommittedDeletionReachesTheBroker(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		m, _ := w.lead()
+		w.after(time.Second)
+		w.change(func() { clear(w.resources); w.syncErr = api.ErrCutOff })
+		w.after(time.Minute)
+		w.put(func(*api.EventSource) {})
+		w.do(func() { w.syncErr = nil })
+		w.after(time.Hour)
+		if expect(t, m, api.SourceRunning, ""); w.deleted != 0 {
+			t.Fatal("an outdated catalog has deleted the source's messages")
+		}
+		w.change(func() { clear(w.resources) })
+		if w.after(time.Second); w.deleted != 1 || len(m.Statuses("")) != 0 {
+			t.Errorf("%d deletions, with %+v", w.deleted, m.Statuses(""))
+		}
+	})
+}
+
+func TestWhichZonesConsume(t *testing.T) {
+	elsewhere := []string{"core"}
+	for name, c := range map[string]struct {
+		zone, broker  string
+		sites, limits []string
+		state         api.SourceState // "" if the zone does not list it
+		problem       string
+	}{
+		"other zone":          {"core", "plant", nil, nil, "", ""},
+		"no broker":           {"edge", "other", nil, nil, api.SourceDisconnected, "no broker other"},
+		"pinned":              {"edge", "plant", elsewhere, nil, api.SourceDisconnected, "--only-zone"},
+		"limited":             {"edge", "plant", nil, elsewhere, api.SourceDisconnected, "limited to zone core"},
+		"all":                 {api.AllZones, "plant", nil, nil, api.SourceRunning, ""},
+		"all, but no broker":  {api.AllZones, "other", nil, nil, "", ""},
+		"all, but pinned":     {api.AllZones, "plant", elsewhere, nil, "", ""},
+		"all, but not tenant": {api.AllZones, "plant", nil, elsewhere, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.sites = c.sites
+				w.account = &api.Account{State: api.TenantActive, Limits: api.TenantLimits{Zones: c.limits}}
+				w.put(func(s *api.EventSource) { s.Zone, s.Broker = c.zone, c.broker })
+				m, _ := w.lead()
+				if w.after(time.Minute); c.state != "" {
+					expect(t, m, c.state, c.problem)
+				} else if all := m.Statuses(""); len(all) > 0 {
+					t.Errorf("listed: %+v", all)
+				}
+				if consumes := len(w.opened) > 0; consumes != (c.state == api.SourceRunning) {
+					t.Errorf("consumes: %v", consumes)
+				}
+			})
+		})
+	}
+}
