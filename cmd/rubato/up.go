@@ -55,10 +55,17 @@ alias=ALIAS=MODEL a further name for one of its models.
 With --s3, nodes cache the objects of an S3 store for functions that are deployed with --s3 NAME. Options follow
 the URL, after commas: ca-file=FILE is the store's CA, and each tenant=NAME allows one tenant (default: all).
 
+With --broker, all zones and sites have a broker that "rubato source add" can name. The URL is
+SCHEME://[USER:PASSWORD@]HOST[:PORT], with the scheme mqtt, kafka or nats, or with TLS mqtts, kafka+tls or
+nats+tls. Further addresses and options follow it, after commas: password-file=FILE (other users of this machine
+can see a password in the URL), ca-file=FILE, cert-file=FILE, key-file=FILE, server-name=NAME, Kafka's
+mechanism=scram-sha-512, NATS's credentials-file=FILE, and each tenant=NAME or topic-prefix=PREFIX (default: all).
+
 Authentication is off: anyone who can reach the port has full access.`,
 		Example: "  rubato up\n  rubato up --data /tmp/rubato --zones 3 --nodes 8 --slots 2\n" +
 			"  rubato up --attach gpu1:11434 --attach gpu2:11434,memory=24GB,parallel=4\n" +
-			"  rubato up --s3 minio=http://127.0.0.1:9000",
+			"  rubato up --s3 minio=http://127.0.0.1:9000\n" +
+			"  rubato up --broker plant=mqtt://localhost:1883",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
@@ -70,6 +77,7 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringArrayVar(&o.attach, "attach", nil, "URL[,OPTION]... of a model server; repeatable")
 	f.StringSliceVar(&o.origins, "model-origins", nil, "origins of web pages that may call the models (CORS)")
 	f.StringArrayVar(&o.s3, "s3", nil, "NAME=URL[,OPTION]... of an S3 store; repeatable")
+	f.StringArrayVar(&o.brokers, "broker", nil, "NAME=URL[,OPTION]... of an MQTT, Kafka or NATS broker; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
@@ -139,6 +147,9 @@ func (o *upOptions) cluster(log *slog.Logger) (daemons.Options, error) {
 		return opts, err
 	}
 	if opts.Node.S3Stores, err = parseStores(o.s3); err != nil {
+		return opts, err
+	}
+	if opts.Zone.Brokers, err = parseBrokers(o.brokers); err != nil {
 		return opts, err
 	}
 	if o.sites > 0 {
@@ -301,6 +312,12 @@ func announce(w io.Writer, cl *daemons.Cluster, opts daemons.Options) error {
 	for _, s := range opts.Node.S3Stores {
 		if err == nil {
 			_, err = fmt.Fprintf(w, "  S3 store %s %s (deploy functions with --s3 %[1]s)\n", s.Name, s.URL)
+		}
+	}
+	for _, b := range opts.Zone.Brokers {
+		if err == nil {
+			_, err = fmt.Fprintf(w, "  broker %s %s at %s (add sources with --broker %[1]s)\n", b.Name, b.Kind,
+				strings.Join(b.HostPorts(), ", "))
 		}
 	}
 	return err

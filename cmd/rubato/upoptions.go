@@ -12,6 +12,7 @@ type upOptions struct {
 	zones, nodes, slots, schedulers int
 	sites                           int
 	hosts, attach, origins, s3      []string
+	brokers                         []string
 	linkMbps                        float64
 	memoryMB                        int
 }

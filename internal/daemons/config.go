@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/nodeagent/noded"
@@ -186,6 +186,11 @@ type ZoneConfig struct {
 	Gateway gateway.Config       `koanf:"gateway"`
 	Zone    zoned.Config         `koanf:"zone"`
 	Models  gateway.ModelsConfig `koanf:"models"`
+
+	// Brokers are those that sources can consume. They must be equal on all schedulers of the zone.
+	Brokers []broker.Config `koanf:"brokers" doc:"brokers for sources, each {name, kind, addresses, tenants, ...}"`
+	// Servers are further addresses of the cluster's servers, each HOST:PORT. No broker can have one.
+	Servers []string `koanf:"-"`
 }
 
 // DefaultZoneConfig has defaults for everything except the names of the zone and the scheduler.
@@ -211,6 +216,7 @@ func (c *ZoneConfig) Validate() error {
 		checkResults(c.Store.Results.TTL, c.Async.Keep))
 	v.Require(int64(c.HTTP.MaxConns) > c.Gateway.MaxInFlight, "http.max_conns %d: want more than gateway.max_in_flight "+
 		"(%d), so that a full gateway can still respond", c.HTTP.MaxConns, c.Gateway.MaxInFlight)
+	v.Add(broker.ValidateAll(c.Brokers, c.ownServers()))
 	_, err := ops.LoadCertificates(c.Gateway.Certificates)
 	v.Add(invalid("gateway.certificates", err))
 	v.Require(len(c.Gateway.Certificates) == 0 || c.HTTP.TLS.Enabled(),
@@ -223,6 +229,9 @@ func (c *ZoneConfig) tlsFiles() []ops.TLSFiles {
 	files := []ops.TLSFiles{c.HTTP.TLS, c.Etcd.TLS, ops.TLSFiles(c.NATS.TLS)}
 	for _, cert := range slices.Sorted(maps.Keys(c.Gateway.Certificates)) {
 		files = append(files, ops.TLSFiles{Cert: cert, Key: c.Gateway.Certificates[cert]})
+	}
+	for _, b := range c.Brokers {
+		files = append(files, b.TLS.TLSFiles)
 	}
 	return files
 }
@@ -310,16 +319,7 @@ func (c *NodeConfig) process(log *slog.Logger) process.Config {
 
 // closed returns the addresses that are blocked for isolated functions.
 func (c *NodeConfig) closed() []string {
-	all := slices.Concat(c.Closed, c.Servers)
-	for _, server := range c.NATS.URLs {
-		if !strings.Contains(server, "://") {
-			server = "nats://" + server
-		}
-		if u, err := url.Parse(server); err == nil {
-			all = append(all, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "4222")))
-		}
-	}
-	return all
+	return slices.Concat(c.Closed, c.Servers, hostPorts(c.NATS.URLs, natsPort))
 }
 
 // checkNATS also reads the files for the connection. Otherwise --validate would not find a missing file.

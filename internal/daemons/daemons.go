@@ -88,6 +88,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	}
 	deps.Store, deps.Objects = remote.store(z.conn.models, modelsOf), z.conn.objects
 	deps.ObjectsAt, deps.ResultsAt = remote.at(objectsOf), remote.at(resultsOf)
+	if deps.Brokers, err = z.brokers(); err != nil {
+		return nil, err
+	}
 	if cfg.Site != "" {
 		deps.Fetch = objects.Fetch
 	}

@@ -157,6 +157,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 			cfg := o.Zone
 			cfg.Site = o.Site
 			cfg.NATS.InProcess, cfg.Near, cfg.Etcd.Endpoints = c.Servers.NATS, hub, []string{c.Servers.EtcdURL}
+			cfg.Servers = hostPorts([]string{c.Servers.NATSURL}, natsPort)
 			cfg.Zone.Zone, cfg.Zone.Tier, cfg.Zone.Region = z.Name, z.Tier, z.Region
 			cfg.Zone.Name = fmt.Sprintf("%s-s%d", z.Name, i+1)
 			cfg.Zone.Dir = filepath.Join(o.Dir, "zones", cfg.Zone.Name)

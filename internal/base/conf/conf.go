@@ -317,6 +317,9 @@ func strict(from, to reflect.Type, data any) (any, error) {
 		}
 		return nil, fmt.Errorf("duration %v has no unit: write 2s or 150ms", data)
 	}
+	if to == reflect.TypeFor[Secret]() && from.Kind() != reflect.String {
+		return nil, errors.New("is not text: put it in quotes")
+	}
 	if to.Kind() == reflect.Bool {
 		if from.Kind() == reflect.Bool || from.Kind() == reflect.String && data != "" {
 			return data, nil
