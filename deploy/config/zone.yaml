@@ -35,6 +35,17 @@ gateway:
   # custom_domains: {shop.example.org: shop.acme}
   # certificates: {/etc/rubato/fn.pem: /etc/rubato/fn.key}
   # trusted_proxies: [10.0.0.0/24] # load balancers whose X-Forwarded-For is trusted
+# Brokers that sources can consume, the same on all schedulers of the zone. See
+# docs/reference/brokers.md.
+# brokers:
+#   - name: plant
+#     kind: mqtt  # mqtt, kafka or nats
+#     addresses: ["mqtt.example.org:8883"]
+#     tls: {enable: true}
+#     user: rubato
+#     password_file: /etc/rubato/plant.password
+#     tenants: ["*"]
+#     topic_prefixes: ["{tenant}/"]
 zone:
   zone: edge
   tier: edge      # edge or core

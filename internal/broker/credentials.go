@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func (c *Config) endpoint() (Endpoint, error) {
 	var err error
 	if c.TLS.Enabled() {
 		if e.TLS, err = c.TLS.Client(); err != nil {
-			return Endpoint{}, fmt.Errorf("tls: %w", err)
+			return Endpoint{}, fmt.Errorf("tls: %w", cmp.Or(errors.Unwrap(err), err))
 		}
 		e.TLS.MinVersion, e.TLS.ServerName = tls.VersionTLS12, c.TLS.ServerName // many brokers lack TLS 1.3
 	}

@@ -105,9 +105,20 @@ func TestCompatValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"pools: {a: {profile: root}}": "profile", "pools: {A_B: {}}": "A_B", "servers: {replicas: 5}": "replicas",
 		"ingress: {enabled: true}": "set host, domain or both", "settings: {log: {level: debug}}": "log",
+		"brokers: {a: {kind: mqtt, addresses: [a], tenants: [a], password: b}}": "password",
 	} {
 		if _, err := render(values); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want an error about %s", values, err, want)
+		}
+	}
+	out, err := render(`brokers: {a: {kind: kafka, addresses: [k1, "k2:1"], tenants: ["*"], topicPrefixes: [""],
+  user: "u v", passwordSecret: {name: login, key: k}, tls: {enabled: true}}}`)
+	for _, want := range []string{
+		`"--brokers=a=kafka+tls://u%20v@k1,k2:1,tenant=*,topic-prefix=,password-file=/etc/rubato-brokers/a/password-file"`,
+		`name: "login"`, "mountPath: /etc/rubato-brokers",
+	} {
+		if n := strings.Count(out, want); n != 1 {
+			t.Errorf("%d workloads have %s, want only the servers: %v", n, want, err)
 		}
 	}
 	if out, err := render("serviceMonitor: {enabled: true}"); !strings.Contains(out, "kind: ServiceMonitor") {

@@ -8,6 +8,23 @@ imagePullSecrets: []
 # Settings for all pods, by their flags' names: {log.format: json, models.callers: [alice]}.
 settings: {}
 
+# Brokers that sources can consume, by name. See docs/reference/brokers.md. The Secrets must exist.
+brokers: {}
+#  plant:
+#    kind: mqtt # mqtt, kafka or nats
+#    addresses: ["mosquitto.plant.svc:8883"]
+#    tenants: ["*"]
+#    topicPrefixes: ["{tenant}/"]
+#    user: rubato
+#    passwordSecret: {name: plant, key: password}
+#    mechanism: scram-sha-512 # for Kafka
+#    credentialsSecret: {name: plant, key: user.creds} # for NATS, instead of a password
+#    tls:
+#      enabled: true
+#      serverName: mqtt.example.org
+#      caSecret: {name: plant-ca, key: ca.crt}
+#      certificateSecretName: plant-client # with tls.crt and tls.key
+
 shutdown:
   # A gateway is unready at once, but accepts requests for this long, until Services have noticed.
   delaySeconds: 5

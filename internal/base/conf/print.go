@@ -78,10 +78,7 @@ func section(sections map[string]*yaml.Node, path string) (*yaml.Node, string) {
 // node returns the setting's value as YAML. It builds strings itself, because the encoder would take a '#' after a
 // line break for a comment.
 func (l leaf) node() (*yaml.Node, error) {
-	v := l.plain()
-	if l.secret && !l.value.IsZero() {
-		v = Redacted
-	}
+	v := l.redacted()
 	switch v := v.(type) {
 	case string:
 		return text(v), nil
@@ -108,6 +105,14 @@ func text(s string) *yaml.Node {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	return n
+}
+
+// redacted is plain, or Redacted for a secret that is set.
+func (l leaf) redacted() any {
+	if l.secret && !l.value.IsZero() {
+		return Redacted
+	}
+	return l.plain()
 }
 
 // plain returns the value as it is written in a file.

@@ -3,6 +3,7 @@ package conf
 import (
 	"encoding"
 	"reflect"
+	"strings"
 )
 
 // A list of records is a slice of structs that implement encoding.TextUnmarshaler. In a file, each record is a mapping
@@ -15,11 +16,30 @@ func (l leaf) isRecords() bool {
 		reflect.PointerTo(t.Elem()).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// records returns a list of records as it is written in a file, without secrets.
+// records returns a list of records as it is written in a file, with Redacted for its secrets.
 func (l leaf) records() []map[string]any {
 	out := make([]map[string]any, l.value.Len())
 	for i := range out {
-		out[i], _ = Values(l.value.Index(i).Addr().Interface()) // walk has checked the type
+		out[i] = map[string]any{}
+		fields, _ := walk(l.value.Index(i).Addr().Interface()) // the type has been checked
+		for _, f := range fields {
+			setPath(out[i], f.path, f.redacted())
+		}
 	}
 	return out
+}
+
+// setPath adds a value to nested maps.
+func setPath(m map[string]any, path string, value any) {
+	name, rest, nested := strings.Cut(path, ".")
+	if !nested {
+		m[name] = value
+		return
+	}
+	below, ok := m[name].(map[string]any)
+	if !ok {
+		below = map[string]any{}
+		m[name] = below
+	}
+	setPath(below, rest, value)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/gateway"
@@ -49,6 +50,8 @@ type Config struct {
 	Models gateway.ModelsConfig `koanf:"models"`
 	// S3Stores are node.s3_stores. CA files are relative to Files.
 	S3Stores []s3cache.Store `koanf:"s3_stores" doc:"S3 stores to cache, each {name, url, ca_file, tenants}"`
+	// Brokers are scheduler.brokers. Their files are relative to Files.
+	Brokers []broker.Config `koanf:"brokers" doc:"brokers for sources, each {name, kind, addresses, tenants, ...}"`
 	// Dir and Files are beside the configuration file by default.
 	Dir    string            `koanf:"dir" doc:"state directory (default: data, next to the config file)"`
 	Files  string            `koanf:"files" doc:"directory of certificates and credentials (default: the config file's)"`
@@ -165,6 +168,10 @@ func (c *Config) Derive(file string) error {
 	s.Gateway.DomainTenant, s.Models, s.Zone.SecretsKeyFile = FirstTenant, c.Models, c.file(keyring.File)
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
 	s.Zone.Dir, s.Site = filepath.Join(c.Dir, "scheduler"), c.Site
+	s.Brokers, s.Servers = c.brokers(), slices.Concat(closed, c.Hub)
+	for _, name := range slices.Sorted(maps.Keys(c.Servers)) { // on a server, Run replaces the URLs of NATS
+		s.Servers = append(s.Servers, at(c.Servers[name], c.Ports.NATS))
+	}
 	if c.Site == "" {
 		g.HubKeyFile, s.Zone.HubKeyFile = c.file(keyring.HubFile), c.file(keyring.HubFile)
 	}
@@ -191,6 +198,19 @@ func (c *Config) Derive(file string) error {
 		}
 	}
 	return n.Derive(file)
+}
+
+// brokers returns Brokers with the paths of their files.
+func (c *Config) brokers() []broker.Config {
+	brokers := slices.Clone(c.Brokers)
+	for i := range brokers {
+		for _, name := range brokers[i].Files() {
+			if !filepath.IsAbs(*name) {
+				*name = c.file(*name)
+			}
+		}
+	}
+	return brokers
 }
 
 // setDefaults sets the names, addresses and directories that are unset. pooled means that the machine is one of many

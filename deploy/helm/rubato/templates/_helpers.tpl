@@ -82,6 +82,11 @@ spec:
 {{- range $key, $value := $settings }}
 - {{ printf "--%s=%s" $key (include "rubato.flagValue" $value) | replace "$" "$$" | quote }}
 {{- end }}
+{{- if not .pool }}
+{{- range $name, $broker := $v.brokers }}
+- {{ include "rubato.brokerFlag" (list $name $broker) | replace "$" "$$" | quote }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "rubato.podSecurity" -}}
@@ -122,6 +127,8 @@ procMount: Unmasked
 
 {{- define "rubato.pod" -}}
 {{- $v := .root.Values -}}
+{{- $brokerSecrets := "" -}}
+{{- if not .pool }}{{ $brokerSecrets = include "rubato.brokerSecrets" $v.brokers | trim }}{{ end -}}
 metadata:
   labels:
     {{- include "rubato.workloadSelector" . | nindent 4 }}
@@ -198,11 +205,21 @@ spec:
         {{- include "rubato.containerSecurity" . | nindent 8 }}
       volumeMounts:
         - {name: config, mountPath: /etc/rubato, readOnly: true}
+        {{- if $brokerSecrets }}
+        - {name: brokers, mountPath: /etc/rubato-brokers, readOnly: true}
+        {{- end }}
         - {name: data, mountPath: /var/lib/rubato}
         - {name: tmp, mountPath: /tmp}
   volumes:
     - name: config
       secret: {secretName: {{ .root.Release.Name }}-{{ .component }}, defaultMode: 288} # 0440
+    {{- with $brokerSecrets }}
+    - name: brokers
+      projected:
+        defaultMode: 288
+        sources:
+          {{- . | nindent 10 }}
+    {{- end }}
     - name: tmp
       emptyDir: {}
     {{- if ne .component "server" }}
