@@ -132,7 +132,7 @@ func (c *Config) hostPort(address string) (string, error) {
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if class := reservedClass(ip); class != "" {
-			return "", fmt.Errorf("%s is %s: want the broker's own address", ip, class)
+			return "", fmt.Errorf("%s is %s, which no broker can have", ip, class)
 		}
 	} else if !hostRE.MatchString(host) {
 		return "", errors.New("want HOST:PORT, with a host name or an IP address")
