@@ -223,6 +223,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.changeFunction(index, cmd)
 	case PauseSchedule, ResumeSchedule:
 		return c.setPaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSchedule, int64(cmd.Target))
+	case PauseSource, ResumeSource:
+		return c.setSourcePaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSource)
 	case SetResource:
 		return c.setResource(index, cmd.Resource.Clone())
 	case SetAccess:

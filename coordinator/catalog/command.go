@@ -49,7 +49,8 @@ const (
 	// concurrent changes of both parts do not undo each other.
 	SetMaxRunning Kind = 15
 	SetAsync      Kind = 16
-	// SetResource adds or changes Resource, or deletes it if it has no value. A paused schedule stays paused.
+	// SetResource adds or changes Resource, or deletes it if it has no value. A paused schedule or source stays
+	// paused, and a source keeps its ID.
 	SetResource Kind = 17
 	// PauseSchedule pauses the schedule Tenant/Name. ResumeSchedule resumes it with the ticks after the Unix time Target,
 	// in ms. They change nothing else, so that they and a concurrent SetResource do not undo each other.
@@ -69,6 +70,9 @@ const (
 	RecordAction Kind = 25
 	// RestoreAudit adds those of Records that the audit log lacks. They stay verified only if Stamp is.
 	RestoreAudit Kind = 26
+	// PauseSource and ResumeSource are PauseSchedule and ResumeSchedule for the source Tenant/Name, without Target.
+	PauseSource  Kind = 27
+	ResumeSource Kind = 28
 )
 
 var kinds = [...]string{
@@ -80,6 +84,7 @@ var kinds = [...]string{
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
+	PauseSource: "pause-source", ResumeSource: "resume-source",
 }
 
 func (k Kind) String() string {
@@ -152,7 +157,7 @@ func (c Command) String() string {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
 	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync,
-		PauseSchedule, ResumeSchedule, SetPrivate, Restart:
+		PauseSchedule, ResumeSchedule, PauseSource, ResumeSource, SetPrivate, Restart:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
 		if c.Zone != nil {
@@ -242,6 +247,8 @@ func (c *Command) Validate() error {
 		return c.Resource.Validate()
 	case PauseSchedule, ResumeSchedule:
 		return errors.Join(api.CheckName("tenant", c.Tenant), api.CheckResourceName(api.KindSchedule, c.Name))
+	case PauseSource, ResumeSource:
+		return errors.Join(api.CheckName("tenant", c.Tenant), api.CheckResourceName(api.KindSource, c.Name))
 	}
 	return fmt.Errorf("%w: %v", api.ErrInvalid, c.Kind)
 }

@@ -20,6 +20,8 @@ func (c *Command) Version() int {
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:
 		v = 6
+	case c.Kind == PauseSource || c.Kind == ResumeSource:
+		v = SourceVersion
 	case c.Stamp != nil || c.Records != nil || c.Kind == RecordAction || c.Kind == RestoreAudit:
 		v = AuditVersion
 	case c.Kind == PauseSchedule || c.Kind == ResumeSchedule:
@@ -66,10 +68,19 @@ func ResourceVersion(r *api.Resource) int {
 	if r.Kind.IsAccess() {
 		return AccessVersion
 	}
+	if r.Kind == api.KindSource || r.Source != nil {
+		return SourceVersion
+	}
 	if s := r.Schedule; s != nil && (s.Paused || s.Path != "") {
 		return 5
 	}
 	return 4
+}
+
+// KnowsKind reports whether a scheduler knows a kind of resource, if it reads this version of the log. It gets nothing
+// of other kinds, not even deletions.
+func KnowsKind(kind api.ResourceKind, reads int) bool {
+	return ResourceVersion(&api.Resource{Kind: kind}) <= reads
 }
 
 // ReadableResource returns what a scheduler gets of a resource, if it reads this version of the log: the resource, or

@@ -20,7 +20,7 @@ var actions = map[Kind]string{
 	PublishVersion: "version.publish", UnpublishVersion: "version.unpublish",
 	PutAlias: "alias.set", DeleteAlias: "alias.delete",
 	PauseSchedule: "schedule.pause", ResumeSchedule: "schedule.resume", PutPolicy: "policy.set",
-	RetireZone: "zone.retire",
+	PauseSource: "source.pause", ResumeSource: "source.resume", RetireZone: "zone.retire",
 }
 
 // describe returns what a successful command did to the entry old. It copies only fields that are no secret.
@@ -143,6 +143,8 @@ func describeResource(old, r *api.Resource) (verb, detail string) {
 	case r.Schedule != nil: // its payload and its path can be confidential
 		s := r.Schedule
 		return "set", fmt.Sprintf("%s at %s (%s) in zone %s", s.Function, s.Cron, cmp.Or(s.TimeZone, "UTC"), s.Zone)
+	case r.Source != nil:
+		return "set", describeSource(r.Source)
 	case r.Account != nil:
 		return describeAccount(old.Account, r.Account)
 	case r.Token != nil:
@@ -151,6 +153,18 @@ func describeResource(old, r *api.Resource) (verb, detail string) {
 		return describeIssuer(r.Issuer)
 	}
 	return "set", ""
+}
+
+// describeSource puts the topics last, since a long detail is cut off.
+func describeSource(s *api.EventSource) string {
+	detail := fmt.Sprintf("%s from broker %s in ", s.Function, s.Broker)
+	if s.Zone != api.AllZones {
+		detail += "zone "
+	}
+	if detail += sourceZone(s); s.Secret != "" {
+		detail += " with secret " + s.Secret
+	}
+	return detail + ": " + strings.Join(s.Topics, " ")
 }
 
 var (

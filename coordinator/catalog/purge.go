@@ -94,7 +94,7 @@ func (c *Command) beneficiaries() (tenants []string) {
 	switch c.Kind {
 	case PutFunction:
 		return []string{c.Function.Tenant}
-	case PutTenant, PublishVersion, PutAlias, SetMaxRunning, SetAsync, SetPrivate, Restart, ResumeSchedule:
+	case PutTenant, PublishVersion, PutAlias, SetMaxRunning, SetAsync, SetPrivate, Restart, ResumeSchedule, ResumeSource:
 		return []string{c.Tenant}
 	case SetResource, SetAccess:
 		return beneficiaries(c.Resource)
@@ -105,7 +105,7 @@ func (c *Command) beneficiaries() (tenants []string) {
 // beneficiaries returns the tenants whose deletion must change a resource.
 func beneficiaries(r *api.Resource) (tenants []string) {
 	switch {
-	case r.Schedule != nil, r.Secret != nil, r.Token != nil && r.Token.RevokedMs == 0:
+	case r.Schedule != nil, r.Source != nil, r.Secret != nil, r.Token != nil && r.Token.RevokedMs == 0:
 		return []string{r.Tenant}
 	case r.Issuer != nil && r.Issuer.RemovedMs == 0:
 		for _, rule := range r.Issuer.Rules {
@@ -186,7 +186,7 @@ func SettingTenant(value string) (tenant string) {
 	return tenant
 }
 
-// withdraw returns the command that deletes a schedule or a secret, revokes a token, or disables an issuer's rules.
+// withdraw returns the command that revokes a token, disables an issuer's rules, or deletes any other resource.
 func (c *Catalog) withdraw(r api.Resource, nowMs int64) Command {
 	switch {
 	case r.Token != nil:
@@ -197,7 +197,7 @@ func (c *Catalog) withdraw(r api.Resource, nowMs int64) Command {
 			rule.Disabled = rule.Disabled || c.Account(rule.Tenant).Gone()
 		}
 	default:
-		r.Schedule, r.Secret = nil, nil
+		r.Schedule, r.Source, r.Secret = nil, nil, nil
 		return Command{Kind: SetResource, Tenant: r.Tenant, Resource: &r}
 	}
 	return Command{Kind: SetAccess, Tenant: r.Tenant, Resource: &r}

@@ -16,6 +16,8 @@ func resourceUsage(r *api.Resource) Usage {
 		u.Bytes = 256 + len(s.Ciphertext)
 	}
 	switch {
+	case r.Source != nil:
+		u.Bytes = sourceBytes(r.Source)
 	case r.Account != nil:
 		u.Bytes = 256 + (len(r.Account.Limits.Zones)+len(r.Account.Purging))*api.MaxNameLen
 	case r.Token != nil:
@@ -44,6 +46,12 @@ func (c *Catalog) setResource(index uint64, r api.Resource) Result {
 		if r.Schedule != nil && old.Resource.Schedule != nil && old.Resource.Schedule.Paused {
 			r = r.Clone()
 			r.Schedule.Paused = true
+		}
+		if was := old.Resource.Source; r.Source != nil {
+			if err := CheckReplacement(r.Name, was, r.Source); err != nil {
+				return reject(api.CodeInvalid, "%v", err)
+			}
+			r.Source.ID, r.Source.Paused = was.ID, r.Source.Paused || was.Paused
 		}
 		if r.Rev = old.Rev; reflect.DeepEqual(old.Resource, &r) {
 			return Result{Rev: old.Rev}

@@ -212,7 +212,7 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 			others := func(s api.Share) bool { return s.From != p.Zone && s.To != p.Zone }
 			ch.Shares, ch.SharesRev = slices.DeleteFunc(slices.Clone(e.Shares), others), e.Rev
 		case catalog.ResourceEntry:
-			if !e.Resource.Kind.IsAccess() || reads >= catalog.AccessVersion {
+			if catalog.KnowsKind(e.Resource.Kind, reads) {
 				ch.Resources = append(ch.Resources, catalog.ReadableResource(*e.Resource, reads))
 			}
 		case catalog.FunctionEntry:

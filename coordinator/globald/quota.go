@@ -48,7 +48,7 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 		adds, own, all, most int
 		what, todo           string
 	}{
-		{by.Names, own.Names, all.Names, q.limit.Names, "function names, with deleted ones, schedules and secrets",
+		{by.Names, own.Names, all.Names, q.limit.Names, "function names, with deleted ones, schedules, sources and secrets",
 			"deploy under a name that was used before"},
 		{by.Versions, own.Versions, all.Versions, q.limit.Versions, "function versions", remove},
 		{by.Bytes, own.Bytes, all.Bytes, q.limit.Bytes, "bytes for the settings of functions", remove},

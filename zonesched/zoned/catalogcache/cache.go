@@ -36,7 +36,7 @@ type Listener interface {
 	FunctionsChanged(functions, published []api.Function, deleted []string)
 	// SettingsChanged gets the settings of all zones. The revision is 0 if they come from a file or another scheduler.
 	SettingsChanged(all map[string]string, revision uint64)
-	// ResourcesChanged gets the schedules and secrets that were set or deleted. After a start it gets them all.
+	// ResourcesChanged gets the resources that were set or deleted. After a start it gets them all.
 	ResourcesChanged(changed []api.Resource)
 	// SharesChanged gets the rows of the table of shares that name this zone.
 	SharesChanged(own []api.Share)

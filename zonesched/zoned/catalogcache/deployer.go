@@ -162,6 +162,16 @@ func (d Deployer) SetPaused(ctx context.Context, tenant, name string, paused boo
 	return err
 }
 
+// SetSourcePaused pauses or resumes a source.
+func (d Deployer) SetSourcePaused(ctx context.Context, tenant, name string, paused bool, requestID string) error {
+	cmd := catalog.Command{Kind: catalog.ResumeSource, RequestID: requestID, Tenant: tenant, Name: name}
+	if paused {
+		cmd.Kind = catalog.PauseSource
+	}
+	_, err := d.change(ctx, cmd)
+	return err
+}
+
 // change commits a command, and waits until the cache has its revision. At a site, a published version or an alias
 // may also have to wait for its artifacts.
 func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint64, err error) {

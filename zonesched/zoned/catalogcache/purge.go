@@ -31,7 +31,8 @@ func (c *Cache) Sync(ctx context.Context) error {
 	return fmt.Errorf("%w: the coordinator has not confirmed the catalog of zone %s", api.ErrUnavailable, c.cfg.Zone)
 }
 
-// Owners returns the tenants that have functions, also pending ones, schedules or secrets. It reads the whole catalog.
+// Owners returns the tenants that have functions, also pending ones, schedules, sources or secrets. It reads the whole
+// catalog.
 func (c *Cache) Owners() map[string]bool {
 	owners := map[string]bool{}
 	for _, p := range c.Pending() { // first, since a change reaches the Index before it stops being pending
@@ -41,7 +42,7 @@ func (c *Cache) Owners() map[string]bool {
 	for _, f := range c.functions.Range {
 		owners[f.(*api.Function).Tenant] = true
 	}
-	for _, kind := range []api.ResourceKind{api.KindSchedule, api.KindSecret} {
+	for _, kind := range []api.ResourceKind{api.KindSchedule, api.KindSource, api.KindSecret} {
 		for _, r := range c.Resources(kind, "") {
 			owners[r.Tenant] = true
 		}
