@@ -14,6 +14,7 @@ type Secret struct {
 	// KeyID is the fingerprint of the key that encrypts it.
 	KeyID string `json:"key_id"`
 	// UsedBy names the functions whose newest version uses it, and older published versions as NAME:VERSION.
+	// Sources follow as source/NAME.
 	UsedBy []string `json:"used_by"`
 	// Warnings, from SetSecret only, name the zones that cannot use the secret, or may still have the previous value.
 	Warnings []string `json:"warnings,omitempty"`

@@ -76,7 +76,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),
 		newDrain(g), newDoctor(g), newDashboard(g), newProfile(g), newAudit(g),
-		newSchedule(g), newSchedules(g),
+		newSchedule(g), newSchedules(g), newSource(g),
 		newSecret(g), newSecrets(g),
 		newTenant(g), newToken(g), newIssuer(g),
 		newUsage(g),

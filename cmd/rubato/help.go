@@ -153,6 +153,7 @@ var groups = []struct {
 		"restart", "private", "versions", "publish", "alias", "rollback", "delete", "import",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
+	{"Consume MQTT, Kafka and NATS", []string{"source"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
 	{"Retry and chain asynchronous calls", []string{"async", "dead-letters"}},
 	{"Manage tenants and access", []string{"tenant", "token", "issuer", "usage", "audit"}},
@@ -174,6 +175,7 @@ var foreignCommands = map[string]string{
 	"ui": "dashboard", "web": "dashboard", "gui": "dashboard", "console": "dashboard",
 	"cordon": "drain", "uncordon": "drain", "models": "llm", "servers": "llm",
 	"cron": "schedule", "crontab": "schedules", "tokens": "token", "issuers": "issuer",
+	"sources": "source", "brokers": "source", "trigger": "source", "triggers": "source", "subscribe": "source",
 }
 
 // group assigns the commands to their groups.

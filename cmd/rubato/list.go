@@ -155,6 +155,7 @@ func (g *globals) showFunction(
 		}
 	}
 	printSchedulesOf(ctx, cmd, c, name)
+	printSourcesOf(ctx, cmd, c, name)
 	printUnisolated(cmd.OutOrStdout(), one.Unisolated)
 	if err := printRoutes(cmd.OutOrStdout(), &one.FunctionRoutes); err != nil {
 		return err

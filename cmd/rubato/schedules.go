@@ -107,10 +107,7 @@ A paused schedule stays paused when it is replaced.`,
 		return pflag.NormalizedName(name)
 	})
 	_ = cmd.RegisterFlagCompletionFunc("zone", g.zoneNames) // the flags exist
-	_ = cmd.RegisterFlagCompletionFunc("function",
-		func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
-			return g.functionNames(cmd, nil, begun)
-		})
+	_ = cmd.RegisterFlagCompletionFunc("function", forFlag(g.functionNames))
 	return cmd
 }
 

@@ -107,7 +107,7 @@ func newSecrets(g *globals) *cobra.Command {
 		Long: `List the tenant's secrets. Columns include:
 
   KEY      fingerprint of the key that encrypts it (see rubato doctor)
-  USED BY  functions, and older published versions as NAME:VERSION`,
+  USED BY  functions, and older published versions as NAME:VERSION, and sources`,
 		Example: "  rubato secrets",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
 			all, err := c.Secrets(ctx)
@@ -145,4 +145,13 @@ func variablesOf(f *client.Function) map[string]string {
 	maps.Copy(all, f.Env)
 	maps.Copy(all, f.Secrets)
 	return all
+}
+
+func (g *globals) secretNames(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return offer(g, cmd, a, "secrets", func(all []client.Secret) (names []string) {
+		for i := range all {
+			names = append(names, all[i].Name)
+		}
+		return names
+	})
 }

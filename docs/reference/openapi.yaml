@@ -31,6 +31,7 @@ tags:
   - {name: Objects, description: Store input objects.}
   - {name: Functions, description: Deploy and inspect functions.}
   - {name: Schedules, description: Call functions at fixed times.}
+  - {name: Sources, description: 'Call functions with the messages of MQTT, Kafka and NATS.'}
   - {name: Secrets, description: Store passwords and keys for functions.}
   - name: Tenants
     description: >-
@@ -1412,6 +1413,128 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/Schedule'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such schedule.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/brokers:
+    get:
+      operationId: listBrokers
+      tags: [Sources]
+      summary: List brokers
+      responses:
+        '200':
+          description: The brokers that the tenant may use, by name and zone. Zones that do not reply are omitted.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Broker'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sources:
+    get:
+      operationId: listSources
+      tags: [Sources]
+      summary: List sources
+      responses:
+        '200':
+          description: The tenant's sources of all zones, by name.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Source'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sources/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+    get:
+      operationId: getSource
+      tags: [Sources]
+      summary: Get a source
+      responses:
+        '200':
+          description: The source.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Source'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such source.}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: putSource
+      tags: [Sources]
+      summary: Add or replace a source
+      description: >-
+        If the source is new, or its topics or its secret change, its zones first try the broker. Nothing is stored
+        unless one succeeds. Without a warning, no message that is published after the response is missed.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/SourceSettings'}}}
+      responses:
+        '200':
+          description: The source.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Source'}}}
+        '400':
+          $ref: '#/components/responses/Error'
+          description: An invalid setting, a change of broker or zone, or rejected credentials or topics.
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: 'No such broker, function, version or alias.'}
+        '429': {$ref: '#/components/responses/Error', description: Too many sources.}
+        '503': {$ref: '#/components/responses/Error', description: The broker or the zone cannot be reached.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteSource
+      tags: [Sources]
+      summary: Delete a source
+      parameters: [{$ref: '#/components/parameters/ChangeKey'}]
+      responses:
+        '204': {description: Deleted. Its zones remove its position at the broker and its spooled MQTT messages.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such source.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sources/{name}/pause:
+    post:
+      operationId: pauseSource
+      tags: [Sources]
+      summary: Pause a source
+      description: Running calls complete, and messages wait.
+      parameters:
+        - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+        - {$ref: '#/components/parameters/ChangeKey'}
+      responses:
+        '200':
+          description: The source.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Source'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such source.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sources/{name}/resume:
+    post:
+      operationId: resumeSource
+      tags: [Sources]
+      summary: Resume a paused source
+      description: It continues with the messages that have waited.
+      parameters:
+        - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+        - {$ref: '#/components/parameters/ChangeKey'}
+      responses:
+        '200':
+          description: The source.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Source'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such source.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sources/{name}/skip:
+    post:
+      operationId: skipSource
+      tags: [Sources]
+      summary: Skip a source's failing messages
+      description: Makes dead letters of the messages that have failed and wait for a retry.
+      parameters:
+        - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
+        - {name: zone, in: query, description: "Default: all of the source's zones.", schema: {type: string}}
+      responses:
+        '200':
+          description: At least one zone has replied.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Skipped'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: 'No such source, or no zone consumes it.'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/secrets:
@@ -2885,6 +3008,79 @@ components:
         skipped: {type: integer, format: int64, description: 'The number of skipped ticks, from `tick` on.'}
         manual: {type: boolean, description: The run was requested.}
         message: {type: string}
+    Broker:
+      description: A broker that an operator has named in a zone.
+      type: object
+      required: [name, zone, kind]
+      properties:
+        name: {type: string}
+        zone: {type: string}
+        kind: {type: string, enum: [mqtt, kafka, nats]}
+        topic_prefixes: {type: array, items: {type: string}, description: 'Topics must begin with one, if there are any.'}
+        needs_secret: {type: boolean, description: A source must have `secret`.}
+    SourceSettings:
+      description: Which messages to deliver to which function.
+      type: object
+      required: [broker, topics, function]
+      properties:
+        broker: {type: string, description: It cannot change.}
+        topics:
+          type: array
+          items: {type: string}
+          description: 1 to 32 MQTT topic filters, Kafka topics, or subjects of one JetStream stream.
+        function: {type: string, description: '`NAME`, `NAME:VERSION` or `NAME:ALIAS`.'}
+        zone:
+          type: string
+          description: >-
+            The zone whose leader consumes, or `*` for all that have the broker and may run the function. It cannot
+            change. Default: the gateway's zone if it has the broker, or else the first that has it.
+        order: {type: string, enum: [key, partition, none], description: 'Default: `key`.'}
+        start: {type: string, enum: [latest, earliest], description: 'Where a new source starts. Default: `latest`.'}
+        batch_size: {type: integer, description: 'The most messages in one call, up to 10,000. Default: 100.'}
+        secret: {type: string, description: "A secret with `USER:PASSWORD`. Default: the operator's credentials."}
+        paused: {type: boolean, description: Messages wait. PUT ignores it unless the source is new.}
+        app: {type: string, description: The application of `rubato apply` that owns it.}
+        id: {type: string, description: Part of the names of its consumer group and its clients. PUT ignores it.}
+    Source:
+      description: A source's settings and state.
+      allOf:
+        - $ref: '#/components/schemas/SourceSettings'
+        - type: object
+          required: [name, zones]
+          properties:
+            name: {type: string}
+            zones:
+              type: array
+              items: {$ref: '#/components/schemas/SourceStatus'}
+              description: The zones that consume it, and those that may but do not reply. There is at least one item.
+            warnings: {type: array, items: {type: string}, description: Only in the response to a change.}
+    SourceStatus:
+      description: A source's state in one zone. Counts start at 0 under each leader.
+      type: object
+      required: [tenant, name, zone, state, lag, rate_per_second, delivered, failed_calls, dead_letters, failing_keys]
+      properties:
+        tenant: {type: string}
+        name: {type: string}
+        zone: {type: string, description: 'With the state `unknown`, `*` stands for zones that cannot be named.'}
+        state: {type: string, enum: [starting, running, paused, suspended, disconnected, backoff, blocked, unknown]}
+        problem: {type: string, description: 'Why messages are not delivered or may be lost, or the state is unknown.'}
+        lag: {type: integer, format: int64, description: 'Messages that wait or are in progress, or -1 if unknown.'}
+        rate_per_second: {type: number, description: 'Delivered messages, over the last 10 seconds.'}
+        delivered: {type: integer, format: int64, description: Messages that the function has handled.}
+        failed_calls: {type: integer, format: int64, description: Calls that failed wholly or in part.}
+        dead_letters: {type: integer, format: int64}
+        failing_keys: {type: integer, description: Keys that wait for the retry of a message.}
+        last_error: {type: string, description: 'The latest error of the function, the zone or the broker.'}
+        last_error_ms: {type: integer, format: int64, description: Its Unix time.}
+        spool_bytes: {type: integer, format: int64, description: The size of the spooled MQTT messages.}
+        spool_full: {type: boolean, description: 'The broker has to queue further messages, and may drop them.'}
+    Skipped:
+      description: The result of skipping a source's failing messages.
+      type: object
+      required: [skipped]
+      properties:
+        skipped: {type: integer, description: The number of messages.}
+        warnings: {type: array, items: {type: string}, description: The zones that have not replied.}
     Secret:
       description: A secret. No response has its value.
       type: object
@@ -2896,7 +3092,9 @@ components:
         used_by:
           type: array
           items: {type: string}
-          description: Functions whose newest version uses it, and older published versions as `NAME:VERSION`.
+          description: >-
+            Functions whose newest version uses it, older published versions as `NAME:VERSION`, and sources as
+            `source/NAME`.
         warnings:
           type: array
           items: {type: string}

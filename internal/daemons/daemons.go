@@ -126,7 +126,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		RecordAction: z.Daemon.Catalog.Deployer().RecordAction,
 		Async:        z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
-		Schedules: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
+		Schedules: resources, Sources: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)

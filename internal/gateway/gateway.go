@@ -55,8 +55,9 @@ type Deps struct {
 	Report func(context.Context) any
 	// Loopback: only this machine reaches the gateway.
 	Loopback bool
-	// Schedules is Catalog and Deployer for schedules.
+	// Schedules and Sources are Catalog and Deployer for these resources.
 	Schedules ScheduleStore
+	Sources   SourceStore
 	Access    AccessStore
 	// HubKey returns the key that only the hub has, or an error that says why this scheduler has none.
 	HubKey func() (keyring.Ring, error)
@@ -118,7 +119,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Functions: &Functions{
 			deployer: deps.Deployer, finder: finder, store: deps.Objects, zones: zones, names: names, log: deps.Log,
 			checking: make(chan struct{}, maxContentChecks), limiter: deps.Limiter, controller: deps.Controller,
-			secrets: &secrets{deps.Vault, finder, zones}, limits: limits,
+			secrets: &secrets{deps.Vault, finder, zones, deps.Sources}, limits: limits,
 		},
 		Objects: objects,
 		urls: &functionURLs{
@@ -194,6 +195,16 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	tenant("POST /v1/schedules/{name}/pause", ok(schedules.setPaused(true)))
 	tenant("POST /v1/schedules/{name}/resume", ok(schedules.setPaused(false)))
 	tenant("POST /v1/schedules/{name}/run", g.respond(http.StatusAccepted, schedules.limits.asCall(schedules.run)))
+
+	sources := &sources{g.Deps.Sources, g.Finder, g.admin.zones, g.Admission.limits}
+	tenant("GET /v1/brokers", ok(sources.brokers))
+	tenant("GET /v1/sources", ok(sources.list))
+	tenant("GET /v1/sources/{name}", ok(sources.get))
+	tenant("PUT /v1/sources/{name}", ok(sources.put))
+	tenant("DELETE /v1/sources/{name}", noContent(sources.delete))
+	tenant("POST /v1/sources/{name}/pause", ok(sources.setPaused(true)))
+	tenant("POST /v1/sources/{name}/resume", ok(sources.setPaused(false)))
+	tenant("POST /v1/sources/{name}/skip", ok(sources.skip))
 
 	tenant("GET /v1/secrets", ok(g.Functions.secrets.list))
 	tenant("PUT /v1/secrets/{name}", ok(g.Functions.secrets.put))

@@ -277,7 +277,7 @@ func (d *fixture) deps() Deps {
 	return Deps{
 		Zone: "test", Invoker: d.z, Catalog: d.z, Deployer: d.z, Admin: d.admin, Objects: d.store, Results: d.results,
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Loopback: d.loopback, Tracer: d.tracer,
-		Schedules: scheduleMap{}, Access: d.access, HubKey: testHubKey,
+		Schedules: scheduleMap{}, Sources: newSourceStore(), Access: d.access, HubKey: testHubKey,
 	}
 }
 

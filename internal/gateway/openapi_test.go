@@ -64,6 +64,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},
 		"Schedule": scheduleView{}, "ScheduleSettings": api.Schedule{},
+		"Source": sourceView{}, "SourceSettings": api.EventSource{}, "Broker": api.Broker{}, "Skipped": skipped{},
 		"LogPage":  wire.LogPage{},
 		"Activity": admin.ActivityView{}, "CallList": admin.CallList{},
 		"Platforms": api.Platforms{}, "AuditPage": api.AuditPage{}, "SandboxList": admin.SandboxList{},

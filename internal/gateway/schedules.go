@@ -184,14 +184,8 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 		return "", fmt.Errorf("%w: zone %.80q: function %s runs only in %s: choose from these (--zone)",
 			api.ErrInvalid, zone, f.Name, strings.Join(f.Sites, ", "))
 	}
-	if zone == old || zone == s.zones.own {
+	if zone == old {
 		return zone, nil
 	}
-	known, err := s.zones.admin.OtherZones(ctx)
-	if err == nil && !slices.Contains(known, zone) {
-		known = slices.Sorted(slices.Values(append(known, s.zones.own)))
-		err = fmt.Errorf("%w: there is no zone %.80q; the zones are %s",
-			api.ErrInvalid, zone, strings.Join(known, ", "))
-	}
-	return zone, err
+	return zone, s.zones.checkExists(ctx, zone)
 }

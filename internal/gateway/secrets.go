@@ -26,9 +26,10 @@ type Vault interface {
 
 // secrets serves /v1/secrets.
 type secrets struct {
-	vault  Vault // nil if the gateway has none
-	finder Finder
-	zones  zones
+	vault   Vault // nil if the gateway has none
+	finder  Finder
+	zones   zones
+	sources SourceStore
 }
 
 // secretView is a secret as callers see it.
@@ -53,8 +54,11 @@ func (s *secrets) ready() error {
 	return s.finder.Ready()
 }
 
+// sourceUser precedes the name of a source among the users of a secret.
+const sourceUser = "source/"
+
 // users returns the callable versions that use each of a tenant's secrets: NAME for the newest, and NAME:VERSION for
-// older ones that are published.
+// older ones that are published. Sources follow as source/NAME.
 func (s *secrets) users(tenant string) map[string][]string {
 	users := map[string][]string{}
 	for _, f := range s.finder.Functions(tenant) {
@@ -67,6 +71,11 @@ func (s *secrets) users(tenant string) map[string][]string {
 					users[name] = append(users[name], fmt.Sprintf("%s:%d", v.Name, v.Version))
 				}
 			}
+		}
+	}
+	for _, r := range s.sources.Resources(api.KindSource, tenant) {
+		if name := r.Source.Secret; name != "" {
+			users[name] = append(users[name], sourceUser+r.Name)
 		}
 	}
 	return users
@@ -154,11 +163,18 @@ func (s *secrets) delete(r *http.Request, c Caller) (any, error) {
 		return nil, err
 	}
 	if users := s.users(c.Tenant)[name]; len(users) > 0 {
+		var todo []string
+		if !strings.HasPrefix(users[0], sourceUser) {
+			todo = append(todo, "deploy these functions without it (--secret VARIABLE=), and unpublish such versions")
+		}
+		if strings.HasPrefix(users[len(users)-1], sourceUser) {
+			todo = append(todo, "remove these sources, or add them again without it")
+		}
 		if more := len(users) - maxUsersNamed; more > 0 {
 			users = append(users[:maxUsersNamed], fmt.Sprintf("and %d more", more))
 		}
-		return nil, fmt.Errorf("%w: secret %s is used by %s. First deploy these functions without it (--secret "+
-			"VARIABLE=), and unpublish such versions", api.ErrExists, name, strings.Join(users, ", "))
+		return nil, fmt.Errorf("%w: secret %s is used by %s. First %s",
+			api.ErrExists, name, strings.Join(users, ", "), strings.Join(todo, "; and "))
 	}
 	return nil, s.vault.DeleteSecret(r.Context(), c.Tenant, name, id)
 }

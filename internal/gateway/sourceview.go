@@ -1,0 +1,123 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+// sourceView is client.Source, which describes the fields.
+type sourceView struct {
+	Name string `json:"name"`
+	api.EventSource
+	Zones    []api.SourceStatus `json:"zones"`
+	Warnings []string           `json:"warnings,omitempty"`
+}
+
+// sourceReplies are the states of a tenant's sources in each zone that was asked, sorted by zone.
+type sourceReplies struct {
+	zones []zoneReply[[]api.SourceStatus]
+	// listErr says why the zones of a source with api.AllZones are not all known.
+	listErr error
+}
+
+// views describes sources of a tenant, with what the leaders of their zones reply in time.
+func (s *sources) views(ctx context.Context, tenant string, all []api.Resource) []sourceView {
+	var replies sourceReplies
+	var names []string
+	for i := range all {
+		names = append(names, all[i].Source.Zone)
+	}
+	if slices.Contains(names, api.AllZones) {
+		var known []string
+		known, replies.listErr = s.zones.expand(ctx, api.AllZones, s.limits.of(tenant).Zones)
+		names = append(slices.DeleteFunc(names, func(zone string) bool { return zone == api.AllZones }), known...)
+	}
+	slices.Sort(names)
+	replies.zones = askZones(ctx, slices.Compact(names), queryAllTimeout,
+		func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
+			return s.zones.admin.Sources(ctx, zone, tenant)
+		})
+	out := make([]sourceView, len(all))
+	for i := range all {
+		out[i] = s.describe(&all[i], &replies)
+	}
+	return out
+}
+
+// await describes a source when its zones have its revision, and have subscribed or failed to.
+func (s *sources) await(ctx context.Context, r *api.Resource) sourceView {
+	allowed, _ := s.allowedZones(r) // describe reports the error
+	names, err := s.zones.expand(ctx, r.Source.Zone, allowed)
+	zones := askZones(ctx, names, admin.Timeout, func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
+		status, err := s.zones.admin.AwaitSource(ctx, zone, r)
+		if errors.Is(err, api.ErrNotFound) {
+			return nil, nil
+		}
+		return []api.SourceStatus{status}, err
+	})
+	return s.describe(r, &sourceReplies{zones, err})
+}
+
+// describe returns a view with at least one zone.
+func (s *sources) describe(r *api.Resource, replies *sourceReplies) sourceView {
+	v := sourceView{Name: r.Name, EventSource: *r.Source}
+	unknown := func(zone, problem string) {
+		v.Zones = append(v.Zones, api.SourceStatus{
+			Tenant: r.Tenant, Name: r.Name, Zone: zone, State: api.SourceUnknown, Problem: problem, Lag: -1,
+		})
+	}
+	allowed, cannotRun := s.allowedZones(r)
+	if cannotRun == nil {
+		cannotRun = s.checkAllowed(r, allowed)
+	}
+	for _, reply := range replies.zones {
+		i := slices.IndexFunc(reply.value, func(status api.SourceStatus) bool { return status.Name == r.Name })
+		switch {
+		case !v.RunsIn(reply.zone):
+		case reply.err != nil && (v.Zone == reply.zone || zoneAllowed(allowed, reply.zone)):
+			unknown(reply.zone, reply.err.Error())
+		case reply.err == nil && i >= 0:
+			status := reply.value[i]
+			if status.Zone = reply.zone; cannotRun != nil {
+				status.Problem = cmp.Or(status.Problem, cannotRun.Error())
+			}
+			v.Zones = append(v.Zones, status)
+		}
+	}
+	switch {
+	case v.Zone == api.AllZones && replies.listErr != nil:
+		unknown(api.AllZones, replies.listErr.Error())
+	case len(v.Zones) > 0:
+	case cannotRun != nil:
+		unknown(v.Zone, cannotRun.Error())
+	default:
+		unknown(v.Zone, fmt.Sprintf("nothing consumes it: broker %s is no longer available to it (rubato source "+
+			"brokers), or the source has not arrived there yet", v.Broker))
+	}
+	return v
+}
+
+// stateWarnings returns the warnings for the response to a change.
+func (v *sourceView) stateWarnings() []string {
+	var unconfirmed, unsubscribed, troubled []zoneError
+	for i := range v.Zones {
+		z := &v.Zones[i]
+		problem := zoneError{z.Zone, errors.New(cmp.Or(z.Problem, z.LastError, "messages may be missed until it has"))}
+		switch {
+		case z.State == api.SourceUnknown:
+			unconfirmed = append(unconfirmed, problem)
+		case z.State == api.SourceStarting:
+			unsubscribed = append(unsubscribed, problem)
+		case z.State == api.SourceDisconnected || z.Problem != "":
+			troubled = append(troubled, problem)
+		}
+	}
+	return slices.Concat(warnOfZones("the change is not confirmed", unconfirmed),
+		warnOfZones("the source has not subscribed yet", unsubscribed), warnOfZones("the source has a problem", troubled))
+}
