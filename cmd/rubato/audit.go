@@ -20,8 +20,8 @@ func newAudit(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "audit", Short: "Show who changed what, and when", Args: cobra.NoArgs,
 		Annotations: map[string]string{anyTenant: "yes"},
-		Long: `Show the latest changes of functions, aliases, schedules, secrets, tenants, tokens, issuers and
-policies, and drained nodes and flushed zones, oldest first. Calls, objects, reads and failed requests are not
+		Long: `Show the latest changes of functions, aliases, schedules, sources, secrets, tenants, tokens, issuers
+and policies, and drained nodes and flushed zones, oldest first. Calls, objects, reads and failed requests are not
 recorded, and neither are the values of secrets and variables.
 
 An operator sees all records, or with --tenant those of one tenant. Other tokens see those of their tenant.

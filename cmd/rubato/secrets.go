@@ -92,9 +92,10 @@ func secretName(_ *cobra.Command, a []string) error {
 func newSecretDelete(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a secret", Args: secretName,
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Long:              `Delete a secret. This fails while a function's latest version or a published version uses it.`,
-		Example:           "  rubato secret delete DB_PASSWORD",
+		ValidArgsFunction: g.secretNames,
+		Long: `Delete a secret. This fails while a function's latest version, a published version or a source
+uses it.`,
+		Example: "  rubato secret delete DB_PASSWORD",
 		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
 			return c.DeleteSecret(ctx, a[0])
 		}),

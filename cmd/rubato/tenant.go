@@ -22,8 +22,8 @@ runs any other command as that tenant.`,
 		Example: "  rubato tenant create acme --max-running 50\n  rubato functions --as acme",
 	}
 	suspend := g.tenantCommand((*client.Client).SuspendTenant, &cobra.Command{
-		Use: "suspend NAME", Short: "Stop a tenant's requests, calls and schedules",
-		Long: `Reject all requests of a tenant, also those to its public functions, and stop its schedules.
+		Use: "suspend NAME", Short: "Stop a tenant's requests, calls, schedules and sources",
+		Long: `Reject all requests of a tenant, also those to its public functions, and stop its schedules and sources.
 Running calls complete, queued calls wait, and nothing is deleted.`,
 	})
 	resume := g.tenantCommand((*client.Client).ResumeTenant, &cobra.Command{
@@ -144,7 +144,7 @@ func newTenantDelete(g *globals) *cobra.Command {
 	}
 	cmd := g.tenantCommand(remove, &cobra.Command{
 		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a tenant and all its data",
-		Long: `Revoke a tenant's tokens, and delete its functions, schedules, secrets, objects, queued calls,
+		Long: `Revoke a tenant's tokens, and delete its functions, schedules, sources, secrets, objects, queued calls,
 results, dead letters and logs. Usage and audit records stay. This cannot be undone.
 
 The cluster completes the deletion by itself, also after a failure. The name is blocked until all zones have

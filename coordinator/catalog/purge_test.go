@@ -69,6 +69,10 @@ func TestDeletionRemovesOnlyItsTenant(t *testing.T) {
 				Kind: api.KindSchedule, Tenant: tenant, Name: "s",
 				Schedule: &api.Schedule{Function: "f", Zone: "z", Cron: "@daily"},
 			}},
+			{Kind: SetResource, Resource: &api.Resource{
+				Kind: api.KindSource, Tenant: tenant, Name: "s", Source: setSource(func(*api.EventSource) {}).Resource.Source,
+			}},
+			{Kind: ResumeSource, Tenant: tenant, Name: "s"},
 			s.access(api.Resource{
 				Kind: api.KindToken, Tenant: tenant, Name: api.TokenID(hash[:]),
 				Token: &api.Token{Label: "ci", Role: api.RoleCall, Hash: hash[:]},
@@ -109,7 +113,7 @@ func TestDeletionRemovesOnlyItsTenant(t *testing.T) {
 	want := []string{
 		api.ResourceKey(api.KindToken, "acme", api.TokenID(hash[:])), api.ResourceKey(api.KindIssuer, "", "acme"),
 		"acme/f", "acme/g", api.ResourceKey(api.KindSecret, "acme", "s"), api.ResourceKey(api.KindSchedule, "acme", "s"),
-		"acme",
+		api.ResourceKey(api.KindSource, "acme", "s"), "acme",
 	}
 	if !slices.Equal(changed, want) || len(s.c.Policy()) != 1 || s.c.Policy()["b"] == "" {
 		t.Errorf("removed %q, want %q; policy %v", changed, want, s.c.Policy())

@@ -3,6 +3,8 @@ package catalog
 import (
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/rubato-faas/rubato/api"
 )
 
@@ -51,5 +53,22 @@ func TestAReplacedSourceKeepsItsIDAndItsPause(t *testing.T) {
 		if c.Version() != SourceVersion {
 			t.Errorf("%v has version %d", c, c.Version())
 		}
+	}
+}
+
+func TestChangesOfSourcesAreAudited(t *testing.T) {
+	s := newScript(t)
+	s.stamped("op", setSource(func(s *api.EventSource) { s.Secret = "LOGIN" }))
+	s.stamped("op", Command{Kind: PauseSource, Tenant: "acme", Name: "s"})
+	s.stamped("op", Command{Kind: ResumeSource, Tenant: "acme", Name: "s"})
+	s.stamped("op", Command{Kind: SetResource, Resource: &api.Resource{Kind: api.KindSource, Tenant: "acme", Name: "s"}})
+	s.stamped("op", setSource(func(s *api.EventSource) { s.Zone = api.AllZones }))
+	want := []string{
+		"source.set acme/s 0 f from broker plant in zone core with secret LOGIN: a/+", "source.pause acme/s 0",
+		"source.resume acme/s 0", "source.delete acme/s 0", "source.set acme/s 0 f from broker plant in all zones: a/+",
+	}
+	got := audited(t, s.c, AuditRequest{AuditQuery: api.AuditQuery{Limit: 4}})
+	if diff := cmp.Diff(want, auditLines(got)); diff != "" {
+		t.Error(diff)
 	}
 }

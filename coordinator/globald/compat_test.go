@@ -117,3 +117,24 @@ func TestOlderGatewaysNeitherServeNorDropRoutes(t *testing.T) {
 		}
 	}
 }
+
+// A scheduler of 0.5.0 would not know the kind, and a backup of that release would omit the source.
+func TestOlderReadersGetNoSources(t *testing.T) {
+	c := catalog.New()
+	gone := api.Resource{Kind: api.KindSource, Tenant: "acme", Name: "s"}
+	added := gone
+	added.Source = &api.EventSource{Broker: "b", Topics: []string{"t"}, Function: "f", Zone: "z", ID: "aaaaaaaa"}
+	for i, r := range []*api.Resource{&added, &gone} {
+		if err := c.Apply(uint64(i+1), catalog.Command{Kind: catalog.SetResource, Resource: r}).Err(); err != nil {
+			t.Fatal(err)
+		}
+		for reads, want := range map[int]int{5: 0, 6: 1} {
+			if ch := changesFor(c, &wire.CatalogPull{Zone: "z", Reads: reads}); len(ch.Resources) != want {
+				t.Errorf("a scheduler that reads version %d gets %+v", reads, ch.Resources)
+			}
+		}
+		if ch := changesFor(c, &wire.CatalogPull{Reads: 5}); (ch.Code == api.CodeOK) != r.Deleted() {
+			t.Errorf("deleted: %v, but an older backup gets %+v", r.Deleted(), ch)
+		}
+	}
+}

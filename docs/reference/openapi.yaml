@@ -1987,7 +1987,7 @@ paths:
     post:
       operationId: suspendTenant
       tags: [Tenants]
-      summary: Stop a tenant's requests, calls and schedules
+      summary: Stop a tenant's requests, calls, schedules and sources
       security: [{operatorToken: []}]
       responses:
         '200': {description: Suspended., content: {application/json: {schema: {$ref: '#/components/schemas/Account'}}}}
