@@ -91,7 +91,12 @@ func (d *sourceFixture) respond(to, kind, arg string) (string, error) {
 	}
 	var r api.Resource
 	if strings.HasSuffix(kind, "-source") {
-		if err := json.Unmarshal([]byte(arg), &r); err != nil || r.Source.Broker != d.brokers[to] {
+		if err := json.Unmarshal([]byte(arg), &r); err != nil {
+			return "", err
+		}
+		if r.Source.Broker != d.brokers[to] && kind == "await-source" {
+			return `{"name": "` + r.Name + `", "state": "starting"}`, nil
+		} else if r.Source.Broker != d.brokers[to] {
 			return "", api.ErrNotFound
 		}
 	}

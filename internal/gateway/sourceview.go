@@ -52,16 +52,23 @@ func (s *sources) views(ctx context.Context, tenant string, all []api.Resource) 
 
 // await describes a source when its zones have its revision, and have subscribed or failed to.
 func (s *sources) await(ctx context.Context, r *api.Resource) sourceView {
-	allowed, _ := s.allowedZones(r) // describe reports the error
-	names, err := s.zones.expand(ctx, r.Source.Zone, allowed)
-	zones := askZones(ctx, names, admin.Timeout, func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
-		status, err := s.zones.admin.AwaitSource(ctx, zone, r)
-		if errors.Is(err, api.ErrNotFound) {
-			return nil, nil
+	var replies sourceReplies
+	names := []string{r.Source.Zone}
+	if r.Source.Zone == api.AllZones { // a zone without the broker would wait in vain
+		allowed, _ := s.allowedZones(r) // describe reports the error
+		survey := s.findBroker(ctx, r, api.AllZones, allowed)
+		names, replies.listErr = survey.zones(), survey.listErr
+		for _, f := range survey.failures {
+			replies.zones = append(replies.zones, zoneReply[[]api.SourceStatus]{zoneError: f})
 		}
-		return []api.SourceStatus{status}, err
-	})
-	return s.describe(r, &sourceReplies{zones, err})
+	}
+	replies.zones = append(replies.zones, askZones(ctx, names, admin.Timeout,
+		func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
+			status, err := s.zones.admin.AwaitSource(ctx, zone, r)
+			return []api.SourceStatus{status}, err
+		})...)
+	slices.SortFunc(replies.zones, func(a, b zoneReply[[]api.SourceStatus]) int { return cmp.Compare(a.zone, b.zone) })
+	return s.describe(r, &replies)
 }
 
 // describe returns a view with at least one zone.

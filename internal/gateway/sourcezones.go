@@ -55,17 +55,24 @@ func (s *sources) brokersOf(ctx context.Context, tenant string, zones []string) 
 
 // brokerSurvey says which zones have a broker.
 type brokerSurvey struct {
+	asked []string
 	// found is sorted by zone, and others has the names of the zones' other brokers.
 	found    []api.Broker
 	others   []string
-	asked    []string
 	failures []zoneError
+	listErr  error // why not all zones were asked
+}
+
+func (b *brokerSurvey) zones() (names []string) {
+	for _, found := range b.found {
+		names = append(names, found.Zone)
+	}
+	return names
 }
 
 // findBroker looks for a source's broker in a zone, or with api.AllZones in all that are allowed.
 func (s *sources) findBroker(ctx context.Context, r *api.Resource, zone string, allowed []string) (b brokerSurvey) {
-	var err error
-	b.asked, err = s.zones.expand(ctx, zone, allowed)
+	b.asked, b.listErr = s.zones.expand(ctx, zone, allowed)
 	for _, reply := range s.brokersOf(ctx, r.Tenant, b.asked) {
 		if reply.err != nil {
 			b.failures = append(b.failures, reply.zoneError)
@@ -78,16 +85,16 @@ func (s *sources) findBroker(ctx context.Context, r *api.Resource, zone string, 
 			}
 		}
 	}
-	if err != nil {
-		b.failures = append(b.failures, zoneError{api.AllZones, err})
-	}
 	b.others = slices.Compact(slices.Sorted(slices.Values(b.others)))
 	return b
 }
 
 // errMissing returns the error for a broker that no zone has reported.
 func (b *brokerSurvey) errMissing(r *api.Resource, allowed []string) error {
-	if len(b.failures) >= len(b.asked) && len(b.others) == 0 && len(b.failures) > 0 {
+	switch {
+	case b.listErr != nil: // nothing could be stored either
+		return b.listErr
+	case len(b.failures) > 0 && len(b.failures) == len(b.asked):
 		return b.failures[0].err
 	}
 	text := fmt.Sprintf("tenant %s has no broker %s in %s", r.Tenant, r.Source.Broker, nameZones(b.asked))
@@ -140,12 +147,7 @@ func (s *sources) check(ctx context.Context, r api.Resource, old *api.EventSourc
 	if len(survey.found) == 0 {
 		return nil, survey.errMissing(&r, allowed)
 	}
-	var zones, copying []string
-	for _, b := range survey.found {
-		if zones = append(zones, b.Zone); b.Kind != string(broker.Kafka) {
-			copying = append(copying, b.Zone)
-		}
-	}
+	zones := survey.zones()
 	var failures []zoneError
 	for _, reply := range askZones(ctx, zones, sourceCheckTimeout, func(ctx context.Context, zone string) (any, error) {
 		return nil, s.zones.admin.CheckSource(ctx, zone, &r)
@@ -163,7 +165,8 @@ func (s *sources) check(ctx context.Context, r api.Resource, old *api.EventSourc
 			failures[0].err, failures[0].zone, len(zones))
 	}
 	warnings = warnOfZones("the check has failed", failures)
-	if len(copying) > 1 {
+	survey.found = slices.DeleteFunc(survey.found, func(b api.Broker) bool { return b.Kind == string(broker.Kafka) })
+	if copying := survey.zones(); len(copying) > 1 { // zones share a Kafka group
 		warnings = append(warnings, fmt.Sprintf("%s consume broker %s: if that is one server, the function gets each "+
 			"message once from each of them", nameZones(copying), r.Source.Broker))
 	}
