@@ -26,7 +26,9 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/testkit/natstest"
 )
 
 // TestMain puts this test binary into PATH as rubato, for tests that need a separate process. Most script lines run the
@@ -41,6 +43,9 @@ type suite struct{ m *testing.M }
 
 // The URL of the cluster's gateway and the file of the function echo. Scripts find both in their environment.
 var gateway, function string
+
+// bus is the cluster's broker of that name. Each tenant may consume the subjects below events.TENANT.
+var bus *natstest.Broker
 
 func (s suite) Run() int {
 	code, err := s.run()
@@ -70,7 +75,15 @@ func (s suite) run() (code int, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
+	if bus, err = natstest.StartBroker(ctx, filepath.Join(dir, "bus")); err != nil {
+		return 0, err
+	}
+	defer bus.Stop()
 	o := smallCluster(dir)
+	o.Zone.Brokers = []broker.Config{{
+		Name: "bus", Kind: broker.NATS, Addresses: []string{bus.Address}, Tenants: []string{broker.AllTenants},
+		TopicPrefixes: []string{"events.{tenant}."},
+	}}
 	cl, err := daemons.Up(ctx, o)
 	if err != nil {
 		return 0, err
@@ -164,6 +177,7 @@ func scripts(t *testing.T, files ...string) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"rb": rb, "exits": exits, "process": process, "id": id, "isjson": isJSON, "eventually": eventually,
+			"publish": publish,
 		},
 	})
 }
@@ -201,6 +215,11 @@ func eventually(ts *testscript.TestScript, _ bool, args []string) {
 			ts.Fatalf("no match for %s in: %s", args[0], out.String())
 		}
 	}
+}
+
+// publish SUBJECT DATA sends a message to the broker bus.
+func publish(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check(bus.Publish(context.Background(), args[0], args[1]))
 }
 
 // exits CODE ARG... runs a command that must end with this exit code.

@@ -21,10 +21,12 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
+	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/natstest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/openapitest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
@@ -66,6 +68,12 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	o.Zone.Gateway.CustomDomains = map[string]string{"orders.example.org": "orders.acme"}
 	o.Zone.Models.Tenant, o.Zone.Models.Callers = "ops", []string{"acme"}
 	o.Attach = []daemons.Attachment{{URL: servertest.OpenAI(t, servertest.Model{Name: "llama"}).URL}}
+	bus, err := natstest.StartBroker(ctx, t.TempDir())
+	must(t, err)
+	defer bus.Stop()
+	o.Zone.Brokers = []broker.Config{
+		{Name: "bus", Kind: broker.NATS, Addresses: []string{bus.Address}, Tenants: []string{"acme"}},
+	}
 	cl, err := daemons.Up(ctx, o)
 	must(t, err)
 	defer down(t, cl)
@@ -90,6 +98,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.guides()
 	c.operations()
 	c.schedules()
+	c.sources()
 	c.deletions()
 	c.models()
 	_, err = cl.Leader("edge").Daemon.Catalog.Deployer().Commit(ctx,
@@ -443,6 +452,23 @@ func (c *specClient) schedules() {
 	c.do(204, "deleteSchedule", "nightly", "")
 	for _, op := range []string{"getSchedule", "pauseSchedule", "resumeSchedule", "runSchedule"} {
 		c.do(404, op, "nightly", "")
+	}
+}
+
+func (c *specClient) sources() {
+	const source = `{"broker": %q, "topics": [%q], "function": "sleep", "order": "none"}`
+	c.do(200, "listBrokers", "", "")
+	c.do(400, "putSource", "readings", fmt.Sprintf(source, "bus", "in.no.stream"))
+	c.do(404, "putSource", "readings", fmt.Sprintf(source, "plant", "events.a"))
+	c.do(200, "putSource", "readings", fmt.Sprintf(source, "bus", "events.a"))
+	c.await("listSources", "", `"state":"running"`)
+	c.do(200, "getSource", "readings", "")
+	c.do(200, "skipSource", "readings?zone=edge", "")
+	c.do(200, "pauseSource", "readings", "")
+	c.do(200, "resumeSource", "readings", "")
+	c.do(204, "deleteSource", "readings", "")
+	for _, op := range []string{"getSource", "pauseSource", "resumeSource", "skipSource", "deleteSource"} {
+		c.do(404, op, "readings", "")
 	}
 }
 

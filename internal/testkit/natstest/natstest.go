@@ -3,6 +3,7 @@
 package natstest
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -18,12 +19,21 @@ const StartTimeout = time.Minute
 // options may change the server's configuration.
 func Start(t testing.TB, options ...func(*server.Options)) *server.Server {
 	t.Helper()
+	s, err := run(t.TempDir(), options...) // removed after the server has stopped, because cleanups run in reverse order
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { stop(s) })
+	return s
+}
+
+func run(dir string, options ...func(*server.Options)) (*server.Server, error) {
 	opts := &server.Options{
 		ServerName: "natstest",
 		Host:       "127.0.0.1",
 		Port:       server.RANDOM_PORT,
 		JetStream:  true,
-		StoreDir:   t.TempDir(), // removed after the server has stopped, because cleanups run in reverse order
+		StoreDir:   dir,
 		NoLog:      true,
 		NoSigs:     true,
 		// Streams reserve their limits. By default, the disk and the memory that are free now would have to be enough.
@@ -34,17 +44,19 @@ func Start(t testing.TB, options ...func(*server.Options)) *server.Server {
 	}
 	s, err := server.NewServer(opts)
 	if err != nil {
-		t.Fatalf("natstest start: %v", err)
+		return nil, fmt.Errorf("natstest start: %w", err)
 	}
 	s.Start()
-	t.Cleanup(func() {
-		s.Shutdown()
-		s.WaitForShutdown()
-	})
 	if !s.ReadyForConnections(StartTimeout) {
-		t.Fatalf("natstest start: not ready after %v", StartTimeout)
+		stop(s)
+		return nil, fmt.Errorf("natstest start: not ready after %v", StartTimeout)
 	}
-	return s
+	return s, nil
+}
+
+func stop(s *server.Server) {
+	s.Shutdown()
+	s.WaitForShutdown()
 }
 
 // JetStream starts a server and returns a connection to it, which is closed when the test ends.

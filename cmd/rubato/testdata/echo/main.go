@@ -26,6 +26,9 @@ func (echo) Invoke(ctx context.Context, payload []byte) ([]byte, error) {
 	if inputs, err := contents(ctx); inputs != nil || err != nil {
 		return inputs, err
 	}
+	if bytes.Contains(payload, []byte(`"data":"poison"`)) { // a message of a source
+		return nil, errors.New("poisoned")
+	}
 	verb, arg, _ := strings.Cut(strings.TrimSpace(string(payload)), " ")
 	switch verb {
 	case "fail":
