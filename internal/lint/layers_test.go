@@ -82,6 +82,8 @@ var beside = [][3]string{
 	{"testkit/etcdtest", "base/freeport", "an etcd that restarts needs the same port again"},
 	{"testkit/kubetest", "testkit/polltest", "it polls the API server"},
 	{"testkit/kubetest", "testkit/etcdtest", "the API server needs etcd"},
+	{"testkit/mqtttest", "base/freeport", "a broker that restarts needs the same port again"},
+	{"testkit/mqtttest", "testkit/*", "it needs Mosquitto, and polls its port"},
 	{"testkit/vmtest", "testkit/*", "it needs root, and caches its image"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},
 	{"zonesched", "zonesched/internal/*", "likewise"},
