@@ -79,6 +79,7 @@ var beside = [][3]string{
 	{"base/keyring", "base/durable", "a lost key file would make all secrets unreadable"},
 	{"artifact/pack", "api", "it enforces the limits of artifacts"},
 	{"base/profile", "api", "its errors are answers of daemons"},
+	{"broker/mqttbroker", "broker/spool", "it stores messages before it acknowledges them"},
 	{"testkit/etcdtest", "base/freeport", "an etcd that restarts needs the same port again"},
 	{"testkit/kubetest", "testkit/polltest", "it polls the API server"},
 	{"testkit/kubetest", "testkit/etcdtest", "the API server needs etcd"},

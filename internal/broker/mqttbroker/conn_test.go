@@ -1,0 +1,31 @@
+package mqttbroker
+
+import (
+	"bufio"
+	"bytes"
+	"testing"
+
+	"github.com/eclipse/paho.golang/packets"
+)
+
+// FuzzRead compares the messages with what the library decodes.
+func FuzzRead(f *testing.F) {
+	f.Add([]byte("\x32\x0c\x00\x01t\x00\x07\x04\x03\x00\x01xhi"))
+	f.Add([]byte("\x31\x04\x00\x01t\x00"))
+	f.Add([]byte("\x30\x03\x00\x09t"))
+	f.Add([]byte("\xe0\x01\x8e"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		c := &conn{in: bufio.NewReader(bytes.NewReader(data))}
+		got, err := c.read(nil)
+		if err != nil || got.control != nil {
+			return
+		}
+		if p, err := packets.ReadPacket(bytes.NewReader(data)); err == nil {
+			m, want := &got.message, p.Content.(*packets.Publish)
+			if m.Topic != want.Topic || !bytes.Equal(m.Value, want.Payload) || got.id != want.PacketID ||
+				m.Retained != want.Retain {
+				t.Errorf("got %+v, want %v", got, want)
+			}
+		}
+	})
+}
