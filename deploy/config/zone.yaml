@@ -20,6 +20,8 @@ store:
 async:
   replicas: 1     # 3 with three NATS servers
   keep: 1h        # retention of results
+spool:            # MQTT messages that wait for their function; has the replicas of async
+  max_bytes: 1073741824 # 1 GiB, reserved in NATS from the first MQTT source on
 http:             # gateway, metrics and health checks; http.tls enables HTTPS
   listen: 127.0.0.1:7070
   # At shutdown, /readyz fails for this long before the gateway closes, so that the load balancer

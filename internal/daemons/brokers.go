@@ -8,12 +8,22 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/internal/broker"
+	"github.com/rubato-faas/rubato/internal/broker/mqttbroker"
+	"github.com/rubato-faas/rubato/internal/broker/spool"
 )
 
 // drivers returns a driver for each kind of broker. None connects before a source uses it.
 func (z *Zone) drivers() map[broker.Kind]broker.Driver {
 	drivers := map[broker.Kind]broker.Driver{}
+	drivers[broker.MQTT] = mqttbroker.New(z.spool())
 	return drivers
+}
+
+// spool returns the zone's spool. Like asynchronous calls, its messages leave the last of the disks to accepted work.
+func (z *Zone) spool() *spool.Store {
+	cfg := z.cfg.Spool
+	cfg.Zone, cfg.Replicas = z.cfg.Zone.Zone, z.cfg.Async.Replicas
+	return spool.New(z.conn.js, cfg, z.conn.checkSpace, z.log)
 }
 
 // brokers returns the brokers of the scheduler's settings. It needs the connection to NATS.

@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/broker"
+	"github.com/rubato-faas/rubato/internal/broker/spool"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/nodeagent/noded"
@@ -182,6 +183,7 @@ type ZoneConfig struct {
 	Etcd    EtcdConfig           `koanf:"etcd"`
 	Store   StoreConfig          `koanf:"store"`
 	Async   asyncq.Config        `koanf:"async"`
+	Spool   spool.Config         `koanf:"spool"`
 	HTTP    HTTPConfig           `koanf:"http"`
 	Gateway gateway.Config       `koanf:"gateway"`
 	Zone    zoned.Config         `koanf:"zone"`
@@ -197,6 +199,7 @@ type ZoneConfig struct {
 func DefaultZoneConfig() ZoneConfig {
 	return ZoneConfig{
 		Log: LogConfig{"info", "text"}, NATS: natsbus.DefaultConfig(), Etcd: defaultEtcd(), Store: DefaultStores(),
+		Spool: spool.DefaultConfig(),
 		Async: asyncq.DefaultConfig(), HTTP: defaultHTTP("127.0.0.1:7070"), Gateway: gateway.DefaultConfig(),
 		Zone: zoned.DefaultConfig(), Models: gateway.DefaultConfig().Models,
 	}
@@ -213,7 +216,7 @@ func (c *ZoneConfig) Validate() error {
 	var v api.Validator
 	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.Etcd.validate(),
 		c.HTTP.validate(), c.Async.Validate(), c.Zone.Validate(), c.Gateway.Validate(), c.Models.Validate(),
-		checkResults(c.Store.Results.TTL, c.Async.Keep))
+		c.Spool.Validate(), checkResults(c.Store.Results.TTL, c.Async.Keep))
 	v.Require(int64(c.HTTP.MaxConns) > c.Gateway.MaxInFlight, "http.max_conns %d: want more than gateway.max_in_flight "+
 		"(%d), so that a full gateway can still respond", c.HTTP.MaxConns, c.Gateway.MaxInFlight)
 	v.Add(broker.ValidateAll(c.Brokers, c.ownServers()))

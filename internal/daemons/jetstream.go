@@ -18,6 +18,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/broker/spool"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 )
@@ -354,6 +355,8 @@ func streamOf(subject string) string {
 		return "OBJ_" + parts[1]
 	case parts[0] == "$KV":
 		return "KV_" + parts[1]
+	case parts[1] == "s":
+		return spool.StreamName(parts[2])
 	}
 	return "rb_async_" + parts[2]
 }

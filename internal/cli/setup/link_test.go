@@ -106,8 +106,8 @@ func TestRightsOfASite(t *testing.T) {
 		}
 		must(t, nc.Flush())
 	}
-	listen(atHub, "rb.g.*", "rb.z.core.>", "rb.x.core.*", "rb.q.core.>", "other.hub")
-	listen(atSite, "rb.z.edge.>", "rb.x.edge.*", "rb.q.edge.>", "other.site")
+	listen(atHub, "rb.g.*", "rb.z.core.>", "rb.x.core.*", "rb.q.core.>", "rb.s.core.>", "other.hub")
+	listen(atSite, "rb.z.edge.>", "rb.x.edge.*", "rb.q.edge.>", "rb.s.edge.>", "other.site")
 	// What the other side listens to arrives a moment after the link is there.
 	for _, c := range []struct {
 		from     *nats.Conn
@@ -135,10 +135,12 @@ func TestRightsOfASite(t *testing.T) {
 	}{
 		{atSite, []string{
 			"rb.g.announce", "rb.z.core.leader.invoke", "rb.z.core.done", "rb.z.core.n.a.run", "rb.q.core.x", "other.hub",
+			"rb.s.core.x", "$JS.hub.API.STREAM.MSG.GET.rb_spool_core",
 			"$JS.hub.API.STREAM.NAMES", "$JS.hub.API.STREAM.DELETE." + bucketsOf("").objects,
 		}},
 		{atHub, []string{
 			"rb.z.edge.leader.invoke", "rb.z.edge.n.a.run", "rb.q.edge.x", "other.site", "$JS.shop.API.INFO",
+			"rb.s.edge.x", "$JS.shop.API.STREAM.MSG.GET.rb_spool_edge",
 			"$JS.shop.API.STREAM.MSG.GET.rb_async_edge", "$JS.shop.API.STREAM.PURGE." + bucketsOf("shop").objects,
 		}},
 	} {

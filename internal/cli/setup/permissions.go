@@ -68,6 +68,7 @@ func schedulerPermissions(site, zone, user string) *permissions {
 			"rb.q." + zone + ".>", "$JS.API.STREAM.*." + queue, "$JS.API.STREAM.MSG.*." + queue,
 			"$JS.API.CONSUMER.CREATE." + queue + ".>", "$JS.API.CONSUMER.MSG.NEXT." + queue + ".*",
 			"$JS.ACK." + queue + ".>", "$JS.ACK.*.*." + queue + ".>",
+			"rb.s." + zone + ".>", "$JS.API.STREAM.*.rb_spool_" + zone, "$JS.API.STREAM.MSG.GET.rb_spool_" + zone,
 			"$KV.rb_records_" + zone + ".>", "$JS.API.STREAM.*." + records, "$JS.API.STREAM.MSG.GET." + records,
 			"$JS.API.INFO", contents(b.objects), contents(b.results), contents(b.models),
 			"$JS.API.CONSUMER.CREATE." + b.objects + ".>", "$JS.API.CONSUMER.DELETE." + b.objects + ".*",

@@ -15,8 +15,8 @@ import (
 // tlsSeconds limits a TLS handshake. The server's default of 2 s is short for a small machine that is just starting.
 const tlsSeconds = 10
 
-// maxStore limits the sum of the limits of all streams. It reserves no disk. Each zone adds 8 GiB by default, and
-// api.MaxZones of them must fit.
+// maxStore limits the sum of the limits of all streams. It reserves no disk. Each zone adds up to 9 GiB by default,
+// and api.MaxZones of them must fit.
 const maxStore = 16 << 40
 
 // NATS is the embedded NATS server, across its restarts. It is safe for concurrent use.
