@@ -217,8 +217,8 @@ func (s *Store) do(ctx context.Context, f func(context.Context) error) error {
 		case transient(err) && tasks.Sleep(ctx, retryInterval):
 		case errors.Is(context.Cause(ctx), nats.ErrPermissionViolation):
 			return fmt.Errorf("%w: MQTT sources need a spool, and the NATS user of zone %s lacks the permissions for it. "+
-				"An operator must run \"rubato init renew\", or let that user publish to %s>, $JS.API.STREAM.*.%s and "+
-				"$JS.API.STREAM.MSG.GET.%[4]s, and then reload or restart NATS",
+				"An operator must run \"rubato init renew\", copy the files and restart the schedulers; or, in nats.conf, let "+
+				"that user publish to %s>, $JS.API.STREAM.*.%s and $JS.API.STREAM.MSG.GET.%[4]s, and reload NATS",
 				api.ErrInvalid, s.cfg.Zone, s.root(), StreamName(s.cfg.Zone))
 		default:
 			return s.unavailable(err)
