@@ -197,7 +197,7 @@ func (l *Log) releaseLocked() {
 		l.floor, l.freed = max(l.floor, l.fetched[0].seq+1), max(l.freed, l.fetched[0].written)
 		l.fetched = l.fetched[1:]
 	}
-	if l.committed == l.next && l.writing == nil {
+	if l.committed == l.next && (l.writing == nil || l.writing.stored == 0) { // includes abandoned chunks
 		l.floor, l.freed = max(l.floor, l.head), l.written
 	}
 	tasks.Notify(l.purges)
