@@ -36,7 +36,8 @@ type conn struct {
 }
 
 func newConn(tcp, stream net.Conn) *conn {
-	return &conn{tcp: tcp, stream: stream, in: bufio.NewReaderSize(timedReader{stream}, 32<<10), pingInterval: pingInterval}
+	in := bufio.NewReaderSize(timedReader{stream}, 32<<10)
+	return &conn{tcp: tcp, stream: stream, in: in, pingInterval: pingInterval}
 }
 
 type timedReader struct{ conn net.Conn }

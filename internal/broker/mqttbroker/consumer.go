@@ -63,7 +63,7 @@ func (d *Driver) Open(ctx context.Context, s *broker.Subscription) (broker.Consu
 	if c.Log, err = d.spool.Open(ctx, s.Tenant, s.ID, s.Log, c.acknowledge); err != nil {
 		return nil, err
 	}
-	established := len(c.Filters()) > 0
+	established := len(c.Filters()) > 0 || c.State().Unfetched > 0 // messages can precede the confirmation
 	if established {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, resumeTimeout)
@@ -151,7 +151,8 @@ func (c *consumer) serve(ctx context.Context) error {
 			c.add(conn, &p)
 		}
 	}
-	return fmt.Errorf("%w: lost the connection to the MQTT broker: %w", api.ErrUnavailable, cmp.Or(context.Cause(ctx), err))
+	err = cmp.Or(context.Cause(ctx), err)
+	return fmt.Errorf("%w: lost the connection to the MQTT broker: %w", api.ErrUnavailable, err)
 }
 
 func (c *consumer) add(conn *conn, p *packet) {

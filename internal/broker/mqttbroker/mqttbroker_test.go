@@ -228,7 +228,9 @@ func TestFullSpool(t *testing.T) {
 				messages[i] = mqtttest.Message{Topic: "t", Value: fmt.Sprintf("%-*d", broker.FetchBytes/16, i), QoS0: qos0}
 			}
 			b.PublishMessages(messages...)
-			polltest.Until(t, "the spool is full", func() bool { return c.State().SpoolFull && read.Load() > broker.FetchBytes })
+			polltest.Until(t, "the spool is full", func() bool {
+				return c.State().SpoolFull && read.Load() > broker.FetchBytes
+			})
 			if st := c.State(); st.Err != nil || read.Load() > 2*broker.FetchBytes {
 				t.Errorf("it has read %d bytes, and has the state %+v", read.Load(), st)
 			}
@@ -313,7 +315,8 @@ func TestCheck(t *testing.T) {
 		s.Addresses = []string{secure.Address}
 		c.change(&s)
 		err := d.Check(t.Context(), &s)
-		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
+		if text := fmt.Sprint(err); !errors.Is(err, api.ErrInvalid) || !strings.Contains(text, c.want) ||
+			strings.Contains(text, "secret") {
 			t.Errorf("got %v, want api.ErrInvalid with %q", err, c.want)
 		}
 	}
