@@ -175,7 +175,7 @@ var technology = []struct {
 		"cli/backup", "bench", "base/dedup", "testkit/natstest", "cmd/*", "test/*",
 		"broker/natsbroker", "broker/spool",
 	}},
-	{"github.com/twmb/franz-go", []string{"broker/kafkabroker", "bench", "test/*"}},
+	{"github.com/twmb/franz-go", []string{"broker/kafkabroker", "bench", "cmd/*", "test/*"}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},
 	{"github.com/vmihailenco/msgpack/v5", []string{"api/wire", "learner", "coordinator/catalog", "test/releases"}},
 }
