@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/internal/broker"
+	"github.com/rubato-faas/rubato/internal/broker/kafkabroker"
 )
 
 // drivers returns a driver for each kind of broker. None connects before a source uses it.
 func (z *Zone) drivers() map[broker.Kind]broker.Driver {
 	drivers := map[broker.Kind]broker.Driver{}
+	drivers[broker.Kafka] = kafkabroker.Driver{}
 	return drivers
 }
 

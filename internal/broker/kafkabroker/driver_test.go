@@ -129,7 +129,6 @@ func TestCheckSaysWhatToDo(t *testing.T) {
 			[]kfake.Opt{kfake.AllowAutoTopicCreation()}, func(c *cluster) { c.sub.Topics = []string{"t", "u"} },
 			api.ErrInvalid, `topic "u" does not exist`,
 		},
-		"wildcard": {nil, func(c *cluster) { c.sub.Topics = []string{"t/+"} }, api.ErrInvalid, "without wildcards"},
 		"hidden topic": {
 			acls(read, read), func(c *cluster) { c.login("plain").sub.Topics = []string{"u"} },
 			api.ErrInvalid, `topic "u" is denied`,

@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-var topicRE = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 
 // partitionID is a partition, whoever owns it.
 type partitionID struct {
@@ -59,9 +56,6 @@ func describeTopics(ctx context.Context, client *kgo.Client, topics []string) (l
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = false, true
 	for _, name := range topics {
-		if !topicRE.MatchString(name) {
-			return layout{}, invalid("topic %q: want up to 249 letters, digits, '.', '_' and '-', without wildcards", name)
-		}
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	resp, err := req.RequestWith(ctx, client)
