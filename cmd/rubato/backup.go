@@ -42,9 +42,10 @@ func (o *backupFlags) run(do func(cmd *cobra.Command, file string) (*backup.Summ
 		if err != nil || s == nil {
 			return err
 		}
-		const heading = "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE\tSCHEDULES\tSECRETS\tTENANTS\tTOKENS"
+		const heading = "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE\tSCHEDULES\tSECRETS\tTENANTS\tTOKENS" +
+			"\tSOURCES"
 		return show(cmd, o.output, s, heading, oneRow(s.Functions, s.Objects, s.Models, s.Settings,
-			console.Size(s.Bytes), s.Schedules, s.Secrets, s.Tenants, s.Tokens))
+			console.Size(s.Bytes), s.Schedules, s.Secrets, s.Tenants, s.Tokens, s.Sources))
 	}
 }
 
@@ -56,9 +57,10 @@ func newBackup() *cobra.Command {
 		Long: `Back up a running cluster to FILE, or to standard output if FILE is "-". Run it where the
 cluster directory of "rubato init" is, and restore with "rubato restore".
 
-The backup contains functions (code, versions, aliases and limits), schedules, secrets, dead letters, policy
-settings, input objects including those of edge sites, tenants, tokens, issuers, usage and audit records, the
-shared model, and the cluster directory with its keys. It does not contain asynchronous calls.
+The backup contains functions (code, versions, aliases and limits), schedules, sources, secrets, dead letters,
+policy settings, input objects including those of edge sites, tenants, tokens, issuers, usage and audit records,
+the shared model, and the cluster directory with its keys. It does not contain asynchronous calls, or the MQTT
+messages that sources have spooled.
 
 Protect FILE like the cluster directory: it grants full access to the cluster.`,
 		Example: "  rubato backup rubato-$(date +%F).tar\n  rubato backup rubato.tar --without shop\n" +
@@ -93,6 +95,9 @@ restore never deletes what the backup does not contain.
 A restore undoes no revocation, lifts no suspension, and restores nothing of a deleted tenant. It lists the tokens
 and issuers that it activates.
 
+Sources continue at their brokers' positions. If the cluster of the backup still runs, use --no-sources: two
+clusters with the same source take messages from each other.
+
 If the cluster directory of "rubato init" is missing, only that directory is restored. Start the machines with
 its files, then run the command again. If etcd also lost its data, increase etcd.generation on all schedulers.`,
 		Example: "  rubato restore rubato.tar --dry-run\n  rubato restore rubato.tar",
@@ -100,6 +105,7 @@ its files, then run the command again. If etcd also lost its data, increase etcd
 	}
 	o.add(cmd)
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "verify the backup and print the changes without applying them")
+	cmd.Flags().BoolVar(&o.NoSources, "no-sources", false, "restore no sources, as for a copy of a running cluster")
 	cmd.Flags().StringVar(&o.HubKey, "hub-key", "",
 		"file of the hub key, which signs changes of tenants and tokens (default: that in the cluster directory)")
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false,

@@ -179,7 +179,7 @@ func (c *savedCatalog) goneTenants() map[string]bool {
 	return gone
 }
 
-// drop removes the functions, schedules, secrets and policy settings of some tenants.
+// drop removes the functions, schedules, sources, secrets and policy settings of some tenants.
 func (c *savedCatalog) drop(tenants map[string]bool) {
 	c.Functions = slices.DeleteFunc(c.Functions, func(f savedFunction) bool { return tenants[f.Versions[0].Tenant] })
 	maps.DeleteFunc(c.Resources, func(_ string, r api.Resource) bool { return tenants[r.Tenant] && !r.Kind.IsAccess() })

@@ -1,6 +1,6 @@
-// Package backup saves a running cluster to a tar file, and restores it: functions, schedules, secrets, tenants,
-// tokens, issuers, policy settings, objects, the shared model, and the directory of "rubato init". It connects to NATS
-// as an unrestricted user, and does not use the gateways. "rubato backup" and "rubato restore" call it, and its
+// Package backup saves a running cluster to a tar file, and restores it: functions, schedules, sources, secrets,
+// tenants, tokens, issuers, policy settings, objects, the shared model, and the directory of "rubato init". It connects
+// to NATS as an unrestricted user, and does not use the gateways. "rubato backup" and "rubato restore" call it, and its
 // messages name their flags.
 package backup
 
@@ -35,6 +35,8 @@ type Options struct {
 	Without []string
 	// DryRun makes a restore print its plan only. Overwrite lets it write into a cluster that has other content.
 	DryRun, Overwrite bool
+	// NoSources makes a restore leave out the sources.
+	NoSources bool
 	// Progress receives progress bars and messages for the user.
 	Progress io.Writer
 }
@@ -45,6 +47,7 @@ type Summary struct {
 	Created   time.Time `json:"created"`
 	Functions int       `json:"functions"`
 	Schedules int       `json:"schedules"`
+	Sources   int       `json:"sources"`
 	Secrets   int       `json:"secrets"`
 	Tenants   int       `json:"tenants"`
 	Tokens    int       `json:"tokens"`
@@ -60,7 +63,8 @@ type Summary struct {
 func newSummary(c *savedCatalog, all sites) *Summary {
 	return &Summary{
 		Functions: len(c.Functions), Schedules: c.Resources.count(api.KindSchedule),
-		Secrets: c.Resources.count(api.KindSecret), Settings: countSettings(c.Policy), Sites: all.edges(),
+		Sources: c.Resources.count(api.KindSource), Secrets: c.Resources.count(api.KindSecret),
+		Settings: countSettings(c.Policy), Sites: all.edges(),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -204,6 +205,25 @@ func (l *lost) discover(model string) {
 	})
 }
 
+// source stores a source, unless it is nil, and returns the one that the cluster has. No zone has its broker.
+func (l *lost) source(s *api.EventSource) (is *api.EventSource) {
+	l.t.Helper()
+	r := api.Resource{Kind: api.KindSource, Tenant: "main", Name: "readings", Source: s}
+	l.hub(func(hub *site) error {
+		if s != nil {
+			if _, err := hub.change(l.t.Context(), catalog.Command{Kind: catalog.SetResource, Resource: &r}); err != nil {
+				return err
+			}
+		}
+		saved, err := hub.functions(l.t.Context())
+		if err == nil {
+			is = saved.Resources[r.Key()].Source
+		}
+		return err
+	})
+	return is
+}
+
 // checkAudit checks that the audit log has the saved table of records, and then those of the restore.
 func (l *lost) checkAudit(host, saved string) {
 	l.t.Helper()
@@ -302,6 +322,10 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.rubato(0, hub, "deploy", "guarded", function, "--secret", "PASSWORD", "--max-running", "3", "--retries", "2")
 	l.rubato(0, hub, "private", "guarded")
 	l.rubato(0, hub, "schedule", "add", "often", "@every 1s", "--function", "guarded")
+	source := l.source(&api.EventSource{
+		Broker: "plant", Topics: []string{"a/#"}, Function: "echo:stable", Zone: api.AllZones, Secret: "PASSWORD",
+		Paused: true, ID: "abcd1234",
+	})
 	l.learn()
 	l.discover("before")
 	model, secret := l.model(), l.secret()
@@ -377,6 +401,10 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.start("m")
 	l.start("till")
 	l.retry(hub, "restore", file, "--cluster", l.dir, "--dry-run")
+	out := l.rubato(0, hub, "restore", file, "--cluster", l.dir, "--dry-run", "--no-sources")
+	if strings.Contains(out, "sources 1") {
+		t.Errorf("with --no-sources: %s", out)
+	}
 	if out := l.rubato(0, hub, "functions"); strings.Contains(out, "echo") {
 		t.Errorf("--dry-run has written: %s", out)
 	}
@@ -396,6 +424,9 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	l.checkAudit(hub, records)
 	l.checkGuarded(hub, restored)
+	if again := l.source(nil); source == nil || !reflect.DeepEqual(again, source) {
+		t.Errorf("the source was %+v, and is now %+v", source, again)
+	}
 	l.retry(hub, "functions", "--token", token)
 	l.checkUsage(hub, file)
 	if again := l.model(); again != model {
@@ -411,7 +442,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 
 	l.rubato(0, hub, "restore", file, "--cluster", l.dir) // all is there already
-	out := l.rubato(0, hub, "restore", file, "--dry-run", "--without", "shop", "--nats",
+	out = l.rubato(0, hub, "restore", file, "--dry-run", "--without", "shop", "--nats",
 		fmt.Sprintf("tls://%s:%d", hub, l.ports["nats"]), "--creds", filepath.Join(l.dir, "admin", "admin.creds"),
 		"--ca", filepath.Join(l.dir, "admin", "ca.pem"))
 	if !strings.Contains(out, "to write: functions 0, objects and model parts 0") {

@@ -27,6 +27,8 @@ type restorePlan struct {
 	same      int      // objects, functions and resources that are there already
 	others    []string // what the cluster has besides, or with other content
 	skipped   []string // sites that are left out
+	// keptSources are left out because the cluster has other sources with their names.
+	keptSources []string
 }
 
 func (r *restorePlan) String() string {
@@ -38,6 +40,7 @@ func (r *restorePlan) String() string {
 		fmt.Fprintf(&b, "also to write: schedules %d, which fire no past ticks; secrets %d\n",
 			r.resources.count(api.KindSchedule), r.resources.count(api.KindSecret))
 	}
+	r.printSources(&b)
 	r.access.print(&b)
 	if len(r.others) > 0 {
 		fmt.Fprintf(&b, "only in the cluster, or different there: %s\n", abbreviate(r.others))

@@ -12,7 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
-// savedResources are schedules, encrypted secrets, accounts, tokens and issuers, by key.
+// savedResources are schedules, sources, encrypted secrets, accounts, tokens and issuers, by key.
 type savedResources map[string]api.Resource
 
 // apply adds a page of the catalog's changes. It clears what a restore assigns again, so that a resource equals its
@@ -53,9 +53,11 @@ func (r *restorePlan) compareResources(existing, saved savedResources) {
 			r.others = append(r.others, describe(&old))
 		}
 	}
+	r.keepSources(existing)
 }
 
-// setResources restores the resources of one kind. Schedules begin now, so that no past tick fires.
+// setResources restores the resources of one kind. Schedules begin now, so that no past tick fires. Sources keep their
+// IDs, and with them their positions at the brokers.
 func (s *site) setResources(ctx context.Context, all savedResources, kind api.ResourceKind) error {
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		r := all[key]

@@ -40,6 +40,9 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	}
 	defer all.close()
 	all.hub().hubKey = hubKey
+	if o.NoSources {
+		ix.Resources.dropSources()
+	}
 	plan, err := all.compare(ctx, ix, o.Without)
 	if err != nil {
 		return nil, err
@@ -119,7 +122,7 @@ func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 }
 
 // write carries out a plan. Accounts come first, so that nothing of a suspended tenant runs. Functions follow their
-// code and secrets, and schedules follow their functions.
+// code and secrets, and schedules and sources follow their functions.
 func (all sites) write(
 	ctx context.Context, f io.ReadSeeker, ix *index, plan *restorePlan, progress io.Writer,
 ) (*Summary, error) {
@@ -137,8 +140,10 @@ func (all sites) write(
 	if err := all.hub().deployAll(ctx, plan, progress); err != nil {
 		return nil, err
 	}
-	if err := all.hub().setResources(ctx, plan.resources, api.KindSchedule); err != nil {
-		return nil, err
+	for _, kind := range []api.ResourceKind{api.KindSchedule, api.KindSource} {
+		if err := all.hub().setResources(ctx, plan.resources, kind); err != nil {
+			return nil, err
+		}
 	}
 	if err := all.restoreUsage(ctx, f, ix); err != nil {
 		return nil, err

@@ -1,0 +1,45 @@
+package backup
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+func savedSources(sources map[string]api.EventSource) savedResources {
+	all := savedResources{}
+	for name, s := range sources {
+		all.apply([]api.Resource{{Kind: api.KindSource, Tenant: "t", Name: name, Source: &s}})
+	}
+	return all
+}
+
+func TestRestoreReplacesOnlyTheSameSource(t *testing.T) {
+	t.Parallel()
+	var plan restorePlan
+	plan.compareResources(savedSources(map[string]api.EventSource{
+		"same": {ID: "a"}, "changed": {ID: "b", Function: "new"}, "recreated": {ID: "newer"},
+	}), savedSources(map[string]api.EventSource{
+		"same": {ID: "a"}, "changed": {ID: "b", Function: "old"}, "recreated": {ID: "c"}, "lost": {ID: "d"},
+	}))
+	if got := slices.Sorted(maps.Keys(plan.resources)); !slices.Equal(got, []string{"source/t/changed", "source/t/lost"}) {
+		t.Errorf("it writes %v", got)
+	}
+	for _, want := range []string{"sources 2, ", "still runs", "skipped: the sources t/recreated, "} {
+		if !strings.Contains(plan.String(), want) {
+			t.Errorf("the plan lacks %q:\n%v", want, &plan)
+		}
+	}
+}
+
+// 0.5.0 reads formats up to 3, and would restore a backup without its sources.
+func TestSourcesRaiseTheFormat(t *testing.T) {
+	t.Parallel()
+	c := savedCatalog{Resources: savedSources(map[string]api.EventSource{"s": {}})}
+	if got := c.version(); got != 4 {
+		t.Errorf("format %d, want 4", got)
+	}
+}
