@@ -22,7 +22,7 @@ func newApply(g *globals) *cobra.Command {
 	var source deploy.Source
 	var prune, schema bool
 	cmd := &cobra.Command{
-		Use: "apply [-f FILE]", Short: "Make functions and schedules match a file", Args: cobra.NoArgs,
+		Use: "apply [-f FILE]", Short: "Make functions, schedules and sources match a file", Args: cobra.NoArgs,
 		Long: `Deploy an application that one YAML file describes. A function's keys are the flags of "rubato
 deploy", and path is its code. Paths are relative to the file.
 
@@ -36,6 +36,11 @@ deploy", and path is its code. Paths are relative to the file.
   schedules:
     nightly:
       cron: "0 3 * * *"
+      function: charge
+  sources:
+    orders:
+      broker: events
+      topic: orders
       function: charge
 
 A top-level "variables" block declares names with their defaults, and ${NAME} in a value stands for one. A name
@@ -70,7 +75,8 @@ again to complete the plan. "rubato rollback --app APP" undoes it. --timeout app
 // addApplicationFlags adds those that apply and dev share. files ends the help of --var-file.
 func addApplicationFlags(cmd *cobra.Command, s *deploy.Source, prune *bool, files string) {
 	fl := cmd.Flags()
-	fl.BoolVar(prune, "prune", false, "delete the application's functions and schedules that are no longer in the file")
+	fl.BoolVar(prune, "prune", false,
+		"delete the application's functions, schedules and sources that are no longer in the file")
 	fl.StringArrayVar(&s.Vars, "var", nil,
 		"value of a variable that the file declares, as NAME=VALUE; overrides --var-file (repeatable)")
 	fl.StringArrayVar(&s.VarFiles, "var-file", nil,

@@ -59,7 +59,7 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 		AdditionalProperties struct{ Properties map[string]any }
 	}
 	var schema struct {
-		Properties struct{ Functions, Schedules entry }
+		Properties struct{ Functions, Schedules, Sources entry }
 	}
 	if err := json.Unmarshal(mustRead(t, schemaFile), &schema); err != nil {
 		t.Fatal(err)
@@ -72,6 +72,7 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 	}{
 		{"deploy", "functions", "path", schema.Properties.Functions.AdditionalProperties.Properties, []string{"reset"}},
 		{"schedule add", "schedules", "cron", schema.Properties.Schedules.AdditionalProperties.Properties, nil},
+		{"source add", "sources", "topics", schema.Properties.Sources.AdditionalProperties.Properties, []string{"paused"}},
 	} {
 		cmd, _, err := root.Find(strings.Fields(c.command))
 		if err != nil {
@@ -108,6 +109,10 @@ func TestApplySchemaAgreesWithTheParser(t *testing.T) {
 		firstSnippet(t, "guides/applications.md", "yaml"):   true,
 
 		function + "public: ${A}\n    min-warm: ${B}\n    share: 0.${B}\nvariables: {A: true, B: 9}": true,
+
+		"app: a\nsources: {s: {broker: b, function: f, topic: t, batch-size: 5}}": true,
+		"app: a\nsources: {s: {broker: b, function: f, topic: t, topics: [u]}}":   false,
+		"app: a\nsources: {s: {broker: b, function: f}}":                          false,
 
 		"app: a\nvariables: {A: [b]}":        false,
 		"app: a\nvariables: {a-b: c}":        false,

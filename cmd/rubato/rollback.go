@@ -18,9 +18,9 @@ func newRollback(g *globals) *cobra.Command {
 		Long: `With NAME, redeploy the code and settings of the function's previous version as a new version. A
 second rollback reverts the first.
 
-With --app, restore the application's functions, limits and schedules as they were before the last "rubato
-apply" that changed something. That deletes what it created, and creates what it pruned. The command needs no
-files. It prints its plan and, on a terminal, asks for confirmation. If something cannot be restored, it says
+With --app, restore the application's functions, limits, schedules and sources as they were before the last
+"rubato apply" that changed something. That deletes what it created, and creates what it pruned. The command needs
+no files. It prints its plan and, on a terminal, asks for confirmation. If something cannot be restored, it says
 why and changes nothing. A second rollback has the same target as the first: to go forward, apply again.
 
 Running calls complete on the version they started with. As with deploy, a version is started on a node before

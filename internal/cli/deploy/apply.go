@@ -146,9 +146,19 @@ func (d *Deployer) Configure(ctx context.Context, c *manifest.Change) (err error
 			warn(d.Stderr, slices.DeleteFunc(stored.Warnings, func(w string) bool { return slices.Contains(planned, w) })...)
 			return err
 		}
+		if c.Source != nil {
+			stored, err := d.Client.PutSource(ctx, c.Name, c.Source.Spec)
+			for _, w := range stored.Warnings {
+				warn(d.Stderr, fmt.Sprintf("source %s: %s", c.Name, w))
+			}
+			return err
+		}
 		remove := d.Client.Delete
-		if c.Kind == manifest.KindSchedule {
+		switch c.Kind {
+		case manifest.KindSchedule:
 			remove = d.Client.DeleteSchedule
+		case manifest.KindSource:
+			remove = d.Client.DeleteSource
 		}
 		if err := remove(ctx, c.Name); !errors.Is(err, api.ErrNotFound) { // or somebody else was faster
 			return err
@@ -172,8 +182,14 @@ func (d *Deployer) Plan(
 			ctx, cancel = context.WithTimeout(ctx, stateTimeout)
 			defer cancel()
 		}
-		state, err = readState(ctx, d.Client)
-		return err
+		if state, err = readState(ctx, d.Client); err != nil {
+			return err
+		}
+		var sources []string
+		for _, s := range file.Sources {
+			sources = append(sources, s.Name)
+		}
+		return readBrokers(ctx, d.Client, state, sources)
 	})
 	switch {
 	case err == nil:
@@ -201,9 +217,29 @@ func readState(ctx context.Context, c *client.Client) (*manifest.State, error) {
 	for _, sc := range schedules {
 		s.Schedules[sc.Name] = sc.Schedule
 	}
+	switch sources, err := c.Sources(ctx); {
+	case err == nil:
+		s.Sources = map[string]api.EventSource{}
+		for _, so := range sources {
+			s.Sources[so.Name] = so.EventSource
+		}
+	case !errors.Is(err, api.ErrNotFound): // a gateway of 0.5.0 has no such route
+		return nil, err
+	}
 	secrets, err := c.Secrets(ctx)
 	for _, secret := range secrets {
 		s.Secrets = append(s.Secrets, secret.Name)
 	}
 	return s, err
+}
+
+// readBrokers adds them to s if one of the wanted sources is new. The gateway has to ask every zone.
+func readBrokers(ctx context.Context, c *client.Client, s *manifest.State, wanted []string) (err error) {
+	for _, name := range wanted {
+		if _, exists := s.Sources[name]; !exists && s.Sources != nil {
+			s.Brokers, err = c.Brokers(ctx)
+			break
+		}
+	}
+	return err
 }

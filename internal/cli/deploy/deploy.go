@@ -1,7 +1,7 @@
-// Package deploy changes the functions and schedules of a tenant: it is "rubato deploy", "apply" and "rollback" without
-// their flags. Package setting decides what a new version is, build packs its code, and manifest plans. Each change is
-// conditional on the version that it was derived from, and starts over if another one was faster. Nothing here is safe
-// for concurrent use.
+// Package deploy changes the functions, schedules and sources of a tenant: it is "rubato deploy", "apply" and
+// "rollback" without their flags. Package setting decides what a new version is, build packs its code, and manifest
+// plans. Each change is conditional on the version that it was derived from, and starts over if another one was faster.
+// Nothing here is safe for concurrent use.
 package deploy
 
 import (

@@ -74,6 +74,9 @@ func planRollback(
 	if record == nil {
 		return nil, nil, errNoRecord(store.app, state)
 	}
+	if err := readBrokers(ctx, store.client, state, slices.Collect(maps.Keys(record.Before.Sources))); err != nil {
+		return nil, nil, err
+	}
 	var collected []string
 	for _, digest := range record.Artifacts() {
 		if stored, err := store.client.HasArtifact(ctx, digest); err != nil {

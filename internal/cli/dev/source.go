@@ -106,6 +106,7 @@ func (l *loop) loadApplication(ctx context.Context) (*manifest.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	file.OptionalBrokers = true // the functions can be developed without them
 	at := deploy.Location{Dir: filepath.Dir(l.Source.File)}
 	for _, s := range file.Schedules {
 		if name := s.Value(manifest.PayloadFile); name != "" {

@@ -33,6 +33,12 @@ func (f *File) Check() {
 			f.rejectAll(&s.Entry, keys, s.validate)
 		}
 	}
+	for _, s := range f.Sources {
+		if s.complete() {
+			keys := []string{"secret", "start", "order", "zone", "function", "topic", "topics", "broker"}
+			f.rejectAll(&s.Entry, keys, s.validate)
+		}
+	}
 }
 
 // rejectAll reports each error of validate at the first of keys without which it disappears.
@@ -107,34 +113,38 @@ func (f *File) checkState(s *State, pruned []string) {
 		checkTarget(&fn.Entry, "on-success", fn.Controls.Async.OnSuccess)
 		checkTarget(&fn.Entry, "on-failure", fn.Controls.Async.OnFailure)
 		for _, name := range slices.Compact(slices.Sorted(maps.Values(fn.Spec.Secrets))) {
-			if api.CheckResourceName(api.KindSecret, name) == nil && !slices.Contains(s.Secrets, name) {
-				f.Reject(&fn.Entry, fn.LineOf("secret"), "no secret %s%s: run rubato secret set %s", name,
-					suggest(name, s.Secrets), name)
-			}
+			f.checkSecret(&fn.Entry, name, s)
 		}
 	}
 	for _, sc := range f.Schedules {
 		f.checkOwner(&sc.Entry, s.Schedules[sc.Name].App, "schedule delete")
 		checkTarget(&sc.Entry, "function", sc.Spec.Function)
-		if zones := f.zonesOf(sc.Spec.Function, s); sc.Spec.Zone != "" && !allows(zones, sc.Spec.Zone) {
-			f.Reject(&sc.Entry, sc.LineOf("zone"), "zone: %s runs only in %s", sc.Spec.Function, strings.Join(zones, ", "))
+		f.checkZone(&sc.Entry, sc.Spec.Function, sc.Spec.Zone, s)
+	}
+	for _, so := range f.Sources {
+		f.checkSource(so, s)
+		f.checkOwner(&so.Entry, s.Sources[so.Name].App, "source rm")
+		checkTarget(&so.Entry, "function", so.Spec.Function)
+		f.checkSecret(&so.Entry, so.Spec.Secret, s)
+		if zone := cmp.Or(so.Spec.Zone, s.Sources[so.Name].Zone); zone != api.AllZones {
+			f.checkZone(&so.Entry, so.Spec.Function, zone, s)
 		}
+	}
+	checkCount(f, KindSchedule, s.Schedules, gateway.MaxSchedules)
+	checkCount(f, KindSource, s.Sources, gateway.MaxSources)
+}
+
+// checkSecret leaves an invalid name to Check.
+func (f *File) checkSecret(e *Entry, name string, s *State) {
+	if api.CheckResourceName(api.KindSecret, name) == nil && !slices.Contains(s.Secrets, name) {
+		f.Reject(e, e.LineOf("secret"), "no secret %s%s: run rubato secret set %s", name, suggest(name, s.Secrets), name)
 	}
 }
 
-// checkScheduleCount reports the first schedule that the tenant has no capacity for. A plan deletes last, so schedules
-// that it prunes count too.
-func (f *File) checkScheduleCount(s *State) {
-	n := len(s.Schedules)
-	for _, sc := range f.Schedules {
-		if _, exists := s.Schedules[sc.Name]; exists {
-			continue
-		}
-		if n++; n > gateway.MaxSchedules {
-			f.Reject(&sc.Entry, sc.Line, "a tenant can have at most %d schedules, and this one has %d before apply "+
-				"adds or prunes any", gateway.MaxSchedules, len(s.Schedules))
-			return
-		}
+// checkZone reports a trigger in a zone where its function cannot run.
+func (f *File) checkZone(e *Entry, target, zone string, s *State) {
+	if zones := f.zonesOf(target, s); zone != "" && !allows(zones, zone) {
+		f.Reject(e, e.LineOf("zone"), "zone: %s runs only in %s, not in %s", target, strings.Join(zones, ", "), zone)
 	}
 }
 

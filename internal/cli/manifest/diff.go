@@ -24,7 +24,7 @@ type Field struct {
 // hidden stands for a value that may be confidential. Plans end up in logs.
 const hidden = "***"
 
-// keyOf returns the key for the path of a JSON field of a function or a schedule.
+// keyOf returns the key for the path of a JSON field of a function, a schedule or a source.
 func keyOf(path string) string {
 	for _, s := range setting.All {
 		if s.Field != "" && s.JSON == path {

@@ -20,6 +20,7 @@ type key struct{ name, kind, description string }
 const (
 	kindText = "string"
 	kindBool = "bool"
+	kindInt  = "int"
 	// kindList is one value or a list, and kindPairs also a mapping, which stands for a list of NAME=VALUE.
 	kindList  = setting.List
 	kindPairs = "pairs"

@@ -22,13 +22,16 @@ type File struct {
 	App       string
 	Functions []*Function
 	Schedules []*Schedule
+	Sources   []*Source
+	// OptionalBrokers makes a plan leave out a new source whose broker the cluster lacks. Otherwise that is an error.
+	OptionalBrokers bool
 
 	name     string
 	problems []problem
 	warnings []string
 }
 
-// Entry is a function or a schedule as it is written.
+// Entry is a function, a schedule or a source as it is written.
 type Entry struct {
 	Name     string
 	Line     int
@@ -56,6 +59,36 @@ type Function struct {
 type Schedule struct {
 	Entry
 	Spec api.Schedule
+}
+
+// entries returns those of one kind.
+func (f *File) entries(kind string) (out []*Entry) {
+	switch kind {
+	case KindFunction:
+		for _, fn := range f.Functions {
+			out = append(out, &fn.Entry)
+		}
+	case KindSchedule:
+		for _, s := range f.Schedules {
+			out = append(out, &s.Entry)
+		}
+	case KindSource:
+		for _, s := range f.Sources {
+			out = append(out, &s.Entry)
+		}
+	}
+	return out
+}
+
+// items returns the set of what the file names.
+func (f *File) items() map[item]bool {
+	out := map[item]bool{}
+	for _, kind := range []string{KindFunction, KindSchedule, KindSource} {
+		for _, e := range f.entries(kind) {
+			out[item{kind, e.Name}] = true
+		}
+	}
+	return out
 }
 
 // Value returns the value of a key that is not repeatable, or "".

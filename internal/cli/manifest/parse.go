@@ -35,13 +35,19 @@ func Parse(name string, content []byte, variables map[string]Value) *File {
 			for _, p := range f.pairs(p.value, "schedules: want a mapping of names to settings") {
 				f.Schedules = append(f.Schedules, f.schedule(p))
 			}
+		case p.key == "sources":
+			for _, p := range f.pairs(p.value, "sources: want a mapping of names to settings") {
+				f.Sources = append(f.Sources, f.source(p))
+			}
+		case p.key == "brokers":
+			f.errorf(p.line, "brokers do not belong in the file: an operator names them in the schedulers' settings")
 		case p.key == variablesKey: // expand has read them
 		case p.key == "secrets":
 			f.errorf(p.line, "secrets do not belong in the file: store them with rubato secret set NAME, and name "+
 				"them in a function's key secret")
 		case !strings.HasPrefix(p.key, "x-"): // a place for anchors, as in Docker Compose
 			f.errorf(p.line, "unknown key %.80q%s", p.key,
-				suggest(p.key, []string{"app", variablesKey, "functions", "schedules"}))
+				suggest(p.key, []string{"app", variablesKey, "functions", "schedules", "sources"}))
 		}
 	}
 	if !named {

@@ -16,15 +16,38 @@ import (
 type State struct {
 	Functions map[string]client.Function `json:"functions"`
 	Schedules map[string]api.Schedule    `json:"schedules"`
-	Secrets   []string                   `json:"-"`
+	// Sources is nil if they are unknown: the gateway, or the command that wrote the record, is of 0.5.0.
+	Sources map[string]api.EventSource `json:"sources,omitzero"`
+	Secrets []string                   `json:"-"`
+	// Brokers are needed only by a plan that creates a source.
+	Brokers []api.Broker `json:"-"`
 }
 
-// owner returns the application of a function or schedule, or "".
+// owner returns the application of a function, schedule or source, or "".
 func (s *State) owner(kind, name string) string {
 	if kind == KindFunction {
 		return s.Functions[name].App
 	}
-	return s.Schedules[name].App
+	return s.trigger(kind, name).app
+}
+
+// copy makes a function, schedule or source the same as in another state, where it may be absent.
+func (s *State) copy(from *State, kind, name string) {
+	switch kind {
+	case KindFunction:
+		copyEntry(s.Functions, from.Functions, name)
+	case KindSchedule:
+		copyEntry(s.Schedules, from.Schedules, name)
+	case KindSource:
+		copyEntry(s.Sources, from.Sources, name)
+	}
+}
+
+func copyEntry[V any](to, from map[string]V, name string) {
+	delete(to, name)
+	if v, ok := from[name]; ok {
+		to[name] = v
+	}
 }
 
 // has reports whether a function exists, and its alias if the target names one. Versions are unknown, and count.
@@ -50,6 +73,7 @@ const (
 const (
 	KindFunction = "function"
 	KindSchedule = "schedule"
+	KindSource   = "source"
 )
 
 // Change is one step of a Plan.
@@ -63,9 +87,10 @@ type Change struct {
 	// Done is for the caller to set.
 	Done bool `json:"done"`
 
-	// Function or Schedule is what the file wants. A deletion has neither.
+	// Function, Schedule or Source is what the file wants. A deletion has none.
 	Function *Function `json:"-"`
 	Schedule *Schedule `json:"-"`
+	Source   *Source   `json:"-"`
 	// Deploy, SetMaxRunning and SetAsync are the parts of a function that differ.
 	Deploy, SetMaxRunning, SetAsync bool `json:"-"`
 }
@@ -75,8 +100,8 @@ func (c *Change) String() string { return fmt.Sprint(c.Action, " ", c.Kind, " ",
 // Plan makes a tenant match a file, or a Record.
 type Plan struct {
 	App string `json:"app"`
-	// Changes are in the order to carry them out: nothing refers to a function that does not exist yet. A new plan
-	// after any part of them has the rest.
+	// Changes are in the order to carry them out: nothing refers to a function that does not exist yet, or no longer.
+	// A new plan after any part of them has the rest.
 	Changes []Change `json:"changes"`
 	// Prunable are the deletions that were left out.
 	Prunable []Change `json:"prunable,omitempty"`
@@ -96,7 +121,6 @@ func (f *File) Plan(s *State, prune bool) (*Plan, error) {
 		pruned = functionsIn(deletions)
 	}
 	f.checkState(s, pruned)
-	f.checkScheduleCount(s)
 	if err := f.Err(); err != nil {
 		return nil, err
 	}
@@ -111,8 +135,17 @@ func (f *File) Plan(s *State, prune bool) (*Plan, error) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("schedule %s: %s", want.Name, w))
 		}
 	}
+	for _, want := range f.Sources {
+		_, exists := s.Sources[want.Name]
+		if _, problem := want.missingBroker(s.Brokers); !exists && problem != "" { // with OptionalBrokers
+			p.Warnings = append(p.Warnings, fmt.Sprintf("source %s is left out: %s", want.Name, problem))
+			continue
+		}
+		want.Spec.App = f.App
+		p.addSource(want, s)
+	}
 	if prune {
-		p.Changes, p.Warnings = append(p.Changes, deletions...), append(p.Warnings, f.orphans(s, pruned)...)
+		p.addDeletions(f, s, deletions)
 	} else {
 		p.Prunable = deletions
 	}
@@ -160,11 +193,8 @@ func (p *Plan) addFunctions(f *File, s *State) {
 
 func (p *Plan) addSchedule(want *Schedule, s *State, zones []string) {
 	before, exists := s.Schedules[want.Name]
-	if before.Paused {
-		p.Warnings = append(p.Warnings,
-			fmt.Sprintf("schedule %s stays paused (rubato schedule resume %[1]s resumes it)", want.Name))
-	}
-	if before.SinceMs = 0; exists { // a plan neither pauses nor resumes
+	p.warnOfPause(KindSchedule, want.Name, before.Paused)
+	if before.SinceMs = 0; exists {
 		before.Paused, want.Spec.Paused = false, false
 	}
 	from, to := settingsOf(before), settingsOf(want.Spec)
@@ -197,24 +227,36 @@ func (p *Plan) add(c Change, exists bool) {
 	p.Changes = append(p.Changes, c)
 }
 
-// deletions lists what only the tenant has of the application: schedules, then functions before their destinations.
+// deletions lists what only the tenant has of the application: triggers, then functions before their destinations.
 func (f *File) deletions(s *State) (out []Change) {
 	if f.App == "" {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.Schedules)) {
-		if s.Schedules[name].App == f.App && !f.hasSchedule(name) {
-			out = append(out, Change{Action: Delete, Kind: KindSchedule, Name: name})
+	wanted := f.items()
+	for _, t := range s.triggers() {
+		if t.app == f.App && !wanted[t.item] {
+			out = append(out, Change{Action: Delete, Kind: t.kind, Name: t.name})
 		}
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Functions)), func(name string) bool {
-		return s.Functions[name].App != f.App || f.hasFunction(name)
+		return s.Functions[name].App != f.App || wanted[item{KindFunction, name}]
 	})
 	names = destinationsFirst(names, func(name string) api.Controls { return s.Functions[name].Controls })
 	for _, name := range slices.Backward(names) {
 		out = append(out, Change{Action: Delete, Kind: KindFunction, Name: name})
 	}
 	return out
+}
+
+// addDeletions appends them, and warns of their consequences.
+func (p *Plan) addDeletions(f *File, s *State, deletions []Change) {
+	p.Changes = append(p.Changes, deletions...)
+	for _, c := range deletions {
+		if c.Kind == KindSource {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("deleting source %s discards %s", c.Name, sourceState))
+		}
+	}
+	p.Warnings = append(p.Warnings, f.orphans(s, functionsIn(deletions))...)
 }
 
 func functionsIn(changes []Change) (names []string) {
@@ -228,28 +270,20 @@ func functionsIn(changes []Change) (names []string) {
 
 // orphans warns about what is not part of the application, and calls a function that is pruned.
 func (f *File) orphans(s *State, pruned []string) (warnings []string) {
+	wanted := f.items()
 	for _, name := range slices.Sorted(maps.Keys(s.Functions)) {
 		for _, next := range destinations(s.Functions[name].Controls) {
-			if s.Functions[name].App != f.App && !f.hasFunction(name) && slices.Contains(pruned, next) {
+			if s.Functions[name].App != f.App && !wanted[item{KindFunction, name}] && slices.Contains(pruned, next) {
 				warnings = append(warnings, fmt.Sprintf("%s is a destination of the function %s", next, name))
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.Schedules)) {
-		target := functionOf(s.Schedules[name].Function)
-		if s.Schedules[name].App != f.App && !f.hasSchedule(name) && slices.Contains(pruned, target) {
-			warnings = append(warnings, fmt.Sprintf("%s is called by the schedule %s", target, name))
+	for _, t := range s.triggers() {
+		if t.app != f.App && !wanted[t.item] && slices.Contains(pruned, t.function) {
+			warnings = append(warnings, fmt.Sprintf("%s is called by the %s %s", t.function, t.kind, t.name))
 		}
 	}
 	return warnings
-}
-
-func (f *File) hasFunction(name string) bool {
-	return slices.ContainsFunc(f.Functions, func(fn *Function) bool { return fn.Name == name })
-}
-
-func (f *File) hasSchedule(name string) bool {
-	return slices.ContainsFunc(f.Schedules, func(s *Schedule) bool { return s.Name == name })
 }
 
 // destinationsFirst moves functions before those that call them, except in a cycle. It keeps the order otherwise.

@@ -14,7 +14,9 @@ import (
 )
 
 func emptyState() *State {
-	return &State{Functions: map[string]client.Function{}, Schedules: map[string]api.Schedule{}}
+	s := newState()
+	s.Sources, s.Brokers = map[string]api.EventSource{}, []api.Broker{{Name: "plant", Zone: "edge"}}
+	return s
 }
 
 // drawFile returns an application whose destinations can form any graph.
@@ -31,11 +33,16 @@ func drawFile(t *rapid.T) *File {
 		if to := target.Draw(t, "target"); to != "" {
 			f.Schedules = append(f.Schedules, &Schedule{Entry{Name: name}, api.Schedule{Cron: "@daily", Function: to}})
 		}
+		if to := target.Draw(t, "consumer"); to != "" {
+			spec := api.EventSource{Broker: "plant", Topics: []string{"t"}, Function: to}
+			f.Sources = append(f.Sources, &Source{Entry{Name: name}, spec})
+		}
 	}
 	return f
 }
 
-// carryOut changes s as a cluster would, which rejects references to missing functions.
+// carryOut changes s as a cluster would, which rejects references to missing functions. No source may lose its
+// function.
 func carryOut(t *rapid.T, s *State, c *Change) {
 	var refers []string
 	switch {
@@ -43,6 +50,10 @@ func carryOut(t *rapid.T, s *State, c *Change) {
 		stored := c.Schedule.Spec
 		stored.Zone, stored.SinceMs = "edge", 1
 		s.Schedules[c.Name], refers = stored, []string{stored.Function}
+	case c.Source != nil:
+		stored := c.Source.Spec
+		stored.Zone, stored.ID = "edge", "abcd1234"
+		s.Sources[c.Name] = stored
 	case c.Function != nil:
 		stored := s.Functions[c.Name]
 		controls := stored.Controls
@@ -60,12 +71,17 @@ func carryOut(t *rapid.T, s *State, c *Change) {
 		s.Functions[c.Name] = stored
 	case c.Kind == KindSchedule:
 		delete(s.Schedules, c.Name)
+	case c.Kind == KindSource:
+		delete(s.Sources, c.Name)
 	default:
 		delete(s.Functions, c.Name)
 	}
+	for _, source := range s.Sources {
+		refers = append(refers, source.Function)
+	}
 	for _, name := range refers {
 		if _, exists := s.Functions[name]; !exists {
-			t.Fatalf("%v refers to %s, which does not exist", c, name)
+			t.Fatalf("after %v, something refers to %s, which does not exist", c, name)
 		}
 	}
 }
@@ -84,7 +100,8 @@ func TestASecondRunCompletesAnInterruptedPlan(t *testing.T) {
 					carryOut(t, s, &c)
 				}
 			}
-			if len(s.Functions) != len(f.Functions) || len(s.Schedules) != len(f.Schedules) {
+			if len(s.Functions) != len(f.Functions) || len(s.Schedules) != len(f.Schedules) ||
+				len(s.Sources) != len(f.Sources) {
 				t.Fatalf("the tenant has %+v", s)
 			}
 		}
@@ -96,8 +113,12 @@ func TestPruningConsidersCallers(t *testing.T) {
 	s.Functions["old"] = client.Function{Extras: api.Extras{App: "a"}}
 	s.Functions["manual"] = client.Function{Controls: api.Controls{Async: api.AsyncPolicy{OnFailure: "old:live"}}}
 	s.Schedules["manual"] = api.Schedule{Function: "old"}
+	s.Sources["manual"] = api.EventSource{Function: "old:live"}
 	p, err := parse("app: a").Plan(s, true)
-	want := []string{"old is a destination of the function manual", "old is called by the schedule manual"}
+	want := []string{
+		"old is a destination of the function manual", "old is called by the source manual",
+		"old is called by the schedule manual",
+	}
 	if err != nil || len(p.Changes) != 1 || !slices.Equal(p.Warnings, want) {
 		t.Errorf("got %v%v", p, err)
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/rubato-faas/rubato/client"
 )
 
-// RecordFormat is the Format of this release's records. Raise it if an older release would misread them.
+// RecordFormat is the Format of this release's records. Raise it if an older release would misread them. 0.5.0
+// ignores their sources, and leaves those as they are.
 const RecordFormat = 1
 
 // Record is what an apply has replaced. Its JSON is stored in the cluster.
@@ -16,7 +17,7 @@ type Record struct {
 	Format int       `json:"format"`
 	App    string    `json:"app"`
 	Time   time.Time `json:"time"`
-	// Before has all functions and schedules of the application, and those that the apply adopts.
+	// Before has all functions, schedules and sources of the application, and those that the apply adopts.
 	Before *State `json:"before"`
 	// After is what the apply has left, to tell later changes from its own. It is nil while the apply runs, and after it
 	// was killed.
@@ -34,13 +35,12 @@ func NewRecord(now time.Time, p *Plan, s *State, last *Record) *Record {
 	} else {
 		r.Before = r.scope(s)
 	}
+	if r.Before.Sources == nil {
+		r.Before.Sources = r.scope(s).Sources
+	}
 	for _, c := range p.Changes {
-		switch {
-		case c.Action != Adopt:
-		case c.Kind == KindFunction:
-			r.Before.Functions[c.Name] = s.Functions[c.Name]
-		default:
-			r.Before.Schedules[c.Name] = s.Schedules[c.Name]
+		if c.Action == Adopt {
+			r.Before.copy(s, c.Kind, c.Name)
 		}
 	}
 	return r
@@ -57,14 +57,13 @@ func (r *Record) Same(a, b *State) bool {
 // scope returns a copy of the part of s that the record is about.
 func (r *Record) scope(s *State) *State {
 	out := newState()
-	for name, f := range s.Functions {
-		if _, recorded := r.Before.Functions[name]; recorded || f.App == r.App {
-			out.Functions[name] = f
-		}
+	if s.Sources != nil {
+		out.Sources = map[string]api.EventSource{}
 	}
-	for name, sc := range s.Schedules {
-		if _, recorded := r.Before.Schedules[name]; recorded || sc.App == r.App {
-			out.Schedules[name] = sc
+	recorded := r.Before.items()
+	for i := range s.items() {
+		if recorded[i] || s.owner(i.kind, i.name) == r.App {
+			out.copy(s, i.kind, i.name)
 		}
 	}
 	return out
@@ -74,8 +73,20 @@ func newState() *State {
 	return &State{Functions: map[string]client.Function{}, Schedules: map[string]api.Schedule{}}
 }
 
-// item names a function or a schedule.
+// item names a function, a schedule or a source.
 type item struct{ kind, name string }
+
+// items returns the set of what s has.
+func (s *State) items() map[item]bool {
+	out := map[item]bool{}
+	for name := range s.Functions {
+		out[item{KindFunction, name}] = true
+	}
+	for _, t := range s.triggers() {
+		out[t.item] = true
+	}
+	return out
+}
 
 // settings returns all that a plan compares.
 func (s *State) settings() map[item]settings {
@@ -88,6 +99,9 @@ func (s *State) settings() map[item]settings {
 	for name, sc := range s.Schedules {
 		sc.SinceMs, sc.Paused = 0, false
 		out[item{KindSchedule, name}] = settingsOf(sc)
+	}
+	for name, so := range s.Sources {
+		out[item{KindSource, name}] = sourceSettings(so)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 )
 
-// Skip is a function or schedule that a rollback has to leave as it is.
+// Skip is a function, schedule or source that a rollback has to leave as it is.
 type Skip struct {
 	Kind   string `json:"kind"`
 	Name   string `json:"name"`
@@ -46,6 +47,9 @@ type rollback struct {
 // cannot be restored is in the plan's Skipped, and so is what depends on it.
 func (r *Record) Rollback(s *State, collected []string) *Plan {
 	b := &rollback{app: r.App, want: r.scope(r.Before), now: s, collected: collected}
+	if b.want.Sources == nil { // that apply has not touched them
+		b.want.Sources = r.scope(s).Sources
+	}
 	p := b.plan()
 	for b.skipBlocked(p) {
 		p = b.plan()
@@ -58,10 +62,14 @@ func (r *Record) Rollback(s *State, collected []string) *Plan {
 		}
 	}
 	for _, c := range p.Changes {
-		if c.Kind == KindFunction && c.Action == Create {
+		switch {
+		case c.Kind == KindFunction && c.Action == Create:
 			p.warnOfAliases(c.Name, r.Before, "were deleted with it, and are not restored")
-		} else if c.Kind == KindFunction && c.Action == Delete {
+		case c.Kind == KindFunction && c.Action == Delete:
 			p.warnOfAliases(c.Name, s, "will be deleted with it")
+		case c.Kind == KindSource && c.Action == Create:
+			p.Warnings = append(p.Warnings, fmt.Sprintf("source %s has lost its position, and starts at the %s message",
+				c.Name, cmp.Or(c.Source.Spec.Start, api.StartLatest)))
 		}
 	}
 	return p
@@ -89,9 +97,13 @@ func (b *rollback) plan() *Plan {
 		f.Schedules = append(f.Schedules, want)
 		p.addSchedule(want, b.now, nil)
 	}
-	deletions := f.deletions(b.now)
-	p.Changes = append(p.Changes, deletions...)
-	p.Warnings = append(p.Warnings, f.orphans(b.now, functionsIn(deletions))...)
+	for _, name := range slices.Sorted(maps.Keys(b.want.Sources)) {
+		want := &Source{Entry: Entry{Name: name}, Spec: b.want.Sources[name]}
+		want.Spec.ID = ""
+		f.Sources = append(f.Sources, want)
+		p.addSource(want, b.now)
+	}
+	p.addDeletions(f, b.now, f.deletions(b.now))
 	return p
 }
 
@@ -104,25 +116,13 @@ func (b *rollback) skipBlocked(p *Plan) (found bool) {
 			continue
 		}
 		found, b.skipped = true, append(b.skipped, Skip{c.Kind, c.Name, strings.Join(reasons, "; ")})
-		if c.Kind == KindFunction {
-			copyEntry(b.want.Functions, b.now.Functions, c.Name)
-		} else {
-			copyEntry(b.want.Schedules, b.now.Schedules, c.Name)
-		}
+		b.want.copy(b.now, c.Kind, c.Name)
 	}
 	return found
 }
 
 func (b *rollback) skips(kind, name string) bool {
 	return slices.ContainsFunc(b.skipped, func(s Skip) bool { return s.Kind == kind && s.Name == name })
-}
-
-// copyEntry also copies the absence of a name.
-func copyEntry[V any](to, from map[string]V, name string) {
-	delete(to, name)
-	if v, ok := from[name]; ok {
-		to[name] = v
-	}
 }
 
 // obstacles says why a change cannot be made.
@@ -133,6 +133,8 @@ func (b *rollback) obstacles(c *Change) (reasons []string) {
 	switch {
 	case c.Schedule != nil:
 		return b.missing(c.Schedule.Spec.Function)
+	case c.Source != nil:
+		return b.sourceObstacles(c.Source)
 	case c.Function == nil && c.Kind == KindFunction:
 		return b.skippedCallers(c.Name)
 	case c.Function == nil:
@@ -144,14 +146,33 @@ func (b *rollback) obstacles(c *Change) (reasons []string) {
 		if slices.ContainsFunc(artifactsOf(spec), func(d string) bool { return slices.Contains(b.collected, d) }) {
 			reasons = append(reasons, "its code or a layer has been garbage collected (apply the earlier source instead)")
 		}
-		for _, name := range slices.Compact(slices.Sorted(maps.Values(spec.Secrets))) {
-			if !slices.Contains(b.now.Secrets, name) {
-				reasons = append(reasons, fmt.Sprintf("the secret %s was deleted (run rubato secret set %[1]s)", name))
-			}
-		}
+		reasons = append(reasons, b.deletedSecrets(slices.Sorted(maps.Values(spec.Secrets))...)...)
 	}
 	if async := c.Function.Controls.Async; c.SetAsync {
 		reasons = append(reasons, b.missing(async.OnSuccess, async.OnFailure)...)
+	}
+	return reasons
+}
+
+func (b *rollback) sourceObstacles(want *Source) []string {
+	if b.now.Sources == nil {
+		return []string{errNoSources}
+	}
+	_, problem := want.missingBroker(b.now.Brokers)
+	if now, exists := b.now.Sources[want.Name]; exists {
+		_, problem = want.conflict(&now)
+	}
+	if problem != "" {
+		return []string{problem}
+	}
+	return append(b.missing(want.Spec.Function), b.deletedSecrets(want.Spec.Secret)...)
+}
+
+func (b *rollback) deletedSecrets(names ...string) (reasons []string) {
+	for _, name := range slices.Compact(names) {
+		if name != "" && !slices.Contains(b.now.Secrets, name) {
+			reasons = append(reasons, fmt.Sprintf("the secret %s was deleted (run rubato secret set %[1]s)", name))
+		}
 	}
 	return reasons
 }
@@ -171,7 +192,7 @@ func (b *rollback) missing(targets ...string) (reasons []string) {
 // skippedCallers names what stays as it is, and needs a function.
 func (b *rollback) skippedCallers(function string) (reasons []string) {
 	for _, s := range b.skipped {
-		called := []string{functionOf(b.now.Schedules[s.Name].Function)}
+		called := []string{b.now.trigger(s.Kind, s.Name).function}
 		if f := b.now.Functions[s.Name]; s.Kind == KindFunction {
 			called = append(destinations(f.Controls), f.Calls...)
 		}

@@ -12,6 +12,9 @@ func Schema() ([]byte, error) {
 		{"required": []string{Path}}, {"required": []string{"image"}}, {"required": []string{"example"}},
 	}
 	schedule["required"] = []string{"cron", "function"}
+	source := entrySchema(sourceKeys)
+	source["required"] = []string{"broker", "function"}
+	source["oneOf"] = []object{{"required": []string{"topics"}}, {"required": []string{"topic"}}}
 	entries := func(description string, entry object) object {
 		return object{"description": description, "type": []string{"object", "null"}, "additionalProperties": entry}
 	}
@@ -30,6 +33,7 @@ func Schema() ([]byte, error) {
 			},
 			"functions": entries(`functions by name; their keys are the flags of "rubato deploy"`, function),
 			"schedules": entries("schedules by name", schedule),
+			"sources":   entries(`sources by name; their keys are the flags of "rubato source add"`, source),
 		},
 		"patternProperties":    object{"^x-": object{"description": "ignored; a place for YAML anchors"}},
 		"additionalProperties": false,
@@ -51,7 +55,7 @@ func entrySchema(keys []key) object {
 			s["type"] = "string"
 		case kindBool:
 			orVariable(s, "boolean")
-		case "int":
+		case kindInt:
 			orVariable(s, "integer")
 		case "float64":
 			orVariable(s, "number")

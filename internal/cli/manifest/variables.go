@@ -34,9 +34,9 @@ var (
 
 func referenced(ref string) (name string) { return strings.Trim(ref, "${}") }
 
-// expand replaces the references to declared variables in the document's values, and in the names of its functions and
-// schedules. It works on parsed scalars, so a value cannot change the structure or a line number. After false, the rest
-// of the file would only show consequences of the reported errors.
+// expand replaces the references to declared variables in the document's values, and in the names of its entries. It
+// works on parsed scalars, so a value cannot change the structure or a line number. After false, the rest of the file
+// would only show consequences of the reported errors.
 func (f *File) expand(root *yaml.Node, given map[string]Value) bool {
 	// A scratch file takes the errors of these mappings, since Parse reads them again.
 	top := new(File).pairs(root, "")
@@ -50,7 +50,7 @@ func (f *File) expand(root *yaml.Node, given map[string]Value) bool {
 	}
 	e.names, e.checked = slices.Collect(maps.Keys(e.values)), map[unexpanded]bool{}
 	for _, p := range top {
-		if p.key == "functions" || p.key == "schedules" {
+		if p.key == "functions" || p.key == "schedules" || p.key == "sources" {
 			e.keys(p.value)
 			e.walk(p.value, false) // before the anchors, whose use decides whether a shell reads them
 		}
