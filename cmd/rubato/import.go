@@ -25,8 +25,8 @@ func newImport() *cobra.Command {
 apply", in the same directory. FILE can also be that directory. The command needs no cluster, and never
 overwrites a file.
 
-It translates functions, routes, environment variables, schedules and limits, and lists the rest, authorizers
-first. It makes no function public, and writes neither NoEcho values nor disabled schedules.`,
+It translates functions, routes, environment variables, schedules, Kafka triggers and limits, and lists the
+rest, authorizers first. It makes no function public, and writes neither NoEcho values nor disabled triggers.`,
 		Example: "  rubato import template.yaml\n  rubato import template.yaml --parameter Stage=prod --dry-run\n" +
 			"  rubato import ./resize/ol.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -77,6 +77,9 @@ func runImport(stdout, stderr io.Writer, path string, o importer.Options, dryRun
 	fmt.Fprintf(stdout, "wrote %s\nfunctions: %s\n", target, strings.Join(r.Functions, ", "))
 	if len(r.Schedules) > 0 {
 		fmt.Fprintf(stdout, "schedules: %s\n", strings.Join(r.Schedules, ", "))
+	}
+	if len(r.Sources) > 0 {
+		fmt.Fprintf(stdout, "sources: %s\n", strings.Join(r.Sources, ", "))
 	}
 	if list != "" {
 		fmt.Fprintln(stderr, list)

@@ -13,7 +13,7 @@ func TestIgnoredKeysOfOpenLambdaAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"reuse-sandbox: false":               "reuse-sandbox in ol.yaml is ignored",
 		"triggers: {http: [{method: POST}]}": "{route triggers.http",
-		"triggers: {kafka: []}\nmem_mb: 9":   `ignored: "triggers.kafka", "mem_mb"`,
+		"triggers: {sqs: []}\nmem_mb: 9":     `ignored: "triggers.sqs", "mem_mb"`,
 		"reuse-sandbox: true\nenvironment: {A: b}\ntriggers: {http: [{method: '*'}]}": "[] []",
 	} {
 		a, err := pack.OpenServer(folder(t, files{"f.py": "def f(event): pass", "ol.yaml": text}), "")

@@ -61,8 +61,8 @@ func (a *Artifact) reportIgnored(doc *olYAML) {
 	var ignored []string
 	for _, key := range slices.Sorted(maps.Keys(doc.Triggers)) {
 		switch entries := doc.Triggers[key].Content; key {
-		case "cron": // not a warning, because app.yaml may have the schedules
-			a.Guessed += ", without triggers.cron of ol.yaml, which rubato import ol.yaml translates"
+		case "cron", "kafka": // not a warning, because app.yaml may have the schedules and sources
+			a.Guessed += ", without triggers." + key + " of ol.yaml, which rubato import ol.yaml translates"
 		case "http":
 			if len(entries) > 0 && !slices.ContainsFunc(entries, func(n *yaml.Node) bool {
 				return at(n, "method").Value == "*"

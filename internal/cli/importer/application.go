@@ -19,14 +19,15 @@ import (
 
 // application is the file that is being written.
 type application struct {
-	name                 string
-	dir                  string // absolute; paths are relative to it
-	functions, schedules []*entry
-	notes                []note
-	taken                map[[2]string]int // by kind and name: the last number that was added to it
+	name                          string
+	dir                           string // absolute; paths are relative to it
+	functions, schedules, sources []*entry
+	notes                         []note
+	taken                         map[[2]string]int // by kind and name: the last number that was added to it
+	brokers                       map[string]string // names, by the description of their addresses
 }
 
-// entry is a function or a schedule.
+// entry is a function, a schedule or a source.
 type entry struct {
 	name     string
 	settings []*yaml.Node // keys and values in turn
@@ -103,7 +104,7 @@ func scalar(text string) *yaml.Node {
 
 var notInNameRE = regexp.MustCompile(`[^\w-]+`)
 
-// validName turns text into the name of a function, a schedule or a secret.
+// validName turns text into the name of a function, a schedule, a source or a secret.
 func validName(text, fallback string) string {
 	name := strings.TrimLeft(notInNameRE.ReplaceAllString(text, "-"), "-_")
 	return cmp.Or(strings.TrimRight(name[:min(len(name), api.MaxNameLen)], "-_"), fallback)
@@ -165,13 +166,13 @@ func (a *application) encode(source string, untranslated []string) ([]byte, erro
 	}
 	root := &entry{}
 	root.set("app", a.name)
-	for i, entries := range [][]*entry{a.functions, a.schedules} {
+	for i, entries := range [][]*entry{a.functions, a.schedules, a.sources} {
 		all := &yaml.Node{Kind: yaml.MappingNode}
 		for _, e := range entries {
 			all.Content = append(all.Content, scalar(e.name), &yaml.Node{Kind: yaml.MappingNode, Content: e.settings})
 		}
 		if len(entries) > 0 {
-			root.settings = append(root.settings, scalar([]string{"functions", "schedules"}[i]), all)
+			root.settings = append(root.settings, scalar([]string{"functions", "schedules", "sources"}[i]), all)
 		}
 	}
 	e := yaml.NewEncoder(&b)

@@ -34,6 +34,8 @@ func (f *function) setEvents() {
 			err = f.addRoute(&e, name, kind, p)
 		case "Schedule", "ScheduleV2":
 			err = f.addTimer(name, p)
+		case "SelfManagedKafka", "MSK":
+			err = f.addKafka(name, kind, p)
 		case "":
 			err = errors.New(reason(event))
 		default:

@@ -36,8 +36,8 @@ type Result struct {
 	// Content is the application's file. Its paths are relative to the directory of the source. It is nil if no function
 	// could be translated.
 	Content []byte
-	// Functions and Schedules are the names in Content.
-	Functions, Schedules []string
+	// Functions, Schedules and Sources are the names in Content.
+	Functions, Schedules, Sources []string
 	// Untranslated has a line for each thing that Content lacks, access control first. Content begins with them too.
 	Untranslated []string
 }
@@ -92,7 +92,7 @@ func (a *application) translate(name string, content []byte, parameters map[stri
 	if err != nil {
 		return nil, err
 	}
-	r := &Result{Functions: names(a.functions), Schedules: names(a.schedules)}
+	r := &Result{Functions: names(a.functions), Schedules: names(a.schedules), Sources: names(a.sources)}
 	slices.SortStableFunc(a.notes, func(x, y note) int { return cmp.Compare(x.rank, y.rank) })
 	for _, n := range a.notes {
 		r.Untranslated = append(r.Untranslated, n.text)

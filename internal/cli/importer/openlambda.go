@@ -37,7 +37,8 @@ func (a *application) fromOpenLambda(doc object) error {
 			a.note(omitted, "triggers.cron", "left out: %s", input.Message(err))
 		}
 	}
-	for _, key := range otherKeys(doc["triggers"], "http", "cron") {
+	a.addKafkaTriggers(f.name, asList(at(doc, "triggers", "kafka")))
+	for _, key := range otherKeys(doc["triggers"], "http", "cron", "kafka") {
 		a.note(omitted, "triggers."+key, "Rubato has no such trigger")
 	}
 	for _, key := range otherKeys(doc, "triggers", "environment") {
