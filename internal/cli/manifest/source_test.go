@@ -48,7 +48,7 @@ func TestErrorsOfSourcesNameLineAndCause(t *testing.T) {
 		"broker: plant; topic: t; function: g":      "6: s: function: no function g",
 		valid + "topics: [u]":                       "5: s: want only one of topics and topic",
 		valid + "zone: edge; all-zones: true":       "8: s: want only one of zone and all-zones",
-		valid + "zone: core":                        "7: s: zone core is unreachable or has no broker plant, which is in edge",
+		valid + "zone: core":                        "7: s: zone core is unreachable or has no broker plant",
 		valid + "batch-size: 0":                     `7: s: batch-size "0": want 1-10000`,
 		valid + "batch_size: 5":                     `7: s: unknown key "batch_size" (did you mean batch-size?)`,
 		valid + "order: fifo":                       `7: s: order "fifo": want`,
