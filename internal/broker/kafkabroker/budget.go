@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxFetches limits the responses that are awaited or buffered. Each can have one batch beyond its size limit. Further
-	// brokers take turns.
+	// maxFetches limits the responses that are awaited or buffered. Each can have one batch beyond its size limit.
+	// Further brokers take turns.
 	maxFetches = 8
 	// fetchWait is how long a broker holds a fetch request if it has no records, and turnWait is that if they take turns.
 	fetchWait, turnWait = 500 * time.Millisecond, 25 * time.Millisecond

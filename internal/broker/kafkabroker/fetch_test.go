@@ -3,6 +3,7 @@ package kafkabroker
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,8 +20,9 @@ func TestTombstonesAndEmptyValues(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	consumer, at := c.open(), time.Now().Truncate(time.Millisecond)
+	headers := []kgo.RecordHeader{{Key: "h", Value: []byte{255}}, {Key: "h"}}
 	must(t, c.producer().ProduceSync(t.Context(),
-		&kgo.Record{Key: []byte("k"), Timestamp: at, Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{255}}, {Key: "h"}}},
+		&kgo.Record{Key: []byte("k"), Timestamp: at, Headers: headers},
 		&kgo.Record{Value: []byte{}, Timestamp: at}).FirstErr())
 	p := broker.Partition{Topic: "t", Epoch: 1}
 	want := []broker.Message{
@@ -141,9 +143,9 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	}
 }
 
-func TestCompressedBacklogOnManyBrokersStaysThere(t *testing.T) {
+func TestFetchLimitsFollowCompressionAndBrokers(t *testing.T) {
 	t.Parallel()
-	const brokers, batches, size = maxFetches + 2, 32, 64 << 10
+	const brokers, batches, size = maxFetches + 2, 8, 64 << 10
 	c := newCluster(t, brokers, kfake.NumBrokers(brokers))
 	producer := c.producer(kgo.ProducerBatchCompression(kgo.SnappyCompression()), kgo.ProducerBatchMaxBytes(size+1024))
 	var records []*kgo.Record
@@ -155,19 +157,15 @@ func TestCompressedBacklogOnManyBrokersStaysThere(t *testing.T) {
 		}
 	}
 	must(t, producer.ProduceSync(t.Context(), records...).FirstErr())
-	c.sub.Earliest = true
-	opened := c.open()
-	awaitState(t, opened, broker.State{Unfetched: brokers * batches})
-	for n := 0; n < brokers*batches; {
-		messages, err := opened.Fetch(t.Context())
-		must(t, err)
-		n += len(messages)
-		inner := opened.(*consumer)
-		inner.mu.Lock()
-		ahead := int64(len(inner.queue)*size) + inner.client.BufferedFetchBytes()
-		inner.mu.Unlock()
-		if ahead > 2*broker.FetchBytes || len(messages)*size > broker.FetchBytes {
-			t.Fatalf("fetched %d messages, and read %d bytes ahead", len(messages), ahead)
+	c.ControlKey(kmsg.Fetch.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		const ratio = 16 // Snappy achieves about 21
+		if limit := r.(*kmsg.FetchRequest).MaxBytes; limit*ratio*maxFetches > broker.FetchBytes/2 {
+			t.Errorf("a fetch asks for %d compressed bytes", limit)
 		}
-	}
+		return nil, nil, false
+	})
+	c.sub.Earliest = true
+	consumer := c.open()
+	awaitState(t, consumer, broker.State{Unfetched: brokers * batches})
+	brokertest.Expect(t, consumer, slices.Repeat([]string{string(value)}, brokers*batches)...)
 }

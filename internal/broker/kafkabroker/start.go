@@ -30,7 +30,9 @@ func commitMetadata(topics []string) string {
 
 // splitUncommitted returns the partitions without a committed offset, by where they start. Only topics that are new to
 // the group can start at their end.
-func splitUncommitted(all []partitionID, commits map[partitionID]string, earliest bool) (atOldest, atEnd []partitionID) {
+func splitUncommitted(
+	all []partitionID, commits map[partitionID]string, earliest bool,
+) (atOldest, atEnd []partitionID) {
 	known := map[string]bool{}
 	for id, metadata := range commits {
 		known[topicTag(id.topic)] = true
