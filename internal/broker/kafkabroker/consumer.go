@@ -83,7 +83,7 @@ func newConsumer(d Driver, s *broker.Subscription, l layout, starts offsets) (*c
 	c := &consumer{
 		driver: d, sub: s, owned: map[partitionID]*partition{}, starts: maps.Clone(starts),
 		filled: make(signal, 1), drained: make(signal, 1), groupChanged: make(signal, 1), refreshNow: make(signal, 1),
-		committing: make(chan struct{}, 1), groupErr: errJoining, brokerErr: l.missing,
+		committing: make(chan struct{}, 1), groupErr: errJoining, brokerErr: l.missingErr(unavailable),
 		metadata: commitMetadata(s.Topics),
 	}
 	c.ctx, c.stop = context.WithCancelCause(context.Background())

@@ -49,7 +49,7 @@ func (Driver) Check(ctx context.Context, s *broker.Subscription) error {
 	}
 	return withProbe(ctx, s, func(p *probe) error {
 		l, err := describeTopics(ctx, p.client, s.Topics)
-		if err := cmp.Or(err, l.denied, l.missing); err != nil {
+		if err := cmp.Or(err, l.deniedErr(), l.missingErr(invalid)); err != nil {
 			return err
 		}
 		if err := checkGroup(ctx, p.client, s.Group); err != nil {

@@ -58,10 +58,6 @@ func isUnknownTopic(err error) bool {
 	return isAny(err, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID)
 }
 
-func topicDenied(topic string) error {
-	return invalid("access to topic %q is denied: grant the Kafka user Read on it", topic)
-}
-
 // explain turns an error of Kafka or of the client into one for the tenant. The broker's own text about a failed login
 // is left out, since it can have the user's name.
 func explain(s *broker.Subscription, err error) error {

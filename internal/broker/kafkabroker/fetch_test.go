@@ -71,7 +71,7 @@ func TestLaterTopicsAndPartitionsStartAtTheirBeginning(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 0)
 	consumer := c.open()
-	awaitError(t, consumer, `topic "t" does not exist`)
+	awaitError(t, consumer, `unavailable: topic "t" does not exist`)
 	must(t, c.CreateTopic("t", 1, nil))
 	c.publish("t", 0, "first", "second")
 	old := brokertest.Expect(t, consumer, "first", "second")[1]

@@ -58,7 +58,7 @@ func (c *consumer) refresh(ctx context.Context, seen map[string]topicInfo) error
 		}
 		c.client.ForceMetadataRefresh()
 	}
-	return cmp.Or(err, l.denied, c.refreshOffsets(ctx, l), l.missing)
+	return cmp.Or(err, l.deniedErr(), c.refreshOffsets(ctx, l), l.missingErr(unavailable))
 }
 
 // restartTopic reads a topic that was deleted and created again. The client does not do that by itself.

@@ -31,9 +31,25 @@ func sortedIDs[V any](m map[partitionID]V) []partitionID {
 // layout is what Kafka says about a subscription's topics.
 type layout struct {
 	brokers int
-	// topics has those that exist and may be read. missing and denied describe the first of the others.
+	// topics has those that exist and may be read. missing and denied name the first of the others, if any.
 	topics          map[string]topicInfo
-	missing, denied error
+	missing, denied string
+}
+
+// missingErr has the kind api.ErrUnavailable in a consumer's State, so that the caller keeps the consumer. The next one
+// might not know that the topic has appeared later, and skip its first records.
+func (l layout) missingErr(kind func(string, ...any) error) error {
+	if l.missing == "" {
+		return nil
+	}
+	return kind("topic %q does not exist: create it, or correct its name", l.missing)
+}
+
+func (l layout) deniedErr() error {
+	if l.denied == "" {
+		return nil
+	}
+	return invalid("access to topic %q is denied: grant the Kafka user Read on it", l.denied)
 }
 
 type topicInfo struct {
@@ -71,9 +87,9 @@ func describeTopics(ctx context.Context, client *kgo.Client, topics []string) (l
 		unreadable := t.AuthorizedOperations > 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationRead) == 0
 		switch err := kerr.ErrorForCode(t.ErrorCode); {
 		case isAny(err, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException):
-			l.missing = cmp.Or(l.missing, invalid("topic %q does not exist: create it, or correct its name", *t.Topic))
+			l.missing = cmp.Or(l.missing, *t.Topic)
 		case unreadable, errors.Is(err, kerr.TopicAuthorizationFailed):
-			l.denied = cmp.Or(l.denied, topicDenied(*t.Topic))
+			l.denied = cmp.Or(l.denied, *t.Topic)
 		case err != nil:
 			return layout{}, err
 		default:

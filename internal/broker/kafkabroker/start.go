@@ -71,7 +71,7 @@ func (d Driver) planStart(ctx context.Context, p *probe, s *broker.Subscription)
 
 func findStarts(ctx context.Context, p *probe, s *broker.Subscription) (layout, offsets, error) {
 	l, err := describeTopics(ctx, p.client, s.Topics)
-	if err := cmp.Or(err, l.denied); err != nil {
+	if err := cmp.Or(err, l.deniedErr()); err != nil {
 		return l, nil, err
 	}
 	commits, err := fetchCommits(ctx, p.client, s.Group)
