@@ -92,9 +92,10 @@ func secretName(_ *cobra.Command, a []string) error {
 func newSecretDelete(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Aliases: []string{"rm"}, Short: "Delete a secret", Args: secretName,
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Long:              `Delete a secret. This fails while a function's latest version or a published version uses it.`,
-		Example:           "  rubato secret delete DB_PASSWORD",
+		ValidArgsFunction: g.secretNames,
+		Long: `Delete a secret. This fails while a function's latest version, a published version or a source
+uses it.`,
+		Example: "  rubato secret delete DB_PASSWORD",
 		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
 			return c.DeleteSecret(ctx, a[0])
 		}),
@@ -107,7 +108,7 @@ func newSecrets(g *globals) *cobra.Command {
 		Long: `List the tenant's secrets. Columns include:
 
   KEY      fingerprint of the key that encrypts it (see rubato doctor)
-  USED BY  functions, and older published versions as NAME:VERSION`,
+  USED BY  functions, and older published versions as NAME:VERSION, and sources`,
 		Example: "  rubato secrets",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
 			all, err := c.Secrets(ctx)
@@ -145,4 +146,13 @@ func variablesOf(f *client.Function) map[string]string {
 	maps.Copy(all, f.Env)
 	maps.Copy(all, f.Secrets)
 	return all
+}
+
+func (g *globals) secretNames(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
+	return offer(g, cmd, a, "secrets", func(all []client.Secret) (names []string) {
+		for i := range all {
+			names = append(names, all[i].Name)
+		}
+		return names
+	})
 }
