@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -18,8 +19,10 @@ const minExpiry = 24 * time.Hour
 
 // inspect finds a subscription's stream, and verifies that it can be consumed. It changes nothing.
 func inspect(ctx context.Context, c *conn, s *broker.Subscription) (*stream, error) {
-	if err := checkSubjects(s.Topics); err != nil {
-		return nil, err
+	for i, topic := range s.Topics { // servers differ in which overlaps they accept
+		if j := slices.IndexFunc(s.Topics[:i], func(other string) bool { return overlap(other, topic) }); j >= 0 {
+			return nil, invalid("topics %q and %q overlap: a NATS subject may match only one", s.Topics[j], topic)
+		}
 	}
 	name, err := streamName(ctx, c, s.Topics)
 	if err != nil {
@@ -136,4 +139,18 @@ func (st *stream) configOf(ctx context.Context, name string) (*jetstream.Consume
 		return nil, err
 	}
 	return &push.CachedInfo().Config, nil
+}
+
+// overlap reports whether some subject matches both filters.
+func overlap(a, b string) bool {
+	as, bs := strings.Split(a, "."), strings.Split(b, ".")
+	for i := range min(len(as), len(bs)) {
+		if as[i] == ">" || bs[i] == ">" {
+			return true
+		}
+		if as[i] != bs[i] && as[i] != "*" && bs[i] != "*" {
+			return false
+		}
+	}
+	return len(as) == len(bs)
 }

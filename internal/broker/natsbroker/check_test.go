@@ -54,7 +54,6 @@ func TestCheckTopics(t *testing.T) {
 		jetstream.ConsumerConfig{Durable: "push", FilterSubject: "queue.b", DeliverSubject: "out"}))
 	for topics, text := range map[string]string{
 		"s.a,t.a": `subject "t.a": create one with`, "s.a,queue.c": `streams "s" and "queue"`, "*.a": "each stream",
-		"s..a": "want a NATS subject", "s.>.a": "want a NATS subject", "s.a b": "want a NATS subject",
 		"s.*.b,s.a.*": "overlap", "s.a.b,s.>": "overlap",
 		"single.a": "raise it to 2", "brief.a": "inactive for 1m0s",
 		"queue.*.x": `"pull" already reads`, "queue.b": `"push" already reads`,
@@ -76,7 +75,7 @@ func TestPermissions(t *testing.T) {
 	t.Parallel()
 	needed := []string{
 		"$JS.API.STREAM.NAMES", "$JS.API.STREAM.INFO.s", "$JS.API.CONSUMER.NAMES.s", "$JS.API.CONSUMER.INFO.s.*",
-		"$JS.API.CONSUMER.CREATE.s.*", "$JS.API.CONSUMER.DELETE.s.*", "$JS.API.CONSUMER.MSG.NEXT.s.*", "$JS.ACK.s.>",
+		"$JS.API.CONSUMER.CREATE.s.>", "$JS.API.CONSUMER.DELETE.s.*", "$JS.API.CONSUMER.MSG.NEXT.s.*", "$JS.ACK.s.>",
 		"_INBOX.>",
 	}
 	f := setUp(t, jetstream.StreamConfig{}, func(o *server.Options) {

@@ -66,7 +66,7 @@ type delivery struct {
 	reply    string
 }
 
-func (d *Driver) consume(conn *conn, durable jetstream.Consumer) (*consumer, error) {
+func (d Driver) consume(conn *conn, durable jetstream.Consumer) (*consumer, error) {
 	info := durable.CachedInfo()
 	c := &consumer{
 		conn: conn, durable: durable, pullSubject: pullPrefix + info.Stream + "." + info.Name,
@@ -160,7 +160,9 @@ func (c *consumer) settle(m *nats.Msg) error {
 	status, description := m.Header.Get("Status"), m.Header.Get("Description")
 	unused, err := strconv.Atoi(m.Header.Get("Nats-Pending-Bytes"))
 	switch {
-	case status == "503", description == "Consumer Deleted":
+	case status == "503":
+		return errNoResponder
+	case description == "Consumer Deleted":
 		return errDeleted
 	case err != nil:
 		return unavailable("the NATS server has canceled a pull request: %q", status+" "+description)
@@ -239,7 +241,7 @@ func (c *consumer) acknowledge(ctx context.Context, handled []delivery) error {
 	}
 	_, err := c.conn.nc.RequestWithContext(ctx, handled[len(handled)-1].reply, nil)
 	if errors.Is(err, nats.ErrNoResponders) {
-		return errDeleted
+		return errNoResponder
 	}
 	return err
 }

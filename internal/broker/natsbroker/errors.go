@@ -18,6 +18,8 @@ import (
 var (
 	// errDeleted: the server no longer has the durable consumer.
 	errDeleted = unavailable("the NATS consumer or its stream was deleted, or another scheduler has taken over")
+	// errNoResponder: no server takes the durable consumer's pull requests or acknowledgements.
+	errNoResponder = unavailable("the NATS consumer does not reply: it was deleted or replaced, or has no leader")
 	// errLostMessage and errLostAck: the server and the consumer disagree about what was sent.
 	errLostMessage = unavailable("a message or a pull request was lost between the NATS server and the scheduler")
 	errLostAck     = unavailable("an acknowledgement was lost on its way to the NATS server")

@@ -17,21 +17,16 @@ import (
 	"github.com/rubato-faas/rubato/internal/broker"
 )
 
-// Driver has no state, and is safe for concurrent use.
+// Driver has no state. Its zero value is ready, and safe for concurrent use.
 type Driver struct {
-	// pollInterval is how often a Consumer reads its state from the server.
-	pollInterval time.Duration
-	// keepAliveInterval is how often a Consumer shows activity, so that it does not expire. It is far below minExpiry.
-	keepAliveInterval time.Duration
+	// Tests set these to replace the constants of the same names.
+	pollInterval, keepAliveInterval time.Duration
 }
 
-var _ broker.Driver = (*Driver)(nil)
-
-// New returns a driver. It connects to nothing.
-func New() *Driver { return &Driver{pollInterval: time.Second, keepAliveInterval: time.Hour} }
+var _ broker.Driver = Driver{}
 
 // Check also verifies the permissions, and that the stream accepts the source's consumer.
-func (*Driver) Check(ctx context.Context, s *broker.Subscription) error {
+func (Driver) Check(ctx context.Context, s *broker.Subscription) error {
 	c, err := connect(ctx, &s.Endpoint)
 	if err != nil {
 		return err
@@ -44,7 +39,7 @@ func (*Driver) Check(ctx context.Context, s *broker.Subscription) error {
 }
 
 // Open starts a work queue at its first message, whatever s.Earliest says.
-func (d *Driver) Open(ctx context.Context, s *broker.Subscription) (broker.Consumer, error) {
+func (d Driver) Open(ctx context.Context, s *broker.Subscription) (broker.Consumer, error) {
 	c, err := connect(ctx, &s.Endpoint)
 	if err != nil {
 		return nil, err
@@ -70,7 +65,7 @@ func (d *Driver) Open(ctx context.Context, s *broker.Subscription) (broker.Consu
 }
 
 // Delete deletes the source's consumers from the streams that have its topics now. Those in others expire.
-func (*Driver) Delete(ctx context.Context, s *broker.Subscription) error {
+func (Driver) Delete(ctx context.Context, s *broker.Subscription) error {
 	c, err := connect(ctx, &s.Endpoint)
 	if err != nil {
 		return err

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const user, password = "app", "s3cret"
 
 var (
-	driver     = &Driver{pollInterval: 100 * time.Millisecond, keepAliveInterval: time.Hour}
+	driver     = Driver{pollInterval: 100 * time.Millisecond}
 	retentions = []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.InterestPolicy, jetstream.WorkQueuePolicy}
 )
 
@@ -305,7 +305,7 @@ func TestRemovedMessageCommitsNoOther(t *testing.T) {
 func TestRedeliveriesAreDiscarded(t *testing.T) {
 	t.Parallel()
 	f := setUp(t, jetstream.StreamConfig{})
-	c := brokertest.Open(t, &Driver{pollInterval: time.Second, keepAliveInterval: time.Millisecond}, f.sub)
+	c := brokertest.Open(t, Driver{keepAliveInterval: time.Millisecond}, f.sub)
 	acks := must(f.js.Conn().SubscribeSync("$JS.ACK.>"))
 	f.publish("a")
 	brokertest.Expect(t, c, "a")

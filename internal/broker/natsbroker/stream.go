@@ -71,7 +71,11 @@ func (st *stream) config(start uint64) jetstream.ConsumerConfig {
 		// The caller limits what is uncommitted. One slow message must not stop those behind it.
 		MaxAckPending:     -1,
 		InactiveThreshold: min(expiry, cmp.Or(st.info.Config.ConsumerLimits.InactiveThreshold, expiry)),
-		FilterSubjects:    st.sub.Topics,
+	}
+	if topics := st.sub.Topics; len(topics) == 1 {
+		cfg.FilterSubject = topics[0] // NATS 2.10 reads a backlog much more slowly for a list
+	} else {
+		cfg.FilterSubjects = topics
 	}
 	if !st.isWorkQueue() {
 		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, start

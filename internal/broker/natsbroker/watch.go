@@ -1,6 +1,7 @@
 package natsbroker
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,6 +9,10 @@ import (
 )
 
 const (
+	// pollInterval is how often a consumer reads its state from the server.
+	pollInterval = time.Second
+	// keepAliveInterval is how often a consumer shows activity, so that it does not expire. It is far below minExpiry.
+	keepAliveInterval = time.Hour
 	// pollTimeout is how long a poll waits before State reports an error. The consumer continues: the link may be slow.
 	pollTimeout = 2 * time.Second
 	// maxSuspectPolls is how many polls in a row may suggest a loss, which could also be a delay. Then Fetch fails.
@@ -15,9 +20,10 @@ const (
 )
 
 // watch polls the server until the consumer fails.
-func (c *consumer) watch(d *Driver) {
-	polls, keepAlives := time.NewTicker(d.pollInterval), time.NewTicker(d.keepAliveInterval)
+func (c *consumer) watch(d Driver) {
+	polls := time.NewTicker(cmp.Or(d.pollInterval, pollInterval))
 	defer polls.Stop()
+	keepAlives := time.NewTicker(cmp.Or(d.keepAliveInterval, keepAliveInterval))
 	defer keepAlives.Stop()
 	var detector lossDetector
 	for {
