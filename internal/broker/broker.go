@@ -137,6 +137,8 @@ type Consumer interface {
 type State struct {
 	// Err says why no messages arrive now. It is nil while the consumer is connected.
 	Err error
+	// Failed means that the consumer will not recover from Err: it must be replaced, also while Fetch is not called.
+	Failed bool
 	// Unfetched is the number of messages that Fetch has not returned yet, or -1 if it is not known.
 	Unfetched int64
 	// SpoolBytes and SpoolFull are as in api.SourceStatus.

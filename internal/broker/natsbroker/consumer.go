@@ -249,8 +249,9 @@ func (c *consumer) acknowledge(ctx context.Context, handled []delivery) error {
 func (c *consumer) State() broker.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := cmp.Or(context.Cause(c.usable), c.pollErr); err != nil {
-		return broker.State{Err: err, Unfetched: -1}
+	failure := context.Cause(c.usable)
+	if err := cmp.Or(failure, c.pollErr); err != nil {
+		return broker.State{Err: err, Failed: failure != nil, Unfetched: -1}
 	}
 	return broker.State{Unfetched: int64(max(c.total, c.received)-c.received) + int64(len(c.buffer))}
 }

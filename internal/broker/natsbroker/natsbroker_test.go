@@ -107,7 +107,7 @@ func failure(t *testing.T, c broker.Consumer) (values []string) {
 	defer cancel()
 	for {
 		messages, err := c.Fetch(ctx)
-		if errors.Is(err, api.ErrUnavailable) && c.State().Err != nil {
+		if errors.Is(err, api.ErrUnavailable) && c.State().Failed {
 			return values
 		}
 		if err != nil {

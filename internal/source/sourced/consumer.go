@@ -2,6 +2,7 @@ package sourced
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -56,6 +57,9 @@ func (c *consumer) open(ctx context.Context) error {
 	s := c.sub.Subscription
 	s.Revoke = c.revoke
 	s.Leads = func() bool { return c.ctx.Err() == nil && c.sub.Leads() }
+	if !s.Leads() { // Open would evict the successor's consumer
+		return fmt.Errorf("%w: this scheduler no longer leads its zone", api.ErrUnavailable)
+	}
 	opened, err := c.sub.driver.Open(ctx, &s)
 	if err != nil {
 		return err

@@ -44,6 +44,7 @@ type world struct {
 
 	running    map[string]string // as in Zone.Running
 	unreported bool
+	replaced   bool
 	handled    []string
 }
 
@@ -128,7 +129,10 @@ func (w *world) Sync(context.Context) (err error) {
 	return err
 }
 
-func (w *world) Leads() bool { return true }
+func (w *world) Leads() (leads bool) {
+	w.do(func() { leads = !w.replaced })
+	return leads
+}
 
 func (w *world) Running(context.Context, string) (calls map[string]string, complete bool, _ error) {
 	w.do(func() { calls, complete = maps.Clone(w.running), !w.unreported })

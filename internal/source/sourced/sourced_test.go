@@ -142,6 +142,25 @@ func TestBrokerErrors(t *testing.T) {
 	})
 }
 
+func TestOnlyALeaderReplacesAFailedConsumer(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.put(func(s *api.EventSource) { s.Paused = true }) // so no fetch reports the failure
+		m, _ := w.lead()
+		w.after(time.Second)
+		w.do(func() { w.replaced, w.state.Err, w.state.Failed = true, api.ErrUnavailable, true })
+		w.after(time.Minute)
+		w.do(func() {
+			if w.replaced, w.state.Err, w.state.Failed = false, nil, false; len(w.opened) != 1 {
+				t.Errorf("%d consumers after the term, want 1", len(w.opened))
+			}
+		})
+		w.after(time.Minute)
+		if expect(t, m, api.SourcePaused, ""); len(w.opened) != 2 {
+			t.Errorf("%d consumers, want 2", len(w.opened))
+		}
+	})
+}
+
 func TestOnlyACommittedDeletionReachesTheBroker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m, _ := w.lead()

@@ -89,6 +89,9 @@ func (r *runner) sample(c *consumer) error {
 	if h.problem = s.Problem != ""; state.Err != nil {
 		h.failed(describe(state.Err))
 	}
+	if state.Failed {
+		return state.Err
+	}
 	if !errors.Is(state.Err, api.ErrInvalid) {
 		h.rejected = 0
 	} else if h.rejected++; h.rejected >= reopenAfter {
