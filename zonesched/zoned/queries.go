@@ -123,7 +123,7 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 	case "await-source":
 		return withJSON(ctx, arg, q.awaitSource)
 	case "skip-source":
-		return withJSON(ctx, arg, q.sources.Skip)
+		return withJSON(ctx, arg, q.sources.SkipFailing)
 	case "llm":
 		return onLoop(func() any { return view.ModelServers(time.Now()) })
 	case "hour":

@@ -41,6 +41,7 @@ type world struct {
 	openErr   error
 	state     broker.State
 	deleted   int
+	swept     bool
 
 	running    map[string]string // as in Zone.Running
 	unreported bool
@@ -165,7 +166,14 @@ func (w *world) Call(ctx context.Context, inv *api.Invocation, payload []byte, _
 }
 
 func (w *world) List(string) []api.Broker   { return []api.Broker{{Name: "plant"}} }
-func (w *world) Spoolers() []broker.Spooler { return nil }
+func (w *world) Spoolers() []broker.Spooler { return []broker.Spooler{w} }
+
+func (w *world) Sweep(_ context.Context, exists func(tenant, id string) bool) error {
+	if id := readings().Source.ID; !exists("acme", id) {
+		w.do(func() { w.swept = true })
+	}
+	return nil
+}
 
 func (w *world) Resolve(_ string, s *api.EventSource, secret []byte) (broker.Kind, broker.Driver, broker.Endpoint, error) {
 	if s.Broker != "plant" {

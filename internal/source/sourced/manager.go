@@ -226,20 +226,23 @@ func (m *Manager) sweepPeriodically(ctx context.Context) {
 }
 
 // Sweep deletes the spooled messages of sources that no longer exist.
-func (m *Manager) Sweep(ctx context.Context) error {
-	if m.deps.Brokers == nil || len(m.deps.Brokers.Spoolers()) == 0 {
+func (m *Manager) Sweep(ctx context.Context) (err error) {
+	if m.deps.Brokers == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	err := m.deps.Catalog.Sync(ctx) // an outdated copy would not have a new source
-	if err != nil {
-		return err
+	var syncErr error
+	exists := func(tenant, id string) bool {
+		if syncErr == nil && !m.exists(tenant, id) { // an outdated copy would not have a new source
+			syncErr = m.deps.Catalog.Sync(ctx)
+		}
+		return syncErr != nil || m.exists(tenant, id)
 	}
 	for _, s := range m.deps.Brokers.Spoolers() {
-		err = errors.Join(err, s.Sweep(ctx, m.exists))
+		err = errors.Join(err, s.Sweep(ctx, exists))
 	}
-	return err
+	return errors.Join(err, syncErr)
 }
 
 func (m *Manager) exists(tenant, id string) bool {

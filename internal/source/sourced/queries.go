@@ -81,8 +81,8 @@ func (m *Manager) Await(ctx context.Context, want api.Resource) (api.SourceStatu
 	return s, nil
 }
 
-// Skip makes dead letters of a source's messages that wait for a retry, and returns their number.
-func (m *Manager) Skip(ctx context.Context, of api.Resource) (int, error) {
+// SkipFailing makes dead letters of a source's messages that wait for a retry, and returns their number.
+func (m *Manager) SkipFailing(_ context.Context, of api.Resource) (int, error) {
 	r, err := m.find(&of)
 	if err != nil {
 		return 0, err
@@ -97,7 +97,7 @@ func (m *Manager) Skip(ctx context.Context, of api.Resource) (int, error) {
 	if !c.post(source.Event{Kind: source.EvSkip}) {
 		return 0, fmt.Errorf("%w: source %s is reconnecting; try again", api.ErrUnavailable, of.Name)
 	}
-	return failing, ctx.Err()
+	return failing, nil
 }
 
 func (m *Manager) find(source *api.Resource) (*runner, error) {

@@ -99,7 +99,7 @@ func TestRepeatedMessageBecomesOneDeadLetter(t *testing.T) {
 		w.publish("a", "bad", "behind")
 		w.after(time.Minute)
 		expect(t, m, api.SourceBackoff, "boom. Fix the function")
-		if n, err := m.Skip(t.Context(), readings()); n != 1 || err != nil {
+		if n, err := m.SkipFailing(t.Context(), readings()); n != 1 || err != nil {
 			t.Fatalf("skipped %d: %v", n, err)
 		}
 		w.after(time.Second, "behind")
@@ -167,15 +167,21 @@ func TestOnlyACommittedDeletionReachesTheBroker(t *testing.T) {
 		w.after(time.Second)
 		w.change(func() { clear(w.resources); w.syncErr = api.ErrCutOff })
 		w.after(time.Minute)
+		if err := m.Sweep(t.Context()); !errors.Is(err, api.ErrCutOff) {
+			t.Errorf("Sweep: %v", err)
+		}
 		w.put(func(*api.EventSource) {})
 		w.do(func() { w.syncErr = nil })
 		w.after(time.Hour)
-		if expect(t, m, api.SourceRunning, ""); w.deleted != 0 {
+		if expect(t, m, api.SourceRunning, ""); w.deleted != 0 || w.swept {
 			t.Fatal("an outdated catalog has deleted the source's messages")
 		}
 		w.change(func() { clear(w.resources) })
 		if w.after(time.Second); w.deleted != 1 || len(m.Statuses("")) != 0 {
 			t.Errorf("%d deletions, with %+v", w.deleted, m.Statuses(""))
+		}
+		if w.after(sweepInterval); !w.swept {
+			t.Error("the spool stays")
 		}
 	})
 }
