@@ -34,6 +34,9 @@ func begin(m *testing.M) (code int, err error) {
 	if text := os.Getenv(serversOf); text != "" {
 		return 0, runServers(text)
 	}
+	if text := os.Getenv(natsBrokerOf); text != "" {
+		return 0, runNATSBroker(text)
+	}
 	if inside() {
 		if err := furnish(); err != nil {
 			return 0, err
@@ -78,7 +81,7 @@ func TestIntegrationFaults(t *testing.T) {
 	}
 	var rows []row
 	for _, f := range slices.Concat(faults, upgrades()) {
-		if only := os.Getenv(onlyOf); only != "" && only != f.name && !strings.HasPrefix(f.name, only+"/") {
+		if !selected(f.name) {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {
@@ -109,14 +112,34 @@ func TestIntegrationFaults(t *testing.T) {
 			}
 		})
 	}
-	if len(rows) == 0 {
-		t.Fatalf("no fault was injected; is FAULT=%s a name in faults_test.go or upgrade_test.go?", os.Getenv(onlyOf))
+	var phases []phase
+	for _, f := range sourceFaults {
+		if selected(f.name) {
+			t.Run(f.name, func(t *testing.T) { phases = append(phases, f.run(t)...) })
+		}
 	}
-	text := table(rows)
+	var tables []string
+	if len(rows) > 0 {
+		tables = append(tables, table(rows))
+	}
+	if len(phases) > 0 {
+		tables = append(tables, sourceTable(phases))
+	}
+	if len(tables) == 0 {
+		t.Fatalf("no fault has a result; is FAULT=%s a name in faults_test.go, sources_test.go or upgrade_test.go?",
+			os.Getenv(onlyOf))
+	}
+	text := strings.Join(tables, "\n")
 	t.Logf("\n%s", text)
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// selected reports whether FAULT includes a fault.
+func selected(name string) bool {
+	only := os.Getenv(onlyOf)
+	return only == "" || only == name || strings.HasPrefix(name, only+"/")
 }
 
 // finish ends the load and reports what came of the calls.

@@ -24,12 +24,13 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/base/relay"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // cluster has two zones, each with two schedulers and two nodes, a coordinator, and the servers that they need. Each
-// is a process of its own. With the option site, it has three machines instead.
+// is a process of its own. With the option site, it has three machines instead, and with edge two.
 type cluster struct {
 	options
 	dir      string
@@ -42,11 +43,14 @@ type cluster struct {
 	etcd     string // URL
 	global   *process
 	zones    []*zone
+	link     *relay.Relay // of the edge site
 }
 
 type options struct {
 	release string // the commit with which the cluster starts; empty for this version
 	site    bool   // one zone on three machines that run "rubato site"
+	edge    bool   // an edge site, which is the first zone, and its hub, on one such machine each
+	brokers string // the setting of the first zone's schedulers
 	apart   bool   // each scheduler of the first zone is on a machine of its own
 	small   bool   // the disk of NATS is small
 	secrets bool   // the schedulers have a key for secrets
@@ -111,6 +115,8 @@ func newCluster(t *testing.T, o options) *cluster {
 	start := c.startDaemons
 	if o.site {
 		start = c.startMachines
+	} else if o.edge {
+		start = c.startEdge
 	}
 	if err := start(); err != nil {
 		t.Fatal(err)
@@ -147,6 +153,9 @@ func (c *cluster) stop() error {
 		for _, m := range z.machines {
 			m.remove()
 		}
+	}
+	if c.link != nil {
+		c.link.Close()
 	}
 	var err error
 	if c.small {
@@ -221,6 +230,9 @@ func (c *cluster) startDaemons() error {
 			if scheduler != "" {
 				yaml += "  scheduler:\n" + scheduler
 			}
+			if len(c.zones) == 1 {
+				yaml += c.brokers
+			}
 			p, url, err := c.daemon("zone", id, m, yaml)
 			if err != nil {
 				return err
@@ -263,14 +275,21 @@ func (c *cluster) daemon(kind, name string, m *machine, yaml string) (p *process
 // ledger is the file in which the function writes down its executions.
 func (c *cluster) ledger() string { return filepath.Join(c.dir, "ledger") }
 
+// clientEnv is the environment of a command at the first gateway.
+func (c *cluster) clientEnv() []string {
+	z := c.zones[0]
+	env := append(os.Environ(), "RUBATO_SERVER="+z.gateways[0])
+	if z.token != "" {
+		env = append(env, "RUBATO_TOKEN="+z.token, "RUBATO_CA="+c.admin("ca.pem"))
+	}
+	return env
+}
+
 // deploy deploys the function and calls it at every gateway.
 func (c *cluster) deploy() error {
 	cmd := exec.Command(c.rubato, "deploy", "ledger", c.function, "--memory", "64", "--env", "LEDGER="+c.ledger(),
 		"--isolation", "process") // the function writes to a file of the test
-	cmd.Env = append(os.Environ(), "RUBATO_SERVER="+c.zones[0].gateways[0])
-	if c.site {
-		cmd.Env = append(cmd.Env, "RUBATO_TOKEN="+c.zones[0].token, "RUBATO_CA="+c.admin("ca.pem"))
-	}
+	cmd.Env = c.clientEnv()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("deploy: %w\n%s", err, out)
 	}

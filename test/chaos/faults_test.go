@@ -51,13 +51,7 @@ var faults = []fault{
 	{
 		name: "hand-over", title: "a leader stops in order (SIGTERM)", none: true,
 		inject: func(c *cluster, l *load) error {
-			return every(10*time.Second, 5, func() error {
-				lead, err := c.zones[0].leader()
-				if err != nil {
-					return err
-				}
-				return restart(l, c.zones[0], c.zones[0].schedulers[lead])
-			})
+			return every(10*time.Second, 5, func() error { return restartLeader(l, c.zones[0]) })
 		},
 	},
 	{
@@ -174,6 +168,14 @@ func pauseLeader(l *load, z *zone) error {
 	l.mark("SIGCONT "+p.name, z.name, "")
 	p.signal(syscall.SIGCONT)
 	return nil
+}
+
+func restartLeader(l *load, z *zone) error {
+	lead, err := z.leader()
+	if err != nil {
+		return err
+	}
+	return restart(l, z, z.schedulers[lead])
 }
 
 // restart stops a daemon in order and starts it again. The fault concerns a zone, or all of them (nil).

@@ -128,7 +128,7 @@ func (c *cluster) balancer() http.Handler {
 func (c *cluster) command(t *testing.T, stdin io.Reader, args ...string) []byte {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), c.rubato, args...)
-	cmd.Env, cmd.Stdin, cmd.Stderr = append(os.Environ(), "RUBATO_SERVER="+c.zones[0].gateways[0]), stdin, t.Output()
+	cmd.Env, cmd.Stdin, cmd.Stderr = c.clientEnv(), stdin, t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("rubato %s: %v\n%s", strings.Join(args, " "), err, out)

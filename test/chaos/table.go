@@ -24,6 +24,17 @@ func table(rows []row) string {
 	return b.String()
 }
 
+// sourceTable writes what the functions of sources saw.
+func sourceTable(phases []phase) string {
+	var b strings.Builder
+	b.WriteString("| fault of a source | times | messages | repeats | longest pause | longest delay of a message |\n")
+	b.WriteString("|---|---|---|---|---|---|\n")
+	for _, p := range phases {
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %s | %s |\n", p.title, p.faults, p.handled, p.repeats, ms(p.pause), ms(p.delay))
+	}
+	return b.String()
+}
+
 // ms rounds to two digits: the third differs from run to run.
 func ms(d time.Duration) string {
 	n := d.Milliseconds()

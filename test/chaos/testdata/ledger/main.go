@@ -1,5 +1,6 @@
 // Command ledger is the function of the chaos tests. It records each execution: a line when it begins and another
-// when it ends, each in one write, so that a killed process cannot hide that a call ran.
+// when it ends, each in one write, so that a killed process cannot hide that a call ran. With BATCHES set, it is the
+// function of a source.
 package main
 
 import (
@@ -22,6 +23,10 @@ func main() {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
+	}
+	if os.Getenv("BATCHES") != "" {
+		lambda.Start(recordBatches(file, home))
+		return
 	}
 	write := func(what, key string) error {
 		_, err := fmt.Fprintf(file, "%s %s %d %d %s\n", what, key, os.Getpid(), time.Now().UnixNano(), home)

@@ -1,0 +1,87 @@
+//go:build integration
+
+package chaos
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// sourceFault is what `make chaos` does to a source under a steady stream.
+type sourceFault struct {
+	name   string // as in fault
+	broker func(*testing.T) *messageBroker
+	inject func(*stream)
+	options
+}
+
+// sourceFaults are in the order of the table.
+var sourceFaults = []sourceFault{
+	{"sources/leader/mqtt", startMQTT, failLeaders, options{nodesLive: true}},
+	{"sources/leader/nats", startNATS, failLeaders, options{nodesLive: true}},
+	{"sources/leader/kafka", startKafka, failLeaders, options{nodesLive: true}},
+	{"sources/broker/mqtt", startKillableMQTT, killBroker, options{nodesLive: true}},
+	{"sources/broker/nats", startNATS, func(s *stream) { killBroker(s); killNodes(s) }, options{}},
+	{"sources/site", startMQTT, cutSite, options{edge: true}},
+}
+
+// run returns the rows of the table.
+func (f *sourceFault) run(t *testing.T) []phase {
+	b, o := f.broker(t), f.options
+	o.brokers = b.settings()
+	s := startStream(t, newCluster(t, o), b, 1000, 500)
+	s.flows() // until the sandboxes are warm
+	f.inject(s)
+	if overlapping := s.end(); !o.edge {
+		reportSome(t, overlapping)
+	} else { // a forwarded call can run beside its repetition when the link fails
+		t.Logf("%d messages were in overlapping calls", len(overlapping))
+	}
+	return s.phases
+}
+
+func failLeaders(s *stream) {
+	l, z := &load{c: s.c}, s.c.zones[0]
+	s.inject("the leader is killed", 5, func() error { return killLeaders(l, z) })
+	s.inject("the leader is paused for 5 s (SIGSTOP)", 1, func() error { return pauseLeader(l, z) })
+	s.inject("the leader shuts down gracefully (SIGTERM)", 1, func() error { return restartLeader(l, z) })
+}
+
+func killBroker(s *stream) {
+	s.inject("the broker is killed, and starts after 1 s", 3, func() error {
+		s.broker.kill()
+		pause(time.Second)
+		return s.broker.start()
+	})
+}
+
+func killNodes(s *stream) {
+	nodes := s.c.zones[0].nodes
+	s.inject("a node is killed", len(nodes), func() error {
+		n := nodes[0]
+		nodes = nodes[1:]
+		n.kill()
+		return errors.Join(n.start(), n.up())
+	})
+}
+
+// cutSite heals the link only when the site has stored a dead letter without it.
+func cutSite(s *stream) {
+	s.inject("the site loses its link to the hub", 1, func() error {
+		s.c.link.Cut(true)
+		pause(8 * time.Second) // until both sides have noticed
+		return nil
+	})
+	s.inject("a poison message at the offline site", 1, func() error {
+		s.addPoison()
+		s.flows()
+		return ledgerPoller.Wait("the poison is a dead letter", s.checkLetters)
+	})
+	s.inject("the link returns", 1, func() error {
+		s.c.link.Cut(false)
+		return ledgerPoller.Wait("the site reaches the hub", func() error {
+			return s.c.zones[0].at(0, 1).Look(s.t.Context(), "zones", &struct{}{})
+		})
+	})
+}
