@@ -19,7 +19,7 @@ func newSource(g *globals) *cobra.Command {
 		Long: `Add, list, pause, resume or remove sources. A source calls a function with the messages of a broker: at
 least once, in batches, and in order per key. Operators name the brokers.`,
 		Example: "  rubato source brokers\n" +
-			"  rubato source add readings --broker plant --topic 'sensors/+' --function detect\n" +
+			"  rubato source add readings --broker plant --topic 'sensors/+' \\\n    --function detect\n" +
 			"  rubato source list",
 	}
 	cmd.AddCommand(newSourceAdd(g), newSourceList(g), newSourceShow(g), newSourcePause(g), newSourceResume(g),
@@ -31,7 +31,7 @@ func newSourceAdd(g *globals) *cobra.Command {
 	var s api.EventSource
 	var allZones bool
 	cmd := &cobra.Command{
-		Use: "add NAME --broker BROKER --topic TOPIC --function FUNCTION", Short: "Add or replace a source",
+		Use: "add NAME --broker NAME --topic TOPIC --function NAME", Short: "Add or replace a source",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 		Long: `Call a function with the messages of a broker. A topic is an MQTT topic filter, a Kafka topic, or a
 subject of a JetStream stream. If the broker rejects a topic or the credentials, nothing is added. Unless there
@@ -45,10 +45,10 @@ is a warning, no message that is published after this command is missed.
 
 A source with the same name is replaced: flags that you omit return to their defaults. It keeps its position,
 and stays paused if it is. To change its broker or its zone, remove it first.`,
-		Example: "  rubato source add readings --broker plant --topic 'sensors/+' --function detect\n" +
+		Example: "  rubato source add readings --broker plant --topic 'sensors/+' \\\n    --function detect\n" +
 			"  rubato source add orders --broker events --topic orders --topic refunds \\\n" +
 			"    --function book:live --start earliest --secret KAFKA_LOGIN\n" +
-			"  rubato source add tills --broker shop --topic 'tills/#' --function count --all-zones",
+			"  rubato source add tills --broker shop --topic 'tills/#' \\\n    --function count --all-zones",
 		RunE: func(cmd *cobra.Command, a []string) error {
 			switch {
 			case s.Broker == "":
