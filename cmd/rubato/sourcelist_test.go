@@ -57,7 +57,9 @@ func TestRemovingASourceCountsWhatWaited(t *testing.T) {
 		"Discarded 1 message that waited. Left 7 messages undelivered at the broker.": {
 			{Zone: "a", Lag: 1}, {Zone: "b", Lag: 7},
 		},
-		"The number of waiting messages is unknown in 2 of its zones.": {{Zone: "a", Lag: -1}, {Zone: "c", Lag: 5}},
+		"The number of waiting messages is unknown in 3 of its zones.": {
+			{Zone: "a", State: api.SourceDisconnected}, {Zone: "b", Lag: -1}, {Zone: "c", Lag: 5},
+		},
 	} {
 		if got := countRemoved(shopSource(zones...), brokers).String(); got != "Removed source s. "+want+"\n" {
 			t.Errorf("got %q, want %q", got, want)

@@ -214,7 +214,7 @@ func countMessages(n int64) string {
 	return fmt.Sprint(n, " messages")
 }
 
-// removedSource is the output of "source rm". Its counts omit the zones whose lag is unknown.
+// removedSource is the output of "source rm". Unknown is the number of zones for which the counts are incomplete.
 type removedSource struct {
 	Name      string `json:"name"`
 	Discarded int64  `json:"discarded"`
@@ -250,7 +250,9 @@ func countRemoved(s *client.Source, brokers []api.Broker) removedSource {
 		case i < 0 || z.Lag < 0:
 			r.Unknown++
 		case brokers[i].Kind == string(broker.MQTT):
-			r.Discarded += z.Lag
+			if r.Discarded += z.Lag; z.State == api.SourceDisconnected || z.SpoolFull {
+				r.Unknown++ // the lag omits what the broker has queued
+			}
 		default:
 			r.Left += z.Lag
 		}

@@ -3016,7 +3016,7 @@ components:
         name: {type: string}
         zone: {type: string}
         kind: {type: string, enum: [mqtt, kafka, nats]}
-        topic_prefixes: {type: array, items: {type: string}, description: 'Topics must begin with one, if there are any.'}
+        topic_prefixes: {type: array, items: {type: string}, description: Topics must begin with one of these.}
         needs_secret: {type: boolean, description: A source must have `secret`.}
     SourceSettings:
       description: Which messages to deliver to which function.
