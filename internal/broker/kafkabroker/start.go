@@ -30,7 +30,9 @@ func commitMetadata(topics []string) string {
 
 // splitUncommitted returns the partitions without a committed offset, by where they start. Only topics that are new to
 // the group can start at their end.
-func splitUncommitted(all []partitionID, commits map[partitionID]string, earliest bool) (atOldest, atEnd []partitionID) {
+func splitUncommitted(
+	all []partitionID, commits map[partitionID]string, earliest bool,
+) (atOldest, atEnd []partitionID) {
 	known := map[string]bool{}
 	for id, metadata := range commits {
 		known[topicTag(id.topic)] = true
@@ -69,7 +71,7 @@ func (d Driver) planStart(ctx context.Context, p *probe, s *broker.Subscription)
 
 func findStarts(ctx context.Context, p *probe, s *broker.Subscription) (layout, offsets, error) {
 	l, err := describeTopics(ctx, p.client, s.Topics)
-	if err := cmp.Or(err, l.denied); err != nil {
+	if err := cmp.Or(err, l.deniedErr()); err != nil {
 		return l, nil, err
 	}
 	commits, err := fetchCommits(ctx, p.client, s.Group)

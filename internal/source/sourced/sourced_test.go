@@ -99,7 +99,7 @@ func TestRepeatedMessageBecomesOneDeadLetter(t *testing.T) {
 		w.publish("a", "bad", "behind")
 		w.after(time.Minute)
 		expect(t, m, api.SourceBackoff, "boom. Fix the function")
-		if n, err := m.Skip(t.Context(), readings()); n != 1 || err != nil {
+		if n, err := m.SkipFailing(t.Context(), readings()); n != 1 || err != nil {
 			t.Fatalf("skipped %d: %v", n, err)
 		}
 		w.after(time.Second, "behind")
@@ -142,21 +142,46 @@ func TestBrokerErrors(t *testing.T) {
 	})
 }
 
+func TestOnlyALeaderReplacesAFailedConsumer(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.put(func(s *api.EventSource) { s.Paused = true }) // so no fetch reports the failure
+		m, _ := w.lead()
+		w.after(time.Second)
+		w.do(func() { w.replaced, w.state.Err, w.state.Failed = true, api.ErrUnavailable, true })
+		w.after(time.Minute)
+		w.do(func() {
+			if w.replaced, w.state.Err, w.state.Failed = false, nil, false; len(w.opened) != 1 {
+				t.Errorf("%d consumers after the term, want 1", len(w.opened))
+			}
+		})
+		w.after(time.Minute)
+		if expect(t, m, api.SourcePaused, ""); len(w.opened) != 2 {
+			t.Errorf("%d consumers, want 2", len(w.opened))
+		}
+	})
+}
+
 func TestOnlyACommittedDeletionReachesTheBroker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m, _ := w.lead()
 		w.after(time.Second)
 		w.change(func() { clear(w.resources); w.syncErr = api.ErrCutOff })
 		w.after(time.Minute)
+		if err := m.Sweep(t.Context()); !errors.Is(err, api.ErrCutOff) {
+			t.Errorf("Sweep: %v", err)
+		}
 		w.put(func(*api.EventSource) {})
 		w.do(func() { w.syncErr = nil })
 		w.after(time.Hour)
-		if expect(t, m, api.SourceRunning, ""); w.deleted != 0 {
+		if expect(t, m, api.SourceRunning, ""); w.deleted != 0 || w.swept {
 			t.Fatal("an outdated catalog has deleted the source's messages")
 		}
 		w.change(func() { clear(w.resources) })
 		if w.after(time.Second); w.deleted != 1 || len(m.Statuses("")) != 0 {
 			t.Errorf("%d deletions, with %+v", w.deleted, m.Statuses(""))
+		}
+		if w.after(sweepInterval); !w.swept {
+			t.Error("the spool stays")
 		}
 	})
 }
