@@ -8,6 +8,7 @@ const views = {
   calls: "Calls",
   function: "Functions",
   schedules: "Schedules",
+  sources: "Sources",
   nodes: "Nodes",
   tenants: "Tenants",
   llm: "Models",

@@ -1,5 +1,5 @@
-// One function: its settings, rates, errors, sandboxes, routes, schedules, versions and output, and a form that calls
-// it. Without a name, a list.
+// One function: its settings, rates, errors, sandboxes, routes, schedules, sources, versions and output, and a form
+// that calls it. Without a name, a list.
 import {api, bytes, dateAndTime, el, link, query, time} from "./lib.js";
 import {badge, change, confirmed, count, memory, short, swatch} from "./parts.js";
 import {failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
@@ -14,6 +14,7 @@ import {patch} from "./patch.js";
 import {requestForm} from "./request-form.js";
 import {routes} from "./routes.js";
 import {sandboxes} from "./sandboxes.js";
+import {sourcesOf} from "./sources.js";
 import {versionErrors} from "./version-errors.js";
 
 export const title = "Functions";
@@ -91,6 +92,7 @@ function one(root, id, minutes, stops) {
       requestForm(f, headers, close.signal),
       part("Routes", later, () => routes(path, headers)),
       part("Schedules", later, () => schedules(name, headers)),
+      part("Sources", later, () => sourcesOf(name, headers)),
       part("Resource usage", later, () => use(path, headers, f.memory_mb)),
       part("Cold starts", later, () => starts(path, headers)),
       prediction,

@@ -8,6 +8,7 @@ import {api, el, every, link} from "./lib.js";
 import {card, closer, live, titleBar} from "./panel.js";
 import {allZones, badge, count, functionLink, percent} from "./parts.js";
 import {patch} from "./patch.js";
+import {allSources, problems} from "./sources.js";
 import {zoneCards} from "./zone-card.js";
 
 export const title = "Overview";
@@ -67,7 +68,7 @@ function failing(a, minutes) {
       el("a", {href: link("function", {minutes, sort: "-Errors"})}, `${worst.length - mostFunctions} more`));
 }
 
-/** Counts what has failed without a caller to see it. One count is shown even if the other is unavailable. */
+/** Counts what has failed without a caller to see it. Each count is shown even if others are unavailable. */
 async function backgroundFailures() {
   /** @param {string} href @param {number} n @param {string} text @returns {any} */
   const counted = (href, n, text) => el("a", {href}, n ? badge(text, "bad") : text);
@@ -83,7 +84,12 @@ async function backgroundFailures() {
     return [counted(link("schedules", {sort: n ? "-Failed" : ""}), n, `${count(n, "failed tick")} in the last day`),
       silent.length > 0 && el("span", {class: "quiet"}, `Without zone ${silent.join(", ")}: no response.`)];
   }, unknown("failed ticks"));
-  return el("div", {class: "row failing"}, el("b", {}, "Background work"), await letters, await ticks);
+  const sources = allSources().then(all => {
+    if (!all?.length) return null;
+    const n = all.filter(s => problems(s).length).length;
+    return counted(link("sources"), n, `${count(n, "source")} with a problem`);
+  }, unknown("sources with a problem"));
+  return el("div", {class: "row failing"}, el("b", {}, "Background work"), await letters, await ticks, await sources);
 }
 
 /** Says how to make a first call, if nothing is deployed. */
