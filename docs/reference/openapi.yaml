@@ -4220,6 +4220,7 @@ components:
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
+        sources: {$ref: '#/components/schemas/SourcesHealth'}
         access: {$ref: '#/components/schemas/AccessHealth'}
         errors:
           type: object
@@ -4318,6 +4319,32 @@ components:
           type: array
           items: {$ref: '#/components/schemas/SchedulerReach'}
           description: Those of all zones that are `older` or `diverged`, or have `held`.
+    SourcesHealth:
+      description: The sources of all tenants.
+      type: object
+      properties:
+        defined: {type: array, items: {$ref: '#/components/schemas/SourcePlacement'}, maxItems: 1000}
+        more: {type: integer, description: Sources that `defined` leaves out.}
+        problems: {type: array, items: {$ref: '#/components/schemas/SourceProblem'}, maxItems: 100}
+        old_leader: {type: boolean, description: The zone's leader runs a release without sources.}
+    SourcePlacement:
+      description: A source of the catalog.
+      type: object
+      required: [name, zone, broker]
+      properties:
+        name: {type: string, description: TENANT/NAME.}
+        zone: {type: string}
+        broker: {type: string}
+        has_broker: {type: boolean, description: This scheduler has the broker for the tenant.}
+    SourceProblem:
+      description: A problem of a source in this zone.
+      type: object
+      required: [name, state, problem]
+      properties:
+        name: {type: string, description: TENANT/NAME.}
+        state: {type: string}
+        problem: {type: string}
+        spool_full: {type: boolean}
     SecretsHealth:
       description: Fingerprints of the keys for secrets.
       type: object

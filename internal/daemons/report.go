@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // reportTimeout limits the time for a report. A slower query becomes an error in the report.
@@ -48,14 +50,15 @@ func (z *Zone) report(ctx context.Context) any {
 			}
 		})
 	}
-	var candidates, nodes, coordinators error
+	var candidates, nodes, coordinators, sources error
 	queries.Go(func() { r.Candidates, candidates = z.elector.Candidates(ctx) })
 	queries.Go(func() { coordinators = z.queryCoordinators(ctx, r) })
 	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
+	queries.Go(func() { sources = z.querySources(ctx, r) })
 	queries.Go(func() { r.Access = z.accessReport(ctx) })
 	queries.Wait()
 	for name, err := range map[string]error{
-		"candidates": candidates, "coordinators": coordinators, "nodes": nodes,
+		"candidates": candidates, "coordinators": coordinators, "nodes": nodes, "sources": sources,
 	} {
 		if err != nil {
 			r.Errors[name] = api.Detail(err)
@@ -103,6 +106,21 @@ func (z *Zone) queryCoordinators(ctx context.Context, r *report.Report) error {
 	}
 	r.Coordinators, r.Zones = s.Replicas, s.Zones
 	return nil
+}
+
+// querySources asks the leader only if the zone may have a source.
+func (z *Zone) querySources(ctx context.Context, r *report.Report) error {
+	all := z.Daemon.Catalog.Resources(api.KindSource, "")
+	r.Sources = report.NewSources(all, z.Daemon.Sources.Brokers)
+	if !slices.ContainsFunc(all, func(s api.Resource) bool { return s.Source.RunsIn(r.Zone) }) {
+		return nil
+	}
+	statuses, err := z.Daemon.Admin.Sources(ctx, r.Zone, "")
+	if r.Sources.OldLeader = errors.Is(err, admin.ErrOldLeader); r.Sources.OldLeader {
+		return nil
+	}
+	r.Sources.AddProblems(statuses)
+	return err
 }
 
 // streams returns the names of the streams that the scheduler uses, and their configured limits.

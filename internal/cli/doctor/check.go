@@ -68,6 +68,7 @@ func diagnose(gateways []gatewayResponse, nats []natsResponse, now time.Time) *D
 	c.restrictions(zones)
 	c.s3Stores(zones)
 	c.modelServers(zones)
+	c.sources(zones)
 	c.tokens()
 	c.secrets()
 	c.access()

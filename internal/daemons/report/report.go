@@ -49,6 +49,8 @@ type Report struct {
 	Pending []catalogcache.Pending `json:"pending,omitempty"`
 	// Secrets is nil from releases without secrets.
 	Secrets *Secrets `json:"secrets,omitempty"`
+	// Sources is nil from releases without sources.
+	Sources *Sources `json:"sources,omitempty"`
 	// Access is nil from releases without accounts.
 	Access *Access `json:"access,omitempty"`
 	// Errors has the failed queries, by field name. "link" is that between a site and its hub.
