@@ -48,6 +48,33 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Model server {{ $labels.server }} of zone {{ $labels.zone }} is down."}
 
+      # The three alerts of sources need the metrics at /v1/metrics.
+      - alert: SourceStalled
+        expr: max by (zone, tenant, source) (rubato_source_state{state=~"starting|disconnected|backoff|blocked"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.tenant }}/{{ $labels.source }} is stalled in zone {{ $labels.zone }}."
+
+      - alert: SourceLagGrowing
+        expr: >
+          max by (zone, tenant, source) (rubato_source_lag_messages)
+          > max by (zone, tenant, source) (rubato_source_lag_messages offset 5m)
+          unless on(zone, tenant, source) rubato_source_state{state=~"paused|suspended"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.tenant }}/{{ $labels.source }} falls behind in zone {{ $labels.zone }}."
+
+      # A spool at its limit is full only most of the time, so this looks at five minutes.
+      - alert: SourceSpoolFull
+        expr: max by (zone, tenant, source) (max_over_time(rubato_source_spool_full[5m])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The spool of source {{ $labels.tenant }}/{{ $labels.source }} is full in zone {{ $labels.zone }}:
+            its MQTT broker will drop messages.
+
       - alert: DeadLettersDropped
         expr: sum by (zone) (increase(rubato_dead_letters_dropped_total[10m])) > 0
         labels: {severity: warning}

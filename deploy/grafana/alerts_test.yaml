@@ -52,3 +52,45 @@ tests:
         exp_alerts:
           - exp_labels: {zone: edge, server: gpu2, severity: warning}
             exp_annotations: {summary: Model server gpu2 of zone edge is down.}
+
+  # Source "a" reconnects. "b" stays stalled across a failover, for changing reasons.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_source_state{zone="z", tenant="t", source="a", state="disconnected"}', values: "0 1 1 0x10"}
+      - {series: 'rubato_source_state{zone="z", tenant="t", source="a", state="running"}', values: "1 0 0 1x10"}
+      - series: 'rubato_source_state{zone="z", tenant="t", source="b", state="disconnected", instance="s1"}'
+        values: "0 1x3 stale"
+      - series: 'rubato_source_state{zone="z", tenant="t", source="b", state="backoff", instance="s2"}'
+        values: "_x5 1x10"
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SourceStalled}
+      - eval_time: 7m
+        alertname: SourceStalled
+        exp_alerts:
+          - exp_labels: {zone: z, tenant: t, source: b, severity: warning}
+            exp_annotations: {summary: Source t/b is stalled in zone z.}
+
+  # Only "slow" falls behind without a reason. The spool of "paused" is full for a moment.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_source_lag_messages{zone="z", tenant="t", source="slow"}', values: "0+10x30"}
+      - {series: 'rubato_source_lag_messages{zone="z", tenant="t", source="burst"}', values: "0x5 90000-100x25"}
+      - {series: 'rubato_source_lag_messages{zone="z", tenant="t", source="paused"}', values: "0+10x30"}
+      - {series: 'rubato_source_state{zone="z", tenant="t", source="slow", state="paused"}', values: "0x30"}
+      - {series: 'rubato_source_state{zone="z", tenant="t", source="paused", state="paused"}', values: "1x30"}
+      - {series: 'rubato_source_spool_full{zone="z", tenant="t", source="paused"}', values: "0x9 1 0x20"}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: SourceLagGrowing}
+      - eval_time: 25m
+        alertname: SourceLagGrowing
+        exp_alerts:
+          - exp_labels: {zone: z, tenant: t, source: slow, severity: warning}
+            exp_annotations: {summary: Source t/slow falls behind in zone z.}
+      - {eval_time: 9m, alertname: SourceSpoolFull}
+      - eval_time: 10m
+        alertname: SourceSpoolFull
+        exp_alerts:
+          - exp_labels: {zone: z, tenant: t, source: paused, severity: critical}
+            exp_annotations:
+              summary: "The spool of source t/paused is full in zone z: its MQTT broker will drop messages."
+      - {eval_time: 20m, alertname: SourceSpoolFull}

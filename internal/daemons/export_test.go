@@ -11,6 +11,9 @@ import (
 // Metrics are those of the replica, which listens nowhere in an embedded cluster.
 func (g *Global) Metrics() prometheus.Gatherer { return g.reg }
 
+// SourceMetrics is what a scheduler adds to /v1/metrics.
+var SourceMetrics = sourceMetrics
+
 // TracerOf returns the tracer that a scheduler gives its gateway, and what sends the last spans.
 func TracerOf(ctx context.Context, scheduler string, log *slog.Logger) (tracer trace.Tracer, stop func()) {
 	t := newTraces(ctx, scheduler, log)

@@ -146,7 +146,7 @@ func scraped(ctx context.Context, t *testing.T) string {
 		promhttp.HandlerFor(daemon, promhttp.HandlerOpts{}).
 			ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	}
-	text := w.Body.String()
+	text := w.Body.String() + scrapedSources(api.SourceStatus{Zone: "edge", Tenant: "t", Name: "s"})
 	for _, path := range []string{"/metrics", "/v1/metrics"} {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, cl.GatewayURL("edge")+path, nil)
 		if err != nil {

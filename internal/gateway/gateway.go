@@ -40,6 +40,8 @@ type Deps struct {
 	Results  objectstore.Store
 	Log      *slog.Logger
 	Registry prometheus.Registerer
+	// OperatorMetrics adds to GET /v1/metrics. It may be nil.
+	OperatorMetrics prometheus.Collector
 	// Async and DeadLetters serve the retry policies and dead letters of asynchronous calls.
 	Async       AsyncSetter
 	DeadLetters *deadletter.Store
@@ -93,6 +95,9 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	pacer, finder, zones := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog}, zones{deps.Admin, deps.Zone}
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
+	if deps.OperatorMetrics != nil {
+		byFunction.registry.MustRegister(deps.OperatorMetrics)
+	}
 	recorder := &recorder{deps.Zone, finder, deps.Admin.Activity.Record}
 	limits := &tenantLimits{access: deps.Access, authOff: auth.off}
 	deps.Objects = &limitedStore{Store: deps.Objects, limits: limits}

@@ -1,0 +1,41 @@
+package daemons
+
+import (
+	"maps"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// sourceStates are those that a zone's leader reports.
+var sourceStates = [...]api.SourceState{
+	api.SourceStarting, api.SourceRunning, api.SourcePaused, api.SourceSuspended, api.SourceDisconnected,
+	api.SourceBackoff, api.SourceBlocked,
+}
+
+// sourceMetrics collects the state of each source. It names tenants, so it belongs to /v1/metrics, which needs a token.
+func sourceMetrics(statuses func(tenant string) []api.SourceStatus) prometheus.Collector {
+	return scraper(func(out chan<- prometheus.Metric) {
+		for _, s := range statuses("") {
+			metrics{out, prometheus.Labels{"zone": s.Zone, "tenant": s.Tenant, "source": s.Name}}.source(&s)
+		}
+	})
+}
+
+func (m metrics) source(s *api.SourceStatus) {
+	for _, state := range sourceStates {
+		with := metrics{m.out, maps.Clone(m.labels)}
+		with.labels["state"] = string(state)
+		with.flag("rubato_source_state", "1 for the state that the source is in.", s.State == state)
+	}
+	if s.Lag >= 0 {
+		m.gauge("rubato_source_lag_messages", "Messages that wait or are in progress.", float64(s.Lag))
+	}
+	m.counter("rubato_source_delivered_messages_total", "Messages that the function has handled.", s.Delivered)
+	m.counter("rubato_source_failed_calls_total", "Calls that failed for some or all of their messages.", s.FailedCalls)
+	m.counter("rubato_source_dead_letters_total", "Messages that became dead letters.", s.DeadLetters)
+	m.gauge("rubato_source_failing_keys", "Keys that wait for the retry of a message.", float64(s.FailingKeys))
+	m.gauge("rubato_source_spool_bytes", "Size of the spooled MQTT messages.", float64(s.SpoolBytes))
+	m.flag("rubato_source_spool_full", "1 while the MQTT broker has to queue or drop further messages.", s.SpoolFull)
+}
