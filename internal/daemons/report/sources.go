@@ -48,8 +48,8 @@ func NewSources(all []api.Resource, brokers func(tenant string) []api.Broker) *S
 	return s
 }
 
-// AddProblems adds the statuses that have a problem. Operators do not see the errors of tenants' functions, so it leaves
-// out the last error, and replaces the problem of a backoff, which quotes one.
+// AddProblems adds the statuses that have a problem. Operators do not see the errors of tenants' functions, so it
+// leaves out the last error, and replaces the problem of a backoff, which quotes one.
 func (s *Sources) AddProblems(statuses []api.SourceStatus) {
 	for _, t := range statuses {
 		if t.State == api.SourceBackoff {
