@@ -17,7 +17,7 @@ import (
 // drivers returns a driver for each kind of broker. None connects before a source uses it.
 func (z *Zone) drivers() map[broker.Kind]broker.Driver {
 	return map[broker.Kind]broker.Driver{
-		broker.MQTT: mqttbroker.New(z.spool()), broker.Kafka: kafkabroker.Driver{}, broker.NATS: natsbroker.New(),
+		broker.MQTT: mqttbroker.New(z.spool()), broker.Kafka: kafkabroker.Driver{}, broker.NATS: &natsbroker.Driver{},
 	}
 }
 
