@@ -6,7 +6,26 @@ import (
 	"testing"
 
 	"github.com/eclipse/paho.golang/packets"
+
+	"github.com/rubato-faas/rubato/internal/broker"
 )
+
+func TestReadCutsLargePayloads(t *testing.T) {
+	var stream bytes.Buffer
+	for _, size := range []int{broker.MaxValueBytes + 3, 1} {
+		p := &packets.Publish{Topic: "t", Payload: make([]byte, size), Properties: &packets.Properties{}}
+		if _, err := p.WriteTo(&stream); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := &conn{in: bufio.NewReader(&stream)}
+	for _, want := range [][2]int{{broker.MaxValueBytes, 3}, {1, 0}} {
+		p, err := c.read(nil)
+		if got := [2]int{len(p.message.Value), int(p.message.CutBytes)}; err != nil || got != want {
+			t.Errorf("got %d bytes and cut bytes, want %d: %v", got, want, err)
+		}
+	}
+}
 
 // FuzzRead compares the messages with what the library decodes.
 func FuzzRead(f *testing.F) {

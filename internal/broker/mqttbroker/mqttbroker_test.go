@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/mqtttest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
+	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -177,14 +178,14 @@ func TestPayloadsAndHeaders(t *testing.T) {
 	b, d, s := setUp(t, mqtttest.Config{}, "t/#")
 	dropped := watchLog(s, "dropping the properties")
 	c := open(t, d, s)
-	large := strings.Repeat("0123456789abcde\xff", broker.MaxValueBytes/16)
+	large := strings.Repeat("0123456789abcde\xff", soaktest.Pick(3<<20, broker.MaxValueBytes)/16) // above max_payload
 	wide := packets.User{Key: "k", Value: strings.Repeat("v", 60_000)}
 	b.PublishMessages(
 		mqtttest.Message{Topic: "t/ü", Value: "\xff\x00", Properties: packets.Properties{
 			ContentType: "image/png", ResponseTopic: "reply", CorrelationData: []byte{0xfe},
 			User: []packets.User{{Key: "k", Value: "1"}, {Key: "k", Value: "2"}},
 		}},
-		mqtttest.Message{Topic: "t", Value: large + "cut"},
+		mqtttest.Message{Topic: "t", Value: large},
 		mqtttest.Message{Topic: "t", Properties: packets.Properties{User: []packets.User{wide, wide, wide, wide, wide}}},
 	)
 	got := brokertest.Expect(t, c, "\xff\x00", large, "")
@@ -195,8 +196,8 @@ func TestPayloadsAndHeaders(t *testing.T) {
 	if got[0].Topic != "t/ü" || !reflect.DeepEqual(got[0].Headers, want) {
 		t.Errorf("topic %q with headers %q, want %q", got[0].Topic, got[0].Headers, want)
 	}
-	if got[1].CutBytes != 3 || got[2].Value == nil || got[2].Headers != nil || dropped.Load() != 1 {
-		t.Errorf("%d bytes cut, then %.20v with %d warnings", got[1].CutBytes, got[2], dropped.Load())
+	if got[2].Value == nil || got[2].Headers != nil || dropped.Load() != 1 {
+		t.Errorf("the message with large properties is %.20v, with %d warnings", got[2], dropped.Load())
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/broker/brokertest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
@@ -131,12 +132,13 @@ var large = strings.Repeat("x", 2*maxChunkBytes)
 func TestGroupCommit(t *testing.T) {
 	s, js := setUp(t)
 	l := open(t, s, "acme", "a")
-	var writes atomic.Int32
-	entered, proceed := make(chan struct{}), make(chan struct{})
+	entered, proceed := make(chan struct{}, 1), make(chan struct{})
 	js.set(func(r record, write func() error) error {
-		if r.chunks > 0 && writes.Add(1) == 1 {
-			close(entered)
+		if r.next == 1 {
+			tasks.Notify(entered)
 			<-proceed
+		} else if r.next != 4 {
+			t.Errorf("a batch ends at offset %d, although more messages wait", r.next)
 		}
 		return write()
 	})
@@ -150,8 +152,8 @@ func TestGroupCommit(t *testing.T) {
 	polltest.Until(t, "all are stored", func() bool { return l.State().Unfetched == 4 })
 	sent := js.Conn().Stats().OutMsgs
 	all := brokertest.Expect(t, l, "a", "b", "c", "d")
-	if requests := js.Conn().Stats().OutMsgs - sent; writes.Load() != 2 || requests > 1 { // one may be a purge
-		t.Errorf("%d writes, and %d requests to fetch", writes.Load(), requests)
+	if requests := js.Conn().Stats().OutMsgs - sent; requests > 1 { // one may be a purge
+		t.Errorf("%d requests to fetch what has just been written", requests)
 	}
 
 	brokertest.CommitAfter(t, l, &all[1]) // within a batch
@@ -190,10 +192,10 @@ func TestReplacedWriter(t *testing.T) {
 	s, js := setUp(t)
 	old := open(t, s, "acme", "a")
 	old.put("a")
-	stalled, proceed := make(chan struct{}), make(chan struct{})
+	stalled, proceed := make(chan struct{}, 1), make(chan struct{})
 	js.set(func(r record, write func() error) error {
 		if r.writer == old.writer && r.index == 1 {
-			close(stalled)
+			tasks.Notify(stalled)
 			<-proceed
 		}
 		return write()
