@@ -62,9 +62,12 @@ func (s *sources) await(ctx context.Context, r *api.Resource) sourceView {
 			replies.zones = append(replies.zones, zoneReply[[]api.SourceStatus]{zoneError: f})
 		}
 	}
-	replies.zones = append(replies.zones, askZones(ctx, names, admin.Timeout,
+	replies.zones = append(replies.zones, askZones(ctx, names, 2*admin.Timeout,
 		func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
 			status, err := s.zones.admin.AwaitSource(ctx, zone, r)
+			if err == nil && status.State == api.SourceStarting { // by default, Kafka delays a new group by 3 seconds
+				status, err = s.zones.admin.AwaitSource(ctx, zone, r)
+			}
 			return []api.SourceStatus{status}, err
 		})...)
 	slices.SortFunc(replies.zones, func(a, b zoneReply[[]api.SourceStatus]) int { return cmp.Compare(a.zone, b.zone) })

@@ -35,6 +35,7 @@ prints 'sensors/7 is too hot: 93' '{try-it-3}'
 ({watch-and-control-a-source-1}
 ) >out
 grep -E '^readings +plant .* running' out
+prints '^rubato_source_delivered_messages_total.*source="readings".* 1$' 'curl -s localhost:7070/v1/metrics'
 {failing-messages-1}
 prints 'Expecting value' 'rubato source list'
 {failing-messages-2}

@@ -81,10 +81,14 @@ func (r *runner) sample(c *consumer) error {
 	defer r.mu.Unlock()
 	h := &r.history
 	h.delivered = append(h.delivered[max(len(h.delivered)-rateSamples, 0):], s.Delivered)
-	if problem := s.Problem != ""; problem && !h.problem {
-		r.log.Warn("source has a problem", "state", s.State, "problem", s.Problem)
-	} else if !problem && h.problem {
+	switch problem := s.Problem != ""; {
+	case problem == h.problem:
+	case !problem:
 		r.log.Info("source has recovered")
+	case s.State == api.SourceBackoff: // its text has the function's error, which is for the tenant only
+		r.log.Warn("the calls of a source fail", "spool_full", s.SpoolFull)
+	default:
+		r.log.Warn("source has a problem", "state", s.State, "problem", s.Problem)
 	}
 	if h.problem = s.Problem != ""; state.Err != nil {
 		h.failed(describe(state.Err))
