@@ -25,8 +25,8 @@ func newBench(getenv func(string) string) *cobra.Command {
 		Long:    "Run a benchmark and print a table. With -o json, print one document: {bench, results, env}.",
 		Example: "  rubato bench invoke -o json",
 	}
-	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchEdge(), newBenchProxies(),
-		newBenchReal(), newBenchSandbox(), newBenchSwarm())
+	cmd.AddCommand(newBenchBasics(), newBenchInvoke(getenv), newBenchDecide(), newBenchEdge(), newBenchEvents(),
+		newBenchProxies(), newBenchReal(), newBenchSandbox(), newBenchSwarm())
 	return cmd
 }
 

@@ -9,15 +9,17 @@ import (
 
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/base/pid1"
+	"github.com/rubato-faas/rubato/internal/bench"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 )
 
-// serveOrSupervise takes over a process that a node has started as an example function, or that is a container's PID 1.
+// serveOrSupervise takes over a process that a node has started as a built-in function, or that is a container's PID 1.
 func serveOrSupervise() (code int, done bool) {
 	functions.Serve(os.Args[1:])
+	bench.ServeEventsFunction(os.Args[1:])
 	return pid1.Supervise(os.Stderr)
 }
 

@@ -117,21 +117,6 @@ func (t *target) startBare(ctx context.Context) error {
 	return errors.Join(x.await(ctx, startTimeout, func() error { return get(ctx, t.hc, url) }), t.add(x.name, url))
 }
 
-// startUp starts "rubato up", and returns its gateway.
-func (t *target) startUp(ctx context.Context, name string, flags ...string) (_ *child, gateway string, _ error) {
-	addr, err := freeport.Address()
-	if err != nil {
-		return nil, "", err
-	}
-	args := append([]string{"up", "--data", filepath.Join(t.dir, name), "--listen", addr}, flags...)
-	x, err := t.start(name, nil, args...)
-	if err != nil {
-		return nil, "", err
-	}
-	gateway, x.graceful = "http://"+addr, true
-	return x, gateway, x.await(ctx, startTimeout, func() error { return x.hasLogged("leave it running") })
-}
-
 func (t *target) deployPython(ctx context.Context) error {
 	if _, err := exec.LookPath("python3"); err != nil && t.o.Server == "" {
 		t.notes = append(t.notes, "python: not measured, because python3 is not installed")

@@ -52,6 +52,27 @@ func (o *EdgeOptions) Validate() error {
 }
 
 // Validate reports all errors in the options.
+func (o *EventsOptions) Validate() error {
+	var v api.Validator
+	// Message IDs have nine digits.
+	v.Require(o.Messages == 0 || o.Messages >= eventKeys && o.Messages <= 5e6, "%d messages: want %d-5000000",
+		o.Messages, eventKeys)
+	v.Require(o.Rounds >= 1 && o.Rounds <= 50, "%d rounds: want 1-50", o.Rounds)
+	v.Require(o.Duration >= waitPerBatch && o.Duration <= time.Minute, "duration %v: want %v-1m", o.Duration, waitPerBatch)
+	for _, kind := range o.Only {
+		v.Require(slices.Contains(EventBrokers(), kind), "broker %.60q: want %s", kind, strings.Join(EventBrokers(), ", "))
+	}
+	var kinds []string
+	for _, b := range o.Brokers {
+		kind, _, err := parseBroker(b)
+		v.Require(err == nil, "%v", err)
+		v.Require(err != nil || !slices.Contains(kinds, kind), "two %s brokers: want at most one of each kind", kind)
+		kinds = append(kinds, kind)
+	}
+	return v.Err()
+}
+
+// Validate reports all errors in the options.
 func (o *InvokeOptions) Validate() error {
 	var v api.Validator
 	v.Require(o.Calls >= 1 && o.Calls <= 1e7, "%d calls: want 1-1e7", o.Calls)

@@ -32,6 +32,8 @@ type processes struct {
 	all     []*child
 	// Where daemons find NATS and etcd.
 	natsURL, etcdURL string
+	// detached processes do not get the terminal's interrupt.
+	detached bool
 }
 
 // child is one subprocess.
@@ -92,7 +94,8 @@ func (p *processes) startProgram(name, program string, env []string, args ...str
 	defer func() { _ = out.Close() }()
 	x.cmd = exec.Command(program, args...)
 	x.cmd.Env = append(slices.DeleteFunc(os.Environ(), isSetting), env...)
-	x.cmd.Stdout, x.cmd.Stderr, x.cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	x.cmd.Stdout, x.cmd.Stderr = out, out
+	x.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: p.detached}
 	if err := x.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
@@ -125,6 +128,21 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 	}
 	x.url, x.graceful = "http://"+addr, kind == "node"
 	return x, x.await(ctx, startTimeout, func() error { return get(ctx, p.hc, x.url+"/readyz") })
+}
+
+// startUp starts "rubato up", and returns its gateway.
+func (p *processes) startUp(ctx context.Context, name string, flags ...string) (_ *child, gateway string, _ error) {
+	addr, err := freeport.Address()
+	if err != nil {
+		return nil, "", err
+	}
+	args := append([]string{"up", "--data", filepath.Join(p.dir, name), "--listen", addr}, flags...)
+	x, err := p.start(name, nil, args...)
+	if err != nil {
+		return nil, "", err
+	}
+	gateway, x.graceful = "http://"+addr, true
+	return x, gateway, x.await(ctx, startTimeout, func() error { return x.hasLogged("leave it running") })
 }
 
 func (p *processes) coordinator(ctx context.Context) (*child, error) {
