@@ -22,6 +22,7 @@ type EventsOptions struct {
 	// Duration is the measured time of each latency run.
 	Duration time.Duration
 	Progress Progress
+	short    bool // see Shorten
 }
 
 // DefaultEventsOptions returns options for two to three minutes per broker.
@@ -30,7 +31,9 @@ func DefaultEventsOptions() EventsOptions {
 }
 
 // Shorten makes the run a smoke test of a few seconds per broker.
-func (o *EventsOptions) Shorten() { o.Messages, o.Rounds, o.Duration = 3*eventKeys, 1, waitPerBatch }
+func (o *EventsOptions) Shorten() {
+	o.Messages, o.Rounds, o.Duration, o.short = 3*eventKeys, 1, waitPerBatch, true
+}
 
 // The kinds of brokers. They are also the schemes of their URLs.
 const (

@@ -21,6 +21,8 @@ type gate struct {
 	opened context.Context // done while the gate is shut
 	cancel context.CancelFunc
 	first  time.Time // of the first connection since it was opened
+	// accepted counts all connections, and active those that are not closed.
+	accepted, active int
 }
 
 // newGate returns an open gate on loopback. The result must be closed.
@@ -63,9 +65,21 @@ func (g *gate) firstConnection() time.Time {
 	return g.first
 }
 
-func (g *gate) forward(client net.Conn) {
-	defer func() { _ = client.Close() }()
+func (g *gate) connections() (accepted, active int) {
 	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.accepted, g.active
+}
+
+func (g *gate) forward(client net.Conn) {
+	defer func() {
+		_ = client.Close()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.active--
+	}()
+	g.mu.Lock()
+	g.accepted, g.active = g.accepted+1, g.active+1
 	opened := g.opened
 	if g.first.IsZero() {
 		g.first = time.Now()

@@ -3,6 +3,7 @@ package bench
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -11,17 +12,17 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 )
 
 const (
-	// mqttWindow is the plain consumer's Receive Maximum, and so its largest group. A larger one is slower: the library
-	// searches the unacknowledged messages for each new one.
-	mqttWindow = 1024
-	// mqttAckInterval is how often the library sends the acknowledgements that are due.
-	mqttAckInterval = time.Millisecond
+	// mqttWindow is the plain consumer's Receive Maximum, the same as a source's.
+	mqttWindow = 1 << 15
+	// mqttGroupBytes is the plain consumer's read buffer, and about its largest group.
+	mqttGroupBytes = 1 << 20
 	// mqttSessionSeconds is how long a broker keeps the plain consumer's session, if it is not removed.
 	mqttSessionSeconds = 3600
 )
@@ -62,27 +63,16 @@ type mqttClient struct {
 }
 
 func connectMQTT(ctx context.Context, address, gate, dir string) (*mqttClient, error) {
-	publisher, err := dialMQTT(ctx, address, paho.ClientConfig{PacketTimeout: stallTimeout},
-		&paho.Connect{CleanStart: true})
+	publisher, err := dialMQTT(ctx, address, &paho.Connect{CleanStart: true})
 	return &mqttClient{address: address, gate: gate, dir: dir, publisher: publisher}, err
 }
 
-// bufferedConn spares the library three system calls for each packet that it reads.
-type bufferedConn struct {
-	*net.TCPConn // writes a packet with one system call
-	r            *bufio.Reader
-}
-
-func (c bufferedConn) Read(p []byte) (int, error) { return c.r.Read(p) }
-
-func dialMQTT(ctx context.Context, address string, cfg paho.ClientConfig, connect *paho.Connect) (*paho.Client, error) {
+func dialMQTT(ctx context.Context, address string, connect *paho.Connect) (*paho.Client, error) {
 	conn, err := (&net.Dialer{Timeout: brokerTimeout}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	cfg.Conn = bufferedConn{conn.(*net.TCPConn), bufio.NewReaderSize(conn, 64<<10)}
-	c := paho.NewClient(cfg)
-	connect.KeepAlive = 60
+	c := paho.NewClient(paho.ClientConfig{Conn: conn, PacketTimeout: stallTimeout})
 	_, err = c.Connect(ctx, connect) // it closes the connection after an error
 	return c, err
 }
@@ -99,7 +89,7 @@ func (c *mqttClient) create(_ context.Context, topic string) (string, error) {
 
 // remove replaces the plain consumer's session with one that expires at once.
 func (c *mqttClient) remove(ctx context.Context, topic string) error {
-	client, err := dialMQTT(ctx, c.address, paho.ClientConfig{}, &paho.Connect{ClientID: topic, CleanStart: true})
+	client, err := dialMQTT(ctx, c.address, &paho.Connect{ClientID: topic, CleanStart: true})
 	if err == nil {
 		disconnectMQTT(client)
 	}
@@ -127,7 +117,7 @@ func persistentSession(topic string) *paho.Connect {
 
 // subscribe makes the plain consumer's session, for which the broker then queues the messages.
 func (c *mqttClient) subscribe(ctx context.Context, topic string) error {
-	client, err := dialMQTT(ctx, c.address, paho.ClientConfig{}, persistentSession(topic))
+	client, err := dialMQTT(ctx, c.address, persistentSession(topic))
 	if err != nil {
 		return err
 	}
@@ -136,67 +126,63 @@ func (c *mqttClient) subscribe(ctx context.Context, topic string) error {
 	return err
 }
 
-// consume appends what has arrived to a file and syncs it. Then it handles and acknowledges that group.
+// consume appends what has arrived to a file and syncs it. Then it handles that group, and acknowledges it with one
+// write. Like a source it uses only the library's packets: its client writes each acknowledgement separately.
 func (c *mqttClient) consume(ctx context.Context, topic string, l *ledger, fetching func()) (err error) {
 	file, err := os.Create(filepath.Join(c.dir, "plain.spool"))
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	arrived := make(chan *paho.Publish, mqttWindow)
 	fetching()
-	client, err := dialMQTT(ctx, c.gate, paho.ClientConfig{
-		EnableManualAcknowledgment: true, SendAcksInterval: mqttAckInterval,
-		OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(p paho.PublishReceived) (bool, error) {
-			select {
-			case arrived <- p.Packet:
-			case <-ctx.Done():
-			}
-			return true, nil
-		}},
-	}, persistentSession(topic))
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.gate)
 	if err != nil {
 		return err
 	}
-	defer disconnectMQTT(client)
-	defer cancel() // the callback must return first
-	for {
-		select {
-		case p := <-arrived:
-			group := append(make([]*paho.Publish, 0, 1+len(arrived)), p)
-			for len(group) < cap(group) {
-				group = append(group, <-arrived)
-			}
-			if err := spoolGroup(file, client, group, l); err != nil {
-				return err
-			}
-		case <-client.Done():
-			return errors.New("the broker has closed the plain consumer's connection")
-		case <-ctx.Done():
-			return ctx.Err()
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	connect := persistentSession(topic).Packet()
+	connect.ProtocolName, connect.ProtocolVersion = "MQTT", 5
+	if _, err := connect.WriteTo(conn); err != nil {
+		return err
+	}
+	in := bufio.NewReaderSize(conn, mqttGroupBytes)
+	for g := new(mqttGroup); ; {
+		if err := g.read(in); err != nil {
+			return err
+		}
+		if _, err := file.Write(g.lines); err != nil {
+			return err
+		}
+		if err := file.Sync(); err != nil {
+			return err
+		}
+		l.record(time.Now(), g.ids...)
+		if _, err := conn.Write(g.acks); err != nil {
+			return err
 		}
 	}
 }
 
-func spoolGroup(file *os.File, client *paho.Client, group []*paho.Publish, l *ledger) error {
-	lines, ids := make([]byte, 0, 2*messageBytes*len(group)), make([]int, len(group))
-	for i, p := range group {
-		lines = append(append(lines, p.Topic...), ' ')
-		lines = append(append(lines, p.Payload...), '\n')
-		ids[i] = messageID(p.Payload)
-	}
-	if _, err := file.Write(lines); err != nil {
-		return err
-	}
-	if err := file.Sync(); err != nil {
-		return err
-	}
-	l.record(time.Now(), ids...)
-	for _, p := range group {
-		if err := client.Ack(p); err != nil {
-			return err
+// mqttGroup has the messages that the plain consumer syncs at once.
+type mqttGroup struct {
+	lines, acks []byte
+	ids         []int
+}
+
+// read replaces the group with the messages that have arrived. It waits for at least one.
+func (g *mqttGroup) read(in *bufio.Reader) error {
+	g.lines, g.acks, g.ids = g.lines[:0], g.acks[:0], g.ids[:0]
+	for len(g.ids) == 0 || in.Buffered() > 0 && len(g.lines) < mqttGroupBytes {
+		packet, err := packets.ReadPacket(in)
+		if err != nil {
+			return fmt.Errorf("read from the broker: %w", err)
+		}
+		if p, ok := packet.Content.(*packets.Publish); ok { // a broker that rejects the client closes the connection
+			g.lines = append(append(g.lines, p.Topic...), ' ')
+			g.lines = append(append(g.lines, p.Payload...), '\n')
+			g.acks = binary.BigEndian.AppendUint16(append(g.acks, packets.PUBACK<<4, 2), p.PacketID)
+			g.ids = append(g.ids, messageID(p.Payload))
 		}
 	}
 	return nil

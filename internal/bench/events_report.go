@@ -10,6 +10,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/stats"
 )
 
+// maxIdleCPU is the share of the host's CPU time above which other programs must have run beside the HTTP calls.
+const maxIdleCPU = 0.5
+
 // EventsResult is the document that `rubato bench events -o json` prints. Its Results are the medians of the rounds.
 type EventsResult struct {
 	Report
@@ -77,6 +80,9 @@ func (r *EventsResult) add(c *BrokerComparison) {
 	r.Brokers = append(r.Brokers, c)
 	for _, s := range c.Series {
 		r.Add(c.Kind+"."+s.Name, stats.Median(s.Rounds), s.Unit)
+		if s.Name == "http.alone.host_cpu" && slices.Max(s.Rounds) > 100*maxIdleCPU {
+			r.Note("NOT VALID: the machine's cores were %.0f %% busy without a backlog during %s.", slices.Max(s.Rounds), c.Kind)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -75,8 +76,8 @@ func (r *eventRig) close() error {
 	if r.up != nil {
 		r.up.stop()
 	}
-	for i := range r.closers {
-		r.closers[len(r.closers)-1-i]()
+	for _, closer := range slices.Backward(r.closers) {
+		closer()
 	}
 	return r.stop()
 }

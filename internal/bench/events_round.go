@@ -59,24 +59,26 @@ func (r *eventRig) steps(out *eventRound) []eventStep {
 			return r.callWhile(ctx, func() bool { return time.Now().Before(end) }, &out.alone)
 		}},
 		{"HTTP, waiting", func(ctx context.Context) error {
-			return r.callBeside(ctx, waitingFunction, waitingBacklog(r.o.Duration), &out.besideWaiting)
+			return r.callBeside(ctx, waitingFunction, r.o.waitingBacklog(), &out.besideWaiting)
 		}},
 	}
 }
 
-// waitingBacklog returns the number of messages that keep the waiting function busy for d, if its batches are full.
-func waitingBacklog(d time.Duration) int {
-	return int(d/waitPerBatch) * maxWaiting * api.DefaultBatchSize
+// waitingBacklog returns the number of messages that keep the waiting function busy for at least Duration.
+func (o *EventsOptions) waitingBacklog() int {
+	if o.short {
+		return 2 * maxWaiting // each may take a call
+	}
+	return int(o.Duration/waitPerBatch) * maxWaiting * api.DefaultBatchSize
 }
 
-// warmUp starts the sandboxes of all functions, and trains the predictor. With a single round, which is a smoke test,
-// it only starts those that take long.
+// warmUp starts the sandboxes of all functions, and trains the predictor.
 func (r *eventRig) warmUp(ctx context.Context) error {
-	var discarded httpRun
-	if r.o.Rounds == 1 {
-		return r.callWhile(ctx, func() bool { return false }, &discarded)
+	if r.o.short {
+		return nil
 	}
-	if err := r.callBeside(ctx, waitingFunction, waitingBacklog(r.o.Duration), &discarded); err != nil {
+	var discarded httpRun
+	if err := r.callBeside(ctx, waitingFunction, r.o.waitingBacklog(), &discarded); err != nil {
 		return err
 	}
 	return r.callBeside(ctx, emptyFunction, r.messages, &discarded)

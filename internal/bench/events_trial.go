@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,8 +45,8 @@ func (r *eventRig) trial(ctx context.Context, function string, backlog, more int
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerTimeout)
 		defer cancel()
-		for i := range t.undo {
-			err = errors.Join(err, t.undo[len(t.undo)-1-i](ctx))
+		for _, undo := range slices.Backward(t.undo) {
+			err = errors.Join(err, undo(ctx))
 		}
 	}()
 	// An interrupt waits for requests that create something, so that it can be removed.
@@ -124,8 +125,33 @@ func (t *eventTrial) addSource(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("add a source: %w", err)
 	}
-	t.undo = append(t.undo, func(ctx context.Context) error { return t.rig.cluster.DeleteSource(ctx, t.topic) })
+	t.undo = append(t.undo, t.deleteSource)
 	return nil
+}
+
+// deleteSource also waits until the zone has connected to an MQTT broker, to discard the session there. The other
+// brokers forget a consumer with its topic.
+func (t *eventTrial) deleteSource(ctx context.Context) error {
+	g := t.rig.gate
+	if g == nil {
+		return t.rig.cluster.DeleteSource(ctx, t.topic)
+	}
+	// After an interrupt, the next connection could otherwise be the consumer's.
+	if err := t.awaitRunning(ctx); err != nil {
+		return err
+	}
+	before, _ := g.connections()
+	if err := t.rig.cluster.DeleteSource(ctx, t.topic); err != nil {
+		return err
+	}
+	for {
+		if accepted, active := g.connections(); accepted > before && active == 0 {
+			return nil
+		}
+		if err := Pause(ctx, pollInterval); err != nil {
+			return fmt.Errorf("the broker may still have the session of source %s: %w", t.topic, err)
+		}
+	}
 }
 
 func (t *eventTrial) sourceStatus(ctx context.Context) (api.SourceStatus, error) {
