@@ -20,6 +20,8 @@ store:
 async:
   replicas: 1     # 3 with three NATS servers
   keep: 1h        # retention of results
+spool:            # MQTT messages that wait for their function; has the replicas of async
+  max_bytes: 1073741824 # 1 GiB, reserved in NATS from the first MQTT source on
 http:             # gateway, metrics and health checks; http.tls enables HTTPS
   listen: 127.0.0.1:7070
   # At shutdown, /readyz fails for this long before the gateway closes, so that the load balancer
@@ -35,6 +37,17 @@ gateway:
   # custom_domains: {shop.example.org: shop.acme}
   # certificates: {/etc/rubato/fn.pem: /etc/rubato/fn.key}
   # trusted_proxies: [10.0.0.0/24] # load balancers whose X-Forwarded-For is trusted
+# Brokers that sources can consume, the same on all schedulers of the zone. See
+# docs/reference/brokers.md.
+# brokers:
+#   - name: plant
+#     kind: mqtt  # mqtt, kafka or nats
+#     addresses: ["mqtt.example.org:8883"]
+#     tls: {enable: true}
+#     user: rubato
+#     password_file: /etc/rubato/plant.password
+#     tenants: ["*"]
+#     topic_prefixes: ["{tenant}/"]
 zone:
   zone: edge
   tier: edge      # edge or core

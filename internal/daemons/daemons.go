@@ -88,6 +88,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	}
 	deps.Store, deps.Objects = remote.store(z.conn.models, modelsOf), z.conn.objects
 	deps.ObjectsAt, deps.ResultsAt = remote.at(objectsOf), remote.at(resultsOf)
+	if deps.Brokers, err = z.brokers(); err != nil {
+		return nil, err
+	}
 	if cfg.Site != "" {
 		deps.Fetch = objects.Fetch
 	}
@@ -126,7 +129,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		RecordAction: z.Daemon.Catalog.Deployer().RecordAction,
 		Async:        z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
-		Schedules: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
+		Schedules: resources, Sources: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)
