@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -72,14 +74,19 @@ func newEventRig(o *EventsOptions, kind string) (*eventRig, error) {
 	return &eventRig{processes: p, o: o, kind: kind, messages: cmp.Or(o.Messages, defaultBacklog[kind])}, nil
 }
 
-func (r *eventRig) close() error {
+// close also reports a cluster that has crashed, since its log is removed.
+func (r *eventRig) close() (err error) {
 	if r.up != nil {
 		r.up.stop()
+		output, _ := os.ReadFile(r.up.log) // without it, the failed step's error remains
+		if _, trace, crashed := strings.Cut(string(output), "\npanic: "); crashed {
+			err = fmt.Errorf("the cluster has crashed: %.1000s", trace)
+		}
 	}
 	for _, closer := range slices.Backward(r.closers) {
 		closer()
 	}
-	return r.stop()
+	return errors.Join(err, r.stop())
 }
 
 func (r *eventRig) prepare(ctx context.Context) error {
