@@ -41,9 +41,11 @@ type world struct {
 	openErr   error
 	state     broker.State
 	deleted   int
+	swept     bool
 
 	running    map[string]string // as in Zone.Running
 	unreported bool
+	replaced   bool
 	handled    []string
 }
 
@@ -128,7 +130,10 @@ func (w *world) Sync(context.Context) (err error) {
 	return err
 }
 
-func (w *world) Leads() bool { return true }
+func (w *world) Leads() (leads bool) {
+	w.do(func() { leads = !w.replaced })
+	return leads
+}
 
 func (w *world) Running(context.Context, string) (calls map[string]string, complete bool, _ error) {
 	w.do(func() { calls, complete = maps.Clone(w.running), !w.unreported })
@@ -161,7 +166,14 @@ func (w *world) Call(ctx context.Context, inv *api.Invocation, payload []byte, _
 }
 
 func (w *world) List(string) []api.Broker   { return []api.Broker{{Name: "plant"}} }
-func (w *world) Spoolers() []broker.Spooler { return nil }
+func (w *world) Spoolers() []broker.Spooler { return []broker.Spooler{w} }
+
+func (w *world) Sweep(_ context.Context, exists func(tenant, id string) bool) error {
+	if id := readings().Source.ID; !exists("acme", id) {
+		w.do(func() { w.swept = true })
+	}
+	return nil
+}
 
 func (w *world) Resolve(_ string, s *api.EventSource, secret []byte) (broker.Kind, broker.Driver, broker.Endpoint, error) {
 	if s.Broker != "plant" {
