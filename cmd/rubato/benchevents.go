@@ -4,6 +4,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,10 +37,13 @@ start with "rubato-bench-", which are deleted afterward.`,
 	f.IntVar(&o.Messages, "messages", 0, "size of a backlog (default: 50,000 to 500,000, depending on the broker)")
 	f.IntVar(&o.Rounds, "rounds", o.Rounds, "repetitions of each measurement, in alternating order")
 	f.DurationVar(&o.Duration, "duration", o.Duration, "measured time of each latency run")
-	for _, name := range []string{"messages", "rounds", "duration"} {
-		cmd.MarkFlagsMutuallyExclusive("short", name)
+	validate := func() error {
+		if *short && slices.ContainsFunc([]string{"messages", "rounds", "duration"}, f.Changed) {
+			return errors.New("--short replaces --messages, --rounds and --duration")
+		}
+		return o.Validate()
 	}
-	measure(cmd, &o.Progress, o.Validate, func(ctx context.Context) (*bench.EventsResult, error) {
+	measure(cmd, &o.Progress, validate, func(ctx context.Context) (*bench.EventsResult, error) {
 		if *short {
 			o.Shorten()
 		}

@@ -43,6 +43,9 @@ func (r *eventRig) trial(ctx context.Context, function string, backlog, more int
 	r.nextID += backlog + more
 	r.collector.ledger.Store(t.ledger)
 	defer func() {
+		if ctx.Err() != nil {
+			err = ctx.Err() // other errors only follow from it
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerTimeout)
 		defer cancel()
 		for _, undo := range slices.Backward(t.undo) {
