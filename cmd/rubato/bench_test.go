@@ -59,3 +59,9 @@ func TestIntegrationBenchEdge(t *testing.T) {
 		}
 	}
 }
+
+// A source and a plain consumer receive all messages of a real NATS server.
+func TestIntegrationBenchEvents(t *testing.T) {
+	t.Parallel()
+	benchEvents(t, "nats", "--short")
+}
