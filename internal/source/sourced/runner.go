@@ -137,6 +137,7 @@ func (r *runner) consume(term, ctx context.Context, d *definition, s *subscripti
 	}
 	r.mu.Lock()
 	r.applied, r.consumer, r.openErr = *d, c, nil
+	r.history.delivered = []uint64{r.history.counters.Delivered}
 	r.mu.Unlock()
 	r.log.Info("source subscribed", "broker", d.Source.Broker)
 	defer func() {
