@@ -59,7 +59,6 @@ type Daemon struct {
 	queries  *queries
 	models   *discovery
 	roster   *roster
-	batches  BatchHandler
 
 	// Owned by the loop.
 	term     *term       // nil unless this scheduler leads

@@ -44,6 +44,7 @@ type scheduler struct {
 	*env
 	sessions *session.Manager
 	purger   *purger
+	batches  BatchHandler
 	controls func(function string) api.Controls
 	copying  func() int // see api.Digest
 	mailbox  *tasks.Mailbox[message]

@@ -19,7 +19,7 @@ const maxSourceProblems = 100
 type BatchHandler func(ctx context.Context, inv *api.Invocation, payload []byte, messages int) *wire.Response
 
 // HandleBatches sets the handler for the calls of sources. Call it before Run.
-func (d *Daemon) HandleBatches(h BatchHandler) { d.batches = h }
+func (d *Daemon) HandleBatches(h BatchHandler) { d.sched.batches = h }
 
 func newSources(d *Daemon) *sourced.Manager {
 	deps := sourced.Deps{
@@ -70,10 +70,10 @@ func (z sourceZone) Secret(tenant, name string) ([]byte, error) {
 }
 
 func (z sourceZone) Call(ctx context.Context, inv *api.Invocation, payload []byte, messages int) *wire.Response {
-	if z.batches == nil {
+	if z.sched.batches == nil {
 		return callers.Rejection(inv.ID, api.CodeUnavailable, "this scheduler does not run the calls of sources", 0)
 	}
-	return z.batches(ctx, inv, payload, messages)
+	return z.sched.batches(ctx, inv, payload, messages)
 }
 
 // sourceStatuses serves admin.Client.Sources.
