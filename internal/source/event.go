@@ -41,6 +41,9 @@ const (
 	// EvPause stops new calls and fetches, until EvResume.
 	EvPause
 	EvResume
+	// EvDrain stops fetches for good, and drops the messages that follow the last one that was in a call. Earlier ones
+	// are still delivered: a position cannot pass them, so the next consumer would repeat what follows them.
+	EvDrain
 	// EvSkip makes dead letters of the messages that wait for a retry, and ends a backoff.
 	EvSkip
 	// EvRevoke drops the messages of Partitions, except those of running calls. See Core.Positions.

@@ -55,6 +55,7 @@ func (c *Core) startCalls(now time.Time, out []Action) []Action {
 		for k, e := range b.entries {
 			b.Records[k] = &e.Record
 			e.partition.busy++
+			e.partition.called = max(e.partition.called, e.Offset+1)
 		}
 		l.running, out = b, append(out, Action{Kind: ActCall, Batch: b})
 	}

@@ -19,6 +19,7 @@ type partition struct {
 	broker.Partition
 	first, last      *entry // unfinished, in the order of their offsets
 	end              int64  // the offset after the last fetched message
+	called           int64  // the offset after the last message that was in a call
 	committed        int64  // at first, the offset of the first fetched message
 	busy             int    // entries in running calls, or being stored
 	revoked, fetched bool
@@ -127,6 +128,20 @@ func (c *Core) Positions(of []broker.Partition) (positions []broker.Position, se
 func (c *Core) Idle() bool {
 	return c.running == 0 && c.letters.storing == 0 && c.commits.running == nil &&
 		(!c.commits.changed || c.commits.err != nil)
+}
+
+// drain leaves the entries that it drops unfinished.
+func (c *Core) drain() {
+	c.draining = true
+	for i := range c.lanes {
+		c.lanes[i].queue = slices.DeleteFunc(c.lanes[i].queue, func(e *entry) bool {
+			later := e.Offset >= e.partition.called
+			if later {
+				c.forget(e)
+			}
+			return later
+		})
+	}
 }
 
 func (c *Core) revoke(names []broker.Partition) {

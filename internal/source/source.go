@@ -34,6 +34,7 @@ type Counters struct{ Delivered, FailedCalls, DeadLetters uint64 }
 type Core struct {
 	cfg      Config
 	paused   bool
+	draining bool
 	fetching bool
 	counters Counters
 	// The messages that are neither finished nor dropped.
@@ -82,6 +83,8 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 		c.released |= ev.Lanes
 	case EvPause, EvResume:
 		c.paused = ev.Kind == EvPause
+	case EvDrain:
+		c.drain()
 	case EvSkip:
 		c.skip()
 	case EvRevoke:
@@ -93,7 +96,7 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	out = c.letters.start(now, out)
 	out = c.startCalls(now, out)
 	out = c.commits.start(now, out)
-	if !c.fetching && !c.paused && c.bufferedBytes < c.cfg.BufferBytes {
+	if !c.fetching && !c.paused && !c.draining && c.bufferedBytes < c.cfg.BufferBytes {
 		c.fetching, out = true, append(out, Action{Kind: ActFetch})
 	}
 	return out
@@ -135,7 +138,7 @@ func (e *entry) bytes() int { return entryBytes + len(e.Key) + len(e.Data) }
 
 func (c *Core) add(r Record) {
 	p := c.commits.partition(r.Partition)
-	if p.revoked {
+	if p.revoked || c.draining {
 		return
 	}
 	e := &entry{Record: r, partition: p}

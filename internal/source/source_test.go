@@ -52,6 +52,12 @@ func TestNothingIsLostOrReordered(t *testing.T) {
 			"pause":     send(EvPause), "resume": send(EvResume), "resume more": send(EvResume), "skip": send(EvSkip),
 			"rebalance": func(t *rapid.T) { w.rebalance(rapid.IntRange(0, len(w.log)-1).Draw(t, "partition")) },
 			"restart":   func(*rapid.T) { w.restart() },
+			"drain": func(t *rapid.T) {
+				w.step(Event{Kind: EvDrain})
+				complete(t)
+				w.pass(time.Duration(rapid.IntRange(0, 2).Draw(t, "seconds")) * time.Second)
+				w.restart()
+			},
 		})
 		w.down, w.rejecting, w.storeErr = false, false, nil
 		w.step(Event{Kind: EvResume})

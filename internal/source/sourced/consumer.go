@@ -125,11 +125,16 @@ func (c *consumer) revoke(ctx context.Context, partitions []broker.Partition) (p
 	return positions
 }
 
-// drain starts no further call, and waits until the running ones are committed.
-func (c *consumer) drain() {
+// drain waits until the running calls are committed. With catchUp, lanes that are behind the others may make further
+// calls, see source.EvDrain.
+func (c *consumer) drain(catchUp bool) {
 	ctx, cancel := context.WithTimeout(c.ctx, drainTimeout)
 	defer cancel()
-	c.post(source.Event{Kind: source.EvPause})
+	if catchUp {
+		c.post(source.Event{Kind: source.EvDrain})
+	} else {
+		c.post(source.Event{Kind: source.EvPause})
+	}
 	c.await(ctx, c.core.Idle)
 }
 

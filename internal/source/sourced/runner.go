@@ -127,11 +127,11 @@ func (r *runner) run(term context.Context) {
 }
 
 // consume runs one consumer. It returns nil if that is no longer wanted.
-func (r *runner) consume(term, ctx context.Context, d *definition, s *subscription) error {
+func (r *runner) consume(term, ctx context.Context, d *definition, s *subscription) (err error) {
 	c := newConsumer(term, r, d, s)
 	defer c.close()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
-	err := c.open(opening)
+	err = c.open(opening)
 	if cancel(); err != nil {
 		return err
 	}
@@ -141,7 +141,8 @@ func (r *runner) consume(term, ctx context.Context, d *definition, s *subscripti
 	r.mu.Unlock()
 	r.log.Info("source subscribed", "broker", d.Source.Broker)
 	defer func() {
-		c.drain()
+		wanted := r.definition()
+		c.drain(err == nil && !wanted.deleted && wanted.excluded == nil && !wanted.paused())
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.consumer = nil

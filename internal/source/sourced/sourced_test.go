@@ -75,6 +75,35 @@ func TestDrainCommitsSoThatNothingRepeats(t *testing.T) {
 	})
 }
 
+// The position can pass "other" only after "behind", which waits for its lane when the consumer is told to stop.
+func TestLanesCatchUpBeforeAConsumerCloses(t *testing.T) {
+	for name, c := range map[string]struct {
+		stop    func(*world, *Manager)
+		handled []string
+	}{
+		"shutdown": {func(w *world, m *Manager) { m.Drain(w.t.Context()); w.lead() }, []string{"1s", "behind", "last"}},
+		"change": {
+			func(w *world, _ *Manager) { w.put(func(s *api.EventSource) { s.BatchSize = 7 }) },
+			[]string{"1s", "behind", "last"},
+		},
+		"deletion": {func(w *world, _ *Manager) { w.change(func() { clear(w.resources) }) }, []string{"1s"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				m, _ := w.lead()
+				w.publish("a", "1s")
+				w.after(time.Second / 4)
+				w.publish("a", "behind")
+				w.publish("b", "other")
+				w.publish("a", "last")
+				w.after(time.Second/4, "other")
+				c.stop(w, m)
+				w.after(time.Minute, c.handled...)
+			})
+		})
+	}
+}
+
 func TestChangeReopensWithoutRepeats(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m, _ := w.lead()
