@@ -34,7 +34,7 @@ type messageBroker struct {
 	start func() error
 	// kept, if set, returns the messages that Rubato has acknowledged or that the broker still holds. It is for a broker
 	// that loses confirmed messages when it is killed.
-	kept func() ([]message, error)
+	kept func() []message
 }
 
 // record is a message as it is published.

@@ -49,9 +49,12 @@ func begin(m *testing.M) (code int, err error) {
 	return progtest.Main(m), nil
 }
 
-// The leaders of both zones are killed again and again under load. Nothing is lost, and nothing runs twice.
+// The leaders of both zones are killed again and again under load. Nothing is lost, and nothing runs twice, except
+// for the messages of a source.
 func TestIntegrationLeadersKilled(t *testing.T) {
-	c := newCluster(t, options{nodesLive: true})
+	b := startMQTT(t)
+	c := newCluster(t, options{nodesLive: true, brokers: b.settings()})
+	s := startStream(t, c, b, 20, 50)
 	// A slow machine can take long to answer, but an answer must come.
 	l := startLoad(c, 40*time.Millisecond, time.Minute)
 	for i := range 10 {
@@ -59,6 +62,7 @@ func TestIntegrationLeadersKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	s.end() // calls may overlap: a new leader waits only some seconds for the reports of a slow machine
 	v := finish(t, l)
 	if v.late > 0 {
 		t.Errorf("%d of %d calls with a key failed", v.late, v.keyed)

@@ -32,7 +32,7 @@ type phase struct {
 	faults int
 	// handled counts the messages that were handled for the first time, and repeats the further times.
 	handled, repeats int
-	// pause is the longest time between two first deliveries, and delay the longest from a message's publication to its.
+	// pause is the longest time between two first deliveries, and delay the longest from publication to one.
 	pause, delay time.Duration
 }
 
@@ -51,10 +51,9 @@ func judgeDeliveries(published map[message]time.Time, due []message, batches []b
 		b := &batches[i]
 		p := phaseAt(phases, b.began)
 		for _, m := range b.messages {
-			switch before := last[m.key]; {
-			case before != nil && before != b && before.ended.After(b.began):
+			if before := last[m.key]; before != nil && before != b && before.ended.After(b.began) {
 				v.overlapping = append(v.overlapping, fmt.Sprintf("key %d: %v overlaps %v", m.key, b, before))
-			default:
+			} else {
 				last[m.key] = b
 			}
 			if !b.handled {

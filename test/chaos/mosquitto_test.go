@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"os/exec"
@@ -35,7 +34,7 @@ func startKillableMQTT(t *testing.T) *messageBroker {
 	must(t, exec.CommandContext(t.Context(), "mosquitto_sub", append(witness, "-E")...).Run())
 	tap := startTap(t, m.Address)
 	b.address, b.kill, b.start = tap.Addr().String(), m.Kill, func() error { m.Start(); return nil }
-	b.kept = func() ([]message, error) {
+	b.kept = func() []message {
 		m.Publish(end, end)
 		ctx, cancel := context.WithTimeout(t.Context(), poller.Timeout)
 		defer cancel()
@@ -45,12 +44,17 @@ func startKillableMQTT(t *testing.T) *messageBroker {
 		must(t, cmd.Start())
 		defer func() { cancel(); _ = cmd.Wait() }() // it says that it was killed
 		values := tap.acknowledged()
-		for lines := bufio.NewScanner(out); lines.Scan(); values = append(values, lines.Text()) {
-			if lines.Text() == end {
-				return parseMessages(values)
-			}
+		lines := bufio.NewScanner(out)
+		for lines.Scan() && lines.Text() != end {
+			values = append(values, lines.Text())
 		}
-		return nil, errors.New("the witness has not got the last message")
+		if lines.Text() != end {
+			t.Fatal("the witness has not received the last message")
+		}
+		slices.Sort(values)
+		messages, err := parseMessages(slices.Compact(values))
+		must(t, err)
+		return messages
 	}
 	return b
 }

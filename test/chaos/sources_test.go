@@ -13,27 +13,26 @@ type sourceFault struct {
 	name   string // as in fault
 	broker func(*testing.T) *messageBroker
 	inject func(*stream)
-	options
+	edge   bool // as in options
 }
 
 // sourceFaults are in the order of the table.
 var sourceFaults = []sourceFault{
-	{"sources/leader/mqtt", startMQTT, failLeaders, options{nodesLive: true}},
-	{"sources/leader/nats", startNATS, failLeaders, options{nodesLive: true}},
-	{"sources/leader/kafka", startKafka, failLeaders, options{nodesLive: true}},
-	{"sources/broker/mqtt", startKillableMQTT, killBroker, options{nodesLive: true}},
-	{"sources/broker/nats", startNATS, func(s *stream) { killBroker(s); killNodes(s) }, options{}},
-	{"sources/site", startMQTT, cutSite, options{edge: true}},
+	{name: "sources/leader/mqtt", broker: startMQTT, inject: failLeaders},
+	{name: "sources/leader/nats", broker: startNATS, inject: failLeaders},
+	{name: "sources/leader/kafka", broker: startKafka, inject: failLeaders},
+	{name: "sources/broker/mqtt", broker: startKillableMQTT, inject: killBroker},
+	{name: "sources/broker/nats", broker: startNATS, inject: func(s *stream) { killBroker(s); killNodes(s) }},
+	{name: "sources/site", broker: startMQTT, inject: cutSite, edge: true},
 }
 
 // run returns the rows of the table.
 func (f *sourceFault) run(t *testing.T) []phase {
-	b, o := f.broker(t), f.options
-	o.brokers = b.settings()
-	s := startStream(t, newCluster(t, o), b, 1000, 500)
+	b := f.broker(t)
+	s := startStream(t, newCluster(t, options{edge: f.edge, brokers: b.settings()}), b, 1000, 500)
 	s.flows() // until the sandboxes are warm
 	f.inject(s)
-	if overlapping := s.end(); !o.edge {
+	if overlapping := s.end(); !f.edge {
 		reportSome(t, overlapping)
 	} else { // a forwarded call can run beside its repetition when the link fails
 		t.Logf("%d messages were in overlapping calls", len(overlapping))
@@ -43,7 +42,7 @@ func (f *sourceFault) run(t *testing.T) []phase {
 
 func failLeaders(s *stream) {
 	l, z := &load{c: s.c}, s.c.zones[0]
-	s.inject("the leader is killed", 5, func() error { return killLeaders(l, z) })
+	s.inject("the leader is killed", 4, func() error { return killLeaders(l, z) })
 	s.inject("the leader is paused for 5 s (SIGSTOP)", 1, func() error { return pauseLeader(l, z) })
 	s.inject("the leader shuts down gracefully (SIGTERM)", 1, func() error { return restartLeader(l, z) })
 }
@@ -53,6 +52,15 @@ func killBroker(s *stream) {
 		s.broker.kill()
 		pause(time.Second)
 		return s.broker.start()
+	})
+	s.inject("the broker is killed after 3 s without any scheduler", 1, func() error {
+		schedulers := s.c.zones[0].schedulers
+		for _, p := range schedulers {
+			p.kill()
+		}
+		pause(3 * time.Second) // only the broker has these messages, and Mosquitto has saved some
+		s.broker.kill()
+		return errors.Join(s.broker.start(), all(schedulers, (*process).start), all(schedulers, (*process).up))
 	})
 }
 

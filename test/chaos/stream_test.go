@@ -130,9 +130,7 @@ func (s *stream) end() (overlapping []string) {
 	s.stop()
 	due := s.confirmed
 	if s.broker.kept != nil {
-		var err error
-		due, err = s.broker.kept()
-		must(s.t, err)
+		due = s.broker.kept()
 	}
 	var batches []batch
 	err := ledgerPoller.Wait("all messages are handled", func() (err error) {
@@ -148,10 +146,7 @@ func (s *stream) end() (overlapping []string) {
 		s.t.Errorf("%d messages are due: %v", len(due), err)
 	}
 	v := judgeDeliveries(s.published, due, batches, s.phases)
-	whole := []phase{{}}
-	judgeDeliveries(s.published, due, batches, whole)
-	s.t.Logf("%d messages were confirmed by the broker, and %d handled in %d calls; %d repeats",
-		len(s.confirmed), whole[0].handled, len(batches), whole[0].repeats)
+	s.t.Logf("the broker has confirmed %d messages; %d are due; %d calls", len(s.confirmed), len(due), len(batches))
 	reportSome(s.t, v.lost)
 	reportSome(s.t, v.disordered)
 	must(s.t, s.checkLetters())
