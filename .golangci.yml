@@ -7,6 +7,8 @@ linters:
   settings:
     errcheck:
       exclude-functions: [fmt.Fprintf, fmt.Fprintln, fmt.Fprint, "(io.Closer).Close"]
+    misspell:
+      ignore-rules: [mosquitto] # the name of an MQTT broker
     revive:
       rules:
         - name: exported

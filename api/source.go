@@ -12,7 +12,7 @@ import (
 // KindSource is the kind of a Resource with an EventSource.
 const KindSource ResourceKind = "source"
 
-// EventSource, or source, calls a function with the messages of a broker: at least once, in batches.
+// EventSource is a source: it calls a function with the messages of a broker, at least once and in batches.
 type EventSource struct {
 	// Broker is the name of a broker in the settings of the zone's schedulers.
 	Broker string `msgpack:"b" json:"broker"`

@@ -33,13 +33,15 @@ const (
 	EvFetched
 	// EvCalled has the Result of the ActCall with this Batch.
 	EvCalled
-	// EvStored completes the ActStore with this Letter, and EvCommitted an ActCommit. Both may have an Err.
+	// EvStored completes the ActStore with this Letter, perhaps with an Err.
 	EvStored
+	// EvCommitted completes an ActCommit, perhaps with an Err.
 	EvCommitted
 	// EvRelease allows calls in Lanes: no call of an earlier consumer runs there.
 	EvRelease
-	// EvPause stops new calls and fetches, until EvResume.
+	// EvPause stops new calls and fetches.
 	EvPause
+	// EvResume ends a pause.
 	EvResume
 	// EvSkip makes dead letters of the messages that wait for a retry, and ends a backoff.
 	EvSkip
