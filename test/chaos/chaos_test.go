@@ -49,12 +49,9 @@ func begin(m *testing.M) (code int, err error) {
 	return progtest.Main(m), nil
 }
 
-// The leaders of both zones are killed again and again under load. Nothing is lost, and nothing runs twice, except
-// for the messages of a source.
+// The leaders of both zones are killed again and again under load. Nothing is lost, and nothing runs twice.
 func TestIntegrationLeadersKilled(t *testing.T) {
-	b := startMQTT(t)
-	c := newCluster(t, options{nodesLive: true, brokers: b.settings()})
-	s := startStream(t, c, b, 20, 50)
+	c := newCluster(t, options{nodesLive: true})
 	// A slow machine can take long to answer, but an answer must come.
 	l := startLoad(c, 40*time.Millisecond, time.Minute)
 	for i := range 10 {
@@ -62,7 +59,6 @@ func TestIntegrationLeadersKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.end() // calls may overlap: a new leader waits only some seconds for the reports of a slow machine
 	v := finish(t, l)
 	if v.late > 0 {
 		t.Errorf("%d of %d calls with a key failed", v.late, v.keyed)

@@ -29,7 +29,7 @@ var sourceFaults = []sourceFault{
 // run returns the rows of the table.
 func (f *sourceFault) run(t *testing.T) []phase {
 	b := f.broker(t)
-	s := startStream(t, newCluster(t, options{edge: f.edge, brokers: b.settings()}), b, 1000, 500)
+	s := startStream(t, newCluster(t, options{edge: f.edge, brokers: b.settings()}), b)
 	s.flows() // until the sandboxes are warm
 	f.inject(s)
 	if overlapping := s.end(); !f.edge {

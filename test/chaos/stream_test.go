@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	publishInterval = 20 * time.Millisecond
+	// The stream has 500 messages per second.
+	keys, publishCount, publishInterval = 1000, 10, 20 * time.Millisecond
 	// A call takes shortMs. With one of every slowEvery keys it takes longMs, so that some outlast each failover.
 	shortMs, longMs, slowEvery = 20, 700, 125
 	poisonMs                   = -1
@@ -46,16 +47,14 @@ type stream struct {
 	poisonNext bool
 }
 
-// startStream needs a cluster with the broker's settings. rate is in messages per second.
-func startStream(t *testing.T, c *cluster, b *messageBroker, keys, rate int) *stream {
+// startStream needs a cluster with the broker's settings.
+func startStream(t *testing.T, c *cluster, b *messageBroker) *stream {
 	s := &stream{t: t, c: c, broker: b, published: map[message]time.Time{}}
 	c.command(t, nil, "deploy", "batches", c.function, "--memory", "64", "--isolation", "process",
 		"--env", "LEDGER="+s.ledger(), "--env", "BATCHES=1")
 	c.command(t, nil, "source", "add", "keys", "--broker", "plant", "--topic", b.topic, "--function", "batches",
 		"--zone", c.zones[0].name)
-	s.stop = tasks.Background(t.Context(), func(ctx context.Context) {
-		tasks.Every(ctx, publishInterval, func() { s.publish(keys, rate/int(time.Second/publishInterval)) })
-	})
+	s.stop = tasks.Background(t.Context(), func(ctx context.Context) { tasks.Every(ctx, publishInterval, s.publish) })
 	t.Cleanup(s.stop)
 	return s
 }
@@ -63,11 +62,11 @@ func startStream(t *testing.T, c *cluster, b *messageBroker, keys, rate int) *st
 func (s *stream) ledger() string { return filepath.Join(s.c.dir, "batches") }
 
 // publish never retries, so each repeat is Rubato's or the broker's.
-func (s *stream) publish(keys, count int) {
+func (s *stream) publish() {
 	var records []record
 	var good []message
 	s.mu.Lock()
-	for range count {
+	for range publishCount {
 		m, ms := message{key: len(s.published) % keys, number: len(s.published) / keys}, shortMs
 		if m.key%slowEvery == 0 {
 			ms = longMs
