@@ -15,6 +15,17 @@ const (
 	laneFrom = idLen - api.SourceIDLen - laneLen
 )
 
+// priority is in the lowest class: messages can wait at the broker, while the callers of other calls cannot.
+const priority = 3
+
+// Describe gives the call of a batch its ID, which it derives from a new ULID, its priority and its affinity key.
+func (b *Batch) Describe(inv *api.Invocation, ulid string, s *api.EventSource) {
+	inv.ID, inv.Priority, inv.Batch = CallID(ulid, s.ID, b.Lane), priority, true
+	if s.Order != api.OrderNone {
+		inv.Affinity = fmt.Sprint(s.ID, "/", b.Lane)
+	}
+}
+
 // CallID replaces the end of a new ULID.
 func CallID(ulid, sourceID string, lane int) string {
 	return fmt.Sprintf("%s%0*d%s", ulid[:laneFrom], laneLen, lane, sourceID)

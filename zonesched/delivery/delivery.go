@@ -163,6 +163,10 @@ func (c *Delivery) replaced(now time.Time, view *LeaderView) bool {
 }
 
 func (c *Delivery) send(now time.Time, ev *Event, out []Action) []Action {
+	if c.outlivesTerm(ev.Leader) {
+		a := &wire.Response{ID: c.call.ID, Code: api.CodeUnavailable, Message: "the zone's leader was replaced"}
+		return c.end(a, out)
+	}
 	c.leader, c.sentAt, c.probedAt, c.probeAt = ev.Leader, now, now, now.Add(c.cfg.ProbeInterval)
 	if ev.Leader.Nobody() && !c.cfg.Forwarded {
 		return c.attemptEnded(now, ev, c.rejection("zone "+c.cfg.Zone+" has no leader"), out)
@@ -181,6 +185,12 @@ func (c *Delivery) send(now time.Time, ev *Event, out []Action) []Action {
 	c.until = now.Add(most + c.cfg.Grace)
 	send.At = c.until
 	return c.advance(now, ev, append(out, send))
+}
+
+// outlivesTerm reports whether the call is a source's batch, and the term of its consumer has ended. The next consumer
+// repeats its messages, and would not wait for a call that arrives late, even at the same scheduler.
+func (c *Delivery) outlivesTerm(view *LeaderView) bool {
+	return c.call.Batch && !c.cfg.Forwarded && (!view.Mine || c.leader != nil && !view.same(c.leader))
 }
 
 // remaining returns the call as it is after some time on the way.

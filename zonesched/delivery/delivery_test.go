@@ -180,3 +180,22 @@ func TestDeadlines(t *testing.T) {
 	w = newBed(t, Config{}, nil)
 	w.want("the caller leaves", w.step(Event{Kind: EvLeave}), `cancel, end "canceled"`)
 }
+
+// The consumer of a new term repeats the messages of a batch, so the batch itself must not arrive in that term.
+func TestBatchEndsWithItsTerm(t *testing.T) {
+	for _, leadsAgain := range []bool{false, true} {
+		w := &bed{t: t, c: New(&Config{}, &api.Invocation{ID: "i1", Batch: true}, false), now: time.Unix(100, 0)}
+		w.view, _ = (&LeaderView{}).Saw(w.now, "a", epoch(1), true)
+		w.want("its scheduler leads", w.step(Event{}), "send")
+		w.view, _ = w.view.Saw(w.now, "next", epoch(2), leadsAgain)
+		w.view = w.view.Greeted(epoch(2))
+		w.step(Event{Kind: EvResponse, Response: &wire.Response{Code: api.CodeUnavailable, Moved: true}})
+		if w.sent.Attempt != 1 || w.end == nil || w.end.Code != api.CodeUnavailable {
+			t.Errorf("leads again %v: attempt %d, response %+v", leadsAgain, w.sent.Attempt, w.end)
+		}
+	}
+	w := newBed(t, Config{Forwarded: true}, func(i *api.Invocation) { i.Batch = true })
+	w.view, _ = w.view.Saw(w.now, "next", epoch(2), false)
+	w.view = w.view.Greeted(epoch(2))
+	w.want("the other zone's leader fails", w.step(Event{}), "send (resumed)")
+}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -17,20 +17,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/source"
 )
 
-const (
-	// priority is in the lowest class: messages can wait at the broker, while the callers of other calls cannot.
-	priority = 3
-	// storeTimeout limits the write of a dead letter. The core retries it.
-	storeTimeout = time.Minute
-	// releaseInterval is how often a new consumer asks which calls of earlier ones still run, and hasCallInterval how
-	// often it asks another zone.
-	releaseInterval = 25 * time.Millisecond
-	hasCallInterval = 250 * time.Millisecond
-	// reportTimeout limits its wait for the reports of nodes and zones, and hasCallTimeout one question to another zone.
-	// After them, a batch can run concurrently with its repetition.
-	reportTimeout  = 5 * time.Second
-	hasCallTimeout = time.Second
-)
+// storeTimeout limits the write of a dead letter. The core retries it.
+const storeTimeout = time.Minute
 
 // newCall returns a call of a source's function, without an ID.
 func newCall(r *api.Resource) *api.Invocation {
@@ -42,11 +30,7 @@ func newCall(r *api.Resource) *api.Invocation {
 func (c *consumer) call(b *source.Batch) {
 	s, deps := c.source.Source, &c.runner.deps
 	inv := newCall(&c.source)
-	inv.ID = source.CallID(strings.ToLower(ulid.Make().String()), s.ID, b.Lane)
-	inv.Priority, inv.Batch = priority, true
-	if s.Order != api.OrderNone {
-		inv.Affinity = fmt.Sprint(s.ID, "/", b.Lane)
-	}
+	b.Describe(inv, strings.ToLower(ulid.Make().String()), s)
 	response := deps.Zone.Call(deps.Tasks.Ctx, inv, c.format.Event(b.Records), len(b.Records))
 	result := c.format.Result(b.Records, response)
 	if result.Reason != "" && c.ctx.Err() == nil {
@@ -74,49 +58,38 @@ func (c *consumer) store(l *source.Letter) {
 	c.post(source.Event{Kind: source.EvStored, Letter: l, Err: err})
 }
 
-// releaseLanes releases each lane when no call of an earlier consumer runs in it, of this leader or another.
+// releaseLanes is the shell of source.Holds.
 func (c *consumer) releaseLanes() {
-	began, forwarded := time.Now(), map[string]*forwardedCall{}
-	held := source.AllLanes
-	for range tasks.Poll(c.ctx, releaseInterval) {
+	var mu sync.Mutex // guards holds
+	holds := source.NewHolds(time.Now())
+	for range tasks.Poll(c.ctx, source.HoldInterval) {
 		calls, complete, err := c.runner.deps.Zone.Running(c.ctx, c.runner.id)
-		if err != nil || !complete && time.Since(began) < reportTimeout {
+		if err != nil {
 			continue
 		}
-		var busy source.LaneSet
-		for id, zone := range calls {
-			if zone == "" {
-				busy |= source.LaneOfCall(id)
-			} else if forwarded[id] == nil { // this zone forgets it after some seconds, and never learns of its end
-				f := &forwardedCall{id: id, zone: zone}
-				forwarded[id] = f
-				c.actions.Go(func() { c.awaitForwarded(f) })
-			}
+		mu.Lock()
+		lanes, forwarded := holds.Update(time.Now(), calls, complete)
+		released := holds.Released()
+		mu.Unlock()
+		for _, id := range forwarded {
+			c.actions.Go(func() {
+				c.awaitForwarded(calls[id], id)
+				mu.Lock()
+				defer mu.Unlock()
+				holds.Completed(id)
+			})
 		}
-		for id, f := range forwarded {
-			if !f.completed.Load() {
-				busy |= source.LaneOfCall(id)
-			}
-		}
-		c.post(source.Event{Kind: source.EvRelease, Lanes: held &^ busy})
-		if held &= busy; held == 0 {
+		if c.post(source.Event{Kind: source.EvRelease, Lanes: lanes}); released {
 			return
 		}
 	}
 }
 
-// forwardedCall is a call that an earlier leader has forwarded.
-type forwardedCall struct {
-	id, zone  string
-	completed atomic.Bool
-}
-
 // awaitForwarded returns when the other zone no longer has a call, or does not reply.
-func (c *consumer) awaitForwarded(f *forwardedCall) {
-	defer f.completed.Store(true)
-	for range tasks.Poll(c.ctx, hasCallInterval) {
-		ctx, cancel := context.WithTimeout(c.ctx, hasCallTimeout)
-		running, _ := c.runner.deps.Zone.HasCall(ctx, f.zone, f.id)
+func (c *consumer) awaitForwarded(zone, id string) {
+	for range tasks.Poll(c.ctx, source.ForwardedInterval) {
+		ctx, cancel := context.WithTimeout(c.ctx, source.ForwardedTimeout)
+		running, _ := c.runner.deps.Zone.HasCall(ctx, zone, id)
 		if cancel(); !running {
 			return
 		}

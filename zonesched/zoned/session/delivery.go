@@ -91,9 +91,6 @@ func (c *deliverer) deliver(ctx context.Context, to *target, inv *api.Invocation
 			switch a := &actions[i]; a.Kind {
 			case delivery.ActSend:
 				current.stop()
-				if inv.Batch && !leader.Mine && !to.Forwarded {
-					return &wire.Response{ID: inv.ID, Code: api.CodeUnavailable, Message: "the zone's leader was replaced"}
-				}
 				if !leader.Mine && handOver(ctx, a) {
 					return &wire.Response{ID: inv.ID, Code: api.CodeUnavailable, Message: errMoved.Error(), Moved: true}
 				}
