@@ -13,6 +13,7 @@ type isolation struct {
 	// membersAt is the last tick at which the leader was not isolated. The nodes that were live then count.
 	membersAt  time.Time
 	minorityAt time.Time // the last tick at which most of them were silent
+	countedAt  time.Time // the last tick
 }
 
 // suspectAfter is the silence after which a node counts as unreachable. It must pass before the node counts as lost,
@@ -24,9 +25,13 @@ func (is *isolation) count(now time.Time, fl *fleet) {
 	if is.confirmedAt.IsZero() {
 		return
 	}
-	if !is.isolated(now, fl.cfg) {
+	// A pause of this process does not end an isolation, however long ago the last tick was.
+	continues := !is.minorityAt.IsZero() && is.minorityAt.Equal(is.countedAt) &&
+		now.Sub(is.confirmedAt) > fl.cfg.suspectAfter()
+	if !continues && !is.isolated(now, fl.cfg) {
 		is.membersAt = now
 	}
+	is.countedAt = now
 	liveSince := is.membersAt.Add(-fl.cfg.NodeTimeout - fl.behind)
 	silentSince := now.Add(-fl.cfg.suspectAfter() - fl.behind)
 	members, silent := 0, 0

@@ -60,6 +60,15 @@ func TestIsolationEndsWhenNodesAreBack(t *testing.T) {
 	}
 }
 
+func TestIsolationOutlastsAPause(t *testing.T) {
+	b, pass := partitioned(t)
+	pass(5*time.Second, "a")
+	b.after(3 * time.Second)
+	b.step(&Event{Kind: EvTick})
+	pass(time.Second, "a")
+	b.ran("runs", "")
+}
+
 func TestNodesThatFailedEarlierCauseNoIsolation(t *testing.T) {
 	b, pass := partitioned(t)
 	for range 6 {
