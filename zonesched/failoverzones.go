@@ -68,11 +68,15 @@ func (g *grantOut) replaced(leader api.Epoch) bool {
 // askZones asks all zones that have granted capacity to this one which of its calls they have. Only they can have any.
 func (z *Zone) askZones(out []Action) []Action {
 	for _, g := range z.peers.byName {
-		g.silent, g.unsure = true, false
-		z.term.Expect()
-		out = append(out, Action{Kind: ActAskHeld, To: g.from})
+		out = z.askZone(g, out)
 	}
 	return out
+}
+
+func (z *Zone) askZone(g *grantIn, out []Action) []Action {
+	g.silent, g.unsure = true, false
+	z.term.Expect()
+	return append(out, Action{Kind: ActAskHeld, To: g.from})
 }
 
 func (z *Zone) heldElsewhere(now time.Time, ev *Event, out []Action) []Action {

@@ -84,6 +84,29 @@ func TestCallsThatAnotherZoneHas(t *testing.T) {
 	})
 }
 
+// A scheduler that leads right after its start learns of other zones only from their next grants.
+func TestZonesThatGrantAfterTheTermBegan(t *testing.T) {
+	b := newBed(t, nil)
+	epoch := b.z.Epoch()
+	b.step(&Event{Kind: EvDepose})
+	epoch.Revision++
+	b.step(&Event{Kind: EvLead, Epoch: epoch, Resumed: true})
+	asks := func(zone string) bool {
+		grant := &wire.Grant{ID: 1, From: zone, To: "z", Epoch: epoch, Slots: 1, TTLMs: 1000}
+		return find(b.step(&Event{Kind: EvGrant, Grant: grant}), ActAskHeld, "") != nil
+	}
+	if !asks("far") || asks("far") {
+		t.Error("want one question, after the first grant")
+	}
+	if b.after(term.ReportTimeout); asks("new") || b.view().KnowsRunning(b.now) {
+		t.Error("want it to wait for far, and no longer for further zones")
+	}
+	b.step(&Event{Kind: EvHeld, ID: "far", Held: []zoneview.HeldCall{{ID: "there"}}})
+	if !b.view().KnowsRunning(b.now) || !b.view().Inherited("there") {
+		t.Error("the reply does not count")
+	}
+}
+
 // A zone tells another one which of its calls it has, and which it has ended, also if the records were overwritten.
 func TestHeldFor(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.Records = 1 })

@@ -148,8 +148,13 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvShares:
 		z.grantor.shares = ev.Shares
 	case EvGrant:
+		known := z.peers.grants[ev.Grant.From] != nil
 		z.queue.offerRemote(z.peers.grantReceived(now, ev.Grant))
-		out = z.flush(now, z.peers.grants[ev.Grant.From], out)
+		g := z.peers.grants[ev.Grant.From]
+		if !known && g != nil && z.term.AwaitsUnknown(now) {
+			out = z.askZone(g, out)
+		}
+		out = z.flush(now, g, out)
 	case EvReceipt:
 		out = z.receipt(now, ev.Receipt, out)
 	case EvStreamed:

@@ -105,6 +105,9 @@ func (t *Term) KnowsNodes(now time.Time) bool {
 	return !t.listening.IsZero() && now.Sub(t.listening) >= t.cfg.NodeTimeout
 }
 
+// AwaitsUnknown reports whether this leader still waits for witnesses that it does not know, since it has just started.
+func (t *Term) AwaitsUnknown(now time.Time) bool { return now.Before(t.unknownUntil) }
+
 // Expect counts a witness that has to report.
 func (t *Term) Expect() { t.silent++ }
 
@@ -137,6 +140,6 @@ func (t *Term) Wait(now time.Time, mayHaveRun, mayRepeat bool) (until time.Time,
 	default:
 		until = t.since.Add(ReportTimeout)
 	}
-	waits = t.silent > 0 || mayHaveRun && now.Before(t.unknownUntil)
+	waits = t.silent > 0 || mayHaveRun && t.AwaitsUnknown(now)
 	return until, waits && until.After(now)
 }
