@@ -14,6 +14,9 @@ const (
 	// After them, a batch can run concurrently with its repetition.
 	reportTimeout    = 5 * time.Second
 	ForwardedTimeout = time.Second
+	// maxMisses is the number of questions in a row after which a forwarded call counts as completed. One is not enough: it
+	// may be lost, or a replaced leader of that zone may reply first.
+	maxMisses = 2
 )
 
 // Holds decides when a new consumer may use each lane: when no call of an earlier consumer runs in it, of this leader
@@ -21,19 +24,19 @@ const (
 type Holds struct {
 	began time.Time
 	held  LaneSet
-	// forwarded has the calls that other zones have reported, with true until they are completed. This zone forgets them
-	// after some seconds, and never learns of their end.
-	forwarded map[string]bool
+	// forwarded has the calls that other zones have reported, each with its misses. This zone forgets them after some
+	// seconds, and never learns of their end.
+	forwarded map[string]int
 }
 
 // NewHolds holds all lanes.
 func NewHolds(now time.Time) *Holds {
-	return &Holds{began: now, held: AllLanes, forwarded: map[string]bool{}}
+	return &Holds{began: now, held: AllLanes, forwarded: map[string]int{}}
 }
 
 // Update takes the source's unfinished calls, each with "" or the other zone that has it. Unless complete, some nodes
 // or zones have not reported yet. It returns the lanes for EvRelease, and the IDs of the forwarded calls that are new.
-// The caller asks their zones about them, until it calls Completed.
+// The caller asks their zones about them, and passes the results to Replied.
 func (h *Holds) Update(now time.Time, calls map[string]string, complete bool) (release LaneSet, forwarded []string) {
 	if !complete && now.Sub(h.began) < reportTimeout {
 		return 0, nil
@@ -43,11 +46,11 @@ func (h *Holds) Update(now time.Time, calls map[string]string, complete bool) (r
 		if _, known := h.forwarded[id]; zone == "" {
 			busy |= LaneOfCall(id)
 		} else if !known {
-			h.forwarded[id], forwarded = true, append(forwarded, id)
+			h.forwarded[id], forwarded = 0, append(forwarded, id)
 		}
 	}
-	for id, running := range h.forwarded {
-		if running {
+	for id, misses := range h.forwarded {
+		if misses < maxMisses {
 			busy |= LaneOfCall(id)
 		}
 	}
@@ -56,8 +59,13 @@ func (h *Holds) Update(now time.Time, calls map[string]string, complete bool) (r
 	return release, forwarded
 }
 
-// Completed notes that the other zone no longer has a forwarded call, or does not reply.
-func (h *Holds) Completed(id string) { h.forwarded[id] = false }
+// Replied notes whether the other zone has said that it still has a forwarded call. It reports whether to ask again.
+func (h *Holds) Replied(id string, running bool) (askAgain bool) {
+	if h.forwarded[id]++; running {
+		h.forwarded[id] = 0
+	}
+	return h.forwarded[id] < maxMisses
+}
 
 // Released reports whether Update has released all lanes.
 func (h *Holds) Released() bool { return h.held == 0 }

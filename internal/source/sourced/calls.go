@@ -73,10 +73,11 @@ func (c *consumer) releaseLanes() {
 		mu.Unlock()
 		for _, id := range forwarded {
 			c.actions.Go(func() {
-				c.awaitForwarded(calls[id], id)
-				mu.Lock()
-				defer mu.Unlock()
-				holds.Completed(id)
+				c.askAbout(calls[id], id, func(running bool) bool {
+					mu.Lock()
+					defer mu.Unlock()
+					return holds.Replied(id, running)
+				})
 			})
 		}
 		if c.post(source.Event{Kind: source.EvRelease, Lanes: lanes}); released {
@@ -85,12 +86,12 @@ func (c *consumer) releaseLanes() {
 	}
 }
 
-// awaitForwarded returns when the other zone no longer has a call, or does not reply.
-func (c *consumer) awaitForwarded(zone, id string) {
+// askAbout asks another zone whether it still has a call, until replied returns false.
+func (c *consumer) askAbout(zone, id string, replied func(running bool) bool) {
 	for range tasks.Poll(c.ctx, source.ForwardedInterval) {
 		ctx, cancel := context.WithTimeout(c.ctx, source.ForwardedTimeout)
 		running, _ := c.runner.deps.Zone.HasCall(ctx, zone, id)
-		if cancel(); !running {
+		if cancel(); !replied(running) {
 			return
 		}
 	}
