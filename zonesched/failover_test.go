@@ -1,11 +1,13 @@
 package zonesched
 
 import (
+	"maps"
 	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
@@ -208,4 +210,32 @@ func TestLateResumeIsInDoubt(t *testing.T) {
 	b.node("far", 2, 0)
 	b.resume("runs")
 	b.responded("runs", api.CodeUnavailable)
+}
+
+// A new consumer of a source waits for the calls that Unfinished lists.
+func TestUnfinished(t *testing.T) {
+	b, before := afterFailover(t)
+	b.step(&Event{Kind: EvDepose})
+	b.step(&Event{Kind: EvGrant, Grant: &wire.Grant{ID: 1, From: "core", To: "z", Epoch: before, Slots: 1, TTLMs: 1}})
+	b.after(time.Second)
+	before.Revision += 2
+	b.step(&Event{Kind: EvLead, Epoch: before})
+	far := b.report("far", 2, 0)
+	far.Running = []wire.RunningReport{{ID: "adopted-s", Function: "t/f@1"}, {ID: "adopted", Function: "t/f@1"}}
+	b.step(&Event{Kind: EvHeartbeat, Heartbeat: far})
+	b.invoke("waits-s", "f")
+	b.invoke("waits", "f")
+	b.ran("waits-s", "")
+	b.step(&Event{Kind: EvHeld, ID: "core", Held: []zoneview.HeldCall{
+		{ID: "forwarded-s"}, {ID: "forwarded"}, {ID: "ended-s", Ended: true},
+	}})
+	want := map[string]string{"adopted-s": "", "waits-s": "", "forwarded-s": "core"}
+	if got := b.view().Unfinished("-s"); !maps.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+	b.done("adopted-s", "far")
+	b.step(&Event{Kind: EvCancel, ID: "waits-s"})
+	if got := b.view().Unfinished("-s"); len(got) != 1 {
+		t.Errorf("%v, want only the forwarded call", got)
+	}
 }

@@ -46,7 +46,8 @@ func (z *Zone) overdue(now time.Time, c *call, out []Action) []Action {
 
 // mayHedge keeps second attempts within their budget, and allows them only while enough slots are free.
 func (z *Zone) mayHedge(c *call) bool {
-	return c.fn.spec.Idempotent && float64(z.counters.Hedged+1) <= z.cfg.HedgeBudget*float64(z.counters.Accepted) &&
+	return c.fn.spec.Idempotent && !c.inv.Batch &&
+		float64(z.counters.Hedged+1) <= z.cfg.HedgeBudget*float64(z.counters.Accepted) &&
 		hedgeSpare*z.fleet.totals.free >= z.fleet.totals.slots &&
 		z.fleet.fns[c.fn.id] == c.fn && c.version == c.fn.spec.Version && c.lastAttempt < math.MaxUint8
 }

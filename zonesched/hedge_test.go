@@ -11,7 +11,7 @@ import (
 )
 
 // slow makes a bed in which call i has run on node a for longer than its bound of 15 ms. Node b is warm and free.
-func slow(t *testing.T, idempotent bool) *bed {
+func slow(t *testing.T, idempotent bool, change ...func(*api.Invocation)) *bed {
 	b := newBed(t, func(c *Config) { c.HedgeBudget = .1 })
 	f := *b.z.fleet.fns["t/f"].spec
 	f.Name, f.Idempotent = "twice", idempotent
@@ -29,7 +29,7 @@ func slow(t *testing.T, idempotent bool) *bed {
 		b.invoke(id, "twice")
 		b.end(id, "a", 0, api.OutcomeOK)
 	}
-	b.invoke("i", "twice")
+	b.invoke("i", "twice", change...)
 	b.ran("i", "a")
 	warm("b", 4)
 	return b
@@ -175,6 +175,14 @@ func TestCallsAreNotSentTwice(t *testing.T) {
 		if b.late(time.Second); b.view().Counters().Hedged > 3 || find(b.acts, ActRun, "i") != nil {
 			t.Errorf("%s: sent twice: %s", name, text(b.acts))
 		}
+	}
+}
+
+// A second attempt of a source's batch could still run when the next batch of its lane starts.
+func TestBatchesAreNotHedged(t *testing.T) {
+	b := slow(t, true, func(i *api.Invocation) { i.Batch = true })
+	if b.late(time.Second); b.view().Counters().Hedged > 0 {
+		t.Errorf("hedged: %s", text(b.acts))
 	}
 }
 
