@@ -27,6 +27,10 @@ const (
 	ignoresIsolation     // a leader without etcd and most nodes retries their calls
 	waitsForTurn         // a call that an earlier leader has started waits for its function's limit
 	forgetsBatches       // a leader continues the usage ledger without knowing which batches it has
+	releasesAtOnce       // a source does not wait for the calls of its earlier consumers
+	ignoresForwarded     // it waits only for those in its own zone
+	batchMoves           // a batch resumes at the next leader, like other calls
+	commitsAtFetch       // a source commits what it has fetched
 )
 
 // fault is something that happens to a process, and ends after a while.
@@ -44,6 +48,9 @@ const (
 	isolate     // a machine with a scheduler and a node loses etcd and all others
 	pauseSerial // see pauseAcrossFailovers
 	faults
+	// cutAtFinish is a disconnect between the record of an asynchronous call and its removal from the queue. Only runs
+	// that ask for it have it.
+	cutAtFinish
 )
 
 const (
@@ -78,6 +85,10 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 			z.schedulers, z.nodes = append(z.schedulers, s), append(z.nodes, n)
 		}
 	}
+	if hasSource(seed) {
+		w.topic = &topic{}
+		w.after(quiet/2, w.publish)
+	}
 	for _, z := range w.zones {
 		for i := range z.schedulers {
 			z.schedulers[i].start()
@@ -106,6 +117,7 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 			}
 		}
 	}
+	w.checkConsumed()
 	w.checkUsage()
 	return w
 }
@@ -136,10 +148,15 @@ func (w *world) load() {
 
 var runTimes = map[string]time.Duration{
 	"short": 20 * time.Millisecond, "long": 500 * time.Millisecond, serial: 50 * time.Millisecond,
+	eventSource.Function: 30 * time.Millisecond,
 }
 
-func functions() (fs []api.Function) {
-	for i, name := range []string{"short", "long", serial} {
+func (w *world) functions() (fs []api.Function) {
+	names := []string{"short", "long", serial}
+	if w.topic != nil {
+		names = append(names, eventSource.Function)
+	}
+	for i, name := range names {
 		fs = append(fs, api.Function{
 			Tenant: "t", Name: name, Version: 1, Runtime: api.RuntimeProcess, Artifact: fmt.Sprintf("%064d", i),
 			ArtifactBytes: 1 << 10, MemoryMB: 128, Timeout: time.Minute,
@@ -174,6 +191,8 @@ func (w *world) fail() {
 		if w.rng.IntN(2) == 0 { // its whole machine is cut off
 			s.etcdFor(long)
 		}
+	case cutAtFinish:
+		s.cutAtFinish = long
 	case isolate:
 		s.isolateFor(min(2*long, left)) // mostly for longer than a node may be silent
 	case pauseSerial:
@@ -208,7 +227,8 @@ func explain(seed uint64, only ...fault) string {
 	trace, out := &strings.Builder{}, &strings.Builder{}
 	w := simulate(seed, none, trace, only...)
 	for line := range strings.Lines(trace.String()) {
-		if id, text, _ := strings.Cut(line, "\t"); id == "" || nameOf(id) == nameOf(w.about) {
+		if id, text, _ := strings.Cut(line, "\t"); id == "" || nameOf(id) == nameOf(w.about) ||
+			w.about == eventSource.ID && strings.HasSuffix(id, eventSource.ID) {
 			out.WriteString(text)
 		}
 	}
@@ -246,13 +266,20 @@ func TestPlantedBugs(t *testing.T) {
 		{"acting without hearing nodes", actsUnreached, nil},
 		{"a grant that outlives its epoch", oldGrant, []fault{disconnect}},
 		{"calls out of order", newestFirst, []fault{kill}},
-		{"a call that runs again after its record", noRecordLookup, []fault{disconnect}},
+		{"a call that runs again after its record", noRecordLookup, []fault{cutAtFinish}},
 		{"retries of a partitioned leader", ignoresIsolation, []fault{isolate}},
 		{"a paused call that runs again", waitsForTurn, []fault{pauseSerial}},
 		{"usage that counts twice", forgetsBatches, []fault{kill}},
+		{"lanes that are released at once", releasesAtOnce, []fault{kill}},
+		{"a forwarded batch that nobody waits for", ignoresForwarded, []fault{kill}},
+		{"a batch that resumes at the next leader", batchMoves, []fault{split}},
+		{"a commit at the fetch", commitsAtFetch, nil},
 	} {
 		t.Run(b.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 300; seed++ {
+				if b.bug >= releasesAtOnce && !hasSource(seed) {
+					continue
+				}
 				w := simulate(seed, b.bug, nil, b.only...)
 				if w.violation != "" && simulate(seed, none, nil, b.only...).violation == "" {
 					t.Logf("seed %d: %s", seed, w.violation)

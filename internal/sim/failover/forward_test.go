@@ -7,6 +7,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/zonesched"
+	"github.com/rubato-faas/rubato/zonesched/callers"
 )
 
 // shares let both zones forward calls to each other.
@@ -18,10 +19,13 @@ func (w *world) zone(name string) *zone {
 
 // forward takes a call to another zone.
 func (s *scheduler) forward(a *zonesched.Action) {
-	grant := *a
+	grant, inv := *a, a.Call
+	if inv.Async && inv.IdemKey == "" {
+		inv = callers.KeyedByID(inv)
+	}
 	s.deliver(&transit{to: s.world.zone(a.To), grant: &grant, respond: func(ans *wire.Response) {
 		s.step(&zonesched.Event{Kind: zonesched.EvForwardDone, ID: grant.ID, Response: ans})
-	}}, a.Call, a.Resumed)
+	}}, inv, a.Resumed)
 }
 
 // onGrant takes another zone's grant. A higher epoch means that it has a new leader.

@@ -139,6 +139,7 @@ type call struct {
 	delayed  bool
 	response *wire.Response // the last one
 	queued   *queued        // nil unless it is the first attempt of an asynchronous call
+	batch    *sentBatch     // nil unless it is a call of the source
 	fails    bool           // in the function
 	once     bool           // no fault permits a second run
 }
@@ -197,6 +198,9 @@ func (w *world) call(c *call) {
 func (w *world) ran(m *wire.Run, r *run) {
 	c := w.callOf(m.Call.ID)
 	w.checkOrder(c)
+	if c.batch != nil {
+		w.checkBatch(c.batch, r)
+	}
 	for _, e := range c.runs {
 		retryable := c.keyed || c.async
 		if retryable && !c.once && (c.delayed || mayRepeat(m, e, r, c.began)) || !retryable && unnoticed(m, e, c) {

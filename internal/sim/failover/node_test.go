@@ -133,7 +133,7 @@ func (n *node) exec(a *nodeagent.Action) {
 		n.violated(r.id, "%s runs %d calls in %d slots", n.name, len(n.running), slots)
 	}
 	n.ran(a.Run, r)
-	n.in(n.between(1, 2*runTimes[call.Function]), func() {
+	n.in(n.runTime(call.Function), func() {
 		if n.running[r.id] == r && n.callOf(r.id).fails {
 			n.ended(r.id, box, api.OutcomeFunctionError)
 		} else if n.running[r.id] == r {
@@ -142,14 +142,29 @@ func (n *node) exec(a *nodeagent.Action) {
 	})
 }
 
+// runTime draws the time of a call. Some batches take longer than a failover, and than a node may be silent.
+func (n *node) runTime(function string) time.Duration {
+	if function == eventSource.Function && n.rng.IntN(10) == 0 {
+		return n.between(1, 4*time.Second)
+	}
+	return n.between(1, 2*runTimes[function])
+}
+
 func (n *node) ended(id string, box uint64, o api.Outcome) {
 	if n.running[id] == nil {
 		return
 	}
 	took := max(n.now.Sub(n.running[id].began), 1)
 	delete(n.running, id)
+	if b := n.callOf(id).batch; b != nil && o == api.OutcomeOK {
+		b.handled()
+	}
 	n.in(0, func() {
 		n.zone.executed = append(n.zone.executed, execution{n, n.life})
-		n.step(&nodeagent.Event{Kind: nodeagent.EvExecuted, ID: id, Sandbox: box, Outcome: o, Took: took})
+		ev := &nodeagent.Event{Kind: nodeagent.EvExecuted, ID: id, Sandbox: box, Outcome: o, Took: took}
+		if o == api.OutcomeFunctionError {
+			ev.Code = api.CodeFunction
+		}
+		n.step(ev)
 	})
 }

@@ -179,6 +179,10 @@ func (s *scheduler) store(a *async.Action) *async.Event {
 	ev := &async.Event{Op: a.Op, Kind: map[async.ActionKind]async.EventKind{
 		async.ActLoad: async.EvLoaded, async.ActSave: async.EvSaved, async.ActFinish: async.EvFinished,
 	}[a.Kind]}
+	if a.Kind == async.ActFinish && s.cutAtFinish > 0 {
+		s.cutFor(s.cutAtFinish, -1)
+		s.cutAtFinish = 0
+	}
 	if s.partition != 0 || s.rng.IntN(100) == 0 {
 		ev.Err = api.ErrUnavailable
 	}

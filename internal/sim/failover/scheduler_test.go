@@ -47,9 +47,12 @@ type memory struct {
 	// fetching: it reads its queue. scanned: it has done so in this term, up to the call at listed.
 	fetching, scanned bool
 	listed            int
+	cutAtFinish       time.Duration                // of that fault, if it is due
 	wakes             map[string]*zonesched.Action // the last ActWake of each call
 	ledAt             time.Time
 	transits          []*transit // calls of its gateway, and those that it has forwarded
+	consumer          *consumer  // of the source; nil unless it leads
+	silences          map[string]*silence
 	// leaving: it stops. draining: it takes no new calls. promised: when it has said that it can lead.
 	leaving, draining bool
 	promised          time.Time
@@ -67,7 +70,7 @@ func (s *scheduler) start() {
 		core: core, callers: callers.New(), wakes: map[string]*zonesched.Action{}, views: map[*zone]*delivery.LeaderView{},
 		watcher: takeover.New(takeover.Config{Silence: time.Second, Lease: leaseTTL, Lost: 6 * time.Second}),
 	}
-	s.async = async.New(asyncConfig, s)
+	s.async, s.silences = async.New(asyncConfig, s), map[string]*silence{}
 	for _, z := range s.zones {
 		s.views[z] = &delivery.LeaderView{}
 	}
@@ -83,7 +86,7 @@ func (s *scheduler) start() {
 }
 
 func (s *scheduler) readCatalog() {
-	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: functions(),
+	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: s.functions(),
 		MaxRunning: map[string]int{"t/" + serial: s.zone.serialLimit()}})
 }
 
@@ -127,6 +130,7 @@ func (s *scheduler) roleChanged(l membership.Leadership) {
 		if !s.draining {
 			s.startQueue()
 		}
+		s.consume()
 		if len(s.zones) > 1 {
 			s.step(&zonesched.Event{Kind: zonesched.EvShares, Shares: shares})
 		}
@@ -161,6 +165,7 @@ func (s *scheduler) stepDown() {
 	s.step(&zonesched.Event{Kind: zonesched.EvDepose})
 	s.stepCallers(&callers.Event{Kind: callers.EvDepose})
 	s.stopQueue()
+	s.closeConsumer()
 	s.serves, s.book = false, nil
 }
 
@@ -187,6 +192,7 @@ func (s *scheduler) onHello(h *wire.Hello) {
 }
 
 func (s *scheduler) onHeartbeat(hb *wire.Heartbeat) {
+	s.noteSilence(hb)
 	s.step(&zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
 }
 

@@ -8,14 +8,17 @@ import (
 
 // stopFor shuts a scheduler down gracefully, as an upgrade does, and starts it again after d.
 func (s *scheduler) stopFor(d time.Duration) {
-	if !s.up || s.paused || s.draining {
+	if !s.up || s.paused || s.leaving {
 		return
 	}
 	s.note("", "%s stops", s.name)
-	s.draining, s.leaving = true, true
-	s.stopQueue()
-	s.retire(s.now)
-	s.exitWhenIdle(d)
+	s.leaving = true
+	s.drainSource(func() {
+		s.draining = true
+		s.stopQueue()
+		s.retire(s.now)
+		s.exitWhenIdle(d)
+	})
 }
 
 // retire lets a leader resign when another one can lead.
