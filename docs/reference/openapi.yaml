@@ -3016,7 +3016,7 @@ components:
         name: {type: string}
         zone: {type: string}
         kind: {type: string, enum: [mqtt, kafka, nats]}
-        topic_prefixes: {type: array, items: {type: string}, description: 'Topics must begin with one, if there are any.'}
+        topic_prefixes: {type: array, items: {type: string}, description: Topics must begin with one of these.}
         needs_secret: {type: boolean, description: A source must have `secret`.}
     SourceSettings:
       description: Which messages to deliver to which function.
@@ -4418,6 +4418,7 @@ components:
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
+        sources: {$ref: '#/components/schemas/SourcesHealth'}
         access: {$ref: '#/components/schemas/AccessHealth'}
         errors:
           type: object
@@ -4516,6 +4517,32 @@ components:
           type: array
           items: {$ref: '#/components/schemas/SchedulerReach'}
           description: Those of all zones that are `older` or `diverged`, or have `held`.
+    SourcesHealth:
+      description: The sources of all tenants.
+      type: object
+      properties:
+        defined: {type: array, items: {$ref: '#/components/schemas/SourcePlacement'}, maxItems: 1000}
+        more: {type: integer, description: Sources that `defined` leaves out.}
+        problems: {type: array, items: {$ref: '#/components/schemas/SourceProblem'}, maxItems: 100}
+        old_leader: {type: boolean, description: The zone's leader runs a release without sources.}
+    SourcePlacement:
+      description: A source of the catalog.
+      type: object
+      required: [name, zone, broker]
+      properties:
+        name: {type: string, description: TENANT/NAME.}
+        zone: {type: string}
+        broker: {type: string}
+        has_broker: {type: boolean, description: This scheduler has the broker for the tenant.}
+    SourceProblem:
+      description: A problem of a source in this zone.
+      type: object
+      required: [name, state, problem]
+      properties:
+        name: {type: string, description: TENANT/NAME.}
+        state: {type: string}
+        problem: {type: string}
+        spool_full: {type: boolean}
     SecretsHealth:
       description: Fingerprints of the keys for secrets.
       type: object
