@@ -6,16 +6,17 @@ import (
 )
 
 const (
-	// HoldInterval is how often a new consumer asks its zone which calls of earlier ones still run, and ForwardedInterval
-	// how often it asks another zone about one of them.
-	HoldInterval      = 25 * time.Millisecond
+	// HoldInterval is how often a new consumer asks its zone which calls of earlier ones still run.
+	HoldInterval = 25 * time.Millisecond
+	// reportTimeout limits its wait for the reports of nodes and zones. After it, a batch can run concurrently with its
+	// repetition.
+	reportTimeout = 5 * time.Second
+	// ForwardedInterval is how often it asks another zone about a forwarded call.
 	ForwardedInterval = 250 * time.Millisecond
-	// reportTimeout limits its wait for the reports of nodes and zones, and ForwardedTimeout one question to another zone.
-	// After them, a batch can run concurrently with its repetition.
-	reportTimeout    = 5 * time.Second
+	// ForwardedTimeout limits one such question.
 	ForwardedTimeout = time.Second
-	// maxMisses is the number of questions in a row after which a forwarded call counts as completed. One is not enough: it
-	// may be lost, or a replaced leader of that zone may reply first.
+	// After maxMisses questions in a row that do not find the call, it counts as completed. One is not enough: it may
+	// be lost, or a replaced leader of that zone may reply first.
 	maxMisses = 2
 )
 

@@ -220,7 +220,8 @@ func (c *consumer) call(b *source.Batch) {
 	c.note(inv.ID, "%s sends the batch %s with %v", c.name, inv.ID, sent.messages)
 	c.in(c.between(0, time.Millisecond), func() {
 		c.deliver(&transit{to: c.zone, respond: func(a *wire.Response) {
-			c.in(0, func() { c.post(source.Event{Kind: source.EvCalled, Batch: b, Result: format.Result(b.Records, a)}) })
+			ev := source.Event{Kind: source.EvCalled, Batch: b, Result: format.Result(b.Records, a)}
+			c.in(0, func() { c.post(ev) })
 		}}, inv, false)
 	})
 }

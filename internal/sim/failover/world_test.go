@@ -1,7 +1,7 @@
 // Package failover simulates what happens to calls while schedulers, nodes, the bus and etcd fail. Schedulers, standbys
 // and nodes run the production cores (zonesched and its parts, nodeagent, source, membership.View) in virtual time.
-// Their shells, the bus, the disk, the broker and etcd are models. Package sim measures policies with millions of calls;
-// this one looks for rare orders of events with few calls. The same seed gives the same run.
+// Their shells, the bus, the disk, the broker and etcd are models. Package sim measures policies with millions of
+// calls; this one looks for rare orders of events with few calls. The same seed gives the same run.
 package failover
 
 import (
