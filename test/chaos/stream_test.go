@@ -23,6 +23,8 @@ import (
 const (
 	// The stream has 500 messages per second.
 	keys, publishCount, publishInterval = 1000, 10, 20 * time.Millisecond
+	// burst is how many messages a key gets in its turn. One alone would be handled before the next could overtake it.
+	burst = 2
 	// A call takes shortMs. With one of every slowEvery keys it takes longMs, so that some outlast each failover.
 	shortMs, longMs, slowEvery = 20, 700, 125
 	poisonMs                   = -1
@@ -67,7 +69,8 @@ func (s *stream) publish() {
 	var good []message
 	s.mu.Lock()
 	for range publishCount {
-		m, ms := message{key: len(s.published) % keys, number: len(s.published) / keys}, shortMs
+		turn, n := len(s.published)/burst, len(s.published)%burst
+		m, ms := message{key: turn % keys, number: turn/keys*burst + n}, shortMs
 		if m.key%slowEvery == 0 {
 			ms = longMs
 		}
@@ -104,7 +107,7 @@ func (s *stream) inject(title string, times int, fault func() error) {
 	}
 }
 
-// flows waits until the function has handled a message that is published from now on, and then for all other keys' turn.
+// flows waits until the function has handled a message that is published from now on, and then 2 s more.
 func (s *stream) flows() {
 	s.t.Helper()
 	now := time.Now()
