@@ -21,9 +21,11 @@ import (
 const (
 	// openTimeout limits an attempt to subscribe. It includes a rebalance of a Kafka group.
 	openTimeout = time.Minute
-	// The delay between two attempts grows from firstOpenDelay to maxOpenDelay.
-	firstOpenDelay = 100 * time.Millisecond
-	maxOpenDelay   = 5 * time.Second
+	// The delay between two attempts grows from firstOpenDelay to maxOpenDelay. It starts again after an attempt
+	// or a consumer that has lasted resetDelayAfter.
+	firstOpenDelay  = 100 * time.Millisecond
+	maxOpenDelay    = 5 * time.Second
+	resetDelayAfter = time.Second
 	// deleteTimeout limits the attempts to remove a deleted source from its broker. After that, it expires there.
 	deleteTimeout = 5 * time.Minute
 )
@@ -115,7 +117,7 @@ func (r *runner) run(term context.Context) {
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		if r.disconnected(&d, err); time.Since(began) > maxOpenDelay {
+		if r.disconnected(&d, err); time.Since(began) > resetDelayAfter {
 			delays.Reset()
 		}
 		select {

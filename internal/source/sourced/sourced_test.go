@@ -171,6 +171,26 @@ func TestBrokerErrors(t *testing.T) {
 	})
 }
 
+func TestEarlierOutageDoesNotDelayAReconnect(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.openErr = api.ErrUnavailable
+		m, _ := w.lead()
+		w.after(time.Minute)
+		w.do(func() { w.openErr = nil })
+		for m.Statuses("")[0].State != api.SourceRunning {
+			w.after(10 * time.Millisecond)
+		}
+		w.after(3 * sampleInterval / 2)
+		w.do(func() { w.state.Err, w.state.Failed = api.ErrUnavailable, true })
+		w.after(sampleInterval)
+		w.do(func() {
+			if len(w.opened) != 2 {
+				t.Errorf("%d consumers, want 2", len(w.opened))
+			}
+		})
+	})
+}
+
 func TestOnlyALeaderReplacesAFailedConsumer(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.put(func(s *api.EventSource) { s.Paused = true }) // so no fetch reports the failure
