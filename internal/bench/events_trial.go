@@ -186,7 +186,7 @@ func (t *eventTrial) await(ctx context.Context, n int) error {
 		case arrived > last:
 			last, since = arrived, time.Now()
 		case time.Since(since) > stallTimeout:
-			return t.stalled(ctx, arrived)
+			return t.stalled(ctx)
 		}
 		select {
 		case <-poll.C:
@@ -198,14 +198,17 @@ func (t *eventTrial) await(ctx context.Context, n int) error {
 	}
 }
 
-func (t *eventTrial) stalled(ctx context.Context, arrived int) error {
-	lost := fmt.Errorf("only %d of %d messages have arrived, and none for %v; the broker must be able to queue them all",
-		arrived, t.published, stallTimeout)
+// stalled describes a trial with missing messages.
+func (t *eventTrial) stalled(ctx context.Context) error {
+	sum := t.ledger.soFar()
+	lost := fmt.Errorf("only %d of %d messages have arrived, with %d repeats, and none for %v: %w",
+		sum.arrived, t.published, sum.repeats, stallTimeout, t.ledger.verify(t.published))
 	if t.function == plainConsumer {
 		return lost
 	}
 	s, err := t.sourceStatus(ctx)
-	return errors.Join(fmt.Errorf("%w; the source is %s (%q)", lost, s.State, s.LastError), err)
+	return errors.Join(fmt.Errorf("%w; the source is %s: lag %d, %d delivered, %d dead letters, last error %q",
+		lost, s.State, s.Lag, s.Delivered, s.DeadLetters, s.LastError), err)
 }
 
 // perSecond returns the rate at which the backlog has arrived. The time excludes joining a consumer group, which takes
