@@ -7,12 +7,12 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// The ID of a call is as long as a ULID. It ends with the lane and the source's ID, so a new leader can tell from the
-// nodes' reports which lanes are still busy.
+// The ID of a call is a ULID, the lane and the source's ID. So a new leader can tell from the nodes' reports which
+// lanes are still busy.
 const (
-	idLen    = 26
+	laneFrom = 26
 	laneLen  = 2
-	laneFrom = idLen - api.SourceIDLen - laneLen
+	idLen    = laneFrom + laneLen + api.SourceIDLen
 )
 
 // priority is in the lowest class: messages can wait at the broker, while the callers of other calls cannot.
@@ -26,9 +26,10 @@ func (b *Batch) Describe(inv *api.Invocation, ulid string, s *api.EventSource) {
 	}
 }
 
-// CallID replaces the end of a new ULID.
+// CallID extends a new ULID. It needs all of it: a call whose ID has been used gets that call's result, and does not
+// run.
 func CallID(ulid, sourceID string, lane int) string {
-	return fmt.Sprintf("%s%0*d%s", ulid[:laneFrom], laneLen, lane, sourceID)
+	return fmt.Sprintf("%s%0*d%s", ulid, laneLen, lane, sourceID)
 }
 
 // LaneOfCall returns the lane of a call whose ID ends with the source's, or the empty set if CallID has not made it.

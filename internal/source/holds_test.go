@@ -8,7 +8,7 @@ import (
 )
 
 func TestHolds(t *testing.T) {
-	call := func(lane int) string { return CallID(strings.Repeat("0", idLen), "abcd1234", lane) }
+	call := func(lane int) string { return CallID(strings.Repeat("0", laneFrom), "abcd1234", lane) }
 	now, local, away := time.Unix(100, 0), call(1), call(2)
 	h, calls := NewHolds(now), map[string]string{local: "", away: "core"}
 	if lanes, _ := h.Update(now, calls, false); lanes != 0 {

@@ -44,6 +44,7 @@ type world struct {
 	swept     bool
 
 	running    map[string]string // as in Zone.Running
+	called     map[string]bool   // by ID
 	unreported bool
 	replaced   bool
 	handled    []string
@@ -53,7 +54,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{
 		t: t, tasks: tasks.NewGroup(), letters: deadletter.New(deadletter.DefaultConfig(), "edge", memstore.New(1<<20)),
 		changed: make(chan struct{}, 1), resources: map[string]api.Resource{}, appended: make(chan struct{}),
-		running: map[string]string{},
+		running: map[string]string{}, called: map[string]bool{},
 	}
 	t.Cleanup(w.tasks.Close)
 	w.put(func(*api.EventSource) {})
@@ -152,7 +153,12 @@ func (w *world) Call(ctx context.Context, inv *api.Invocation, payload []byte, _
 	if err := json.Unmarshal(payload, &event); err != nil {
 		w.t.Error(err)
 	}
-	w.do(func() { w.running[inv.ID] = "" })
+	w.do(func() {
+		if w.called[inv.ID] {
+			w.t.Errorf("two calls have the ID %s, so the zone would run only the first", inv.ID)
+		}
+		w.running[inv.ID], w.called[inv.ID] = "", true
+	})
 	defer w.do(func() { delete(w.running, inv.ID) })
 	for _, r := range event.Records {
 		if r.Data == "bad" {

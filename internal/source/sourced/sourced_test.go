@@ -41,6 +41,15 @@ func TestPauseAndSuspensionKeepTheConsumer(t *testing.T) {
 	})
 }
 
+func TestCallsOfOneMillisecondHaveDifferentIDs(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.put(func(s *api.EventSource) { s.BatchSize = 1 })
+		w.publish("a", "x", "y", "z")
+		w.lead()
+		w.after(time.Second, "x", "y", "z")
+	})
+}
+
 func TestSuccessorWaitsOnlyInBusyLanes(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		forwarded := source.CallID(strings.Repeat("0", 26), "abcd1234", source.LaneOf("away"))
