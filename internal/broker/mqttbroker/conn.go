@@ -3,12 +3,14 @@ package mqttbroker
 import (
 	"bufio"
 	"bytes"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"time"
+	"unicode/utf8"
 
 	"github.com/eclipse/paho.golang/packets"
 
@@ -162,9 +164,14 @@ func (b *body) publish(first byte) (p packet, err error) {
 }
 
 func headers(p *packets.Properties) (all []broker.Header) {
+	correlation := broker.Header{Key: "correlation-data", Value: p.CorrelationData}
+	if !utf8.Valid(correlation.Value) { // events have headers as text, and a reply needs the same bytes
+		correlation.Key += "-base64"
+		correlation.Value = base64.StdEncoding.AppendEncode(nil, correlation.Value)
+	}
 	for _, h := range [...]broker.Header{
 		{Key: "content-type", Value: []byte(p.ContentType)}, {Key: "response-topic", Value: []byte(p.ResponseTopic)},
-		{Key: "correlation-data", Value: p.CorrelationData},
+		correlation,
 	} {
 		if len(h.Value) > 0 {
 			all = append(all, h)

@@ -191,7 +191,8 @@ func TestPayloadsAndHeaders(t *testing.T) {
 	got := brokertest.Expect(t, c, "\xff\x00", large, "")
 	want := []broker.Header{
 		{Key: "content-type", Value: []byte("image/png")}, {Key: "response-topic", Value: []byte("reply")},
-		{Key: "correlation-data", Value: []byte{0xfe}}, {Key: "k", Value: []byte("1")}, {Key: "k", Value: []byte("2")},
+		{Key: "correlation-data-base64", Value: []byte("/g==")},
+		{Key: "k", Value: []byte("1")}, {Key: "k", Value: []byte("2")},
 	}
 	if got[0].Topic != "t/ü" || !reflect.DeepEqual(got[0].Headers, want) {
 		t.Errorf("topic %q with headers %q, want %q", got[0].Topic, got[0].Headers, want)
