@@ -95,6 +95,7 @@ func (c *Core) take(from *[]*entry) (batch []*entry) {
 	if c.outage.active() {
 		size = 1 // any bad message would fail a larger probe
 	}
+	batch = slices.Grow(batch, min(size, len(list)))
 	for len(list) > 0 && len(batch) < size {
 		e := list[0]
 		if k := c.parked[e.Key]; k != nil {

@@ -124,7 +124,7 @@ func (c *Core) Positions(of []broker.Partition) (positions []broker.Position, se
 	return positions, settled
 }
 
-// Idle reports whether nothing is in progress but a fetch, and everything that has finished is committed or could not be.
+// Idle reports whether only a fetch is in progress, and what has finished is committed, unless that has failed.
 func (c *Core) Idle() bool {
 	return c.running == 0 && c.letters.storing == 0 && c.commits.running == nil &&
 		(!c.commits.changed || c.commits.err != nil)

@@ -29,7 +29,8 @@ func (t *throttle) rejected(now time.Time, running int, retryAfter time.Duration
 	if t.delayed == 0 {
 		t.since = now
 	}
-	t.retryAt = now.Add(max(backoff(firstRejectionDelay, maxRejectionDelay, t.delayed), min(retryAfter, maxRejectionDelay)))
+	delay := backoff(firstRejectionDelay, maxRejectionDelay, t.delayed)
+	t.retryAt = now.Add(max(delay, min(retryAfter, maxRejectionDelay)))
 	t.delayed++
 }
 

@@ -70,7 +70,9 @@ func (w *world) restart() {
 
 func (w *world) rewind(p int) {
 	w.epoch[p]++
-	w.next[p], _ = slices.BinarySearchFunc(w.log[p], w.commits[p], func(r Record, at int64) int { return int(r.Offset - at) })
+	w.next[p], _ = slices.BinarySearchFunc(w.log[p], w.commits[p], func(r Record, at int64) int {
+		return int(r.Offset - at)
+	})
 }
 
 func (w *world) partition(p int) broker.Partition {
@@ -113,13 +115,14 @@ func (w *world) checkCall(b *Batch) {
 	var values []string
 	bytes, before := 0, map[messageID]bool{}
 	for _, r := range b.Records {
+		sameKey := func(o *Record) bool { return r.Key != "" && o.Key == r.Key }
 		for _, a := range w.pending {
-			if a.Kind == ActCall && r.Key != "" && slices.ContainsFunc(a.Batch.Records, func(o *Record) bool { return o.Key == r.Key }) {
+			if a.Kind == ActCall && slices.ContainsFunc(a.Batch.Records, sameKey) {
 				w.t.Fatalf("key %s is in two calls", r.Key)
 			}
 		}
 		for _, o := range w.log[r.Partition.Index] {
-			if id := idOf(&o); r.Key != "" && o.Key == r.Key && o.Offset < r.Offset && o.TooLarge == "" && !w.finished[id] && !before[id] {
+			if id := idOf(&o); sameKey(&o) && o.Offset < r.Offset && o.TooLarge == "" && !w.finished[id] && !before[id] {
 				w.t.Fatalf("%s overtakes %s of key %s", r.Data, o.Data, r.Key)
 			}
 		}

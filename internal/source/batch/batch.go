@@ -100,7 +100,7 @@ func (f *Format) record(m *broker.Message) []byte {
 	return append(b, "},"...)
 }
 
-// appendHeaders appends an object. The values of a repeated key are joined by commas, as in the events of HTTP requests.
+// appendHeaders appends an object. The values of a repeated key are joined by commas, as with HTTP requests.
 func appendHeaders(b []byte, headers []broker.Header) []byte {
 	if len(headers) == 0 {
 		return append(b, "{}"...)

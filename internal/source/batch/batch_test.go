@@ -54,7 +54,8 @@ func TestKafkaEventHasLambdasShape(t *testing.T) {
 	if err := json.Unmarshal(payload, &event); err != nil {
 		t.Fatal(err)
 	}
-	if r := event.Records["orders-1"][0]; !r.Timestamp.Equal(published) || !bytes.Equal(r.Headers[0]["h"], []byte{1, 200}) {
+	r := event.Records["orders-1"][0]
+	if !r.Timestamp.Equal(published) || !bytes.Equal(r.Headers[0]["h"], []byte{1, 200}) {
 		t.Errorf("Lambda's library reads %+v", r)
 	}
 }

@@ -48,7 +48,8 @@ func kafkaRecord(m *broker.Message) []byte {
 // appendPartitions appends one member for each partition, with its records in order.
 func appendPartitions(b []byte, records []*source.Record) []byte {
 	compare := func(a, b *source.Record) int {
-		return cmp.Or(strings.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Index, b.Partition.Index))
+		p, q := &a.Partition, &b.Partition
+		return cmp.Or(strings.Compare(p.Topic, q.Topic), cmp.Compare(p.Index, q.Index))
 	}
 	sorted := slices.Clone(records)
 	slices.SortStableFunc(sorted, compare)

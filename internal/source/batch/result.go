@@ -61,7 +61,10 @@ func clip[T string | []byte](s T, limit int) string {
 // be understood fails the whole batch, and any other result is a success.
 func (f *Format) reported(records []*source.Record, result []byte) ([]int, error) {
 	var members map[string]json.RawMessage
-	if !bytes.Contains(result, []byte(failuresKey)) || json.Unmarshal(result, &members) != nil || members[failuresKey] == nil {
+	if bytes.Contains(result, []byte(failuresKey)) {
+		_ = json.Unmarshal(result, &members) // anything but an object has none
+	}
+	if members[failuresKey] == nil {
 		return nil, nil
 	}
 	var items []struct {

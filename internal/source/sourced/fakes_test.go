@@ -181,7 +181,9 @@ func (w *world) Sweep(_ context.Context, exists func(tenant, id string) bool) er
 	return nil
 }
 
-func (w *world) Resolve(_ string, s *api.EventSource, secret []byte) (broker.Kind, broker.Driver, broker.Endpoint, error) {
+func (w *world) Resolve(
+	_ string, s *api.EventSource, secret []byte,
+) (broker.Kind, broker.Driver, broker.Endpoint, error) {
 	if s.Broker != "plant" {
 		return "", nil, broker.Endpoint{}, fmt.Errorf("%w: no broker %s", api.ErrNotFound, s.Broker)
 	}

@@ -151,7 +151,8 @@ func TestRepeatedMessageBecomesOneDeadLetter(t *testing.T) {
 		if err != nil || len(letters) != 1 || letters[0].Reason != "boom (message abcd1234-edge-0 of source readings)" {
 			t.Fatalf("%+v: %v", letters, err)
 		}
-		if _, payload, _ := w.letters.Get(t.Context(), "acme", letters[0].ID); !strings.Contains(string(payload), `"data":"bad"`) {
+		_, payload, _ := w.letters.Get(t.Context(), "acme", letters[0].ID)
+		if !strings.Contains(string(payload), `"data":"bad"`) {
 			t.Errorf("payload %s", payload)
 		}
 	})
@@ -174,7 +175,8 @@ func TestBrokerErrors(t *testing.T) {
 		w.do(func() { w.state.Err = fmt.Errorf("%w: expired certificate", api.ErrInvalid) })
 		w.after(15 * time.Second)
 		w.do(func() { w.state.Err, w.state.SpoolFull = nil, true })
-		if s := expect(t, m, api.SourceRunning, "The spool is full"); len(w.opened) != 2 || s.LastError != "expired certificate" {
+		s := expect(t, m, api.SourceRunning, "The spool is full")
+		if len(w.opened) != 2 || s.LastError != "expired certificate" {
 			t.Errorf("%+v after %d consumers", s, len(w.opened))
 		}
 	})
