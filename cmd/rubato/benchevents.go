@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/bench"
 )
 
@@ -35,6 +36,7 @@ start with "rubato-bench-", which are deleted afterward.`,
 		"measure only these brokers: "+strings.Join(bench.EventBrokers(), ", ")+" (default: all that are available)")
 	complete(cmd, "only", bench.EventBrokers()...)
 	f.IntVar(&o.Messages, "messages", 0, "size of a backlog (default: 50,000 to 500,000, depending on the broker)")
+	f.IntVar(&o.BatchSize, "batch-size", api.DefaultBatchSize, "most messages in one call of a source")
 	f.IntVar(&o.Rounds, "rounds", o.Rounds, "repetitions of each measurement, in alternating order")
 	f.DurationVar(&o.Duration, "duration", o.Duration, "measured time of each latency run")
 	validate := func() error {

@@ -19,6 +19,8 @@ type EventsOptions struct {
 	// Messages is the size of a backlog. 0 means a default for each kind.
 	Messages int
 	Rounds   int
+	// BatchSize is that of the sources. 0 means their default.
+	BatchSize int
 	// Duration is the measured time of each latency run.
 	Duration time.Duration
 	Progress Progress

@@ -125,6 +125,7 @@ func (t *eventTrial) addSource(ctx context.Context) error {
 	defer cancel()
 	if _, err := t.rig.cluster.PutSource(ctx, t.topic, api.EventSource{
 		Broker: brokerName, Topics: []string{t.filter}, Function: t.function, Zone: eventZone, Start: api.StartEarliest,
+		BatchSize: t.rig.o.BatchSize,
 	}); err != nil {
 		return fmt.Errorf("add a source: %w", err)
 	}
