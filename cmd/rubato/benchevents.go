@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -42,6 +43,9 @@ start with "rubato-bench-", which are deleted afterward.`,
 	validate := func() error {
 		if *short && slices.ContainsFunc([]string{"messages", "rounds", "duration"}, f.Changed) {
 			return errors.New("--short replaces --messages, --rounds and --duration")
+		}
+		if o.BatchSize < 1 || o.BatchSize > api.MaxBatchSize {
+			return fmt.Errorf("--batch-size %d: want 1-%d", o.BatchSize, api.MaxBatchSize)
 		}
 		return o.Validate()
 	}

@@ -119,8 +119,8 @@ type Driver interface {
 	Delete(ctx context.Context, s *Subscription) error
 }
 
-// Consumer reads a subscription from its committed positions on. Fetch, Commit and State have one caller each, and run
-// concurrently. It survives outages of the broker, and stays a member however long Fetch is not called.
+// Consumer reads a subscription from its committed positions on. Fetch and Commit have one caller each, and run
+// concurrently with State. It survives outages of the broker, and stays a member however long Fetch is not called.
 type Consumer interface {
 	// Fetch waits for at least one message. It returns those of a partition in order, each once, and skips none. After
 	// an error other than ctx's, the Consumer must be closed; a new one repeats what was not committed.

@@ -29,7 +29,7 @@ type EventKind uint8
 const (
 	// EvTimer only advances the time.
 	EvTimer EventKind = iota
-	// EvFetched has the Records of an ActFetch.
+	// EvFetched has the Records of an ActFetch. Behind means that the broker has more.
 	EvFetched
 	// EvCalled has the Result of the ActCall with this Batch.
 	EvCalled
@@ -58,6 +58,7 @@ const (
 type Event struct {
 	Kind        EventKind
 	Records     []Record
+	Behind      bool
 	Batch       *Batch
 	Result      Result
 	Letter      *Letter

@@ -8,6 +8,9 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
+// fillTimeout limits how long a lane waits for a backlog to fill its batch.
+const fillTimeout = 500 * time.Millisecond
+
 // lane delivers the messages of some keys, one batch at a time. For each key, these are in order: those of the running
 // call, those of its parkedKey, those in again, and those in queue.
 type lane struct {
@@ -15,6 +18,8 @@ type lane struct {
 	// again has the parts of failed and rejected batches. The last one is next.
 	again [][]*entry
 	queue []*entry
+	// fillUntil is fillTimeout after queue was last empty.
+	fillUntil time.Time
 	// retries are the parked keys that wait for their retry. retried lets them take turns with the other keys.
 	retries retryHeap
 	retried bool
@@ -75,7 +80,7 @@ func (c *Core) nextBatch(now time.Time, l *lane) *Batch {
 		}
 	}
 	due := len(l.retries) > 0 && !now.Before(l.retries[0].retryAt)
-	if !due || l.retried {
+	if (!due || l.retried) && !c.fills(now, l) {
 		if entries := c.take(&l.queue); len(entries) > 0 {
 			l.retried = false
 			return &Batch{entries: entries}
@@ -87,6 +92,13 @@ func (c *Core) nextBatch(now time.Time, l *lane) *Batch {
 	k := heap.Pop(&l.retries).(*parkedKey)
 	l.retried = true
 	return &Batch{entries: []*entry{k.first}, retry: k, isolated: c.succeeded >= k.first.suspectedAt}
+}
+
+// fills reports whether a lane waits for messages that the broker already has. Otherwise each fetch would start a small
+// call in every lane, and these would take the CPU that fetching needs.
+func (c *Core) fills(now time.Time, l *lane) bool {
+	return c.behind && !c.draining && c.bufferedBytes < c.cfg.BufferBytes && len(l.queue) < c.cfg.BatchSize &&
+		now.Before(l.fillUntil)
 }
 
 // take removes a batch from the front of a list. It moves the entries of parked keys that it passes to those keys.

@@ -36,6 +36,7 @@ type Core struct {
 	paused   bool
 	draining bool
 	fetching bool
+	behind   bool // as of the last fetch
 	counters Counters
 	// The messages that are neither finished nor dropped.
 	buffered, bufferedBytes int
@@ -69,9 +70,9 @@ func New(cfg Config) *Core {
 func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	switch ev.Kind {
 	case EvFetched:
-		c.fetching = false
+		c.fetching, c.behind = false, ev.Behind
 		for i := range ev.Records {
-			c.add(ev.Records[i])
+			c.add(now, ev.Records[i])
 		}
 	case EvCalled:
 		c.called(now, ev.Batch, &ev.Result)
@@ -119,6 +120,9 @@ func (c *Core) Until(now time.Time, limit time.Duration) time.Duration {
 		if waiting := c.lanes[i].retries; len(waiting) > 0 {
 			consider(waiting[0].retryAt)
 		}
+		if c.fills(now, &c.lanes[i]) {
+			consider(c.lanes[i].fillUntil)
+		}
 	}
 	return limit
 }
@@ -136,7 +140,7 @@ type entry struct {
 
 func (e *entry) bytes() int { return entryBytes + len(e.Key) + len(e.Data) }
 
-func (c *Core) add(r Record) {
+func (c *Core) add(now time.Time, r Record) {
 	p := c.commits.partition(r.Partition)
 	if p.revoked || c.draining {
 		return
@@ -148,7 +152,9 @@ func (c *Core) add(r Record) {
 		c.letters.waiting = append(c.letters.waiting, tooLarge(e))
 		return
 	}
-	e.lane = c.laneOf(r.Key)
+	if e.lane = c.laneOf(r.Key); len(e.lane.queue) == 0 {
+		e.lane.fillUntil = now.Add(fillTimeout)
+	}
 	e.lane.queue = append(e.lane.queue, e)
 }
 
@@ -167,8 +173,8 @@ type Status struct {
 	Counters
 	// Buffered is the number of unfinished messages.
 	Buffered int
-	// FailingKeys have a message that has failed alone. For StuckKeys it has used up its retries, and it is no dead letter
-	// because no other message has succeeded since.
+	// FailingKeys have a message that has failed alone. For StuckKeys it has used up its retries, and it is no dead
+	// letter because no other message has succeeded since.
 	FailingKeys, StuckKeys int
 	// Outage means that the function seems to fail for every message.
 	Outage bool

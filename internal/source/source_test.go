@@ -47,6 +47,7 @@ func TestNothingIsLostOrReordered(t *testing.T) {
 			"pass":      func(*rapid.T) { w.pass(3 * time.Second) },
 			"down":      toggle(&w.down),
 			"rejecting": toggle(&w.rejecting),
+			"behind":    toggle(&w.behind),
 			"reporting": toggle(&w.reporting),
 			"disk":      func(t *rapid.T) { w.storeErr = rapid.SampledFrom([]error{nil, nil, errFull}).Draw(t, "error") },
 			"pause":     send(EvPause), "resume": send(EvResume), "resume more": send(EvResume), "skip": send(EvSkip),
@@ -99,6 +100,24 @@ func TestBatchHasWhatArrivedDuringItsPredecessor(t *testing.T) {
 	w.pass(time.Second)
 	expect(t, "calls", w.calls, [][]string{{"a"}, {"b", "c", "d"}, {"e", "123456789"}, {"f"}})
 	expect(t, "unfinished", w.unfinished(), nil)
+}
+
+func TestBacklogFillsBatches(t *testing.T) {
+	w := newWorld(t, Config{BatchSize: 3, BatchBytes: 10, BufferBytes: 1 << 20}, 1)
+	w.behind = true
+	for _, v := range []string{"a", "b", "c", "d"} {
+		w.publish("k", v)
+		w.pass(time.Millisecond)
+	}
+	expect(t, "calls", w.calls, [][]string{{"a", "b", "c"}})
+	w.pass(fillTimeout)
+	expect(t, "calls after the timeout", w.calls[1:], [][]string{{"d"}})
+	w.publish("k", "e")
+	w.settle()
+	w.behind = false
+	w.publish("k", "f")
+	w.settle()
+	expect(t, "calls at the end of the backlog", w.calls[2:], [][]string{{"e", "f"}})
 }
 
 func TestOnePartitionUsesAllLanes(t *testing.T) {

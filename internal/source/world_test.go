@@ -42,6 +42,7 @@ type world struct {
 	calls    [][]string
 
 	down, rejecting, reporting bool // what the function and the zone do
+	behind                     bool // what the broker says, rightly or not
 	storeErr                   error
 }
 
@@ -160,7 +161,7 @@ func (w *world) complete(i int) bool {
 	a, ev := w.pending[i], Event{}
 	switch a.Kind {
 	case ActFetch:
-		if ev = (Event{Kind: EvFetched, Records: w.fetch()}); len(ev.Records) == 0 {
+		if ev = (Event{Kind: EvFetched, Records: w.fetch(), Behind: w.behind}); len(ev.Records) == 0 {
 			return false
 		}
 	case ActCall:

@@ -105,7 +105,7 @@ func (c *consumer) fetch() {
 	for i := range messages {
 		records[i] = c.format.Record(&messages[i])
 	}
-	c.post(source.Event{Kind: source.EvFetched, Records: records})
+	c.post(source.Event{Kind: source.EvFetched, Records: records, Behind: c.broker.State().Unfetched > 0})
 }
 
 func (c *consumer) commit(positions []broker.Position) {
