@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/console"
 )
@@ -178,6 +180,10 @@ func forLetters(
 		done := []outcome{}
 		for _, id := range ids {
 			call, err := do(ctx, c, id)
+			if *function != "" && errors.Is(err, api.ErrTooLarge) { // it would stop each attempt at the same place
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: dead letter %s stays: %v\n", id, err)
+				continue
+			}
 			if err != nil {
 				return fmt.Errorf("dead letter %s, after %d of %d were done: %w", id, len(done), len(ids), err)
 			}

@@ -1127,6 +1127,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such dead letter or function.}
         '409': {$ref: '#/components/responses/Error', description: Another zone has begun to resend it.}
+        '413': {$ref: '#/components/responses/Error', description: A source's message that no call can take.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/logs:

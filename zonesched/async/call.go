@@ -324,7 +324,7 @@ func (q *Queue) facts(now time.Time, c *call) *followup.Call {
 		AtMostOnce: f.AtMostOnce, Web: f.Web,
 	}
 	if c.msg != nil {
-		facts.Depth = c.msg.Depth
+		facts.Depth, facts.Batch = c.msg.Depth, c.msg.Call.Batch
 	}
 	return facts
 }

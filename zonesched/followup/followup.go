@@ -30,6 +30,8 @@ type Call struct {
 	Budget  time.Duration // the caller's deadline, counted from the acceptance; 0 means none
 	// AtMostOnce and Web are settings of the function.
 	AtMostOnce, Web bool
+	// Batch means that the call is the dead letter of a source, resent.
+	Batch bool
 }
 
 // Expired reports whether the call is too old to start.
@@ -100,7 +102,20 @@ func (c *Call) failure(a *wire.Response) (api.Code, string) {
 			return api.CodeFunction, fmt.Sprintf("the web server responded with status %d", status)
 		}
 	}
+	if c.Batch && a.Code == api.CodeOK && listsFailures(a) {
+		return api.CodeFunction, ListedAsFailed
+	}
 	return a.Code, cmp.Or(ErrorMessage(a), a.Message)
+}
+
+// ListedAsFailed is the reason for a source's message that its function has reported as failed.
+const ListedAsFailed = "the function has listed the message in batchItemFailures"
+
+func listsFailures(a *wire.Response) bool {
+	var result struct {
+		Failures []json.RawMessage `json:"batchItemFailures"`
+	}
+	return json.Unmarshal(a.Result, &result) == nil && len(result.Failures) > 0
 }
 
 // ErrorMessage returns the message in a function's error document, or "".

@@ -52,6 +52,7 @@ func TestRetry(t *testing.T) {
 
 func TestAfter(t *testing.T) {
 	p := api.AsyncPolicy{OnSuccess: "good", OnFailure: "bad"}
+	listed := &wire.Response{Result: []byte(`{"batchItemFailures":[{"itemIdentifier":"a"}]}`)}
 	for name, c := range map[string]struct {
 		call Call
 		a    *wire.Response
@@ -65,6 +66,9 @@ func TestAfter(t *testing.T) {
 		"canceled":  {Call{Policy: p}, canceled, Plan{}},
 		"error document": {Call{}, &wire.Response{Code: api.CodeFunction, Result: []byte(`{"errorMessage":"declined"}`)},
 			Plan{Code: api.CodeFunction, Reason: "declined"}},
+		"listed message":      {Call{Batch: true}, listed, Plan{Code: api.CodeFunction, Reason: ListedAsFailed}},
+		"empty list":          {Call{Batch: true}, &wire.Response{Result: []byte(`{"batchItemFailures":[]}`)}, Plan{}},
+		"list of other calls": {Call{}, listed, Plan{}},
 		"web server": {Call{Web: true}, http503,
 			Plan{Code: api.CodeFunction, Reason: "the web server responded with status 503"}},
 	} {

@@ -119,6 +119,18 @@ func TestResendQueuesOnce(t *testing.T) {
 	}
 }
 
+func TestLetterThatNoCallCanTakeStays(t *testing.T) {
+	s, q := New(DefaultConfig(), "z", memstore.New(8<<20)), &queue{}
+	inv := &api.Invocation{ID: "a", Tenant: "t", Function: "f", Async: true}
+	_, err := s.Add(t.Context(), inv, make([]byte, api.MaxPayloadBytes+1), Letter{Code: api.CodeTooLarge}, false)
+	must(t, err)
+	if _, err := s.Resend(t.Context(), q, "t", "a"); !errors.Is(err, api.ErrTooLarge) || len(q.calls) > 0 {
+		t.Errorf("%v, with %d calls", err, len(q.calls))
+	}
+	_, _, err = s.Get(t.Context(), "t", "a")
+	must(t, err)
+}
+
 func TestSweep(t *testing.T) {
 	ctx, objects := t.Context(), memstore.New(1<<20)
 	s := New(DefaultConfig(), "z", objects)

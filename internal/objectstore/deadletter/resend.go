@@ -39,6 +39,10 @@ func (s *Store) Resend(ctx context.Context, q Queue, tenant, id string) (string,
 	if err != nil {
 		return "", err
 	}
+	if len(payload) > api.MaxPayloadBytes && h.Code == api.CodeTooLarge { // a source's message
+		return "", fmt.Errorf("%w: its payload has %d bytes, and a call can take %d (show --payload prints it)",
+			api.ErrTooLarge, len(payload), api.MaxPayloadBytes)
+	}
 	info, err := s.objects.Create(ctx, claim, strings.NewReader(s.zone))
 	claimed := err == nil
 	if !claimed && !errors.Is(err, api.ErrExists) {

@@ -47,7 +47,7 @@ func (f *Format) Result(records []*source.Record, a *wire.Response) source.Resul
 	case len(indexes) == 0:
 		return source.Result{}
 	}
-	r := failed(api.CodeFunction, "the function has listed the message in "+failuresKey)
+	r := failed(api.CodeFunction, followup.ListedAsFailed)
 	r.Outcome, r.Failed = source.Handled, indexes
 	return r
 }

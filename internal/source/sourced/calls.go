@@ -45,7 +45,7 @@ func (c *consumer) store(l *source.Letter) {
 	// Every leader derives the same ID, so a message that repeats becomes one letter.
 	at, _ := ulid.New(ulid.Timestamp(l.Record.Time), nil) // the zero value for a time out of range
 	inv := newCall(&c.source)
-	inv.ID = callid.Derive(strings.ToLower(at.String()), r.id+"/"+message)
+	inv.ID, inv.Async, inv.Batch = callid.Derive(strings.ToLower(at.String()), r.id+"/"+message), true, true
 	err := errors.New("this zone stores no dead letters")
 	if r.deps.Letters != nil {
 		ctx, cancel := context.WithTimeout(c.ctx, storeTimeout)

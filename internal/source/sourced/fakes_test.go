@@ -209,6 +209,18 @@ func (w *world) Delete(context.Context, *broker.Subscription) error {
 	return nil
 }
 
+// queue keeps the last asynchronous call.
+type queue struct{ api.Invocation }
+
+func (q *queue) InvokeAsync(_ context.Context, inv *api.Invocation) error {
+	q.Invocation = *inv
+	return nil
+}
+
+func (*queue) Result(context.Context, string, string) (*wire.Response, bool, error) {
+	return nil, false, api.ErrNotFound
+}
+
 type reader struct {
 	*world
 	next int64

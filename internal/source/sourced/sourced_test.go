@@ -151,9 +151,10 @@ func TestRepeatedMessageBecomesOneDeadLetter(t *testing.T) {
 		if err != nil || len(letters) != 1 || letters[0].Reason != "boom (message abcd1234-edge-0 of source readings)" {
 			t.Fatalf("%+v: %v", letters, err)
 		}
-		_, payload, _ := w.letters.Get(t.Context(), "acme", letters[0].ID)
-		if !strings.Contains(string(payload), `"data":"bad"`) {
-			t.Errorf("payload %s", payload)
+		var resent queue
+		_, err = w.letters.Resend(t.Context(), &resent, "acme", letters[0].ID)
+		if err != nil || !strings.Contains(string(resent.Payload), `"data":"bad"`) || !resent.Async || !resent.Batch {
+			t.Errorf("resent as %+v: %v", resent, err)
 		}
 	})
 }
