@@ -116,7 +116,8 @@ func startNATS(t *testing.T) *messageBroker {
 	must(t, err)
 	dir := t.TempDir()
 	p := &process{
-		name: "broker", program: self, env: []string{natsBrokerOf + "=" + address + " " + dir}, log: filepath.Join(dir, "log"),
+		name: "broker", program: self, env: []string{natsBrokerOf + "=" + address + " " + dir},
+		log: filepath.Join(dir, "log"),
 	}
 	must(t, p.start())
 	t.Cleanup(p.kill)

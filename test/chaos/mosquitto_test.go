@@ -21,8 +21,8 @@ import (
 )
 
 // startKillableMQTT starts a Mosquitto that tells which messages count. When killed, it returns to the state of its
-// last autosave, although it has confirmed later messages. What it has kept is in the queue of a witness: a session that
-// reads nothing until the end. What Rubato has acknowledged is seen by a tap on its connections.
+// last autosave, although it has confirmed later messages. What it has kept is in the queue of a witness: a session
+// that reads nothing until the end. What Rubato has acknowledged is seen by a tap on its connections.
 func startKillableMQTT(t *testing.T) *messageBroker {
 	needtest.Programs(t, "mosquitto_sub")
 	m := mqtttest.Start(t, mqtttest.Config{Persistent: true})

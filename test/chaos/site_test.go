@@ -67,7 +67,8 @@ func (c *cluster) startEdge() error {
 	if !strings.Contains(string(text), leaf) {
 		return fmt.Errorf("%s does not name the hub as %s", file, leaf)
 	}
-	if err := os.WriteFile(file, []byte(strings.Replace(string(text), leaf, c.link.Addr(), 1)+c.brokers), 0o600); err != nil {
+	text = []byte(strings.Replace(string(text), leaf, c.link.Addr(), 1) + c.brokers)
+	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return err
 	}
 	if _, err := c.startZone("shop", shop); err != nil {
@@ -79,7 +80,8 @@ func (c *cluster) startEdge() error {
 
 // init runs "rubato init".
 func (c *cluster) init(args ...string) error {
-	if out, err := exec.Command(c.rubato, append([]string{"init", "--out", c.dir}, args...)...).CombinedOutput(); err != nil {
+	args = append([]string{"init", "--out", c.dir}, args...)
+	if out, err := exec.Command(c.rubato, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("init: %w\n%s", err, out)
 	}
 	return nil

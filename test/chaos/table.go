@@ -30,7 +30,8 @@ func sourceTable(phases []phase) string {
 	b.WriteString("| fault of a source | times | messages | repeats | longest pause | longest delay of a message |\n")
 	b.WriteString("|---|---|---|---|---|---|\n")
 	for _, p := range phases {
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %s | %s |\n", p.title, p.faults, p.handled, p.repeats, ms(p.pause), ms(p.delay))
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %s | %s |\n",
+			p.title, p.faults, p.handled, p.repeats, ms(p.pause), ms(p.delay))
 	}
 	return b.String()
 }
