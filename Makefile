@@ -11,7 +11,7 @@ COMMIT = $(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && \
 BUILD = $(GO) build -ldflags "-X 'github.com/rubato-faas/rubato/internal/base/ops.commit=$(COMMIT)'"
 
 .DEFAULT_GOAL := help
-.PHONY: help build functions demo test race integration simulations clusters programs compat vm-test soak tools lint law apidiff fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short e2e screenshots chaos package release push-images vulncheck clean FORCE
+.PHONY: help build functions demo test race integration simulations clusters programs compat vm-test soak tools lint law apidiff fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short ablation e2e screenshots chaos package release push-images vulncheck clean FORCE
 
 help: ## print the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-21s %s\n", $$1, $$2}'
@@ -104,6 +104,7 @@ programs: tools ## the part of make integration that uses the commands, packages
 
 simulations: ## the part of make integration that runs in virtual time (needs only Go; 1 minute)
 	$(call test-rest,$(SIMULATIONS))
+	$(TEST) -tags ablation ./cmd/ablation
 
 compat: ## tests with large third-party software, which they install; not in CI (needs micromamba, and root on Debian)
 	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' \
@@ -139,6 +140,7 @@ apidiff: tools ## fail if the importable Go API breaks that of the previous rele
 lint: export GOLANGCI_LINT_CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/golangci-lint$(CURDIR)
 lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
 	GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run
+	$(TOOLS)/bin/golangci-lint run --build-tags ablation ./cmd/ablation ./internal/base/rule
 	for module in deploy/package deploy/terraform/aws-schema; do \
 		(cd $$module && GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run) || exit 1; done
 	sh .ci/lint-scripts $(TOOLS)
@@ -176,6 +178,11 @@ experiments: $(BIN)/rubato-experiments ## regenerate docs/experiments (less than
 
 experiments-short: $(BIN)/rubato-experiments ## the same in a short form, pages under bin/experiments
 	$< lab experiments docs/experiments.yaml --short --out $(BIN)/experiments --cache $(BIN)/experiments/cache
+
+# For example: ABLATION_FLAGS='--rules credit+urgency --screening 0'. It resumes where it was interrupted.
+ablation: ## turn off each rule of the decision in turn, and print what it gains (1 hour)
+	$(GO) build -buildvcs=false -tags ablation -o $(BIN)/ablation ./cmd/ablation
+	$(BIN)/ablation $(ABLATION_FLAGS)
 
 e2e: ## the end-to-end tests only: real processes, real failures
 	$(TEST) $(RACE) ./test/e2e

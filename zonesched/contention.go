@@ -6,6 +6,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
@@ -14,19 +15,20 @@ import (
 
 // contend adds both to a candidate.
 func (n *node) contend(now time.Time, c *call, k *policy.Candidate) {
-	if len(n.link.jobs) > 0 {
+	if len(n.link.jobs) > 0 && rule.On(rule.SharedLink) {
 		var stallMs float64
 		stallMs, k.ContentionMs = n.link.cost(now, k.StartMs, n.spec.transferMs(c.fn.fetchBytes(k.Sandbox, k.MissingBytes)))
 		k.Stall(max(stallMs, n.link.arrivalMs(now, k.StartMs, c)))
-	} else if k.Warm() && k.MissingBytes > 0 {
+	} else if len(n.link.jobs) == 0 && k.Warm() && k.MissingBytes > 0 {
 		k.IdleLink = !n.fleet.hasAny(c.inputs)
 	}
-	if k.Warm() || !n.sharesCores() {
+	if k.Warm() || !n.sharesCores() || !rule.On(rule.SharedCores) {
 		return
 	}
 	cpuMs := n.fleet.startCPUMs(c.fn)
 	stallMs, othersMs := n.cpu.cost(now, k.StartMs, cpuMs)
-	if h := c.fn.h; h.idle+h.refs > 0 { // it could do without this sandbox, and the calls that wait for n need the cores
+	if h := c.fn.h; h.idle+h.refs > 0 && k.Queued > 0 && rule.On(rule.QueuedCores) {
+		// It could do without this sandbox, and the calls that wait for n need the cores.
 		othersMs += float64(k.Queued) * cpuMs / n.cpu.units
 	}
 	k.Stall(stallMs)
@@ -40,7 +42,7 @@ func (n *node) sharesCores() bool { return n.cpu.units < float64(n.spec.slots) }
 // blockingMs is what a start costs if all other slots of n have starts too. Functions that are warm only there must
 // wait until the first one completes: rate * blocked^2 / 2.
 func (n *node) blockingMs(now time.Time, k *policy.Candidate) float64 {
-	if n.spec.slots < 2 || len(n.cpu.jobs)+1 < n.spec.slots {
+	if n.spec.slots < 2 || len(n.cpu.jobs)+1 < n.spec.slots || !rule.On(rule.Blocking) {
 		return 0
 	}
 	blockedMs, perMs := k.Est.MedianMs(), 0.0

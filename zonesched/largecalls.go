@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/rubato-faas/rubato/internal/base/rule"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
@@ -55,7 +56,7 @@ func (qu *queue) clearNode(now time.Time) {
 		if c == nil {
 			return
 		}
-		if n, ms := qu.nodeToClear(now, c, &left); n != nil {
+		if n, ms := qu.nodeToClear(now, c, &left); n != nil && rule.On(rule.ClearNode) {
 			n.health.cleared = true
 			qu.clearing = clearing{n: n, c: c, since: now, until: now.Add(minClearWait + duration(clearPatience*ms))}
 			qu.nodeGone(n) // the call itself decides again, too, and waits

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
@@ -126,7 +127,7 @@ func (pr *pricer) nodeCandidates(now time.Time, c *call, n *node, sb *sandboxes,
 
 // reservedBefore is how many calls that have reserved n will get a slot there before c.
 func (o *options) reservedBefore(c *call, n *node) int {
-	if o.tenantFirst {
+	if o.tenantFirst || !rule.On(rule.Reservations) {
 		return 0
 	}
 	return n.reserved.slots.from(classOf(c.inv.Priority))

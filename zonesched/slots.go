@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
@@ -62,7 +63,7 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 		r := max(pr.reservedBefore(c, n), ends-1)
 		// If more calls have reserved this node than run on it, c waits for further rounds.
 		start := times[min(r, len(times)-1)] * float64(1+r/len(times))
-		if r >= ends { // short calls pass through one slot, while a start blocks another
+		if r >= ends && rule.On(rule.ShortTurns) { // short calls pass through one slot, while a start blocks another
 			start = min(start, times[min(ends, len(times))-1]+n.reserved.workMs+float64(r)*pr.fleet.linkMs.v)
 		}
 		pr.add(now, c, n, missing, math.Max(start, .1), state, evictMs, fragments)
@@ -77,8 +78,9 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 		if r >= len(times) {
 			start += float64(r-len(times)+1) * math.Max(c.fn.runMs.v, 1) / float64(len(times))
 		}
-		// A few turns in one sandbox may complete before another one has started.
-		start = min(start, times[0]+float64(r)*math.Max(c.fn.runMs.v+pr.fleet.linkMs.v, 1))
+		if r > 0 && rule.On(rule.ShortTurns) { // a few turns in one sandbox may complete before another one has started
+			start = min(start, times[0]+float64(r)*math.Max(c.fn.runMs.v+pr.fleet.linkMs.v, 1))
+		}
 		pr.add(now, c, n, missing, math.Max(start, .1), api.SandboxWarm, 0, n.fragments(memMB, 1, memMB))
 		pr.cands[len(pr.cands)-1].Starting = !slices.ContainsFunc(n.running, func(r *running) bool {
 			return r.h == c.fn.h && !r.cold
@@ -119,7 +121,7 @@ func (s *slotNode) adjustStart(pr *pricer, now time.Time, f *function, n *node, 
 	if pr.startingMs[from] < 0 {
 		pr.startingMs[from] = pr.fleet.pendingStartMs(now, f, from)
 	}
-	if longest := pr.startingMs[from]; longest > 0 {
+	if longest := pr.startingMs[from]; longest > 0 && rule.On(rule.PendingStart) {
 		if k.UnderWay = true; !known {
 			k.Stall(longest - k.Est.MedianMs())
 		}
@@ -176,7 +178,7 @@ func (*slotNode) fasterNode(pr *pricer, now time.Time, c *call, taken int) *node
 	if best < 0 || saves < needs || saves*f.rate(now)*evictHorizon.Seconds() < f.coldMs.v {
 		return nil
 	}
-	if n := pr.fleet.nodes[pr.cands[best].Node]; n.profile.totals.hasSpareSlots() {
+	if n := pr.fleet.nodes[pr.cands[best].Node]; n.profile.totals.hasSpareSlots() && rule.On(rule.FasterNode) {
 		return n
 	}
 	return nil

@@ -36,7 +36,7 @@ var layers = []struct {
 }{
 	{layerTests, []string{"test/*"}},
 	{layerCommands, []string{"cmd/*"}},
-	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters"}},
+	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters", "sim/ablation"}},
 	{layerShells, []string{"cli/build", "cli/compile", "cli/manifest"}},
 	{layerAdapters, []string{"cli/input", "cli/install", "cli/watch"}},
 	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
@@ -126,6 +126,7 @@ var beside = [][3]string{
 	{"daemons", "daemons/report", "schedulers write the reports"},
 	{"cli/doctor", "daemons/report", "it reads the reports of schedulers"},
 	{"cli/setup", "daemons/allinone", "it writes the configuration of machines"},
+	{"sim/ablation", "sim/*", "it runs the workloads of experiments and disasters"},
 	{"cli/lab", "*/*", "the laboratory's commands run its parts"},
 }
 

@@ -168,6 +168,7 @@ func (t *callTable) countResponse(c *caller, a *wire.Response) {
 		st.ExecMs += timing.FetchMs + timing.InitMs + timing.RunMs
 		st.DelayMs += timing.DelayMs
 		st.QueueMs += timing.QueueMs
+		st.MaxWaitMs = max(st.MaxWaitMs, timing.DelayMs+timing.QueueMs)
 		st.FetchedBytes += timing.FetchedBytes
 		st.Latency.Add(total)
 		if timing.Start != api.SandboxWarm {

@@ -75,7 +75,9 @@ type Stats struct {
 	// TotalMs is the time from arrival to response, minus Config.Late. ExecMs is the time on the node (fetch, start,
 	// run). DelayMs is the time delayed, and QueueMs the time without a free slot.
 	TotalMs, ExecMs, DelayMs, QueueMs float64
-	Latency                           Hist
+	// MaxWaitMs is the longest time that one call was delayed and queued.
+	MaxWaitMs float64
+	Latency   Hist
 }
 
 // Add adds the results of o.
@@ -99,6 +101,7 @@ func (s *Stats) Add(o *Stats) {
 	s.ExecMs += o.ExecMs
 	s.DelayMs += o.DelayMs
 	s.QueueMs += o.QueueMs
+	s.MaxWaitMs = max(s.MaxWaitMs, o.MaxWaitMs)
 	s.Latency.Merge(&o.Latency)
 }
 

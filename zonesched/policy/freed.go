@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 )
 
 // These constants decide which waiting call gets a freed slot.
@@ -31,38 +32,41 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 	slack := Threshold(med)
 	// Calls that wait for a function's first sandbox share its cold start. A further one is for a single call.
 	share := 1
-	if c.Sandboxes == 0 {
-		share = min(max(c.FnWaiting, 1), sharedCold)
+	if c.Sandboxes == 0 && c.FnWaiting > 1 && rule.On(rule.SharedCold) {
+		share = min(c.FnWaiting, sharedCold)
 	}
 	cost := cand.Cost()
 	needMs := math.Max(med-c.ColdMs+c.ColdMs/float64(share)+cost.EvictMs+cost.PushMs+cost.ContentionMs+cost.FragmentMs,
 		leastMs)
 	byRatio := Rank{TierOrder, (c.WaitedMs+needMs)/needMs*urgency(c, cand) + creditMs(c)/needMs}
+	if !rule.On(rule.ResponseRatio) {
+		byRatio = ByWait(c)
+	}
 	if p.defersEviction(c, cand) {
 		return false, byRatio
 	}
-	if c.Saturated() {
+	if c.Saturated() && rule.On(rule.FullZone) {
 		// The zone is full. Calls that can run at once come first. Otherwise the zone would spend its slots on cold
 		// starts, which would keep it full. Calls that need a start or a fetch come before them when they are due.
 		switch {
-		case cand.IdleLink && cand.Slots > 1 && cand.Est.SetupMs > med/2:
+		case cand.IdleLink && cand.Slots > 1 && cand.Est.SetupMs > med/2 && rule.On(rule.IdleLink):
 			// Its download overlaps with the runs of the others. Otherwise the link would be idle first, and the cores later.
 			return true, Rank{TierMatch, (c.WaitedMs + leastMs) / leastMs}
 		case cand.Local() && cost.FragmentMs <= nearlyBest*slack:
 			return true, Rank{TierMatch, byRatio.Score}
 		case cand.Sandbox == api.SandboxWarm &&
-			cand.LinkMs+med+cost.OthersMs()-cand.MissMs <= execBestMs+nearlyBest*slack:
+			cand.LinkMs+med+cost.OthersMs()-cand.MissMs <= execBestMs+nearlyBest*slack && rule.On(rule.WarmAsGood):
 			// This node is as good as any, even if inputs must be fetched: a wait would gain nothing.
 			return true, Rank{TierMatch, byRatio.Score}
-		case p.due(c, cand):
+		case p.due(c, cand) && rule.On(rule.Due):
 			ageMs := c.WaitedMs
-			if cand.Sandbox >= api.SandboxPrepared {
+			if cand.Sandbox >= api.SandboxPrepared && rule.On(rule.DuePrepared) {
 				ageMs += p.cfg.MaxDelayMs(c) // a node that has less prepared is worse for it
 			}
 			return true, Rank{TierDue, ageMs}
 		}
 	}
-	if cand.UnderWay {
+	if cand.UnderWay && rule.On(rule.SecondStart) {
 		// As in choose: otherwise each freed slot would lead to another cold start.
 		slack = thresholdBaseMs - secondStartGainMs(cand)
 	}
@@ -77,7 +81,7 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 // would come after every longer one. So if all waiting calls are of one function, each counts as having waited at least
 // the usual time, and a longer wait still counts more. Between functions, that would starve those that need a start.
 func creditMs(c *Call) float64 {
-	if c.Functions == 1 {
+	if c.Functions == 1 && rule.On(rule.Credit) {
 		return math.Sqrt(c.WaitedMs*c.WaitedMs+c.ServedMs*c.ServedMs) - c.WaitedMs
 	}
 	return 0
@@ -88,7 +92,7 @@ func creditMs(c *Call) float64 {
 // half of the execution. Otherwise a zone with more deadlines than it can meet would start each call just too late.
 func urgency(c *Call, cand *Candidate) float64 {
 	med := cand.Est.MedianMs()
-	if math.IsInf(c.DeadlineMs, 1) || cand.LinkMs+med > c.DeadlineMs {
+	if math.IsInf(c.DeadlineMs, 1) || cand.LinkMs+med > c.DeadlineMs || !rule.On(rule.Urgency) {
 		return 1
 	}
 	left := math.Max(likelyLatestStart(c, cand), math.Max(leastLeft*med, MinWakeMs))
@@ -118,9 +122,9 @@ func (p *Rubato) due(c *Call, cand *Candidate) bool {
 	fairShare := float64(c.Slots) / float64(max(c.Functions, 1))
 	needMs := overtakeShare * execMs
 	switch {
-	case float64(c.Sandboxes) >= fairShare:
+	case float64(c.Sandboxes) >= fairShare && rule.On(rule.DueFairShare):
 		needMs = math.Inf(1)
-	case cand.MissingBytes > 0 || evictedMs > 0:
+	case (cand.MissingBytes > 0 || evictedMs > 0) && rule.On(rule.DueEviction):
 		needMs = StartPart * (execMs + evictedMs) / fairShare
 	}
 	return c.WaitedMs > c.ServedMs+math.Min(needMs, 4*p.cfg.MaxDelayMs(c))

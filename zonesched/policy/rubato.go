@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 )
 
 // Rubato is the product's policy. A call waits for a better node only if it gains more than the usual error of
@@ -85,7 +86,8 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 	if k := &cands[ch.Take]; ch.Verb == Run && p.defersEviction(c, k) {
 		wait := p.evictionWaitMs(c, k)
 		evictsNothing := func(k *Candidate) bool { return k.EvictMs == 0 }
-		if alt, n := p.cheapest(cands, rng, evictsNothing); alt >= 0 && p.costs[alt] < p.costs[ch.Take]+wait {
+		if alt, n := p.cheapest(cands, rng, evictsNothing); alt >= 0 && p.costs[alt] < p.costs[ch.Take]+wait &&
+			rule.On(rule.EvictElsewhere) {
 			return Choice{
 				Verb: Run, Clause: ClauseMemory, Take: alt, Now: alt, WakeMs: math.Inf(1), ThresholdMs: ch.ThresholdMs,
 				Propensity: 1 / float64(n),
@@ -99,7 +101,7 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 	free := c.Free
 	if ch.Verb == Run {
 		free--
-		if p.cfg.Explore > 0 {
+		if p.cfg.Explore > 0 && rule.On(rule.Explore) {
 			p.explore(c, cands, &ch, rng)
 		}
 	}
@@ -108,7 +110,8 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 		// A start is expensive while most slots are busy, which is when calls wait. Their waits may pay for it later,
 		// when more slots are free.
 		ch.Cold, _ = p.cheapest(cands, rng, func(k *Candidate) bool {
-			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && !k.CPUBound && prewarmPays(c, k, taken, free)
+			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && prewarmPays(c, k, taken, free) &&
+				(!k.CPUBound || !rule.On(rule.CPUBound))
 		})
 		ch.Prewarm = ch.Cold >= 0
 	}
@@ -123,7 +126,10 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		return run
 	}
 	run.ThresholdMs = Threshold(n.Est.MedianMs())
-	if n.UnderWay && b.Sandbox == api.SandboxWarm {
+	if !rule.On(rule.Threshold) {
+		run.ThresholdMs = 0
+	}
+	if n.UnderWay && b.Sandbox == api.SandboxWarm && rule.On(rule.SecondStart) {
 		// A second start would be of the same kind as the one in progress, which is ahead. This is true even if both
 		// estimates are wrong, so the wait need not be predicted to gain much.
 		run.ThresholdMs = thresholdBaseMs - secondStartGainMs(n)
@@ -131,9 +137,10 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 	delayMaxMs := max(p.cfg.MaxDelayMs(c), p.cfg.grownDelayMs(c, n))
 	// A call that has waited that long for a start would only begin a later one. It queues instead, until it is old:
 	// the start may hang.
-	queues := c.WaitedMs >= delayMaxMs && c.WaitedMs < Ms(p.cfg.Old()) && b.Starting && n.Sandbox != api.SandboxWarm
+	queues := c.WaitedMs >= delayMaxMs && c.WaitedMs < Ms(p.cfg.Old()) && b.Starting && n.Sandbox != api.SandboxWarm &&
+		rule.On(rule.QueueForStart)
 	switch {
-	case c.DelayOff:
+	case c.DelayOff || !rule.On(rule.Wait):
 		run.Clause = ClauseDelayOff
 		return run
 	case p.costs[now]-p.costs[best] <= run.ThresholdMs:
@@ -173,11 +180,11 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 // The call does not wait if the eviction costs less than the usual error of predictions, and not beyond DelayMax or
 // its latest safe start.
 func (p *Rubato) defersEviction(c *Call, k *Candidate) bool {
-	if c.PerMs*k.EvictMs < 1 && 2*c.Free > c.Slots {
+	if k.EvictMs > 0 && c.PerMs*k.EvictMs < 1 && 2*c.Free > c.Slots && rule.On(rule.EvictWhenIdle) {
 		return false // no further call is expected to share the start, and there are enough free slots
 	}
 	return !c.DelayOff && k.Sandbox != api.SandboxWarm && k.EvictMs > math.Max(c.OwedMs, Threshold(k.Est.MedianMs())) &&
-		c.WaitedMs < p.cfg.MaxDelayMs(c) && LatestStart(c, k) > MinWakeMs
+		c.WaitedMs < p.cfg.MaxDelayMs(c) && LatestStart(c, k) > MinWakeMs && rule.On(rule.DeferEviction)
 }
 
 // cheapest finds the cheapest free candidate that one accepts; -1 for none. drawn is how many had the same cost.
@@ -211,7 +218,7 @@ func secondStartGainMs(cold *Candidate) float64 { return secondStartShare * cold
 
 // mayPrewarm reports whether the function may get another prewarm, and enough slots are free for it.
 func mayPrewarm(c *Call, free int) bool {
-	return c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots
+	return c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots && rule.On(rule.PaidPrewarm)
 }
 
 // prewarmPays reports whether the function's calls have lost as much time as another sandbox on k costs. Its start
@@ -220,11 +227,11 @@ func mayPrewarm(c *Call, free int) bool {
 // last memory costs a whole start, since the next one there will evict.
 func prewarmPays(c *Call, k, taken *Candidate, free int) bool {
 	lostMs := c.AvoidableMs - k.ContentionMs
-	if taken.MissingBytes > 0 && k.MissingBytes == 0 { // the call downloads what that node has
-		lostMs += taken.Est.SetupMs
+	if taken.MissingBytes > 0 && k.MissingBytes == 0 && rule.On(rule.PrewarmForData) {
+		lostMs += taken.Est.SetupMs // the call downloads what that node has
 	}
 	busy := float64(c.Slots-free+1) / float64(c.Slots)
-	if k.FillsMemory {
+	if k.FillsMemory && rule.On(rule.FillsMemory) || !rule.On(rule.PrewarmWhenIdle) {
 		busy = 1
 	}
 	return lostMs > c.ColdMs*busy*busy*busy*busy
@@ -242,15 +249,18 @@ func delayClause(c *Call, n, b *Candidate, latest float64) (Clause, bool) {
 		return ClauseNoDeadline, true
 	case latest > MinWakeMs && b.StartMs+b.LinkMs+b.Est.UpperMs <= c.DeadlineMs:
 		return ClauseSafeWait, true
-	case n.UnderWay && b.Starting && math.IsInf(n.Est.UpperMs, 1) && c.WaitedMs+b.StartMs <= (c.WaitedMs+c.DeadlineMs)/2:
+	case n.UnderWay && b.Starting && math.IsInf(n.Est.UpperMs, 1) && c.WaitedMs+b.StartMs <= (c.WaitedMs+c.DeadlineMs)/2 &&
+		rule.On(rule.DeadlineUnderWay):
 		return ClauseStartUnderWay, true
 	case n.Est.Source == api.SourceNone && !n.UnderWay: // its median is only a placeholder
 		return 0, false
 	case bounded && MissProb(n, c.DeadlineMs) > MissProb(b, c.DeadlineMs)+missGain,
 		!bounded && nowMs > 2*bestMs && bestMs <= c.DeadlineMs:
-		return ClauseMissesLess, true
+		if rule.On(rule.MissesLess) {
+			return ClauseMissesLess, true
+		}
 	}
-	return ClauseMissesAnyway, nowMs > c.DeadlineMs
+	return ClauseMissesAnyway, nowMs > c.DeadlineMs && rule.On(rule.MissesAnyway)
 }
 
 // explore sends a small share of calls to a random node that is about as good as the chosen one. So nodes that were

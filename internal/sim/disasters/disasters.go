@@ -78,6 +78,7 @@ type Stats struct {
 	// Unserved calls were rejected, failed, or had no response at the end of the run.
 	Unserved uint64  `json:"unserved"`
 	MeanMs   float64 `json:"mean_ms"`
+	P99Ms    float64 `json:"p99_ms"`
 	// WaitMs is the part of the mean before the call's dispatch.
 	WaitMs float64 `json:"wait_ms"`
 	// MaxWaitMs is the longest wait of a call, delayed or queued; MaxDelayMs the longest of a delayed one.
@@ -130,6 +131,20 @@ func (d *Disaster) Run(ctx context.Context, s *scenario.Scenario, seeds []uint64
 		}
 	}
 	return out, all.Wait()
+}
+
+// RunRubato runs only Rubato's policy, in a world that change has adjusted.
+func (d *Disaster) RunRubato(
+	ctx context.Context, s *scenario.Scenario, seed uint64, change func(*sim.Config),
+) (Stats, error) {
+	who := d.product()
+	own := who.change
+	who.change = func(c *sim.Config) {
+		if change(c); own != nil {
+			own(c)
+		}
+	}
+	return d.simulate(ctx, s, &who, seed)
 }
 
 // product returns Rubato's contender in the disaster.
@@ -232,6 +247,7 @@ func (d *Disaster) simulate(ctx context.Context, s *scenario.Scenario, who *cont
 	f.Calls, f.Succeeded, f.Unserved = all.Calls, all.Succeeded, all.Rejected+all.Failed+all.Open
 	f.MeanMs, f.WaitMs, f.Cold, f.Before = share(sum, n), share(wait, n), share(cold, n), share(coldBefore, before)
 	f.Init, f.Node, f.Miss = share(prep, exec), busiestShare(seconds), scenario.MissShare(&all)
+	f.P99Ms = all.Latency.Quantile(.99)
 	c := w.Core(0).Inspect().Counters()
 	f.Declined, f.Prewarmed, f.Stopped, f.Dropped = c.IdleDeclined, c.Prewarmed, c.WaitingStopped, c.ForestDropped
 	return f, nil

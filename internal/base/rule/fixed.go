@@ -1,0 +1,6 @@
+//go:build !ablation
+
+package rule
+
+// On reports whether a rule applies.
+func On(Rule) bool { return true }

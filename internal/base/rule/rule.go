@@ -1,0 +1,81 @@
+// Package rule names the rules of the scheduling decision, so that `make ablation` can turn off each of them. The
+// switches exist only with the build tag ablation. Without it On is a constant, and the compiler removes its calls.
+//
+// Call On last in a condition. The ablation skips a workload in which a rule was never consulted.
+package rule
+
+// Rule is one rule of the decision. Its calls of On show what it does.
+type Rule string
+
+// The rules for a call that arrives or decides again.
+const (
+	Wait             Rule = "wait"
+	Threshold        Rule = "threshold"
+	SecondStart      Rule = "second-start"
+	QueueForStart    Rule = "queue-for-start"
+	DelayGrows       Rule = "delay-grows"
+	DeadlineUnderWay Rule = "deadline-under-way"
+	MissesLess       Rule = "misses-less"
+	MissesAnyway     Rule = "misses-anyway"
+	DeferEviction    Rule = "defer-eviction"
+	EvictWhenIdle    Rule = "evict-when-idle"
+	EvictElsewhere   Rule = "evict-elsewhere"
+	Explore          Rule = "explore"
+)
+
+// The rules for a freed slot.
+const (
+	ResponseRatio Rule = "response-ratio"
+	SharedCold    Rule = "shared-cold"
+	Credit        Rule = "credit"
+	Urgency       Rule = "urgency"
+	FullZone      Rule = "full-zone"
+	IdleLink      Rule = "idle-link"
+	WarmAsGood    Rule = "warm-as-good"
+	Due           Rule = "due"
+	DuePrepared   Rule = "due-prepared"
+	DueFairShare  Rule = "due-fair-share"
+	DueEviction   Rule = "due-eviction"
+	ClearNode     Rule = "clear-node"
+)
+
+// The rules for prewarms.
+const (
+	PaidPrewarm     Rule = "paid-prewarm"
+	PrewarmWhenIdle Rule = "prewarm-when-idle"
+	PrewarmForData  Rule = "prewarm-for-data"
+	FillsMemory     Rule = "fills-memory"
+	CPUBound        Rule = "cpu-bound"
+	FasterNode      Rule = "faster-node"
+	KeyGrowth       Rule = "key-growth"
+	KeyCopy         Rule = "key-copy"
+)
+
+// The parts of a candidate's cost.
+const (
+	Reservations Rule = "reservations"
+	ShortTurns   Rule = "short-turns"
+	PendingStart Rule = "pending-start"
+	EvictCost    Rule = "evict-cost"
+	Rebuild      Rule = "rebuild"
+	EvictObjects Rule = "evict-objects"
+	KeyPush      Rule = "key-push"
+	Fragments    Rule = "fragments"
+	SharedLink   Rule = "shared-link"
+	SharedCores  Rule = "shared-cores"
+	QueuedCores  Rule = "queued-cores"
+	Blocking     Rule = "blocking"
+)
+
+// All returns all rules.
+func All() []Rule {
+	return []Rule{
+		Wait, Threshold, SecondStart, QueueForStart, DelayGrows, DeadlineUnderWay, MissesLess, MissesAnyway,
+		DeferEviction, EvictWhenIdle, EvictElsewhere, Explore,
+		ResponseRatio, SharedCold, Credit, Urgency, FullZone, IdleLink, WarmAsGood, Due, DuePrepared, DueFairShare,
+		DueEviction, ClearNode,
+		PaidPrewarm, PrewarmWhenIdle, PrewarmForData, FillsMemory, CPUBound, FasterNode, KeyGrowth, KeyCopy,
+		Reservations, ShortTurns, PendingStart, EvictCost, Rebuild, EvictObjects, KeyPush, Fragments, SharedLink,
+		SharedCores, QueuedCores, Blocking,
+	}
+}
