@@ -296,7 +296,8 @@ Mean latency in ms / longest wait in s / unserved calls (rejected, failed or not
 		}
 	}
 	fmt.Fprintf(&b, "\n**Result.** In %d of %d cases, Rubato stays within its limits with every seed.\n"+
-		"`go test ./internal/sim/disasters` checks them.\n", len(outcomes)-len(exceeded), len(outcomes))
+		"`go test ./internal/sim/disasters` checks the limits with one seed, and `make soak` with these.\n",
+		len(outcomes)-len(exceeded), len(outcomes))
 	if len(exceeded) > 0 {
 		b.WriteString("\nIt exceeds them in:\n\n" + strings.Join(exceeded, ""))
 	}

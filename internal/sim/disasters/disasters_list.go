@@ -72,9 +72,10 @@ var disasters = []Disaster{
 		naive: broken("ignores the cost of evictions",
 			func(p policy.Policy) policy.Policy { return naive.PushOut{Policy: p} }),
 		Failed: func(f *Outcome) bool { return f.Naive.MeanMs > 1.5*f.Ours.MeanMs && f.Naive.Cold > 2*f.Ours.Cold },
-		// The longest wait is delay_max, and then a start of about 1.5 s that another call has begun.
+		// The longest wait is delay_max, and then a start that another call has begun. Starts take 1.5 s, and the slowest
+		// up to twice that.
 		Passed: func(f *Outcome) bool {
-			return f.Ours.Cold < 1./12 && f.Ours.MaxDelayMs < 2010 && f.Ours.MaxWaitMs < 4000
+			return f.Ours.Cold < 1./12 && f.Ours.MaxDelayMs < 2010 && f.Ours.MaxWaitMs < 5000
 		},
 	},
 	{
@@ -131,7 +132,9 @@ var disasters = []Disaster{
 		naive: broken("warm sandboxes first, without aging",
 			func(p policy.Policy) policy.Policy { return naive.NoAging{Policy: p} }),
 		Failed: func(f *Outcome) bool { return f.Naive.MaxWaitMs > 24_000 },
-		Passed: func(f *Outcome) bool { return f.Ours.MaxWaitMs < 12_000 && 3*f.Ours.Unserved < f.Ours.Calls },
+		// The slots can run 4,800 calls in 30 s, and starts take some of that. How many calls are rejected depends on how
+		// many arrive.
+		Passed: func(f *Outcome) bool { return f.Ours.MaxWaitMs < 12_000 && f.Ours.Succeeded > 4400 },
 	},
 	{
 		// Each pair of function and node has its own prediction error.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rubato-faas/rubato/internal/sim/experiments"
 	"github.com/rubato-faas/rubato/internal/sim/naive"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
 	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
@@ -15,9 +16,10 @@ import (
 
 var disasterSeeds = []uint64{1, 2, 3, 4, 5}
 
-// In every disaster, with every seed, the other policy fails and the product's stays within its limits.
+// In every disaster, the other policy fails and the product's stays within its limits. An ordinary run has one seed.
+// make soak has those of docs/experiments/disasters.md.
 func TestDisasters(t *testing.T) {
-	seeds := soaktest.Pick(disasterSeeds[:1], disasterSeeds)
+	seeds := soaktest.Pick(disasterSeeds[:1], publishedSeeds(t))
 	var outcomes [][]Outcome
 	for i := range Disasters() {
 		d := &Disasters()[i]
@@ -81,6 +83,19 @@ func TestZoneFindsBackFromStrandedSlots(t *testing.T) {
 	if counts < 3*ours {
 		t.Errorf("calls wait for %.0f ms in sum, %.0f if only slots count: the price is for nothing", ours, counts)
 	}
+}
+
+func publishedSeeds(t *testing.T) []uint64 {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/experiments.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := experiments.ReadPlan(bytes.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plan.SeedList()
 }
 
 func scenarioOf(t *testing.T, d *Disaster) *scenario.Scenario {
