@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -90,8 +89,8 @@ type Queue struct {
 	log      *slog.Logger
 	usage    usage
 	written  written
-	level    *fair.Level // of the records
-	counting sync.Mutex  // held while tally is updated
+	level    *fair.Level         // of the records
+	counting *semaphore.Weighted // held while usage is updated
 	clock    atomic.Pointer[serverClock]
 	stable   atomic.Pointer[stablePeriod]
 	window   *window
@@ -115,6 +114,7 @@ func Open(
 		return nil, fmt.Errorf("asyncq open: %w", err)
 	}
 	q := &Queue{cfg: cfg, js: js, bodies: bodies, log: log, reads: semaphore.NewWeighted(maxReads), window: newWindow()}
+	q.counting = semaphore.NewWeighted(1)
 	q.deletes = semaphore.NewWeighted(maxDeletes(js.Conn(), cfg.Replicas))
 	q.unreachable.Interval, q.dropping.Interval = time.Minute, time.Second
 	q.Letters = deadletter.New(cfg.DeadLetters, cfg.Zone, bodies)

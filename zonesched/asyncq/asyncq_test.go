@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -224,11 +225,27 @@ func TestAFloodStaysOutWhileCallsAreCounted(t *testing.T) {
 	}
 	b.q.usage.at = time.Time{}
 	b.q.recount(b.ctx, "other", 1)
-	b.q.counting.Lock() // somebody else's call has the server count
-	defer b.q.counting.Unlock()
+	b.q.counting.TryAcquire(1) // somebody else's call has the server count
 	if err := b.q.Accept(b.ctx, call("more")); !errors.Is(err, api.ErrOverloaded) {
 		t.Errorf("one more: %v", err)
 	}
+}
+
+func TestAFloodStaysOutDuringItsFirstCount(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, func(c *Config) { c.MaxPending = 80 })
+	for i := range 70 {
+		b.accept(fmt.Sprint("i", i))
+	}
+	var flood sync.WaitGroup
+	for i := range 16 {
+		flood.Go(func() {
+			if err := b.q.Accept(b.ctx, call(fmt.Sprint("more", i))); !errors.Is(err, api.ErrOverloaded) {
+				t.Errorf("one more: %v", err)
+			}
+		})
+	}
+	flood.Wait()
 }
 
 func TestUnreadableCallIsDroppedAndTheNextServed(t *testing.T) {

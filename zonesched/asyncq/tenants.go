@@ -42,10 +42,10 @@ type count struct {
 
 // checkShare returns api.ErrOverloaded if a tenant already has its part of the queue (package fair). If the server does
 // not tell how full the queue is, nobody is rejected here: the stream has its own limits. Only one caller at a time
-// asks the server, and not for long. The others use the last known count.
+// asks the server, and not for long. The others use the last known count, or wait for their tenant's first one.
 func (q *Queue) checkShare(ctx context.Context, tenant string, size int) error {
-	if q.counting.TryLock() {
-		defer q.counting.Unlock()
+	if q.counting.TryAcquire(1) || q.awaitFirstCount(ctx, tenant, size) {
+		defer q.counting.Release(1)
 		q.recount(ctx, tenant, size)
 	}
 	t := &q.usage
@@ -56,6 +56,22 @@ func (q *Queue) checkShare(ctx context.Context, tenant string, size int) error {
 			api.ErrOverloaded, t.all, t.bytes, q.cfg.MaxPending, q.cfg.MaxBytes, own.calls, tenant)
 	}
 	return nil
+}
+
+// awaitFirstCount acquires q.counting if the queue is nearly full and the tenant has no count. Otherwise a flood would
+// fill the rest of the queue while it is counted.
+func (q *Queue) awaitFirstCount(ctx context.Context, tenant string, size int) bool {
+	t := &q.usage
+	t.mu.Lock()
+	_, known := t.own[tenant]
+	needed := !known && t.tooMany(&q.cfg, t.all, size)
+	t.mu.Unlock()
+	if !needed {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, recountTimeout)
+	defer cancel()
+	return q.counting.Acquire(ctx, 1) == nil
 }
 
 // tooMany reports whether this number of calls, each of this size, exceeds a tenant's part of calls or of bytes.
@@ -71,13 +87,14 @@ func (q *Queue) recount(ctx context.Context, tenant string, size int) {
 	defer cancel()
 	t := &q.usage
 	t.mu.Lock()
-	old := time.Since(t.at) > recountInterval
+	old, calls, bytes := time.Since(t.at) > recountInterval, t.all, t.bytes
 	t.mu.Unlock()
 	if old {
 		info, err := q.stream.Info(ctx)
 		t.mu.Lock()
 		if t.at = time.Now(); err == nil {
-			t.all, t.bytes = info.State.Msgs, info.State.Bytes
+			// The reply may lack the calls that were accepted meanwhile.
+			t.all, t.bytes = info.State.Msgs+t.all-calls, info.State.Bytes+t.bytes-bytes
 			maps.DeleteFunc(t.own, func(_ string, c count) bool { return t.at.Sub(c.at) > countTTL })
 		} else {
 			t.own = nil
