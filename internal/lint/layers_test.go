@@ -55,7 +55,7 @@ var layers = []struct {
 		"messaging", "membership", "source", "source/batch",
 		"objectstore", "sandbox", "sandbox/process/runtimes", "sandbox/internal/*", "gateway/internal/*",
 	}},
-	{layerLearner, []string{"learner", "meter", "broker"}},
+	{layerLearner, []string{"learner", "meter", "broker", "switchback"}},
 	{layerNouns, []string{"api", "api/*", "base/*", "artifact/*", "daemons/cmdline", "setting", "lint"}},
 }
 
@@ -166,6 +166,7 @@ var pure = []string{
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
 	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter", "source", "source/batch",
+	"switchback",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.
