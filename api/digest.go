@@ -88,6 +88,8 @@ type Digest struct {
 	Mode       string `msgpack:"mo,omitempty" json:"mode,omitempty"`
 	Guarded    bool   `msgpack:"gu,omitempty" json:"guarded,omitempty"`
 	Distrusted bool   `msgpack:"ft,omitempty" json:"distrusted,omitempty"`
+	// Trial means that a policy trial is running, and Policy is that of its current period.
+	Trial bool `msgpack:"tl,omitempty" json:"trial,omitempty"`
 	// Link is the load of the link between the zone's site and the hub. It is nil at the hub, and where it is not known.
 	Link *LinkLoad `msgpack:"lk,omitempty" json:"link,omitempty"`
 	// Links are the zone's estimates of its links to other zones. Budget is nil unless it has one.

@@ -7,6 +7,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/switchback"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 )
 
@@ -47,8 +48,8 @@ const (
 	EvShares
 	// EvGrant: another zone grants capacity to this one. Grant.
 	EvGrant
-	// EvPolicy: an operator changed the policy's settings. PolicyName, PolicyConfig, Mode, Modes: all of them count,
-	// not only those that changed. A zero Mode means the configured one.
+	// EvPolicy: an operator changed the policy's settings. PolicyName, PolicyConfig, Mode, Modes, Trial: all of them
+	// count, not only those that changed. A zero Mode means the configured one.
 	EvPolicy
 	// EvPrewarm: an operator asks for warm sandboxes of a function. ID ("tenant/name"), Count.
 	EvPrewarm
@@ -84,12 +85,16 @@ const (
 	EvAccounts
 	// EvPurge: the tenant ID was deleted. Its calls are canceled, and their records removed.
 	EvPurge
+	// EvTrial: an earlier leader has stored this TrialState, see Inspector.TrialState. It precedes the term's first
+	// EvPolicy with a Trial.
+	EvTrial
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
 	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed", "accounts", "purge",
+	"trial",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
@@ -132,6 +137,8 @@ type Event struct {
 	PolicyConfig policy.Config
 	Mode         Mode
 	Modes        map[string]Mode // by "tenant/name"
+	Trial        *api.TrialPlan
+	TrialState   *switchback.State
 }
 
 func (e *Event) String() string {

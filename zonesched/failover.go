@@ -63,6 +63,7 @@ func (z *Zone) depose(now time.Time, out []Action) []Action {
 		g.silent, g.unsure = false, false
 	}
 	z.prewarms.reset()
+	z.trials.restore(nil)
 	z.parked, z.isolation = nil, isolation{}
 	z.term.End()
 	return out

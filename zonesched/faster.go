@@ -55,7 +55,7 @@ func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Actio
 	case record.ForwardFaster:
 		if a.forwards++; a.forwards > min(minCheckGap<<(2*min(a.checks, 8)), maxCheckGap) {
 			a.forwards = 0
-			c.trial = trial{version: c.fn.spec.Version, checkMs: q.runMs * math.Sqrt(q.ratio)}
+			c.speedSample = speedSample{version: c.fn.spec.Version, checkMs: q.runMs * math.Sqrt(q.ratio)}
 			return Action{}, false
 		}
 		z.peers.usedForSpeed(now, c, q.to)
@@ -166,8 +166,8 @@ func (pe *peers) dueForProbe(now time.Time, c *call, hereMs float64) (due *grant
 // prediction is out of date: the next call stays too, until the learner has caught up.
 func (c *call) checked(runMs float64) {
 	switch a := &c.fn.remotes; {
-	case c.trial.checkMs == 0 || c.trial.version != c.fn.spec.Version:
-	case runMs < c.trial.checkMs:
+	case c.speedSample.checkMs == 0 || c.speedSample.version != c.fn.spec.Version:
+	case runMs < c.speedSample.checkMs:
 		a.forwards = maxCheckGap
 	default:
 		a.checks++

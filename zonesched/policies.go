@@ -70,9 +70,11 @@ func (m Mode) String() string {
 
 // policies says which policy decides about a call: the configured one, or the fallback if the mode says so.
 type policies struct {
-	cfg        *Config
-	rng        *rand.Rand
-	counters   *zoneview.Counters
+	cfg      *Config
+	rng      *rand.Rand
+	counters *zoneview.Counters
+	// own is the zone's policy. configured is the one in use, which is another during a trial; cfg names it.
+	own        namedPolicy
 	configured policy.Policy
 	// order is the policy that orders the waiting calls for a freed slot, see setOrder. byOrder: it needs no
 	// estimates for that.
@@ -86,18 +88,34 @@ type policies struct {
 	forestBreaker breaker.Forest
 }
 
-// set applies all of an operator's settings at once, and reports whether they are valid.
+// namedPolicy is a policy of baseline.Names with its settings.
+type namedPolicy struct {
+	name string
+	cfg  policy.Config
+}
+
+func (p namedPolicy) valid() bool {
+	_, err := baseline.New(p.name, p.cfg)
+	return err == nil
+}
+
+// set takes all of an operator's settings at once, and reports whether they are valid. They apply with the next use.
 func (ps *policies) set(ev *Event) bool {
-	configured, err := baseline.New(ev.PolicyName, ev.PolicyConfig)
-	if err != nil {
+	own := namedPolicy{ev.PolicyName, ev.PolicyConfig}
+	if !own.valid() {
 		return false // the sender has checked the settings
 	}
-	if ev.PolicyName != ps.cfg.Policy || ev.PolicyConfig != ps.cfg.PolicyConfig { // keep an unchanged policy's state
-		ps.cfg.Policy, ps.cfg.PolicyConfig, ps.cfg.Rule, ps.configured = ev.PolicyName, ev.PolicyConfig, nil, configured
-	}
-	ps.mode, ps.modes = ev.Mode, ev.Modes
-	ps.setOrder()
+	ps.own, ps.mode, ps.modes = own, ev.Mode, ev.Modes
 	return true
+}
+
+// use lets a valid policy decide. An unchanged one keeps its state.
+func (ps *policies) use(p namedPolicy) {
+	if p != (namedPolicy{ps.cfg.Policy, ps.cfg.PolicyConfig}) {
+		ps.cfg.Policy, ps.cfg.PolicyConfig, ps.cfg.Rule = p.name, p.cfg, nil
+		ps.configured, _ = baseline.New(p.name, p.cfg)
+	}
+	ps.setOrder()
 }
 
 // choose asks the policy that decides about the call. If that is the fallback, o.shadow is what the configured policy

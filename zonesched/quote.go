@@ -20,7 +20,7 @@ type quote struct {
 	totalMs, linkMs, startMs, loadMs float64
 	priceMs                          float64 // the owner's weight of the price there
 	ratio                            float64 // see remote.ratio
-	runMs                            float64 // see trial
+	runMs                            float64 // see speedSample
 	// metered: the call would spend costBytes of the budget. overBudget: too little is left for that.
 	metered, overBudget bool
 	costBytes           int64

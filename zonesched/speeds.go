@@ -99,19 +99,19 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	if now.Sub(r.ranAt) > speedTTL {
 		r.lnRatio.n, r.lnSquare.n = 0, 0
 	}
-	wait, lnRatio := t.QueueMs+t.DelayMs+t.NetMs, 0.0          // a zone that fails calls is not faster
-	compares := c.trial.runMs > 0 && !a.Rejected && !a.Streams // only the other zone knows how long a stream takes
+	wait, lnRatio := t.QueueMs+t.DelayMs+t.NetMs, 0.0                // a zone that fails calls is not faster
+	compares := c.speedSample.runMs > 0 && !a.Rejected && !a.Streams // only the other zone knows how long a stream takes
 	switch {
 	case a.Rejected:
 		wait = ms(now.Sub(c.run.at))
 	case a.Code == api.CodeOK:
-		if c.trial.warm {
+		if c.speedSample.warm {
 			wait += t.InitMs
 		}
-		if ratio := r.ratio(now); compares && c.key.savesMs > 0 && t.RunMs > ratio*(c.trial.runMs+c.key.savesMs/2) {
-			wait, compares = wait+t.RunMs-ratio*c.trial.runMs, false // its key had lost its state there
+		if ratio := r.ratio(now); compares && c.key.savesMs > 0 && t.RunMs > ratio*(c.speedSample.runMs+c.key.savesMs/2) {
+			wait, compares = wait+t.RunMs-ratio*c.speedSample.runMs, false // its key had lost its state there
 		}
-		lnRatio, r.ranAt = api.LnMs(t.RunMs)-api.LnMs(c.trial.runMs), now
+		lnRatio, r.ranAt = api.LnMs(t.RunMs)-api.LnMs(c.speedSample.runMs), now
 	}
 	r.waitMs.v, r.respondedAt = r.expectedWaitMs(now), now
 	r.waitMs.add(wait)
@@ -119,12 +119,12 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
 		r.lnRatio.add(lnRatio)
 		r.lnSquare.add(lnRatio * lnRatio)
-		r.predictedMs.add(c.trial.runMs)
+		r.predictedMs.add(c.speedSample.runMs)
 	}
 }
 
-// trial is what was predicted for a call whose run time will be compared between zones.
-type trial struct {
+// speedSample is what was predicted for a call whose run time will be compared between zones.
+type speedSample struct {
 	version uint64  // of the function
 	runMs   float64 // here; 0 if the prediction is too poor to compare with
 	warm    bool    // the other zone was expected to have a warm sandbox

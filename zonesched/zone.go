@@ -39,6 +39,7 @@ type Zone struct {
 	fleet     fleet            // nodes and functions
 	queue     queue            // waiting calls
 	policies  policies         // which policy decides
+	trials    trials           // the comparison of policies that an operator has started
 	pricer    pricer           // candidates and their costs
 	peers     peers            // zones to which calls may go
 	grantor   grantor          // zones from which calls may come
@@ -79,13 +80,14 @@ func New(cfg Config) (*Zone, error) {
 	}
 	z.policies = policies{
 		cfg: &z.cfg, rng: z.rng, counters: &z.counters, configured: configured, fallback: fallback,
-		waitBreaker: breaker.NewWaiting(),
+		own: namedPolicy{cfg.Policy, cfg.PolicyConfig}, waitBreaker: breaker.NewWaiting(),
 	}
 	z.fleet = newFleet(&z.cfg, z.rng, &z.term)
 	z.queue = queue{
 		cfg: &z.cfg, totals: &z.fleet.totals, policies: &z.policies, tenants: tenants{byName: map[string]*usage{}},
 		servedMs: ewma{w: 0.1}, accounts: z.fleet.accounts,
 	}
+	z.trials = trials{policies: &z.policies, queue: &z.queue}
 	z.pricer = newPricer(&z.fleet, &z.queue, &z.policies)
 	z.records = recorder{Ring: record.NewRing(cfg.Records), fleet: &z.fleet, policies: &z.policies, pricer: &z.pricer}
 	z.peers = peers{
@@ -161,8 +163,10 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.peers.streamed(now, ev.Stream)
 	case EvPolicy:
 		if z.policies.set(ev) {
-			z.queue.redoDelayed() // so that a change which forbids waiting works at once
+			z.trials.configure(ev.Trial)
 		}
+	case EvTrial:
+		z.trials.restore(ev.TrialState)
 	case EvPrewarm:
 		out = z.prewarmAsked(now, ev.ID, ev.Count, out)
 	case EvExpect:
@@ -186,6 +190,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	if !z.term.Leads() {
 		return out
 	}
+	z.trials.tick(now)
 	out = z.offerAll(now, out)
 	z.queue.tenants.forgetTenants(now)
 	z.term.Forget(now)

@@ -2078,6 +2078,54 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/policy/trial:
+    get:
+      operationId: getTrial
+      tags: [Operations]
+      summary: Get a zone's current or last policy trial
+      description: Responds with 404 if the zone has had none.
+      security: [{operatorToken: []}]
+      parameters:
+        - $ref: '#/components/parameters/Zone'
+      responses:
+        '200':
+          description: The trial and its results so far.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Trial'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: startTrial
+      tags: [Operations]
+      summary: Start a policy trial
+      description: Responds with 409 if one is running.
+      security: [{operatorToken: []}]
+      parameters:
+        - $ref: '#/components/parameters/Zone'
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/TrialPlan'}}}}
+      responses:
+        '201':
+          description: The trial has started.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Trial'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: stopTrial
+      tags: [Operations]
+      summary: Stop the policy trial
+      description: A trial that has ended stays as it is.
+      security: [{operatorToken: []}]
+      parameters:
+        - $ref: '#/components/parameters/Zone'
+      responses:
+        '200':
+          description: The trial and its results.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Trial'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/flush:
     post:
       operationId: flush
@@ -3917,6 +3965,76 @@ components:
           type: object
           additionalProperties: {type: string}
           description: Overrides, by `TENANT/NAME`.
+        trial: {type: boolean, description: 'A trial is running, and `policy` is that of its current period.'}
+    TrialPlan:
+      type: object
+      required: [policies]
+      properties:
+        policies:
+          type: array
+          minItems: 2
+          maxItems: 5
+          items: {type: string}
+          description: Such as `rubato` or `fixed-delay=2s`. Results are relative to the first.
+        duration_ms: {type: integer, format: int64, description: 'Default: 1 h. At most 7 days and 2,000 periods.'}
+        period_ms: {type: integer, format: int64, description: 'Default: 30 s. At least 1 s.'}
+        washout_ms: {type: integer, format: int64, description: 'Unmeasured start of each period. Default: a third.'}
+        weights:
+          type: object
+          description: 'Of the score. Default: 1, 0.5 and 10. If one is given, omitted ones are 0.'
+          properties:
+            latency: {type: number}
+            cost: {type: number}
+            misses: {type: number}
+        learn: {type: boolean, description: Give more periods to the policy that is probably the best.}
+        adopt: {type: boolean, description: Make a clear winner the zone's policy.}
+        start: {type: string, format: date-time, description: Set by the zone.}
+    Trial:
+      type: object
+      required: [zone, plan, state, remaining_ms, policy, rounds, arms, periods, summary]
+      properties:
+        zone: {type: string}
+        plan: {$ref: '#/components/schemas/TrialPlan'}
+        state: {type: string, enum: [running, completed, stopped]}
+        remaining_ms: {type: integer, format: int64}
+        policy: {type: string, description: The policy that schedules calls now.}
+        rounds: {type: integer, description: Complete rounds with calls. The results rest on them.}
+        arms: {type: array, items: {$ref: '#/components/schemas/TrialArm'}}
+        periods: {type: array, items: {$ref: '#/components/schemas/TrialPeriod'}}
+        verdict: {type: string, enum: [winner, tie, not_enough_traffic], description: Only if it has completed.}
+        winner: {type: string}
+        adopting: {type: boolean, description: The winner is about to be stored as the zone's policy.}
+        adopted: {type: boolean}
+        summary: {type: string}
+    TrialArm:
+      description: The results of one policy.
+      type: object
+      required: [policy, periods, calls, latency_ms, slot_ms, missed_share, unserved_share, score]
+      properties:
+        policy: {type: string}
+        dropped: {type: string, description: How it has overloaded the zone. Then its results are 0.}
+        periods: {type: integer}
+        calls: {type: integer, format: int64}
+        latency_ms: {$ref: '#/components/schemas/TrialMetric'}
+        slot_ms: {$ref: '#/components/schemas/TrialMetric'}
+        missed_share: {$ref: '#/components/schemas/TrialMetric'}
+        unserved_share: {$ref: '#/components/schemas/TrialMetric'}
+        score: {$ref: '#/components/schemas/TrialMetric'}
+    TrialMetric:
+      type: object
+      required: [value, diff, margin]
+      properties:
+        value: {type: number}
+        diff: {type: number, description: From the value of the first policy that was not dropped.}
+        margin: {type: number, description: Half-width of the 95 % confidence interval of `diff`; 0 before round 2.}
+    TrialPeriod:
+      type: object
+      required: [start, arm, calls, latency_ms]
+      properties:
+        start: {type: string, format: date-time}
+        arm: {type: integer, description: Index in `arms`.}
+        calls: {type: integer, format: int64}
+        latency_ms: {type: number}
     Zone:
       description: A zone, as its leader sees it.
       allOf:
@@ -4169,6 +4287,7 @@ components:
         mode: {type: string}
         guarded: {type: boolean, description: The circuit breaker has stopped delays.}
         distrusted: {type: boolean, description: Averages replace the forest.}
+        trial: {type: boolean, description: A policy trial is running.}
         link: {$ref: '#/components/schemas/LinkLoad'}
         links: {type: array, items: {$ref: '#/components/schemas/LinkEstimate'}}
         forward_budget: {$ref: '#/components/schemas/ForwardBudget'}

@@ -117,6 +117,15 @@ func (a *adminRoutes) setPolicy(r *http.Request, c Caller) (any, error) {
 	return a.zones.admin.SetMode(r.Context(), a.zoneOf(r), p.Mode, p.Function)
 }
 
+// startTrial serves POST /v1/policy/trial.
+func (a *adminRoutes) startTrial(r *http.Request, _ Caller) (any, error) {
+	var plan api.TrialPlan
+	if err := readJSON(r, &plan); err != nil {
+		return nil, err
+	}
+	return a.zones.admin.StartTrial(r.Context(), a.zoneOf(r), plan)
+}
+
 func (a *adminRoutes) explain(r *http.Request, c Caller) (any, error) {
 	id := r.PathValue("id")
 	if err := checkID(id); err != nil {

@@ -20,7 +20,11 @@ func TestAdminRoutesQueryTheLeader(t *testing.T) {
 		{"POST", "/v1/policy", `{"mode":"off"}`, "test mode off"},
 		{"POST", "/v1/policy?zone=far", `{"mode":"off","function":"f"}`, "far mode off ops/f"},
 		{"POST", "/v1/policy", `{"mode":"off","function":"acme/f"}`, "test mode off acme/f"},
+		{"GET", "/v1/policy/trial?zone=far", "", "far trial"},
+		{"DELETE", "/v1/policy/trial", "", "test stop-trial"},
 	} {
 		d.wantQuery(d.do(c.method, c.path, opToken, c.body), 200, c.query)
 	}
+	const plan = `{"policies":["rubato","hiku"],"learn":true}`
+	d.wantQuery(d.do("POST", "/v1/policy/trial", opToken, plan), 201, "test start-trial "+plan)
 }

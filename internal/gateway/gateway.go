@@ -278,6 +278,9 @@ func (g *Gateway) routes(model, call, tenant, operator func(pattern string, h Ha
 	operator("GET /v1/doctor", ok(g.admin.doctor))
 	operator("GET /v1/profile/{kind}", g.admin.profile)
 	operator("POST /v1/policy", ok(g.admin.setPolicy))
+	operator("GET /v1/policy/trial", ok(ofZone(g.admin, g.Deps.Admin.Trial)))
+	operator("POST /v1/policy/trial", g.respond(http.StatusCreated, g.admin.startTrial))
+	operator("DELETE /v1/policy/trial", ok(ofZone(g.admin, g.Deps.Admin.StopTrial)))
 	operator("POST /v1/flush", ok(g.recorded("zone.flush", ofZone(g.admin, g.Deps.Admin.Flush))))
 }
 

@@ -60,6 +60,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zoneview.Node{}, "Zone": admin.ZoneView{},
 		"ConcurrencyLimit": limitView{}, "Rollout": rollout{}, "Reach": admin.Reach{}, "UsageReport": api.UsageReport{},
 		"Policy": admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
+		"Trial": api.Trial{}, "TrialPlan": api.TrialPlan{},
 		"AsyncPolicySet": asyncView{}, "DeadLetterPage": letterPage{},
 		"OpenAIError": openAIError{}, "OpenAIModels": modelList{},
 		"ModelServers": admin.LLMView{}, "S3EventOutcomes": eventOutcomes{},

@@ -130,5 +130,8 @@ func ZoneTablesKey(zone string) string { return "z/" + zone + "/tables" }
 // ZoneHistoriesKey is the key of the minutes in which a zone's functions were called.
 func ZoneHistoriesKey(zone string) string { return "z/" + zone + "/histories" }
 
+// ZoneTrialKey is the key of the results of a zone's current or last policy trial.
+func ZoneTrialKey(zone string) string { return "z/" + zone + "/trial" }
+
 // ZoneSchedulesKey is the key of the last ticks and results of a zone's schedules.
 func ZoneSchedulesKey(zone string) string { return "z/" + zone + "/schedules" }

@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
+	"github.com/rubato-faas/rubato/internal/switchback"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -379,6 +380,23 @@ func (w *World) SetPredictor(zone int, p zonesched.Predictor) { w.shards[zone].i
 func (w *World) Command(zone int, name string, m zonesched.Mode) {
 	cfg := w.cfg.Zones[zone].Core.PolicyConfig
 	w.shards[zone].step(&zonesched.Event{Kind: zonesched.EvPolicy, PolicyName: name, PolicyConfig: cfg, Mode: m})
+}
+
+// StartTrial starts a policy trial in a zone.
+func (w *World) StartTrial(zone int, plan api.TrialPlan) (err error) {
+	s, core := w.shards[zone], &w.cfg.Zones[zone].Core
+	if plan, err = switchback.Complete(plan); err == nil {
+		plan.Start = s.clock()
+		s.step(&zonesched.Event{
+			Kind: zonesched.EvPolicy, PolicyName: core.Policy, PolicyConfig: core.PolicyConfig, Trial: &plan,
+		})
+	}
+	return err
+}
+
+// Trial returns the results of a zone's policy trial, or nil.
+func (w *World) Trial(zone int) *api.Trial {
+	return w.shards[zone].core.Inspect().Trial(w.shards[zone].clock())
 }
 
 // Nodes returns the number of nodes of a zone.

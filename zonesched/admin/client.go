@@ -179,7 +179,7 @@ func query[T any](ctx context.Context, c *Client, zone, kind, arg string) (resul
 	defer cancel()
 	var reply wire.QueryReply
 	request := &wire.Query{Kind: kind, Arg: arg, TakesZip: true}
-	if kind == "policy" || kind == "mode" { // the leader commits these
+	if kind == "policy" || kind == "mode" || kind == "start-trial" || kind == "stop-trial" { // the leader commits these
 		c.setAuthor(ctx, zone, request)
 	}
 	switch err := c.deps.Conn.Request(ctx, wire.SubjectLeader(zone, "query"), request, &reply); {

@@ -73,6 +73,8 @@ type PolicyView struct {
 	Mode     string        `json:"mode"`
 	Fallback string        `json:"fallback"`
 	Modes    FunctionModes `json:"function_modes,omitempty"`
+	// Trial means that a policy trial is running, and Policy is that of its current period.
+	Trial bool `json:"trial,omitempty"`
 }
 
 // Prewarmed is the number of sandboxes that a request to prewarm has started.

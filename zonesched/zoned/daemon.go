@@ -13,6 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
@@ -113,6 +115,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.roster = newRoster(e, d.Catalog)
 	d.queries = &queries{
 		env: e, sched: d.sched, catalog: d.Catalog, predictor: d.Predictor, roster: d.roster, hubKey: d.HubKey,
+		commits: semaphore.NewWeighted(1),
 	}
 	d.Admin = admin.New(cfg.Zone, admin.Deps{
 		Conn: e.conn, Log: deps.Log, Leads: e.leader.Mine, Local: d.queries.serve, Linked: deps.Linked,
@@ -241,6 +244,7 @@ func (d *Daemon) lead(epoch api.Epoch, failover bool) {
 	d.tasks.Go(func() { d.Predictor.Offer(ctx, epoch) })
 	d.tasks.Go(func() { d.models.run(ctx) })
 	d.tasks.Go(func() { d.sched.persistHistories(ctx) })
+	d.tasks.Go(func() { d.queries.keepTrial(ctx) })
 	d.tasks.Go(func() { d.sched.purger.run(ticking) })
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/conf"
@@ -45,6 +47,8 @@ type queries struct {
 	nested    NestedHandler
 	// nestedActive counts the requests of functions in progress. A shutdown waits for them.
 	nestedActive atomic.Int64
+	// commits orders the commits of settings.
+	commits *semaphore.Weighted
 }
 
 // route serves the queries of other schedulers, and the nested calls of nodes.
@@ -144,6 +148,12 @@ func (q *queries) serve(ctx context.Context, kind, arg string) (any, error) {
 		return q.setPolicy(ctx, arg)
 	case "mode":
 		return q.setMode(ctx, arg)
+	case "trial":
+		return q.trial(ctx)
+	case "start-trial":
+		return withJSON(ctx, arg, q.startTrial)
+	case "stop-trial":
+		return q.stopTrial(ctx)
 	case "modes":
 		return onLoop(func() any { return q.policy().Modes })
 	case "prewarm":

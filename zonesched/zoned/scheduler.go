@@ -54,6 +54,7 @@ type scheduler struct {
 	sourcesChanged   chan struct{}
 	rejections       rate.Sometimes // limits the log messages about old nodes
 	isolation        isolation
+	trial            trialStore
 	// historyFlushes asks persistHistories to store the histories now, and to reply.
 	historyFlushes chan chan<- error
 
@@ -80,6 +81,7 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
 	s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.trial.changed = make(chan struct{}, 1)
 	s.historyFlushes = make(chan chan<- error)
 	s.stats.Store(&Stats{})
 	return s, err
@@ -166,6 +168,8 @@ func (s *scheduler) stepDown() {
 	s.sessions.Callers.Step(&callers.Event{Kind: callers.EvDepose})
 	s.outbox.samples = nil
 	clear(s.settings.pending)
+	s.trial.loaded = false
+	s.trial.unsaved.Store(nil)
 	s.stats.Store(&Stats{}) // the next leader reports the zone's
 	s.applySettings()
 }
@@ -178,6 +182,7 @@ func (s *scheduler) fireTimers(now time.Time) {
 
 func (s *scheduler) tick() {
 	s.Step(&zonesched.Event{Kind: zonesched.EvTick})
+	s.noteTrial()
 	s.confirmLeadership(time.Now())
 	s.broadcastDenyList(time.Now())
 	if c := s.view; s.leads() {
@@ -198,6 +203,7 @@ func (s *scheduler) sendDigest() {
 		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
+		Trial: c.TrialRuns(),
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})

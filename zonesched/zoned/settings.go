@@ -1,6 +1,7 @@
 package zoned
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,8 +21,8 @@ import (
 // settings are what an operator has set for this zone: the policy, and the mode (how far the policy acts) of the zone
 // or of single functions. They are part of the catalog, so they survive a failover and a restart of everything.
 //
-// Each setting is one entry. Its value is "policy ZONE NAME[,WAIT]", "mode ZONE MODE" or "mode ZONE TENANT/FUNCTION
-// MODE". Its key is a hash of everything but the last word, since keys must be names.
+// Each setting is one entry. Its value is "policy ZONE NAME[,WAIT]", "mode ZONE MODE", "mode ZONE TENANT/FUNCTION
+// MODE" or "trial ZONE PLAN". Its key is a hash of everything but the last word, since keys must be names.
 type settings struct {
 	committed map[string]string
 	revision  uint64 // of the catalog that committed is from
@@ -52,6 +53,9 @@ func (s *settings) effective() map[string]string {
 	return all
 }
 
+// has reports whether a key is in use, or in the catalog although its removal is pending.
+func (s *settings) has(key string) bool { return s.committed[key] != "" || s.pending[key] != nil }
+
 func (s *scheduler) SettingsChanged(all map[string]string, revision uint64) {
 	own := settingsOf(s.cfg.Zone, all)
 	s.Do(func() {
@@ -62,7 +66,11 @@ func (s *scheduler) SettingsChanged(all map[string]string, revision uint64) {
 
 func (s *scheduler) applySettings() {
 	ev := policyEvent(s.settings.effective(), &s.cfg.Sched)
+	if !s.trial.loaded {
+		ev.Trial = nil
+	}
 	s.Step(&ev)
+	s.noteTrial()
 }
 
 // settingsOf returns the settings of one zone.
@@ -81,6 +89,8 @@ func settingKey(about []string) string {
 	return about[0] + "-" + strconv.FormatUint(api.Hash(strings.Join(about, " ")), 16)
 }
 
+func settingValue(about []string, value string) string { return strings.Join(about, " ") + " " + value }
+
 // policyEvent returns the core's event for a zone's settings. It leaves out those that this release cannot read.
 func policyEvent(settings map[string]string, cfg *zonesched.Config) zonesched.Event {
 	ev := zonesched.Event{
@@ -95,6 +105,8 @@ func policyEvent(settings map[string]string, cfg *zonesched.Config) zonesched.Ev
 			if name, c, err := parsePolicy(last, cfg.PolicyConfig); err == nil {
 				ev.PolicyName, ev.PolicyConfig = name, c
 			}
+		case "trial":
+			ev.Trial = trialPlan(value)
 		case "mode":
 			m, err := zonesched.ParseMode(last)
 			switch {
@@ -138,7 +150,7 @@ func (q *queries) setPolicy(ctx context.Context, arg string) (v admin.PolicyView
 			return v, fmt.Errorf("%w; or default, for the policy of the configuration", err)
 		}
 	}
-	return q.set(ctx, []string{"policy", q.cfg.Zone}, arg)
+	return q.set(ctx, []string{"policy", q.cfg.Zone}, arg, nil)
 }
 
 // setMode changes the mode: "MODE" for the zone, "MODE TENANT/FUNCTION" for one function.
@@ -158,41 +170,63 @@ func (q *queries) setMode(ctx context.Context, arg string) (v admin.PolicyView, 
 		}
 		about = append(about, fn)
 	}
-	return q.set(ctx, about, mode)
+	return q.set(ctx, about, mode, nil)
 }
 
 // set applies a setting here, at the leader, and then commits it. An operator who stops something in an emergency
 // must not wait for a quorum of coordinators. If there is none, the error says how long the setting will last.
-func (q *queries) set(ctx context.Context, about []string, value string) (v admin.PolicyView, err error) {
-	s, key, p := q.sched, settingKey(about), &pendingSetting{}
+// A setting for the whole zone ends its trial. check may be nil; it runs on the loop, and can reject the change.
+func (q *queries) set(
+	ctx context.Context, about []string, value string, check func() error,
+) (v admin.PolicyView, err error) {
+	s, change := q.sched, map[string]string{settingKey(about): ""}
 	if value != settingDefault {
-		p.value = strings.Join(append(about, value), " ")
+		change[settingKey(about)] = settingValue(about, value)
 	}
-	leads, err := read(ctx, s, func() bool {
-		if s.leads() {
-			s.settings.pending[key] = p
-			s.applySettings()
+	var pending []*pendingSetting
+	rejected, err := read(ctx, s, func() error {
+		if !s.leads() {
+			return fmt.Errorf("%w: zone %s has another leader now", api.ErrUnavailable, q.cfg.Zone)
 		}
-		return s.leads()
+		if check != nil {
+			if err := check(); err != nil {
+				return err
+			}
+		}
+		if trial := trialKey(q.cfg.Zone); len(about) == 2 && about[0] != "trial" && s.settings.has(trial) {
+			change[trial] = ""
+		}
+		for key, value := range change {
+			s.settings.pending[key] = &pendingSetting{value: value}
+			pending = append(pending, s.settings.pending[key])
+		}
+		s.applySettings()
+		return nil
 	})
-	if err != nil {
+	if err = cmp.Or(err, rejected); err != nil {
 		return v, err
 	}
-	if !leads {
-		return v, fmt.Errorf("%w: zone %s has another leader now", api.ErrUnavailable, q.cfg.Zone)
-	}
-	r, err := q.catalog.Deployer().Commit(ctx, catalog.Command{
-		Kind: catalog.PutPolicy, Policy: map[string]string{key: p.value},
-	})
+	revision, err := q.commitSettings(ctx, change)
 	if err != nil { // the coordinator may have committed it, and replied too late
 		return v, fmt.Errorf("the leader of zone %s uses the setting, but it may not be saved, and is then lost with "+
 			"this leader; retry the command: %w", q.cfg.Zone, err)
 	}
 	return read(ctx, s, func() admin.PolicyView {
-		p.revision = r.Revision
+		for _, p := range pending {
+			p.revision = revision
+		}
 		s.applySettings()
 		return q.policy()
 	})
+}
+
+func (q *queries) commitSettings(ctx context.Context, change map[string]string) (revision uint64, err error) {
+	if err := q.commits.Acquire(ctx, 1); err != nil {
+		return 0, fmt.Errorf("%w: an earlier change is still being saved", api.ErrUnavailable)
+	}
+	defer q.commits.Release(1)
+	r, err := q.catalog.Deployer().Commit(ctx, catalog.Command{Kind: catalog.PutPolicy, Policy: change})
+	return r.Revision, err
 }
 
 // policy returns the policy and the modes in use. Call it on the loop.
@@ -200,7 +234,7 @@ func (q *queries) policy() admin.PolicyView {
 	view := q.sched.view
 	v := admin.PolicyView{
 		Zone: q.cfg.Zone, Policy: view.PolicyName(), Mode: view.Mode().String(), Fallback: q.cfg.Sched.Fallback,
-		Modes: admin.FunctionModes{},
+		Modes: admin.FunctionModes{}, Trial: view.TrialRuns(),
 	}
 	if strings.HasPrefix(v.Policy, "fixed-delay") {
 		v.WaitMs = float64(view.PolicyConfig().FixedDelay) / float64(time.Millisecond)
