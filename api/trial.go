@@ -86,8 +86,9 @@ type TrialArm struct {
 type TrialMetric struct {
 	Value float64 `json:"value"`
 	Diff  float64 `json:"diff"`
-	// Margin is the half-width of the 95 % confidence interval of Diff. It is 0 before the second round.
-	Margin float64 `json:"margin"`
+	// Low and High are the 95 % confidence interval of Diff. They mean nothing before the second round.
+	Low  float64 `json:"low"`
+	High float64 `json:"high"`
 }
 
 // TrialPeriod is one turn of a policy.

@@ -4022,11 +4022,12 @@ components:
         score: {$ref: '#/components/schemas/TrialMetric'}
     TrialMetric:
       type: object
-      required: [value, diff, margin]
+      required: [value, diff, low, high]
       properties:
         value: {type: number}
         diff: {type: number, description: From the value of the first policy that was not dropped.}
-        margin: {type: number, description: Half-width of the 95 % confidence interval of `diff`; 0 before round 2.}
+        low: {type: number, description: 'With `high`, the 95 % confidence interval of `diff`, from round 2 on.'}
+        high: {type: number}
     TrialPeriod:
       type: object
       required: [start, arm, calls, latency_ms]

@@ -108,25 +108,42 @@ func (a *analysis) estimate(m metric, arm int) (value float64, residuals []float
 	return value, residuals
 }
 
-// compare pairs two arms by round, so that slow changes of the traffic cancel.
+// compare pairs two arms by round, so that slow changes of the traffic cancel. The interval is that of their ratio, on
+// a logarithmic scale: latencies are skewed, and one bad round would otherwise hide any difference.
 func (a *analysis) compare(m metric, arm, reference int) api.TrialMetric {
+	value, residuals := a.estimate(m, arm)
+	base, others := a.estimate(m, reference)
+	if value == 0 || base == 0 {
+		return a.subtract(m, arm, reference)
+	}
+	for r := range residuals {
+		residuals[r] = residuals[r]/value - others[r]/base
+	}
+	_, margin := stats.MeanCI(residuals)
+	return api.TrialMetric{
+		Value: value, Diff: value - base, Low: value*math.Exp(-margin) - base, High: value*math.Exp(margin) - base,
+	}
+}
+
+// subtract is compare with a symmetric interval, for metrics that are often 0.
+func (a *analysis) subtract(m metric, arm, reference int) api.TrialMetric {
 	value, residuals := a.estimate(m, arm)
 	base, others := a.estimate(m, reference)
 	for r := range residuals {
 		residuals[r] -= others[r]
 	}
 	_, margin := stats.MeanCI(residuals)
-	return api.TrialMetric{Value: value, Diff: value - base, Margin: margin}
+	return api.TrialMetric{Value: value, Diff: value - base, Low: value - base - margin, High: value - base + margin}
 }
 
 // thompson draws n arms, each with the probability that it has the best score.
 func (a *analysis) thompson(n int, rng *rand.Rand) (drawn []int) {
 	scores, errs := make([]float64, len(a.arms)), make([]float64, len(a.arms))
 	for i, arm := range a.arms {
-		for _, other := range a.arms { // a difference has the variance of two arms, and the margin is two errors
-			c := a.compare(a.score, arm, other)
+		for _, other := range a.arms { // a difference has the variance of two arms, and an interval spans four errors
+			c := a.subtract(a.score, arm, other)
 			scores[i] = c.Value
-			errs[i] += c.Margin / 2 / math.Sqrt2 / float64(len(a.arms)-1)
+			errs[i] += (c.High - c.Low) / 4 / math.Sqrt2 / float64(len(a.arms)-1)
 		}
 	}
 	for range n {

@@ -3,6 +3,7 @@ package switchback
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -34,30 +35,30 @@ func (a *analysis) verdict() verdict {
 			best = arm
 		}
 	}
-	name, tie, win := a.plan.Policies[best], verdict{}, verdict{}
-	least := 0.0
+	name, v := a.plan.Policies[best], verdict{kind: api.TrialWinner}
+	var beaten []string
 	for _, arm := range slices.DeleteFunc(slices.Clone(a.arms), func(arm int) bool { return arm == best }) {
-		c, other := a.compare(a.score, arm, best), a.plan.Policies[arm]
-		lead, margin := ratio(c.Diff, c.Value), ratio(c.Margin, c.Value)
+		c, other := a.compare(a.score, best, arm), a.plan.Policies[arm]
+		base := c.Value - c.Diff
+		lead, low, high := ratio(-c.Diff, base), ratio(-c.High, base), ratio(-c.Low, base)
 		switch {
-		case lead > margin && lead >= minLead:
-			if win.kind == "" || lead < least {
-				least, win = lead, verdict{api.TrialWinner, name, fmt.Sprintf(
-					"%s wins: its score is %.0f ±%.0f %% better than that of %s.", name, 100*lead, 100*margin, other)}
-			}
-		case lead+margin <= tieLead:
-			tie = verdict{kind: api.TrialTie, summary: fmt.Sprintf(
+		case low > 0 && lead >= minLead:
+			beaten = append(beaten, fmt.Sprintf("%.0f %% lower than that of %s", 100*lead, other))
+		case high > tieLead:
+			v = verdict{kind: api.TrialNotEnoughTraffic, summary: fmt.Sprintf(
+				"Not enough traffic to tell %s from %s: a trial four times as long halves the intervals.", name, other)}
+		case v.kind != api.TrialNotEnoughTraffic:
+			v = verdict{kind: api.TrialTie, summary: fmt.Sprintf(
 				"No winner: the scores of %s and %s differ by less than %.0f %%.", name, other, 100*tieLead)}
-		default:
-			return verdict{kind: api.TrialNotEnoughTraffic, summary: fmt.Sprintf("Not enough traffic to tell %s from %s: "+
-				"their scores differ by %.0f ±%.0f %%. A trial four times as long halves the margin.",
-				name, other, 100*lead, 100*margin)}
 		}
 	}
-	if tie.kind != "" {
-		return tie
+	if v.kind == api.TrialWinner {
+		v.winner, v.summary = name, name+" wins."
 	}
-	return win
+	if beaten != nil {
+		v.summary += fmt.Sprintf(" The score of %s is %s.", name, strings.Join(beaten, ", and "))
+	}
+	return v
 }
 
 // Report returns the results so far, without the zone and its policy.
@@ -70,7 +71,7 @@ func (t *Trial) Report(now time.Time) api.Trial {
 			first := a.arms[0]
 			row.Periods, row.Calls = int(a.byArm[arm].periods), uint64(a.byArm[arm].calls)
 			row.LatencyMs, row.SlotMs = a.compare(latency, arm, first), a.compare(slotTime, arm, first)
-			row.Missed, row.Unserved = a.compare(missed, arm, first), a.compare(unserved, arm, first)
+			row.Missed, row.Unserved = a.subtract(missed, arm, first), a.subtract(unserved, arm, first)
 			row.Score = a.compare(a.score, arm, first)
 		}
 		r.Arms = append(r.Arms, row)

@@ -74,7 +74,7 @@ func TestEqualPoliciesRarelyHaveAWinner(t *testing.T) {
 			if r.Winner != "" {
 				winners++
 			}
-			if m := r.Arms[1].LatencyMs; math.Abs(m.Diff) <= m.Margin {
+			if m := r.Arms[1].LatencyMs; m.Low <= 0 && m.High >= 0 {
 				covered++
 			}
 		}
@@ -134,6 +134,12 @@ func TestVerdicts(t *testing.T) {
 			}
 			return 100, Served
 		}, api.TrialTie, ""},
+		{"one very bad period", ab, func(z *zone) (float64, Outcome) {
+			if z.Arm() == 1 && z.now.Sub(epoch) < 6*time.Second {
+				return 10_000, Served
+			}
+			return constant(100, 300)(z)
+		}, api.TrialWinner, "a"},
 		{"too much noise", ab, func(z *zone) (float64, Outcome) {
 			return math.Exp(2 * z.rng.NormFloat64()), Served
 		}, api.TrialNotEnoughTraffic, ""},
@@ -191,7 +197,7 @@ func TestLearningPrefersTheBestArm(t *testing.T) {
 	if r.Winner != "b" || b.Periods < 2*(a.Periods+c.Periods) || c.Periods < r.Rounds {
 		t.Errorf("%d, %d and %d periods in %d rounds: %s", a.Periods, b.Periods, c.Periods, r.Rounds, r.Summary)
 	}
-	if m := c.LatencyMs; math.Abs(m.Diff-a.LatencyMs.Value/3) > m.Margin {
+	if m := c.LatencyMs; m.Low > a.LatencyMs.Value/3 || m.High < a.LatencyMs.Value/3 {
 		t.Errorf("c is a third slower than a, at %.0f ms, and not %+v", a.LatencyMs.Value, m)
 	}
 }

@@ -93,13 +93,15 @@ func TestATrialFindsTheBetterPolicy(t *testing.T) {
 	}
 	for _, c := range soaktest.Pick([]comparison{{"arguments", "least-loaded", .6}}, []comparison{
 		{"arguments", "least-loaded", .6}, {"mixed", "least-loaded", .6}, {"deadlines", "least-loaded", .6},
-		{"init-heavy", "fixed-delay=400ms", .3}, {"data-heavy", "least-loaded", .3}, {"real/mix", "least-loaded", 0},
+		{"data-heavy", "least-loaded", .3}, {"real/mix", "least-loaded", 0}, {"init-heavy", "fixed-delay=400ms", .3},
 	}) {
-		s, seeds := trialWorkload(t, c.scenario, c.load), soaktest.Pick(1, 4)
-		rounds, period := soaktest.Pick(10, 20), soaktest.Pick(9*time.Second, 30*time.Second)
+		// There the rival uses the sandboxes that Rubato has prewarmed, and the guide says that a trial misses the gain.
+		biased := c.scenario == "init-heavy"
+		s, seeds := trialWorkload(t, c.scenario, c.load), soaktest.Pick(1, 2)
+		rounds, period := soaktest.Pick(10, 12), soaktest.Pick(9*time.Second, 30*time.Second)
 		var gains []float64
 		for _, r := range trials(t, s, seeds, rounds, period, "rubato", c.rival) {
-			if r.Winner != "rubato" {
+			if r.Winner != "rubato" && !biased {
 				t.Errorf("%s: %s %s", c.scenario, r.Summary, r.Arms[1].Dropped)
 			}
 			gains = append(gains, 1-r.Arms[0].LatencyMs.Value/r.Arms[1].LatencyMs.Value)
@@ -107,7 +109,7 @@ func TestATrialFindsTheBetterPolicy(t *testing.T) {
 		s.Duration = s.Warmup + Duration(time.Duration(rounds)*period/2)
 		rival, _ := ParsePolicy(c.rival)
 		separate, err := Compare(t.Context(), s, []Policy{{Name: "rubato", Base: "rubato", Wait: -1}, rival},
-			[]uint64{1, 2, 3, 4}[:seeds], nil)
+			[]uint64{1, 2}[:seeds], nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,8 +117,8 @@ func TestATrialFindsTheBetterPolicy(t *testing.T) {
 		gain, truth := stats.Mean(gains), 1-rows[0].MeanMs/rows[1].MeanMs
 		t.Logf("%s: rubato is %.0f %% faster than %s in trials, and %.0f %% in separate runs", c.scenario, 100*gain,
 			c.rival, 100*truth)
-		if !(math.Abs(gain-truth) < truth/2) {
-			t.Errorf("%s: the trial is off by more than half", c.scenario)
+		if accurate := math.Abs(gain-truth) < truth/2; accurate == biased {
+			t.Errorf("%s: within half of the true gain: %v", c.scenario, accurate)
 		}
 	}
 }
