@@ -15,14 +15,14 @@ func (s *Study) WritePage(w io.Writer, results []Result) error {
 
 What does each [rule of the decision](../../zonesched/DESIGN.md#the-rule) gain?
 
-**Setup.** `+"`make ablation`"+` turns off one rule at a time, and simulates the same calls with and without
-it. The reference is the mean of %d runs with all rules that differ only in the scheduler's random
-numbers. `+"`control`"+` is one more such run, so it shows what noise alone finds.
+**Setup.** `+"`make ablation`"+` turns off one rule at a time, and simulates the same calls with and
+without it. The reference is the mean of %d runs with all rules that differ only in the scheduler's
+random numbers. `+"`control`"+` is one more such run, so it shows what noise alone finds.
 
 `, shuffles(s.Seeds))
 	if len(s.Screening) > 0 {
-		fmt.Fprintf(&b, "All %d workloads are screened with other seeds. The table has those that seemed to suffer most: "+
-			"one\nin the mean, one in a share of calls, and one in the tail.\n", len(s.Workloads))
+		fmt.Fprintf(&b, "All %d workloads are screened with other seeds. The table has those that seemed to suffer most:\n"+
+			"one in the mean, one in a share of calls, and one in the tail.\n", len(s.Workloads))
 	}
 	fmt.Fprintf(&b, `The seeds are %d-%d. A number after @ is the load.
 

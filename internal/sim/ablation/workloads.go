@@ -108,8 +108,27 @@ func read(file string) (*scenario.Scenario, error) {
 // drainTimeout is how long a run continues after the last arrival.
 const drainTimeout = 16 * time.Minute
 
-// simulate runs the workload once. A shuffle other than 0 changes nothing but the schedulers' random numbers.
-func (w *Workload) simulate(ctx context.Context, seed, shuffle uint64) (Metrics, error) {
+// testbedRepeats is how many runs make one result of a testbed's scene, which has only a few hundred calls.
+const testbedRepeats = 4
+
+// simulate returns the result for a seed. A shuffle other than 0 changes nothing but the schedulers' random numbers.
+func (w *Workload) simulate(ctx context.Context, seed, shuffle uint64) (mean Metrics, _ error) {
+	if path.Dir(w.Name) != "real" {
+		return w.simulateOnce(ctx, seed, shuffle)
+	}
+	for i := range uint64(testbedRepeats) {
+		run, err := w.simulateOnce(ctx, seed+i<<20, shuffle)
+		if err != nil {
+			return mean, err
+		}
+		for m := range run {
+			mean[m] += run[m] / testbedRepeats
+		}
+	}
+	return mean, nil
+}
+
+func (w *Workload) simulateOnce(ctx context.Context, seed, shuffle uint64) (Metrics, error) {
 	change := func(c *sim.Config) {
 		for i := range c.Zones {
 			c.Zones[i].Core.Seed = shuffle * (seed + uint64(i)<<32)
