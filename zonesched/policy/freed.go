@@ -77,9 +77,12 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 	return true, byRatio
 }
 
-// creditMs is added to a call's wait in its response ratio. By its own wait alone, a short call that has just arrived
-// would come after every longer one. So if all waiting calls are of one function, each counts as having waited at least
-// the usual time, and a longer wait still counts more. Between functions, that would starve those that need a start.
+// creditMs is added to a call's wait in its response ratio, if all waiting calls are of one function:
+//
+//	waited + credit = sqrt(waited^2 + ServedMs^2)
+//
+// Otherwise a short call that has just arrived would come after every longer one. Between functions, the credit would
+// starve those that need a start.
 func creditMs(c *Call) float64 {
 	if c.Functions == 1 && rule.On(rule.Credit) {
 		return math.Sqrt(c.WaitedMs*c.WaitedMs+c.ServedMs*c.ServedMs) - c.WaitedMs
@@ -87,9 +90,12 @@ func creditMs(c *Call) float64 {
 	return 0
 }
 
-// urgency is a factor for the response ratio. It is the time from arrival to the latest safe start, divided by what
-// is left of it. It is 1 without a deadline, and for a deadline that cannot be met. The time left counts as at least
-// half of the execution. Otherwise a zone with more deadlines than it can meet would start each call just too late.
+// urgency is a factor for the response ratio. It is 1 without a deadline, or with one that cannot be met. Otherwise:
+//
+//	left    = max(time until the latest safe start, execution / 2)
+//	urgency = (waited + left) / left
+//
+// Without that floor, a zone with more deadlines than it can meet would start each call just too late.
 func urgency(c *Call, cand *Candidate) float64 {
 	med := cand.Est.MedianMs()
 	if math.IsInf(c.DeadlineMs, 1) || cand.LinkMs+med > c.DeadlineMs || !rule.On(rule.Urgency) {
@@ -108,12 +114,12 @@ func likelyLatestStart(c *Call, cand *Candidate) float64 {
 	return LatestStart(c, cand)
 }
 
-// due reports whether a call that needs a start or a fetch comes before calls that need none. It must have waited for
-// longer than the calls that get slots now. How much longer depends on the start:
-//   - A quarter of the execution, if it evicts nothing. The new sandbox stays, so its start is paid once.
-//   - Until the function's fair share of the slots, of which one part in StartPart is for starts, has paid for it, if
-//     it evicts others or fetches inputs. What it evicts starts again later and evicts others in turn.
-//   - Config.Old, if the function has as many sandboxes as its fair share of the slots. No call must wait for longer.
+// due reports whether a call that needs a start or a fetch comes before calls that need none:
+//
+//	WaitedMs > ServedMs + min(margin, 4 * DelayMax), with fairShare = Slots / Functions
+//	margin = +Inf                                           if it has fairShare sandboxes, and needs no more
+//	         StartPart * (execution + evicted) / fairShare  if it evicts or fetches, which evicts others in turn
+//	         execution / 4                                  otherwise: the sandbox stays, so its start is paid once
 func (p *Rubato) due(c *Call, cand *Candidate) bool {
 	if !c.StartTurn || c.WaitedMs <= c.ServedMs {
 		return false

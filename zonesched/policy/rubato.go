@@ -174,11 +174,12 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 	}
 }
 
-// defersEviction reports whether the call should wait before it starts a sandbox that evicts others. It waits until
-// the waiting calls of its function have waited, in total, for as long as the eviction costs others. Calls that
-// arrive meanwhile share the start. Without this wait, each cold start leads to another one where memory is short.
-// The call does not wait if the eviction costs less than the usual error of predictions, and not beyond DelayMax or
-// its latest safe start.
+// defersEviction reports whether the call should wait before it starts a sandbox that evicts others:
+//
+//	EvictMs > max(OwedMs, Threshold), within DelayMax and its latest safe start
+//
+// Calls that arrive meanwhile share the start. Without this wait, each cold start leads to another one where memory is
+// short.
 func (p *Rubato) defersEviction(c *Call, k *Candidate) bool {
 	if k.EvictMs > 0 && c.PerMs*k.EvictMs < 1 && 2*c.Free > c.Slots && rule.On(rule.EvictWhenIdle) {
 		return false // no further call is expected to share the start, and there are enough free slots
@@ -221,10 +222,13 @@ func mayPrewarm(c *Call, free int) bool {
 	return c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots && rule.On(rule.PaidPrewarm)
 }
 
-// prewarmPays reports whether the function's calls have lost as much time as another sandbox on k costs. Its start
-// takes a slot, which others only miss while all other slots are busy. The fourth power of the share of busy slots is
-// about the probability of that (by Erlang's C, for eight slots of which half are busy). A sandbox that takes a node's
-// last memory costs a whole start, since the next one there will evict.
+// prewarmPays reports whether the function's calls have lost as much time as another sandbox on k costs:
+//
+//	lost > ColdMs * busy^4
+//
+// Others miss the start's slot only while all other slots are busy, and busy^4 is about the probability of that
+// (Erlang's C, for eight slots of which half are busy). A sandbox that takes a node's last memory has busy = 1, since
+// the next one there will evict.
 func prewarmPays(c *Call, k, taken *Candidate, free int) bool {
 	lostMs := c.AvoidableMs - k.ContentionMs
 	if taken.MissingBytes > 0 && k.MissingBytes == 0 && rule.On(rule.PrewarmForData) {
