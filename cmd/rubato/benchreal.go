@@ -74,6 +74,8 @@ func addTestbedFlags(cmd *cobra.Command, o *testbed.Options) {
 	f.DurationVar(&o.Warmup, "warmup", o.Warmup, "unmeasured load before each run, except in the scene deploy")
 	f.DurationVar(&o.Duration, "duration", 0, "measured time of each run (default: 30s; 20s in the scene deploy)")
 	f.DurationVar(&o.Timeout, "job-timeout", 0, "time until a job fails (default: 20s; 1m in the scene burst)")
+	f.DurationVar(&o.PolicyTrial, "trial", 0, "also compare the policies in one run of this length, by a policy trial")
+	f.DurationVar(&o.TrialPeriod, "trial-period", o.TrialPeriod, "period of that trial")
 	f.StringVar(&o.Binary, "binary", "", "rubato binary for the cluster's daemons (default: this one)")
 	f.StringVar(&o.MinIO, "minio", o.MinIO, "MinIO server binary")
 	f.StringVar(&o.State, "state", "", "directory for generated data and results (default: ~/.cache/rubato/testbed)")

@@ -27,6 +27,8 @@ type SceneResult struct {
 	BestFixed string `json:"best_fixed_delay,omitempty"`
 	// Differences compare Rubato with each other policy, and averages with BestFixed.
 	Differences []Difference `json:"differences,omitempty"`
+	// PolicyTrial is the run in which the zone has compared the policies itself.
+	PolicyTrial *Run `json:"policy_trial,omitempty"`
 }
 
 // Compare runs the trials that have no saved result, one at a time. The options must be valid.
@@ -68,6 +70,9 @@ func (o *Options) trialsPerScene() (n int) {
 			n += len(o.Delays)
 		}
 	}
+	if o.PolicyTrial > 0 {
+		n++
+	}
 	return n
 }
 
@@ -101,6 +106,13 @@ func (o *Options) compareScene(s *scene, measure func(Trial) (Run, error)) (*Sce
 				r.Differences = append(r.Differences, difference(&own, &rival))
 			}
 		}
+	}
+	if o.PolicyTrial > 0 {
+		t := o.trial(s, policies[0], o.Seed)
+		t.DurationMs, t.Plan = ms(o.PolicyTrial), o.trialPlan(policies)
+		run, err := measure(t)
+		r.PolicyTrial = &run
+		return r, err
 	}
 	return r, nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -53,6 +54,21 @@ func TestCompatTestbed(t *testing.T) {
 	c, err := hostCgroups(state)
 	if err != nil || slices.ContainsFunc(c.roots(), exists) {
 		t.Errorf("cgroups %v remain: %v", c.roots(), err)
+	}
+}
+
+func TestCompatTestbedRunsAPolicyTrial(t *testing.T) {
+	minio := minioProgram(t)
+	if err := CheckHost(t.Context(), minio); err != nil {
+		needtest.Lacks(t, err)
+	}
+	cmd := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"), "bench", "real", "--minio", minio,
+		"--state", t.TempDir(), "--scenes", "input", "--policies", "rubato,least-loaded", "--seeds", "1", "--rate", "3",
+		"--warmup", "0s", "--duration", "2s", "--job-timeout", "5m", "--trial", "16s", "--trial-period", "1s")
+	cmd.Stderr = t.Output()
+	output, err := cmd.Output()
+	if err != nil || !regexp.MustCompile(`Trial, [1-8] rounds\. .*\n +=> rubato: [1-9]\d* ms`).Match(output) {
+		t.Errorf("%v: %s", err, output)
 	}
 }
 

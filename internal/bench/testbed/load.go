@@ -59,7 +59,9 @@ func (w *worker) load(ctx context.Context) ([]outcome, Usage, error) {
 		arrival := began.Add(fromMs(j.AtMs))
 		err := bench.Pause(ctx, time.Until(arrival))
 		if err == nil && j.Measured && before == nil {
-			before, err = w.readCounters()
+			if before, err = w.readCounters(); err == nil && w.Plan.Policies != nil {
+				_, err = w.client.StartTrial(ctx, "", w.Plan)
+			}
 		}
 		if err != nil {
 			w.abort(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/bench"
+	"github.com/rubato-faas/rubato/internal/switchback"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 )
 
@@ -33,6 +34,9 @@ type Options struct {
 	MemoryMB          int
 	Duration, Timeout time.Duration
 
+	// PolicyTrial, if set, is the length of one more run of each scene, in which the zone compares the policies itself.
+	PolicyTrial, TrialPeriod time.Duration
+
 	// Binary is the program of the daemons; this one if empty. MinIO is a path, or a name in PATH.
 	Binary, MinIO string
 	// State is the directory for data files and results; one in the user's cache if empty.
@@ -56,13 +60,14 @@ func DefaultOptions() Options {
 		Delays:   []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second, 4 * time.Second},
 		TuneSeed: 1000, Seed: 1, Seeds: 5, RivalSeeds: 1,
 		Quotas: []float64{0.5, 0.4, 0.3, 0.2}, Slots: 2, CacheMiB: 32, Warmup: 20 * time.Second,
-		MinIO: "minio", Progress: bench.NoProgress,
+		TrialPeriod: 15 * time.Second, MinIO: "minio", Progress: bench.NoProgress,
 	}
 }
 
 const (
 	maxSeeds, maxNodes, maxSlots, maxRate = 100, 32, 256, 200
 	maxPhase, maxDelay                    = 10 * time.Minute, time.Minute
+	maxPolicyTrial                        = time.Hour
 	maxLinkMbps, maxMB                    = 10_000, 1 << 20
 	minQuota, maxQuota                    = 0.05, 64 // the kernel's minimum is 1 ms per period
 )
@@ -96,6 +101,14 @@ func (o *Options) Validate() error {
 	v.Require(o.Warmup >= 0 && o.Warmup <= maxPhase, "warm-up %v: want 0s-%v", o.Warmup, maxPhase)
 	v.Require(o.Duration >= 0 && o.Duration <= maxPhase, "duration %v: want 0s-%v", o.Duration, maxPhase)
 	v.Require(o.Timeout >= 0 && o.Timeout <= maxPhase, "timeout %v: want 0s-%v", o.Timeout, maxPhase)
+	if o.PolicyTrial != 0 {
+		v.Require(o.PolicyTrial > 0 && o.PolicyTrial <= maxPolicyTrial, "trial of %v: want 0s-%v", o.PolicyTrial,
+			maxPolicyTrial)
+		v.Require(!slices.Contains(o.Scenes, "burst") && !slices.Contains(o.Scenes, "deploy"),
+			"a trial needs a steady load, which the scenes burst and deploy lack")
+		_, err := switchback.Complete(o.trialPlan(o.Policies))
+		v.Add(err)
+	}
 	return v.Err()
 }
 
@@ -113,6 +126,12 @@ func (o *Options) validatePolicies(v *api.Validator) {
 	if slices.ContainsFunc(o.Policies, needsTuning) {
 		v.Require(len(o.Delays) > 0, "no delays to choose from")
 		v.Require(o.TuneSeed-o.Seed >= uint64(max(o.Seeds, 0)), "tuning seed %d: want one that is not measured", o.TuneSeed)
+	}
+}
+
+func (o *Options) trialPlan(policies []string) api.TrialPlan {
+	return api.TrialPlan{
+		Policies: policies, DurationMs: o.PolicyTrial.Milliseconds(), PeriodMs: o.TrialPeriod.Milliseconds(),
 	}
 }
 
@@ -143,6 +162,8 @@ type Trial struct {
 	Slots      int       `json:"slots"`
 	CacheMiB   int       `json:"cache_mib"`
 	MemoryMB   int       `json:"memory_mb"`
+	// Plan, if it has policies, is a policy trial that the zone runs during the measurement.
+	Plan api.TrialPlan `json:"plan,omitzero"`
 }
 
 const (

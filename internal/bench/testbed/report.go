@@ -6,6 +6,7 @@ import (
 	"slices"
 	"text/tabwriter"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/bench"
 )
 
@@ -23,6 +24,9 @@ func (s *SceneResult) count(match func(*Run) bool) (n int) {
 			}
 		}
 	}
+	if s.PolicyTrial != nil && match(s.PolicyTrial) {
+		n++
+	}
 	return n
 }
 
@@ -38,6 +42,19 @@ func (r *Result) addScene(s *SceneResult) {
 	if n := s.count(disturbed); n > 0 {
 		r.Note("%s: not valid: other programs used over %.0f %% of the cores in %d of the runs; see --redo-invalid.",
 			s.Name, 100*maxForeignCPU, n)
+	}
+}
+
+// writeVerdict prints a policy trial. Its latencies are those of calls within the zone, not of jobs.
+func writeVerdict(w io.Writer, t *api.Trial) {
+	fmt.Fprintf(w, "  Trial, %d rounds. %s\n", t.Rounds, t.Summary)
+	for _, a := range t.Arms {
+		if m := a.LatencyMs; a.Dropped != "" {
+			fmt.Fprintf(w, "  => %s: dropped: %s\n", a.Policy, a.Dropped)
+		} else {
+			fmt.Fprintf(w, "  => %s: %.0f ms for a call (%+.0f to %+.0f ms), %.1f %% missed\n", a.Policy, m.Value, m.Low,
+				m.High, 100*a.Missed.Value)
+		}
 	}
 }
 
@@ -63,6 +80,9 @@ func (r *Result) WriteText(w io.Writer) error {
 				fmt.Fprintf(tw, ", throughput %s", d.Throughput.percent())
 			}
 			fmt.Fprintln(tw)
+		}
+		if s.PolicyTrial != nil {
+			writeVerdict(tw, s.PolicyTrial.Verdict)
 		}
 		fmt.Fprintln(tw)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/stats"
 )
 
@@ -26,6 +27,8 @@ type Run struct {
 	// ColdStarts is the number of calls that had no warm sandbox.
 	ColdStarts int    `json:"cold_starts"`
 	FirstError string `json:"first_error,omitempty"`
+	// Verdict has the results of Trial.Plan.
+	Verdict *api.Trial `json:"verdict,omitempty"`
 	// Kept is the directory with the calls, recording and logs.
 	Kept string `json:"kept,omitempty"`
 	// Resumed: an earlier command has measured it.

@@ -12,8 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/bench"
 )
 
 // setup is the input of Work.
@@ -96,8 +99,26 @@ func (w *worker) run(ctx context.Context) (Run, error) {
 	}
 	run := summarize(w.Trial, outcomes)
 	run.Usage, run.Kept = used, w.Keep
+	if w.Plan.Policies != nil {
+		if run.Verdict, err = w.awaitVerdict(ctx); err != nil {
+			return Run{}, err
+		}
+	}
 	if !slices.ContainsFunc(outcomes, func(o outcome) bool { return o.Error == "" }) {
 		return Run{}, fmt.Errorf("all jobs failed: %s", run.FirstError)
 	}
 	return run, nil
+}
+
+// awaitVerdict returns the policy trial when it has ended.
+func (w *worker) awaitVerdict(ctx context.Context) (*api.Trial, error) {
+	for {
+		t, err := w.client.Trial(ctx, "")
+		if err != nil || t.State != api.TrialRunning {
+			return &t, err
+		}
+		if err := bench.Pause(ctx, time.Second); err != nil {
+			return nil, err
+		}
+	}
 }
