@@ -63,7 +63,7 @@ FIRST = ./zonesched/asyncq ./internal/gateway ./internal/objectstore/jsstore ./i
 # detector and in the integration tests they compute, and too many clusters at once would miss their heartbeats.
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 TEST_FLAGS ?=
-PARALLEL = $(if $(RACE),-p $(CORES) -parallel 3,-p $$((2 * $(CORES))) -parallel 6)
+PARALLEL = $(if $(RACE),-p $$(($(CORES) + 1)) -parallel 3,-p $$((2 * $(CORES))) -parallel 6)
 clusters programs: PARALLEL = -p $(CORES) -parallel $(if $(RACE),3,4)
 TEST = $(GO) test $(PARALLEL) -timeout 20m $(TEST_FLAGS)
 # The packages that have tests with a build tag.
