@@ -152,8 +152,8 @@ func newPolicy(g *globals) *cobra.Command {
 With --mode, control the rollout of the policy:
 
   on            the policy schedules all calls
-  canary=SHARE  the policy schedules a share of calls, such as 0.05 or 5%;
-                canary alone uses the configured share
+  canary=SHARE  the policy places a share of calls, such as 0.05 or 5%, but
+                orders all waiting calls; canary alone uses the configured share
   shadow        its decisions are only recorded; the fallback policy schedules
   off           the fallback policy schedules, and no call is delayed
 
@@ -161,7 +161,9 @@ With --function, the mode applies to that function only, but a zone-wide mode of
 "default", as NAME or mode, reverts to the configuration.
 
 A change takes effect immediately and persists across restarts and failovers. It applies to one zone: to stop
-delays everywhere, run the command for each zone in "rubato zones".`,
+delays everywhere, run the command for each zone in "rubato zones".
+
+A canary does not measure a policy's gain, because all calls share queues and caches. Use "rubato policy trial".`,
 		Example: "  rubato policy --mode off\n  rubato policy --mode off --zone edge\n" +
 			"  rubato policy --mode canary=0.05 --function wordcount\n  rubato policy --mode default\n" +
 			"  rubato policy fixed-delay --wait 100ms",
@@ -217,6 +219,7 @@ delays everywhere, run the command for each zone in "rubato zones".`,
 	cmd.Flags().StringVar(&function, "function", "", "apply --mode to this function (NAME or TENANT/NAME) or model only")
 	complete(cmd, "mode", "on", "canary=0.05", "shadow", "off", "default")
 	_ = cmd.RegisterFlagCompletionFunc("function", g.functionNames) // the flag exists
+	cmd.AddCommand(newTrial(g))
 	return cmd
 }
 

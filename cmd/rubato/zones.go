@@ -131,6 +131,9 @@ func linkColumns() []zoneColumn {
 // "rubato on, delays stopped".
 func policyOf(d *api.Digest) string {
 	s := strings.TrimSpace(d.Policy + " " + d.Mode)
+	if d.Trial {
+		s += ", trial"
+	}
 	if d.Guarded {
 		s += ", delays stopped"
 	}

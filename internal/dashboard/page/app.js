@@ -15,8 +15,9 @@ const views = {
   timeline: "Timeline",
   call: "",
   node: "",
+  trial: "",
 };
-const sections = {call: "calls", node: "nodes"};
+const sections = {call: "calls", node: "nodes", trial: "nodes"};
 
 const root = document.getElementById("view");
 let close = () => {};

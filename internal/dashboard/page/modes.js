@@ -1,12 +1,13 @@
 // Buttons that change how a zone decides: its policy, and how far that acts. Each choice says what will happen.
-import {el} from "./lib.js";
+import {el, link} from "./lib.js";
 import {change, confirmed, percent} from "./parts.js";
 
 /** The choices, by the field of POST /v1/policy. The command line has more policies. */
 const choices = {
   mode: ({policy, fallback, settings}) => ({
     on: `${policy} schedules all calls.`,
-    canary: `${policy} schedules ${percent(settings?.canary)} of the calls, and ${fallback} the rest.`,
+    canary: `${policy} schedules ${percent(settings?.canary)} of the calls, and ${fallback} the rest. ` +
+      `${policy} orders all waiting calls.`,
     shadow: `${fallback} schedules all calls, and none waits for a better node. ` +
       `The decisions of ${policy} are only recorded.`,
     off: `${fallback} schedules all calls, and none waits for a better node. This overrides per-function modes.`,
@@ -30,7 +31,8 @@ export function modes(view) {
     type: "button", "data-key": [zone, policy, mode, fallback].join(" "), onclick: () => choose(view, what),
   }, `Change ${what}`);
   return el("div", {class: "row"}, el("span", {}, `Policy: ${policy}, mode: ${mode}`),
-    button("mode"), button("policy"));
+    button("mode"), button("policy"),
+    el("a", {href: link("trial", {zone})}, view.trial ? "Trial in progress" : "Policy trial"));
 }
 
 async function choose(view, what) {
@@ -39,7 +41,8 @@ async function choose(view, what) {
     el("label", {}, el("input", {type: "radio", name: what, value, checked: value === now}),
       el("span", {}, el("b", {}, value), ": ", effect))));
   if (!await confirmed(`Change the ${what} of zone ${zone}?`, [list, el("p", {},
-    "The change applies immediately, including to waiting calls, and persists across restarts and failovers.")],
+    "The change applies immediately, including to waiting calls, and persists across restarts and failovers.",
+    view.trial && " It stops the policy trial.")],
   "Change")) return;
   const value = list.querySelector(":checked")?.value;
   if (!value) return;

@@ -35,7 +35,8 @@ function describe(view, waiting) {
   const {load, used} = view, slots = used?.slots_taken ?? load.Busy;
   return [
     el("p", {class: "quiet"}, `Leader: ${view.leader}. Policy: ${view.policy}`,
-      view.mode !== "on" && `, mode: ${view.mode}`, "."),
+      view.mode !== "on" && `, mode: ${view.mode}`,
+      view.trial && [", ", el("a", {href: link("trial", {zone: view.zone})}, "on trial")], "."),
     el("div", {class: "room"},
       el("span", {}, "Slots"), meter(slots, load.Slots, slots >= load.Slots ? "warn" : ""),
       el("span", {title: partOfSlot}, `${few(slots)} of ${load.Slots} in use`,
