@@ -427,6 +427,12 @@ func (c *specClient) operations() {
 	c.do(200, "setPolicy", "", `{"policy": "fixed-delay", "wait_ms": 250}`)
 	c.do(200, "setPolicy", "", `{"mode": "shadow", "function": "acme/sleep"}`)
 	c.do(400, "setPolicy", "", `{}`)
+	const trial = `{"policies": ["rubato", "hiku"], "duration_ms": 600000, "period_ms": 1000}`
+	c.do(404, "getTrial", "", "")
+	c.do(201, "startTrial", "", trial)
+	c.do(409, "startTrial", "", trial)
+	c.await("getTrial", "", `"arm"`)
+	c.do(200, "stopTrial", "", "")
 	var nodes []struct{ Name string }
 	_, list := c.do(200, "listNodes", "", "")
 	must(c.t, json.Unmarshal([]byte(list), &nodes))
