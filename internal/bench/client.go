@@ -183,9 +183,15 @@ func request(ctx context.Context, hc *http.Client, method, url, token string, bo
 	b, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode >= 300 {
 		err = fmt.Errorf("%s %s: %s: %s", method, url, resp.Status, clip(string(b)))
+		if resp.StatusCode == http.StatusServiceUnavailable {
+			err = unavailableError{err}
+		}
 	}
 	return b, err
 }
+
+// unavailableError is a response with status 503, after which a retry may succeed.
+type unavailableError struct{ error }
 
 func clip(s string) string {
 	if len(s) > 300 {

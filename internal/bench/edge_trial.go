@@ -184,10 +184,14 @@ func (t *edgeTrial) deploy(ctx context.Context, c *Client) error {
 		}
 		t.atEdge, t.atHub = append(t.atEdge, function(site, site)), append(t.atHub, function(site+"-hub", hubZone))
 	}
-	if err := c.deployAll(ctx, loads, t.functions); err != nil {
-		return err
-	}
 	deadline := time.Now().Add(time.Minute)
+	for err := c.deployAll(ctx, loads, t.functions); err != nil; err = c.deployAll(ctx, loads, t.functions) {
+		// On a busy host, a new site's first request to the hub can time out.
+		if !errors.As(err, new(unavailableError)) || time.Now().After(deadline) || Pause(ctx, time.Second) != nil {
+			return err
+		}
+	}
+	deadline = time.Now().Add(time.Minute)
 	for site, l := range t.atHub[:len(t.atHub)-1] { // the coordinator has to plan a share first
 		a := &Arrival{zone: site, Load: l, Path: "/"}
 		for call := c.Send(ctx, a); !call.OK; call = c.Send(ctx, a) {
