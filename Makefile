@@ -45,7 +45,7 @@ RACE ?=
 COMPUTING = ./internal/sim/... ./internal/bench ./learner ./zonesched ./internal/nodeagent ./api/... ./coordinator \
 	./coordinator/catalog ./internal/base/conf ./internal/lint ./zonesched/activity ./zonesched/baseline \
 	./zonesched/breaker ./zonesched/policy ./zonesched/schedule ./internal/setting ./internal/cli/manifest \
-	./internal/cli/importer
+	./internal/cli/importer ./internal/switchback
 # The tests of these packages start clusters or many processes, or simulate for long. The slowest come first.
 # make test runs only their tests in QUICK, and make integration all others.
 LONG = $(PROGRAMS) $(CLUSTERS) $(SIMULATIONS)
@@ -198,13 +198,13 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (30 minutes; 
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
 # What only computes runs first, and then nothing runs beside the tests that depend on real time. The order of tests is
-# fixed, so that a failure repeats; the nightly workflow varies it.
+# fixed, so that a failure repeats; the nightly workflow varies it. "-o law" leaves those checks to make test.
 CI_FLAGS = -shuffle=1 -vet=off
 ci: tools build ## what CI runs, or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
-	$(MAKE) -j2 -O lint simulations cross TEST_FLAGS='$(CI_FLAGS)'
+	$(MAKE) -j2 -O -o law lint simulations cross TEST_FLAGS='$(CI_FLAGS)'
 	$(MAKE) demo-short test clusters programs RACE=-race TEST_FLAGS='$(CI_FLAGS)'
 endif
 
