@@ -253,6 +253,8 @@ func WriteSummary(w io.Writer, p *Plan, all []Results) error {
 	if len(declared) > 0 {
 		fmt.Fprintf(&b, "%s\n\n", fill("**Not counted**, because `by_use` is off: "+list(declared)+"."))
 	}
+	b.WriteString("Not all of these gains come from waiting: see\n" +
+		"[their causes](../concepts/scheduling.md#where-the-gain-comes-from).\n\n")
 	writeForest(&b, all)
 	if p.Retention != "" {
 		b.WriteString("\n## Cold starts\n\n" +
