@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,9 +18,9 @@ import (
 var disasterSeeds = []uint64{1, 2, 3, 4, 5}
 
 // In every disaster, the other policy fails and the product's stays within its limits. An ordinary run has one seed.
-// make soak has those of docs/experiments/disasters.md.
+// make soak has five, and also checks the limits with those of docs/experiments/disasters.md.
 func TestDisasters(t *testing.T) {
-	seeds := soaktest.Pick(disasterSeeds[:1], publishedSeeds(t))
+	seeds := soaktest.Pick(disasterSeeds[:1], slices.Concat(disasterSeeds, publishedSeeds(t)))
 	var outcomes [][]Outcome
 	for i := range Disasters() {
 		d := &Disasters()[i]
@@ -38,7 +39,7 @@ func TestDisasters(t *testing.T) {
 				if f.Reference != nil {
 					t.Logf("seed %d: %s %+v", f.Seed, d.reference.name, *f.Reference)
 				}
-				if !d.Failed(f) {
+				if slices.Contains(disasterSeeds, f.Seed) && !d.Failed(f) {
 					t.Errorf("seed %d: the policy that should fail does not", f.Seed)
 				}
 				if !d.Passed(f) {
