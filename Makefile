@@ -180,7 +180,7 @@ experiments-short: $(BIN)/rubato-experiments ## the same in a short form, pages 
 	$< lab experiments docs/experiments.yaml --short --out $(BIN)/experiments --cache $(BIN)/experiments/cache
 
 # For example: ABLATION_FLAGS='--rules credit+urgency --screening 0'. It resumes where it was interrupted.
-ablation: ## turn off each rule of the decision in turn, and print what it gains (1 hour)
+ablation: ## turn off each rule of the decision in turn, and print what it gains (1 to 2 hours on two cores)
 	$(GO) build -buildvcs=false -tags ablation -o $(BIN)/ablation ./cmd/ablation
 	$(BIN)/ablation $(ABLATION_FLAGS)
 
