@@ -15,12 +15,12 @@ var metrics = [...]struct {
 	floor float64
 	share bool // of calls; otherwise a time
 }{
-	{"mean", 1, false}, {"p99", 1, false}, {"missed deadlines", .005, true}, {"cold starts", .005, true},
-	{"unserved", .005, true}, {"longest wait", 100, false},
+	{"mean", 1, false}, {"median", 1, false}, {"p99", 1, false}, {"missed deadlines", .005, true},
+	{"cold starts", .005, true}, {"unserved", .005, true}, {"longest wait", 100, false},
 }
 
-// metricGroups are indices of metrics: the mean, the shares, and the tail.
-var metricGroups = [][]int{{0}, {2, 3, 4}, {1, 5}}
+// metricGroups are indices of metrics: typical latency, the shares, and the tail.
+var metricGroups = [][]int{{0, 1}, {3, 4, 5}, {2, 6}}
 
 // minEffect is the smallest relative change that justifies a rule.
 const minEffect = .05

@@ -32,10 +32,10 @@ func TestEffectsStandOutFromNoise(t *testing.T) {
 }
 
 func TestRareEventsAreNoLargeEffect(t *testing.T) {
-	missed := func(share float64) []Metrics { return []Metrics{{2: share}, {2: share}} }
+	missed := func(share float64) []Metrics { return []Metrics{{3: share}, {3: share}} }
 	few := compare(missed(.0002), [][]Metrics{missed(.0001), missed(.0001)})
 	many := compare(missed(.02), [][]Metrics{missed(.01), missed(.01)})
-	if few.Needed() || !many.Needed() || cell(many[2], true) != "**1.0 to 2.0 %**" {
-		t.Errorf("%+v and %+v", few[2], many[2])
+	if few.Needed() || !many.Needed() || cell(many[3], true) != "**1.0 to 2.0 %**" {
+		t.Errorf("%+v and %+v", few[3], many[3])
 	}
 }

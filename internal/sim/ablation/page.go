@@ -22,7 +22,7 @@ random numbers. `+"`control`"+` is one more such run, so it shows what noise alo
 `, shuffles(s.Seeds))
 	if len(s.Screening) > 0 {
 		fmt.Fprintf(&b, "All %d workloads are screened with other seeds. The table has those that seemed to suffer most:\n"+
-			"one in the mean, one in a share of calls, and one in the tail.\n", len(s.Workloads))
+			"one in mean or median, one in a share of calls, and one in the tail.\n", len(s.Workloads))
 	}
 	fmt.Fprintf(&b, `The seeds are %d-%d. A number after @ is the load.
 

@@ -26,8 +26,11 @@ type Workload struct {
 // further matches the scenarios that run beside the experiments and disasters.
 var further = []string{
 	"real/*.yaml", "s3/*.yaml", "edge/keys.yaml", "models/three.yaml", "models/eight-busy.yaml", "drift.yaml",
-	"slack.yaml", "steps.yaml", "stranded.yaml",
+	"slack.yaml", "steps.yaml", "stranded.yaml", "ablation/*.yaml", "starts/*.yaml",
 }
+
+// overloads are further loads of experiments, at which the zone stays full.
+var overloads = map[string][]float64{"init-heavy": {.9}}
 
 // Workloads reads all workloads from the repository at root.
 func Workloads(root string) (all []Workload, err error) {
@@ -82,7 +85,7 @@ func atEachLoad(dir string, e *experiments.Experiment) (all []Workload, err erro
 	if err != nil {
 		return nil, err
 	}
-	for _, load := range e.Loads {
+	for _, load := range slices.Concat(e.Loads, overloads[e.Name]) {
 		loaded, err := s.AtLoad(load)
 		if err != nil {
 			return nil, err
@@ -108,21 +111,19 @@ func read(file string) (*scenario.Scenario, error) {
 // drainTimeout is how long a run continues after the last arrival.
 const drainTimeout = 16 * time.Minute
 
-// testbedRepeats is how many runs make one result of a testbed's scene, which has only a few hundred calls.
-const testbedRepeats = 4
+// runsPerSeed is how many runs make one result, for directories whose scenarios have only a few hundred calls.
+var runsPerSeed = map[string]uint64{"real": 4, "starts": 12}
 
 // simulate returns the result for a seed. A shuffle other than 0 changes nothing but the schedulers' random numbers.
 func (w *Workload) simulate(ctx context.Context, seed, shuffle uint64) (mean Metrics, _ error) {
-	if path.Dir(w.Name) != "real" {
-		return w.simulateOnce(ctx, seed, shuffle)
-	}
-	for i := range uint64(testbedRepeats) {
+	runs := max(runsPerSeed[path.Dir(w.Name)], 1)
+	for i := range runs {
 		run, err := w.simulateOnce(ctx, seed+i<<20, shuffle)
 		if err != nil {
 			return mean, err
 		}
 		for m := range run {
-			mean[m] += run[m] / testbedRepeats
+			mean[m] += run[m] / float64(runs)
 		}
 	}
 	return mean, nil
@@ -136,7 +137,7 @@ func (w *Workload) simulateOnce(ctx context.Context, seed, shuffle uint64) (Metr
 	}
 	if w.disaster != nil {
 		s, err := w.disaster.RunRubato(ctx, w.scenario, seed, change)
-		return Metrics{s.MeanMs, s.P99Ms, s.Miss, s.Cold, share(s.Unserved, s.Calls), s.MaxWaitMs}, err
+		return Metrics{s.MeanMs, s.P50Ms, s.P99Ms, s.Miss, s.Cold, share(s.Unserved, s.Calls), s.MaxWaitMs}, err
 	}
 	cfg, err := w.scenario.Config(scenario.Policy{Name: "rubato", Base: "rubato", Wait: -1}, seed)
 	if err != nil {
@@ -157,8 +158,8 @@ func (w *Workload) simulateOnce(ctx context.Context, seed, shuffle uint64) (Metr
 	}
 	s := sim.Total(world.FunctionStats())
 	return Metrics{
-		s.TotalMs / float64(max(s.Succeeded, 1)), s.Latency.Quantile(.99), scenario.MissShare(&s),
-		share(s.ColdStarts, s.Succeeded), share(s.Calls-s.Succeeded, s.Calls), s.MaxWaitMs,
+		s.TotalMs / float64(max(s.Succeeded, 1)), s.Latency.Quantile(.5), s.Latency.Quantile(.99),
+		scenario.MissShare(&s), share(s.ColdStarts, s.Succeeded), share(s.Calls-s.Succeeded, s.Calls), s.MaxWaitMs,
 	}, nil
 }
 

@@ -78,6 +78,7 @@ type Stats struct {
 	// Unserved calls were rejected, failed, or had no response at the end of the run.
 	Unserved uint64  `json:"unserved"`
 	MeanMs   float64 `json:"mean_ms"`
+	P50Ms    float64 `json:"p50_ms"`
 	P99Ms    float64 `json:"p99_ms"`
 	// WaitMs is the part of the mean before the call's dispatch.
 	WaitMs float64 `json:"wait_ms"`
@@ -247,7 +248,7 @@ func (d *Disaster) simulate(ctx context.Context, s *scenario.Scenario, who *cont
 	f.Calls, f.Succeeded, f.Unserved = all.Calls, all.Succeeded, all.Rejected+all.Failed+all.Open
 	f.MeanMs, f.WaitMs, f.Cold, f.Before = share(sum, n), share(wait, n), share(cold, n), share(coldBefore, before)
 	f.Init, f.Node, f.Miss = share(prep, exec), busiestShare(seconds), scenario.MissShare(&all)
-	f.P99Ms = all.Latency.Quantile(.99)
+	f.P50Ms, f.P99Ms = all.Latency.Quantile(.5), all.Latency.Quantile(.99)
 	c := w.Core(0).Inspect().Counters()
 	f.Declined, f.Prewarmed, f.Stopped, f.Dropped = c.IdleDeclined, c.Prewarmed, c.WaitingStopped, c.ForestDropped
 	return f, nil
