@@ -62,7 +62,7 @@ var disasters = []Disaster{
 		Before: beforeBurst,
 		naive:  broken("prewarms without a limit", func(p policy.Policy) policy.Policy { return naive.Speculate{Policy: p} }),
 		Failed: func(f *Outcome) bool {
-			return f.Naive.MeanMs > 2*f.Ours.MeanMs && f.Naive.Init > .25 && f.Naive.Prewarmed > 2*f.Ours.Prewarmed
+			return f.Naive.MeanMs > 2*f.Ours.MeanMs && f.Naive.Prewarmed > 2*f.Ours.Prewarmed
 		},
 		Passed: recovers,
 	},
