@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -179,9 +178,4 @@ func (g *ghosts) fetched(key uint64, refetchRate *ewma) {
 			return
 		}
 	}
-}
-
-// hasAny reports whether some node has one of the objects.
-func (fl *fleet) hasAny(inputs []input) bool {
-	return slices.ContainsFunc(inputs, func(o input) bool { return len(fl.objects[o.key]) > 0 })
 }

@@ -19,8 +19,6 @@ func (n *node) contend(now time.Time, c *call, k *policy.Candidate) {
 		var stallMs float64
 		stallMs, k.ContentionMs = n.link.cost(now, k.StartMs, n.spec.transferMs(c.fn.fetchBytes(k.Sandbox, k.MissingBytes)))
 		k.Stall(max(stallMs, n.link.arrivalMs(now, k.StartMs, c)))
-	} else if len(n.link.jobs) == 0 && k.Warm() && k.MissingBytes > 0 {
-		k.IdleLink = !n.fleet.hasAny(c.inputs)
 	}
 	if k.Warm() || !n.sharesCores() || !rule.On(rule.SharedCores) {
 		return
@@ -32,30 +30,12 @@ func (n *node) contend(now time.Time, c *call, k *policy.Candidate) {
 		othersMs += float64(k.Queued) * cpuMs / n.cpu.units
 	}
 	k.Stall(stallMs)
-	k.ContentionMs += othersMs + n.blockingMs(now, k)
+	k.ContentionMs += othersMs
 	k.CoresMs = cpuMs + stallMs + k.ContentionMs
 }
 
 // sharesCores reports whether a start can take CPU time from the other slots.
 func (n *node) sharesCores() bool { return n.cpu.units < float64(n.spec.slots) }
-
-// blockingMs is what a start costs if all other slots of n have starts too. Functions that are warm only there must
-// wait until the first one completes: rate * blocked^2 / 2.
-func (n *node) blockingMs(now time.Time, k *policy.Candidate) float64 {
-	if n.spec.slots < 2 || len(n.cpu.jobs)+1 < n.spec.slots || !rule.On(rule.Blocking) {
-		return 0
-	}
-	blockedMs, perMs := k.Est.MedianMs(), 0.0
-	for _, j := range n.cpu.jobs[len(n.cpu.jobs)+1-n.spec.slots:] {
-		blockedMs = min(blockedMs, max(n.fleet.restMs(now, j.of)-k.StartMs, 0))
-	}
-	for i := range n.holdings {
-		if s := n.holdings[i].box(); s.idle > 0 && s.idle == s.h.idle && s.h.fn != nil {
-			perMs += s.h.fn.rate(now) / 1000
-		}
-	}
-	return perMs * blockedMs * blockedMs / 2
-}
 
 // fetchBytes is what a call of f downloads, if its node lacks missing bytes of inputs.
 func (f *function) fetchBytes(from api.SandboxState, missing int64) int64 {

@@ -149,14 +149,13 @@ type holding struct {
 	gone string
 }
 
-// otherNodeScan is how many nodes onOtherNode looks at.
-const otherNodeScan = 16
+// preparedScan is how many nodes isPrepared looks at.
+const preparedScan = 16
 
-// onOtherNode reports whether another node in service has a sandbox of h, or a prepared one. It looks at a few nodes
-// only.
-func (h *holding) onOtherNode(n *node) bool {
-	for i, o := range h.nodes[:min(len(h.nodes), otherNodeScan)] {
-		if s := &h.boxes[i]; o != n && o.health.serves() && (s.busy > 0 || s.started()) {
+// isPrepared reports whether a node in service has a sandbox of h, or a prepared one. It looks at a few nodes only.
+func (h *holding) isPrepared() bool {
+	for i, n := range h.nodes[:min(len(h.nodes), preparedScan)] {
+		if s := &h.boxes[i]; n.health.serves() && (s.busy > 0 || s.started()) {
 			return true
 		}
 	}

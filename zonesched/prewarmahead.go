@@ -150,7 +150,7 @@ func (f *function) dormant(now time.Time) bool {
 func (fl *fleet) placeAhead(now time.Time, e *expected, prepareOnly bool) (best *node) {
 	f := e.fn
 	leastMs, reached := perSecond(e.chance-prewarmPrice)*f.restartMs(), api.SandboxNone
-	if prepareOnly && f.h.onOtherNode(nil) {
+	if prepareOnly && f.h.isPrepared() {
 		return nil
 	}
 	look := func(n *node) {

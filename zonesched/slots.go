@@ -41,9 +41,6 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 		var enough bool
 		_, evictMs, enough = pr.fleet.victims(now, n, peakMB, nil)
 		fits = fits && enough
-		if evictMs > 0 && state < api.SandboxPrepared {
-			evictMs += pr.fleet.rebuildMs(n, c.fn)
-		}
 	}
 	memMB := c.fn.declaredMB(idle == 0)
 	switch {

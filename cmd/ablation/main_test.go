@@ -16,14 +16,14 @@ func TestAblation(t *testing.T) {
 		err = run(t.Context(), append(strings.Fields(args), "--root", "../..", "--cache", cache), &stdout, &stderr)
 		return stdout.String(), stderr.String(), err
 	}
-	const args = "--rules control,response-ratio+credit,idle-link --workloads routes@0.8 --seeds 3"
+	const args = "--rules control,response-ratio+urgency,key-copy --workloads routes@0.8 --seeds 3"
 	page, progress, err := ablate(args)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`\| response-ratio\+credit \| routes@0.8 \| \*\*\+\d+ %\*\*`,
-		`without:\*\*\n\n- control \(it can change 1 workloads\)\n- idle-link \(it can change 0 workloads\)\n$`,
+		`\| response-ratio\+urgency \| routes@0.8 \| \*\*\+\d+ %\*\*`,
+		`without:\*\*\n\n- control \(it can change 1 workloads\)\n- key-copy \(it can change 0 workloads\)\n$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(page) {
 			t.Errorf("no %s in\n%s", want, page)

@@ -49,9 +49,6 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 		// The zone is full. Calls that can run at once come first. Otherwise the zone would spend its slots on cold
 		// starts, which would keep it full. Calls that need a start or a fetch come before them when they are due.
 		switch {
-		case cand.IdleLink && cand.Slots > 1 && cand.Est.SetupMs > med/2 && rule.On(rule.IdleLink):
-			// Its download overlaps with the runs of the others. Otherwise the link would be idle first, and the cores later.
-			return true, Rank{TierMatch, (c.WaitedMs + leastMs) / leastMs}
 		case cand.Local() && cost.FragmentMs <= nearlyBest*slack:
 			return true, Rank{TierMatch, byRatio.Score}
 		case cand.Sandbox == api.SandboxWarm &&
@@ -59,16 +56,8 @@ func (p *Rubato) Admit(c *Call, cand *Candidate, elsewhereMs, execBestMs float64
 			// This node is as good as any, even if inputs must be fetched: a wait would gain nothing.
 			return true, Rank{TierMatch, byRatio.Score}
 		case p.due(c, cand) && rule.On(rule.Due):
-			ageMs := c.WaitedMs
-			if cand.Sandbox >= api.SandboxPrepared && rule.On(rule.DuePrepared) {
-				ageMs += p.cfg.MaxDelayMs(c) // a node that has less prepared is worse for it
-			}
-			return true, Rank{TierDue, ageMs}
+			return true, Rank{TierDue, c.WaitedMs}
 		}
-	}
-	if cand.UnderWay && rule.On(rule.SecondStart) {
-		// As in choose: otherwise each freed slot would lead to another cold start.
-		slack = thresholdBaseMs - secondStartGainMs(cand)
 	}
 	// Without MissMs: a call that is late here is late elsewhere, too.
 	if cost.TotalMs()-cand.MissMs > math.Max(elsewhereMs, execBestMs)+slack {

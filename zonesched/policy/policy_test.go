@@ -113,9 +113,8 @@ func TestDeadlinesRaiseTheScore(t *testing.T) {
 	}
 }
 
-// Of the calls that are due in a full zone, the oldest comes first. A call for which the node has more prepared counts
-// as older by DelayMax.
-func TestOldCallsPreferWhatIsPrepared(t *testing.T) {
+// Of the calls that are due in a full zone, the oldest comes first.
+func TestTheOldestDueCallComesFirst(t *testing.T) {
 	p := &Rubato{cfg: DefaultConfig()}
 	score := func(waitedMs float64, sb api.SandboxState) float64 {
 		call := Call{WaitedMs: waitedMs, DeadlineMs: math.Inf(1), FnWaiting: 1, StartTurn: true,
@@ -127,14 +126,8 @@ func TestOldCallsPreferWhatIsPrepared(t *testing.T) {
 		}
 		return rank.Score
 	}
-	if score(9000, none) >= score(9001, none) || score(9000, prepared) >= score(9001, prepared) {
+	if score(9000, none) >= score(9001, none) || score(9000, prepared) >= score(9001, none) {
 		t.Error("the younger goes first")
-	}
-	if score(10900, none) >= score(9000, prepared) {
-		t.Error("what must be prepared goes before what is, though it is not much older")
-	}
-	if score(11100, none) <= score(9000, prepared) {
-		t.Error("what is prepared goes before one that is older by more than DelayMax")
 	}
 }
 
@@ -327,14 +320,14 @@ func TestRubatoClauses(t *testing.T) {
 	}
 }
 
-// While a start of the function is under way, a second one must be clearly faster than the wait for the first.
+// While a start of the function is under way, a call waits for it instead of a second one if that gains enough.
 func TestSecondStarts(t *testing.T) {
 	for name, c := range map[string]struct {
 		startMs float64
 		verb    Verb
 	}{
 		"behind the first it ends sooner":         {60, Delay},
-		"a little sooner":                         {88, Delay},
+		"it gains less than the threshold":        {70, Run},
 		"the first one's end is still a long way": {110, Run},
 	} {
 		cold := cand(0, 0, 100, 200)
@@ -371,10 +364,6 @@ func TestSecondStarts(t *testing.T) {
 		}
 		if ok, _ := p.Admit(&call, &cold, c.startMs+10, 10); ok != (c.verb == Run) {
 			t.Errorf("%s: a freed slot begins a second start: %v", name, ok)
-		}
-		cold.UnderWay = false
-		if ch := p.Decide(&call, []Candidate{cold, cand(1, 92, 10, 20)}, rng()); ch.Verb != Run || ch.Take != 0 {
-			t.Errorf("no start is under way: verb %d take %d", ch.Verb, ch.Take)
 		}
 	}
 }
@@ -498,18 +487,6 @@ func TestCallsWaitBeforeTheyEvict(t *testing.T) {
 			t.Errorf("%s: takes a freed slot: %v", name, ok)
 		}
 	}
-	// A node with room evicts nothing. It is taken if it costs no more than the wait, 800 ms here, and the start
-	// after it.
-	for cost, verb := range map[float64]Verb{2500: Run, 2700: Delay} {
-		roomy := cand(1, 0, cost, 2*cost)
-		roomy.Sandbox = none
-		call := Call{DeadlineMs: inf, FnWaiting: 1}
-		if ch := (&Rubato{cfg: Config{DelayMax: 2 * time.Second}}).Decide(
-			&call, []Candidate{dear(800), roomy}, rng(),
-		); ch.Verb != verb || ch.Clause != ClauseMemory || verb == Run && ch.Take != 1 {
-			t.Errorf("room at %v ms: verb %d clause %v take %d", cost, ch.Verb, ch.Clause, ch.Take)
-		}
-	}
 	k := dear(800)
 	k.Sandbox = warm
 	if ch := (&Rubato{cfg: Config{DelayMax: 2 * time.Second}}).Decide(
@@ -562,7 +539,7 @@ func TestRubatoProperties(t *testing.T) {
 					}
 				}
 			} else if gain := cs[ch.Now].CostMs() - cs[ch.Take].CostMs(); !cs[ch.Now].Free ||
-				gain <= Threshold(cs[ch.Now].Est.MedianMs()) && !cs[ch.Now].UnderWay {
+				gain <= Threshold(cs[ch.Now].Est.MedianMs()) {
 				t.Fatalf("delays for a gain of %v", gain)
 			}
 			if ch.Clause != ClauseMemory && !math.IsInf(c.DeadlineMs, 1) {

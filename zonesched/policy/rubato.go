@@ -24,9 +24,6 @@ const (
 	// A wait must be predicted to gain thresholdBaseMs and thresholdShare of the execution.
 	thresholdBaseMs = 5
 	thresholdShare  = .2
-	// While a cold start of a function is in progress, a second one must be faster than the wait for the first by
-	// secondStartShare of the execution: it takes a further slot for as long.
-	secondStartShare = .1
 	// missGain is by how much a wait must lower the probability of a miss to be worth it for that reason.
 	missGain = .02
 	// A delayed call decides again after wakeFactor times the predicted wait.
@@ -84,18 +81,9 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 		ch.Propensity = 1 / float64(nowTies) // a free node was chosen among free nodes with equal costs
 	}
 	if k := &cands[ch.Take]; ch.Verb == Run && p.defersEviction(c, k) {
-		wait := p.evictionWaitMs(c, k)
-		evictsNothing := func(k *Candidate) bool { return k.EvictMs == 0 }
-		if alt, n := p.cheapest(cands, rng, evictsNothing); alt >= 0 && p.costs[alt] < p.costs[ch.Take]+wait &&
-			rule.On(rule.EvictElsewhere) {
-			return Choice{
-				Verb: Run, Clause: ClauseMemory, Take: alt, Now: alt, WakeMs: math.Inf(1), ThresholdMs: ch.ThresholdMs,
-				Propensity: 1 / float64(n),
-			}
-		}
 		return Choice{
-			Verb: Delay, Clause: ClauseMemory, Take: ch.Take, Now: ch.Take, WakeMs: wait, ThresholdMs: ch.ThresholdMs,
-			Propensity: ch.Propensity,
+			Verb: Delay, Clause: ClauseMemory, Take: ch.Take, Now: ch.Take, WakeMs: p.evictionWaitMs(c, k),
+			ThresholdMs: ch.ThresholdMs, Propensity: ch.Propensity,
 		}
 	}
 	free := c.Free
@@ -109,10 +97,7 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 	if taken.Warm() && (c.AvoidableMs > 0 || taken.MissingBytes > 0) && mayPrewarm(c, free) {
 		// A start is expensive while most slots are busy, which is when calls wait. Their waits may pay for it later,
 		// when more slots are free.
-		ch.Cold, _ = p.cheapest(cands, rng, func(k *Candidate) bool {
-			return k.EvictMs == 0 && k.Sandbox != api.SandboxWarm && prewarmPays(c, k, taken, free) &&
-				(!k.CPUBound || !rule.On(rule.CPUBound))
-		})
+		ch.Cold = p.prewarmNode(c, cands, taken, free, rng)
 		ch.Prewarm = ch.Cold >= 0
 	}
 	return ch
@@ -128,11 +113,6 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 	run.ThresholdMs = Threshold(n.Est.MedianMs())
 	if !rule.On(rule.Threshold) {
 		run.ThresholdMs = 0
-	}
-	if n.UnderWay && b.Sandbox == api.SandboxWarm && rule.On(rule.SecondStart) {
-		// A second start would be of the same kind as the one in progress, which is ahead. This is true even if both
-		// estimates are wrong, so the wait need not be predicted to gain much.
-		run.ThresholdMs = thresholdBaseMs - secondStartGainMs(n)
 	}
 	delayMaxMs := max(p.cfg.MaxDelayMs(c), p.cfg.grownDelayMs(c, n))
 	// A call that has waited that long for a start would only begin a later one. It queues instead, until it is old:
@@ -188,17 +168,6 @@ func (p *Rubato) defersEviction(c *Call, k *Candidate) bool {
 		c.WaitedMs < p.cfg.MaxDelayMs(c) && LatestStart(c, k) > MinWakeMs && rule.On(rule.DeferEviction)
 }
 
-// cheapest finds the cheapest free candidate that one accepts; -1 for none. drawn is how many had the same cost.
-func (p *Rubato) cheapest(cands []Candidate, rng *rand.Rand, one func(*Candidate) bool) (at, drawn int) {
-	l := NewSmallest()
-	for i := range cands {
-		if k := &cands[i]; k.Free && one(k) {
-			l.Offer(i, p.costs[i], rng)
-		}
-	}
-	return l.At, l.Ties
-}
-
 // evictionWaitMs is how long the call should wait before it starts a sandbox that evicts others.
 func (p *Rubato) evictionWaitMs(c *Call, k *Candidate) float64 {
 	paid := (k.EvictMs - c.OwedMs) / float64(max(c.FnWaiting, 1))
@@ -214,12 +183,21 @@ func LatestStart(c *Call, k *Candidate) float64 {
 	return c.DeadlineMs - k.LinkMs - k.Est.UpperMs - c.MarginMs
 }
 
-// secondStartGainMs is the gain that a second cold start must have, in ms.
-func secondStartGainMs(cold *Candidate) float64 { return secondStartShare * cold.Est.MedianMs() }
-
 // mayPrewarm reports whether the function may get another prewarm, and enough slots are free for it.
 func mayPrewarm(c *Call, free int) bool {
 	return c.ColdMs > 0 && c.Warming < max(c.FnWaiting, 1) && spareSlots*free >= c.Slots && rule.On(rule.PaidPrewarm)
+}
+
+// prewarmNode returns the cheapest free candidate where a prewarm evicts nothing and pays; -1 for none.
+func (p *Rubato) prewarmNode(c *Call, cands []Candidate, taken *Candidate, free int, rng *rand.Rand) int {
+	cheapest := NewSmallest()
+	for i := range cands {
+		if k := &cands[i]; k.Free && k.EvictMs == 0 && !k.Warm() && prewarmPays(c, k, taken, free) &&
+			(!k.CPUBound || !rule.On(rule.CPUBound)) {
+			cheapest.Offer(i, p.costs[i], rng)
+		}
+	}
+	return cheapest.At
 }
 
 // prewarmPays reports whether the function's calls have lost as much time as another sandbox on k costs:

@@ -11,7 +11,6 @@ type Rule string
 const (
 	Wait             Rule = "wait"
 	Threshold        Rule = "threshold"
-	SecondStart      Rule = "second-start"
 	QueueForStart    Rule = "queue-for-start"
 	DelayGrows       Rule = "delay-grows"
 	DeadlineUnderWay Rule = "deadline-under-way"
@@ -19,7 +18,6 @@ const (
 	MissesAnyway     Rule = "misses-anyway"
 	DeferEviction    Rule = "defer-eviction"
 	EvictWhenIdle    Rule = "evict-when-idle"
-	EvictElsewhere   Rule = "evict-elsewhere"
 	Explore          Rule = "explore"
 )
 
@@ -30,10 +28,8 @@ const (
 	Credit        Rule = "credit"
 	Urgency       Rule = "urgency"
 	FullZone      Rule = "full-zone"
-	IdleLink      Rule = "idle-link"
 	WarmAsGood    Rule = "warm-as-good"
 	Due           Rule = "due"
-	DuePrepared   Rule = "due-prepared"
 	DueFairShare  Rule = "due-fair-share"
 	DueEviction   Rule = "due-eviction"
 	ClearNode     Rule = "clear-node"
@@ -57,25 +53,22 @@ const (
 	ShortTurns   Rule = "short-turns"
 	PendingStart Rule = "pending-start"
 	EvictCost    Rule = "evict-cost"
-	Rebuild      Rule = "rebuild"
 	EvictObjects Rule = "evict-objects"
 	KeyPush      Rule = "key-push"
 	Fragments    Rule = "fragments"
 	SharedLink   Rule = "shared-link"
 	SharedCores  Rule = "shared-cores"
 	QueuedCores  Rule = "queued-cores"
-	Blocking     Rule = "blocking"
 )
 
 // All returns all rules.
 func All() []Rule {
 	return []Rule{
-		Wait, Threshold, SecondStart, QueueForStart, DelayGrows, DeadlineUnderWay, MissesLess, MissesAnyway,
-		DeferEviction, EvictWhenIdle, EvictElsewhere, Explore,
-		ResponseRatio, SharedCold, Credit, Urgency, FullZone, IdleLink, WarmAsGood, Due, DuePrepared, DueFairShare,
-		DueEviction, ClearNode,
+		Wait, Threshold, QueueForStart, DelayGrows, DeadlineUnderWay, MissesLess, MissesAnyway, DeferEviction,
+		EvictWhenIdle, Explore,
+		ResponseRatio, SharedCold, Credit, Urgency, FullZone, WarmAsGood, Due, DueFairShare, DueEviction, ClearNode,
 		PaidPrewarm, PrewarmWhenIdle, PrewarmForData, FillsMemory, CPUBound, FasterNode, KeyGrowth, KeyCopy,
-		Reservations, ShortTurns, PendingStart, EvictCost, Rebuild, EvictObjects, KeyPush, Fragments, SharedLink,
-		SharedCores, QueuedCores, Blocking,
+		Reservations, ShortTurns, PendingStart, EvictCost, EvictObjects, KeyPush, Fragments, SharedLink, SharedCores,
+		QueuedCores,
 	}
 }
