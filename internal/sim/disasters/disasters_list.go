@@ -62,7 +62,9 @@ var disasters = []Disaster{
 		Before: beforeBurst,
 		naive:  broken("prewarms without a limit", func(p policy.Policy) policy.Policy { return naive.Speculate{Policy: p} }),
 		Failed: func(f *Outcome) bool {
-			return f.Naive.MeanMs > 2*f.Ours.MeanMs && f.Naive.Prewarmed > 2*f.Ours.Prewarmed
+			const startSeconds, slotSeconds = 1.5, 32 * 52 // of the scenario
+			return f.Naive.MeanMs > 2*f.Ours.MeanMs && f.Naive.Prewarmed > 2*f.Ours.Prewarmed &&
+				float64(f.Naive.Prewarmed)*startSeconds > .25*slotSeconds
 		},
 		Passed: recovers,
 	},
