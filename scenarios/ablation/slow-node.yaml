@@ -1,6 +1,6 @@
-# A function with one caller stays warm on one node, which becomes slow. No single call gains by a cold start elsewhere.
+# A function with few calls stays warm on one node, which becomes slow. No single call gains by a cold start elsewhere.
 name: slow-node
-about: one caller, two nodes; one of them slows down to 15 %
+about: two functions with two callers in all; one of the two nodes slows down to 15 %
 duration: 60s
 warmup: 20s
 functions:
