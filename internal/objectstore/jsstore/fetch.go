@@ -28,13 +28,14 @@ const (
 const maxReads = 64
 
 // If the leader cannot be asked, a missing chunk is read again, because the replica may lag. So it takes some time
-// until a reader learns that its object was replaced.
+// until a reader learns that its object was replaced. A request that times out has the same number of attempts.
 const (
 	chunkAttempts   = 4
 	chunkRetryDelay = 10 * time.Millisecond // doubled each time: 70 ms in total
 )
 
-// fetch gets the next chunks, at least one. It asks any replica, and if the next chunk is missing there, the leader.
+// fetch gets the next chunks, at least one. It asks any replica, and the leader if that replica lacks the next chunk
+// or does not reply.
 func (r *reader) fetch() error {
 	n, err := r.reserve()
 	if err != nil {
@@ -64,6 +65,12 @@ func (r *reader) fetchUpTo(n int) error {
 		ctx, cancel := context.WithTimeout(r.ctx, r.store.cfg.OpTimeout)
 		chunks, err := r.request(ctx, n)
 		cancel()
+		// Over a site's link, a timeout more likely means congestion, and the caller decides when to resume.
+		timedOut := errors.Is(err, context.DeadlineExceeded) && r.ctx.Err() == nil
+		if timedOut && r.store.cfg.Link == nil && attempt < chunkAttempts {
+			r.leaderOnly = r.store.leader != nil
+			continue
+		}
 		asked := errors.Is(err, jetstream.ErrMsgNotFound) && r.store.leader != nil
 		if asked {
 			var m *jetstream.RawStreamMsg
@@ -115,6 +122,10 @@ func (r *reader) one(ctx context.Context, from jetstream.Stream) (*jetstream.Raw
 // request gets up to n chunks from any replica. If something fails after the first one, it returns those that it has.
 // NATS servers before 2.11 reply with a single chunk.
 func (r *reader) request(ctx context.Context, n int) (chunks []*jetstream.RawStreamMsg, err error) {
+	if r.leaderOnly {
+		m, err := r.one(ctx, r.store.leader)
+		return []*jetstream.RawStreamMsg{m}, err
+	}
 	has := r.store.stream.CachedInfo().Config
 	if n == 1 || !has.AllowDirect {
 		m, err := r.one(ctx, r.store.stream)

@@ -96,6 +96,34 @@ func TestReadersGetSeveralChunksAtOnce(t *testing.T) {
 	}
 }
 
+func TestReadAvoidsASilentReplica(t *testing.T) {
+	t.Parallel()
+	var ignored atomic.Int64
+	s := between(t, dial(t, natstest.Start(t).ClientURL()).Conn(), func(m *nats.Msg) func(*nats.Msg) bool {
+		direct := strings.Contains(m.Subject, ".DIRECT.GET.")
+		if direct {
+			ignored.Add(1)
+		}
+		return func(*nats.Msg) bool { return !direct }
+	})
+	want := storetest.Bytes(1, 10<<10)
+	if _, err := s.Put(t.Context(), "k", bytes.NewReader(want)); err != nil {
+		t.Fatal(err)
+	}
+	s.SetOpTimeout(time.Second)
+	r, _, err := s.Get(t.Context(), "k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("read %d of %d bytes, %v", len(got), len(want), err)
+	}
+	if n := ignored.Load(); n != 1 {
+		t.Errorf("the silent replica got %d requests, want 1", n)
+	}
+}
+
 func TestReadResumesAfterATimeout(t *testing.T) {
 	t.Parallel()
 	var cut atomic.Bool

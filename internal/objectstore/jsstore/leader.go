@@ -49,14 +49,9 @@ const artifactTimeoutDivisor = 16
 func (s *Store) read(
 	ctx context.Context, get func(context.Context, jetstream.Stream) (*jetstream.RawStreamMsg, error),
 ) (m *jetstream.RawStreamMsg, err error) {
-	if s.leader == nil {
-		ctx, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout)
-		defer cancel()
-		return get(ctx, s.stream)
-	}
 	for _, part := range readTimeoutDivisors {
 		limited, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout/part)
-		m, err = get(limited, s.leader)
+		m, err = get(limited, cmp.Or(s.leader, s.stream))
 		leaderless := rejected(err, noLeader)
 		if leaderless {
 			<-limited.Done()

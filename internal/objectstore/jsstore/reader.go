@@ -59,6 +59,8 @@ type reader struct {
 
 	got   int       // number of chunks that the last request has got
 	asked time.Time // when it was sent
+	// leaderOnly is set after a timeout: the silent replica would get a share of the next requests, too.
+	leaderOnly bool
 }
 
 var _ io.WriterTo = (*reader)(nil)
