@@ -171,6 +171,9 @@ func (c *Delivery) send(now time.Time, ev *Event, out []Action) []Action {
 	if ev.Leader.Nobody() && !c.cfg.Forwarded {
 		return c.attemptEnded(now, ev, c.rejection("zone "+c.cfg.Zone+" has no leader"), out)
 	}
+	if ev.Stalled && !ev.Leader.Mine && !c.cfg.Forwarded {
+		return c.attemptEnded(now, ev, c.rejection("this gateway's connection to NATS does not respond"), out)
+	}
 	c.attempt++
 	c.sent, c.unknown, c.unreachable = true, false, false
 	call := c.remaining(now)

@@ -41,6 +41,8 @@ type Event struct {
 	// Leader and Cuts are part of each event: who leads the zone, and how often this scheduler has lost its connection.
 	Leader      *LeaderView
 	Disconnects uint64
+	// Stalled is part of each event, too: the bus does not reply to pings, so a call that is sent now may be lost.
+	Stalled bool
 }
 
 // ActionKind says what to do.

@@ -63,6 +63,7 @@ func (e *env) deliveryConfig(zone string, forwarded bool) delivery.Config {
 type deliverer struct {
 	*env
 	local *Callers // where calls go if this scheduler leads
+	bus   busWatch
 }
 
 // deliver takes a call to a zone's leader, and on to the next one if need be. It returns nil if ctx is canceled with
@@ -86,6 +87,7 @@ func (c *deliverer) deliver(ctx context.Context, to *target, inv *api.Invocation
 		if a := ev.Response; a != nil && a.Rejected && a.Code == api.CodeNotFound {
 			_, ev.CatalogStale = c.Catalog.Function(inv.FunctionID())
 		}
+		ev.Stalled = c.bus.stalled(now)
 		actions := core.Step(now, &ev, buf[:0])
 		for i := range actions {
 			switch a := &actions[i]; a.Kind {

@@ -99,7 +99,7 @@ type Manager struct {
 func New(cfg Config, deps Deps) *Manager {
 	e := &env{cfg, deps}
 	m := &Manager{env: e, Callers: newCallers(e), relays: make(chan struct{}, maxRelays)}
-	m.deliverer = &deliverer{e, m.Callers}
+	m.deliverer = &deliverer{env: e, local: m.Callers}
 	m.Forwarder = newForwarder(e, m.deliverer)
 	m.toLeader = e.ownZone()
 	return m
