@@ -20,11 +20,13 @@ func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []
 	out = z.expire(now, out) // before the first calls: the sandboxes of a node that failed long ago still look free
 	z.term.Begin(now, epoch, after)
 	z.records.impact = zoneview.FailoverImpact{}
+	z.expectedKeys = map[string]*node{}
 	for _, n := range z.fleet.nodes {
 		n.seq.sent, n.seq.seen = 0, 0
 		if n.health.live {
 			n.health.silent = true
 			z.term.Expect()
+			z.expectKeys(n)
 		}
 		if !n.health.live && !n.health.left && now.Sub(n.contact.lastSeen) < term.InheritFor ||
 			now.Sub(n.previous.restarted) < term.InheritFor {
@@ -98,6 +100,7 @@ func (z *Zone) reportReceived(now time.Time, silent *bool, out []Action) []Actio
 	}
 	parked := z.parked
 	z.parked = nil
+	clear(z.expectedKeys)
 	for _, c := range parked {
 		switch {
 		case z.calls[c.inv.ID] != c || c.state != callParked:
@@ -118,6 +121,9 @@ func mayHaveRun(ev *Event) bool { return ev.Resumed || ev.Call.Retryable() }
 // have started it.
 func (z *Zone) park(now time.Time, c *call, ran bool, out []Action) ([]Action, bool) {
 	until, waits := z.term.Wait(now, ran, c.inv.Retryable())
+	if !waits && z.awaitsWitness(now, c) {
+		until, waits = now.Add(witnessInterval), true
+	}
 	if !waits {
 		return out, false
 	}
@@ -183,11 +189,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 		return out, false
 	}
 	n := z.fleet.byName[before.Node]
-	var at term.Node
-	if n != nil {
-		at = term.Node{Live: n.health.live, Boot: n.seq.boot, Silent: n.health.silent, Runs: n.runsForEarlier(c.inv.ID)}
-	}
-	switch before.Next(at, c.once(), c.inv.MayHaveEnded) {
+	switch before.Next(n.asWitness(c.inv.ID), c.once(), c.inv.MayHaveEnded) {
 	case term.AtNode:
 		return z.resumeOn(now, c, n, before.Attempt, out), true
 	case term.AtZone:
@@ -201,6 +203,14 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 		return z.failInDoubt(now, c, out), true
 	}
 	return out, false
+}
+
+// asWitness returns the state of the node that had a call of an earlier leader. n may be nil.
+func (n *node) asWitness(id string) term.Node {
+	if n == nil {
+		return term.Node{}
+	}
+	return term.Node{Live: n.health.live, Boot: n.seq.boot, Silent: n.health.silent, Runs: n.runsForEarlier(id)}
 }
 
 // runsForEarlier reports whether an earlier leader has started the call on n, and it has not completed.
@@ -240,8 +250,9 @@ func (z *Zone) endedBefore(now time.Time, c *call, n *node, m *wire.Completion, 
 	return z.respondWith(now, c, n, m, 0, c.withdraw(out))
 }
 
-// previous is what a new leader must know of calls that a node no longer runs.
+// previous is what a new leader must know of a node's calls, apart from its occupied slots.
 type previous struct {
+	keys      []string  // the idempotency keys in its latest report
 	restarted time.Time // when it has last forgotten its calls
 	// calls are those that it had when it began to drain, at drainedAt and shortly before: see term.Term.MayResume.
 	calls     []string

@@ -6,13 +6,14 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// isolation detects that a leader has lost both etcd and most of its nodes. Those nodes then probably have a new
+// isolation detects that a leader has lost etcd and at least half of its nodes. Those nodes may then have a new
 // leader, which continues their calls and resumes the waiting ones. See "A partitioned leader" in DESIGN.md.
 type isolation struct {
 	confirmedAt time.Time // of the last EvConfirmed
 	// membersAt is the last tick at which the leader was not isolated. The nodes that were live then count.
 	membersAt  time.Time
-	minorityAt time.Time // the last tick at which most of them were silent
+	minorityAt time.Time // the last tick at which at least half of them were silent
+	mostLostAt time.Time // the last tick at which more than half were
 	countedAt  time.Time // the last tick
 }
 
@@ -20,7 +21,7 @@ type isolation struct {
 // since that retries its calls.
 func (c *Config) suspectAfter() time.Duration { return c.NodeTimeout / 2 }
 
-// count checks whether most nodes are silent. It runs at each tick.
+// count counts the silent nodes. It runs at each tick.
 func (is *isolation) count(now time.Time, fl *fleet) {
 	if is.confirmedAt.IsZero() {
 		return
@@ -44,14 +45,22 @@ func (is *isolation) count(now time.Time, fl *fleet) {
 			silent++
 		}
 	}
-	if 2*silent > members {
+	if silent > 0 && 2*silent >= members {
 		is.minorityAt = now
+	}
+	if 2*silent > members {
+		is.mostLostAt = now
 	}
 }
 
-// inMinority lasts for a moment after the nodes are back: their messages may name a new leader, or bring results.
+// stillHolds reports whether what a tick has found still counts. It does for a moment after the nodes are back: their
+// messages may name a new leader, or bring results.
+func stillHolds(now, foundAt time.Time, cfg *Config) bool {
+	return !foundAt.IsZero() && now.Sub(foundAt) <= cfg.suspectAfter()+TickInterval
+}
+
 func (is *isolation) inMinority(now time.Time, cfg *Config) bool {
-	return !is.minorityAt.IsZero() && now.Sub(is.minorityAt) <= cfg.suspectAfter()+TickInterval
+	return stillHolds(now, is.minorityAt, cfg)
 }
 
 func (is *isolation) isolated(now time.Time, cfg *Config) bool {
@@ -68,7 +77,7 @@ func (is *isolation) blocks(now time.Time, cfg *Config, c *call) bool {
 func (z *Zone) parkIsolated(now time.Time, c *call, out []Action) []Action {
 	if !c.inv.Async && !now.Before(c.heldUntil()) {
 		return z.fail(now, c, api.CodeUnavailable,
-			"the zone's leader is cut off from etcd and most nodes; the call may or may not have run", out)
+			"the zone's leader is cut off from etcd and at least half of its nodes; the call may or may not have run", out)
 	}
 	c.account(now)
 	z.queue.leave(now, c, callParked)
@@ -76,8 +85,14 @@ func (z *Zone) parkIsolated(now time.Time, c *call, out []Action) []Action {
 	return append(out, c.wakeAt(now.Add(TickInterval)))
 }
 
-// InMinority reports whether most nodes of this leader are silent. It then needs an EvConfirmed after each tick.
+// InMinority reports whether at least half of this leader's nodes are silent. It then needs an EvConfirmed after each
+// tick.
 func (in *Inspector) InMinority(now time.Time) bool { return in.isolation.inMinority(now, &in.cfg) }
 
 // Isolated reports whether this leader is InMinority, and etcd has not confirmed it recently.
 func (in *Inspector) Isolated(now time.Time) bool { return in.isolation.isolated(now, &in.cfg) }
+
+// LostMostNodes reports whether more than half of this leader's nodes are silent.
+func (in *Inspector) LostMostNodes(now time.Time) bool {
+	return stillHolds(now, in.isolation.mostLostAt, &in.cfg)
+}

@@ -79,3 +79,25 @@ func TestNodesThatFailedEarlierCauseNoIsolation(t *testing.T) {
 		t.Error("an outage of etcd would isolate the leader")
 	}
 }
+
+func TestLeaderWithHalfOfItsNodesServesOnlyNewSynchronousCalls(t *testing.T) {
+	b, pass := partitioned(t)
+	pass(5*time.Second, "a", "d")
+	b.ran("runs", "")
+	b.invoke("queued", "f", again)
+	b.ran("queued", "")
+	b.invoke("new", "f", func(inv *api.Invocation) { inv.IdemKey = "other" })
+	if find(b.acts, ActRun, "new") == nil || b.view().LostMostNodes(b.now) {
+		t.Errorf("the leader does not serve: %v", text(b.acts))
+	}
+}
+
+func TestZoneWithoutNodesIsNotIsolated(t *testing.T) {
+	b := newBed(t, nil)
+	b.step(&Event{Kind: EvConfirmed})
+	b.after(time.Minute)
+	b.step(&Event{Kind: EvTick})
+	if b.view().InMinority(b.now) {
+		t.Error("an outage of etcd alone holds calls")
+	}
+}

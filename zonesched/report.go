@@ -43,6 +43,7 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 	z.fleet.behind = n.contact.readLate(now, hb)
 	out = z.compareEpoch(now, hb, out)
 	n.saw(hb, fresh, z.term.Epoch())
+	z.noteKeys(n, hb)
 	news := n.newsOf(now, hb, fresh, z.term.Epoch())
 	if news.state {
 		n.seq.lastApplied = hb.CompletionSeq

@@ -52,6 +52,8 @@ type Zone struct {
 	counters  zoneview.Counters
 	records   recorder
 
+	// expectedKeys has, by idempotency key, the node that listed it before it had to report to this leader.
+	expectedKeys map[string]*node
 	// offered counts the nodes whose free slots were offered again since the last tick. offerFrom is where the next
 	// tick continues. See offerAgain.
 	offered, offerFrom int

@@ -71,6 +71,7 @@ type inheritance struct {
 	calls map[string]Call   // by id
 	keys  map[string]string // their ids by api.Keyed.Key
 	bytes int               // of the results in calls
+	aged  bool              // Forget has run after InheritFor
 }
 
 // maxResults is how many bytes of results are remembered.
@@ -101,7 +102,7 @@ func (t *Term) Inherit(now time.Time, id, key string, c Call) {
 	if t.calls == nil {
 		t.calls, t.keys = map[string]Call{}, map[string]string{}
 	}
-	if key != "" && !late {
+	if key != "" {
 		t.keys[key] = id
 	}
 	t.calls[id] = c
@@ -125,7 +126,11 @@ func (t *Term) Knows(id string) bool {
 }
 
 // Forwarded yields the ID and the zone of each call that another zone has reported as unfinished, in any order.
+// Other zones do not report when such a call completes, so it yields nothing after InheritFor.
 func (t *Term) Forwarded(yield func(id, zone string) bool) {
+	if t.aged {
+		return
+	}
 	for id, c := range t.calls {
 		if c.Zone != "" && !c.Over && !yield(id, c.Zone) {
 			return
@@ -133,12 +138,21 @@ func (t *Term) Forwarded(yield func(id, zone string) bool) {
 	}
 }
 
-// Keyed returns the id of the known call with an idempotency key, or "".
+// Keyed returns the id of the known call with an idempotency key, or "". A caller may retry for as long as the call
+// runs. A completed call counts only until InheritFor: the cache of results decides whether its key runs again.
 func (t *Term) Keyed(key string) string {
-	if id := t.keys[key]; t.Knows(id) {
-		return id
+	id := t.keys[key]
+	c, known := t.calls[id]
+	if !known || t.aged && c.Ended != nil {
+		return ""
 	}
-	return ""
+	return id
+}
+
+// Peek returns what is known of a call.
+func (t *Term) Peek(id string) (c Call, known bool) {
+	c, known = t.calls[id]
+	return c, known
 }
 
 // Take returns what is known of a call and forgets it, since the call continues now.
@@ -159,14 +173,19 @@ func (t *Term) Stopped(m *wire.Completion) {
 	}
 }
 
-// Forget forgets idempotency keys and the calls in other zones after InheritFor, and everything after RetainFor.
+// Forget forgets the calls in other zones after InheritFor, unless they have an idempotency key, and everything after
+// RetainFor.
 func (t *Term) Forget(now time.Time) {
 	switch age := now.Sub(t.since); {
 	case age >= RetainFor:
 		t.inheritance = inheritance{}
-	case age >= InheritFor && t.keys != nil:
-		t.keys = nil
-		maps.DeleteFunc(t.calls, func(_ string, c Call) bool { return c.Zone != "" })
+	case age >= InheritFor && !t.aged:
+		t.aged = true
+		keyed := make(map[string]bool, len(t.keys))
+		for _, id := range t.keys {
+			keyed[id] = true
+		}
+		maps.DeleteFunc(t.calls, func(id string, c Call) bool { return c.Zone != "" && !keyed[id] })
 	}
 }
 

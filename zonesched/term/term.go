@@ -23,8 +23,8 @@ const (
 	// asyncq.Config.AckWait (5 s), but much later if it is unavailable or busy, or if this leader has rejected the call,
 	// for example because it did not know the function. After RetainFor such a call runs again.
 	RetainFor = time.Hour
-	// ReportTimeout limits the wait for the witnesses. After it, calls that may run twice are dispatched. Others wait
-	// until the silent nodes count as lost.
+	// ReportTimeout limits the wait for the witnesses. After it, a call waits on only if there is a sign that an earlier
+	// leader had it, and at most until the silent nodes count as lost.
 	ReportTimeout = 500 * time.Millisecond
 	// PlacementTimeout limits this wait for new calls, which wait because the first node that reports is seldom the
 	// best one. After it, they run on the nodes that have reported.
@@ -129,6 +129,14 @@ func (t *Term) Complete(now time.Time) bool {
 	return t.silent == 0 && !t.missed && now.Sub(t.since) < InheritFor
 }
 
+// witnessDeadline is the time by which silent nodes count as lost.
+func (t *Term) witnessDeadline() time.Time { return t.since.Add(2 * t.cfg.NodeTimeout) }
+
+// AwaitsWitness reports whether a witness is silent that may still report.
+func (t *Term) AwaitsWitness(now time.Time) bool {
+	return t.silent > 0 && now.Before(t.witnessDeadline())
+}
+
 // Wait says until when a call that arrives must wait for the witnesses; false if it need not wait. mayHaveRun: an
 // earlier leader may have started it. mayRepeat: it may run twice.
 func (t *Term) Wait(now time.Time, mayHaveRun, mayRepeat bool) (until time.Time, waits bool) {
@@ -136,7 +144,7 @@ func (t *Term) Wait(now time.Time, mayHaveRun, mayRepeat bool) (until time.Time,
 	case !mayHaveRun:
 		until = t.since.Add(PlacementTimeout)
 	case !mayRepeat && t.silent > 0:
-		until = t.since.Add(2 * t.cfg.NodeTimeout) // by then, silent nodes count as lost
+		until = t.witnessDeadline()
 	default:
 		until = t.since.Add(ReportTimeout)
 	}

@@ -178,11 +178,18 @@ func TestInheritedCalls(t *testing.T) {
 	}
 }
 
-// Calls on the zone's own nodes are retained for the queue, but not their keys.
+// Calls on the zone's own nodes are retained for the queue, and their keys while they run.
 func TestRetainedCalls(t *testing.T) {
 	te, late := led(time.Hour), t0.Add(RetainFor-1)
 	te.Inherit(t0, "a", "key", Call{Node: "n"})
+	te.Inherit(t0, "b", "forwarded", Call{Zone: "z"})
 	te.Forget(late)
+	if te.Keyed("key") != "a" || te.Keyed("forwarded") != "b" {
+		t.Errorf("a late retry would run again: %+v", te.inheritance)
+	}
+	for id := range te.Forwarded {
+		t.Errorf("a source would wait for %s, whose completion nobody reports", id)
+	}
 	te.Inherit(late, "a", "key", Call{Node: "n", Ended: &wire.Completion{Result: []byte("r")}})
 	if te.calls["a"].Ended == nil || te.Keyed("key") != "" {
 		t.Errorf("it has %+v", te.inheritance)

@@ -185,6 +185,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.tasks.Go(func() { d.election.run(d.Catalog.Loaded()) })
 	d.tasks.Go(d.watcher.run)
 	d.tasks.Go(d.Sessions.FetchResults)
+	d.tasks.Go(func() { d.Sessions.WatchBus(d.deps.Connected) })
 	d.tasks.Go(func() {
 		tasks.Every(d.tasks.Ctx, d.cfg.DigestInterval, func() {
 			if l := d.leader.Load(); !l.Mine && !l.Nobody() {
@@ -300,7 +301,7 @@ func (d *Daemon) Ready() error {
 	if l := d.leader.Load(); l.Nobody() || l == d.watcher.failed.Load() {
 		return fmt.Errorf("%w: zone %s has no leader", api.ErrUnavailable, d.cfg.Zone)
 	}
-	if d.sched.isolation.detected.Load() {
+	if d.sched.isolation.unready.Load() {
 		return fmt.Errorf("%w: this leader of zone %s is cut off from etcd and most nodes", api.ErrUnavailable, d.cfg.Zone)
 	}
 	return nil

@@ -26,8 +26,10 @@ func (e *flakyElector) Latest(ctx context.Context) (api.Epoch, error) {
 }
 
 func TestOnlyAnIsolatedLeaderHoldsRetries(t *testing.T) {
-	for name, c := range map[string]struct{ etcd, mostNodes bool }{
-		"without etcd": {etcd: true}, "without most nodes": {mostNodes: true}, "without both": {true, true},
+	for name, c := range map[string]struct{ etcd, mostNodes, half bool }{
+		"without etcd": {etcd: true}, "without most nodes": {mostNodes: true},
+		"without both":             {etcd: true, mostNodes: true},
+		"without one of two nodes": {half: true}, "without etcd and one of two nodes": {etcd: true, half: true},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			b, etcd := newBed(t), &flakyElector{}
@@ -37,13 +39,17 @@ func TestOnlyAnIsolatedLeaderHoldsRetries(t *testing.T) {
 			got := b.ask(b.ctx, lead, invocation("i", func(inv *api.Invocation) { inv.IdemKey = "k" }))
 			polltest.Until(t, "the call runs", func() bool { return len(far.ran()) == 1 })
 			b.worker("near", 1, lead)
-			if third := b.worker("third", 1, lead); c.mostNodes {
-				b.must(third.bus.Close())
+			if !c.half {
+				third := b.worker("third", 1, lead)
+				if c.mostNodes {
+					b.must(third.bus.Close())
+				}
 			}
 			b.must(far.bus.Close())
 			etcd.down.Store(c.etcd)
 			<-time.After(3 * lead.cfg.Sched.NodeTimeout)
-			if isolated := c.etcd && c.mostNodes; isolated != (len(got) == 0) || isolated != (lead.Ready() != nil) {
+			holds, unready := c.etcd && (c.mostNodes || c.half), c.etcd && c.mostNodes
+			if holds != (len(got) == 0) || unready != (lead.Ready() != nil) {
 				t.Errorf("%d responses; readiness: %v", len(got), lead.Ready())
 			}
 			etcd.down.Store(false)

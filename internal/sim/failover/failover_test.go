@@ -51,6 +51,10 @@ const (
 	// cutAtFinish is a disconnect between the record of an asynchronous call and its removal from the queue. Only runs
 	// that ask for it have it.
 	cutAtFinish
+	// The same holds for these. Each is the only fault of its run, so that it permits no second execution.
+	lateRetry   // see retryLate
+	slowNode    // see stallNode
+	isolateHalf // see isolateWithHalf
 )
 
 const (
@@ -197,6 +201,15 @@ func (w *world) fail() {
 		s.isolateFor(min(2*long, left)) // mostly for longer than a node may be silent
 	case pauseSerial:
 		w.pauseAcrossFailovers(z)
+	case lateRetry:
+		w.retryLate(z)
+		return
+	case slowNode:
+		w.stallNode(z)
+		return
+	case isolateHalf:
+		w.isolateWithHalf(z)
+		return
 	case stop:
 		s.stopFor(long)
 	case noEtcd:
@@ -268,6 +281,7 @@ func TestPlantedBugs(t *testing.T) {
 		{"calls out of order", newestFirst, []fault{kill}},
 		{"a call that runs again after its record", noRecordLookup, []fault{cutAtFinish}},
 		{"retries of a partitioned leader", ignoresIsolation, []fault{isolate}},
+		{"retries of a leader with half of the nodes", ignoresIsolation, []fault{isolateHalf}},
 		{"a paused call that runs again", waitsForTurn, []fault{pauseSerial}},
 		{"usage that counts twice", forgetsBatches, []fault{kill}},
 		{"lanes that are released at once", releasesAtOnce, []fault{kill}},
@@ -293,10 +307,11 @@ func TestPlantedBugs(t *testing.T) {
 
 // These faults need the rest of the zone to be healthy to show their bugs, which is rare among random ones.
 func TestSingleFaults(t *testing.T) {
-	for _, f := range []fault{isolate, pauseSerial} {
+	for _, f := range []fault{isolate, pauseSerial, lateRetry, slowNode, isolateHalf} {
 		for seed := uint64(1); seed <= 8; seed++ {
 			if w := simulate(seed, none, nil, f); w.violation != "" {
-				t.Fatalf("fault %d, seed %d: %s\n%s", f, seed, w.violation, explain(seed, f))
+				t.Errorf("fault %d, seed %d: %s\n%s", f, seed, w.violation, explain(seed, f))
+				break
 			}
 		}
 	}

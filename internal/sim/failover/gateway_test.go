@@ -43,6 +43,7 @@ func (t *transit) step(ev delivery.Event) {
 	}
 	view := s.views[t.to]
 	ev.Leader, ev.Disconnects = view, uint64(s.disconnects)
+	ev.Stalled = s.partition < 0 && s.now.Sub(s.moved) >= time.Second
 	for _, a := range t.Step(s.now, &ev, nil) {
 		response := func(kind delivery.EventKind) func() {
 			return func() { t.step(delivery.Event{Kind: kind, Attempt: a.Attempt}) }
@@ -142,6 +143,10 @@ type call struct {
 	batch    *sentBatch     // nil unless it is a call of the source
 	fails    bool           // in the function
 	once     bool           // no fault permits a second run
+	// The rest is zero for ordinary calls.
+	takes    time.Duration // its run time
+	gateway  *scheduler    // of its first attempt
+	patience time.Duration // until its caller notices that the gateway has failed
 }
 
 func (w *world) callOf(id string) *call { return w.named[nameOf(id)] }
@@ -164,6 +169,9 @@ func (w *world) call(c *call) {
 		return
 	}
 	s := up[w.rng.IntN(len(up))]
+	if c.gateway != nil && c.tries == 1 {
+		s = c.gateway
+	}
 	t := &transit{to: c.zone}
 	inv := &api.Invocation{ID: fmt.Sprintf("%s.%d", c.name, c.tries), Tenant: "t", Function: c.fn}
 	if c.keyed {
@@ -171,7 +179,7 @@ func (w *world) call(c *call) {
 	}
 	t.lost = func() {
 		if c.keyed {
-			again()
+			w.after(c.patience, again)
 		} else {
 			c.response = &wire.Response{Message: "the gateway was killed"}
 		}
@@ -239,8 +247,7 @@ func mayRepeat(m *wire.Run, e, r *run, since time.Time) bool {
 	for _, s := range r.on.zone.schedulers {
 		if s.core.Epoch() == m.Epoch || s.callers.Epoch() == m.Epoch {
 			before := s.ledAt.Add(-time.Second)
-			late := e.began.Before(s.ledAt) && s.now.Sub(s.ledAt) >= 500*time.Millisecond // it has stopped waiting for reports
-			return late || s.failedSince(before) || e.reported && !s.remembers(&m.Call)
+			return s.failedSince(before) || e.reported && !s.remembers(&m.Call)
 		}
 	}
 	return e.reported

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
 // firstMachine is the part of the bus for the first scheduler and node of a zone, while they are isolated.
@@ -20,6 +21,13 @@ func (s *scheduler) isolateFor(d time.Duration) {
 		n.cutFor(d, part)
 		s.etcdFor(d)
 	}
+}
+
+// isolateWithHalf drains one of the three nodes, and then cuts off the leader's machine with one of the other two.
+func (w *world) isolateWithHalf(z *zone) {
+	leader, standby := z.leaderAndStandby()
+	z.nodes[slices.Index(z.schedulers, standby)].step(&nodeagent.Event{Kind: nodeagent.EvService, Out: true})
+	w.after(w.between(2*time.Second, 4*time.Second), func() { leader.isolateFor(7 * time.Second) })
 }
 
 // checkRetry checks that an isolated leader does not start a call that it had sent to a healthy node, while all other

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -133,7 +134,7 @@ func (n *node) exec(a *nodeagent.Action) {
 		n.violated(r.id, "%s runs %d calls in %d slots", n.name, len(n.running), slots)
 	}
 	n.ran(a.Run, r)
-	n.in(n.runTime(call.Function), func() {
+	n.in(cmp.Or(n.callOf(r.id).takes, n.runTime(call.Function)), func() {
 		if n.running[r.id] == r && n.callOf(r.id).fails {
 			n.ended(r.id, box, api.OutcomeFunctionError)
 		} else if n.running[r.id] == r {

@@ -90,7 +90,7 @@ func (s *scheduler) readCatalog() {
 		MaxRunning: map[string]int{"t/" + serial: s.zone.serialLimit()}})
 }
 
-// tick also asks etcd who leads, if most nodes are silent.
+// tick also asks etcd who leads, if at least half of the nodes are silent.
 func (s *scheduler) tick() {
 	s.step(&zonesched.Event{Kind: zonesched.EvTick})
 	if !s.core.Inspect().InMinority(s.now) {

@@ -31,7 +31,7 @@ type world struct {
 	violation string           // the first promise that was broken
 	about     string           // the call that it is about
 	trace     *strings.Builder // nil: nobody reads it
-	// pausedUntil is when pauseAcrossFailovers ends.
+	// pausedUntil is when pauseAcrossFailovers or retryLate ends.
 	pausedUntil time.Time
 }
 
