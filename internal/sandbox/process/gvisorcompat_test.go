@@ -78,6 +78,8 @@ func TestCompatGVisorHasWhatProgramsExpect(t *testing.T) {
 	r := inGVisor(t)
 	for _, c := range []struct{ name, script, want string }{
 		{"user", `id -u; id -un; [ -O /tmp ] && echo owner`, "1000\nsandbox\nowner\n"},
+		{"capabilities", `grep -h CapEff /proc/1/status /proc/$$/status | cut -f2`,
+			"0000000080000000\n0000000000000000\n"}, // only the init has one, CAP_SETFCAP
 		{"variables", `echo $HOME $GOGC$GOMAXPROCS $(pwd)`, "/tmp /tmp\n"},
 		{"output by name", "echo out >/dev/stdout; echo err >>/dev/stderr; cat /dev/stdin", "out\nerr\n"},
 		{"writable", `for d in / /usr /.rubato /var/task /var/inputs /tmp /var/tmp /dev/shm; do

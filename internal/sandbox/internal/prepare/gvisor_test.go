@@ -30,8 +30,10 @@ func TestOCIConfig(t *testing.T) {
 	if diff := cmp.Diff(want, got.Mounts); diff != "" {
 		t.Error(diff)
 	}
+	setfcap := []string{"CAP_SETFCAP"}
+	capabilities := &specs.LinuxCapabilities{Bounding: setfcap, Permitted: setfcap, Effective: setfcap}
 	if p := got.Process; !slices.Equal(p.Args, []string{"/ld.so", GuestInit}) || !p.NoNewPrivileges ||
-		!cmp.Equal(p.Capabilities, &specs.LinuxCapabilities{}) || got.Root.Path != rootfsDir {
+		!cmp.Equal(p.Capabilities, capabilities) || got.Root.Path != rootfsDir {
 		t.Errorf("%s", text)
 	}
 	if _, err := ociConfig(nil, []Mount{{To: "/\xff"}}); err == nil {

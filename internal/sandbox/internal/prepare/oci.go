@@ -5,12 +5,16 @@ import (
 	"strconv"
 )
 
+// initCapabilities are those of the guest's init, and count only inside gVisor. The init maps its user 0 into the
+// program's user namespace. Like Linux, gVisor since May 2025 requires CAP_SETFCAP for that. The program gets none.
+const initCapabilities = `{"bounding":["CAP_SETFCAP"],"permitted":["CAP_SETFCAP"],"effective":["CAP_SETFCAP"]}`
+
 // ociConfig returns the config.json with which runsc starts the guest's init. That runs as the root user of runsc's
-// namespace, without capabilities. This package cannot import encoding/json: see the package comment.
+// namespace. This package cannot import encoding/json: see the package comment.
 func ociConfig(init []string, binds []Mount) ([]byte, error) {
 	var j jsonText
 	j.raw(`{"ociVersion":"1.0.2","hostname":"localhost","linux":{},"root":{"path":"` + rootfsDir + `"},` +
-		`"process":{"user":{"uid":0,"gid":0},"capabilities":{},"noNewPrivileges":true,"cwd":"/",` +
+		`"process":{"user":{"uid":0,"gid":0},"capabilities":` + initCapabilities + `,"noNewPrivileges":true,"cwd":"/",` +
 		`"env":["GOMAXPROCS=1","GOGC=off","HOME=/"],"args":[`)
 	for i, arg := range init {
 		if i > 0 {
