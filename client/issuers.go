@@ -23,7 +23,7 @@ type Issuer struct {
 	IssuerSettings
 	// Revision is that of its last change, for Reach.
 	Revision uint64 `json:"revision"`
-	// Warnings, from SetIssuer only, say why its tokens may not work.
+	// Warnings, from SetIssuer only, say why its tokens may not work, and which rules may admit strangers.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -7,10 +7,15 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
+	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
+
+// maxRiskyIssuers limits report.Access.RiskyRules. Further issuers appear once these are corrected.
+const maxRiskyIssuers = 20
 
 func (z *Zone) accessReport(ctx context.Context) *report.Access {
 	keys, err := z.Daemon.HubKey.Fingerprints()
@@ -20,6 +25,12 @@ func (z *Zone) accessReport(ctx context.Context) *report.Access {
 	}
 	if !r.Used {
 		return r
+	}
+	r.RiskyRules = map[string][]string{}
+	for _, issuer := range z.Daemon.Catalog.Resources(api.KindIssuer, "") {
+		if risks := gateway.IssuerRisks(issuer.Issuer); len(risks) > 0 && len(r.RiskyRules) < maxRiskyIssuers {
+			r.RiskyRules[issuer.Name] = risks
+		}
 	}
 	reach, _ := z.Daemon.Admin.Reach(ctx, 0) // the report has the coordinators' error already
 	r.Schedulers = slices.Concat(reach.Holding, slices.DeleteFunc(reach.Unreached, func(s admin.SchedulerReach) bool {

@@ -287,6 +287,8 @@ func TestIDTokensFollowTheirIssuer(t *testing.T) {
 	d.want(put("second", issuer.settings("acme", api.RoleCall)), 409, "issuer idp has this URL")
 	d.want(put("idp", issuer.settings("acmee", api.RoleCall)), 404, "no tenant acmee")
 	d.want(put("idp", strings.Replace(issuer.settings("acme", api.RoleCall), "http:", "ftp:", 1)), 400, "https")
+	anyRepository := strings.Replace(issuer.settings("acme", api.RoleCall), `"sub"`, `"ref"`, 1)
+	d.want(put("idp", anyRepository), 200, "anybody's repository")
 	slash := &testIssuer{url: issuer.url + "/", key: issuer.key}
 	d.want(put("slash", slash.settings("acme", api.RoleCall)), 200, "cannot fetch the issuer's keys")
 	d.want(d.do("POST", invokeF, slash.token("rubato", "ci"), ""), 503, "keys of issuer slash")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -76,12 +77,13 @@ func (s *issuerRoutes) put(r *http.Request, c Caller) (any, error) {
 		return nil, err
 	}
 	v := viewIssuer(&stored)
-	v.Warnings = s.auth.warnIfOff()
-	if err := s.auth.catalog.idTokens.Probe(r.Context(), issuer.URL); err != nil {
-		v.Warnings = append(v.Warnings, fmt.Sprintf("this gateway cannot fetch the issuer's keys: %v", err))
-	}
+	keyWarnings := s.auth.catalog.idTokens.Probe(r.Context(), issuer.URL)
+	v.Warnings = slices.Concat(s.auth.warnIfOff(), IssuerRisks(issuer), keyWarnings)
 	return v, nil
 }
+
+// IssuerRisks describes the rules of an issuer that probably admit strangers.
+func IssuerRisks(i *api.Issuer) []string { return idtoken.Risks(i) }
 
 func (s *issuerRoutes) check(name string, issuer *api.Issuer) error {
 	r := api.Resource{Kind: api.KindIssuer, Name: name, Issuer: issuer}

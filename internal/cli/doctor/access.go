@@ -23,6 +23,7 @@ type hubKeys struct {
 // access checks what accounts, tokens and issuers in the catalog depend on.
 func (c *checker) access() {
 	used, holders := false, map[string]hubKeys{}
+	risky := map[string][]string{}
 	for _, g := range c.gateways {
 		r := g.Report
 		if r == nil || r.Access == nil { // older releases have none
@@ -39,8 +40,15 @@ func (c *checker) access() {
 		for i := range r.Access.Schedulers {
 			c.schedulerAccess(&r.Access.Schedulers[i])
 		}
+		maps.Copy(risky, r.Access.RiskyRules)
 	}
 	c.hubKeys(holders, used)
+	for _, issuer := range slices.Sorted(maps.Keys(risky)) {
+		for _, risk := range risky[issuer] {
+			c.add(severityWarning, "issuer "+issuer, risk,
+				`Run "rubato issuer set" again with all its rules, which "rubato issuer list" shows.`)
+		}
+	}
 }
 
 // hubKeys compares the keys of the hub's daemons. In a cluster that does not use them yet, the findings are notes, and

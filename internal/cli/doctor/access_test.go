@@ -29,8 +29,12 @@ func TestHubKeysAndAccess(t *testing.T) {
 		"edge site":  {report.Access{Used: true}, k1, "shop", "FINE", 0},
 		"different":  {report.Access{Used: true, HubKeys: []string{"k2"}}, k1, "", "edge/a: lacks the hub key k1", 2},
 		"unreadable": {report.Access{Used: true, HubKeyError: "permission denied"}, k1, "", "permission denied", 1},
-		"older":      {with(admin.SchedulerReach{State: admin.ReachOlder}), k1, "", "shop/till: runs an older", 1},
-		"held":       {with(admin.SchedulerReach{Held: []string{"token/acme/1f"}}), k1, "", "token 1f of tenant acme", 1},
+		"risky rule": {
+			report.Access{Used: true, HubKeys: k1, RiskyRules: map[string][]string{"ci": {"rule 2 is open"}}},
+			k1, "", "issuer ci: rule 2 is open", 1,
+		},
+		"older": {with(admin.SchedulerReach{State: admin.ReachOlder}), k1, "", "shop/till: runs an older", 1},
+		"held":  {with(admin.SchedulerReach{Held: []string{"token/acme/1f"}}), k1, "", "token 1f of tenant acme", 1},
 	} {
 		g := healthy()
 		for i := range g {

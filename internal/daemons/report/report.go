@@ -171,6 +171,8 @@ type Access struct {
 	HubKeyError string   `json:"hub_key_error,omitempty"`
 	// Schedulers are those of all zones that are older, have diverged or hold something, if Used is set.
 	Schedulers []admin.SchedulerReach `json:"schedulers,omitempty"`
+	// RiskyRules describes the rules that probably admit strangers, by issuer.
+	RiskyRules map[string][]string `json:"risky_rules,omitempty"`
 }
 
 // Secrets has the fingerprints of a scheduler's keys, and of those that the stored secrets need.

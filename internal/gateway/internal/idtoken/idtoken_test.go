@@ -237,6 +237,9 @@ func TestBadDocuments(t *testing.T) {
 		{discovery("https://localhost/keys"), "", "want an https URL"},
 		{`{"issuer": "https://other.example"}`, "", "did not match"},
 		{strings.Repeat(" ", maxDocumentBytes) + good, "", "too large"},
+		{good, `{"keys": [{"kty": "RSA", "use": "enc"}]}`, "no usable signing key"},
+		{good, `{"keys": [{"kty": "RSA", "kid": "a"}]}`, `key "a" is unusable`},
+		{good, `{"keys": [{"kty": "oct", "k": "AAAA"}, 7]}`, "not a public key"},
 		{good, "<html>", "invalid character"},
 		{good, `{"keys": [` + strings.Repeat("{},", maxKeys) + `{}]}`, "101 keys"},
 	} {
@@ -251,8 +254,8 @@ func TestBadDocuments(t *testing.T) {
 				fmt.Fprint(w, c.discovery)
 			}
 		})
-		if err := f.Probe(t.Context(), issuerURL); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%.80s: got %v, want %q", c.discovery, err, c.want)
+		if got := f.Probe(t.Context(), issuerURL); len(got) == 0 || !strings.Contains(got[0], c.want) {
+			t.Errorf("%.80s: got %v, want %q", c.discovery, got, c.want)
 		}
 	}
 }
@@ -279,6 +282,80 @@ func TestRules(t *testing.T) {
 		rules := []api.ClaimRule{rule, rule}
 		if got := c.firstMatch(rules); (got != nil) != want || want && got != &rules[0] {
 			t.Errorf("%s: got %v, want %v", claims, got, want)
+		}
+	}
+}
+
+func TestUnverifiedEmailMatchesNothing(t *testing.T) {
+	f := newFixture(t)
+	f.issuer.Issuer.Rules[0].Claims = map[string]string{"email": "*@acme.example"}
+	for more, want := range map[string]string{
+		``: "", `, "xms_edov": true`: "", `, "xms_edov": "1"`: "", `, "xms_edov": false`: "no rule",
+		`, "xms_edov": "0"`: "no rule", `, "xms_edov": false, "email_verified": true`: "no rule",
+		`, "xms_edov": true, "email_verified": false`: "no rule",
+	} {
+		f.want(f.token("a", `, "email": "eve@acme.example"`+more), want)
+	}
+}
+
+func TestKeyWithFlawedExtrasIsUsed(t *testing.T) {
+	f := newFixture(t)
+	var log strings.Builder
+	f.log = slog.New(slog.NewTextHandler(&log, nil))
+	point, err := f.key("a").PublicKey.Bytes()
+	if err != nil {
+		t.Fatal(err)
+	}
+	discovery, padded := f.handler, base64.StdEncoding.EncodeToString
+	f.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/keys" {
+			discovery.ServeHTTP(w, r)
+			return
+		}
+		fmt.Fprintf(w, `{"keys": [{"kid": "b", "kty": "new"}, {"kid": "a", "kty": "EC", "crv": "P-256", "x": %q, "y": %q,
+			"x5c": ["AAAA"], "x5t": "?", "x5t#S256": "?", "x5u": ":"}]}`, padded(point[1:33]), padded(point[33:]))
+	})
+	f.want(f.token("a", ""), "")
+	f.want(f.token("b", ""), "log has the reason")
+	if !strings.Contains(log.String(), `key \"b\" is unusable`) {
+		t.Errorf("log: %s", &log)
+	}
+}
+
+func TestRisks(t *testing.T) {
+	const github, gitlab = "https://token.actions.githubusercontent.com", "https://gitlab.com"
+	const entra, open = "https://login.microsoftonline.com/1/v2.0", "anybody's repository"
+	for _, c := range []struct{ url, claims, want string }{
+		{entra, "email=*@acme.example", "xms_edov=true"},
+		{"https://sts.windows.net/1/", "email=a@acme.example xms_edov=false", "xms_edov=true"},
+		{entra, "email=*@acme.example xms_edov=true", ""},
+		{entra, "groups=1", ""},
+		{issuerURL, "email=*@acme.example", ""},
+		{github, "ref=refs/heads/main actor=ann", open},
+		{github, "repository=acme*", open},
+		{github, "repository=*/shop", open},
+		{github, "sub=repo:*:ref:refs/heads/main", open},
+		{github, "sub=*:environment:live", open},
+		{github, "job_workflow_ref=acme/ci/*", open},
+		{github, "repository=acme/* ref=refs/heads/main", ""},
+		{github, "repository_owner_id=7", ""},
+		{github, "sub=repo:acme/*", ""},
+		{github, "sub=repository_owner_id:7:*", ""},
+		{gitlab, "namespace_path=acme*", open},
+		{gitlab, "sub=project_path:acme/*", ""},
+		{issuerURL, "ref=main", open},
+		{issuerURL, "ref=main organization=acme", ""},
+		{issuerURL, "sub=ci*", ""},
+	} {
+		patterns := map[string]string{}
+		for claim := range strings.FieldsSeq(c.claims) {
+			name, value, _ := strings.Cut(claim, "=")
+			patterns[name] = value
+		}
+		rules := []api.ClaimRule{{Claims: patterns, Disabled: true}, {Claims: patterns}}
+		got := strings.Join(Risks(&api.Issuer{URL: c.url, Rules: rules}), "\n")
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) || strings.Contains(got, "rule 1") {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

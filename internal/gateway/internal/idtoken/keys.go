@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -49,6 +50,7 @@ type keySet struct {
 // keyState is immutable.
 type keyState struct {
 	keys               []jose.JSONWebKey
+	warnings           []string  // of signingKeys
 	fetched, attempted time.Time // when the last successful fetch, and the last of all, completed
 }
 
@@ -96,6 +98,9 @@ func (v *Verifier) keysFor(ctx context.Context, issuer *api.Resource, token stri
 		return nil, fmt.Errorf("%w: this gateway cannot fetch the keys of issuer %s; its log has the reason",
 			api.ErrUnavailable, issuer.Name)
 	}
+	if len(s.warnings) > 0 {
+		return nil, fmt.Errorf("the issuer has no key %.100q that is usable; this gateway's log has the reason", id)
+	}
 	return nil, fmt.Errorf("the issuer has no key %.100q", id)
 }
 
@@ -130,24 +135,34 @@ func (v *Verifier) refresh(ctx context.Context, issuer *api.Resource, set *keySe
 	if set.state.Load() != seen {
 		return
 	}
-	keys, err := v.fetch(context.WithoutCancel(ctx), issuer.Issuer.URL) // other requests wait for the result, too
+	published, err := v.fetch(context.WithoutCancel(ctx), issuer.Issuer.URL) // other requests wait for the result, too
 	next := *seen
 	if next.attempted = time.Now(); err == nil {
-		next.keys, next.fetched = keys, next.attempted
+		next.keys, next.warnings = signingKeys(published)
+		next.fetched = next.attempted
 	} else {
 		v.log.Warn("cannot fetch the keys of an OIDC issuer", "issuer", issuer.Name, "err", err)
+	}
+	for _, warning := range next.warnings {
+		if !slices.Contains(seen.warnings, warning) {
+			v.log.Warn("cannot use a key of an OIDC issuer", "issuer", issuer.Name, "err", warning)
+		}
 	}
 	set.state.Store(&next)
 }
 
-// Probe returns why the keys of an issuer cannot be fetched, or nil. The reason is only for operators.
-func (v *Verifier) Probe(ctx context.Context, url string) error {
-	_, err := v.fetch(ctx, url)
-	return err
+// Probe returns why the keys of an issuer cannot be fetched or used. The reasons are only for operators.
+func (v *Verifier) Probe(ctx context.Context, url string) (warnings []string) {
+	published, err := v.fetch(ctx, url)
+	if err != nil {
+		return []string{fmt.Sprintf("this gateway cannot fetch the issuer's keys: %v", err)}
+	}
+	_, warnings = signingKeys(published)
+	return warnings
 }
 
 // fetch reads an issuer's discovery document, and then its keys.
-func (v *Verifier) fetch(ctx context.Context, url string) (keys []jose.JSONWebKey, err error) {
+func (v *Verifier) fetch(ctx context.Context, url string) (keys []json.RawMessage, err error) {
 	defer func() {
 		if err != nil { // it can quote a whole response
 			err = fmt.Errorf("%.300s", strings.Join(strings.FieldsFunc(err.Error(), isSpaceOrControl), " "))
@@ -178,7 +193,7 @@ func (v *Verifier) fetch(ctx context.Context, url string) (keys []jose.JSONWebKe
 
 func isSpaceOrControl(r rune) bool { return r <= ' ' || r >= 0x7f && r <= 0x9f }
 
-func fetchKeys(ctx context.Context, client *http.Client, url string) (keys []jose.JSONWebKey, _ error) {
+func fetchKeys(ctx context.Context, client *http.Client, url string) ([]json.RawMessage, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
@@ -198,13 +213,7 @@ func fetchKeys(ctx context.Context, client *http.Client, url string) (keys []jos
 	if len(set.Keys) > maxKeys {
 		return nil, fmt.Errorf("%s has %d keys: want at most %d", url, len(set.Keys), maxKeys)
 	}
-	for _, raw := range set.Keys {
-		var k jose.JSONWebKey
-		if k.UnmarshalJSON(raw) == nil && k.IsPublic() && k.Use != "enc" { // RFC 7517: ignore unknown types of keys
-			keys = append(keys, k)
-		}
-	}
-	return keys, nil // also none: the issuer may have withdrawn them all
+	return set.Keys, nil // also none: the issuer may have withdrawn them all
 }
 
 // guard allows only HTTPS, and loopback only for an issuer on loopback. It limits the size of responses.

@@ -63,11 +63,19 @@ func parseClaims(payload []byte) (c claims, err error) {
 	d := json.NewDecoder(bytes.NewReader(payload))
 	d.UseNumber() // IDs can be too large for a float64
 	err = d.Decode(&c)
-	if verified, ok := c["email_verified"]; ok && verified != true && verified != "true" {
-		delete(c, "email") // its user may have typed any address
+	for _, name := range []string{"email_verified", entraVerified} {
+		if verified, ok := c[name]; ok && !isTrue(fmt.Sprint(verified)) {
+			delete(c, "email") // its user may have typed any address
+		}
 	}
 	return c, err
 }
+
+// entraVerified is the optional claim that Microsoft Entra sends in place of email_verified.
+const entraVerified = "xms_edov"
+
+// isTrue reads a boolean claim. Some issuers send those as strings.
+func isTrue(text string) bool { return text == "true" || text == "1" }
 
 // firstMatch returns the first rule that the claims match, or nil.
 func (c claims) firstMatch(rules []api.ClaimRule) *api.ClaimRule {
