@@ -91,13 +91,17 @@ func (o *initOptions) names() []string {
 func newInit() *cobra.Command {
 	o := &initOptions{}
 	cmd := &cobra.Command{
-		Use: "init [[ZONE/]NAME=ADDRESS]...", Short: "Generate configuration and certificates for a cluster",
+		Use: "init [[ZONE/]NAME[:ROLE]=ADDRESS]...", Short: "Generate configuration and certificates for a cluster",
 		Long: `Generate a directory for each machine of a new cluster, with the configuration for "rubato
 site", certificates, a token and NATS users. The command only writes these files and contacts no machine.
 
 Without arguments, it creates a single-machine cluster that listens on loopback. With three or more machines,
 the first three run NATS, etcd and the coordinators, and the cluster tolerates the loss of one of them. A zone
 is a group of nearby machines. A zone with "edge" in its name is an edge zone.
+
+Each machine runs a node, and the first three of a zone also a scheduler. NAME:scheduler runs no functions.
+NAME:node only runs functions, and gets no token and no credentials but its node's: use it for untrusted code.
+It runs NATS and etcd only if --servers names it.
 
 With --domain fn.example.com, each function gets a host name such as shop.fn.example.com, which the gateway
 certificates cover. Point the DNS record *.fn.example.com at the gateways. Browsers trust the cluster's CA
@@ -130,10 +134,13 @@ Keep the "admin" directory private: anyone who has it can add machines and decry
 
 func newInitAdd(o *initOptions) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "add [[ZONE/]NAME=ADDRESS]...", Short: "Add machines to a cluster",
+		Use: "add [[ZONE/]NAME[:ROLE]=ADDRESS]...", Short: "Add machines to a cluster",
 		Long: `Generate directories for additional machines. Existing machines need no change. With --pool, one
 directory serves any number of machines that only run functions, each identified by its host name.
 --gateway-pool does the same for machines that only run a gateway with its scheduler.
+
+NAME:node adds a machine that only runs functions, and gets no token and no credentials but its node's.
+NAME:scheduler adds one that runs no functions. Without a role, the first three machines of a zone have both.
 
 With --site, the machines belong to an edge site, which keeps working when disconnected from the hub. The
 first machine of a new site runs its NATS and etcd servers, or the first three if there are that many. Adding
@@ -146,7 +153,8 @@ An edge site runs functions with secrets only if you add it with --secrets. That
 
 With --untrusted-tenants, all nodes of the cluster get the settings that "rubato init" describes, and must restart.
 Sites that you add later get no token file, and accept only the tokens of "rubato token create".`,
-		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add --pool edge\n" +
+		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add edge/w:node=10.0.0.5\n" +
+			"  rubato init add --pool edge\n" +
 			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
 		RunE: func(cmd *cobra.Command, a []string) error { return o.add(cmd, a) },
@@ -209,7 +217,8 @@ without a restart. A cluster without a key for secrets gets one, in admin/secret
 One without a hub key gets admin/hub.key, for the hub's schedulers and coordinators.
 
 On a machine without a scheduler, the new NATS user also permits the model servers in the setting attach of
-its site.yaml. Restart that machine after the copy.`,
+its site.yaml. Restart that machine after the copy. If you remove scheduler from the roles in a site.yaml,
+that directory loses the tokens and the scheduler's credentials.`,
 		Example: "  rubato init renew",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -427,6 +436,10 @@ func (o *initOptions) next(w io.Writer, c *setup.Cluster, machines []string) err
 	for _, file := range slices.Sorted(maps.Keys(c.Withdrawn)) {
 		fmt.Fprintf(&out, "Delete /etc/rubato/%s on %s, which must no longer have it\n", file,
 			strings.Join(c.Withdrawn[file], ", "))
+	}
+	if demoted := c.Demoted(); len(demoted) > 0 {
+		fmt.Fprintf(&out, "Copies of the earlier files of %s stay valid. If others may have read them, replace the "+
+			"tokens, and see \"Roles\" in docs/guides/install.md\n", strings.Join(demoted, ", "))
 	}
 	local, remote = o.steps(c, machines, "")
 	say("Start it", local)

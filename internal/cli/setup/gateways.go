@@ -28,6 +28,9 @@ func (c *Cluster) Gateways(place string) (urls []string, err error) {
 	defaultPort, edited, first := allinone.DefaultConfig().Ports.Gateway, c.clientPorts(), 0
 	at := func(host string, port int) string { return "https://" + net.JoinHostPort(host, strconv.Itoa(port)) }
 	for _, name := range c.Plan.gateways(place) {
+		if !c.schedules(name) {
+			continue
+		}
 		host, port := "localhost", 0 // for kubectl port-forward
 		if m := c.Plan.Machines[name]; m.Release == "" {
 			if port, err = c.gatewayPort(name); err != nil {

@@ -58,7 +58,8 @@ func (p *Plan) addRelease(name string, r Release, place string) (added []string,
 	var pods []Named
 	for i := range releaseServers {
 		pod := fmt.Sprintf("%s-%d", serverSet(name), i)
-		pods = append(pods, Named{r.Zone, pod, fmt.Sprintf("%s.%s.%s.svc", pod, serverSet(name), r.Namespace)})
+		address := fmt.Sprintf("%s.%s.%s.svc", pod, serverSet(name), r.Namespace)
+		pods = append(pods, Named{Zone: r.Zone, Name: pod, Address: address})
 		added = append(added, pod)
 	}
 	if err := p.Add(place, pods); err != nil {

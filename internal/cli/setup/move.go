@@ -10,14 +10,13 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/durable"
-	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 )
 
 // Move makes an edge site of a zone that uses the hub's servers. Its machines keep their names, addresses and settings.
 // hosts are extra names of its gateways, whose certificates lose those of the hub.
 func (c *Cluster) Move(zone, place string, hosts ...string) error {
 	c.New, c.Changed, c.Renamed, c.ByHand = nil, nil, nil, nil
-	machines, err := c.Plan.move(zone, place)
+	machines, err := c.Plan.move(zone, place, c.schedules)
 	if err != nil {
 		return err
 	}
@@ -44,8 +43,8 @@ func (c *Cluster) Move(zone, place string, hosts ...string) error {
 	return errors.Join(c.savePlan(), c.saveClient(""))
 }
 
-// move changes the plan and returns the machines of the zone.
-func (p *Plan) move(zone, place string) (machines []string, err error) {
+// move changes the plan and returns the machines of the zone. Only those with a scheduler become servers.
+func (p *Plan) move(zone, place string, schedules func(name string) bool) (machines []string, err error) {
 	z, ok := p.Zones[zone]
 	if !ok || z.Site != "" {
 		return nil, fmt.Errorf("%w: the hub has no zone %q", api.ErrInvalid, zone)
@@ -63,7 +62,7 @@ func (p *Plan) move(zone, place string) (machines []string, err error) {
 			return nil, fmt.Errorf("%w: %s is one of the hub's servers and cannot be moved", api.ErrInvalid, name)
 		}
 		machines = append(machines, name)
-		if !m.Pool && slices.Contains(m.Roles, allinone.RoleScheduler) {
+		if !m.Pool && schedules(name) {
 			own = append(own, Named{Name: name, Address: m.Address})
 		}
 	}

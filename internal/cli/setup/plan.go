@@ -64,12 +64,16 @@ type Machine struct {
 const schedulersPerZone = 3
 
 // Named is a machine as given on the command line. It need not have a zone.
-type Named struct{ Zone, Name, Address string }
+type Named struct {
+	Zone, Name, Address string
+	// Role is its only role. Without one it runs a node, and a scheduler if its zone needs another.
+	Role string
+}
 
 // defaultZone is for machines without a zone. At an edge site, the site's name is the default.
 const defaultZone = "main"
 
-// ParseMachine reads [ZONE/]NAME=ADDRESS.
+// ParseMachine reads [ZONE/]NAME[:ROLE]=ADDRESS.
 func ParseMachine(s string) (Named, error) {
 	place, addr, found := strings.Cut(s, "=")
 	zone, name, zoned := strings.Cut(place, "/")
@@ -79,11 +83,15 @@ func ParseMachine(s string) (Named, error) {
 	if !found || addr == "" {
 		return Named{}, fmt.Errorf("%w: machine %q: want NAME=ADDRESS or ZONE/NAME=ADDRESS", api.ErrInvalid, s)
 	}
+	name, role, hasRole := strings.Cut(name, ":")
+	if hasRole && role != allinone.RoleNode && role != allinone.RoleScheduler {
+		return Named{}, fmt.Errorf("%w: machine %q: want the role node or scheduler", api.ErrInvalid, s)
+	}
 	errs := []error{api.CheckName("machine", name), allinone.CheckAddress(addr)}
 	if zoned {
 		errs = append(errs, api.CheckName("zone", zone))
 	}
-	return Named{zone, name, addr}, errors.Join(errs...)
+	return Named{zone, name, addr, role}, errors.Join(errs...)
 }
 
 // NewPlan makes the plan of a new cluster. Of three machines or more, the first three are servers, unless servers names
@@ -107,8 +115,10 @@ func NewPlan(machines []Named, servers, hosts []string) (*Plan, error) {
 	return p, nil
 }
 
-// firstServers chooses the first machine, or the first three if there are as many.
+// firstServers chooses the first machine, or the first three if there are as many. It skips those that only run a node,
+// since servers have keys for the whole cluster.
 func firstServers(machines []Named) (names []string) {
+	machines = slices.DeleteFunc(slices.Clone(machines), func(m Named) bool { return m.Role == allinone.RoleNode })
 	n := 1
 	if len(machines) >= 3 {
 		n = 3
@@ -146,10 +156,18 @@ func (p *Plan) Add(place string, machines []Named) error {
 			}
 		}
 		roles := []string{allinone.RoleNode}
-		if p.schedulers(zone) < schedulersPerZone {
+		if m.Role != "" {
+			roles = []string{m.Role}
+		} else if p.schedulers(zone) < schedulersPerZone {
 			roles = []string{allinone.RoleScheduler, allinone.RoleNode}
 		}
 		p.Machines[m.Name] = Machine{Address: m.Address, Zone: zone, Roles: roles}
+	}
+	for _, m := range machines {
+		if zone := p.Machines[m.Name].Zone; p.schedulers(zone) == 0 {
+			return fmt.Errorf("%w: %s only runs a node, and zone %s has no scheduler: name another zone, as in "+
+				`ZONE/%[2]s:node=ADDRESS, or add a machine without ":node"`, api.ErrInvalid, m.Name, zone)
+		}
 	}
 	return nil
 }

@@ -243,8 +243,17 @@ func (c *Cluster) Renew() error {
 	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
 		return err
 	}
-	return c.machines(c.Plan.names(), false)
+	if err := c.machines(c.Plan.names(), false); err != nil {
+		return err
+	}
+	if len(c.Demoted()) > 0 {
+		return c.saveClient("") // without their gateways
+	}
+	return nil
 }
+
+// Demoted returns the machines that have just lost a scheduler's credentials, because their site.yaml lacks that role.
+func (c *Cluster) Demoted() []string { return c.Withdrawn[allinone.FileScheduler] }
 
 // StaleClient reports whether the token in client.env is no longer in the directory "admin".
 func (c *Cluster) StaleClient() bool {
@@ -296,14 +305,14 @@ func (c *Cluster) machines(names []string, configure bool) error {
 func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error) {
 	m := c.Plan.Machines[name]
 	place := c.Plan.place(name)
-	serves, schedules := slices.Contains(c.Plan.serversOf(place), name), slices.Contains(m.Roles, allinone.RoleScheduler)
+	serves, schedules := slices.Contains(c.Plan.serversOf(place), name), c.schedules(name)
 	hosts := []string{m.Address, name, "localhost", "127.0.0.1", "::1"}
 	for _, h := range c.Plan.serviceNames(name) {
 		if !slices.Contains(hosts, h) {
 			hosts = append(hosts, h)
 		}
 	}
-	if c.Plan.named(name) {
+	if serves || schedules {
 		hosts = append(hosts, c.Plan.hostsOf(place)...)
 	}
 	ca, trusted, err := c.authority(place)
@@ -339,6 +348,8 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 		user(allinone.FileScheduler, schedulerUser(m.Zone), func(u string) *permissions {
 			return schedulerPermissions(place, m.Zone, u)
 		})
+	} else {
+		err = errors.Join(err, c.withdraw(name, allinone.FileTokens), c.withdraw(name, allinone.FileScheduler))
 	}
 	if slices.Contains(m.Roles, allinone.RoleNode) {
 		nodes, err := c.nodesOf(name)
