@@ -5,14 +5,14 @@ output "gateway" {
 
 output "upload" {
   description = "Commands that upload what rubato init made, one for each machine and pool."
-  value = join("\n", [for name, s in aws_secretsmanager_secret.machine : join(" ", [
+  value = join("\n", [for name, s in aws_secretsmanager_secret.machine : join(" ", compact([
     "tar -C rubato-cluster/${name}",
-    # rubato init does not know the roles, and only schedulers get the key for secrets. Servers get the hub key, too.
-    contains(try(local.machines[name].roles, []), "scheduler") ? "-cz . |" : (
-      contains(try(local.machines[name].roles, []), "server") ? "--exclude=secrets.key -cz . |" :
-      "--exclude=secrets.key --exclude=hub.key -cz . |"
-    ),
+    # A machine may have lost a role since rubato init ran. Only schedulers get these; servers get the hub key, too.
+    contains(try(local.machines[name].roles, []), "scheduler") ? "" :
+    "--exclude=secrets.key --exclude=tokens.yaml --exclude=scheduler.creds",
+    length(setsubtract(try(local.machines[name].roles, []), ["node"])) > 0 ? "" : "--exclude=hub.key",
+    "-cz . |",
     "aws secretsmanager put-secret-value --region ${data.aws_region.here.region} --secret-id ${s.name}",
     "--secret-binary fileb:///dev/stdin",
-  ])])
+  ]))])
 }

@@ -15,6 +15,15 @@ locals {
     local.at[name] == "" && length(local.places) > 1 ? local.opens : null,
   ) }
 
+  # What rubato init --untrusted-tenants writes: nodes are restricted, and edge sites have no token file.
+  settings = merge(var.settings, var.untrusted_tenants ? {
+    node = merge(try(var.settings.node, {}), { untrusted_tenants = true })
+  } : null)
+  tokenless = { scheduler = merge(try(var.settings.scheduler, {}), {
+    gateway = merge({ tokens_file = "" }, try(var.settings.scheduler.gateway, {}))
+  }) }
+  gvisor = var.untrusted_tenants && try(var.settings.node.gvisor, "runsc") != ""
+
   sites = {
     for name, m in var.machines : name => merge({
       name    = name
@@ -24,7 +33,7 @@ locals {
       tier    = var.zones[m.zone].tier
       region  = var.zones[m.zone].region
       roles   = sort(m.roles)
-    }, var.settings, local.links[name])
+    }, local.settings, local.links[name], var.untrusted_tenants && local.at[name] != "" ? local.tokenless : null)
   }
 
   # A node of a pool has the host name of its machine.
@@ -36,7 +45,7 @@ locals {
       region  = var.zones[zone].region
       roles   = ["node"]
       listen  = "0.0.0.0"
-    }, var.settings, var.zones[zone].site != "" ? { site = var.zones[zone].site } : null)
+    }, local.settings, var.zones[zone].site != "" ? { site = var.zones[zone].site } : null)
   }
 
   hosts         = { for name, m in var.machines : name => "${m.address}/32" }
@@ -78,6 +87,12 @@ locals {
     fetch   = var.fetch_secrets
     package = var.package
   }
+
+  # What nodes install before Rubato starts.
+  installers = { for name, commands in {
+    interpreters = var.install_interpreters
+    gvisor       = local.gvisor ? var.install_gvisor : ""
+  } : name => commands if commands != "" }
 }
 
 locals {
@@ -88,6 +103,12 @@ locals {
   }
   init = { for p in local.places : p => values({
     for name, m in var.machines :
-    "${local.rank[name]} ${name}" => "${m.zone}/${name}=${m.address}" if local.at[name] == p
+    "${local.rank[name]} ${name}" => "${m.zone}/${name}${contains(m.roles, "scheduler") ? "" : ":node"}=${m.address}"
+    if local.at[name] == p
   }) }
+  init_flags = concat(
+    ["--servers", join(",", keys(local.servers[""]))],
+    var.untrusted_tenants ? ["--untrusted-tenants"] : [],
+    var.untrusted_tenants && !local.gvisor ? ["--no-gvisor"] : [],
+  )
 }

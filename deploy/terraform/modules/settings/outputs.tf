@@ -11,12 +11,12 @@ output "machines" {
     roles     = setunion(m.roles, m.server ? ["server"] : [])
     site_yaml = yamlencode(local.sites[name])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
-      name         = name
-      site         = yamlencode(local.sites[name])
-      disk         = var.data_disk
-      schedules    = contains(m.roles, "scheduler")
-      signs        = contains(m.roles, "scheduler") || m.server
-      interpreters = contains(m.roles, "node") ? var.install_interpreters : ""
+      name       = name
+      site       = yamlencode(local.sites[name])
+      disk       = var.data_disk
+      schedules  = contains(m.roles, "scheduler")
+      signs      = contains(m.roles, "scheduler") || m.server
+      installers = contains(m.roles, "node") ? local.installers : {}
     }))
   } }
 }
@@ -26,12 +26,12 @@ output "pools" {
   value = { for zone, networks in var.pools : zone => {
     site_yaml = yamlencode(local.pool_sites[zone])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
-      name         = "pool-${zone}"
-      site         = yamlencode(local.pool_sites[zone])
-      disk         = null
-      schedules    = false
-      signs        = false
-      interpreters = var.install_interpreters
+      name       = "pool-${zone}"
+      site       = yamlencode(local.pool_sites[zone])
+      disk       = null
+      schedules  = false
+      signs      = false
+      installers = local.installers
     }))
   } }
 }
@@ -43,7 +43,7 @@ output "ports" {
 
 output "init" {
   description = "Arguments of rubato init, which makes the certificates and tokens of all machines."
-  value       = join(" ", concat(["--servers", join(",", keys(local.servers[""]))], local.init[""]))
+  value       = join(" ", concat(local.init_flags, local.init[""]))
 }
 
 output "init_sites" {

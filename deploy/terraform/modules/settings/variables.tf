@@ -162,3 +162,32 @@ variable "install_interpreters" {
     fi
   X
 }
+
+variable "untrusted_tenants" {
+  description = "Restrict all nodes as rubato init --untrusted-tenants does, and install gVisor on them."
+  type        = bool
+  nullable    = false
+  default     = false
+}
+
+variable "install_gvisor" {
+  description = "Shell commands that install runsc on nodes for untrusted tenants; empty installs nothing."
+  type        = string
+  nullable    = false
+  default     = <<-X
+    if command -v runsc; then
+      exit 0
+    elif command -v apt-get; then
+      apt-get update
+      DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends runsc
+    else
+      # gVisor publishes no rpm.
+      dnf install -y bzip2
+      cd "$(mktemp -d)"
+      archive="https://storage.googleapis.com/gvisor/releases/release/latest/$(uname -m)/gvisor.tar.bz2"
+      curl -fsSL --remote-name-all "$archive" "$archive.sha512"
+      sha512sum --check ./*.sha512
+      tar --extract --no-same-owner --file gvisor.tar.bz2 --directory /usr/local/bin
+    fi
+  X
+}

@@ -14,4 +14,11 @@ run "example" {
     condition     = length(split("\n", output.upload)) == 9
     error_message = "Seven machines and two pools need certificates."
   }
+  assert {
+    condition = alltrue(flatten([for line in split("\n", output.upload) : [
+      for file in ["tokens.yaml", "scheduler.creds", "secrets.key", "hub.key"] :
+      strcontains(line, "--exclude=${file}") == strcontains(line, "pool-")
+    ]]))
+    error_message = output.upload
+  }
 }

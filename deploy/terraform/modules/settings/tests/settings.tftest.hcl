@@ -36,7 +36,7 @@ run "site_yaml" {
     error_message = output.pools.core.site_yaml
   }
   assert {
-    condition     = output.init == "--servers a core/b=10.1.0.1 edge/c=10.0.0.3 edge/a=10.0.0.1"
+    condition     = output.init == "--servers a core/b=10.1.0.1 edge/c=10.0.0.3 edge/a:node=10.0.0.1"
     error_message = output.init
   }
 }
@@ -130,6 +130,38 @@ run "cloud_init" {
   assert {
     condition     = length(output.machines.a.cloud_init) < 16000
     error_message = "AWS takes at most 16 KiB."
+  }
+}
+
+run "untrusted_without_gvisor" {
+  command = plan
+  variables {
+    untrusted_tenants = true
+    settings          = { node = { gvisor = "" } }
+  }
+
+  assert {
+    condition     = yamldecode(output.pools.core.site_yaml).node == { untrusted_tenants = true, gvisor = "" }
+    error_message = output.pools.core.site_yaml
+  }
+  assert {
+    condition     = strcontains(output.init, "--no-gvisor") && !strcontains(output.pools.core.cloud_init, "runsc")
+    error_message = output.init
+  }
+}
+
+run "untrusted_tenants" {
+  command = plan
+  variables {
+    untrusted_tenants = true
+  }
+
+  assert {
+    condition = alltrue([
+      for m in concat(values(output.machines), [merge(output.pools.core, { roles = ["node"] })]) :
+      strcontains(yamldecode(m.cloud_init).runcmd[0], "rubato-gvisor") == contains(m.roles, "node")
+    ])
+    error_message = "Only nodes install gVisor, and do so before Rubato starts."
   }
 }
 
