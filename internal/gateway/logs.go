@@ -48,7 +48,7 @@ func logFilterOf(r *http.Request, c Caller) (f wire.LogFilter, err error) {
 	slices.Sort(f.Functions)
 	f.Functions = slices.Compact(f.Functions)
 	for _, name := range f.Functions {
-		if err := api.CheckName("function", name); err != nil {
+		if err := api.CheckFunction(name); err != nil {
 			return f, err
 		}
 	}
