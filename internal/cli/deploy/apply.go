@@ -26,6 +26,7 @@ type Applier struct {
 
 	packages map[string]*Package // by function; none in a rollback
 	state    *manifest.State     // of the last plan
+	restored *manifest.State     // the target of a rollback, or nil
 }
 
 // Apply makes the tenant match an application. It returns the last plan with what is done, or nil if there was none.
@@ -124,6 +125,9 @@ func (a *Applier) deploy(ctx context.Context, c *manifest.Change) error {
 	f, err := a.Version(ctx, f, p.Build, checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck))
 	if err == nil && p.Build != nil && (f.Web != nil || f.HTTP != nil) {
 		a.printURL(&f)
+	}
+	if err == nil && a.restored != nil {
+		a.warnOfAliases(ctx, c.Name, a.restored.Functions[c.Name].Version, f.Version)
 	}
 	return err
 }

@@ -24,7 +24,34 @@ func (d *Deployer) Previous(
 	}
 	f := versions[len(versions)-2]
 	f.App = versions[len(versions)-1].App // an application may have adopted the function since
-	return d.Version(ctx, f, nil, checkFor(&f, true, noCheck))
+	deployed, err := d.Version(ctx, f, nil, checkFor(&f, true, noCheck))
+	if err == nil {
+		d.warnOfAliases(ctx, name, f.Version, deployed.Version)
+	}
+	return deployed, err
+}
+
+// warnOfAliases names the aliases that still use a version that a rollback has undone: one between the restored
+// version and its new copy. They are not moved, since their owner has chosen their versions.
+func (d *Deployer) warnOfAliases(ctx context.Context, name string, restored, copied uint64) {
+	var aliases []api.Alias
+	err := d.Step(ctx, func(ctx context.Context) (err error) {
+		aliases, err = d.Client.Aliases(ctx, name)
+		return err
+	})
+	if err != nil {
+		warn(d.Stderr, fmt.Sprintf("cannot check whether aliases of %s still use the replaced version: %v", name, err))
+	}
+	for _, a := range aliases {
+		report := func(version uint64, permille int) {
+			if restored < version && version < copied && permille > 0 {
+				warn(d.Stderr, fmt.Sprintf("alias %s:%s still sends %g%% of its calls to version %d; to move it: "+
+					"rubato alias %[1]s %[2]s %[5]d", name, a.Name, float64(permille)/10, version, copied))
+			}
+		}
+		report(a.Version, 1000-a.OtherPermille)
+		report(a.Other, a.OtherPermille)
+	}
 }
 
 // Rollback restores what the application's record has, and returns what Apply does. With partial, it leaves out what
@@ -54,6 +81,7 @@ func (a *Applier) Rollback(ctx context.Context, app string, partial bool) (*mani
 		if err := a.confirm(plan); err != nil {
 			return err
 		}
+		a.restored = record.Before
 		if err := a.carryOut(ctx, plan); err != nil {
 			return err
 		}
