@@ -10,6 +10,28 @@ func (s *scheduler) ResourcesChanged(changed []api.Resource) {
 	s.Do(func() { s.secretsChanged(changed) })
 	s.accountsChanged(changed)
 	s.purger.accountsChanged(changed)
-	tasks.Notify(s.schedulesChanged)
-	tasks.Notify(s.sourcesChanged)
+	for i := range changed {
+		s.notifyReaders(&changed[i])
+	}
+}
+
+// notifyReaders tells the ticker and the sources of a change, if it can concern them. Each then reads all its resources
+// again.
+func (s *scheduler) notifyReaders(r *api.Resource) {
+	switch r.Kind {
+	case api.KindSchedule:
+		tasks.Notify(s.schedulesChanged)
+	case api.KindSource, api.KindSecret:
+		tasks.Notify(s.sourcesChanged)
+	case api.KindAccount:
+		tasks.Notify(s.sourcesChanged)
+		if r.Account.Blocked() != s.blocked[r.Tenant] { // see activeSchedules
+			tasks.Notify(s.schedulesChanged)
+		}
+		if r.Account.Blocked() {
+			s.blocked[r.Tenant] = true
+		} else {
+			delete(s.blocked, r.Tenant)
+		}
+	}
 }

@@ -52,7 +52,8 @@ type scheduler struct {
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
-	rejections       rate.Sometimes // limits the log messages about old nodes
+	blocked          map[string]bool // tenants; owned by ResourcesChanged
+	rejections       rate.Sometimes  // limits the log messages about old nodes
 	isolation        isolation
 	trial            trialStore
 	// historyFlushes asks persistHistories to store the histories now, and to reply.
@@ -81,6 +82,7 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
 	s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.blocked = map[string]bool{}
 	s.trial.changed = make(chan struct{}, 1)
 	s.historyFlushes = make(chan chan<- error)
 	s.stats.Store(&Stats{})
