@@ -135,3 +135,6 @@ func ZoneTrialKey(zone string) string { return "z/" + zone + "/trial" }
 
 // ZoneSchedulesKey is the key of the last ticks and results of a zone's schedules.
 func ZoneSchedulesKey(zone string) string { return "z/" + zone + "/schedules" }
+
+// ZoneScheduleDeltaKey is the key of what has changed since the object at ZoneSchedulesKey was written.
+func ZoneScheduleDeltaKey(zone string) string { return "z/" + zone + "/schedule-delta" }

@@ -6,7 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
+	"reflect"
 	"strings"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -14,41 +17,99 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
 
-// stored is the content of the object.
+// The states are in two objects, so that a running schedule does not rewrite the resting ones. The snapshot has all
+// states. The delta has those that differ from it, and counts only with the snapshot whose digest it names.
+const (
+	// snapshotMaxAge is the age after which the next write is a snapshot. A leader of 0.6.0 reads no delta, and relies
+	// on the queue's records for the ticks since the snapshot.
+	snapshotMaxAge = 10 * time.Minute
+	// minDeltaGain is how many times more states a snapshot must have for a delta to be written in its place.
+	minDeltaGain = 4
+)
+
+// stored is the content of either object.
 type stored struct {
-	Schedules map[string]schedule.State `json:"schedules"` // by "tenant/name"
+	Schedules map[string]schedule.State `json:"schedules"`      // by "tenant/name"
+	Base      string                    `json:"base,omitempty"` // of a delta: its snapshot's digest
+
+	digest string // of the object itself
+}
+
+// snapshot is the last one that this leader has written.
+type snapshot struct {
+	states map[string]schedule.State
+	digest string
+	at     time.Time
+	// deltaStates sums the states of all deltas since. A delta repeats those of the previous one, also of schedules that
+	// now rest. So a new snapshot is due once the deltas have cost as much as it would.
+	deltaStates int
+}
+
+// delta returns the states that differ from the snapshot, or false if a new snapshot is due.
+func (s *snapshot) delta(states map[string]schedule.State) (map[string]schedule.State, bool) {
+	if s.states == nil || time.Since(s.at) >= snapshotMaxAge {
+		return nil, false
+	}
+	changed := maps.Clone(states)
+	for key, old := range s.states {
+		state, ok := states[key]
+		if !ok { // a deleted schedule must leave the store
+			return nil, false
+		}
+		if reflect.DeepEqual(state, old) {
+			delete(changed, key)
+		}
+	}
+	return changed, len(changed)*minDeltaGain <= len(states) && s.deltaStates+len(changed) < len(states)
 }
 
 func (t *Ticker) load(ctx context.Context) (map[string]schedule.State, error) {
+	full, delta, err := t.readBoth(ctx)
+	if full.Schedules != nil && delta.Base == full.digest {
+		maps.Copy(full.Schedules, delta.Schedules)
+	}
+	return full.Schedules, err
+}
+
+// readBoth reads the delta first: a snapshot that is written in between includes it.
+func (t *Ticker) readBoth(ctx context.Context) (full, delta stored, err error) {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
-	body, _, err := t.deps.Objects.Get(ctx, objectstore.ZoneSchedulesKey(t.zone))
+	delta, err = t.read(ctx, objectstore.ZoneScheduleDeltaKey(t.zone))
+	if err == nil {
+		full, err = t.read(ctx, objectstore.ZoneSchedulesKey(t.zone))
+	}
+	return full, delta, err
+}
+
+func (t *Ticker) read(ctx context.Context, key string) (stored, error) {
+	body, info, err := t.deps.Objects.Get(ctx, key)
 	if errors.Is(err, api.ErrNotFound) {
-		return nil, nil
+		return stored{}, nil
 	} else if err != nil {
-		return nil, err
+		return stored{}, err
 	}
 	defer func() { _ = body.Close() }()
 	b, err := io.ReadAll(body)
 	if err != nil {
-		return nil, err
+		return stored{}, err
 	}
-	var s stored
+	s := stored{digest: info.Digest}
 	if err := json.Unmarshal(b, &s); err != nil { // a retry would not help
 		t.deps.Log.Error("the stored last ticks are unreadable: each schedule may repeat its latest tick", "err", err)
-		return nil, nil
+		return stored{}, nil
 	}
-	return s.Schedules, nil
+	return s, nil
 }
 
 // Purge starts to remove the stored states of tenants whose schedules are deleted. It reports whether there were any.
 func (t *Ticker) Purge(ctx context.Context, tenants []string) (found bool, err error) {
-	states, err := t.load(ctx)
+	full, delta, err := t.readBoth(ctx)
 	if err != nil {
 		return false, err
 	}
 	stored := map[string]bool{}
-	for key := range states {
+	for key := range latest(full.Schedules, delta.Schedules) { // also of an outdated delta
 		tenant, _, _ := strings.Cut(key, "/")
 		stored[tenant] = true
 	}
@@ -61,14 +122,41 @@ func (t *Ticker) Purge(ctx context.Context, tenants []string) (found bool, err e
 	return found, nil
 }
 
+// save stores the states, as a delta if possible.
 func (t *Ticker) save(ctx context.Context, states map[string]schedule.State) error {
-	key := objectstore.ZoneSchedulesKey(t.zone)
-	if len(states) == 0 {
-		return t.deps.Objects.Delete(ctx, key)
+	changed, ok := t.snapshot.delta(states)
+	if !ok {
+		return t.saveSnapshot(ctx, states)
 	}
-	b, err := json.Marshal(stored{states})
-	if err == nil {
-		_, err = t.deps.Objects.Put(ctx, key, bytes.NewReader(b))
+	info, err := t.deps.Objects.Stat(ctx, objectstore.ZoneSchedulesKey(t.zone))
+	if err != nil || info.Digest != t.snapshot.digest { // a replaced leader may have overwritten it
+		return t.saveSnapshot(ctx, states)
 	}
+	t.snapshot.deltaStates += len(changed)
+	_, err = t.write(ctx, objectstore.ZoneScheduleDeltaKey(t.zone), stored{Schedules: changed, Base: info.Digest})
 	return err
+}
+
+func (t *Ticker) saveSnapshot(ctx context.Context, states map[string]schedule.State) error {
+	t.snapshot = snapshot{}
+	began := time.Now()
+	digest, err := t.write(ctx, objectstore.ZoneSchedulesKey(t.zone), stored{Schedules: states})
+	if err != nil {
+		return err
+	}
+	t.snapshot = snapshot{states: states, digest: digest, at: began}
+	return t.deps.Objects.Delete(ctx, objectstore.ZoneScheduleDeltaKey(t.zone))
+}
+
+// write replaces an object, or deletes it if it would have no states.
+func (t *Ticker) write(ctx context.Context, key string, s stored) (digest string, _ error) {
+	if len(s.Schedules) == 0 {
+		return "", t.deps.Objects.Delete(ctx, key)
+	}
+	b, err := json.Marshal(s)
+	if err != nil {
+		return "", err
+	}
+	info, err := t.deps.Objects.Put(ctx, key, bytes.NewReader(b))
+	return info.Digest, err
 }

@@ -1,5 +1,5 @@
 // Package ticker fires the schedules of a zone while this scheduler leads. It is the shell of package schedule: it
-// queues calls, looks up their results, and stores the states of all schedules in one object of the zone's site. It
+// queues calls, looks up their results, and stores the states of all schedules in the object store of its site. It
 // decides nothing. zoned calls it. Ticker is safe for concurrent use.
 package ticker
 
@@ -74,6 +74,7 @@ type Ticker struct {
 	ticks    [schedule.Outcomes]atomic.Uint64
 	warnings rate.Sometimes
 	parsed   map[[2]string]schedule.Definition // by expression and time zone; owned by Run
+	snapshot snapshot                          // owned by Run, which has one write at a time
 
 	mu   sync.Mutex
 	core *schedule.Core // nil unless Run has read the states
@@ -107,15 +108,17 @@ func (t *Ticker) Run(ctx context.Context) {
 			tasks.Sleep(ctx, loadInterval)
 			continue
 		}
+		t.snapshot = snapshot{}
 		core := schedule.New(wallClock(), latest(stored, own))
 		paused := t.loop(ctx, core)
 		t.mu.Lock()
 		t.core = nil
 		t.mu.Unlock()
 		states, unsaved := core.Unsaved()
-		if own = states; unsaved && !paused {
+		own = states
+		if (unsaved || t.snapshot.deltaStates > 0) && !paused { // a leader of 0.6.0 may follow
 			flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
-			if err := t.save(flush, states); err != nil {
+			if err := t.saveSnapshot(flush, states); err != nil {
 				t.deps.Log.Warn("cannot store the last ticks of schedules", "err", err)
 			}
 			cancel()
