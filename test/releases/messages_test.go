@@ -31,6 +31,8 @@ var messages = []any{
 	&wire.NestedBody{}, &wire.NestedProbe{}, &wire.NestedRequest{}, &wire.NestedResponse{},
 	&wire.LogFilter{}, &wire.LogPage{},
 	&wire.Sandboxes{}, &wire.SandboxesPull{},
+	&wire.Deletion{}, &wire.Ping{}, &wire.Purge{}, &wire.Receipt{}, &wire.Sandbox{}, &wire.Saved{}, &wire.StreamUse{},
+	&wire.VersionTally{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Writes testdata/COMMIT with the code of that commit: record.sh COMMIT
-# Run it once for each release, commit the result, and never change it.
+# Run it once for each release, commit the result, and never change it. It needs Mosquitto.
 set -eu
 commit=${1:?usage: record.sh COMMIT}
 here=$(cd "$(dirname "$0")" && pwd)
@@ -8,7 +8,8 @@ out=$here/testdata/$commit
 [ ! -e "$out" ] || { echo "$out exists already" >&2; exit 1; }
 tmp=$(mktemp -d)
 up=
-trap '[ -z "$up" ] || kill $up; rm -rf "$tmp"' EXIT
+broker=
+trap '[ -z "$up$broker" ] || kill $up $broker; rm -rf "$tmp"' EXIT
 mkdir "$tmp/src" "$tmp/out"
 
 # Formats that have an encoder.
@@ -34,7 +35,13 @@ for g in 1 2 3; do
 	mkdir -p data/global/g$g
 	echo "127.0.0.1:$((port + g))" >data/global/g$g/address
 done
-./rubato up --data data --listen 127.0.0.1:12000 --zones 1 --nodes 1 --schedulers 1 >up.log 2>&1 &
+set --
+if has source; then
+	mosquitto -p 12099 >mosquitto.log 2>&1 &
+	broker=$!
+	set -- --broker plant=mqtt://127.0.0.1:12099
+fi
+./rubato up --data data --listen 127.0.0.1:12000 --zones 1 --nodes 1 --schedulers 1 "$@" >up.log 2>&1 &
 up=$!
 export RUBATO_SERVER=http://127.0.0.1:12000
 until grep -q 'nats://' up.log; do
@@ -63,6 +70,14 @@ fi
 if has dev; then # log version 5
 	./rubato deploy lazy noop.wasm --no-prewarm
 	./rubato schedule pause yearly
+fi
+if has source; then # log version 6
+	./rubato deploy routed noop.wasm --public --route 'GET /items/{id}' --event-format 1.0
+	./rubato private routed
+	./rubato tenant create acme --max-running 5
+	./rubato token create ci --tenant acme --role deploy >/dev/null
+	./rubato source add readings --broker plant --topic 'sensors/+' --function noop
+	./rubato source pause readings
 fi
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!

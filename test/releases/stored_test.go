@@ -26,7 +26,9 @@ import (
 func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
 // logVersions has the newest version of the log that each release reads.
-var logVersions = map[string]int{"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5}
+var logVersions = map[string]int{
+	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6,
+}
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -138,8 +140,9 @@ func TestBackup(t *testing.T) {
 	}
 	rubato := progtest.Rubato(t)
 	for _, file := range files {
-		c := up(t, t.TempDir())
-		run(t, rubato, "restore", file, "--nats", c.Servers.NATSURL)
+		dir := t.TempDir()
+		c := up(t, dir)
+		run(t, rubato, "restore", file, "--nats", c.Servers.NATSURL, "--hub-key", filepath.Join(dir, "hub.key"))
 		checkContent(t, c, filepath.Dir(file))
 	}
 }
@@ -200,6 +203,9 @@ func checkContent(t *testing.T, cl *daemons.Cluster, dir string) {
 			t.Errorf("settings of version 5 are lost: %+v, %+v, %v", lazy, schedules, err)
 		}
 	}
+	if logVersions[filepath.Base(dir)] >= 6 {
+		checkVersion6(ctx, t, c)
+	}
 	for _, name := range names {
 		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -221,5 +227,32 @@ func checkVersion4(ctx context.Context, t *testing.T, c *client.Client) {
 	}
 	if secrets, err := c.Secrets(ctx); err != nil || len(secrets) != 1 {
 		t.Errorf("got the secrets %+v, %v; want one", secrets, err)
+	}
+}
+
+// checkVersion6 checks the settings and resources that log version 6 added.
+func checkVersion6(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+	f, err := c.Function(ctx, "routed")
+	check(t, err)
+	if !f.Controls.Private || len(f.Extras.Routes) != 1 || f.EventFormat != api.EventFormat1 {
+		t.Errorf("routed has lost settings: %+v", f)
+	}
+	tenant, err := c.Tenant(ctx, "acme")
+	check(t, err)
+	tokens, err := c.Tokens(ctx, client.TokenFilter{Tenant: "acme"})
+	check(t, err)
+	if tenant.Limits.MaxRunning != 5 || len(tokens) != 1 {
+		t.Errorf("got %+v with the tokens %+v, want a limit and one token", tenant, tokens)
+	}
+	source, err := c.Source(ctx, "readings")
+	check(t, err)
+	if !source.Paused {
+		t.Errorf("the source is not paused: %+v", source)
+	}
+	audit, err := c.Audit(ctx, api.AuditQuery{})
+	check(t, err)
+	if !slices.ContainsFunc(audit.Records, func(r api.AuditRecord) bool { return r.Name == "routed" }) {
+		t.Errorf("the audit log has lost records: %+v", audit)
 	}
 }

@@ -28,6 +28,9 @@ import (
 // volatile matches what differs between any two calls or sandboxes. It must still be there after an upgrade.
 var volatile = regexp.MustCompile(`(?i)(request.?id|call.id|\.time(Epoch)?|STREAM_NAME|RUNTIME_API|[._]PORT)(\.0)?$`)
 
+// previous is the commit of the latest release.
+const previous = "daf95b0b"
+
 // intended has, for each release, what its functions see differently today.
 var intended = map[string]*regexp.Regexp{
 	// Web servers find the node's interpreters first, images get their user's home, and Python applications the real
@@ -37,13 +40,22 @@ var intended = map[string]*regexp.Regexp{
 	// The prefix /function/NAME defeated access checks, and needs --path-prefix.
 	"85664995": regexp.MustCompile(`^(wsgi|asgi) url\.request\.(SCRIPT_NAME|root_path|raw_path|path)$`),
 	"1130bbe3": regexp.MustCompile(`^$`),
+	previous:   regexp.MustCompile(`^$`),
 }
 
-// A release deploys a function of each kind. After the upgrade, each sees all that it saw before: the same request,
-// environment and files. It may see more.
-func TestIntegrationFunctionsSeeTheSameAfterAnUpgrade(t *testing.T) {
+func TestIntegrationFunctionsSeeTheSameAfterAnUpgrade(t *testing.T) { checkUpgrades(t, previous) }
+
+func TestIntegrationFunctionsSeeTheSameAfterOlderUpgrades(t *testing.T) {
+	all := slices.Sorted(maps.Keys(intended))
+	checkUpgrades(t, slices.DeleteFunc(all, func(release string) bool { return release == previous })...)
+}
+
+// checkUpgrades lets each release deploy a function of each kind. After the upgrade, each sees all that it saw before:
+// the same request, environment and files. It may see more.
+func checkUpgrades(t *testing.T, releases ...string) {
 	current, functions := progtest.WithoutRace(t, "cmd/rubato"), probes(t)
-	for release, differs := range intended {
+	for _, release := range releases {
+		differs := intended[release]
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			old, m := progtest.Release(t, release), newMachine(t)

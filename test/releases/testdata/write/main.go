@@ -118,6 +118,21 @@ const commands = `
 {"Kind": 18, "Tenant": "acme", "Name": "nightly"}
 {"Kind": 19, "Tenant": "acme", "Name": "nightly", "Target": 1800000000000}
 {"Kind": 18, "Tenant": "acme", "Name": "nightly"}
+{"Kind": 1, "If": {}, "Function": {FUNCTION, "name": "routed", "http_routes": ["GET /items/{id}"], "event_format": "1.0"}}
+{"Kind": 20, "Tenant": "acme", "Name": "thumb", "Controls": {"private": true}, STAMP}
+{"Kind": 21, "Tenant": "acme", "Name": "thumb"}
+{"Kind": 22, "Resource": {"kind": "tenant", "tenant": "acme", "name": "acme",
+	"account": {"state": "active", "limits": {"max_running": 5, "zones": ["edge"]}}}}
+{"Kind": 22, "Resource": {"kind": "issuer", "name": "ci", "issuer": {"url": "https://example.com",
+	"audience": "rubato", "rules": [{"claims": {"repository": "acme/shop"}, "tenant": "acme", "role": "deploy"}]}}}
+{"Kind": 3, "Zone": {"name": "closed"}}
+{"Kind": 24, "Name": "closed"}
+{"Kind": 25, "Records": [{"tenant": "acme", "action": "drain", "name": "n1"}], STAMP}
+{"Kind": 26, "Records": [{"unix_ms": 1700000000000, "revision": 1, "action": "drain", "name": "n2"}], STAMP}
+{"Kind": 17, "Resource": {"kind": "source", "tenant": "acme", "name": "readings",
+	"source": {"broker": "plant", "topics": ["sensors/+"], "function": "crm", "zone": "edge", "id": "aaaaaaaa"}}}
+{"Kind": 27, "Tenant": "acme", "Name": "readings"}
+{"Kind": 28, "Tenant": "acme", "Name": "readings"}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalog after them.
@@ -125,6 +140,7 @@ func writeLog(files map[string][]byte, manifest []byte) {
 	text := strings.ReplaceAll(commands, "FUNCTION", `"tenant": "acme", "runtime": "process", "artifact": "DIGEST",
 		"artifact_bytes": 9, "memory_mb": 128, "timeout": 30000000000`)
 	text = strings.ReplaceAll(text, "DIGEST", strings.Repeat("a", 64))
+	text = strings.ReplaceAll(text, "STAMP", `"Stamp": {"UnixMs": 1800000000000, "Author": "ci", "Verified": true}`)
 	var all []catalog.Command
 	for dec := json.NewDecoder(strings.NewReader(text)); dec.More(); {
 		var cmd catalog.Command
