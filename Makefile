@@ -11,7 +11,7 @@ COMMIT = $(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && \
 BUILD = $(GO) build -ldflags "-X 'github.com/rubato-faas/rubato/internal/base/ops.commit=$(COMMIT)'"
 
 .DEFAULT_GOAL := help
-.PHONY: help build functions demo test race integration simulations clusters programs compat vm-test soak tools lint law apidiff fmt vet ci demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short ablation e2e screenshots chaos package release push-images vulncheck clean FORCE
+.PHONY: help build functions demo test race integration simulations clusters programs compat vm-test soak tools lint law apidiff fmt vet ci ci-full race-shells programs-short demo-short fuzz bench sim bench-learn-peers bench-learn-ablation sim-vs-live experiments experiments-short ablation e2e screenshots chaos package release push-images vulncheck clean FORCE
 
 help: ## print the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-21s %s\n", $$1, $$2}'
@@ -38,7 +38,7 @@ demo-short: build ## run a short demo with nothing but the program, and check it
 	PATH=/usr/bin:/bin $(BIN)/rubato demo --short --functions= -o json > $(BIN)/demo.json
 	$(BIN)/rubato demo --check $(BIN)/demo.json
 
-# RACE=-race turns on the race detector, as CI does. It needs a C compiler.
+# RACE=-race turns on the race detector, as make ci-full does. It needs a C compiler.
 RACE ?=
 # These compute much and have hardly any goroutines. They never run under the race detector, which would make them ten
 # times slower. The scripts of cmd/rubato run the goroutines of sim and bench under it.
@@ -57,6 +57,12 @@ QUICK = TestProcessesServeCalls TestLeaderKilledUnderLoad TestScripts TestComman
 	TestShippedScenarios TestScenariosAreStrict
 QUICK_NAMES = ($(subst $() ,|,$(QUICK)))
 QUICK_PACKAGES = $(dir $(shell grep -lE '^func $(QUICK_NAMES)\b' $(LONG:=/*_test.go)))
+# The packages with the most concurrency, slowest first. make ci tests only these with the race detector.
+SHELLS = ./zonesched/asyncq ./internal/gateway/... ./internal/objectstore/... ./zonesched/zoned/... \
+	./internal/nodeagent/noded ./coordinator/globald ./coordinator/raftlog ./internal/source/sourced \
+	./internal/broker/... ./messaging/... ./internal/sandbox/s3cache/...
+# Packages that make test leaves out.
+EXCEPT =
 # Of the other packages, these wait longest, so they start first.
 FIRST = ./zonesched/asyncq ./internal/gateway ./internal/objectstore/jsstore ./internal/membership/etcdreg
 # Most other tests wait for processes and timers, so more of them run at once than there are cores. Under the race
@@ -64,7 +70,7 @@ FIRST = ./zonesched/asyncq ./internal/gateway ./internal/objectstore/jsstore ./i
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 TEST_FLAGS ?=
 PARALLEL = $(if $(RACE),-p $$(($(CORES) + 1)) -parallel 3,-p $$((2 * $(CORES))) -parallel 6)
-clusters programs: PARALLEL = -p $(CORES) -parallel $(if $(RACE),3,4)
+clusters programs programs-short: PARALLEL = -p $(CORES) -parallel $(if $(RACE),3,4)
 TEST = $(GO) test $(PARALLEL) -timeout 20m $(TEST_FLAGS)
 # The packages that have tests with a build tag.
 tagged = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build $(1)' .)))
@@ -75,22 +81,28 @@ $(call go-test,$(if $(RACE),$(filter $(call list,$(COMPUTING)),$(1)),$(1)),$(2),
 $(call go-test,$(if $(RACE),$(filter-out $(call list,$(COMPUTING)),$(1))),$(RACE) $(2))
 endef
 go-test = $(if $(1),@$(3) $(TEST) $(2) $(1))
-test-rest = $(call test-packages,$(call list,$(1)),-tags integration -skip '^$(QUICK_NAMES)$$')
+# SKIP names further tests that test-rest leaves out: regular expressions, each after a "|".
+SKIP =
+test-rest = $(call test-packages,$(call list,$(1)),-tags integration -skip '^$(QUICK_NAMES)$$$(SKIP)')
 # By default, a program with the race detector sleeps for a second before it exits.
 export GORACE ?= atexit_sleep_ms=50
 
 # Property tests try the same cases in each run, here and in CI. make soak tries new ones.
-test simulations clusters programs: export RAPID_SEED ?= 1
-test: ## the fast tests, with real NATS, etcd, raft and functions (needs only Go; 2 minutes on two cores)
-	$(call test-packages,$(filter-out $(call list,$(LONG)),$(call list,$(FIRST) ./...)))
+test race-shells simulations clusters programs programs-short: export RAPID_SEED ?= 1
+test: ## the fast tests, with real NATS, etcd, raft and functions (needs only Go; 2 minutes, 5 at first)
+	$(call test-packages,$(filter-out $(call list,$(LONG) $(EXCEPT)),$(call list,$(FIRST) ./...)))
 	$(call test-packages,$(call list,$(QUICK_PACKAGES)),-run '^$(QUICK_NAMES)$$')
 
 race: ## make test with the race detector
 	$(MAKE) test RACE=-race
 
+race-shells: RACE = -race
+race-shells: ## the part of make race that tests the packages with the most concurrency
+	$(call test-packages,$(call list,$(SHELLS)))
+
 integration: simulations clusters programs ## the other tests, in these three parts (as root; see CONTRIBUTING.md)
 
-# Chaos tests run alone: after a failover, nodes have only half a second to report their calls.
+# Chaos tests run alone: on a busy host, nodes miss their heartbeats, and their calls run twice.
 clusters: ## the part of make integration that tests daemons, sandboxes and failures
 	$(call test-rest,$(CLUSTERS))
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/chaos
@@ -101,6 +113,11 @@ programs: tools ## the part of make integration that uses the commands, packages
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/install/ \
 		$(filter-out ./test/chaos/ ./test/install/ $(LONG:=/),$(call tagged,integration))
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
+
+# Of the tests that build earlier releases, only those of the previous one. The stored data of all releases is tested.
+programs-short: SKIP = |^TestIntegration(Bench|Docs|Old|FunctionsSeeTheSameAfterOlder)|^TestScriptsOfBenchmarks$$
+programs-short: ## make programs without benchmarks, packages, frameworks, guides, older releases and the browser
+	$(call test-rest,$(filter-out ./internal/bench,$(PROGRAMS)))
 
 simulations: ## the part of make integration that runs in virtual time (needs only Go; 1 minute)
 	$(call test-rest,$(SIMULATIONS))
@@ -134,7 +151,7 @@ $(TOOLS)/installed: .ci/install-tools
 	touch $@
 
 apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
-	sh .ci/apidiff $(TOOLS) 1130bbe3
+	sh .ci/apidiff $(TOOLS) daf95b0b
 
 # One cache for all clones would report findings under the paths of another, where //nolint comments are not found.
 lint: export GOLANGCI_LINT_CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/golangci-lint$(CURDIR)
@@ -197,16 +214,27 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (30 minutes; 
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos
 
-# What only computes runs first, and then nothing runs beside the tests that depend on real time. The order of tests is
-# fixed, so that a failure repeats; the nightly workflow varies it. "-o law" leaves those checks to make test.
-CI_FLAGS = -shuffle=1 -vet=off
-ci: tools build ## what CI runs, or only the targets in CI_TARGETS
+# Nothing runs beside the tests that depend on real time. "-o law" leaves those checks to make test, and golangci-lint
+# runs go vet. Tests are not shuffled, since that disables Go's test cache.
+CI_MAKE = $(MAKE) -o law TEST_FLAGS=-vet=off
+ci: tools build ## what CI runs for each change (15 minutes), or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
-	$(MAKE) -j2 -O -o law lint simulations cross TEST_FLAGS='$(CI_FLAGS)'
-	$(MAKE) demo-short test clusters programs RACE=-race TEST_FLAGS='$(CI_FLAGS)'
+	@.ci/step lint $(CI_MAKE) lint
+	@.ci/step simulations $(CI_MAKE) simulations
+	@.ci/step test $(CI_MAKE) test EXCEPT='$(SHELLS)'
+	@.ci/step race-shells $(CI_MAKE) race-shells
+	@.ci/step clusters $(CI_MAKE) clusters SKIP='|^TestIntegrationFullDisksOfASite'
+	@.ci/step programs-short $(CI_MAKE) programs-short
 endif
+
+# A package that fails prints its seed: SHUFFLE=SEED repeats that order.
+SHUFFLE = on
+ci-full: CI_MAKE = $(MAKE) -o law TEST_FLAGS='-vet=off -shuffle=$(SHUFFLE)'
+ci-full: tools build ## lint, test, integration, cross and the demo, shuffled and with the race detector (30 minutes)
+	@.ci/step 'lint, simulations, cross' $(CI_MAKE) -j2 -O lint simulations cross
+	@for target in demo-short test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64
 	@GO='$(GO)' COMMIT='$(COMMIT)' sh deploy/package/build.sh $(BIN)/package

@@ -4,25 +4,19 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      targets:
+        description: The make targets to run instead of those of "make ci".
+        type: string
 permissions:
   contents: read
 concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
-  # Together, these run what "make ci" runs on one machine.
   check:
-    name: ${{ matrix.name }}
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - {name: lint, targets: lint}
-          - {name: test, targets: test}
-          - {name: integration, targets: integration}
-          - {name: demo, targets: demo-short}
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
       options: --privileged --init # tests create namespaces and cgroups, and leave orphans to reap
@@ -33,10 +27,10 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:
-          cache: ${{ matrix.name }}
+          cache: ${{ inputs.targets || 'check' }}
       - run: .ci/run
         env:
-          CI_TARGETS: ${{ matrix.targets }} RACE=-race TEST_FLAGS=-shuffle=1
+          CI_TARGETS: ${{ inputs.targets }}
 
   # The command also runs on these systems, and must make the same packages there as on Linux.
   client:

@@ -12,9 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [compat, soak, chaos, experiments-short, vulncheck]
-        include:
-          - {name: shuffled, targets: test integration RACE=-race TEST_FLAGS=-shuffle=on}
+        name: [ci-full, compat, soak, chaos, experiments-short, vulncheck]
     runs-on: ubuntu-24.04
     timeout-minutes: 200
     container:
@@ -30,7 +28,7 @@ jobs:
           cache: ${{ matrix.name }}
       - run: .ci/run
         env:
-          CI_TARGETS: ${{ matrix.targets || matrix.name }}
+          CI_TARGETS: ${{ matrix.name }}
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v7
         with:

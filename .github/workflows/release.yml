@@ -10,6 +10,8 @@ jobs:
     permissions:
       contents: read
     uses: ./.github/workflows/ci.yml
+    with:
+      targets: ci-full
 
   # It restores no cache, so that no other run can influence a release.
   build:
