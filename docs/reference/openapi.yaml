@@ -4527,6 +4527,10 @@ components:
         etcd: {type: [array, 'null'], items: {$ref: '#/components/schemas/EtcdHealth'}}
         streams: {type: [array, 'null'], items: {$ref: '#/components/schemas/StreamHealth'}}
         nats_embedded: {type: boolean}
+        nats_remarks:
+          type: object
+          additionalProperties: {type: array, items: {$ref: '#/components/schemas/Remark'}}
+          description: Damaged data and differing replicas of the embedded NATS servers, by machine.
         coordinators: {type: [array, 'null'], items: {$ref: '#/components/schemas/CoordinatorHealth'}}
         zones: {type: [array, 'null'], items: {$ref: '#/components/schemas/ZoneStatus'}}
         unisolated:

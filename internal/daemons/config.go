@@ -68,6 +68,8 @@ type StoreConfig struct {
 	NoRepair bool `koanf:"-"`
 	// Disks are those of the embedded NATS servers. With external ones, it is nil.
 	Disks servers.Disks `koanf:"-"`
+	// Inspect checks the data of the embedded NATS servers for "rubato doctor". With external ones, it is nil.
+	Inspect servers.Inspector `koanf:"-"`
 }
 
 func (c *StoreConfig) validate() error {

@@ -147,6 +147,7 @@ func (c *Cluster) Err() error { return c.Servers.Err() }
 
 func (c *Cluster) start(ctx context.Context, o Options) error {
 	o.Global.Store.Disks, o.Zone.Store.Disks, o.Node.Store.Disks = c.Servers.Disks, c.Servers.Disks, c.Servers.Disks
+	o.Zone.Store.Inspect = c.Servers.Inspect
 	if err := c.startGlobals(ctx, o); err != nil {
 		return err
 	}

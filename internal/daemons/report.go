@@ -56,6 +56,9 @@ func (z *Zone) report(ctx context.Context) any {
 	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
 	queries.Go(func() { sources = z.querySources(ctx, r) })
 	queries.Go(func() { r.Access = z.accessReport(ctx) })
+	if inspect := z.cfg.Store.Inspect; inspect != nil {
+		queries.Go(func() { r.NATSRemarks = inspect(ctx) })
+	}
 	queries.Wait()
 	for name, err := range map[string]error{
 		"candidates": candidates, "coordinators": coordinators, "nodes": nodes, "sources": sources,

@@ -54,6 +54,7 @@ var layers = []struct {
 		"zonesched", "zonesched/*", "zonesched/internal/*", "coordinator", "coordinator/catalog", "nodeagent",
 		"messaging", "membership", "source", "source/batch",
 		"objectstore", "sandbox", "sandbox/process/runtimes", "sandbox/internal/*", "gateway/internal/*",
+		"daemons/servers/fsck",
 	}},
 	{layerLearner, []string{"learner", "meter", "broker", "switchback"}},
 	{layerNouns, []string{"api", "api/*", "base/*", "artifact/*", "daemons/cmdline", "setting", "lint"}},
@@ -181,7 +182,7 @@ var technology = []struct {
 	{"github.com/nats-io/nats.go", []string{
 		"messaging/natsbus", "objectstore/jsstore", "zonesched/asyncq", "daemons", "daemons/servers", "cli/setup",
 		"cli/backup", "bench", "base/dedup", "testkit/natstest", "cmd/*", "test/*",
-		"broker/natsbroker", "broker/spool",
+		"broker/natsbroker", "broker/spool", "daemons/servers/fsck",
 	}},
 	{"github.com/twmb/franz-go", []string{"broker/kafkabroker", "bench", "cmd/*", "test/*"}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},

@@ -108,6 +108,10 @@ var faults = []fault{
 		},
 	},
 	{
+		name: "damaged-disk", title: "three machines restart with a damaged disk, one after another",
+		options: options{site: true}, inject: damageDisks,
+	},
+	{
 		name: "rolling-restart", title: "all schedulers restart, one after another", none: true,
 		inject: func(c *cluster, l *load) error { return restartAll(c, l) },
 	},

@@ -69,6 +69,9 @@ func TestFindings(t *testing.T) {
 				"does not respond",
 			"2 schedulers", "2 of 3 nodes",
 		}, 1},
+		{"damaged replica", func(g []gatewayResponse) {
+			g[b].Report.NATSRemarks = map[string][]wire.Remark{"c": {{Urgent: true, Problem: "lacks messages"}}}
+		}, nil, []string{"PROBLEM  NATS server c: lacks messages", "2 of 3 NATS servers"}, 1},
 		{"same fault twice", func(g []gatewayResponse) {
 			g[b].Report.Nodes[0].HealthCheck.Remarks, g[0].Report.HealthCheck.Remarks = remark, remark
 		}, nil, []string{"WARNING  node edge/a, scheduler edge/a: the disk is full\n         make room\n"}, 1},

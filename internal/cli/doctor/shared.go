@@ -31,6 +31,9 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 			}
 		}
 		c.servers(g.Report.Streams)
+		for _, machine := range slices.Sorted(maps.Keys(g.Report.NATSRemarks)) {
+			c.remarks(c.part("NATS server", machine), g.Report.NATSRemarks[machine])
+		}
 		for i := range g.Report.Streams {
 			if s := &g.Report.Streams[i]; !seen[s.Name] {
 				seen[s.Name] = s.Error == ""

@@ -57,6 +57,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		sc := servers.Config{
 			Dir: filepath.Join(cfg.Dir, "servers"), Listen: cfg.Listen, Name: cfg.Name, Peers: cfg.Servers,
 			Ports: cfg.Ports.Ports, TLS: cfg.TLS(), Accounts: cfg.file(FileAccounts), Domain: cfg.Site,
+			OnDamage: cfg.OnDamage, Waiting: func(reason string) { state.waiting.Store(&reason) },
 		}
 		if cfg.Site != "" {
 			sc.Hub = servers.Hub{Addresses: cfg.Hub, Credentials: cfg.file(FileHub)}
@@ -84,6 +85,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		defer stop()
 	}
 	cfg.Coordinator.Store.Disks, cfg.Scheduler.Store.Disks, cfg.Node.Store.Disks = disks, disks, disks
+	cfg.Scheduler.Store.Inspect = servers.Config{Peers: cfg.Servers, Ports: cfg.Ports.Ports, TLS: cfg.TLS()}.Inspect
 	parts := cfg.parts(log)
 	state.parts.Store(&parts)
 	drain := max(cfg.Scheduler.Zone.DrainTimeout, cfg.Node.Node.DrainTimeout)

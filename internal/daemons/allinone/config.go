@@ -58,6 +58,8 @@ type Config struct {
 	Listen string            `koanf:"listen" doc:"IP address to bind (default: address, or 0.0.0.0 if that is a name)"`
 	Log    daemons.LogConfig `koanf:"log"`
 	Ports  Ports             `koanf:"ports"`
+	// OnDamage is meant for one start. See servers.DamageWait.
+	OnDamage string `koanf:"on_damage" doc:"for damaged NATS data: wait for intact replicas, replace it now, or salvage"`
 	// Store must be equal on all machines.
 	Store daemons.StoreConfig `koanf:"store"`
 
@@ -105,9 +107,10 @@ const (
 func DefaultConfig() Config {
 	c := Config{
 		Zone: "main", Tier: "core", Region: "local", Roles: []string{RoleScheduler, RoleNode},
-		Log:   daemons.LogConfig{Level: "info", Format: "text"},
-		Ports: Ports{Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090},
-		Store: daemons.DefaultStores(), Coordinator: daemons.DefaultGlobalConfig(), Scheduler: daemons.DefaultZoneConfig(),
+		OnDamage: servers.DamageWait,
+		Log:      daemons.LogConfig{Level: "info", Format: "text"},
+		Ports:    Ports{Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090},
+		Store:    daemons.DefaultStores(), Coordinator: daemons.DefaultGlobalConfig(), Scheduler: daemons.DefaultZoneConfig(),
 		Node: daemons.DefaultNodeConfig(), Models: gateway.ModelsConfig{Tenant: FirstTenant},
 	}
 	// JetStream reserves these sizes, and a machine of a small site has a small disk.
@@ -260,6 +263,8 @@ func (c *Config) Validate() error {
 	for _, r := range c.Roles {
 		v.Require(r == RoleScheduler || r == RoleNode, "roles: %q: want %s or %s", r, RoleScheduler, RoleNode)
 	}
+	v.Require(slices.Contains([]string{servers.DamageWait, servers.DamageReplace, servers.DamageSalvage}, c.OnDamage),
+		"on_damage %q: want wait, replace or salvage", c.OnDamage)
 	c.checkSite(&v)
 	v.Require(len(c.Roles) > 0 || c.Serves() || len(c.Attach) > 0,
 		"roles: this machine has nothing to do: want %s, %s or both", RoleScheduler, RoleNode)

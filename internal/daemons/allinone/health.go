@@ -21,6 +21,8 @@ type health struct {
 	stopping <-chan struct{}
 	// parts is nil while the machine waits for its NATS and etcd servers.
 	parts atomic.Pointer[[]*part]
+	// waiting is the reason for that wait, if it is damaged data.
+	waiting atomic.Pointer[string]
 }
 
 // ready fails unless all parts run, and those that take calls are ready. Calls do not need a coordinator.
@@ -31,6 +33,9 @@ func (h *health) ready() error {
 	default:
 	}
 	parts := h.parts.Load()
+	if reason := h.waiting.Load(); parts == nil && reason != nil {
+		return errors.New(*reason)
+	}
 	if parts == nil {
 		return errors.New("waiting for the other servers: the first start needs all, later ones a majority")
 	}

@@ -34,6 +34,8 @@ type Report struct {
 	Streams    []Stream `json:"streams"`
 	// Embedded: NATS runs in this process, and so writes each message to disk before it acknowledges it.
 	Embedded bool `json:"nats_embedded"`
+	// NATSRemarks are the problems with the data of embedded NATS servers, by machine.
+	NATSRemarks map[string][]wire.Remark `json:"nats_remarks,omitempty"`
 	// Coordinators is empty if they have no leader. Zones are the coordinators' zones.
 	Coordinators []globald.Replica        `json:"coordinators"`
 	Zones        []coordinator.ZoneStatus `json:"zones"`

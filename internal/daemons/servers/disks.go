@@ -84,8 +84,9 @@ func PollDisks(peers map[string]string, ports Ports, files ops.TLSFiles) (_ Disk
 	for i, name := range slices.Sorted(maps.Keys(peers)) {
 		polling.Go(func() {
 			for range tasks.Poll(ctx, pollInterval) {
-				disk := fetchDisk(ctx, h, "https://"+address(peers[name], ports.Etcd)+diskPath)
-				disk.Machine = name
+				disk := Disk{Machine: name} // releases up to 0.4.0 do not tell, and count as SpaceEnough
+				_, err := getJSON(ctx, h, "https://"+address(peers[name], ports.Etcd)+diskPath, &disk)
+				disk.Down = err != nil
 				mu.Lock()
 				all[i] = disk
 				mu.Unlock()
@@ -100,16 +101,16 @@ func PollDisks(peers map[string]string, ports Ports, files ops.TLSFiles) (_ Disk
 	return disks, func() { cancel(); polling.Wait(); h.CloseIdleConnections() }, nil
 }
 
-func fetchDisk(ctx context.Context, h *http.Client, url string) (disk Disk) {
+// getJSON decodes a response into v. found is false for the 404 of an older release, and err is set without a response.
+func getJSON(ctx context.Context, h *http.Client, url string, v any) (found bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return Disk{Down: true}
+		return false, err
 	}
 	resp, err := h.Do(req)
 	if err != nil {
-		return Disk{Down: true}
+		return false, err
 	}
 	defer resp.Body.Close()
-	_ = json.NewDecoder(resp.Body).Decode(&disk) // releases up to 0.4.0 respond with 404, and count as SpaceEnough
-	return disk
+	return resp.StatusCode == http.StatusOK && json.NewDecoder(resp.Body).Decode(v) == nil, nil
 }

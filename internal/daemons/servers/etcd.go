@@ -77,7 +77,9 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(s.failure.etcdLog())
 	// Otherwise any web page that is opened on this machine could read and write as JSON.
 	c.EnableGRPCGateway = false
-	c.UserHandlers = map[string]http.Handler{diskPath: http.HandlerFunc(s.serveDisk)}
+	c.UserHandlers = map[string]http.Handler{
+		diskPath: http.HandlerFunc(s.serveDisk), statePath: http.HandlerFunc(s.serveState),
+	}
 	if len(cfg.Peers) < 2 {
 		// A single member can have a short election timeout. With a longer one, a lease of 2 s would live longer.
 		c.TickMs, c.ElectionMs = 100, 500

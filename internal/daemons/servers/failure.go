@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -146,11 +147,18 @@ func (f *failure) repeated(what string, now time.Time) bool {
 	return false
 }
 
-// Warnf notices a full disk, since a stream or its raft log that cannot be opened is only a warning.
+// Warnf treats warnings like errors: lost messages, or a stream that cannot be opened, are only a warning.
 func (l natsLog) Warnf(format string, args ...any) {
-	if isNoSpace(fmt.Sprintf(format, args...)) {
+	what := fmt.Sprintf(format, args...)
+	if !slices.ContainsFunc(routineWarnings, func(w string) bool { return strings.HasPrefix(what, w) }) {
 		l.Errorf(format, args...)
 	}
+}
+
+// routineWarnings are logged by a healthy server at each start or shutdown.
+var routineWarnings = []string{
+	"Temporary storage directory", "JetStream initiating meta leader transfer", "Waiting for routing",
+	"Metalayer blocking snapshot",
 }
 
 func (natsLog) Noticef(string, ...any) {}

@@ -96,6 +96,14 @@ func TestTheSameErrorIsLoggedOnceAMinute(t *testing.T) {
 	}
 }
 
+func TestWarningsOfNATSAreLogged(t *testing.T) {
+	log, lines := logtest.New()
+	natsLog{newFailure("/data", log)}.Warnf("Filestore [%s] could not locate msg block %d", "jobs", 7)
+	if len(lines) != 1 || !strings.Contains(<-lines, "could not locate msg block 7") {
+		t.Error("the warning is not in the log")
+	}
+}
+
 // A NATS server that stores nothing more says so as an error: calls with large payloads fail until it starts again.
 func TestDisabledStorageIsAnError(t *testing.T) {
 	log, lines := logtest.New()

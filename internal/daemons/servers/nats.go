@@ -99,6 +99,9 @@ func natsOptions(cfg Config) (*server.Options, error) {
 	c := &o.Cluster
 	c.Name, c.Host, c.Port = "rubato", cfg.Listen, cfg.Ports.NATSPeers
 	c.Advertise = address(cfg.Peers[cfg.Name], cfg.Ports.NATSPeers)
+	// While the route to a silent server is open, that server gets its share of the reads. By default that is a minute.
+	c.PingInterval = cmp.Or(c.PingInterval, o.PingInterval, linkPing)
+	c.MaxPingsOut = cmp.Or(c.MaxPingsOut, o.MaxPingsOut, linkMissed)
 	for name, addr := range cfg.Peers {
 		if name != cfg.Name {
 			o.Routes = append(o.Routes, &url.URL{Scheme: "nats-route", Host: address(addr, cfg.Ports.NATSPeers)})

@@ -9,6 +9,14 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
 
+func TestRoutesHaveFastPingsWithoutSites(t *testing.T) {
+	o, err := natsOptions(Config{Name: "a", Peers: threePeers})
+	must(t, err)
+	if c := o.Cluster; c.PingInterval != linkPing || c.MaxPingsOut != linkMissed {
+		t.Errorf("a route closes after %d pings, one every %v", c.MaxPingsOut, c.PingInterval)
+	}
+}
+
 // JetStream refuses a stream if the limits of all streams together exceed its own, however little they hold.
 func TestStreamsOfAllZonesFit(t *testing.T) {
 	s, err := Start(t.Context(), Loopback(t.TempDir()), silent)

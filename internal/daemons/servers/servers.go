@@ -11,12 +11,15 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
 
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/daemons/servers/fsck"
 )
 
 // Config describes the servers of one machine.
@@ -39,6 +42,10 @@ type Config struct {
 	Domain string
 	// Hub makes these servers those of a site that can lose its link to the hub.
 	Hub Hub
+	// OnDamage says what happens to damaged NATS data at the start. Empty means DamageWait.
+	OnDamage string
+	// Waiting, if set, is called with the reason while Start keeps NATS stopped because of damage.
+	Waiting func(reason string) `json:"-"`
 }
 
 func (c *Config) natsDir() string { return filepath.Join(c.Dir, "nats") }
@@ -65,32 +72,42 @@ type Servers struct {
 	NATSURL string
 	EtcdURL string
 
+	cfg     Config
 	etcd    *embed.Etcd
 	failure *failure
 	machine string // its name in errors
 	disk    disk
 	watcher *tasks.Group
+	problem atomic.Pointer[wire.Remark] // damage that is not dealt with; usually nil
 }
 
 // startTimeout limits the start of each server, without the wait for other machines.
 const startTimeout = 20 * time.Second
 
 // Start starts both servers. With Peers it returns when etcd has a majority; until then it waits for other machines.
+// With damaged NATS data, it also waits until the other replicas can replace it.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) {
 	if err := os.MkdirAll(cfg.natsDir(), 0o700); err != nil {
 		return nil, fmt.Errorf("servers: %w", err)
 	}
 	s := &Servers{
-		NATS: &NATS{}, failure: newFailure(cfg.Dir, log), machine: cfg.Name,
+		NATS: &NATS{}, cfg: cfg, failure: newFailure(cfg.Dir, log), machine: cfg.Name,
 		disk: disk{dir: cfg.natsDir(), log: log}, watcher: tasks.NewGroup(),
 	}
 	if host, err := os.Hostname(); err == nil && len(cfg.Peers) == 0 {
 		s.machine = host
 	}
 	s.disk.manageReserve()
-	err := s.startNATS(cfg)
+	err := s.repairStore(ctx, cfg, log)
+	if err != nil {
+		err = fmt.Errorf("servers check NATS data: %w", err)
+	} else {
+		err = s.startNATS(cfg)
+	}
 	if err == nil {
 		s.watcher.Go(func() { s.watchDisk(s.watcher.Ctx, cfg, log) })
+	}
+	if err == nil && s.etcd == nil {
 		err = s.startEtcd(ctx, cfg, log)
 	}
 	if err != nil {
@@ -131,7 +148,14 @@ func (s *Servers) Stop() {
 		case <-time.After(brokenTimeout):
 		}
 	}
+	ns := s.NATS.current.Load()
+	storing := ns != nil && ns.Running() && ns.JetStreamEnabled()
 	s.NATS.stop()
+	if storing && !s.failure.noSpace.Load() { // a failed write may have left a part of a record
+		if err := fsck.Seal(s.cfg.storeDir()); err != nil {
+			s.failure.log.Warn("the next start checks the NATS data as after a crash", "err", err)
+		}
+	}
 }
 
 // brokenTimeout is how long Stop waits for etcd after a fatal error.
