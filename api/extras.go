@@ -52,6 +52,8 @@ type Extras struct {
 	PathPrefix bool `msgpack:"pfx,omitempty" json:"path_prefix,omitempty"`
 	// NoPrewarm keeps zones from starting the function's sandboxes ahead of predicted and scheduled calls.
 	NoPrewarm bool `msgpack:"npw,omitempty" json:"no_prewarm,omitempty"`
+	// NoReplace keeps nodes from replacing sandboxes whose calls fail, for state in their memory or in /tmp.
+	NoReplace bool `msgpack:"nrp,omitempty" json:"no_replace,omitempty"`
 	// Named lists settings that the owner has chosen, although "rubato deploy" can detect them, like "command". That
 	// command keeps them in the next version, and detects the others again. Nothing else reads the list.
 	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`

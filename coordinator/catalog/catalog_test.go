@@ -221,7 +221,7 @@ func TestUnreadableCommandChangesNothing(t *testing.T) {
 // not known is one too: a replica that skipped it would become another catalog.
 func TestVersions(t *testing.T) {
 	newest := function("t", "f")
-	newest.PathPrefix = true
+	newest.NoReplace = true
 	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, Controls: &api.Controls{Private: true}})
 	if err != nil {
 		t.Fatal(err)

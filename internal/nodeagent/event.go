@@ -29,7 +29,7 @@ const (
 	// (its last output).
 	EvStarted
 	// EvExecuted: ActExec completed. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams, Broken,
-	// ServerError, NotDelivered, Took, Body, S3, Download.
+	// Status, NotDelivered, Took, Body, S3, Download.
 	EvExecuted
 	// EvWorking: the function returned a result some time ago, but still works. Sandbox, Run (that call). EvReady
 	// follows.
@@ -99,8 +99,7 @@ type Event struct {
 	HTTP        *api.HTTPResponse
 	Streams     bool // Result is only the beginning; EvStreamClosed follows
 	Broken      bool
-	// ServerError: the result is an HTTP response with a status of 500 or more.
-	ServerError bool
+	Status      StatusClass
 	// NotDelivered: the function never received the call. Its sandbox had died before (Broken), or it still worked on
 	// the previous call.
 	NotDelivered bool

@@ -11,7 +11,7 @@ import (
 // The node cannot tell that from bad input or an outage. These limits keep both from causing many starts.
 const (
 	// maxFailures is how many calls in a row must fail.
-	maxFailures = 3
+	maxFailures = 10
 	// replaceInterval is the least time between two replacements of one version's sandboxes.
 	replaceInterval = time.Second
 	// A sandbox that starts after a replacement is not replaced for minGrace. That doubles with each generation up to
@@ -19,10 +19,21 @@ const (
 	minGrace, maxGrace = 30 * time.Second, 16 * time.Minute
 )
 
+// StatusClass is what the HTTP status of a result says about its sandbox.
+type StatusClass uint8
+
+// The classes.
+const (
+	StatusHealthy     StatusClass = iota // below 500, or no HTTP response
+	StatusRetryLater                     // 503 with Retry-After: deliberate, so neither a success nor a failure
+	StatusServerError                    // any other status of 500 or more
+)
+
 // health is the record of one sandbox's calls.
 type health struct {
 	createdAt time.Time
 	grace     time.Duration
+	exempt    bool // its function has NoReplace
 	succeeded bool
 	failures  int  // since the last success
 	bypassed  bool // a retry has started another sandbox because of it
@@ -40,7 +51,7 @@ type replacement struct {
 // allow reports whether another sandbox may start in place of s now, and if so, records that.
 func (all replacements) allow(now time.Time, s *sandboxState) bool {
 	h, last := &s.health, all[s.fnKey]
-	if !h.succeeded || now.Sub(h.createdAt) < h.grace || now.Sub(last.at) < replaceInterval {
+	if h.exempt || !h.succeeded || now.Sub(h.createdAt) < h.grace || now.Sub(last.at) < replaceInterval {
 		return false
 	}
 	all[s.fnKey] = replacement{now, min(max(2*h.grace, last.grace, minGrace), maxGrace)}
@@ -53,10 +64,11 @@ func (all replacements) expire(now time.Time) {
 
 // recordResult notes how a call has completed in s. It drains s after repeated failures. Timeouts do not count: any
 // caller can cause them with a short deadline.
-func (n *Node) recordResult(now time.Time, s *sandboxState, o api.Outcome, serverError bool) {
+func (n *Node) recordResult(now time.Time, s *sandboxState, o api.Outcome, status StatusClass) {
 	switch h := &s.health; {
 	case s.single || s.model != "" || h.draining:
-	case o == api.OutcomeOK && !serverError:
+	case o == api.OutcomeOK && status == StatusRetryLater:
+	case o == api.OutcomeOK && status == StatusHealthy:
 		h.succeeded, h.failures = true, 0
 	case o == api.OutcomeOK, o == api.OutcomeFunctionError, o == api.OutcomeCrash:
 		h.failures++

@@ -52,17 +52,19 @@ var failure = Event{Outcome: api.OutcomeFunctionError, Code: api.CodeFunction}
 
 func TestAFailingSandboxIsReplaced(t *testing.T) {
 	for name, c := range map[string]struct {
-		result           Event
-		single, replaced bool
+		result                      Event
+		single, noReplace, replaced bool
 	}{
 		"errors":          {result: failure, replaced: true},
-		"status 500":      {result: Event{ServerError: true}, replaced: true},
+		"status 500":      {result: Event{Status: StatusServerError}, replaced: true},
+		"Retry-After":     {result: Event{Status: StatusRetryLater}},
+		"turned off":      {result: failure, noReplace: true},
 		"cancellations":   {result: Event{Outcome: api.OutcomeCanceled}},
 		"timeouts":        {result: Event{Outcome: api.OutcomeTimeout}},
 		"a single server": {result: failure, single: true},
 	} {
-		b := newFailingBed(t, func(m *wire.Run) { m.Fn.SingleServer = c.single })
-		for i := range maxFailures {
+		b := newFailingBed(t, func(m *wire.Run) { m.Fn.SingleServer, m.Fn.NoReplace = c.single, c.noReplace })
+		for i := range 10 {
 			if b.call(c.result) != 1 {
 				t.Errorf("%s: replaced after %d failures", name, i)
 			}
@@ -70,6 +72,17 @@ func TestAFailingSandboxIsReplaced(t *testing.T) {
 		if replaced := b.call(Event{}) != 1; replaced != c.replaced || len(b.n.pool.all) != 1 {
 			t.Errorf("%s: replaced: %v; %d sandboxes", name, replaced, len(b.n.pool.all))
 		}
+	}
+}
+
+func TestDeliberateRejectionsDoNotHideFailures(t *testing.T) {
+	b := newFailingBed(t, nil)
+	for range maxFailures {
+		b.call(Event{Status: StatusRetryLater})
+		b.call(failure)
+	}
+	if b.call(Event{}) == 1 {
+		t.Error("it was not replaced")
 	}
 }
 
@@ -92,7 +105,7 @@ func TestAReplacedServerFinishesItsCallsAndStreams(t *testing.T) {
 }
 
 func TestCallsAvoidAFailingSandbox(t *testing.T) {
-	b := newFailingBed(t, nil)
+	b := newFailingBed(t, func(m *wire.Run) { m.Fn.NoReplace = true }) // even then
 	b.begin("busy")
 	b.call(Event{})
 	b.finish("busy", 1)
@@ -120,7 +133,7 @@ func TestARetryStartsAnotherSandboxOnce(t *testing.T) {
 func TestFailuresCauseFewStarts(t *testing.T) {
 	for name, c := range map[string]struct{ oneGoodIn, starts int }{
 		"it fails everywhere": {math.MaxInt, 2},
-		"bad input":           {5, 9}, // at first, and after 0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5 and 47.5 minutes
+		"bad input":           {maxFailures + 2, 9}, // at first, and after 0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5 and 47.5 minutes
 	} {
 		b := newFailingBed(t, nil)
 		for i := 1; b.now.Sub(t0) < time.Hour; i++ {

@@ -425,7 +425,7 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 		sb.idleAt = now
 	default:
 		if !ev.NotDelivered {
-			n.recordResult(now, sb, o, ev.ServerError)
+			n.recordResult(now, sb, o, ev.Status)
 		}
 		out = n.idle(now, sb, out)
 	}
@@ -444,7 +444,7 @@ func (n *Node) executed(now time.Time, ev *Event, out []Action) []Action {
 	}
 	if c.FetchedBytes += ev.S3.DownloadedBytes; ev.Streams {
 		c.Streams, c.Exchange = true, r.m.Exchange
-		if n.openStream(r, sb, c, ev.ServerError); metered {
+		if n.openStream(r, sb, c, ev.Status); metered {
 			n.streams[c.ID].billed = new(billed(r.m, now))
 		}
 		if r.stopping { // the shell may have seen ActStop too late

@@ -149,7 +149,7 @@ func (n *Node) claim(now time.Time, r *run, out []Action) ([]Action, bool) {
 	sb := n.newSandbox(r.fnKey, r.m.Fn.Artifact)
 	sb.memMB, sb.peakMB, sb.minWarm = r.m.Fn.MemoryMB, r.m.PeakMB, r.m.Fn.MinWarm > 0
 	sb.concurrency, sb.warmShare, sb.single = r.m.Fn.CallsPerSandbox(), r.m.WarmShare, r.m.Fn.SingleServer
-	sb.health = health{createdAt: now, grace: n.replaced[r.fnKey].grace}
+	sb.health = health{createdAt: now, grace: n.replaced[r.fnKey].grace, exempt: r.m.Fn.NoReplace}
 	if r.m.Staged {
 		sb.staged = r.m.Fn.Fingerprint()
 	}

@@ -21,7 +21,7 @@ type stream struct {
 	head          *api.HTTPResponse
 	gpuFrom       float64
 	billed        *ongoing
-	serverError   bool // as in Event
+	status        StatusClass
 	waits         bool // it has been idle, even if it had to keep its slot
 }
 
@@ -29,12 +29,12 @@ type stream struct {
 const retireGrace = 30 * time.Second
 
 // openStream takes over the slot of r, which has just completed with c.
-func (n *Node) openStream(r *run, sb *sandboxState, c *wire.Completion, serverError bool) {
+func (n *Node) openStream(r *run, sb *sandboxState, c *wire.Completion, status StatusClass) {
 	early := *c
 	early.Result, early.HTTP = nil, nil
 	n.streams[c.ID] = &stream{
 		sb: sb, slot: n.occupyAfter(r.since, sb, r.m), web: r.m.Fn.Web != nil, exchange: r.m.Exchange, early: &early,
-		head: c.HTTP, gpuFrom: r.gpuFrom, serverError: serverError,
+		head: c.HTTP, gpuFrom: r.gpuFrom, status: status,
 	}
 	n.streams[c.ID].slot.measured = r.measured
 	sb.streams++
@@ -78,7 +78,7 @@ func (n *Node) streamClosed(now time.Time, ev *Event, out []Action) []Action {
 		n.chargeIdleConns(now, sb, 0)
 	}
 	if !s.waits { // idle connections time out in healthy servers too
-		n.recordResult(now, sb, ev.Outcome, s.serverError)
+		n.recordResult(now, sb, ev.Outcome, s.status)
 	}
 	cutOff := ev.Outcome == api.OutcomeTimeout || ev.Outcome == api.OutcomeCanceled
 	switch {

@@ -156,6 +156,10 @@ var Versioned = []*Setting{
 		Help: "do not start sandboxes ahead of predicted or scheduled calls",
 	},
 	{
+		Key: "no-replace", Field: "NoReplace", Log: 7, Label: "Replacement of failing sandboxes", On: "off",
+		Help: "do not replace a sandbox after ten failed calls in a row",
+	},
+	{
 		Key: "no-sketch", Field: "NoSketch", Log: 4, Label: "Request sketches", On: "off",
 		Help: "do not use request routes and arguments to predict run times",
 	},

@@ -44,7 +44,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 		if ready {
 			began := time.Now()
 			ev, body = s.invoke(ctx, m, b, began, deadline)
-			ev.ServerError = isServerError(&ev)
+			ev.Status = statusClass(&ev)
 			s.keepIfFailed(m, boxID, began, &ev)
 		}
 		ev.ID, ev.Sandbox = callID, boxID

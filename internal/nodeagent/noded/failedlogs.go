@@ -1,8 +1,6 @@
 package noded
 
 import (
-	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,19 +18,8 @@ const failedSuffix = " failed"
 // outputDelay is how long after a web server's response its output still counts for the call.
 const outputDelay = 100 * time.Millisecond
 
-// serverError matches the start of a handler's result that the gateway turns into an HTTP status of 500 or more.
-var serverError = regexp.MustCompile(`"statusCode": *"?5`)
-
-// isServerError returns nodeagent.Event.ServerError.
-func isServerError(ev *nodeagent.Event) bool {
-	if ev.HTTP != nil {
-		return ev.HTTP.Status >= http.StatusInternalServerError
-	}
-	return serverError.Match(ev.Result[:min(len(ev.Result), 64)])
-}
-
 func failed(ev *nodeagent.Event) bool {
-	return ev.ServerError || ev.HTTP == nil && ev.Code != api.CodeOK && ev.Code != api.CodeCanceled
+	return ev.Status != nodeagent.StatusHealthy || ev.HTTP == nil && ev.Code != api.CodeOK && ev.Code != api.CodeCanceled
 }
 
 // keepIfFailed keeps the output of a failed call. A web server's output belongs to no call, so this keeps all that its

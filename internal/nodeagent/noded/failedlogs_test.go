@@ -39,8 +39,32 @@ func TestWhichCallsHaveFailed(t *testing.T) {
 		{HTTP: &api.HTTPResponse{Status: 503}}: true, {HTTP: &api.HTTPResponse{Status: 404}}: false,
 		{Result: []byte(`{"statusCode": 500}`)}: true, {Result: []byte(`{"statusCode":200}`)}: false,
 	} {
-		if ev.ServerError = isServerError(ev); failed(ev) != want {
+		if ev.Status = statusClass(ev); failed(ev) != want {
 			t.Errorf("%+v: want %v", ev, want)
+		}
+	}
+}
+
+func TestOnlyA503WithRetryAfterIsDeliberate(t *testing.T) {
+	t.Parallel()
+	later := api.HTTPHeader{"Retry-After": {"1"}}
+	for want, events := range map[nodeagent.StatusClass][]nodeagent.Event{
+		nodeagent.StatusRetryLater: {
+			{HTTP: &api.HTTPResponse{Status: 503, Header: later}},
+			{Result: []byte(`{"statusCode": 503, "headers": {"retry-after": 1}}` + "\x00a streamed body")},
+			{Result: []byte(`{"statusCode": "503", "multiValueHeaders": {"Retry-After": ["1"]}}`)},
+		},
+		nodeagent.StatusServerError: {
+			{HTTP: &api.HTTPResponse{Status: 503}},
+			{HTTP: &api.HTTPResponse{Status: 500, Header: later}},
+			{Result: []byte(`{"statusCode": 503, "body": "Retry-After"}`)},
+			{Result: []byte(`{"statusCode": 500, "headers": {"Retry-After": "1"}}`)},
+		},
+	} {
+		for _, ev := range events {
+			if got := statusClass(&ev); got != want {
+				t.Errorf("%+v %q: class %d, want %d", ev.HTTP, ev.Result, got, want)
+			}
 		}
 	}
 }
