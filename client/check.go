@@ -13,3 +13,12 @@ func (c *Client) DeployFastChecked(
 	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{"check": {"true"}, "fast": {"true"}})
 	return out.Version, out.Warnings, err
 }
+
+// DeployCheckedCold is DeployChecked, but discards the sandboxes of the check. So no call sees what the function read
+// before its deployment. Daemons of 0.6.0 keep them.
+func (c *Client) DeployCheckedCold(
+	ctx context.Context, f Function, idempotencyKey string,
+) (version uint64, warnings []string, err error) {
+	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{"check": {"true"}, "discard": {"true"}})
+	return out.Version, out.Warnings, err
+}

@@ -66,7 +66,7 @@ const (
 	EvCopied
 	// EvStage: start sandboxes of a version that is about to be deployed; Inspector.Staged has the outcome. Repeat it
 	// until then. ID names the deployment, and Functions has the version. Without Functions, the deployment was aborted.
-	// FastCheck is passed to the nodes.
+	// FastCheck and Discard are passed to the nodes.
 	EvStage
 	// EvSecrets: secrets were set or deleted, or this scheduler's keys have changed. Secrets.
 	EvSecrets
@@ -110,6 +110,7 @@ type Event struct {
 	GrantEpoch api.Epoch
 	Resumed    bool
 	FastCheck  bool
+	Discard    bool
 	HeldFor    time.Duration
 	Held       []zoneview.HeldCall
 	Err        error

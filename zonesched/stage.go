@@ -19,6 +19,7 @@ type stage struct {
 	id      string // of the deployment
 	f       *function
 	fast    bool      // see wire.Run.FastCheck
+	discard bool      // see wire.Run.Discard
 	want    int       // sandboxes
 	askedAt time.Time // of the last EvStage
 	beganAt time.Time
@@ -69,7 +70,7 @@ func (z *Zone) stage(now time.Time, ev *Event, out []Action) []Action {
 			return out
 		}
 		s = z.prewarms.newStage(now, ev.ID, ev.Functions[0])
-		s.fast = ev.FastCheck
+		s.fast, s.discard = ev.FastCheck, ev.Discard
 		z.prewarms.stages = append(z.prewarms.stages, s)
 	}
 	if s.askedAt = now; s.view.State != zoneview.StageStarting {
@@ -142,7 +143,10 @@ func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 		run := out[len(out)-1].Run
 		// The deployment gives up first, and cancels the start.
 		run.Staged, run.TimeoutMs = true, (zoneview.StageTimeout + stageLease).Milliseconds()
-		run.FastCheck = s.fast
+		run.FastCheck, run.Discard = s.fast, s.discard
+		if s.discard {
+			s.f.h.gone = "" // the first call still counts as the version's first start
+		}
 	}
 	switch {
 	case starting > 0:

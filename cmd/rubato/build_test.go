@@ -4,8 +4,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 )
@@ -63,4 +65,33 @@ func TestTheFirstVersionIsDeployedWithAWarningIfItCannotStart(t *testing.T) {
 		!strings.Contains(errs, "warning: f is deployed, but it did not start") || !strings.Contains(errs, "not_listed") {
 		t.Errorf("exit code %d:\n%s%s", code, out, errs)
 	}
+	_, errs, code = asTenant(t, "first-version", "deploy", "paused", dir, "--max-running", "0")
+	if code != 0 || strings.Contains(errs, "did not start") {
+		t.Errorf("with --max-running 0, exit code %d:\n%s", code, errs)
+	}
+}
+
+func TestTheFirstVersionImportsAgainForItsFirstCall(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "python3")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{
+		"app.py": "import time\nIMPORTED = time.time_ns()\ndef handler(event, context): return IMPORTED\n",
+	})
+	for _, c := range []struct {
+		name, minWarm string
+		kept          bool
+	}{{"f", "0", false}, {"f", "0", true}, {"warm", "1", true}} { // a first version, its update, and another first
+		_, errs, code := asTenant(t, "first-import", "deploy", c.name, dir, "--min-warm", c.minWarm)
+		if code != 0 {
+			t.Fatal(errs)
+		}
+		deployed := time.Now().UnixNano()
+		out, errs, _ := asTenant(t, "first-import", "invoke", c.name, "{}")
+		imported, err := strconv.ParseInt(strings.TrimSpace(out), 10, 64)
+		if err != nil || (imported < deployed) != c.kept {
+			t.Errorf("%+v: deployed at %d, imported at %s%s", c, deployed, out, errs)
+		}
+	}
+	asTenant(t, "first-import", "delete", "warm")
 }

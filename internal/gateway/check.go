@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 const (
@@ -24,22 +25,25 @@ const (
 	checkRetryInterval = 250 * time.Millisecond
 )
 
-// checkMode is the start check that a request asks for. For fast, see wire.Run.FastCheck.
-type checkMode struct{ on, fast bool }
+// checkMode is the start check that a request asks for. See wire.Run.FastCheck and wire.Run.Discard.
+type checkMode struct{ on, fast, discard bool }
 
 func checkParam(r *http.Request) (m checkMode, err error) {
 	if m.on, err = boolParam(r, "check"); err == nil {
 		m.fast, err = boolParam(r, "fast")
 	}
+	if err == nil {
+		m.discard, err = boolParam(r, "discard")
+	}
 	return m, err
 }
 
-// startCheck starts sandboxes of a version before it is deployed. If they start, they serve its first calls.
+// startCheck starts sandboxes of a version before it is deployed. Unless discarded, they serve its first calls.
 type startCheck struct {
 	zones zones
 	id    string
 	f     api.Function
-	fast  bool
+	mode  checkMode
 	sites []string // f.Sites within the limit of its tenant
 
 	mu    sync.Mutex
@@ -53,8 +57,8 @@ type startFailure struct {
 	Output string `json:"output"`
 }
 
-func newStartCheck(z zones, f *api.Function, sites []string, fast bool) *startCheck {
-	c := &startCheck{zones: z, id: rand.Text(), f: *f, fast: fast, sites: sites, views: map[string]zoneview.Stage{}}
+func newStartCheck(z zones, f *api.Function, sites []string, mode checkMode) *startCheck {
+	c := &startCheck{zones: z, id: rand.Text(), f: *f, mode: mode, sites: sites, views: map[string]zoneview.Stage{}}
 	if f.Runtime == api.RuntimeProcess {
 		c.f.HoldMemory, c.f.Isolated = true, true // as the coordinators will
 	}
@@ -129,9 +133,10 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
 
 // await returns the outcome in one zone, or the state StageStarting if ctx ends first.
 func (c *startCheck) await(ctx context.Context, zone string) zoneview.Stage {
+	req := &admin.StageRequest{ID: c.id, Function: &c.f, FastCheck: c.mode.fast, Discard: c.mode.discard}
 	var repliedAt time.Time
 	for ctx.Err() == nil {
-		v, err := c.zones.admin.Stage(ctx, zone, c.id, &c.f, c.fast)
+		v, err := c.zones.admin.StageWith(ctx, zone, req)
 		switch {
 		case err == nil && v.State != zoneview.StageStarting:
 			return v

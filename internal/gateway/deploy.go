@@ -217,7 +217,7 @@ type deployed struct {
 // commit deploys a valid function; with check only if it starts, or if no zone can test it.
 func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) (out deployed, err error) {
 	placed := s.limits.placed(f)
-	ctx, check, skipped := r.Context(), newStartCheck(s.zones, f, placed.Sites, r.check.fast), ""
+	ctx, check, skipped := r.Context(), newStartCheck(s.zones, f, placed.Sites, r.check), ""
 	if r.check.on {
 		skipped, err = check.run(ctx)
 		out.Checked = new(skipped == "")

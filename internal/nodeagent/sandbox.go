@@ -21,6 +21,7 @@ type sandboxState struct {
 	digest      string
 	model       string // its canonical name, if the sandbox is a loaded model
 	staged      uint64 // the fingerprint of its function until that is known to be deployed, see settleStaged
+	discard     bool   // see wire.Run.Discard
 	memMB       int    // as declared by its function
 	peakMB      int    // charged while it is busy; 0: memMB
 	use         use
@@ -51,7 +52,7 @@ func (s *sandboxState) idle() bool {
 
 // usable reports whether calls can be given to the sandbox. If it takes several at once, they can join its start.
 func (s *sandboxState) usable() bool {
-	return !s.health.draining && (s.up || s.model != "" || s.concurrency > 1 && s.warmShare > 0)
+	return !s.health.draining && !s.discard && (s.up || s.model != "" || s.concurrency > 1 && s.warmShare > 0)
 }
 
 // free returns how many more calls a sandbox accepts. Its calls share one core at most, since many servers cannot use
@@ -151,7 +152,7 @@ func (n *Node) claim(now time.Time, r *run, out []Action) ([]Action, bool) {
 	sb.concurrency, sb.warmShare, sb.single = r.m.Fn.CallsPerSandbox(), r.m.WarmShare, r.m.Fn.SingleServer
 	sb.health = health{createdAt: now, grace: n.replaced[r.fnKey].grace, exempt: r.m.Fn.NoReplace}
 	if r.m.Staged {
-		sb.staged = r.m.Fn.Fingerprint()
+		sb.staged, sb.discard = r.m.Fn.Fingerprint(), r.m.Discard
 	}
 	n.begin(sb, r)
 	return n.trimArtifacts(out), true
@@ -224,9 +225,9 @@ func (n *Node) dropSandbox(sb *sandboxState, out []Action) []Action {
 	return append(out, closing)
 }
 
-// idle keeps a sandbox warm, unless its artifact was dropped meanwhile, or it has drained.
+// idle keeps a sandbox warm, unless its artifact was dropped meanwhile, it has drained, or it was only a check.
 func (n *Node) idle(now time.Time, sb *sandboxState, out []Action) []Action {
-	if sb.model == "" && n.arts[sb.digest] == nil || sb.health.draining && sb.idle() {
+	if sb.model == "" && n.arts[sb.digest] == nil || sb.health.draining && sb.idle() || sb.discard {
 		return n.dropSandbox(sb, out)
 	}
 	sb.idleAt = now

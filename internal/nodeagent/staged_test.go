@@ -50,6 +50,18 @@ func TestStagedSandboxServesOnlyItsOwnVersion(t *testing.T) {
 	}
 }
 
+func TestDiscardedSandboxServesNoCall(t *testing.T) {
+	shared := func(m *wire.Run) { m.Fn.Concurrency, m.WarmShare = 4, 20 }
+	b := newBed(t, nil)
+	sb := b.stage(shared, func(m *wire.Run) { m.Discard = true })
+	b.run("early", "a", shared)
+	b.want(ActStart) // it does not join the check's start
+	b.step(Event{Kind: EvStarted, Sandbox: sb})
+	if b.want(ActClose).Sandbox != sb || b.want(ActComplete).Completion.Outcome != api.OutcomeOK {
+		t.Errorf("actions %v", b.acts)
+	}
+}
+
 func TestStagedSandboxThatDoesNotStart(t *testing.T) {
 	b := newBed(t, nil)
 	b.step(Event{Kind: EvStarted, Sandbox: b.stage(), Err: "exit 1", Outcome: api.OutcomeCrash, Result: []byte("oops")})

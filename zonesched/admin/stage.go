@@ -13,14 +13,20 @@ type StageRequest struct {
 	ID string `msgpack:"i"` // of the deployment
 	// Function is nil if the deployment was given up.
 	Function *api.Function `msgpack:"f,omitempty"`
-	// FastCheck is that of wire.Run.
+	// FastCheck and Discard are those of wire.Run.
 	FastCheck bool `msgpack:"fc,omitempty"`
+	Discard   bool `msgpack:"dsc,omitempty"`
 }
 
 // Stage starts sandboxes of a version that is not deployed yet, and waits a moment for the outcome. Call it again with
 // the same id while the state is zoneview.StageStarting.
 func (c *Client) Stage(ctx context.Context, zone, id string, f *api.Function, fast bool) (zoneview.Stage, error) {
-	arg, err := wire.Encode(&StageRequest{ID: id, Function: f, FastCheck: fast})
+	return c.StageWith(ctx, zone, &StageRequest{ID: id, Function: f, FastCheck: fast})
+}
+
+// StageWith is Stage with all options of the request.
+func (c *Client) StageWith(ctx context.Context, zone string, req *StageRequest) (zoneview.Stage, error) {
+	arg, err := wire.Encode(req)
 	if err != nil {
 		return zoneview.Stage{}, err
 	}

@@ -26,7 +26,7 @@ func (q *queries) stage(ctx context.Context, arg string) (zoneview.Stage, error)
 	if err := wire.Decode([]byte(arg), &req); err != nil {
 		return zoneview.Stage{}, err
 	}
-	ev := &zonesched.Event{Kind: zonesched.EvStage, ID: req.ID, FastCheck: req.FastCheck}
+	ev := &zonesched.Event{Kind: zonesched.EvStage, ID: req.ID, FastCheck: req.FastCheck, Discard: req.Discard}
 	if req.Function != nil {
 		if err := req.Function.Validate(); err != nil {
 			return zoneview.Stage{}, err

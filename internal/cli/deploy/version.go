@@ -43,6 +43,7 @@ func checkFor(f *client.Function, exists, skip bool) Check {
 	case skip:
 	case exists || f.Web != nil:
 		return FullCheck
+	case f.WithMaxRunning != nil && *f.WithMaxRunning == 0: // none of its code may run yet
 	case f.Package == api.PackageZip:
 		return WarningCheck
 	}
@@ -106,7 +107,7 @@ func (d *Deployer) deployAnyway(
 	}
 	check, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	version, warnings, err = d.deployChecked(check, f, FullCheck)
+	version, warnings, err = d.deployChecked(check, f, WarningCheck)
 	reason, failed := errors.AsType[NotStartedError](err)
 	if !failed && (err == nil || check.Err() == nil) {
 		return version, warnings, err == nil, err
@@ -123,8 +124,11 @@ func (d *Deployer) deployChecked(
 	ctx context.Context, f client.Function, check Check,
 ) (version uint64, warnings []string, err error) {
 	deploy := d.Client.DeployChecked
-	if check == FastCheck {
+	switch {
+	case check == FastCheck:
 		deploy = d.Client.DeployFastChecked
+	case check == WarningCheck && f.MinWarm == 0: // a script may yet fill the database that its imports read
+		deploy = d.Client.DeployCheckedCold
 	}
 	stop := tasks.Background(ctx, func(ctx context.Context) { d.showWaiting(ctx, &f) })
 	version, warnings, err = deploy(ctx, f, "")
