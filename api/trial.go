@@ -7,7 +7,7 @@ import "time"
 type TrialPlan struct {
 	// Policies has two to five policies, such as "rubato" or "fixed-delay=2s". Results are relative to the first.
 	Policies []string `json:"policies"`
-	// DurationMs is the length of the trial (default 1 h), and PeriodMs that of a policy's turn (default 30 s).
+	// DurationMs is the length of the trial (default 1 h), and PeriodMs the mean of a policy's turns (default 30 s).
 	DurationMs int64 `json:"duration_ms,omitempty"`
 	PeriodMs   int64 `json:"period_ms,omitempty"`
 	// WashoutMs is the start of each period, whose calls are not measured (default: a third of it).

@@ -62,10 +62,12 @@ type Trial struct {
 	state   State
 	changed bool // since TakeChanges
 
-	arm          int       // Own between rounds, and after an overload
-	round        []int     // the arms that follow in this round
-	roundLength  int       // periods
-	until        time.Time // end of the current period
+	arm          int           // Own between rounds, and after an overload
+	round        []int         // the arms that follow in this round
+	roundLength  int           // periods
+	length       time.Duration // of each period of this round
+	lead         time.Duration // how much earlier this round ends than if no length varied
+	until        time.Time     // end of the current period
 	measuredFrom time.Time
 	unsettled    []int // indices of periods that have ended
 	guard        guard
@@ -152,7 +154,7 @@ func (t *Trial) nextPeriod(now time.Time, load Load) {
 	s, period := &t.state, millis(t.state.Plan.PeriodMs)
 	start := t.until
 	if now.Sub(start) > period/2 { // after a failover or a pause
-		start, t.round = now, nil
+		start, t.round, t.lead = now, nil, 0
 	} else if t.arm != Own {
 		s.Periods[len(s.Periods)-1].end = now
 		t.unsettled = append(t.unsettled, len(s.Periods)-1)
@@ -163,8 +165,7 @@ func (t *Trial) nextPeriod(now time.Time, load Load) {
 	}
 	if len(t.round) == 0 {
 		round++
-		t.round = t.planRound(round, int(s.end().Sub(start)/period))
-		t.roundLength = len(t.round)
+		t.planRound(round, int((s.end().Sub(start)-t.lead)/period))
 	}
 	if len(t.round) == 0 {
 		t.arm = Own
@@ -174,7 +175,7 @@ func (t *Trial) nextPeriod(now time.Time, load Load) {
 		t.guard.begin(now, load)
 	}
 	t.arm, t.round = t.round[0], t.round[1:]
-	t.until, t.measuredFrom = start.Add(period), now.Add(millis(s.Plan.WashoutMs))
+	t.until, t.measuredFrom = start.Add(t.length), now.Add(millis(s.Plan.WashoutMs))
 	s.Periods = append(s.Periods, Period{Start: now, Arm: t.arm, Round: round, Of: t.roundLength})
 }
 
@@ -196,11 +197,11 @@ const (
 	learningRounds = 4
 )
 
-// planRound returns the arms of a round of at most so many periods, in random order.
-func (t *Trial) planRound(round, most int) []int {
+// planRound draws the order and the length of a round's periods. It plans none if they would be more than most.
+func (t *Trial) planRound(round, most int) {
 	arms := t.state.liveArms()
 	if most < len(arms) {
-		return nil
+		return
 	}
 	rng := rand.New(rand.NewPCG(uint64(t.state.Plan.Start.UnixMilli()), uint64(round)))
 	if t.state.Plan.Learn {
@@ -209,7 +210,23 @@ func (t *Trial) planRound(round, most int) []int {
 		}
 	}
 	rng.Shuffle(len(arms), func(i, k int) { arms[i], arms[k] = arms[k], arms[i] })
-	return arms
+	t.round, t.roundLength = arms, len(arms)
+	t.varyLength(most-len(arms), rng)
+}
+
+// maxLead is how many periods a trial may run ahead of a fixed grid.
+const maxLead = 2
+
+// varyLength sets the length of this round's periods, after which so many are left. On a fixed grid, every call of a
+// schedule could arrive in a washout. So each round moves toward a random lead over that grid, by changing the measured
+// part of its periods by up to half. The lead is never negative, so all planned rounds fit. It shrinks toward the end.
+func (t *Trial) varyLength(left int, rng *rand.Rand) {
+	period, count := millis(t.state.Plan.PeriodMs), time.Duration(t.roundLength)
+	maxChange := (period - millis(t.state.Plan.WashoutMs)) / 2
+	target := min(time.Duration(rng.Int64N(int64(maxLead*period))), time.Duration(left)*maxChange)
+	shorter := min(max((target-t.lead)/count, -maxChange), maxChange)
+	t.length = period - shorter
+	t.lead += count * shorter
 }
 
 // drop removes the acting arm and aborts its round. The zone's own policy acts for the rest of this period and for one

@@ -129,7 +129,7 @@ func TestVerdicts(t *testing.T) {
 		{"rejections count with any weights", onlyLatency, failing(Unserved), api.TrialWinner, "b"},
 		{"unrelated failures", ab, failing(Unrelated), api.TrialWinner, "a"},
 		{"only the washout differs", ab, func(z *zone) (float64, Outcome) {
-			if z.Arm() == 1 && z.now.Sub(epoch)%(3*time.Second) < time.Second {
+			if z.Arm() == 1 && z.now.Sub(z.state.Periods[len(z.state.Periods)-1].Start) < time.Second {
 				return 1000, Served
 			}
 			return 100, Served
@@ -187,6 +187,37 @@ func TestRoundsAreBalancedAndRandom(t *testing.T) {
 	}
 	if r.Rounds != 26 || len(orders) != 6 || z.now.After(z.state.end()) || z.Arm() != Own {
 		t.Errorf("%d rounds in %d orders, then arm %d at %v", r.Rounds, len(orders), z.Arm(), z.now)
+	}
+}
+
+func TestScheduledCallsAreMeasuredAtAnyPhase(t *testing.T) {
+	const period = 6 * time.Second
+	for _, c := range []struct {
+		periods           int64
+		washout, interval time.Duration
+		least             uint64 // measured calls
+	}{
+		{16, period / 3, period, 4}, // the shortest trial
+		{120, period / 3, 2 * period, 24},
+		{120, period * 3 / 4, period, 4},
+	} {
+		for seed := range uint64(240) {
+			z := newZone(t, seed, api.TrialPlan{
+				Policies: ab.Policies, DurationMs: c.periods * period.Milliseconds(), PeriodMs: period.Milliseconds(),
+				WashoutMs: c.washout.Milliseconds(),
+			}, nil)
+			phase := time.Duration(seed) * tick % c.interval
+			for ; z.Running(); z.now = z.now.Add(tick) {
+				z.Tick(z.now, Load{})
+				if z.now.Sub(epoch)%c.interval == phase {
+					z.Arrive(z.now).Complete(z.now, Served, 1)
+				}
+			}
+			r, late := z.Report(z.now), z.now.Sub(z.state.end())
+			if calls := r.Arms[0].Calls + r.Arms[1].Calls; calls < c.least || len(r.Periods) != int(c.periods) || late != tick {
+				t.Errorf("%+v, seed %d: %d calls in %d periods, and it ended %v late", c, seed, calls, len(r.Periods), late)
+			}
+		}
 	}
 }
 
@@ -270,10 +301,10 @@ func TestAFailoverLosesOnlyTheCurrentRound(t *testing.T) {
 		t.Fatalf("%s, %v", b, err)
 	}
 	z.Trial, z.now = Resume(stored), z.now.Add(2*time.Second)
-	if after := z.Report(z.now); !reflect.DeepEqual(after.Arms, before.Arms) || before.Rounds != 16 {
+	if after := z.Report(z.now); !reflect.DeepEqual(after.Arms, before.Arms) || before.Rounds != 17 {
 		t.Errorf("%+v, then %+v", before, after)
 	}
-	if r := z.finish(); r.Winner != "b" || r.Rounds != 39 {
+	if r := z.finish(); r.Winner != "b" || r.Rounds != 40 {
 		t.Errorf("%d rounds: %s", r.Rounds, r.Summary)
 	}
 	if stored.Periods[0].Arm = 2; stored.Valid() {
