@@ -51,7 +51,8 @@ In a fifth scene, edge sites choose between their own nodes and a data center be
 is against the best other policy.
 
 Functions run in real sandboxes, but their expensive steps wait instead of computing. Rubato starts untrained.
-If the machine is too busy for valid results, the demo stops after its warm-up, unless you pass -v or -o json.
+If the machine is too busy during the warm-up, the demo starts over up to twice, except with --short. Then it
+completes, and labels its figures as unreliable.
 
 The demo needs about 2 GB of memory, but no root privileges, network access or fixed port. It leaves no files
 behind.`,
@@ -68,7 +69,7 @@ behind.`,
 				return usage("%v", err)
 			}
 			if short {
-				o.Duration = min(o.Duration, 12*time.Second)
+				o.Duration, o.Retries = min(o.Duration, 12*time.Second), 0
 			}
 			var err error
 			if o.Log, err = ops.NewLogger(cmd.ErrOrStderr(), level, "text"); err != nil {
@@ -85,12 +86,9 @@ behind.`,
 				defer func() { failure = errors.Join(failure, f.Close()) }()
 				o.Calls = f
 			}
-			o.StopIfBusy = !verbose && output != "json"
 			return runBenchmark(cmd, output, &o.Progress, func(ctx context.Context) (benchResult, error) {
 				res, err := bench.Demo(ctx, o)
-				if errors.Is(err, bench.ErrBusy) {
-					return nil, fmt.Errorf("%w. Close other programs, or add -v to continue anyway", err)
-				} else if verbose {
+				if verbose {
 					return detailed{res}, err
 				}
 				return res, err

@@ -104,7 +104,7 @@ func TestDemoDetailsHaveChartsAndConditions(t *testing.T) {
 	}
 }
 
-func TestDemoIsShortAndHidesInvalidFigures(t *testing.T) {
+func TestDemoIsShortAndLabelsUnreliableFigures(t *testing.T) {
 	for want, res := range map[string]*DemoResult{
 		"=> level":             demoResult(2, HostCPU{1, 2}),
 		"took 50 ms longer":    demoResult(50, HostCPU{1, 2}),
@@ -115,9 +115,25 @@ func TestDemoIsShortAndHidesInvalidFigures(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := out.String()
-		if !strings.Contains(text, want) || strings.Contains(text, "█") != (want == "=> level") ||
-			strings.Count(text, "\n") > 23 {
+		if !strings.Contains(text, want) || !strings.Contains(text, "█") ||
+			strings.Contains(text, "UNRELIABLE") == (want == "=> level") || strings.Count(text, "\n") > 23 {
 			t.Errorf("want %q:\n%s", want, text)
+		}
+	}
+}
+
+func TestDemoStartsOverOnABusyMachine(t *testing.T) {
+	for busyFor, want := range map[int]int{0: 1, 1: 2, 9: 3} {
+		attempts := 0
+		res, err := retryIfBusy(DemoOptions{Retries: 2, Progress: NoProgress}, func(o DemoOptions) (*DemoResult, error) {
+			attempts++
+			if attempts <= busyFor && o.Retries > 0 {
+				return nil, errBusy
+			}
+			return &DemoResult{}, nil
+		})
+		if res == nil || err != nil || attempts != want {
+			t.Errorf("busy for %d attempts: %d were made, want %d; %v", busyFor, attempts, want, err)
 		}
 	}
 }

@@ -33,16 +33,16 @@ type DemoOptions struct {
 	Only []string
 	// Calls, if not nil, gets one CSV line for each call after the warm-up.
 	Calls io.Writer
-	// StopIfBusy makes the demo fail with ErrBusy after its warm-up, if its results would not be valid.
-	StopIfBusy bool
-	Log        *slog.Logger
+	// Retries is how often the demo starts over after a warm-up on a busy machine. The last attempt completes anyway.
+	Retries int
+	Log     *slog.Logger
 	// Progress counts the calls.
 	Progress Progress
 }
 
 // DefaultDemoOptions returns options for a run of about 80 s.
 func DefaultDemoOptions() DemoOptions {
-	return DemoOptions{Duration: 55 * time.Second, Rate: 1, Seed: 1, Log: slog.New(slog.DiscardHandler),
+	return DemoOptions{Duration: 55 * time.Second, Rate: 1, Seed: 1, Retries: 2, Log: slog.New(slog.DiscardHandler),
 		Progress: NoProgress}
 }
 
@@ -141,16 +141,31 @@ type demo struct {
 	warmUp   time.Duration
 }
 
-// ErrBusy means that other programs use too much of the machine for valid results.
-var ErrBusy = errors.New("this machine is too busy")
+// errBusy means that other programs use too much of the machine for valid results.
+var errBusy = errors.New("this machine is too busy")
 
 // Demo compares the policies in each scene.
 func Demo(ctx context.Context, o DemoOptions) (*DemoResult, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	d, res := newDemo(o), &DemoResult{Env: Environment()}
 	o.Progress(0, 1, "starting")
+	return retryIfBusy(o, func(o DemoOptions) (*DemoResult, error) { return demoOnce(ctx, o) })
+}
+
+// retryIfBusy gives each attempt the number of retries that are left. Without any, it must not return errBusy.
+func retryIfBusy(o DemoOptions, attempt func(DemoOptions) (*DemoResult, error)) (*DemoResult, error) {
+	for ; ; o.Retries-- {
+		res, err := attempt(o)
+		if !errors.Is(err, errBusy) {
+			return res, err
+		}
+		o.Progress(0, 1, "host busy, retrying")
+	}
+}
+
+func demoOnce(ctx context.Context, o DemoOptions) (*DemoResult, error) {
+	d, res := newDemo(o), &DemoResult{Env: Environment()}
 	bed := &Testbed{Loads: d.loads, Functions: o.Functions, Log: o.Log}
 	var edge []Comparison
 	both, bothCtx := errgroup.WithContext(ctx)
@@ -280,8 +295,8 @@ func (d *demo) replay(ctx context.Context, c *Client) (calls []Call, cpu HostCPU
 			early = append(early, *x)
 		case phase != measuring:
 			from, phase = ReadCPU(), measuring
-			if slow := slowControl(early); slow != "" && d.o.StopIfBusy {
-				cancel(fmt.Errorf("%w: %s", ErrBusy, slow))
+			if d.o.Retries > 0 && slowControl(early) != "" {
+				cancel(errBusy)
 			}
 		}
 		done++

@@ -134,14 +134,9 @@ func writeCalls(w io.Writer, runs []*run) error {
 	return cw.Error()
 }
 
-// WriteText prints a short chart and the verdict of each scene. It omits invalid results.
+// WriteText prints a short chart and the verdict of each scene. It labels unreliable results.
 func (res *DemoResult) WriteText(w io.Writer) error {
 	out := bufio.NewWriter(w) // Flush returns the first error
-	if b := res.Fairness.Breaches; len(b) > 0 {
-		fmt.Fprintf(out, "No verdict, because this machine was too busy: %s.\nRun the demo again, or add -v to see its "+
-			"results anyway.\n", strings.Join(b, "; "))
-		return out.Flush()
-	}
 	fmt.Fprintln(out, "Mean latency of the same calls. Sandboxes are real; their expensive steps wait.")
 	for i := range res.Scenes {
 		s := &res.Scenes[i]
@@ -150,6 +145,10 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 		})
 	}
 	fmt.Fprintln(out, "Verdicts are against the best other policy. For details, add -v.")
+	if b := res.Fairness.Breaches; len(b) > 0 {
+		fmt.Fprintf(out, "These figures are UNRELIABLE, because this machine was too busy: %s.\n", strings.Join(b, "; "))
+		fmt.Fprintln(out, "Close other programs, and run the demo again.")
+	}
 	return out.Flush()
 }
 
