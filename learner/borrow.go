@@ -214,6 +214,10 @@ func (f *Forest) statsOf(fn uint64, name string, buf *borrowedStats) (st *fnStat
 		return st, sp
 	}
 	from.start(&buf.stat, &buf.speeds, &f.classes)
+	if st != nil && st.Init != [sandboxStates]cell{} { // it has started here, without a call
+		buf.stat.Init = st.Init
+		return &buf.stat, &buf.speeds
+	}
 	for s, ms := range from.Init {
 		if ms != unknown {
 			buf.stat.Init[s] = cell{borrowedSamples, ms.float()}

@@ -74,3 +74,19 @@ func TestGuessesTeachNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestStartsWithoutCallsPredictTheNext(t *testing.T) {
+	l := testLearner(t, "a")
+	echo := api.Echo{Function: "t/f", Runtime: api.RuntimeWasm, Sandbox: api.SandboxNone}
+	for _, startMs := range []float64{8000, 46, 3000} { // of three versions
+		for i := range 5 {
+			l.Learn(&api.Sample{Echo: echo, StartMs: startMs, NewVersion: i == 0})
+			if e, _ := made(l.Snapshot(), "t/f", api.SandboxNone, 0, 0); math.Abs(e.SetupMs-startMs) > 1 {
+				t.Errorf("a start of %v ms is predicted to take %.0f ms", startMs, e.SetupMs)
+			}
+		}
+	}
+	if s := l.Stats(); s.Usable+s.Rows > 0 {
+		t.Errorf("starts count as calls: %+v", s)
+	}
+}

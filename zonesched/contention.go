@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -70,25 +69,18 @@ func (n *node) beginStart(r *running) {
 	}
 }
 
-// measure learns from the completion of a dispatch that still has its slot. It returns how long its start has waited
-// for a core.
-func (n *node) measure(now time.Time, m *wire.Completion) (stalledMs float64) {
-	i := slices.IndexFunc(n.running, func(r *running) bool { return r.id == m.ID })
-	if i < 0 || m.Outcome != api.OutcomeOK {
+// measureCPU learns from r's start of f on n. It returns how long that has waited for a core.
+func (n *node) measureCPU(f *function, r *running, m *wire.Completion) (stalledMs float64) {
+	if f.spec.Runtime != api.RuntimeProcess {
 		return 0
-	}
-	r := n.running[i]
-	if r.run != nil {
-		n.measureLink(now, r, m)
 	}
 	cpuMs := min(m.InitCPUMs, m.InitMs) // several threads count as one
-	if m.InitMs <= 0 || r.h.fn == nil || r.h.fn.spec.Runtime != api.RuntimeProcess {
-		return 0
+	f.startCPU.add(cpuMs)
+	if !f.staged {
+		n.fleet.startCPU.add(cpuMs)
 	}
-	r.h.fn.startCPU.add(cpuMs)
-	n.fleet.startCPU.add(cpuMs)
 	stalledMs = r.stalledMs(m.InitMs, cpuMs)
-	r.h.fn.byKernel.add(n, m.InitMs-stalledMs)
+	f.byKernel.add(n, m.InitMs-stalledMs)
 	return stalledMs
 }
 

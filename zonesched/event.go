@@ -263,6 +263,9 @@ func (a *Action) String() string {
 	case ActCancelRun, ActAck, ActRetire:
 		return fmt.Sprintf("%s %s on %s", name, a.ID, a.Node)
 	case ActSample:
+		if s := a.Sample; s.IsStart() {
+			return fmt.Sprintf("%s %s on %s start %.3fms new=%v", name, s.Echo.Function, s.Echo.Node, s.StartMs, s.NewVersion)
+		}
 		return fmt.Sprintf("%s %s on %s %.3fms", name, a.Sample.Echo.Function, a.Sample.Echo.Node, a.Sample.ExecMs())
 	case ActCancelForward, ActRename, ActAskHeld, ActPing:
 		return fmt.Sprintf("%s %s to %s", name, a.ID, a.To)

@@ -242,7 +242,6 @@ func (pw *prewarms) result(now time.Time, p prewarming, m *wire.Completion) {
 		return
 	}
 	if ok && !p.prepareOnly {
-		f.began(m)
 		p.node.learnLoad(f, m)
 	} else if f.model != "" && m != nil && m.Code == api.CodeFunction {
 		f.loadFailed(now, p.node)

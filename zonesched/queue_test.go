@@ -358,8 +358,8 @@ func TestWaitingCallsTakeANewSandbox(t *testing.T) {
 	if a := find(b.acts, ActRun, ""); a == nil || a.Node != "spare" || a.Run.Prewarm {
 		t.Fatalf("nobody took the new sandbox: %v", text(b.acts))
 	}
-	if find(b.acts, ActSample, "") != nil {
-		t.Error("a prewarm is no sample")
+	if a := find(b.acts, ActSample, ""); a == nil || a.Sample.StartMs != 5 || a.Sample.Usable() {
+		t.Error("a prewarm is the sample of a start, not of a call")
 	}
 	if c := b.view().Counters(); c.UnknownCompletions != 0 || c.Prewarmed == 0 {
 		t.Errorf("counters %+v", c)

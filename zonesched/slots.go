@@ -97,9 +97,9 @@ func (s *slotNode) adjust(pr *pricer, now time.Time, c *call, n *node, k *policy
 func (s *slotNode) adjustStart(pr *pricer, now time.Time, f *function, n *node, k *policy.Candidate) {
 	web := f.spec.CallsPerSandbox() != 1
 	k.Stall(n.gvisorMs(f))
-	// The predictor learns only from calls, so it knows nothing of prewarms: a call would start a web server for seconds
+	// The predictor lags, and follows the newest version. A call would start a web server or an older version for seconds
 	// instead of waiting a moment for a warm one.
-	if web && f.coldMs.n > 0 {
+	if (web || f.superseded()) && f.coldMs.n > 0 {
 		k.Stall(min(s.startMs(n, f, k.Sandbox), n.maxStartMs(f)) - k.Est.MedianMs())
 	}
 	if f.startCPU.n > 0 { // no start is shorter than its CPU time

@@ -24,6 +24,8 @@ type stage struct {
 	askedAt time.Time // of the last EvStage
 	beganAt time.Time
 	view    zoneview.Stage
+	// deployedAs is nil until the version is in the catalog. Until then, its starts change no estimate.
+	deployedAs *function
 }
 
 const (
@@ -95,8 +97,7 @@ func (pw *prewarms) admits(tenant string) bool {
 func (pw *prewarms) newStage(now time.Time, id string, spec api.Function) *stage {
 	f := &function{
 		spec: &spec, name: spec.ID(), needs: spec.Requires(), excluded: pw.fleet.excludes(&spec), staged: true,
-		coldMs: ewma{w: .2}, prepMs: ewma{w: .2}, freshMs: ewma{w: .2}, startCPU: ewma{w: .2},
-		account: pw.fleet.accounts.of(&spec),
+		startTimes: newStartTimes(), newVersion: true, account: pw.fleet.accounts.of(&spec),
 	}
 	s := &stage{id: id, f: f, want: max(spec.MinWarm, 1), beganAt: now}
 	s.view.State = zoneview.StageStarting
@@ -194,12 +195,36 @@ func (s *stage) result(now time.Time, m *wire.Completion) {
 	case s.view.State != zoneview.StageStarting, m == nil:
 	case m.Outcome == api.OutcomeOK:
 		s.view.Started++
-		s.f.began(m)
 	case m.Outcome == api.OutcomeCrash, m.Outcome == api.OutcomeFunctionError, m.Outcome == api.OutcomeTimeout:
 		s.view = zoneview.Stage{State: zoneview.StageFailed, Reason: m.Message, Node: m.Node, Output: string(m.Result)}
 	default: // the node is the cause, and another attempt may succeed
 		s.view.Reason, s.f.warmAt = fmt.Sprintf("node %s: %s", m.Node, m.Message), now.Add(stageRetry)
 	}
+}
+
+// deployed handles the new version of f. If that was staged, its starts now count.
+func (pw *prewarms) deployed(f *function, out []Action) []Action {
+	f.newVersion = true
+	i := slices.IndexFunc(pw.stages, func(s *stage) bool { return s.deployedAs == nil && s.describes(f) })
+	if i < 0 {
+		return out
+	}
+	s := pw.stages[i]
+	s.deployedAs = f
+	if !s.f.newVersion {
+		f.startTimes, f.newVersion = s.f.startTimes, false
+	}
+	if s.f.startCPU.n > 0 {
+		pw.fleet.startCPU.add(s.f.startCPU.v)
+	}
+	return append(out, s.f.heldSamples...)
+}
+
+// describes reports whether f has the staged code and settings. It need not have the expected number.
+func (s *stage) describes(f *function) bool {
+	staged := *s.f.spec
+	staged.Version = f.spec.Version
+	return s.f.name == f.name && staged.Fingerprint() == f.spec.Fingerprint()
 }
 
 // expireStages drops the stages whose versions were deployed, and those whose deployments are silent.

@@ -25,8 +25,8 @@ const (
 	EvArtifact
 	// EvPrepared: ActPrepare completed. The same fields.
 	EvPrepared
-	// EvStarted: ActStart completed. Sandbox, Took (its CPU time), Err, and with Err also Outcome, Code and Result
-	// (its last output).
+	// EvStarted: ActStart completed. Sandbox, Took (its CPU time), Watched, Err, and with Err also Outcome, Code and
+	// Result (its last output).
 	EvStarted
 	// EvExecuted: ActExec completed. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams, Broken,
 	// Status, NotDelivered, Took, Body, S3, Download.
@@ -106,6 +106,7 @@ type Event struct {
 	// Took is how long the call ran. Body is the part of it that was spent on fetching the payload.
 	Took, Body time.Duration
 	FirstByte  time.Duration // the part of Took until the response began
+	Watched    time.Duration // how long a start check observed a server that was up; no part of its start
 	Check      bool
 	// Sums: the leader wants a checksum of the cache in reports, not a list. The simulator's leaders do not.
 	Sums bool

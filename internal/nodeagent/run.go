@@ -384,7 +384,7 @@ func (n *Node) started(now time.Time, ev *Event, out []Action) []Action {
 	}
 	for _, r := range runs {
 		if r.phase == phaseStart { // the others still fetch their inputs
-			r.initCPU = ev.Took
+			r.initCPU, r.since = ev.Took, r.since.Add(ev.Watched)
 			out = n.exec(now, r, out)
 		}
 	}

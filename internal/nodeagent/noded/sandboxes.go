@@ -74,19 +74,23 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {
 		sb, err := s.launch(run, b, b.output.print)
+		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
+		if m, ok := sb.(sandbox.Metered); ok && err == nil {
+			usage, _ := m.Usage() // zero if it has exited
+			ev.Took = usage.CPUTime
+		}
 		if err == nil && run.Staged && fn.Web != nil {
-			if err = settle(s.loop.ctx, sb, run.FastCheck); err != nil {
+			upAt := time.Now()
+			err = settle(s.loop.ctx, sb, run.FastCheck)
+			ev.Watched = time.Since(upAt)
+			if err != nil {
 				s.terminate(b, sb) // which delivers its last output
 				sb = nil
 			}
 		}
-		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
 		if text := b.output.endStart(err != nil); err != nil {
 			ev.Err, ev.Result = b.mask.text(err.Error()), text
 			ev.Outcome, ev.Code = classifyStart(err)
-		} else if m, ok := sb.(sandbox.Metered); ok {
-			usage, _ := m.Usage() // zero if it has exited
-			ev.Took = usage.CPUTime
 		}
 		running := s.loop.do(func() {
 			if b.closed {

@@ -57,7 +57,11 @@ func TestFirstVersionOfAServerMustStayUp(t *testing.T) {
 			b.over, b.fn.Web = mortalRuntime{b.rt, tc.lifetime, tc.accepts}, &api.Web{}
 			b.start()
 			b.run("check", func(m *wire.Run) { m.Prewarm, m.Staged, m.FastCheck = true, true, tc.fast })
-			if c := b.completion("check"); c.Outcome != tc.want {
+			c := b.completion("check")
+			if c.InitMs >= float64(settleIdle.Milliseconds()) {
+				t.Errorf("%+v: the start of %v ms includes the wait for an exit", tc, c.InitMs)
+			}
+			if c.Outcome != tc.want {
 				t.Errorf("%+v: %v %s", tc, c.Outcome, c.Message)
 			}
 		})

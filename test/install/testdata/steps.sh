@@ -35,9 +35,11 @@ mkdir three && cd three
 sh -e /mnt/tutorial-start-a-local-cluster-1.sh >/tmp/log/up.log 2>&1 &
 RUBATO_CA= ready http://127.0.0.1:7070/readyz
 block tutorial-deploy-a-function-1.sh
-block tutorial-deploy-a-function-2.sh 'Hello, Ada!' warm
+block tutorial-deploy-a-function-2.sh 'Hello, Ada!' 'start warm' 'init [0-9]\{3\}'
 block tutorial-deploy-a-function-3.sh 'Hello, Grace!' 'greeting Ada'
 block tutorial-explain-a-scheduling-decision-1.sh greet '^NODE .*FREE .*SANDBOX .*EXEC MS .*COST MS' '\* .*warm'
+# A cold node's estimate includes the 500 ms of imports, and the warm node's does not.
+awk '$2 == "*" {warm = $8} $4 == "none" {cold = $7} END {exit !(warm > 0 && cold - warm >= 490)}' /tmp/out
 block tutorial-release-a-second-version-1.sh 'Welcome, Ada!' 'Hello, Ada!'
 block tutorial-release-a-second-version-2.sh 'Welcome, Ada!'
 pkill -INT -x rubato
