@@ -769,6 +769,10 @@ paths:
           in: query
           description: With `check`, a web server passes as soon as it accepts a connection. For development.
           schema: {type: boolean, default: false}
+        - name: discard
+          in: query
+          description: With `check`, its sandboxes close once they have started, so the first call starts cold.
+          schema: {type: boolean, default: false}
         - name: max_running
           in: query
           description: Set the concurrency limit in the same change. Without it, the function keeps its limit.
@@ -2751,6 +2755,7 @@ components:
           type: string
           enum: ['', '1.0', '2.0']
           description: 'Payload format of the events that a handler gets for HTTP requests. Default: 2.0.'
+        no_replace: {type: boolean, description: Do not replace a sandbox after ten failed calls in a row.}
         no_prewarm: {type: boolean, description: Do not start sandboxes ahead of predicted or scheduled calls.}
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
         isolation:
