@@ -5,7 +5,7 @@ import "fmt"
 // Precondition is the state that a change of a function was based on. If the catalog has another one, it rejects the
 // change with ErrPrecondition. While a coordinator runs 0.5.0, changes are made without their precondition.
 type Precondition struct {
-	// Version is for a deployment: the function's newest version, or 0 if it must not exist.
+	// Version is for a deployment or a deletion: the function's newest version, or 0 if it must not exist.
 	Version uint64 `msgpack:"v,omitempty"`
 	// Alias is for a change of an alias: its present value, or nil if it must not exist.
 	Alias *Alias `msgpack:"a,omitempty"`

@@ -146,6 +146,35 @@ func TestOneConditionalChangeWins(t *testing.T) {
 	}
 }
 
+func TestDeletionsHonorIfMatch(t *testing.T) {
+	r := newRacing(t, "deleting")
+	r.send("PUT", "/v1/functions/f?keep=true", `{"memory_mb": 256}`)
+	r.send("PUT", "/v1/functions/f/aliases/live", `{"version": 2, "other": 1, "other_permille": 100}`)
+	r.send("PUT", "/v1/functions/f/aliases/any", `{"version": 2}`)
+	r.send("PUT", "/v1/objects/o", "text")
+	for i, c := range []struct{ path, current string }{
+		{"/v1/objects/o", `"` + api.SHA256([]byte("text")) + `"`},
+		{"/v1/functions/f/aliases/live", `"2"`},
+		{"/v1/functions/f/aliases/any", "*"},
+		{"/v1/functions/f", `"2"`},
+	} {
+		if status, body := r.send("DELETE", c.path, "", "If-Match", `"1"`); status != 412 {
+			t.Errorf("%s with an old tag: %d %s", c.path, status, body)
+		}
+		for attempt := range 2 {
+			status, body := r.send("DELETE", c.path, "", "If-Match", c.current, "Idempotency-Key", fmt.Sprint("k", i))
+			if status != 204 {
+				t.Errorf("%s, attempt %d: %d %s", c.path, attempt, status, body)
+			}
+		}
+	}
+	for method, path := range map[string]string{"GET": "/v1/objects/o", "DELETE": "/v1/functions/f"} {
+		if status, body := r.send(method, path, "", "If-Match", `"2"`); status != 404 {
+			t.Errorf("%s %s afterwards: %d %s", method, path, status, body)
+		}
+	}
+}
+
 func TestARetryGetsTheFirstResultAfterOtherChanges(t *testing.T) {
 	r := newRacing(t, "retrying")
 	for i, headers := range [][]string{{"Idempotency-Key", "a", "If-Match", `"1"`}, {"Idempotency-Key", "b"}} {

@@ -142,7 +142,7 @@ type Command struct {
 	Records   []api.AuditRecord `msgpack:"ar,omitempty"`
 	// Stamp, unless nil, makes the command leave an audit record.
 	Stamp *Stamp `msgpack:"st,omitempty"`
-	// If, unless nil, makes PutFunction or PutAlias conditional.
+	// If, unless nil, makes PutFunction, DeleteFunction, PutAlias or DeleteAlias conditional.
 	If *api.Precondition `msgpack:"if,omitempty"`
 }
 

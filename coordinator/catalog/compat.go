@@ -17,6 +17,8 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
+	case c.IsConditionalDeletion():
+		v = 7
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:
 		v = 6

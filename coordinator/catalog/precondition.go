@@ -10,11 +10,17 @@ import (
 // PreconditionVersion is the oldest version of the log that has Command.If.
 const PreconditionVersion = 6
 
+// IsConditionalDeletion reports whether the command deletes a function or an alias under a precondition. That is never
+// dropped for an older coordinator, since a deletion cannot be undone.
+func (c *Command) IsConditionalDeletion() bool {
+	return c.If != nil && (c.Kind == DeleteFunction || c.Kind == DeleteAlias)
+}
+
 func (c *Command) validatePrecondition() error {
 	switch p := c.If; {
 	case p == nil:
 		return nil
-	case c.Kind != PutFunction && c.Kind != PutAlias || len(p.Same) > 64:
+	case c.Kind != PutFunction && c.Kind != PutAlias && !c.IsConditionalDeletion() || len(p.Same) > 64:
 		return fmt.Errorf("%w: %v with this precondition", api.ErrInvalid, c.Kind)
 	case p.Alias != nil:
 		return p.Alias.Validate()
@@ -34,10 +40,12 @@ func (c *Catalog) checkPrecondition(cmd *Command) Result {
 		r.Version = current.Version
 	}
 	var err error
-	if cmd.Kind == PutFunction && r.Version != cmd.If.Version {
-		err = api.VersionChanged(name, cmd.If.Version, r.Version)
-	} else if cmd.Kind == PutAlias && r.Version != 0 { // a missing function has its own error
+	switch {
+	case cmd.Kind != PutFunction && r.Version == 0: // a missing function has its own error
+	case cmd.Kind == PutAlias || cmd.Kind == DeleteAlias:
 		err = f.checkAlias(cmd.Alias.Name, cmd.If.Alias)
+	case r.Version != cmd.If.Version:
+		err = api.VersionChanged(name, cmd.If.Version, r.Version)
 	}
 	if err == nil {
 		return Result{}

@@ -72,7 +72,8 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 			return catalog.Result{}, err
 		}
 	}
-	if cmd.If != nil && errors.Is(s.self.raft.MayWrite(ctx, catalog.PreconditionVersion), api.ErrInvalid) {
+	if cmd.If != nil && !cmd.IsConditionalDeletion() &&
+		errors.Is(s.self.raft.MayWrite(ctx, catalog.PreconditionVersion), api.ErrInvalid) {
 		cmd.If = nil // deployments must work during an upgrade
 		s.audit.block()
 		s.unconditional.Do(func() {

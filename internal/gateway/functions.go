@@ -104,7 +104,7 @@ func (s *Functions) versions(r *http.Request, c Caller) (any, error) {
 
 // delete also removes a model that no server has any more.
 func (s *Functions) delete(r *http.Request, c Caller) (any, error) {
-	id, err := requestID(r, c)
+	ch, err := readChange(r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,11 @@ func (s *Functions) delete(r *http.Request, c Caller) (any, error) {
 			return nil, err
 		}
 	}
-	return nil, s.deployer.Delete(r.Context(), c.Tenant, r.PathValue("name"), id)
+	var p *api.Precondition
+	if ch.want != nil {
+		p = &api.Precondition{Version: *ch.want}
+	}
+	return nil, s.deployer.DeleteIf(r.Context(), c.Tenant, r.PathValue("name"), p, ch.id)
 }
 
 // publish serves POST /v1/functions/{name}/versions {"version": 3}. Without a body it publishes the newest version.
@@ -174,11 +178,15 @@ func (s *Functions) putAlias(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var p *api.Precondition
-	if ch.want != nil {
-		p = ch.basedOn(api.Precondition{Alias: s.expectedAlias(&f, a.Name, *ch.want)})
+	return a, s.deployer.PutAliasIf(r.Context(), f.Tenant, f.Name, a, s.aliasPrecondition(ch, &f), ch.id)
+}
+
+// aliasPrecondition returns that of a request that changes an alias of f, or nil.
+func (s *Functions) aliasPrecondition(ch *changeRequest, f *api.Function) *api.Precondition {
+	if ch.want == nil {
+		return nil
 	}
-	return a, s.deployer.PutAliasIf(r.Context(), f.Tenant, f.Name, a, p, ch.id)
+	return ch.basedOn(api.Precondition{Alias: s.expectedAlias(f, ch.PathValue("alias"), *ch.want)})
 }
 
 // expectedAlias returns what an alias must be if it names a version, or nil for 0.
@@ -196,11 +204,16 @@ func (s *Functions) expectedAlias(f *api.Function, name string, version uint64) 
 
 // deleteAlias serves DELETE /v1/functions/{name}/aliases/{alias}.
 func (s *Functions) deleteAlias(r *http.Request, c Caller) (any, error) {
-	f, id, err := s.findForUpdate(r, c)
+	f, err := s.finder.Find(c.Tenant, r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.deployer.DeleteAlias(r.Context(), f.Tenant, f.Name, r.PathValue("alias"), id)
+	ch, err := readChange(r, c)
+	if err != nil {
+		return nil, err
+	}
+	p := s.aliasPrecondition(ch, &f)
+	return nil, s.deployer.DeleteAliasIf(r.Context(), f.Tenant, f.Name, r.PathValue("alias"), p, ch.id)
 }
 
 // findForUpdate finds the function that a request changes, and what makes the change safe to retry.

@@ -161,7 +161,7 @@ func (z *zone) DeployIf(_ context.Context, f api.Function, _ *int, _ *api.Precon
 	return f.Version, nil
 }
 
-func (z *zone) Delete(_ context.Context, tenant, name, _ string) error {
+func (z *zone) DeleteIf(_ context.Context, tenant, name string, _ *api.Precondition, _ string) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if _, ok := z.deployed[tenant+"/"+name]; !ok {
@@ -210,7 +210,7 @@ func (z *zone) PutAliasIf(_ context.Context, tenant, name string, a api.Alias, _
 	return nil
 }
 
-func (z *zone) DeleteAlias(_ context.Context, tenant, name, _, _ string) error {
+func (z *zone) DeleteAliasIf(_ context.Context, tenant, name, _ string, _ *api.Precondition, _ string) error {
 	return z.PutAliasIf(context.Background(), tenant, name, api.Alias{}, nil, "")
 }
 

@@ -161,12 +161,20 @@ func (o *Objects) statArtifact(w http.ResponseWriter, r *http.Request, c Caller)
 
 // unchanged sets the ETag. It responds 304 and returns true if the caller has this content already (If-None-Match).
 func unchanged(w http.ResponseWriter, r *http.Request, digest string) bool {
+	w.Header().Set("ETag", `"`+digest+`"`)
+	if !matchesDigest(r.Header.Values("If-None-Match"), digest) {
+		return false
+	}
+	w.WriteHeader(http.StatusNotModified)
+	return true
+}
+
+// matchesDigest reports whether the values of If-Match or If-None-Match have the ETag of a digest, or "*".
+func matchesDigest(values []string, digest string) bool {
 	tag := `"` + digest + `"`
-	w.Header().Set("ETag", tag)
 	// digests have no commas, so the header can be split at them
-	for has := range strings.SplitSeq(strings.Join(r.Header.Values("If-None-Match"), ","), ",") {
+	for has := range strings.SplitSeq(strings.Join(values, ","), ",") {
 		if has = strings.TrimSpace(has); has == "*" || strings.TrimPrefix(has, "W/") == tag {
-			w.WriteHeader(http.StatusNotModified)
 			return true
 		}
 	}
@@ -252,8 +260,20 @@ func (o *Objects) get(w http.ResponseWriter, r *http.Request, c Caller) error {
 	return nil
 }
 
+// delete checks If-Match in a separate step, since the store has no conditional deletion.
 func (o *Objects) delete(r *http.Request, c Caller) (any, error) {
 	key := objectstore.ObjectKey(c.Tenant, r.PathValue("key"))
+	if tags := r.Header.Values("If-Match"); len(tags) > 0 {
+		info, err := o.store.Stat(r.Context(), key)
+		switch {
+		case errors.Is(err, api.ErrNotFound): // an earlier attempt may have deleted it
+			return nil, nil
+		case err != nil:
+			return nil, err
+		case !matchesDigest(tags, info.Digest):
+			return nil, fmt.Errorf("%w: object %q has the ETag %q", api.ErrPrecondition, r.PathValue("key"), info.Digest)
+		}
+	}
 	if err := o.store.Delete(r.Context(), key); err != nil {
 		return nil, err
 	}

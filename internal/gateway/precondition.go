@@ -21,6 +21,8 @@ func ifMatch(r *http.Request) (*uint64, error) {
 	switch {
 	case match == "" && noneMatch == "":
 		return nil, nil
+	case match == "*" && noneMatch == "" && r.Method == http.MethodDelete: // only what exists can be deleted
+		return nil, nil
 	case match == "" && noneMatch == "*":
 		return new(uint64), nil
 	case isVersion && noneMatch == "":

@@ -39,13 +39,13 @@ type Catalog interface {
 type Deployer interface {
 	// DeployIf adds a version. Unless they are nil, it sets the concurrency limit in the same change, and checks p.
 	DeployIf(ctx context.Context, fn api.Function, limit *int, p *api.Precondition, requestID string) (uint64, error)
-	Delete(ctx context.Context, tenant, name, requestID string) error
+	DeleteIf(ctx context.Context, tenant, name string, p *api.Precondition, requestID string) error
 	// Publish keeps a version; 0 means the newest one. Unpublish releases it. It fails if an alias uses the version.
 	Publish(ctx context.Context, tenant, name string, version uint64, requestID string) (uint64, error)
 	Unpublish(ctx context.Context, tenant, name string, version uint64, requestID string) error
-	// PutAliasIf adds or changes an alias, and publishes its versions. DeleteAlias leaves them published.
+	// PutAliasIf adds or changes an alias, and publishes its versions. DeleteAliasIf leaves them published.
 	PutAliasIf(ctx context.Context, tenant, name string, a api.Alias, p *api.Precondition, requestID string) error
-	DeleteAlias(ctx context.Context, tenant, name, alias, requestID string) error
+	DeleteAliasIf(ctx context.Context, tenant, name, alias string, p *api.Precondition, requestID string) error
 }
 
 // Finder finds functions and their versions.

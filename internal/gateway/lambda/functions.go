@@ -202,7 +202,7 @@ func (fs *functions) delete(r *request) (any, error) {
 		return nil, err
 	}
 	if !qualified {
-		return nil, fs.catalog.Delete(r.Context(), r.Tenant, name, r.RequestID)
+		return nil, fs.catalog.DeleteIf(r.Context(), r.Tenant, name, nil, r.RequestID)
 	}
 	if qualifier == latest {
 		return nil, fmt.Errorf("%w: qualifier %s: cannot be deleted alone: omit the qualifier to delete "+

@@ -90,7 +90,7 @@ func (fs *functions) getAlias(r *request, f *api.Function) (any, error) {
 }
 
 func (fs *functions) deleteAlias(r *request, f *api.Function) (any, error) {
-	err := fs.catalog.DeleteAlias(r.Context(), r.Tenant, f.Name, r.PathValue("alias"), r.RequestID)
+	err := fs.catalog.DeleteAliasIf(r.Context(), r.Tenant, f.Name, r.PathValue("alias"), nil, r.RequestID)
 	if api.CodeOf(err) == api.CodeNotFound { // as on AWS
 		err = nil
 	}

@@ -65,7 +65,12 @@ func (d Deployer) DeployIf(ctx context.Context, fn api.Function, limit *int, p *
 
 // Delete removes a function. Running calls complete normally.
 func (d Deployer) Delete(ctx context.Context, tenant, name, requestID string) error {
-	cmd := catalog.Command{Kind: catalog.DeleteFunction, RequestID: requestID, Tenant: tenant, Name: name}
+	return d.DeleteIf(ctx, tenant, name, nil, requestID)
+}
+
+// DeleteIf is Delete with a precondition, which may be nil.
+func (d Deployer) DeleteIf(ctx context.Context, tenant, name string, p *api.Precondition, requestID string) error {
+	cmd := catalog.Command{Kind: catalog.DeleteFunction, RequestID: requestID, Tenant: tenant, Name: name, If: p}
 	if _, err := d.Commit(ctx, cmd); err != nil {
 		return err
 	}
@@ -107,8 +112,14 @@ func (d Deployer) PutAliasIf(ctx context.Context, tenant, name string, a api.Ali
 
 // DeleteAlias removes an alias. Its versions stay published.
 func (d Deployer) DeleteAlias(ctx context.Context, tenant, name, alias, requestID string) error {
+	return d.DeleteAliasIf(ctx, tenant, name, alias, nil, requestID)
+}
+
+// DeleteAliasIf is DeleteAlias with a precondition, which may be nil.
+func (d Deployer) DeleteAliasIf(ctx context.Context, tenant, name, alias string, p *api.Precondition,
+	requestID string) error {
 	_, err := d.change(ctx, catalog.Command{
-		Kind: catalog.DeleteAlias, RequestID: requestID, Tenant: tenant, Name: name, Alias: &api.Alias{Name: alias},
+		Kind: catalog.DeleteAlias, RequestID: requestID, Tenant: tenant, Name: name, Alias: &api.Alias{Name: alias}, If: p,
 	})
 	return err
 }
@@ -200,7 +211,7 @@ func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint
 // Commit asks the coordinator's leader to commit a command. A leader of 0.5.0 gets it without its precondition.
 func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (wire.Reply, error) {
 	r, err := d.commit(ctx, cmd)
-	if cmd.If != nil && errors.Is(err, catalog.ErrOldLeader) {
+	if cmd.If != nil && !cmd.IsConditionalDeletion() && errors.Is(err, catalog.ErrOldLeader) {
 		cmd.If = nil
 		return d.commit(ctx, cmd)
 	}
