@@ -23,8 +23,10 @@ const (
 	// snapshotMaxAge is the age after which the next write is a snapshot. A leader of 0.6.0 reads no delta, and relies
 	// on the queue's records for the ticks since the snapshot.
 	snapshotMaxAge = 10 * time.Minute
-	// minDeltaGain is how many times more states a snapshot must have for a delta to be written in its place.
-	minDeltaGain = 4
+	// A snapshot is also written if a delta would have more than maxDeltaPercent of the states, or once deltas have
+	// repeated maxRepeatedPercent of them. Lower values write more snapshots, higher ones larger deltas.
+	maxDeltaPercent    = 50
+	maxRepeatedPercent = 10
 )
 
 // stored is the content of either object.
@@ -40,13 +42,14 @@ type snapshot struct {
 	states map[string]schedule.State
 	digest string
 	at     time.Time
-	// deltaStates sums the states of all deltas since. A delta repeats those of the previous one, also of schedules that
-	// now rest. So a new snapshot is due once the deltas have cost as much as it would.
-	deltaStates int
+	// lastDelta is the latest delta since. Each has the states of the one before, also of schedules that now rest:
+	// repeated counts those.
+	lastDelta map[string]schedule.State
+	repeated  int
 }
 
-// delta returns the states that differ from the snapshot, or false if a new snapshot is due.
-func (s *snapshot) delta(states map[string]schedule.State) (map[string]schedule.State, bool) {
+// nextDelta returns the states that differ from the snapshot, or false if a new snapshot is due.
+func (s *snapshot) nextDelta(states map[string]schedule.State) (map[string]schedule.State, bool) {
 	if s.states == nil || time.Since(s.at) >= snapshotMaxAge {
 		return nil, false
 	}
@@ -60,7 +63,13 @@ func (s *snapshot) delta(states map[string]schedule.State) (map[string]schedule.
 			delete(changed, key)
 		}
 	}
-	return changed, len(changed)*minDeltaGain <= len(states) && s.deltaStates+len(changed) < len(states)
+	for key, old := range s.lastDelta {
+		if reflect.DeepEqual(changed[key], old) {
+			s.repeated++
+		}
+	}
+	s.lastDelta = changed
+	return changed, 100*len(changed) <= maxDeltaPercent*len(states) && 100*s.repeated < maxRepeatedPercent*len(states)
 }
 
 func (t *Ticker) load(ctx context.Context) (map[string]schedule.State, error) {
@@ -124,7 +133,7 @@ func (t *Ticker) Purge(ctx context.Context, tenants []string) (found bool, err e
 
 // save stores the states, as a delta if possible.
 func (t *Ticker) save(ctx context.Context, states map[string]schedule.State) error {
-	changed, ok := t.snapshot.delta(states)
+	changed, ok := t.snapshot.nextDelta(states)
 	if !ok {
 		return t.saveSnapshot(ctx, states)
 	}
@@ -132,7 +141,6 @@ func (t *Ticker) save(ctx context.Context, states map[string]schedule.State) err
 	if err != nil || info.Digest != t.snapshot.digest { // a replaced leader may have overwritten it
 		return t.saveSnapshot(ctx, states)
 	}
-	t.snapshot.deltaStates += len(changed)
 	_, err = t.write(ctx, objectstore.ZoneScheduleDeltaKey(t.zone), stored{Schedules: changed, Base: info.Digest})
 	return err
 }

@@ -72,6 +72,16 @@ func TestWritesDoNotGrowWithRestingSchedules(t *testing.T) {
 	}
 }
 
+func TestSchedulesThatRestAgainLeaveTheDelta(t *testing.T) {
+	s := newSavedStates(t, 20)
+	s.tick("t/1", "t/2", "t/3")
+	s.tick("t/busy")
+	s.tick("t/busy")
+	if _, delta, err := s.leader.readBoth(t.Context()); err != nil || len(delta.Schedules) != 1 {
+		t.Errorf("delta %v: %v", delta, err)
+	}
+}
+
 func TestDeltaCountsOnlyWithItsSnapshot(t *testing.T) {
 	s := newSavedStates(t, 20)
 	s.tick("t/busy")
