@@ -632,9 +632,12 @@ paths:
       operationId: deleteObject
       tags: [Objects]
       summary: Delete an object
+      parameters:
+        - {name: If-Match, in: header, description: The `ETag` that it must have., schema: {type: string}}
       responses:
         '204': {description: 'Deleted, or it did not exist.'}
         '401': {$ref: '#/components/responses/Unauthorized'}
+        '412': {$ref: '#/components/responses/Error', description: It has another `ETag`.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/identity:
@@ -822,12 +825,14 @@ paths:
       tags: [Functions]
       summary: Delete a function with all versions
       parameters:
+        - $ref: '#/components/parameters/IfVersion'
         - $ref: '#/components/parameters/ChangeKey'
       responses:
         '204': {description: Deleted.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NoFunction'}
         '409': {$ref: '#/components/responses/Error', description: It is a model that a server in service has.}
+        '412': {$ref: '#/components/responses/Error', description: The function has another version.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/functions/{name}/versions:
@@ -934,10 +939,13 @@ paths:
       operationId: deleteAlias
       tags: [Functions]
       summary: Delete an alias
+      parameters:
+        - $ref: '#/components/parameters/IfVersion'
       responses:
         '204': {description: Deleted.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such function or alias.}
+        '412': {$ref: '#/components/responses/Error', description: The alias names another version.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/functions/{name}/max-running:
@@ -4647,6 +4655,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/SchedulerReach'}
           description: Those of all zones that are `older` or `diverged`, or have `held`.
+        risky_rules:
+          type: object
+          additionalProperties: {type: array, items: {type: string}}
+          description: Rules that probably admit strangers, for up to 20 issuers by name.
     SourcesHealth:
       description: The sources of all tenants.
       type: object
