@@ -150,7 +150,7 @@ type decideWorld struct {
 	ends    completions
 	id      int
 	learned int
-	sample  *api.Sample // the last sample
+	sample  *api.Sample // that of the last call
 	target  int
 }
 
@@ -391,7 +391,9 @@ func (w *decideWorld) step(ev *zonesched.Event) {
 		case zonesched.ActRun:
 			w.dispatch(&a)
 		case zonesched.ActSample:
-			w.sample = a.Sample
+			if !a.Sample.IsStart() {
+				w.sample = a.Sample
+			}
 			w.learner.Learn(a.Sample)
 			for _, j := range w.learner.Jobs() {
 				j.Build()

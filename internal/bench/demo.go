@@ -300,7 +300,9 @@ func (d *demo) replay(ctx context.Context, c *Client) (calls []Call, cpu HostCPU
 			}
 		}
 		done++
-		d.o.Progress(done, len(d.arrivals), phase)
+		if ctx.Err() == nil {
+			d.o.Progress(done, len(d.arrivals), phase)
+		}
 	})
 	return calls, from.Since(), context.Cause(ctx)
 }

@@ -146,8 +146,7 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	}
 	fmt.Fprintln(out, "Verdicts are against the best other policy. For details, add -v.")
 	if b := res.Fairness.Breaches; len(b) > 0 {
-		fmt.Fprintf(out, "These figures are UNRELIABLE, because this machine was too busy: %s.\n", strings.Join(b, "; "))
-		fmt.Fprintln(out, "Close other programs, and run the demo again.")
+		fmt.Fprintf(out, "These figures are UNRELIABLE: %s. Run the demo again on an idle machine.\n", strings.Join(b, "; "))
 	}
 	return out.Flush()
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Property: with hedges, crashes, cancelled calls and lost messages, every call is answered once, every execution gives
-// at most one sample, and hedges stay within their budget.
+// at most one sample of its call and one of its start, and hedges stay within their budget.
 func TestSecondDispatchesAnswerOnce(t *testing.T) {
 	hedged := uint64(0)
 	rapid.Check(t, func(t *rapid.T) {
@@ -55,6 +55,7 @@ func TestSecondDispatchesAnswerOnce(t *testing.T) {
 			id, node string
 			boot     uint64
 			attempt  uint8
+			start    bool
 		}
 		samples := map[execution]int{}
 		for _, s := range w.Steps(0) {
@@ -64,7 +65,7 @@ func TestSecondDispatchesAnswerOnce(t *testing.T) {
 			m := s.Event.Completion
 			for _, a := range s.Actions {
 				if strings.HasPrefix(a, "sample ") {
-					e := execution{m.ID, m.Node, m.Boot, m.Attempt}
+					e := execution{m.ID, m.Node, m.Boot, m.Attempt, strings.Contains(a, " start ")}
 					if samples[e]++; samples[e] > 1 {
 						t.Fatalf("%+v gave %d samples", e, samples[e])
 					}

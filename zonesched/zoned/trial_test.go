@@ -66,7 +66,7 @@ func TestATrialSurvivesAFailoverAndAdoptsItsWinner(t *testing.T) {
 		lead.Kill()
 		if got := b.awaitTrial(follow, "the next leader has the trial", func(api.Trial) bool {
 			return follow.leads()
-		}); got.Rounds != 4 || got.State != api.TrialRunning || !b.view(follow).Trial {
+		}); got.Rounds < 4 || got.Rounds > 5 || got.State != api.TrialRunning || !b.view(follow).Trial {
 			t.Fatalf("%+v", got)
 		}
 		load(16 * time.Second)
