@@ -3,7 +3,7 @@ package api
 import "fmt"
 
 // Precondition is the state that a change of a function was based on. If the catalog has another one, it rejects the
-// change with ErrPrecondition. While a coordinator runs 0.5.0, changes are made without their precondition.
+// change with ErrPrecondition.
 type Precondition struct {
 	// Version is for a deployment or a deletion: the function's newest version, or 0 if it must not exist.
 	Version uint64 `msgpack:"v,omitempty"`

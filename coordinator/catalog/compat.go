@@ -10,14 +10,14 @@ import (
 )
 
 // Which version of the log a command, a snapshot or a function needs. Release 0.1.0 reads version 1, 0.2.0 reads up to
-// 2, and so on to 0.5.0, which reads up to 5. Only daemons of 0.5.0 run beside newer ones during an upgrade.
+// 2, and so on to 0.6.0, which reads up to 6. Only daemons of 0.6.0 run beside newer ones during an upgrade.
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
 // commands that do not need more.
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.IsConditionalDeletion():
+	case c.isConditionalDeletion():
 		v = 7
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:

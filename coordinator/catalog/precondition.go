@@ -10,9 +10,8 @@ import (
 // PreconditionVersion is the oldest version of the log that has Command.If.
 const PreconditionVersion = 6
 
-// IsConditionalDeletion reports whether the command deletes a function or an alias under a precondition. That is never
-// dropped for an older coordinator, since a deletion cannot be undone.
-func (c *Command) IsConditionalDeletion() bool {
+// isConditionalDeletion reports whether the command deletes a function or an alias under a precondition.
+func (c *Command) isConditionalDeletion() bool {
 	return c.If != nil && (c.Kind == DeleteFunction || c.Kind == DeleteAlias)
 }
 
@@ -20,7 +19,7 @@ func (c *Command) validatePrecondition() error {
 	switch p := c.If; {
 	case p == nil:
 		return nil
-	case c.Kind != PutFunction && c.Kind != PutAlias && !c.IsConditionalDeletion() || len(p.Same) > 64:
+	case c.Kind != PutFunction && c.Kind != PutAlias && !c.isConditionalDeletion() || len(p.Same) > 64:
 		return fmt.Errorf("%w: %v with this precondition", api.ErrInvalid, c.Kind)
 	case p.Alias != nil:
 		return p.Alias.Validate()

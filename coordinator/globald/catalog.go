@@ -24,23 +24,22 @@ import (
 // catalogService commits the changes that schedulers request, and serves the catalog to them. It is safe for
 // concurrent use.
 type catalogService struct {
-	self          *replica
-	artifacts     *gc.Collector
-	quota         *quota
-	limits        tenantLimits
-	checkSilent   func(ctx context.Context, zone string) error
-	audit         *auditLog
-	secret        sync.Mutex     // held during ensureSecret
-	rejections    rate.Sometimes // limits the log messages about old schedulers
-	failures      rate.Sometimes // limits those about failed changes
-	unconditional rate.Sometimes // limits those about ignored preconditions
+	self        *replica
+	artifacts   *gc.Collector
+	quota       *quota
+	limits      tenantLimits
+	checkSilent func(ctx context.Context, zone string) error
+	audit       *auditLog
+	secret      sync.Mutex     // held during ensureSecret
+	rejections  rate.Sometimes // limits the log messages about old schedulers
+	failures    rate.Sometimes // limits those about failed changes
 }
 
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
 		audit: &auditLog{self: self},
 		self:  self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
-		failures: rate.Sometimes{Interval: time.Second}, unconditional: rate.Sometimes{Interval: time.Minute},
+		failures: rate.Sometimes{Interval: time.Second},
 	}
 }
 
@@ -72,14 +71,6 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 			return catalog.Result{}, err
 		}
 	}
-	if cmd.If != nil && !cmd.IsConditionalDeletion() &&
-		errors.Is(s.self.raft.MayWrite(ctx, catalog.PreconditionVersion), api.ErrInvalid) {
-		cmd.If = nil // deployments must work during an upgrade
-		s.audit.block()
-		s.unconditional.Do(func() {
-			s.self.warn("concurrent changes of a function can undo each other until all coordinators are upgraded")
-		})
-	}
 	if cmd.Kind == catalog.RetireZone {
 		if err := s.checkSilent(ctx, cmd.Name); err != nil {
 			return catalog.Result{}, err
@@ -97,9 +88,6 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	defer leave()
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.commit(ctx, c, cmd)
-	}
-	if err := s.checkWriter(ctx, cmd.Function, c.Reads); err != nil {
-		return catalog.Result{}, err
 	}
 	s.artifacts.Referencing.RLock()
 	defer s.artifacts.Referencing.RUnlock()
@@ -201,7 +189,7 @@ func pageOf(c *catalog.Catalog, since uint64) (entries []catalog.Entry, rev uint
 func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 	entries, rev, more := pageOf(c, p.Since)
 	ch := wire.CatalogChanges{Rev: rev, More: more, Latest: c.Revision(), AccessSum: c.AccessSum().Wire()}
-	reads := max(p.Reads, wire.OldestLogVersion)
+	reads := max(p.Reads, modelsVersion)
 	for _, e := range entries {
 		if p.Zone == "" && e.SavedFrom() > max(p.Reads, 1) {
 			return rejectBackup(p, &e)

@@ -1,7 +1,6 @@
 package globald
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,18 +20,8 @@ func (s *catalogService) rejectScheduler(who string) error {
 	return err
 }
 
-// checkWriter applies catalog.FunctionVersions.CheckWriter to the deployment of an older gateway.
-func (s *catalogService) checkWriter(ctx context.Context, f *api.Function, reads int) (rejection error) {
-	if reads >= catalog.LogVersion {
-		return nil
-	}
-	err := s.self.raft.Read(ctx, func(c *catalog.Catalog) {
-		if kept := c.Function(f.Tenant, f.Name); kept != nil {
-			rejection = kept.CheckWriter(reads)
-		}
-	})
-	return cmp.Or(err, rejection)
-}
+// modelsVersion is the oldest version of the log whose backup commands know models.
+const modelsVersion = 5
 
 // errOldCommand is for a backup or a restore that does not know all that the catalog holds.
 func errOldCommand(lost string) error {

@@ -1,8 +1,6 @@
 package globald
 
 import (
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -29,7 +27,7 @@ func TestOldSchedulersAreRejected(t *testing.T) {
 	if r := deploy("restore-a"); r.Version != 1 {
 		t.Errorf("an old restore command got %+v", r)
 	}
-	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 4})
+	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 5})
 	if len(ch.Functions) > 0 || ch.Code != api.CodeInvalid || !strings.Contains(ch.Message, want) {
 		t.Errorf("an old scheduler got %+v", ch)
 	}
@@ -87,34 +85,6 @@ func TestBackupsAreCompleteOrRejected(t *testing.T) {
 				t.Errorf("a scheduler of 0.5.0 got %+v", ch)
 			}
 		})
-	}
-}
-
-func TestOlderGatewaysNeitherServeNorDropRoutes(t *testing.T) {
-	b := newBed(t, 1, quick, nil)
-	for name, extras := range map[string]api.Extras{"routes": {Routes: []string{"GET"}}, "rest": {EventFormat: "1.0"}} {
-		for i, step := range []struct {
-			extras          api.Extras
-			reads           int
-			accepted, serve bool
-		}{
-			{api.Extras{}, 5, true, true}, {extras, 6, true, false}, {api.Extras{}, 5, false, false},
-			{api.Extras{}, 6, true, true},
-			{api.Extras{}, 5, false, true}, // it may be a rollback
-		} {
-			f, id := function(name), name+strconv.Itoa(i)
-			f.Extras = step.extras
-			b.artifact(f)
-			raw, err := catalog.EncodeCommand(catalog.Command{Kind: catalog.PutFunction, RequestID: id, Function: f})
-			if err != nil {
-				t.Fatal(err)
-			}
-			r := request[wire.Reply](b, wire.SubjectControl, &wire.Control{RequestID: id, Command: raw, Reads: step.reads})
-			ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 5})
-			if (r.Code == api.CodeOK) != step.accepted || slices.Contains(ch.Deleted, f.ID()) == step.serve {
-				t.Fatalf("%s, step %d: %+v, then %+v", name, i, r, ch)
-			}
-		}
 	}
 }
 

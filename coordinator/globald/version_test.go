@@ -8,8 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
-// Three coordinators agree on the newest version of the log. Schedulers of 0.5.0 do not know that a function can be
-// private, so they get no public version of it.
+// Three coordinators agree on the newest version of the log.
 func TestSchedulersGetWhatTheyRead(t *testing.T) {
 	t.Parallel()
 	b, f := newBed(t, 3, nil, nil), function("f")
@@ -23,10 +22,6 @@ func TestSchedulersGetWhatTheyRead(t *testing.T) {
 		if r := b.control(cmd); r.Code != api.CodeOK {
 			t.Fatalf("%v: %+v", cmd, r)
 		}
-	}
-	old := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Zone: "z", Reads: 5})
-	if old.Functions[0].IsPublic() || old.Published["t/f"].Versions[0].IsPublic() {
-		t.Errorf("an old scheduler gets %+v", old)
 	}
 	now := request[wire.CatalogChanges](b, wire.SubjectCatalog, pull("z", 0))
 	if p := now.Published["t/f"]; !now.Functions[0].IsPublic() || !p.Versions[0].IsPublic() || !p.Controls.Private {

@@ -208,17 +208,8 @@ func (d Deployer) change(ctx context.Context, cmd catalog.Command) (version uint
 	})
 }
 
-// Commit asks the coordinator's leader to commit a command. A leader of 0.5.0 gets it without its precondition.
-func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (wire.Reply, error) {
-	r, err := d.commit(ctx, cmd)
-	if cmd.If != nil && !cmd.IsConditionalDeletion() && errors.Is(err, catalog.ErrOldLeader) {
-		cmd.If = nil
-		return d.commit(ctx, cmd)
-	}
-	return r, err
-}
-
-func (d Deployer) commit(ctx context.Context, cmd catalog.Command) (r wire.Reply, err error) {
+// Commit asks the coordinator's leader to commit a command.
+func (d Deployer) Commit(ctx context.Context, cmd catalog.Command) (r wire.Reply, err error) {
 	if err := cmd.Validate(); err != nil {
 		return r, err
 	}
