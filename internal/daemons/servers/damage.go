@@ -40,6 +40,8 @@ const waitingFix = "Start the other servers. If they are damaged too, run \"ruba
 	"from an intact one, or \"rubato site --on_damage salvage\" to start with what is readable. " +
 	"See \"A disk is damaged\" in the troubleshooting guide."
 
+func (c *Config) forced() bool { return c.OnDamage == DamageReplace || c.OnDamage == DamageSalvage }
+
 func (c *Config) storeDir() string { return filepath.Join(c.natsDir(), "jetstream") }
 
 // damagedDir has a directory for each replica that was replaced or salvaged. Only operators delete them.
@@ -62,6 +64,9 @@ func (s *Servers) repairStore(ctx context.Context, cfg Config, log *slog.Logger)
 		}
 	}
 	now := time.Now().UTC().Format("20060102T150405.000Z-")
+	if err := s.keepStreams(all, filepath.Join(cfg.damagedDir(), now+"streams")); err != nil {
+		return err
+	}
 	for _, r := range replace {
 		dir := filepath.Join(cfg.damagedDir(), now+r.Name+replacedSuffix)
 		if err := r.MoveTo(dir); err != nil {
@@ -93,14 +98,40 @@ func planRepair(all []*fsck.Replica, cfg Config) (replace, salvage []*fsck.Repli
 	return replace, salvage, strings.Join(found, "; ")
 }
 
+// keepCopy copies a replica, unless that would fill the disk.
+func (s *Servers) keepCopy(r *fsck.Replica, dir string) error {
+	if free, l := s.disk.measure(); l.low > 0 && free-r.Bytes() < l.full {
+		return fmt.Errorf("no space for a copy of %s", r.Name)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return r.CopyTo(dir)
+}
+
+// keepStreams copies the intact streams before a forced start with a damaged fsck.MetaGroup. If no other server has
+// that group either, NATS deletes them all as orphans.
+func (s *Servers) keepStreams(all []*fsck.Replica, dir string) error {
+	damagedMeta := func(r *fsck.Replica) bool { return r.Name == fsck.MetaGroup && len(r.Damage) > 0 }
+	if !s.cfg.forced() || !slices.ContainsFunc(all, damagedMeta) {
+		return nil
+	}
+	for _, r := range all {
+		if len(r.Damage) > 0 {
+			continue
+		}
+		if err := s.keepCopy(r, dir); err != nil {
+			return errors.Join(err, os.RemoveAll(dir)) // the originals are untouched
+		}
+	}
+	return nil
+}
+
 // salvage never prevents the start. Without a copy, the server gets the files as they are.
 func (s *Servers) salvage(r *fsck.Replica, dir string, log *slog.Logger) {
-	err := os.MkdirAll(dir, 0o700)
-	if free, l := s.disk.measure(); l.low > 0 && free-r.Bytes() < l.full {
-		err = errors.New("no space for a copy")
-	}
+	err := s.keepCopy(r, dir)
 	if err == nil {
-		err = r.Salvage(dir)
+		err = r.Salvage()
 	}
 	if err != nil {
 		log.Error("NATS starts with damaged data, which could not be copied or salvaged", "stream", r.Name, "err", err)
@@ -157,9 +188,9 @@ func (s *Servers) remarks() (out []wire.Remark) {
 	if problem := s.problem.Load(); problem != nil {
 		out = append(out, *problem)
 	}
-	if mode := s.cfg.OnDamage; mode == DamageReplace || mode == DamageSalvage {
+	if s.cfg.forced() {
 		out = append(out, wire.Remark{
-			Problem: "runs with on_damage " + mode + ", so the next damage can lose data",
+			Problem: "runs with on_damage " + s.cfg.OnDamage + ", so the next damage can lose data",
 			Fix:     "Remove the setting, and restart the server.",
 		})
 	}

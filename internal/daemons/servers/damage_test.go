@@ -248,6 +248,18 @@ func TestSalvagedReplicaDiffersUntilItIsReplaced(t *testing.T) {
 	allHold(jobs, a, b, c)
 }
 
+func TestForcedStartWithoutMetadataKeepsAllStreams(t *testing.T) {
+	_, _, c := threeMachines(t)
+	c.stop()
+	c.damage("*/_js_/_meta_/snapshots/*", truncate)
+	c.cfg.OnDamage = DamageSalvage
+	c.start()
+	c.holds("jobs", jobs)
+	if kept, _ := filepath.Glob(filepath.Join(c.cfg.damagedDir(), "*", jobsBlock)); len(kept) != 1 {
+		t.Errorf("kept %q, want one block", kept)
+	}
+}
+
 func TestAllDisksDamaged(t *testing.T) {
 	a, b, c := threeMachines(t)
 	for _, m := range []*machine{a, b, c} {

@@ -37,23 +37,24 @@ func (r *Replica) Bytes() (sum int64) {
 	return sum
 }
 
-// Salvage copies the replica's files to a directory, and then removes what is unreadable from the originals. Left
-// alone, the server would fail each time that it reads an invalid record, or drop the rest of its block.
-func (r *Replica) Salvage(dir string) error {
+// CopyTo makes a durable copy of the replica's files in a directory that exists.
+func (r *Replica) CopyTo(dir string) error {
 	for _, s := range r.stores() {
 		if err := os.CopyFS(filepath.Join(dir, s.dir), os.DirFS(s.path(""))); err != nil && s.has("") {
 			return err
 		}
 	}
-	err := filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
+	return filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
 		if err == nil {
 			_, err = syncFile(name)
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
+}
+
+// Salvage removes what is unreadable from the replica's files. Left alone, the server would fail each time that it
+// reads an invalid record, or drop the rest of its block.
+func (r *Replica) Salvage() (err error) {
 	for _, s := range r.stores() {
 		if s.damage != "" {
 			err = errors.Join(err, s.salvage())
