@@ -50,7 +50,8 @@ COMPUTING = ./internal/sim/... ./internal/bench ./learner ./zonesched ./internal
 # make test runs only their tests in QUICK, and make integration all others.
 LONG = $(PROGRAMS) $(CLUSTERS) $(SIMULATIONS)
 PROGRAMS = ./test/e2e ./cmd/rubato ./test/releases ./internal/cli/backup ./internal/bench
-CLUSTERS = ./internal/daemons ./internal/sandbox/process ./internal/daemons/allinone ./internal/daemons/servers
+CLUSTERS = ./internal/daemons ./internal/sandbox/process ./internal/daemons/allinone ./internal/daemons/servers \
+	./internal/daemons/servers/fsck
 SIMULATIONS = ./internal/sim/disasters ./internal/sim ./internal/sim/scenario ./internal/sim/experiments
 QUICK = TestProcessesServeCalls TestLeaderKilledUnderLoad TestScripts TestCommandReference TestConformance \
 	TestPython TestNode TestPeakWithTemporaryFiles TestDecisionsStayAsTheyWere TestEveryCallIsAnsweredOnce \

@@ -235,7 +235,7 @@ func checkVersion6(ctx context.Context, t *testing.T, c *client.Client) {
 	t.Helper()
 	f, err := c.Function(ctx, "routed")
 	check(t, err)
-	if !f.Controls.Private || len(f.Extras.Routes) != 1 || f.EventFormat != api.EventFormat1 {
+	if !f.Controls.Private || len(f.Routes) != 1 || f.EventFormat != api.EventFormat1 {
 		t.Errorf("routed has lost settings: %+v", f)
 	}
 	tenant, err := c.Tenant(ctx, "acme")
