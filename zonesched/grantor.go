@@ -168,14 +168,16 @@ func (gr *grantor) useGrant(now time.Time, zone string, id uint64, epoch api.Epo
 
 // meanMs is the mean run time of all functions.
 func (fl *fleet) meanMs() float64 {
-	sum, n := 0.0, 0.0
-	for _, id := range sortedKeys(fl.fns) {
-		if f := fl.fns[id]; f.runMs.n > 0 {
-			sum, n = sum+f.runMs.v, n+1
+	var sum time.Duration // an integer, so the order of the map does not matter
+	n := 0.0
+	for _, f := range fl.fns {
+		if f.runMs.n > 0 {
+			sum += duration(f.runMs.v)
+			n++
 		}
 	}
 	if n == 0 {
 		return 100
 	}
-	return sum / n
+	return ms(sum) / n
 }

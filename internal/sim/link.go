@@ -108,7 +108,18 @@ func (net *network) enqueue(to int32, bytes int64) (leftAt int64, ok bool) {
 	if leftAt, ok = net.w.path(net.zone, to).sentBy(max(now, u.freeAt), bytes); ok {
 		u.freeAt = leftAt
 	}
+	if ok && now >= int64(net.w.cfg.Warmup) {
+		net.linkBytes += bytes
+	}
 	return leftAt, ok
+}
+
+// LinkBytes returns what zones have sent each other after the warm-up: calls, responses, inputs, grants and pings.
+func (w *World) LinkBytes() (bytes int64) {
+	for _, s := range w.shards {
+		bytes += s.net.linkBytes
+	}
+	return bytes
 }
 
 // send sends a message over the link to another zone. It returns false if the message is lost.

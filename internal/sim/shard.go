@@ -83,7 +83,7 @@ func (s *shard) wire(seed uint64) {
 	s.generator = generator{loop: loop, w: s.w, begin: s.begin, repeated: make([]uint64, len(cfg.Functions))}
 	s.predictor = predictor{loop: loop, cfg: cfg, install: s.install}
 	for i := range cfg.Functions {
-		s.fleet.truths = append(s.fleet.truths, truthOf(&cfg.Functions[i]))
+		s.fleet.truths = append(s.fleet.truths, truthIn(&cfg.Functions[i], cfg.Zones[s.index].Core.Zone))
 		s.calls.stats = append(s.calls.stats, make([]Stats, 1+len(cfg.Functions[i].Routes)))
 	}
 	if cfg.Keep {
@@ -196,7 +196,7 @@ func (s *shard) tick() {
 		s.digests++
 		l, cfg := s.core.Inspect().Load(), &s.cfg.Zones[s.index].Core
 		d := &api.Digest{
-			Zone: s.zone, Tier: cfg.Tier, Region: cfg.Region, Epoch: s.core.Epoch(), Seq: s.digests,
+			Zone: s.zone, Tier: cfg.Tier, Region: cfg.Region, Site: cfg.Site, Epoch: s.core.Epoch(), Seq: s.digests,
 			Slots: l.Slots, Busy: l.Busy, Queued: l.Queued, Delayed: l.Delayed, Kinds: s.core.Inspect().Kinds(api.MaxNodeKinds),
 		}
 		for _, f := range s.core.Inspect().FunctionLoads(s.clock(), api.MaxDigestClasses) {

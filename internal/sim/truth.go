@@ -77,6 +77,27 @@ type Function struct {
 	S3     S3
 	// Crash is the share of runs that crash. Hang is the share of runs that never end.
 	Crash, Hang float64
+	// Places has the zones where the function behaves differently, by name.
+	Places map[string]Place
+}
+
+// Place is how a function behaves in one zone whatever the hardware, for example because its database is near.
+type Place struct {
+	Run   float64 // multiplies its run time; 0 means 1
+	Fails bool    // every run crashes
+}
+
+// truthIn is truthOf in a zone.
+func truthIn(f *Function, zone string) truth {
+	l, place := truthOf(f), f.Places[zone]
+	factor := cmp.Or(place.Run, 1)
+	l.runMs *= factor
+	l.perMBMs *= factor
+	l.routeFactor *= factor
+	if place.Fails {
+		l.crash, l.hang = 1, 0
+	}
+	return l
 }
 
 func (f *Function) validate() error {

@@ -3,7 +3,6 @@ package scenario
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -30,11 +29,11 @@ type LinkChange struct {
 
 // links adds the links between zones.
 func (s *Scenario) links(cfg *sim.Config) error {
-	at := func(name string) int { return slices.IndexFunc(s.Zones, func(z Zone) bool { return z.Name == name }) }
 	for _, l := range s.Network.Links {
-		a, b := at(l.From), at(l.To)
-		if a < 0 || b < 0 {
-			return fmt.Errorf("%w: link from %.60q to %.60q: want the names of zones", api.ErrInvalid, l.From, l.To)
+		from, to := s.zonesNamed(l.From), s.zonesNamed(l.To)
+		if len(from) == 0 || len(to) != 1 {
+			return fmt.Errorf("%w: link from %.60q to %.60q: want the names of zones; only the first may be a group",
+				api.ErrInvalid, l.From, l.To)
 		}
 		way := cfg.Between
 		if l.RTT > 0 {
@@ -44,13 +43,16 @@ func (s *Scenario) links(cfg *sim.Config) error {
 			return fmt.Errorf("%w: link from %s: %d changes: want at most %d", api.ErrInvalid, l.From, len(l.Changes),
 				maxChanges)
 		}
-		link := sim.Link{A: a, B: b, Latency: way, Mbps: l.Mbps, DownMbps: l.DownMbps}
+		link := sim.Link{B: to[0], Latency: way, Mbps: l.Mbps, DownMbps: l.DownMbps}
 		for _, c := range l.Changes {
 			link.Changes = append(link.Changes, sim.LinkChange{
 				At: time.Duration(c.At), Mbps: cmp.Or(c.Mbps, l.Mbps), DownMbps: cmp.Or(c.DownMbps, l.DownMbps), Cut: c.Cut,
 			})
 		}
-		cfg.Links = append(cfg.Links, link)
+		for _, a := range from {
+			link.A = a
+			cfg.Links = append(cfg.Links, link)
+		}
 	}
 	return nil
 }

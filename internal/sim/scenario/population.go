@@ -29,6 +29,13 @@ type Population struct {
 	Load float64 `yaml:"load"`
 	// Inputs is the share of functions whose calls have an input object.
 	Inputs float64 `yaml:"inputs"`
+	// Payloads is the share of functions whose calls have a large payload. Waiting, unless nil, is the share of those
+	// with the kernel io; the others then have cpu.
+	Payloads float64  `yaml:"payloads"`
+	Waiting  *float64 `yaml:"waiting"`
+	// Busiest, unless 0, limits a function's daily calls before all are scaled. In the traces, a few functions have
+	// nearly all calls, and far more than a small site gets.
+	Busiest float64 `yaml:"busiest"`
 	// Region selects published cold starts, r1 to r5. Only r2 (default) has statistics by runtime. The others scale those
 	// of r2.
 	Region string `yaml:"region"`
@@ -66,6 +73,8 @@ const (
 	objectSpread = .5
 	// maxObjects limits the objects of one function. A run does not use more of them.
 	maxObjects = 400
+	// The median payload of a function is from minPayload to maxPayload bytes (log-uniform).
+	minPayload, maxPayload = 10e3, 1e6
 )
 
 // artifactBytes is the artifact size of drawn functions. It is small, because published cold starts already include the
@@ -73,7 +82,7 @@ const (
 const artifactBytes = 64_000
 
 func (p *Population) validate() error {
-	loads := 0
+	loads, waiting := 0, valueOr(p.Waiting, 0)
 	for _, x := range []float64{p.PerS, p.Load} {
 		if !(x >= 0 && x <= 1e6) {
 			return fmt.Errorf("%w: population: %v calls per second, load %v: want 0 or more", api.ErrInvalid, p.PerS, p.Load)
@@ -91,6 +100,10 @@ func (p *Population) validate() error {
 		return fmt.Errorf("%w: population: load %v: want at most %v", api.ErrInvalid, p.Load, float64(MaxLoad))
 	case !(p.Inputs >= 0 && p.Inputs <= 1):
 		return fmt.Errorf("%w: population: inputs %v: want 0-1", api.ErrInvalid, p.Inputs)
+	case !(p.Payloads >= 0 && p.Payloads <= 1 && waiting >= 0 && waiting <= 1):
+		return fmt.Errorf("%w: population: payloads %v, waiting %v: want 0-1", api.ErrInvalid, p.Payloads, waiting)
+	case !(p.Busiest == 0 || p.Busiest >= 1):
+		return fmt.Errorf("%w: population: busiest %v: want at least 1 call a day", api.ErrInvalid, p.Busiest)
 	case p.Region != "" && !slices.Contains(regions, p.Region):
 		return fmt.Errorf("%w: population: region %.20q: want r1 to r5", api.ErrInvalid, p.Region)
 	case time.Duration(p.Longest) > api.MaxTimeout:
@@ -173,8 +186,9 @@ func (p *Population) draw(f *traceStats) (fns []Function, sets []Objects) {
 		q := f.Quantiles[table]
 		return q.quantile
 	}
-	calls, runs, sigmas, cvs, memory, sizes, counts := of("calls_per_day"), of("run_ms"), of("run_sigma"),
+	daily, runs, sigmas, cvs, memory, sizes, counts := of("calls_per_day"), of("run_ms"), of("run_sigma"),
 		of("interval_cv"), of("memory_mb"), of("object_bytes"), of("objects")
+	calls := func(u float64) float64 { return min(daily(u), cmp.Or(p.Busiest, math.Inf(1))) }
 	runtimes, triggers, busyTriggers := f.Shares["runtimes"], f.Shares["triggers"], f.Shares["triggers_by_call"]
 
 	popular := spread(rng, n)
@@ -184,6 +198,7 @@ func (p *Population) draw(f *traceStats) (fns []Function, sets []Objects) {
 	sizeU, countU, perMBU := shuffled(rng, n), shuffled(rng, n), shuffled(rng, n)
 	busy := max(int(busyPart*float64(n)), 1)
 	triggerU := append(shuffled(rng, busy), shuffled(rng, n-busy)...)
+	payloadU := shuffled(rng, n)
 	all := 0.0
 	for _, u := range popular {
 		all += calls(u)
@@ -204,7 +219,7 @@ func (p *Population) draw(f *traceStats) (fns []Function, sets []Objects) {
 			Artifact: new(Bytes(artifactBytes)),
 			// Long enough for nearly all draws: the traces have no timeouts.
 			Timeout: min(max(Duration(time.Minute), millis(100*mean)), Duration(api.MaxTimeout)),
-			Run:     millis(median), Spread: sigma, Kernel: sim.Kernel(min(int(kernelU[i]*3), 2)).String(),
+			Run:     millis(median), Spread: sigma, Kernel: p.kernel(kernelU[i]).String(),
 			Prepare: &prepare, Start: &start, ColdSpread: &coldSpread,
 			Calls: Calls{PerS: share, Ramp: p.Ramp},
 		}
@@ -221,6 +236,10 @@ func (p *Population) draw(f *traceStats) (fns []Function, sets []Objects) {
 		if !fn.Calls.Timer && share <= steadyShare {
 			fn.Calls.bursts(cvs(cvU[i]))
 		}
+		if payloadU[i] < p.Payloads {
+			fn.Calls.Payload = Bytes(minPayload * math.Pow(maxPayload/minPayload, payloadU[i]/p.Payloads))
+			fn.Calls.PayloadSpread = objectSpread
+		}
 		if inputU[i] < p.Inputs {
 			size := sizes(sizeU[i])
 			per := float64(minPerMB) * math.Pow(float64(maxPerMB)/float64(minPerMB), perMBU[i])
@@ -236,6 +255,17 @@ func (p *Population) draw(f *traceStats) (fns []Function, sets []Objects) {
 		fns = append(fns, fn)
 	}
 	return fns, sets
+}
+
+// kernel returns the kernel at a quantile.
+func (p *Population) kernel(u float64) sim.Kernel {
+	switch {
+	case p.Waiting == nil:
+		return sim.Kernel(min(int(u*3), 2))
+	case u < *p.Waiting:
+		return sim.KernelIO
+	}
+	return sim.KernelCPU
 }
 
 // bursts configures bursts so that intervals have the coefficient of variation cv. This holds if bursts and pauses are

@@ -38,6 +38,8 @@ type Run struct {
 	WaitsJudged uint64 `json:"waits_judged"`
 	// Prewarms counts the sandboxes that were started without a call, after the warm-up.
 	Prewarms uint64 `json:"prewarms"`
+	// LinkBytes is what zones have sent each other after the warm-up.
+	LinkBytes int64 `json:"link_bytes"`
 
 	stats []sim.Stats // by function
 	parts []part      // the rows below "all"
@@ -111,7 +113,7 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, report func(p
 		return nil, fmt.Errorf("scenario %s, policy %s, seed %d: broken invariant: %s", s.Name, p.Name, seed, v)
 	}
 	r := &Run{Policy: p.Name, Seed: seed, Hash: fmt.Sprintf("%016x", w.Hash()), Events: w.Events(),
-		LearnOneIn: cfg.Learn.Every, Prewarms: w.Prewarms() - early, stats: w.FunctionStats()}
+		LearnOneIn: cfg.Learn.Every, Prewarms: w.Prewarms() - early, LinkBytes: w.LinkBytes(), stats: w.FunctionStats()}
 	r.parts = partsOf(w, &cfg, s.FunctionNames(), r.stats)
 	if len(r.stats) > maxRows { // only their sum is shown, and histograms for all of them would need much memory
 		r.stats = []sim.Stats{r.All()}

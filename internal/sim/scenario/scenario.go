@@ -217,6 +217,8 @@ type Function struct {
 	Routes     []Route   `yaml:"routes"`
 	State      State     `yaml:"state"`
 	S3         *S3       `yaml:"s3"`
+	// In has the zones where the function behaves differently, by name.
+	In map[string]Place `yaml:"in"`
 
 	Calls Calls `yaml:"calls"`
 }
@@ -262,6 +264,10 @@ type Zone struct {
 	Tier   string   `yaml:"tier"`
 	Region string   `yaml:"region"`
 	Share  *float64 `yaml:"share"`
+	// Count makes this a group of equal zones, NAME-0 and so on, each with Share.
+	Count int `yaml:"count"`
+	// Site makes the zone an edge site: it reaches only the zones that are none.
+	Site bool `yaml:"site"`
 	// Callers call the zone only from Opens until Closes (default: the end). Its nodes are up all the time.
 	Opens  Duration `yaml:"opens"`
 	Closes Duration `yaml:"closes"`
@@ -270,7 +276,8 @@ type Zone struct {
 	HostCores float64 `yaml:"host_cores"`
 	Nodes     []Nodes `yaml:"nodes"`
 
-	core *zonesched.Config // the recorded configuration, in a replay
+	core  *zonesched.Config // the recorded configuration, in a replay
+	group string            // the name of its group, or empty
 }
 
 // Nodes is a group of equal nodes.
@@ -326,7 +333,10 @@ func Read(r io.Reader) (*Scenario, error) {
 		return nil, fmt.Errorf("%w: scenario: more than one document: want one scenario per file", api.ErrInvalid)
 	}
 	s.Policy, s.Seed = cmp.Or(s.Policy, "rubato"), cmp.Or(s.Seed, 1)
-	err = s.populate()
+	err = s.expandZones()
+	if err == nil {
+		err = s.populate()
+	}
 	if err == nil {
 		err = s.Validate()
 	}
@@ -365,7 +375,8 @@ func YAMLError(err error) string {
 		msg = strings.ReplaceAll(msg, "into "+t, "into callers: want a list like [{at: 0s, count: 4}]")
 	}
 	for _, t := range []string{"Scenario", "Scheduler", "Network", "Learn", "Runtime", "Objects", "Function",
-		"Population", "Calls", "Callers", "Zone", "Nodes", "Change", "Link", "Route", "Number", "State", "Server", "S3"} {
+		"Population", "Calls", "Callers", "Zone", "Nodes", "Change", "Link", "Route", "Number", "State", "Server", "S3",
+		"Place"} {
 		msg = strings.ReplaceAll(msg, "not found in type scenario."+t, "is not known in "+strings.ToLower(t))
 	}
 	return msg
@@ -578,11 +589,14 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 		if z.core != nil {
 			core = *z.core
 		}
-		tier, err := api.ParseTier(cmp.Or(z.Tier, "core"))
+		tier, err := api.ParseTier(z.tier())
 		if err != nil {
 			return nil, fmt.Errorf("zone %s: %w", z.Name, err)
 		}
 		core.Zone, core.Tier, core.Region, core.Seed, core.Policy, core.Records = z.Name, tier, z.Region, 0, p.Base, 64
+		if z.Site {
+			core.Site = z.Name
+		}
 		core.Candidates = cmp.Or(s.Scheduler.Candidates, core.Candidates)
 		// Keep the forest despite the noise in its predictions. The noise does not affect averages, so the circuit breaker
 		// would replace the forest by them.
@@ -765,6 +779,10 @@ func (s *Scenario) function(f *Function, name string, index int, vary float64) (
 	if fn.Spec.IsModel() {
 		asModel(&fn.Spec)
 		fn.Prepare = 0
+	}
+	fn.Places, err = s.places(f)
+	if err != nil {
+		return fn, err
 	}
 	err = s.useS3(f, &fn)
 	return fn, err

@@ -50,6 +50,7 @@ func WriteText(w io.Writer, results []*Result) error {
 				fmt.Fprintln(w)
 			}
 		}
+		writeLinkUse(w, r)
 		if len(r.Runs) == 1 {
 			run := &r.Runs[0]
 			fmt.Fprintf(w, "seed %d, %d events, trace %s; %d samples learned, one of %d\n", run.Seed, run.Events, run.Hash,
@@ -60,6 +61,20 @@ func WriteText(w io.Writer, results []*Result) error {
 		}
 	}
 	return nil
+}
+
+// writeLinkUse prints what has crossed the links between zones under each policy, as sums over the seeds.
+func writeLinkUse(w io.Writer, r *Result) {
+	bytes := map[string]int64{}
+	for i := range r.Runs {
+		bytes[r.Runs[i].Policy] += r.Runs[i].LinkBytes
+	}
+	for i := range r.Rows {
+		if x := &r.Rows[i]; x.Function == "all" && x.Forwarded > 0 {
+			fmt.Fprintf(w, "%s forwarded %d calls; %.1f MB crossed the links between zones\n", x.Policy, x.Forwarded,
+				float64(bytes[x.Policy])/1e6)
+		}
+	}
 }
 
 // withCI formats a number and, if known, its confidence interval.

@@ -1,0 +1,23 @@
+name: full-hub
+about: 10 slow sites, and a hub that its own work nearly fills
+duration: 30m
+warmup: 10m
+# Rare heartbeats and small forests only make the simulation faster.
+scheduler: {node_timeout: 30s}
+learn: {trees: 2, exchange: 5m}
+network:
+  heartbeat: 5s
+  between_zones: 20ms
+  links:
+    - {from: shop, to: hub, mbps: 20}
+    - {from: kiosk, to: hub, mbps: 20}
+    - {from: sensor, to: hub, mbps: 20}
+population:
+  {functions: 100, seed: 1, busiest: 8640, per_s: 10, waiting: 0.5, payloads: 0.3, longest: 5s}
+functions:
+  - {name: batch, sites: [hub], run: 20s, spread: 0.2, calls: {per_s: 1.3}}
+zones:
+  - {name: shop, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
+  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: sensor, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
+  - {name: hub, share: 0, nodes: [{count: 1, slots: 32, memory_mb: 32768}]}
