@@ -9,6 +9,8 @@ type LinkEstimate struct {
 	// UpMbps is the speed towards that zone, and DownMbps back from it. Each is 0 until a large body has measured it.
 	UpMbps   float64 `msgpack:"u,omitempty" json:"up_mbps"`
 	DownMbps float64 `msgpack:"d,omitempty" json:"down_mbps"`
+	// ZoneSpeedup is how many times faster an edge zone expects that zone to run a new function; 0 if it is not faster.
+	ZoneSpeedup float64 `msgpack:"zs,omitempty" json:"zone_speedup,omitempty"`
 }
 
 // Speeds returns a text like "RTT 40.2 ms, up 9.8 Mbit/s, down unknown".
@@ -41,7 +43,8 @@ func (d *Digest) validateLinks() error {
 		return fmt.Errorf("%w: %d links: want at most %d", ErrInvalid, len(d.Links), MaxDigestLinks)
 	}
 	for _, l := range d.Links {
-		if len(l.Zone) > MaxNameLen || !finite(l.RTTMs) || !finite(l.UpMbps) || !finite(l.DownMbps) {
+		if len(l.Zone) > MaxNameLen || !finite(l.RTTMs) || !finite(l.UpMbps) || !finite(l.DownMbps) ||
+			!finite(l.ZoneSpeedup) {
 			return fmt.Errorf("%w: link to zone %q: want a short name and finite numbers of at least 0",
 				ErrInvalid, clip(l.Zone))
 		}

@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 	"time"
@@ -23,6 +24,9 @@ type remotes struct {
 	// forwards counts the calls that have left for speed since the last check, checks the checks that have passed.
 	forwards, checks int
 	calledAt         time.Time // last call that a pin sent to another zone, or would have
+	// The rest is only for an edge zone.
+	unrouted  routeState // of the calls without a route
+	failsHere bool       // a call has failed in this zone
 }
 
 const (
@@ -53,7 +57,8 @@ func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Actio
 	var q quote
 	switch reason := z.peers.fastest(now, c, k, hereMs, &q); reason {
 	case record.ForwardFaster:
-		if a.forwards++; a.forwards > min(minCheckGap<<(2*min(a.checks, 8)), maxCheckGap) {
+		a.forwards++
+		if a.forwards > a.checkGap(&q) {
 			a.forwards = 0
 			c.speedSample = speedSample{version: c.fn.spec.Version, checkMs: q.runMs * math.Sqrt(q.ratio)}
 			return Action{}, false
@@ -69,13 +74,45 @@ func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Actio
 	return Action{}, false
 }
 
+// checkGap is how many calls leave for speed before one stays as a check. A function at the edge may never have many
+// calls, so its forwards must first have spent as much time on the link as the check will lose.
+func (a *remotes) checkGap(q *quote) int {
+	gap := minCheckGap << (2 * min(a.checks, 8))
+	if q.atEdge {
+		gap = max(gap, int((q.runMs-q.totalMs)/max(q.linkMs, 1)))
+	}
+	return min(gap, maxCheckGap)
+}
+
 func (z *Zone) mayForwardForSpeed(c *call) bool {
+	if z.peers.atEdge(c) {
+		return c.mayLeaveEdge()
+	}
 	return z.cfg.ForwardForSpeed && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
 }
 
 // usedForSpeed notes that a call goes to a faster zone, which therefore needs no probes but a share.
 func (pe *peers) usedForSpeed(now time.Time, c *call, g *grantIn) {
-	c.fn.remoteIn(g.from).probes, pe.longCallAt = 0, now
+	c.fn.addRemote(g.from).probes, pe.longCallAt = 0, now
+}
+
+// fasterZones yields the zones that the call's function has measured as faster, and at the edge those that others have.
+func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
+	return func(yield func(*grantIn) bool) {
+		for i := range c.fn.remotes.zones {
+			if r := &c.fn.remotes.zones[i]; r.ratio(now) < 1 && !yield(pe.grants[r.zone]) {
+				return
+			}
+		}
+		if !pe.atEdge(c) {
+			return
+		}
+		for _, g := range pe.byName {
+			if g.speed.ratio(now) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !yield(g) {
+				return
+			}
+		}
+	}
 }
 
 // fastest sets best to the cheapest of the zones that are measurably faster. It returns why the call should go there
@@ -83,21 +120,17 @@ func (pe *peers) usedForSpeed(now time.Time, c *call, g *grantIn) {
 func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs float64, best *quote) (reason string) {
 	var p forecast
 	found := false
-	for i := range c.fn.remotes.zones {
-		r := &c.fn.remotes.zones[i]
-		if r.ratio(now) >= 1 {
-			continue
-		}
-		g := pe.grants[r.zone]
+	for g := range pe.fasterZones(now, c) {
 		if g.link.RTTMs(now) >= hereMs || g.load > maxRemoteLoad || !pe.granted(now, c, g) {
 			continue
 		}
-		if !p.reliable {
-			if p = pe.pricer.forecast(now, c); !p.reliable {
-				break
-			}
+		if !p.known {
+			p = pe.pricer.forecast(now, c)
 		}
-		if q := pe.quote(now, c, g, &p); !found || q.costMs() < best.costMs() {
+		if !pe.comparable(c, &p) {
+			break
+		}
+		if q := pe.quote(now, c, g, &p); q.ratio < 1 && (!found || q.costMs() < best.costMs()) {
 			*best, found = q, true
 		}
 	}
@@ -108,6 +141,7 @@ func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs flo
 	// A cold start here is no reason to leave: this zone would never get a sandbox for its short calls.
 	warmMs := math.Min(hereMs, k.LinkMs+p.runMs)
 	gainMs, leastMs := warmMs-best.totalMs-best.extraPriceMs(k.PriceMs*warmMs/hereMs), policy.Threshold(warmMs)
+	gainMs -= best.congestionMs
 	switch {
 	case best.overBudget:
 	case gainMs > leastMs && best.totalMs < warmMs:
@@ -122,7 +156,11 @@ func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs flo
 // and the function must have earned its cost.
 func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float64, q *quote) bool {
 	a := &c.fn.remotes
-	a.workMs += hereMs
+	if pe.atEdge(c) { // otherwise a cold start here would at once pay for another one there
+		a.workMs += max(hereMs-k.Est.SetupMs, 0)
+	} else {
+		a.workMs += hereMs
+	}
 	if now.Before(a.probeAt) || hereMs < probeLinks*ms(pe.cfg.ForwardRTT) {
 		return false
 	}
@@ -133,12 +171,16 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	}
 	p := pe.pricer.forecast(now, c)
 	*q = pe.quote(now, c, g, &p)
-	lossMs := math.Max(q.totalMs-p.warmMs+q.extraPriceMs(k.PriceMs*p.warmMs/hereMs), q.linkMs)
+	lossMs := math.Max(q.totalMs-p.warmMs+q.extraPriceMs(k.PriceMs*p.warmMs/hereMs), q.linkMs) + q.congestionMs
 	if c.affinity != 0 {
 		lossMs += (probeCalls - 1) * q.linkMs
 	}
 	inTime := c.soft.IsZero() || q.totalMs-q.startMs < ms(c.soft.Sub(now))
-	if !p.reliable || !inTime || q.overBudget || p.runMs < probeLinks*q.linkMs || lossMs > probeBudget*a.workMs {
+	budget := probeBudget
+	if q.atEdge {
+		budget = c.fn.remoteIn(g.from).edgeProbeBudget()
+	}
+	if !pe.comparable(c, &p) || !inTime || q.overBudget || p.runMs < probeLinks*q.linkMs || lossMs > budget*a.workMs {
 		return false
 	}
 	a.workMs = 0
@@ -152,6 +194,9 @@ func (pe *peers) dueForProbe(now time.Time, c *call, hereMs float64) (due *grant
 	for _, g := range pe.byName {
 		var at time.Time
 		if r := c.fn.remoteIn(g.from); r != nil {
+			if pe.atEdge(c) && pe.awaitsFirstResult(r) {
+				continue
+			}
 			at = r.sentAt.Add(min(minProbeInterval<<min(r.probes/2, 8), maxProbeInterval))
 		}
 		if !now.Before(at) && (due == nil || at.Before(dueAt)) && hereMs >= probeLinks*g.link.RTTMs(now) &&
@@ -174,6 +219,15 @@ func (c *call) checked(runMs float64) {
 	}
 }
 
+// wantsFasterZones reports whether this zone has had calls that a faster one could take.
+func (pe *peers) wantsFasterZones(now time.Time) bool {
+	window := probingWindow
+	if pe.cfg.Tier == api.TierEdge { // a rare call must find its share in place
+		window = speedTTL
+	}
+	return pe.cfg.ForwardForSpeed && now.Sub(pe.longCallAt) < window
+}
+
 // speeds returns the zones that some function has measured, with the largest gain of any function, the best first.
 func (pe *peers) speeds(now time.Time) []api.ZoneSpeed {
 	gains := map[string]int{}
@@ -184,8 +238,16 @@ func (pe *peers) speeds(now time.Time) []api.ZoneSpeed {
 			if now.Sub(r.ranAt) > speedTTL || ratio == 1 && r.lnRatio.n < settledSamples {
 				continue
 			}
+			if ratio >= 1 && pe.cfg.Tier == api.TierEdge && now.Sub(r.ranAt) > probingWindow {
+				continue // rarer functions need a share to probe the zone, too
+			}
 			gain := 1 - ratio - pe.grants[r.zone].link.RTTMs(now)/r.predictedMs.v
 			gains[r.zone] = max(gains[r.zone], int(gain*api.MaxPermille))
+		}
+	}
+	for _, g := range pe.byName {
+		if ratio := g.speed.ratio(now); ratio < 1 {
+			gains[g.from] = max(gains[g.from], int((1-ratio)*api.MaxPermille))
 		}
 	}
 	var out []api.ZoneSpeed

@@ -103,10 +103,8 @@ func (pe *peers) otherSide(now time.Time, c *call, home *grantIn, p *forecast) (
 		consider(home)
 	} else {
 		consider(pe.grant(now, now, c))
-		for i := range c.fn.remotes.zones {
-			if r := &c.fn.remotes.zones[i]; r.ratio(now) < 1 {
-				consider(pe.grants[r.zone])
-			}
+		for g := range pe.fasterZones(now, c) {
+			consider(g)
 		}
 	}
 	if found {

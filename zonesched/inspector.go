@@ -54,7 +54,8 @@ func (in *Inspector) Load() zoneview.Load {
 
 // RequestShares adds to a digest which zones this one wants to reach whatever its load: see api.Digest.Pins.
 func (in *Inspector) RequestShares(now time.Time, d *api.Digest) {
-	if d.Pins = in.peers.pinnedZones(); in.cfg.ForwardForSpeed && now.Sub(in.peers.longCallAt) < probingWindow {
+	d.Pins = in.peers.pinnedZones()
+	if in.peers.wantsFasterZones(now) {
 		d.Speeds, d.Probing = in.peers.speeds(now), true
 	}
 }

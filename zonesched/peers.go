@@ -18,6 +18,7 @@ type peers struct {
 	rng    *rand.Rand
 	fleet  *fleet // read only
 	pricer *pricer
+	calls  map[string]*call // read only
 
 	grants map[string]*grantIn // by zone
 	byName []*grantIn          // the same, in order
@@ -45,11 +46,14 @@ type grantIn struct {
 	priced     bool
 	load       float64 // share of its slots that are busy
 	link       link.Link
-	receipts   bool     // its leader acknowledges calls and pings
-	accounts   bool     // see wire.Grant
-	outbox     []*call  // wait for the link, the oldest first
-	copies     copies   // those at that site
-	models     []uint64 // see wire.Grant
+	speed      zoneSpeed // only at the edge
+	receipts   bool      // its leader acknowledges calls and pings
+	accounts   bool      // see wire.Grant
+	outbox     []*call   // wait for the link, the oldest first
+	copies     copies    // those at that site
+	models     []uint64  // see wire.Grant
+	// full is the share of its recent grants whose load was above maxRemoteLoad.
+	full ewma
 	// silent: this leader has asked which calls of its zone that one has, and has no reply yet. unsure: it may have others
 	// than it has named.
 	silent, unsure bool
@@ -67,6 +71,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 		}
 		// Until now, another leader may have had grants of which this scheduler does not know.
 		in = &grantIn{from: g.From, expires: now, copies: copies{}, link: link.New(pe.cfg.ForwardRTT)}
+		in.full = ewma{w: 1. / fullMemory, n: fullMemory}
 		if !g.InputsOnly {
 			in.forAll = now
 		}
@@ -88,6 +93,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 		in.forAll = expires
 	}
 	in.load, in.models, in.receipts, in.accounts = g.Load, g.Models, g.ClockUs != 0, g.Accounts
+	in.noteLoad()
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
 	}
@@ -169,14 +175,16 @@ func (g *grantIn) hasInputs(c *call) bool { return cmp.Or(g.site, api.HubName) =
 // estimate returns what is known of the link to the zone.
 func (g *grantIn) estimate(now time.Time) api.LinkEstimate {
 	up, down := g.link.Mbps(now)
-	return api.LinkEstimate{Zone: g.from, RTTMs: g.link.RTTMs(now), UpMbps: up, DownMbps: down}
+	return api.LinkEstimate{
+		Zone: g.from, RTTMs: g.link.RTTMs(now), UpMbps: up, DownMbps: down, ZoneSpeedup: speedup(g.speed.ratio(now)),
+	}
 }
 
-// estimates returns the links that are in use, and at a site also those to the hub.
+// estimates returns the links that are in use or lead to a faster zone, and at a site also those to the hub.
 func (pe *peers) estimates(now time.Time) (out []api.LinkEstimate) {
 	for _, g := range pe.byName {
 		toHub := g.site == "" && pe.cfg.Site != "" && g.grantedAt(now)
-		if len(out) < api.MaxDigestLinks && (toHub || g.link.Active(now)) {
+		if len(out) < api.MaxDigestLinks && (toHub || g.link.Active(now) || g.speed.ratio(now) < 1) {
 			out = append(out, g.estimate(now))
 		}
 	}

@@ -19,7 +19,10 @@ type quote struct {
 	// that for loading the state of its key.
 	totalMs, linkMs, startMs, loadMs float64
 	priceMs                          float64 // the owner's weight of the price there
+	congestionMs                     float64 // see grantIn.congestionMs; 0 unless atEdge
 	ratio                            float64 // see remote.ratio
+	source                           string  // of ratio, see record.Link
+	atEdge                           bool    // see peers.atEdge
 	runMs                            float64 // see speedSample
 	// metered: the call would spend costBytes of the budget. overBudget: too little is left for that.
 	metered, overBudget bool
@@ -31,7 +34,7 @@ func (q *quote) costMs() float64 {
 	if q.overBudget {
 		return math.Inf(1)
 	}
-	return q.totalMs + q.priceMs
+	return q.totalMs + q.priceMs + q.congestionMs
 }
 
 // dataMB is the payload and the inputs that have to move.
@@ -59,7 +62,11 @@ func (q *quote) retriesLink(now time.Time, c *call, gainMs, leastMs float64) boo
 // quote predicts a call in another zone. Without a warm sandbox there, the function's waiting calls share a start.
 func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 	r := c.fn.remoteIn(g.from)
-	q := quote{to: g, traffic: pe.traffic(now, c, g), ratio: r.ratio(now)}
+	q := quote{to: g, traffic: pe.traffic(now, c, g), ratio: r.ratio(now), source: record.SpeedOfFunction}
+	q.atEdge = pe.atEdge(c)
+	if q.atEdge {
+		q.ratio, q.source = pe.edgeRatio(now, c, g, p.runMs)
+	}
 	q.linkMs = g.link.TakesMs(now, q.traffic)
 	if q.metered = !c.mustLeave && g.site != pe.cfg.Site; q.metered {
 		q.costBytes = c.linkCost(q.traffic)
@@ -67,19 +74,31 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 	}
 	if c.key.savesMs > 0 && pe.homes.byKey[c.affinity].zone != g {
 		q.loadMs = c.key.savesMs
-	} else if p.reliable {
+	} else if pe.comparable(c, p) {
 		q.runMs = p.runMs
 	}
 	execMs := p.warmMs
 	if q.ratio != 1 {
 		execMs = p.runMs * q.ratio
 	}
-	if !r.warm(now) {
+	if !r.warm(now, q.atEdge) {
 		q.startMs = p.startMs / float64(max(c.fn.waiting(), 1))
+	}
+	if q.atEdge {
+		q.startMs *= min(q.ratio, 1)
+		q.congestionMs = g.congestionMs(q.startMs + execMs)
 	}
 	q.totalMs = q.linkMs + r.expectedWaitMs(now) + q.startMs + q.loadMs + pe.fleet.remoteDownloadMs(c) + execMs
 	q.priceMs = c.fn.spec.Objective.PriceWeight * (q.startMs + execMs) * g.price / msPerHour
 	return q
+}
+
+// comparable reports whether the call's forecast is good enough to compare zones by it.
+func (pe *peers) comparable(c *call, p *forecast) bool {
+	if pe.atEdge(c) {
+		return p.known && c.mayLeaveEdge()
+	}
+	return p.reliable
 }
 
 // note keeps a quote for the call's record, whether the call goes or stays.
@@ -87,6 +106,9 @@ func (pe *peers) note(now time.Time, c *call, q *quote) {
 	c.compared = record.Link{
 		LinkEstimate: q.to.estimate(now), ExpectedMs: q.totalMs, RequestMB: q.dataMB(),
 		ResponseMB: q.traffic.Down.MB() - headerBytes/1e6, OverBudget: q.overBudget,
+	}
+	if q.ratio != 1 {
+		c.compared.Speedup, c.compared.SpeedSource = speedup(q.ratio), q.source
 	}
 	if q.metered {
 		c.compared.Budget = pe.budget.view(now)

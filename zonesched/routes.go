@@ -11,7 +11,7 @@ import (
 // calls, so invented paths replace each other.
 const maxListedRoutes = 64
 
-// routeList counts the calls of each route, for display; no decision depends on it. The templates are text from
+// routeList counts the calls of each route, for display, and has their routeState. The templates are text from
 // callers, and exist nowhere else in the zone.
 type routeList struct {
 	version uint64 // of the function
@@ -21,6 +21,7 @@ type routeList struct {
 type listedRoute struct {
 	api.ZoneRoute
 	keyed bool // its last call had an affinity key
+	state routeState
 }
 
 // count notes an accepted call of a function's version.
@@ -38,6 +39,16 @@ func (l *routeList) count(inv *api.Invocation, version uint64) {
 	} else {
 		r.Forwarded++
 	}
+}
+
+// stateOf returns the state of a version's route, or nil if it is not listed.
+func (l *routeList) stateOf(hash uint32, version uint64) *routeState {
+	for i := range l.routes {
+		if r := &l.routes[i]; r.Hash == hash && l.version == version {
+			return &r.state
+		}
+	}
+	return nil
 }
 
 // find returns the route with this hash. It adds a missing one.

@@ -20,13 +20,25 @@ type remote struct {
 	ranAt             time.Time // when a call last succeeded there
 	sentAt            time.Time
 	probes            int // since the last call that went there for speed
+
+	// The rest is only for calls at the edge, see edge.go.
+	lastID string // of the latest call that went there
+	works  bool   // a call has succeeded there
+	// failures counts the calls that have failed there in a row. Until one has succeeded, a call counts from when it is
+	// sent: if it hangs and its caller leaves, no response says so.
+	failures int
+	// localRuns is how many runs here the prediction of the latest sample was based on.
+	localRuns uint32
 }
 
 const (
 	// maxRemotes limits the zones that are remembered for each function. The least recently used one is replaced.
 	maxRemotes = 16
 	// remoteWarm is how long another zone is expected to have a warm sandbox after it has run a call.
+	// An edge zone expects it for speedTTL, the default keep-alive: its calls are rare, and other sites' share the sandbox.
 	remoteWarm = 30 * time.Second
+	// minSpeedSamples is how many samples a speed needs.
+	minSpeedSamples = 3
 	// speedTTL is how long a speed is used without a new sample.
 	speedTTL = time.Hour
 	// waitHalfLife lets a measured wait decay, since a zone with long waits gets no calls that could correct it.
@@ -68,22 +80,49 @@ func (f *function) addRemote(zone string) *remote {
 	return oldest
 }
 
-// ratio is the run time there divided by that here. It is exactly 1 unless the zones differ by two standard errors
-// more than leastLnRatio. r may be nil.
+// ratio is the run time there divided by that here. It is exactly 1 unless the zones clearly differ. r may be nil.
 func (r *remote) ratio(now time.Time) float64 {
-	if r == nil || r.lnRatio.n < 3 || math.Abs(r.lnRatio.v) < leastLnRatio || now.Sub(r.ranAt) > speedTTL {
+	if r == nil || r.lnRatio.n < minSpeedSamples || now.Sub(r.ranAt) > speedTTL {
 		return 1
 	}
+	return math.Exp(r.clearLnRatio())
+}
+
+// clearLnRatio is lnRatio if that exceeds leastLnRatio by two standard errors, and otherwise 0.
+func (r *remote) clearLnRatio() float64 {
+	if math.Abs(r.lnRatio.v) < leastLnRatio+2*math.Sqrt(r.squaredError()) {
+		return 0
+	}
+	return r.lnRatio.v
+}
+
+// squaredError is the square of the standard error of lnRatio, which must have a sample. All samples share the error of
+// the prediction here, and at the edge that may rest on a single run.
+func (r *remote) squaredError() float64 {
 	n := float64(min(r.lnRatio.n, speedMemory))
-	variance := math.Max(r.lnSquare.v-r.lnRatio.v*r.lnRatio.v, 0)*n/(n-1) + priorVariance/n
-	if math.Abs(r.lnRatio.v) < leastLnRatio+2*math.Sqrt(variance/n) {
-		return 1
+	variance := math.Max(r.lnSquare.v-r.lnRatio.v*r.lnRatio.v, 0)*n/max(n-1, 1) + priorVariance/n
+	if r.localRuns == 0 {
+		return variance / n
 	}
-	return math.Exp(r.lnRatio.v)
+	return variance/n + variance/float64(r.localRuns)
+}
+
+// speedup returns a ratio as users see it: how many times faster the other zone is, or 0 without a difference.
+func speedup(ratio float64) float64 {
+	if ratio == 1 {
+		return 0
+	}
+	return 1 / ratio
 }
 
 // warm reports whether the zone probably has a warm sandbox. r may be nil.
-func (r *remote) warm(now time.Time) bool { return r != nil && now.Sub(r.ranAt) < remoteWarm }
+func (r *remote) warm(now time.Time, atEdge bool) bool {
+	keepAlive := remoteWarm
+	if atEdge {
+		keepAlive = speedTTL
+	}
+	return r != nil && now.Sub(r.ranAt) < keepAlive
+}
 
 // expectedWaitMs is how long a call will wait there before it runs. r may be nil.
 func (r *remote) expectedWaitMs(now time.Time) float64 {
@@ -104,6 +143,8 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	switch {
 	case a.Rejected:
 		wait = ms(now.Sub(c.run.at))
+	case c.departure.atEdge && failed(a.Code, a.HTTP, a.Result): // see remote.failures
+		compares = false
 	case a.Code == api.CodeOK:
 		if c.speedSample.warm {
 			wait += t.InitMs
@@ -121,6 +162,14 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		r.lnSquare.add(lnRatio * lnRatio)
 		r.predictedMs.add(c.speedSample.runMs)
 	}
+	if !c.departure.atEdge {
+		return
+	}
+	c.completedThere(r, a)
+	if compares {
+		r.localRuns = c.fn.runMs.n
+		c.departure.to.speed.update(now, c.fn.name, r)
+	}
 }
 
 // speedSample is what was predicted for a call whose run time will be compared between zones.
@@ -128,6 +177,8 @@ type speedSample struct {
 	version uint64  // of the function
 	runMs   float64 // here; 0 if the prediction is too poor to compare with
 	warm    bool    // the other zone was expected to have a warm sandbox
+	// presumedFailed: it was added to remote.failures when it was sent.
+	presumedFailed bool
 	// checkMs is set if the call stays here only to check runMs. A run time below it refutes the prediction.
 	checkMs float64
 }
@@ -137,8 +188,8 @@ type forecast struct {
 	warmMs, startMs float64 // execution in a warm sandbox, and what a cold start adds
 	// runMs is warmMs by averages, which do not depend on the load of nodes. Speeds of other zones are relative to it.
 	runMs float64
-	// reliable: the function and the call's route have run here often enough.
-	reliable bool
+	// known: the function and the call's route have run here. reliable: the function has done so often enough.
+	known, reliable bool
 }
 
 // reliableCalls is how many calls of a function must have run here before other zones are compared with this one.
@@ -169,9 +220,9 @@ func (pr *pricer) forecast(now time.Time, c *call) forecast {
 			execMs[i] = math.Exp(e.AveragesMu)
 		}
 	}
+	known := b.ests[0].Source != api.SourceNone && (c.inv.Sketch == nil || pr.pred.RunMs(&b.req, nil))
 	return forecast{
 		warmMs: execMs[0], startMs: math.Max(execMs[1]-execMs[0], 0), runMs: math.Exp(b.ests[0].AveragesMu),
-		reliable: c.fn.runMs.n >= reliableCalls && b.ests[0].Source != api.SourceNone &&
-			(c.inv.Sketch == nil || pr.pred.RunMs(&b.req, nil)),
+		known: known, reliable: known && c.fn.runMs.n >= reliableCalls,
 	}
 }

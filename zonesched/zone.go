@@ -99,6 +99,7 @@ func New(cfg Config) (*Zone, error) {
 	z.grantor = grantor{cfg: &z.cfg, fleet: &z.fleet, queue: &z.queue, given: map[string]*grantOut{}}
 	z.prewarms = prewarms{fleet: &z.fleet, counters: &z.counters, inProgress: map[string]prewarming{}}
 	z.forecasts = forecasts{fleet: &z.fleet, policies: &z.policies, predict: cfg.Forecast}
+	z.peers.calls = z.calls
 	z.policies.setOrder()
 	if cfg.Forecast == nil {
 		z.forecasts.predict = (*reuse.History).At

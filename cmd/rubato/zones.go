@@ -124,6 +124,15 @@ func linkColumns() []zoneColumn {
 			}
 			return strings.Join(links, "; ")
 		}},
+		{"FASTER ZONES", func(d *api.Digest) string {
+			var zones []string
+			for _, l := range d.Links {
+				if l.ZoneSpeedup > 0 {
+					zones = append(zones, fmt.Sprintf("%s %.1fx", l.Zone, l.ZoneSpeedup))
+				}
+			}
+			return strings.Join(zones, ", ")
+		}},
 	}
 }
 

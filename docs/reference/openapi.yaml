@@ -3786,6 +3786,12 @@ components:
         rtt_ms: {type: number}
         up_mbps: {type: number, description: As in `LinkEstimate`.}
         down_mbps: {type: number}
+        zone_speedup: {type: number}
+        speedup: {type: number, description: How many times faster that zone should run the function.}
+        speed_source:
+          type: string
+          enum: [function, zone]
+          description: Whether `speedup` rests on the function's own calls, or on all of this zone's.
         expected_ms: {type: number, description: Predicted latency there.}
         request_mb: {type: number}
         response_mb: {type: number, description: Predicted.}
@@ -4342,6 +4348,9 @@ components:
         rtt_ms: {type: number}
         up_mbps: {type: number, description: Speed towards that zone; 0 until a large body has measured it.}
         down_mbps: {type: number, description: Speed back from it; likewise.}
+        zone_speedup:
+          type: number
+          description: How many times faster an edge zone expects that zone to run a new function.
     ForwardBudget:
       description: The bytes a day (UTC) for forwarding calls that the zone could run itself.
       type: object

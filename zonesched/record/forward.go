@@ -21,14 +21,26 @@ func (d *Decision) explainForward(t *text) {
 	}
 	t.say("After %.1f ms it was forwarded to zone %s. Predicted latency: %.1f ms there%s%s%s.",
 		ms(f.At.Sub(d.Arrived)), f.Zone, f.ExpectedMs, data, here, back)
-	switch {
-	case f.Speedup > 1:
-		t.say("  Zone %s runs this function %.1f times faster.", f.Zone, f.Speedup)
-	case f.Speedup > 0:
-		t.say("  Zone %s runs this function %.1f times slower.", f.Zone, 1/f.Speedup)
+	source := ""
+	if d.Link.Zone == f.Zone {
+		source = d.Link.SpeedSource
 	}
+	explainSpeed(t, f.Zone, f.Speedup, source)
 	if f.PriceMs != 0 {
 		t.say("  The price difference counted as %+.1f ms.", f.PriceMs)
+	}
+}
+
+// explainSpeed says how much faster another zone was expected to be, and who has measured that.
+func explainSpeed(t *text, zone string, speedup float64, source string) {
+	switch {
+	case source == SpeedOfZone:
+		t.say("  Zone %s should run this function %.1f times faster, by this zone's estimate for all functions.",
+			zone, speedup)
+	case speedup > 1:
+		t.say("  Zone %s runs this function %.1f times faster, by the function's own calls.", zone, speedup)
+	case speedup > 0:
+		t.say("  Zone %s runs this function %.1f times slower, by the function's own calls.", zone, 1/speedup)
 	}
 }
 
@@ -40,6 +52,7 @@ func (d *Decision) explainLink(t *text) {
 	}
 	if d.Forward.Zone == "" {
 		t.say("It stayed in this zone. Predicted latency in zone %s: %.1f ms.", l.Zone, l.ExpectedMs)
+		explainSpeed(t, l.Zone, l.Speedup, l.SpeedSource)
 	}
 	t.say("  Link to zone %s: %s.", l.Zone, l.Speeds())
 	if l.RequestMB >= .01 || l.ResponseMB >= .01 {

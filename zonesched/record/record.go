@@ -191,9 +191,18 @@ const (
 	ForwardMove      = "move" // the other zone becomes that home
 )
 
+// Values of Link.SpeedSource.
+const (
+	SpeedOfFunction = "function" // this version's own calls have measured it
+	SpeedOfZone     = "zone"     // it rests on what this zone's other functions have measured
+)
+
 // Link is the other zone that was last compared with this one, whether the call went there or not.
 type Link struct {
 	api.LinkEstimate
+	// Speedup is as in Forward. SpeedSource says where it comes from, and is empty if it is 0.
+	Speedup     float64 `json:"speedup,omitempty"`
+	SpeedSource string  `json:"speed_source,omitempty"`
 	// ExpectedMs is the predicted latency there, with a request and a predicted response of these sizes.
 	ExpectedMs float64 `json:"expected_ms"`
 	RequestMB  float64 `json:"request_mb"`

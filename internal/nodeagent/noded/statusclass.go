@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
-	"regexp"
 	"strings"
 
+	"github.com/rubato-faas/rubato/internal/base/httpstatus"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
-
-// serverError matches the start of a handler's result that the gateway turns into an HTTP status of 500 or more.
-var serverError = regexp.MustCompile(`"statusCode": *"?5`)
 
 // statusClass returns nodeagent.Event.Status.
 func statusClass(ev *nodeagent.Event) nodeagent.StatusClass {
@@ -28,7 +25,7 @@ func statusClass(ev *nodeagent.Event) nodeagent.StatusClass {
 
 // resultClass classifies a handler's result. It decodes only server errors.
 func resultClass(result []byte) nodeagent.StatusClass {
-	if !serverError.Match(result[:min(len(result), 64)]) {
+	if !httpstatus.IsServerError(result) {
 		return nodeagent.StatusHealthy
 	}
 	var head struct {

@@ -1,0 +1,174 @@
+package zonesched
+
+import (
+	"math"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/httpstatus"
+	"github.com/rubato-faas/rubato/zonesched/record"
+)
+
+// An edge zone has many functions and few calls of each, too few for each to find a faster zone alone. So a function
+// starts from what all have measured (zoneSpeed), and its own measurements take over. It thereby goes to a zone where
+// it has never run, and where it may lack a device or a database: this file also keeps such failures few.
+
+const (
+	// firstProbeBudget replaces probeBudget for a function's first probe. It halves with each further one.
+	firstProbeBudget = 0.5
+	// maxFailureBackoff is how often probeBudget halves for a version that has only failed in a zone.
+	maxFailureBackoff = 4
+	// toleratedFailures is how many calls in a row may fail in a zone where the version works, if it also fails here.
+	toleratedFailures = 2
+	// functionVariance is the assumed variance of functions' ln ratios around that of the zone.
+	functionVariance = 0.5
+)
+
+// atEdge reports whether this file's rules decide a call. An affinity key moves as a whole, and a model needs seconds
+// to load, so neither follows other functions.
+func (pe *peers) atEdge(c *call) bool {
+	return pe.cfg.Tier == api.TierEdge && pe.cfg.ForwardForSpeed && c.affinity == 0 && c.fn.model == "" &&
+		pe.pricer.policies.predicts(c)
+}
+
+// mayLeaveEdge reports whether the call's version and route have run here, and the call will not be a stream.
+func (c *call) mayLeaveEdge() bool {
+	route := c.routeState()
+	return route != nil && route.ranHere && !route.streams && (c.inv.HTTP == nil || !c.inv.HTTP.Streamed)
+}
+
+// routeState is what the completed calls of one version and route have shown.
+type routeState struct {
+	ranHere bool
+	streams bool // the latest one, in any zone
+}
+
+// routeState returns the state of the call's route, or nil if the route is not listed.
+func (c *call) routeState() *routeState {
+	if c.inv.Sketch == nil || c.inv.Sketch.Route == 0 {
+		return &c.fn.remotes.unrouted
+	}
+	return c.fn.routes.stateOf(c.inv.Sketch.Route, c.fn.spec.Version)
+}
+
+// failed reports whether a call has failed, also if the function has turned that into an HTTP status.
+func failed(code api.Code, head *api.HTTPResponse, result []byte) bool {
+	if head != nil {
+		return code != api.CodeOK || head.Status >= httpstatus.FirstServerError
+	}
+	return code != api.CodeOK || httpstatus.IsServerError(result)
+}
+
+// completedHere notes the outcome of a call that has run in this zone.
+func (pe *peers) completedHere(c *call, m *wire.Completion) {
+	if pe.cfg.Tier != api.TierEdge || c.version != c.fn.spec.Version {
+		return
+	}
+	if failed(m.Code, m.HTTP, m.Result) {
+		c.fn.remotes.failsHere = true
+	} else if route := c.routeState(); route != nil {
+		*route = routeState{ranHere: true, streams: m.Streams}
+	}
+}
+
+// completedThere notes the outcome of a call that an edge zone has forwarded.
+func (c *call) completedThere(r *remote, a *wire.Response) {
+	if c.speedSample.presumedFailed {
+		r.failures = max(r.failures-1, 0)
+	}
+	switch {
+	case a.Rejected:
+	case failed(a.Code, a.HTTP, a.Result):
+		r.failures++
+	default:
+		r.failures, r.works = 0, true
+		if route := c.routeState(); route != nil {
+			route.streams = a.Streams
+		}
+	}
+}
+
+// awaitsFirstResult reports whether a call is on its way to a zone where its version has never succeeded. r may be nil.
+func (pe *peers) awaitsFirstResult(r *remote) bool {
+	if r == nil || r.works {
+		return false
+	}
+	c := pe.calls[r.lastID]
+	return c != nil && (c.state == callOutbound || c.state == callForwarded)
+}
+
+// hasOnlyFailed reports whether a call should rather wait here than go to the zone. That expires, since an overloaded
+// zone sends no probes. r may be nil.
+func (r *remote) hasOnlyFailed(now time.Time) bool {
+	return r != nil && !r.works && r.failures > 0 && !r.respondedAt.IsZero() && now.Sub(r.sentAt) < maxProbeInterval
+}
+
+// failing reports whether only probes of f may go to the zone. r may be nil.
+func (r *remote) failing(f *function) bool {
+	if r == nil {
+		return false
+	}
+	if r.works && f.remotes.failsHere { // probably bad inputs
+		return r.failures > toleratedFailures
+	}
+	return r.failures > 0
+}
+
+// edgeRatio is remote.ratio for a call at the edge that would run for runMs here. source is that of record.Link.
+func (pe *peers) edgeRatio(now time.Time, c *call, g *grantIn, runMs float64) (ratio float64, source string) {
+	r := c.fn.remoteIn(g.from)
+	own, zone := r.ratio(now), g.speed.ratio(now)
+	switch {
+	case !c.mayLeaveEdge() || r.failing(c.fn) || pe.awaitsFirstResult(r):
+		return max(own, 1), record.SpeedOfFunction
+	case own != 1 || zone == 1 || runMs < probeLinks*g.link.RTTMs(now):
+		return own, record.SpeedOfFunction
+	case r == nil || r.lnRatio.n == 0 || now.Sub(r.ranAt) > speedTTL:
+		return zone, record.SpeedOfZone
+	}
+	// Both estimates count by their precision, so a steady function needs fewer calls to take over than a noisy one.
+	weight := functionVariance / (functionVariance + r.squaredError())
+	lnRatio := weight*r.lnRatio.v + (1-weight)*g.speed.lnRatio
+	switch {
+	case lnRatio > -leastLnRatio:
+		return 1, record.SpeedOfFunction
+	case r.lnRatio.n < minSpeedSamples || weight < 0.5:
+		return math.Exp(lnRatio), record.SpeedOfZone
+	}
+	return math.Exp(lnRatio), record.SpeedOfFunction
+}
+
+// edgeProbeBudget is probeBudget for a call at the edge. r may be nil.
+func (r *remote) edgeProbeBudget() float64 {
+	switch {
+	case r == nil:
+		return firstProbeBudget
+	case !r.works && r.failures > 0:
+		return math.Ldexp(probeBudget, -min(r.failures, maxFailureBackoff))
+	}
+	return max(math.Ldexp(firstProbeBudget, -r.probes), probeBudget)
+}
+
+const (
+	// fullMemory is about how many grants grantIn.full remembers: those of half a minute.
+	fullMemory = 120
+	// maxFullShare limits congestionMs to nine times the slot time.
+	maxFullShare = 0.9
+)
+
+// noteLoad adds the load of the latest grant to g.full.
+func (g *grantIn) noteLoad() {
+	if g.load > maxRemoteLoad {
+		g.full.add(1)
+	} else {
+		g.full.add(0)
+	}
+}
+
+// congestionMs is what a call must gain in addition to occupy a slot of the zone for slotMs. It grows with how often
+// the zone is full, so that the slots of a small hub go to the sites and functions that gain most.
+func (g *grantIn) congestionMs(slotMs float64) float64 {
+	full := min(g.full.v, maxFullShare)
+	return slotMs * full / (1 - full)
+}
