@@ -107,7 +107,7 @@ func (z *zone) DeployIf(_ context.Context, f api.Function, _ *int, _ *api.Precon
 	return f.Version, nil
 }
 
-func (z *zone) Delete(_ context.Context, tenant, name, _ string) error {
+func (z *zone) DeleteIf(_ context.Context, tenant, name string, _ *api.Precondition, _ string) error {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	delete(z.deployed, tenant+"/"+name)
