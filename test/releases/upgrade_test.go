@@ -76,7 +76,7 @@ func checkUpgrades(t *testing.T, releases ...string) {
 				}
 			}
 			m.checkOldCommands(old)
-			m.checkOldBackup(old, current)
+			m.checkOldBackup(release, old, current)
 		})
 	}
 }
@@ -97,14 +97,18 @@ const noop = "\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x0
 	"\x07\x13\x02\x06_start\x00\x00\x06memory\x02\x00\x0a\x04\x01\x02\x00\x0b"
 
 // checkOldBackup checks that the command of a release makes backups until the cluster has something that it would lose.
-func (m *machine) checkOldBackup(old, current string) {
+func (m *machine) checkOldBackup(release, old, current string) {
 	log := read(m.t, m.dir, "log")
 	urls := regexp.MustCompile(`nats://[0-9.:]+`).FindAll(log, -1)
 	nats := string(urls[len(urls)-1])
 	m.must(old, "backup", "complete.tar", "--nats", nats)
-	m.must(current, "private", "asgi")
+	change := []string{"private", "asgi"}
+	if logVersions[release] >= 6 {
+		change = []string{"deploy", "kept", "noop.wasm", "--no-replace"}
+	}
+	m.must(current, change...)
 	out, err := m.run(old, "backup", "incomplete.tar", "--nats", nats)
-	if err == nil || !strings.Contains(out, "would omit settings of the function default/asgi. Upgrade the command") {
+	if err == nil || !strings.Contains(out, "would omit settings of the function default/"+change[1]+". Upgrade the command") {
 		m.t.Errorf("the old backup: %v\n%s", err, out)
 	}
 	m.must(current, "backup", "current.tar", "--nats", nats)
