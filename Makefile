@@ -154,13 +154,8 @@ $(TOOLS)/installed: .ci/install-tools
 apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
 	sh .ci/apidiff $(TOOLS) daf95b0b
 
-# One cache for all clones would report findings under the paths of another, where //nolint comments are not found.
-lint: export GOLANGCI_LINT_CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/golangci-lint$(CURDIR)
 lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
-	GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run
-	$(TOOLS)/bin/golangci-lint run --build-tags ablation ./cmd/ablation ./internal/base/rule
-	for module in deploy/package deploy/terraform/aws-schema; do \
-		(cd $$module && GOGC=400 GOMEMLIMIT=4GiB $(TOOLS)/bin/golangci-lint run) || exit 1; done
+	sh .ci/lint-go $(TOOLS)
 	sh .ci/lint-scripts $(TOOLS)
 	$(TOOLS)/bin/actionlint -shellcheck $(TOOLS)/bin/shellcheck
 
