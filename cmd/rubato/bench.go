@@ -12,7 +12,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -103,15 +105,26 @@ itself, one sends every call to the hub, and at the last one a caller who knows 
 
 Scenes:
 ` + bench.DescribeEdgeScenes() + `
-Rubato starts untrained, with default settings. No root privileges are needed.`,
+Rubato starts untrained, with default settings. No root privileges are needed.
+
+The scene many is different, and runs only when named. Its functions compute, and each contender has three sites
+whose nodes have CPU quotas, which needs root. Warm-up and measurement take five minutes each by default.`,
 		Example: "  rubato bench edge\n  rubato bench edge --only fading,cut --seeds 3 -o json",
 		Args:    cobra.NoArgs,
 	}
 	measure(cmd, &o.Progress, o.Validate,
 		func(ctx context.Context) (*bench.EdgeResult, error) { return bench.Edge(ctx, o) })
 	f := cmd.Flags()
+	cmd.PreRun = func(*cobra.Command, []string) {
+		for flag, phase := range map[string]*time.Duration{"warmup": &o.WarmUp, "duration": &o.Duration} {
+			if slices.Contains(o.Only, bench.ManyScene) && !f.Changed(flag) {
+				*phase = bench.ManyPhase
+			}
+		}
+	}
+	f.StringVar(&o.Binary, "binary", "", "rubato binary for the daemons of the scene many (default: this one)")
 	f.StringSliceVar(&o.Only, "only", nil,
-		"run only these scenes: "+strings.Join(bench.EdgeScenes(), ", ")+" (default: all)")
+		"run only these scenes: "+strings.Join(bench.EdgeScenes(), ", ")+" (default: all but many)")
 	complete(cmd, "only", bench.EdgeScenes()...)
 	f.StringVar(&o.Functions, "functions", builtFunctions(),
 		"directory of built example functions; if empty, the built-in ones are used")

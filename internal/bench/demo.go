@@ -273,11 +273,11 @@ func (d *demo) playEdge(ctx context.Context) ([]Comparison, error) {
 	}
 	t := edgeTrial{scene: demoEdgeScene(), functions: d.o.Functions, log: d.o.Log, progress: func(float64) {}}
 	t.scene.perS *= d.o.Rate
-	calls, _, err := t.run(ctx, d.o.Seed, d.warmUp, d.o.Duration)
+	run, err := t.run(ctx, d.o.Seed, d.warmUp, d.o.Duration)
 	if err != nil {
 		return nil, err
 	}
-	return []Comparison{compare(edgeSceneName, "400 or 50 ms; "+t.scene.about, edgeContenders(), calls)}, nil
+	return []Comparison{compare(edgeSceneName, "400 or 50 ms; "+t.scene.about, edgeContenders(), run.calls)}, nil
 }
 
 // replay returns all calls, and the host's CPU time after the warm-up.

@@ -15,7 +15,8 @@ import (
 
 // EdgeOptions configure Edge.
 type EdgeOptions struct {
-	Only      []string // of EdgeScenes; empty means all
+	Only      []string // of EdgeScenes; empty means all but ManyScene
+	Binary    string   // the daemons of ManyScene; this program if empty
 	Functions string   // see Testbed.Functions
 	// Duration is the measured time of each run, after WarmUp.
 	WarmUp, Duration time.Duration
@@ -42,6 +43,8 @@ type EdgeComparison struct {
 	Contenders []Contender `json:"contenders"`
 	// HubShare is the share of Rubato's calls that ran at the hub.
 	HubShare float64 `json:"hub_share"`
+	// LinkMB is all traffic on the links of each contender, including the warm-up.
+	LinkMB []float64 `json:"link_mb"`
 	// Differences compare Rubato with the choice by hand, and with the better single side.
 	Differences []EdgeDifference `json:"differences"`
 }
@@ -62,38 +65,50 @@ func Edge(ctx context.Context, o EdgeOptions) (*EdgeResult, error) {
 	}
 	r := &EdgeResult{Report: Report{Bench: "edge", Env: Environment()}}
 	scenes := slices.DeleteFunc(edgeScenes(), func(s edgeScene) bool {
-		return len(o.Only) > 0 && !slices.Contains(o.Only, s.name)
+		return (len(o.Only) > 0 || s.name == ManyScene) && !slices.Contains(o.Only, s.name)
 	})
 	for i, s := range scenes {
-		calls := make([][]Call, len(edgeContenders()))
+		calls, linkMB := make([][]Call, len(s.contenders())), make([]float64, len(s.contenders()))
 		for k := range o.Seeds {
 			const steps = 1000 // of the progress bar, for each run
-			t := edgeTrial{scene: s, functions: o.Functions, log: slog.New(slog.DiscardHandler), progress: func(x float64) {
+			got, err := o.runOnce(ctx, &s, o.Seed+uint64(k), func(x float64) {
 				o.Progress((i*o.Seeds+k)*steps+int(x*steps), len(scenes)*o.Seeds*steps, s.name)
-			}}
-			got, cpu, err := t.run(ctx, o.Seed+uint64(k), o.WarmUp, o.Duration)
+			})
 			if err != nil {
 				return nil, fmt.Errorf("bench edge (%s): %w", s.name, err)
 			}
-			if cpu.Share() > MaxHostCPU {
-				r.Note("NOT VALID: the machine's cores were %.0f %% busy during %s.", 100*cpu.Share(), s.name)
+			if got.cpu.Share() > MaxHostCPU {
+				r.Note("NOT VALID: the machine's cores were %.0f %% busy during %s.", 100*got.cpu.Share(), s.name)
 			}
 			for c := range calls {
-				calls[c] = append(calls[c], got[c]...)
+				calls[c] = append(calls[c], got.calls[c]...)
+				linkMB[c] += got.linkMB[c]
 			}
 		}
-		r.add(&s, calls)
+		r.add(&s, calls, linkMB)
 	}
 	r.Note("Bars are mean latencies, including failed calls. A side with over 1 %% of failures is not the better one.")
+	if scenes[0].name == ManyScene {
+		return r, nil
+	}
 	r.Note("By hand, large bodies stay at the site, and all calls do from %v after an outage begins "+
 		"until %[1]v after it ends.",
 		byHandLag)
 	return r, nil
 }
 
-func (r *EdgeResult) add(s *edgeScene, calls [][]Call) {
-	names := edgeContenders()
-	c := EdgeComparison{Name: s.name, About: s.about}
+func (o *EdgeOptions) runOnce(ctx context.Context, s *edgeScene, seed uint64, progress func(float64)) (edgeRun, error) {
+	if s.name == ManyScene {
+		t := manyTrial{EdgeOptions: o, progress: progress}
+		return t.run(ctx, seed)
+	}
+	t := edgeTrial{scene: *s, functions: o.Functions, log: slog.New(slog.DiscardHandler), progress: progress}
+	return t.run(ctx, seed, o.WarmUp, o.Duration)
+}
+
+func (r *EdgeResult) add(s *edgeScene, calls [][]Call, linkMB []float64) {
+	names := s.contenders()
+	c := EdgeComparison{Name: s.name, About: s.about, LinkMB: linkMB}
 	for i, name := range names {
 		c.Contenders = append(c.Contenders, contender(name, calls[i]))
 		key := s.name + "." + strings.ReplaceAll(name, " ", "_")
@@ -115,7 +130,7 @@ func (r *EdgeResult) add(s *edgeScene, calls [][]Call) {
 		side = hub
 	}
 	for _, rival := range []int{slices.Index(names, byHand), side} {
-		if len(own) >= batches {
+		if rival >= 0 && len(own) >= batches {
 			d, half := difference(own, calls[rival])
 			c.Differences = append(c.Differences, EdgeDifference{names[rival], d, d - half, d + half})
 		}
@@ -144,7 +159,11 @@ func (r *EdgeResult) WriteText(w io.Writer) error {
 			fmt.Fprintf(out, "     %+d %% against %s (95 %% interval: %+d to %+d %%)\n", percent(d.Difference), d.Rival,
 				percent(d.Low), percent(d.High))
 		}
-		fmt.Fprintln(out)
+		var traffic []string
+		for i, mb := range s.LinkMB {
+			traffic = append(traffic, fmt.Sprintf("%s %.0f", s.Contenders[i].Name, mb))
+		}
+		fmt.Fprintf(out, "     MB on links, with the warm-up: %s\n\n", strings.Join(traffic, ", "))
 	}
 	fmt.Fprintln(out, strings.Join(r.Notes, "\n"))
 	return out.Flush()

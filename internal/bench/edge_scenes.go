@@ -32,6 +32,13 @@ type edgeScene struct {
 	draw   func(*rand.Rand) edgeRequest
 }
 
+func (s *edgeScene) contenders() []string {
+	if s.name == ManyScene {
+		return manyContenders()
+	}
+	return edgeContenders()
+}
+
 // edgeRequest is one request of a scene.
 type edgeRequest struct {
 	path                 string
@@ -83,7 +90,7 @@ func edgeScenes() []edgeScene {
 	}, {
 		name: "cut", about: "requests of 100 KB, 20 Mbit/s, but no link for a quarter of the time",
 		perS: edgeCallsPerS, mbps: 20, draw: image, outage: func(r *relay.Relay) { r.Cut(true) },
-	}}
+	}, manyScene()}
 }
 
 // EdgeScenes returns the names of the scenes of Edge.

@@ -61,12 +61,32 @@ type edgeTrial struct {
 	atEdge, atHub []*Load
 }
 
-// run returns each contender's calls after the warm-up, and the host's CPU time during all calls.
-func (t *edgeTrial) run(ctx context.Context, seed uint64, warmUp, duration time.Duration) (_ [][]Call, _ HostCPU,
-	err error) {
+// edgeRun is the outcome of a trial. Its lists are by contender.
+type edgeRun struct {
+	calls  [][]Call  // after the warm-up
+	linkMB []float64 // including the warm-up, like cpu
+	cpu    HostCPU
+}
+
+// meterLinks returns a function that reports the MB on each contender's links from now on.
+func meterLinks(links []*relay.Relay, perContender int) func() []float64 {
+	var before []int64
+	for _, l := range links {
+		before = append(before, l.Bytes())
+	}
+	return func() []float64 {
+		mb := make([]float64, len(links)/perContender)
+		for i, l := range links {
+			mb[i/perContender] += float64(l.Bytes()-before[i]) / 1e6
+		}
+		return mb
+	}
+}
+
+func (t *edgeTrial) run(ctx context.Context, seed uint64, warmUp, duration time.Duration) (_ edgeRun, err error) {
 	dir, err := os.MkdirTemp("", "rubato-bench-*")
 	if err != nil {
-		return nil, HostCPU{}, err
+		return edgeRun{}, err
 	}
 	defer func() { err = errors.Join(err, t.stop(), os.RemoveAll(dir)) }()
 	t.token = crand.Text()
@@ -76,7 +96,7 @@ func (t *edgeTrial) run(ctx context.Context, seed uint64, warmUp, duration time.
 	}
 	defer c.hc.CloseIdleConnections()
 	if err := t.start(ctx, dir, c); err != nil {
-		return nil, HostCPU{}, err
+		return edgeRun{}, err
 	}
 	from, to := warmUp+duration/4, warmUp+duration/2 // of the outage
 	arrivals := t.arrivals(rand.New(rand.NewPCG(seed, 0)), warmUp+duration, from, to)
@@ -85,12 +105,12 @@ func (t *edgeTrial) run(ctx context.Context, seed uint64, warmUp, duration time.
 	if t.scene.outage != nil {
 		changing.Go(func() { t.disturb(ctx, from, to) })
 	}
-	before := ReadCPU()
+	before, linkMB := ReadCPU(), meterLinks(t.links, 1)
 	calls := c.Replay(ctx, arrivals, func(done int) { t.progress(float64(done) / float64(len(arrivals))) })
 	if ctx.Err() != nil {
-		return nil, HostCPU{}, context.Cause(ctx)
+		return edgeRun{}, context.Cause(ctx)
 	}
-	return byGateway(calls, len(c.gateways), warmUp), before.Since(), nil
+	return edgeRun{byGateway(calls, len(c.gateways), warmUp), linkMB(), before.Since()}, nil
 }
 
 // start starts the hub and the sites, and deploys the functions. It returns when all pinned ones can be called.

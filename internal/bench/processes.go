@@ -34,6 +34,8 @@ type processes struct {
 	natsURL, etcdURL string
 	// detached processes do not get the terminal's interrupt.
 	detached bool
+	// nodePrefix precedes the command line of each node.
+	nodePrefix []string
 }
 
 // child is one subprocess.
@@ -72,8 +74,13 @@ func (p *processes) stop() error {
 }
 
 // startServers runs NATS and etcd for the daemons in this process.
-func (p *processes) startServers(ctx context.Context, log *slog.Logger) (err error) {
-	if p.servers, err = servers.Start(ctx, servers.Loopback(p.dir), log); err == nil {
+func (p *processes) startServers(ctx context.Context, log *slog.Logger) error {
+	return p.startServersWith(ctx, servers.Loopback(p.dir), log)
+}
+
+func (p *processes) startServersWith(ctx context.Context, cfg servers.Config, log *slog.Logger) (err error) {
+	p.servers, err = servers.Start(ctx, cfg, log)
+	if err == nil {
 		p.natsURL, p.etcdURL = p.servers.NATSURL, p.servers.EtcdURL
 	}
 	return err
@@ -122,7 +129,11 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
 		return nil, err
 	}
-	x, err := p.start(name, nil, kind, "--config", file)
+	line := []string{p.program, kind, "--config", file}
+	if kind == "node" {
+		line = slices.Concat(p.nodePrefix, line)
+	}
+	x, err := p.startProgram(name, line[0], nil, line[1:]...)
 	if err != nil {
 		return nil, err
 	}

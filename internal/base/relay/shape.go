@@ -21,6 +21,9 @@ func (r *Relay) SetShape(s Shape) {
 	r.down.set(s.RTT/2, s.DownMbps, s.Buffer)
 }
 
+// Bytes returns how much the link has carried, in both directions.
+func (r *Relay) Bytes() int64 { return r.up.carried() + r.down.carried() }
+
 // A slow link forwards what it can send in packetTime, so that data flows evenly.
 const (
 	minPacketBytes, maxPacketBytes = 1500, 32 << 10
@@ -33,12 +36,19 @@ type lane struct {
 	delay, buffer time.Duration
 	bytesPerS     float64
 	freeAt        time.Time // when all queued bytes have left
+	bytes         int64
 }
 
 func (l *lane) set(delay time.Duration, mbps float64, buffer time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.delay, l.bytesPerS, l.buffer = delay, mbps*1e6/8, buffer
+}
+
+func (l *lane) carried() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bytes
 }
 
 func (l *lane) packetBytes() int {
@@ -54,6 +64,7 @@ func (l *lane) packetBytes() int {
 func (l *lane) enqueue(now time.Time, n int) (admitted, due time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.bytes += int64(n)
 	if l.freeAt.Before(now) {
 		l.freeAt = now
 	}

@@ -76,7 +76,7 @@ func (w *worker) startDaemons(ctx context.Context) error {
 	})
 	g.Go(func() error { return daemon("scheduler", gatewayAddress, w.zoneSettings(s.EtcdURL), w.Binary, "zone") })
 	for i := range w.Quotas {
-		line := w.Cgroups.inside(nodeName(i), onNode(i, w.Binary, "node")...)
+		line := w.Cgroups.Inside(nodeName(i), onNode(i, w.Binary, "node")...)
 		g.Go(func() error { return daemon(nodeName(i), nodeAddress(i)+":7090", w.nodeSettings(i), line...) })
 	}
 	return g.Wait()

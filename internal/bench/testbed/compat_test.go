@@ -52,8 +52,8 @@ func TestCompatTestbed(t *testing.T) {
 		checkRun(t, run)
 	}
 	c, err := hostCgroups(state)
-	if err != nil || slices.ContainsFunc(c.roots(), exists) {
-		t.Errorf("cgroups %v remain: %v", c.roots(), err)
+	if err != nil || slices.ContainsFunc(c.Roots(), exists) {
+		t.Errorf("cgroups %v remain: %v", c.Roots(), err)
 	}
 }
 

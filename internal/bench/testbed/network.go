@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/rubato-faas/rubato/internal/base/quota"
 )
 
 // The addresses are from a range that is reserved for benchmarks. No namespace has a route to any other.
@@ -13,7 +15,7 @@ const (
 )
 
 // nodeName is also the name of the node's cgroup, its network namespace, and the hub's end of its link.
-func nodeName(i int) string { return fmt.Sprint("n", i) }
+func nodeName(i int) string { return quota.Node(i) }
 
 func nodeAddress(i int) string { return fmt.Sprint(subnet, 10+i) }
 

@@ -17,6 +17,7 @@ import (
 	"syscall"
 
 	"github.com/rubato-faas/rubato/internal/base/durable"
+	"github.com/rubato-faas/rubato/internal/base/quota"
 )
 
 // method is part of the names of saved results. Increase it when the cluster's settings or the measurement change.
@@ -85,6 +86,11 @@ func (r *runner) resolvePaths() (err error) {
 	return nil
 }
 
+// hostCgroups returns the cgroup that belongs to a state directory.
+func hostCgroups(state string) (quota.Cgroups, error) {
+	return quota.Locate("rubato-testbed-" + shortHash([]byte(state)))
+}
+
 const ownProgram = "/proc/self/exe"
 
 func (r *runner) prepare(ctx context.Context) (err error) {
@@ -93,7 +99,7 @@ func (r *runner) prepare(ctx context.Context) (err error) {
 	if r.setup.Cgroups, err = hostCgroups(r.State); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.setup.Cgroups.remove(ctx), os.RemoveAll(r.scratch), os.Mkdir(r.scratch, 0o755)); err != nil {
+	if err := cmp.Or(r.setup.Cgroups.Remove(ctx), os.RemoveAll(r.scratch), os.Mkdir(r.scratch, 0o755)); err != nil {
 		return err
 	}
 	// The originals may be rebuilt during the hours of a comparison.
@@ -168,11 +174,11 @@ func (r *runner) launch(ctx context.Context, s *setup) (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, s.Cgroups.remove(ctx)) }()
-	if err := s.Cgroups.create(s.Quotas); err != nil {
+	defer func() { err = errors.Join(err, s.Cgroups.Remove(ctx)) }()
+	if err := s.Cgroups.Create(s.Quotas); err != nil {
 		return nil, fmt.Errorf("create cgroups: %w", err)
 	}
-	cmd := command(ctx, s.Cgroups.inside(hubGroup, append([]string{r.self}, r.WorkArgs...)...)...)
+	cmd := command(ctx, s.Cgroups.Inside(quota.Unlimited, append([]string{r.self}, r.WorkArgs...)...)...)
 	cmd.Stdin = bytes.NewReader(input)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID,

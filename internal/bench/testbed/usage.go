@@ -44,14 +44,14 @@ func (w *worker) readCounters() (*counters, error) {
 		return nil, err
 	}
 	for i := range w.Quotas {
-		seconds, err := w.Cgroups.cpuSeconds(nodeName(i))
+		seconds, err := w.Cgroups.CPUSeconds(nodeName(i))
 		if err != nil {
 			return nil, err
 		}
 		hubEnd := links[nodeName(i)]
 		c.nodes = append(c.nodes, NodeUsage{ReceivedBytes: hubEnd.TxBytes, SentBytes: hubEnd.RxBytes, CPUSeconds: seconds})
 	}
-	c.cpuSeconds, err = w.Cgroups.cpuSeconds("")
+	c.cpuSeconds, err = w.Cgroups.CPUSeconds("")
 	return c, err
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/quota"
 	"github.com/rubato-faas/rubato/internal/bench"
 )
 
@@ -25,7 +26,7 @@ type setup struct {
 	Binary, MinIO string
 	Data          string // see prepareData
 	Keep          string // this trial's directory, or empty
-	Cgroups       cgroups
+	Cgroups       quota.Cgroups
 }
 
 // workDir gets a private tmpfs, for all files of the cluster. It also hides the host's named network namespaces.

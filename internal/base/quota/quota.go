@@ -1,4 +1,6 @@
-package testbed
+// Package quota makes slow machines for benchmarks: it runs the nodes of a testbed in cgroups with CPU quotas. That
+// needs root. A Cgroups value is immutable, and can be passed to another process as JSON.
+package quota
 
 import (
 	"context"
@@ -15,45 +17,47 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
-
-	"github.com/rubato-faas/rubato/internal/bench"
 )
 
-// cgroups is the testbed's cgroup. It has a child for each node, and hubGroup for all other processes.
-type cgroups struct {
+// Cgroups is the testbed's cgroup. It has a child for each node, and Unlimited for all other processes.
+type Cgroups struct {
 	Unified bool
 	Dirs    map[string]string // by controller; several can share a directory
 }
 
 const (
-	hubGroup = "hub"
+	// Unlimited names the child without a quota.
+	Unlimited = "hub"
 	// quotaPeriodUs is short, so that a quota resembles a slower core more than a series of pauses.
 	quotaPeriodUs = 20_000
 	// cpuWeight is for how many processes the testbed counts on a busy host. By default, a whole cgroup counts as one.
 	cpuWeight = 16
 	// removeTimeout limits the wait for killed processes to leave a cgroup.
-	removeTimeout = 10 * time.Second
+	removeTimeout, removeInterval = 10 * time.Second, 25 * time.Millisecond
 	// unifiedControllers are those that a node needs for its sandboxes.
 	unifiedControllers = "+cpu +memory +pids"
 )
 
-// hostCgroups returns the cgroup that belongs to a state directory. It creates nothing.
-func hostCgroups(state string) (cgroups, error) {
+// Node names the child with the quota at index i.
+func Node(i int) string { return fmt.Sprint("n", i) }
+
+// Locate returns the cgroup with this name. It creates nothing.
+func Locate(name string) (Cgroups, error) {
 	self, err := procfs.Self()
 	if err != nil {
-		return cgroups{}, err
+		return Cgroups{}, err
 	}
 	own, ownErr := self.Cgroups()
 	mounts, err := self.MountInfo()
 	if err := errors.Join(ownErr, err); err != nil {
-		return cgroups{}, err
+		return Cgroups{}, err
 	}
-	return locateCgroups("rubato-testbed-"+shortHash([]byte(state)), own, mounts)
+	return locateCgroups(name, own, mounts)
 }
 
 // locateCgroups places the cgroup below this process's in v1. In v2, where a cgroup with processes cannot pass on
 // controllers, it goes below the root.
-func locateCgroups(name string, own []procfs.Cgroup, mounts []*procfs.MountInfo) (cgroups, error) {
+func locateCgroups(name string, own []procfs.Cgroup, mounts []*procfs.MountInfo) (Cgroups, error) {
 	needed, dirs := []string{"cpu", "cpuacct", "memory", "pids"}, map[string]string{}
 	for _, m := range mounts {
 		for _, g := range own {
@@ -69,28 +73,29 @@ func locateCgroups(name string, own []procfs.Cgroup, mounts []*procfs.MountInfo)
 		}
 	}
 	if len(dirs) == len(needed) {
-		return cgroups{Dirs: dirs}, nil
+		return Cgroups{Dirs: dirs}, nil
 	}
 	i := slices.IndexFunc(mounts, func(m *procfs.MountInfo) bool { return m.FSType == "cgroup2" })
 	if i < 0 || len(dirs) > 0 {
-		return cgroups{}, fmt.Errorf("cgroup v2, or v1 with the controllers %s", strings.Join(needed, ", "))
+		return Cgroups{}, fmt.Errorf("cgroup v2, or v1 with the controllers %s", strings.Join(needed, ", "))
 	}
 	file := filepath.Join(mounts[i].MountPoint, "cgroup.subtree_control")
 	enabled, err := os.ReadFile(file)
 	for c := range strings.FieldsSeq(unifiedControllers) {
 		if err != nil || !slices.Contains(strings.Fields(string(enabled)), c[1:]) {
-			return cgroups{}, fmt.Errorf("the cgroup controller %s (echo %s >%s)", c[1:], unifiedControllers, file)
+			return Cgroups{}, fmt.Errorf("the cgroup controller %s (echo %s >%s)", c[1:], unifiedControllers, file)
 		}
 	}
-	return cgroups{Unified: true, Dirs: map[string]string{"cpu": filepath.Join(mounts[i].MountPoint, name)}}, nil
+	return Cgroups{Unified: true, Dirs: map[string]string{"cpu": filepath.Join(mounts[i].MountPoint, name)}}, nil
 }
 
-func (c cgroups) roots() []string { return slices.Compact(slices.Sorted(maps.Values(c.Dirs))) }
+// Roots returns the directories of the cgroup.
+func (c Cgroups) Roots() []string { return slices.Compact(slices.Sorted(maps.Values(c.Dirs))) }
 
-// create makes the cgroups for nodes with these quotas, in cores.
-func (c cgroups) create(quotas []float64) (err error) {
+// Create makes the cgroups for nodes with these quotas, in cores.
+func (c Cgroups) Create(quotas []float64) (err error) {
 	mkdir := func(group string) {
-		for _, root := range c.roots() {
+		for _, root := range c.Roots() {
 			if err == nil {
 				err = os.MkdirAll(filepath.Join(root, group), 0o755)
 			}
@@ -101,7 +106,7 @@ func (c cgroups) create(quotas []float64) (err error) {
 			err = os.WriteFile(filepath.Join(c.Dirs["cpu"], group, file), fmt.Append(nil, values...), 0o600)
 		}
 	}
-	mkdir(hubGroup)
+	mkdir(Unlimited)
 	if c.Unified {
 		set("", "cgroup.subtree_control", unifiedControllers)
 		set("", "cpu.weight", 100*cpuWeight)
@@ -109,7 +114,7 @@ func (c cgroups) create(quotas []float64) (err error) {
 		set("", "cpu.shares", 1024*cpuWeight)
 	}
 	for i, cores := range quotas {
-		node, quotaUs := nodeName(i), int(cores*quotaPeriodUs)
+		node, quotaUs := Node(i), int(cores*quotaPeriodUs)
 		mkdir(node)
 		if c.Unified {
 			set(node, "cpu.max", quotaUs, quotaPeriodUs)
@@ -121,18 +126,18 @@ func (c cgroups) create(quotas []float64) (err error) {
 	return err
 }
 
-// inside returns a command line that joins a child cgroup and then becomes the command.
-func (c cgroups) inside(group string, command ...string) []string {
+// Inside returns a command line that joins a child cgroup and then becomes the command.
+func (c Cgroups) Inside(group string, command ...string) []string {
 	const script = `until [ "$1" = -- ]; do echo 0 >"$1" || exit; shift; done; shift; exec "$@"`
 	line := []string{"/bin/sh", "-c", script, "sh"}
-	for _, root := range c.roots() {
+	for _, root := range c.Roots() {
 		line = append(line, filepath.Join(root, group, "cgroup.procs"))
 	}
 	return slices.Concat(line, []string{"--"}, command)
 }
 
-// cpuSeconds returns the CPU time of a child cgroup, or of the whole testbed if group is empty.
-func (c cgroups) cpuSeconds(group string) (float64, error) {
+// CPUSeconds returns the CPU time of a child cgroup, or of the whole testbed if group is empty.
+func (c Cgroups) CPUSeconds(group string) (float64, error) {
 	file, perSecond := filepath.Join(c.Dirs["cpuacct"], group, "cpuacct.usage"), 1e9
 	if c.Unified {
 		file, perSecond = filepath.Join(c.Dirs["cpu"], group, "cpu.stat"), 1e6
@@ -146,11 +151,11 @@ func (c cgroups) cpuSeconds(group string) (float64, error) {
 	return used / perSecond, err
 }
 
-// remove deletes the cgroups if they exist, with those that the nodes have created in them.
-func (c cgroups) remove(ctx context.Context) (err error) {
+// Remove deletes the cgroups if they exist, with those that the nodes have created in them.
+func (c Cgroups) Remove(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
-	for _, root := range c.roots() {
+	for _, root := range c.Roots() {
 		err = errors.Join(err, removeCgroup(ctx, root))
 	}
 	return err
@@ -170,8 +175,14 @@ func removeCgroup(ctx context.Context, dir string) error {
 		return err
 	}
 	for {
-		if err := os.Remove(dir); !errors.Is(err, syscall.EBUSY) || bench.Pause(ctx, pollInterval) != nil {
+		err := os.Remove(dir)
+		if !errors.Is(err, syscall.EBUSY) {
 			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(removeInterval):
 		}
 	}
 }

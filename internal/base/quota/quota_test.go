@@ -1,7 +1,8 @@
-package testbed
+package quota
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,8 +24,8 @@ func TestCgroupV1InAContainerWithSharedHierarchies(t *testing.T) {
 		own, mounts = append(own, procfs.Cgroup{Controllers: controllers, Path: "/box/sh"}), append(mounts, m)
 	}
 	c, err := locateCgroups("t", own, mounts)
-	if want := []string{"/cg/cpu/sh/t", "/cg/memory/sh/t", "/cg/pids/sh/t"}; !slices.Equal(c.roots(), want) {
-		t.Errorf("got %v, %v; want %v", c.roots(), err, want)
+	if want := []string{"/cg/cpu/sh/t", "/cg/memory/sh/t", "/cg/pids/sh/t"}; !slices.Equal(c.Roots(), want) {
+		t.Errorf("got %v, %v; want %v", c.Roots(), err, want)
 	}
 	if _, err := locateCgroups("t", own, mounts[1:]); err == nil {
 		t.Error("no error without the cpu controller")
@@ -48,8 +49,9 @@ func TestCgroupV2Files(t *testing.T) {
 	write("cgroup.subtree_control", "cpu memory pids\n")
 	c, err := locateCgroups("t", nil, mounts)
 	check(err)
-	check(c.create([]float64{1, 0.3}))
-	check(execute(command(t.Context(), c.inside("n1", "true")...)))
+	check(c.Create([]float64{1, 0.3}))
+	line := c.Inside("n1", "true")
+	check(exec.CommandContext(t.Context(), line[0], line[1:]...).Run())
 	for file, want := range map[string]string{
 		"t/cgroup.subtree_control": "+cpu +memory +pids", "t/n1/cpu.max": "6000 20000", "t/n1/cgroup.procs": "0\n",
 	} {
@@ -58,7 +60,7 @@ func TestCgroupV2Files(t *testing.T) {
 		}
 	}
 	write("t/n1/cpu.stat", "usage_usec 2500000\nuser_usec 7\n")
-	if got, err := c.cpuSeconds("n1"); got != 2.5 {
+	if got, err := c.CPUSeconds("n1"); got != 2.5 {
 		t.Errorf("got %v s, %v; want 2.5", got, err)
 	}
 }

@@ -1,0 +1,39 @@
+//go:build compat
+
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/rubato-faas/rubato/internal/bench"
+	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/progtest"
+)
+
+// All contenders get the same calls, and only forwarded inputs cross the links.
+func TestCompatBenchEdgeMany(t *testing.T) {
+	if os.Geteuid() != 0 {
+		needtest.Lacks(t, os.ErrPermission)
+	}
+	rubato := progtest.WithoutRace(t, "cmd/rubato")
+	cmd := exec.CommandContext(t.Context(), rubato, "bench", "edge", "--only", "many", "--binary", rubato,
+		"--functions", "", "--warmup", "0s", "--duration", "15s", "-o", "json")
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	var res bench.EdgeResult
+	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Scenes) != 1 || len(res.Scenes[0].Contenders) != 3 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s := res.Scenes[0]
+	for _, c := range s.Contenders {
+		if c.Calls != s.Contenders[0].Calls || c.Failed == c.Calls {
+			t.Errorf("%+v: %v", c, res.Notes)
+		}
+	}
+	if edgeOnly, hubOnly := s.LinkMB[0], s.LinkMB[1]; edgeOnly >= hubOnly {
+		t.Errorf("MB on links: %v", s.LinkMB)
+	}
+}
