@@ -143,3 +143,16 @@ func TestTreesOfEarlierReleasesDoNotCountAClassTwice(t *testing.T) {
 		t.Errorf("error %.2f after 400 calls, %.2f before; overlap %.2f", later, before, standby.overlap.part())
 	}
 }
+
+// An upgrade gives nodes without a class a derived one.
+func TestNodesThatGainAClassKeepOrRelearnTheirSpeed(t *testing.T) {
+	equal, mixed := newSite(t, "a", 1), newSite(t, "b", 1)
+	for range 300 {
+		equal.Learn(equal.sample("f", 0, 300))
+		mixed.Learn(mixed.sample("f", 0, 300))
+		mixed.run("f", 1, 100)
+	}
+	equal.expect(t, "f", 300)
+	mixed.run("f", 5, 100, 300)
+	mixed.expect(t, "f", 100, 300)
+}

@@ -14,5 +14,5 @@ functions:
 zones:
   - name: core
     nodes:
-      - {class: fast, count: 2, slots: 2, hidden: [class]}
-      - {class: slow, count: 2, slots: 2, speed: {cpu: .333}, hidden: [class]}
+      - {class: fast, count: 2, slots: 2}
+      - {class: slow, count: 2, slots: 2, speed: {cpu: .333}}

@@ -25,10 +25,10 @@ zones:
     share: 2
     nodes: &nodes
       - {class: gen4, count: 12, slots: 4, cores: 4, memory_mb: 2048, cache: 500MB, artifacts: 128,
-         link_mbps: 1000, store_rtt: 1ms, drift: .02, keep_alive: 1m, hidden: [link_mbps, class]}
+         link_mbps: 1000, store_rtt: 1ms, drift: .02, keep_alive: 1m, hidden: [link_mbps]}
       - {class: gen2, count: 8, slots: 4, cores: 4, memory_mb: 2048, cache: 500MB, artifacts: 128,
          link_mbps: 1000, store_rtt: 1ms, speed: {cpu: .7, memory: .7, io: .9}, drift: .1, keep_alive: 1m,
-         hidden: [link_mbps, class]}
+         hidden: [link_mbps]}
   - name: west
     region: west
     nodes: *nodes
@@ -39,4 +39,4 @@ zones:
     nodes:
       - {class: small, count: 6, slots: 2, cores: 2, memory_mb: 2048, cache: 100MB, artifacts: 64,
          link_mbps: 300, store_rtt: 1ms, speed: {cpu: .6, memory: .5, io: .8}, drift: .15, keep_alive: 1m,
-         hidden: [link_mbps, class]}
+         hidden: [link_mbps]}

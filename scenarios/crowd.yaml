@@ -22,9 +22,9 @@ zones:
   - name: core
     nodes:
       - {class: gen4, count: 5, slots: 3, cores: 3, memory_mb: 1536, cache: 150MB, link_mbps: 800,
-         store_rtt: 1ms, drift: .05, drift_period: 40s, hidden: [link_mbps, class]}
+         store_rtt: 1ms, drift: .05, drift_period: 40s, hidden: [link_mbps]}
       - {class: gen2, count: 3, slots: 3, cores: 3, memory_mb: 1536, cache: 150MB, link_mbps: 400,
-         store_rtt: 1ms, speed: {cpu: .6, memory: .6, io: .9}, drift: .1, drift_period: 70s, hidden: [link_mbps, class]}
+         store_rtt: 1ms, speed: {cpu: .6, memory: .6, io: .9}, drift: .1, drift_period: 70s, hidden: [link_mbps]}
 changes: # rates multiply, so the second factor ends the peak
   - {at: 20s, rate: 100}
   - {at: 20020ms, rate: .01}

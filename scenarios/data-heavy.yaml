@@ -33,6 +33,6 @@ zones:
   - name: core
     nodes:
       - {class: gen4, count: 8, slots: 3, cores: 3, memory_mb: 2048, cache: 200MB, link_mbps: 600,
-         store_rtt: 1ms, hidden: [link_mbps, class]}
+         store_rtt: 1ms, hidden: [link_mbps]}
       - {class: gen2, count: 4, slots: 3, cores: 3, memory_mb: 2048, cache: 200MB, link_mbps: 300,
-         store_rtt: 1ms, speed: {cpu: .6, memory: .5, io: .8}, hidden: [link_mbps, class]}
+         store_rtt: 1ms, speed: {cpu: .6, memory: .5, io: .8}, hidden: [link_mbps]}

@@ -34,6 +34,6 @@ zones:
   - name: core
     nodes:
       - {class: gen4, count: 6, slots: 3, cores: 3, memory_mb: 1536, cache: 150MB, link_mbps: 800,
-         store_rtt: 1ms, hidden: [link_mbps, class]}
+         store_rtt: 1ms, hidden: [link_mbps]}
       - {class: gen2, count: 4, slots: 3, cores: 2, memory_mb: 1536, cache: 150MB, link_mbps: 500,
-         store_rtt: 1ms, speed: {cpu: .5, memory: .6, io: .8}, hidden: [link_mbps, class]}
+         store_rtt: 1ms, speed: {cpu: .5, memory: .6, io: .8}, hidden: [link_mbps]}

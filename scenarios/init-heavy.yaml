@@ -33,4 +33,4 @@ zones:
   - name: core
     nodes:
       - {class: gen4, count: 12, slots: 4, cores: 4, memory_mb: 1280, artifacts: 24, link_mbps: 1000,
-         store_rtt: 1ms, drift: .05, hidden: [link_mbps, class]}
+         store_rtt: 1ms, drift: .05, hidden: [link_mbps]}

@@ -26,4 +26,4 @@ functions:
 zones:
   - name: core
     nodes:
-      - {class: gen4, count: 4, slots: 2, cores: 2, memory_mb: 1024, link_mbps: 2000, hidden: [link_mbps, class]}
+      - {class: gen4, count: 4, slots: 2, cores: 2, memory_mb: 1024, link_mbps: 2000, hidden: [link_mbps]}

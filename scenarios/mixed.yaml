@@ -25,9 +25,9 @@ zones:
   - name: core
     nodes:
       - {class: gen4, count: 4, slots: 3, cores: 3, memory_mb: 1536, cache: 150MB, link_mbps: 800,
-         store_rtt: 1ms, drift: .05, drift_period: 40s, hidden: [link_mbps, class]}
+         store_rtt: 1ms, drift: .05, drift_period: 40s, hidden: [link_mbps]}
       - {class: gen2, count: 3, slots: 3, cores: 3, memory_mb: 1536, cache: 150MB, link_mbps: 400,
          store_rtt: 1ms, speed: {cpu: .6, memory: .6, io: .9}, drift: .1, drift_period: 70s, mtbf: 10m,
-         repair: 8s, hidden: [link_mbps, class]}
+         repair: 8s, hidden: [link_mbps]}
       - {class: highmem, count: 1, slots: 3, cores: 3, memory_mb: 4096, cache: 600MB, link_mbps: 800,
-         store_rtt: 1ms, speed: {cpu: .9, memory: 1.5, io: 1}, hidden: [link_mbps, class]}
+         store_rtt: 1ms, speed: {cpu: .9, memory: 1.5, io: 1}, hidden: [link_mbps]}

@@ -12,4 +12,4 @@ functions:
 zones:
   - name: core
     nodes:
-      - {class: gen4, count: 4, slots: 6, cores: 2, memory_mb: 2048, link_mbps: 1000, hidden: [link_mbps, class]}
+      - {class: gen4, count: 4, slots: 6, cores: 2, memory_mb: 2048, link_mbps: 1000, hidden: [link_mbps]}

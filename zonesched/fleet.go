@@ -44,8 +44,7 @@ type fleet struct {
 	linkSpeed   throughput // of all nodes
 	startCPU    ewma       // as in function, of all functions
 	sizes       objectSizes
-	// serverClasses has the numbers of the hardware classes of model servers, by name.
-	serverClasses map[string]uint8
+	hardware    hardwareClasses
 	// nearestMs is the least distance.leastMs at the last tick.
 	nearestMs float64
 	asking    []time.Time // when nodes were asked for their objects, see compareObjects
@@ -58,7 +57,7 @@ func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {
 		cfg: cfg, rng: rng, term: t, fns: map[string]*function{}, byName: map[string]*node{},
 		holdings: map[string]*holding{}, objects: map[uint64][]*node{}, profiles: []*profile{{largest: -1}},
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, refetchRate: ewma{w: .1, v: .5, n: 2},
-		nearestMs: math.Inf(1), serverClasses: map[string]uint8{}, limits: limits{byName: map[string]*limit{}},
+		nearestMs: math.Inf(1), hardware: hardwareClasses{}, limits: limits{byName: map[string]*limit{}},
 		secrets: map[string]SecretState{}, accounts: accounts{},
 		restarts: map[string]uint64{}, startCPU: ewma{w: 0.2},
 	}

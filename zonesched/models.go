@@ -102,25 +102,3 @@ func (*modelServer) reapply(n *node, r *running, m *wire.Completion) {
 		n.takePlace(r.h.fn)
 	}
 }
-
-// serverClass returns the number of a model server's hardware class. Each server is its own class unless an operator
-// says otherwise, so hashes would often collide, and a slow server would pass for a fast one. Collisions are resolved
-// in order of name, so that all schedulers of the zone agree.
-func (fl *fleet) serverClass(name string) uint8 {
-	if class, ok := fl.serverClasses[name]; ok {
-		return class
-	}
-	if len(fl.serverClasses) == api.HardwareClasses {
-		return api.HardwareClass(name)
-	}
-	fl.serverClasses[name] = 0
-	var taken [api.HardwareClasses + 1]bool
-	for _, k := range sortedKeys(fl.serverClasses) {
-		class := api.HardwareClass(k)
-		for taken[class] {
-			class = class%api.HardwareClasses + 1
-		}
-		fl.serverClasses[k], taken[class] = class, true
-	}
-	return fl.serverClasses[name]
-}

@@ -152,8 +152,8 @@ func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	n.health.live, n.health.draining, n.health.unreachable = true, hb.Draining, false
 	n.contact.lastSeen, n.seq.boot, n.s3Stores = now, hb.Boot, hb.S3Stores
 	spec := specOf(hb)
-	if spec.server != nil && spec.className != "" {
-		spec.class = fl.serverClass(spec.className)
+	if spec.className != "" {
+		spec.class = fl.hardware.number(spec.className)
 	}
 	if n.spec.class != spec.class {
 		n.columns = columns{}

@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/base/hwclass"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons/health"
@@ -326,6 +327,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		deps.Server, err = attached.New(cfg.Attach, keepAlive, log.With("node", cfg.Node.Name))
 	} else {
 		cfg.Node.Node.Cores = cmp.Or(cfg.Node.Node.Cores, min(process.Cores(), float64(cfg.Node.Node.Slots)))
+		cfg.Node.Node.Class = cmp.Or(cfg.Node.Node.Class, derivedClass(cfg.Node.Node.Accelerator))
 		cfg.Node.Node.GVisor = cfg.GVisor != ""
 		cfg.Node.Node.Restrictions = cfg.restrictions()
 		err = n.startRuntimes(&cfg, &deps)
@@ -351,6 +353,15 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		}
 	}
 	return n, nil
+}
+
+// derivedClass returns this machine's hardware class, or "" if it is unknown.
+func derivedClass(accelerator string) string {
+	cpuinfo, err := os.ReadFile("/proc/cpuinfo")
+	if err != nil {
+		return ""
+	}
+	return hwclass.Derive(string(cpuinfo), accelerator, process.Cores())
 }
 
 // startRuntimes sets up the runtimes of a node that runs functions, and adds them to deps.

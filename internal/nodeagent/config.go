@@ -29,7 +29,7 @@ type Config struct {
 	// LinkMbps limits the link to the object store; 0 means no limit.
 	LinkMbps float64 `koanf:"link_mbps" doc:"bandwidth limit to the object store, in Mbit/s; 0 is unlimited"`
 	// Class names the hardware. Nodes of one class should be equally fast. New names can appear at any time.
-	Class string `koanf:"class" doc:"hardware class of equally fast nodes, such as x86-gen4"`
+	Class string `koanf:"class" doc:"hardware class of equally fast nodes (default: from CPU, accelerator, quota)"`
 	// PricePerHour is the price of one slot for an hour, in a unit that the operator chooses. EnergyClass is its energy
 	// use: 1 is the least, 0 is unknown. Samples have both.
 	PricePerHour float64 `koanf:"price_per_hour" doc:"hourly price of one slot, in any unit that all nodes share"`

@@ -32,10 +32,10 @@ zones:
   - name: main
     nodes:
       - {count: 1, slots: 2, cores: 0.5, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         duplex: true, hidden: [link_mbps]}
+         class: auto-500m, duplex: true, hidden: [link_mbps]}
       - {count: 1, slots: 2, cores: 0.4, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         duplex: true, hidden: [link_mbps]}
+         class: auto-500m, duplex: true, hidden: [link_mbps]}
       - {count: 1, slots: 2, cores: 0.3, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         duplex: true, hidden: [link_mbps]}
+         class: auto-250m, duplex: true, hidden: [link_mbps]}
       - {count: 1, slots: 2, cores: 0.2, link_mbps: 47.5, memory_mb: 1280, cache: 32MiB, by_use: true,
-         duplex: true, hidden: [link_mbps]}
+         class: auto-250m, duplex: true, hidden: [link_mbps]}

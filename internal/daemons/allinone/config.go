@@ -43,7 +43,7 @@ type Config struct {
 	// ByUse is node.node.by_use of the node. It is off by default, so that files of older releases keep their meaning.
 	ByUse bool `koanf:"by_use" doc:"usage-based accounting of memory and slots; rubato init enables it"`
 	// Class and Tags describe the node, see nodeagent.Config.
-	Class string   `koanf:"class" doc:"hardware class of equally fast nodes, such as x86-gen4"`
+	Class string   `koanf:"class" doc:"hardware class of equally fast nodes (default: from CPU, accelerator, quota)"`
 	Tags  []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
 	// Attach are model servers. Each gets one more node, whatever the roles are. Key files are relative to Files.
 	Attach []daemons.Attachment `koanf:"attach" doc:"each {url, name, api_key_file, memory_mb, parallel, aliases}"`
