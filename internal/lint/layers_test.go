@@ -92,7 +92,6 @@ var beside = [][3]string{
 	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
 	{"zonesched/zoned", "source/sourced", "likewise"},
 	{"source/batch", "source", "it encodes the core's records, and decodes its results"},
-	{"source/batch", "zonesched/followup", "it reads the error documents of functions"},
 	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
 	{"gateway", "zonesched/admin", "its routes for operators serve the admin API"},
 	{"gateway", "objectstore/usagestore", "it serves usage reports"},

@@ -109,7 +109,7 @@ func (c *Call) failure(a *wire.Response) (api.Code, string) {
 }
 
 // ListedAsFailed is the reason for a source's message that its function has reported as failed.
-const ListedAsFailed = "the function has listed the message in batchItemFailures"
+const ListedAsFailed = wire.ListedAsFailed
 
 func listsFailures(a *wire.Response) bool {
 	var result struct {
@@ -119,16 +119,7 @@ func listsFailures(a *wire.Response) bool {
 }
 
 // ErrorMessage returns the message in a function's error document, or "".
-func ErrorMessage(a *wire.Response) string {
-	if a.Code != api.CodeFunction {
-		return ""
-	}
-	var document struct {
-		Message string `json:"errorMessage"`
-	}
-	_ = json.Unmarshal(a.Result, &document) // any other result has no message
-	return document.Message
-}
+func ErrorMessage(a *wire.Response) string { return a.ErrorMessage() }
 
 // WebFailure returns the status with which a web server has failed an asynchronous call, or 0.
 func WebFailure(a *wire.Response) int {

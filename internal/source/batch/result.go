@@ -14,7 +14,6 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/source"
-	"github.com/rubato-faas/rubato/zonesched/followup"
 )
 
 // maxReason and maxResponse limit what is kept of a failure, for each failing key.
@@ -33,7 +32,7 @@ func (f *Format) Result(records []*source.Record, a *wire.Response) source.Resul
 		}}
 	}
 	if a.Code != api.CodeOK {
-		r := failed(a.Code, cmp.Or(followup.ErrorMessage(a), a.Message))
+		r := failed(a.Code, cmp.Or(a.ErrorMessage(), a.Message))
 		ran := a.Code == api.CodeFunction || a.Code == api.CodeTooLarge || a.Code == api.CodeDeadline && a.Timing.RunMs > 0
 		if a.Rejected || !ran {
 			r.Outcome, r.RetryAfter = source.Rejected, time.Duration(a.RetryMs)*time.Millisecond
@@ -47,7 +46,7 @@ func (f *Format) Result(records []*source.Record, a *wire.Response) source.Resul
 	case len(indexes) == 0:
 		return source.Result{}
 	}
-	r := failed(api.CodeFunction, followup.ListedAsFailed)
+	r := failed(api.CodeFunction, wire.ListedAsFailed)
 	r.Outcome, r.Failed = source.Handled, indexes
 	return r
 }
