@@ -19,7 +19,7 @@ func isUnknownQuery(err error) bool {
 	return errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "unknown query")
 }
 
-// ErrOldLeader is wrapped by the errors of Schedule, RunSchedule and AwaitRevision if a leader does not know them.
+// ErrOldLeader is wrapped by the error of a query that a leader does not know.
 var ErrOldLeader = errors.New("runs an older release: upgrade the zone's schedulers")
 
 func leaderError(zone string, err error) error {

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -49,16 +49,8 @@ func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
 // allZonesTimeout is the time that first the coordinators, and then the zones have to reply.
 const allZonesTimeout = 2 * time.Second
 
-// allZones returns the sorted names of all zones. If only this one is known, missing has "coordinator".
-func (c *Client) allZones(ctx context.Context) (zones, missing []string) {
-	ctx, cancel := context.WithTimeout(ctx, allZonesTimeout)
-	defer cancel()
-	missing = []string{}
-	zones, err := c.OtherZones(ctx)
-	if err != nil {
-		missing = append(missing, "coordinator")
-	}
-	return slices.Sorted(slices.Values(append(zones, c.zone))), missing
+func (c *Client) allZones(ctx context.Context) fanout.Zones {
+	return fanout.All(ctx, c.zone, allZonesTimeout, c.OtherZones)
 }
 
 // Shares returns the coordinator's whole table of shares.

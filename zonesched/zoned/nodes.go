@@ -27,14 +27,7 @@ const (
 	drainPollInterval = 10 * time.Millisecond
 )
 
-// nodes serves "" (all nodes), "largest" and "from NAME" (a page).
-func (q *queries) nodes(ctx context.Context, arg string) (any, error) {
-	if arg == "largest" {
-		return read(ctx, q.sched, func() []zoneview.Node { return q.sched.view.Largest(time.Now()) })
-	}
-	if from, ok := strings.CutPrefix(arg, "from "); ok {
-		return q.nodePage(ctx, from, messageEntries)
-	}
+func (q *queries) allNodes(ctx context.Context) ([]zoneview.Node, error) {
 	page, err := q.nodePage(ctx, "", 0)
 	return page.Nodes, err
 }

@@ -1,0 +1,81 @@
+package query
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// Codec is the encoding of an argument, which is part of the protocol. New queries use JSON.
+type Codec[A any] interface {
+	encode(A) (string, error)
+	decode(string) (A, error)
+}
+
+// JSON is the codec for JSON.
+type JSON[A any] struct{}
+
+func (JSON[A]) encode(arg A) (string, error) {
+	b, err := json.Marshal(&arg)
+	return string(b), err
+}
+
+func (JSON[A]) decode(text string) (arg A, err error) {
+	err = json.Unmarshal([]byte(text), &arg)
+	return arg, err
+}
+
+// Message is the codec of messages: see wire.Encode.
+type Message[A any] struct{}
+
+func (Message[A]) encode(arg A) (string, error) {
+	b, err := wire.Encode(&arg)
+	return string(b), err
+}
+
+func (Message[A]) decode(text string) (arg A, err error) {
+	err = wire.Decode([]byte(text), &arg)
+	return arg, err
+}
+
+// Text passes a string unchanged.
+type Text struct{}
+
+func (Text) encode(arg string) (string, error)  { return arg, nil }
+func (Text) decode(text string) (string, error) { return text, nil }
+
+// None is the argument of a query that has none, and its codec.
+type None struct{}
+
+func (None) encode(None) (string, error) { return "", nil }
+func (None) decode(string) (None, error) { return None{}, nil }
+
+// Name identifies a tenant's resource. It is its own codec: "TENANT/NAME".
+type Name struct{ Tenant, Name string }
+
+func (Name) encode(n Name) (string, error) { return n.Tenant + "/" + n.Name, nil }
+
+func (Name) decode(text string) (n Name, _ error) {
+	n.Tenant, n.Name, _ = strings.Cut(text, "/")
+	return n, nil
+}
+
+// Page selects entries from a sequence number on. It is its own codec: "SEQUENCE[ TENANT]".
+type Page struct {
+	Since  uint64
+	Tenant string // empty for all
+}
+
+func (Page) encode(p Page) (string, error) {
+	return strings.TrimSpace(fmt.Sprint(p.Since, " ", p.Tenant)), nil
+}
+
+func (Page) decode(text string) (Page, error) {
+	number, tenant, _ := strings.Cut(text, " ")
+	since, err := strconv.ParseUint(cmp.Or(number, "0"), 10, 64)
+	return Page{since, tenant}, err
+}
