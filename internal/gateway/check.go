@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -13,13 +14,12 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 const (
-	// checkZones is how many zones a check queries concurrently.
-	checkZones = 256
 	// checkLeaderTimeout is how long a check waits for the next leader of a zone that has begun to start the version.
 	checkLeaderTimeout = 10 * time.Second
 	checkRetryInterval = 250 * time.Millisecond
@@ -111,7 +111,7 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(checkZones)
+	all.SetLimit(fanout.Concurrency)
 	for _, zone := range zones {
 		all.Go(func() error {
 			v := c.await(ctx, zone)
@@ -172,11 +172,8 @@ func (c *startCheck) whySkipped() string {
 
 // abandon terminates the sandboxes of a version that is not deployed. Zones that miss this do so after a while.
 func (c *startCheck) abandon(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryAllTimeout)
-	defer cancel()
-	var all sync.WaitGroup
-	for zone := range c.views {
-		all.Go(func() { _ = c.zones.admin.Unstage(ctx, zone, c.id) })
-	}
-	all.Wait()
+	staged := fanout.Only(slices.Sorted(maps.Keys(c.views))...)
+	fanout.Ask(context.WithoutCancel(ctx), staged, queryAllTimeout, func(ctx context.Context, zone string) (any, error) {
+		return nil, c.zones.admin.Unstage(ctx, zone, c.id)
+	})
 }

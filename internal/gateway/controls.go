@@ -52,19 +52,19 @@ func (s *Functions) setPrivate(r *http.Request, c Caller) (any, error) {
 // await waits briefly until all zones have a revision of the catalog. ifOld says what a zone of 0.5.0 does.
 func (z zones) await(ctx context.Context, revision uint64, ifOld string) rollout {
 	out := rollout{Zones: []string{}}
-	all, err := z.all(ctx)
-	if err != nil {
+	all := z.all(ctx)
+	if all.Err != nil {
 		out.Warnings = []string{"the coordinator did not list the other zones, so they have not confirmed the change"}
 	}
-	for i, err := range z.admin.AwaitRevision(ctx, all, revision) {
+	for i, err := range z.admin.AwaitRevision(ctx, all.Names, revision) {
 		switch {
 		case err == nil:
-			out.Zones = append(out.Zones, all[i])
+			out.Zones = append(out.Zones, all.Names[i])
 		case errors.Is(err, admin.ErrOldLeader):
-			out.Warnings = append(out.Warnings, fmt.Sprintf("zone %s runs an older release: it %s", all[i], ifOld))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("zone %s runs an older release: it %s", all.Names[i], ifOld))
 		default:
 			out.Warnings = append(out.Warnings,
-				fmt.Sprintf("zone %s has not confirmed the change, and applies it when it reconnects", all[i]))
+				fmt.Sprintf("zone %s has not confirmed the change, and applies it when it reconnects", all.Names[i]))
 		}
 	}
 	return out

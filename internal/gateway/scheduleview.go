@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
 )
 
@@ -57,17 +57,14 @@ func (v *scheduleView) warnOfState() {
 }
 
 // zoneSchedules is the reply of a zone's leader.
-type zoneSchedules struct {
-	byName map[string]schedule.Status
-	err    error
-}
+type zoneSchedules = fanout.Reply[map[string]schedule.Status]
 
 // view describes one schedule with its recent ticks.
 func (s *schedules) view(ctx context.Context, r *api.Resource) scheduleView {
 	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
 	defer cancel()
 	status, err := s.zones.admin.Schedule(ctx, r.Schedule.Zone, r.Tenant, r.Name)
-	reply := zoneSchedules{byName: map[string]schedule.Status{r.Name: status}, err: err}
+	reply := zoneSchedules{Value: map[string]schedule.Status{r.Name: status}, Err: err}
 	v, loc := s.describe(r, &reply)
 	for _, run := range slices.Concat(status.Recent, status.Pending) {
 		v.Recent = append(v.Recent, viewRun(&run, loc))
@@ -78,30 +75,23 @@ func (s *schedules) view(ctx context.Context, r *api.Resource) scheduleView {
 
 // views describes schedules of a tenant, with what the leaders of their zones reply in time.
 func (s *schedules) views(ctx context.Context, tenant string, all []api.Resource) []scheduleView {
-	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
-	defer cancel()
-	var queries sync.WaitGroup
-	replies := map[string]*zoneSchedules{}
-	for _, r := range all {
-		zone := r.Schedule.Zone
-		reply := replies[zone]
-		if reply == nil {
-			reply = &zoneSchedules{}
-			replies[zone] = reply
-			queries.Go(func() { reply.byName, reply.err = s.zones.admin.Schedules(ctx, zone, tenant) })
-		}
+	var names []string
+	for i := range all {
+		names = append(names, all[i].Schedule.Zone)
 	}
-	queries.Wait()
+	slices.Sort(names)
+	names = slices.Compact(names)
+	replies := askAbout(ctx, fanout.Only(names...), tenant, s.zones.admin.Schedules).Replies
 	out := make([]scheduleView, len(all))
 	for i := range all {
-		out[i], _ = s.describe(&all[i], replies[all[i].Schedule.Zone])
+		out[i], _ = s.describe(&all[i], &replies[slices.Index(names, all[i].Schedule.Zone)])
 	}
 	return out
 }
 
 // describe returns a view without Recent, and the time zone of its times.
 func (s *schedules) describe(r *api.Resource, reply *zoneSchedules) (_ scheduleView, loc *time.Location) {
-	status := reply.byName[r.Name]
+	status := reply.Value[r.Name]
 	v := scheduleView{Name: r.Name, Schedule: *r.Schedule, Next: []time.Time{}, Failed: status.Failed}
 	fromMs := v.SinceMs
 	if status.SinceMs == v.SinceMs { // otherwise the leader does not have the change yet
@@ -132,8 +122,8 @@ func (s *schedules) describe(r *api.Resource, reply *zoneSchedules) (_ scheduleV
 	if err != nil {
 		v.Problem = err.Error()
 	}
-	if reply.err != nil {
-		v.StateError = reply.err.Error()
+	if reply.Err != nil {
+		v.StateError = reply.Err.Error()
 	}
 	return v, loc
 }

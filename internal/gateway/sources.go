@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -178,22 +179,22 @@ func (s *sources) skip(r *http.Request, c Caller) (any, error) {
 		return nil, fmt.Errorf("%w: zone %.80q: source %s is consumed in zone %s",
 			api.ErrInvalid, zone, found.Name, found.Source.Zone)
 	}
-	names, listErr := s.zones.expand(r.Context(), cmp.Or(zone, found.Source.Zone), nil)
-	replies := askZones(r.Context(), names, admin.Timeout, func(ctx context.Context, zone string) (int, error) {
+	asked := s.zones.expand(r.Context(), cmp.Or(zone, found.Source.Zone), nil)
+	replies := fanout.Ask(r.Context(), asked, admin.Timeout, func(ctx context.Context, zone string) (int, error) {
 		return s.zones.admin.SkipSource(ctx, zone, found)
-	})
+	}).Replies
 	var out skipped
 	var consumed bool
 	var failures []zoneError
 	for _, reply := range replies {
-		if reply.err == nil {
-			out.Skipped, consumed = out.Skipped+reply.value, true
-		} else if !errors.Is(reply.err, api.ErrNotFound) {
-			failures = append(failures, reply.zoneError)
+		if reply.Err == nil {
+			out.Skipped, consumed = out.Skipped+reply.Value, true
+		} else if !errors.Is(reply.Err, api.ErrNotFound) {
+			failures = append(failures, zoneError{reply.Zone, reply.Err})
 		}
 	}
-	if listErr != nil {
-		failures = append(failures, zoneError{api.AllZones, listErr})
+	if asked.Err != nil {
+		failures = append(failures, zoneError{api.AllZones, asked.Err})
 	}
 	switch {
 	case consumed:
@@ -203,5 +204,5 @@ func (s *sources) skip(r *http.Request, c Caller) (any, error) {
 		return nil, failures[0].err
 	}
 	return nil, fmt.Errorf("%w: source %s is not consumed in %s (rubato source show %[2]s)",
-		api.ErrNotFound, found.Name, nameZones(names))
+		api.ErrNotFound, found.Name, nameZones(asked.Names))
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -21,7 +22,7 @@ type sourceView struct {
 
 // sourceReplies are the states of a tenant's sources in each zone that was asked, sorted by zone.
 type sourceReplies struct {
-	zones []zoneReply[[]api.SourceStatus]
+	zones []fanout.Reply[[]api.SourceStatus]
 	// listErr says why the zones of a source with api.AllZones are not all known.
 	listErr error
 }
@@ -34,15 +35,12 @@ func (s *sources) views(ctx context.Context, tenant string, all []api.Resource) 
 		names = append(names, all[i].Source.Zone)
 	}
 	if slices.Contains(names, api.AllZones) {
-		var known []string
-		known, replies.listErr = s.zones.expand(ctx, api.AllZones, s.limits.of(tenant).Zones)
-		names = append(slices.DeleteFunc(names, func(zone string) bool { return zone == api.AllZones }), known...)
+		known := s.zones.all(ctx).Among(s.limits.of(tenant).Zones)
+		replies.listErr = known.Err
+		names = append(slices.DeleteFunc(names, func(zone string) bool { return zone == api.AllZones }), known.Names...)
 	}
 	slices.Sort(names)
-	replies.zones = askZones(ctx, slices.Compact(names), queryAllTimeout,
-		func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
-			return s.zones.admin.Sources(ctx, zone, tenant)
-		})
+	replies.zones = askAbout(ctx, fanout.Only(slices.Compact(names)...), tenant, s.zones.admin.Sources).Replies
 	out := make([]sourceView, len(all))
 	for i := range all {
 		out[i] = s.describe(&all[i], &replies)
@@ -57,20 +55,20 @@ func (s *sources) await(ctx context.Context, r *api.Resource) sourceView {
 	if r.Source.Zone == api.AllZones { // a zone without the broker would wait in vain
 		allowed, _ := s.allowedZones(r) // describe reports the error
 		survey := s.findBroker(ctx, r, api.AllZones, allowed)
-		names, replies.listErr = survey.zones(), survey.listErr
+		names, replies.listErr = survey.zones(), survey.asked.Err
 		for _, f := range survey.failures {
-			replies.zones = append(replies.zones, zoneReply[[]api.SourceStatus]{zoneError: f})
+			replies.zones = append(replies.zones, fanout.Reply[[]api.SourceStatus]{Zone: f.zone, Err: f.err})
 		}
 	}
-	replies.zones = append(replies.zones, askZones(ctx, names, 2*admin.Timeout,
+	replies.zones = append(replies.zones, fanout.Ask(ctx, fanout.Only(names...), 2*admin.Timeout,
 		func(ctx context.Context, zone string) ([]api.SourceStatus, error) {
 			status, err := s.zones.admin.AwaitSource(ctx, zone, r)
 			if err == nil && status.State == api.SourceStarting { // by default, Kafka delays a new group by 3 seconds
 				status, err = s.zones.admin.AwaitSource(ctx, zone, r)
 			}
 			return []api.SourceStatus{status}, err
-		})...)
-	slices.SortFunc(replies.zones, func(a, b zoneReply[[]api.SourceStatus]) int { return cmp.Compare(a.zone, b.zone) })
+		}).Replies...)
+	slices.SortFunc(replies.zones, func(a, b fanout.Reply[[]api.SourceStatus]) int { return cmp.Compare(a.Zone, b.Zone) })
 	return s.describe(r, &replies)
 }
 
@@ -87,14 +85,14 @@ func (s *sources) describe(r *api.Resource, replies *sourceReplies) sourceView {
 		cannotRun = s.checkAllowed(r, allowed)
 	}
 	for _, reply := range replies.zones {
-		i := slices.IndexFunc(reply.value, func(status api.SourceStatus) bool { return status.Name == r.Name })
+		i := slices.IndexFunc(reply.Value, func(status api.SourceStatus) bool { return status.Name == r.Name })
 		switch {
-		case !v.RunsIn(reply.zone):
-		case reply.err != nil && (v.Zone == reply.zone || zoneAllowed(allowed, reply.zone)):
-			unknown(reply.zone, reply.err.Error())
-		case reply.err == nil && i >= 0:
-			status := reply.value[i]
-			if status.Zone = reply.zone; cannotRun != nil {
+		case !v.RunsIn(reply.Zone):
+		case reply.Err != nil && (v.Zone == reply.Zone || zoneAllowed(allowed, reply.Zone)):
+			unknown(reply.Zone, reply.Err.Error())
+		case reply.Err == nil && i >= 0:
+			status := reply.Value[i]
+			if status.Zone = reply.Zone; cannotRun != nil {
 				status.Problem = cmp.Or(status.Problem, cannotRun.Error())
 			}
 			v.Zones = append(v.Zones, status)

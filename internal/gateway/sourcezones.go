@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -47,20 +48,19 @@ func (s *sources) checkAllowed(r *api.Resource, allowed []string) error {
 }
 
 // brokersOf asks zones which brokers a tenant may use.
-func (s *sources) brokersOf(ctx context.Context, tenant string, zones []string) []zoneReply[[]api.Broker] {
-	return askZones(ctx, zones, brokersTimeout, func(ctx context.Context, zone string) ([]api.Broker, error) {
+func (s *sources) brokersOf(ctx context.Context, tenant string, in fanout.Zones) []fanout.Reply[[]api.Broker] {
+	return fanout.Ask(ctx, in, brokersTimeout, func(ctx context.Context, zone string) ([]api.Broker, error) {
 		return s.zones.admin.Brokers(ctx, zone, tenant)
-	})
+	}).Replies
 }
 
 // brokerSurvey says which zones have a broker.
 type brokerSurvey struct {
-	asked []string
+	asked fanout.Zones
 	// found is sorted by zone, and others has the names of the zones' other brokers.
 	found    []api.Broker
 	others   []string
 	failures []zoneError
-	listErr  error // why not all zones were asked
 }
 
 func (b *brokerSurvey) zones() (names []string) {
@@ -72,13 +72,13 @@ func (b *brokerSurvey) zones() (names []string) {
 
 // findBroker looks for a source's broker in a zone, or with api.AllZones in all that are allowed.
 func (s *sources) findBroker(ctx context.Context, r *api.Resource, zone string, allowed []string) (b brokerSurvey) {
-	b.asked, b.listErr = s.zones.expand(ctx, zone, allowed)
+	b.asked = s.zones.expand(ctx, zone, allowed)
 	for _, reply := range s.brokersOf(ctx, r.Tenant, b.asked) {
-		if reply.err != nil {
-			b.failures = append(b.failures, reply.zoneError)
+		if reply.Err != nil {
+			b.failures = append(b.failures, zoneError{reply.Zone, reply.Err})
 		}
-		for _, offered := range reply.value {
-			if offered.Zone = reply.zone; offered.Name == r.Source.Broker {
+		for _, offered := range reply.Value {
+			if offered.Zone = reply.Zone; offered.Name == r.Source.Broker {
 				b.found = append(b.found, offered)
 			} else {
 				b.others = append(b.others, offered.Name)
@@ -92,12 +92,12 @@ func (s *sources) findBroker(ctx context.Context, r *api.Resource, zone string, 
 // errMissing returns the error for a broker that no zone has reported.
 func (b *brokerSurvey) errMissing(r *api.Resource, allowed []string) error {
 	switch {
-	case b.listErr != nil: // nothing could be stored either
-		return b.listErr
-	case len(b.failures) > 0 && len(b.failures) == len(b.asked):
+	case b.asked.Err != nil: // nothing could be stored either
+		return b.asked.Err
+	case len(b.failures) > 0 && len(b.failures) == len(b.asked.Names):
 		return b.failures[0].err
 	}
-	text := fmt.Sprintf("tenant %s has no broker %s in %s", r.Tenant, r.Source.Broker, nameZones(b.asked))
+	text := fmt.Sprintf("tenant %s has no broker %s in %s", r.Tenant, r.Source.Broker, nameZones(b.asked.Names))
 	if len(allowed) > 0 {
 		text += ", where function " + r.Source.Function + " may run"
 	}
@@ -149,11 +149,12 @@ func (s *sources) check(ctx context.Context, r api.Resource, old *api.EventSourc
 	}
 	zones := survey.zones()
 	var failures []zoneError
-	for _, reply := range askZones(ctx, zones, sourceCheckTimeout, func(ctx context.Context, zone string) (any, error) {
+	check := func(ctx context.Context, zone string) (any, error) {
 		return nil, s.zones.admin.CheckSource(ctx, zone, &r)
-	}) {
-		if reply.err != nil {
-			failures = append(failures, reply.zoneError)
+	}
+	for _, reply := range fanout.Ask(ctx, fanout.Only(zones...), sourceCheckTimeout, check).Replies {
+		if reply.Err != nil {
+			failures = append(failures, zoneError{reply.Zone, reply.Err})
 		}
 	}
 	switch {
@@ -175,12 +176,12 @@ func (s *sources) check(ctx context.Context, r api.Resource, old *api.EventSourc
 
 // brokers serves GET /v1/brokers. It omits the zones that do not reply, and fails if none does.
 func (s *sources) brokers(r *http.Request, c Caller) (any, error) {
-	names, err := s.zones.expand(r.Context(), api.AllZones, s.limits.of(c.Tenant).Zones)
-	all, replied := []api.Broker{}, false
-	for _, reply := range s.brokersOf(r.Context(), c.Tenant, names) {
-		replied, err = replied || reply.err == nil, cmp.Or(err, reply.err)
-		for _, b := range reply.value {
-			b.Zone = reply.zone
+	asked := s.zones.all(r.Context()).Among(s.limits.of(c.Tenant).Zones)
+	all, replied, err := []api.Broker{}, false, asked.Err
+	for _, reply := range s.brokersOf(r.Context(), c.Tenant, asked) {
+		replied, err = replied || reply.Err == nil, cmp.Or(err, reply.Err)
+		for _, b := range reply.Value {
+			b.Zone = reply.Zone
 			all = append(all, b)
 		}
 	}

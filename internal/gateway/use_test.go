@@ -1,6 +1,11 @@
 package gateway
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
+)
 
 // What calls use is the highest of all zones. A zone that does not answer, or whose leader does not know the question, is
 // named, since calls may have used more there.
@@ -22,4 +27,25 @@ func TestUseOfAllZones(t *testing.T) {
 	ask("f", otherToken, 404, "no function")
 	delete(zones, "far")
 	ask("f", acmeToken, 200, `"peak_mb":31,"core_permille":40,"silent_zones":["far"]}`)
+}
+
+func TestOfflineSiteReportsWhatItHas(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, "off")
+	d.admin = admintest.New("test", func(to, kind, _ string) (string, error) {
+		if to == "coordinator" {
+			return "", api.ErrUnavailable
+		}
+		return map[string]string{
+			"use": `{"calls":7}`, "routes": `[]`, "nodes": `[{"zone":"test","labels":{"arch":"arm64"}}]`,
+		}[kind], nil
+	})
+	d.rewire(t)
+	for path, own := range map[string]string{
+		"functions/f/use": `"calls":7`, "functions/f/routes": `"routes"`, "platforms": "arm64",
+	} {
+		w := d.do("GET", "/v1/"+path, "", "")
+		d.want(w, 200, own)
+		d.want(w, 200, `["coordinator"]`)
+	}
 }

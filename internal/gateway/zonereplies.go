@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 )
 
 // Limits of text about many zones. Further names and warnings are only counted, and a longer reason is cut off.
@@ -24,48 +22,17 @@ type zoneError struct {
 	err  error
 }
 
-// zoneReply is a zone's result of a query.
-type zoneReply[T any] struct {
-	zoneError
-	value T
-}
-
-// askZones runs a query for each zone, up to checkZones of them concurrently. timeout is for all together.
-func askZones[T any](ctx context.Context, zones []string, timeout time.Duration,
-	query func(ctx context.Context, zone string) (T, error)) []zoneReply[T] {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	replies := make([]zoneReply[T], len(zones))
-	var all errgroup.Group
-	all.SetLimit(checkZones)
-	for i, zone := range zones {
-		all.Go(func() error {
-			replies[i].zone = zone
-			replies[i].value, replies[i].err = query(ctx, zone)
-			return nil
-		})
-	}
-	_ = all.Wait() // the replies have the errors
-	return replies
-}
-
 // zoneAllowed reports whether a zone is in a list, where an empty list means all zones.
 func zoneAllowed(allowed []string, zone string) bool {
 	return len(allowed) == 0 || slices.Contains(allowed, zone)
 }
 
-// expand returns the zone, or for api.AllZones all allowed ones, sorted. Without the coordinators, it returns their
-// error, and at most this zone.
-func (z zones) expand(ctx context.Context, zone string, allowed []string) ([]string, error) {
+// expand returns the zone, or for api.AllZones all allowed ones.
+func (z zones) expand(ctx context.Context, zone string, allowed []string) fanout.Zones {
 	if zone != api.AllZones {
-		return []string{zone}, nil
+		return fanout.Only(zone)
 	}
-	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
-	defer cancel()
-	names, err := z.admin.OtherZones(ctx)
-	names = slices.DeleteFunc(append(names, z.own), func(name string) bool { return !zoneAllowed(allowed, name) })
-	slices.Sort(names)
-	return names, err
+	return z.all(ctx).Among(allowed)
 }
 
 // checkExists rejects a zone that the coordinators do not list.
@@ -73,11 +40,11 @@ func (z zones) checkExists(ctx context.Context, zone string) error {
 	if zone == z.own {
 		return nil
 	}
-	known, err := z.expand(ctx, api.AllZones, nil)
-	if err == nil && !slices.Contains(known, zone) {
-		err = fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone, nameSome(known))
+	known := z.all(ctx)
+	if known.Err == nil && !slices.Contains(known.Names, zone) {
+		return fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone, nameSome(known.Names))
 	}
-	return err
+	return known.Err
 }
 
 // nameSome lists the first names, and counts the others.
