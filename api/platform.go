@@ -26,6 +26,7 @@ type Platform struct {
 type Platforms struct {
 	Platforms []Platform `json:"platforms"`
 	// Silent are the zones that did not reply.
+	// It has "coordinator" if the other zones are not known.
 	Silent []string `json:"silent,omitempty"`
 }
 

@@ -19,6 +19,7 @@ type FunctionRoutes struct {
 	// Off says why the gateway makes no sketches, although the function allows them.
 	Off string `json:"routes_off,omitempty"`
 	// Silent are zones that have not responded.
+	// It has "coordinator" if the other zones are not known.
 	Silent []string `json:"silent_zones,omitempty"`
 }
 

@@ -14,6 +14,7 @@ type FunctionUse struct {
 	// AdvisedMB is the Advice for the declared memory. Only a gateway's response has it.
 	AdvisedMB int `json:"advised_mb,omitempty"`
 	// Silent are zones that have not replied. Calls there may have used more.
+	// It has "coordinator" if the other zones are not known.
 	Silent []string `json:"silent_zones,omitempty"`
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/internal/testkit/accesstest"
@@ -33,7 +34,7 @@ import (
 type unasked interface {
 	gateway.Invoker
 	gateway.Catalog
-	gateway.Deployer
+	manage.Deployer
 }
 
 // zone is a scheduler that answers with the payload; only the function "fail" fails.
@@ -144,13 +145,14 @@ func serve(t *testing.T) *client.Client {
 	cfg := gateway.DefaultConfig()
 	cfg.Auth = "off"
 	g, err := gateway.New(cfg, gateway.Deps{
-		Zone: "edge", Invoker: z, Catalog: z, Deployer: z, Admin: admintest.New("edge", respond),
+		Zone: "edge", Invoker: z, Catalog: z, Admin: admintest.New("edge", respond),
 		Objects: store, Results: store, Access: accesstest.New(),
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	manage.Register(g, manage.Deps{Deployer: z})
 	return dial(t, g.Handler())
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	gw "github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 func newToken(g *globals) *cobra.Command {
@@ -180,7 +181,7 @@ func findToken(ctx context.Context, c *client.Client, tenant, arg string) (strin
 	if id, ok := gw.TokenID(arg); ok {
 		arg = id
 	}
-	f, of := client.TokenFilter{Tenant: tenant, All: gw.IsTokenID(arg)}, ""
+	f, of := client.TokenFilter{Tenant: tenant, All: manage.IsTokenID(arg)}, ""
 	if tenant != "" {
 		of = " of tenant " + tenant
 	}

@@ -3328,7 +3328,7 @@ components:
         s3: {$ref: '#/components/schemas/S3Use'}
         starts: {$ref: '#/components/schemas/Starts'}
         advised_mb: {type: integer, description: A lower `memory_mb` that would suffice.}
-        silent_zones: {type: array, items: {type: string}, description: Zones that did not reply within 1 s.}
+        silent_zones: {type: array, items: {type: string}, description: Zones or `coordinator` that did not reply.}
     Starts:
       description: Cold starts of all versions by cause, under the current leaders, and the forecast.
       type: object
@@ -3352,7 +3352,7 @@ components:
         silent_zones:
           type: array
           items: {type: string}
-          description: Zones that did not reply within 1 s.
+          description: Zones or `coordinator` that did not reply.
     Route:
       description: A route. Its times are absent until a call has completed.
       type: object

@@ -26,6 +26,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/health"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/gateway/lambda"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/membership/etcdreg"
 	"github.com/rubato-faas/rubato/internal/nodeagent/noded"
 	"github.com/rubato-faas/rubato/internal/objectstore"
@@ -122,16 +123,11 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		catalogcache.Deployer
 	}{&z.Daemon.Catalog.Index, z.Daemon.Catalog.Deployer()}
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
-		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Deployer: z.Daemon.Catalog.Deployer(),
-		Admin: z.Daemon.Admin, Limiter: z.Daemon.Catalog.Deployer(), Vault: z.Daemon.Vault,
-		Controller: z.Daemon.Catalog.Deployer(),
-		Objects:    stored, Results: z.conn.results, Log: log, Registry: z.reg,
+		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Admin: z.Daemon.Admin,
+		Objects: stored, Results: z.conn.results, Log: log, Registry: z.reg,
 		OperatorMetrics: sourceMetrics(z.Daemon.Sources.Statuses),
-		Linked:          z.conn.linked(cfg.Site, cfg.Store), Report: z.report, CheckSpace: z.conn.checkSpace,
-		RecordAction: z.Daemon.Catalog.Deployer().RecordAction,
-		Async:        z.Daemon.Catalog.Deployer(), DeadLetters: deps.Async.Letters,
-		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(),
-		Schedules: resources, Sources: resources, Access: resources, HubKey: z.Daemon.HubKey.Sealing,
+		Linked:          z.conn.linked(cfg.Site, cfg.Store), CheckSpace: z.conn.checkSpace,
+		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)
@@ -139,11 +135,16 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err != nil {
 		return nil, errors.Join(err, z.ln.Close())
 	}
+	management := manage.Register(gw, manage.Deps{
+		Deployer: resources, Limiter: resources, Controller: resources, Schedules: resources, Sources: resources,
+		Async: resources, RecordAction: resources.RecordAction, Vault: z.Daemon.Vault, DeadLetters: deps.Async.Letters,
+		Report: z.report,
+	})
 	deps.Async.Attempted = gw.AsyncAttempted
 	z.Daemon.OnCanceled(gw.ExecutionCanceled)
 	z.Daemon.HandleNested(lambda.Nested(gw))
 	z.Daemon.HandleBatches(gw.Calls.RunBatch)
-	z.handler = split(lambda.Handler(gw), ops.Handler(z.reg, z.Ready, z.conn.remark), gw.IsFunctionHost)
+	z.handler = split(lambda.Handler(management), ops.Handler(z.reg, z.Ready, z.conn.remark), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()
 	return z, nil

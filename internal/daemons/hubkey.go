@@ -10,7 +10,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -28,7 +28,7 @@ func (z *Zone) accessReport(ctx context.Context) *report.Access {
 	}
 	r.RiskyRules = map[string][]string{}
 	for _, issuer := range z.Daemon.Catalog.Resources(api.KindIssuer, "") {
-		if risks := gateway.IssuerRisks(issuer.Issuer); len(risks) > 0 && len(r.RiskyRules) < maxRiskyIssuers {
+		if risks := manage.IssuerRisks(issuer.Issuer); len(risks) > 0 && len(r.RiskyRules) < maxRiskyIssuers {
 			r.RiskyRules[issuer.Name] = risks
 		}
 	}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -47,16 +48,42 @@ func apiPath(r *http.Request, rest string) string {
 }
 
 // actAs returns the identity of an operator who acts as a tenant. It has only that tenant's permissions.
-func (a *accounts) actAs(who Identity, tenant string) (Identity, error) {
+func (a *Auth) actAs(who Identity, tenant string) (Identity, error) {
 	if !who.Operator {
 		return who, fmt.Errorf("%w: only operators can act as a tenant", ErrForbidden)
 	}
-	account, err := a.find(tenant)
+	account, err := a.FindAccount(tenant)
 	if err == nil && account.State == api.TenantDeleted {
-		err = checkNotDeleted(tenant, account)
+		err = CheckNotDeleted(tenant, account)
 	}
 	if err != nil {
 		return who, err
 	}
 	return Identity{Tenant: tenant, Credential: who.Credential, Acting: true}, nil
+}
+
+// FindAccount returns a tenant's account. A tenant that only its tokens or functions name is active and unlimited.
+func (a *Auth) FindAccount(tenant string) (*api.Account, error) {
+	if err := errors.Join(api.CheckName("tenant", tenant), a.catalog.catalog.Ready()); err != nil {
+		return nil, err
+	}
+	if account := a.catalog.store.Account(tenant); account != nil {
+		return account, nil
+	}
+	if a.hasFileToken(tenant) || len(a.catalog.catalog.Functions(tenant)) > 0 ||
+		len(a.catalog.store.Resources(api.KindToken, tenant)) > 0 {
+		return &api.Account{State: api.TenantActive}, nil
+	}
+	return nil, fmt.Errorf(`%w: no tenant %s ("rubato tenant create %[2]s" adds it)`, api.ErrNotFound, tenant)
+}
+
+// CheckNotDeleted fails for a tenant that is deleted, or is being deleted.
+func CheckNotDeleted(tenant string, a *api.Account) error {
+	switch a.State {
+	case api.TenantDeleting:
+		return fmt.Errorf("%w: tenant %s is being deleted, which cannot be undone", api.ErrInvalid, tenant)
+	case api.TenantDeleted:
+		return fmt.Errorf(`%w: tenant %s is deleted ("rubato tenant create %[2]s" adds a new one)`, api.ErrNotFound, tenant)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/author"
 	"github.com/rubato-faas/rubato/internal/base/fair"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 )
@@ -46,13 +48,12 @@ type Admission struct {
 	maxInFlight, maxTenantInFlight, maxBytes int64 // see Config
 
 	auth     *Auth
-	accounts *accounts
 	report   func(tenant string, code api.Code, why string) // see admin.Client.Rejected
 	gauge    prometheus.Gauge                               // of requests in progress
 	log      *slog.Logger
 	failures *rate.Limiter // of logHidden
 	recorder *recorder
-	limits   *tenantLimits
+	limits   *TenantLimits
 
 	total    load
 	tenants  sync.Map // tenant -> *load
@@ -122,7 +123,7 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 		err = a.auth.checkOrigin(r, p.cors)
 	}
 	if tenant := actingAs(r); err == nil && tenant != "" {
-		who, err = a.accounts.actAs(who, tenant)
+		who, err = a.auth.actAs(who, tenant)
 	}
 	if err == nil && !p.Calls {
 		err = who.checkRole(r)
@@ -271,4 +272,9 @@ func (a *Admission) readBody(r *http.Request, tenant string, limit int64, advice
 		return nil, nil, fmt.Errorf("%w: payload of more than %d bytes", api.ErrTooLarge, limit)
 	}
 	return nil, nil, httpio.ReadError(err)
+}
+
+// withAuthor returns the request with a context whose changes are recorded as the caller's.
+func withAuthor(r *http.Request, who Identity) *http.Request {
+	return r.WithContext(author.With(r.Context(), cmp.Or(who.Credential, "anonymous")))
 }

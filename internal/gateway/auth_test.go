@@ -32,7 +32,7 @@ func (x *indexedAccess) Account(tenant string) *api.Account {
 func (x *indexedAccess) Issuer(_, _ string) *api.Resource { return x.issuer }
 
 func (x *indexedAccess) add(tenant string) (token string) {
-	token = newTokenText()
+	token = NewToken()
 	hash := sha256.Sum256([]byte(token))
 	x.accounts.Store(tenant, &api.Account{State: api.TenantActive})
 	x.tokens.Store(hash, &api.Resource{Tenant: tenant, Name: api.TokenID(hash[:]), Token: &api.Token{
@@ -73,7 +73,7 @@ func BenchmarkAuthenticate(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				d.do("POST", invokeF, c[1], "")
-				d.z.seen = d.z.seen[:0]
+				d.z.Seen = d.z.Seen[:0]
 			}
 		})
 	}

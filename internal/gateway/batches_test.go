@@ -35,8 +35,8 @@ func TestTenantLimitsRejectBatches(t *testing.T) {
 		if a := run(); !a.Rejected || a.Code != api.CodeDenied {
 			t.Errorf("suspended: %+v", a)
 		}
-		if len(d.z.seen) != 1 {
-			t.Errorf("the zone got %d calls, want 1", len(d.z.seen))
+		if len(d.z.Seen) != 1 {
+			t.Errorf("the zone got %d calls, want 1", len(d.z.Seen))
 		}
 	})
 }
@@ -46,7 +46,7 @@ func TestLargeBatchAndResult(t *testing.T) {
 	d := newFixture(t, "on")
 	payload, result := bytes.Repeat([]byte("p"), api.InlineBytes+1), bytes.Repeat([]byte("r"), api.InlineBytes+1)
 	resultRef := objectstore.BodyKey("acme", "batch/result")
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		stored, _, err := d.results.Get(ctx, inv.PayRef)
 		if err != nil {
 			t.Fatal(err)
@@ -64,7 +64,7 @@ func TestLargeBatchAndResult(t *testing.T) {
 	if a.Code != api.CodeOK || !bytes.Equal(a.Result, result) {
 		t.Fatalf("%q %s, with %d bytes", a.Code, a.Message, len(a.Result))
 	}
-	for _, key := range []string{d.z.seen[0].PayRef, resultRef} {
+	for _, key := range []string{d.z.Seen[0].PayRef, resultRef} {
 		if _, err := d.results.Stat(t.Context(), key); !errors.Is(err, api.ErrNotFound) {
 			t.Errorf("%s was not deleted: %v", key, err)
 		}

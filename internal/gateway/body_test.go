@@ -106,11 +106,11 @@ func TestDeadlineCountsFromTheArrival(t *testing.T) {
 		return w
 	}
 	d.want(call(20*time.Millisecond, 30*time.Millisecond), http.StatusGatewayTimeout, "being received")
-	if len(d.z.seen) != 0 {
-		t.Errorf("the scheduler was given it: %+v", d.z.seen[0])
+	if len(d.z.Seen) != 0 {
+		t.Errorf("the scheduler was given it: %+v", d.z.Seen[0])
 	}
 	d.want(call(time.Minute, 30*time.Millisecond), http.StatusOK, "")
-	if left := d.z.seen[0].BudgetMs; left > 60_000-30 || left < 1 {
+	if left := d.z.Seen[0].BudgetMs; left > 60_000-30 || left < 1 {
 		t.Errorf("%d ms are left of a minute after 30 ms", left)
 	}
 }

@@ -56,7 +56,7 @@ func TestIntegrationBrowserCallsFunctions(t *testing.T) {
 	closed.Name, closed.HTTP = "closed", &api.HTTP{Public: true}
 	own := closed
 	own.Name, own.HTTP = "f", &api.HTTP{Origins: []string{site.URL}}
-	d.z.put(closed, own)
+	d.z.Put(closed, own)
 
 	all := browse(t, site.URL, done)
 	for i, want := range []string{"200 result", "TypeError", "TypeError", "200 result", "401 "} {
@@ -137,8 +137,8 @@ func TestIntegrationBrowserIsolatesHostNames(t *testing.T) {
 	d := newFixture(t, "off")
 	d.cfg.Domain, d.loopback = "fn.localhost", true
 	d.rewire(t)
-	d.z.put(api.Function{Tenant: "default", Name: "g", Version: 1})
-	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Put(api.Function{Tenant: "default", Name: "g", Version: 1})
+	d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 		var e event
 		if err := json.Unmarshal(inv.Payload, &e); err != nil {
 			t.Errorf("a page used the API to call %s", inv.Function)

@@ -56,7 +56,7 @@ func TestCallersDoNotShareKeys(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		d.h.ServeHTTP(w, r)
-		if inv := d.z.accepted[w.Header().Get("X-Request-Id")]; inv != nil {
+		if inv := d.z.Accepted[w.Header().Get("X-Request-Id")]; inv != nil {
 			return inv.IdemKey
 		}
 		d.want(w, 200, "")
@@ -91,7 +91,7 @@ func TestCallersDoNotShareKeys(t *testing.T) {
 func TestCallerHeadersOfAliases(t *testing.T) {
 	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
-	plain := d.z.deployed["acme/open"]
+	plain := d.z.Deployed["acme/open"]
 	named := plain
 	named.Version, named.HTTP = 2, &api.HTTP{Public: true, CallerHeaders: []string{"X-Shop"}}
 	seen := map[string]bool{}
@@ -99,7 +99,7 @@ func TestCallerHeadersOfAliases(t *testing.T) {
 		{Name: "live", Version: 1, Other: 2, OtherPermille: 1}, {Name: "live", Version: 2, Other: 1, OtherPermille: 1},
 		{Name: "live", Version: 2},
 	} {
-		d.z.published = map[string]api.Published{"acme/open": {
+		d.z.Versions = map[string]api.Published{"acme/open": {
 			Versions: []api.Function{plain, named}, Aliases: []api.Alias{a},
 		}}
 		for _, shop := range []string{"a", "b"} {

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 )
 
 const chatToken = "chat-token-0123456789"
@@ -19,7 +20,7 @@ func TestCallOnlyTokenCanOnlyCall(t *testing.T) {
 	d.cfg.Tokens = append(d.cfg.Tokens, Token{Token: chatToken, Tenant: "acme", CallOnly: true})
 	g := d.serve(t, d.deps())
 	d.callModel(chatPath, chatToken, hello)
-	d.z.answer = ok
+	d.z.Respond = gatewaytest.OK
 	d.want(d.do("GET", "/v1/models", chatToken, ""), 200, "llama")
 	d.want(d.do("GET", "/v1/identity", chatToken, "", "X-Tenant: other"), 200,
 		`{"tenant":"acme","operator":false,"call_only":true}`)
@@ -28,12 +29,13 @@ func TestCallOnlyTokenCanOnlyCall(t *testing.T) {
 	w := d.do("POST", invokeF, chatToken, "", "Prefer: respond-async")
 	d.want(d.do("GET", w.Header().Get("Location"), chatToken, ""), 200, "pending")
 
-	allowed := func(string, HandlerFunc) {}
-	forbidden := func(pattern string, _ HandlerFunc) {
+	for pattern, who := range g.routes {
+		if who == ForModels || who == ForCallers {
+			continue
+		}
 		method, path, _ := strings.Cut(regexp.MustCompile(`\{.*?\}`).ReplaceAllString(pattern, "f"), " ")
 		d.want(d.do(method, path, chatToken, "{}"), 403, "can only call")
 	}
-	g.routes(allowed, allowed, forbidden, forbidden)
 }
 
 func TestCallOnlyTokensAreInASecondDocument(t *testing.T) {

@@ -13,8 +13,8 @@ func TestAPrivateFunctionHasNoPublicVersion(t *testing.T) {
 		private bool
 		status  int
 	}{{true, 401}, {false, 200}} {
-		d.z.published = map[string]api.Published{"acme/open": {
-			Versions: []api.Function{d.z.deployed["acme/open"]}, Aliases: []api.Alias{{Name: "live", Version: 1}},
+		d.z.Versions = map[string]api.Published{"acme/open": {
+			Versions: []api.Function{d.z.Deployed["acme/open"]}, Aliases: []api.Alias{{Name: "live", Version: 1}},
 			Controls: api.Controls{Private: c.private},
 		}}
 		for _, name := range []string{"open", "open:1", "open:live"} {

@@ -47,7 +47,7 @@ func TestOtherOrigins(t *testing.T) {
 			if s := strings.Join(got, "|"); s != c.want || w.Code >= 300 {
 				t.Errorf("%d, headers %q, want %q", w.Code, s, c.want)
 			}
-			if called := len(d.z.seen) > 0; called != c.called {
+			if called := len(d.z.Seen) > 0; called != c.called {
 				t.Errorf("called: %v", called)
 			}
 			if varies := strings.Contains(w.Header().Get("Vary"), "Origin"); varies != (len(c.s.Origins) > 0) {
@@ -60,7 +60,7 @@ func TestOtherOrigins(t *testing.T) {
 // A page can call a function with a token, and read why it was refused. Browsers ask first, without the token.
 func TestPagesWithTokens(t *testing.T) {
 	d := newFixture(t, "on")
-	d.z.deployed["acme/f"] = api.Function{Tenant: "acme", Name: "f", Version: 1,
+	d.z.Deployed["acme/f"] = api.Function{Tenant: "acme", Name: "f", Version: 1,
 		Extras: api.Extras{HTTP: &api.HTTP{Origins: []string{"https://app.example"}}}}
 	const page, other = "Origin: https://app.example", "Origin: https://evil.example"
 	ask := "Access-Control-Request-Method: POST"

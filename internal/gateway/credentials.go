@@ -34,7 +34,8 @@ const tokenPrefix = "rubato_"
 
 var tokenRE = regexp.MustCompile(`^` + tokenPrefix + `[A-Z2-7]{26,}$`)
 
-func newTokenText() string { return tokenPrefix + rand.Text() }
+// NewToken returns the text of a new token.
+func NewToken() string { return tokenPrefix + rand.Text() }
 
 // TokenID returns the ID of a token of the catalog, or false if text does not have the form of one.
 func TokenID(text string) (string, bool) {
@@ -78,10 +79,10 @@ func identityOfToken(r *api.Resource) (Identity, error) {
 		return ownToken{fmt.Errorf("%w: token %s %s at %s", ErrUnauthorized, r.Name, what, at)}
 	}
 	t := r.Token
-	switch stateOf(t, time.Now()) {
-	case tokenRevoked:
+	switch TokenState(t, time.Now()) {
+	case TokenRevoked:
 		return Identity{}, inactive("was revoked", t.RevokedMs)
-	case tokenExpired:
+	case TokenExpired:
 		return Identity{}, inactive("expired", t.ExpiresMs)
 	}
 	return identityOf(r.Tenant, t.Role, "token "+t.Label+" ("+r.Name+")"), nil
@@ -89,19 +90,20 @@ func identityOfToken(r *api.Resource) (Identity, error) {
 
 // The states of a token.
 const (
-	tokenActive  = "active"
-	tokenExpired = "expired"
-	tokenRevoked = "revoked"
+	TokenActive  = "active"
+	TokenExpired = "expired"
+	TokenRevoked = "revoked"
 )
 
-func stateOf(t *api.Token, now time.Time) string {
+// TokenState returns the state of a token.
+func TokenState(t *api.Token, now time.Time) string {
 	switch {
 	case t.RevokedMs != 0:
-		return tokenRevoked
+		return TokenRevoked
 	case t.ExpiresMs != 0 && now.UnixMilli() >= t.ExpiresMs:
-		return tokenExpired
+		return TokenExpired
 	}
-	return tokenActive
+	return TokenActive
 }
 
 func (c *catalogCredentials) checkIDToken(ctx context.Context, token string, hash [sha256.Size]byte) (Identity, error) {
@@ -119,12 +121,12 @@ func (c *catalogCredentials) checkIDToken(ctx context.Context, token string, has
 	return Identity{}, ownToken{err}
 }
 
-// accessKeyOf returns the access key for a token's AWS secret. It is the token's hash, which is no secret, but cannot
+// AccessKeyOf returns the access key for a token's AWS secret. It is the token's hash, which is no secret, but cannot
 // be guessed.
-func accessKeyOf(t *api.Token) string { return hex.EncodeToString(t.Hash) }
+func AccessKeyOf(t *api.Token) string { return hex.EncodeToString(t.Hash) }
 
-// awsSecretName is what a token's AWS secret is sealed for. No secret of a function can have such a name.
-func awsSecretName(id string) string { return "token:" + id }
+// AWSSecretName is what a token's AWS secret is sealed for. No secret of a function can have such a name.
+func AWSSecretName(id string) string { return "token:" + id }
 
 // byAccessKey is Auth.ByAccessKey for a key that is not in the tokens file.
 func (c *catalogCredentials) byAccessKey(key string) (string, Identity, error) {
@@ -148,10 +150,13 @@ func (c *catalogCredentials) byAccessKey(key string) (string, Identity, error) {
 		return "", Identity{}, fmt.Errorf("%w: the AWS secret of token %s needs the hub key, but %s", ErrUnauthorized,
 			r.Name, strings.TrimPrefix(err.Error(), api.ErrInvalid.Error()+": "))
 	}
-	secret, err := ring.Open(r.Token.AWS.KeyID, r.Tenant, awsSecretName(r.Name), r.Token.AWS.Ciphertext)
+	secret, err := ring.Open(r.Token.AWS.KeyID, r.Tenant, AWSSecretName(r.Name), r.Token.AWS.Ciphertext)
 	if err != nil {
 		return "", Identity{}, fmt.Errorf("%w: this gateway's hub key does not decrypt the AWS secret of token %s, which "+
 			"needs the key %s: restore that key, or create a new token", ErrUnauthorized, r.Name, r.Token.AWS.KeyID)
 	}
 	return secret, who, nil
 }
+
+// IDTokens returns the verifier of ID tokens.
+func (a *Auth) IDTokens() *idtoken.Verifier { return a.catalog.idTokens }

@@ -18,7 +18,9 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 )
 
 var testRing = keyring.Generate()
@@ -35,10 +37,10 @@ func responseAs[T any](d *fixture, w *httptest.ResponseRecorder, status int) (v 
 }
 
 // createToken creates one of acme. more has further fields of the request.
-func (d *fixture) createToken(role api.Role, more string) tokenView {
+func (d *fixture) createToken(role api.Role, more string) client.Token {
 	d.t.Helper()
 	body := fmt.Sprintf(`{"name": "ci", "tenant": "acme", "role": %q %s}`, role, more)
-	return responseAs[tokenView](d, d.do("POST", "/v1/tokens", opToken, body), 201)
+	return responseAs[client.Token](d, d.do("POST", "/v1/tokens", opToken, body), 201)
 }
 
 // credentialOf returns Identity.Credential for a bearer token.
@@ -57,7 +59,7 @@ func TestTokenWorksUntilItIsRevoked(t *testing.T) {
 	g := d.serve(t, d.deps())
 	token := d.createToken(api.RoleDeploy, `, "aws": true`)
 	d.callModel(chatPath, token.Token, hello)
-	d.z.answer = ok
+	d.z.Respond = gatewaytest.OK
 	uses := func(status int, part string) {
 		t.Helper()
 		d.want(d.do("POST", invokeF, token.Token, ""), status, part)
@@ -81,9 +83,9 @@ func TestTokenWorksUntilItIsRevoked(t *testing.T) {
 		d.want(d.do("POST", invokeF, other, ""), 401, "unknown bearer token")
 	}
 
-	first := responseAs[tokenView](d, d.do("DELETE", "/v1/tokens/"+token.ID, opToken, ""), 200)
+	first := responseAs[client.Token](d, d.do("DELETE", "/v1/tokens/"+token.ID, opToken, ""), 200)
 	uses(401, "was revoked at")
-	again := responseAs[tokenView](d, d.do("DELETE", "/v1/tokens/"+token.ID, opToken, ""), 200)
+	again := responseAs[client.Token](d, d.do("DELETE", "/v1/tokens/"+token.ID, opToken, ""), 200)
 	if first.State != "revoked" || first.Revision <= token.Revision || again.Revision != first.Revision {
 		t.Errorf("revoked: %+v; again: %+v", first, again)
 	}
@@ -105,8 +107,8 @@ func TestTokenExpires(t *testing.T) {
 func TestOnlyFileTokensWorkWithoutCatalog(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t, "on")
-	d.z.uncatalogued = fmt.Errorf("%w: no catalog", api.ErrUnavailable)
-	d.want(d.do("GET", "/v1/identity", newTokenText(), ""), 503, "no catalog")
+	d.z.ReadyErr = fmt.Errorf("%w: no catalog", api.ErrUnavailable)
+	d.want(d.do("GET", "/v1/identity", NewToken(), ""), 503, "no catalog")
 	d.want(d.do("GET", "/v1/identity", "", ""), 401, "Bearer")
 	d.want(d.do("GET", "/v1/identity", acmeToken, ""), 200, "acme")
 	d.want(d.do("GET", "/v1/models", "unused", "", "X-Api-Key: "+acmeToken), 200, "list")
@@ -132,8 +134,8 @@ func TestRoles(t *testing.T) {
 		tokens[role] = d.createToken(role, "").Token
 	}
 	// needs checks that lower roles are rejected.
-	needs := func(get, others api.Role) func(string, HandlerFunc) {
-		return func(pattern string, _ HandlerFunc) {
+	needs := func(get, others api.Role) func(string) {
+		return func(pattern string) {
 			method, path, _ := strings.Cut(regexp.MustCompile(`\{.*?\}`).ReplaceAllString(pattern, "f"), " ")
 			least := others
 			if method == "GET" {
@@ -144,8 +146,15 @@ func TestRoles(t *testing.T) {
 			}
 		}
 	}
-	calls := needs(api.RoleCall, api.RoleCall)
-	g.routes(calls, calls, needs(api.RoleRead, api.RoleDeploy), needs(api.RoleOperator, api.RoleOperator))
+	for pattern, who := range g.routes {
+		switch who {
+		case ForTenants:
+			needs(api.RoleRead, api.RoleDeploy)(pattern)
+		case ForOperators:
+			needs(api.RoleOperator, api.RoleOperator)(pattern)
+		case ForModels, ForCallers:
+		}
+	}
 	for i, allowed := range [][2]string{
 		{"POST", invokeF}, {"GET", "/v1/functions"}, {"PUT", "/v1/objects/a"}, {"GET", "/v1/tokens"},
 	} {
@@ -161,7 +170,7 @@ func TestReaderSeesNoCredentials(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t, "on")
 	f := api.Function{Tenant: "acme", Name: "f", Version: 1, Env: map[string]string{"KEY": "hunter2"}}
-	d.z.deployed["acme/f"], d.z.published["acme/f"] = f, api.Published{Versions: []api.Function{f}}
+	d.z.Deployed["acme/f"], d.z.Versions["acme/f"] = f, api.Published{Versions: []api.Function{f}}
 	reader := d.createToken(api.RoleRead, "").Token
 	const lambda = "/2015-03-31/functions"
 	for _, path := range []string{
@@ -223,6 +232,10 @@ func TestTokensAreListedInPages(t *testing.T) {
 	}
 	d.createToken(api.RoleCall, `, "tenant": "other"`)
 	d.createToken(api.RoleCall, `, "name": "alice"`)
+	type tokenPage struct {
+		Tokens []client.Token
+		Next   string
+	}
 	for next, pages := "", 0; pages == 0 || next != ""; pages++ {
 		p := responseAs[tokenPage](d, d.do("GET", "/v1/tokens?tenant=acme&name=ci&limit=2&after="+next, opToken, ""), 200)
 		if next = p.Next; len(p.Tokens) != 2 || pages > 1 {
@@ -273,7 +286,7 @@ func TestIDTokensFollowTheirIssuer(t *testing.T) {
 		return d.do("PUT", "/v1/issuers/"+name, opToken, body)
 	}
 	d.want(d.do("POST", invokeF, token, ""), 401, "no issuer has the URL")
-	if v := responseAs[issuerView](d, put("idp", issuer.settings("acme", api.RoleDeploy)), 200); len(v.Warnings) > 0 {
+	if v := responseAs[client.Issuer](d, put("idp", issuer.settings("acme", api.RoleDeploy)), 200); len(v.Warnings) > 0 {
 		t.Errorf("warnings: %q", v.Warnings)
 	}
 	d.want(d.do("POST", invokeF, token, ""), 200, "result")
@@ -309,17 +322,17 @@ func TestPublicFunctionsGetNoTokensOfTheGateway(t *testing.T) {
 	d, issuer := newFixture(t, "on"), newTestIssuer(t)
 	f := api.Function{Tenant: "other", Name: "f", Version: 1}
 	f.HTTP = &api.HTTP{Public: true}
-	d.z.deployed["other/f"] = f
+	d.z.Deployed["other/f"] = f
 	d.want(d.do("PUT", "/v1/issuers/idp", opToken, issuer.settings("acme", api.RoleCall)), 200, "")
 	revoked := d.createToken(api.RoleCall, "")
 	d.want(d.do("DELETE", "/v1/tokens/"+revoked.ID, opToken, ""), 200, "")
 	for token, want := range map[string]bool{
-		d.createToken(api.RoleCall, "").Token: false, revoked.Token: false, newTokenText(): false,
+		d.createToken(api.RoleCall, "").Token: false, revoked.Token: false, NewToken(): false,
 		issuer.token("rubato", "ci"): false, issuer.token("rubato", "stranger"): false,
 		issuer.token("shop", "ci"): true, "a-token-of-the-shop": true,
 	} {
 		d.want(d.do("GET", "/function/f.other", token, ""), 200, "result")
-		if got := strings.Contains(string(d.z.seen[len(d.z.seen)-1].Payload), token); got != want {
+		if got := strings.Contains(string(d.z.Seen[len(d.z.Seen)-1].Payload), token); got != want {
 			t.Errorf("the function got %s: %v, want %v", token, got, want)
 		}
 	}

@@ -8,10 +8,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/meter"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -32,20 +30,6 @@ func TestFileTokensOfADeletedTenantStayInvalid(t *testing.T) {
 	d.want(d.do("GET", "/v1/functions", acmeToken, ""), http.StatusUnauthorized, "an earlier tenant acme was deleted")
 	d.want(d.do("GET", "/v1/functions", otherToken, ""), http.StatusOK, "")
 	d.want(d.do("GET", "/v1/tenants/acme", opToken, ""), http.StatusOK, `"deleted_ms"`)
-}
-
-func TestNewTenantDoesNotSeeTheOldUsage(t *testing.T) {
-	t.Parallel()
-	d := newFixture(t, "on")
-	month := meter.MonthOf(time.Now())
-	account := api.Account{State: api.TenantActive, DeletedMs: time.Now().UnixMilli()}
-	if err := d.access.SetAccount("acme", account); err != nil {
-		t.Fatal(err)
-	}
-	d.want(d.do("GET", "/v1/tenants/acme/as/usage?month="+string(month), opToken, ""), http.StatusForbidden, "earlier")
-	if err := checkOwnMonth(d.access, Caller{Identity: Identity{Tenant: "acme"}}, month.Plus(2)); err != nil {
-		t.Error(err)
-	}
 }
 
 // eofAfter is an empty reader that calls a function first.

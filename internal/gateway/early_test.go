@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -185,7 +186,7 @@ func TestUploadsAreRefusedWhenTheyPassTheLimit(t *testing.T) {
 		strings.Contains(said, "store") {
 		t.Errorf("answered %d %q, want 413 and the limit", status, said)
 	}
-	d.want(d.do("PUT", "/v1/functions/g", "", `{"arch":"`+strings.Repeat("x", maxJSON)+`"}`), 413, "65536")
+	d.want(d.do("PUT", "/v1/functions/g", "", `{"arch":"`+strings.Repeat("x", httpio.MaxJSON)+`"}`), 413, "65536")
 }
 
 func TestWhatTheCallerHasIsNotSentAgain(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestLargeResultsAreNotLeftBehind(t *testing.T) {
 	d := newFixture(t, "on")
 	var ref string
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		ref = objectstore.BodyKey(inv.Tenant, inv.ID+"/result")
 		if _, err := d.results.Put(ctx, ref, strings.NewReader("large")); err != nil {
 			t.Fatal(err)
@@ -50,7 +51,7 @@ func TestListHeaders(t *testing.T) {
 	w := httptest.NewRecorder()
 	d.h.ServeHTTP(w, r)
 	d.want(w, 202, "pending")
-	for _, inv := range d.z.accepted {
+	for _, inv := range d.z.Accepted {
 		if len(inv.Inputs) != 3 {
 			t.Errorf("inputs %+v, want three", inv.Inputs)
 		}
@@ -176,10 +177,10 @@ func TestLimitsOfRequestsUnderWay(t *testing.T) {
 	d.cfg.MaxTenantInFlight, d.cfg.MaxInFlight = 1, 2
 	d.rewire(t)
 	entered, leave := make(chan struct{}), make(chan struct{})
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		entered <- struct{}{}
 		<-leave
-		return ok(ctx, inv)
+		return gatewaytest.OK(ctx, inv)
 	}
 	done := make(chan int, 1)
 	go func() { done <- d.do("POST", invokeF, acmeToken, "").Code }()

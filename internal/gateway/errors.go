@@ -35,6 +35,9 @@ type detailed struct {
 
 func (e detailed) Unwrap() error { return e.error }
 
+// WithDetail adds a value for Error.Detail to an error.
+func WithDetail(err error, detail any) error { return detailed{err, detail} }
+
 var statuses = map[api.Code]int{
 	api.CodeInvalid:      http.StatusBadRequest,
 	api.CodeNotFound:     http.StatusNotFound,

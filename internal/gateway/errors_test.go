@@ -43,7 +43,7 @@ func TestCausesGoToTheLogOnly(t *testing.T) {
 		{api.Hide(errors.Join(api.ErrOverloaded, cause), "the store is busy"), 429, "the store is busy"},
 		{cause, 500, internalError},
 	} {
-		d.z.refuse = c.err
+		d.z.AsyncErr = c.err
 		w := d.do("POST", "/v1/functions/f/invoke", acmeToken, "", "Prefer: respond-async")
 		if d.want(w, c.status, c.want); strings.Contains(w.Body.String(), "nats") || len(lines) != 1 {
 			t.Fatalf("response %s, and %d lines in the log", w.Body, len(lines))

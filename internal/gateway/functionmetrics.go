@@ -218,3 +218,13 @@ func (c *functionCounts) observeAttempt(a *wire.Response) {
 		s3.downloaded.Add(float64(max(u.DownloadedBytes, 0)))
 	}
 }
+
+// serveMetrics serves GET /v1/metrics.
+func (s *Calls) serveMetrics(w http.ResponseWriter, r *http.Request, _ Caller) error {
+	s.byFunction.reconcile(time.Now(), s.finder.Functions(""))
+	conn := http.NewResponseController(w) // a test's httptest.ResponseRecorder has no deadlines
+	_ = conn.SetWriteDeadline(time.Now().Add(s.pacer.Grace))
+	s.byFunction.handler.ServeHTTP(w, r)
+	_ = conn.SetWriteDeadline(time.Time{})
+	return nil
+}

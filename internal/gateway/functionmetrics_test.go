@@ -148,7 +148,7 @@ func BenchmarkScrapeOfFunctions(b *testing.B) {
 	d := newFixture(b, "off")
 	d.serve(b, d.deps())
 	for i := range maxTracked - 10 {
-		d.z.put(api.Function{Tenant: "tenant", Name: fmt.Sprint("function", i)})
+		d.z.Put(api.Function{Tenant: "tenant", Name: fmt.Sprint("function", i)})
 	}
 	for b.Loop() {
 		if w := d.do("GET", "/v1/metrics", "", "", "Accept-Encoding: gzip"); w.Code != 200 {

@@ -159,7 +159,7 @@ func (u *functionURLs) authenticate(r *http.Request, v *urlRequest) (Identity, e
 	case v.preflight && (own || public || allows(fn.HTTP, r.Header.Get("Origin"))):
 		return Identity{Tenant: v.tenant, Credential: anonymous}, nil
 	case own && fn.IsModel():
-		return Identity{}, errIsModel(&fn)
+		return Identity{}, RejectModel(&fn)
 	case own && exists:
 		return who, nil
 	case public:

@@ -16,7 +16,7 @@ import (
 
 // answers makes all functions answer with this document.
 func (d *fixture) answers(result string) {
-	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 		return &wire.Response{ID: inv.ID, Result: []byte(result), Timing: wire.Timing{Node: "n1", Zone: "test"}}
 	}
 }
@@ -24,10 +24,10 @@ func (d *fixture) answers(result string) {
 // last is the event that the last call had.
 func (d *fixture) last() (inv *api.Invocation, e event) {
 	d.t.Helper()
-	if len(d.z.seen) == 0 {
+	if len(d.z.Seen) == 0 {
 		d.t.Fatal("no call reached the scheduler")
 	}
-	inv = d.z.seen[len(d.z.seen)-1]
+	inv = d.z.Seen[len(d.z.Seen)-1]
 	if err := json.Unmarshal(inv.Payload, &e); err != nil {
 		d.t.Fatalf("payload %q: %v", inv.Payload, err)
 	}
@@ -37,7 +37,7 @@ func (d *fixture) last() (inv *api.Invocation, e event) {
 // publish deploys acme/open, which everybody may call.
 func (d *fixture) publish(s api.HTTP) {
 	s.Public = true
-	d.z.put(api.Function{Tenant: "acme", Name: "open", Version: 1, Extras: api.Extras{HTTP: &s}})
+	d.z.Put(api.Function{Tenant: "acme", Name: "open", Version: 1, Extras: api.Extras{HTTP: &s}})
 }
 
 func TestFunctionsGetTheRequest(t *testing.T) {
@@ -107,7 +107,7 @@ func TestBodiesAreTextOrBase64(t *testing.T) {
 
 func TestLargeBodiesTravelByReference(t *testing.T) {
 	d := newFixture(t, "off")
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		r, _, err := d.results.Get(ctx, inv.PayRef)
 		if err != nil {
 			return &wire.Response{Code: api.CodeNotFound, Message: err.Error()}
@@ -224,9 +224,9 @@ func TestWhoMayCallAnAddress(t *testing.T) {
 		{"/function/f/../g", acmeToken, 400, "/../"}, {"/function/f/%2e%2e/g", acmeToken, 400, "/../"},
 		{"/function/f%2Fg", acmeToken, 400, "function"},
 	} {
-		n := len(d.z.seen)
+		n := len(d.z.Seen)
 		d.want(d.do("GET", c.path, c.token, ""), c.status, c.part)
-		if ran := len(d.z.seen) > n; ran != (c.status == 200) {
+		if ran := len(d.z.Seen) > n; ran != (c.status == 200) {
 			t.Errorf("%s: called %v", c.path, ran)
 		}
 	}
@@ -237,7 +237,7 @@ func TestWhoMayCallAnAddress(t *testing.T) {
 			t.Errorf("the function gets %q, want %q", e.Headers["authorization"], want)
 		}
 	}
-	d.z.uncatalogued = api.ErrUnavailable
+	d.z.ReadyErr = api.ErrUnavailable
 	d.want(d.do("GET", "/function/open.acme", "", ""), 503, "")
 }
 
@@ -253,7 +253,7 @@ func TestThePublicKnowsLittle(t *testing.T) {
 	if h := w.Header(); h.Get("X-Node") != "" || h.Get("Server-Timing") != "" || h.Get("X-Call-Id") == "" {
 		t.Errorf("headers %v", h)
 	}
-	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 		return &wire.Response{ID: inv.ID, Code: api.CodeFunction, Message: "secret", Result: []byte(`{"trace":"secret"}`)}
 	}
 	if w := d.do("GET", "/function/open.acme", "", ""); w.Code != 502 || strings.Contains(w.Body.String(), "secret") {
@@ -270,10 +270,10 @@ func TestThePublicKnowsLittle(t *testing.T) {
 func TestAddressesOfVersions(t *testing.T) {
 	d := newFixture(t, "on")
 	d.publish(api.HTTP{})
-	open := d.z.deployed["acme/open"]
+	open := d.z.Deployed["acme/open"]
 	closed := open
 	open.Version, closed.Version, closed.HTTP = 2, 1, nil
-	d.z.published = map[string]api.Published{"acme/open": {
+	d.z.Versions = map[string]api.Published{"acme/open": {
 		Versions: []api.Function{closed, open},
 		Aliases:  []api.Alias{{Name: "both", Version: 2, Other: 1, OtherPermille: 1}, {Name: "live", Version: 2}},
 	}}
@@ -299,7 +299,7 @@ func TestQueuedAddresses(t *testing.T) {
 	d := newFixture(t, "on")
 	w := d.do("POST", "/async-function/f/x", acmeToken, "hello")
 	d.want(w, 202, "pending")
-	inv := d.z.accepted[w.Header().Get("X-Call-Id")]
+	inv := d.z.Accepted[w.Header().Get("X-Call-Id")]
 	if inv == nil || !inv.Async || w.Header().Get("Location") != "/v1/invocations/"+inv.ID {
 		t.Fatalf("accepted %+v, headers %v", inv, w.Header())
 	}
@@ -310,8 +310,8 @@ func TestQueuedAddresses(t *testing.T) {
 	d.want(d.do("GET", "/async-function/f", acmeToken, ""), 400, "want POST")
 	d.want(d.do("POST", "/async-function/f", acmeToken, "", "X-Callback-Url: http://127.0.0.1/"), 400, "X-Callback-Url")
 	d.want(d.do("POST", "/async-function/f", "", ""), 401, "")
-	if len(d.z.accepted) != 1 {
-		t.Errorf("%d calls are queued, want 1", len(d.z.accepted))
+	if len(d.z.Accepted) != 1 {
+		t.Errorf("%d calls are queued, want 1", len(d.z.Accepted))
 	}
 	// the header is the function's if the call does not ask for a callback
 	w = d.do("POST", "/function/f", acmeToken, "", "X-Callback-Url: http://127.0.0.1/", "Prefer: respond-async")
@@ -330,7 +330,7 @@ func TestCloudEvents(t *testing.T) {
 		if d.want(w, 200, ""); path == "/function/f" && w.Header().Get("Ce-Type") != "reply" {
 			t.Errorf("headers of the reply: %v", w.Header())
 		}
-		return d.z.seen[len(d.z.seen)-1]
+		return d.z.Seen[len(d.z.Seen)-1]
 	}
 	const source = "https://example.org/orders?x=1"
 	for _, path := range []string{"/function/f", invokeF} {
@@ -427,6 +427,6 @@ func BenchmarkAddress(b *testing.B) {
 		if w := d.do("POST", "/function/f/x?a=b", acmeToken, "hello"); w.Code != 200 {
 			b.Fatal(w.Code)
 		}
-		d.z.seen = d.z.seen[:0]
+		d.z.Seen = d.z.Seen[:0]
 	}
 }

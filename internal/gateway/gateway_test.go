@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -12,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"unicode/utf8"
 
@@ -21,216 +19,13 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/internal/testkit/accesstest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
-
-// zone is a scheduler that answers as told.
-type zone struct {
-	mu        sync.Mutex
-	answer    func(ctx context.Context, inv *api.Invocation) *wire.Response
-	seen      []*api.Invocation
-	accepted  map[string]*api.Invocation
-	records   map[string]*wire.Response
-	canceled  []string
-	refuse    error // of asynchronous calls
-	deployed  map[string]api.Function
-	published map[string]api.Published
-
-	rest         []wire.Chunk // of answers that stream
-	uncatalogued error
-	secret       string
-	models       string   // JSON of admin.LiveModels
-	queries      []string // "TO KIND ARG"
-}
-
-func (z *zone) Invoke(ctx context.Context, inv *api.Invocation) *wire.Response {
-	z.mu.Lock()
-	z.seen = append(z.seen, inv)
-	z.mu.Unlock()
-	return z.answer(ctx, inv)
-}
-
-func (z *zone) InvokeAsync(_ context.Context, inv *api.Invocation) error {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if z.refuse != nil {
-		return z.refuse
-	}
-	z.accepted[inv.ID] = inv
-	return nil
-}
-
-func (z *zone) Result(_ context.Context, tenant, id string) (*wire.Response, bool, error) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if a := z.records[tenant+"/"+id]; a != nil {
-		return a, false, nil
-	}
-	if inv := z.accepted[id]; inv != nil && inv.Tenant == tenant {
-		return nil, true, nil
-	}
-	return nil, false, fmt.Errorf("%w: invocation %s", api.ErrNotFound, id)
-}
-
-func (z *zone) Cancel(_ context.Context, tenant, id string) error {
-	z.canceled = append(z.canceled, tenant+"/"+id)
-	return nil
-}
-
-// put deploys functions as they are.
-func (z *zone) put(fns ...api.Function) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	for _, f := range fns {
-		z.deployed[f.ID()] = f
-	}
-}
-
-func (z *zone) Function(id string) (api.Function, bool) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	f, ok := z.deployed[id]
-	return f, ok
-}
-
-func (z *zone) Functions(tenant string) []api.Function {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	var out []api.Function
-	for _, f := range z.deployed {
-		if tenant == "" || f.Tenant == tenant {
-			out = append(out, f)
-		}
-	}
-	return out
-}
-
-// respond is an admintest.Responder.
-func (z *zone) respond(to, kind, arg string) (string, error) {
-	z.mu.Lock()
-	z.queries = append(z.queries, strings.TrimSpace(to+" "+kind+" "+arg))
-	z.mu.Unlock()
-	switch {
-	case kind == "explain" && arg == "known":
-		return `{"id":"known","function":"acme/f"}`, nil
-	case kind == "explain":
-		return "", fmt.Errorf("%w: invocation %s", api.ErrNotFound, arg)
-	case kind == "models":
-		return z.models, nil
-	case kind == "prewarm":
-		return `{"begun":1}`, nil
-	case kind == "decisions":
-		return `{"next":3,"decisions":[{"function":"acme/f"},{"function":"other/g"}]}`, nil
-	case kind == "profile":
-		return "\x1f\x8b", nil
-	case kind == "printers":
-		return `[]`, nil
-	case kind == "versions":
-		var versions []api.Function
-		if f, ok := z.Function(arg); ok {
-			versions = []api.Function{f, f}
-			versions[0].Version--
-		}
-		b, err := json.Marshal(versions)
-		return string(b), err
-	}
-	return `{}`, nil
-}
-
-// wantQuery checks the status of a response, and the last query that its request has caused.
-func (d *fixture) wantQuery(w *httptest.ResponseRecorder, status int, query string) {
-	d.t.Helper()
-	d.want(w, status, "")
-	if n := len(d.z.queries); n == 0 || d.z.queries[n-1] != query {
-		d.t.Errorf("queries %q, want %q last", d.z.queries, query)
-	}
-}
-
-func (z *zone) DeployIf(_ context.Context, f api.Function, _ *int, _ *api.Precondition, _ string) (uint64, error) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if f.Version != 0 {
-		return 0, fmt.Errorf("%w: versions are assigned", api.ErrInvalid)
-	}
-	f.Version = z.deployed[f.ID()].Version + 1
-	z.deployed[f.ID()] = f
-	return f.Version, nil
-}
-
-func (z *zone) DeleteIf(_ context.Context, tenant, name string, _ *api.Precondition, _ string) error {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if _, ok := z.deployed[tenant+"/"+name]; !ok {
-		return fmt.Errorf("%w: function %s", api.ErrNotFound, name)
-	}
-	delete(z.deployed, tenant+"/"+name)
-	return nil
-}
-
-func (z *zone) Published(id string) api.Published {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	return z.published[id]
-}
-
-func (z *zone) Publish(_ context.Context, tenant, name string, version uint64, _ string) (uint64, error) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	f := z.deployed[tenant+"/"+name]
-	if version != 0 && version != f.Version {
-		return 0, fmt.Errorf("%w: version %d", api.ErrNotFound, version)
-	}
-	p := z.published[f.ID()]
-	p.Versions = append(p.Versions, f)
-	z.published[f.ID()] = p
-	return f.Version, nil
-}
-
-func (z *zone) Unpublish(_ context.Context, tenant, name string, version uint64, _ string) error {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	p := z.published[tenant+"/"+name]
-	if !p.Has(version) {
-		return fmt.Errorf("%w: published version %d of function %s", api.ErrNotFound, version, name)
-	}
-	delete(z.published, tenant+"/"+name)
-	return nil
-}
-
-func (z *zone) PutAliasIf(_ context.Context, tenant, name string, a api.Alias, _ *api.Precondition, _ string) error {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	p := z.published[tenant+"/"+name]
-	p.Aliases = []api.Alias{a}
-	z.published[tenant+"/"+name] = p
-	return nil
-}
-
-func (z *zone) DeleteAliasIf(_ context.Context, tenant, name, _ string, _ *api.Precondition, _ string) error {
-	return z.PutAliasIf(context.Background(), tenant, name, api.Alias{}, nil, "")
-}
-
-func (z *zone) Pull(_ context.Context, _ *wire.Response, p *wire.Pull) (*wire.Chunk, error) {
-	if p.Stop || p.N >= len(z.rest) {
-		return &wire.Chunk{End: true}, nil
-	}
-	return &z.rest[p.N], nil
-}
-
-func (z *zone) SketchSecret() string { return z.secret }
-
-func (z *zone) Ready() error { return z.uncatalogued }
-
-func ok(_ context.Context, inv *api.Invocation) *wire.Response {
-	return &wire.Response{
-		ID: inv.ID, Result: []byte("result"),
-		Timing: wire.Timing{Node: "n1", Zone: "test", Start: api.SandboxWarm, RunMs: 1.5},
-	}
-}
 
 const (
 	acmeToken  = "acme-token-0123456789"
@@ -240,7 +35,7 @@ const (
 
 type fixture struct {
 	t       testing.TB
-	z       *zone
+	z       *gatewaytest.Zone
 	admin   *admin.Client
 	cfg     Config
 	store   objectstore.Store
@@ -254,14 +49,8 @@ type fixture struct {
 
 func newFixture(t testing.TB, auth string) *fixture {
 	t.Helper()
-	d := &fixture{t: t, store: memstore.New(64 << 20), results: memstore.New(64 << 20), z: &zone{
-		answer: ok, accepted: map[string]*api.Invocation{}, records: map[string]*wire.Response{},
-		published: map[string]api.Published{},
-		deployed: map[string]api.Function{
-			"acme/f": {Tenant: "acme", Name: "f", Version: 1}, "default/f": {Tenant: "default", Name: "f", Version: 1},
-		},
-	}}
-	d.admin = admintest.New("test", d.z.respond)
+	d := &fixture{t: t, store: memstore.New(64 << 20), results: memstore.New(64 << 20), z: gatewaytest.NewZone()}
+	d.admin = admintest.New("test", d.z.Query)
 	d.cfg, d.access = DefaultConfig(), accesstest.New()
 	d.cfg.Auth = auth
 	d.cfg.Tokens = []Token{{Token: acmeToken, Tenant: "acme", AccessKey: "acme-key"}, {Token: otherToken, Tenant: "other"},
@@ -270,14 +59,14 @@ func newFixture(t testing.TB, auth string) *fixture {
 	return d
 }
 
-// WithLambda is lambda.Handler. That package imports this one, so lambda_test.go sets it.
-var WithLambda func(*Gateway) http.Handler
+// WithAllAPIs adds the packages manage and lambda. They import this one, so lambda_test.go sets it.
+var WithAllAPIs func(*Gateway, *gatewaytest.Zone, *accesstest.Store) http.Handler
 
 func (d *fixture) deps() Deps {
 	return Deps{
-		Zone: "test", Invoker: d.z, Catalog: d.z, Deployer: d.z, Admin: d.admin, Objects: d.store, Results: d.results,
+		Zone: "test", Invoker: d.z, Catalog: d.z, Admin: d.admin, Objects: d.store, Results: d.results,
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Loopback: d.loopback, Tracer: d.tracer,
-		Schedules: scheduleMap{}, Sources: newSourceStore(), Access: d.access, HubKey: testHubKey,
+		Access: d.access, HubKey: testHubKey,
 	}
 }
 
@@ -288,7 +77,7 @@ func (d *fixture) serve(t testing.TB, deps Deps) *Gateway {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.h = WithLambda(g)
+	d.h = WithAllAPIs(g, d.z, d.access)
 	return g
 }
 
@@ -298,35 +87,26 @@ func (d *fixture) rewire(t testing.TB) {
 	d.serve(t, d.deps())
 }
 
-// do sends a request; headers are "Name: value".
 func (d *fixture) do(method, path, token, body string, headers ...string) *httptest.ResponseRecorder {
-	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	if token != "" {
-		r.Header.Set("Authorization", "Bearer "+token)
-	}
-	for _, h := range headers {
-		k, v, _ := strings.Cut(h, ": ")
-		r.Header.Set(k, v)
-	}
-	w := httptest.NewRecorder()
-	d.h.ServeHTTP(w, r)
-	return w
+	return gatewaytest.Do(d.h, method, path, token, body, headers...)
 }
 
 func (d *fixture) want(w *httptest.ResponseRecorder, status int, part string) {
 	d.t.Helper()
-	if w.Code != status || !strings.Contains(w.Body.String(), part) {
-		d.t.Fatalf("answered %d %q, want %d and %q", w.Code, w.Body.String(), status, part)
-	}
-	if status >= 400 {
-		var e Error
-		if err := json.Unmarshal(w.Body.Bytes(), &e); err != nil || e.Code == "" || e.RequestID == "" {
-			d.t.Fatalf("error body %q: want code and request_id (%v)", w.Body.String(), err)
-		}
-	}
-	if (status == 429 || status == 503) && w.Header().Get("Retry-After") == "" {
-		d.t.Fatal("no Retry-After")
-	}
+	gatewaytest.Want(d.t, w, status, part)
+}
+
+// put stores an artifact and returns its digest.
+func (d *fixture) put(artifact string) string {
+	d.t.Helper()
+	digest := api.SHA256([]byte(artifact))
+	d.want(d.do("PUT", "/v1/artifacts/"+digest, "", artifact), 201, digest)
+	return digest
+}
+
+func (d *fixture) spread(replies map[string]string) {
+	d.admin = gatewaytest.TwoZones(replies)
+	d.rewire(d.t)
 }
 
 const invokeF = "/v1/functions/f/invoke"
@@ -344,7 +124,7 @@ func TestInvokeAnswersWithTiming(t *testing.T) {
 	if s := w.Header().Get("Server-Timing"); !strings.Contains(s, "run;dur=1.500") {
 		t.Errorf("Server-Timing %q", s)
 	}
-	inv := d.z.seen[0]
+	inv := d.z.Seen[0]
 	if inv.BudgetMs <= 0 || inv.BudgetMs > 60_000 { // what the gateway took is gone
 		t.Errorf("%d ms are left of a minute", inv.BudgetMs)
 	}
@@ -376,8 +156,8 @@ func TestBadRequestsNameWhatIsWrong(t *testing.T) {
 	d.want(d.do("POST", "/v1/functions/F%20x/invoke", acmeToken, ""), 400, "want 1-64")
 	d.want(d.do("GET", "/v1/nothing", acmeToken, ""), 404, "no route")
 	d.want(d.do("PUT", "/v1/objects", acmeToken, ""), 404, "no route")
-	if len(d.z.seen) != 0 {
-		t.Fatalf("%d bad requests reached the scheduler", len(d.z.seen))
+	if len(d.z.Seen) != 0 {
+		t.Fatalf("%d bad requests reached the scheduler", len(d.z.Seen))
 	}
 }
 
@@ -395,7 +175,7 @@ func TestOnlyValidTracesArePassedOn(t *testing.T) {
 		if valid {
 			want = trace
 		}
-		if got := d.z.seen[len(d.z.seen)-1].Trace; got != want {
+		if got := d.z.Seen[len(d.z.Seen)-1].Trace; got != want {
 			t.Errorf("traceparent %q: the function is told %q", trace, got)
 		}
 	}
@@ -410,13 +190,13 @@ func TestResultsThatAreNotUTF8(t *testing.T) {
 		want   string
 	}{{odd, `"result_base64":"ImNhZuki"`}, {[]byte(`"café"`), `"result":"café"`},
 		{[]byte("{"), `"result_base64":"ew=="`}} {
-		d.z.records["default/id"] = &wire.Response{ID: "id", Result: c.result}
+		d.z.Records["default/id"] = &wire.Response{ID: "id", Result: c.result}
 		w := d.do("GET", "/v1/invocations/id", "", "")
 		if d.want(w, 200, c.want); !utf8.Valid(w.Body.Bytes()) || !json.Valid(w.Body.Bytes()) {
 			t.Errorf("not JSON: %q", w.Body)
 		}
 	}
-	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 		return &wire.Response{ID: inv.ID, Code: api.CodeFunction, Message: "why", Result: odd}
 	}
 	w := d.do("POST", invokeF, "", "")
@@ -447,7 +227,7 @@ func TestSynchronousResultsHaveTheirType(t *testing.T) {
 				}
 				return &wire.Response{ID: inv.ID, ResultRef: ref}
 			}
-			d.z.answer = answer
+			d.z.Respond = answer
 			want := "application/octet-stream"
 			if c.json {
 				want = "application/json"
@@ -457,7 +237,7 @@ func TestSynchronousResultsHaveTheirType(t *testing.T) {
 				t.Errorf("answered %d with %d bytes of %s, want %d of %s", w.Code, w.Body.Len(), got, len(c.result), want)
 			}
 			// A client of an asynchronous call knows by the type whether it has the result or a state.
-			d.z.records["default/id"] = answer(t.Context(), &api.Invocation{ID: "id", Tenant: "default"})
+			d.z.Records["default/id"] = answer(t.Context(), &api.Invocation{ID: "id", Tenant: "default"})
 			w = d.do("GET", "/v1/invocations/id", "", "", "Accept: application/octet-stream")
 			if got := w.Header().Get("Content-Type"); got != "application/octet-stream" || w.Body.String() != c.result {
 				t.Errorf("of an asynchronous call: %d with %d bytes of %s", w.Code, w.Body.Len(), got)
@@ -472,7 +252,7 @@ func TestAnswersMapToStatuses(t *testing.T) {
 		api.CodeOverloaded: 429, api.CodeUnavailable: 503, api.CodeDeadline: 504, api.CodeFunction: 502, api.CodeNotFound: 404,
 		api.CodeTooLarge: 413, api.CodeCanceled: 499, api.CodeInternal: 500, api.CodeMismatch: 422,
 	} {
-		d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+		d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 			return &wire.Response{ID: inv.ID, Code: code, Message: "why", Result: []byte(`{"errorType":"E"}`), RetryMs: 1500}
 		}
 		w := d.do("POST", invokeF, acmeToken, "")
@@ -506,7 +286,7 @@ func TestErrorsTellWhetherACallStarted(t *testing.T) {
 		{api.CodeUnavailable, true, "Idempotency-Key: k", false}, // its leader was lost: it may run again, and may have run
 		{api.CodeExists, true, "", false},                        // it is at work
 	} {
-		d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+		d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 			return &wire.Response{ID: inv.ID, Code: c.code, Message: "why", Rejected: c.refused}
 		}
 		w := d.do("POST", invokeF, acmeToken, "", c.header)
@@ -521,11 +301,11 @@ func TestErrorsTellWhetherACallStarted(t *testing.T) {
 	if !says(d.do("POST", invokeF, "", "")) || !says(d.do("POST", "/v1/functions/none/invoke", acmeToken, "")) {
 		t.Error("refused by the fixture, and not said to be not started")
 	}
-	d.z.refuse = api.ErrOverloaded
+	d.z.AsyncErr = api.ErrOverloaded
 	if !says(d.do("POST", invokeF, acmeToken, "", async)) {
 		t.Error("refused by a full queue, and not said to be not started")
 	}
-	if d.z.refuse = api.ErrUnavailable; says(d.do("POST", invokeF, acmeToken, "", async)) {
+	if d.z.AsyncErr = api.ErrUnavailable; says(d.do("POST", invokeF, acmeToken, "", async)) {
 		t.Error("said to be not started though the queue may have it")
 	}
 }
@@ -533,7 +313,7 @@ func TestErrorsTellWhetherACallStarted(t *testing.T) {
 // A scheduler that has just started does not know which functions there are: "not found" would be wrong, and final.
 func TestNotFoundIsNotSaidTooEarly(t *testing.T) {
 	d := newFixture(t, "on")
-	d.z.uncatalogued = api.ErrUnavailable
+	d.z.ReadyErr = api.ErrUnavailable
 	for _, r := range []string{"POST /v1/functions/none/invoke", "GET /v1/functions/none", "GET /v1/functions",
 		"POST /v1/functions/none/prewarm"} {
 		method, path, _ := strings.Cut(r, " ")
@@ -545,7 +325,7 @@ func TestPayloadLimits(t *testing.T) {
 	d := newFixture(t, "on")
 	d.want(d.do("POST", invokeF, acmeToken, strings.Repeat("x", api.MaxPayloadBytes+1)), 413, "want at most")
 	big := strings.Repeat("y", api.InlineBytes+1)
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		r, _, err := d.results.Get(ctx, inv.PayRef)
 		if err != nil {
 			t.Fatal(err)
@@ -564,7 +344,7 @@ func TestPayloadLimits(t *testing.T) {
 	if w.Code != 200 || w.Body.String() != big {
 		t.Fatalf("answered %d with %d bytes", w.Code, w.Body.Len())
 	}
-	if _, err := d.results.Stat(context.Background(), d.z.seen[0].PayRef); err == nil {
+	if _, err := d.results.Stat(context.Background(), d.z.Seen[0].PayRef); err == nil {
 		t.Fatal("the payload was left in the store")
 	}
 }
@@ -572,12 +352,12 @@ func TestPayloadLimits(t *testing.T) {
 // The first of several callers with one key leaves: the call goes on for the others, with the first one's payload.
 func TestPayloadStaysForJoinedCallers(t *testing.T) {
 	d := newFixture(t, "on")
-	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 		return &wire.Response{ID: inv.ID, Code: api.CodeCanceled, Message: "the caller went away"}
 	}
 	for key, kept := range map[string]bool{"": false, "k": true} {
 		d.do("POST", invokeF, acmeToken, strings.Repeat("y", api.InlineBytes+1), "Idempotency-Key: "+key)
-		inv := d.z.seen[len(d.z.seen)-1]
+		inv := d.z.Seen[len(d.z.Seen)-1]
 		if _, err := d.results.Stat(context.Background(), inv.PayRef); (err == nil) != kept {
 			t.Errorf("key %q: payload kept: %v, want %v", key, err == nil, kept)
 		}
@@ -595,7 +375,7 @@ func TestUncleanPathsLeadNowhere(t *testing.T) {
 func TestCallerWhoLeavesCancels(t *testing.T) {
 	d := newFixture(t, "off")
 	entered := make(chan struct{})
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		close(entered)
 		<-ctx.Done()
 		return &wire.Response{ID: inv.ID, Code: api.CodeCanceled, Message: "the caller went away"}
@@ -611,38 +391,6 @@ func TestCallerWhoLeavesCancels(t *testing.T) {
 	<-done
 }
 
-func TestWhoMayDoWhat(t *testing.T) {
-	d := newFixture(t, "on")
-	d.want(d.do("POST", invokeF, "", ""), 401, "Authorization")
-	d.want(d.do("POST", invokeF, "wrong-token-0123456789", ""), 401, "unknown")
-	d.want(d.do("POST", invokeF, "", "", "Authorization: bearer "+acmeToken), 200, "")
-	d.want(d.do("POST", invokeF, "", "", "Authorization: Basic "+acmeToken), 401, "Authorization")
-	d.want(d.do("POST", invokeF, otherToken, ""), 404, "tenant other")
-	d.want(d.do("GET", "/v1/nodes", acmeToken, ""), 403, "operators")
-	d.want(d.do("GET", "/v1/nodes", opToken, ""), 200, "")
-	d.wantQuery(d.do("GET", "/v1/nodes?zone=other", opToken, ""), 200, "other nodes from")
-	d.want(d.do("PUT", "/v1/nodes/n1/drain", acmeToken, ""), 403, "operators")
-	d.wantQuery(d.do("PUT", "/v1/nodes/n1/drain?zone=other", opToken, ""), 200, "other drain n1")
-	d.wantQuery(d.do("DELETE", "/v1/nodes/n1/drain?zone=other", opToken, ""), 200, "other undrain n1")
-	d.wantQuery(d.do("GET", "/v1/calls?since=7", opToken, ""), 200, "test ended 7")
-	d.want(d.do("GET", "/v1/calls", acmeToken, ""), 403, "operators")
-	d.want(d.do("GET", "/v1/functions?all=1", acmeToken, ""), 403, "operators")
-	d.want(d.do("GET", "/v1/functions?all=1", opToken, ""), 200, "")
-	d.want(d.do("GET", "/v1/invocations/known/explain", acmeToken, ""), 200, "acme/f")
-	d.want(d.do("GET", "/v1/invocations/known/explain", otherToken, ""), 404, "known")
-	d.want(d.do("DELETE", "/v1/invocations/known", otherToken, ""), 404, "known")
-	if len(d.z.canceled) != 0 {
-		t.Fatal("another tenant's call was canceled")
-	}
-	d.want(d.do("DELETE", "/v1/invocations/known", acmeToken, ""), 202, "canceling")
-	d.wantQuery(d.do("GET", "/v1/invocations/known/explain?zone=other", opToken, ""), 200, "other explain known")
-	d.want(d.do("GET", "/v1/invocations/known/explain?zone=other", otherToken, ""), 404, "known")
-	w := d.do("GET", "/v1/decisions", otherToken, "")
-	if d.want(w, 200, "other/g"); strings.Contains(w.Body.String(), "acme") {
-		t.Fatal("a tenant sees another's decisions")
-	}
-}
-
 func TestAsyncFlow(t *testing.T) {
 	d := newFixture(t, "on")
 	w := d.do("POST", invokeF, acmeToken, "x", "Prefer: respond-async")
@@ -651,7 +399,7 @@ func TestAsyncFlow(t *testing.T) {
 	d.want(d.do("GET", at, acmeToken, ""), 200, `"pending"`)
 	d.want(d.do("GET", at, otherToken, ""), 404, "")
 	id := strings.TrimPrefix(at, "/v1/invocations/")
-	d.z.records["acme/"+id] = &wire.Response{ID: id, Result: []byte(`{"n":1}`)}
+	d.z.Records["acme/"+id] = &wire.Response{ID: id, Result: []byte(`{"n":1}`)}
 	d.want(d.do("GET", at, acmeToken, ""), 200, `"result":{"n":1}`)
 	d.want(d.do("GET", at, acmeToken, "", "Accept: application/octet-stream"), 200, `{"n":1}`)
 }
@@ -664,7 +412,7 @@ func TestRefusedAsyncLeavesNoPayload(t *testing.T) {
 		status int
 		left   int
 	}{{api.ErrOverloaded, 429, 0}, {api.ErrUnavailable, 503, 1}} {
-		d.z.refuse = c.refuse
+		d.z.AsyncErr = c.refuse
 		d.want(d.do("POST", invokeF, acmeToken, strings.Repeat("y", api.InlineBytes+
 			1), "Prefer: respond-async"), c.status, "")
 		if left, err := objectstore.List(t.Context(), d.store, "", 10); err != nil || len(left) != c.left {
@@ -681,18 +429,18 @@ func TestCancelAsync(t *testing.T) {
 	id := strings.TrimPrefix(at, "/v1/invocations/")
 	d.want(d.do("DELETE", at, otherToken, ""), 404, "")
 	d.want(d.do("DELETE", "/v1/invocations/unknown", acmeToken, ""), 404, "unknown")
-	if len(d.z.canceled) != 0 {
-		t.Fatalf("canceled %v", d.z.canceled)
+	if len(d.z.Canceled) != 0 {
+		t.Fatalf("canceled %v", d.z.Canceled)
 	}
 	d.want(d.do("DELETE", at, acmeToken, ""), 202, "canceling")
 	d.want(d.do("DELETE", "/v1/invocations/known", opToken, ""), 202, "canceling")
-	if got := strings.Join(d.z.canceled, " "); got != "acme/"+id+" acme/known" {
+	if got := strings.Join(d.z.Canceled, " "); got != "acme/"+id+" acme/known" {
 		t.Fatalf("canceled %q", got)
 	}
-	d.z.records["acme/"+id] = &wire.Response{ID: id, Code: api.CodeCanceled, Message: "canceled on request"}
+	d.z.Records["acme/"+id] = &wire.Response{ID: id, Code: api.CodeCanceled, Message: "canceled on request"}
 	d.want(d.do("DELETE", at, acmeToken, ""), 200, `"state":"done","code":"canceled"`)
-	if len(d.z.canceled) != 2 {
-		t.Fatalf("canceled once more: %v", d.z.canceled)
+	if len(d.z.Canceled) != 2 {
+		t.Fatalf("canceled once more: %v", d.z.Canceled)
 	}
 }
 
@@ -722,7 +470,7 @@ func TestObjectsAreImmutable(t *testing.T) {
 	d.want(d.do("GET", "/v1/objects/a/b.txt", otherToken, ""), 404, "")
 	d.want(d.do("GET", "/v1/objects?prefix=a/", acmeToken, ""), 200, `"key":"a/b.txt"`)
 	d.want(d.do("POST", invokeF, acmeToken, "", "X-Input: a/b.txt"), 200, "result")
-	if in := d.z.seen[0].Inputs; len(in) != 1 || !strings.HasPrefix(in[0].Key, "acme/a/b.txt@") || in[0].Bytes != 3 {
+	if in := d.z.Seen[0].Inputs; len(in) != 1 || !strings.HasPrefix(in[0].Key, "acme/a/b.txt@") || in[0].Bytes != 3 {
 		t.Fatalf("inputs %+v", in)
 	}
 	d.want(d.do("DELETE", "/v1/objects/a/b.txt", acmeToken, ""), 204, "")
@@ -750,26 +498,9 @@ func TestDeploy(t *testing.T) {
 	d.want(d.do("DELETE", "/v1/functions/g", acmeToken, ""), 404, "")
 }
 
-func TestNeedsAndWarmSandboxes(t *testing.T) {
-	d := newFixture(t, "off")
-	const digest = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08" // of "test"
-	d.want(d.do("PUT", "/v1/artifacts/"+digest, "", "test"), 201, "")
-	body := func(more string) string { return `{"runtime":"process","artifact":"` + digest + `",` + more + `}` }
-	d.want(d.do("PUT", "/v1/functions/g", "", body(`"arch":"arm64","accelerator":"gpu","tags":["ssd"],"min_warm":2`)), 200, `"version":1`)
-	d.want(d.do("GET", "/v1/functions/g", "", ""), 200, `"arch":"arm64","accelerator":"gpu","tags":["ssd"],"min_warm":2`)
-	d.want(d.do("PUT", "/v1/functions/g", "", body(`"tags":["No Name"]`)), 400, "tag")
-	d.want(d.do("PUT", "/v1/functions/g", "", body(`"min_warm":101`)), 400, "min_warm 101: want 0-100")
-	d.wantQuery(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":3}`), 202, "test prewarm default/g,3")
-	for _, body := range []string{`{}`, ``} {
-		d.wantQuery(d.do("POST", "/v1/functions/g/prewarm", "", body), 202, "test prewarm default/g,1")
-	}
-	d.want(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":9}`), 400, "want 1-8")
-	d.want(d.do("POST", "/v1/functions/none/prewarm", "", `{}`), 404, "none")
-}
-
 func TestPanicIsAnswered(t *testing.T) {
 	d := newFixture(t, "off")
-	d.z.answer = func(context.Context, *api.Invocation) *wire.Response { panic("bug") }
+	d.z.Respond = func(context.Context, *api.Invocation) *wire.Response { panic("bug") }
 	d.want(d.do("POST", invokeF, "", ""), 500, "internal")
 }
 
@@ -859,7 +590,7 @@ func BenchmarkInvoke(b *testing.B) {
 		if w := d.do("POST", invokeF, acmeToken, "hello"); w.Code != 200 {
 			b.Fatal(w.Code)
 		}
-		d.z.seen = d.z.seen[:0]
+		d.z.Seen = d.z.Seen[:0]
 	}
 }
 

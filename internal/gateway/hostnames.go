@@ -116,3 +116,8 @@ func resolves(name, host string) bool {
 	return !hosts.Below(name, "localhost") || host == "localhost" || host == "127.0.0.1" || host == "::1" ||
 		hosts.Below(host, "localhost")
 }
+
+// FunctionURL returns the best URL of a function, or with a qualifier that of its version or alias.
+func (g *Gateway) FunctionURL(r *http.Request, name, qualifier, tenant string) string {
+	return g.urls.names.url(r, target{name, qualifier, tenant})
+}

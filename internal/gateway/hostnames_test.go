@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 )
 
 // withHostNames makes a gateway with a wildcard domain and custom domains.
@@ -79,8 +80,8 @@ func TestViewsNameTheURL(t *testing.T) {
 	d := withHostNames(t, "off")
 	long := strings.Repeat("a", api.MaxNameLen)
 	odd := api.Function{Tenant: "acme", Name: "My_Shop", Version: 2}
-	d.z.put(odd, api.Function{Tenant: "default", Name: long}, api.Function{Tenant: "default", Name: "shop"})
-	d.z.published[odd.ID()] = api.Published{
+	d.z.Put(odd, api.Function{Tenant: "default", Name: long}, api.Function{Tenant: "default", Name: "shop"})
+	d.z.Versions[odd.ID()] = api.Published{
 		Versions: []api.Function{odd}, Aliases: []api.Alias{{Name: "live", Version: 2}},
 	}
 	get := func(gateway, tenant, path string, into any, headers ...string) {
@@ -90,7 +91,7 @@ func TestViewsNameTheURL(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var v functionView
+	var v client.Function
 	for _, c := range [][4]string{
 		{"http://localhost:7070", "default", "shop", "http://shop.fn.example.com:7070/"},
 		{"https://localhost", "acme", "f", "https://f--acme.fn.example.com/"},
@@ -101,7 +102,7 @@ func TestViewsNameTheURL(t *testing.T) {
 			t.Errorf("%s: URL %s, want %s", c[2], v.URL, c[3])
 		}
 	}
-	var versions []functionView
+	var versions []client.Function
 	get("http://localhost", "acme", "/My_Shop", &v, "X-Forwarded-Proto: https")
 	get("https://localhost", "acme", "/My_Shop/versions", &versions)
 	for url, qualifier := range map[string]string{v.URL: "", v.AliasURLs["live"]: "live", versions[1].URL: "2"} {

@@ -16,13 +16,15 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // Calls runs the invocations of all APIs.
 type Calls struct {
 	invoker   Invoker
 	finder    Finder
-	zones     zones
+	zone      string
+	admin     *admin.Client
 	admission *Admission
 	objects   *Objects
 	results   objectstore.Store // see Deps

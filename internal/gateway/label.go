@@ -13,7 +13,7 @@ type target struct{ name, qualifier, tenant string }
 
 func parseTarget(s string) (t target, err error) {
 	s, tenant, hasTenant := strings.Cut(s, ".")
-	if t.name, t.qualifier, err = split(s); err != nil || !hasTenant {
+	if t.name, t.qualifier, err = SplitName(s); err != nil || !hasTenant {
 		return t, err
 	}
 	t.tenant = tenant

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -29,9 +30,9 @@ var llama = api.FunctionOf("acme", &api.ServedModel{ID: "org/llama:latest"})
 func newModelFixture(t testing.TB, auth string) *fixture {
 	d := newFixture(t, auth)
 	d.cfg.Models = ModelsConfig{Tenant: "acme", Callers: []string{"ops"}}
-	d.z.secret, d.z.models = "secret", `{"tenant": "acme", "models": [{"id": "org/llama:latest", "context": 8192},
+	d.z.Secret, d.z.Models = "secret", `{"tenant": "acme", "models": [{"id": "org/llama:latest", "context": 8192},
 		{"id": "/srv/new"}, {"id": "stuck", "problem": "the quota is reached"}]}`
-	d.z.put(llama)
+	d.z.Put(llama)
 	d.serverResponds(200, "application/json", `{"choices": []}`)
 	d.rewire(t)
 	return d
@@ -39,9 +40,9 @@ func newModelFixture(t testing.TB, auth string) *fixture {
 
 // serverResponds makes the response of all calls. It is a stream if it has a rest.
 func (d *fixture) serverResponds(status int, contentType, body string, rest ...wire.Chunk) {
-	d.z.rest = rest
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
-		a := ok(ctx, inv)
+	d.z.Chunks = rest
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+		a := gatewaytest.OK(ctx, inv)
 		a.Result, a.Streams = []byte(body), len(rest) > 0
 		a.HTTP = &api.HTTPResponse{Status: status, Header: api.HTTPHeader{
 			"Content-Type": {contentType}, "Set-Cookie": {"a=b"}, "Retry-After": {"30"},
@@ -65,7 +66,7 @@ func (d *fixture) wantOpenAIError(w *httptest.ResponseRecorder, status int, code
 func (d *fixture) callModel(path, token, body string, headers ...string) *api.Invocation {
 	d.t.Helper()
 	d.want(d.do("POST", path, token, body, headers...), 200, "choices")
-	return d.z.seen[len(d.z.seen)-1]
+	return d.z.Seen[len(d.z.Seen)-1]
 }
 
 func TestModelGetsTheBodyAndNoCredentials(t *testing.T) {
@@ -83,8 +84,8 @@ func TestModelGetsTheBodyAndNoCredentials(t *testing.T) {
 	if h := d.do("POST", chatPath, acmeToken, hello).Header(); h.Get("Server-Timing") == "" || h.Get("Set-Cookie") != "" {
 		t.Errorf("response headers %v", h)
 	}
-	if len(d.z.queries) > 0 {
-		t.Errorf("calls of a known model sent queries: %q", d.z.queries)
+	if len(d.z.Queries) > 0 {
+		t.Errorf("calls of a known model sent queries: %q", d.z.Queries)
 	}
 	if inv := newModelFixture(t, "off").callModel(chatPath, "any", hello); inv.Tenant != "acme" {
 		t.Errorf("with auth off, the tenant is %s", inv.Tenant)
@@ -124,8 +125,8 @@ func TestErrorsHaveOpenAIsForm(t *testing.T) {
 			d.wantOpenAIError(d.do("POST", path, acmeToken, hello), 404, "not_found", "/v1/embeddings")
 		}
 		d.wantOpenAIError(d.do("POST", "/v1//chat/completions", acmeToken, hello), 400, "invalid", "//")
-		if len(d.z.seen) > 0 {
-			t.Errorf("%d calls ran", len(d.z.seen))
+		if len(d.z.Seen) > 0 {
+			t.Errorf("%d calls ran", len(d.z.Seen))
 		}
 
 		d.serverResponds(400, "application/json", `{"error": {"message": "too long", "type": "x", "code": "context"}}`)
@@ -138,7 +139,7 @@ func TestErrorsHaveOpenAIsForm(t *testing.T) {
 		}
 		d.serverResponds(302, "text/html", "")
 		d.wantOpenAIError(post(hello), 502, "function_error", "302")
-		d.z.answer = func(context.Context, *api.Invocation) *wire.Response {
+		d.z.Respond = func(context.Context, *api.Invocation) *wire.Response {
 			return &wire.Response{Code: api.CodeOverloaded, Message: "busy", Rejected: true}
 		}
 		d.wantOpenAIError(post(hello), 429, "rate_limit_exceeded", "busy")
@@ -176,8 +177,8 @@ func TestWaitingStreamIsKeptAlive(t *testing.T) {
 		var headers []string
 		call := func(path, stream string, wait time.Duration, status int, body string) *httptest.ResponseRecorder {
 			d.serverResponds(status, "text/event-stream", body)
-			respond := d.z.answer
-			d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+			respond := d.z.Respond
+			d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 				tasks.Sleep(ctx, wait)
 				return respond(ctx, inv)
 			}
@@ -252,7 +253,7 @@ func TestCallWaitsForANewModel(t *testing.T) {
 		d := newModelFixture(t, "on")
 		go func() {
 			synctest.Wait()
-			d.z.put(api.FunctionOf("acme", &api.ServedModel{ID: "/srv/new"}))
+			d.z.Put(api.FunctionOf("acme", &api.ServedModel{ID: "/srv/new"}))
 		}()
 		d.callModel(chatPath, acmeToken, `{"model": "/srv/new"}`)
 	})
@@ -326,7 +327,7 @@ func TestOtherRoutesLeaveModelsAlone(t *testing.T) {
 		t.Errorf("ListFunctions: %d %s", w.Code, w.Body)
 	}
 	d.want(do("DELETE /v1/functions/NAME", ""), 409, "remove it there first")
-	d.z.models = `{"tenant": "acme"}`
+	d.z.Models = `{"tenant": "acme"}`
 	d.want(do("DELETE /v1/functions/NAME", ""), 204, "")
 }
 
@@ -336,7 +337,7 @@ func FuzzModelCall(f *testing.F) {
 	f.Add(`{"model": 1}`, uint16(0), "")
 	f.Fuzz(func(t *testing.T, body string, status uint16, response string) {
 		d := newModelFixture(t, "on")
-		d.z.models = "{}"
+		d.z.Models = "{}"
 		d.serverResponds(int(status%1000), "text/event-stream", response)
 		w := d.do("POST", chatPath, acmeToken, body)
 		var e struct{ Error struct{ Message string } }

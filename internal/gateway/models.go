@@ -59,7 +59,8 @@ const (
 type models struct {
 	ModelsConfig
 	finder Finder
-	zones  zones
+	zone   string
+	admin  *admin.Client
 }
 
 // modelView is a model in OpenAI's API.
@@ -84,7 +85,7 @@ func (m *models) list(r *http.Request, c Caller) (any, error) {
 	if !m.allows(c.Tenant) {
 		return out, nil
 	}
-	live, err := m.zones.admin.LiveModels(r.Context(), m.zones.own, true)
+	live, err := m.admin.LiveModels(r.Context(), m.zone, true)
 	for _, model := range live.Models {
 		out.Data = append(out.Data, m.view(model))
 	}
@@ -105,7 +106,7 @@ func (m *models) view(model admin.LiveModel) modelView {
 // live finds a model that a server in service has.
 func (m *models) live(ctx context.Context, tenant, name string) (admin.LiveModel, error) {
 	if m.allows(tenant) {
-		live, err := m.zones.admin.LiveModels(ctx, m.zones.own, true)
+		live, err := m.admin.LiveModels(ctx, m.zone, true)
 		if err != nil {
 			return admin.LiveModel{}, err
 		}
@@ -151,18 +152,14 @@ func (m *models) function(ctx context.Context, tenant, name string) (api.Functio
 		api.ErrUnavailable, name, model.Problem)
 }
 
-// errIsModel rejects a request that treats a model like other functions.
-func errIsModel(f *api.Function) error {
+// RejectModel rejects a request that treats a model like other functions.
+func RejectModel(f *api.Function) error {
 	return fmt.Errorf("%w: function %s is the model %q of attached servers: it cannot be changed or invoked by this "+
 		"name. Call it with POST /v1/chat/completions, or another route for models", api.ErrInvalid, f.Name, f.Model)
 }
 
-// checkUnused fails if a server in service has the model of f. Discovery would deploy it again at once.
-func (z zones) checkUnused(ctx context.Context, f *api.Function) error {
-	live, err := z.admin.LiveModels(ctx, z.own, true)
-	if err == nil && live.Tenant == f.Tenant && live.Find(f.Model) != nil {
-		return fmt.Errorf("%w: function %s is the model %q, which a server in service has: remove it there first",
-			api.ErrExists, f.Name, f.Model)
-	}
-	return err
+// FindModel returns the function of a model, if it is deployed and the caller may use it.
+func (g *Gateway) FindModel(c Caller, name string) (api.Function, bool) {
+	f, ok := g.llm.models.deployed(name)
+	return f, ok && (c.Operator || g.llm.models.allows(c.Tenant))
 }

@@ -69,7 +69,7 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 	}
 	earlier := handover.FromContext(ctx).Earlier()
 	if earlier != nil {
-		if checkID(earlier.ID) != nil || !callid.Marked(earlier.ID, m.Function) {
+		if CheckID(earlier.ID) != nil || !callid.Marked(earlier.ID, m.Function) {
 			return &wire.NestedResponse{Code: api.CodeInvalid, Message: "the function has not made the call to continue"}
 		}
 		caller.requestID = earlier.ID
@@ -93,7 +93,7 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 
 func parentOf(m *wire.NestedRequest) *api.Parent {
 	p := &api.Parent{Function: m.Function}
-	if m.Parent != "" && checkID(m.Parent) == nil {
+	if m.Parent != "" && CheckID(m.Parent) == nil {
 		p.ID = m.Parent
 	}
 	return p
@@ -103,7 +103,7 @@ func (g *Gateway) serveNested(
 	ctx context.Context, w *bufferedResponse, m *wire.NestedRequest, via *NestedAPI,
 ) (err error) {
 	u, err := url.ParseRequestURI(m.Target)
-	if err != nil || checkID(m.ID) != nil || api.CheckName("tenant", m.Tenant) != nil {
+	if err != nil || CheckID(m.ID) != nil || api.CheckName("tenant", m.Tenant) != nil {
 		return notStarted{fmt.Errorf("%w: malformed request for %.200q", api.ErrInvalid, m.Target)}
 	}
 	key, _ := objectstore.NestedKeys(m)
@@ -213,7 +213,7 @@ func calleeOf(r *http.Request) (tenant, name string, err error) {
 		return v.tenant, v.name, err
 	}
 	if ok, _ := path.Match("/v1/functions/*/invoke", r.URL.Path); ok && r.Method == http.MethodPost {
-		name, _, err = split(path.Base(path.Dir(r.URL.Path)))
+		name, _, err = SplitName(path.Base(path.Dir(r.URL.Path)))
 		return "", name, err
 	}
 	return "", "", fmt.Errorf("%w: no route %.20s %.200q at %s: want POST /v1/functions/NAME/invoke, %sNAME, %sNAME or "+

@@ -9,6 +9,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/handover"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -17,7 +18,7 @@ func nestedFixture(t testing.TB, auth string) (d *fixture, send func(string, str
 	*wire.NestedResponse, string)) {
 	d = newFixture(t, auth)
 	calls := api.Extras{Calls: []string{"f"}}
-	d.z.put(
+	d.z.Put(
 		api.Function{Tenant: "acme", Name: "front", Version: 2, Extras: calls},
 		api.Function{Tenant: "acme", Name: "second", Version: 1, Extras: calls},
 		api.Function{Tenant: "acme", Name: "pinned", Version: 1, Extras: api.Extras{Calls: calls.Calls, Sites: []string{"x"}}},
@@ -70,7 +71,7 @@ func TestNestedCallsReachOnlyListedFunctions(t *testing.T) {
 				t.Errorf("auth %s, %v: %d %s", auth, c, a.Status, body)
 			}
 		}
-		for _, inv := range d.z.seen {
+		for _, inv := range d.z.Seen {
 			if inv.FunctionID() != "acme/f" || inv.Depth != 4 {
 				t.Errorf("auth %s: a call of %s with depth %d", auth, inv.FunctionID(), inv.Depth)
 			}
@@ -83,7 +84,7 @@ func TestNestedCallsNameTheirCaller(t *testing.T) {
 		for _, target := range []string{"/v1/functions/f/invoke", "/function/f"} {
 			d, send := nestedFixture(t, "on")
 			send("POST", target, func(m *wire.NestedRequest) { m.Parent = sent })
-			if got := d.z.seen[0].Parent; got == nil || *got != (api.Parent{Function: "front", ID: want}) {
+			if got := d.z.Seen[0].Parent; got == nil || *got != (api.Parent{Function: "front", ID: want}) {
 				t.Errorf("%s with the parent %q: got %+v", target, sent, got)
 			}
 		}
@@ -110,7 +111,7 @@ func TestNestedCallsHaveLimits(t *testing.T) {
 	if a, body := send("POST", invoke, func(m *wire.NestedRequest) { m.Depth = api.MaxDepth }); a.Status != 400 {
 		t.Errorf("too deep: %d %s", a.Status, body)
 	}
-	d.z.answer = func(context.Context, *api.Invocation) *wire.Response {
+	d.z.Respond = func(context.Context, *api.Invocation) *wire.Response {
 		return &wire.Response{Result: make([]byte, api.MaxPayloadBytes+1)}
 	}
 	if a, body := send("POST", invoke); a.Status != 413 {
@@ -118,12 +119,12 @@ func TestNestedCallsHaveLimits(t *testing.T) {
 	}
 	d.cfg.MaxTenantInFlight = 1
 	g := d.serve(t, d.deps())
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		m := &wire.NestedRequest{ID: "id", Tenant: "acme", Function: "front", Method: "POST", Target: invoke}
 		if a := g.ServeNested(ctx, m); a.Status != 429 {
 			t.Errorf("at the tenant's limit: %d %s", a.Status, a.Body.Data)
 		}
-		return ok(ctx, inv)
+		return gatewaytest.OK(ctx, inv)
 	}
 	d.want(d.do("POST", "/v1/functions/front/invoke", acmeToken, ""), 200, "result")
 }
@@ -135,7 +136,7 @@ func FuzzNestedTarget(f *testing.F) {
 	f.Fuzz(func(t *testing.T, method, target string) {
 		d, send := nestedFixture(t, "off")
 		send(method, target)
-		for _, inv := range d.z.seen {
+		for _, inv := range d.z.Seen {
 			if inv.FunctionID() != "acme/f" {
 				t.Errorf("%s %s calls %s", method, target, inv.FunctionID())
 			}
@@ -153,13 +154,13 @@ func TestNestedCallMovesWithItsBodies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		handover.FromContext(ctx).Move(handover.Call{})
 		return &wire.Response{ID: inv.ID}
 	}
 	serve := func(earlier *handover.Call, moves bool) *wire.NestedResponse {
 		a := g.ServeNested(handover.NewContext(ctx, earlier, func(handover.Call) bool { return moves }), m)
-		for _, key := range []string{key, d.z.seen[0].PayRef} {
+		for _, key := range []string{key, d.z.Seen[0].PayRef} {
 			if _, err := d.results.Stat(ctx, key); (err == nil) != moves {
 				t.Errorf("moved %v: %s: %v", moves, key, err)
 			}
@@ -167,8 +168,8 @@ func TestNestedCallMovesWithItsBodies(t *testing.T) {
 		return a
 	}
 	serve(nil, true)
-	earlier := &handover.Call{ID: d.z.seen[0].ID, Resumed: true}
-	if a := serve(earlier, false); a.Status != 200 || d.z.seen[1].ID != earlier.ID {
+	earlier := &handover.Call{ID: d.z.Seen[0].ID, Resumed: true}
+	if a := serve(earlier, false); a.Status != 200 || d.z.Seen[1].ID != earlier.ID {
 		t.Errorf("the next leader does not continue the call: %+v", a)
 	}
 	if a := serve(earlier, false); !strings.Contains(a.Message, "may or may not have run") {

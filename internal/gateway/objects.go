@@ -29,7 +29,8 @@ type Objects struct {
 	stats    statCache
 }
 
-func isDigest(s string) bool { return len(s) == 64 && strings.Trim(s, "0123456789abcdef") == "" }
+// IsDigest reports whether s is a SHA-256 in lower-case hex.
+func IsDigest(s string) bool { return len(s) == 64 && strings.Trim(s, "0123456789abcdef") == "" }
 
 // StoreArtifact stores body, whose SHA-256 must be digest. If the tenant has that artifact, body may stay unread.
 func (o *Objects) StoreArtifact(ctx context.Context, tenant, digest string,
@@ -92,7 +93,7 @@ func (c *checkedReader) Read(p []byte) (int, error) {
 // putArtifact stores a function's artifact. Its name is its SHA-256.
 func (o *Objects) putArtifact(w http.ResponseWriter, r *http.Request, c Caller) error {
 	digest := r.PathValue("digest")
-	if !isDigest(digest) {
+	if !IsDigest(digest) {
 		return fmt.Errorf("%w: artifact name %q: want its SHA-256 in lower-case hex", api.ErrInvalid, digest)
 	}
 	if r.ContentLength > api.MaxLayerBytes {
@@ -104,7 +105,7 @@ func (o *Objects) putArtifact(w http.ResponseWriter, r *http.Request, c Caller) 
 	body := &httpio.Verifier{ReadCloser: up, Length: -1, Mismatch: func(sum []byte) error {
 		return fmt.Errorf("%w: the artifact's SHA-256 is %x, not %s as its name says", api.ErrInvalid, sum, digest)
 	}}
-	_, _ = hex.Decode(body.Want[:], []byte(digest)) // isDigest has checked it
+	_, _ = hex.Decode(body.Want[:], []byte(digest)) // IsDigest has checked it
 	size, created, err := o.StoreArtifact(r.Context(), c.Tenant, digest, body)
 	if up.rejected {
 		return nil
@@ -294,7 +295,7 @@ type objectPage struct {
 // header X-Next says that there is more.
 func (o *Objects) list(w http.ResponseWriter, r *http.Request, c Caller) error {
 	q := r.URL.Query()
-	limit, err := countParam(r, "limit", 1000, maxList)
+	limit, err := httpio.CountParam(r, "limit", 1000, maxList)
 	if err != nil {
 		return err
 	}

@@ -34,8 +34,8 @@ func TestPagesMayOnlyCallFunctions(t *testing.T) {
 			}
 		})
 	}
-	if len(d.z.seen) > 0 || len(d.z.deployed) != 2 {
-		t.Errorf("pages made %d calls, and there are %d functions", len(d.z.seen), len(d.z.deployed))
+	if len(d.z.Seen) > 0 || len(d.z.Deployed) != 2 {
+		t.Errorf("pages made %d calls, and there are %d functions", len(d.z.Seen), len(d.z.Deployed))
 	}
 	// Browsers do not show the answers to pages of another origin.
 	for _, c := range [][2]string{

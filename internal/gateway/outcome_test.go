@@ -24,7 +24,7 @@ func TestAsynchronousRequestsCountByTheirStatus(t *testing.T) {
 			got = fmt.Sprintf("%s %d %s", s.Status, s.HTTPStatus, s.DeadLetter)
 		}
 		d.want(d.do(http.MethodPost, c.path, acmeToken, "", "Prefer: respond-async"), 202, "")
-		for _, inv := range d.z.accepted {
+		for _, inv := range d.z.Accepted {
 			g.AsyncAttempted(inv, &wire.Response{Result: []byte(c.result)}, true)
 		}
 		if got != c.want {
@@ -79,8 +79,8 @@ func TestCallsCountAsTheirCallersSeeThem(t *testing.T) {
 		{url, acmeToken, wire.Response{Result: []byte(head), Streams: true}, "[failed acme/f unavailable 200 ]"},
 	} {
 		d := newFixture(t, "on")
-		d.z.answer = func(context.Context, *api.Invocation) *wire.Response { return &c.answer }
-		d.z.rest = []wire.Chunk{{End: true, Code: api.CodeUnavailable, Err: "it exited"}}
+		d.z.Respond = func(context.Context, *api.Invocation) *wire.Response { return &c.answer }
+		d.z.Chunks = []wire.Chunk{{End: true, Code: api.CodeUnavailable, Err: "it exited"}}
 		var got []string
 		d.serve(t, d.deps()).Calls.recorder.record = func(s *wire.CallSummary) {
 			got = append(got, fmt.Sprintf("%s %s %s %d %s", s.Status, s.Function, s.Code, s.HTTPStatus, s.Error))

@@ -12,9 +12,9 @@ func TestOnlyPublicFunctionsGetCertificates(t *testing.T) {
 		d := withHostNames(t, auth)
 		d.cfg.CustomDomains["v1.example.org"] = "open:1.acme"
 		d.rewire(t)
-		open := d.z.deployed["acme/open"]
+		open := d.z.Deployed["acme/open"]
 		private := api.Function{Tenant: "acme", Name: "open", Version: 2}
-		d.z.published[open.ID()] = api.Published{Versions: []api.Function{open, private}, Aliases: []api.Alias{
+		d.z.Versions[open.ID()] = api.Published{Versions: []api.Function{open, private}, Aliases: []api.Alias{
 			{Name: "live", Version: 1}, {Name: "next", Version: 2}, {Name: "split", Version: 1, Other: 2, OtherPermille: 1},
 		}}
 		ask := func(name string) string { return "http://localhost/v1/public-host?domain=" + url.QueryEscape(name) }
@@ -36,10 +36,10 @@ func TestOnlyPublicFunctionsGetCertificates(t *testing.T) {
 			d.want(d.do("GET", ask(name), acmeToken, ""), 404, `"message":"`+errNoPublicHost.Error()+`"`)
 		}
 		d.want(d.do("GET", ask(""), "", ""), 400, "?domain=")
-		d.z.uncatalogued = api.ErrUnavailable
+		d.z.ReadyErr = api.ErrUnavailable
 		d.want(d.do("GET", ask("www.example.org"), "", ""), 503, "")
-		if len(d.z.seen)+len(d.z.queries) > 0 {
-			t.Errorf("the route has caused calls %v and queries %v", d.z.seen, d.z.queries)
+		if len(d.z.Seen)+len(d.z.Queries) > 0 {
+			t.Errorf("the route has caused calls %v and queries %v", d.z.Seen, d.z.Queries)
 		}
 	}
 }

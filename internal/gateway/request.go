@@ -4,24 +4,21 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 )
 
-// maxDeadlineMs limits X-Deadline-Ms, and the timeout and deadline of a function.
-const maxDeadlineMs = int64(api.MaxTimeout / time.Millisecond)
+// MaxDeadlineMs limits X-Deadline-Ms, and the timeout and deadline of a function.
+const MaxDeadlineMs = int64(api.MaxTimeout / time.Millisecond)
 
 // ParseInvocation reads an invocation from the headers. An error names the header and the values that are allowed.
 func ParseInvocation(h http.Header, c Caller, name string) (*api.Invocation, error) {
-	name, qualifier, err := split(name)
+	name, qualifier, err := SplitName(name)
 	if err != nil {
 		return nil, err
 	}
@@ -43,9 +40,9 @@ func parseCallHeaders(h http.Header, c Caller) (*api.Invocation, error) {
 	}
 	if v := h.Get("X-Deadline-Ms"); v != "" {
 		ms, err := strconv.ParseInt(v, 10, 64)
-		if err != nil || ms > maxDeadlineMs {
+		if err != nil || ms > MaxDeadlineMs {
 			return nil, bad("X-Deadline-Ms", v,
-				fmt.Sprintf("the remaining milliseconds, a whole number up to %d", maxDeadlineMs))
+				fmt.Sprintf("the remaining milliseconds, a whole number up to %d", MaxDeadlineMs))
 		}
 		if ms <= 0 {
 			return nil, fmt.Errorf("%w: header X-Deadline-Ms %d: the deadline had passed when the call arrived",
@@ -145,8 +142,8 @@ func validTrace(s string) bool {
 	return s[3:35] != strings.Repeat("0", 32) && s[36:52] != strings.Repeat("0", 16)
 }
 
-// split returns the parts of NAME or NAME:QUALIFIER. The qualifier is the number of a version, or an alias.
-func split(s string) (name, qualifier string, err error) {
+// SplitName returns the parts of NAME or NAME:QUALIFIER. The qualifier is the number of a version, or an alias.
+func SplitName(s string) (name, qualifier string, err error) {
 	name, qualifier, qualified := strings.Cut(s, ":")
 	if err := api.CheckFunction(name); err != nil {
 		return "", "", err
@@ -160,8 +157,8 @@ func split(s string) (name, qualifier string, err error) {
 // maxChangeKey limits the idempotency key of a deployment or removal, because the coordinators store it.
 const maxChangeKey = 64
 
-// requestID returns what makes a change safe to retry: the caller's idempotency key, or else the request's own id.
-func requestID(r *http.Request, c Caller) (string, error) {
+// ChangeID returns what makes a change safe to retry: the caller's idempotency key, or else the request's own id.
+func ChangeID(r *http.Request, c Caller) (string, error) {
 	k := r.Header.Get("Idempotency-Key")
 	if !printable(k, maxChangeKey) {
 		return "", fmt.Errorf("%w: header Idempotency-Key: want up to %d printable ASCII characters",
@@ -171,52 +168,4 @@ func requestID(r *http.Request, c Caller) (string, error) {
 		return c.RequestID, nil
 	}
 	return "k:" + k, nil
-}
-
-// maxJSON limits JSON bodies that are not payloads.
-const maxJSON = 64 << 10
-
-// readJSON rejects unknown fields.
-func readJSON(r *http.Request, v any) error {
-	body := http.MaxBytesReader(nil, r.Body, maxJSON)
-	d := json.NewDecoder(body)
-	d.DisallowUnknownFields()
-	err := d.Decode(v)
-	if httpio.IsTooLarge(err) {
-		return fmt.Errorf("%w: body of more than %d bytes, its limit", api.ErrTooLarge, maxJSON)
-	}
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: no body: want a JSON object", api.ErrInvalid)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
-	}
-	_, _ = io.Copy(io.Discard, body) // read to the end, so that the connection can serve the next request
-	return nil
-}
-
-// boolParam reads a query parameter that is true or false. Without the parameter it is false.
-func boolParam(r *http.Request, name string) (bool, error) {
-	v := r.URL.Query().Get(name)
-	if v == "" {
-		return false, nil
-	}
-	b, err := strconv.ParseBool(v)
-	if err != nil {
-		return false, fmt.Errorf("%w: %s=%.40q: want true or false", api.ErrInvalid, name, v)
-	}
-	return b, nil
-}
-
-// countParam reads a query parameter from 1 to limit. Without the parameter it returns fallback.
-func countParam(r *http.Request, name string, fallback, limit int) (int, error) {
-	v := r.URL.Query().Get(name)
-	if v == "" {
-		return fallback, nil
-	}
-	n, err := strconv.Atoi(v)
-	if err != nil || n < 1 || n > limit {
-		return 0, fmt.Errorf("%w: %s=%q: want 1-%d", api.ErrInvalid, name, v, limit)
-	}
-	return n, nil
 }

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // TimingHeaders sets the headers that say where and how a call ran, and how long each phase took.
@@ -137,7 +140,8 @@ type state struct {
 	Timing       *wire.Timing    `json:"timing,omitempty"`
 }
 
-func checkID(id string) error {
+// CheckID rejects text that cannot be the ID of a call.
+func CheckID(id string) error {
 	if len(id) == 0 || len(id) > api.MaxNameLen || strings.ContainsAny(id, ".*> /\t") {
 		return fmt.Errorf("%w: invocation id %q: want an id from X-Request-Id or Location", api.ErrInvalid, id)
 	}
@@ -147,7 +151,7 @@ func checkID(id string) error {
 // result serves GET /v1/invocations/{id}.
 func (s *Calls) result(w http.ResponseWriter, r *http.Request, c Caller) error {
 	id := r.PathValue("id")
-	if err := checkID(id); err != nil {
+	if err := CheckID(id); err != nil {
 		return err
 	}
 	a, pending, err := s.invoker.Result(r.Context(), c.Tenant, id)
@@ -176,7 +180,7 @@ func (s *Calls) result(w http.ResponseWriter, r *http.Request, c Caller) error {
 // decision.
 func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 	id := r.PathValue("id")
-	if err := checkID(id); err != nil {
+	if err := CheckID(id); err != nil {
 		return err
 	}
 	tenant := c.Tenant
@@ -188,7 +192,7 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 		return s.pacer.JSON(w, http.StatusOK, state{ID: id, State: "done", Code: a.Code, Message: a.Message})
 	}
 	if !pending {
-		e, err := s.zones.decision(r.Context(), c, s.zones.own, id)
+		e, err := s.Decision(r.Context(), c, s.zone, id)
 		if err != nil {
 			return err
 		}
@@ -199,3 +203,15 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 	}
 	return s.pacer.JSON(w, http.StatusAccepted, state{ID: id, State: "canceling"})
 }
+
+// Decision returns a zone's decision about a call, if the caller may see it.
+func (s *Calls) Decision(ctx context.Context, c Caller, zone, id string) (admin.Explanation, error) {
+	e, err := s.admin.Explain(ctx, zone, id)
+	if err == nil && !c.MaySee(&e.Decision) {
+		return admin.Explanation{}, fmt.Errorf("%w: no decision about invocation %q", api.ErrNotFound, id)
+	}
+	return e, err
+}
+
+// MaySee reports whether a decision is about the caller's own call, or the caller is an operator.
+func (c Caller) MaySee(d *record.Decision) bool { return c.Operator || d.Tenant() == c.Tenant }

@@ -15,7 +15,7 @@ func TestRoutesGuardEveryFunctionURL(t *testing.T) {
 	d, nested := nestedFixture(t, "on")
 	const origin = "https://a.example"
 	for _, web := range []*api.Web{{}, nil} {
-		d.z.put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: api.Extras{
+		d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: api.Extras{
 			Web: web, Routes: []string{"PUT /items/{id}", "GET /items/{id}"}, HTTP: &api.HTTP{Origins: []string{origin}},
 		}})
 		for _, prefix := range urlPrefixes {
@@ -28,8 +28,8 @@ func TestRoutesGuardEveryFunctionURL(t *testing.T) {
 		d.want(d.do("POST", "/function/f.acme/items/1", "", ""), 401, "")
 		d.want(d.do("OPTIONS", "/function/f.acme/items/1", "", "", "Origin: "+origin,
 			"Access-Control-Request-Method: PUT"), 204, "")
-		if a, body := nested("GET", "/function/f/admin"); a.Status != 404 || len(d.z.seen) > 0 {
-			t.Fatalf("nested: %d %s; %d calls", a.Status, body, len(d.z.seen))
+		if a, body := nested("GET", "/function/f/admin"); a.Status != 404 || len(d.z.Seen) > 0 {
+			t.Fatalf("nested: %d %s; %d calls", a.Status, body, len(d.z.Seen))
 		}
 	}
 	d.want(d.do("POST", "/v1/functions/f/invoke", acmeToken, ""), 200, "")
@@ -49,7 +49,7 @@ func TestVersionsOfAnAliasGetTheirOwnEvents(t *testing.T) {
 			Tenant: "acme", Name: "f", Version: 2, Extras: api.Extras{EventFormat: "1.0", Routes: []string{"GET /a"}},
 		}},
 	}
-	d.z.published["acme/f"] = known
+	d.z.Versions["acme/f"] = known
 	for i := range 20 {
 		d.want(d.do("GET", "/function/f:live/b", acmeToken, ""), 404, "no route")
 		d.want(d.do("GET", "/function/f:live/a", acmeToken, "", fmt.Sprint("Idempotency-Key: ", i)), 200, "")
@@ -62,7 +62,7 @@ func TestVersionsOfAnAliasGetTheirOwnEvents(t *testing.T) {
 
 func restFixture(t *testing.T, routes ...string) *fixture {
 	d := newFixture(t, "on")
-	d.z.put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: api.Extras{EventFormat: "1.0", Routes: routes}})
+	d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: api.Extras{EventFormat: "1.0", Routes: routes}})
 	d.answers(`{"statusCode": 200}`)
 	return d
 }

@@ -22,7 +22,7 @@ func TestEveryWayOfCallingHasHints(t *testing.T) {
 	const body, lambda = `{"bucket": "b", "key": "a,b"}`, "/2015-03-31/functions/f/invocations"
 	for _, settings := range []api.Extras{{S3: "minio"}, {S3: "minio", Web: &api.Web{}}, {}} {
 		d, _ := sketching(t, settings)
-		d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+		d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 			return &wire.Response{ID: inv.ID, Code: api.CodeFunction}
 		}
 		want := hintOf("minio", "a,b", 0)
@@ -62,7 +62,7 @@ func TestHintsAreForTheVersionThatRuns(t *testing.T) {
 		published.Versions = append(published.Versions,
 			api.Function{Tenant: "acme", Name: "f", Version: version, Extras: api.Extras{S3: stores[version]}})
 	}
-	d.z.published["acme/f"] = published
+	d.z.Versions["acme/f"] = published
 	for i := range 20 {
 		inv := d.invocation("POST", "/function/f:live", acmeToken, "s3://b/k", fmt.Sprint("Idempotency-Key: ", i))
 		version, _ := published.Choose("live", inv.Draw())
@@ -107,34 +107,34 @@ func TestEachBucketEventIsOneCall(t *testing.T) {
 	d.rewire(t)
 	body := bucketEvents("in%2Fa+b", "in%2Fa+b", "out%2Fa")
 	first := d.notify(eventsOfF+"?prefix=in/", chatToken, body, "queued queued filtered")
-	inv := d.z.accepted[first[0].ID]
+	inv := d.z.Accepted[first[0].ID]
 	if !inv.Async || inv.IdemKey != "" || !slices.Equal(inv.Hints, hintOf("minio", "in/a b", 7)) ||
 		!strings.Contains(string(inv.Payload), `"eventSource":"aws:s3"`) {
 		t.Errorf("the call is %+v", inv)
 	}
 
 	d.rewire(t) // another gateway; one call has completed
-	delete(d.z.accepted, inv.ID)
-	d.z.records["acme/"+inv.ID] = &wire.Response{}
+	delete(d.z.Accepted, inv.ID)
+	d.z.Records["acme/"+inv.ID] = &wire.Response{}
 	again := d.notify(eventsOfF+"?prefix=in/", chatToken, body, "duplicate duplicate filtered")
-	if again[0].ID != inv.ID || len(d.z.accepted) != 1 {
-		t.Errorf("the repetition got %v, and %d calls are queued", again, len(d.z.accepted))
+	if again[0].ID != inv.ID || len(d.z.Accepted) != 1 {
+		t.Errorf("the repetition got %v, and %d calls are queued", again, len(d.z.Accepted))
 	}
 
-	d.z.refuse = api.ErrOverloaded
+	d.z.AsyncErr = api.ErrOverloaded
 	w := d.do("POST", eventsOfF, chatToken, body)
 	if d.want(w, 429, "record 3 of 3"); strings.Contains(w.Body.String(), "not_started") {
 		t.Errorf("a partial failure says %s", w.Body)
 	}
-	d.z.refuse = nil
+	d.z.AsyncErr = nil
 	d.notify(eventsOfF, chatToken, body, "duplicate duplicate queued")
 
-	d.z.published["acme/f"] = api.Published{Aliases: []api.Alias{{Name: "live"}}}
+	d.z.Versions["acme/f"] = api.Published{Aliases: []api.Alias{{Name: "live"}}}
 	live := d.notify("/v1/functions/f:live/s3-events", chatToken, bucketEvents("in%2Fa+b"), "queued")
-	if q := d.z.accepted[live[0].ID].Qualifier; q != "live" {
+	if q := d.z.Accepted[live[0].ID].Qualifier; q != "live" {
 		t.Errorf("qualifier %q", q)
 	}
-	d.z.put(api.Function{Tenant: "other", Name: "f"})
+	d.z.Put(api.Function{Tenant: "other", Name: "f"})
 	if others := d.notify(eventsOfF, otherToken, bucketEvents("in%2Fa+b"), "queued"); others[0].ID == inv.ID {
 		t.Error("two tenants share a call ID")
 	}
@@ -153,8 +153,8 @@ func TestBadBucketEventsQueueNothing(t *testing.T) {
 	d.want(d.do("POST", eventsOfF, acmeToken, `{"event_type": "create"}`), 400, "want S3 event records")
 	d.want(d.do("POST", eventsOfF, acmeToken, strings.Repeat(" ", maxNotificationBytes+1)), 413, "fewer records")
 	d.notify(eventsOfF, acmeToken, `{"Event": "s3:TestEvent"}`, "")
-	if len(d.z.accepted) > 0 {
-		t.Errorf("queued %v", d.z.accepted)
+	if len(d.z.Accepted) > 0 {
+		t.Errorf("queued %v", d.z.Accepted)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestS3ReadsAreInHeadersAndMetrics(t *testing.T) {
 	d, _ := sketching(t, api.Extras{S3: "minio"})
 	const hits = `rubato_function_s3_reads_total{function="f",result="hit",tenant="acme",zone="test"} `
 	d.want(d.do("GET", "/v1/metrics", opToken, ""), 200, hits+"0\n")
-	d.z.answer = func(context.Context, *api.Invocation) *wire.Response {
+	d.z.Respond = func(context.Context, *api.Invocation) *wire.Response {
 		return &wire.Response{Timing: wire.Timing{S3: api.S3Use{Hits: 2, Misses: 1, SavedBytes: 30, DownloadedBytes: 4}}}
 	}
 	got := d.do("POST", invokeF, acmeToken, "").Header().Get("X-S3-Cache")
@@ -198,7 +198,7 @@ func TestDeployWarnsOfAStoreWithoutAProxy(t *testing.T) {
 	d := newFixture(t, "off")
 	d.admin = admintest.New("test", func(to, kind, arg string) (string, error) {
 		if kind != "nodes" || arg == "largest" {
-			return d.z.respond(to, kind, arg)
+			return d.z.Query(to, kind, arg)
 		}
 		const nodes = `[{"s3_stores": [{"name": "plain", "tenants": ["*"]}]}, {"labels": {"runs": ["outbound"]},
 			"s3_stores": [{"name": "minio", "tenants": ["default"]}, {"name": "private", "tenants": ["other"]}]}]`
@@ -228,8 +228,8 @@ func TestUpdatesKeepTheS3Store(t *testing.T) {
 		{"/2015-03-31/functions/g/configuration", `{"Timeout": 9}`, "minio"},
 		{"/v1/functions/g?keep=true", `{"s3": ""}`, ""},
 	} {
-		if d.want(d.do("PUT", c.path, "", c.body), 200, ""); d.z.deployed["default/g"].S3 != c.want {
-			t.Errorf("after %s, the store is %q", c.body, d.z.deployed["default/g"].S3)
+		if d.want(d.do("PUT", c.path, "", c.body), 200, ""); d.z.Deployed["default/g"].S3 != c.want {
+			t.Errorf("after %s, the store is %q", c.body, d.z.Deployed["default/g"].S3)
 		}
 	}
 }

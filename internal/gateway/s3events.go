@@ -42,7 +42,7 @@ func (s *Calls) s3Events(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, qualifier, err := split(r.PathValue("name"))
+	name, qualifier, err := SplitName(r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}

@@ -35,33 +35,20 @@ type Catalog interface {
 	SketchSecret() string
 }
 
-// Deployer changes functions, their versions and their aliases. Its methods return when Catalog has the change.
-type Deployer interface {
-	// DeployIf adds a version. Unless they are nil, it sets the concurrency limit in the same change, and checks p.
-	DeployIf(ctx context.Context, fn api.Function, limit *int, p *api.Precondition, requestID string) (uint64, error)
-	DeleteIf(ctx context.Context, tenant, name string, p *api.Precondition, requestID string) error
-	// Publish keeps a version; 0 means the newest one. Unpublish releases it. It fails if an alias uses the version.
-	Publish(ctx context.Context, tenant, name string, version uint64, requestID string) (uint64, error)
-	Unpublish(ctx context.Context, tenant, name string, version uint64, requestID string) error
-	// PutAliasIf adds or changes an alias, and publishes its versions. DeleteAliasIf leaves them published.
-	PutAliasIf(ctx context.Context, tenant, name string, a api.Alias, p *api.Precondition, requestID string) error
-	DeleteAliasIf(ctx context.Context, tenant, name, alias string, p *api.Precondition, requestID string) error
-}
-
 // Finder finds functions and their versions.
 type Finder struct{ Catalog }
 
 // Find finds one of a tenant's functions by name, to call or change it. It rejects models.
 func (c Finder) Find(tenant, name string) (api.Function, error) {
-	f, err := c.findAny(tenant, name)
+	f, err := c.FindAny(tenant, name)
 	if f.IsModel() {
-		return api.Function{}, errIsModel(&f)
+		return api.Function{}, RejectModel(&f)
 	}
 	return f, err
 }
 
-// findAny also finds models.
-func (c Finder) findAny(tenant, name string) (api.Function, error) {
+// FindAny also finds models.
+func (c Finder) FindAny(tenant, name string) (api.Function, error) {
 	if err := c.Ready(); err != nil { // first, because the catalog may arrive between the two calls
 		return api.Function{}, err
 	}

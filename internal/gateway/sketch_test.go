@@ -14,23 +14,23 @@ import (
 func sketching(t *testing.T, settings api.Extras) (*fixture, *sketch.Salt) {
 	t.Helper()
 	d := newFixture(t, "on")
-	d.z.secret, settings.HTTP = "secret", &api.HTTP{Public: true}
-	d.z.put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: settings})
+	d.z.Secret, settings.HTTP = "secret", &api.HTTP{Public: true}
+	d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: settings})
 	return d, sketch.NewSalt([]byte("secret"), "acme")
 }
 
 // invocation sends a request, and returns the call that the zone got.
 func (d *fixture) invocation(method, path, token, body string, headers ...string) *api.Invocation {
 	d.t.Helper()
-	d.z.seen = nil
+	d.z.Seen = nil
 	w := d.do(method, path, token, body, headers...)
-	if inv := d.z.accepted[w.Header().Get("X-Request-Id")]; inv != nil {
+	if inv := d.z.Accepted[w.Header().Get("X-Request-Id")]; inv != nil {
 		return inv
 	}
-	if len(d.z.seen) != 1 {
+	if len(d.z.Seen) != 1 {
 		d.t.Fatalf("%s %s: %d %s", method, path, w.Code, w.Body)
 	}
-	return d.z.seen[0]
+	return d.z.Seen[0]
 }
 
 func TestEveryWayOfCallingHasASketch(t *testing.T) {
@@ -68,11 +68,11 @@ func TestSketchesNeedTheSecretAndTheOwnersConsent(t *testing.T) {
 		}
 	}
 	check("/function/f/a", false)
-	d.z.published["acme/f"] = api.Published{Versions: []api.Function{d.z.deployed["acme/f"]}}
-	d.z.put(api.Function{Tenant: "acme", Name: "f", Version: 2})
+	d.z.Versions["acme/f"] = api.Published{Versions: []api.Function{d.z.Deployed["acme/f"]}}
+	d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 2})
 	check("/function/f:1/a", false)
 	check("/function/f/a", true)
-	d.z.secret = ""
+	d.z.Secret = ""
 	check("/function/f/a", false)
 }
 
@@ -80,7 +80,7 @@ func TestSketchesNeedTheSecretAndTheOwnersConsent(t *testing.T) {
 func TestIdempotencyIgnoresTheSketch(t *testing.T) {
 	d, _ := sketching(t, api.Extras{AffinityFrom: "path:1"})
 	first := d.invocation("POST", "/function/f/a", acmeToken, "{}", "Idempotency-Key: k")
-	d.z.secret = ""
+	d.z.Secret = ""
 	retry := d.invocation("POST", "/function/f/a", acmeToken, "{}", "Idempotency-Key: k")
 	if first.Same != retry.Same || *api.NewKeyed(first) != *api.NewKeyed(retry) {
 		t.Errorf("%+v and %+v differ", first, retry)
@@ -129,7 +129,7 @@ func TestAKeyInThePathMakesNoRoute(t *testing.T) {
 
 func TestAffinityKeysWithoutTheSecret(t *testing.T) {
 	d, _ := sketching(t, api.Extras{AffinityFrom: "cookie:sid"})
-	d.z.secret = ""
+	d.z.Secret = ""
 	if got := d.invocation("POST", invokeF, acmeToken, "", "X-Affinity-Key: bob").Affinity; got != "bob" {
 		t.Errorf("key %q, want the same as from gateways of earlier releases", got)
 	}
@@ -166,7 +166,7 @@ func TestSchedulingSettings(t *testing.T) {
 	d.want(d.do("PUT", "/2015-03-31/functions/g/configuration", "", `{"Timeout":9}`), 200, `"Timeout":9`)
 	d.want(d.do("GET", "/v1/functions/g", "", ""), 200, all)
 	put(`"sites":[],"affinity_from":"","no_sketch":false`, 200, `"version":4}`)
-	if f := d.z.deployed["default/g"]; len(f.Sites) > 0 || f.AffinityFrom != "" || f.NoSketch {
+	if f := d.z.Deployed["default/g"]; len(f.Sites) > 0 || f.AffinityFrom != "" || f.NoSketch {
 		t.Errorf("not cleared: %+v", f.Extras)
 	}
 }

@@ -24,7 +24,7 @@ const (
 // count, also the dead letters that schedulers write.
 type limitedStore struct {
 	objectstore.Store
-	limits  *tenantLimits
+	limits  *TenantLimits
 	tenants sync.Map // tenant -> *storedBytes; only for accounts that have had the limit
 }
 
@@ -70,7 +70,7 @@ func (s *limitedStore) Delete(ctx context.Context, key string) error {
 func (s *limitedStore) write(ctx context.Context, key string, r io.Reader,
 	write func(context.Context, string, io.Reader) (objectstore.Info, error)) (objectstore.Info, error) {
 	tenant := objectstore.TenantOf(key)
-	limit := s.limits.of(tenant).StoredBytes
+	limit := s.limits.Of(tenant).StoredBytes
 	if limit == 0 {
 		return write(ctx, key, r)
 	}

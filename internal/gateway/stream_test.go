@@ -21,8 +21,8 @@ func TestAnswersThatGoOn(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := newFixture(t, "off")
-			d.z.rest = c.rest
-			d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+			d.z.Chunks = c.rest
+			d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 				result := `{"statusCode":200,"headers":{"content-type":"text/plain"}}` + api.StreamSeparator + "a"
 				return &wire.Response{ID: inv.ID, Result: []byte(result), Streams: inv.Streams}
 			}

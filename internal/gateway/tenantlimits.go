@@ -14,8 +14,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/handover"
 )
 
-// tenantLimits enforces a tenant's state, and its calls per second. For stored bytes see limitedStore.
-type tenantLimits struct {
+// TenantLimits enforces a tenant's state, and its calls per second. For stored bytes see limitedStore.
+type TenantLimits struct {
 	access  AccessStore
 	authOff bool
 	rates   sync.Map // tenant -> *rate.Limiter; only for accounts that have had the limit
@@ -54,8 +54,8 @@ func forVisitor(err error) error {
 
 const deniedToVisitor = "the function is not available; its owner can see the reason"
 
-// of returns a tenant's limits. Do not modify them.
-func (t *tenantLimits) of(tenant string) *api.TenantLimits {
+// Of returns a tenant's limits. Do not modify them.
+func (t *TenantLimits) Of(tenant string) *api.TenantLimits {
 	if a := t.access.Account(tenant); a != nil {
 		return &a.Limits
 	}
@@ -64,10 +64,10 @@ func (t *tenantLimits) of(tenant string) *api.TenantLimits {
 
 // exempt reports whether the state of its tenant does not apply to a caller. With auth off, everybody is an operator,
 // and speaks for the tenant in X-Tenant.
-func (t *tenantLimits) exempt(who *Identity) bool { return who.Operator && !who.Acting && !t.authOff }
+func (t *TenantLimits) exempt(who *Identity) bool { return who.Operator && !who.Acting && !t.authOff }
 
 // admitRequest rejects the request of a blocked tenant. An operator who acts as one may still read and delete.
-func (t *tenantLimits) admitRequest(r *http.Request, p *Protocol, who *Identity) error {
+func (t *TenantLimits) admitRequest(r *http.Request, p *Protocol, who *Identity) error {
 	a := t.access.Account(who.Tenant)
 	if !a.Blocked() || p.operatorOnly || t.exempt(who) {
 		return nil
@@ -79,7 +79,7 @@ func (t *tenantLimits) admitRequest(r *http.Request, p *Protocol, who *Identity)
 }
 
 // admitCall rejects a call of a blocked tenant, or one beyond its rate. Up to one second's calls may come at once.
-func (t *tenantLimits) admitCall(ctx context.Context, who *Identity) error {
+func (t *TenantLimits) admitCall(ctx context.Context, who *Identity) error {
 	a := t.access.Account(who.Tenant)
 	switch {
 	case a == nil:
@@ -102,14 +102,14 @@ func (t *tenantLimits) admitCall(ctx context.Context, who *Identity) error {
 }
 
 // chargeCall counts a further call of an admitted request. Later requests are rejected until the rate has covered it.
-func (t *tenantLimits) chargeCall(tenant string) {
-	if most, now := t.of(tenant).CallsPerSecond, time.Now(); most > 0 {
+func (t *TenantLimits) chargeCall(tenant string) {
+	if most, now := t.Of(tenant).CallsPerSecond, time.Now(); most > 0 {
 		t.bucket(tenant, most).ReserveN(now, 1)
 	}
 }
 
 // bucket returns a tenant's token bucket. It starts full when the limit has changed.
-func (t *tenantLimits) bucket(tenant string, perSecond int) *rate.Limiter {
+func (t *TenantLimits) bucket(tenant string, perSecond int) *rate.Limiter {
 	for {
 		old, known := t.rates.Load(tenant)
 		if known && old.(*rate.Limiter).Burst() == perSecond {
@@ -123,8 +123,8 @@ func (t *tenantLimits) bucket(tenant string, perSecond int) *rate.Limiter {
 	}
 }
 
-// asCall is an operation that queues a call.
-func (t *tenantLimits) asCall(op operation) operation {
+// AsCall is an operation that queues a call.
+func (t *TenantLimits) AsCall(op Operation) Operation {
 	return func(r *http.Request, c Caller) (any, error) {
 		if err := t.admitCall(r.Context(), &c.Identity); err != nil {
 			return nil, err
@@ -133,17 +133,22 @@ func (t *tenantLimits) asCall(op operation) operation {
 	}
 }
 
-// placed returns a copy of a version that is pinned to the zones where it may run. It has passed CheckZones.
-func (t *tenantLimits) placed(f *api.Function) *api.Function {
+// Placed returns a copy of a version that is pinned to the zones where it may run. It has passed CheckZones.
+func (t *TenantLimits) Placed(f *api.Function) *api.Function {
 	placed := *f
-	placed.Sites, _ = t.of(f.Tenant).ZonesOf(f)
+	placed.Sites, _ = t.Of(f.Tenant).ZonesOf(f)
 	return &placed
 }
 
-// home returns the zone own, or the tenant's first one if its limit excludes that.
-func (t *tenantLimits) home(tenant, own string) string {
-	if l := t.of(tenant); !l.AllowsZone(own) {
+// Home returns the zone own, or the tenant's first one if its limit excludes that.
+func (t *TenantLimits) Home(tenant, own string) string {
+	if l := t.Of(tenant); !l.AllowsZone(own) {
 		return l.Zones[0]
 	}
 	return own
+}
+
+// CheckActive fails if the tenant is suspended or deleted.
+func (t *TenantLimits) CheckActive(tenant string) error {
+	return t.access.Account(tenant).CheckActive(tenant)
 }

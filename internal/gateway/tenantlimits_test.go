@@ -1,9 +1,6 @@
 package gateway
 
 import (
-	"fmt"
-	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -51,8 +48,8 @@ func TestBlockedTenantGets403(t *testing.T) {
 		}
 		d.want(d.do("GET", "/v1/functions", otherToken, "", "X-Tenant: other"), 200, "")
 		if got := d.admin.Rejections.List(time.Now(), false); len(got) != 1 || got[0].Count != 2*(len(waysOfCalling)+5) ||
-			len(d.z.seen)+len(d.z.accepted) > 0 {
-			t.Errorf("rejections %+v, calls %v and %v", got, d.z.seen, d.z.accepted)
+			len(d.z.Seen)+len(d.z.Accepted) > 0 {
+			t.Errorf("rejections %+v, calls %v and %v", got, d.z.Seen, d.z.Accepted)
 		}
 	}
 }
@@ -60,7 +57,7 @@ func TestBlockedTenantGets403(t *testing.T) {
 func TestOperatorsAreNotBlocked(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t, "on")
-	d.z.put(api.Function{Tenant: "ops", Name: "f", Version: 1})
+	d.z.Put(api.Function{Tenant: "ops", Name: "f", Version: 1})
 	d.setAccount("ops", api.TenantSuspended, api.TenantLimits{})
 	d.want(d.do("GET", "/v1/functions", opToken, ""), 200, "")
 	if inv := d.invocation("POST", invokeF, opToken, ""); !inv.Exempt {
@@ -141,34 +138,4 @@ func TestStoredBytes(t *testing.T) {
 		<-time.After(storedTTL)
 		put("c", 1, 403, full)
 	})
-}
-
-func TestDeploymentsAndSchedulesStayWithinTheLimits(t *testing.T) {
-	t.Parallel()
-	d, store := newScheduleFixture(t)
-	d.setAccount("default", api.TenantActive, api.TenantLimits{MemoryMB: 256, Zones: []string{"far", "farther"}})
-	schedule := func(more string, status int, want string) {
-		t.Helper()
-		d.want(d.do("PUT", "/v1/schedules/s", "", `{"function": "f", "cron": "@daily"`+more+`}`), status, want)
-	}
-	schedule(`, "zone": "test"`, 403, "is limited to the zones far, farther")
-	if schedule(``, 200, ""); store["schedule/default/s"].Schedule.Zone != "far" {
-		t.Errorf("%+v", store["schedule/default/s"].Schedule)
-	}
-
-	digest := d.put(string(packed(t, nil)))
-	deploy := func(more string, status int, want string) {
-		t.Helper()
-		body := fmt.Sprintf(`{"runtime":"process","artifact":%q%s}`, digest, more)
-		d.want(d.do(http.MethodPut, "/v1/functions/g", "", body), status, want)
-	}
-	d.setAccount("default", api.TenantActive, api.TenantLimits{MemoryMB: 256, Zones: []string{"far"}})
-	d.spread(map[string]string{"test": `[{"mem_mb":1000}]`, "far": `[{"mem_mb":200}]`})
-	deploy(`,"memory_mb":257`, 403, "is limited to 256 MB per function")
-	deploy(`,"sites":["test"]`, 403, "can run in no zone: it is pinned to test")
-	deploy(`,"memory_mb":256`, 400, "the largest node in zone far has 200 MB")
-	deploy(`,"sites":["test","far"]`, 200, "")
-	if !slices.Equal(d.z.deployed["default/g"].Sites, []string{"test", "far"}) {
-		t.Errorf("the limit has changed the version: %v", d.z.deployed["default/g"].Sites)
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 )
 
 func TestOnlyOperatorsSeeTenants(t *testing.T) {
@@ -29,22 +30,22 @@ func TestOnlyOperatorsSeeTenants(t *testing.T) {
 // its functions do not.
 func TestRefusalsAreCounted(t *testing.T) {
 	d := newFixture(t, "on")
-	d.z.refuse = fmt.Errorf("%w: the queue is full", api.ErrOverloaded)
+	d.z.AsyncErr = fmt.Errorf("%w: the queue is full", api.ErrOverloaded)
 	d.want(d.do("POST", invokeF, acmeToken, "", "Prefer: respond-async"), 429, "queue is full")
 	for _, a := range []wire.Response{
 		{Code: api.CodeOverloaded, Message: "the zone is full", Rejected: true},
 		{Code: api.CodeFunction, Message: "it failed"},
 		{Code: api.CodeUnavailable, Message: "its node failed"},
 	} {
-		d.z.answer = func(context.Context, *api.Invocation) *wire.Response { return &a }
+		d.z.Respond = func(context.Context, *api.Invocation) *wire.Response { return &a }
 		d.want(d.do("POST", invokeF, acmeToken, ""), statusOf(a.Code), a.Message)
 	}
 	d.want(d.do("POST", "/v1/functions/none/invoke", acmeToken, ""), 404, "none")
 	d.cfg.MaxInFlight = 1
 	d.rewire(t)
-	d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
 		d.want(d.do("GET", "/v1/functions", otherToken, ""), 429, "requests in progress")
-		return ok(ctx, inv)
+		return gatewaytest.OK(ctx, inv)
 	}
 	d.want(d.do("POST", invokeF, acmeToken, ""), 200, "")
 	want := []wire.Rejection{

@@ -39,7 +39,7 @@ func TestTokensFollowTheirFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		ask := func(token string) int {
-			r := httptest.NewRequest(http.MethodGet, "/v1/functions", nil)
+			r := httptest.NewRequest(http.MethodGet, "/v1/identity", nil)
 			r.Header.Set("Authorization", "Bearer "+token)
 			w := httptest.NewRecorder()
 			g.Handler().ServeHTTP(w, r)

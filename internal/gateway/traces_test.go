@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 )
 
 const (
@@ -89,8 +90,8 @@ func TestSpanLinksCallerAndFunction(t *testing.T) {
 func TestSpanTellsHowCallEnded(t *testing.T) {
 	d, spans := newTracedFixture(t)
 	answers := func(change func(a *wire.Response)) {
-		d.z.answer = func(ctx context.Context, inv *api.Invocation) *wire.Response {
-			a := ok(ctx, inv)
+		d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
+			a := gatewaytest.OK(ctx, inv)
 			change(a)
 			return a
 		}
@@ -120,7 +121,7 @@ func TestSpanTellsHowCallEnded(t *testing.T) {
 func TestPhasesFollowEachOther(t *testing.T) {
 	d, spans := newTracedFixture(t)
 	timing := wire.Timing{QueueMs: 1, FetchMs: 2, InitMs: 4, RunMs: 8, NetMs: 6}
-	d.z.answer = func(_ context.Context, inv *api.Invocation) *wire.Response {
+	d.z.Respond = func(_ context.Context, inv *api.Invocation) *wire.Response {
 		return &wire.Response{ID: inv.ID, Timing: timing}
 	}
 	d.do("POST", invokeF, "", "")
@@ -158,7 +159,7 @@ func BenchmarkInvokeTraced(b *testing.B) {
 		if w := d.do("POST", invokeF, acmeToken, "hello"); w.Code != 200 {
 			b.Fatal(w.Code)
 		}
-		d.z.seen = d.z.seen[:0]
+		d.z.Seen = d.z.Seen[:0]
 	}
 }
 

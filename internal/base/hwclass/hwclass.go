@@ -12,7 +12,7 @@ import (
 
 const (
 	prefix = "auto-"
-	// maxLen leaves room for the suffix of gVisor within the 64 characters of a name. A longer name ends in a hash.
+	// maxLen leaves space for the suffix of gVisor within the 64 characters of a name. A longer name ends in a hash.
 	maxLen = 56
 )
 

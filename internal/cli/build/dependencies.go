@@ -142,7 +142,7 @@ func (b *Build) useLayer(layer *install.Layer, mixed bool, silentZones []string)
 			"--tag or --only-zone", d.target)
 	}
 	if layer.Native && len(silentZones) > 0 {
-		b.warnf("the dependencies have native code for %v; the nodes of %s are unreachable, and may differ", d.target,
+		b.warnf("the dependencies have native code for %v; other nodes may differ (no reply from %s)", d.target,
 			strings.Join(silentZones, ", "))
 	}
 	if len(layer.Content) > 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/cli/input"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
@@ -163,7 +163,7 @@ func (b *Build) ProgramArch() string {
 	if b.code.Runtime != api.RuntimeProcess {
 		return ""
 	}
-	return gateway.ELFArch(b.content)
+	return manage.ELFArch(b.content)
 }
 
 // inapplicable returns the keys of those settings that the code contradicts.

@@ -14,7 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
 	"github.com/rubato-faas/rubato/internal/cli/input"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // application is the file that is being written.
@@ -134,8 +134,8 @@ func names(entries []*entry) (all []string) {
 
 // addSchedule adds a schedule, or says why it is invalid. On the other platforms, runs overlap.
 func (a *application) addSchedule(name string, s api.Schedule) error {
-	if len(a.schedules) == gateway.MaxSchedules {
-		return fmt.Errorf("a tenant can have at most %d schedules", gateway.MaxSchedules)
+	if len(a.schedules) == manage.MaxSchedules {
+		return fmt.Errorf("a tenant can have at most %d schedules", manage.MaxSchedules)
 	}
 	if _, err := cron.Parse(s.Cron, s.TimeZone); err != nil {
 		return err

@@ -10,14 +10,14 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/cli/input"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // addSource adds a Kafka source, or says why it is invalid. cluster says where its broker is, and group names the
 // consumer group that had its position. The other platforms keep the order of each partition.
 func (a *application) addSource(name string, s api.EventSource, cluster, group string) error {
-	if len(a.sources) == gateway.MaxSources {
-		return fmt.Errorf("a tenant can have at most %d sources", gateway.MaxSources)
+	if len(a.sources) == manage.MaxSources {
+		return fmt.Errorf("a tenant can have at most %d sources", manage.MaxSources)
 	}
 	name, s.Broker, s.Zone, s.ID = validName(name, "source"), "any", "any", strings.Repeat("0", api.SourceIDLen)
 	if err := (&api.Resource{Kind: api.KindSource, Tenant: "any", Name: name, Source: &s}).Validate(); err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
@@ -66,7 +66,7 @@ func (fn *Function) validate(without string, broken bool) error {
 	if v.SingleServer && len(v.Sites) == 0 {
 		v.Sites = []string{anyName}
 	}
-	return errors.Join(controls.Validate(), gateway.Validate(v))
+	return errors.Join(controls.Validate(), manage.Validate(v))
 }
 
 func (s *Schedule) validate(without string) error {
@@ -130,8 +130,8 @@ func (f *File) checkState(s *State, pruned []string) {
 			f.checkZone(&so.Entry, so.Spec.Function, zone, s)
 		}
 	}
-	checkCount(f, KindSchedule, s.Schedules, gateway.MaxSchedules)
-	checkCount(f, KindSource, s.Sources, gateway.MaxSources)
+	checkCount(f, KindSchedule, s.Schedules, manage.MaxSchedules)
+	checkCount(f, KindSource, s.Sources, manage.MaxSources)
 }
 
 // checkSecret leaves an invalid name to Check.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 func emptyState() *State {
@@ -131,7 +131,7 @@ func TestPruningConsidersCallers(t *testing.T) {
 func TestSchedulesAreLimited(t *testing.T) {
 	s := emptyState()
 	s.Functions["f"] = client.Function{}
-	for i := range gateway.MaxSchedules - 1 {
+	for i := range manage.MaxSchedules - 1 {
 		s.Schedules[fmt.Sprint("s", i)] = api.Schedule{}
 	}
 	const text = "app: a\nschedules:\n  s0: &s {cron: '0 0 */2 * SAT', function: f}\n  last: *s\n"

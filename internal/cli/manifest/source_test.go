@@ -9,7 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // withSource returns a tenant whose application "a" has the source "old".
@@ -95,7 +95,7 @@ func TestSourcesNeedTheirCluster(t *testing.T) {
 	old.Sources, bare.Brokers = nil, nil
 	pinned := withSource(nil)
 	pinned.Functions["f"] = client.Function{Extras: api.Extras{Sites: []string{"core"}}}
-	for i := range gateway.MaxSources - 1 {
+	for i := range manage.MaxSources - 1 {
 		full.Sources[fmt.Sprint(i)] = api.EventSource{}
 	}
 	for want, s := range map[string]*State{"upgrade the cluster": old, "a tenant can have at most": full} {

@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // codeSource says where the code is. Only zips in the document are supported.
@@ -85,11 +86,11 @@ func checkZip(b []byte, interpreter string) (arch string, err error) {
 		return "", badZip("want a program or script with the name bootstrap at its root")
 	}
 	defer func() { _ = program.Close() }()
-	h := make([]byte, gateway.ELFHeaderBytes)
+	h := make([]byte, manage.ELFHeaderBytes)
 	if _, err := io.ReadFull(program, h); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && err != io.EOF {
 		return "", badZip("bootstrap: %w", err)
 	}
-	return gateway.ELFArch(h), nil
+	return manage.ELFArch(h), nil
 }
 
 // storeZip stores a package or layer as an artifact, and returns its SHA-256.

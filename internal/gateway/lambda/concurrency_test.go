@@ -11,11 +11,11 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 type limiter struct {
-	gateway.Limiter
+	manage.Limiter
 	z *zone
 }
 
@@ -28,8 +28,8 @@ func (l limiter) SetMaxRunning(_ context.Context, tenant, name string, limit *in
 
 func TestReservedConcurrency(t *testing.T) {
 	d := newFixture(t, "on")
-	d.deps.Limiter = limiter{z: d.z}
-	d.h = Handler(d.gateway())
+	d.manage.Limiter = limiter{z: d.z}
+	d.h = Handler(manage.Register(d.gateway(), d.manage))
 	ctx, c, name := t.Context(), d.sdk("acme-key", acmeToken), aws.String("f")
 	put := func(n int32) (*sdk.PutFunctionConcurrencyOutput, error) {
 		return c.PutFunctionConcurrency(ctx,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/zonesched/followup"
 )
@@ -30,7 +31,7 @@ type destination struct {
 // eventInvoke serves the operations on a function's policy for asynchronous calls.
 type eventInvoke struct {
 	finder gateway.Finder
-	setter gateway.AsyncSetter
+	setter manage.AsyncSetter
 }
 
 // onFunction gives an operation the function in the path, and its policy.

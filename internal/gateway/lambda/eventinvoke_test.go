@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/lambda/types"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 func (z *zone) SetAsync(_ context.Context, tenant, name string, policy api.AsyncPolicy, _ string) error {
@@ -24,8 +25,8 @@ func (z *zone) SetAsync(_ context.Context, tenant, name string, policy api.Async
 
 func TestEventInvokeConfig(t *testing.T) {
 	d := newFixture(t, "on")
-	d.deps.Async = d.z
-	d.h = Handler(d.gateway())
+	d.manage.Async = d.z
+	d.h = Handler(manage.Register(d.gateway(), d.manage))
 	ctx, c, name := t.Context(), d.sdk("acme-key", acmeToken), aws.String("f")
 	onFailure := func(arn string) *types.DestinationConfig {
 		return &types.DestinationConfig{OnFailure: &types.OnFailure{Destination: &arn}}

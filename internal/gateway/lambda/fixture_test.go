@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/internal/testkit/accesstest"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
@@ -29,7 +30,7 @@ import (
 type zone struct {
 	gateway.Invoker // nil: for what no test asks
 	gateway.Catalog
-	gateway.Deployer
+	manage.Deployer
 
 	mu        sync.Mutex
 	answer    func(ctx context.Context, inv *api.Invocation) *wire.Response
@@ -164,11 +165,12 @@ const (
 
 // fixture is a gateway with both APIs.
 type fixture struct {
-	t    testing.TB
-	z    *zone
-	cfg  gateway.Config
-	deps gateway.Deps
-	h    http.Handler
+	t      testing.TB
+	z      *zone
+	cfg    gateway.Config
+	deps   gateway.Deps
+	manage manage.Deps
+	h      http.Handler
 }
 
 func newFixture(t testing.TB, auth string) *fixture {
@@ -176,8 +178,8 @@ func newFixture(t testing.TB, auth string) *fixture {
 	z := &zone{answer: ok, published: map[string]api.Published{}, deployed: map[string]api.Function{
 		"acme/f": {Tenant: "acme", Name: "f", Version: 1}, "default/f": {Tenant: "default", Name: "f", Version: 1},
 	}}
-	d := &fixture{t: t, z: z, cfg: gateway.DefaultConfig(), deps: gateway.Deps{
-		Zone: "test", Invoker: z, Catalog: z, Deployer: z, Access: accesstest.New(),
+	d := &fixture{t: t, z: z, cfg: gateway.DefaultConfig(), manage: manage.Deps{Deployer: z}, deps: gateway.Deps{
+		Zone: "test", Invoker: z, Catalog: z, Access: accesstest.New(),
 		Objects: memstore.New(64 << 20), Results: memstore.New(64 << 20),
 		Log:   slog.New(slog.DiscardHandler),
 		Admin: admintest.New("test", func(_, _, _ string) (string, error) { return "[]", nil }),
@@ -186,7 +188,7 @@ func newFixture(t testing.TB, auth string) *fixture {
 	d.cfg.Tokens = []gateway.Token{
 		{Token: acmeToken, Tenant: "acme", AccessKey: "acme-key"}, {Token: otherToken, Tenant: "other"},
 	}
-	d.h = Handler(d.gateway())
+	d.h = Handler(manage.Register(d.gateway(), d.manage))
 	return d
 }
 

@@ -12,13 +12,14 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // functions serves the operations on functions, their versions and their aliases.
 type functions struct {
-	catalog     gateway.Deployer
+	catalog     manage.Deployer
 	finder      gateway.Finder
-	deployer    *gateway.Functions
+	deployer    *manage.Functions
 	artifacts   *gateway.Objects
 	layers      *layers
 	concurrency int64 // limit of a tenant's requests in progress
@@ -82,7 +83,7 @@ func (fs *functions) create(r *request) (any, error) {
 		return nil, err
 	}
 	f := api.Function{
-		Tenant: r.Tenant, Name: name, MemoryMB: gateway.DefaultMemoryMB, Timeout: 3 * time.Second, // as on AWS
+		Tenant: r.Tenant, Name: name, MemoryMB: manage.DefaultMemoryMB, Timeout: 3 * time.Second, // as on AWS
 	}
 	if s.Runtime == nil {
 		return nil, fmt.Errorf("%w: no Runtime: want for example provided.al2023", api.ErrInvalid)

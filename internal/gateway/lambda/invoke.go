@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -143,7 +144,7 @@ func wantsTail(r *http.Request) bool { return r.Header.Get("X-Amz-Log-Type") == 
 func (s *invoker) tail(r *http.Request, inv *api.Invocation, t *wire.Timing) []byte {
 	var b bytes.Buffer
 	page, err := s.logs(r.Context(), t.Zone,
-		wire.LogFilter{Tenant: inv.Tenant, Functions: []string{inv.Function}, Last: gateway.DefaultLogs})
+		wire.LogFilter{Tenant: inv.Tenant, Functions: []string{inv.Function}, Last: manage.DefaultLogs})
 	if err != nil {
 		s.log.Debug("no output for the caller", "call", inv.ID, "err", err)
 	}

@@ -11,15 +11,17 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
-// Handler serves the AWS Lambda API with the components of g, and passes all other requests to g.
-func Handler(g *gateway.Gateway) http.Handler {
-	return handler(g, newUnverified(g.Config.MaxBodyBytes))
+// Handler serves the AWS Lambda API with the components of m, and passes all other requests to its gateway.
+func Handler(m *manage.API) http.Handler {
+	return handler(m, newUnverified(m.Gateway.Config.MaxBodyBytes))
 }
 
-func handler(g *gateway.Gateway, bodies *unverified) http.Handler {
-	mux, unknown := routes(g, &signatures{auth: g.Auth, unverified: bodies})
+func handler(m *manage.API, bodies *unverified) http.Handler {
+	g := m.Gateway
+	mux, unknown := routes(m, &signatures{auth: g.Auth, unverified: bodies})
 	rest := g.Handler()
 	own := g.Pacer.Handler(func(w http.ResponseWriter, r *http.Request) {
 		if p := r.URL.Path; path.Clean(p) != strings.TrimSuffix(p, "/") { // the mux would redirect it
@@ -53,12 +55,13 @@ func admitted(g *gateway.Gateway, auth func(*http.Request) (gateway.Identity, er
 }
 
 // routes returns the operations, and the handler of all other paths.
-func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown http.Handler) {
+func routes(m *manage.API, auth *signatures) (mux *http.ServeMux, unknown http.Handler) {
+	g := m.Gateway
 	admit := func(calls bool, h gateway.HandlerFunc) http.Handler { return admitted(g, auth.check, calls, h) }
 	calls := newInvoker(g)
 	ls := &layers{store: g.Deps.Objects, artifacts: g.Objects}
 	fs := &functions{
-		catalog: g.Deps.Deployer, finder: g.Finder, deployer: g.Functions, artifacts: g.Objects, layers: ls,
+		catalog: m.Deps.Deployer, finder: g.Finder, deployer: m.Functions, artifacts: g.Objects, layers: ls,
 		concurrency: min(g.Config.MaxInFlight, g.Config.MaxTenantInFlight),
 	}
 
@@ -97,7 +100,7 @@ func routes(g *gateway.Gateway, auth *signatures) (mux *http.ServeMux, unknown h
 	handle("PUT /2017-10-31/functions/{name}/concurrency", ok, fs.onLatest(fs.putConcurrency))
 	handle("PUT /2019-09-30/functions/{name}/provisioned-concurrency", ok,
 		unsupported("ProvisionedConcurrentExecutions: deploy the function with min_warm instead"))
-	async, config := eventInvoke{g.Finder, g.Deps.Async}, " /2019-09-25/functions/{name}/event-invoke-config"
+	async, config := eventInvoke{g.Finder, m.Deps.Async}, " /2019-09-25/functions/{name}/event-invoke-config"
 	handle("PUT"+config, ok, async.onFunction(async.put))
 	handle("POST"+config, ok, async.existing(async.update))
 	handle("GET"+config, ok, async.existing(async.get))

@@ -22,6 +22,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // sdk returns a client of AWS that talks to the gateway.
@@ -170,7 +171,7 @@ func TestCallOnlyKeyCanOnlyInvoke(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t, "on")
 	d.cfg.Tokens[0].CallOnly = true
-	d.h = Handler(d.gateway())
+	d.h = Handler(manage.Register(d.gateway(), d.manage))
 	c, name := d.sdk("acme-key", acmeToken), aws.String("f")
 	if _, err := c.Invoke(t.Context(), &sdk.InvokeInput{FunctionName: name}); err != nil {
 		t.Error(err)

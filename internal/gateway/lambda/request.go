@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // maxBody limits documents. The largest have a zip of maxZip in Base64.
@@ -48,7 +49,7 @@ func serve(g *gateway.Gateway, status int, op operation) gateway.HandlerFunc {
 			return err
 		}
 		// After a concurrent change, the operation reads the function again. So it sees a stale RevisionId, too.
-		v, err := gateway.Merge(r.Context(), func() (any, error) { return op(&request{r, c, body}) })
+		v, err := manage.Merge(r.Context(), func() (any, error) { return op(&request{r, c, body}) })
 		if err != nil {
 			return err
 		}

@@ -17,6 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	sdk "github.com/aws/aws-sdk-go-v2/service/lambda"
+
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 // forge begins a call with a wrong signature of acme's access key, and sends nothing of its body. It returns when the
@@ -46,7 +48,7 @@ func TestWrongSignaturesDoNotBlockTheOwner(t *testing.T) {
 	d.cfg.MaxTenantInFlight, d.cfg.MaxBodyBytes = 1, 12<<20
 	g := d.gateway()
 	u := newUnverified(d.cfg.MaxBodyBytes)
-	d.h = handler(g, u)
+	d.h = handler(manage.Register(g, d.manage), u)
 	srv := httptest.NewServer(d.h)
 	defer srv.Close()
 	owner := d.sdk("acme-key", acmeToken)

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
 func TestSignaturesOfCatalogTokens(t *testing.T) {
@@ -21,7 +22,7 @@ func TestSignaturesOfCatalogTokens(t *testing.T) {
 	ring, noKey := hub, error(nil)
 	d.cfg.Tokens = append(d.cfg.Tokens, gateway.Token{Token: operator, Tenant: "ops", Operator: true})
 	d.deps.HubKey = func() (keyring.Ring, error) { return ring, noKey }
-	d.h = Handler(d.gateway())
+	d.h = Handler(manage.Register(d.gateway(), d.manage))
 	var token struct {
 		ID, Token string
 		Key       string `json:"access_key"`

@@ -1,0 +1,181 @@
+package manage
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+const (
+	// checkLeaderTimeout is how long a check waits for the next leader of a zone that has begun to start the version.
+	checkLeaderTimeout = 10 * time.Second
+	checkRetryInterval = 250 * time.Millisecond
+)
+
+// checkMode is the start check that a request asks for. See wire.Run.FastCheck and wire.Run.Discard.
+type checkMode struct{ on, fast, discard bool }
+
+func checkParam(r *http.Request) (m checkMode, err error) {
+	if m.on, err = httpio.BoolParam(r, "check"); err == nil {
+		m.fast, err = httpio.BoolParam(r, "fast")
+	}
+	if err == nil {
+		m.discard, err = httpio.BoolParam(r, "discard")
+	}
+	return m, err
+}
+
+// startCheck starts sandboxes of a version before it is deployed. Unless discarded, they serve its first calls.
+type startCheck struct {
+	zones zones
+	id    string
+	f     api.Function
+	mode  checkMode
+	sites []string // f.Sites within the limit of its tenant
+
+	mu    sync.Mutex
+	views map[string]zoneview.Stage // the last reply of each zone that was asked
+}
+
+// startFailure is the detail of the error about a version that did not start.
+type startFailure struct {
+	Zone   string `json:"zone"`
+	Node   string `json:"node"`
+	Output string `json:"output"`
+}
+
+func newStartCheck(z zones, f *api.Function, sites []string, mode checkMode) *startCheck {
+	c := &startCheck{zones: z, id: rand.Text(), f: *f, mode: mode, sites: sites, views: map[string]zoneview.Stage{}}
+	if f.Runtime == api.RuntimeProcess {
+		c.f.HoldMemory, c.f.Isolated = true, true // as the coordinators will
+	}
+	return c
+}
+
+// run fails if the version does not start. skipped says why no zone could test it; it is empty if the version has
+// started. One zone is enough, preferably this one, unless each zone keeps sandboxes of the function warm.
+func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
+	if w := c.f.Web; w != nil && w.Port != 0 && c.f.Network == api.NetworkHost {
+		return "two versions cannot listen on one port of the node's network", nil
+	}
+	limited, cancel := context.WithTimeout(ctx, zoneview.StageTimeout)
+	defer cancel()
+	zones := []string{c.zones.own}
+	if c.f.MinWarm == 0 {
+		err, zones = c.stageIn(limited, zones), nil
+	}
+	if err == nil && !c.started() {
+		err = c.stageIn(limited, append(zones, c.otherZones(limited)...))
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case ctx.Err() != nil:
+		return "", api.Hide(fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err()), api.ErrCanceled.Error())
+	case c.started():
+		return "", nil
+	case limited.Err() != nil:
+		return "", fmt.Errorf("%w: the new version of %s was not deployed, because it did not start within %v",
+			api.ErrDeadline, c.f.Name, zoneview.StageTimeout)
+	}
+	return c.whySkipped(), nil
+}
+
+// otherZones returns the other zones in which the function may run, as far as they are known.
+func (c *startCheck) otherZones(ctx context.Context) []string {
+	if len(c.sites) > 0 {
+		sites := slices.Compact(slices.Sorted(slices.Values(c.sites)))
+		return slices.DeleteFunc(sites, func(zone string) bool { return zone == c.zones.own })
+	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	names, _ := c.zones.admin.OtherZones(ctx) // without coordinators, the deployment fails anyway
+	return names
+}
+
+// stageIn stages the version in zones. It returns at the first failure, and without MinWarm at the first success.
+func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(fanout.Concurrency)
+	for _, zone := range zones {
+		all.Go(func() error {
+			v := c.await(ctx, zone)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			switch c.views[zone] = v; {
+			case v.State == zoneview.StageFailed:
+				err := fmt.Errorf("%w: the new version of %s was not deployed, because it did not start on node %s: %s",
+					api.ErrFunction, c.f.Name, v.Node, v.Reason)
+				return gateway.WithDetail(err, startFailure{zone, v.Node, v.Output})
+			case v.State == zoneview.StageReady && c.f.MinWarm == 0:
+				cancel()
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// await returns the outcome in one zone, or the state StageStarting if ctx ends first.
+func (c *startCheck) await(ctx context.Context, zone string) zoneview.Stage {
+	req := &admin.StageRequest{ID: c.id, Function: &c.f, FastCheck: c.mode.fast, Discard: c.mode.discard}
+	var repliedAt time.Time
+	for ctx.Err() == nil {
+		v, err := c.zones.admin.StageWith(ctx, zone, req)
+		switch {
+		case err == nil && v.State != zoneview.StageStarting:
+			return v
+		case err == nil:
+			repliedAt = time.Now()
+		case time.Since(repliedAt) < checkLeaderTimeout:
+			tasks.Sleep(ctx, checkRetryInterval)
+		case ctx.Err() == nil:
+			return zoneview.Stage{State: zoneview.StageSkipped, Reason: "its leader does not reply"}
+		}
+	}
+	return zoneview.Stage{State: zoneview.StageStarting}
+}
+
+// started reports whether the version has started in some zone.
+func (c *startCheck) started() bool {
+	for _, v := range c.views {
+		if v.State == zoneview.StageReady {
+			return true
+		}
+	}
+	return false
+}
+
+// whySkipped returns the reason of this zone, or that of the first one to which the function is pinned.
+func (c *startCheck) whySkipped() string {
+	zone := c.zones.own
+	if len(c.sites) > 0 && !slices.Contains(c.sites, zone) {
+		zone = c.sites[0]
+	}
+	return fmt.Sprintf("zone %s: %s", zone, c.views[zone].Reason)
+}
+
+// abandon terminates the sandboxes of a version that is not deployed. Zones that miss this do so after a while.
+func (c *startCheck) abandon(ctx context.Context) {
+	staged := fanout.Only(slices.Sorted(maps.Keys(c.views))...)
+	fanout.Ask(context.WithoutCancel(ctx), staged, queryAllTimeout, func(ctx context.Context, zone string) (any, error) {
+		return nil, c.zones.admin.Unstage(ctx, zone, c.id)
+	})
+}

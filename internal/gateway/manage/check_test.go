@@ -1,0 +1,64 @@
+package manage
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
+)
+
+// Each zone replies with its states in order, and repeats the last one. "gone" is a zone without a leader.
+func TestStartCheckAcrossZones(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, far        string
+		minWarm, status int
+		want            string
+	}{
+		"one zone is enough":    {"starting ready", "failed", 0, 200, `"checked":true`},
+		"another zone can":      {"skipped", "starting ready", 0, 200, `"checked":true`},
+		"no zone can":           {"skipped", "gone", 0, 200, `"checked":false`},
+		"min_warm asks all":     {"ready", "starting failed", 1, 502, `"detail":{"zone":"far","node":"n","output":"oops"}`},
+		"a silent zone":         {"ready", "gone", 1, 200, `"checked":true`},
+		"a slow zone":           {"ready", "starting", 1, 200, `"checked":true`},
+		"the leader changes":    {"starting gone gone starting failed", "ready", 0, 502, "did not start on node n: why"},
+		"the leader stays away": {"starting gone", "skipped", 0, 200, "its leader does not reply"},
+		"it never starts":       {"starting", "ready", 0, 504, "was not deployed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var mu sync.Mutex
+				states, abandoned := map[string][]string{"test": strings.Fields(c.own), "far": strings.Fields(c.far)}, false
+				d := newFixture(t, "off")
+				d.admin = admintest.New("test", func(to, kind, arg string) (string, error) {
+					if kind != "stage" {
+						return map[string]string{"status": `{"zones": [{"name": "far"}]}`, "nodes": "[]"}[kind], nil
+					}
+					tasks.Sleep(t.Context(), checkRetryInterval)
+					mu.Lock()
+					defer mu.Unlock()
+					var req admin.StageRequest
+					err := wire.Decode([]byte(arg), &req)
+					state := states[to][0]
+					states[to] = states[to][min(1, len(states[to])-1):]
+					if abandoned = abandoned || req.Function == nil; state == "gone" {
+						err = api.ErrUnavailable
+					}
+					return fmt.Sprintf(`{"state": %q, "reason": "why", "node": "n", "output": "oops"}`, state), err
+				})
+				d.rewire(t)
+				body := fmt.Sprintf(`{"runtime": "process", "artifact": %q, "min_warm": %d}`, d.put("one"), c.minWarm)
+				d.want(d.do("PUT", "/v1/functions/g?check=true", "", body), c.status, c.want)
+				if _, deployed := d.z.Deployed["default/g"]; deployed != (c.status == 200) || abandoned == deployed {
+					t.Errorf("deployed: %v, abandoned: %v", deployed, abandoned)
+				}
+			})
+		})
+	}
+}

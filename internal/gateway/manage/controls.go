@@ -1,0 +1,91 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+// Controller changes controls of functions. Its methods return when Catalog has the change, with its revision.
+type Controller interface {
+	SetPrivate(ctx context.Context, tenant, name string, private bool, requestID string) (uint64, error)
+	Restart(ctx context.Context, tenant, name, requestID string) (uint64, error)
+}
+
+// rollout says where a change is in effect.
+type rollout struct {
+	Zones    []string `json:"zones"`
+	Warnings []string `json:"warnings,omitempty"` // about the other zones
+}
+
+// restart serves POST /v1/functions/{name}/restart.
+func (s *Functions) restart(r *http.Request, c gateway.Caller) (any, error) {
+	f, id, err := s.findForUpdate(r, c)
+	if err != nil {
+		return nil, err
+	}
+	revision, err := s.controller.Restart(r.Context(), f.Tenant, f.Name, id)
+	if err != nil {
+		return nil, err
+	}
+	return s.zones.await(r.Context(), revision, "keeps its sandboxes until its schedulers are upgraded"), nil
+}
+
+// setPrivate serves PUT and DELETE /v1/functions/{name}/private.
+func (s *Functions) setPrivate(r *http.Request, c gateway.Caller) (any, error) {
+	f, id, err := s.findForUpdate(r, c)
+	if err != nil {
+		return nil, err
+	}
+	revision, err := s.controller.SetPrivate(r.Context(), f.Tenant, f.Name, r.Method == http.MethodPut, id)
+	if err != nil {
+		return nil, err
+	}
+	return s.zones.await(r.Context(), revision, "applies the change, but cannot confirm it"), nil
+}
+
+// await waits briefly until all zones have a revision of the catalog. ifOld says what a zone of 0.5.0 does.
+func (z zones) await(ctx context.Context, revision uint64, ifOld string) rollout {
+	out := rollout{Zones: []string{}}
+	all := z.all(ctx)
+	if all.Err != nil {
+		out.Warnings = []string{"the coordinator did not list the other zones, so they have not confirmed the change"}
+	}
+	for i, err := range z.admin.AwaitRevision(ctx, all.Names, revision) {
+		switch {
+		case err == nil:
+			out.Zones = append(out.Zones, all.Names[i])
+		case errors.Is(err, admin.ErrOldLeader):
+			out.Warnings = append(out.Warnings, fmt.Sprintf("zone %s runs an older release: it %s", all.Names[i], ifOld))
+		default:
+			out.Warnings = append(out.Warnings,
+				fmt.Sprintf("zone %s has not confirmed the change, and applies it when it reconnects", all.Names[i]))
+		}
+	}
+	return out
+}
+
+// accessWarnings returns a warning if access to a function differs from what its new version f says.
+func accessWarnings(f *api.Function, known api.Published) []string {
+	var public []string
+	for i := range known.Versions {
+		if v := &known.Versions[i]; v.IsPublic() {
+			public = append(public, fmt.Sprintf("%s:%d", f.Name, v.Version))
+		}
+	}
+	switch private := known.Controls.Private; {
+	case private && f.IsPublic():
+		return []string{fmt.Sprintf("%s is private, so callers still need a token. To open its public versions: "+
+			"rubato private %[1]s --undo", f.Name)}
+	case !private && !f.IsPublic() && len(public) > 0:
+		return []string{fmt.Sprintf("these published versions and their aliases are still public: %s. "+
+			"To close them all: rubato private %s", strings.Join(public, ", "), f.Name)}
+	}
+	return nil
+}

@@ -1,0 +1,133 @@
+package manage
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+// zones queries the leaders of this zone and of the others.
+type zones struct {
+	admin *admin.Client
+	own   string // the name of this zone
+}
+
+// queryAllTimeout limits the wait for the replies of all zones.
+const queryAllTimeout = time.Second
+
+// all returns this zone, and the others if the coordinators list them.
+func (z zones) all(ctx context.Context) fanout.Zones {
+	return fanout.All(ctx, z.own, placeTimeout, z.admin.OtherZones)
+}
+
+// askAbout asks zones about a tenant, or about the function "tenant/name".
+func askAbout[T any](ctx context.Context, in fanout.Zones, name string,
+	query func(ctx context.Context, zone, name string) (T, error)) *fanout.Result[T] {
+	return fanout.Ask(ctx, in, queryAllTimeout, func(ctx context.Context, zone string) (T, error) {
+		return query(ctx, zone, name)
+	})
+}
+
+// largestNodes asks the allowed zones, or without any all, for their largest node of each kind.
+func (z zones) largestNodes(ctx context.Context, allowed []string) (nodes []zoneview.Node, missing []string) {
+	found := fanout.Ask(ctx, z.all(ctx).Among(allowed), queryAllTimeout, z.admin.LargestNodes)
+	return slices.Concat(found.Values...), found.Missing
+}
+
+// placeTimeout limits how long a deployment waits for the zones' lists of nodes.
+const placeTimeout = 2 * time.Second
+
+// placeable rejects a function that no node of its zones can run. Lost and drained nodes count, too, because they
+// may come back. If a zone does not reply, or if there are no nodes yet, nothing is rejected: calls report what is
+// missing.
+func (z zones) placeable(ctx context.Context, f *api.Function) error {
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	nodes, largest, required := 0, 0, f.Requires()
+	var reasons []string // of the nodes that could run it, but do not allow it
+	fits := func(zone string) bool {
+		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
+			return false
+		}
+		all, err := z.admin.LargestNodes(ctx, zone)
+		if err != nil {
+			return true // not known
+		}
+		nodes += len(all)
+		for i := range all {
+			if all[i].Suits(f, &required) {
+				largest = max(largest, all[i].MemMB)
+			} else if all[i].Labels.Meet(&required) {
+				reasons = append(reasons, all[i].Restrictions.Forbids(f))
+			}
+		}
+		return largest >= f.MemoryMB
+	}
+	if fits(z.own) { // the usual case: other zones need not be asked
+		return nil
+	}
+	others, err := z.admin.OtherZones(ctx)
+	if err != nil || slices.ContainsFunc(others, fits) {
+		return nil
+	}
+	needs, where := required.String(), "any zone"
+	if len(f.Sites) > 0 {
+		where = "zone " + strings.Join(f.Sites, " or ")
+	}
+	switch {
+	case nodes == 0:
+		return nil
+	case largest == 0 && len(reasons) > 0:
+		return notAllowed(f, where, reasons)
+	case largest == 0:
+		hint := ""
+		if f.Web != nil && f.Network == "" {
+			hint = " (with the network host, a web server shares that of its node, where others can reach it)"
+		}
+		return fmt.Errorf("%w: function %s needs %s: no node of %s offers that, so it was not deployed%s",
+			api.ErrInvalid, f.Name, needs, where, hint)
+	case needs != "":
+		needs = " with " + needs
+	}
+	if len(f.Sites) > 0 {
+		needs += " in " + where
+	}
+	return fmt.Errorf("%w: function %s needs %d MB: the largest node%s has %d MB, so it was not deployed",
+		api.ErrInvalid, f.Name, f.MemoryMB, needs, largest)
+}
+
+// unknownZones returns a warning for each of the names that the coordinators do not list. That is no error: a zone may
+// be added later, and the coordinators forget one that is silent for long.
+func (z zones) unknownZones(ctx context.Context, names []string) (warnings []string) {
+	if len(names) == 0 {
+		return nil
+	}
+	known := z.all(ctx)
+	if known.Err != nil {
+		return nil
+	}
+	for _, name := range names {
+		if !slices.Contains(known.Names, name) {
+			warnings = append(warnings, fmt.Sprintf("there is no zone %s now; the zones are %s", name,
+				strings.Join(known.Names, ", ")))
+		}
+	}
+	return warnings
+}
+
+// checkUnused fails if a server in service has the model of f. Discovery would deploy it again at once.
+func (z zones) checkUnused(ctx context.Context, f *api.Function) error {
+	live, err := z.admin.LiveModels(ctx, z.own, true)
+	if err == nil && live.Tenant == f.Tenant && live.Find(f.Model) != nil {
+		return fmt.Errorf("%w: function %s is the model %q, which a server in service has: remove it there first",
+			api.ErrExists, f.Name, f.Model)
+	}
+	return err
+}
