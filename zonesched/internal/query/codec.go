@@ -64,6 +64,14 @@ func (Name) decode(text string) (n Name, _ error) {
 	return n, nil
 }
 
+// Sequence is the codec of a sequence number. Empty text means 0.
+type Sequence struct{}
+
+func (Sequence) encode(n uint64) (string, error) { return strconv.FormatUint(n, 10), nil }
+func (Sequence) decode(text string) (uint64, error) {
+	return strconv.ParseUint(cmp.Or(text, "0"), 10, 64)
+}
+
 // Page selects entries from a sequence number on. It is its own codec: "SEQUENCE[ TENANT]".
 type Page struct {
 	Since  uint64
@@ -76,6 +84,6 @@ func (Page) encode(p Page) (string, error) {
 
 func (Page) decode(text string) (Page, error) {
 	number, tenant, _ := strings.Cut(text, " ")
-	since, err := strconv.ParseUint(cmp.Or(number, "0"), 10, 64)
+	since, err := strconv.ParseUint(number, 10, 64)
 	return Page{since, tenant}, err
 }
