@@ -146,7 +146,8 @@ func (a *accounts) change(r *http.Request, c gateway.Caller, change func(*api.Ac
 	})
 }
 
-func (a *accounts) write(ctx context.Context, c gateway.Caller, tenant string, change func(*api.Resource) error) (any, error) {
+func (a *accounts) write(ctx context.Context, c gateway.Caller, tenant string,
+	change func(*api.Resource) error) (any, error) {
 	stored, err := a.store.ChangeAccess(ctx, api.KindAccount, tenant, tenant, c.RequestID, func(r *api.Resource) error {
 		if err := change(r); err != nil {
 			return err

@@ -180,7 +180,8 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 		d.Arch = before.Needs.Arch
 	}
 	if d.TimeoutMs > gateway.MaxDeadlineMs || d.ObjectiveDeadlineMs > gateway.MaxDeadlineMs {
-		return nil, fmt.Errorf("%w: timeout_ms and objective_deadline_ms: want at most %d", api.ErrInvalid, gateway.MaxDeadlineMs)
+		return nil, fmt.Errorf("%w: timeout_ms and objective_deadline_ms: want at most %d", api.ErrInvalid,
+			gateway.MaxDeadlineMs)
 	}
 	f := d.function(r.tenant, r.PathValue("name"), size)
 	if setting.DropUnfit(&f, &unknown); f.SingleServer && len(f.Sites) == 0 {

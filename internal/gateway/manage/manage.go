@@ -1,6 +1,6 @@
 // Package manage serves the routes that manage a cluster: functions, schedules, sources, secrets, tenants and views of
-// zones. It adds them to a gateway, which authenticates and admits their requests. No call passes through it. Changes go
-// to the coordinators' catalog, and queries to the zones' leaders. All of it is safe for concurrent use.
+// zones. It adds them to a gateway, which authenticates and admits their requests. No call passes through it. Changes
+// go to the coordinators' catalog, and queries to the zones' leaders. All of it is safe for concurrent use.
 package manage
 
 import (

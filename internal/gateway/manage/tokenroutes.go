@@ -144,7 +144,8 @@ func (s *tokenRoutes) list(r *http.Request, _ gateway.Caller) (any, error) {
 	page, now, last := tokenPage{Tokens: []client.Token{}}, time.Now(), ""
 	for _, t := range s.store.Resources(api.KindToken, tenant) {
 		position := t.Tenant + "/" + t.Name // in the order of the list
-		if position <= after || name != "" && t.Token.Label != name || !all && gateway.TokenState(t.Token, now) != gateway.TokenActive {
+		active := gateway.TokenState(t.Token, now) == gateway.TokenActive
+		if position <= after || name != "" && t.Token.Label != name || !all && !active {
 			continue
 		}
 		if len(page.Tokens) == limit {
