@@ -12,19 +12,21 @@ import (
 
 // Codec is the encoding of an argument, which is part of the protocol. New queries use JSON.
 type Codec[A any] interface {
-	encode(A) (string, error)
-	decode(string) (A, error)
+	Encode(A) (string, error)
+	Decode(string) (A, error)
 }
 
 // JSON is the codec for JSON.
 type JSON[A any] struct{}
 
-func (JSON[A]) encode(arg A) (string, error) {
+// Encode implements Codec.
+func (JSON[A]) Encode(arg A) (string, error) {
 	b, err := json.Marshal(&arg)
 	return string(b), err
 }
 
-func (JSON[A]) decode(text string) (arg A, err error) {
+// Decode implements Codec.
+func (JSON[A]) Decode(text string) (arg A, err error) {
 	err = json.Unmarshal([]byte(text), &arg)
 	return arg, err
 }
@@ -32,12 +34,14 @@ func (JSON[A]) decode(text string) (arg A, err error) {
 // Message is the codec of messages: see wire.Encode.
 type Message[A any] struct{}
 
-func (Message[A]) encode(arg A) (string, error) {
+// Encode implements Codec.
+func (Message[A]) Encode(arg A) (string, error) {
 	b, err := wire.Encode(&arg)
 	return string(b), err
 }
 
-func (Message[A]) decode(text string) (arg A, err error) {
+// Decode implements Codec.
+func (Message[A]) Decode(text string) (arg A, err error) {
 	err = wire.Decode([]byte(text), &arg)
 	return arg, err
 }
@@ -45,21 +49,29 @@ func (Message[A]) decode(text string) (arg A, err error) {
 // Text passes a string unchanged.
 type Text struct{}
 
-func (Text) encode(arg string) (string, error)  { return arg, nil }
-func (Text) decode(text string) (string, error) { return text, nil }
+// Encode implements Codec.
+func (Text) Encode(arg string) (string, error) { return arg, nil }
+
+// Decode implements Codec.
+func (Text) Decode(text string) (string, error) { return text, nil }
 
 // None is the argument of a query that has none, and its codec.
 type None struct{}
 
-func (None) encode(None) (string, error) { return "", nil }
-func (None) decode(string) (None, error) { return None{}, nil }
+// Encode implements Codec.
+func (None) Encode(None) (string, error) { return "", nil }
+
+// Decode implements Codec.
+func (None) Decode(string) (None, error) { return None{}, nil }
 
 // Name identifies a tenant's resource. It is its own codec: "TENANT/NAME".
 type Name struct{ Tenant, Name string }
 
-func (Name) encode(n Name) (string, error) { return n.Tenant + "/" + n.Name, nil }
+// Encode implements Codec.
+func (Name) Encode(n Name) (string, error) { return n.Tenant + "/" + n.Name, nil }
 
-func (Name) decode(text string) (n Name, _ error) {
+// Decode implements Codec.
+func (Name) Decode(text string) (n Name, _ error) {
 	n.Tenant, n.Name, _ = strings.Cut(text, "/")
 	return n, nil
 }
@@ -67,8 +79,11 @@ func (Name) decode(text string) (n Name, _ error) {
 // Sequence is the codec of a sequence number. Empty text means 0.
 type Sequence struct{}
 
-func (Sequence) encode(n uint64) (string, error) { return strconv.FormatUint(n, 10), nil }
-func (Sequence) decode(text string) (uint64, error) {
+// Encode implements Codec.
+func (Sequence) Encode(n uint64) (string, error) { return strconv.FormatUint(n, 10), nil }
+
+// Decode implements Codec.
+func (Sequence) Decode(text string) (uint64, error) {
 	return strconv.ParseUint(cmp.Or(text, "0"), 10, 64)
 }
 
@@ -78,11 +93,13 @@ type Page struct {
 	Tenant string // empty for all
 }
 
-func (Page) encode(p Page) (string, error) {
+// Encode implements Codec.
+func (Page) Encode(p Page) (string, error) {
 	return strings.TrimSpace(fmt.Sprint(p.Since, " ", p.Tenant)), nil
 }
 
-func (Page) decode(text string) (Page, error) {
+// Decode implements Codec.
+func (Page) Decode(text string) (Page, error) {
 	number, tenant, _ := strings.Cut(text, " ")
 	since, err := strconv.ParseUint(number, 10, 64)
 	return Page{since, tenant}, err
