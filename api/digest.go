@@ -73,6 +73,8 @@ type Digest struct {
 	Site   string `msgpack:"st,omitempty" json:"site,omitempty"` // empty for the hub
 	Epoch  Epoch  `msgpack:"e" json:"epoch"`
 	Seq    uint64 `msgpack:"s" json:"seq"`
+	// SiteRole is that of Site.
+	SiteRole SiteRole `msgpack:"sro,omitempty" json:"site_role,omitempty"`
 	// Slots is how many calls can run at once, Busy how many are running. Queued calls wait because no slot was free,
 	// Delayed ones wait for a better node although a slot was free.
 	Slots   int         `msgpack:"sl" json:"slots"`
@@ -129,6 +131,7 @@ func (d *Digest) Validate() error {
 	v.Require(d.Tier <= TierEdge, "tier %d", d.Tier)
 	v.Require(len(d.Region) <= MaxNameLen, "region of %d bytes: want at most %d", len(d.Region), MaxNameLen)
 	v.Require(len(d.Site) <= MaxNameLen, "site of %d bytes: want at most %d", len(d.Site), MaxNameLen)
+	v.Require(len(d.SiteRole) <= MaxNameLen, "site role of %d bytes: want at most %d", len(d.SiteRole), MaxNameLen)
 	v.Require(len(d.Policy) <= MaxNameLen && len(d.Mode) <= MaxNameLen,
 		"policy and mode of %d and %d bytes: want at most %d", len(d.Policy), len(d.Mode), MaxNameLen)
 	for _, n := range [...]int{d.Slots, d.Busy, d.Queued, d.Delayed, d.Copying} {

@@ -10,6 +10,26 @@ import (
 // HubName is the name of the hub where a site name is expected. No site may have it.
 const HubName = "hub"
 
+// SiteRole is the part that a site or the hub has in a cluster of regions. It is empty for an edge site, and for a hub
+// that runs functions.
+type SiteRole string
+
+const (
+	// SiteRegion is a trusted site. It has the hub's keys, and exchanges calls with all other sites.
+	SiteRegion SiteRole = "region"
+	// SiteControl is a hub that is only the control plane of regions. It has no nodes.
+	SiteControl SiteRole = "control"
+)
+
+// Check reports whether a site, or with "" the hub, can have the role.
+func (r SiteRole) Check(site string) error {
+	if r == "" || r == SiteRegion && site != "" || r == SiteControl && site == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: site_role %q: want %s at a site, %s at the hub, or none", ErrInvalid, clip(string(r)),
+		SiteRegion, SiteControl)
+}
+
 // MaxCopyBytes limits the inputs that are copied to another site. A call with a larger one runs at that input's site.
 // Copies share the results bucket: larger ones would soon evict the results of other callers.
 const MaxCopyBytes = 256 << 20

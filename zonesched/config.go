@@ -17,7 +17,8 @@ type Config struct {
 	Tier   api.Tier `koanf:"-"`
 	Region string   `koanf:"-"`
 	// Site is the site of the zone; empty for the hub.
-	Site string `koanf:"-"`
+	Site     string       `koanf:"-"`
+	SiteRole api.SiteRole `koanf:"-"`
 	// CopiesFor is how long a copy of another site's input can certainly be used.
 	CopiesFor time.Duration `koanf:"-"`
 	// Seed makes random choices repeatable.

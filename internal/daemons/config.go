@@ -178,18 +178,19 @@ func (c HTTPConfig) noLinger() error {
 // ZoneConfig is the configuration of rubato-zone.
 type ZoneConfig struct {
 	// Site is the edge site of this scheduler, which has dedicated NATS and etcd servers and a link to the hub.
-	Site    string               `koanf:"site" doc:"edge site of this scheduler; empty at the hub"`
-	Log     LogConfig            `koanf:"log"`
-	NATS    natsbus.Config       `koanf:"nats"`
-	Near    *nearbus.Hub         `koanf:"-"` // set if all daemons of the cluster share a process
-	Etcd    EtcdConfig           `koanf:"etcd"`
-	Store   StoreConfig          `koanf:"store"`
-	Async   asyncq.Config        `koanf:"async"`
-	Spool   spool.Config         `koanf:"spool"`
-	HTTP    HTTPConfig           `koanf:"http"`
-	Gateway gateway.Config       `koanf:"gateway"`
-	Zone    zoned.Config         `koanf:"zone"`
-	Models  gateway.ModelsConfig `koanf:"models"`
+	Site     string               `koanf:"site" doc:"edge site of this scheduler; empty at the hub"`
+	SiteRole api.SiteRole         `koanf:"site_role" doc:"region at a trusted site, control at a hub without nodes"`
+	Log      LogConfig            `koanf:"log"`
+	NATS     natsbus.Config       `koanf:"nats"`
+	Near     *nearbus.Hub         `koanf:"-"` // set if all daemons of the cluster share a process
+	Etcd     EtcdConfig           `koanf:"etcd"`
+	Store    StoreConfig          `koanf:"store"`
+	Async    asyncq.Config        `koanf:"async"`
+	Spool    spool.Config         `koanf:"spool"`
+	HTTP     HTTPConfig           `koanf:"http"`
+	Gateway  gateway.Config       `koanf:"gateway"`
+	Zone     zoned.Config         `koanf:"zone"`
+	Models   gateway.ModelsConfig `koanf:"models"`
 
 	// Brokers are those that sources can consume. They must be equal on all schedulers of the zone.
 	Brokers []broker.Config `koanf:"brokers" doc:"brokers for sources, each {name, kind, addresses, tenants, ...}"`
@@ -218,7 +219,7 @@ func (c *ZoneConfig) Validate() error {
 	var v api.Validator
 	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.Etcd.validate(),
 		c.HTTP.validate(), c.Async.Validate(), c.Zone.Validate(), c.Gateway.Validate(), c.Models.Validate(),
-		c.Spool.Validate(), checkResults(c.Store.Results.TTL, c.Async.Keep))
+		c.Spool.Validate(), checkResults(c.Store.Results.TTL, c.Async.Keep), c.SiteRole.Check(c.Site))
 	v.Require(int64(c.HTTP.MaxConns) > c.Gateway.MaxInFlight, "http.max_conns %d: want more than gateway.max_in_flight "+
 		"(%d), so that a full gateway can still respond", c.HTTP.MaxConns, c.Gateway.MaxInFlight)
 	v.Add(broker.ValidateAll(c.Brokers, c.ownServers()))

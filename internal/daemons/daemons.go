@@ -83,6 +83,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err = checkResults(z.conn.results.TTL(), cfg.Async.Keep); err != nil { // an existing bucket may have another TTL
 		return nil, err
 	}
+	cfg.Zone.Sched.SiteRole = cfg.SiteRole
 	cfg.Zone.Sched.Site, cfg.Zone.Sched.CopiesFor = cfg.Site, cmp.Or(z.conn.results.TTL(), time.Hour)/4
 	deps, err := z.deps(ctx)
 	if err != nil {

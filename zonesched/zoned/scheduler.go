@@ -201,7 +201,8 @@ func (s *scheduler) sendDigest() {
 	s.digestSeq++
 	d := api.Digest{
 		Zone: s.cfg.Zone, Tier: s.cfg.Sched.Tier, Region: s.cfg.Region, Site: s.cfg.Sched.Site,
-		Epoch: s.core.Epoch(), Seq: s.digestSeq,
+		SiteRole: s.cfg.Sched.SiteRole,
+		Epoch:    s.core.Epoch(), Seq: s.digestSeq,
 		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),

@@ -37,6 +37,8 @@ type Config struct {
 	// Site makes this a machine of an edge site, whose servers are not those of the hub. A site has no coordinators.
 	Site string   `koanf:"site" doc:"edge site of this machine; empty at the hub"`
 	Hub  []string `koanf:"hub" doc:"on a site's servers: the hub's servers, as HOST:PORT with their ports.sites"`
+	// SiteRole is written by `rubato init --region`.
+	SiteRole api.SiteRole `koanf:"site_role" doc:"region at a trusted site, control at a hub without nodes"`
 	// Slots and MemoryMB are what the node offers to functions.
 	Slots    int `koanf:"slots" doc:"call slots of the node, 1-4096 (default: the number of cores)"`
 	MemoryMB int `koanf:"memory_mb" doc:"memory for sandboxes, in MB (default: 75 % of the machine's)"`
@@ -170,7 +172,7 @@ func (c *Config) Derive(file string) error {
 	s.HTTP.Listen, s.HTTP.TLS, s.Gateway.TokensFile = at(c.Listen, c.Ports.Gateway), serverTLS, c.file(FileTokens)
 	s.Gateway.DomainTenant, s.Models, s.Zone.SecretsKeyFile = FirstTenant, c.Models, c.file(keyring.File)
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
-	s.Zone.Dir, s.Site = filepath.Join(c.Dir, "scheduler"), c.Site
+	s.Zone.Dir, s.Site, s.SiteRole = filepath.Join(c.Dir, "scheduler"), c.Site, c.SiteRole
 	s.Brokers, s.Servers = c.brokers(), slices.Concat(closed, c.Hub)
 	for _, name := range slices.Sorted(maps.Keys(c.Servers)) { // on a server, Run replaces the URLs of NATS
 		s.Servers = append(s.Servers, at(c.Servers[name], c.Ports.NATS))
@@ -286,6 +288,7 @@ func (c *Config) Validate() error {
 
 // checkSite checks the settings of sites and their hub.
 func (c *Config) checkSite(v *api.Validator) {
+	v.Add(c.SiteRole.Check(c.Site))
 	if c.Site == "" {
 		v.Require(len(c.Hub) == 0, "hub: only a machine with the setting site connects to a hub")
 		return
