@@ -187,7 +187,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	var before, last error // of the last two attempts, without the text that backoff adds
 	gateway, attempts := int(c.gateway.Load())-1, 0
 	pause := &rounds{BackOff: backoff.NewExponentialBackOff()}
-	resp, err := backoff.Retry(ctx, func() (*http.Response, error) {
+	attempt := func() (*http.Response, error) {
 		attempts++
 		gateway++ // a gateway that has rejected it may be stopping, so try the next one
 		resp, err := c.once(ctx, r, gateway)
@@ -198,6 +198,8 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		switch {
 		case err == nil:
 			return resp, nil
+		case attempts == maxAttempts*len(c.base):
+			return nil, backoff.Permanent(err)
 		case !errors.As(err, &e):
 			if !r.idempotent || errors.Is(err, errNoToken) {
 				return nil, backoff.Permanent(err)
@@ -211,7 +213,15 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			return nil, &backoff.RetryAfterError{Duration: e.retry + rand.N(e.retry/4)}
 		}
 		return nil, err
-	}, backoff.WithMaxTries(maxAttempts*uint(len(c.base))), backoff.WithMaxElapsedTime(limit), backoff.WithBackOff(pause))
+	}
+	resp, err := backoff.Retry(ctx, func() (*http.Response, error) {
+		resp, err := attempt()
+		// The limit applies only after the first round, since one gateway may take all that time to reject a request.
+		for attempts < len(c.base) && pause.next && r.mayRetry(ctx, err) {
+			resp, err = attempt()
+		}
+		return resp, err
+	}, backoff.WithMaxElapsedTime(limit), backoff.WithBackOff(pause))
 	switch {
 	case err == nil:
 		return resp, nil
@@ -219,6 +229,12 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		return nil, contextError(ctx, before, last)
 	}
 	return nil, last
+}
+
+// mayRetry reports whether an attempt's error allows another one, and the caller still waits.
+func (r *request) mayRetry(ctx context.Context, err error) bool {
+	expired := ctx.Err() != nil || !r.deadline.IsZero() && time.Now().After(r.deadline)
+	return err != nil && !expired && !errors.As(err, new(*backoff.PermanentError))
 }
 
 // rounds pauses only after all gateways have been tried.
