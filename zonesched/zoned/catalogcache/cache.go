@@ -93,6 +93,8 @@ type Cache struct {
 	held         held
 	heldLog      rate.Sometimes
 	savedChanged chan struct{}
+	// bootstrapped is when the first pull was complete, if the scheduler has started without any copy.
+	bootstrapped atomic.Pointer[time.Time]
 
 	// Owned by follow.
 
@@ -284,6 +286,9 @@ func (c *Cache) pullAll(ctx context.Context) (err error) {
 	}
 	if c.firstPull.IsZero() {
 		c.firstPull = time.Now()
+		if !c.fallback {
+			c.bootstrapped.Store(new(c.firstPull))
+		}
 	}
 	if !c.isLoaded() && (c.fallback || c.copier.count() == 0 || time.Since(c.firstPull) > firstCopiesTimeout) {
 		c.file.markDirty()
@@ -303,7 +308,11 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	defer cancel()
 	var ch wire.CatalogChanges
 	request := &wire.CatalogPull{Since: c.since, Zone: c.cfg.Zone, Reads: catalog.LogVersion}
-	if err := c.deps.Conn.Request(requestCtx, wire.SubjectCatalog, request, &ch); err != nil {
+	err = c.deps.Conn.Request(requestCtx, wire.SubjectCatalog, request, &ch)
+	if err != nil && c.cfg.Site != "" && c.isLoaded() {
+		ch, err = c.pullThroughPeer(ctx, request)
+	}
+	if err != nil {
 		return false, err
 	}
 	if ch.Code != api.CodeOK {

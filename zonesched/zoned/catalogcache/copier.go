@@ -181,6 +181,18 @@ func (c *copier) count() int {
 	return len(c.pending)
 }
 
+// countSince counts the functions that have been pending since a time, or longer.
+func (c *copier) countSince(at time.Time) (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.pending {
+		if !p.since.After(at) {
+			n++
+		}
+	}
+	return n
+}
+
 func (c *copier) isPending(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -39,7 +39,9 @@ func (c *Cache) servePeers(ctx context.Context) {
 	conn, subject := c.deps.Conn, wire.SubjectLeader(c.cfg.Zone, peerKind)
 	unsubscribe, err := conn.Subscribe(messaging.OnRequest(conn, subject, func(q *wire.Query, replyTo string) {
 		c.deps.Tasks.Go(func() {
-			if q.Kind == peerKind && q.Reads >= wire.OldestLogVersion &&
+			if q.Kind == relayKind {
+				c.relay(ctx, q, replyTo)
+			} else if q.Kind == peerKind && q.Reads >= wire.OldestLogVersion &&
 				(c.deps.Leads() || tasks.Sleep(ctx, standbyDelay)) {
 				conn.Send(replyTo, c.page(q.Arg, q.Reads))
 			}

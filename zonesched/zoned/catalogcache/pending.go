@@ -43,6 +43,15 @@ func (c *Cache) Pending() []Pending { return c.copier.list() }
 // PendingCount is len(Pending()), but fast.
 func (c *Cache) PendingCount() int { return c.copier.count() }
 
+// FirstCopies returns how many functions of a new site's first catalog are still pending.
+func (c *Cache) FirstCopies() int {
+	at := c.bootstrapped.Load()
+	if at == nil {
+		return 0
+	}
+	return c.copier.countSince(*at)
+}
+
 // artifactsOf returns the sizes of the artifacts of a function and its published versions, by key.
 func artifactsOf(f *api.Function, p api.Published) map[string]int64 {
 	sizes := map[string]int64{}

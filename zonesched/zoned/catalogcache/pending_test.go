@@ -30,6 +30,7 @@ const (
 // site is a scheduler at an edge site, with a coordinator that sends the test's changes.
 type site struct {
 	*Cache
+	bus        messaging.Bus
 	t          *testing.T
 	objects    *memstore.Store
 	leads, cut atomic.Bool
@@ -52,6 +53,7 @@ func newSite(t *testing.T) *site {
 	dir := t.TempDir() // before the cleanup, which writes the file
 	group, bus, log := tasks.NewGroup(), hub.Connect(), slog.New(slog.NewTextHandler(s, nil))
 	t.Cleanup(func() { group.Close(); _ = bus.Close() })
+	s.bus = bus
 	conn := messaging.NewConn(group.Ctx, bus, log)
 	if _, err := conn.Subscribe(messaging.OnRequest(conn, wire.SubjectCatalog, func(p *wire.CatalogPull, to string) {
 		s.mu.Lock()
@@ -286,5 +288,47 @@ func TestStandbyUsesTheLeadersCopy(t *testing.T) {
 		s.leads.Store(true)
 		s.wait(time.Minute)
 		s.expect("f:1 g:1", 0)
+	})
+}
+
+func TestOnlyTheFirstCatalogHasFirstCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.deploy(s.version("old", 1, large))
+		s.Start()
+		s.wait(2 * firstCopiesTimeout)
+		s.deploy(s.version("new", 1, 2*large))
+		s.expect("", 2)
+		if n := s.FirstCopies(); n != 1 || s.Ready() != nil {
+			t.Errorf("%d first copies, want 1; ready: %v", n, s.Ready())
+		}
+	})
+}
+
+// withoutLink is the bus of a server that reaches only its own site.
+type withoutLink struct{ messaging.Bus }
+
+func (b withoutLink) Request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+	if subject == wire.SubjectCatalog {
+		return nil, messaging.ErrNoResponders
+	}
+	return b.Bus.Request(ctx, subject, data)
+}
+
+func TestSchedulerWithoutALinkFollowsThroughAPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s := newSite(t)
+		s.Start()
+		s.deploy(s.version("f", 1, small))
+		cfg, deps := s.cfg, s.deps
+		cfg.Dir, deps.Conn = dir, messaging.NewConn(deps.Tasks.Ctx, withoutLink{s.bus}, deps.Log)
+		cutOff := New(cfg, deps)
+		cutOff.Start()
+		<-cutOff.Loaded()
+		s.deploy(s.version("f", 2, small))
+		if f, _ := cutOff.Function("t/f"); f.Version != 2 {
+			t.Errorf("it has version %d, want 2", f.Version)
+		}
 	})
 }
