@@ -15,7 +15,7 @@ const HubName = "hub"
 type SiteRole string
 
 const (
-	// SiteRegion is a trusted site. It has the hub's keys, and exchanges calls with all other sites.
+	// SiteRegion is a trusted site. It has the hub's keys, and exchanges calls with other regions.
 	SiteRegion SiteRole = "region"
 	// SiteControl is a hub that is only the control plane of regions. It has no nodes.
 	SiteControl SiteRole = "control"

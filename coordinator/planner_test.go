@@ -292,9 +292,8 @@ func TestSitesShareWithTheHub(t *testing.T) {
 		for _, s := range table {
 			to[s.From] = append(to[s.From], strings.TrimPrefix(s.Class+" ", "* ")+s.To)
 		}
-		want := map[string][]string{"farm": {"hub"}, "hub": {"farm", "inputs shop"}, "shop": {"hub"}, "till": {"shop"}}
-		if busy > 0 {
-			want["shop"], want["till"] = []string{"hub", "till"}, []string{"hub"}
+		want := map[string][]string{
+			"farm": {"hub"}, "hub": {"farm", "inputs shop"}, "shop": {"hub", "till"}, "till": {"hub", "shop"},
 		}
 		if fmt.Sprint(to) != fmt.Sprint(want) {
 			t.Errorf("with %d busy slots: %v, want %v", busy, to, want)

@@ -52,7 +52,11 @@ func requested(zones []*zone, turn int) []api.Share {
 	}
 	for i, z := range zones {
 		for k := 0; z.digest.Probing && k < len(zones); k++ {
-			if to := zones[(i+turn+k)%len(zones)]; !z.hasMeasured(to) && add(z, to.name, standingShare) {
+			to := zones[(i+turn+k)%len(zones)]
+			if z.inRegion() && !z.beside(to) { // it never probes these
+				continue
+			}
+			if !z.hasMeasured(to) && add(z, to.name, standingShare) {
 				break
 			}
 		}

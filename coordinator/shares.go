@@ -122,16 +122,25 @@ type flow struct {
 	left int64 // headroom that the plan has not used yet
 }
 
-// reaches reports whether z can send calls to another zone. Edge sites have a link to the hub, but not to each other.
+// reaches reports whether z can send calls to another zone. Sites reach the hub, and regions also each other.
 func (z *zone) reaches(o *zone) bool {
-	return z != o && (z.digest.Site == "" || o.digest.Site == "" || z.digest.Site == o.digest.Site)
+	return z != o && (z.digest.Site == "" || o.digest.Site == "" || z.sameSite(o) || z.inRegion() && o.inRegion())
 }
+
+func (z *zone) inRegion() bool { return z.digest.SiteRole == api.SiteRegion }
+
+// beside reports whether o is another zone of z's site. Zones of the hub may be anywhere.
+func (z *zone) beside(o *zone) bool { return z != o && z.digest.Site != "" && z.sameSite(o) }
+
+// reachesBeyond reports whether z reaches a zone that is not beside it.
+func (z *zone) reachesBeyond(o *zone) bool { return z.reaches(o) && !z.beside(o) }
 
 // plan makes the table of shares. zones are in order of name.
 //   - A zone above the limit gets shares for the part above it, towards zones with headroom, in proportion to their
 //     headroom. All senders together fill at most the headroom of a receiver: if each planned alone, all would flood
 //     the emptiest zone. If there is less headroom than excess, all senders get the same part of what they need.
 //   - Every other zone gets a small standing share for sudden load, see partners.
+//   - A zone of a site fills the other zones of that site first, and has a second standing share to one of them.
 //   - Zones get the shares that they request, see requested.
 //   - If a zone cannot reach some kind of node, it gets a standing share to a zone that has it.
 //   - A zone of the hub gets a standing share to each site, for calls with inputs there.
@@ -151,8 +160,8 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 	}
 	var table []api.Share
 	targets := min(MaxTargets, max(1, api.MaxShares/max(senders, 1)))
-	sends := make([]bool, len(zones)) // zones that have shares by their excess
-	for i, z := range zones {
+	sends := map[*zone]bool{} // zones that have shares by their excess
+	for _, z := range zones {
 		r := headroom(&z.digest, most)
 		if r >= 0 || len(table)+targets > api.MaxShares {
 			continue
@@ -162,17 +171,11 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 			want = mulDiv(want, spare, excess)
 		}
 		rows := spread(z, want, with, targets)
-		table, sends[i] = append(table, rows...), len(rows) > 0
+		table, sends[z] = append(table, rows...), len(rows) > 0
 	}
+	calm := slices.DeleteFunc(slices.Clone(zones), func(z *zone) bool { return sends[z] })
 	partners := newPartners(zones, most)
-	for i, z := range zones {
-		if sends[i] || len(table) == api.MaxShares {
-			continue
-		}
-		if to := partners.take(z); to != nil {
-			table = append(table, api.Share{Class: api.AllClasses, From: z.name, To: to.name, Permille: standingShare})
-		}
-	}
+	table = addRequests(table, partners.standing(calm, (*zone).reachesBeyond))
 	table = addRequests(table, requests)
 	for _, s := range missing(table, zones) {
 		if len(table) < api.MaxShares {
@@ -180,6 +183,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 			fit(table, s.From)
 		}
 	}
+	table = addRequests(table, partners.standing(calm, (*zone).beside)) // last, since the table may be full
 	slices.SortFunc(table, api.Share.Compare)
 	return table
 }
@@ -206,13 +210,24 @@ func newPartners(zones []*zone, limit int64) (all partners) {
 	return all
 }
 
-// take returns the zone for the standing share of from, or nil. It is the first one that from reaches, or another one
+// standing returns a standing share for each sender, if some partner suits it.
+func (all partners) standing(senders []*zone, suits func(from, to *zone) bool) (rows []api.Share) {
+	for _, z := range senders {
+		to := all.take(z, suits)
+		if to != nil {
+			rows = append(rows, api.Share{Class: api.AllClasses, From: z.name, To: to.name, Permille: standingShare})
+		}
+	}
+	return rows
+}
+
+// take returns the zone for a standing share, or nil. It is the first one that suits the sender, or another one
 // of that tier with more slots for each of its senders. If all shares went to one zone, each would get little of its
 // headroom.
-func (all partners) take(from *zone) *zone {
+func (all partners) take(from *zone, suits func(from, to *zone) bool) *zone {
 	var best *partner
 	for i := range all {
-		if p := &all[i]; from.reaches(p.zone) && (best == nil || p.relieves(best)) {
+		if p := &all[i]; suits(from, p.zone) && (best == nil || p.relieves(best)) {
 			best = p
 		}
 	}
@@ -338,29 +353,30 @@ func spread(z *zone, want int64, with []flow, targets int) []api.Share {
 	slices.SortFunc(with, func(a, b flow) int {
 		return cmp.Or(cmp.Compare(b.left, a.left), strings.Compare(a.name, b.name))
 	})
-	var to []*flow
-	var sum int64
-	for i := range with {
-		if t := &with[i]; len(to) < targets && z.reaches(t.zone) {
-			to, sum = append(to, t), sum+t.left
-		}
-	}
-	if sum == 0 {
-		return nil
-	}
 	// A share is a part of what the zone can do itself. As a part of its whole queue, the share of a zone that is far
 	// behind would be too small to matter.
 	total := pressureDen * max(min(load(&z.digest), int64(z.digest.Slots)), 1)
-	want = min(want, sum, total)
+	want = min(want, total)
 	var rows []api.Share
-	for i := range to {
-		part := mulDiv(want, to[i].left, sum)
-		permille := int(mulDiv(part, api.MaxPermille, total))
-		if permille == 0 {
-			continue
+	for _, suits := range []func(*zone) bool{z.beside, z.reachesBeyond} {
+		var to []*flow
+		var sum int64
+		for i := range with {
+			if t := &with[i]; len(rows)+len(to) < targets && t.left > 0 && suits(t.zone) {
+				to, sum = append(to, t), sum+t.left
+			}
 		}
-		to[i].left -= part
-		rows = append(rows, api.Share{Class: api.AllClasses, From: z.name, To: to[i].name, Permille: permille})
+		given := min(want, sum)
+		want -= given
+		for _, t := range to {
+			part := mulDiv(given, t.left, sum)
+			permille := int(mulDiv(part, api.MaxPermille, total))
+			if permille == 0 {
+				continue
+			}
+			t.left -= part
+			rows = append(rows, api.Share{Class: api.AllClasses, From: z.name, To: t.name, Permille: permille})
+		}
 	}
 	slices.SortFunc(rows, api.Share.Compare)
 	return rows

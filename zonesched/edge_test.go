@@ -203,3 +203,12 @@ func TestComparingZonesAtTheEdgeAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+func TestNoCallLeavesARegionForSpeed(t *testing.T) {
+	for role, leaves := range map[api.SiteRole]bool{"": true, api.SiteRegion: false} {
+		w := newTwoZones(t, 0.2, func(c *Config) { c.Site, c.SiteRole = "eu", role })
+		if faster, probes := w.calls(300, 600); (faster+probes > 0) != leaves {
+			t.Errorf("role %q: %d calls left for speed, and %d as probes", role, faster, probes)
+		}
+	}
+}

@@ -96,11 +96,18 @@ func (pe *peers) usedForSpeed(now time.Time, c *call, g *grantIn) {
 	c.fn.addRemote(g.from).probes, pe.longCallAt = 0, now
 }
 
+// leavesRegion reports whether a zone is outside this one's region. No call goes there for speed: one that can start
+// here must not fail with another region.
+func (pe *peers) leavesRegion(g *grantIn) bool {
+	return pe.cfg.SiteRole == api.SiteRegion && g.site != pe.cfg.Site
+}
+
 // fasterZones yields the zones that the call's function has measured as faster, and at the edge those that others have.
 func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
 	return func(yield func(*grantIn) bool) {
 		for i := range c.fn.remotes.zones {
-			if r := &c.fn.remotes.zones[i]; r.ratio(now) < 1 && !yield(pe.grants[r.zone]) {
+			r := &c.fn.remotes.zones[i]
+			if r.ratio(now) < 1 && !pe.leavesRegion(pe.grants[r.zone]) && !yield(pe.grants[r.zone]) {
 				return
 			}
 		}
@@ -108,7 +115,7 @@ func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
 			return
 		}
 		for _, g := range pe.byName {
-			if g.speed.ratio(now) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !yield(g) {
+			if g.speed.ratio(now) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !pe.leavesRegion(g) && !yield(g) {
 				return
 			}
 		}
@@ -200,7 +207,7 @@ func (pe *peers) dueForProbe(now time.Time, c *call, hereMs float64) (due *grant
 			at = r.sentAt.Add(min(minProbeInterval<<min(r.probes/2, 8), maxProbeInterval))
 		}
 		if !now.Before(at) && (due == nil || at.Before(dueAt)) && hereMs >= probeLinks*g.link.RTTMs(now) &&
-			g.load <= maxRemoteLoad && pe.granted(now, c, g) {
+			g.load <= maxRemoteLoad && !pe.leavesRegion(g) && pe.granted(now, c, g) {
 			due, dueAt = g, at
 		}
 	}

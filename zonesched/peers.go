@@ -35,6 +35,7 @@ type peers struct {
 type grantIn struct {
 	from    string
 	site    string
+	role    api.SiteRole
 	id      uint64
 	epoch   api.Epoch
 	left    int
@@ -97,7 +98,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
 	}
-	in.id, in.epoch, in.left, in.site = g.ID, g.Epoch, g.Slots, g.Site
+	in.id, in.epoch, in.left, in.site, in.role = g.ID, g.Epoch, g.Slots, g.Site, g.SiteRole
 	in.expires, in.inputsOnly, in.price = expires, g.InputsOnly, 0
 	if in.priced = g.Price != nil && *g.Price >= 0 && *g.Price <= api.MaxPrice; in.priced {
 		in.price = *g.Price

@@ -147,18 +147,19 @@ func responseLoad(bytes int64) link.Load {
 	return link.Load{Inline: headerBytes + bytes}
 }
 
-// reachable reports whether a call may go to a zone. Sites have no link to each other, only to the hub. And the other
-// zone must be able to copy what the call needs.
+// reachable reports whether a call may go to a zone. Sites reach only the hub, and regions also each other. And the
+// other zone must be able to copy what the call needs.
 func (pe *peers) reachable(g *grantIn, inv *api.Invocation) bool {
 	if g.site == pe.cfg.Site {
 		return true
 	}
-	if g.site != "" && pe.cfg.Site != "" {
+	regions := g.role == api.SiteRegion && pe.cfg.SiteRole == api.SiteRegion
+	if g.site != "" && pe.cfg.Site != "" && !regions {
 		return false
 	}
-	there := cmp.Or(g.site, api.HubName)
+	there, readsAllSites := cmp.Or(g.site, api.HubName), g.site == "" || g.role == api.SiteRegion
 	return !slices.ContainsFunc(inv.Inputs, func(o api.Object) bool {
 		place := o.Place()
-		return place != there && (o.Bytes > api.MaxCopyBytes || place != "" && g.site != "")
+		return place != there && (o.Bytes > api.MaxCopyBytes || place != "" && !readsAllSites)
 	})
 }
