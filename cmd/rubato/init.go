@@ -26,6 +26,7 @@ type initOptions struct {
 	out            string
 	days           int
 	servers, hosts []string
+	regions        []string
 	pools          setup.Pools
 	site           string
 	domain         string
@@ -103,6 +104,10 @@ Each machine runs a node, and the first three of a zone also a scheduler. NAME:s
 NAME:node only runs functions, and gets no token and no credentials but its node's: use it for untrusted code.
 It runs NATS and etcd only if --servers names it.
 
+With --region, the other machines form a hub that is only the control plane: put one into each of three regions.
+Each region has its own NATS and etcd, on its first machine or its first three, and its calls wait for no other.
+See docs/guides/regions.md.
+
 With --domain fn.example.com, each function gets a host name such as shop.fn.example.com, which the gateway
 certificates cover. Point the DNS record *.fn.example.com at the gateways. Browsers trust the cluster's CA
 only after you import it. To use certificates from a public CA, set scheduler.gateway.certificates.
@@ -126,6 +131,7 @@ Keep the "admin" directory private: anyone who has it can add machines and decry
 		"the one, three or five machines that run NATS, etcd and a coordinator; cannot be changed later")
 	f.StringSliceVar(&o.hosts, "host", nil,
 		"additional host names at which callers and edge sites reach the machines, such as a load balancer")
+	o.regionFlag(cmd, "; repeatable")
 	o.domainFlag(cmd)
 	o.untrusted.addFlags(cmd)
 	cmd.AddCommand(newInitAdd(o), newInitMove(o), newInitRenew(o), newInitKubernetes(o))
@@ -146,6 +152,8 @@ With --site, the machines belong to an edge site, which keeps working when disco
 first machine of a new site runs its NATS and etcd servers, or the first three if there are that many. Adding
 the first site sets ports.sites on the hub's servers: copy their files again and restart them.
 
+With --region, they belong to a new or existing region. Unlike an edge site, it gets all keys of the cluster.
+
 With --host, the gateways of the site, or otherwise of the hub, get additional host names, and existing
 machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".
 
@@ -163,6 +171,7 @@ Sites that you add later get no token file, and accept only the tokens of "rubat
 	cmd.Flags().StringVar(&o.pools.Gateways, "gateway-pool", "", "zone to create a pool of interchangeable gateways for")
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with dedicated NATS and etcd servers")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
+	o.regionFlag(cmd, "")
 	o.domainFlag(cmd)
 	o.secretsFlag(cmd)
 	o.untrusted.addFlags(cmd)
@@ -271,7 +280,7 @@ func (o *initOptions) create(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	if len(a) == 0 {
+	if len(a) == 0 && len(o.regions) == 0 {
 		if a, err = promptMachines(cmd); err != nil {
 			return err
 		}
@@ -280,7 +289,7 @@ func (o *initOptions) create(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := setup.NewPlan(machines, o.servers, o.names())
+	plan, err := o.newPlan(machines)
 	if err != nil {
 		return asUsage(err)
 	}
@@ -307,6 +316,11 @@ func (o *initOptions) use(cmd *cobra.Command) error {
 
 // useSite says how to use the site of --site.
 func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
+	if slices.Contains(c.Plan.Regions, o.site) {
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "Use the region from this machine:\n  . %s\n",
+			filepath.Join(o.out, c.Plan.ClientOf(o.site)))
+		return err
+	}
 	urls, err := c.Gateways(o.site)
 	if err != nil {
 		return err
@@ -325,7 +339,7 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	if len(a) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 && untrusted == nil {
+	if len(a)+len(o.regions) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 && untrusted == nil {
 		return usage("nothing to add: specify a machine such as d=10.0.0.4, --pool ZONE, --host NAME or --domain " +
 			"DOMAIN")
 	}
@@ -334,6 +348,10 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 		return err
 	}
 	c, err := o.open()
+	if err != nil {
+		return err
+	}
+	machines, err = o.takeRegion(c, machines)
 	if err != nil {
 		return err
 	}

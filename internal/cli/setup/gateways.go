@@ -43,7 +43,9 @@ func (c *Cluster) Gateways(place string) (urls []string, err error) {
 	}
 	var named []string
 	for _, host := range c.Plan.hostsOf(place) {
-		if !isWildcard(host) {
+		// A name of all regions may lead to another one, which lacks this one's objects and results.
+		ofAll := c.Plan.roleOf(place) == api.SiteRegion && slices.Contains(c.Plan.Hosts, host)
+		if !isWildcard(host) && !ofAll {
 			named = append(named, at(host, cmp.Or(edited[host], first, defaultPort)))
 		}
 	}

@@ -35,14 +35,14 @@ func (c *Cluster) ensureHubKey() error {
 	return key.Write(HubKeyFile(c.Dir))
 }
 
-// placeHubKey writes the hub key to the directory of a coordinator or of a scheduler of the hub, and removes it from
-// any other.
+// placeHubKey writes the hub key to the directory of a coordinator or of a scheduler of the hub or a region, and
+// removes it from any other.
 func (c *Cluster) placeHubKey(name string) error {
 	key, err := keyring.ReadHub(HubKeyFile(c.Dir))
 	if err != nil {
 		return err
 	}
-	if c.Plan.place(name) == "" && (c.schedules(name) || slices.Contains(c.Plan.Servers, name)) {
+	if c.Plan.trusts(c.Plan.place(name)) && (c.schedules(name) || slices.Contains(c.Plan.Servers, name)) {
 		if key.Empty() { // until Renew
 			return nil
 		}

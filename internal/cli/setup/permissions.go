@@ -86,6 +86,15 @@ func schedulerPermissions(site, zone, user string) *permissions {
 	return r
 }
 
+// of adds what a scheduler or a link needs for the role of its site. Like the hub, a region reads the buckets of all
+// sites, so that a new region needs no new permissions at the others.
+func (r *permissions) of(role api.SiteRole) *permissions {
+	if role == api.SiteRegion {
+		r.publish = append(r.publish, streamAccess("*", "*")...)
+	}
+	return r
+}
+
 // streamAccess returns the subjects needed to read a stream in another JetStream domain.
 func streamAccess(domain, stream string) []string {
 	prefix := "$JS." + domain + ".API."

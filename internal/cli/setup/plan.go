@@ -25,6 +25,9 @@ type Plan struct {
 	Sites    map[string][]string `yaml:"sites,omitempty"`
 	Zones    map[string]Zone     `yaml:"zones"`
 	Machines map[string]Machine  `yaml:"machines"`
+	// Regions are the trusted ones of the Sites. Control means that the hub is only their control plane.
+	Regions []string `yaml:"regions,omitempty,flow"`
+	Control bool     `yaml:"control_plane,omitempty"`
 	// Hosts are extra names in the certificates of the hub's gateways and servers, for example that of a load balancer.
 	// SiteHosts has those of each edge site. See also Wildcard.
 	Hosts     []string            `yaml:"hosts,omitempty"`
@@ -97,7 +100,11 @@ func ParseMachine(s string) (Named, error) {
 // NewPlan makes the plan of a new cluster. Of three machines or more, the first three are servers, unless servers names
 // others. A zone with "edge" in its name is an edge zone.
 func NewPlan(machines []Named, servers, hosts []string) (*Plan, error) {
-	p := &Plan{Zones: map[string]Zone{}, Machines: map[string]Machine{}, Servers: servers}
+	return newPlan(false, machines, servers, hosts)
+}
+
+func newPlan(control bool, machines []Named, servers, hosts []string) (*Plan, error) {
+	p := &Plan{Control: control, Zones: map[string]Zone{}, Machines: map[string]Machine{}, Servers: servers}
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}
@@ -140,6 +147,10 @@ func (p *Plan) Add(place string, machines []Named) error {
 	for _, m := range machines {
 		if _, ok := p.Machines[m.Name]; ok {
 			return fmt.Errorf("%w: duplicate machine name %q", api.ErrInvalid, m.Name)
+		}
+		m, err := p.atControlPlane(place, m)
+		if err != nil {
+			return err
 		}
 		zone := cmp.Or(m.Zone, place, defaultZone)
 		if err := p.zone(zone, place); err != nil {
@@ -190,7 +201,7 @@ func (p *Plan) newSite(place string, machines []Named) error {
 		p.Sites = map[string][]string{}
 	}
 	p.Sites[place] = firstServers(machines)
-	if p.CatalogTokens || p.Untrusted != nil {
+	if !p.trusts(place) && (p.CatalogTokens || p.Untrusted != nil) {
 		p.TokenlessSites = append(p.TokenlessSites, place)
 	}
 	return nil
@@ -230,7 +241,7 @@ func (p *Plan) zone(name, place string) error {
 		return nil
 	}
 	z := Zone{Tier: "core", Region: cmp.Or(place, name), Site: place}
-	if place != "" || strings.Contains(name, "edge") {
+	if !p.trusts(place) || strings.Contains(name, "edge") {
 		z.Tier = "edge"
 	}
 	p.Zones[name] = z

@@ -75,7 +75,8 @@ func (c *Cluster) placeKey(name string) (has bool, err error) {
 		return false, err
 	}
 	path := c.path(name, keyring.File)
-	if site := c.Plan.place(name); c.schedules(name) && (site == "" || slices.Contains(c.Plan.SecretSites, site)) {
+	site := c.Plan.place(name)
+	if c.schedules(name) && (c.Plan.trusts(site) || slices.Contains(c.Plan.SecretSites, site)) {
 		return true, c.write(c.Plan.directory(name), map[string][]byte{keyring.File: ring.Text()})
 	}
 	if err = os.Remove(path); err == nil {

@@ -9,10 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -112,6 +114,9 @@ func Create(dir string, p *Plan, now time.Time, validity time.Duration) (*Cluste
 	}
 	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
 		return nil, err
+	}
+	for _, name := range p.Servers { // for its regions
+		c.hub = append(c.hub, net.JoinHostPort(p.Machines[name].Address, strconv.Itoa(SitesPort)))
 	}
 	if err := c.machines(p.names(), true); err != nil {
 		return nil, err
@@ -335,7 +340,7 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 			user(allinone.FileCoordinator, "coordinators", coordinatorPermissions)
 		} else {
 			user(allinone.FileHub, "site."+place, func(string) *permissions {
-				return sitePermissions(place, c.Plan.zonesOf(place))
+				return sitePermissions(place, c.Plan.zonesOf(place)).of(c.Plan.roleOf(place))
 			})
 		}
 	}
@@ -346,7 +351,7 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 			out[allinone.FileTokens] = c.tokens
 		}
 		user(allinone.FileScheduler, schedulerUser(m.Zone), func(u string) *permissions {
-			return schedulerPermissions(place, m.Zone, u)
+			return schedulerPermissions(place, m.Zone, u).of(c.Plan.roleOf(place))
 		})
 	} else {
 		err = errors.Join(err, c.withdraw(name, allinone.FileTokens), c.withdraw(name, allinone.FileScheduler))
@@ -397,13 +402,16 @@ func (c *Cluster) saveClient(token string) error {
 		}
 		token = c.clientSetting("RUBATO_TOKEN")
 	}
-	urls, err := c.Gateways("")
-	if err != nil {
-		return err
+	files := map[string][]byte{}
+	for _, place := range c.Plan.clientPlaces() {
+		urls, err := c.Gateways(place)
+		if err != nil {
+			return err
+		}
+		files[c.Plan.ClientOf(place)] = fmt.Appendf(nil, "export RUBATO_SERVER=%s\nexport RUBATO_TOKEN=%s\n%s\n",
+			strings.Join(urls, ","), token, ca)
 	}
-	env := fmt.Sprintf("export RUBATO_SERVER=%s\nexport RUBATO_TOKEN=%s\n%s\n",
-		strings.Join(urls, ","), token, ca)
-	return c.write(".", map[string][]byte{Client: []byte(env)})
+	return c.write(".", files)
 }
 
 // exportCA returns the line of client.env with the absolute path of the CA certificate in dir.

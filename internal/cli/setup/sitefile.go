@@ -22,18 +22,19 @@ const fileSite = "site.yaml"
 
 // settings are those of a machine's configuration.
 type settings struct {
-	Name    string            `yaml:"name,omitempty"`
-	Address string            `yaml:"address,omitempty"`
-	Servers map[string]string `yaml:"servers"`
-	Site    string            `yaml:"site,omitempty"`
-	Hub     []string          `yaml:"hub,omitempty,flow"`
-	Zone    string            `yaml:"zone"`
-	Tier    string            `yaml:"tier"`
-	Region  string            `yaml:"region"`
-	Roles   []string          `yaml:"roles,flow"`
-	ByUse   bool              `yaml:"by_use,omitempty"`
-	Listen  string            `yaml:"listen,omitempty"`
-	Ports   struct {
+	Name     string            `yaml:"name,omitempty"`
+	Address  string            `yaml:"address,omitempty"`
+	Servers  map[string]string `yaml:"servers"`
+	Site     string            `yaml:"site,omitempty"`
+	SiteRole api.SiteRole      `yaml:"site_role,omitempty"`
+	Hub      []string          `yaml:"hub,omitempty,flow"`
+	Zone     string            `yaml:"zone"`
+	Tier     string            `yaml:"tier"`
+	Region   string            `yaml:"region"`
+	Roles    []string          `yaml:"roles,flow"`
+	ByUse    bool              `yaml:"by_use,omitempty"`
+	Listen   string            `yaml:"listen,omitempty"`
+	Ports    struct {
 		Sites int `yaml:"sites"`
 	} `yaml:"ports,omitempty"`
 	// Scheduler has only what differs from the defaults.
@@ -51,7 +52,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	m, z := p.Machines[name], p.Zones[p.Machines[name].Zone]
 	s := &settings{
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
-		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name),
+		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name), SiteRole: p.roleOf(z.Site),
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
@@ -65,7 +66,8 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	case !m.Pool:
 		s.Name, s.Address = name, m.Address
 	}
-	if m.Release != "" && slices.Contains(p.Servers, name) { // only a Service exposes it, and sites then need no restart
+	// In Kubernetes only a Service exposes the port, and sites then need no restart.
+	if (m.Release != "" || p.Control) && slices.Contains(p.Servers, name) {
 		s.Ports.Sites = SitesPort
 	}
 	for _, server := range p.serversOf(z.Site) {
