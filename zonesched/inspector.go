@@ -52,6 +52,12 @@ func (in *Inspector) Load() zoneview.Load {
 	return l
 }
 
+// Serves reports whether the zone has a node in service, or another zone that takes its calls.
+func (in *Inspector) Serves(now time.Time) bool {
+	takesCalls := func(g *grantIn) bool { return now.Before(g.forAll) }
+	return in.fleet.totals.slots > 0 || slices.ContainsFunc(in.peers.byName, takesCalls)
+}
+
 // RequestShares adds to a digest which zones this one wants to reach whatever its load: see api.Digest.Pins.
 func (in *Inspector) RequestShares(now time.Time, d *api.Digest) {
 	d.Pins = in.peers.pinnedZones()

@@ -2264,6 +2264,17 @@ paths:
         '200': {description: The gateway can serve calls., content: {text/plain: {schema: {type: string}}}}
         '503': {description: It cannot; the body has the reason., content: {text/plain: {schema: {type: string}}}}
 
+  /servingz:
+    get:
+      operationId: getServing
+      tags: [Health]
+      summary: Health check for load balancers
+      description: Fails like `/readyz`, without a node or a zone to forward to, and during a site's first copy.
+      security: []
+      responses:
+        '200': {description: The gateway should get calls., content: {text/plain: {schema: {type: string}}}}
+        '503': {description: It should not; the body has the reason., content: {text/plain: {schema: {type: string}}}}
+
   /metrics:
     get:
       operationId: getMetrics
@@ -4295,6 +4306,7 @@ components:
         tier: {type: integer, description: '0 core, 1 edge.'}
         region: {type: string}
         site: {type: string, description: Absent for the hub.}
+        site_role: {type: string, description: "`region`, or `control` for the hub of regions."}
         epoch: {$ref: '#/components/schemas/Epoch'}
         seq: {type: integer, format: int64}
         slots: {type: integer}
@@ -4535,6 +4547,7 @@ components:
          zones]
       properties:
         site: {type: string, description: Absent for the hub.}
+        site_role: {type: string, description: "`region`, or `control` for the hub of regions."}
         zone: {type: string}
         scheduler: {type: string}
         leader: {type: string, description: Empty if the zone has none.}

@@ -77,7 +77,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err = z.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
-	remote := newSites(z.conn, cfg.Site, cfg.Store)
+	remote := newSites(z.conn, &cfg)
 	objects := remote.store(z.conn.objects, objectsOf)
 	z.conn.health = health.New(cfg.Zone.Dir, cfg.tlsFiles()...)
 	if err = checkResults(z.conn.results.TTL(), cfg.Async.Keep); err != nil { // an existing bucket may have another TTL
@@ -139,13 +139,13 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	management := manage.Register(gw, manage.Deps{
 		Deployer: resources, Limiter: resources, Controller: resources, Schedules: resources, Sources: resources,
 		Async: resources, RecordAction: resources.RecordAction, Vault: z.Daemon.Vault, DeadLetters: deps.Async.Letters,
-		Report: z.report,
+		Report: z.report, Ledgers: remote.ledgers(), ControlPlane: cfg.SiteRole == api.SiteControl,
 	})
 	deps.Async.Attempted = gw.AsyncAttempted
 	z.Daemon.OnCanceled(gw.ExecutionCanceled)
 	z.Daemon.HandleNested(lambda.Nested(gw))
 	z.Daemon.HandleBatches(gw.Calls.RunBatch)
-	z.handler = split(lambda.Handler(management), ops.Handler(z.reg, z.Ready, z.conn.remark), gw.IsFunctionHost)
+	z.handler = split(lambda.Handler(management), z.stateHandler(), gw.IsFunctionHost)
 	z.limits.Grace = cfg.Zone.DrainTimeout
 	z.Addr = z.ln.Addr().String()
 	return z, nil
@@ -194,7 +194,7 @@ func (z *Zone) deps(ctx context.Context) (zoned.Deps, error) {
 }
 
 // statePaths are the paths of health checks and metrics.
-var statePaths = []string{"/healthz", "/readyz", "/metrics"}
+var statePaths = []string{"/healthz", "/readyz", "/servingz", "/metrics"}
 
 // split serves health and metrics by state, except at the host names of functions, and all else by api. It does not use
 // http.ServeMux, which would redirect "a//b" to "a/b", and that may be another object.

@@ -55,7 +55,7 @@ func TestHostNamesOverTLS(t *testing.T) {
 	}
 	want := func(host string, status int, names string) {
 		t.Helper()
-		for _, path := range []string{"/healthz", "/readyz", "/metrics"} {
+		for _, path := range []string{"/healthz", "/readyz", "/servingz", "/metrics"} {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+z.Addr+path, nil)
 			if err != nil {
 				t.Fatal(err)

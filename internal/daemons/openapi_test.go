@@ -412,7 +412,7 @@ func (c *specClient) models() {
 func (c *specClient) operations() {
 	for _, id := range []string{
 		"getZone", "listTenants", "getModel", "getHealthReport", "getFunctionMetrics", "flush", "getLiveness",
-		"getReadiness", "getMetrics", "listModelServers",
+		"getReadiness", "getServing", "getMetrics", "listModelServers",
 	} {
 		c.do(200, id, "", "")
 	}

@@ -26,7 +26,7 @@ func (z *Zone) report(ctx context.Context) any {
 	defer cancel()
 	r := &report.Report{
 		Site: z.cfg.Site, Zone: z.cfg.Zone.Zone, Scheduler: z.cfg.Zone.Name, Embedded: z.cfg.NATS.InProcess != nil,
-		Streams: z.streams(), Secrets: z.secretsReport(), Errors: map[string]string{},
+		SiteRole: z.cfg.SiteRole, Streams: z.streams(), Secrets: z.secretsReport(), Errors: map[string]string{},
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
 	var versions []api.Function

@@ -23,6 +23,7 @@ import (
 type sites struct {
 	conn *connection
 	own  string
+	role api.SiteRole
 	cfg  StoreConfig // names of the hub's buckets
 
 	mu   sync.Mutex
@@ -39,16 +40,24 @@ type remoteBucket struct {
 	failed time.Time
 }
 
-func newSites(conn *connection, own string, cfg StoreConfig) *sites {
+func newSites(conn *connection, cfg *ZoneConfig) *sites {
 	return &sites{
-		conn: conn, own: cmp.Or(own, api.HubName), cfg: cfg, open: map[string]*remoteBucket{},
-		links: map[string]*pace.Window{},
+		conn: conn, own: cmp.Or(cfg.Site, api.HubName), role: cfg.SiteRole, cfg: cfg.Store,
+		open: map[string]*remoteBucket{}, links: map[string]*pace.Window{},
 	}
 }
 
 // store returns this site's store, joined with those of the other sites.
 func (s *sites) store(own objectstore.Store, of func(*StoreConfig) *jsstore.Config) *sitestore.Store {
 	return sitestore.New(s.own, own, s.at(of))
+}
+
+// ledgers returns the store of a region's bill: that of the hub, which has the usage of all sites. It is nil elsewhere.
+func (s *sites) ledgers() func(context.Context) (objectstore.Store, error) {
+	if s.role != api.SiteRegion {
+		return nil
+	}
+	return func(ctx context.Context) (objectstore.Store, error) { return s.at(objectsOf)(ctx, api.HubName) }
 }
 
 // remoteTimeout limits the wait for another site when its bucket is opened. A failure is cached for remoteBackoff, so
@@ -58,8 +67,8 @@ const (
 	remoteBackoff = time.Second
 )
 
-// at returns a function that opens a bucket of any other site. of chooses the bucket. The hub reads the buckets of all
-// sites, and they only read those of the hub.
+// at returns a function that opens a bucket of any other site. of chooses the bucket. The hub and regions read the
+// buckets of all sites, and edge sites only read those of the hub.
 func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 	return func(ctx context.Context, site string) (objectstore.Store, error) {
 		cfg := s.cfg
@@ -67,7 +76,7 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		case site == api.HubName:
 		case api.CheckName("site", site) != nil:
 			return nil, api.CheckName("site", site)
-		case s.own != api.HubName:
+		case s.own != api.HubName && s.role != api.SiteRegion:
 			return nil, fmt.Errorf("%w: objects of site %s can be used there and at the hub", api.ErrInvalid, site)
 		default:
 			cfg = cfg.at(site)

@@ -116,4 +116,5 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(c.HasCall(ctx, "z", "id"))
 	ok(c.HeldCalls(ctx, "other", api.Epoch{Generation: 1, Revision: 2}))
 	ok(c.ResendResults(ctx, "z"))
+	ok(nil, c.Serving(ctx))
 }

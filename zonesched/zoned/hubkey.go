@@ -16,11 +16,15 @@ type HubKey struct {
 
 func newHubKey(e *env) *HubKey {
 	k := &HubKey{env: e}
-	if e.cfg.Sched.Site == "" { // a zone that has become a site may still have the file
+	if !e.atEdgeSite() { // a zone that has become an edge site may still have the file
 		k.file.Path = e.cfg.HubKeyFile
 	}
 	_, _ = k.file.Reload() // get returns the error
 	return k
+}
+
+func (e *env) atEdgeSite() bool {
+	return e.cfg.Sched.Site != "" && e.cfg.Sched.SiteRole != api.SiteRegion
 }
 
 // follow reads the file at an interval, until the scheduler stops.
@@ -45,7 +49,7 @@ func (k *HubKey) get() (keyring.Hub, error) {
 	switch {
 	case !key.Empty():
 		return key, nil
-	case k.cfg.Sched.Site != "":
+	case k.atEdgeSite():
 		why = fmt.Sprintf("is at the edge site %s, and only the hub has the hub key. Use a gateway of the hub",
 			k.cfg.Sched.Site)
 	case err != nil:

@@ -28,6 +28,7 @@ func (q *queries) register() {
 
 func (q *queries) registerZone(m *query.Mux) {
 	admin.QueryZone.Handle(m, withoutArg(q.zone))
+	admin.QueryServing.Handle(m, withoutArg(q.serving))
 	admin.QueryTenants.Handle(m, withoutArg(q.tenants))
 	admin.QueryModel.Handle(m, infallible(func(query.None) admin.ModelView { return q.predictor.View() }))
 	admin.QueryModelServers.Handle(m, onLoop(q, func(query.None) zoneview.ModelServers {

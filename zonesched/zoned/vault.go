@@ -35,7 +35,7 @@ func (k *Keys) whyMissing(cfg *Config) string {
 	case cfg.SecretsKeyFile == "":
 		return who + " has no key for secrets. Set zone.secrets_key_file on all schedulers to the same file, made " +
 			`with "openssl rand -base64 32"`
-	case cfg.Sched.Site != "":
+	case cfg.Sched.Site != "" && cfg.Sched.SiteRole != api.SiteRegion:
 		return fmt.Sprintf(`%s has no key for secrets: edge sites get it only on request. Run "rubato init add --site `+
 			`%s --secrets", and copy the files to the site`, who, cfg.Sched.Site)
 	}

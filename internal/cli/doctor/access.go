@@ -29,7 +29,8 @@ func (c *checker) access() {
 		if r == nil || r.Access == nil { // older releases have none
 			continue
 		}
-		if used = used || r.Access.Used; r.Site == "" {
+		used = used || r.Access.Used
+		if r.Site == "" || r.SiteRole == api.SiteRegion {
 			holders["scheduler "+r.Zone+"/"+r.Scheduler] = hubKeys{r.Access.HubKeys, r.Access.HubKeyError}
 		}
 		for _, replica := range r.Coordinators {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
@@ -30,7 +31,7 @@ func (c *checker) secrets() {
 				"Correct the file, and make the scheduler's user its owner: chown rubato /etc/rubato/secrets.key")
 		case len(s.Keys) > 0:
 			c.missingKeys(where, s, encrypts)
-		case r.Site != "":
+		case r.Site != "" && r.SiteRole != api.SiteRegion:
 			if len(s.Stored) > 0 {
 				c.add(severityNote, where, "has no key for secrets, so functions that use them run only in other zones",
 					fmt.Sprintf("If the site may read all secrets: rubato init add --site %s --secrets", r.Site))

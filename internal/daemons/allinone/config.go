@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
@@ -177,7 +178,10 @@ func (c *Config) Derive(file string) error {
 	for _, name := range slices.Sorted(maps.Keys(c.Servers)) { // on a server, Run replaces the URLs of NATS
 		s.Servers = append(s.Servers, at(c.Servers[name], c.Ports.NATS))
 	}
-	if c.Site == "" {
+	if c.SiteRole == api.SiteControl { // the defaults are near a round trip between continents
+		g.Raft.Heartbeat, g.Raft.Election = time.Second, time.Second
+	}
+	if c.Site == "" || c.SiteRole == api.SiteRegion {
 		g.HubKeyFile, s.Zone.HubKeyFile = c.file(keyring.HubFile), c.file(keyring.HubFile)
 	}
 

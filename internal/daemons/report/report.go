@@ -22,6 +22,8 @@ type Report struct {
 	Zone      string `json:"zone"`
 	Scheduler string `json:"scheduler"`
 	Leader    string `json:"leader"` // of the zone; empty if there is none
+	// SiteRole is that of Site.
+	SiteRole api.SiteRole `json:"site_role,omitempty"`
 	// UnixMs is the scheduler's clock. All AheadMs in the report are relative to it.
 	UnixMs      int64             `json:"unix_ms"`
 	HealthCheck *wire.HealthCheck `json:"checkup"`

@@ -209,6 +209,9 @@ func (a *adminRoutes) prewarm(r *http.Request, c gateway.Caller) (any, error) {
 		}
 		f = model
 	}
+	if err := a.zones.checkRuns(a.zones.own, ""); err != nil {
+		return nil, err
+	}
 	return a.zones.admin.Prewarm(r.Context(), a.zones.own, f.ID(), p.Count)
 }
 

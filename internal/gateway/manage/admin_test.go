@@ -61,3 +61,14 @@ func TestWhoMayDoWhat(t *testing.T) {
 		t.Fatal("a tenant sees another's decisions")
 	}
 }
+
+func TestControlPlaneIsNoDefaultZone(t *testing.T) {
+	t.Parallel()
+	d, _ := newScheduleFixture(t)
+	d.deps.ControlPlane = true
+	d.rewire(t)
+	const schedule = `{"function": "f", "cron": "@daily"`
+	d.want(d.do("PUT", "/v1/schedules/s", "", schedule+`}`), 400, "control plane")
+	d.want(d.do("PUT", "/v1/schedules/s", "", schedule+`, "zone": "far"}`), 200, "")
+	d.want(d.do("POST", "/v1/functions/f/prewarm", "", ""), 400, "control plane")
+}

@@ -186,6 +186,9 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	f := d.function(r.tenant, r.PathValue("name"), size)
 	if setting.DropUnfit(&f, &unknown); f.SingleServer && len(f.Sites) == 0 {
 		f.Sites = []string{s.limits.Home(f.Tenant, s.zones.own)}
+		if err := s.zones.checkRuns(f.Sites[0], "--only-zone"); err != nil {
+			return nil, err
+		}
 	}
 	if err := errors.Join(s.validate(&f), unsupported(&f)); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 )
 
@@ -24,6 +25,10 @@ type Deps struct {
 	DeadLetters *deadletter.Store
 	// RecordAction adds an action that changes nothing in the catalog to the audit log. It may be nil.
 	RecordAction func(ctx context.Context, r api.AuditRecord, requestID string) error
+	// Ledgers opens the store with the records of usage. If it is nil, they are among the gateway's objects.
+	Ledgers func(context.Context) (objectstore.Store, error)
+	// ControlPlane means that this zone never has nodes, and so is no default for what needs a zone.
+	ControlPlane bool
 	// Report returns the body of GET /v1/doctor, as a value for JSON.
 	Report func(context.Context) any
 }
@@ -40,7 +45,7 @@ type API struct {
 
 // Register adds all routes to a gateway that does not serve yet.
 func Register(g *gateway.Gateway, deps Deps) *API {
-	zones := zones{g.Deps.Admin, g.Deps.Zone}
+	zones := zones{g.Deps.Admin, g.Deps.Zone, deps.ControlPlane}
 	m := &API{
 		Gateway: g, Deps: deps,
 		Functions: &Functions{

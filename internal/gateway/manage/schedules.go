@@ -182,6 +182,9 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 	default:
 		zone = s.limits.Home(f.Tenant, s.zones.own)
 	}
+	if err := s.zones.checkRuns(zone, "--zone"); err != nil {
+		return "", err
+	}
 	if !allowed(zone) {
 		return "", fmt.Errorf("%w: zone %.80q: function %s runs only in %s: choose from these (--zone)",
 			api.ErrInvalid, zone, f.Name, strings.Join(f.Sites, ", "))

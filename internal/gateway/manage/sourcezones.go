@@ -116,6 +116,9 @@ func (b *brokerSurvey) errMissing(r *api.Resource, allowed []string) error {
 // chooseZone returns this zone if it has a new source's broker, or else the first allowed one that has it. Since a
 // source cannot move, it chooses no other while this zone does not reply.
 func (s *sources) chooseZone(ctx context.Context, r *api.Resource, allowed []string) (string, error) {
+	if err := s.zones.checkRuns(s.zones.own, "--zone"); err != nil {
+		return "", err
+	}
 	if zoneAllowed(allowed, s.zones.own) {
 		switch own := s.findBroker(ctx, r, s.zones.own, nil); {
 		case len(own.failures) > 0:

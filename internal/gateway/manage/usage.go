@@ -23,6 +23,9 @@ func (m *API) usageRoute() gateway.Operation {
 		others, err := m.Gateway.Deps.Admin.OtherZones(ctx)
 		return append(others, m.Gateway.Deps.Zone), err
 	})
+	if m.Deps.Ledgers != nil {
+		reader.Open = m.Deps.Ledgers
+	}
 	return func(r *http.Request, c gateway.Caller) (any, error) {
 		month, err := meter.ParseMonth(cmp.Or(r.URL.Query().Get("month"), string(meter.MonthOf(time.Now()))))
 		if err != nil {

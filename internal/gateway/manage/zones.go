@@ -15,8 +15,21 @@ import (
 
 // zones queries the leaders of this zone and of the others.
 type zones struct {
-	admin *admin.Client
-	own   string // the name of this zone
+	admin        *admin.Client
+	own          string // the name of this zone
+	controlPlane bool   // see Deps
+}
+
+// checkRuns rejects this zone as the place of something if it runs no functions. flag names another zone.
+func (z zones) checkRuns(zone, flag string) error {
+	if !z.controlPlane || zone != z.own {
+		return nil
+	}
+	advice := "use a region's gateway"
+	if flag != "" {
+		advice += ", or name a region's zone with " + flag
+	}
+	return fmt.Errorf("%w: zone %s is the control plane, and runs no functions: %s", api.ErrInvalid, zone, advice)
 }
 
 // queryAllTimeout limits the wait for the replies of all zones.

@@ -25,7 +25,8 @@ const (
 
 // Reader summarizes the ledgers in a site's store. Only the hub has those of all zones.
 type Reader struct {
-	store objectstore.Store
+	// Open returns the store. It may be replaced before the first use.
+	Open  func(context.Context) (objectstore.Store, error)
 	zones func(context.Context) ([]string, error)
 	// busy has an element while cache is in use, so reports take at most one core.
 	busy  chan struct{}
@@ -40,7 +41,8 @@ type cached struct {
 
 // NewReader returns a reader. zones lists those that should have ledgers, also with an error.
 func NewReader(store objectstore.Store, zones func(context.Context) ([]string, error)) *Reader {
-	return &Reader{store: store, zones: zones, busy: make(chan struct{}, 1)}
+	open := func(context.Context) (objectstore.Store, error) { return store, nil }
+	return &Reader{Open: open, zones: zones, busy: make(chan struct{}, 1)}
 }
 
 // Summary returns the usage of a month.
@@ -69,17 +71,21 @@ func (r *Reader) Summary(ctx context.Context, month meter.Month) (*meter.Summary
 }
 
 func (r *Reader) summarize(ctx context.Context, month meter.Month) (*meter.Summary, error) {
-	expected, missing, err := r.expected(ctx, month)
+	store, err := r.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := objectstore.List(ctx, r.store, monthPrefix(month), maxObjects)
+	expected, missing, err := r.expected(ctx, store, month)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := objectstore.List(ctx, store, monthPrefix(month), maxObjects)
 	if err != nil {
 		return nil, err
 	}
 	var copies []*meter.Ledger
 	for _, i := range objects {
-		switch l, err := read(ctx, r.store, i.Key); {
+		switch l, err := read(ctx, store, i.Key); {
 		case errors.Is(err, errUnreadable):
 			_, p, _ := parseKey(i.Key)
 			missing = append(missing, api.UsageGap{Zone: p.Zone, Site: p.Site, Message: err.Error()})
@@ -93,7 +99,9 @@ func (r *Reader) summarize(ctx context.Context, month meter.Month) (*meter.Summa
 }
 
 // expected returns the zones of today, and the places of the previous month: coordinators forget an offline zone.
-func (r *Reader) expected(ctx context.Context, month meter.Month) ([]meter.Place, []api.UsageGap, error) {
+func (r *Reader) expected(
+	ctx context.Context, store objectstore.Store, month meter.Month,
+) ([]meter.Place, []api.UsageGap, error) {
 	var places []meter.Place
 	var missing []api.UsageGap
 	limited, cancel := context.WithTimeout(ctx, zonesTimeout)
@@ -105,7 +113,7 @@ func (r *Reader) expected(ctx context.Context, month meter.Month) ([]meter.Place
 	for _, zone := range zones {
 		places = append(places, meter.Place{Zone: zone})
 	}
-	before, err := objectstore.List(ctx, r.store, monthPrefix(month.Plus(-1)), maxObjects)
+	before, err := objectstore.List(ctx, store, monthPrefix(month.Plus(-1)), maxObjects)
 	for _, i := range before {
 		if _, p, ok := parseKey(i.Key); ok {
 			places = append(places, p)
