@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/console"
@@ -61,34 +60,11 @@ func (s *site) zoneAccess(ctx context.Context) (savedResources, error) {
 	return nil, nil
 }
 
-// pageTimeout limits the wait for a page of a scheduler's catalog.
-const pageTimeout = 3 * time.Second
-
-// accessOf reads a scheduler's copy, as another scheduler does at its start.
+// accessOf returns the accounts, tokens and issuers in a scheduler's copy.
 func (s *site) accessOf(ctx context.Context, zone string) (savedResources, error) {
-	all := savedResources{}
-	for after := ""; ; {
-		var ch wire.CatalogChanges
-		b, err := wire.Encode(&wire.Query{Kind: "catalog", Arg: "~" + after, Reads: catalog.LogVersion})
-		if err != nil {
-			return nil, err
-		}
-		limited, cancel := context.WithTimeout(ctx, pageTimeout)
-		b, err = s.bus.Request(limited, wire.SubjectLeader(zone, "catalog"), b)
-		if cancel(); err == nil {
-			err = wire.Decode(b, &ch)
-		}
-		if err != nil || len(ch.Resources) == 0 {
-			return all, err
-		}
-		after = ch.Resources[len(ch.Resources)-1].Key()
-		all.apply(slices.DeleteFunc(ch.Resources, func(r api.Resource) bool {
-			return !r.Kind.IsAccess() || r.Validate() != nil
-		}))
-		if !ch.More {
-			return all, nil
-		}
-	}
+	all, err := s.resourcesOf(ctx, zone)
+	maps.DeleteFunc(all, func(_ string, r api.Resource) bool { return !r.Kind.IsAccess() || r.Validate() != nil })
+	return all, err
 }
 
 // readHubKey returns the key that signs a restore's changes. It has none if there is no file.

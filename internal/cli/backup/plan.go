@@ -29,6 +29,7 @@ type restorePlan struct {
 	skipped   []string // sites that are left out
 	// keptSources are left out because the cluster has other sources with their names.
 	keptSources []string
+	undone      string // see warnOfUndone
 }
 
 func (r *restorePlan) String() string {
@@ -49,7 +50,7 @@ func (r *restorePlan) String() string {
 	if len(r.skipped) > 0 {
 		fmt.Fprintf(&b, "skipped: the objects of %s\n", strings.Join(r.skipped, ", "))
 	}
-	return b.String()
+	return b.String() + r.undone
 }
 
 // abbreviate lists the first few of many things.
@@ -82,6 +83,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 	plan := &restorePlan{
 		objects: map[*entry]bool{}, replaced: map[string]bool{}, policy: map[string]string{}, skipped: without,
 		access: *access, same: access.same,
+		undone: all.warnOfUndone(ctx, &savedCatalog{Functions: ix.Functions, Resources: ix.Resources}, now),
 	}
 	if err := plan.compareObjects(ctx, all, ix, objects); err != nil {
 		return nil, err

@@ -102,7 +102,7 @@ func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 			return err
 		}
 		text, err := io.ReadAll(r)
-		if err == nil && e.Key == setup.Client {
+		if err == nil && setup.IsClientFile(e.Key) {
 			text, err = setup.RelocateClient(text, o.Dir)
 		}
 		if err != nil {

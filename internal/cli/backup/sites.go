@@ -27,6 +27,7 @@ import (
 // site is a connection to the servers of an edge site, or of the hub if name is empty. Its user is unrestricted.
 type site struct {
 	name       string
+	zone       string // that of its first server
 	generation uint64 // setting etcd.generation
 	bus        *natsbus.Bus
 	objects    objectstore.Store
@@ -108,7 +109,7 @@ func (o *Options) connect(ctx context.Context) (all sites, err error) {
 		} else if err != nil {
 			return all, err
 		}
-		s.generation = cfg.Scheduler.Etcd.Generation
+		s.generation, s.zone = cfg.Scheduler.Etcd.Generation, cfg.Zone
 		all = append(all, s)
 	}
 	return all, nil
