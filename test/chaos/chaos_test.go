@@ -80,12 +80,12 @@ func TestIntegrationFaults(t *testing.T) {
 		t.Skip("runs under make chaos")
 	}
 	var rows []row
-	for _, f := range slices.Concat(faults, upgrades()) {
+	for _, f := range slices.Concat(faults, regionFaults(), upgrades()) {
 		if !selected(f.name) {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {
-			if (f.apart || f.small) && !inside() {
+			if (f.apart || f.small || f.regions) && !inside() {
 				t.Skip("only root may make networks and disks")
 			}
 			c := newCluster(t, f.options)

@@ -33,23 +33,26 @@ import (
 // is a process of its own. With the option site, it has three machines instead, and with edge two.
 type cluster struct {
 	options
-	dir      string
-	rubato   string // the program with which the cluster starts
-	current  string // the program of this version
-	function string
-	servers  *process
-	nats     string // URL
-	natsAuth []nats.Option
-	etcd     string // URL
-	global   *process
-	zones    []*zone
-	link     *relay.Relay // of the edge site
+	dir        string
+	rubato     string // the program with which the cluster starts
+	current    string // the program of this version
+	function   string
+	servers    *process
+	nats       string // URL
+	natsAuth   []nats.Option
+	etcd       string // URL
+	global     *process
+	zones      []*zone
+	link       *relay.Relay        // of the edge site
+	hubServers []*process          // with regions, one in each
+	hosts      map[string]*machine // with regions, by name
 }
 
 type options struct {
 	release string // the commit with which the cluster starts; empty for this version
 	site    bool   // one zone on three machines that run "rubato site"
 	edge    bool   // an edge site, which is the first zone, and its hub, on one such machine each
+	regions bool   // three regions, each with one such machine, and with one server of the hub
 	brokers string // the setting of the first zone's schedulers
 	apart   bool   // each scheduler of the first zone is on a machine of its own
 	small   bool   // the disk of NATS is small
@@ -68,6 +71,8 @@ type zone struct {
 	nodes      []*process
 	token      string
 	http       *http.Client
+	nats       string // URL, if the zone has its own server
+	lost       bool   // with its disks, so that nothing is promised for its calls
 }
 
 // at returns a client that begins with the given gateway, and fails over to the next n-1.
@@ -113,10 +118,13 @@ func newCluster(t *testing.T, o options) *cluster {
 		c.rubato = progtest.Release(t, o.release)
 	}
 	start := c.startDaemons
-	if o.site {
+	switch {
+	case o.site:
 		start = c.startMachines
-	} else if o.edge {
+	case o.edge:
 		start = c.startEdge
+	case o.regions:
+		start = c.startRegions
 	}
 	if err := start(); err != nil {
 		t.Fatal(err)
@@ -135,6 +143,7 @@ func (c *cluster) processes() []*process {
 	for _, z := range c.zones {
 		out = append(append(out, z.schedulers...), z.nodes...)
 	}
+	out = append(out, c.hubServers...)
 	for _, p := range []*process{c.global, c.servers} { // last, because the others need them
 		if p != nil {
 			out = append(out, p)
@@ -153,6 +162,9 @@ func (c *cluster) stop() error {
 		for _, m := range z.machines {
 			m.remove()
 		}
+	}
+	for _, m := range c.hosts {
+		m.remove()
 	}
 	if c.link != nil {
 		c.link.Close()

@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -192,6 +193,9 @@ func (l *load) awaitResults() {
 func (l *load) end() (*verdict, error) {
 	l.stop()
 	l.wg.Wait()
+	for _, z := range l.c.zones {
+		l.calls = slices.DeleteFunc(l.calls, func(c call) bool { return z.lost && c.zone == z.name })
+	}
 	for i := range l.calls {
 		if c := &l.calls[i]; c.kind == async && c.accepted {
 			l.result(c)
@@ -203,7 +207,10 @@ func (l *load) end() (*verdict, error) {
 	}
 	v := judge(l.calls, runs, l.events)
 	for _, z := range l.c.zones {
-		again, err := l.c.rewritten(z.name)
+		if z.lost {
+			continue
+		}
+		again, err := l.c.rewritten(z)
 		if err != nil {
 			return nil, err
 		}
@@ -215,8 +222,8 @@ func (l *load) end() (*verdict, error) {
 }
 
 // rewritten returns how many final records of a zone have replaced others. The stream keeps the last one for each call.
-func (c *cluster) rewritten(zone string) (uint64, error) {
-	nc, err := nats.Connect(c.nats, c.natsAuth...)
+func (c *cluster) rewritten(z *zone) (uint64, error) {
+	nc, err := nats.Connect(cmp.Or(z.nats, c.nats), c.natsAuth...)
 	if err != nil {
 		return 0, err
 	}
@@ -227,7 +234,7 @@ func (c *cluster) rewritten(zone string) (uint64, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	s, err := js.Stream(ctx, "KV_rb_records_"+zone)
+	s, err := js.Stream(ctx, "KV_rb_records_"+z.name)
 	if err != nil {
 		return 0, err
 	}

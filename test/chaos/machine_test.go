@@ -92,6 +92,10 @@ func furnish() error {
 	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("private mounts: %w", err)
 	}
+	// A new namespace inherits this from the host. Partitions of regions rely on it.
+	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("0"), 0o600); err != nil {
+		return err
+	}
 	return ip("link set lo up", "link add hub type bridge", "addr add "+hub+"/24 dev hub", "link set hub up")
 }
 
@@ -124,13 +128,18 @@ func newMachine(n int) (*machine, error) {
 	); err != nil {
 		return m, err
 	}
-	for _, c := range []string{"link set lo up", "addr add " + m.addr + "/24 dev eth0", "link set eth0 up"} {
+	return m, m.ip("link set lo up", "addr add "+m.addr+"/24 dev eth0", "link set eth0 up")
+}
+
+// ip runs commands of iproute2 on the machine.
+func (m *machine) ip(commands ...string) error {
+	for _, c := range commands {
 		cmd := exec.Command("nsenter", append(m.enter(), append([]string{"ip"}, strings.Fields(c)...)...)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return m, fmt.Errorf("ip %s on %s: %w: %s", c, m.addr, err, out)
+			return fmt.Errorf("ip %s on %s: %w: %s", c, m.addr, err, out)
 		}
 	}
-	return m, nil
+	return nil
 }
 
 // enter returns arguments of nsenter, which a command follows.
@@ -148,6 +157,7 @@ func (m *machine) cut(off bool) error {
 }
 
 func (m *machine) remove() {
+	_ = ip("link del " + m.port) // the kernel would do it later, when the next cluster may need the name
 	_ = m.holder.Process.Kill()
 	_ = m.holder.Wait() // it says that it was killed
 }

@@ -104,15 +104,20 @@ func (c *cluster) startZone(zone string, addresses ...string) (*tls.Config, erro
 	z.token, _, _ = strings.Cut(z.token, "\n")
 	c.zones = append(c.zones, z)
 	for i, address := range addresses {
-		name, gateway := fmt.Sprint(zone, "-", i+1), "https://"+address+":7070"
-		p := &process{
-			name: name, program: c.rubato, ready: gateway + "/readyz", tls: trust, log: filepath.Join(c.dir, name+".log"),
-			args: []string{"site", "--config", filepath.Join(c.dir, name, "site.yaml"), "--slots", fmt.Sprint(slots)},
-		}
-		z.schedulers, z.gateways = append(z.schedulers, p), append(z.gateways, gateway)
+		p := c.siteProcess(fmt.Sprint(zone, "-", i+1), address, trust)
+		z.schedulers, z.gateways = append(z.schedulers, p), append(z.gateways, "https://"+address+":7070")
 		if err := p.start(); err != nil {
 			return nil, err
 		}
 	}
 	return trust, nil
+}
+
+// siteProcess returns the "rubato site" of a machine.
+func (c *cluster) siteProcess(name, address string, trust *tls.Config) *process {
+	return &process{
+		name: name, program: c.rubato, ready: "https://" + address + ":7070/readyz", tls: trust, machine: c.hosts[name],
+		args: []string{"site", "--config", filepath.Join(c.dir, name, "site.yaml"), "--slots", fmt.Sprint(slots)},
+		log:  filepath.Join(c.dir, name+".log"),
+	}
 }

@@ -36,13 +36,15 @@ func checkUsage(t *testing.T, l *load) {
 			if !l.c.site && !strings.HasPrefix(r.node, z.name+"-") {
 				continue
 			}
-			if most++; l.c.release == "" && !slices.ContainsFunc(l.events, r.unmeteredBy) { // older nodes report none
+			// Older nodes report none, and a lost region may not have sent its records.
+			if most++; l.c.release == "" && !z.lost && !slices.ContainsFunc(l.events, r.unmeteredBy) {
 				least, ran = least+1, ran+max(r.ended.Sub(r.began), 0)
 			}
 		}
 		var got api.UsageRow
 		err := poller.Wait("metered: "+z.name, func() (err error) {
-			if got, err = z.usage(t, l.calls[0].began); err == nil && (got.Calls < int64(least) || got.Calls == 0) {
+			got, err = z.usage(t, l.c, l.calls[0].began)
+			if err == nil && (got.Calls < int64(least) || got.Calls == 0 && !z.lost) {
 				err = fmt.Errorf("%d calls", got.Calls)
 			}
 			return err
@@ -63,14 +65,18 @@ func (r run) unmeteredBy(e event) bool {
 }
 
 // usage returns the sum of the zone's executions since the month of a time.
-func (z *zone) usage(t *testing.T, since time.Time) (sum api.UsageRow, err error) {
+func (z *zone) usage(t *testing.T, c *cluster, since time.Time) (sum api.UsageRow, err error) {
+	asked := z
+	if c.regions { // each region has the bill of all
+		asked = c.zones[slices.IndexFunc(c.zones, func(o *zone) bool { return o != z && !o.lost })]
+	}
 	for m := meter.MonthOf(since); m <= meter.MonthOf(time.Now()); m = m.Plus(1) {
-		report, err := z.at(0, len(z.gateways)).Usage(t.Context(), client.UsageQuery{Month: string(m)})
+		report, err := asked.at(0, len(asked.gateways)).Usage(t.Context(), client.UsageQuery{Month: string(m)})
 		if err != nil {
 			return sum, err
 		}
 		for _, r := range report.Rows {
-			if r.Zone == z.name {
+			if r.Zone == z.name && r.Function == "ledger" {
 				sum.Calls, sum.RunSeconds = sum.Calls+r.Calls, sum.RunSeconds+r.RunSeconds
 			}
 		}
