@@ -41,6 +41,10 @@ dashboard").
 With --sites, also start edge sites. "rubato site cut site1" disconnects the first one from the hub, and
 "rubato site heal site1" reconnects it.
 
+With --regions, the hub is only the control plane, and each region has one zone. The first region is 40 ms from
+the hub, the second 80 ms, and so on. Their gateways have consecutive ports. "rubato site cut region1" cuts the
+first one off.
+
 Each function has a host name, such as http://shop.fn.localhost:7070/. Browsers and curl resolve these names
 to this machine.
 
@@ -80,6 +84,7 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringArrayVar(&o.brokers, "broker", nil, "NAME=URL[,OPTION]... of an MQTT, Kafka or NATS broker; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
+	f.IntVar(&o.regions, "regions", 0, "number of regions, each with dedicated servers and a delayed link to the hub")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
 	f.IntVar(&o.slots, "slots", o.slots, "slots (concurrent calls) per node")
 	f.IntVar(&o.memoryMB, "memory-mb", o.memoryMB, "sandbox memory per node, in MB")
@@ -106,6 +111,7 @@ func (o *upOptions) check() error {
 	}
 	between("zones", o.zones, 1, 16)
 	between("sites", o.sites, 0, 8)
+	between("regions", o.regions, 0, 5)
 	between("nodes", o.nodes, 1, 64)
 	between("schedulers", o.schedulers, 1, 5)
 	between("slots", o.slots, 1, wire.MaxRunning)
@@ -152,7 +158,7 @@ func (o *upOptions) cluster(log *slog.Logger) (daemons.Options, error) {
 	if opts.Zone.Brokers, err = parseBrokers(o.brokers); err != nil {
 		return opts, err
 	}
-	if o.sites > 0 {
+	if o.sites+o.regions > 0 {
 		opts.Leaves, err = freeport.Port()
 	}
 	return opts, err
@@ -201,6 +207,9 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	if err := o.check(); err != nil {
 		return err
 	}
+	if o.regions > 0 && o.zones > 1 && cmd.Flags().Changed("zones") {
+		return usage("--zones %d: with --regions, each region has one zone", o.zones)
+	}
 	log, err := ops.NewLogger(cmd.ErrOrStderr(), o.level, "text")
 	if err != nil {
 		return usage("--log: %v", err)
@@ -215,19 +224,18 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "starting the cluster ...")
 	defer daemons.AcquireCgroup(cmd.Context(), log)()
-	cl, err := daemons.Up(cmd.Context(), opts)
+	hub := opts
+	if o.regions > 0 {
+		hub = controlPlane(opts)
+	}
+	cl, err := daemons.Up(cmd.Context(), hub)
 	if err != nil {
 		return daemons.UnlessStopped(cmd.Context(), o.explain(err))
 	}
-	stopDashboard, err := startDashboard(cmd, cl)
-	if err != nil {
-		return errors.Join(daemons.UnlessStopped(cmd.Context(), err), cl.Down())
+	if o.regions+o.sites > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "starting the sites ...")
 	}
-	defer stopDashboard()
-	if err := announce(cmd.OutOrStdout(), cl, opts); err != nil {
-		return err
-	}
-	var sites []*edgeSite
+	sites, err := startSites(cmd.Context(), opts, o.regions, o.sites)
 	defer func() {
 		for _, s := range sites {
 			if err := s.Down(); err != nil {
@@ -236,17 +244,38 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 			s.closeLink()
 		}
 	}()
-	for i := range o.sites {
-		s, err := startSite(cmd.Context(), opts, i+1)
-		if err != nil {
-			return errors.Join(daemons.UnlessStopped(cmd.Context(), err), cl.Down())
-		}
-		sites = append(sites, s)
-		fmt.Fprintf(cmd.OutOrStdout(), "  site %-6s %s\n", s.name, s.GatewayURLs()[0])
+	if err == nil {
+		err = o.serve(cmd, cl, sites, opts)
+	} else if len(sites) == 0 && o.regions > 0 { // it has the address of --listen
+		err = o.explain(err)
+	}
+	down := cl.Down()
+	if cl.Err() != nil { // the cause of all other errors
+		return cl.Err()
+	}
+	return errors.Join(daemons.UnlessStopped(cmd.Context(), err), down)
+}
+
+// serve announces the cluster, and returns when it should stop.
+func (o *upOptions) serve(cmd *cobra.Command, hub *daemons.Cluster, sites []*localSite, opts daemons.Options) error {
+	cl := hub // the part with the first gateway
+	if o.regions > 0 {
+		cl = sites[0].Cluster
+	}
+	stopDashboard, err := startDashboard(cmd, cl)
+	if err != nil {
+		return err
+	}
+	defer stopDashboard()
+	if err := announce(cmd.OutOrStdout(), hub, opts); err != nil {
+		return err
+	}
+	for _, s := range sites {
+		fmt.Fprintf(cmd.OutOrStdout(), "  %v\n", s)
 	}
 	servers, err := cl.AttachedNodes(cmd.Context())
 	if err != nil && cmd.Context().Err() == nil {
-		log.Warn("list the model servers", "err", err)
+		opts.Log.Warn("list the model servers", "err", err)
 	}
 	announceServers(cmd.OutOrStdout(), servers)
 	for _, r := range cl.Nodes[0].StaticRemarks() { // all nodes share this machine
@@ -256,14 +285,10 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	select {
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr(), "shutting down: waiting for running calls to complete")
-		return cl.Down()
-	case <-cl.Broken():
+	case <-hub.Broken():
 		fmt.Fprintln(cmd.ErrOrStderr(), "shutting down: a cluster component failed")
-		if err := cl.Down(); err != nil {
-			log.Debug("stop after a failure", "err", err)
-		}
-		return cl.Err()
 	}
+	return nil
 }
 
 // explain adds advice to the error of a start.

@@ -26,7 +26,7 @@ func (i interrupter) Write(b []byte) (int, error) {
 func TestUpInterruptedWhileStarting(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for _, at := range []string{"starting the cluster", "cluster is up"} {
+	for _, at := range []string{"starting the cluster", "starting the sites"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		root, out := newRoot(func(string) string { return "" }), interrupter{at, cancel}
 		flags := strings.Fields("--listen 127.0.0.1:0 --zones 1 --nodes 1 --schedulers 1 --sites 1")

@@ -10,7 +10,7 @@ type upOptions struct {
 	data, listen, policy, level     string
 	domain                          string
 	zones, nodes, slots, schedulers int
-	sites                           int
+	sites, regions                  int
 	hosts, attach, origins, s3      []string
 	brokers                         []string
 	linkMbps                        float64

@@ -70,18 +70,29 @@ ln -s $RUBATO bin/rubato
 
 // docs/guides/edge.md cuts a site off and calls a function there.
 func TestIntegrationEdgeSiteAsDocumented(t *testing.T) {
-	own := namespaces(t)
 	t.Parallel()
-	script := doctest.Blocks(t, "../../docs/guides/edge.md")["try-it-1"]
+	trySites(t, "edge.md", "--sites 1")
+}
+
+func TestIntegrationRegionsAsDocumented(t *testing.T) {
+	t.Parallel()
+	trySites(t, "regions.md", "--regions 3")
+}
+
+// trySites runs a guide's section "Try it" against "rubato up".
+func trySites(t *testing.T, guide, flags string) {
+	t.Helper()
+	own := namespaces(t)
+	script := doctest.Blocks(t, "../../docs/guides/"+guide)["try-it-1"]
 	if script == "" {
-		t.Fatal("docs/guides/edge.md has no commands to try")
+		t.Fatalf("%s has no commands to try", guide)
 	}
 	script = `set -e
 ip link set lo up
 ln -s $RUBATO $RUN/rubato
 PATH=$RUN:$PATH; cd $RUN
-rubato up --sites 1 --zones 1 --nodes 1 --schedulers 1 > up.log 2>&1 &
-timeout 180 sh -c 'until grep -q "site site1" up.log; do sleep .1; done' || cat up.log
+rubato up ` + flags + ` --zones 1 --nodes 1 --schedulers 1 > up.log 2>&1 &
+timeout 180 sh -c 'until grep -q "leave it running" up.log; do sleep .1; done' || cat up.log
 ` + script + `kill %1; wait %1`
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // it may have to compile, too
 	defer cancel()
