@@ -56,6 +56,10 @@ func TestHostNamesOverTLS(t *testing.T) {
 	want := func(host string, status int, names string) {
 		t.Helper()
 		for _, path := range []string{"/healthz", "/readyz", "/servingz", "/metrics"} {
+			status := status
+			if path == "/servingz" && status == http.StatusOK { // the zone has no node
+				status = http.StatusServiceUnavailable
+			}
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+z.Addr+path, nil)
 			if err != nil {
 				t.Fatal(err)
