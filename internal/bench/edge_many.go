@@ -24,7 +24,7 @@ const (
 )
 
 func manyScene() edgeScene {
-	about := fmt.Sprintf("%d real functions, a call every %v s at sites with %v cores, %d Mbit/s",
+	about := fmt.Sprintf("%d functions, a call every %v s at sites with %v cores, %d Mbit/s",
 		manyFunctions, 1/manyCallsPerS, manySiteCores, manyMbps)
 	return edgeScene{name: ManyScene, about: about}
 }
