@@ -339,7 +339,8 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	if len(a)+len(o.regions) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 && untrusted == nil {
+	if len(a)+len(o.regions) == 0 && o.pools == (setup.Pools{}) && o.site == "" && len(o.names()) == 0 &&
+		untrusted == nil {
 		return usage("nothing to add: specify a machine such as d=10.0.0.4, --pool ZONE, --host NAME or --domain " +
 			"DOMAIN")
 	}

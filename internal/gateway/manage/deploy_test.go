@@ -238,7 +238,8 @@ func TestNeedsAndWarmSandboxes(t *testing.T) {
 	const digest = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08" // of "test"
 	d.want(d.do("PUT", "/v1/artifacts/"+digest, "", "test"), 201, "")
 	body := func(more string) string { return `{"runtime":"process","artifact":"` + digest + `",` + more + `}` }
-	d.want(d.do("PUT", "/v1/functions/g", "", body(`"arch":"arm64","accelerator":"gpu","tags":["ssd"],"min_warm":2`)), 200, `"version":1`)
+	d.want(d.do("PUT", "/v1/functions/g", "", body(`"arch":"arm64","accelerator":"gpu","tags":["ssd"],"min_warm":2`)),
+		200, `"version":1`)
 	d.want(d.do("GET", "/v1/functions/g", "", ""), 200, `"arch":"arm64","accelerator":"gpu","tags":["ssd"],"min_warm":2`)
 	d.want(d.do("PUT", "/v1/functions/g", "", body(`"tags":["No Name"]`)), 400, "tag")
 	d.want(d.do("PUT", "/v1/functions/g", "", body(`"min_warm":101`)), 400, "min_warm 101: want 0-100")

@@ -62,7 +62,8 @@ func TestNewTenantDoesNotSeeTheOldUsage(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.want(d.do("GET", "/v1/tenants/acme/as/usage?month="+string(month), opToken, ""), http.StatusForbidden, "earlier")
-	if err := checkOwnMonth(d.access, gateway.Caller{Identity: gateway.Identity{Tenant: "acme"}}, month.Plus(2)); err != nil {
+	acme := gateway.Caller{Identity: gateway.Identity{Tenant: "acme"}}
+	if err := checkOwnMonth(d.access, acme, month.Plus(2)); err != nil {
 		t.Error(err)
 	}
 }
