@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -78,15 +79,17 @@ func Listen() (net.Listener, error) {
 
 // Address returns a loopback address, host:port, that is free at the moment.
 func Address() (string, error) {
-	ln, err := Listen()
-	if err != nil {
-		return "", err
-	}
-	return ln.Addr().String(), ln.Close()
+	port, err := Port()
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), err
 }
 
 // Port is like Address, but returns only the port.
 func Port() (int, error) {
+	// A child that is forked now would keep the listener open until its exec. On macOS, Listen takes this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	ln, err := Listen()
 	if err != nil {
 		return 0, err
