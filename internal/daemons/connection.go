@@ -90,6 +90,9 @@ func (c *connection) serve(ctx context.Context, run func(context.Context) error)
 // openTimeout limits how long a daemon waits for JetStream when it opens or creates a stream.
 const openTimeout = 30 * time.Second
 
+// minBulkPing is the shortest ping interval of the bulk connection. On a slow link, its pings queue behind chunks.
+const minBulkPing = 10 * time.Second
+
 func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *slog.Logger) (*connection, error) {
 	bus, err := dial(ctx, cfg, log)
 	if err != nil {
@@ -97,6 +100,7 @@ func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *s
 	}
 	c := &connection{bus: bus}
 	cfg.Name += "-bulk"
+	cfg.PingInterval = max(cfg.PingInterval, minBulkPing)
 	if c.bulk, err = dial(ctx, cfg, log.With("connection", "bulk")); err != nil { // the server may limit connections
 		log.Warn("no second connection to NATS: transfers of objects will delay calls", "err", err)
 		c.bulk = bus

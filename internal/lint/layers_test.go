@@ -72,6 +72,7 @@ var beside = [][3]string{
 	{"setting", "base/*", "settings have durations, and the table has invariants"},
 	{"base/ops", "api", "it logs the detail of errors"},
 	{"base/conf", "base/duration", "settings have durations"},
+	{"base/nearest", "base/tasks", "it checks connections at an interval"},
 	{"base/cron", "base/duration", "@every has a duration"},
 	{"base/callid", "api", "it copies an api.Invocation"},
 	{"base/httpevent", "api", "it matches the routes of an api.Function"},

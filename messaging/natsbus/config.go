@@ -12,8 +12,8 @@ import (
 
 // Config is for one connection.
 type Config struct {
-	// URLs are the servers. They are tried in random order. With InProcess, none are needed.
-	URLs []string `koanf:"urls" doc:"NATS server URLs, tried in random order"`
+	// URLs are the servers. The nearest are tried first. With InProcess, none are needed.
+	URLs []string `koanf:"urls" doc:"NATS server URLs; the nearest are tried first"`
 	// Name identifies the connection in the server's list of connections.
 	Name string `koanf:"name" doc:"connection name shown by the NATS server"`
 
@@ -41,7 +41,7 @@ type Config struct {
 	// When it is full, Publish returns api.ErrOverloaded. A larger buffer survives longer gaps but sends older
 	// messages.
 	ReconnectBufBytes int `koanf:"reconnect_buf_bytes" doc:"buffer for outgoing messages while disconnected"`
-	// PingInterval is how often the connection is checked (default 10s). Two missed replies close it.
+	// PingInterval is how often the connection is checked (default 3s). Two missed replies close it.
 	PingInterval time.Duration `koanf:"ping_interval" doc:"ping interval; two missed replies close the connection"`
 
 	// PendingMsgs and PendingBytes limit the messages that wait for a slow handler, for each subscription (default
@@ -73,7 +73,7 @@ func DefaultConfig() Config {
 		ReconnectWait:     250 * time.Millisecond,
 		ReconnectJitter:   500 * time.Millisecond,
 		ReconnectBufBytes: 1 << 20,
-		PingInterval:      10 * time.Second,
+		PingInterval:      3 * time.Second,
 		PendingMsgs:       1 << 16,
 		PendingBytes:      64 << 20,
 		RequestTimeout:    10 * time.Second,

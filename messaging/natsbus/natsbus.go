@@ -36,7 +36,7 @@ type Bus struct {
 
 	mu     sync.Mutex
 	closed bool
-	loops  sync.WaitGroup // goroutines of all subscriptions, also of stopped ones
+	loops  sync.WaitGroup // goroutines of all subscriptions, also of stopped ones, and followNearest
 }
 
 var _ messaging.Bus = (*Bus)(nil)
@@ -58,12 +58,16 @@ func Connect(cfg Config, log *slog.Logger) (*Bus, error) {
 		}
 		close(b.done)
 	}))
-	nc, err := nats.Connect(strings.Join(cfg.URLs, ","), opts...)
+	urls, ordering := cfg.byDistance()
+	nc, err := nats.Connect(strings.Join(urls, ","), append(opts, ordering...)...)
 	if err != nil {
 		return nil, fmt.Errorf("natsbus connect %s: %w: %w",
 			strings.Join(redact(cfg.URLs), ","), api.ErrUnavailable, explain(err))
 	}
 	b.nc = nc
+	if cfg.hasChoice() {
+		b.loops.Go(func() { b.followNearest(log) })
+	}
 	return b, nil
 }
 

@@ -115,7 +115,7 @@ func (l natsLog) Errorf(format string, args ...any) {
 		l.f.noSpace.Store(true)
 		hint = fmt.Sprintf(" (free space on the disk of %s: the server then recovers)", l.f.dir)
 	}
-	if l.f.repeated(what, time.Now()) {
+	if distanceProbe.MatchString(what) || l.f.repeated(what, time.Now()) {
 		return
 	}
 	level := slog.LevelWarn
@@ -124,6 +124,9 @@ func (l natsLog) Errorf(format string, args ...any) {
 	}
 	l.f.log.Log(context.Background(), level, "embedded NATS server", "err", what+hint)
 }
+
+// distanceProbe matches the error for a client that closes its connection at once, as package nearest does.
+var distanceProbe = regexp.MustCompile(`TLS (leafnode )?handshake error: (EOF|.*connection reset by peer)$`)
 
 // errorLogInterval suppresses duplicate errors of the NATS server, which repeats them for each message, or
 // each second while another machine is down.

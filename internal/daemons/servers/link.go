@@ -30,6 +30,8 @@ type Hub struct {
 	Addresses []string
 	// Credentials is the file of the hub's user for this site. Its account must be among Config.Accounts.
 	Credentials string
+	// Forwarding, if set, reports whether calls cross the link. It then does not move to a nearer server.
+	Forwarding func() bool `json:"-"`
 }
 
 // The site closes a silent link after four to five intervals, and the hub at most one later. The NATS server has one
@@ -74,6 +76,7 @@ func addLink(o *server.Options, cfg Config) error {
 	o.LeafNode.ReconnectInterval = linkRetry
 	r := &server.RemoteLeafOpts{
 		Credentials: cfg.Hub.Credentials, DialTimeout: linkDial, FirstInfoTimeout: linkDial, IgnoreDiscoveredServers: true,
+		NoRandomize: true, // Start has sorted them
 	}
 	for _, addr := range cfg.Hub.Addresses {
 		if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {

@@ -79,6 +79,8 @@ func natsOptions(cfg Config) (*server.Options, error) {
 	// Each new subscription with a wildcard searches the server's cache of subjects, while no message is routed. When
 	// thousands of nodes connect at once, that takes so long that healthy nodes and leaders count as lost.
 	o.NoSublistCache = true
+	// CONNECT contains the permissions. Those of an edge site grow with the regions, beyond the default of 4 KiB.
+	o.MaxControlLine = cmp.Or(o.MaxControlLine, 64<<10)
 	o.NoSigs, o.NoLog, o.JetStreamMaxMemory, o.JetStreamMaxStore = true, true, 1<<30, maxStore
 	if cfg.TLS.Enabled() {
 		files := cfg.TLS

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons/servers/fsck"
@@ -90,6 +91,9 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if err := os.MkdirAll(cfg.natsDir(), 0o700); err != nil {
 		return nil, fmt.Errorf("servers: %w", err)
 	}
+	if len(cfg.Hub.Addresses) > 1 {
+		cfg.Hub.Addresses = nearest.Addresses(nearest.Measure(ctx, cfg.Hub.Addresses...))
+	}
 	s := &Servers{
 		NATS: &NATS{}, cfg: cfg, failure: newFailure(cfg.Dir, log), machine: cfg.Name,
 		disk: disk{dir: cfg.natsDir(), log: log}, watcher: tasks.NewGroup(),
@@ -113,6 +117,10 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if err != nil {
 		s.Stop()
 		return nil, err
+	}
+	if len(cfg.Hub.Addresses) > 1 {
+		link := &hubLink{nats: s.NATS, forwarding: cfg.Hub.Forwarding, log: log}
+		s.watcher.Go(func() { nearest.Follow(s.watcher.Ctx, link, cfg.Hub.Addresses) })
 	}
 	log.Debug("embedded servers started", "nats", s.NATSURL, "etcd", s.EtcdURL)
 	return s, nil
