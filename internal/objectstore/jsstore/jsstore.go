@@ -85,6 +85,7 @@ type Store struct {
 	leader        jetstream.Stream
 	deniedSubject string
 	reads         chan struct{} // an element for each chunk in transit to a reader
+	writes        pace.Window   // of uploads over a link; a write takes longer than a read, since it needs a quorum
 	index         index
 	level         *fair.Level // of the bucket
 	tenantUsage   tenantUsage

@@ -35,7 +35,11 @@ func (s *Store) begin(key string) *jetstream.ObjectInfo {
 
 // fill writes the chunks of an object, and completes its description. After an error it removes the chunks.
 func (s *Store) fill(ctx context.Context, oi *jetstream.ObjectInfo, r io.Reader) error {
-	err := s.chunks(ctx, oi, fullReader{ctx, r}, sha256.New())
+	write := s.chunks
+	if s.cfg.Link != nil {
+		write = s.batches
+	}
+	err := write(ctx, oi, fullReader{ctx, r}, sha256.New())
 	if err != nil {
 		s.drop(ctx, oi)
 	}
@@ -51,7 +55,7 @@ func (s *Store) chunks(ctx context.Context, oi *jetstream.ObjectInfo, r io.Reade
 			return end
 		}
 		if m.Data = buf[:n]; n > 0 {
-			if err := s.publish(ctx, m, fmt.Sprintf("%s/%d", oi.NUID, oi.Chunks)); err != nil {
+			if err := s.publish(ctx, m, chunkID(oi, 0)); err != nil {
 				return err
 			}
 			stall.Progress(ctx)
@@ -63,6 +67,11 @@ func (s *Store) chunks(ctx context.Context, oi *jetstream.ObjectInfo, r io.Reade
 			return nil
 		}
 	}
+}
+
+// chunkID returns the message ID of the i-th chunk after those that oi counts.
+func chunkID(oi *jetstream.ObjectInfo, i int) string {
+	return fmt.Sprintf("%s/%d", oi.NUID, int(oi.Chunks)+i)
 }
 
 func (s *Store) chunkSubject(oi *jetstream.ObjectInfo) string {
@@ -86,27 +95,37 @@ func (s *Store) record(oi *jetstream.ObjectInfo) (*nats.Msg, error) {
 // publish stores a message. It retries while the stream has no leader, does not reply, or has not committed an earlier
 // attempt. The server stores a message with the same id only once.
 func (s *Store) publish(ctx context.Context, m *nats.Msg, id string) error {
+	started := time.Now()
+	_, err := s.publishAcked(ctx, m, id)
+	if err == nil {
+		s.writes.RoundTrip(time.Since(started))
+	}
+	return err
+}
+
+// publishAcked also returns the acknowledgement, which for a duplicate has the sequence of the original.
+func (s *Store) publishAcked(ctx context.Context, m *nats.Msg, id string) (*jetstream.PubAck, error) {
 	for range publishAttempts {
-		err := s.tryPublish(ctx, m, id)
+		ack, err := s.tryPublish(ctx, m, id)
 		if err == nil || rejected(err) || errors.Is(err, api.ErrNoSpace) || ctx.Err() != nil {
-			return err
+			return ack, err
 		}
 	}
-	return jetstream.ErrNoStreamResponse
+	return nil, jetstream.ErrNoStreamResponse
 }
 
 // tryPublish waits up to OpTimeout for the outcome of a write.
-func (s *Store) tryPublish(ctx context.Context, m *nats.Msg, id string) error {
+func (s *Store) tryPublish(ctx context.Context, m *nats.Msg, id string) (*jetstream.PubAck, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.OpTimeout)
 	defer cancel()
 	for {
-		_, err := dedup.Publish(ctx, s.js, m, id,
+		ack, err := dedup.Publish(ctx, s.js, m, id,
 			jetstream.WithRetryWait(republishDelay), jetstream.WithRetryAttempts(int(s.cfg.OpTimeout/republishDelay)))
 		if !errors.Is(err, dedup.ErrInFlight) {
-			return err
+			return ack, err
 		}
 		if !tasks.Sleep(ctx, republishDelay) {
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }

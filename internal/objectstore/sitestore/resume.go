@@ -20,8 +20,6 @@ const (
 // Fetch copies an artifact from the hub, unless it is here. If the link fails during the copy, Fetch waits for it
 // until ctx is done, and resumes at the same byte. After each read it calls report with the bytes copied so far, and
 // with the error if the read will be retried.
-//
-// Concurrent calls take turns. Otherwise their chunks would queue up on a slow link, until requests and pings time out.
 func (s *Store) Fetch(ctx context.Context, key string, report func(copied int64, err error)) error {
 	return s.copyFromHub(ctx, key, report)
 }
@@ -29,15 +27,10 @@ func (s *Store) Fetch(ctx context.Context, key string, report func(copied int64,
 // resumingStore is the hub's store, with the readers that Fetch describes.
 type resumingStore struct {
 	objectstore.Store
-	turn   chan struct{}
 	report func(copied int64, err error)
 }
 
 func (s resumingStore) Get(ctx context.Context, key string) (body io.ReadCloser, info objectstore.Info, err error) {
-	if !tasks.Send(ctx, s.turn, struct{}{}) {
-		return nil, info, api.ContextErr(ctx)
-	}
-	defer func() { <-s.turn }()
 	if body, info, err = s.Store.Get(ctx, key); err != nil {
 		return nil, info, err
 	}
@@ -52,9 +45,8 @@ type resumingReader struct {
 }
 
 func (r *resumingReader) Read(p []byte) (int, error) {
-	for delay := minResumeDelay; tasks.Send(r.ctx, r.from.turn, struct{}{}); delay = min(2*delay, maxResumeDelay) {
+	for delay := minResumeDelay; r.ctx.Err() == nil; delay = min(2*delay, maxResumeDelay) {
 		n, err := r.ReadCloser.Read(p)
-		<-r.from.turn
 		r.copied += int64(n)
 		if !unreachable(err) {
 			r.from.report(r.copied, nil)

@@ -52,7 +52,7 @@ func (r *badReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func TestFetchResumesAndTakesTurns(t *testing.T) {
+func TestFetchesResumeAndOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own, link := memstore.New(1<<20), &badLink{Store: memstore.New(1 << 20)}
 		s := sitestore.New("shop", own, func(context.Context, string) (objectstore.Store, error) { return link, nil })
@@ -74,7 +74,7 @@ func TestFetchResumesAndTakesTurns(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if sent := link.sent.Load(); sent != size*copies || link.overlapped.Load() {
+		if sent := link.sent.Load(); sent != size*copies || !link.overlapped.Load() {
 			t.Errorf("%d bytes were sent, want %d; concurrent reads: %t", sent, size*copies, link.overlapped.Load())
 		}
 	})

@@ -25,7 +25,6 @@ type Store struct {
 	objectstore.Store
 	site string
 	open objectstore.Opener
-	turn chan struct{} // semaphore; see Fetch
 }
 
 var _ objectstore.Store = (*Store)(nil)
@@ -33,7 +32,7 @@ var _ objectstore.Store = (*Store)(nil)
 // New makes the store of a site (api.HubName for the hub) from what the site itself stores. open is
 // called for each use.
 func New(site string, own objectstore.Store, open objectstore.Opener) *Store {
-	return &Store{own, site, open, make(chan struct{}, 1)}
+	return &Store{own, site, open}
 }
 
 func isPredictor(key string) bool { return strings.HasPrefix(key, objectstore.PredictorKey("")) }
@@ -166,7 +165,7 @@ func (s *Store) copyFromHub(ctx context.Context, key string, report func(copied 
 		return missing(err)
 	}
 	if report != nil {
-		hub = resumingStore{hub, s.turn, report}
+		hub = resumingStore{hub, report}
 	}
 	return Copy(ctx, hub, s.Store, key, key)
 }

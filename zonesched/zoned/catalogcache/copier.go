@@ -22,10 +22,13 @@ const (
 	// The oldest maxLogged pending functions are logged after each logInterval.
 	logInterval = 30 * time.Second
 	maxLogged   = 10
-	// sizeClasses is the number of concurrent copies: one below 512 KiB, one below 4 MiB, and so on. So an artifact
-	// only waits for others of a similar size.
+	// The size classes are: below 512 KiB, below 4 MiB, and so on. An artifact only waits for others of its class.
 	sizeClasses = 5
 )
+
+// laneWidths are the concurrent copies of each class. Small artifacts mostly wait for round trips. The link's
+// pace.Window limits the bytes in flight.
+var laneWidths = [sizeClasses]int{16, 4, 1, 1, 1}
 
 func sizeClass(bytes int64) int { return min(bits.Len64(uint64(bytes)>>17)/3, sizeClasses-1) }
 
@@ -63,7 +66,7 @@ func newCopier(deps *Deps, active func() bool) *copier {
 		pending: map[string]*pendingChange{}, running: map[string]*artifactCopy{},
 	}
 	for i := range c.lanes {
-		c.lanes[i] = make(chan struct{}, 1)
+		c.lanes[i] = make(chan struct{}, laneWidths[i])
 	}
 	return c
 }
