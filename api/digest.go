@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -104,6 +105,13 @@ type Digest struct {
 	Pins    []string    `msgpack:"pi,omitempty" json:"pins,omitempty"`
 	Speeds  []ZoneSpeed `msgpack:"sp,omitempty" json:"speeds,omitempty"`
 	Probing bool        `msgpack:"pb,omitempty" json:"probing,omitempty"`
+	// Regions are the other regions whose buckets the zone has read, the nearest first. An edge site exchanges calls
+	// only with these.
+	Regions []string `msgpack:"rgs,omitempty" json:"regions,omitempty"`
+	// InputSites are the other sites that have inputs of recent calls. Zones of the hub do not report them.
+	InputSites []string `msgpack:"ins,omitempty" json:"input_sites,omitempty"`
+	// Drained means that an operator has taken the zone out of service.
+	Drained bool `msgpack:"drn,omitempty" json:"drained,omitempty"`
 	// PullsShares is always true. Without it, coordinators of 0.4.0 would announce the whole table of shares.
 	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
 	// FallbackDecides is always false. It exists for programs that were written against 0.1.0.
@@ -171,7 +179,11 @@ func (d *Digest) validateZones() error {
 		return fmt.Errorf("%w: %d pins and %d speeds: want at most %d of each",
 			ErrInvalid, len(d.Pins), len(d.Speeds), MaxDigestZones)
 	}
-	for _, zone := range d.Pins {
+	if len(d.Regions) > MaxDigestZones || len(d.InputSites) > MaxDigestZones {
+		return fmt.Errorf("%w: %d regions and %d sites with inputs: want at most %d of each",
+			ErrInvalid, len(d.Regions), len(d.InputSites), MaxDigestZones)
+	}
+	for _, zone := range slices.Concat(d.Pins, d.Regions, d.InputSites) {
 		if len(zone) > MaxNameLen {
 			return fmt.Errorf("%w: pin %q: want at most %d bytes", ErrInvalid, clip(zone), MaxNameLen)
 		}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -30,6 +31,44 @@ func TestRegionsShareWithinThemselvesFirst(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("with a load of %d, eu1 has shares to %v, want %v", load, got, want)
+		}
+	}
+}
+
+func TestSitesUseTheirNearestRegions(t *testing.T) {
+	world := func(change func(shop, eu *api.Digest)) []*zone {
+		var zones []*zone
+		for i, name := range []string{"ap", "eu", "shop", "us"} {
+			d := api.Digest{Site: name, SiteRole: api.SiteRegion, Slots: 1000 - i}
+			zones = append(zones, &zone{name: name, digest: d})
+		}
+		zones[2].digest = api.Digest{Site: "shop", Slots: 10, Regions: []string{"eu", "us", "ap"}}
+		change(&zones[2].digest, &zones[1].digest)
+		return zones
+	}
+	calm := plan(world(func(_, _ *api.Digest) {}))
+	for name, c := range map[string]struct {
+		change func(shop, eu *api.Digest)
+		want   string
+		urgent bool
+	}{
+		"calm":       {func(_, _ *api.Digest) {}, "shop>eu shop>us", false},
+		"overloaded": {func(shop, _ *api.Digest) { shop.Queued = 50 }, "shop>eu", false},
+		"moved":      {func(shop, _ *api.Digest) { slices.Reverse(shop.Regions) }, "shop>ap shop>us", true},
+		"no access":  {func(shop, _ *api.Digest) { shop.Regions = nil }, "", true},
+		"drained":    {func(_, eu *api.Digest) { eu.Drained = true }, "shop>ap shop>us", true},
+		"inputs":     {func(_, eu *api.Digest) { eu.InputSites = []string{"shop"} }, "shop>eu shop>us eu>shop", false},
+	} {
+		zones := world(c.change)
+		table := plan(zones)
+		var got []string
+		for _, s := range table {
+			if s.From == "shop" || s.To == "shop" {
+				got = append(got, s.From+">"+s.To)
+			}
+		}
+		if strings.Join(got, " ") != c.want || c.urgent && !reroutes(calm, table, zones) {
+			t.Errorf("%s: %v, want %s; proposed at once: %t", name, got, c.want, reroutes(calm, table, zones))
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (p *Planner) planIfDue(now time.Time, out []Action) []Action {
 	requests := requested(fresh, int(now.Sub(p.ledSince)/probeTurn))
 	table := plan(fresh, requests...)
 	fillsGap := len(missing(p.shares, fresh)) > len(missing(table, fresh)) || opens(p.shares, table, requests)
-	if slices.Equal(table, p.shares) || !p.worthwhile(table, names) && !fillsGap {
+	if slices.Equal(table, p.shares) || !p.worthwhile(table, names) && !fillsGap && !reroutes(p.shares, table, fresh) {
 		return out
 	}
 	p.planned = names
@@ -122,28 +122,16 @@ type flow struct {
 	left int64 // headroom that the plan has not used yet
 }
 
-// reaches reports whether z can send calls to another zone. Sites reach the hub, and regions also each other.
-func (z *zone) reaches(o *zone) bool {
-	return z != o && (z.digest.Site == "" || o.digest.Site == "" || z.sameSite(o) || z.inRegion() && o.inRegion())
-}
-
-func (z *zone) inRegion() bool { return z.digest.SiteRole == api.SiteRegion }
-
-// beside reports whether o is another zone of z's site. Zones of the hub may be anywhere.
-func (z *zone) beside(o *zone) bool { return z != o && z.digest.Site != "" && z.sameSite(o) }
-
-// reachesBeyond reports whether z reaches a zone that is not beside it.
-func (z *zone) reachesBeyond(o *zone) bool { return z.reaches(o) && !z.beside(o) }
-
 // plan makes the table of shares. zones are in order of name.
 //   - A zone above the limit gets shares for the part above it, towards zones with headroom, in proportion to their
 //     headroom. All senders together fill at most the headroom of a receiver: if each planned alone, all would flood
 //     the emptiest zone. If there is less headroom than excess, all senders get the same part of what they need.
 //   - Every other zone gets a small standing share for sudden load, see partners.
-//   - A zone of a site fills the other zones of that site first, and has a second standing share to one of them.
+//   - A zone of a site fills the other zones of that site first, and then the nearest region. It has standing shares
+//     to one of those zones, and to the two nearest other places.
 //   - Zones get the shares that they request, see requested.
 //   - If a zone cannot reach some kind of node, it gets a standing share to a zone that has it.
-//   - A zone of the hub gets a standing share to each site, for calls with inputs there.
+//   - A zone of the hub gets a standing share to each site, for calls with inputs there. Others request that.
 func plan(zones []*zone, requests ...api.Share) []api.Share {
 	most := limit(zones)
 	var with []flow
@@ -175,7 +163,8 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 	}
 	calm := slices.DeleteFunc(slices.Clone(zones), func(z *zone) bool { return sends[z] })
 	partners := newPartners(zones, most)
-	table = addRequests(table, partners.standing(calm, (*zone).reachesBeyond))
+	first := partners.standing(calm, (*zone).reachesBeyond)
+	table = addRequests(table, first)
 	table = addRequests(table, requests)
 	for _, s := range missing(table, zones) {
 		if len(table) < api.MaxShares {
@@ -184,6 +173,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 		}
 	}
 	table = addRequests(table, partners.standing(calm, (*zone).beside)) // last, since the table may be full
+	table = addRequests(table, partners.standing(calm, inAnotherRegion(first, zones)))
 	slices.SortFunc(table, api.Share.Compare)
 	return table
 }
@@ -221,13 +211,13 @@ func (all partners) standing(senders []*zone, suits func(from, to *zone) bool) (
 	return rows
 }
 
-// take returns the zone for a standing share, or nil. It is the first one that suits the sender, or another one
+// take returns the zone for a standing share, or nil. It is the nearest one that suits the sender, or another one
 // of that tier with more slots for each of its senders. If all shares went to one zone, each would get little of its
 // headroom.
 func (all partners) take(from *zone, suits func(from, to *zone) bool) *zone {
 	var best *partner
 	for i := range all {
-		if p := &all[i]; suits(from, p.zone) && (best == nil || p.relieves(best)) {
+		if p := &all[i]; suits(from, p.zone) && (best == nil || p.betterFor(from, best)) {
 			best = p
 		}
 	}
@@ -238,7 +228,11 @@ func (all partners) take(from *zone, suits func(from, to *zone) bool) *zone {
 	return best.zone
 }
 
-func (p *partner) relieves(o *partner) bool {
+// betterFor compares p with a partner that precedes it.
+func (p *partner) betterFor(from *zone, o *partner) bool {
+	if farther := from.distance(p.zone) - from.distance(o.zone); farther != 0 {
+		return p.full == o.full && farther < 0
+	}
 	return p.full == o.full && p.digest.Tier == o.digest.Tier &&
 		int64(p.digest.Slots)*(o.senders+1) > int64(o.digest.Slots)*(p.senders+1)
 }
@@ -301,11 +295,9 @@ func missing(table []api.Share, zones []*zone) []api.Share {
 			if slices.ContainsFunc(to, func(t *zone) bool { return t.has(k) }) {
 				continue
 			}
-			if i := slices.IndexFunc(sized, func(t *zone) bool { return z.reaches(t) && t.has(k) }); i >= 0 {
-				to = append(to, sized[i])
-				out = append(out, api.Share{
-					Class: api.AllClasses, From: z.name, To: sized[i].name, Permille: standingShare,
-				})
+			if t := z.nearestWith(k, sized); t != nil {
+				to = append(to, t)
+				out = append(out, api.Share{Class: api.AllClasses, From: z.name, To: t.name, Permille: standingShare})
 			}
 		}
 		open[z.name] = to
@@ -314,8 +306,8 @@ func missing(table []api.Share, zones []*zone) []api.Share {
 	return append(out, towardsInputs(open, sized)...)
 }
 
-// towardsInputs returns a share from each zone of the hub to the largest zone of each site where its calls may not run
-// yet. zones are in order of size.
+// towardsInputs returns a share to the largest zone of each site, from each zone that needs one and whose calls may not
+// run there yet. zones are in order of size.
 func towardsInputs(open map[string][]*zone, zones []*zone) []api.Share {
 	var sites []*zone // the largest of each
 	for _, z := range zones {
@@ -326,7 +318,7 @@ func towardsInputs(open map[string][]*zone, zones []*zone) []api.Share {
 	var out []api.Share
 	for _, to := range sites {
 		for _, z := range zones {
-			if z.digest.Site == "" && len(out) < api.MaxShares && !slices.ContainsFunc(open[z.name], to.sameSite) {
+			if z.needsInputsOf(to) && len(out) < api.MaxShares && !slices.ContainsFunc(open[z.name], to.sameSite) {
 				out = append(out, api.Share{
 					Class: api.InputsClass, From: z.name, To: to.name,
 					Permille: max(min(standingShare, api.MaxPermille/len(sites)), 1),
@@ -337,8 +329,6 @@ func towardsInputs(open map[string][]*zone, zones []*zone) []api.Share {
 	return out
 }
 
-func (z *zone) sameSite(o *zone) bool { return z.digest.Site == o.digest.Site }
-
 // has reports whether some nodes of the zone can run what nodes of kind k can.
 func (z *zone) has(k *api.NodeKind) bool {
 	return slices.ContainsFunc(z.digest.Kinds, func(o api.NodeKind) bool { return o.Covers(k) })
@@ -348,7 +338,7 @@ func (z *zone) has(k *api.NodeKind) bool {
 // shares of those that are.
 const standingShare = 10
 
-// spread plans want of z's load for the zones with the most headroom left, and reduces their headroom.
+// spread plans want of z's load for the nearest zones with the most headroom left, and reduces their headroom.
 func spread(z *zone, want int64, with []flow, targets int) []api.Share {
 	slices.SortFunc(with, func(a, b flow) int {
 		return cmp.Or(cmp.Compare(b.left, a.left), strings.Compare(a.name, b.name))
@@ -358,11 +348,12 @@ func spread(z *zone, want int64, with []flow, targets int) []api.Share {
 	total := pressureDen * max(min(load(&z.digest), int64(z.digest.Slots)), 1)
 	want = min(want, total)
 	var rows []api.Share
-	for _, suits := range []func(*zone) bool{z.beside, z.reachesBeyond} {
+	for distance := range z.maxDistance() + 1 {
 		var to []*flow
 		var sum int64
 		for i := range with {
-			if t := &with[i]; len(rows)+len(to) < targets && t.left > 0 && suits(t.zone) {
+			t := &with[i]
+			if len(rows)+len(to) < targets && t.left > 0 && z.reaches(t.zone) && z.distance(t.zone) == distance {
 				to, sum = append(to, t), sum+t.left
 			}
 		}

@@ -58,9 +58,20 @@ func (in *Inspector) Serves(now time.Time) bool {
 	return in.fleet.totals.slots > 0 || slices.ContainsFunc(in.peers.byName, takesCalls)
 }
 
+// Forwarding reports whether a call is in progress in another zone, or here for another one. It looks at all calls.
+func (in *Inspector) Forwarding() bool {
+	for _, c := range in.peers.calls {
+		if c.state == callForwarded || c.inv.Forwarded != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // RequestShares adds to a digest which zones this one wants to reach whatever its load: see api.Digest.Pins.
 func (in *Inspector) RequestShares(now time.Time, d *api.Digest) {
 	d.Pins = in.peers.pinnedZones()
+	d.InputSites = in.peers.recentInputSites(now)
 	if in.peers.wantsFasterZones(now) {
 		d.Speeds, d.Probing = in.peers.speeds(now), true
 	}

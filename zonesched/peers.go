@@ -27,6 +27,8 @@ type peers struct {
 	budget budget
 	// tenantZones counts, for each zone, the tenants whose limit allows it and excludes this one.
 	tenantZones map[string]int
+	// inputSites has the other sites with inputs of recent calls, and the time of the last one.
+	inputSites map[string]time.Time
 	// longCallAt is when a call last ran long enough to serve as a probe.
 	longCallAt time.Time
 }
@@ -123,14 +125,15 @@ func (qu *queue) offerRemote(calls int) {
 const maxZones = 1024
 
 // grant chooses the zone to which a call may go: the better one of two random zones with capacity. If every call took
-// the best zone, all calls would go there. If some are at the site of the call's inputs, one of the two is.
+// the best zone, all calls would go there. If some are at the site of the call's inputs, or else in this region, one of
+// the two is.
 // nil: no zone had capacity at the time asOf, or the call was sent to all of them before.
 func (pe *peers) grant(now, asOf time.Time, c *call) *grantIn {
 	var near, far pair
 	for _, g := range pe.byName {
 		switch {
 		case !pe.granted(asOf, c, g):
-		case g.hasInputs(c):
+		case g.hasInputs(c), c.lacks.objects == 0 && g.role == api.SiteRegion && g.site == pe.cfg.Site:
 			near.draw(pe.rng, g)
 		default:
 			far.draw(pe.rng, g)
@@ -181,10 +184,10 @@ func (g *grantIn) estimate(now time.Time) api.LinkEstimate {
 	}
 }
 
-// estimates returns the links that are in use or lead to a faster zone, and at a site also those to the hub.
+// estimates returns the links that are in use or lead to a faster zone, and at a site also those to hub and regions.
 func (pe *peers) estimates(now time.Time) (out []api.LinkEstimate) {
 	for _, g := range pe.byName {
-		toHub := g.site == "" && pe.cfg.Site != "" && g.grantedAt(now)
+		toHub := (g.site == "" || g.role == api.SiteRegion) && pe.cfg.Site != "" && g.grantedAt(now)
 		if len(out) < api.MaxDigestLinks && (toHub || g.link.Active(now) || g.speed.ratio(now) < 1) {
 			out = append(out, g.estimate(now))
 		}

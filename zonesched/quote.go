@@ -147,14 +147,14 @@ func responseLoad(bytes int64) link.Load {
 	return link.Load{Inline: headerBytes + bytes}
 }
 
-// reachable reports whether a call may go to a zone. Sites reach only the hub, and regions also each other. And the
-// other zone must be able to copy what the call needs.
+// reachable reports whether a call may go to a zone. Two edge sites never reach each other. And the other
+// zone must be able to copy what the call needs.
 func (pe *peers) reachable(g *grantIn, inv *api.Invocation) bool {
 	if g.site == pe.cfg.Site {
 		return true
 	}
-	regions := g.role == api.SiteRegion && pe.cfg.SiteRole == api.SiteRegion
-	if g.site != "" && pe.cfg.Site != "" && !regions {
+	withRegion := g.role == api.SiteRegion || pe.cfg.SiteRole == api.SiteRegion
+	if g.site != "" && pe.cfg.Site != "" && !withRegion {
 		return false
 	}
 	there, readsAllSites := cmp.Or(g.site, api.HubName), g.site == "" || g.role == api.SiteRegion

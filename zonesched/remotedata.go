@@ -3,6 +3,8 @@ package zonesched
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -53,6 +55,24 @@ func (pe *peers) lacks(now time.Time, inv *api.Invocation) (l lacking) {
 		}
 	}
 	return l
+}
+
+// inputSiteTTL is how long a zone requests a share to a site after a call with inputs there.
+const inputSiteTTL = time.Hour
+
+// noteInputSite remembers where the inputs of one of this zone's calls are. See api.Digest.InputSites.
+func (pe *peers) noteInputSite(now time.Time, c *call) {
+	if c.lacks.objects > 0 && c.inv.Forwarded == "" && pe.cfg.Site != "" && len(pe.inputSites) < maxZones {
+		pe.inputSites[c.lacks.from] = now
+	}
+}
+
+// recentInputSites returns the most recent first.
+func (pe *peers) recentInputSites(now time.Time) []string {
+	sites := slices.Sorted(maps.Keys(pe.inputSites))
+	sites = slices.DeleteFunc(sites, func(s string) bool { return now.Sub(pe.inputSites[s]) > inputSiteTTL })
+	slices.SortStableFunc(sites, func(a, b string) int { return pe.inputSites[b].Compare(pe.inputSites[a]) })
+	return sites[:min(len(sites), api.MaxDigestZones)]
 }
 
 // linkTo returns the link to a zone at another site, or nil if none has granted capacity.

@@ -95,6 +95,7 @@ func New(cfg Config) (*Zone, error) {
 	z.peers = peers{
 		cfg: &z.cfg, rng: z.rng, fleet: &z.fleet, pricer: &z.pricer, grants: map[string]*grantIn{}, copies: copies{},
 		budget: budget{limit: cfg.ForwardBudgetMB * 1e6}, tenantZones: map[string]int{},
+		inputSites: map[string]time.Time{},
 	}
 	z.grantor = grantor{cfg: &z.cfg, fleet: &z.fleet, queue: &z.queue, given: map[string]*grantOut{}}
 	z.prewarms = prewarms{fleet: &z.fleet, counters: &z.counters, inProgress: map[string]prewarming{}}

@@ -7,8 +7,9 @@ import (
 
 // announcer tells all zones the state of the catalog. They fetch what they lack. The loop owns it.
 type announcer struct {
-	self *replica
-	seq  uint64
+	self    *replica
+	regions func() map[string]string
+	seq     uint64
 	// pool is the version of the shared model that is known to have all its parts. No other one is announced.
 	pool uint64
 }
@@ -30,7 +31,7 @@ func (an *announcer) announce() {
 // next returns a new announcement.
 func (an *announcer) next() (wire.Announce, error) {
 	an.seq++
-	a := wire.Announce{CoordinatorSeq: an.seq}
+	a := wire.Announce{CoordinatorSeq: an.seq, Regions: an.regions()}
 	err := an.self.raft.ReadStale(func(c *catalog.Catalog) {
 		a.CatalogRev, a.Shares = c.Revision(), c.Shares()
 		if p := c.Pool(); p != nil && p.Version == an.pool {

@@ -86,11 +86,16 @@ func schedulerPermissions(site, zone, user string) *permissions {
 	return r
 }
 
-// of adds what a scheduler or a link needs for the role of its site. Like the hub, a region reads the buckets of all
-// sites, so that a new region needs no new permissions at the others.
-func (r *permissions) of(role api.SiteRole) *permissions {
-	if role == api.SiteRegion {
+// at adds what a scheduler or a link needs to read other sites. Like the hub, a region reads the buckets of all, so a
+// new region needs no new permissions at the others. An edge site must not read another one, so it gets a list.
+func (r *permissions) at(p *Plan, place string) *permissions {
+	switch {
+	case p.roleOf(place) == api.SiteRegion:
 		r.publish = append(r.publish, streamAccess("*", "*")...)
+	case place != "":
+		for _, region := range p.Regions { // a region's link passes only requests for objects and results
+			r.publish = append(r.publish, streamAccess(region, "*")...)
+		}
 	}
 	return r
 }

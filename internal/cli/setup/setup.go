@@ -340,7 +340,7 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 			user(allinone.FileCoordinator, "coordinators", coordinatorPermissions)
 		} else {
 			user(allinone.FileHub, "site."+place, func(string) *permissions {
-				return sitePermissions(place, c.Plan.zonesOf(place)).of(c.Plan.roleOf(place))
+				return sitePermissions(place, c.Plan.zonesOf(place)).at(c.Plan, place)
 			})
 		}
 	}
@@ -351,7 +351,7 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 			out[allinone.FileTokens] = c.tokens
 		}
 		user(allinone.FileScheduler, schedulerUser(m.Zone), func(u string) *permissions {
-			return schedulerPermissions(place, m.Zone, u).of(c.Plan.roleOf(place))
+			return schedulerPermissions(place, m.Zone, u).at(c.Plan, place)
 		})
 	} else {
 		err = errors.Join(err, c.withdraw(name, allinone.FileTokens), c.withdraw(name, allinone.FileScheduler))
