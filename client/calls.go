@@ -404,6 +404,17 @@ func (c *Client) drain(ctx context.Context, method, zone, node string, out any) 
 	return c.json(ctx, request{method: method, path: path, idempotent: true}, out)
 }
 
+// DrainZone takes a zone out of service until UndrainZone: /servingz fails there, and other sites forward
+// nothing to it. The zone's new state is read into out, in the form of Look("zone").
+func (c *Client) DrainZone(ctx context.Context, zone string, out any) error {
+	return c.json(ctx, request{method: http.MethodPut, path: "/v1/zone/drain" + ofZone(zone), idempotent: true}, out)
+}
+
+// UndrainZone puts a zone back into service.
+func (c *Client) UndrainZone(ctx context.Context, zone string, out any) error {
+	return c.json(ctx, request{method: http.MethodDelete, path: "/v1/zone/drain" + ofZone(zone), idempotent: true}, out)
+}
+
 // Flush empties the caches of all nodes of a zone. "" is the gateway's own zone.
 func (c *Client) Flush(ctx context.Context, zone string) error {
 	return c.json(ctx, request{method: http.MethodPost, path: "/v1/flush" + ofZone(zone), idempotent: true}, nil)

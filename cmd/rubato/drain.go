@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -12,22 +14,38 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 func newDrain(g *globals) *cobra.Command {
-	var zone string
+	var zone, region string
 	var undo bool
 	cmd := &cobra.Command{
-		Use: "drain NODE", Short: "Drain a node, or return it to service", Args: cobra.ExactArgs(1),
+		Use: "drain NODE", Short: "Drain a node or a region, or return it to service",
+		Args: func(cmd *cobra.Command, a []string) error {
+			if region != "" {
+				return cobra.ExactArgs(0)(cmd, a)
+			}
+			return cobra.ExactArgs(1)(cmd, a)
+		},
 		Long: `Take a node out of service, for example for maintenance. Running calls complete, and new calls
 go to other nodes. Warm sandboxes stay for a while and are eventually terminated. The node keeps running and
 stays drained, even across restarts, until you run drain --undo.
 
 The command first prints the node's current load. "rubato nodes" shows the node as draining while calls are
-running, then as drained.`,
-		Example:           "  rubato drain edge-n1\n  rubato drain edge-n1 --undo\n  rubato drain core-n2 --zone core",
+running, then as drained.
+
+With --region instead of a node, /servingz fails at the region's gateways, and other sites forward nothing to
+it, not even calls of pinned functions. Its queues, schedules, sources and remaining callers are still served.
+Repeat the command to see what is left.`,
+		Example: "  rubato drain edge-n1\n  rubato drain edge-n1 --undo\n  rubato drain core-n2 --zone core\n" +
+			"  rubato drain --region eu",
 		ValidArgsFunction: g.nodeNames(&zone),
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			if region != "" {
+				return drainRegion(ctx, cmd, g, c, region, undo)
+			}
 			var nodes []zoneview.Node
 			if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
 				return err
@@ -68,8 +86,47 @@ running, then as drained.`,
 		}),
 	}
 	g.addZone(cmd, &zone)
-	cmd.Flags().BoolVar(&undo, "undo", false, "return the node to service")
+	cmd.Flags().BoolVar(&undo, "undo", false, "return the node or region to service")
+	cmd.Flags().StringVar(&region, "region", "", "drain all zones of this region")
+	cmd.MarkFlagsMutuallyExclusive("zone", "region")
 	return cmd
+}
+
+// drainRegion changes each zone of a region that responds, and shows the calls that are left.
+func drainRegion(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, name string, undo bool) error {
+	var status globald.Status
+	if err := c.Look(ctx, "zones", &status); err != nil {
+		return err
+	}
+	change, state := c.DrainZone, "drained"
+	if undo {
+		change, state = c.UndrainZone, "in service"
+	}
+	var zones []admin.ZoneView
+	var failed error
+	for _, z := range status.Zones {
+		if z.Digest.Site != name || z.Digest.SiteRole != api.SiteRegion {
+			continue
+		}
+		var v admin.ZoneView
+		if err := change(ctx, z.Name, &v); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("zone %s: %w", z.Name, err))
+			continue
+		}
+		zones = append(zones, v)
+	}
+	if len(zones) == 0 {
+		return cmp.Or(failed, fmt.Errorf("%w: no region %q (rubato zones lists them)", api.ErrNotFound, name))
+	}
+	return errors.Join(failed, show(cmd, g.output, zones, "ZONE\tSTATE\tBUSY\tWAITING\tASYNC", func(row func(...any)) {
+		for _, z := range zones {
+			var async any = "-"
+			if z.Async != nil {
+				async = *z.Async
+			}
+			row(z.Zone, state, z.Load.Busy, z.Load.Queued+z.Load.Delayed, async)
+		}
+	}))
 }
 
 // drainEffect describes the effect of draining the i-th node.

@@ -54,7 +54,7 @@ so it cannot be shown again. Each role includes those before it:
   operator  run the cluster and all tenants
 
 With --aws, the output is three shell variables: RUBATO_TOKEN, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The
-last two work at the hub's gateways, but not at edge sites.`,
+last two work at the hub and in regions, but not at edge sites.`,
 		Example: "  TOKEN=$(rubato token create ci --tenant acme --role deploy --expires 90d)\n" +
 			"  rubato token create terraform --tenant acme --role deploy --aws > acme.env",
 		RunE: func(cmd *cobra.Command, a []string) error {

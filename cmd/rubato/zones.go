@@ -17,6 +17,9 @@ import (
 
 // zoneState returns the state of a zone.
 func zoneState(z *coordinator.ZoneStatus) string {
+	if z.Digest.Drained && !z.Stale {
+		return "drained"
+	}
 	switch {
 	case !z.HasDigest:
 		return coordinator.ZoneUnheard

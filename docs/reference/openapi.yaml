@@ -1877,6 +1877,30 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/zone/drain:
+    parameters:
+      - $ref: '#/components/parameters/Zone'
+    put:
+      operationId: drainZone
+      tags: [Operations]
+      summary: Fail /servingz in a zone, and stop forwarding from other sites
+      security: [{operatorToken: []}]
+      responses:
+        '200': {description: The zone., content: {application/json: {schema: {$ref: '#/components/schemas/Zone'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: undrainZone
+      tags: [Operations]
+      summary: Return a zone to service
+      security: [{operatorToken: []}]
+      responses:
+        '200': {description: The zone., content: {application/json: {schema: {$ref: '#/components/schemas/Zone'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/zones:
     get:
       operationId: listZones
@@ -4075,6 +4099,7 @@ components:
           properties:
             tier: {type: string, enum: [edge, core]}
             region: {type: string}
+            drained: {type: boolean}
             leader: {type: string}
             epoch: {$ref: '#/components/schemas/Epoch'}
             leaders:
@@ -4305,6 +4330,9 @@ components:
         zone: {type: string}
         tier: {type: integer, description: '0 core, 1 edge.'}
         region: {type: string}
+        regions: {type: array, items: {type: string}, description: 'The other regions, the nearest first.'}
+        input_sites: {type: array, items: {type: string}, description: Sites with inputs of recent calls.}
+        drained: {type: boolean}
         site: {type: string, description: Absent for the hub.}
         site_role: {type: string, description: "`region`, or `control` for the hub of regions."}
         epoch: {$ref: '#/components/schemas/Epoch'}

@@ -106,6 +106,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if z.Daemon, err = zoned.New(cfg.Zone, deps); err != nil {
 		return nil, err
 	}
+	remote.isRegion = z.Daemon.IsRegion
 	register(z.reg, prometheus.Labels{"zone": cfg.Zone.Zone, "scheduler": cfg.Zone.Name}, func(m metrics) {
 		z.collect(m)
 		m.followUps(&deps.Async.Counters)
@@ -129,6 +130,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		OperatorMetrics: sourceMetrics(z.Daemon.Sources.Statuses),
 		Linked:          z.conn.linked(cfg.Site, cfg.Store), CheckSpace: z.conn.checkSpace,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
+		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)

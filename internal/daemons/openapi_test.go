@@ -445,6 +445,8 @@ func (c *specClient) operations() {
 	c.do(200, "drainNode", nodes[0].Name, "")
 	c.do(200, "undrainNode", nodes[0].Name, "")
 	c.do(404, "drainNode", "missing", "")
+	c.do(200, "drainZone", "", "")
+	c.do(200, "undrainZone", "", "")
 }
 
 func (c *specClient) schedules() {

@@ -18,50 +18,88 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/relay"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/objectstore/storetest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
-// upRegion starts a control plane and one region. It returns the region, its client, and their link.
-func upRegion(t *testing.T) (*daemons.Cluster, *client.Client, *relay.Relay) {
+// linkedSite is a site with its client, and its link to the hub.
+type linkedSite struct {
+	cluster *daemons.Cluster
+	*client.Client
+	link *relay.Relay
+}
+
+// upRegions starts a control plane, and a region for each name. Only "shop" is an edge site.
+func upRegions(t *testing.T, names ...string) (sites []linkedSite) {
 	t.Helper()
 	port, err := freeport.Port()
 	must(t, err)
-	ln, err := freeport.Listen()
-	must(t, err)
-	link := relay.New(ln, fmt.Sprint("127.0.0.1:", port))
-	t.Cleanup(link.Close)
-	var cl *daemons.Cluster
-	for _, role := range []api.SiteRole{api.SiteControl, api.SiteRegion} {
+	start := func(name string, role api.SiteRole, change func(*daemons.Options)) *daemons.Cluster {
 		o := daemons.DefaultOptions(t.TempDir(), slog.New(slog.DiscardHandler))
-		o.Zones = []daemons.ZoneSpec{{Name: string(role), Tier: "core", Region: string(role)}}
+		o.Zones = []daemons.ZoneSpec{{Name: name, Tier: "core", Region: name}}
 		o.Zone.Gateway.Auth, o.Zone.SiteRole, o.Schedulers = "off", role, 1
-		if role == api.SiteControl {
-			o.Nodes, o.Coordinators, o.Leaves = 0, 1, port
-		} else {
-			o.Nodes, o.Coordinators, o.Site, o.Hub.Addresses = 1, 0, "eu", []string{link.Addr()}
-		}
-		started, err := daemons.Up(t.Context(), o)
+		change(&o)
+		cl, err := daemons.Up(t.Context(), o)
 		must(t, err)
-		t.Cleanup(func() { down(t, started) })
-		cl = started
+		t.Cleanup(func() { down(t, cl) })
+		return cl
 	}
-	c, err := client.New(cl.GatewayURLs())
+	start("control", api.SiteControl, func(o *daemons.Options) { o.Nodes, o.Coordinators, o.Leaves = 0, 1, port })
+	for _, name := range names {
+		ln, err := freeport.Listen()
+		must(t, err)
+		link, role := relay.New(ln, fmt.Sprint("127.0.0.1:", port)), api.SiteRegion
+		t.Cleanup(link.Close)
+		if name == "shop" {
+			role = ""
+		}
+		cl := start(name, role, func(o *daemons.Options) {
+			o.Nodes, o.Coordinators, o.Site, o.Hub.Addresses = 1, 0, name, []string{link.Addr()}
+		})
+		c, err := client.New(cl.GatewayURLs())
+		must(t, err)
+		sites = append(sites, linkedSite{cl, c, link})
+	}
+	return sites
+}
+
+// deployUpper deploys the example that returns its payload in upper case.
+func (s linkedSite) deployUpper(t *testing.T) {
+	t.Helper()
+	example, err := functions.Find("upper")
 	must(t, err)
-	return cl, c, link
+	file := filepath.Join(t.TempDir(), "upper")
+	must(t, os.WriteFile(file, example.Script(), 0o600))
+	code := artifact(t.Context(), t, s.Client, file)
+	f := client.Function{Name: "upper", Runtime: api.RuntimeProcess, Artifact: code, MemoryMB: 256}
+	_, err = s.Deploy(t.Context(), f, "")
+	must(t, err)
+}
+
+var linkPoller = polltest.Poller{Timeout: time.Minute, Interval: 50 * time.Millisecond}
+
+func (s linkedSite) awaitStatus(t *testing.T, path string, want int) {
+	t.Helper()
+	linkPoller.NoError(t, fmt.Sprint(path, " is ", want), func() error {
+		resp, err := http.Get(s.cluster.GatewayURLs()[0] + path)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != want {
+			return errors.New(resp.Status)
+		}
+		return nil
+	})
 }
 
 // Reports and pings always cross the link. So the bytes show that no body does, and the cut that no call waits for it.
 func TestLocalCallsOfARegionCrossNoLink(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	_, c, link := upRegion(t)
-	example, err := functions.Find("upper")
-	must(t, err)
-	file := filepath.Join(t.TempDir(), "upper")
-	must(t, os.WriteFile(file, example.Script(), 0o600))
-	f := client.Function{Name: "upper", Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, c, file), MemoryMB: 256}
-	_, err = c.Deploy(ctx, f, "")
-	must(t, err)
+	eu := upRegions(t, "eu")[0]
+	eu.deployUpper(t)
+	c, link := eu.Client, eu.link
 	const inline, large = 200_000, 1_000_000
 	callInAllWays := func() {
 		for _, size := range []int{inline, large} {
@@ -91,27 +129,55 @@ func TestLocalCallsOfARegionCrossNoLink(t *testing.T) {
 
 func TestServingNeedsANodeButNoHub(t *testing.T) {
 	t.Parallel()
-	cl, _, link := upRegion(t)
-	await := func(path string, want int) {
-		t.Helper()
-		poller := polltest.Poller{Timeout: time.Minute, Interval: 50 * time.Millisecond}
-		must(t, poller.Wait(fmt.Sprint(path, " is ", want), func() error {
-			resp, err := http.Get(cl.GatewayURLs()[0] + path)
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			if resp.StatusCode != want {
-				return errors.New(resp.Status)
-			}
-			return nil
-		}))
-	}
-	link.Cut(true)
-	defer link.Cut(false)
-	await("/servingz", http.StatusOK)
-	_, err := cl.Zones[0].Daemon.Admin.Drain(t.Context(), "region", "region-n1", false)
+	eu := upRegions(t, "eu")[0]
+	eu.link.Cut(true)
+	defer eu.link.Cut(false)
+	eu.awaitStatus(t, "/servingz", http.StatusOK)
+	_, err := eu.cluster.Zones[0].Daemon.Admin.Drain(t.Context(), "eu", "eu-n1", false)
 	must(t, err)
-	await("/servingz", http.StatusServiceUnavailable)
-	await("/readyz", http.StatusOK)
+	eu.awaitStatus(t, "/servingz", http.StatusServiceUnavailable)
+	eu.awaitStatus(t, "/readyz", http.StatusOK)
+}
+
+func TestRegionsServeAnEdgeSiteAndEachOthersResults(t *testing.T) {
+	t.Parallel()
+	ctx, sites := t.Context(), upRegions(t, "eu", "us", "shop")
+	eu, us, shop := sites[0], sites[1], sites[2]
+	eu.deployUpper(t)
+	call := client.Invocation{Function: "upper", Payload: bytes.Repeat([]byte("X"), 1_000_000)}
+	id, err := eu.InvokeAsync(ctx, call)
+	must(t, err)
+	finished(ctx, t, eu.Client, id)
+	us.awaitStatus(t, "/v1/invocations/"+id, http.StatusOK)
+	us.awaitStatus(t, "/v1/invocations/unknown", http.StatusNotFound)
+
+	must(t, shop.Drain(ctx, "", "shop-n1", nil))
+	must(t, us.DrainZone(ctx, "eu", nil))
+	eu.awaitStatus(t, "/servingz", http.StatusServiceUnavailable)
+	linkPoller.NoError(t, "the edge site forwards", func() error {
+		result, err := shop.Invoke(ctx, call)
+		if err == nil && !bytes.Equal(result.Body, call.Payload) {
+			t.Errorf("got %d bytes", len(result.Body))
+		}
+		return err
+	})
+	must(t, us.DrainZone(ctx, "us", nil))
+	shop.awaitStatus(t, "/servingz", http.StatusServiceUnavailable) // its grants have expired
+	must(t, eu.UndrainZone(ctx, "", nil))
+	shop.awaitStatus(t, "/servingz", http.StatusOK)
+}
+
+func TestCallOfAPendingFunctionCanBeRetried(t *testing.T) {
+	t.Parallel()
+	sites := upRegions(t, "eu", "us")
+	sites[1].link.SetShape(relay.Shape{DownMbps: 2, Buffer: time.Second})
+	defer sites[1].link.SetShape(relay.Shape{})
+	file := filepath.Join(t.TempDir(), "large")
+	must(t, os.WriteFile(file, append([]byte("#!/bin/sh\nexit\n"), storetest.Bytes(1, 16<<20)...), 0o600))
+	f := client.Function{Name: "large", Runtime: api.RuntimeProcess, MemoryMB: 256}
+	f.Artifact = artifact(t.Context(), t, sites[0].Client, file)
+	_, err := sites[0].Deploy(t.Context(), f, "")
+	must(t, err)
+	sites[1].awaitStatus(t, "/function/large", http.StatusServiceUnavailable)
+	sites[1].awaitStatus(t, "/function/unknown", http.StatusNotFound)
 }

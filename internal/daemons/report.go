@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -59,6 +61,7 @@ func (z *Zone) report(ctx context.Context) any {
 	if inspect := z.cfg.Store.Inspect; inspect != nil {
 		queries.Go(func() { r.NATSRemarks = inspect(ctx) })
 	}
+	distance := z.distanceRemarks(ctx)
 	queries.Wait()
 	for name, err := range map[string]error{
 		"candidates": candidates, "coordinators": coordinators, "nodes": nodes, "sources": sources,
@@ -77,6 +80,7 @@ func (z *Zone) report(ctx context.Context) any {
 	}
 	now := time.Now()
 	r.UnixMs, r.HealthCheck = now.UnixMilli(), z.conn.health.Result().Received(now)
+	r.HealthCheck.Remarks = append(r.HealthCheck.Remarks, distance...)
 	if unusable != nil { // the error may have a part of a token
 		r.HealthCheck.Remarks = append(r.HealthCheck.Remarks, wire.Remark{
 			Urgent: true, Problem: "cannot reload its tokens file, so the previous tokens remain valid",
@@ -182,4 +186,28 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions []api.
 	r.AddS3(versions, nodes)
 	r.AddRestrictions(versions, nodes)
 	return err
+}
+
+// maxServerRTT is the round trip to a NATS server from which a cluster counts as stretched.
+const maxServerRTT = 10 * time.Millisecond
+
+// distanceRemarks tells a zone what distant servers cost. Those of a control plane are meant to be far apart.
+func (z *Zone) distanceRemarks(ctx context.Context) []wire.Remark {
+	if z.cfg.SiteRole == api.SiteControl {
+		return nil
+	}
+	urls := z.conn.bus.Conn().DiscoveredServers()
+	if z.cfg.NATS.InProcess == nil {
+		urls = append(urls, z.cfg.NATS.URLs...)
+	}
+	rtt := nearest.Farthest(nearest.Measure(ctx, urls...))
+	if rtt <= maxServerRTT {
+		return nil
+	}
+	return []wire.Remark{{
+		Advice: true,
+		Problem: fmt.Sprintf("a NATS server is %d ms away: calls, each 202 and each 256 KiB of a large body can wait "+
+			"for such round trips, and the zone fails without a majority of the servers", rtt.Milliseconds()),
+		Fix: "Make distant zones regions: see docs/guides/regions.md.",
+	}}
 }

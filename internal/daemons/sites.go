@@ -25,6 +25,8 @@ type sites struct {
 	own  string
 	role api.SiteRole
 	cfg  StoreConfig // names of the hub's buckets
+	// isRegion is set before the first use.
+	isRegion func(site string) bool
 
 	mu   sync.Mutex
 	open map[string]*remoteBucket // by the name of the bucket
@@ -68,7 +70,7 @@ const (
 )
 
 // at returns a function that opens a bucket of any other site. of chooses the bucket. The hub and regions read the
-// buckets of all sites, and edge sites only read those of the hub.
+// buckets of all sites, and edge sites only those of the hub and regions.
 func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 	return func(ctx context.Context, site string) (objectstore.Store, error) {
 		cfg := s.cfg
@@ -76,8 +78,9 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		case site == api.HubName:
 		case api.CheckName("site", site) != nil:
 			return nil, api.CheckName("site", site)
-		case s.own != api.HubName && s.role != api.SiteRegion:
-			return nil, fmt.Errorf("%w: objects of site %s can be used there and at the hub", api.ErrInvalid, site)
+		case s.own != api.HubName && s.role != api.SiteRegion && !s.isRegion(site):
+			return nil, fmt.Errorf("%w: objects of site %s can be used there and at the hub, and in regions",
+				api.ErrInvalid, site)
 		default:
 			cfg = cfg.at(site)
 		}

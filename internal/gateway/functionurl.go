@@ -169,6 +169,9 @@ func (u *functionURLs) authenticate(r *http.Request, v *urlRequest) (Identity, e
 	if !allows(fn.HTTP, r.Header.Get("Origin")) {
 		v.fn = api.Function{} // so that no header reveals that it exists
 	}
+	if err := u.finder.checkCopied(v.tenant, v.name, own); err != nil {
+		return Identity{}, err
+	}
 	if denied != nil && v.dedicated {
 		return Identity{}, fmt.Errorf("%w; browsers can only open functions that are deployed with --public", denied)
 	}

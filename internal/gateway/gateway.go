@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
@@ -44,6 +45,10 @@ type Deps struct {
 	Linked func(context.Context) error
 	// CheckSpace fails with api.ErrNoSpace while uploads and asynchronous calls must be rejected. It may be nil.
 	CheckSpace func() error
+	// FindCall looks up an asynchronous call in other regions, and returns nil while it is pending. It may be nil.
+	FindCall func(context.Context, admin.CallLookup) (*wire.Response, error)
+	// Copying reports whether a function waits for its code at this site, and whether it is public. It may be nil.
+	Copying func(id string) (pending, public bool)
 	// Loopback: only this machine reaches the gateway.
 	Loopback bool
 	Access   AccessStore
@@ -78,7 +83,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	if err := cmp.Or(err, namesErr, proxiesErr); err != nil {
 		return nil, err
 	}
-	pacer, finder := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog}
+	pacer, finder := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog, deps.Copying}
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
 	if deps.OperatorMetrics != nil {
@@ -100,6 +105,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		invoker: deps.Invoker, finder: finder, zone: deps.Zone, admin: deps.Admin, admission: admission, objects: objects,
 		results: deps.Results, pacer: pacer, log: deps.Log, tracer: deps.Tracer, metrics: metrics, byFunction: byFunction,
 		sketchers: sketchers{finder: finder, by: map[functionName]*sketcher{}}, recorder: recorder,
+		findCall: deps.FindCall,
 	}
 	models := &models{cfg.Models, finder, deps.Zone, deps.Admin}
 	g := &Gateway{

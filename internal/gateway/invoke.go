@@ -22,6 +22,7 @@ import (
 // Calls runs the invocations of all APIs.
 type Calls struct {
 	invoker   Invoker
+	findCall  func(context.Context, admin.CallLookup) (*wire.Response, error) // see Deps
 	finder    Finder
 	zone      string
 	admin     *admin.Client
@@ -107,7 +108,7 @@ func (s *Calls) read(r *http.Request, c Caller) (*api.Invocation, error) {
 		return nil, err
 	}
 	inv.Context = attributes(r.Header)
-	if _, err := s.finder.Find(c.Tenant, inv.Function); err != nil {
+	if err := s.finder.CheckCallable(c.Tenant, inv.Function, ""); err != nil {
 		return nil, err
 	}
 	if err := s.ResolveInputs(r.Context(), inv, r.Header); err != nil {

@@ -155,6 +155,10 @@ func (s *Calls) result(w http.ResponseWriter, r *http.Request, c Caller) error {
 		return err
 	}
 	a, pending, err := s.invoker.Result(r.Context(), c.Tenant, id)
+	if errors.Is(err, api.ErrNotFound) && s.findCall != nil {
+		a, err = s.findCall(r.Context(), admin.CallLookup{Tenant: c.Tenant, ID: id})
+		pending = a == nil
+	}
 	if err != nil {
 		return err
 	}
@@ -189,10 +193,16 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 		return err
 	}
 	if a != nil {
-		return s.pacer.JSON(w, http.StatusOK, state{ID: id, State: "done", Code: a.Code, Message: a.Message})
+		return s.writeCanceled(w, id, a)
 	}
 	if !pending {
 		e, err := s.Decision(r.Context(), c, s.zone, id)
+		if errors.Is(err, api.ErrNotFound) && s.findCall != nil {
+			a, err = s.findCall(r.Context(), admin.CallLookup{Tenant: tenant, ID: id, Cancel: true})
+			if err == nil {
+				return s.writeCanceled(w, id, a)
+			}
+		}
 		if err != nil {
 			return err
 		}
@@ -200,6 +210,14 @@ func (s *Calls) cancel(w http.ResponseWriter, r *http.Request, c Caller) error {
 	}
 	if err := s.invoker.Cancel(r.Context(), tenant, id); err != nil {
 		return err
+	}
+	return s.writeCanceled(w, id, nil)
+}
+
+// writeCanceled responds to a cancellation. a is nil unless the call had completed.
+func (s *Calls) writeCanceled(w http.ResponseWriter, id string, a *wire.Response) error {
+	if a != nil {
+		return s.pacer.JSON(w, http.StatusOK, state{ID: id, State: "done", Code: a.Code, Message: a.Message})
 	}
 	return s.pacer.JSON(w, http.StatusAccepted, state{ID: id, State: "canceling"})
 }

@@ -46,7 +46,7 @@ func (s *Calls) s3Events(r *http.Request, c Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, _, err := s.finder.Resolve(c.Tenant, name, qualifier); err != nil {
+	if err := s.finder.CheckCallable(c.Tenant, name, qualifier); err != nil {
 		return nil, err
 	}
 	body, memory, err := s.admission.readBody(r, c.Tenant, maxNotificationBytes, "send fewer records at once")

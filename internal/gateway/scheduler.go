@@ -1,7 +1,9 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -36,7 +38,30 @@ type Catalog interface {
 }
 
 // Finder finds functions and their versions.
-type Finder struct{ Catalog }
+type Finder struct {
+	Catalog
+	copying func(id string) (pending, public bool) // see Deps
+}
+
+// CheckCallable is Resolve for a call. While this site copies the function, the caller should retry, perhaps elsewhere.
+func (c Finder) CheckCallable(tenant, name, qualifier string) error {
+	_, _, err := c.Resolve(tenant, name, qualifier)
+	if errors.Is(err, api.ErrNotFound) {
+		return cmp.Or(c.checkCopied(tenant, name, true), err)
+	}
+	return err
+}
+
+// checkCopied fails for a function that waits for its code. Only its own tenant learns that of a private one.
+func (c Finder) checkCopied(tenant, name string, own bool) error {
+	if c.copying == nil {
+		return nil
+	}
+	if pending, public := c.copying(tenant + "/" + name); pending && (own || public) {
+		return fmt.Errorf("%w: this site still copies the code of function %s", api.ErrUnavailable, name)
+	}
+	return nil
+}
 
 // Find finds one of a tenant's functions by name, to call or change it. It rejects models.
 func (c Finder) Find(tenant, name string) (api.Function, error) {

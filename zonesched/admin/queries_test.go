@@ -68,6 +68,8 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	}
 	r := &api.Resource{Tenant: "t", Name: "r", Rev: 7}
 	ok(c.Zone(ctx, "z"))
+	ok(c.DrainZone(ctx, "z", true))
+	ok(ask(ctx, c, "z", QueryFindCall, CallLookup{Tenant: "t", ID: "id", Cancel: true}))
 	ok(c.Tenants(ctx, 1))
 	ok(c.Model(ctx, "z", false))
 	c.LLM(ctx)

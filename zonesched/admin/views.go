@@ -109,6 +109,8 @@ type ZoneView struct {
 		zoneview.Counters
 		retiredCounters
 	} `json:"counters"`
+	// Drained: see api.Digest.
+	Drained bool `json:"drained,omitempty"`
 	// Async is the number of asynchronous calls that have not completed. It is missing if the queue does not respond.
 	Async *uint64 `json:"async,omitempty"`
 	// Settings are the scheduler's current settings, by their names below zone.scheduler in the configuration.

@@ -2,6 +2,7 @@ package zoned
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,7 +24,9 @@ type election struct {
 	*env
 	sched *scheduler
 	// changed is called before env.leader changes.
-	changed   func(old *session.LeaderState, l membership.Leadership, newTerm bool)
+	changed func(old *session.LeaderState, l membership.Leadership, newTerm bool)
+	// unlinked reports that another scheduler of the zone reaches the hub, and this one does not.
+	unlinked  func() bool
 	candidacy context.Context
 	resign    context.CancelFunc
 	hello     atomic.Pointer[membership.Leadership] // the latest one of another scheduler
@@ -47,8 +50,8 @@ func (e *election) routes() []messaging.Route {
 // the scheduler resigns. From then on, hellos are enough to know who leads.
 func (e *election) run(catalogLoaded <-chan struct{}) {
 	if tasks.Await(e.candidacy, catalogLoaded) {
-		for e.campaign() && e.awaitBus(e.candidacy, true, 0) {
-			e.deps.Log.Info("connected to the bus again")
+		for e.campaign() && awaitFor(e.candidacy, e.deps.Connected, 0) {
+			e.deps.Log.Info("taking part in elections again")
 		}
 	}
 	view := membership.NewView(e.observe)
@@ -57,33 +60,39 @@ func (e *election) run(catalogLoaded <-chan struct{}) {
 	}
 }
 
-// campaign takes part in elections, and reports whether it stopped because the bus is disconnected. Without the bus, a
-// scheduler reaches neither nodes nor other gateways, and must not keep others from leading. So it withdraws after
-// zone.scheduler.node_timeout, when its nodes count as failed anyway.
-func (e *election) campaign() (disconnected bool) {
+// campaign takes part in elections, and reports whether it has withdrawn so that another scheduler can lead. It does
+// that after zone.scheduler.node_timeout in one of these states:
+//   - Without the bus, it reaches neither nodes nor other gateways. Its nodes count as failed by then anyway.
+//   - As a leader that alone has no link to the hub, it can neither copy code nor forward calls.
+func (e *election) campaign() (withdrawn bool) {
 	ctx, withdraw := context.WithCancel(e.candidacy)
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		if e.awaitBus(ctx, false, e.cfg.Sched.NodeTimeout) {
-			e.deps.Log.Warn("no connection to the bus: withdrawing from elections until it is back")
-			withdraw()
-		}
-	}()
+	var watching sync.WaitGroup
+	withdrawIf := func(unfit func() bool, message string) {
+		watching.Go(func() {
+			if awaitFor(ctx, unfit, e.cfg.Sched.NodeTimeout) {
+				e.deps.Log.Warn(message)
+				withdraw()
+			}
+		})
+	}
+	withdrawIf(func() bool { return !e.deps.Connected() },
+		"no connection to the bus: withdrawing from elections until it is back")
+	withdrawIf(func() bool { return e.leader.Mine() && e.unlinked() },
+		"only other schedulers of the zone reach the hub: resigning")
 	err := e.deps.Elector.Run(ctx, e.observe)
 	if err != nil && ctx.Err() == nil {
 		e.deps.Log.Error("election ended", "err", err)
 	}
-	disconnected = ctx.Err() != nil && e.candidacy.Err() == nil
+	withdrawn = ctx.Err() != nil && e.candidacy.Err() == nil
 	withdraw()
-	<-watched
-	return disconnected
+	watching.Wait()
+	return withdrawn
 }
 
-// awaitBus returns true once the bus has been connected, or disconnected, for longer than d, and false if ctx is done.
-func (e *election) awaitBus(ctx context.Context, connected bool, d time.Duration) bool {
+// awaitFor returns true once a condition has held for longer than d, and false if ctx is done.
+func awaitFor(ctx context.Context, holds func() bool, d time.Duration) bool {
 	for since := time.Now(); tasks.Sleep(ctx, busCheckInterval); {
-		if e.deps.Connected() != connected {
+		if !holds() {
 			since = time.Now()
 		} else if time.Since(since) > d {
 			return true

@@ -50,7 +50,7 @@ func (k *HubKey) get() (keyring.Hub, error) {
 	case !key.Empty():
 		return key, nil
 	case k.atEdgeSite():
-		why = fmt.Sprintf("is at the edge site %s, and only the hub has the hub key. Use a gateway of the hub",
+		why = fmt.Sprintf("is at the edge site %s, which has no hub key. Use a gateway of the hub or of a region",
 			k.cfg.Sched.Site)
 	case err != nil:
 		why = `cannot read its hub key. "rubato doctor" says why`

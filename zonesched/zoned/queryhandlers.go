@@ -29,6 +29,7 @@ func (q *queries) register() {
 func (q *queries) registerZone(m *query.Mux) {
 	admin.QueryZone.Handle(m, withoutArg(q.zone))
 	admin.QueryServing.Handle(m, withoutArg(q.serving))
+	admin.QueryDrainZone.Handle(m, q.drainZone)
 	admin.QueryTenants.Handle(m, withoutArg(q.tenants))
 	admin.QueryModel.Handle(m, infallible(func(query.None) admin.ModelView { return q.predictor.View() }))
 	admin.QueryModelServers.Handle(m, onLoop(q, func(query.None) zoneview.ModelServers {
@@ -119,6 +120,7 @@ func (q *queries) registerDaemons(m *query.Mux) {
 		return nil
 	}))
 	admin.QueryHasCall.Handle(m, onLoop(q, func(id string) bool { return callers.Core.Knows(id) }))
+	admin.QueryFindCall.Handle(m, q.findCall)
 	admin.QueryHeldCalls.Handle(m, q.heldCalls)
 	admin.QueryResendResults.Handle(m, onLoop(q, func(query.None) int { return callers.ResendResults() }))
 	queryUsage.Handle(m, q.metering.receive)

@@ -49,6 +49,7 @@ type scheduler struct {
 	copying  func() int // see api.Digest
 	mailbox  *tasks.Mailbox[message]
 	stats    atomic.Pointer[Stats]
+	drained  atomic.Bool // see api.Digest
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
@@ -206,7 +207,7 @@ func (s *scheduler) sendDigest() {
 		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
-		Trial: c.TrialRuns(),
+		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(),
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})

@@ -22,7 +22,8 @@ import (
 // or of single functions. They are part of the catalog, so they survive a failover and a restart of everything.
 //
 // Each setting is one entry. Its value is "policy ZONE NAME[,WAIT]", "mode ZONE MODE", "mode ZONE TENANT/FUNCTION
-// MODE" or "trial ZONE PLAN". Its key is a hash of everything but the last word, since keys must be names.
+// MODE", "trial ZONE PLAN" or "drain ZONE on". Its key is a hash of everything but the last word, since keys must be
+// names.
 type settings struct {
 	committed map[string]string
 	revision  uint64 // of the catalog that committed is from
@@ -65,7 +66,9 @@ func (s *scheduler) SettingsChanged(all map[string]string, revision uint64) {
 }
 
 func (s *scheduler) applySettings() {
-	ev := policyEvent(s.settings.effective(), &s.cfg.Sched)
+	all := s.settings.effective()
+	s.drained.Store(all[settingKey([]string{"drain", s.cfg.Zone})] != "")
+	ev := policyEvent(all, &s.cfg.Sched)
 	if !s.trial.loaded {
 		ev.Trial = nil
 	}
@@ -173,9 +176,22 @@ func (q *queries) setMode(ctx context.Context, arg string) (v admin.PolicyView, 
 	return q.set(ctx, about, mode, nil)
 }
 
+// drainZone serves admin.QueryDrainZone.
+func (q *queries) drainZone(ctx context.Context, drained bool) (v admin.ZoneView, _ error) {
+	value := settingDefault
+	if drained {
+		value = "on"
+	}
+	_, err := q.set(ctx, []string{"drain", q.cfg.Zone}, value, nil)
+	if err != nil {
+		return v, err
+	}
+	return q.zone(ctx)
+}
+
 // set applies a setting here, at the leader, and then commits it. An operator who stops something in an emergency
 // must not wait for a quorum of coordinators. If there is none, the error says how long the setting will last.
-// A setting for the whole zone ends its trial. check may be nil; it runs on the loop, and can reject the change.
+// A policy or mode of the zone ends its trial. check may be nil; it runs on the loop, and can reject the change.
 func (q *queries) set(
 	ctx context.Context, about []string, value string, check func() error,
 ) (v admin.PolicyView, err error) {
@@ -193,7 +209,8 @@ func (q *queries) set(
 				return err
 			}
 		}
-		if trial := trialKey(q.cfg.Zone); len(about) == 2 && about[0] != "trial" && s.settings.has(trial) {
+		endsTrial := len(about) == 2 && (about[0] == "policy" || about[0] == "mode")
+		if trial := trialKey(q.cfg.Zone); endsTrial && s.settings.has(trial) {
 			change[trial] = ""
 		}
 		for key, value := range change {

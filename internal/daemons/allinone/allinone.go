@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -53,6 +54,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	}
 	var broken <-chan struct{}
 	var disks servers.Disks
+	var zone atomic.Pointer[daemons.Zone] // once the scheduler has started
 	if cfg.Serves() {
 		sc := servers.Config{
 			Dir: filepath.Join(cfg.Dir, "servers"), Listen: cfg.Listen, Name: cfg.Name, Peers: cfg.Servers,
@@ -60,7 +62,10 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 			OnDamage: cfg.OnDamage, Waiting: func(reason string) { state.waiting.Store(&reason) },
 		}
 		if cfg.Site != "" {
-			sc.Hub = servers.Hub{Addresses: cfg.Hub, Credentials: cfg.file(FileHub)}
+			sc.Hub = servers.Hub{Addresses: cfg.Hub, Credentials: cfg.file(FileHub), Forwarding: func() bool {
+				z := zone.Load()
+				return z != nil && z.Daemon.Forwarding(ctx)
+			}}
 		} else if cfg.Ports.Leaf != 0 {
 			sc.Domain = api.HubName
 		}
@@ -86,7 +91,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	}
 	cfg.Coordinator.Store.Disks, cfg.Scheduler.Store.Disks, cfg.Node.Store.Disks = disks, disks, disks
 	cfg.Scheduler.Store.Inspect = servers.Config{Peers: cfg.Servers, Ports: cfg.Ports.Ports, TLS: cfg.TLS()}.Inspect
-	parts := cfg.parts(log)
+	parts := cfg.parts(log, &zone)
 	state.parts.Store(&parts)
 	drain := max(cfg.Scheduler.Zone.DrainTimeout, cfg.Node.Node.DrainTimeout)
 	return runParts(ctx, broken, parts, cfg.Scheduler.HTTP.Linger+drain+stopMargin, log)
@@ -98,7 +103,7 @@ const stopMargin = 15 * time.Second
 
 // parts returns the daemons in the order of their start. They stop in the opposite order: the scheduler before the
 // node, which still has to run its queued calls.
-func (c *Config) parts(log *slog.Logger) []*part {
+func (c *Config) parts(log *slog.Logger, zone *atomic.Pointer[daemons.Zone]) []*part {
 	var out []*part
 	if c.Coordinates() {
 		out = append(out, &part{name: "coordinator", start: func(ctx context.Context) (*instance, error) {
@@ -128,6 +133,7 @@ func (c *Config) parts(log *slog.Logger) []*part {
 			if err != nil {
 				return nil, err
 			}
+			zone.Store(z)
 			log.Info("gateway is listening", "zone", c.Zone, "url", "https://"+at(c.Address, c.Ports.Gateway))
 			return &instance{run: z.Run, ready: z.Ready, metrics: z.Metrics(), released: z.Released()}, nil
 		}})

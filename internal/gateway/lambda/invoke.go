@@ -115,7 +115,7 @@ func (s *invoker) read(r *http.Request, c gateway.Caller) (*api.Invocation, erro
 		return nil, fmt.Errorf("%w: payload of %d bytes: want at most %d with the invocation type Event",
 			api.ErrTooLarge, len(body), maxEventBytes)
 	}
-	if _, _, err := s.finder.Resolve(c.Tenant, name, qualifier); err != nil {
+	if err := s.finder.CheckCallable(c.Tenant, name, qualifier); err != nil {
 		return nil, err
 	}
 	if err := s.calls.ResolveInputs(r.Context(), inv, r.Header); err != nil || kind == "DryRun" {

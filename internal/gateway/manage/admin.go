@@ -56,6 +56,11 @@ func (a *adminRoutes) drain(r *http.Request, _ gateway.Caller) (any, error) {
 	return a.zones.admin.Drain(r.Context(), a.zoneOf(r), r.PathValue("node"), r.Method == http.MethodDelete)
 }
 
+// drainZone serves PUT and DELETE /v1/zone/drain. It responds with the zone's new state.
+func (a *adminRoutes) drainZone(r *http.Request, _ gateway.Caller) (any, error) {
+	return a.zones.admin.DrainZone(r.Context(), a.zoneOf(r), r.Method == http.MethodPut)
+}
+
 func (a *adminRoutes) node(r *http.Request, _ gateway.Caller) (any, error) {
 	return a.zones.admin.Node(r.Context(), a.zoneOf(r), r.PathValue("node"))
 }

@@ -114,6 +114,8 @@ func (m *API) operatorRoutes() {
 	m.operator("PUT /v1/nodes/{node}/drain", m.ok(m.recorded("node.drain", m.admin.drain)))
 	m.operator("DELETE /v1/nodes/{node}/drain", m.ok(m.recorded("node.undrain", m.admin.drain)))
 	m.operator("GET /v1/zone", m.ok(ofZone(m.admin, g.Deps.Admin.Zone)))
+	m.operator("PUT /v1/zone/drain", m.ok(m.admin.drainZone))
+	m.operator("DELETE /v1/zone/drain", m.ok(m.admin.drainZone))
 	m.operator("GET /v1/calls", m.ok(m.admin.calls))
 	m.operator("GET /v1/model", m.ok(m.admin.model))
 	m.operator("GET /v1/llm", m.ok(m.admin.llm))

@@ -90,6 +90,7 @@ type Cache struct {
 	// diverged is set for good when the copy may have missed changes, whatever its revision is.
 	diverged     atomic.Bool
 	behind       atomic.Int64 // consecutive pulls that found the catalog below since
+	relayed      atomic.Int64 // consecutive pulls that only succeeded through a peer
 	held         held
 	heldLog      rate.Sometimes
 	savedChanged chan struct{}
@@ -309,8 +310,14 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	var ch wire.CatalogChanges
 	request := &wire.CatalogPull{Since: c.since, Zone: c.cfg.Zone, Reads: catalog.LogVersion}
 	err = c.deps.Conn.Request(requestCtx, wire.SubjectCatalog, request, &ch)
-	if err != nil && c.cfg.Site != "" && c.isLoaded() {
+	throughPeer := err != nil && c.cfg.Site != "" && c.isLoaded()
+	if throughPeer {
 		ch, err = c.pullThroughPeer(ctx, request)
+	}
+	if throughPeer && err == nil {
+		c.relayed.Add(1)
+	} else {
+		c.relayed.Store(0)
 	}
 	if err != nil {
 		return false, err

@@ -43,6 +43,17 @@ func (c *Cache) Pending() []Pending { return c.copier.list() }
 // PendingCount is len(Pending()), but fast.
 func (c *Cache) PendingCount() int { return c.copier.count() }
 
+// Copying reports whether a function waits for its code, and whether it will be public.
+func (c *Cache) Copying(id string) (pending, public bool) {
+	c.copier.mu.Lock()
+	defer c.copier.mu.Unlock()
+	p := c.copier.pending[id]
+	if p == nil {
+		return false, false
+	}
+	return true, p.function.HTTP != nil && p.function.HTTP.Public && !p.published.Controls.Private
+}
+
 // FirstCopies returns how many functions of a new site's first catalog are still pending.
 func (c *Cache) FirstCopies() int {
 	at := c.bootstrapped.Load()

@@ -17,6 +17,10 @@ const (
 	relayTimeout = 2 * time.Second
 )
 
+// Relayed reports whether this scheduler reaches the coordinator only through another one. One such pull proves
+// nothing: the link may have returned in between.
+func (c *Cache) Relayed() bool { return c.relayed.Load() > 1 }
+
 func (c *Cache) pullThroughPeer(ctx context.Context, pull *wire.CatalogPull) (ch wire.CatalogChanges, _ error) {
 	arg, err := wire.Encode(pull)
 	if err != nil {

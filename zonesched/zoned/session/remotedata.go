@@ -51,11 +51,16 @@ func (f *Forwarder) copyResult(a *wire.Response) *wire.Response {
 	if site == "" {
 		site = api.HubName
 	}
-	if err := f.copyHere(f.env.ResultsAt, site, a.ResultRef, a.ResultRef, ""); err != nil {
+	if err := f.CopyResultFrom(site, a.ResultRef); err != nil {
 		return &wire.Response{ID: a.ID, Code: api.CodeUnavailable, Timing: a.Timing,
 			Message: fmt.Sprintf("the call has run at site %s, but its result did not arrive: %v", site, err)}
 	}
 	return a
+}
+
+// CopyResultFrom copies a large result from another site. It blocks, so do not call it on the loop.
+func (f *Forwarder) CopyResultFrom(site, key string) error {
+	return f.copyHere(f.env.ResultsAt, site, key, key, "")
 }
 
 // copyHere copies an object of another site to the results of this one, unless there is a copy that will stay for long

@@ -1,0 +1,56 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
+)
+
+// findTimeout limits FindCall.
+const findTimeout = 3 * time.Second
+
+// CallLookup names an asynchronous call.
+type CallLookup struct {
+	Tenant string `json:"tenant"`
+	ID     string `json:"id"`
+	// Cancel cancels the call if it is pending.
+	Cancel bool `json:"cancel,omitempty"`
+}
+
+// FindCall returns the zone that has accepted a call, and its response, which is nil while the call is pending. The
+// error is api.ErrNotFound only if all zones have replied.
+func (c *Client) FindCall(ctx context.Context, zones []string, lookup CallLookup) (string, *wire.Response, error) {
+	ctx, found := context.WithCancel(ctx)
+	defer found()
+	all := fanout.Ask(ctx, fanout.Only(zones...), findTimeout, func(ctx context.Context, zone string) ([]byte, error) {
+		encoded, err := ask(ctx, c, zone, QueryFindCall, lookup)
+		if err == nil {
+			found()
+		}
+		return encoded, err
+	})
+	err := fmt.Errorf("%w: invocation %s", api.ErrNotFound, lookup.ID)
+	for _, r := range all.Replies {
+		switch {
+		case r.Err == nil && len(r.Value) == 0:
+			return r.Zone, nil, nil
+		case r.Err == nil:
+			response := &wire.Response{}
+			return r.Zone, response, wire.Decode(r.Value, response)
+		case !errors.Is(r.Err, api.ErrNotFound):
+			err = fmt.Errorf("%w: invocation %s is not in this zone, and zone %s does not reply",
+				api.ErrUnavailable, lookup.ID, r.Zone)
+		}
+	}
+	return "", nil, err
+}
+
+// DrainZone takes a zone out of service, or with drained false returns it.
+func (c *Client) DrainZone(ctx context.Context, zone string, drained bool) (ZoneView, error) {
+	return ask(ctx, c, zone, QueryDrainZone, drained)
+}
