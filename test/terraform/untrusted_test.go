@@ -27,17 +27,18 @@ type settingsOutputs struct {
 }
 
 // settings evaluates modules/settings, which has no resources, for a hub with a worker and an edge site.
-func (w *workspace) settings(untrusted string) (out settingsOutputs) {
+func (w *workspace) settings(untrusted string, overrides ...string) (out settingsOutputs) {
 	const module = "modules/settings"
-	w.run(module, "apply", "-auto-approve", "-no-color", "-var", "untrusted_tenants="+untrusted,
+	args := []string{"apply", "-auto-approve", "-no-color", "-var", "untrusted_tenants=" + untrusted,
 		"-var", `zones={core = {tier = "core", region = "r"}, shop = {tier = "edge", region = "r", site = "shop"}}`,
 		"-var", `machines={
 			a    = {zone = "core", address = "127.0.0.1", server = true}
 			w    = {zone = "core", address = "127.0.0.2", roles = ["node"]}
 			till = {zone = "shop", address = "127.0.0.3", server = true}
 		}`,
-		"-var", `package={url = "unused", sha256 = "`+strings.Repeat("0", 64)+`"}`,
-		"-var", `fetch_secrets=tar -C "rubato-cluster/$NAME" -cz .`)
+		"-var", `package={url = "unused", sha256 = "` + strings.Repeat("0", 64) + `"}`,
+		"-var", `fetch_secrets=tar -C "rubato-cluster/$NAME" -cz .`}
+	w.run(module, append(args, overrides...)...)
 	if err := json.Unmarshal([]byte(w.run(module, "output", "-json")), &out); err != nil {
 		w.t.Fatal(err)
 	}

@@ -1,27 +1,27 @@
-# Three zones of Rubato: Los Angeles at the edge, Oregon and Virginia behind it.
+# Three regions, each with one server of the hub, and an edge site in Los Angeles.
+locals {
+  networks = { oregon = "10.1", virginia = "10.2", frankfurt = "10.3" }
+}
+
 module "settings" {
   source = "../../modules/settings"
 
-  zones = {
-    los-angeles = { tier = "edge", region = "us-west" }
-    oregon      = { tier = "core", region = "us-west" }
-    virginia    = { tier = "core", region = "us-east" }
-  }
-  machines = {
-    # The servers are in three Availability Zones of one region, so that their majority is never far away.
-    oregon-1   = { zone = "oregon", address = "10.1.1.10", server = true, roles = ["scheduler"] }
-    oregon-2   = { zone = "oregon", address = "10.1.2.10", server = true, roles = ["scheduler"] }
-    oregon-3   = { zone = "oregon", address = "10.1.3.10", server = true, roles = ["scheduler"] }
-    angeles-1  = { zone = "los-angeles", address = "10.1.9.10" }
-    angeles-2  = { zone = "los-angeles", address = "10.1.9.11" }
-    virginia-1 = { zone = "virginia", address = "10.2.1.10", roles = ["scheduler"] }
-    virginia-2 = { zone = "virginia", address = "10.2.2.10", roles = ["scheduler"] }
-  }
-  pools = {
-    oregon   = ["10.1.1.0/24", "10.1.2.0/24", "10.1.3.0/24"]
-    virginia = ["10.2.1.0/24", "10.2.2.0/24"]
-  }
-  callers  = concat(["10.1.0.0/16", "10.2.0.0/16"], var.callers)
+  regions = keys(local.networks)
+  zones = merge({ for name, _ in local.networks : name => { tier = "core", region = name, site = name } }, {
+    control     = { tier = "core", region = "global" }
+    los-angeles = { tier = "edge", region = "oregon", site = "los-angeles" }
+  })
+  machines = merge({
+    angeles-1 = { zone = "los-angeles", address = "10.1.9.10", server = true }
+    angeles-2 = { zone = "los-angeles", address = "10.1.9.11" }
+    }, [for name, network in local.networks : {
+      "${name}-hub" = { zone = "control", address = "${network}.1.9", server = true, roles = ["scheduler"] }
+      "${name}-1"   = { zone = name, address = "${network}.1.10", server = true, roles = ["scheduler"] }
+      "${name}-2"   = { zone = name, address = "${network}.2.10", server = true, roles = ["scheduler"] }
+      "${name}-3"   = { zone = name, address = "${network}.3.10", server = true, roles = ["scheduler"] }
+  }]...)
+  pools    = { for name, network in local.networks : name => ["${network}.0.0/22"] }
+  callers  = concat([for network in local.networks : "${network}.0.0/16"], var.callers)
   settings = { by_use = true } # nodes count memory and slots by what functions use
   package  = var.package
 }
@@ -33,9 +33,10 @@ module "oregon" {
   vpc_id   = module.west.vpc_id
   subnets  = { for zone in ["us-west-2a", "us-west-2b", "us-west-2c"] : zone => module.west.subnets[zone] }
   machines = {
-    oregon-1 = { availability_zone = "us-west-2a" }
-    oregon-2 = { availability_zone = "us-west-2b" }
-    oregon-3 = { availability_zone = "us-west-2c" }
+    oregon-hub = { availability_zone = "us-west-2a" }
+    oregon-1   = { availability_zone = "us-west-2a" }
+    oregon-2   = { availability_zone = "us-west-2b" }
+    oregon-3   = { availability_zone = "us-west-2c" }
   }
   pools = { oregon = { min = 2, max = 20 } }
 }
@@ -62,8 +63,26 @@ module "virginia" {
   vpc_id    = module.east.vpc_id
   subnets   = module.east.subnets
   machines = {
-    virginia-1 = { availability_zone = "us-east-1a" }
-    virginia-2 = { availability_zone = "us-east-1b" }
+    virginia-hub = { availability_zone = "us-east-1a" }
+    virginia-1   = { availability_zone = "us-east-1a" }
+    virginia-2   = { availability_zone = "us-east-1b" }
+    virginia-3   = { availability_zone = "us-east-1c" }
   }
   pools = { virginia = { max = 20 } }
+}
+
+module "frankfurt" {
+  source    = "../../modules/aws-site"
+  providers = { aws = aws.frankfurt }
+  name      = "frankfurt"
+  settings  = module.settings
+  vpc_id    = module.europe.vpc_id
+  subnets   = module.europe.subnets
+  machines = {
+    frankfurt-hub = { availability_zone = "eu-central-1a" }
+    frankfurt-1   = { availability_zone = "eu-central-1a" }
+    frankfurt-2   = { availability_zone = "eu-central-1b" }
+    frankfurt-3   = { availability_zone = "eu-central-1c" }
+  }
+  pools = { frankfurt = { max = 20 } }
 }

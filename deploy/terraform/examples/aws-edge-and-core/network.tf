@@ -16,31 +16,42 @@ module "east" {
   subnets = {
     us-east-1a = "10.2.1.0/24"
     us-east-1b = "10.2.2.0/24"
+    us-east-1c = "10.2.3.0/24"
   }
 }
 
-# The two regions reach each other by private addresses.
-resource "aws_vpc_peering_connection" "regions" {
-  vpc_id      = module.west.vpc_id
-  peer_vpc_id = module.east.vpc_id
+module "europe" {
+  source    = "./network"
+  providers = { aws = aws.frankfurt }
+  network   = "10.3.0.0/16"
+  subnets = {
+    eu-central-1a = "10.3.1.0/24"
+    eu-central-1b = "10.3.2.0/24"
+    eu-central-1c = "10.3.3.0/24"
+  }
+}
+
+# The regions reach each other by private addresses.
+module "west_east" {
+  source      = "./peering"
+  providers   = { aws = aws, aws.peer = aws.virginia }
+  from        = module.west
+  to          = module.east
   peer_region = "us-east-1"
 }
 
-resource "aws_vpc_peering_connection_accepter" "regions" {
-  provider                  = aws.virginia
-  vpc_peering_connection_id = aws_vpc_peering_connection.regions.id
-  auto_accept               = true
+module "west_europe" {
+  source      = "./peering"
+  providers   = { aws = aws, aws.peer = aws.frankfurt }
+  from        = module.west
+  to          = module.europe
+  peer_region = "eu-central-1"
 }
 
-resource "aws_route" "to_east" {
-  route_table_id            = module.west.route_table_id
-  destination_cidr_block    = "10.2.0.0/16"
-  vpc_peering_connection_id = aws_vpc_peering_connection_accepter.regions.id
-}
-
-resource "aws_route" "to_west" {
-  provider                  = aws.virginia
-  route_table_id            = module.east.route_table_id
-  destination_cidr_block    = "10.1.0.0/16"
-  vpc_peering_connection_id = aws_vpc_peering_connection_accepter.regions.id
+module "east_europe" {
+  source      = "./peering"
+  providers   = { aws = aws.virginia, aws.peer = aws.frankfurt }
+  from        = module.east
+  to          = module.europe
+  peer_region = "eu-central-1"
 }

@@ -16,3 +16,8 @@ provider "aws" {
   alias  = "virginia"
   region = "us-east-1"
 }
+
+provider "aws" {
+  alias  = "frankfurt"
+  region = "eu-central-1"
+}

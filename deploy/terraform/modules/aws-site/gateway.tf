@@ -1,7 +1,9 @@
 # The load balancer passes TLS through to the gateways.
 locals {
-  gateway  = var.settings.ports.gateway
-  gateways = { for name, m in local.machines : name => m if var.load_balancer && contains(m.roles, "scheduler") }
+  gateway = var.settings.ports.gateway
+  gateways = {
+    for name, m in local.machines : name => m if var.load_balancer && contains(m.roles, "scheduler") && !m.control
+  }
 }
 
 resource "aws_security_group" "load_balancer" {
@@ -65,7 +67,7 @@ resource "aws_lb_target_group" "gateway" {
 
   health_check {
     protocol = "HTTPS"
-    path     = "/readyz"
+    path     = var.settings.health_check_path
     interval = 10
   }
 }

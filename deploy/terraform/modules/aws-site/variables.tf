@@ -11,10 +11,12 @@ variable "name" {
 variable "settings" {
   description = "The module settings: settings = module.settings."
   type = object({
-    cluster = string
+    cluster           = string
+    health_check_path = optional(string, "/readyz")
     machines = map(object({
       address    = string
       roles      = set(string)
+      control    = optional(bool, false)
       cloud_init = string
     }))
     pools = map(object({ cloud_init = string }))

@@ -6,11 +6,17 @@ locals {
     for name, m in var.machines : name => m.address if m.server && local.at[name] == p
   } }
 
+  edges = [for p in local.places : p if p != "" && !contains(var.regions, p)]
+  site_role = { for p in local.places :
+    p => length(var.regions) == 0 || contains(local.edges, p) ? "" : p == "" ? "control" : "region"
+  }
+
   # A site has a name. Its servers connect to those of the hub, which have a port for them.
   hub   = [for address in values(local.servers[""]) : "${address}:${local.port.sites}"]
   opens = { ports = merge(local.own, { sites = local.port.sites }) }
   links = { for name, m in var.machines : name => merge(
     local.at[name] != "" ? { site = local.at[name] } : null,
+    local.site_role[local.at[name]] != "" ? { site_role = local.site_role[local.at[name]] } : null,
     local.at[name] != "" && m.server ? { hub = local.hub } : null,
     local.at[name] == "" && length(local.places) > 1 ? local.opens : null,
   ) }
@@ -33,7 +39,8 @@ locals {
       tier    = var.zones[m.zone].tier
       region  = var.zones[m.zone].region
       roles   = sort(m.roles)
-    }, local.settings, local.links[name], var.untrusted_tenants && local.at[name] != "" ? local.tokenless : null)
+      }, local.settings, local.links[name],
+    var.untrusted_tenants && contains(local.edges, local.at[name]) ? local.tokenless : null)
   }
 
   # A node of a pool has the host name of its machine.
@@ -110,5 +117,6 @@ locals {
     ["--servers", join(",", keys(local.servers[""]))],
     var.untrusted_tenants ? ["--untrusted-tenants"] : [],
     var.untrusted_tenants && !local.gvisor ? ["--no-gvisor"] : [],
+    [for r in var.regions : "--region ${r}:${join(",", local.init[r])}"],
   )
 }

@@ -9,6 +9,7 @@ output "machines" {
     zone      = m.zone
     address   = m.address
     roles     = setunion(m.roles, m.server ? ["server"] : [])
+    control   = local.site_role[local.at[name]] == "control"
     site_yaml = yamlencode(local.sites[name])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
       name       = name
@@ -41,6 +42,11 @@ output "ports" {
   value       = { for name, p in local.ports : name => merge(p, { networks = distinct(local.from[p.from]) }) }
 }
 
+output "health_check_path" {
+  description = "What load balancers should request. Without regions, the package may be older than /servingz."
+  value       = length(var.regions) > 0 ? "/servingz" : "/readyz"
+}
+
 output "init" {
   description = "Arguments of rubato init, which makes the certificates and tokens of all machines."
   value       = join(" ", concat(local.init_flags, local.init[""]))
@@ -48,7 +54,7 @@ output "init" {
 
 output "init_sites" {
   description = "Arguments of further rubato init commands, one for each edge site."
-  value       = [for p in local.places : "add --site ${p} ${join(" ", local.init[p])}" if p != ""]
+  value       = [for p in local.edges : "add --site ${p} ${join(" ", local.init[p])}"]
 }
 
 output "init_pools" {

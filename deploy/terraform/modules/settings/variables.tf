@@ -29,6 +29,23 @@ variable "zones" {
   }
 }
 
+variable "regions" {
+  description = "Sites that are regions. With any, the hub is only the control plane, and its machines run no nodes."
+  type        = list(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for r in var.regions : r != "" && contains([for z in var.zones : z.site], r)])
+    error_message = "Each region must be the site of a zone."
+  }
+  validation {
+    condition = length(var.regions) == 0 || alltrue([
+      for m in var.machines : m.roles == toset(["scheduler"]) if try(var.zones[m.zone].site, "") == ""
+    ])
+    error_message = "With regions, each machine of the hub must have roles = [\"scheduler\"]."
+  }
+}
+
 variable "machines" {
   description = "Machines with a fixed address, by name."
   type = map(object({

@@ -52,3 +52,7 @@ output "subnets" {
   description = "IDs of the subnets, by zone."
   value       = { for zone, s in aws_subnet.this : zone => s.id }
 }
+
+output "network" {
+  value = var.network
+}

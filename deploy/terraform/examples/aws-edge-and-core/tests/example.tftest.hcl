@@ -5,14 +5,18 @@ mock_provider "aws" {
   alias = "virginia"
 }
 
+mock_provider "aws" {
+  alias = "frankfurt"
+}
+
 run "example" {
   variables {
     package = { url = "https://example.com/rubato.rpm", sha256 = sha256("") }
   }
 
   assert {
-    condition     = length(split("\n", output.upload)) == 9
-    error_message = "Seven machines and two pools need certificates."
+    condition     = length(split("\n", output.upload)) == 17
+    error_message = "Fourteen machines and three pools need certificates."
   }
   assert {
     condition = alltrue(flatten([for line in split("\n", output.upload) : [
