@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/testkit/doctest"
+	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -22,6 +23,7 @@ func TestIntegrationProviderGuide(t *testing.T) { providerGuide(t, "--no-gvisor"
 // path has further directories for PATH.
 func providerGuide(t *testing.T, flag string, path ...string) {
 	own := namespaces(t)
+	needtest.Programs(t, "aws")
 	t.Parallel()
 	steps, err := os.ReadFile("testdata/provider.sh")
 	if err != nil {

@@ -1,7 +1,7 @@
 # Follows docs/guides/providers.md, whose blocks are in the working directory. Runs in a network namespace.
 set -eu
 ip link set lo up
-for i in 0 1 2; do ip address add 10.$i.0.1/32 dev lo; done
+for i in 0 1 2 3; do ip address add 10.$i.0.1/32 dev lo; done
 eu=https://10.0.0.1:7070 us=https://10.1.0.1:7070 shop=https://10.2.0.1:7070
 trap '[ $? = 0 ] || { tail -n 5 ./*.log; cat out; }' EXIT
 
@@ -41,7 +41,7 @@ everywhere() {
 
 block create-the-cluster-1
 test ! -e rubato-cluster/till/tokens.yaml -a ! -e rubato-cluster/till/hub.key
-for m in a b till; do rubato site -c rubato-cluster/$m/site.yaml --slots 2 >$m.log 2>&1 & done
+for m in h a b till; do rubato site -c rubato-cluster/$m/site.yaml --slots 2 >$m.log 2>&1 & done
 for gateway in $eu $us $shop; do await curl -sf --cacert rubato-cluster/admin/ca.pem $gateway/readyz; done
 # shellcheck source=/dev/null
 . rubato-cluster/client.env
@@ -53,7 +53,8 @@ everywhere '^KEY' "$ACME"
 prints 'hub' rubato tenant suspend acme --server $shop --token "$(rubato token create ops --tenant acme --role operator)"
 rubato token revoke ops --tenant acme
 block add-a-customer-2 '"total":6' nightly
-prints '"total":6' rubato invoke wordcount --input notes.txt --token "$ACME" --server $shop
+block add-a-customer-3 '"FunctionName": "wordcount"'
+await prints '"total":6' rubato invoke wordcount --input eu:notes.txt --token "$ACME" --server $shop
 prints 'only operators' rubato tenant set acme --functions none --token "$ACME"
 
 block change-its-limits-1 'zones=eu,shop' '"total":6' ' (eu/a|shop/till)'
@@ -76,4 +77,4 @@ everywhere revoked "$ACME"
 for list in functions objects schedules; do test "$(rubato $list --as acme -o json | grep -c 'wordcount\|notes')" = 0; done
 
 # Usage is stored within seconds, and outlives the tenant.
-await block bill-it-1 ',acme,wordcount,(eu|us),hub,[1-9]'
+await block bill-it-1 ',acme,wordcount,(eu,eu|us,us),[1-9]'
