@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/rubato-faas/rubato/api"
+import (
+	"cmp"
+
+	"github.com/rubato-faas/rubato/api"
+)
 
 // read decodes a heartbeat several times as fast as the msgpack library. Each scheduler of a zone reads two a second
 // from each node, which is most of its work in a large zone. It returns false, and leaves h as it is, for a field that
@@ -106,8 +110,51 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.server(&to.Server)
 		case "dn":
 			list(r, &to.Deny, (*reader).text)
+		case "tdl":
+			r.flag(&to.TakesDownloads)
+		case "dls":
+			list(r, &to.Downloads, (*reader).download)
+		case "smb":
+			r.float(&to.StoreMbps)
+		case "per":
+			to.Peer = cmp.Or(to.Peer, new(Peer))
+			r.peer(to.Peer)
 		case "s3":
 			list(r, &to.S3Stores, (*reader).store)
+		default:
+			r.fail()
+		}
+	}
+}
+
+func (r *reader) download(to *DownloadReport) {
+	for key := range r.keys {
+		switch string(key) {
+		case "i":
+			integer(r, &to.ID)
+		case "f":
+			r.text(&to.Function)
+		case "s":
+			r.text(&to.Source)
+		case "st":
+			integer(r, &to.State)
+		case "b":
+			integer(r, &to.Bytes)
+		default:
+			r.fail()
+		}
+	}
+}
+
+func (r *reader) peer(to *Peer) {
+	for key := range r.keys {
+		switch string(key) {
+		case "n":
+			r.text(&to.Node)
+		case "a":
+			r.text(&to.Address)
+		case "k":
+			r.text(&to.Key)
 		default:
 			r.fail()
 		}

@@ -51,6 +51,17 @@ type Node struct {
 	GVisor bool `json:"gvisor,omitempty"`
 	// HealthCheck is the node's last health check.
 	HealthCheck *wire.HealthCheck `json:"-"`
+	// Downloads are the large downloads of code that are in progress.
+	Downloads []Download `json:"downloads,omitempty"`
+}
+
+// Download is a node's download of a function's code.
+type Download struct {
+	Function string `json:"function"` // as in wire.SandboxReport
+	// Source is the node that sends it, or empty for the object store.
+	Source        string `json:"source,omitempty"`
+	Bytes         int64  `json:"bytes"`
+	ReceivedBytes int64  `json:"received_bytes"`
 }
 
 // Suits reports whether the node has the labels in required, which is f.Requires(), and allows f.

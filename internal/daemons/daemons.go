@@ -326,6 +326,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
 		HealthCheck: n.conn.health.Result, Output: os.Stderr,
 	}
+	deps.Host, _, _ = net.SplitHostPort(n.conn.bus.Conn().LocalAddr()) // empty for a server in this process
 	if cfg.Attach.Enabled() {
 		keepAlive, _ := cfg.Node.Node.ExplicitKeepAlive()
 		deps.Server, err = attached.New(cfg.Attach, keepAlive, log.With("node", cfg.Node.Name))

@@ -47,7 +47,7 @@ var layers = []struct {
 	{layerAdapters, []string{
 		"messaging/*", "membership/*", "objectstore/*", "sandbox/*", "gateway", "gateway/lambda", "client", "dashboard",
 		"daemons/health", "daemons/servers", "coordinator/raftlog", "zonesched/asyncq", "zonesched/admin", "sim/naive",
-		"broker/*", "gateway/manage",
+		"broker/*", "gateway/manage", "nodeagent/peers",
 	}},
 	{layerNouns, []string{"sandbox/internal/rootfs", "sandbox/internal/prepare"}}, // prepare runs before all others
 	{layerCores, []string{

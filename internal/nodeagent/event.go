@@ -70,12 +70,16 @@ const (
 	EvNested
 	// EvPurge: a tenant was deleted. Repeat it while Node.Holds it. Key (the tenant).
 	EvPurge
+	// EvDownload: the zone orders a download. Order.
+	EvDownload
+	// EvDownloaded: ActDownload completed. Key (SandboxKey), DownloadState, and the fields of EvArtifact.
+	EvDownloaded
 )
 
 var eventNames = [...]string{
 	"run", "hello", "fetched", "artifact", "prepared", "started", "executed", "working", "ready", "measured", "cancel",
 	"deadline", "ack", "flush", "retire", "drain", "service", "tick", "stream_idle", "stream_closed", "load",
-	"server", "cached", "nested", "purge",
+	"server", "cached", "nested", "purge", "download", "downloaded",
 }
 
 // Event is one input of Step.
@@ -130,6 +134,9 @@ type Event struct {
 	// ShortMB is how much memory the host lacks, counting everything that runs on it.
 	ShortMB int
 	Nested  int
+
+	Order         *wire.Download
+	DownloadState wire.DownloadState
 }
 
 // failure returns the outcome of the calls that needed the failed step. If no outcome is set, the node is the cause.
@@ -171,7 +178,7 @@ type ActionKind uint8
 const (
 	// ActPersistEpoch: write Epoch to disk before the next action.
 	ActPersistEpoch ActionKind = iota
-	// ActFetch: fetch the object Key (Bytes long) into the cache. Respond with EvFetched.
+	// ActFetch: fetch the object Key (Bytes long) into the cache, for Run. Respond with EvFetched.
 	ActFetch
 	// ActFetchArtifact: fetch the artifact of Fn. Respond with EvArtifact.
 	ActFetchArtifact
@@ -199,11 +206,13 @@ const (
 	ActReport
 	// ActAdopt: Sandbox represents the model Key, which the server has loaded by itself. It is up at once.
 	ActAdopt
+	// ActDownload: fetch the files of Download that are missing. Respond with EvDownloaded.
+	ActDownload
 )
 
 var actionNames = [...]string{
 	"persist_epoch", "fetch", "fetch_artifact", "prepare", "start", "exec", "stop",
-	"close", "drop_object", "drop_artifact", "deadline", "complete", "report", "adopt",
+	"close", "drop_object", "drop_artifact", "deadline", "complete", "report", "adopt", "download",
 }
 
 // Action is one output of Step.
@@ -221,6 +230,7 @@ type Action struct {
 	Run        *wire.Run
 	Outcome    api.Outcome
 	Replaced   string
+	Download   *wire.Download
 	Completion *wire.Completion
 }
 

@@ -38,6 +38,7 @@ type Node struct {
 	artsOf    map[string][]*artifact // by function key, as listed in their fnKeys
 	objs      map[string]*object     // by object key
 	used      *list.List             // objects, least recently used first
+	downloads []download
 	popular   popularity
 	failures  startFailures
 	replaced  replacements
@@ -103,7 +104,13 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		out = n.hello(now, ev, out)
 	case EvFetched:
 		out = n.objectFetched(now, ev, out)
-	case EvArtifact, EvPrepared:
+	case EvDownload:
+		out = n.download(ev.Order, out)
+	case EvDownloaded:
+		out = n.downloaded(now, ev, out)
+	case EvArtifact:
+		out = n.artifactFetched(now, ev, out)
+	case EvPrepared:
 		out = n.attemptDone(now, ev, out)
 	case EvStarted:
 		out = n.started(now, ev, out)
@@ -161,6 +168,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.lend(true)
 		n.failures.expire(now)
 		n.replaced.expire(now)
+		n.expireDownloads(now)
 		out = n.expire(now, out)
 		out = n.relieveHost(now, ev.ShortMB, out)
 		out = n.resend(now, out)
@@ -262,6 +270,9 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 	}
 	for _, u := range n.unacked[:min(len(n.unacked), wire.MaxRunning)] {
 		hb.Ended = append(hb.Ended, wire.EndedReport{ID: u.c.ID, Attempt: u.c.Attempt, Key: u.c.Keyed.KeyOf()})
+	}
+	for i := range n.downloads {
+		hb.Downloads = append(hb.Downloads, n.downloads[i].DownloadReport)
 	}
 	hb.Sandboxes = n.sandboxReports(now)
 	if hb.Summed, hb.ObjectSum = n.sums, n.objectSum; !n.sums {

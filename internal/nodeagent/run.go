@@ -183,7 +183,7 @@ func (n *Node) fetchInputs(now time.Time, r *run, out []Action) []Action {
 		if o == nil {
 			o = n.newObject(in)
 			out = n.announce(n.trim(out)) // otherwise calls would come for evicted objects until this one completes
-			out = append(out, Action{Kind: ActFetch, Key: in.Key, Bytes: in.Bytes})
+			out = append(out, Action{Kind: ActFetch, Key: in.Key, Bytes: in.Bytes, Run: r.m})
 			r.fetched += in.Bytes
 		}
 		o.pins++

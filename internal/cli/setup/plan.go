@@ -38,6 +38,8 @@ type Plan struct {
 	// token. Untrusted implies it. TokenlessSites are the sites that were added so.
 	CatalogTokens  bool     `yaml:"catalog_tokens,omitempty"`
 	TokenlessSites []string `yaml:"tokenless_sites,omitempty,flow"`
+	// Peers lets nodes fetch from each other. Clusters of earlier releases lack it, so that they open no new port.
+	Peers bool `yaml:"peers,omitempty"`
 	// Untrusted is nil unless the tenants' code is not trusted.
 	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
@@ -105,6 +107,7 @@ func NewPlan(machines []Named, servers, hosts []string) (*Plan, error) {
 
 func newPlan(control bool, machines []Named, servers, hosts []string) (*Plan, error) {
 	p := &Plan{Control: control, Zones: map[string]Zone{}, Machines: map[string]Machine{}, Servers: servers}
+	p.Peers = true
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}

@@ -33,6 +33,7 @@ type settings struct {
 	Region   string            `yaml:"region"`
 	Roles    []string          `yaml:"roles,flow"`
 	ByUse    bool              `yaml:"by_use,omitempty"`
+	Peers    bool              `yaml:"peers,omitempty"`
 	Listen   string            `yaml:"listen,omitempty"`
 	Ports    struct {
 		Sites int `yaml:"sites"`
@@ -53,6 +54,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	s := &settings{
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
 		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name), SiteRole: p.roleOf(z.Site),
+		Peers: p.Peers && m.Release == "" && slices.Contains(m.Roles, allinone.RoleNode), // a chart has its own value
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)

@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/nodeagent/peers"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
@@ -61,6 +62,8 @@ type Config struct {
 	Listen string            `koanf:"listen" doc:"IP address to bind (default: address, or 0.0.0.0 if that is a name)"`
 	Log    daemons.LogConfig `koanf:"log"`
 	Ports  Ports             `koanf:"ports"`
+	// Peers is written by `rubato init`.
+	Peers bool `koanf:"peers" doc:"let the zone's nodes fetch code and large inputs from each other, at ports.peers"`
 	// OnDamage is meant for one start. See servers.DamageWait.
 	OnDamage string `koanf:"on_damage" doc:"for damaged NATS data: wait for intact replicas, replace it now, or salvage"`
 	// Store must be equal on all machines.
@@ -79,6 +82,7 @@ type Ports struct {
 	Gateway         int `koanf:"gateway" doc:"gateway port, for callers"`
 	CoordinatorHTTP int `koanf:"coordinator_http" doc:"health check and metrics port of the coordinator"`
 	NodeHTTP        int `koanf:"node_http" doc:"health check and metrics port of the node"`
+	Peers           int `koanf:"peers" doc:"port at which nodes fetch from each other, with peers"`
 	Health          int `koanf:"health" doc:"plain HTTP port for the whole machine's health checks and metrics; 0 is off"`
 }
 
@@ -112,9 +116,13 @@ func DefaultConfig() Config {
 		Zone: "main", Tier: "core", Region: "local", Roles: []string{RoleScheduler, RoleNode},
 		OnDamage: servers.DamageWait,
 		Log:      daemons.LogConfig{Level: "info", Format: "text"},
-		Ports:    Ports{Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090},
-		Store:    daemons.DefaultStores(), Coordinator: daemons.DefaultGlobalConfig(), Scheduler: daemons.DefaultZoneConfig(),
-		Node: daemons.DefaultNodeConfig(), Models: gateway.ModelsConfig{Tenant: FirstTenant},
+		Ports: Ports{
+			Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090,
+			Peers: peers.DefaultPort,
+		},
+		Store: daemons.DefaultStores(), Coordinator: daemons.DefaultGlobalConfig(),
+		Scheduler: daemons.DefaultZoneConfig(), Node: daemons.DefaultNodeConfig(),
+		Models: gateway.ModelsConfig{Tenant: FirstTenant},
 	}
 	// JetStream reserves these sizes, and a machine of a small site has a small disk.
 	c.Store.Objects.MaxBytes, c.Store.Results.MaxBytes, c.Store.Models.MaxBytes = 8<<30, 4<<30, 1<<30
@@ -193,6 +201,7 @@ func (c *Config) Derive(file string) error {
 	n.Store.Wait, n.Store.NoRepair = true, true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
+	n.Node.Peers = c.nodePeers()
 	n.S3Stores = slices.Clone(c.S3Stores)
 	for i, store := range n.S3Stores {
 		if store.CAFile != "" && !filepath.IsAbs(store.CAFile) {
@@ -207,6 +216,17 @@ func (c *Config) Derive(file string) error {
 		}
 	}
 	return n.Derive(file)
+}
+
+// nodePeers returns the listener for other nodes. A machine of a pool learns its address when it connects to NATS.
+func (c *Config) nodePeers() peers.Config {
+	switch {
+	case !c.Peers:
+		return peers.Config{}
+	case c.Address == defaultAddress && !c.Serves():
+		return peers.Config{Listen: at("", c.Ports.Peers)}
+	}
+	return peers.Config{Listen: at(c.Listen, c.Ports.Peers), Advertise: at(c.Address, c.Ports.Peers)}
 }
 
 // brokers returns Brokers with the paths of their files.

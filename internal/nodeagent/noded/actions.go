@@ -41,13 +41,18 @@ func (d *Daemon) execute(a *nodeagent.Action) {
 			d.failed = fmt.Errorf("noded persist epoch %v: %w", a.Epoch, err)
 			d.cancel()
 		}
+	case nodeagent.ActDownload:
+		d.download(a.Download)
 	case nodeagent.ActFetch:
+		source := a.Run.Sources[key]
 		d.loop.tasks.Go(func() {
-			err := d.files.fetchObject(d.loop.ctx, key)
+			err := d.files.fetchObject(d.loop.ctx, key, source)
 			d.loop.post(withError(nodeagent.Event{Kind: nodeagent.EvFetched, Key: key}, err))
 		})
 	case nodeagent.ActFetchArtifact:
-		d.artifactTask(nodeagent.EvArtifact, fn, d.files.fetchArtifact)
+		d.artifactTask(nodeagent.EvArtifact, fn, func(ctx context.Context, fn *api.Function) error {
+			return d.files.fetchArtifact(ctx, fn, fetchOptions{})
+		})
 	case nodeagent.ActPrepare:
 		d.artifactTask(nodeagent.EvPrepared, fn, d.boxes.prepare)
 	case nodeagent.ActStart:
@@ -110,11 +115,12 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 	} else {
 		hb.Labels.Runs = capabilities(d.deps.Runtimes) // an interpreter can be found late
 		hb.CPUPressure, hb.CPUUsed = d.pressure.percent(time.Now()), d.cpu.permille(time.Now())
+		d.describeDownloads(hb)
 	}
 	remarks := d.checkLeader()
 	if d.deps.HealthCheck != nil {
 		hb.HealthCheck = d.deps.HealthCheck()
-		hb.HealthCheck.Remarks = slices.Concat(remarks, d.serverRemarks(), hb.HealthCheck.Remarks)
+		hb.HealthCheck.Remarks = slices.Concat(remarks, d.serverRemarks(), hb.HealthCheck.Remarks, d.peerRemarks())
 		hb.HealthCheck.Limit()
 	}
 	return hb

@@ -11,15 +11,16 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/base/stall"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/nodeagent/peers"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -33,10 +34,15 @@ type files struct {
 	failures       rate.Sometimes // limits logHidden
 	freeing        sync.WaitGroup // see remove
 
+	peers       *peers.Node                 // nil without a listener
+	peerFailure atomic.Pointer[peerFailure] // the latest one
+	storeKbps   atomic.Int64                // see wire.Heartbeat.StoreMbps
+
 	mu sync.Mutex
 	// layerUsers has the digests of artifacts, by the digest of a layer that their functions need. The core does not
 	// know layers: they are added and removed with these artifacts.
 	layerUsers map[string]map[string]bool
+	partials   map[string]*partial // by the final path
 }
 
 // newFiles starts with empty caches, so that a node never uses a file that is only partly written.
@@ -53,6 +59,7 @@ func newFiles(cfg *Config, deps *Deps, log *slog.Logger) (*files, error) {
 	f := &files{
 		dir: cfg.Dir, store: deps.Store, results: deps.Results, timeout: cfg.FetchTimeout, log: log,
 		layerUsers: map[string]map[string]bool{}, failures: rate.Sometimes{Interval: time.Second},
+		partials: map[string]*partial{},
 	}
 	if cfg.Node.LinkMbps > 0 {
 		f.link = rate.NewLimiter(rate.Limit(cfg.Node.LinkMbps*1e6/8), linkChunk)
@@ -72,7 +79,8 @@ func (f *files) layerPath(digest string) string {
 	return filepath.Join(f.artifactPath("layers"), digest)
 }
 
-func (f *files) fetchObject(ctx context.Context, key string) error {
+// fetchObject tries source first, unless that is nil.
+func (f *files) fetchObject(ctx context.Context, key string, source *wire.Peer) error {
 	o := api.Object{Key: key}
 	tenant, name, digest, err := o.Split()
 	if err != nil {
@@ -82,18 +90,24 @@ func (f *files) fetchObject(ctx context.Context, key string) error {
 	if o.Place() != "" {
 		from, stored = f.results, objectstore.CopyKey(key)
 	}
-	return f.download(ctx, from, stored, digest, f.objectPath(key), 0o444)
+	if source != nil && !f.peerFailure.Load().recent() {
+		err := f.download(ctx, fetch{from, stored, digest, f.objectPath(key), 0o444, fetchOptions{source: source}})
+		if err == nil {
+			return nil
+		}
+	}
+	return f.download(ctx, fetch{from, stored, digest, f.objectPath(key), 0o444, fetchOptions{}})
 }
 
 // fetchArtifact makes the file executable, since the process runtime links it.
-func (f *files) fetchArtifact(ctx context.Context, fn *api.Function) error {
+func (f *files) fetchArtifact(ctx context.Context, fn *api.Function, how fetchOptions) error {
 	key := objectstore.ArtifactKey(fn.Tenant, fn.Artifact)
-	return f.download(ctx, f.store, key, fn.Artifact, f.artifactPath(fn.Artifact), 0o555)
+	return f.download(ctx, fetch{f.store, key, fn.Artifact, f.artifactPath(fn.Artifact), 0o555, how})
 }
 
 // fetchLayers makes sure that fn's layers are on disk. Call it before each use: the artifact can be older than the
 // layers, if only these have changed.
-func (f *files) fetchLayers(ctx context.Context, fn *api.Function) error {
+func (f *files) fetchLayers(ctx context.Context, fn *api.Function, how fetchOptions) error {
 	for _, l := range fn.Layers {
 		f.mu.Lock()
 		if f.layerUsers[l.Artifact] == nil {
@@ -106,8 +120,9 @@ func (f *files) fetchLayers(ctx context.Context, fn *api.Function) error {
 			continue
 		}
 		err := os.MkdirAll(filepath.Dir(path), 0o700)
-		if err == nil { // two functions can fetch a layer at the same time; each then replaces the file by the same one
-			err = f.download(ctx, f.store, objectstore.ArtifactKey(fn.Tenant, l.Artifact), l.Artifact, path, 0o444)
+		if err == nil {
+			key := objectstore.ArtifactKey(fn.Tenant, l.Artifact)
+			err = f.download(ctx, fetch{f.store, key, l.Artifact, path, 0o444, how})
 		}
 		if err != nil {
 			return fmt.Errorf("layer %s: %w", l.Name, err)
@@ -186,35 +201,3 @@ const (
 	getInterval = 20 * time.Millisecond
 	getAttempts = 5
 )
-
-// download writes a stored object to path. Its digest must begin with the given one. The file appears only when it is
-// complete.
-func (f *files) download(ctx context.Context, from objectstore.Store, key, digest, path string,
-	mode os.FileMode) (err error) {
-	ctx, cancel := stall.WithTimeout(ctx, f.timeout)
-	defer cancel()
-	defer func() {
-		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			err = fmt.Errorf("%w: no progress for %v (fetch_timeout): %w", api.ErrDeadline, f.timeout, err)
-		}
-		f.logHidden(err)
-	}()
-	r, info, err := get(ctx, from, key)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	if !strings.HasPrefix(info.Digest, digest) {
-		return fmt.Errorf("%w: %s was replaced: its digest is %s, not %s", api.ErrNotFound, key, info.Digest, digest)
-	}
-	tmp, err := os.CreateTemp(filepath.Dir(path), ".fetch-*")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(tmp.Name()) }() // does nothing after the rename
-	err = copyLimited(ctx, tmp, r, f.link)
-	if err = errors.Join(err, tmp.Chmod(mode), tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tmp.Name(), path)
-}

@@ -27,7 +27,7 @@ func TestFetchTimeoutLimitsOnlyTimeWithoutProgress(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := f.fetchArtifact(t.Context(), fn); !errors.Is(err, want) {
+			if err := f.fetchArtifact(t.Context(), fn, fetchOptions{}); !errors.Is(err, want) {
 				t.Errorf("at %v Mbit/s: error %v, want %v", mbps, err, want)
 			}
 		})

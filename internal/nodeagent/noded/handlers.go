@@ -17,6 +17,7 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 	c, handlers := d.conn, map[string]messaging.Handler{}
 	for _, r := range []messaging.Route{
 		messaging.On(c, own("run"), d.onRun), messaging.On(c, own("prewarm"), d.onRun),
+		messaging.On(c, own("download"), d.onDownload), messaging.On(c, own("permit"), d.onPermit),
 		messaging.On(c, own("cancel"), d.onCancel), messaging.On(c, own("ack"), d.onAck),
 		messaging.On(c, own("hello"), d.onHello), messaging.On(c, all("hello"), d.onHello),
 		messaging.On(c, own("deny"), d.onDeny), messaging.On(c, all("deny"), d.onDeny),

@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
+	"github.com/rubato-faas/rubato/internal/nodeagent/peers"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
@@ -37,6 +38,7 @@ type Config struct {
 	// Heartbeat is the interval of reports to the zone.
 	Heartbeat time.Duration    `koanf:"heartbeat" doc:"interval of heartbeats to the scheduler, 10ms-1m"`
 	Node      nodeagent.Config `koanf:"node"`
+	Peers     peers.Config     `koanf:"peers"`
 	// FetchTimeout limits how long the fetch of an object or artifact may go without progress.
 	FetchTimeout time.Duration `koanf:"fetch_timeout" doc:"timeout for a download that makes no progress"`
 	// StartTimeout limits the start of a sandbox, after its function is prepared. If the function's own timeout is
@@ -63,7 +65,7 @@ func DefaultConfig() Config {
 // Validate reports all errors.
 func (c Config) Validate() error {
 	var v api.Validator
-	v.Add(api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), c.Node.Validate())
+	v.Add(api.CheckName("zone", c.Zone), api.CheckName("name", c.Name), c.Node.Validate(), c.Peers.Validate())
 	v.Require(c.Dir != "", "dir: want a directory for the node's state")
 	v.Require(c.Heartbeat >= 10*time.Millisecond && c.Heartbeat <= time.Minute,
 		"heartbeat %v: want 10ms-1m", c.Heartbeat)
@@ -92,6 +94,8 @@ type Deps struct {
 	Log  *slog.Logger
 	// Output receives the output of functions with Config.LogOutput, one line per write. It may block.
 	Output io.Writer
+	// Host is the address of this machine, as far as it is known. See peers.Deps.
+	Host string
 }
 
 // Daemon runs one node. It owns the core, and wires the components that execute its actions.
@@ -113,6 +117,8 @@ type Daemon struct {
 	core     *nodeagent.Node
 	acts     []nodeagent.Action
 	timers   map[string]*time.Timer // deadlines, by the call's ID
+	orders   map[string]*order      // by Function.SandboxKey
+	peersErr error                  // why there is no listener
 	started  time.Time
 	purged   map[string]int64 // wire.Deletion.DeletedMs of the completed deletions, by tenant
 	deny     denyList
@@ -152,7 +158,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		cfg: cfg, deps: deps, log: log, conn: messaging.NewConn(ctx, deps.Bus, log), cancel: cancel, files: files,
 		core: core, timers: map[string]*time.Timer{}, stores: &stores{all: deps.S3Stores},
 		pressure: pressureMeter{files: pressureFiles}, cpu: cpuMeter{proc: "/proc"},
-		started: time.Now(), purged: map[string]int64{},
+		started: time.Now(), purged: map[string]int64{}, orders: map[string]*order{},
 	}
 	d.loop = newLoop(ctx, d.handle)
 	d.boxes = &sandboxes{
@@ -195,6 +201,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		return fmt.Errorf("noded %w", err)
 	}
 	defer closeCache()
+	defer d.startPeers()()
 	unsubscribe, err := d.subscribe()
 	if err != nil {
 		return fmt.Errorf("noded %w", err)

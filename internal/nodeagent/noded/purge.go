@@ -33,7 +33,9 @@ func (d *Daemon) purge(deletion wire.Deletion) (done bool) {
 	case deletion.Recreated:
 		// The node was cut off meanwhile. It cannot tell the two tenants apart, but the zone retires the old versions.
 	default:
-		if d.step(nodeagent.Event{Kind: nodeagent.EvPurge, Key: tenant}); d.core.Holds(tenant) {
+		d.abortTransfers(tenant)
+		d.step(nodeagent.Event{Kind: nodeagent.EvPurge, Key: tenant})
+		if d.core.Holds(tenant) {
 			return false
 		}
 		lastBox = d.core.LastSandbox()

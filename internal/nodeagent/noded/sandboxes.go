@@ -52,7 +52,7 @@ type box struct {
 // runtimeFor returns fn's runtime, and makes sure that fn's layers are on disk.
 func (s *sandboxes) runtimeFor(ctx context.Context, fn *api.Function) (sandbox.Runtime, error) {
 	if rt := s.runtimes[fn.Runtime]; rt != nil {
-		return rt, s.files.fetchLayers(ctx, fn)
+		return rt, s.files.fetchLayers(ctx, fn, fetchOptions{})
 	}
 	return nil, fmt.Errorf("%w: runtime %q is not installed on this node", api.ErrUnavailable, fn.Runtime)
 }
