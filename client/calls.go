@@ -299,12 +299,22 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 // Prewarm starts up to count sandboxes for a function in the gateway's zone, as many as there is capacity for. It
 // returns how many it started.
 func (c *Client) Prewarm(ctx context.Context, name string, count int) (begun int, err error) {
-	var out struct {
-		Begun int `json:"begun"`
-	}
+	out, err := c.RequestPrewarm(ctx, name, count)
+	return out.Begun, err
+}
+
+// Prewarmed is the response to a request for sandboxes.
+type Prewarmed struct {
+	Begun int `json:"begun"`
+	// Pending sandboxes start later, as cores become free and nodes get the code.
+	Pending int `json:"pending"`
+}
+
+// RequestPrewarm is Prewarm with the whole response. A count above 8 needs an operator's token.
+func (c *Client) RequestPrewarm(ctx context.Context, name string, count int) (out Prewarmed, err error) {
 	r := request{method: http.MethodPost, path: functionPath(name, "/prewarm")}
 	err = c.sendJSON(ctx, r, map[string]int{"count": count}, &out)
-	return out.Begun, err
+	return out, err
 }
 
 // Object is a stored input. Digest is its SHA-256 (hex).

@@ -223,11 +223,15 @@ const (
 	ActCopy
 	// ActPing: send a wire.Ping with ID to zone To. EvReceipt follows.
 	ActPing
+	// ActDownload: send Download to Node. ID is its function version.
+	ActDownload
+	// ActPermit: send Permit to Node, for the node To.
+	ActPermit
 )
 
 var actionNames = [...]string{"run", "wake", "answer", "cancel_run", "cancel_forward", "ack", "sample", "forward",
 	"grant", "hello", "node_lost", "fenced", "retire", "rename",
-	"ask_held", "ask_objects", "bring", "ping"}
+	"ask_held", "ask_objects", "bring", "ping", "download", "permit"}
 
 // Action is one output of Step.
 type Action struct {
@@ -241,6 +245,8 @@ type Action struct {
 	Response *wire.Response
 	Sample   *api.Sample
 	Grant    *wire.Grant
+	Download *wire.Download
+	Permit   *wire.Permit
 	Call     *api.Invocation
 	GrantID  uint64
 	Epoch    api.Epoch
@@ -260,7 +266,7 @@ func (a *Action) String() string {
 		return fmt.Sprintf("%s %s gen=%d at=%d", name, a.ID, a.Gen, a.At.UnixNano())
 	case ActRespond:
 		return fmt.Sprintf("%s %s code=%q node=%s", name, a.ID, a.Response.Code, a.Response.Timing.Node)
-	case ActCancelRun, ActAck, ActRetire:
+	case ActCancelRun, ActAck, ActRetire, ActDownload:
 		return fmt.Sprintf("%s %s on %s", name, a.ID, a.Node)
 	case ActSample:
 		if s := a.Sample; s.IsStart() {

@@ -50,6 +50,10 @@ type fleet struct {
 	asking    []time.Time // when nodes were asked for their objects, see compareObjects
 	tickedAt  time.Time
 	behind    time.Duration // how much later than usual the last report was read, see readLate
+
+	storeMbps      float64 // the latest wire.Heartbeat.StoreMbps of any node
+	storeDownloads int     // ordered ones in progress
+	lastDownloadID int64
 }
 
 func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {
@@ -139,6 +143,7 @@ type holding struct {
 	// starting are its cold starts in progress.
 	starting []*running
 	layers   layers
+	code     distribution
 	use      use
 	// callerMB is the declared memory of a sandbox if the version calls other functions, and otherwise 0. shared: a
 	// sandbox takes several calls at once.
@@ -181,7 +186,7 @@ func (fl *fleet) holdingOf(key string) *holding {
 
 // release removes an entry that nothing uses any more.
 func (fl *fleet) release(h *holding) {
-	if len(h.nodes) == 0 && h.refs == 0 && h.fn == nil && fl.holdings[h.key] == h {
+	if len(h.nodes) == 0 && h.refs == 0 && len(h.code.downloads) == 0 && h.fn == nil && fl.holdings[h.key] == h {
 		delete(fl.holdings, h.key)
 	}
 }

@@ -37,7 +37,7 @@ func (qu *queue) slotLeft(n *node, binds bool) {
 		if left == 0 {
 			return
 		}
-		if !n.fits(w.fn) { // calls that do not fit n must not use up the limit
+		if !n.fits(w.fn) || w.code.withheld && n.sandbox(w.fn.h) == nil { // such calls must not use up the limit
 			continue
 		}
 		left--

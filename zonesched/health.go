@@ -129,6 +129,9 @@ func (z *Zone) markLost(now time.Time, n *node, out []Action) []Action {
 	z.fleet.touch(n)
 	out = z.lostRunning(now, n, lost, "its node was lost", out)
 	z.queue.nodeGone(n)
+	for _, d := range slices.Backward(n.code.downloads) {
+		z.endDownload(d)
+	}
 	n.dropSandboxes()
 	n.holdOnly(nil)
 	if n.health.silent {

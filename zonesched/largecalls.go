@@ -89,7 +89,7 @@ func (qu *queue) nodeToClear(now time.Time, c *call, left *int) (best *node, ms 
 	}
 	bySlot := false // the call fits best as soon as one call completes there
 	look := func(n *node) (has bool) {
-		if !n.health.usable(now) || n.spec.memMB < memMB {
+		if !n.health.usable(now) || n.spec.memMB < memMB || n.needsDownload(now, c.fn, n.sandbox(c.fn.h)) {
 			return false
 		}
 		if n.spec.server != nil {

@@ -40,6 +40,12 @@ const layerMsPerMB = 40
 
 // layersMs is how long n needs to fetch and unpack the layers of h; 0 if it has them.
 func (n *node) layersMs(h *holding) float64 {
+	bytes := n.lacksLayers(h)
+	return n.spec.transferMs(bytes) + layerMsPerMB*float64(bytes)/1e6
+}
+
+// lacksLayers returns their size.
+func (n *node) lacksLayers(h *holding) int64 {
 	if h.layers.list == 0 {
 		return 0
 	}
@@ -58,5 +64,5 @@ func (n *node) layersMs(h *holding) float64 {
 			}
 		}
 	}
-	return n.spec.transferMs(bytes) + layerMsPerMB*float64(bytes)/1e6
+	return bytes
 }

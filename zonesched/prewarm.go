@@ -23,6 +23,7 @@ type prewarms struct {
 	asking     []string // ids of functions with MinWarm, sorted
 	last       string   // the function that fillMinWarm served last
 	stages     []*stage
+	requests   []*function // those with function.requested; they take turns
 }
 
 // prewarming is one start in progress.
@@ -37,8 +38,10 @@ type prewarming struct {
 const (
 	// prewarmPrefix begins the ID of a prewarm, by which later leaders tell it from a call.
 	prewarmPrefix = "prewarm-"
-	// warmStep is how many sandboxes fillMinWarm starts in one tick.
+	// warmStep is how many prewarms a zone may always have in progress. Beyond that, a node starts one for each core.
 	warmStep = 8
+	// warmBatch limits the prewarms and downloads of one step, which delays calls.
+	warmBatch = 256
 	// warmScan is how many nodes are looked at for one prewarm.
 	warmScan = 16
 	// warmRetry is the pause after a failure. It doubles with each failure in a row, up to warmRetryMax.
@@ -54,7 +57,7 @@ func (z *Zone) fillMinWarm(now time.Time, out []Action) []Action {
 	if !z.term.Leads() || z.term.LedFor(now) < warmDelay {
 		return out
 	}
-	left := warmStep
+	left := warmBatch
 	first, found := slices.BinarySearch(z.prewarms.asking, z.prewarms.last)
 	if found {
 		first++
@@ -99,37 +102,79 @@ func (f *function) boxes(limit int) int {
 }
 
 // warm starts up to count sandboxes of f, as far as there is capacity, and returns how many.
-func (z *Zone) warm(now time.Time, f *function, count int, out []Action) ([]Action, int) {
-	for begun := range count {
-		n := z.fleet.warmPlace(now, f, true)
+func (z *Zone) warm(now time.Time, f *function, count int, out []Action) (_ []Action, begun int) {
+	for ; begun < min(count, warmBatch); begun++ {
+		var n *node
+		out, n = z.fleet.nextToWarm(now, f, count-begun, out)
 		if n == nil {
-			return out, begun
+			break
 		}
 		out = z.prewarm(now, f, n, out)
 	}
-	return out, count
+	return out, begun
 }
 
-// warmPlace finds a node for a prewarm: the one with the fewest sandboxes of f, and of those the one with the most
-// free slots. Calls come first: among nodes with the same labels, prewarms take at most half of the free slots. They
-// evict no sandbox that a function asks for, and none at all without mayEvict.
+// nextToWarm returns the node for the next of some missing sandboxes, or nil. Nodes that need a long download get that
+// order instead, and stand for one sandbox each until it completes.
+func (fl *fleet) nextToWarm(now time.Time, f *function, missing int, out []Action) ([]Action, *node) {
+	if f.spec.SingleServer {
+		missing = 1
+	}
+	for range warmBatch {
+		n := fl.warmPlace(now, f, true)
+		if n == nil {
+			break
+		}
+		long, coming := n.needsDownload(now, f, n.sandbox(f.h)), f.h.code.ordered()
+		if !long && (coming == 0 || n.boxes(f) == 0) { // otherwise the first nodes would get all sandboxes
+			return out, n
+		}
+		if !long || coming >= missing {
+			break
+		}
+		var ordered bool
+		out, ordered = fl.orderDownload(now, f, n, false, out)
+		if !ordered {
+			break
+		}
+	}
+	return out, nil
+}
+
+// warmPlace finds a node for a prewarm: the one with the fewest sandboxes of f, then one that needs no long download,
+// then the one with the most free slots. Calls come first: among nodes with the same labels, prewarms take at most half
+// of the free slots. They evict no sandbox of f, none that a function asks for, and none at all without mayEvict.
 func (fl *fleet) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 	if f.home() != nil || !f.mayWarm() {
 		return nil
 	}
 	var best *node
-	boxes := 0
+	least := 0
 	look := func(n *node) {
-		if !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) {
+		if !n.fits(f) || !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) {
 			return
 		}
-		if out, enough := n.kind().victimsFor(now, n, f); !enough ||
-			anyAtMinWarm(out) || len(out) > 0 && !mayEvict {
+		rank := 2 * n.boxes(f)
+		if n.needsDownload(now, f, n.sandbox(f.h)) {
+			if !n.mayDownload(now, f) {
+				return
+			}
+			rank++
+		}
+		victims, enough := n.kind().victimsFor(now, n, f)
+		if !enough || anyAtMinWarm(victims) || len(victims) > 0 && !mayEvict || slices.Contains(victims, f.h) {
 			return
 		}
-		if has := n.boxes(f); best == nil || has < boxes || has == boxes && n.free() > best.free() {
-			best, boxes = n, has
+		if best == nil || rank < least || rank == least && n.free() > best.free() {
+			best, least = n, rank
 		}
+	}
+	for code := &f.h.code; best == nil && len(code.arrived) > 0; code.arrived = code.arrived[1:] {
+		look(code.arrived[0])
+	}
+	if f.requested > api.MaxPrewarm && len(fl.nodes) > 0 { // random samples alone would miss some nodes
+		f.warmCursor = (f.warmCursor + 1) % len(fl.nodes)
+		look(fl.nodes[f.warmCursor])
 	}
 	fl.sampleOpen(f, look)
 	return best
@@ -159,6 +204,9 @@ func (n *node) mayPrewarm(f *function) bool {
 	if n.spec.server != nil { // it may have a single slot
 		return true
 	}
+	if n.fleet.totals.warming >= warmStep && float64(n.load.prewarms) >= n.cpu.units {
+		return false
+	}
 	if t := &n.profile.totals; f.staged {
 		return t.hasSpareSlots() || t.warming == 0
 	}
@@ -178,19 +226,15 @@ func anyAtMinWarm(out []*holding) bool {
 	return false
 }
 
-// prewarmAsked starts the sandboxes that an operator asks for.
-func (z *Zone) prewarmAsked(now time.Time, id string, count int, out []Action) []Action {
-	f := z.fleet.fns[id]
-	if f == nil || !z.term.Leads() {
-		return out
-	}
-	out, _ = z.warm(now, f, min(count, api.MaxPrewarm), out)
-	return out
-}
-
 // prewarmFor starts a sandbox of f on n for a decision. It does nothing if n is nil, or in the pause after a failure.
 func (z *Zone) prewarmFor(now time.Time, f *function, n *node, out []Action) []Action {
 	if n == nil || now.Before(f.warmAt) || f.home() != nil {
+		return out
+	}
+	if n.needsDownload(now, f, n.sandbox(f.h)) {
+		if f.h.code.ordered() == 0 {
+			out, _ = z.fleet.orderDownload(now, f, n, false, out) // a later decision starts the sandbox
+		}
 		return out
 	}
 	return z.prewarm(now, f, n, out)

@@ -112,7 +112,14 @@ func (z *Zone) warmAhead(now time.Time, out []Action) []Action {
 		if n == nil {
 			continue
 		}
-		out = z.beginPrewarm(now, e.fn, prewarming{node: n, fn: e.fn.id, prepareOnly: dormant}, out)
+		switch {
+		case !n.needsDownload(now, e.fn, n.sandbox(e.fn.h)):
+			out = z.beginPrewarm(now, e.fn, prewarming{node: n, fn: e.fn.id, prepareOnly: dormant}, out)
+		case !dormant:
+			z.prewarms.request(now, e.fn, 1)
+		case e.fn.h.code.ordered() == 0:
+			out, _ = z.fleet.orderDownload(now, e.fn, n, false, out)
+		}
 		if left--; !dormant {
 			e.fn.outlook.pending = e.reason
 			z.counters.PrewarmedAhead++

@@ -63,6 +63,7 @@ type options struct {
 	runMs [api.KeyRanks]float64 // for Predictor.RunMs
 	// tenantFirst: the call goes before those of other tenants.
 	tenantFirst bool
+	withheld    bool // see codeWait
 	shadow      shadow
 	lastRan     affinity // of the call's key
 }
@@ -75,7 +76,7 @@ type shadow struct {
 }
 
 // none removes all candidates.
-func (o *options) none() { o.cands, o.feats = o.cands[:0], o.feats[:0] }
+func (o *options) none() { o.cands, o.feats, o.withheld = o.cands[:0], o.feats[:0], false }
 
 // gather returns the call's candidates with their estimates. A node can give three: to start now, to wait for a busy
 // sandbox of the function, or to wait for the one with the call's key.
@@ -118,6 +119,10 @@ func (pr *pricer) gather(now time.Time, c *call, reserved *node) *options {
 // nodeCandidates adds the candidates for n. sb is what n has of c's function. missing is how many bytes of its inputs n
 // lacks.
 func (pr *pricer) nodeCandidates(now time.Time, c *call, n *node, sb *sandboxes, missing int64) {
+	if n.needsDownload(now, c.fn, sb) {
+		pr.withheld = true
+		return
+	}
 	from := len(pr.cands)
 	n.kind().addCandidates(pr, now, c, n, sb, missing)
 	if c.affinity != 0 {

@@ -62,6 +62,7 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 			out = z.resend(now, n, hb, out)
 		}
 	}
+	z.downloadsReported(now, n, hb)
 	z.fleet.touch(n)
 	if leaves {
 		n.previous.drain(now, hb)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // sandboxes is what a node has of one function version.
@@ -20,6 +21,8 @@ type sandboxes struct {
 	heldMB   int       // with which each idle one counts
 	idleFrom time.Time // since when the longest idle one is idle
 	tagged   []*tagged // each of them, if the function is called with affinity keys
+
+	origin *record.Code // of the code, if its download was ordered
 }
 
 // sandbox is what n has of h's function; nil for nothing. h may be nil.

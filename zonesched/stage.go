@@ -134,8 +134,9 @@ func (f *function) boxesInUse(now time.Time) int {
 func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 	z.fleet.matchProfiles(s.f) // new profiles only meet deployed functions
 	starting := len(z.prewarms.startsOf(s))
-	for ; starting < warmStep && s.view.Started+starting < s.want && !now.Before(s.f.warmAt); starting++ {
-		n := z.fleet.warmPlace(now, s.f, true)
+	for ; s.view.Started+starting < s.want && !now.Before(s.f.warmAt); starting++ {
+		var n *node
+		out, n = z.fleet.nextToWarm(now, s.f, s.want-s.view.Started-starting, out)
 		if n == nil {
 			break
 		}
@@ -150,7 +151,7 @@ func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 		}
 	}
 	switch {
-	case starting > 0:
+	case starting > 0, s.f.h.code.ordered() > 0 && s.awaitsDownloads(now):
 	case s.view.Started > 0:
 		s.view.State, s.view.Reason = zoneview.StageReady, ""
 	case z.term.LedFor(now) < warmDelay:
@@ -164,6 +165,11 @@ func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 		}
 	}
 	return out
+}
+
+// awaitsDownloads reports whether the stage waits for further nodes. A slow store must not fail a version that starts.
+func (s *stage) awaitsDownloads(now time.Time) bool {
+	return s.view.Started == 0 || s.view.Started < s.want && now.Sub(s.beganAt) < zoneview.StageTimeout/2
 }
 
 // lacksNode says why no node can stage f, however long it waits. It is empty if one can.

@@ -181,7 +181,11 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}
-	return z.settle(now, z.releaseAll(now, z.settle(now, out)))
+	out = z.releaseAll(now, z.settle(now, out))
+	if ev.Kind == EvTick || ev.Kind == EvHeartbeat || ev.Kind == EvCompletion { // after the calls, which come first
+		out = z.advanceRequests(now, out)
+	}
+	return z.settle(now, out)
 }
 
 // tick finds silent nodes. If the zone leads, it also offers free slots again, keeps sandboxes warm and grants capacity
@@ -199,6 +203,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.queue.tenants.forgetTenants(now)
 	z.term.Forget(now)
 	z.queue.clearNode(now)
+	z.queue.retryDownloads()
 	out = z.fillMinWarm(now, out)
 	out = z.warmAhead(now, out)
 	out = z.prewarms.expireStages(now, out)

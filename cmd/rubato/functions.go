@@ -157,21 +157,27 @@ func newPrewarm(g *globals) *cobra.Command {
 		Long: `Start sandboxes in this zone now, as many as fit alongside running calls. They are evicted like
 any other idle sandbox. To keep sandboxes warm permanently, use deploy --min-warm.
 
+An operator can warm a whole zone. Each node then starts one sandbox per core at a time, after the command has
+returned. A change of the zone's leader drops what is left.
+
 If NAME is a model of attached servers, load it on --count more of them.`,
 		Example: "  rubato prewarm wordcount --count 4\n  rubato prewarm llama3.2",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
-			n, err := c.Prewarm(ctx, a[0], count)
+			p, err := c.RequestPrewarm(ctx, a[0], count)
 			if err != nil {
 				return err
 			}
-			if n == 0 {
+			if p.Pending > 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%d more will start as far as they fit: see rubato nodes\n", p.Pending)
+			} else if p.Begun == 0 {
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"nothing was started: no node of this zone has free capacity, or the model is already loaded")
 			}
-			return show(cmd, g.output, map[string]any{"name": a[0], "begun": n}, "FUNCTION\tSTARTING", oneRow(a[0], n))
+			v := map[string]any{"name": a[0], "begun": p.Begun, "pending": p.Pending}
+			return show(cmd, g.output, v, "FUNCTION\tSTARTING", oneRow(a[0], p.Begun))
 		}),
 	}
-	cmd.Flags().IntVar(&count, "count", count, "number of sandboxes to start (1-8)")
+	cmd.Flags().IntVar(&count, "count", count, "number of sandboxes to start: 1-8, or up to 10000 for operators")
 	return cmd
 }
 

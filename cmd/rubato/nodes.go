@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -32,6 +33,7 @@ func newNodes(g *globals) *cobra.Command {
   LABELS     labels that functions can require
   OBJECTS    cached input objects of 256 KiB or more
   SANDBOXES  warm and busy sandboxes; -o json lists them by function
+  DOWNLOADS  large code on its way, and its source; shown only then
   SLOWER     slowdown relative to equivalent nodes, and for how long;
              shown only if a node is slow
 
@@ -74,6 +76,10 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zoneview.Node) error {
 	if restricted {
 		heading += "\tRESTRICTIONS"
 	}
+	downloading := slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return len(n.Downloads) > 0 })
+	if downloading {
+		heading += "\tDOWNLOADS"
+	}
 	if slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return n.Slower > 0 }) {
 		heading += "\tSLOWER"
 	}
@@ -93,9 +99,22 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zoneview.Node) error {
 			if restricted {
 				cells = append(cells, restrictions(n))
 			}
+			if downloading {
+				cells = append(cells, downloads(n))
+			}
 			row(append(cells, console.Slowdown(n.Slower, n.SlowForMs))...)
 		}
 	})
+}
+
+// downloads returns a cell like "main/big@1 40% from n2".
+func downloads(n *zoneview.Node) string {
+	var all []string
+	for _, d := range n.Downloads {
+		percent := 100 * d.ReceivedBytes / max(d.Bytes, 1)
+		all = append(all, fmt.Sprintf("%s %d%% from %s", d.Function, percent, cmp.Or(d.Source, "the store")))
+	}
+	return cmp.Or(strings.Join(all, ", "), "-")
 }
 
 // isHealthy reports whether a node needs no attention.

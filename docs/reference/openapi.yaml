@@ -1308,7 +1308,7 @@ paths:
             schema:
               type: object
               properties:
-                count: {type: integer, minimum: 1, maximum: 8, default: 1}
+                count: {type: integer, minimum: 1, maximum: 10000, default: 1, description: Above 8 for operators.}
       responses:
         '202':
           description: Starting.
@@ -1319,6 +1319,7 @@ paths:
                 required: [begun]
                 properties:
                   begun: {type: integer, description: As many as the gateway's zone has capacity for.}
+                  pending: {type: integer, description: 'Still to start, as cores become free and nodes get the code.'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
@@ -3670,6 +3671,11 @@ components:
           type: integer
           description: 'How recently the sandbox had served the affinity key: 1 is last, 16 is never.'
         cold_cause: {type: string, enum: [first, busy, elsewhere, evicted, closed], description: See Starts.}
+        code_download:
+          type: object
+          description: How its node got large code. Without `source`, it came from the object store.
+          required: [mb, took_ms]
+          properties: {source: {type: string}, mb: {type: number}, took_ms: {type: number}}
         started_ahead: {type: string, enum: [forecast, schedule], description: Why its sandbox was prewarmed.}
         stalled_ms: {type: number, description: The part of its cold start spent waiting for a core.}
         key_saves_ms: {type: number, description: Time that the key's state saves.}
@@ -3889,6 +3895,17 @@ components:
         offered: {type: integer, description: Same as `slots`.}
         running: {type: integer}
         slots_taken: {type: number}
+        downloads:
+          type: array
+          description: Large downloads of code in progress. Without `source`, they come from the object store.
+          items:
+            type: object
+            required: [function, bytes, received_bytes]
+            properties:
+              function: {type: string}
+              source: {type: string}
+              bytes: {type: integer, format: int64}
+              received_bytes: {type: integer, format: int64}
         cpu_used: {type: number, description: Share of the time in which its host's cores are busy. Missing if unknown.}
         cpu_pressure: {type: number, description: Share of the time in which tasks of its host wait for a core.}
         by_use: {type: boolean, description: Usage-based accounting is on.}

@@ -79,6 +79,10 @@ type Zone struct {
 	// nodes run on one machine, as with `rubato up`. 0 means that every node is a separate machine. It makes a
 	// simulation slower: each start or end of a computation looks at all nodes.
 	HostCores float64
+	// StoreMbps limits what all nodes together fetch from the object store; 0 means no limit. Peers lets them fetch from
+	// each other. With either, downloads ignore Serial and FetchPerMB.
+	StoreMbps float64
+	Peers     bool
 	// Rule, if set, creates the scheduling policy instead of the one that Core names. clock returns the time since the
 	// beginning. Production policies need no clock, but some policies that are known to fail do.
 	Rule func(clock func() time.Duration) policy.Policy
@@ -252,6 +256,9 @@ func (z *Zone) validate() error {
 	}
 	if len(z.Core.Zone) > maxZoneName {
 		return invalid("zone %s: want a name of at most %d characters", z.Core.Zone, maxZoneName)
+	}
+	if !(z.StoreMbps >= 0 && z.StoreMbps <= 1e9) {
+		return invalid("zone %s: a store of %v Mbit/s: want 0 (no limit) to 1e9", z.Core.Zone, z.StoreMbps)
 	}
 	if !(z.HostCores >= 0 && z.HostCores <= 1e6) {
 		return invalid("zone %s: %v cores of the host: want 0 (every node has its own) to 1e6", z.Core.Zone, z.HostCores)

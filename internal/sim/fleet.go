@@ -30,6 +30,7 @@ type fleet struct {
 
 	nodes    []node
 	hardware hardware
+	store    store
 	truths   []truth // by function
 	boots    uint64
 	serials  uint64         // last serial number of a run
@@ -58,7 +59,8 @@ type node struct {
 	rates [kernels]float64 // rates of cpu since cpu.last
 	takes float64          // number of the host's cores that its computations could use
 
-	pressure pressure
+	pressure  pressure
+	storeMbps float64 // see wire.Heartbeat
 
 	faults *rand.Rand // nil: it never crashes
 }
@@ -89,6 +91,7 @@ func (f *fleet) start(z *Zone, seed uint64) error {
 		}
 	}
 	f.hardware = hardware{loop: f.loop, nodes: f.nodes, hostCores: z.HostCores, hostShare: 1}
+	f.store = store{mbps: z.StoreMbps, peers: z.Peers}
 	f.net.starting = true // the first messages take no time, so that the scheduler knows all nodes
 	defer func() { f.net.starting = false }()
 	for i := range f.nodes {
@@ -174,7 +177,7 @@ func (f *fleet) do(e *event) {
 		f.restart(e.node)
 		f.nextCrash(n)
 		return
-	case evRun, evCancel, evAck, evHello, evNode:
+	case evRun, evDownload, evCancel, evAck, evHello, evNode:
 		body := f.loop.payloads.take(e.ref)
 		if n.up {
 			f.receive(n, e, body)
@@ -217,6 +220,8 @@ func (f *fleet) receive(n *node, e *event, body any) {
 		m := body.(*wire.Run)
 		f.loop.hash = fold(f.loop.hash, noiseKey(m.Call.ID))
 		f.step(n, &nodeagent.Event{Kind: nodeagent.EvRun, Run: m})
+	case evDownload:
+		f.step(n, &nodeagent.Event{Kind: nodeagent.EvDownload, Order: body.(*wire.Download)})
 	case evCancel:
 		f.step(n, &nodeagent.Event{Kind: nodeagent.EvCancel, ID: body.(string), Epoch: f.epoch()})
 	case evAck:
@@ -261,9 +266,12 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		}
 		n.epoch = a.Epoch
 	case nodeagent.ActFetch:
-		f.hardware.transfer(n, work{left: float64(a.Bytes), what: doFetch, key: a.Key})
+		f.download(n, work{left: float64(a.Bytes), what: doFetch, key: a.Key}, a.Run.Sources[a.Key])
 	case nodeagent.ActFetchArtifact:
-		f.hardware.transfer(n, work{left: float64(a.Fn.ArtifactBytes), what: doArtifact, key: a.Digest})
+		f.download(n, work{left: float64(a.Fn.ArtifactBytes), what: doArtifact, key: a.Digest}, nil)
+	case nodeagent.ActDownload:
+		m := a.Download
+		f.download(n, work{left: float64(m.Fn.ArtifactBytes), what: doArtifact, key: m.Fn.Artifact, order: m}, m.Source)
 	case nodeagent.ActPrepare:
 		l := f.truthOf(a.Fn)
 		ms := f.cold(&a.Run.Call, doPrepare, l.prepareMs, l.coldSpread)
@@ -297,6 +305,10 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 	case nodeagent.ActReport:
 		hb := n.core.Heartbeat(f.loop.clock())
 		hb.CPUPressure = n.pressure.percent(f.loop.now)
+		hb.TakesDownloads, hb.StoreMbps = hb.Server == nil, n.storeMbps
+		if f.store.peers {
+			hb.Peer = &wire.Peer{Node: hb.Node}
+		}
 		f.net.toZone(n, evReport, hb)
 	}
 }
@@ -461,14 +473,17 @@ func (f *fleet) finish(n *node, ended []work) {
 			f.serverChanged(n)
 			f.step(n, &nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: w.sandbox, Took: time.Duration(ns(w.cpuMs))})
 		case doFetch, doArtifact:
+			if w.bytes >= wire.LargeBytes {
+				n.storeMbps = w.bytes * 8e3 / float64(max(f.loop.now-w.began, 1))
+			}
 			if c := n.copying(w.key); c != nil {
-				c.then = w.what
+				c.then, c.order = w.what, w.order
 			} else {
-				f.fetched(n, w.what, w.key)
+				f.fetched(n, w.what, w)
 			}
 		case doCopy:
 			if w.then != doExec {
-				f.fetched(n, w.then, w.key)
+				f.fetched(n, w.then, w)
 			}
 		}
 	}
@@ -525,10 +540,12 @@ func (n *node) copying(key string) *work {
 	return nil
 }
 
-func (f *fleet) fetched(n *node, what what, key string) {
-	ev := nodeagent.Event{Kind: nodeagent.EvFetched, Key: key}
-	if what == doArtifact {
-		ev = nodeagent.Event{Kind: nodeagent.EvArtifact, Digest: key}
+func (f *fleet) fetched(n *node, what what, w *work) {
+	ev := nodeagent.Event{Kind: nodeagent.EvFetched, Key: w.key}
+	if w.order != nil {
+		ev = downloaded(w.order)
+	} else if what == doArtifact {
+		ev = nodeagent.Event{Kind: nodeagent.EvArtifact, Digest: w.key}
 	}
 	if n.group.StoreRTT > 0 {
 		f.later(n, int64(n.group.StoreRTT), &ev)

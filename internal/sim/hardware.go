@@ -3,6 +3,8 @@ package sim
 import (
 	"cmp"
 	"math"
+
+	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // hardware divides the cores and links of a zone's nodes among their work, and schedules the end of that work.
@@ -31,6 +33,11 @@ type work struct {
 	done    func()  // of doS3
 
 	resultBytes int64 // of an execution
+
+	// Of a download: its size and start, and the order if it has one.
+	bytes float64
+	began int64
+	order *wire.Download
 }
 
 type what uint8

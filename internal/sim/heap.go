@@ -36,12 +36,13 @@ const (
 	evCall                  // a caller of a closed stream calls. ref: stream, node: caller, gen: its turn
 	evPing                  // a ping, or the message of a forwarded call, comes from another zone. ref: payload
 	evReceipt               // its receipt. ref: payload
+	evDownload              // an order to download reaches its node. ref: payload
 )
 
 func (k kind) hasPayload() bool {
 	switch k {
 	case evDo, evReport, evComplete, evRun, evCancel, evAck, evHello, evNode, evForward, evForwarded, evGrant, evShares,
-		evDigest, evOffer, evPool, evPing, evReceipt:
+		evDigest, evOffer, evPool, evPing, evReceipt, evDownload:
 		return true
 	}
 	return false

@@ -327,6 +327,8 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		s.respond(a.Response)
 	case zonesched.ActSample:
 		s.predictor.sample(a.Sample)
+	case zonesched.ActDownload:
+		s.toNode(nodeOf(a.Node), evDownload, a.Download)
 	case zonesched.ActCancelRun:
 		s.toNode(nodeOf(a.Node), evCancel, a.ID)
 	case zonesched.ActAck:

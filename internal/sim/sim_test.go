@@ -54,6 +54,9 @@ func config(t *rapid.T, seed uint64) Config {
 		})
 		cfg.Functions[i].Spec.MinWarm = rapid.SampledFrom([]int{0, 0, 1, 3}).Draw(t, "min_warm")
 	}
+	if seed%2 == 0 { // its downloads are ordered
+		cfg.Functions[1].Spec.ArtifactBytes, cfg.Zones[0].StoreMbps, cfg.Zones[0].Peers = 40e6, 300, seed%4 == 0
+	}
 	if len(cfg.Zones[0].Nodes) > 1 {
 		cfg.Functions[2].Spec.Needs = api.Labels{Tags: []string{"ssd"}}
 	}

@@ -80,6 +80,8 @@ type PolicyView struct {
 // Prewarmed is the number of sandboxes that a request to prewarm has started.
 type Prewarmed struct {
 	Started int `json:"begun"`
+	// Pending are still to start, as cores become free and nodes get the code.
+	Pending int `json:"pending,omitempty"`
 }
 
 // Term is one leader's time in office.

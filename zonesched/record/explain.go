@@ -250,6 +250,10 @@ func (d *Decision) explainLater(t *text) {
 		t.say("After %.1f ms its data was copied from site %s: %.2f MB in %.1f ms (expected: %.1f ms).",
 			ms(c.At.Sub(d.Arrived)), c.From, c.MB, c.TookMs, c.ExpectedMs)
 	}
+	if c := d.Download; c.MB > 0 {
+		t.say("Its node got the code from %s: %.1f MB in %.0f ms.",
+			cmp.Or(c.Source, "the object store"), c.MB, c.TookMs)
+	}
 	d.explainForward(t)
 	d.explainLink(t)
 	if f := d.Freed; f.By != "" {

@@ -124,24 +124,26 @@ type Decision struct {
 	ModelVersion uint64      `json:"model_version"`
 	Limit        Limit       `json:"limit,omitzero"`
 	Copied       Copied      `json:"copied,omitzero"`
-	Forward      Forward     `json:"forward,omitzero"`
-	Link         Link        `json:"link,omitzero"`
-	Freed        Freed       `json:"freed,omitzero"` // the freed slot that it got, if it waited for one
-	Decisions    int         `json:"decisions"`      // number of decisions about the call
-	Final        string      `json:"final"`          // clause of the last decision
-	Ended        bool        `json:"ended"`
-	Code         api.Code    `json:"code"`
-	Message      string      `json:"message,omitempty"`     // of its error, at most MaxMessage bytes
-	HTTPStatus   int         `json:"http_status,omitempty"` // of a web server's response, unless the request was streamed
-	Requeued     bool        `json:"requeued,omitempty"`    // Code is not final: the call is back in its queue
-	Started      time.Time   `json:"started,omitzero"`      // when it got its last slot, or went to another zone
-	ExecMs       float64     `json:"exec_ms"`
-	TotalMs      float64     `json:"total_ms"`
-	Start        string      `json:"start,omitempty"` // state of the sandbox when the call started, if it ran
-	Timing       wire.Timing `json:"timing"`
-	Stream       Stream      `json:"stream,omitzero"`
-	Hindsight    Hindsight   `json:"hindsight,omitzero"`
-	Hedge        Hedge       `json:"hedge,omitzero"` // its second attempt, if there was one
+	// Download is how its node got large code.
+	Download   Code        `json:"code_download,omitzero"`
+	Forward    Forward     `json:"forward,omitzero"`
+	Link       Link        `json:"link,omitzero"`
+	Freed      Freed       `json:"freed,omitzero"` // the freed slot that it got, if it waited for one
+	Decisions  int         `json:"decisions"`      // number of decisions about the call
+	Final      string      `json:"final"`          // clause of the last decision
+	Ended      bool        `json:"ended"`
+	Code       api.Code    `json:"code"`
+	Message    string      `json:"message,omitempty"`     // of its error, at most MaxMessage bytes
+	HTTPStatus int         `json:"http_status,omitempty"` // of a web server's response, unless the request was streamed
+	Requeued   bool        `json:"requeued,omitempty"`    // Code is not final: the call is back in its queue
+	Started    time.Time   `json:"started,omitzero"`      // when it got its last slot, or went to another zone
+	ExecMs     float64     `json:"exec_ms"`
+	TotalMs    float64     `json:"total_ms"`
+	Start      string      `json:"start,omitempty"` // state of the sandbox when the call started, if it ran
+	Timing     wire.Timing `json:"timing"`
+	Stream     Stream      `json:"stream,omitzero"`
+	Hindsight  Hindsight   `json:"hindsight,omitzero"`
+	Hedge      Hedge       `json:"hedge,omitzero"` // its second attempt, if there was one
 }
 
 // Tenant returns the tenant that made the call. Others do not see it, not even the owner of its model.

@@ -41,6 +41,10 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActRetire:
 		s.conn.Send(wire.SubjectNode(zone, a.Node, "retire"),
 			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted})
+	case zonesched.ActDownload:
+		s.conn.Send(wire.SubjectNode(zone, a.Node, "download"), a.Download)
+	case zonesched.ActPermit:
+		s.conn.Send(wire.SubjectNode(zone, a.Node, "permit"), a.Permit)
 	case zonesched.ActHello:
 		s.sendHello(a.Node)
 	case zonesched.ActAskObjects:

@@ -37,6 +37,8 @@ func playable(s *scenario.Scenario, cfg *sim.Config) error {
 	nodes, perS := 0, 0.0
 	for z := range cfg.Zones {
 		reject(cfg.Zones[z].HostCores > 0, "host_cores")
+		reject(cfg.Zones[z].StoreMbps > 0, "store_mbps")
+		reject(cfg.Zones[z].Peers, "peers")
 		for _, g := range cfg.Zones[z].Nodes {
 			nodes += g.Count
 			reject(g.MTBF > 0, "mtbf")

@@ -203,8 +203,9 @@ func (a *adminRoutes) prewarm(r *http.Request, c gateway.Caller) (any, error) {
 			return nil, err
 		}
 	}
-	if p.Count < 1 || p.Count > api.MaxPrewarm {
-		return nil, fmt.Errorf("%w: count %d: want 1-%d", api.ErrInvalid, p.Count, api.MaxPrewarm)
+	if p.Count < 1 || p.Count > api.MaxOperatorPrewarm || p.Count > api.MaxPrewarm && !c.Operator {
+		return nil, fmt.Errorf("%w: count %d: want 1-%d, or up to %d with an operator's token",
+			api.ErrInvalid, p.Count, api.MaxPrewarm, api.MaxOperatorPrewarm)
 	}
 	f, err := a.finder.FindAny(c.Tenant, r.PathValue("name"))
 	if err != nil {

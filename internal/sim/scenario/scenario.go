@@ -274,6 +274,9 @@ type Zone struct {
 	// HostCores is the number of cores that all nodes share, if they run on one machine; 0 means that each is a
 	// machine.
 	HostCores float64 `yaml:"host_cores"`
+	// StoreMbps and Peers are those of sim.Zone.
+	StoreMbps float64 `yaml:"store_mbps"`
+	Peers     bool    `yaml:"peers"`
 	Nodes     []Nodes `yaml:"nodes"`
 
 	core  *zonesched.Config // the recorded configuration, in a replay
@@ -639,7 +642,7 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 			return nil, fmt.Errorf("%w: zone %s: share %v: want 0 or more", api.ErrInvalid, z.Name, share)
 		}
 		shares, sum = append(shares, share), sum+share
-		zone := sim.Zone{Core: core, HostCores: z.HostCores}
+		zone := sim.Zone{Core: core, HostCores: z.HostCores, StoreMbps: z.StoreMbps, Peers: z.Peers}
 		for k := range z.Nodes {
 			g, err := z.Nodes[k].group()
 			if err != nil {
