@@ -36,7 +36,7 @@ type object = map[string]any
 func (w *worker) build(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
 	defer cancel()
-	if err := buildNetwork(ctx, w.LinksMbps); err != nil {
+	if err := buildNetwork(ctx, w.LinksMbps, sceneNamed(w.Scene).storeMbps); err != nil {
 		return err
 	}
 	g, both := errgroup.WithContext(ctx)
@@ -92,7 +92,7 @@ func (w *worker) zoneSettings(etcdURL string) object {
 	if hasDelay {
 		scheduler["rule"] = object{"fixed_delay": delay}
 	}
-	if w.Burst > 0 { // admission control would reject much of it
+	if w.Scene == "burst" { // admission control would reject much of it
 		scheduler["max_wait_runs"], scheduler["max_backlog"] = 0, "0s"
 	}
 	return object{
@@ -104,8 +104,12 @@ func (w *worker) zoneSettings(etcdURL string) object {
 // nodeSettings say nothing about the node's link and CPU.
 func (w *worker) nodeSettings(i int) object {
 	capacity := object{"slots": w.Slots, "memory_mb": w.MemoryMB, "cache_bytes": int64(w.CacheMiB) << 20, "by_use": true}
+	node := object{"zone": zoneName, "name": nodeName(i), "dir": workDir + "/" + nodeName(i), "node": capacity}
+	if sceneNamed(w.Scene).peers {
+		node["peers"] = object{"listen": ":7091"}
+	}
 	return object{
-		"node":      object{"zone": zoneName, "name": nodeName(i), "dir": workDir + "/" + nodeName(i), "node": capacity},
+		"node":      node,
 		"s3_stores": []object{{"name": s3Store, "url": s3URL, "tenants": []string{"*"}}},
 	}
 }

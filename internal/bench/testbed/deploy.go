@@ -3,6 +3,7 @@ package testbed
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -102,6 +103,13 @@ func (w *worker) deployFunction(ctx context.Context, f function) error {
 	}
 	for to, from := range files {
 		if err := copyFile(filepath.Join(dir, to), filepath.Join(w.Data, from)); err != nil {
+			return err
+		}
+	}
+	if f.PaddingMB > 0 {
+		padding := make([]byte, f.PaddingMB*1e6)
+		_, _ = rand.Read(padding) // it never fails
+		if err := os.WriteFile(filepath.Join(dir, "padding"), padding, 0o644); err != nil {
 			return err
 		}
 	}

@@ -25,16 +25,19 @@ func onNode(i int, line ...string) []string {
 }
 
 // buildNetwork creates a bridge, and for each node a namespace with a link to it that is shaped in both directions.
-func buildNetwork(ctx context.Context, linksMbps []float64) error {
+// Unless storeMbps is 0, it limits what the hub sends to all nodes together.
+func buildNetwork(ctx context.Context, linksMbps []float64, storeMbps float64) error {
 	var lines [][]string
 	hub := func(line string) { lines = append(lines, strings.Fields(line)) }
 	hub("ip link set lo up")
 	hub("ip link add name switch up type bridge")
 	hub("ip address add " + hubAddress + "/24 dev switch")
+	if storeMbps > 0 {
+		hub("tc qdisc add dev switch" + shaperOf(storeMbps))
+	}
 	for i, mbps := range linksMbps {
 		node := func(line string) { lines = append(lines, onNode(i, strings.Fields(line)...)) }
-		// The bucket holds one offloaded TCP segment, or 1 ms of a fast link.
-		shaper := fmt.Sprintf(" root tbf rate %.0fkbit latency 20ms burst %.0f", 1000*mbps, max(72<<10, 125*mbps))
+		shaper := shaperOf(mbps)
 		name := nodeName(i)
 		hub("ip netns add " + name)
 		hub("ip link add name " + name + " master switch up type veth peer name uplink netns " + name)
@@ -50,4 +53,9 @@ func buildNetwork(ctx context.Context, linksMbps []float64) error {
 		}
 	}
 	return nil
+}
+
+// shaperOf returns the arguments of tc. The bucket holds one offloaded TCP segment, or 1 ms of a fast link.
+func shaperOf(mbps float64) string {
+	return fmt.Sprintf(" root tbf rate %.0fkbit latency 20ms burst %.0f", 1000*mbps, max(72<<10, 125*mbps))
 }

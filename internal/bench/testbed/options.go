@@ -104,8 +104,9 @@ func (o *Options) Validate() error {
 	if o.PolicyTrial != 0 {
 		v.Require(o.PolicyTrial > 0 && o.PolicyTrial <= maxPolicyTrial, "trial of %v: want 0s-%v", o.PolicyTrial,
 			maxPolicyTrial)
-		v.Require(!slices.Contains(o.Scenes, "burst") && !slices.Contains(o.Scenes, "deploy"),
-			"a trial needs a steady load, which the scenes burst and deploy lack")
+		unsteady := func(s scene) bool { return (s.cold || s.burst > 0) && slices.Contains(o.Scenes, s.name) }
+		v.Require(!slices.ContainsFunc(scenes, unsteady),
+			"a trial needs a steady load, which the scenes burst, deploy, code and code-peers lack")
 		_, err := switchback.Complete(o.trialPlan(o.Policies))
 		v.Add(err)
 	}
@@ -191,7 +192,10 @@ func (o *Options) trial(s *scene, policy string, seed uint64) Trial {
 	} else if len(s.links) > 0 {
 		links = s.links
 	}
-	t.LinksMbps = slices.Repeat(links, len(o.Quotas))[:len(o.Quotas)]
+	if s.nodes > 0 {
+		t.Quotas = slices.Repeat(o.Quotas, s.nodes)[:s.nodes]
+	}
+	t.LinksMbps = slices.Repeat(links, len(t.Quotas))[:len(t.Quotas)]
 	return t
 }
 

@@ -19,6 +19,10 @@ type scene struct {
 	duration    time.Duration
 	cold        bool // it has no warm-up
 	burst       int  // if not 0, only that many simultaneous jobs are measured
+	// nodes, if not 0, repeats the quotas for that many nodes. storeMbps limits the link of the object store.
+	nodes     int
+	storeMbps float64
+	peers     bool
 }
 
 var scenes = []scene{
@@ -38,6 +42,14 @@ var scenes = []scene{
 	{
 		name: "deploy", about: "queries right after a deployment", draw: (*planner).query, rate: 10, cold: true,
 		duration: 20 * time.Second,
+	},
+	{
+		name: "code", about: "32 first calls of a large function", draw: (*planner).large, rate: 1, cold: true,
+		burst: 32, nodes: 8, links: []float64{48}, storeMbps: 48,
+	},
+	{
+		name: "code-peers", about: "the same with peers", draw: (*planner).large, rate: 1, cold: true,
+		burst: 32, nodes: 8, links: []float64{48}, storeMbps: 48, peers: true,
 	},
 }
 
@@ -61,7 +73,8 @@ type function struct {
 	Module     string `json:"module"` // in the directory python
 	DeadlineMs int    `json:"deadline_ms"`
 	S3         bool   `json:"s3,omitempty"`
-	Model      string `json:"model,omitempty"` // a data file that is part of its package
+	Model      string `json:"model,omitempty"`      // a data file that is part of its package
+	PaddingMB  int    `json:"padding_mb,omitempty"` // random bytes in its package
 }
 
 func s3Function(name string, deadlineMs int) function {
@@ -170,6 +183,10 @@ func (p *planner) infer(among int) job {
 	i := p.zipf(among)
 	f := function{Name: fmt.Sprint("infer", i), Module: "infer", DeadlineMs: 1000, Model: fmt.Sprint("model-", i)}
 	return job{Steps: []function{f}, Rows: int(4 * math.Pow(100, p.rng.Float64()))}
+}
+
+func (*planner) large() job {
+	return job{Steps: []function{{Name: "large", Module: "wait", DeadlineMs: 12_000, PaddingMB: 30}}}
 }
 
 func (p *planner) mix() job {

@@ -22,7 +22,7 @@ module "settings" {
   }]...)
   pools    = { for name, network in local.networks : name => ["${network}.0.0/22"] }
   callers  = concat([for network in local.networks : "${network}.0.0/16"], var.callers)
-  settings = { by_use = true } # nodes count memory and slots by what functions use
+  settings = { by_use = true, peers = true } # usage-based accounting; nodes fetch code from each other
   package  = var.package
 }
 

@@ -70,11 +70,12 @@ locals {
   own = try(var.settings.ports, {})
   port = merge({
     nats             = 4222, nats_peers = 6222, etcd = 2379, etcd_peers = 2380, raft = 7081, gateway = 7070,
-    coordinator_http = 7080, node_http = 7090, sites = 7422
+    coordinator_http = 7080, node_http = 7090, sites = 7422, peers = 7091
   }, local.own)
 
   # Who may reach which TCP port of the machines with a role.
-  ports = {
+  peers = try(var.settings.peers, false) ? { peers = { role = "node", port = local.port.peers, from = "all" } } : {}
+  ports = merge(local.peers, {
     nats                = { role = "server", port = local.port.nats, from = "all" }
     nats-peers          = { role = "server", port = local.port.nats_peers, from = "servers" }
     etcd                = { role = "server", port = local.port.etcd, from = "schedulers" }
@@ -85,7 +86,7 @@ locals {
     gateway             = { role = "scheduler", port = local.port.gateway, from = "callers" }
     gateway-metrics     = { role = "scheduler", port = local.port.gateway, from = "monitoring" }
     node-metrics        = { role = "node", port = local.port.node_http, from = "monitoring" }
-  }
+  })
 }
 
 locals {
