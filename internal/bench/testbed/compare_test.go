@@ -74,7 +74,8 @@ func TestJobsDependOnTheSeedButNotOnThePolicy(t *testing.T) {
 	o := DefaultOptions()
 	for _, s := range scenes {
 		a, b, c := o.trial(&s, ours, 1), o.trial(&s, immediate, 1), o.trial(&s, ours, 2)
-		if !reflect.DeepEqual(a.plan(), b.plan()) || reflect.DeepEqual(a.plan(), c.plan()) {
+		// The scenes about the store are one burst of equal calls.
+		if !reflect.DeepEqual(a.plan(), b.plan()) || s.storeMbps == 0 && reflect.DeepEqual(a.plan(), c.plan()) {
 			t.Errorf("%s: want the same jobs for the same seed only", s.name)
 		}
 		arrivals, expected := -s.burst, a.Rate*a.DurationMs/1000

@@ -50,7 +50,7 @@ func ports(t *testing.T) map[string]any {
 	t.Helper()
 	out := map[string]any{}
 	for _, name := range []string{
-		"nats", "nats_peers", "etcd", "etcd_peers", "raft", "gateway", "coordinator_http", "node_http",
+		"nats", "nats_peers", "etcd", "etcd_peers", "raft", "gateway", "coordinator_http", "node_http", "peers",
 	} {
 		port, err := freeport.Port()
 		must(t, err)

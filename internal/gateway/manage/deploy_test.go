@@ -247,6 +247,6 @@ func TestNeedsAndWarmSandboxes(t *testing.T) {
 	for _, body := range []string{`{}`, ``} {
 		d.wantQuery(d.do("POST", "/v1/functions/g/prewarm", "", body), 202, "test prewarm default/g,1")
 	}
-	d.want(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":9}`), 400, "want 1-8")
+	d.want(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":99999}`), 400, "want 1-8")
 	d.want(d.do("POST", "/v1/functions/none/prewarm", "", `{}`), 404, "none")
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
 )
 
-// The first workload of the page, with a shorter warm-up, fewer calls and one seed.
+// The first workload of the page, with a shorter warm-up and fewer calls.
 func TestSharedAveragesSpeedUpANewZone(t *testing.T) {
 	s := scenariosIn(t, "federation")["unequal"]
 	s.Warmup, s.Rate, s.Learn.Trees = scenario.Duration(25*time.Second), .6, 4
 	s.Zones[0].Closes, s.Zones[1].Opens = s.Warmup-scenario.Duration(time.Second), s.Warmup
-	f, err := RunFederation(t.Context(), "federation/x.yaml", s, []uint64{1})
+	f, err := RunFederation(t.Context(), "federation/x.yaml", s, []uint64{1, 2, 3, 4, 5})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var page strings.Builder
-	if err := WriteFederation(&page, &Plan{FirstSeed: 1, Seeds: 1}, []Federation{f}); err != nil {
+	if err := WriteFederation(&page, &Plan{FirstSeed: 1, Seeds: 5}, []Federation{f}); err != nil {
 		t.Fatal(err)
 	}
 	if f.effect(treesAndAverages, treesOnly).mean > -.1 || f.effect(established, treesAndAverages).mean > 0 ||
