@@ -18,8 +18,10 @@ const (
 	KindIssuer ResourceKind = "issuer"
 )
 
-// IsAccess reports whether the kind is KindAccount, KindToken or KindIssuer.
-func (k ResourceKind) IsAccess() bool { return k == KindAccount || k == KindToken || k == KindIssuer }
+// IsAccess reports whether the kind is KindAccount, KindToken or KindIssuer, or IsFleet.
+func (k ResourceKind) IsAccess() bool {
+	return k == KindAccount || k == KindToken || k == KindIssuer || k.IsFleet()
+}
 
 // TenantState is where a tenant is in its life.
 type TenantState string

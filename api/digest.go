@@ -112,6 +112,10 @@ type Digest struct {
 	InputSites []string `msgpack:"ins,omitempty" json:"input_sites,omitempty"`
 	// Drained means that an operator has taken the zone out of service.
 	Drained bool `msgpack:"drn,omitempty" json:"drained,omitempty"`
+	// Joined means that Site is a joined site. The hub's relay sets it.
+	Joined bool `msgpack:"jn,omitempty" json:"joined,omitempty"`
+	// Release is that of the zone's leader. It is empty up to 0.6.0.
+	Release string `msgpack:"rel,omitempty" json:"release,omitempty"`
 	// PullsShares is always true. Without it, coordinators of 0.4.0 would announce the whole table of shares.
 	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
 	// FallbackDecides is always false. It exists for programs that were written against 0.1.0.
@@ -139,6 +143,7 @@ func (d *Digest) Validate() error {
 	v.Require(d.Tier <= TierEdge, "tier %d", d.Tier)
 	v.Require(len(d.Region) <= MaxNameLen, "region of %d bytes: want at most %d", len(d.Region), MaxNameLen)
 	v.Require(len(d.Site) <= MaxNameLen, "site of %d bytes: want at most %d", len(d.Site), MaxNameLen)
+	v.Require(len(d.Release) <= maxText, "release of %d bytes: want at most %d", len(d.Release), maxText)
 	v.Require(len(d.SiteRole) <= MaxNameLen, "site role of %d bytes: want at most %d", len(d.SiteRole), MaxNameLen)
 	v.Require(len(d.Policy) <= MaxNameLen && len(d.Mode) <= MaxNameLen,
 		"policy and mode of %d and %d bytes: want at most %d", len(d.Policy), len(d.Mode), MaxNameLen)

@@ -19,6 +19,8 @@ type Keyed struct {
 	Inputs string `msgpack:"i,omitempty"` // hash of inputs and qualifier
 	Event  bool   `msgpack:"e,omitempty"` // see Invocation.Event
 	Tenant string `msgpack:"t,omitempty"` // "" in what 0.1.0 has stored
+	// Proof entitles a joined site to report the result for Key. The hub's relay sets and checks it.
+	Proof string `msgpack:"pf,omitempty" json:"-"`
 }
 
 // NewKeyed fills all but the payload's length and digest.

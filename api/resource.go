@@ -30,6 +30,9 @@ type Resource struct {
 	Token    *Token       `msgpack:"to,omitempty" json:"token,omitempty"`
 	Issuer   *Issuer      `msgpack:"is,omitempty" json:"issuer,omitempty"`
 	Source   *EventSource `msgpack:"so,omitempty" json:"source,omitempty"`
+
+	Site       *Site       `msgpack:"si,omitempty" json:"site,omitempty"`
+	Revocation *Revocation `msgpack:"re,omitempty" json:"revocation,omitempty"`
 }
 
 // Schedule calls a function at the times of a cron expression.
@@ -126,6 +129,7 @@ func (r *Resource) values() (kinds []ResourceKind) {
 	}{
 		{KindSchedule, r.Schedule != nil}, {KindSecret, r.Secret != nil}, {KindAccount, r.Account != nil},
 		{KindToken, r.Token != nil}, {KindIssuer, r.Issuer != nil}, {KindSource, r.Source != nil},
+		{KindSite, r.Site != nil}, {KindRevocation, r.Revocation != nil},
 	} {
 		if v.set {
 			kinds = append(kinds, v.kind)
@@ -141,6 +145,7 @@ func (r *Resource) Clone() Resource {
 		c.Schedule = new(*r.Schedule)
 	}
 	c.Secret, c.Source = r.Secret.clone(), r.Source.clone()
+	c.Site, c.Revocation = r.Site.clone(), r.Revocation.clone()
 	if r.Account != nil {
 		c.Account = new(*r.Account)
 		c.Account.Limits.Zones = slices.Clone(r.Account.Limits.Zones)
@@ -173,7 +178,9 @@ func (r *Resource) Validate() error {
 			"value", ErrInvalid, clip(string(r.Kind)))
 	}
 	var v Validator
-	if r.Kind != KindIssuer {
+	if r.Kind.IsFleet() {
+		v.Require(r.Tenant == "", "a %s has no tenant", r.Kind)
+	} else if r.Kind != KindIssuer {
 		v.Add(CheckName("tenant", r.Tenant))
 	}
 	v.Add(CheckResourceName(r.Kind, r.Name))
@@ -201,6 +208,10 @@ func (r *Resource) Validate() error {
 	case r.Issuer != nil:
 		v.Require(r.Tenant == "", "an issuer has no tenant")
 		r.Issuer.validate(&v)
+	case r.Site != nil:
+		r.Site.validate(&v, r.Name)
+	case r.Revocation != nil:
+		r.Revocation.validate(&v, r.Name)
 	}
 	return v.Err()
 }

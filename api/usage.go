@@ -12,6 +12,8 @@ type UsageReport struct {
 	Included []UsagePeriod `json:"included"`
 	// Missing is empty if the report is complete. Otherwise the rows may be too low.
 	Missing []UsageGap `json:"missing"`
+	// Notes name what the report lacks although it counts as complete.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // UsageRow has the executions of a function in a zone, or without Function and Zone the stored bytes at a site. A

@@ -28,6 +28,10 @@ func (z *zone) reaches(o *zone) bool {
 	return z.digest.Site == "" || o.digest.Site == "" || z.inRegion() && o.inRegion() || z.reads(o) || o.reads(z)
 }
 
+// offloadsTo reports whether z may use another zone for load, speed or hardware. A joined site could claim to be the
+// best for all of these, so it only gets the calls that are pinned to it or have their inputs there.
+func (z *zone) offloadsTo(o *zone) bool { return z.reaches(o) && (!o.digest.Joined || z.sameSite(o)) }
+
 // reads reports whether o is in a region whose buckets z has read. Large bodies and results need that.
 func (z *zone) reads(o *zone) bool {
 	return o.inRegion() && slices.Contains(z.digest.Regions, o.digest.Site)
@@ -40,8 +44,8 @@ func (z *zone) sameSite(o *zone) bool { return z.digest.Site == o.digest.Site }
 // beside reports whether o is another zone of z's site. Zones of the hub may be anywhere.
 func (z *zone) beside(o *zone) bool { return z != o && z.digest.Site != "" && z.sameSite(o) }
 
-// reachesBeyond reports whether z reaches a zone that is not beside it.
-func (z *zone) reachesBeyond(o *zone) bool { return z.reaches(o) && !z.beside(o) }
+// reachesBeyond reports whether z offloads to a zone that is not beside it.
+func (z *zone) reachesBeyond(o *zone) bool { return z.offloadsTo(o) && !z.beside(o) }
 
 // distance ranks a zone that z reaches, from 0 to z.maxDistance: its own site, the regions by their round trip, and
 // then edge sites. The hub ranks with the nearest region, since all links pass it.
@@ -95,7 +99,7 @@ func reroutes(present, next []api.Share, zones []*zone) bool {
 // nearestWith returns the first of the nearest zones with a kind of node that z reaches, or nil.
 func (z *zone) nearestWith(k *api.NodeKind, zones []*zone) (best *zone) {
 	for _, o := range zones {
-		if z.reaches(o) && (best == nil || z.distance(o) < z.distance(best)) && o.has(k) {
+		if z.offloadsTo(o) && (best == nil || z.distance(o) < z.distance(best)) && o.has(k) {
 			best = o
 		}
 	}

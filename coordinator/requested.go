@@ -29,7 +29,7 @@ func requested(zones []*zone, turn int) []api.Share {
 	var out []api.Share
 	add := func(from *zone, name string, permille int) bool {
 		to := find(zones, name)
-		ok := to != nil && to.digest.Slots > 0 && from.reaches(to)
+		ok := to != nil && to.digest.Slots > 0 && (from.offloadsTo(to) || permille == pinShare && from.reaches(to))
 		if ok && len(out) < api.MaxShares {
 			out = append(out, api.Share{Class: api.AllClasses, From: from.name, To: name, Permille: permille})
 		}

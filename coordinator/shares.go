@@ -25,7 +25,9 @@ const (
 func limit(zones []*zone) int64 {
 	var busy, slots int64
 	for _, z := range zones {
-		busy, slots = busy+load(&z.digest), slots+int64(z.digest.Slots)
+		if !z.digest.Joined {
+			busy, slots = busy+load(&z.digest), slots+int64(z.digest.Slots)
+		}
 	}
 	return min(max((pressureDen*busy+slots-1)/max(slots, 1), minPressure), maxPressure)
 }
@@ -137,19 +139,30 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 	var with []flow
 	var spare, excess int64
 	senders := 0
+	var trusted, joined []*zone
 	for _, z := range zones {
-		if r := headroom(&z.digest, most); r > 0 {
+		r := headroom(&z.digest, most)
+		if r > 0 {
 			with = append(with, flow{z, r})
-			spare += r
 		} else if r < 0 {
-			excess -= r
 			senders++
 		}
+		if z.digest.Joined {
+			joined = append(joined, z)
+			continue
+		}
+		trusted = append(trusted, z)
+		spare += max(r, 0)
+		excess += max(-r, 0)
 	}
 	var table []api.Share
 	targets := min(MaxTargets, max(1, api.MaxShares/max(senders, 1)))
 	sends := map[*zone]bool{} // zones that have shares by their excess
-	for _, z := range zones {
+	// Joined sites get what is left, the smallest need first: a false claim then takes nothing from others.
+	slices.SortStableFunc(joined, func(a, b *zone) int {
+		return cmp.Compare(headroom(&b.digest, most), headroom(&a.digest, most))
+	})
+	for _, z := range append(trusted, joined...) {
 		r := headroom(&z.digest, most)
 		if r >= 0 || len(table)+targets > api.MaxShares {
 			continue
@@ -255,7 +268,9 @@ func fit(table []api.Share, from string) {
 			most = i
 		}
 	}
-	table[most].Permille -= max(sum-api.MaxPermille, 0)
+	if sum > api.MaxPermille {
+		table[most].Permille -= sum - api.MaxPermille
+	}
 }
 
 // missing returns the standing shares that a table lacks. Without them, a call that needs a kind of node its own zone
@@ -267,7 +282,7 @@ func missing(table []api.Share, zones []*zone) []api.Share {
 		for i := range z.digest.Kinds {
 			k := &z.digest.Kinds[i]
 			covered := func(o *api.NodeKind) bool { return o.Covers(k) }
-			if len(kinds) < api.MaxNodeKinds && !slices.ContainsFunc(kinds, covered) {
+			if len(kinds) < api.MaxNodeKinds && !z.digest.Joined && !slices.ContainsFunc(kinds, covered) {
 				kinds = append(kinds, k)
 			}
 		}
@@ -353,7 +368,7 @@ func spread(z *zone, want int64, with []flow, targets int) []api.Share {
 		var sum int64
 		for i := range with {
 			t := &with[i]
-			if len(rows)+len(to) < targets && t.left > 0 && z.reaches(t.zone) && z.distance(t.zone) == distance {
+			if len(rows)+len(to) < targets && t.left > 0 && z.offloadsTo(t.zone) && z.distance(t.zone) == distance {
 				to, sum = append(to, t), sum+t.left
 			}
 		}

@@ -52,6 +52,8 @@ type grantIn struct {
 	speed      zoneSpeed // only at the edge
 	receipts   bool      // its leader acknowledges calls and pings
 	accounts   bool      // see wire.Grant
+	joined     bool      // see wire.Grant
+	tenants    []string  // likewise
 	outbox     []*call   // wait for the link, the oldest first
 	copies     copies    // those at that site
 	models     []uint64  // see wire.Grant
@@ -96,6 +98,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 		in.forAll = expires
 	}
 	in.load, in.models, in.receipts, in.accounts = g.Load, g.Models, g.ClockUs != 0, g.Accounts
+	in.joined, in.tenants = g.Joined, g.Tenants
 	in.noteLoad()
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
@@ -165,6 +168,9 @@ func (pe *peers) granted(now time.Time, c *call, g *grantIn) bool {
 
 // mayGo reports whether a zone could run the call, and has not rejected it.
 func (pe *peers) mayGo(c *call, g *grantIn) bool {
+	if g.joined && (!slices.Contains(g.tenants, c.inv.Tenant) || !c.fn.needsNoGrant() && !g.hasInputs(c)) {
+		return false
+	}
 	if c.fn.model != "" {
 		if _, has := slices.BinarySearch(g.models, api.Hash(c.fn.model)); !has {
 			return false

@@ -1,6 +1,10 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/rubato-faas/rubato/api"
+)
 
 // Signed returns the bytes that Signature covers.
 func (c *Control) Signed() []byte {
@@ -24,6 +28,8 @@ type Saved struct {
 	// Held has the keys of those that it keeps although the coordinator has an older state, or none.
 	Held      []string `msgpack:"h,omitempty"`
 	HeldCount int      `msgpack:"hc,omitempty"`
+	// Credentials are as in HealthCheck.
+	Credentials *api.Credentials `msgpack:"cr,omitempty"`
 	// Ask: the others should send theirs now. Leaving: it stops.
 	Ask     bool `msgpack:"a,omitempty"`
 	Leaving bool `msgpack:"l,omitempty"`

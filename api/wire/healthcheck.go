@@ -1,6 +1,10 @@
 package wire
 
-import "time"
+import (
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
 
 // Limits of a health check. Nodes send one with each heartbeat, so it must be small.
 const (
@@ -24,6 +28,8 @@ type HealthCheck struct {
 	HubKeyError string   `msgpack:"he,omitempty" json:"hub_key_error,omitempty"`
 	// Ephemeral: the node is one of a pool, which replaces it under another name when it fails.
 	Ephemeral bool `msgpack:"ep,omitempty" json:"ephemeral,omitempty"`
+	// Credentials are nil unless the daemon is a part of "rubato site".
+	Credentials *api.Credentials `msgpack:"cr,omitempty" json:"credentials,omitempty"`
 }
 
 // Remark is a problem that a daemon has found on its machine or in its configuration.

@@ -38,6 +38,8 @@ type Pull struct {
 	Trailer api.HTTPHeader `msgpack:"tr,omitempty"`
 	// Probe only asks whether the node still holds the request with this N and Push.
 	Probe bool `msgpack:"pb,omitempty"`
+	// Proof is Response.StreamProof. The hub's relay checks it.
+	Proof string `msgpack:"pf,omitempty"`
 }
 
 // Wait returns WaitMs within its limits.

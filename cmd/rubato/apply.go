@@ -116,11 +116,19 @@ func (o *planFlags) run(cmd *cobra.Command, g *globals, do func(*deploy.Applier)
 
 // confirm asks the user, if there is one.
 func (o *planFlags) confirm(cmd *cobra.Command) error {
-	in, ok := cmd.InOrStdin().(*os.File)
-	if o.yes || !ok || !console.IsTerminal(in) {
+	if in, ok := cmd.InOrStdin().(*os.File); o.yes || !ok || !console.IsTerminal(in) {
 		return nil
 	}
-	fmt.Fprint(cmd.ErrOrStderr(), "Apply this plan? [y/N] ")
+	return askConsent(cmd, "Apply this plan?")
+}
+
+// askConsent fails unless the user agrees on a terminal.
+func askConsent(cmd *cobra.Command, question string) error {
+	in, ok := cmd.InOrStdin().(*os.File)
+	if !ok || !console.IsTerminal(in) {
+		return usage("nothing was changed: confirm with --yes")
+	}
+	fmt.Fprint(cmd.ErrOrStderr(), question+" [y/N] ")
 	if _, err := readable(cmd.Context(), in, math.MaxInt64); err != nil { // an interrupt does not abort a read
 		return err
 	}

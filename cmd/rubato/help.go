@@ -147,7 +147,7 @@ var groups = []struct {
 	title    string
 	commands []string
 }{
-	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "backup", "restore"}},
+	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "revoke", "backup", "restore"}},
 	{"Deploy and call functions", []string{
 		"examples", "dev", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit",
 		"restart", "private", "versions", "publish", "alias", "rollback", "delete", "import",

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -32,6 +33,9 @@ type initOptions struct {
 	domain         string
 	secrets        bool
 	untrusted      untrustedOptions
+	tenants        []string
+	yes            bool
+	getenv         func(string) string
 }
 
 // secretsFlag adds --secrets.
@@ -89,8 +93,8 @@ func (o *initOptions) names() []string {
 	return append(slices.Clone(o.hosts), setup.Wildcard+o.domain)
 }
 
-func newInit() *cobra.Command {
-	o := &initOptions{}
+func newInit(getenv func(string) string) *cobra.Command {
+	o := &initOptions{getenv: getenv}
 	cmd := &cobra.Command{
 		Use: "init [[ZONE/]NAME[:ROLE]=ADDRESS]...", Short: "Generate configuration and certificates for a cluster",
 		Long: `Generate a directory for each machine of a new cluster, with the configuration for "rubato
@@ -152,18 +156,22 @@ With --site, the machines belong to an edge site, which keeps working when disco
 first machine of a new site runs its NATS and etcd servers, or the first three if there are that many. Adding
 the first site sets ports.sites on the hub's servers: copy their files again and restart them.
 
+With --tenants, a new site is a joined site: it gets only these tenants, and no key of the cluster. The command
+stores it at the hub, which must be running, and writes SITE.join for "rubato site join". The site has one
+server. Repeat --site and --tenants to replace its tenants. Without --tenants, a site can read all tenants.
+
 With --region, they belong to a new or existing region. Unlike an edge site, it gets all keys of the cluster.
 
 With --host, the gateways of the site, or otherwise of the hub, get additional host names, and existing
 machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".
 
-An edge site runs functions with secrets only if you add it with --secrets. That also works for an existing site.
+A site without --tenants runs functions with secrets only with --secrets. That also works for an existing site.
 
 With --untrusted-tenants, all nodes of the cluster get the settings that "rubato init" describes, and must restart.
 Sites that you add later get no token file, and accept only the tokens of "rubato token create".`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add edge/w:node=10.0.0.5\n" +
 			"  rubato init add --pool edge\n" +
-			"  rubato init add --site shop till=10.1.0.1 --host shop.example.com\n" +
+			"  rubato init add --site shop till=10.1.0.1 --tenants acme --host shop.example.com\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
 		RunE: func(cmd *cobra.Command, a []string) error { return o.add(cmd, a) },
 	}
@@ -171,6 +179,8 @@ Sites that you add later get no token file, and accept only the tokens of "rubat
 	cmd.Flags().StringVar(&o.pools.Gateways, "gateway-pool", "", "zone to create a pool of interchangeable gateways for")
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with dedicated NATS and etcd servers")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
+	cmd.Flags().StringSliceVar(&o.tenants, "tenants", nil, "confine the site to these tenants")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a tenant is removed from the site")
 	o.regionFlag(cmd, "")
 	o.domainFlag(cmd)
 	o.secretsFlag(cmd)
@@ -316,8 +326,8 @@ func (o *initOptions) use(cmd *cobra.Command) error {
 
 // useSite says how to use the site of --site.
 func (o *initOptions) useSite(cmd *cobra.Command, c *setup.Cluster) error {
-	if slices.Contains(c.Plan.Regions, o.site) {
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "Use the region from this machine:\n  . %s\n",
+	if c.Plan.IsJoined(o.site) || slices.Contains(c.Plan.Regions, o.site) {
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "Use %s from this machine:\n  . %s\n", o.site,
 			filepath.Join(o.out, c.Plan.ClientOf(o.site)))
 		return err
 	}
@@ -356,7 +366,7 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.checkSecrets(c); err != nil {
+	if err := cmp.Or(o.checkSecrets(c), o.prepareJoin(cmd, c)); err != nil {
 		return err
 	}
 	if err := c.Add(o.site, machines, o.pools, o.names()...); err != nil {
@@ -425,79 +435,4 @@ func promptMachines(cmd *cobra.Command) ([]string, error) {
 		return a, nil
 	}
 	return alone, nil
-}
-
-// next says what to do with the files of these machines.
-func (o *initOptions) next(w io.Writer, c *setup.Cluster, machines []string) error {
-	var out strings.Builder
-	say := func(what string, lines []string) bool {
-		if len(lines) > 0 {
-			fmt.Fprintf(&out, "%s:\n%s\n", what, strings.Join(lines, "\n"))
-		}
-		return len(lines) > 0
-	}
-	// These come first, because new machines may need their new settings. Some files take effect as soon as they are
-	// there, so each machine restarts before the next one gets its files.
-	local, remote := o.steps(c, c.Changed, "systemctl try-restart rubato")
-	say("These machines have new settings. Restart them if they are running", local)
-	say("These machines have new settings. Update them in this order, and wait for each to be up before the "+
-		"next", remote)
-	_, remote = o.steps(c, c.Renamed, "")
-	say("These machines have new certificates. Copy their files; no restart is needed", remote)
-	if len(c.ByHand) > 0 {
-		fmt.Fprintf(&out, "Add this line to /etc/rubato/site.yaml on %s, and restart them one at a time:\n"+
-			"  ports: {sites: %d}\n", strings.Join(c.ByHand, ", "), setup.SitesPort)
-	}
-	if len(c.Keyless) > 0 {
-		fmt.Fprintf(&out, "Delete /etc/rubato/secrets.key on %s: only the hub's schedulers and sites with --secrets "+
-			"get it\n", strings.Join(c.Keyless, ", "))
-	}
-	for _, file := range slices.Sorted(maps.Keys(c.Withdrawn)) {
-		fmt.Fprintf(&out, "Delete /etc/rubato/%s on %s, which must no longer have it\n", file,
-			strings.Join(c.Withdrawn[file], ", "))
-	}
-	if demoted := c.Demoted(); len(demoted) > 0 {
-		fmt.Fprintf(&out, "Copies of the earlier files of %s stay valid. If others may have read them, replace the "+
-			"tokens, and see \"Roles\" in docs/guides/install.md\n", strings.Join(demoted, ", "))
-	}
-	local, remote = o.steps(c, machines, "")
-	say("Start it", local)
-	if say("Copy the files to the machines", remote) && len(c.New) > 0 {
-		fmt.Fprintf(&out, "Then start each machine: systemctl enable --now rubato\n")
-	}
-	for _, name := range slices.Concat(c.Changed, machines) {
-		if m := c.Plan.Machines[name]; m.Pool && m.Release == "" {
-			fmt.Fprintf(&out, "%s is shared by all machines of the pool\n", filepath.Join(o.out, name))
-		}
-	}
-	for _, release := range c.Plan.ReleasesOf(slices.Concat(c.Changed, c.Renamed, machines)) {
-		fmt.Fprintf(&out, "Update the Secrets: rubato init kubernetes %s --out %s | kubectl apply --server-side -f -\n",
-			release, o.out)
-	}
-	_, err := io.WriteString(w, out.String())
-	return err
-}
-
-// steps returns the commands that start machines with loopback addresses, and those that copy the files to the others
-// and run a command there.
-func (o *initOptions) steps(c *setup.Cluster, machines []string, then string) (local, remote []string) {
-	for _, name := range machines {
-		m := c.Plan.Machines[name]
-		switch dir := filepath.Join(o.out, name); {
-		case m.Pool || m.Release != "":
-		case setup.Loopback(m.Address):
-			local = append(local, fmt.Sprintf("  rubato site -c %s", filepath.Join(dir, "site.yaml")))
-		default:
-			host := m.Address
-			if strings.Contains(host, ":") { // scp would take what is after the first colon for a path
-				host = "[" + host + "]"
-			}
-			step := fmt.Sprintf("  scp -r %s/. root@%s:/etc/rubato", dir, host)
-			if then != "" {
-				step += fmt.Sprintf(" &&\n    ssh root@%s %s", m.Address, then)
-			}
-			remote = append(remote, step)
-		}
-	}
-	return local, remote
 }

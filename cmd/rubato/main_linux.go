@@ -25,7 +25,7 @@ func serveOrSupervise() (code int, done bool) {
 
 // addLinuxCommands adds the commands that contain the daemons. linuxCommands lists them for other systems.
 func addLinuxCommands(root *cobra.Command, getenv func(string) string) {
-	root.AddCommand(newDemo(), newBench(getenv), newUp(), newInit(), newBackup(), newRestore())
+	root.AddCommand(newDemo(), newBench(getenv), newUp(), newInit(getenv), newRevoke(getenv), newBackup(), newRestore())
 	addDaemons(root)
 	addLab(root)
 }
@@ -36,7 +36,7 @@ func addDaemons(root *cobra.Command) {
 	machine.Flags().VisitAll(func(f *pflag.Flag) { // hundreds of settings of its parts, which --print-config prints
 		f.Hidden = strings.Contains(f.Name, ".")
 	})
-	machine.AddCommand(newLinkCommands()...)
+	machine.AddCommand(append(newLinkCommands(), newSiteJoin())...)
 	zone := cmdline.Command(daemons.ZoneProgram(), "rubato zone")
 	for _, cmd := range []*cobra.Command{machine, zone} { // the ones that use etcd
 		serve := cmd.RunE

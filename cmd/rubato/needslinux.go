@@ -13,6 +13,7 @@ func linuxCommands() (cmds []*cobra.Command) {
 		{"up", "Start a local cluster in one process"},
 		{"init", "Generate configuration and certificates for a cluster"},
 		{"site", "Run all of this machine's daemons in one process"},
+		{"revoke", "Lock a lost site or machine out of the cluster"},
 		{"backup", "Back up a cluster's functions, objects and keys to a file"},
 		{"restore", "Restore a backup into a running cluster"},
 		{"demo", "Compare four policies on a live cluster"},

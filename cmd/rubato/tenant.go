@@ -98,7 +98,8 @@ func newTenantSet(g *globals) *cobra.Command {
 		Use: "set NAME", Short: "Change a tenant's limits",
 		Long: `Change the limits that the flags name; "none" removes one. A lower limit deletes nothing.
 
---zones decides only where calls run. Data stays where it was accepted, and code and variables reach every site.`,
+--zones decides only where calls run. Data stays where it was accepted, and code and variables reach every
+site that was added without --tenants.`,
 		Example: "  rubato tenant set acme --calls-per-second 200 --zones eu1,eu2\n  rubato tenant set acme --zones none",
 	}))
 }

@@ -126,6 +126,9 @@ func explainUsage(w io.Writer, r *api.UsageReport) error {
 		fmt.Fprintf(w, "%v: included from %s until %s\n", meter.Place{Zone: p.Zone, Site: p.Site},
 			meter.FormatMs(p.SinceMs), meter.FormatMs(p.UntilMs))
 	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(w, "note:", note)
+	}
 	if len(r.Missing) == 0 {
 		return nil
 	}

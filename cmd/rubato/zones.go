@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -42,8 +43,12 @@ func newZones(g *globals) *cobra.Command {
 			columns := slices.DeleteFunc(linkColumns(), func(c zoneColumn) bool {
 				return !slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return c.cell(&z.Digest) != "" })
 			})
+			hasSites := slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Digest.Site != "" })
 			for _, c := range columns {
 				heading += "\t" + c.heading
+			}
+			if hasSites {
+				heading += "\tTENANTS\tRELEASE\tLAST CONTACT"
 			}
 			return show(cmd, g.output, s, heading, func(row func(...any)) {
 				for i := range s.Zones {
@@ -55,6 +60,9 @@ func newZones(g *globals) *cobra.Command {
 							cell = "-"
 						}
 						cells = append(cells, cell)
+					}
+					if hasSites {
+						cells = append(cells, siteCells(z, s.SiteTenants)...)
 					}
 					row(cells...)
 				}
@@ -76,6 +84,18 @@ func zoneCells(z *coordinator.ZoneStatus, shares []api.Share) []any {
 		z.Name, d.Tier, d.Region, zoneState(z), d.Epoch, fmt.Sprintf("%d/%d", d.Busy, d.Slots), d.Queued, d.Delayed,
 		policyOf(d), sendsTo(z.Name, shares),
 	}
+}
+
+// siteCells returns the tenants, the release and the last contact of a zone.
+func siteCells(z *coordinator.ZoneStatus, tenantsBySite map[string][]string) []any {
+	if !z.HasDigest {
+		return []any{"-", "-", "-"}
+	}
+	tenants := "all"
+	if z.Digest.Joined {
+		tenants = cmp.Or(strings.Join(tenantsBySite[z.Digest.Site], ","), "none")
+	}
+	return []any{tenants, cmp.Or(z.Digest.Release, "0.6.0"), console.Age(z.Age) + " ago"}
 }
 
 // sendsTo returns where a zone may send calls, like "core 12.5 %, 3 sites for their inputs".

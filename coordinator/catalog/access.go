@@ -26,7 +26,7 @@ type AccessSum uint64
 
 // Add adds a resource, or with by = -1 removes it. Other kinds, and revision 0, do not count.
 func (s *AccessSum) Add(r *api.Resource, by int) {
-	if r.Kind.IsAccess() {
+	if r.Kind.IsAccess() && !r.Kind.IsFleet() { // schedulers of 0.6.0 do not get those
 		*s += AccessSum(by) * AccessSum((api.Hash(r.Key())|1)*r.Rev)
 	}
 }
@@ -51,6 +51,11 @@ func (c *Catalog) setAccess(index uint64, r api.Resource) Result {
 	}
 	if old.Token != nil && old.Token.RevokedMs != 0 && !reflect.DeepEqual(old.Token, r.Token) {
 		return reject(api.CodeInvalid, "token %s is revoked", r.Name)
+	}
+	if r.Site != nil {
+		if conflict := c.checkSite(&r); conflict.Code != api.CodeOK {
+			return conflict
+		}
 	}
 	if r.Account != nil {
 		return c.setAccount(index, r, old.Account)

@@ -102,14 +102,17 @@ type Catalog struct {
 	live      [numEntryKinds]int
 	usage     map[string]Usage // by tenant
 	accessSum AccessSum
-	deleting  int // accounts in the state api.TenantDeleting
+	deleting  int                      // accounts in the state api.TenantDeleting
+	fleet     map[string]*api.Resource // sites and revocations, by key
+	// siteSums cover the accounts and tokens that joined sites get, by tenant. "" has the issuers.
+	siteSums map[string]AccessSum
 }
 
 // New returns an empty catalog. Every replica starts with it.
 func New() *Catalog {
 	return &Catalog{
 		version: 1, entries: map[entryID]*Entry{}, requests: newRequestLog(), audit: newAuditLog(),
-		usage: map[string]Usage{},
+		usage: map[string]Usage{}, fleet: map[string]*api.Resource{}, siteSums: map[string]AccessSum{},
 	}
 }
 

@@ -132,6 +132,7 @@ func (c *Catalog) count(e *Entry, by int) {
 		u, of := resourceUsage(e.Resource), e.Resource.Tenant
 		c.bytes += by * u.Bytes
 		c.accessSum.Add(e.Resource, by)
+		c.countForFleet(e.Resource, by)
 		c.usage[of] = c.usage[of].add(u, by)
 		if a := e.Resource.Account; a != nil && a.State == api.TenantDeleting {
 			c.deleting += by

@@ -17,7 +17,7 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.isConditionalDeletion():
+	case c.isConditionalDeletion(), c.Resource != nil && c.Resource.Kind.IsFleet():
 		v = 7
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:
@@ -67,6 +67,9 @@ func settingsVersion(f *api.Function) int {
 // ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
 // would fire a paused schedule, or call a function without the path.
 func ResourceVersion(r *api.Resource) int {
+	if r.Kind.IsFleet() {
+		return FleetVersion
+	}
 	if r.Kind.IsAccess() {
 		return AccessVersion
 	}

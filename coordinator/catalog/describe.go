@@ -151,6 +151,10 @@ func describeResource(old, r *api.Resource) (verb, detail string) {
 		return describeToken(r.Token)
 	case r.Issuer != nil:
 		return describeIssuer(r.Issuer)
+	case r.Site != nil:
+		return "set", "tenants " + cmp.Or(strings.Join(r.Site.Tenants, " "), "none")
+	case r.Revocation != nil:
+		return "add", cmp.Or(r.Revocation.Machine, r.Revocation.Site, "all earlier users")
 	}
 	return "set", ""
 }

@@ -23,7 +23,7 @@ func (c *Catalog) setAccount(index uint64, r api.Resource, old *api.Account) Res
 			a.DeletedMs = max(a.DeletedMs+1, a.SinceMs)
 		}
 		if old != nil || a.State == api.TenantDeleting {
-			a.Purging = c.zonesWithData()
+			a.Purging = c.zonesWithData(r.Name)
 		}
 	case deleting && !a.Gone():
 		return reject(api.CodeInvalid, "tenant %s is being deleted, which cannot be undone", r.Name)
@@ -42,9 +42,10 @@ func (c *Catalog) setAccount(index uint64, r api.Resource, old *api.Account) Res
 
 // zonesWithData lists the zones that a deletion waits for, sorted. They include those that were removed for their
 // silence: a site that is offline still has its data.
-func (c *Catalog) zonesWithData() (names []string) {
+func (c *Catalog) zonesWithData(tenant string) (names []string) {
+	without := c.zonesWithout(tenant)
 	for id, e := range c.entries {
-		if id.kind == ZoneEntry && !e.Retired {
+		if id.kind == ZoneEntry && !e.Retired && !without[id.key] {
 			names = append(names, id.key)
 		}
 	}
@@ -203,16 +204,17 @@ func (c *Catalog) withdraw(r api.Resource, nowMs int64) Command {
 	return Command{Kind: SetAccess, Tenant: r.Tenant, Resource: &r}
 }
 
-// lastSteps stops the wait for retired zones, or completes a deletion that waits for no zone.
+// lastSteps stops the wait for retired and revoked zones, or completes a deletion that waits for no zone.
 func (c *Catalog) lastSteps(account *api.Resource, nowMs int64) (steps []Command) {
 	a := account.Account
 	if len(a.Purging) == 0 {
 		r := account.Clone()
 		r.Account = &api.Account{State: api.TenantDeleted, SinceMs: nowMs, DeletedMs: a.DeletedMs}
-		return []Command{{Kind: SetAccess, Tenant: r.Name, Resource: &r}}
+		return append(c.unassign(r.Name, nowMs), Command{Kind: SetAccess, Tenant: r.Name, Resource: &r})
 	}
+	without := c.zonesWithout(account.Name)
 	for _, zone := range a.Purging {
-		if e := c.entries[entryID{ZoneEntry, zone}]; e != nil && e.Retired {
+		if e := c.entries[entryID{ZoneEntry, zone}]; e != nil && e.Retired || without[zone] {
 			steps = append(steps, Command{Kind: ConfirmPurge, Tenant: account.Name, Name: zone, Target: uint64(a.DeletedMs)})
 		}
 	}

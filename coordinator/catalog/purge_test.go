@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -154,4 +155,30 @@ func TestDeletionWaitsForEveryZone(t *testing.T) {
 	s.ok(s.state(api.TenantDeleting))
 	s.refused(api.CodeNotFound, confirm("hub", 1000))
 	s.wantAccount(api.TenantDeleting, "hub", "offline")
+}
+
+func TestDeletionWaitsOnlyForJoinedSitesWithTheTenant(t *testing.T) {
+	s := newScript(t)
+	for i, name := range []string{"lost", "other", "shop"} {
+		site := &api.Site{Account: strings.Repeat("A", 55) + "BCD"[i:i+1], Zones: []string{name}}
+		if name != "other" {
+			site.Tenants = []string{"acme"}
+		}
+		s.ok(Command{Kind: PutZone, Zone: &Zone{Name: name}})
+		s.ok(s.access(api.Resource{Kind: api.KindSite, Name: name, Site: site}))
+		s.refused(api.CodeInvalid, s.access(api.Resource{Kind: api.KindSite, Name: "twin", Site: site}))
+	}
+	if s.c.AccessSum() != 0 || s.c.Version() != FleetVersion {
+		t.Errorf("checksum %d, version %d", s.c.AccessSum(), s.c.Version())
+	}
+	s.ok(s.state(api.TenantDeleting))
+	s.wantAccount(api.TenantDeleting, "lost", "shop")
+	lost := &api.Revocation{Zones: []string{"lost"}, Keys: []string{strings.Repeat("A", 55) + "B"}}
+	s.ok(s.access(api.Resource{Kind: api.KindRevocation, Name: lost.ID(), Revocation: lost}))
+	s.ok(confirm("shop", 1000))
+	s.purge()
+	s.wantAccount(api.TenantDeleted)
+	if shop := s.c.Fleet()[3].Site; shop.Hosts("acme") || !shop.EverHosted("acme") {
+		t.Errorf("the next tenant with this name would be at the site: %+v", shop)
+	}
 }

@@ -24,6 +24,10 @@ func resourceUsage(r *api.Resource) Usage {
 		u.Bytes = 512
 	case r.Issuer != nil:
 		u.Bytes = 256 + r.Issuer.Bytes()
+	case r.Site != nil:
+		u.Bytes = 256 + (len(r.Site.Zones)+len(r.Site.Tenants)+len(r.Site.Former))*api.MaxNameLen
+	case r.Revocation != nil:
+		u.Bytes = 256 + (len(r.Revocation.Zones)+len(r.Revocation.Keys))*api.MaxNameLen
 	}
 	return u
 }

@@ -3,6 +3,8 @@ package catalog
 import (
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -171,4 +173,9 @@ func (c *Catalog) Tenants() []Tenant {
 		out = append(out, *e.Tenant)
 	}
 	return out
+}
+
+// SettingKey returns the key of a policy setting, given all its words but the last, such as "mode edge t/f".
+func SettingKey(about []string) string {
+	return about[0] + "-" + strconv.FormatUint(api.Hash(strings.Join(about, " ")), 16)
 }

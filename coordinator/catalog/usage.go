@@ -48,7 +48,11 @@ func (c *Catalog) Usage(tenant string) Usage {
 }
 
 // Usages returns what each tenant has.
-func (c *Catalog) Usages() map[string]Usage { return maps.Clone(c.usage) }
+func (c *Catalog) Usages() map[string]Usage {
+	all := maps.Clone(c.usage)
+	delete(all, "") // issuers, sites and revocations
+	return all
+}
 
 // Growth returns what a command adds to its tenant's usage if the limits allow it. That is nothing if the command is
 // invalid, or is a retry of an applied one. Parts that shrink are negative.

@@ -76,6 +76,9 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 			return catalog.Result{}, err
 		}
 	}
+	if r := cmd.Resource; r != nil && r.Revocation != nil {
+		ctx = context.WithValue(ctx, revokedMachine{}, r.Revocation.Machine)
+	}
 	release, err := s.quota.reserve(s.self.raft, &cmd)
 	if err != nil {
 		return catalog.Result{}, err
@@ -176,7 +179,7 @@ func pageOf(c *catalog.Catalog, since uint64) (entries []catalog.Entry, rev uint
 	entries, rev, more = c.Changes(since, maxPageEntries)
 	others := 0
 	for i := range entries {
-		if r := entries[i].Resource; r != nil && r.Kind.IsAccess() {
+		if r := entries[i].Resource; r != nil && r.Kind.IsAccess() && !r.Kind.IsFleet() {
 			continue
 		}
 		if others++; others > wire.MaxChanges {
@@ -187,8 +190,18 @@ func pageOf(c *catalog.Catalog, since uint64) (entries []catalog.Entry, rev uint
 }
 
 func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
-	entries, rev, more := pageOf(c, p.Since)
-	ch := wire.CatalogChanges{Rev: rev, More: more, Latest: c.Revision(), AccessSum: c.AccessSum().Wire()}
+	since, sum, view := p.Since, c.AccessSum(), c.SiteView(p.Site)
+	if p.Site != "" { // the relay removes what the site must not get
+		sum = view.AccessSum
+	}
+	if view.ID != p.View {
+		since = 0
+	}
+	entries, rev, more := pageOf(c, since)
+	ch := wire.CatalogChanges{
+		Rev: rev, More: more, Latest: c.Revision(), AccessSum: sum.Wire(),
+		View: view.ID, SiteRev: view.Rev, Reset: p.Site != "" && since == 0,
+	}
 	reads := max(p.Reads, modelsVersion)
 	for _, e := range entries {
 		if p.Zone == "" && e.SavedFrom() > max(p.Reads, 1) {

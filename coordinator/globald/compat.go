@@ -60,6 +60,10 @@ func (s *catalogService) upgradeSecret() {
 	}
 }
 
+// revokedMachine is the context key of a machine that is being revoked. checkReaders does not ask it: a stolen server
+// never replies.
+type revokedMachine struct{}
+
 // Limits of checkReaders. A request can be lost while a replica starts, so it is retried.
 const (
 	readersTimeout       = 3 * time.Second
@@ -88,7 +92,7 @@ func (p *peers) checkReaders(ctx context.Context, version int, replicas []string
 	tooOld, old, silent := make([]string, len(replicas)), make([]string, len(replicas)), make([]string, len(replicas))
 	var asking sync.WaitGroup
 	for i, name := range replicas {
-		if name == p.self.id {
+		if name == p.self.id || name == ctx.Value(revokedMachine{}) {
 			continue
 		}
 		asking.Go(func() {

@@ -27,6 +27,8 @@ type Status struct {
 	UnixMs   int64     `json:"unix_ms,omitempty"`
 	// Tenants is what each tenant has in the catalog. Only a query of the kind "tenants" gets it.
 	Tenants map[string]catalog.Usage `json:"tenants,omitzero"`
+	// SiteTenants has the tenants of each joined site.
+	SiteTenants map[string][]string `json:"site_tenants,omitempty"`
 	// Forgotten are the zones that were dropped after a long silence. Only a query of the kind "forgotten" gets them.
 	Forgotten []string `json:"forgotten,omitempty"`
 }
@@ -78,6 +80,12 @@ func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 	s := Status{Leader: d.self.id, Zones: d.planning.core.Status(time.Now()), Merges: d.planning.merges}
 	err := d.self.raft.ReadStale(func(c *catalog.Catalog) {
 		s.Shares, s.Revision, s.Pool = c.Shares(), c.Revision(), poolStatus(c.Pool())
+		s.SiteTenants = map[string][]string{}
+		for _, r := range c.Fleet() {
+			if r.Site != nil {
+				s.SiteTenants[r.Name] = append([]string{}, r.Site.Tenants...)
+			}
+		}
 		if q.Kind == "tenants" {
 			s.Tenants = c.Usages()
 		}

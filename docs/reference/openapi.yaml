@@ -1723,6 +1723,80 @@ paths:
         '404': {$ref: '#/components/responses/Error', description: No such issuer.}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/machines:
+    get:
+      operationId: listMachines
+      tags: [Operations]
+      summary: List the machines that report, with the state of their NATS users
+      security: [{operatorToken: []}]
+      parameters:
+        - {name: nodes, in: query, description: Also list live nodes., schema: {type: boolean}}
+      responses:
+        '200':
+          description: One entry for each coordinator and scheduler.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Machine'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/revocations:
+    post:
+      operationId: revokeUsers
+      tags: [Operations]
+      summary: Lock NATS users out for good
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/Revocation'}}}
+      responses:
+        '200':
+          description: Stored, now or earlier.
+          content:
+            application/json:
+              schema: {type: object, required: [revision], properties: {revision: {type: integer, format: int64}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sites:
+    get:
+      operationId: listSites
+      tags: [Operations]
+      summary: List the joined sites
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: The sites by name, also revoked ones.
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: {$ref: '#/components/schemas/Site'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/sites/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: Like a zone name., schema: {type: string}}
+    put:
+      operationId: setSite
+      tags: [Operations]
+      summary: Add a joined site, or replace its zones and tenants
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/Site'}}}
+      responses:
+        '200':
+          description: Stored. The site erases the tenants that it has lost.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Site'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/usage:
     get:
       operationId: getUsage
@@ -3284,6 +3358,37 @@ components:
           type: array
           description: The first rule whose claims a token all has gives it its tenant and role.
           items: {$ref: '#/components/schemas/ClaimRule'}
+    Site:
+      type: object
+      required: [account, zones]
+      properties:
+        account: {type: string, description: Public key of its link's NATS account. It cannot change.}
+        zones: {type: array, items: {type: string}}
+        tenants: {type: array, items: {type: string}}
+        former:
+          type: array
+          description: Tenants that were removed. Ignored in requests.
+          items: {type: object, properties: {name: {type: string}, removed_ms: {type: integer, format: int64}}}
+    Revocation:
+      type: object
+      properties:
+        keys: {type: array, items: {type: string}, description: "Public keys of users, or a site's account."}
+        before_ms: {type: integer, format: int64, description: Revokes all users that were issued earlier.}
+        machine: {type: string}
+        site: {type: string}
+        zones: {type: array, items: {type: string}, description: Deletions and usage reports skip them.}
+    Machine:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        zone: {type: string, description: Absent for a coordinator.}
+        credentials: {$ref: '#/components/schemas/Credentials'}
+    Credentials:
+      type: object
+      properties:
+        issued_ms: {type: integer, format: int64, description: When the NATS user in its file was issued.}
+        enforced: {type: integer, format: int64, description: Revision of its NATS server's last revocation.}
     Issuer:
       description: A stored issuer.
       type: object
@@ -4317,6 +4422,10 @@ components:
         zones: {type: [array, 'null'], items: {$ref: '#/components/schemas/ZoneStatus'}}
         shares: {type: [array, 'null'], items: {$ref: '#/components/schemas/Share'}}
         pool: {$ref: '#/components/schemas/SharedModel'}
+        site_tenants:
+          type: object
+          description: The tenants of each joined site.
+          additionalProperties: {type: array, items: {type: string}}
         merges: {type: integer, format: int64, description: Model merges.}
         revision: {type: integer, format: int64, description: Of the catalog.}
     SharedModel:
@@ -4348,6 +4457,8 @@ components:
         tier: {type: integer, description: '0 core, 1 edge.'}
         region: {type: string}
         regions: {type: array, items: {type: string}, description: 'The other regions, the nearest first.'}
+        joined: {type: boolean, description: It is at a joined site.}
+        release: {type: string, description: That of its leader.}
         input_sites: {type: array, items: {type: string}, description: Sites with inputs of recent calls.}
         drained: {type: boolean}
         site: {type: string, description: Absent for the hub.}
@@ -4474,6 +4585,7 @@ components:
         month: {type: string}
         rows: {type: [array, 'null'], items: {$ref: '#/components/schemas/UsageRow'}}
         next: {type: string, description: The `after` of the next page. The last page has none.}
+        notes: {type: array, items: {type: string}, description: What a complete report still lacks.}
         included: {type: [array, 'null'], items: {$ref: '#/components/schemas/UsagePeriod'}}
         missing:
           type: [array, 'null']
@@ -4640,6 +4752,7 @@ components:
         log_version: {type: integer, description: The newest version of the replicated log that a coordinator reads.}
         hub_keys: {type: array, items: {type: string}, description: Fingerprints of a coordinator's hub keys.}
         hub_key_error: {type: string, description: Why it cannot read their file.}
+        credentials: {$ref: '#/components/schemas/Credentials'}
         ephemeral: {type: boolean, description: The node is one of a pool.}
     Remark:
       description: A problem that a daemon has found.

@@ -70,6 +70,8 @@ type StoreConfig struct {
 	Disks servers.Disks `koanf:"-"`
 	// Inspect checks the data of the embedded NATS servers for "rubato doctor". With external ones, it is nil.
 	Inspect servers.Inspector `koanf:"-"`
+	// Credentials returns those of the machine, for health checks. It is nil outside of "rubato site".
+	Credentials func() *api.Credentials `koanf:"-" json:"-"`
 }
 
 func (c *StoreConfig) validate() error {
@@ -182,6 +184,7 @@ type ZoneConfig struct {
 	SiteRole api.SiteRole         `koanf:"site_role" doc:"region at a trusted site, control at a hub without nodes"`
 	Log      LogConfig            `koanf:"log"`
 	NATS     natsbus.Config       `koanf:"nats"`
+	Joined   bool                 `koanf:"-"` // Site is a joined site, which needs "rubato site"
 	Near     *nearbus.Hub         `koanf:"-"` // set if all daemons of the cluster share a process
 	Etcd     EtcdConfig           `koanf:"etcd"`
 	Store    StoreConfig          `koanf:"store"`

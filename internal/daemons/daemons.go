@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
 	"github.com/rubato-faas/rubato/internal/base/hwclass"
@@ -78,8 +79,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		return nil, err
 	}
 	remote := newSites(z.conn, &cfg)
-	objects := remote.store(z.conn.objects, objectsOf)
+	objects := remote.store(z.conn.objects, wire.BucketObjects)
 	z.conn.health = health.New(cfg.Zone.Dir, cfg.tlsFiles()...)
+	z.conn.health.Credentials = cfg.Store.Credentials
 	if err = checkResults(z.conn.results.TTL(), cfg.Async.Keep); err != nil { // an existing bucket may have another TTL
 		return nil, err
 	}
@@ -89,8 +91,8 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err != nil {
 		return nil, err
 	}
-	deps.Store, deps.Objects = remote.store(z.conn.models, modelsOf), z.conn.objects
-	deps.ObjectsAt, deps.ResultsAt = remote.at(objectsOf), remote.at(resultsOf)
+	deps.Store, deps.Objects = remote.store(z.conn.models, wire.BucketModels), z.conn.objects
+	deps.ObjectsAt, deps.ResultsAt = remote.at(wire.BucketObjects), remote.at(wire.BucketResults)
 	if deps.Brokers, err = z.brokers(); err != nil {
 		return nil, err
 	}
@@ -107,6 +109,10 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		return nil, err
 	}
 	remote.isRegion = z.Daemon.IsRegion
+	remote.isJoined = func(site string) bool {
+		_, joined := z.Daemon.Catalog.Resource(api.KindSite, "", site)
+		return joined
+	}
 	register(z.reg, prometheus.Labels{"zone": cfg.Zone.Zone, "scheduler": cfg.Zone.Name}, func(m metrics) {
 		z.collect(m)
 		m.followUps(&deps.Async.Counters)
@@ -128,9 +134,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Admin: z.Daemon.Admin,
 		Objects: stored, Results: z.conn.results, Log: log, Registry: z.reg,
 		OperatorMetrics: sourceMetrics(z.Daemon.Sources.Statuses),
-		Linked:          z.conn.linked(cfg.Site, cfg.Store), CheckSpace: z.conn.checkSpace,
+		Linked:          z.conn.linked(&cfg), CheckSpace: z.conn.checkSpace,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
-		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying,
+		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Joined: cfg.Joined,
 	})
 	if err == nil {
 		err = z.addCertificates(gw)
@@ -190,8 +196,9 @@ func (z *Zone) deps(ctx context.Context) (zoned.Deps, error) {
 	}
 	return zoned.Deps{
 		Bus: z.conn.messages(z.cfg.Near), Connected: z.conn.bus.Conn().IsConnected, Cuts: z.conn.bus.Cuts,
-		Results: z.conn.results, Linked: z.conn.linked(z.cfg.Site, z.cfg.Store), LinkLoad: load,
+		Results: z.conn.results, Linked: z.conn.linked(&z.cfg), LinkLoad: load,
 		Elector: z.elector, Candidates: z.elector.Candidates, Lease: elect.TTL, Async: queue, Log: z.log,
+		Credentials: z.cfg.Store.Credentials, Joined: z.cfg.Joined,
 	}, nil
 }
 
@@ -321,6 +328,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	n.conn.health.Credentials = cfg.Store.Credentials
 	n.conn.health.Ephemeral = cfg.Ephemeral
 	deps := noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
@@ -429,6 +437,7 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 		return nil, err
 	}
 	g.conn.health = health.New(cfg.Raft.Dir, cfg.HTTP.TLS, cfg.Raft.TLS, ops.TLSFiles(cfg.NATS.TLS))
+	g.conn.health.Credentials = cfg.Store.Credentials
 	dc := cfg.daemon()
 	if cfg.Raft.TLS.Enabled() {
 		if dc.Raft.TLS, err = cfg.Raft.TLS.Server(); err != nil {

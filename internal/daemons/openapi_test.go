@@ -251,6 +251,11 @@ func (c *specClient) tokens() {
 		`"role": "call"}]}`
 	c.do(200, "setIssuer", "idp", issuer)
 	c.do(409, "setIssuer", "second", issuer)
+	account := strings.Repeat("A", 56)
+	c.do(200, "setSite", "kiosk", `{"account": "`+account+`", "zones": ["kiosk"], "tenants": ["acme"]}`)
+	c.do(200, "listSites", "", "")
+	c.do(200, "revokeUsers", "", `{"site": "kiosk", "keys": ["`+account+`"]}`)
+	c.do(200, "listMachines", "", "")
 	c.do(200, "listIssuers", "", "")
 	c.do(200, "removeIssuer", "idp", "")
 }

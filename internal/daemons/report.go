@@ -29,6 +29,7 @@ func (z *Zone) report(ctx context.Context) any {
 	r := &report.Report{
 		Site: z.cfg.Site, Zone: z.cfg.Zone.Zone, Scheduler: z.cfg.Zone.Name, Embedded: z.cfg.NATS.InProcess != nil,
 		SiteRole: z.cfg.SiteRole, Streams: z.streams(), Secrets: z.secretsReport(), Errors: map[string]string{},
+		Joined: z.cfg.Joined,
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
 	var versions []api.Function
@@ -75,7 +76,7 @@ func (z *Zone) report(ctx context.Context) any {
 	}
 	var unusable error
 	r.Tokens, unusable = z.cfg.Gateway.TokensHash()
-	if g := &z.cfg.Gateway; g.TokensFile == "" && len(g.Tokens) == 0 { // it has only the catalog's
+	if g := &z.cfg.Gateway; g.TokensFile == "" && len(g.Tokens) == 0 || r.Joined { // nothing to compare with others
 		r.Tokens = ""
 	}
 	now := time.Now()

@@ -12,21 +12,24 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/pace"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
+	"github.com/rubato-faas/rubato/internal/objectstore/linkstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/sitestore"
 )
 
 // sites opens the buckets of other sites, each when it is first needed: there may be no link when a daemon starts.
 type sites struct {
-	conn *connection
-	own  string
-	role api.SiteRole
-	cfg  StoreConfig // names of the hub's buckets
-	// isRegion is set before the first use.
-	isRegion func(site string) bool
+	conn   *connection
+	own    string
+	role   api.SiteRole
+	cfg    StoreConfig // names of the hub's buckets
+	joined bool        // this site
+	// These are set before the first use.
+	isRegion, isJoined func(site string) bool
 
 	mu   sync.Mutex
 	open map[string]*remoteBucket // by the name of the bucket
@@ -44,13 +47,13 @@ type remoteBucket struct {
 
 func newSites(conn *connection, cfg *ZoneConfig) *sites {
 	return &sites{
-		conn: conn, own: cmp.Or(cfg.Site, api.HubName), role: cfg.SiteRole, cfg: cfg.Store,
+		conn: conn, own: cmp.Or(cfg.Site, api.HubName), role: cfg.SiteRole, cfg: cfg.Store, joined: cfg.Joined,
 		open: map[string]*remoteBucket{}, links: map[string]*pace.Window{},
 	}
 }
 
 // store returns this site's store, joined with those of the other sites.
-func (s *sites) store(own objectstore.Store, of func(*StoreConfig) *jsstore.Config) *sitestore.Store {
+func (s *sites) store(own objectstore.Store, of wire.Bucket) *sitestore.Store {
 	return sitestore.New(s.own, own, s.at(of))
 }
 
@@ -59,7 +62,9 @@ func (s *sites) ledgers() func(context.Context) (objectstore.Store, error) {
 	if s.role != api.SiteRegion {
 		return nil
 	}
-	return func(ctx context.Context) (objectstore.Store, error) { return s.at(objectsOf)(ctx, api.HubName) }
+	return func(ctx context.Context) (objectstore.Store, error) {
+		return s.at(wire.BucketObjects)(ctx, api.HubName)
+	}
 }
 
 // remoteTimeout limits the wait for another site when its bucket is opened. A failure is cached for remoteBackoff, so
@@ -71,9 +76,8 @@ const (
 
 // at returns a function that opens a bucket of any other site. of chooses the bucket. The hub and regions read the
 // buckets of all sites, and edge sites only those of the hub and regions.
-func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
+func (s *sites) at(of wire.Bucket) objectstore.Opener {
 	return func(ctx context.Context, site string) (objectstore.Store, error) {
-		cfg := s.cfg
 		switch {
 		case site == api.HubName:
 		case api.CheckName("site", site) != nil:
@@ -81,11 +85,13 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		case s.own != api.HubName && s.role != api.SiteRegion && !s.isRegion(site):
 			return nil, fmt.Errorf("%w: objects of site %s can be used there and at the hub, and in regions",
 				api.ErrInvalid, site)
-		default:
-			cfg = cfg.at(site)
 		}
-		b, link := s.bucket(site, of(&cfg).Bucket)
-		of(&cfg).Link = link
+		cfg := s.cfg.Bucket(site, of)
+		b, link := s.bucket(site, cfg.Bucket)
+		if s.joined || s.isJoined(site) {
+			return &linkstore.Store{Bus: s.conn.bulk, Site: site, Bucket: of, Link: link, Timeout: cfg.OpTimeout}, nil
+		}
+		cfg.Link = link
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.store != nil {
@@ -100,7 +106,7 @@ func (s *sites) at(of func(*StoreConfig) *jsstore.Config) objectstore.Opener {
 		if err != nil {
 			return nil, err
 		}
-		if b.store, err = jsstore.Open(ctx, newStores(js), *of(&cfg)); err != nil {
+		if b.store, err = jsstore.Open(ctx, newStores(js), cfg); err != nil {
 			b.store, b.failed = nil, time.Now()
 			b.err = fmt.Errorf("%w: site %s does not reply: %w", api.ErrUnavailable, site, err)
 			return nil, b.err
@@ -121,17 +127,22 @@ func (s *sites) bucket(site, name string) (*remoteBucket, *pace.Window) {
 	return s.open[name], s.links[site]
 }
 
-// The buckets, for store and at.
-func objectsOf(c *StoreConfig) *jsstore.Config { return &c.Objects }
-func resultsOf(c *StoreConfig) *jsstore.Config { return &c.Results }
-func modelsOf(c *StoreConfig) *jsstore.Config  { return &c.Models }
+// Bucket returns the configuration of a bucket of a site, or of api.HubName.
+func (c StoreConfig) Bucket(site string, bucket wire.Bucket) jsstore.Config {
+	if site != api.HubName {
+		c = c.at(site)
+	}
+	return map[wire.Bucket]jsstore.Config{
+		wire.BucketObjects: c.Objects, wire.BucketResults: c.Results, wire.BucketModels: c.Models,
+	}[bucket]
+}
 
 // linkTimeout limits the wait for the hub's reply. Once NATS has noticed that the link is down, requests fail at once.
 const linkTimeout = 3 * time.Second
 
 // metered returns a function that measures the link to the hub. It is nil at the hub.
 func (z *Zone) metered() (func() *api.LinkLoad, error) {
-	if z.cfg.Site == "" {
+	if z.cfg.Site == "" || z.cfg.Joined { // the hub's relay measures it
 		return nil, nil
 	}
 	m, err := servers.NewMeter(z.conn.bus.Conn(), z.cfg.Site)
@@ -142,12 +153,15 @@ func (z *Zone) metered() (func() *api.LinkLoad, error) {
 }
 
 // linked returns a function that fails with api.ErrCutOff while the hub does not reply. It is nil at the hub.
-func (c *connection) linked(site string, cfg StoreConfig) func(context.Context) error {
-	if site == "" {
+func (c *connection) linked(cfg *ZoneConfig) func(context.Context) error {
+	if cfg.Site == "" {
 		return nil
 	}
 	// Every daemon of a site is permitted to send this request. Any reply will do.
-	subject := "$JS." + api.HubName + ".API.STREAM.INFO.OBJ_" + cfg.Objects.Bucket
+	subject := "$JS." + api.HubName + ".API.STREAM.INFO.OBJ_" + cfg.Store.Objects.Bucket
+	if cfg.Joined {
+		subject = wire.SubjectObjects(api.HubName)
+	}
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, linkTimeout)
 		defer cancel()

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -91,10 +92,13 @@ func newRequestID(w http.ResponseWriter, r *http.Request) string {
 	return id
 }
 
+// idEntropy makes IDs unpredictable, unlike the library's default. A joined site sees some of them.
+var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
+
 // newULID returns one in lower case.
 func newULID() string {
 	var text [ulid.EncodedSize]byte
-	_ = ulid.Make().MarshalTextTo(text[:]) // it has the right size
+	_ = ulid.MustNew(ulid.Now(), idEntropy).MarshalTextTo(text[:]) // it has the right size
 	for i := range text {
 		text[i] |= 'a' - 'A' // digits have this bit
 	}

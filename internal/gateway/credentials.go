@@ -23,10 +23,11 @@ type catalogCredentials struct {
 	catalog  Catalog
 	hubKey   func() (keyring.Ring, error)
 	idTokens *idtoken.Verifier
+	joined   bool // see Deps
 }
 
 func newCatalogCredentials(deps Deps) *catalogCredentials {
-	return &catalogCredentials{deps.Access, deps.Catalog, deps.HubKey, idtoken.New(deps.Access, deps.Log)}
+	return &catalogCredentials{deps.Access, deps.Catalog, deps.HubKey, idtoken.New(deps.Access, deps.Log), deps.Joined}
 }
 
 // A token is tokenPrefix and 26 characters of base32, with 128 random bits. The prefix is for secret scanners.
@@ -66,6 +67,10 @@ func (c *catalogCredentials) check(ctx context.Context, token string, hash [sha2
 		return c.checkIDToken(ctx, token, hash)
 	}
 	err := fmt.Errorf("%w: unknown bearer token", ErrUnauthorized)
+	if c.joined {
+		err = fmt.Errorf("%w. A joined site accepts its own tokens, and its tenants' for calling and reading. "+
+			"Use others at a gateway of the hub or of a region", err)
+	}
 	if tokenRE.MatchString(token) {
 		err = ownToken{err}
 	}

@@ -49,6 +49,8 @@ type Deps struct {
 	FindCall func(context.Context, admin.CallLookup) (*wire.Response, error)
 	// Copying reports whether a function waits for its code at this site, and whether it is public. It may be nil.
 	Copying func(id string) (pending, public bool)
+	// Joined: the gateway is at a joined site.
+	Joined bool
 	// Loopback: only this machine reaches the gateway.
 	Loopback bool
 	Access   AccessStore

@@ -42,7 +42,7 @@ var layers = []struct {
 	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
 		"zonesched/zoned", "zonesched/zoned/*", "coordinator/globald", "nodeagent/noded", "sim", "messaging/nearbus",
-		"source/sourced",
+		"source/sourced", "siterelay", "siterelay/confine",
 	}},
 	{layerAdapters, []string{
 		"messaging/*", "membership/*", "objectstore/*", "sandbox/*", "gateway", "gateway/lambda", "client", "dashboard",
@@ -63,6 +63,7 @@ var layers = []struct {
 // beside lists imports that are allowed although they do not go down: from, to, reason.
 var beside = [][3]string{
 	{"api/wire", "api", "it encodes the types of api"},
+	{"siterelay", "siterelay/confine", "the relay applies the policy"},
 	{"api/zoneview", "api", "views contain the types of api"},
 	{"api/zoneview", "api/wire", "a node's view contains parts of its heartbeat"},
 	{"daemons/cmdline", "base/conf", "all commands share its flags and configuration"},

@@ -138,3 +138,6 @@ func ZoneSchedulesKey(zone string) string { return "z/" + zone + "/schedules" }
 
 // ZoneScheduleDeltaKey is the key of what has changed since the object at ZoneSchedulesKey was written.
 func ZoneScheduleDeltaKey(zone string) string { return "z/" + zone + "/schedule-delta" }
+
+// SurveyKey is looked up in the buckets of regions, to measure round trips. It does not exist.
+const SurveyKey = "survey"

@@ -79,8 +79,8 @@ type Zone struct {
 	// nodes run on one machine, as with `rubato up`. 0 means that every node is a separate machine. It makes a
 	// simulation slower: each start or end of a computation looks at all nodes.
 	HostCores float64
-	// StoreMbps limits what all nodes together fetch from the object store; 0 means no limit. Peers lets them fetch from
-	// each other. With either, downloads ignore Serial and FetchPerMB.
+	// StoreMbps limits what all nodes together fetch from the object store; 0 means no limit. Peers lets them fetch
+	// from each other. With either, downloads ignore Serial and FetchPerMB.
 	StoreMbps float64
 	Peers     bool
 	// Rule, if set, creates the scheduling policy instead of the one that Core names. clock returns the time since the

@@ -30,7 +30,7 @@ import (
 )
 
 // cluster has two zones, each with two schedulers and two nodes, a coordinator, and the servers that they need. Each
-// is a process of its own. With the option site, it has three machines instead, and with edge two.
+// is a process of its own. With the option site, it has three machines instead, and with edge four.
 type cluster struct {
 	options
 	dir        string
@@ -43,7 +43,7 @@ type cluster struct {
 	etcd       string // URL
 	global     *process
 	zones      []*zone
-	link       *relay.Relay        // of the edge site
+	links      []*relay.Relay      // of the edge site
 	hubServers []*process          // with regions, one in each
 	hosts      map[string]*machine // with regions, by name
 }
@@ -51,7 +51,7 @@ type cluster struct {
 type options struct {
 	release string // the commit with which the cluster starts; empty for this version
 	site    bool   // one zone on three machines that run "rubato site"
-	edge    bool   // an edge site, which is the first zone, and its hub, on one such machine each
+	edge    bool   // a joined site, which is the first zone, and a hub of three such machines
 	regions bool   // three regions, each with one such machine, and with one server of the hub
 	brokers string // the setting of the first zone's schedulers
 	apart   bool   // each scheduler of the first zone is on a machine of its own
@@ -166,8 +166,8 @@ func (c *cluster) stop() error {
 	for _, m := range c.hosts {
 		m.remove()
 	}
-	if c.link != nil {
-		c.link.Close()
+	for _, link := range c.links {
+		link.Close()
 	}
 	var err error
 	if c.small {
@@ -290,6 +290,9 @@ func (c *cluster) ledger() string { return filepath.Join(c.dir, "ledger") }
 // clientEnv is the environment of a command at the first gateway.
 func (c *cluster) clientEnv() []string {
 	z := c.zones[0]
+	if c.edge { // a joined site cannot deploy
+		z = c.zones[1]
+	}
 	env := append(os.Environ(), "RUBATO_SERVER="+z.gateways[0])
 	if z.token != "" {
 		env = append(env, "RUBATO_TOKEN="+z.token, "RUBATO_CA="+c.admin("ca.pem"))

@@ -3,18 +3,23 @@
 package chaos
 
 import (
+	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/internal/base/relay"
 )
 
@@ -44,38 +49,65 @@ func (c *cluster) startMachines() error {
 	return nil
 }
 
-// startEdge follows docs/guides/edge.md. The site reaches the hub through a relay.
+// startEdge follows docs/guides/edge.md: a joined site, whose link to each of the hub's three servers can be cut.
 func (c *cluster) startEdge() error {
-	network := randomNetwork()
-	center, shop := network+"1", network+"2"
-	if err := c.init("main-1=" + center); err != nil {
+	if err := c.startMachines(); err != nil {
 		return err
 	}
-	if err := c.init("add", "--site", "shop", "shop-1="+shop); err != nil {
+	hub, shop := c.zones[0], randomNetwork()+"9"
+	if err := all(hub.schedulers, (*process).up); err != nil {
 		return err
 	}
-	ln, err := net.Listen("tcp", center+":0") // the hub's certificate has this address
-	if err != nil {
+	if err := c.init("add", "--site", "shop", "shop-1="+shop, "--tenants", "main"); err != nil {
 		return err
 	}
-	leaf, file := center+":7422", filepath.Join(c.dir, "shop-1", "site.yaml")
-	c.link = relay.New(ln, leaf)
+	file := filepath.Join(c.dir, "shop-1", "site.yaml")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	if !strings.Contains(string(text), leaf) {
-		return fmt.Errorf("%s does not name the hub as %s", file, leaf)
+	for i, p := range hub.schedulers {
+		p.kill() // for the first site's port
+		if err := errors.Join(p.start(), p.up()); err != nil {
+			return err
+		}
+		address := strings.TrimSuffix(strings.TrimPrefix(hub.gateways[i], "https://"), ":7070")
+		ln, err := net.Listen("tcp", address+":0") // the server's certificate has this address
+		if err != nil {
+			return err
+		}
+		leaf := address + ":7422"
+		if !bytes.Contains(text, []byte(leaf)) {
+			return fmt.Errorf("%s does not name the hub as %s", file, leaf)
+		}
+		c.links = append(c.links, relay.New(ln, leaf))
+		text = bytes.Replace(text, []byte(leaf), []byte(ln.Addr().String()), 1)
 	}
-	text = []byte(strings.Replace(string(text), leaf, c.link.Addr(), 1) + c.brokers)
-	if err := os.WriteFile(file, text, 0o600); err != nil {
+	if err := os.WriteFile(file, append(text, c.brokers...), 0o600); err != nil {
 		return err
 	}
-	if _, err := c.startZone("shop", shop); err != nil {
-		return err
+	_, err = c.startZone("shop", shop)
+	slices.Reverse(c.zones)
+	return errors.Join(err, hub.awaitZone("shop"))
+}
+
+// awaitZone waits until the coordinators have a report of a zone.
+func (z *zone) awaitZone(name string) error {
+	return poller.Wait("zone "+name+" reports", func() error {
+		var s struct{ Zones []coordinator.ZoneStatus }
+		err := z.at(0, 1).Look(context.Background(), "zones", &s)
+		if !slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Name == name }) {
+			return fmt.Errorf("zones %+v: %w", s.Zones, err)
+		}
+		return nil
+	})
+}
+
+// cutLinks cuts or heals the edge site's links.
+func (c *cluster) cutLinks(cut bool) {
+	for _, link := range c.links {
+		link.Cut(cut)
 	}
-	_, err = c.startZone("main", center)
-	return err
 }
 
 // init runs "rubato init".
@@ -95,7 +127,10 @@ func (c *cluster) startZone(zone string, addresses ...string) (*tls.Config, erro
 	}
 	trust := &tls.Config{RootCAs: x509.NewCertPool()}
 	trust.RootCAs.AppendCertsFromPEM(ca)
-	env, err := os.ReadFile(filepath.Join(c.dir, "client.env"))
+	env, err := os.ReadFile(filepath.Join(c.dir, "client-"+zone+".env"))
+	if errors.Is(err, os.ErrNotExist) {
+		env, err = os.ReadFile(filepath.Join(c.dir, "client.env"))
+	}
 	if err != nil {
 		return nil, err
 	}

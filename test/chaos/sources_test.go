@@ -6,6 +6,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/client"
 )
 
 // sourceFault is what `make chaos` does to a source under a steady stream.
@@ -77,7 +79,7 @@ func killNodes(s *stream) {
 // cutSite heals the link only when the site has stored a dead letter without it.
 func cutSite(s *stream) {
 	s.inject("the site loses its link to the hub", 1, func() error {
-		s.c.link.Cut(true)
+		s.c.cutLinks(true)
 		pause(8 * time.Second) // until both sides have noticed
 		return nil
 	})
@@ -87,9 +89,23 @@ func cutSite(s *stream) {
 		return ledgerPoller.Wait("the poison is a dead letter", s.checkLetters)
 	})
 	s.inject("the link returns", 1, func() error {
-		s.c.link.Cut(false)
+		s.c.cutLinks(false)
 		return ledgerPoller.Wait("the site reaches the hub", func() error {
 			return s.c.zones[0].at(0, 1).Look(s.t.Context(), "zones", &struct{}{})
 		})
+	})
+	s.c.command(s.t, nil, "deploy", "central", s.c.function, "--memory", "64", "--isolation", "process",
+		"--env", "LEDGER="+s.c.ledger(), "--only-zone", "main")
+	servers := s.c.zones[1].schedulers
+	s.inject("each hub server is killed, also the relaying one", len(servers), func() error {
+		p := servers[0]
+		servers = servers[1:]
+		p.kill()
+		err := ledgerPoller.Wait("the site forwards a call", func() error {
+			call := client.Invocation{Function: "central", Payload: []byte(`{"key":"warm"}`)}
+			_, err := s.c.zones[0].at(0, 1).Invoke(s.t.Context(), call)
+			return err
+		})
+		return errors.Join(err, p.start(), p.up())
 	})
 }

@@ -66,13 +66,11 @@ func (v visitor) request(method, target string, body io.Reader) *http.Request {
 // do sends a request on a connection of its own. It follows no redirect, and gives up after two minutes.
 func (v visitor) do(r *http.Request) (*http.Response, error) {
 	transport := &http.Transport{
-		DialContext: v.dial, DisableCompression: true, Protocols: new(http.Protocols), IdleConnTimeout: time.Millisecond,
+		DialContext: v.dial, DisableCompression: true, Protocols: new(http.Protocols), IdleConnTimeout: time.Second,
 		ExpectContinueTimeout: time.Minute, TLSClientConfig: v.tls,
 	}
 	transport.Protocols.SetHTTP1(!v.http2)
-	if transport.Protocols.SetUnencryptedHTTP2(v.http2); v.http2 {
-		transport.IdleConnTimeout = time.Second
-	}
+	transport.Protocols.SetUnencryptedHTTP2(v.http2)
 	c := http.Client{Transport: transport, Timeout: 2 * time.Minute}
 	c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return c.Do(r)

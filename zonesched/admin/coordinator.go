@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -30,6 +32,10 @@ type status struct {
 		Name  string
 		Stale bool
 	}
+	Replicas []struct {
+		Name    string
+		Checkup *wire.HealthCheck
+	}
 	Shares    []api.Share
 	Forgotten []string
 	Tenants   map[string]catalog.Usage
@@ -49,8 +55,27 @@ func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
 // allZonesTimeout is the time that first the coordinators, and then the zones have to reply.
 const allZonesTimeout = 2 * time.Second
 
-func (c *Client) allZones(ctx context.Context) fanout.Zones {
-	return fanout.All(ctx, c.zone, allZonesTimeout, c.OtherZones)
+// allZones returns the zones that may have something of a tenant, or with "" all.
+func (c *Client) allZones(ctx context.Context, tenant string) fanout.Zones {
+	zones := fanout.All(ctx, c.zone, allZonesTimeout, c.OtherZones)
+	zones.Names = c.Hosting(zones.Names, tenant)
+	return zones
+}
+
+// Hosting returns zones without those of the joined sites that lack a tenant. The tenant may be that of
+// "TENANT/FUNCTION", or "" for any.
+func (c *Client) Hosting(zones []string, tenant string) []string {
+	tenant, _, _ = strings.Cut(tenant, "/")
+	if tenant == "" || c.deps.Resources == nil {
+		return zones
+	}
+	closed := map[string]bool{}
+	for _, r := range c.deps.Resources(api.KindSite, "") {
+		for _, zone := range r.Site.Zones {
+			closed[zone] = !r.Site.Hosts(tenant)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(zones), func(zone string) bool { return closed[zone] })
 }
 
 // Shares returns the coordinator's whole table of shares.

@@ -44,6 +44,7 @@ type call struct {
 // caller waits for a call: its own one, or an earlier one with the same idempotency key.
 type caller struct {
 	id      string
+	from    string // as in call
 	respond func(*wire.Response)
 	timed   bool // it has joined, and has its own deadline
 }
@@ -68,6 +69,14 @@ func (c *Callers) Waiting(id string) int {
 
 // Knows reports whether the call of a caller is in progress.
 func (c *Callers) Knows(id string) bool { return c.calls[id] != nil || c.joined[id] != "" }
+
+// CameFrom reports whether a caller waits for a call, and one of these zones has forwarded it.
+func (c *Callers) CameFrom(id string, zones []string) bool {
+	p := cmp.Or(c.calls[id], c.calls[c.joined[id]])
+	return p != nil && slices.ContainsFunc(p.waiters, func(w caller) bool {
+		return w.id == id && slices.Contains(zones, w.from)
+	})
+}
 
 // CallOf returns the ID under which the zone runs the call of a caller. It differs if the caller has joined a call.
 func (c *Callers) CallOf(id string) string { return cmp.Or(c.joined[id], id) }
@@ -127,6 +136,7 @@ func (c *Callers) Step(now time.Time, ev *Event, out []Action) []Action {
 // arrive begins a call, or joins it to an earlier one with the same idempotency key, if both ask for the same.
 func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 	inv := ar.Call
+	waiter := caller{id: inv.ID, from: inv.Forwarded, respond: ar.Respond}
 	respond := func(a *wire.Response) []Action {
 		return append(out, Action{Kind: ActRespond, Respond: ar.Respond, Response: a})
 	}
@@ -156,10 +166,11 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 			if ar.Async {
 				return reject(api.CodeExists, inProgress, 0)
 			}
-			p.waiters = append(p.waiters, caller{id: inv.ID, respond: ar.Respond}) // it was resent, and keeps its deadline
+			p.waiters = append(p.waiters, waiter) // it was resent, and keeps its deadline
 			return out
 		case p != nil:
-			p.waiters = append(p.waiters, caller{id: inv.ID, respond: ar.Respond, timed: inv.BudgetMs > 0})
+			waiter.timed = inv.BudgetMs > 0
+			p.waiters = append(p.waiters, waiter)
 			c.joined[inv.ID] = c.byKey[inv.Keyed.Key]
 			if inv.BudgetMs > 0 {
 				out = append(out, Action{Kind: ActWake, ID: inv.ID, At: now.Add(time.Duration(inv.BudgetMs) * time.Millisecond)})
@@ -171,13 +182,13 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 	switch {
 	case ar.Closing:
 		return reject(api.CodeUnavailable, "this scheduler is stopping", 100)
-	case p != nil && ar.Resumed: // its response was lost, not the call
-		p.waiters = append(p.waiters, caller{id: inv.ID, respond: ar.Respond})
+	case p != nil && ar.Resumed && p.from == inv.Forwarded: // its response was lost, not the call
+		p.waiters = append(p.waiters, waiter)
 		return out
 	case p != nil:
 		return reject(api.CodeExists, inProgress, 0)
 	}
-	c.calls[inv.ID] = &call{id: inv.ID, waiters: []caller{{id: inv.ID, respond: ar.Respond}}, keyed: inv.Keyed,
+	c.calls[inv.ID] = &call{id: inv.ID, waiters: []caller{waiter}, keyed: inv.Keyed,
 		from: inv.Forwarded, async: ar.Async}
 	if inv.Keyed != nil {
 		c.byKey[inv.Keyed.Key] = inv.ID

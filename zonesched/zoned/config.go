@@ -120,6 +120,10 @@ type Deps struct {
 	Results objectstore.Store
 	// ObjectsAt and ResultsAt open the stores of other sites.
 	ObjectsAt, ResultsAt objectstore.Opener
+	// Joined means that the zone is at a joined site, which contributes nothing to the shared model.
+	Joined bool
+	// Credentials returns those of the machine. It may be nil.
+	Credentials func() *api.Credentials
 	// Async keeps asynchronous calls. If it is nil, they are rejected.
 	Async *asyncq.Queue
 	// Brokers are those that sources can consume. Nil means none.

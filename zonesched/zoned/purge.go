@@ -118,7 +118,13 @@ func (p *purger) run(ctx context.Context) {
 	t := &purgeTerm{nodes: nodePurge{since: time.Now()}}
 	for reload := true; ; {
 		if reload {
+			before := t.accounts
 			t.accounts = p.deletions()
+			for tenant, a := range t.accounts {
+				if a.State == api.TenantDeleted && !before[tenant].Gone() { // it was removed from this joined site
+					t.sweptAt = time.Time{}
+				}
+			}
 			t.nodes.set(t.accounts, p.cfg.Zone)
 		}
 		if len(t.accounts) == 0 {

@@ -2,6 +2,7 @@ package zoned
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -119,7 +120,12 @@ func (q *queries) registerDaemons(m *query.Mux) {
 		q.admin.Rejections.Add(time.Now(), r.List...)
 		return nil
 	}))
-	admin.QueryHasCall.Handle(m, onLoop(q, func(id string) bool { return callers.Core.Knows(id) }))
+	admin.QueryHasCall.Handle(m, onLoop(q, func(arg string) bool {
+		if id, zones, restricted := strings.Cut(arg, " "); restricted {
+			return callers.Core.CameFrom(id, strings.Fields(zones))
+		}
+		return callers.Core.Knows(arg)
+	}))
 	admin.QueryFindCall.Handle(m, q.findCall)
 	admin.QueryHeldCalls.Handle(m, q.heldCalls)
 	admin.QueryResendResults.Handle(m, onLoop(q, func(query.None) int { return callers.ResendResults() }))

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -23,8 +24,6 @@ const (
 	surveyInterval = 15 * time.Second
 	// regionTimeout limits one measurement.
 	regionTimeout = 3 * time.Second
-	// surveyKey is looked up in their buckets. It does not exist.
-	surveyKey = "survey"
 )
 
 // regions is what a scheduler knows of the cluster's regions. It is safe for concurrent use.
@@ -98,7 +97,7 @@ func (e *env) measureRegion(ctx context.Context, name string) {
 	least := regionTimeout
 	for range 2 {
 		started := time.Now()
-		_, err := bucket.Stat(ctx, surveyKey)
+		_, err := bucket.Stat(ctx, objectstore.SurveyKey)
 		if !errors.Is(err, api.ErrNotFound) {
 			return
 		}

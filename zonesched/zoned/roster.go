@@ -75,8 +75,16 @@ func (r *roster) onReport(s *wire.Saved) {
 	r.others[s.Scheduler] = savedAt{*s, time.Now()}
 }
 
-func (r *roster) send(ask bool) {
+func (r *roster) own() wire.Saved {
 	s := r.catalog.Saved()
+	if r.deps.Credentials != nil {
+		s.Credentials = r.deps.Credentials()
+	}
+	return s
+}
+
+func (r *roster) send(ask bool) {
+	s := r.own()
 	s.Scheduler, s.Ask = r.cfg.Name, ask
 	r.conn.Send(r.subject(), &s)
 }
@@ -138,7 +146,7 @@ func (r *roster) states(now time.Time, candidates []string, revision uint64) (ou
 	maps.DeleteFunc(r.others, func(_ string, s savedAt) bool { return now.Sub(s.at) > rosterExpiry })
 	all := maps.Clone(r.others)
 	r.mu.Unlock()
-	all[r.cfg.Name] = savedAt{r.catalog.Saved(), now}
+	all[r.cfg.Name] = savedAt{r.own(), now}
 	names := slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(candidates), maps.Keys(all))))
 	for _, name := range slices.Compact(names) {
 		s, known := all[name]
@@ -155,6 +163,7 @@ func (r *roster) states(now time.Time, candidates []string, revision uint64) (ou
 		}
 		out = append(out, admin.SchedulerReach{
 			Zone: r.cfg.Zone, Scheduler: name, State: state, Held: s.Held, HeldCount: s.HeldCount,
+			Credentials: s.Credentials,
 		})
 	}
 	return out

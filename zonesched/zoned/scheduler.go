@@ -3,6 +3,7 @@ package zoned
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/base/timerheap"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -207,7 +209,7 @@ func (s *scheduler) sendDigest() {
 		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
-		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(),
+		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
@@ -216,3 +218,6 @@ func (s *scheduler) sendDigest() {
 	c.DescribeLinks(time.Now(), &d)
 	s.conn.Send(wire.SubjectDigest, &d)
 }
+
+// release returns api.Digest.Release.
+var release = sync.OnceValue(func() string { return ops.CurrentBuild().Short() })

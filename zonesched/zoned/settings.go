@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"strconv"
 	"strings"
 	"time"
 
@@ -67,7 +66,7 @@ func (s *scheduler) SettingsChanged(all map[string]string, revision uint64) {
 
 func (s *scheduler) applySettings() {
 	all := s.settings.effective()
-	s.drained.Store(all[settingKey([]string{"drain", s.cfg.Zone})] != "")
+	s.drained.Store(all[catalog.SettingKey([]string{"drain", s.cfg.Zone})] != "")
 	ev := policyEvent(all, &s.cfg.Sched)
 	if !s.trial.loaded {
 		ev.Trial = nil
@@ -80,16 +79,11 @@ func (s *scheduler) applySettings() {
 func settingsOf(zone string, all map[string]string) map[string]string {
 	own := map[string]string{}
 	for key, value := range all {
-		if w := strings.Fields(value); len(w) >= 3 && w[1] == zone && settingKey(w[:len(w)-1]) == key {
+		if w := strings.Fields(value); len(w) >= 3 && w[1] == zone && catalog.SettingKey(w[:len(w)-1]) == key {
 			own[key] = value
 		}
 	}
 	return own
-}
-
-// settingKey returns the key of a setting, such as "mode edge t/f".
-func settingKey(about []string) string {
-	return about[0] + "-" + strconv.FormatUint(api.Hash(strings.Join(about, " ")), 16)
 }
 
 func settingValue(about []string, value string) string { return strings.Join(about, " ") + " " + value }
@@ -195,9 +189,9 @@ func (q *queries) drainZone(ctx context.Context, drained bool) (v admin.ZoneView
 func (q *queries) set(
 	ctx context.Context, about []string, value string, check func() error,
 ) (v admin.PolicyView, err error) {
-	s, change := q.sched, map[string]string{settingKey(about): ""}
+	s, change := q.sched, map[string]string{catalog.SettingKey(about): ""}
 	if value != settingDefault {
-		change[settingKey(about)] = settingValue(about, value)
+		change[catalog.SettingKey(about)] = settingValue(about, value)
 	}
 	var pending []*pendingSetting
 	rejected, err := read(ctx, s, func() error {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -110,8 +111,9 @@ func TestSwitchesTakenBack(t *testing.T) {
 func TestSettingsOfAZone(t *testing.T) {
 	mine := strings.Fields("mode z t/f")
 	all := map[string]string{
-		settingKey(mine): "mode z t/f off", settingKey([]string{"mode", "y"}): "mode y off", "mode-1": "mode z shadow",
-		settingKey([]string{"mode", "z"}): "mode z of-another-version", "x": "", "y": "policy",
+		catalog.SettingKey(mine): "mode z t/f off", catalog.SettingKey([]string{"mode", "y"}): "mode y off",
+		"mode-1": "mode z shadow",
+		catalog.SettingKey([]string{"mode", "z"}): "mode z of-another-version", "x": "", "y": "policy",
 	}
 	own := settingsOf("z", all)
 	cfg := zonesched.DefaultConfig()
@@ -128,7 +130,7 @@ func TestSettingsAheadOfTheCatalogue(t *testing.T) {
 		b := newBed(t)
 		s := b.scheduler("a", nil)
 		about := []string{"mode", s.cfg.Zone}
-		key, text := settingKey(about), strings.Join(about, " ")
+		key, text := catalog.SettingKey(about), strings.Join(about, " ")
 		ahead := &pendingSetting{value: text + " off"}
 		for _, x := range []struct {
 			rev, settled uint64

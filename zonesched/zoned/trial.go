@@ -41,7 +41,7 @@ type trialStore struct {
 	changed chan struct{}
 }
 
-func trialKey(zone string) string { return settingKey([]string{"trial", zone}) }
+func trialKey(zone string) string { return catalog.SettingKey([]string{"trial", zone}) }
 
 // noteTrial passes on changes of the trial. Call it on the loop.
 func (s *scheduler) noteTrial() {
@@ -141,7 +141,7 @@ func (q *queries) concludeTrial(ctx context.Context) error {
 	change := map[string]string{key: ""}
 	if ended.Adopting {
 		about := []string{"policy", q.cfg.Zone}
-		change[settingKey(about)] = settingValue(about, strings.Replace(ended.Winner, "=", ",", 1))
+		change[catalog.SettingKey(about)] = settingValue(about, strings.Replace(ended.Winner, "=", ",", 1))
 	}
 	r, err := q.catalog.Deployer().Commit(ctx, catalog.Command{Kind: catalog.PutPolicy, Policy: change})
 	if err != nil {

@@ -42,7 +42,7 @@ func (b *bed) awaitTrial(s *instance, what string, is func(api.Trial) bool) (t a
 func (b *bed) commit(s *instance, about []string, value string) {
 	b.t.Helper()
 	_, err := s.Catalog.Deployer().Commit(b.ctx, catalog.Command{
-		Kind: catalog.PutPolicy, Policy: map[string]string{settingKey(about): settingValue(about, value)},
+		Kind: catalog.PutPolicy, Policy: map[string]string{catalog.SettingKey(about): settingValue(about, value)},
 	})
 	b.must(err)
 }
@@ -76,7 +76,7 @@ func TestATrialSurvivesAFailoverAndAdoptsItsWinner(t *testing.T) {
 		}
 		polltest.Until(t, "only the policy is stored", func() bool {
 			return fmt.Sprint(follow.committedSettings(b)) ==
-				fmt.Sprintf("map[%s:policy z fixed-delay,100ms]", settingKey([]string{"policy", "z"}))
+				fmt.Sprintf("map[%s:policy z fixed-delay,100ms]", catalog.SettingKey([]string{"policy", "z"}))
 		})
 		follow.Kill()
 		b.awaitTrial(b.scheduler("c", nil), "the results outlive all schedulers", func(t api.Trial) bool {

@@ -86,7 +86,8 @@ func deletedSince(saved, now *api.Account) bool {
 
 // denies reports whether a resource only takes access away.
 func denies(r *api.Resource) bool {
-	return r.Account.Blocked() || r.Token != nil && r.Token.RevokedMs != 0 || r.Issuer != nil && r.Issuer.RemovedMs != 0
+	return r.Account.Blocked() || r.Revocation != nil ||
+		r.Token != nil && r.Token.RevokedMs != 0 || r.Issuer != nil && r.Issuer.RemovedMs != 0
 }
 
 // target returns what the cluster should have under a key. r is the backup's resource if it has one. wanted is false if
@@ -104,8 +105,15 @@ func (p *accessPlan) target(in *accessSources, key string, r api.Resource) (_ ap
 		r = known
 	case r.Token != nil:
 		return r, !p.gone[r.Tenant] || denies(&r)
-	case exists: // an older issuer could have a rule that was removed
+	case exists: // an older issuer could have a rule that was removed, and an older site such a tenant
 		r = known
+	case r.Site != nil:
+		if known.Site != nil {
+			r = known.Clone()
+		}
+		tenants := slices.DeleteFunc(slices.Clone(r.Site.Tenants), func(tenant string) bool { return p.gone[tenant] })
+		r.Site.Assign(tenants, p.now.UnixMilli())
+	case r.Revocation != nil:
 	default:
 		if known.Issuer != nil {
 			r = known.Clone()
@@ -137,7 +145,7 @@ func (p *accessPlan) account(tenant string, saved, now *api.Account, hasData boo
 
 // describe names a resource in messages.
 func describe(r *api.Resource) string {
-	if r.Kind == api.KindAccount || r.Kind == api.KindIssuer {
+	if r.Kind == api.KindAccount || r.Tenant == "" {
 		return fmt.Sprintf("%s %s", r.Kind, r.Name)
 	}
 	return fmt.Sprintf("%s %s/%s", r.Kind, r.Tenant, r.Name)

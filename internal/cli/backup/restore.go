@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -122,13 +123,17 @@ func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 }
 
 // write carries out a plan. Accounts come first, so that nothing of a suspended tenant runs. Functions follow their
-// code and secrets, and schedules and sources follow their functions.
+// code and secrets, and schedules and sources follow their functions. Joined sites come last: they
+// drop whatever the catalog lacks when their links return.
 func (all sites) write(
 	ctx context.Context, f io.ReadSeeker, ix *index, plan *restorePlan, progress io.Writer,
 ) (*Summary, error) {
 	s := newSummary(&savedCatalog{Functions: plan.functions, Policy: plan.policy, Resources: plan.resources}, all)
 	s.countAccess(plan.access.write)
-	if err := all.hub().setAccess(ctx, plan.access.write, progress); err != nil {
+	access, joined := maps.Clone(plan.access.write), maps.Clone(plan.access.write)
+	maps.DeleteFunc(access, func(_ string, r api.Resource) bool { return r.Site != nil })
+	maps.DeleteFunc(joined, func(_ string, r api.Resource) bool { return r.Site == nil })
+	if err := all.hub().setAccess(ctx, access, progress); err != nil {
 		return nil, err
 	}
 	if err := all.store(ctx, f, ix, plan, s, progress); err != nil {
@@ -152,6 +157,9 @@ func (all sites) write(
 		if _, err := all.hub().change(ctx, catalog.Command{Kind: catalog.PutPolicy, Policy: plan.policy}); err != nil {
 			return nil, fmt.Errorf("policy settings: %w", err)
 		}
+	}
+	if err := all.hub().setAccess(ctx, joined, progress); err != nil {
+		return nil, err
 	}
 	if plan.pool {
 		if err := all.hub().share(ctx, ix.Pool); err != nil {

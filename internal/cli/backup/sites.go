@@ -102,7 +102,7 @@ func (o *Options) connect(ctx context.Context) (all sites, err error) {
 			return all, fmt.Errorf("read the server addresses: %w", err)
 		}
 		to := cfg.Scheduler.NATS
-		to.CredsFile, to.Inbox = filepath.Join(o.Dir, "admin", "admin.creds"), ""
+		to.CredsFile, to.Inbox = c.Operator(name), ""
 		s, err := dial(ctx, name, to, cfg.Store, o.Progress)
 		if err != nil && name != "" {
 			return all, fmt.Errorf("edge site %s (skip it with --without %[1]s): %w", name, err)

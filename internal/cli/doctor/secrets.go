@@ -18,7 +18,8 @@ func (c *checker) secrets() {
 	encrypts := map[string]string{} // a scheduler that encrypts with each key
 	for _, g := range c.gateways {
 		if r := g.Report; r != nil && r.Secrets != nil { // older releases have no keys
-			if reports = append(reports, r); len(r.Secrets.Keys) > 0 {
+			reports = append(reports, r)
+			if len(r.Secrets.Keys) > 0 && !r.Joined {
 				encrypts[r.Secrets.Keys[0]] = r.Zone + "/" + r.Scheduler
 			}
 		}
@@ -29,6 +30,13 @@ func (c *checker) secrets() {
 		case s.Error != "":
 			c.add(severityProblem, where, "cannot read its key file for secrets: "+s.Error,
 				"Correct the file, and make the scheduler's user its owner: chown rubato /etc/rubato/secrets.key")
+		case r.Joined:
+			for _, key := range slices.Sorted(maps.Keys(s.Stored)) {
+				if !slices.Contains(s.Keys, key) {
+					c.add(severityProblem, where, "lacks the key "+key+" of some secrets", `Run "rubato init renew", `+
+						`update the hub's servers, run "rubato site join" at the site, and restart it.`)
+				}
+			}
 		case len(s.Keys) > 0:
 			c.missingKeys(where, s, encrypts)
 		case r.Site != "" && r.SiteRole != api.SiteRegion:

@@ -50,6 +50,11 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 		}
 		for i := range g.Report.Zones {
 			z := &g.Report.Zones[i]
+			if d := &z.Digest; d.Site != "" && d.SiteRole == "" && !d.Joined && !seen["site "+d.Site] {
+				seen["site "+d.Site] = true
+				c.add(severityNote, "site "+d.Site, "is unconfined: its machines can read and change all tenants",
+					`If they can be stolen, replace it by a joined site: see docs/guides/edge.md.`)
+			}
 			if zones[z.Name] != nil {
 				continue
 			}
@@ -84,6 +89,9 @@ func (c *checker) coordinators(g *gatewayResponse) bool {
 	if why := g.Report.Errors["coordinators"]; why != "" {
 		c.add(severityProblem, "coordinators", "no leader responds: "+why,
 			"Start a majority of them. Calls still run, but deployments and changes of settings fail.")
+		return false
+	}
+	if g.Report.Joined {
 		return false
 	}
 	if len(g.Report.Coordinators) == 0 {

@@ -120,7 +120,10 @@ func (c *Cluster) authority(place string) (a *authority, trusted []byte, err err
 		return nil, nil, err
 	}
 	cert = encode("CERTIFICATE", a.cert.Raw)
-	if err := c.write(admin, map[string][]byte{fileKey: key, allinone.FileCA: append(all, cert...)}); err != nil {
+	if !c.Plan.IsJoined(place) { // the gateways of a joined site have a certificate of the hub's CA
+		all = append(all, cert...)
+	}
+	if err := c.write(admin, map[string][]byte{fileKey: key, allinone.FileCA: all}); err != nil {
 		return nil, nil, err
 	}
 	// This file is written last, because it marks the CA as complete.

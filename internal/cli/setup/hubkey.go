@@ -42,13 +42,17 @@ func (c *Cluster) placeHubKey(name string) error {
 	if err != nil {
 		return err
 	}
-	if c.Plan.trusts(c.Plan.place(name)) && (c.schedules(name) || slices.Contains(c.Plan.Servers, name)) {
+	if c.hasHubKey(name) {
 		if key.Empty() { // until Renew
 			return nil
 		}
 		return c.write(c.Plan.directory(name), map[string][]byte{keyring.HubFile: key.Text()})
 	}
 	return c.withdraw(name, keyring.HubFile)
+}
+
+func (c *Cluster) hasHubKey(name string) bool {
+	return c.Plan.trusts(c.Plan.place(name)) && (c.schedules(name) || slices.Contains(c.Plan.Servers, name))
 }
 
 // withdraw removes a file from a machine's directory, and notes it in Withdrawn if it was there.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"github.com/rubato-faas/rubato/internal/daemons/servers"
 )
 
 // Daemons have NATS users with only the permissions that they need. A user's credentials are signed by the cluster's
@@ -15,56 +17,55 @@ import (
 // identities signs the credentials of one cluster's NATS users.
 type identities struct{ account nkeys.KeyPair }
 
-// newIdentities also returns the configuration of the servers, which has no secrets.
+// newIdentities also returns their serverConfig.
 func newIdentities() (*identities, []byte, error) {
-	operator, err := nkeys.CreateOperator()
-	if err != nil {
-		return nil, nil, err
-	}
 	account, err := nkeys.CreateAccount()
 	if err != nil {
 		return nil, nil, err
 	}
+	i := &identities{account}
+	config, err := i.serverConfig()
+	return i, config, err
+}
+
+// serverConfig returns the configuration of the servers, which has no secrets.
+func (i *identities) serverConfig() ([]byte, error) {
+	operator, err := nkeys.CreateOperator()
+	if err != nil {
+		return nil, err
+	}
 	system, err := nkeys.CreateAccount() // the servers of a cluster use it among themselves
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	self := jwt.NewOperatorClaims(public(operator))
-	self.Name, self.SystemAccount = "rubato", public(system)
+	self := jwt.NewOperatorClaims(servers.PublicKey(operator))
+	self.Name, self.SystemAccount = "rubato", servers.PublicKey(system)
 	head, err := self.Encode(operator)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	var list strings.Builder
 	for _, a := range []struct {
 		name string
 		key  nkeys.KeyPair
-	}{{"rubato", account}, {"system", system}} {
-		c := jwt.NewAccountClaims(public(a.key))
+	}{{"rubato", i.account}, {"system", system}} {
+		c := jwt.NewAccountClaims(servers.PublicKey(a.key))
 		c.Name = a.name
-		if a.key == account {
+		if a.key == i.account {
 			c.Limits.JetStreamLimits = jwt.JetStreamLimits{
 				MemoryStorage: jwt.NoLimit, DiskStorage: jwt.NoLimit, Streams: jwt.NoLimit, Consumer: jwt.NoLimit,
 			}
 		}
 		text, err := c.Encode(operator)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		fmt.Fprintf(&list, "  %s: %s\n", c.Subject, text)
 	}
 	conf := fmt.Sprintf("# NATS accounts of this cluster. You can add NATS server options.\noperator: %s\n"+
-		"system_account: %s\nresolver: MEMORY\nresolver_preload: {\n%s}\n", head, public(system), list.String())
-	return &identities{account}, []byte(conf), nil
-}
-
-// public returns the public key of a pair that was just made or read, which cannot fail.
-func public(k nkeys.KeyPair) string {
-	s, err := k.PublicKey()
-	if err != nil {
-		panic(err)
-	}
-	return s
+		"system_account: %s\nresolver: MEMORY\nresolver_preload: {\n%s}\n",
+		head, servers.PublicKey(system), list.String())
+	return []byte(conf), nil
 }
 
 // user returns the credentials file of a user. With nil permissions, the user is unrestricted.
@@ -73,11 +74,15 @@ func (i *identities) user(name string, r *permissions) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := jwt.NewUserClaims(public(key))
+	c := jwt.NewUserClaims(servers.PublicKey(key))
 	c.Name = name
 	if r != nil {
 		c.Pub.Allow.Add(r.publish...)
 		c.Sub.Allow.Add(r.subscribe...)
+		if r.linkOnly {
+			c.AllowedConnectionTypes.Add(jwt.ConnectionTypeLeafnode)
+			c.Subs = maxLinkSubscriptions
+		}
 		if r.respond {
 			c.Resp = &jwt.ResponsePermission{MaxMsgs: 1, Expires: 2 * time.Minute}
 		}
@@ -92,3 +97,6 @@ func (i *identities) user(name string, r *permissions) ([]byte, error) {
 	}
 	return jwt.FormatUserConfig(text, seed)
 }
+
+// maxLinkSubscriptions leaves a joined site room for those that NATS itself needs.
+const maxLinkSubscriptions = 64

@@ -13,6 +13,7 @@ import (
 type permissions struct {
 	subscribe, publish []string
 	respond            bool // may publish one reply to each request
+	linkOnly           bool // may connect only as a leaf node
 }
 
 // buckets are the streams with objects, large results and models. Each site has its own, with its name at the end. All

@@ -28,6 +28,10 @@ type Plan struct {
 	// Regions are the trusted ones of the Sites. Control means that the hub is only their control plane.
 	Regions []string `yaml:"regions,omitempty,flow"`
 	Control bool     `yaml:"control_plane,omitempty"`
+	// Joined are the Sites that are confined to some tenants. The catalog has those.
+	Joined []string `yaml:"joined_sites,omitempty,flow"`
+	// Revoked are the names of revoked sites and their zones.
+	Revoked []string `yaml:"revoked,omitempty,flow"`
 	// Hosts are extra names in the certificates of the hub's gateways and servers, for example that of a load balancer.
 	// SiteHosts has those of each edge site. See also Wildcard.
 	Hosts     []string            `yaml:"hosts,omitempty"`
@@ -188,7 +192,7 @@ func (p *Plan) Add(place string, machines []Named) error {
 
 // newSite chooses the servers of a new site among its machines.
 func (p *Plan) newSite(place string, machines []Named) error {
-	if err := servers.CheckSite(place); err != nil {
+	if err := cmp.Or(servers.CheckSite(place), p.checkNotRevoked(place)); err != nil {
 		return err
 	}
 	if len(machines) == 0 {
@@ -204,7 +208,9 @@ func (p *Plan) newSite(place string, machines []Named) error {
 		p.Sites = map[string][]string{}
 	}
 	p.Sites[place] = firstServers(machines)
-	if !p.trusts(place) && (p.CatalogTokens || p.Untrusted != nil) {
+	if p.IsJoined(place) { // one link, and so one relay
+		p.Sites[place] = p.Sites[place][:min(len(p.Sites[place]), 1)]
+	} else if !p.trusts(place) && (p.CatalogTokens || p.Untrusted != nil) {
 		p.TokenlessSites = append(p.TokenlessSites, place)
 	}
 	return nil
@@ -248,7 +254,7 @@ func (p *Plan) zone(name, place string) error {
 		z.Tier = "edge"
 	}
 	p.Zones[name] = z
-	return nil
+	return p.checkNotRevoked(name)
 }
 
 // Loopback reports whether only the machine itself reaches this address.

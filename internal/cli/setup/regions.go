@@ -105,12 +105,12 @@ func (p *Plan) atControlPlane(place string, m Named) (Named, error) {
 // clientPlaces returns the places that have a file for the command line. That of the first one is Client.
 func (p *Plan) clientPlaces() []string {
 	if p.Control {
-		return p.Regions
+		return slices.Concat(p.Regions, p.Joined)
 	}
-	return append([]string{""}, p.Regions...)
+	return slices.Concat([]string{""}, p.Regions, p.Joined)
 }
 
-// ClientOf returns the name of the file with the command line's settings for a region.
+// ClientOf returns the name of the file with the command line's settings for a region or a joined site.
 func (p *Plan) ClientOf(place string) string {
 	if slices.Index(p.clientPlaces(), place) <= 0 {
 		return Client

@@ -75,8 +75,10 @@ func (c *Cluster) placeKey(name string) (has bool, err error) {
 		return false, err
 	}
 	path := c.path(name, keyring.File)
-	site := c.Plan.place(name)
-	if c.schedules(name) && (c.Plan.trusts(site) || slices.Contains(c.Plan.SecretSites, site)) {
+	if site := c.Plan.JoinedSiteOf(name); site != "" {
+		ring = ring.ForSite(c.linkAccount(site))
+	}
+	if c.hasKey(name) {
 		return true, c.write(c.Plan.directory(name), map[string][]byte{keyring.File: ring.Text()})
 	}
 	if err = os.Remove(path); err == nil {
@@ -85,6 +87,18 @@ func (c *Cluster) placeKey(name string) (has bool, err error) {
 		return false, err
 	}
 	return false, nil
+}
+
+// hasKey reports whether a machine gets a key for secrets. The hub's servers re-encrypt secrets for joined sites.
+func (c *Cluster) hasKey(name string) bool {
+	p, site := c.Plan, c.Plan.place(name)
+	return c.schedules(name) && (p.trusts(site) || p.IsJoined(site) || slices.Contains(p.SecretSites, site)) ||
+		len(p.Joined) > 0 && slices.Contains(p.Servers, name)
+}
+
+// hasTokens reports whether a machine gets a tokens file.
+func (c *Cluster) hasTokens(name string) bool {
+	return c.schedules(name) && !c.Plan.Tokenless(c.Plan.place(name))
 }
 
 // schedules reports whether a machine runs a scheduler. Its operator may have removed that role from its site.yaml.

@@ -12,7 +12,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,9 +34,6 @@ const (
 	fileOperator = "admin.creds" // an unrestricted NATS user
 )
 
-// Client is the file with the settings of the command line. A shell reads it.
-const Client = "client.env"
-
 // Cluster is a directory with the files of a cluster.
 type Cluster struct {
 	Dir  string
@@ -52,13 +48,17 @@ type Cluster struct {
 	// NewHubKey: the hub key was just created. Withdrawn has other files, and the machines that must no longer have them.
 	NewHubKey bool
 	Withdrawn map[string][]string
+	// Register stores a joined site at the hub. Add calls it, without tenants, before it writes any file.
+	Register func(api.Site) error
 
-	hub      []string // addresses for the servers of new sites
-	ca       *authority
-	nats     *identities
-	now      time.Time
-	validity time.Duration
-	tokens   []byte
+	hub        []string // addresses for the servers of new sites
+	ca         *authority
+	nats       *identities
+	now        time.Time
+	validity   time.Duration
+	tokens     []byte
+	users      issued
+	siteTenant string // see Join
 }
 
 // Exists reports whether dir has a cluster.
@@ -78,7 +78,7 @@ func Create(dir string, p *Plan, now time.Time, validity time.Duration) (*Cluste
 		return nil, fmt.Errorf(`%w: %s already contains a cluster: use "rubato init add" to add `+
 			"machines", api.ErrInvalid, dir)
 	}
-	c := &Cluster{Dir: dir, Plan: p, New: p.names(), now: now, validity: validity}
+	c := &Cluster{Dir: dir, Plan: p, New: p.names(), now: now, validity: validity, users: issued{Complete: true}}
 	var err error
 	if c.ca, err = newAuthority("cluster", now); err != nil {
 		return nil, fmt.Errorf("setup authority: %w", err)
@@ -91,28 +91,20 @@ func Create(dir string, p *Plan, now time.Time, validity time.Duration) (*Cluste
 	if err != nil {
 		return nil, err
 	}
-	operator, err := c.nats.user("admin", nil)
-	if err != nil {
-		return nil, err
-	}
 	key, err := encodeKey(c.ca.key)
 	if err != nil {
 		return nil, err
 	}
-	token := make([]byte, 16)
-	_, _ = rand.Read(token) // never fails
-	c.tokens = fmt.Appendf(nil, "# {token: at least 16 characters, tenant: name, operator: true or false}\n"+
-		"# Keys for chat UIs go at the end, after a line \"---\": {token, tenant, call_only: true}\n"+
-		"- {token: %s, tenant: %s, operator: true, access_key: %s}\n",
-		hex.EncodeToString(token), allinone.FirstTenant, rand.Text())
+	var token string
+	token, c.tokens = newTokens(allinone.FirstTenant)
 	ca := encode("CERTIFICATE", c.ca.cert.Raw)
 	if err := c.write(admin, map[string][]byte{
-		allinone.FileCA: ca, fileCAKey: key, fileAccount: seed, fileOperator: operator, allinone.FileAccounts: accounts,
+		allinone.FileCA: ca, fileCAKey: key, fileAccount: seed, allinone.FileAccounts: accounts,
 		allinone.FileTokens: c.tokens,
 	}); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
+	if err := errors.Join(c.ensureKey(), c.ensureHubKey(), c.renewOperator()); err != nil {
 		return nil, err
 	}
 	for _, name := range p.Servers { // for its regions
@@ -121,7 +113,17 @@ func Create(dir string, p *Plan, now time.Time, validity time.Duration) (*Cluste
 	if err := c.machines(p.names(), true); err != nil {
 		return nil, err
 	}
-	return c, errors.Join(c.saveClient(hex.EncodeToString(token)), c.savePlan()) // the plan marks it as complete
+	return c, errors.Join(c.saveClient(token), c.savePlan()) // the plan marks it as complete
+}
+
+// newTokens returns an operator's token, and a tokens file with it.
+func newTokens(tenant string) (token string, file []byte) {
+	random := make([]byte, 16)
+	_, _ = rand.Read(random) // never fails
+	token = hex.EncodeToString(random)
+	return token, fmt.Appendf(nil, "# {token: at least 16 characters, tenant: name, operator: true or false}\n"+
+		"# Keys for chat UIs go at the end, after a line \"---\": {token, tenant, call_only: true}\n"+
+		"- {token: %s, tenant: %s, operator: true, access_key: %s}\n", token, tenant, rand.Text())
 }
 
 // Open reads the files of a cluster.
@@ -154,7 +156,7 @@ func Open(dir string, now time.Time, validity time.Duration) (*Cluster, error) {
 		return nil, fmt.Errorf("%w: %s: %w", api.ErrInvalid, filepath.Join(dir, admin, fileAccount), err)
 	}
 	c.nats = &identities{account}
-	return c, nil
+	return c, c.readUsers()
 }
 
 // Add adds machines to the cluster: to an edge site, or where their zones are if place is empty. It also adds pools.
@@ -187,6 +189,11 @@ func (c *Cluster) Add(place string, machines []Named, pools Pools, hosts ...stri
 		}
 		c.New = append(c.New, name)
 	}
+	if c.Plan.IsJoined(place) {
+		if err := c.register(place, len(servers) == 0); err != nil {
+			return err
+		}
+	}
 	if place != "" && len(servers) == 0 {
 		if err := c.openHub(); err != nil {
 			return err
@@ -195,7 +202,7 @@ func (c *Cluster) Add(place string, machines []Named, pools Pools, hosts ...stri
 	if err := c.machines(c.New, true); err != nil {
 		return err
 	}
-	if len(servers) > 0 && zones < len(c.Plan.zonesOf(place)) { // the hub must pass traffic for the new zone
+	if len(servers) > 0 && zones < len(c.Plan.zonesOf(place)) && !c.Plan.IsJoined(place) { // for the link's permissions
 		c.Changed = servers
 		if err := c.machines(servers, false); err != nil {
 			return err
@@ -245,9 +252,10 @@ func (c *Cluster) addHosts(place string, hosts []string) error {
 // Renew makes new certificates and NATS users for all machines, and gives them the tokens of the directory "admin".
 // Their configuration stays as it is. A cluster without a key for secrets, or without a hub key, gets one.
 func (c *Cluster) Renew() error {
-	if err := errors.Join(c.ensureKey(), c.ensureHubKey()); err != nil {
+	if err := errors.Join(c.ensureKey(), c.ensureHubKey(), c.renewOperator()); err != nil {
 		return err
 	}
+	c.users.Renewed = c.now
 	if err := c.machines(c.Plan.names(), false); err != nil {
 		return err
 	}
@@ -259,23 +267,6 @@ func (c *Cluster) Renew() error {
 
 // Demoted returns the machines that have just lost a scheduler's credentials, because their site.yaml lacks that role.
 func (c *Cluster) Demoted() []string { return c.Withdrawn[allinone.FileScheduler] }
-
-// StaleClient reports whether the token in client.env is no longer in the directory "admin".
-func (c *Cluster) StaleClient() bool {
-	token := c.clientSetting("RUBATO_TOKEN")
-	return token != "" && !strings.Contains(string(c.tokens), token)
-}
-
-// clientSetting returns a variable of client.env, or "" if somebody removed the file.
-func (c *Cluster) clientSetting(name string) string {
-	text, err := os.ReadFile(filepath.Join(c.Dir, Client))
-	if err != nil {
-		return ""
-	}
-	_, value, _ := strings.Cut(string(text), "export "+name+"=")
-	value, _, _ = strings.Cut(value, "\n")
-	return value
-}
 
 // machines writes the directories of machines, with site.yaml only if configure is set.
 func (c *Cluster) machines(names []string, configure bool) error {
@@ -293,9 +284,12 @@ func (c *Cluster) machines(names []string, configure bool) error {
 				return err
 			}
 		}
+		c.recordUsers(name) // an earlier release may have issued them
 		if err := c.write(c.Plan.directory(name), files); err != nil {
 			return err
 		}
+		c.recordUsers(name)
+		c.users.Revoked = slices.DeleteFunc(c.users.Revoked, func(other string) bool { return other == name })
 		if _, err := c.placeKey(name); err != nil {
 			return err
 		}
@@ -303,7 +297,7 @@ func (c *Cluster) machines(names []string, configure bool) error {
 			return err
 		}
 	}
-	return nil
+	return c.saveUsers()
 }
 
 // files returns the secrets of a machine.
@@ -331,7 +325,7 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 	out := map[string][]byte{allinone.FileCA: trusted, allinone.FileCert: cert, allinone.FileKey: key}
 	// The names have dots, which names of zones and machines cannot have. So no two users are the same.
 	user := func(file, name string, r func(user string) *permissions) {
-		creds, uerr := c.nats.user(name, r(name))
+		creds, uerr := c.identitiesAt(place).user(name, r(name))
 		out[file], err = creds, errors.Join(err, uerr)
 	}
 	if serves {
@@ -365,6 +359,9 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 			return nodePermissions(place, m.Zone, u, nodes...)
 		})
 	}
+	if err == nil && c.Plan.IsJoined(place) {
+		err = c.confine(name, out)
+	}
 	return out, err
 }
 
@@ -388,43 +385,4 @@ func (c *Cluster) savePlan() error {
 		return err
 	}
 	return c.write(admin, map[string][]byte{filePlan: text})
-}
-
-// saveClient writes the settings of the command line. Without a token, the file keeps the one that it has.
-func (c *Cluster) saveClient(token string) error {
-	ca, err := exportCA(c.Dir)
-	if err != nil {
-		return err
-	}
-	if token == "" {
-		if _, err := os.Stat(filepath.Join(c.Dir, Client)); err != nil {
-			return nil // somebody removed it
-		}
-		token = c.clientSetting("RUBATO_TOKEN")
-	}
-	files := map[string][]byte{}
-	for _, place := range c.Plan.clientPlaces() {
-		urls, err := c.Gateways(place)
-		if err != nil {
-			return err
-		}
-		files[c.Plan.ClientOf(place)] = fmt.Appendf(nil, "export RUBATO_SERVER=%s\nexport RUBATO_TOKEN=%s\n%s\n",
-			strings.Join(urls, ","), token, ca)
-	}
-	return c.write(".", files)
-}
-
-// exportCA returns the line of client.env with the absolute path of the CA certificate in dir.
-func exportCA(dir string) (string, error) {
-	path, err := filepath.Abs(filepath.Join(dir, admin, allinone.FileCA))
-	return "export RUBATO_CA='" + strings.ReplaceAll(path, "'", `'\''`) + "'", err
-}
-
-var exportedCA = regexp.MustCompile(`(?m)^export RUBATO_CA='.*/` + regexp.QuoteMeta(admin+"/"+allinone.FileCA) + `'$`)
-
-// RelocateClient returns the text of a client.env for a cluster directory that is now at dir. Lines that a user has
-// changed stay as they are.
-func RelocateClient(text []byte, dir string) ([]byte, error) {
-	ca, err := exportCA(dir)
-	return exportedCA.ReplaceAllLiteral(text, []byte(ca)), err
 }

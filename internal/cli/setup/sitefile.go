@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/durable"
+	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 )
 
@@ -27,6 +28,7 @@ type settings struct {
 	Servers  map[string]string `yaml:"servers"`
 	Site     string            `yaml:"site,omitempty"`
 	SiteRole api.SiteRole      `yaml:"site_role,omitempty"`
+	Joined   bool              `yaml:"joined,omitempty"`
 	Hub      []string          `yaml:"hub,omitempty,flow"`
 	Zone     string            `yaml:"zone"`
 	Tier     string            `yaml:"tier"`
@@ -54,7 +56,8 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	s := &settings{
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
 		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name), SiteRole: p.roleOf(z.Site),
-		Peers: p.Peers && m.Release == "" && slices.Contains(m.Roles, allinone.RoleNode), // a chart has its own value
+		Peers:  p.Peers && m.Release == "" && slices.Contains(m.Roles, allinone.RoleNode), // a chart has its own value
+		Joined: p.IsJoined(z.Site),
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
@@ -150,6 +153,10 @@ func (c *Cluster) openHub() error {
 				}
 				c.Changed = append(c.Changed, name)
 			}
+		}
+		_, err = os.Stat(c.path(name, keyring.File))
+		if err != nil && c.hasKey(name) && !c.schedules(name) && !slices.Contains(c.Changed, name) {
+			c.Changed = append(c.Changed, name) // for the first joined site
 		}
 		c.hub = append(c.hub, net.JoinHostPort(c.Plan.Machines[name].Address, strconv.Itoa(port)))
 	}

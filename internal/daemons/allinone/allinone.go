@@ -4,14 +4,15 @@
 package allinone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
@@ -54,16 +55,19 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	}
 	var broken <-chan struct{}
 	var disks servers.Disks
-	var zone atomic.Pointer[daemons.Zone] // once the scheduler has started
+	fleet := &fleet{cfg: &cfg, log: log}
 	if cfg.Serves() {
 		sc := servers.Config{
 			Dir: filepath.Join(cfg.Dir, "servers"), Listen: cfg.Listen, Name: cfg.Name, Peers: cfg.Servers,
 			Ports: cfg.Ports.Ports, TLS: cfg.TLS(), Accounts: cfg.file(FileAccounts), Domain: cfg.Site,
 			OnDamage: cfg.OnDamage, Waiting: func(reason string) { state.waiting.Store(&reason) },
 		}
+		if user := cfg.daemonUser(); user != nil {
+			sc.Account = cmp.Or(user.IssuerAccount, user.Issuer)
+		}
 		if cfg.Site != "" {
 			sc.Hub = servers.Hub{Addresses: cfg.Hub, Credentials: cfg.file(FileHub), Forwarding: func() bool {
-				z := zone.Load()
+				z := fleet.zone.Load()
 				return z != nil && z.Daemon.Forwarding(ctx)
 			}}
 		} else if cfg.Ports.Leaf != 0 {
@@ -74,6 +78,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 			return daemons.UnlessStopped(ctx, err)
 		}
 		defer s.Stop()
+		fleet.servers = s
 		if broken = s.Broken(); len(cfg.Servers) == 1 {
 			disks = s.Disks
 		}
@@ -89,9 +94,12 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		}
 		defer stop()
 	}
-	cfg.Coordinator.Store.Disks, cfg.Scheduler.Store.Disks, cfg.Node.Store.Disks = disks, disks, disks
+	for _, store := range []*daemons.StoreConfig{&cfg.Coordinator.Store, &cfg.Scheduler.Store, &cfg.Node.Store} {
+		store.Disks, store.Credentials = disks, fleet.credentials
+	}
 	cfg.Scheduler.Store.Inspect = servers.Config{Peers: cfg.Servers, Ports: cfg.Ports.Ports, TLS: cfg.TLS()}.Inspect
-	parts := cfg.parts(log, &zone)
+	defer tasks.Background(context.WithoutCancel(ctx), fleet.run)() // the parts need the link while they drain
+	parts := cfg.parts(log, fleet)
 	state.parts.Store(&parts)
 	drain := max(cfg.Scheduler.Zone.DrainTimeout, cfg.Node.Node.DrainTimeout)
 	return runParts(ctx, broken, parts, cfg.Scheduler.HTTP.Linger+drain+stopMargin, log)
@@ -103,7 +111,7 @@ const stopMargin = 15 * time.Second
 
 // parts returns the daemons in the order of their start. They stop in the opposite order: the scheduler before the
 // node, which still has to run its queued calls.
-func (c *Config) parts(log *slog.Logger, zone *atomic.Pointer[daemons.Zone]) []*part {
+func (c *Config) parts(log *slog.Logger, fleet *fleet) []*part {
 	var out []*part
 	if c.Coordinates() {
 		out = append(out, &part{name: "coordinator", start: func(ctx context.Context) (*instance, error) {
@@ -111,6 +119,7 @@ func (c *Config) parts(log *slog.Logger, zone *atomic.Pointer[daemons.Zone]) []*
 			if err != nil {
 				return nil, err
 			}
+			fleet.coordinator.Store(g)
 			return &instance{run: g.Run, ready: g.Daemon.Ready, metrics: g.Metrics()}, nil
 		}})
 	} else if c.Serves() && c.Runs(RoleScheduler) {
@@ -133,7 +142,7 @@ func (c *Config) parts(log *slog.Logger, zone *atomic.Pointer[daemons.Zone]) []*
 			if err != nil {
 				return nil, err
 			}
-			zone.Store(z)
+			fleet.zone.Store(z)
 			log.Info("gateway is listening", "zone", c.Zone, "url", "https://"+at(c.Address, c.Ports.Gateway))
 			return &instance{run: z.Run, ready: z.Ready, metrics: z.Metrics(), released: z.Released()}, nil
 		}})

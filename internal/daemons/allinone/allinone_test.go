@@ -119,7 +119,13 @@ func create(t *testing.T, dir string, machines []setup.Named) {
 // connect returns a client of some gateways of the cluster whose files are in dir.
 func connect(t *testing.T, dir string, gateways ...string) *client.Client {
 	t.Helper()
-	env, err := os.ReadFile(filepath.Join(dir, setup.Client))
+	return connectWith(t, dir, setup.Client, "", gateways...)
+}
+
+// connectWith is connect with the token of a file, acting as a tenant unless that is empty.
+func connectWith(t *testing.T, dir, file, as string, gateways ...string) *client.Client {
+	t.Helper()
+	env, err := os.ReadFile(filepath.Join(dir, file))
 	must(t, err)
 	_, token, _ := strings.Cut(string(env), "RUBATO_TOKEN=")
 	token, _, _ = strings.Cut(token, "\n")
@@ -127,7 +133,7 @@ func connect(t *testing.T, dir string, gateways ...string) *client.Client {
 	must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
-	c, err := client.New(gateways, client.WithToken(token), client.WithRootCAs(roots))
+	c, err := client.New(gateways, client.WithToken(token), client.WithRootCAs(roots), client.ActingAs(as))
 	must(t, err)
 	return c
 }

@@ -41,6 +41,8 @@ type Config struct {
 	Hub  []string `koanf:"hub" doc:"on a site's servers: the hub's servers, as HOST:PORT with their ports.sites"`
 	// SiteRole is written by `rubato init --region`.
 	SiteRole api.SiteRole `koanf:"site_role" doc:"region at a trusted site, control at a hub without nodes"`
+	// Joined is written by `rubato init add --tenants`.
+	Joined bool `koanf:"joined" doc:"the site has its own keys, and reaches the hub through a relay"`
 	// Slots and MemoryMB are what the node offers to functions.
 	Slots    int `koanf:"slots" doc:"call slots of the node, 1-4096 (default: the number of cores)"`
 	MemoryMB int `koanf:"memory_mb" doc:"memory for sandboxes, in MB (default: 75 % of the machine's)"`
@@ -108,7 +110,13 @@ const (
 	FileScheduler   = "scheduler.creds"
 	FileNode        = "node.creds"
 	FileHub         = "hub.creds" // of a site's servers, at the hub
+	// The gateways of a joined site have a second certificate, for callers.
+	FileGatewayCert = "gateway.pem"
+	FileGatewayKey  = "gateway.key"
 )
+
+// CredentialFiles are the files with NATS users.
+var CredentialFiles = []string{FileCoordinator, FileScheduler, FileNode, FileHub}
 
 // DefaultConfig is for a standalone machine that listens only on loopback.
 func DefaultConfig() Config {
@@ -185,6 +193,9 @@ func (c *Config) Derive(file string) error {
 	s.Brokers, s.Servers = c.brokers(), slices.Concat(closed, c.Hub)
 	for _, name := range slices.Sorted(maps.Keys(c.Servers)) { // on a server, Run replaces the URLs of NATS
 		s.Servers = append(s.Servers, at(c.Servers[name], c.Ports.NATS))
+	}
+	if c.Joined {
+		s.Joined, s.HTTP.TLS = true, ops.TLSFiles{Cert: c.file(FileGatewayCert), Key: c.file(FileGatewayKey)}
 	}
 	if c.SiteRole == api.SiteControl { // the defaults are near a round trip between continents
 		g.Raft.Heartbeat, g.Raft.Election = time.Second, time.Second
@@ -313,6 +324,8 @@ func (c *Config) Validate() error {
 // checkSite checks the settings of sites and their hub.
 func (c *Config) checkSite(v *api.Validator) {
 	v.Add(c.SiteRole.Check(c.Site))
+	v.Require(!c.Joined || c.Site != "" && c.SiteRole == "" && len(c.Servers) == 1,
+		"joined: want an edge site with one server")
 	if c.Site == "" {
 		v.Require(len(c.Hub) == 0, "hub: only a machine with the setting site connects to a hub")
 		return

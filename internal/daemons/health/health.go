@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -27,6 +28,8 @@ type Checker struct {
 	Static []wire.Remark
 	// Ephemeral is as in wire.HealthCheck. Set it before Run.
 	Ephemeral bool
+	// Credentials, if set before Run, returns those of wire.HealthCheck.
+	Credentials func() *api.Credentials
 
 	version string
 	dir     string   // on the disk with the daemon's state
@@ -63,6 +66,9 @@ func (c *Checker) Result() *wire.HealthCheck {
 	result := &wire.HealthCheck{Version: c.version, UnixMs: time.Now().UnixMilli(), Ephemeral: c.Ephemeral}
 	if found := c.found.Load(); found != nil {
 		result.Remarks = slices.Clone(*found) // the receiver may be in this process
+	}
+	if c.Credentials != nil {
+		result.Credentials = c.Credentials()
 	}
 	result.Limit()
 	return result

@@ -22,6 +22,8 @@ type Report struct {
 	Zone      string `json:"zone"`
 	Scheduler string `json:"scheduler"`
 	Leader    string `json:"leader"` // of the zone; empty if there is none
+	// Joined means that Site is a joined site. It has its own tokens and keys, and does not see the coordinators.
+	Joined bool `json:"joined,omitempty"`
 	// SiteRole is that of Site.
 	SiteRole api.SiteRole `json:"site_role,omitempty"`
 	// UnixMs is the scheduler's clock. All AheadMs in the report are relative to it.

@@ -48,7 +48,13 @@ func (s *Servers) startNATS(cfg Config) error {
 		return fmt.Errorf("servers nats: %w", err)
 	}
 	opts.Port = cmp.Or(s.NATS.port, opts.Port)
+	s.accounts.mu.Lock() // until this server is the current one, so that it misses no revocation
+	defer s.accounts.mu.Unlock()
+	s.accounts.managed = s.accounts.trust(opts)
 	ns, err := server.NewServer(opts)
+	if err == nil && s.accounts.managed {
+		err = s.accounts.applyLocked(ns)
+	}
 	if err != nil {
 		return fmt.Errorf("servers nats: %w", err)
 	}

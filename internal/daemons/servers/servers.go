@@ -38,6 +38,8 @@ type Config struct {
 	TLS ops.TLSFiles
 	// Accounts is a configuration file of NATS with the accounts. Without it, access is unrestricted.
 	Accounts string
+	// Account is the public key of the daemons' account among them. Without it, nobody can be revoked.
+	Account string
 	// Domain is the JetStream domain of these servers: a name that neither the hub nor another site has. Streams of
 	// other domains are reached by it. Without links to others, none is needed. It can be added later.
 	Domain string
@@ -73,13 +75,14 @@ type Servers struct {
 	NATSURL string
 	EtcdURL string
 
-	cfg     Config
-	etcd    *embed.Etcd
-	failure *failure
-	machine string // its name in errors
-	disk    disk
-	watcher *tasks.Group
-	problem atomic.Pointer[wire.Remark] // damage that is not dealt with; usually nil
+	cfg      Config
+	accounts *accounts
+	etcd     *embed.Etcd
+	failure  *failure
+	machine  string // its name in errors
+	disk     disk
+	watcher  *tasks.Group
+	problem  atomic.Pointer[wire.Remark] // damage that is not dealt with; usually nil
 }
 
 // startTimeout limits the start of each server, without the wait for other machines.
@@ -94,15 +97,19 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if len(cfg.Hub.Addresses) > 1 {
 		cfg.Hub.Addresses = nearest.Addresses(nearest.Measure(ctx, cfg.Hub.Addresses...))
 	}
+	accounts, err := newAccounts(&cfg)
+	if err != nil {
+		return nil, fmt.Errorf("servers: %w", err)
+	}
 	s := &Servers{
 		NATS: &NATS{}, cfg: cfg, failure: newFailure(cfg.Dir, log), machine: cfg.Name,
-		disk: disk{dir: cfg.natsDir(), log: log}, watcher: tasks.NewGroup(),
+		disk: disk{dir: cfg.natsDir(), log: log}, watcher: tasks.NewGroup(), accounts: accounts,
 	}
 	if host, err := os.Hostname(); err == nil && len(cfg.Peers) == 0 {
 		s.machine = host
 	}
 	s.disk.manageReserve()
-	err := s.repairStore(ctx, cfg, log)
+	err = s.repairStore(ctx, cfg, log)
 	if err != nil {
 		err = fmt.Errorf("servers check NATS data: %w", err)
 	} else {

@@ -255,7 +255,7 @@ func (a *adminRoutes) use(r *http.Request, c gateway.Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := askAbout(r.Context(), a.zones.all(r.Context()), f.ID(), a.zones.admin.Use)
+	found := askAbout(r.Context(), a.zones.of(r.Context(), f.Tenant), f.ID(), a.zones.admin.Use)
 	sum := api.FunctionUse{Silent: found.Missing}
 	for i := range found.Values {
 		sum.Add(&found.Values[i])
@@ -275,7 +275,7 @@ func (a *adminRoutes) routes(r *http.Request, c gateway.Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := askAbout(r.Context(), a.zones.all(r.Context()), f.ID(), a.zones.admin.Routes)
+	found := askAbout(r.Context(), a.zones.of(r.Context(), f.Tenant), f.ID(), a.zones.admin.Routes)
 	out := mergeRoutes(slices.Concat(found.Values...))
 	out.Silent = found.Missing
 	if a.finder.SketchSecret() == "" && !f.NoSketch {

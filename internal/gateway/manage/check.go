@@ -80,7 +80,7 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 		err, zones = c.stageIn(limited, zones), nil
 	}
 	if err == nil && !c.started() {
-		err = c.stageIn(limited, append(zones, c.otherZones(limited)...))
+		err = c.stageIn(limited, append(zones, c.zones.admin.Hosting(c.otherZones(limited), c.f.Tenant)...))
 	}
 	switch {
 	case err != nil:

@@ -18,7 +18,7 @@ func (z zones) platforms(r *http.Request, c gateway.Caller) (any, error) {
 	if err := need.Validate(); err != nil {
 		return nil, err
 	}
-	nodes, silent := z.largestNodes(r.Context(), q["zone"])
+	nodes, silent := z.largestNodes(r.Context(), c.Tenant, q["zone"])
 	distinct := map[string]api.Platform{}
 	for _, n := range nodes {
 		if n.Labels.Meet(&need) && n.Restrictions.Admits(c.Tenant) {

@@ -30,7 +30,7 @@ func (z zones) raised(ctx context.Context, f *api.Function) (warnings []string) 
 	if f.Isolation != api.IsolationProcess {
 		return nil
 	}
-	nodes, _ := z.largestNodes(ctx, f.Sites) // without replies there is only no warning
+	nodes, _ := z.largestNodes(ctx, f.Tenant, f.Sites) // without replies there is only no warning
 	required := f.Requires()
 	for _, n := range nodes {
 		if floor := n.Restrictions.Floor(); floor != api.IsolationProcess && n.Suits(f, &required) {

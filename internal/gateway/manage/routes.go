@@ -108,6 +108,11 @@ func (m *API) operatorRoutes() {
 	m.operator("GET /v1/issuers", m.ok(issuers.list))
 	m.operator("PUT /v1/issuers/{name}", m.ok(issuers.put))
 	m.operator("DELETE /v1/issuers/{name}", m.ok(issuers.remove))
+	fleet := &fleetRoutes{g.Finder, g.Deps.Access, g.Deps.Admin, m.accounts}
+	m.operator("GET /v1/machines", m.ok(fleet.machines))
+	m.operator("POST /v1/revocations", m.ok(fleet.revoke))
+	m.operator("GET /v1/sites", m.ok(fleet.sites))
+	m.operator("PUT /v1/sites/{name}", m.ok(fleet.putSite))
 
 	m.operator("GET /v1/nodes", m.ok(ofZone(m.admin, g.Deps.Admin.Nodes)))
 	m.operator("GET /v1/nodes/{node}", m.ok(m.admin.node))

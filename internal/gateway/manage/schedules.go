@@ -192,5 +192,5 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 	if zone == old {
 		return zone, nil
 	}
-	return zone, s.zones.checkExists(ctx, zone)
+	return zone, s.zones.checkExists(ctx, f.Tenant, zone)
 }

@@ -118,7 +118,7 @@ const secretTimeout = 3 * time.Second
 // awaitZones waits until the leaders of all zones have a secret, and returns a warning for each that cannot use it.
 func (s *secrets) awaitZones(ctx context.Context, r *api.Resource) (warnings []string) {
 	const stale = "functions there get the previous value until it arrives"
-	all := s.zones.all(ctx)
+	all := s.zones.of(ctx, r.Tenant)
 	found := fanout.Ask(ctx, all, secretTimeout, func(ctx context.Context, zone string) (string, error) {
 		v, err := s.zones.admin.AwaitSecret(ctx, zone, r)
 		return v.Problem, err

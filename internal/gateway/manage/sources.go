@@ -122,7 +122,7 @@ func (s *sources) complete(ctx context.Context, r *api.Resource) (old *api.Event
 	if err := s.checkAllowed(r, allowed); err != nil || next.Zone == api.AllZones {
 		return nil, err
 	}
-	return nil, s.zones.checkExists(ctx, next.Zone)
+	return nil, s.zones.checkExists(ctx, r.Tenant, next.Zone)
 }
 
 // changed returns the response to a change of the source in the path, when its zones have the change.
@@ -181,7 +181,7 @@ func (s *sources) skip(r *http.Request, c gateway.Caller) (any, error) {
 		return nil, fmt.Errorf("%w: zone %.80q: source %s is consumed in zone %s",
 			api.ErrInvalid, zone, found.Name, found.Source.Zone)
 	}
-	asked := s.zones.expand(r.Context(), cmp.Or(zone, found.Source.Zone), nil)
+	asked := s.zones.expand(r.Context(), found.Tenant, cmp.Or(zone, found.Source.Zone), nil)
 	replies := fanout.Ask(r.Context(), asked, admin.Timeout, func(ctx context.Context, zone string) (int, error) {
 		return s.zones.admin.SkipSource(ctx, zone, found)
 	}).Replies

@@ -28,7 +28,7 @@ func (s *sources) views(ctx context.Context, tenant string, all []api.Resource) 
 		names = append(names, all[i].Source.Zone)
 	}
 	if slices.Contains(names, api.AllZones) {
-		known := s.zones.all(ctx).Among(s.limits.Of(tenant).Zones)
+		known := s.zones.of(ctx, tenant).Among(s.limits.Of(tenant).Zones)
 		replies.listErr = known.Err
 		names = append(slices.DeleteFunc(names, func(zone string) bool { return zone == api.AllZones }), known.Names...)
 	}

@@ -73,7 +73,7 @@ func (b *brokerSurvey) zones() (names []string) {
 
 // findBroker looks for a source's broker in a zone, or with api.AllZones in all that are allowed.
 func (s *sources) findBroker(ctx context.Context, r *api.Resource, zone string, allowed []string) (b brokerSurvey) {
-	b.asked = s.zones.expand(ctx, zone, allowed)
+	b.asked = s.zones.expand(ctx, r.Tenant, zone, allowed)
 	for _, reply := range s.brokersOf(ctx, r.Tenant, b.asked) {
 		if reply.Err != nil {
 			b.failures = append(b.failures, zoneError{reply.Zone, reply.Err})
@@ -180,7 +180,7 @@ func (s *sources) check(ctx context.Context, r api.Resource, old *api.EventSourc
 
 // brokers serves GET /v1/brokers. It omits the zones that do not reply, and fails if none does.
 func (s *sources) brokers(r *http.Request, c gateway.Caller) (any, error) {
-	asked := s.zones.all(r.Context()).Among(s.limits.Of(c.Tenant).Zones)
+	asked := s.zones.of(r.Context(), c.Tenant).Among(s.limits.Of(c.Tenant).Zones)
 	all, replied, err := []api.Broker{}, false, asked.Err
 	for _, reply := range s.brokersOf(r.Context(), c.Tenant, asked) {
 		replied, err = replied || reply.Err == nil, cmp.Or(err, reply.Err)

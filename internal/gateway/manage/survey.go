@@ -21,7 +21,7 @@ type zoneSurvey struct {
 func (z zones) survey(ctx context.Context, function string, only []string) zoneSurvey {
 	asked := fanout.Only(slices.Compact(slices.Sorted(slices.Values(only)))...)
 	if len(only) == 0 {
-		asked = z.all(ctx)
+		asked = z.of(ctx, function)
 	}
 	found := askAbout(ctx, asked, function, z.admin.Limits)
 	return zoneSurvey{Zones: asked.Names, Silent: found.Missing, Usage: slices.Concat(found.Values...)}

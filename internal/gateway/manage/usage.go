@@ -42,7 +42,9 @@ func (m *API) usageRoute() gateway.Operation {
 		if err != nil {
 			return nil, err
 		}
-		return s.Page(q)
+		page, err := s.Page(q)
+		noteRevoked(m.Gateway.Deps.Access, &page)
+		return page, err
 	}
 }
 

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,15 +29,15 @@ func zoneAllowed(allowed []string, zone string) bool {
 }
 
 // expand returns the zone, or for api.AllZones all allowed ones.
-func (z zones) expand(ctx context.Context, zone string, allowed []string) fanout.Zones {
+func (z zones) expand(ctx context.Context, tenant, zone string, allowed []string) fanout.Zones {
 	if zone != api.AllZones {
 		return fanout.Only(zone)
 	}
-	return z.all(ctx).Among(allowed)
+	return z.of(ctx, tenant).Among(allowed)
 }
 
-// checkExists rejects a zone that the coordinators do not list.
-func (z zones) checkExists(ctx context.Context, zone string) error {
+// checkExists rejects a zone that the coordinators do not list, or that cannot have the tenant.
+func (z zones) checkExists(ctx context.Context, tenant, zone string) error {
 	if zone == z.own {
 		return nil
 	}
@@ -44,7 +45,7 @@ func (z zones) checkExists(ctx context.Context, zone string) error {
 	if known.Err == nil && !slices.Contains(known.Names, zone) {
 		return fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone, nameSome(known.Names))
 	}
-	return known.Err
+	return cmp.Or(known.Err, z.checkHosts(tenant, zone))
 }
 
 // nameSome lists the first names, and counts the others.

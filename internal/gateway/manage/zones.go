@@ -40,6 +40,24 @@ func (z zones) all(ctx context.Context) fanout.Zones {
 	return fanout.All(ctx, z.own, placeTimeout, z.admin.OtherZones)
 }
 
+// of is all, without the joined sites that lack a tenant, or that of a function "tenant/name".
+func (z zones) of(ctx context.Context, tenant string) fanout.Zones {
+	all := z.all(ctx)
+	all.Names = z.admin.Hosting(all.Names, tenant)
+	return all
+}
+
+// checkHosts rejects zones of the joined sites that lack a tenant.
+func (z zones) checkHosts(tenant string, names ...string) error {
+	hosting := z.admin.Hosting(names, tenant)
+	for _, zone := range names {
+		if !slices.Contains(hosting, zone) {
+			return fmt.Errorf("%w: tenant %s is not assigned to the site of zone %s", api.ErrDenied, tenant, zone)
+		}
+	}
+	return nil
+}
+
 // askAbout asks zones about a tenant, or about the function "tenant/name".
 func askAbout[T any](ctx context.Context, in fanout.Zones, name string,
 	query func(ctx context.Context, zone, name string) (T, error)) *fanout.Result[T] {
@@ -49,8 +67,10 @@ func askAbout[T any](ctx context.Context, in fanout.Zones, name string,
 }
 
 // largestNodes asks the allowed zones, or without any all, for their largest node of each kind.
-func (z zones) largestNodes(ctx context.Context, allowed []string) (nodes []zoneview.Node, missing []string) {
-	found := fanout.Ask(ctx, z.all(ctx).Among(allowed), queryAllTimeout, z.admin.LargestNodes)
+func (z zones) largestNodes(
+	ctx context.Context, tenant string, allowed []string,
+) (nodes []zoneview.Node, missing []string) {
+	found := fanout.Ask(ctx, z.of(ctx, tenant).Among(allowed), queryAllTimeout, z.admin.LargestNodes)
 	return slices.Concat(found.Values...), found.Missing
 }
 
@@ -61,6 +81,9 @@ const placeTimeout = 2 * time.Second
 // may come back. If a zone does not reply, or if there are no nodes yet, nothing is rejected: calls report what is
 // missing.
 func (z zones) placeable(ctx context.Context, f *api.Function) error {
+	if len(z.admin.Hosting(f.Sites, f.Tenant)) == 0 && len(f.Sites) > 0 {
+		return z.checkHosts(f.Tenant, f.Sites...)
+	}
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	nodes, largest, required := 0, 0, f.Requires()
@@ -87,7 +110,7 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 		return nil
 	}
 	others, err := z.admin.OtherZones(ctx)
-	if err != nil || slices.ContainsFunc(others, fits) {
+	if err != nil || slices.ContainsFunc(z.admin.Hosting(others, f.Tenant), fits) {
 		return nil
 	}
 	needs, where := required.String(), "any zone"

@@ -120,7 +120,8 @@ func (f *files) receive(ctx context.Context, x *fetch, w io.Writer) (err error) 
 	}
 	defer r.Close()
 	if !strings.HasPrefix(info.Digest, x.digest) {
-		return fmt.Errorf("%w: %s was replaced: its digest is %s, not %s", api.ErrNotFound, x.key, info.Digest, x.digest)
+		return fmt.Errorf("%w: %s was replaced: its digest is %s, not %s", api.ErrNotFound, x.key, info.Digest,
+			x.digest)
 	}
 	if x.source != nil {
 		return f.receiveFromPeer(ctx, x, info, w)

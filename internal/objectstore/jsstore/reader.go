@@ -136,3 +136,28 @@ func (r *reader) fill() error {
 	r.sum.Write(m.Data)
 	return nil
 }
+
+// Chunks reads up to n chunks and maxBytes of an object, but at least one chunk. It begins at a cursor that it has
+// returned, or at 0. It keeps no state, so the caller must verify the digest.
+func (s *Store) Chunks(
+	ctx context.Context, key string, cursor uint64, n, maxBytes int,
+) (_ objectstore.Info, data []byte, next uint64, _ error) {
+	body, info, err := s.Get(ctx, key)
+	if err != nil {
+		return info, nil, 0, err
+	}
+	defer body.Close()
+	r := body.(*reader)
+	r.seq = max(cursor, 1)
+	if info.Bytes > 0 {
+		err = r.fetchUpTo(max(min(n, r.chunks, maxBytes/s.cfg.ChunkBytes), 1))
+	}
+	for i, chunk := range r.ahead {
+		if i > 0 && len(data)+len(chunk.Data) > maxBytes {
+			break
+		}
+		data = append(data, chunk.Data...)
+		next = chunk.Sequence + 1
+	}
+	return info, data, next, err
+}

@@ -29,6 +29,8 @@ const (
 	live   = "live"
 	// maxLedgerBytes limits a ledger's JSON. A row takes about 100 bytes. A larger ledger is unreadable.
 	maxLedgerBytes = 1 << 30
+	// maxCopyBytes is the same for a joined site.
+	maxCopyBytes = 16 << 20
 	// maxObjects limits a listing: those of a month, or at an edge site all.
 	maxObjects = 1 << 20
 	// readAttempts limits the attempts to read a ledger that is being replaced.
@@ -75,11 +77,22 @@ func Encode(l *meter.Ledger) ([]byte, error) {
 }
 
 // decode reads what Encode writes.
-func decode(content []byte) (*meter.Ledger, error) {
+func decode(content []byte) (*meter.Ledger, error) { return decodeUpTo(content, maxLedgerBytes) }
+
+// DecodeCopy reads a ledger that a joined site wants to store at the hub under a key.
+func DecodeCopy(key string, content []byte) (*meter.Ledger, error) {
+	l, err := decodeUpTo(content, maxCopyBytes)
+	if _, _, valid := parseKey(key); err == nil && (!valid || key != keyOf(l, l.ID)) {
+		return nil, fmt.Errorf("%w: it belongs to another key", errUnreadable)
+	}
+	return l, err
+}
+
+func decodeUpTo(content []byte, limit int64) (*meter.Ledger, error) {
 	l := &meter.Ledger{}
 	r, err := gzip.NewReader(bytes.NewReader(content))
 	if err == nil {
-		err = json.NewDecoder(io.LimitReader(r, maxLedgerBytes)).Decode(l)
+		err = json.NewDecoder(io.LimitReader(r, limit)).Decode(l)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreadable, err)

@@ -103,6 +103,7 @@ type Cache struct {
 	// since is 0 at startup, so that the first pull fetches everything: the catalog may have been restored from a
 	// backup.
 	since uint64
+	view  uint64 // see wire.CatalogPull; 0 except at a joined site
 	// unsaved are the changes of access in the pages of an incomplete pull.
 	unsaved   []api.Resource
 	accessSum catalog.AccessSum // of the Index
@@ -308,7 +309,7 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	requestCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var ch wire.CatalogChanges
-	request := &wire.CatalogPull{Since: c.since, Zone: c.cfg.Zone, Reads: catalog.LogVersion}
+	request := &wire.CatalogPull{Since: c.since, Zone: c.cfg.Zone, Reads: catalog.LogVersion, View: c.view}
 	err = c.deps.Conn.Request(requestCtx, wire.SubjectCatalog, request, &ch)
 	throughPeer := err != nil && c.cfg.Site != "" && c.isLoaded()
 	if throughPeer {
@@ -326,6 +327,12 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 		return false, ch.Code.Err("catalog")
 	}
 	c.detectRestore(ch.Latest)
+	if ch.Reset && c.behind.Load() > 0 { // see detectRestore
+		return false, nil
+	}
+	if ch.Reset {
+		c.startOver(ch.View)
+	}
 	if ch.Rev <= c.since {
 		c.checkAccessSum(&ch)
 		return false, nil
@@ -358,6 +365,20 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	return ch.More, nil
 }
 
+// startOver prepares for a full pull of a joined site's new view. confirm then deletes all that it lacks.
+func (c *Cache) startOver(view uint64) {
+	c.since, c.view, c.received = 0, view, true
+	for _, f := range c.Functions("") {
+		c.unconfirmed[f.ID()] = true
+	}
+	for _, p := range c.Pending() {
+		c.unconfirmed[p.Function] = true
+	}
+	for _, r := range c.Resources("", "") {
+		c.unconfirmedResources[r.Key()] = r
+	}
+}
+
 // useFallback starts from the copy of a file or another scheduler.
 func (c *Cache) useFallback(s snapshot) {
 	c.since, c.received = 0, false // the next pull fetches everything, even if one was interrupted
@@ -387,7 +408,8 @@ func (c *Cache) confirm(ch *wire.CatalogChanges) {
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.unconfirmedResources)) {
-		if r := c.unconfirmedResources[key]; r.Kind.IsAccess() {
+		// A joined site loses accounts and issuers with its tenants.
+		if r := c.unconfirmedResources[key]; r.Kind.IsAccess() && (c.view == 0 || r.Token != nil) {
 			ch.Resources = append(ch.Resources, c.unknownAccess(r, !c.received))
 		} else if c.received {
 			ch.Resources = append(ch.Resources, api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name})

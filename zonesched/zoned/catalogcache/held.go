@@ -19,6 +19,8 @@ import (
 // outranks reports whether r denies access that an older copy grants. other may have no value.
 func outranks(r, other *api.Resource) bool {
 	switch {
+	case r.Revocation != nil:
+		return other.Revocation == nil
 	case r.Token != nil:
 		return r.Token.RevokedMs != 0 && (other.Token == nil || other.Token.RevokedMs == 0)
 	case r.Account != nil:

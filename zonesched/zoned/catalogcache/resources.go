@@ -10,7 +10,8 @@ import (
 
 // resourceKinds have a map each, so that listing schedules does not read all tokens. Other kinds share one.
 var resourceKinds = [...]api.ResourceKind{
-	api.KindSchedule, api.KindSecret, api.KindAccount, api.KindToken, api.KindIssuer, api.KindSource,
+	api.KindSchedule, api.KindSecret, api.KindAccount, api.KindToken, api.KindIssuer, api.KindSource, api.KindSite,
+	api.KindRevocation,
 }
 
 func (x *Index) ofKind(kind api.ResourceKind) *sync.Map {

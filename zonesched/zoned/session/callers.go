@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
@@ -122,7 +123,9 @@ func (c *Callers) onCancel(m *wire.Cancel) {
 // onForwardCancel handles a call that another zone has given up. If it has joined a call here, that one continues.
 func (c *Callers) onForwardCancel(m *wire.Cancel) {
 	c.env.Loop.Do(func() {
-		c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: m.ID, Reason: byCaller})
+		if m.From == "" || c.Core.CameFrom(m.ID, strings.Fields(m.From)) {
+			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: m.ID, Reason: byCaller})
+		}
 	})
 }
 

@@ -36,7 +36,8 @@ func (m *Manager) Pull(ctx context.Context, a *wire.Response, p *wire.Pull) (chu
 		subject = wire.SubjectForwardPull(t.Zone)
 	}
 	began := time.Now()
-	if p.Node = t.Node; a.Exchange && !p.Stop {
+	p.Node, p.Proof = t.Node, a.StreamProof
+	if a.Exchange && !p.Stop {
 		chunk, err = m.pullReliably(ctx, subject, p)
 	} else {
 		chunk, err = m.request(ctx, subject, p, p.Wait()+pullTimeout)
@@ -109,7 +110,7 @@ func (m *Manager) pullReliably(ctx context.Context, subject string, p *wire.Pull
 			if time.Now().After(giveUp) {
 				return nil, why
 			}
-			send(&wire.Pull{Node: p.Node, ID: p.ID, N: p.N, Push: p.Push, Probe: true}, pullTimeout)
+			send(&wire.Pull{Node: p.Node, ID: p.ID, N: p.N, Push: p.Push, Probe: true, Proof: p.Proof}, pullTimeout)
 			timer.Reset(probeInterval)
 		case r := <-results:
 			switch {

@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// Machines lists the coordinators and schedulers that report, and with nodes also the live nodes.
+func (c *Client) Machines(ctx context.Context, nodes bool) ([]api.Machine, error) {
+	return get[[]api.Machine](ctx, c, "/v1/machines?nodes="+strconv.FormatBool(nodes))
+}
+
+// Revoke locks NATS users out for good. It returns the revision to compare with api.Credentials.Enforced.
+func (c *Client) Revoke(ctx context.Context, r api.Revocation) (revision uint64, err error) {
+	var out struct{ Revision uint64 }
+	err = c.sendJSON(ctx, request{method: http.MethodPost, path: "/v1/revocations", idempotent: true}, r, &out)
+	return out.Revision, err
+}
+
+// Sites returns the joined sites by name, also the revoked ones.
+func (c *Client) Sites(ctx context.Context) (map[string]api.Site, error) {
+	return get[map[string]api.Site](ctx, c, "/v1/sites")
+}
+
+// SetSite adds a joined site, or replaces its zones and tenants. The site erases the data of tenants that it loses.
+func (c *Client) SetSite(ctx context.Context, name string, s api.Site) (out api.Site, err error) {
+	path := "/v1/sites/" + url.PathEscape(name)
+	err = c.sendJSON(ctx, request{method: http.MethodPut, path: path, idempotent: true}, s, &out)
+	return out, err
+}

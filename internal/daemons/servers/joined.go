@@ -1,0 +1,77 @@
+package servers
+
+import (
+	"cmp"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+)
+
+// Admit lets a joined site link to this server with the users of its account, unless that is revoked. Each link has
+// its own account, since NATS lets a leaf node publish some subjects whatever its permissions are.
+func (s *Servers) Admit(account string) error {
+	a := s.accounts
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.links[account]:
+		return nil
+	case !a.managed:
+		return errOtherAccounts
+	}
+	err := a.applyLinkLocked(s.NATS.current.Load(), account)
+	if err == nil {
+		a.links[account] = true
+	}
+	return err
+}
+
+// Link is a connection between a joined site and the hub.
+type Link struct {
+	// Server is the name of the one at the other end.
+	Server string
+	// Received and Sent count the bytes of messages.
+	Received, Sent int64
+	id             uint64
+}
+
+// Links returns the newest link of each account that is admitted.
+func (s *Servers) Links() map[string]Link {
+	all, err := s.NATS.current.Load().Leafz(nil)
+	if err != nil {
+		return nil
+	}
+	s.accounts.mu.Lock()
+	defer s.accounts.mu.Unlock()
+	links := map[string]Link{}
+	for _, l := range all.Leafs {
+		if s.accounts.links[l.Account] && s.accounts.revoked[l.Account] == 0 && l.ID > links[l.Account].id {
+			links[l.Account] = Link{l.Name, l.InBytes, l.OutBytes, l.ID}
+		}
+	}
+	return links
+}
+
+// Subscribed reports whether a message in an account would reach somebody.
+func (s *Servers) Subscribed(account, subject string) bool {
+	found, err := s.NATS.current.Load().LookupAccount(account)
+	return err == nil && found.SubscriptionInterest(subject)
+}
+
+// Connect returns an unrestricted connection to an account, or with "" to that of the daemons. Only this server accepts
+// its user. It buffers nothing while NATS restarts, and does not receive its own messages.
+func (s *Servers) Connect(account string, onError nats.ErrHandler) (*nats.Conn, error) {
+	key, err := nkeys.CreateUser()
+	if err != nil {
+		return nil, err
+	}
+	issue := func() (string, error) { // for each attempt, since a revocation by time hits this user, too
+		user := jwt.NewUserClaims(PublicKey(key))
+		user.Name, user.IssuerAccount = "relay", cmp.Or(account, s.accounts.main)
+		return user.Encode(s.accounts.signer)
+	}
+	return nats.Connect("", nats.InProcessServer(s.NATS), nats.UserJWT(issue, key.Sign), nats.Name("relay"),
+		nats.NoEcho(), nats.MaxReconnects(-1), nats.ReconnectWait(linkRetry), nats.ReconnectBufSize(-1),
+		nats.IgnoreAuthErrorAbort(), nats.ErrorHandler(onError))
+}

@@ -1,0 +1,103 @@
+package confine
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/objectstore"
+)
+
+// callID matches the IDs of calls. They become parts of subjects and keys.
+var callID = regexp.MustCompile(`^[\w-]{1,64}$`)
+
+// maxGrantMs limits the validity of a site's grant, so that none outlasts a revocation for long.
+const maxGrantMs = 10_000
+
+// allowsCall checks what calls in both directions must have.
+func (s *Scope) allowsCall(m *Message, c *api.Invocation) bool {
+	m.Tenant, m.ID = c.Tenant, c.ID
+	return s.isZoneAt(m.FromSite, c.Forwarded) && s.Hosts(c.Tenant) && s.Hosts(cmp.Or(c.ModelOwner, c.Tenant)) &&
+		callID.MatchString(c.ID)
+}
+
+func callUp(s *Scope, m *Message, v *wire.Invoke) bool {
+	c := &v.Call
+	c.Exempt = false
+	if c.Keyed != nil { // otherwise it could name the result of another tenant
+		c.Keyed.Key, c.Keyed.Tenant = api.NewKeyed(c).Key, c.Tenant
+	}
+	for _, input := range c.Inputs {
+		tenant, name, _, err := input.Split()
+		place := input.Place()
+		if err != nil || tenant != c.Tenant || api.CheckInput(name) != nil ||
+			place != "" && place != s.Name && !s.trusts(place) {
+			return false
+		}
+	}
+	ownBody := c.PayPlace == s.Name && strings.HasPrefix(c.PayRef, objectstore.BodyKey(c.Tenant, ""))
+	return s.allowsCall(m, c) && (ownBody || c.PayRef == "" && c.PayPlace == "")
+}
+
+func callDown(s *Scope, m *Message, v *wire.Invoke) bool {
+	c := &v.Call
+	if c.Keyed != nil {
+		c.Keyed.Proof = s.Prove("kept", c.Forwarded, c.Keyed.Tenant, c.Keyed.Key)
+	}
+	return s.allowsCall(m, c)
+}
+
+func responseDown(s *Scope, m *Message, r *wire.Response) bool {
+	if r.Streams || r.Exchange {
+		r.StreamProof = s.Prove("stream", m.receiver(), r.ID)
+	}
+	return s.Hosts(m.Tenant)
+}
+
+func responseUp(s *Scope, m *Message, r *wire.Response) bool {
+	r.ID, r.Timing.Zone = m.ID, m.receiver()
+	return s.allowsResult(m.Tenant, r)
+}
+
+// allowsResult checks a site's response. Its receiver copies ResultRef from the site that it names, to the same key.
+func (s *Scope) allowsResult(tenant string, r *wire.Response) bool {
+	r.Timing.Site = s.Name
+	name, own := strings.CutPrefix(r.ResultRef, objectstore.BodyKey(tenant, ""))
+	return s.Hosts(tenant) && s.isZoneAt(true, r.Timing.Zone) &&
+		(r.ResultRef == "" || own && strings.Contains(name, "/result-"))
+}
+
+func keptUp(s *Scope, m *Message, k *wire.Kept) bool {
+	return k.Call != nil && k.Response != nil && s.allowsResult(k.Call.Tenant, k.Response) &&
+		s.Proves(k.Call.Proof, "kept", m.receiver(), k.Call.Tenant, k.Call.Key)
+}
+
+func keptDown(s *Scope, _ *Message, k *wire.Kept) bool {
+	return k.Call != nil && s.Hosts(k.Call.Tenant)
+}
+
+func pullUp(s *Scope, m *Message, p *wire.Pull) bool {
+	return s.Proves(p.Proof, "stream", m.receiver(), p.ID)
+}
+
+func cancelUp(s *Scope, _ *Message, c *wire.Cancel) bool {
+	c.From = strings.Join(s.Zones, " ")
+	return true
+}
+
+func grant(s *Scope, m *Message, g *wire.Grant) bool {
+	if !s.Hosts(s.ModelTenant) {
+		g.Models = nil
+	}
+	if m.FromSite {
+		g.Site, g.SiteRole, g.Joined, g.Tenants = s.Name, "", true, s.Tenants
+		g.TTLMs = min(g.TTLMs, maxGrantMs)
+	}
+	return s.isZoneAt(m.FromSite, g.From)
+}
+
+func ping(s *Scope, m *Message, p *wire.Ping) bool { return s.isZoneAt(m.FromSite, p.From) }
+
+func receipt(s *Scope, m *Message, r *wire.Receipt) bool { return s.isZoneAt(m.FromSite, r.From) }
