@@ -171,7 +171,7 @@ With --untrusted-tenants, all nodes of the cluster get the settings that "rubato
 Sites that you add later get no token file, and accept only the tokens of "rubato token create".`,
 		Example: "  rubato init add edge/d=10.0.0.4\n  rubato init add edge/w:node=10.0.0.5\n" +
 			"  rubato init add --pool edge\n" +
-			"  rubato init add --site shop till=10.1.0.1 --tenants acme --host shop.example.com\n" +
+			"  rubato init add --site shop till=10.1.0.1 --tenants acme\n" +
 			"  rubato init add --host rubato.example.com\n  rubato init add --domain fn.example.com",
 		RunE: func(cmd *cobra.Command, a []string) error { return o.add(cmd, a) },
 	}

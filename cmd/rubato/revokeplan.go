@@ -46,7 +46,7 @@ func describeLockout(ctx context.Context, w io.Writer, hub *globals, c *client.C
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockoutTimeout)
 	defer cancel()
-	if err := all.addTenants(ctx, *hub, c, l); err != nil {
+	if err := all.addTenants(ctx, hub, c, l); err != nil {
 		l.Limits = append(l.Limits, "These lists are incomplete: "+err.Error())
 	}
 	section := func(title string, lines []string) {
@@ -60,7 +60,7 @@ func describeLockout(ctx context.Context, w io.Writer, hub *globals, c *client.C
 }
 
 // addTenants adds the tenants of a joined site, or else all that have functions.
-func (all *consequences) addTenants(ctx context.Context, hub globals, c *client.Client, l *setup.Lockout) error {
+func (all *consequences) addTenants(ctx context.Context, hub *globals, c *client.Client, l *setup.Lockout) error {
 	var deployed admin.TenantsView
 	sites, err := c.Sites(ctx)
 	if err == nil {
@@ -81,6 +81,7 @@ func (all *consequences) addTenants(ctx context.Context, hub globals, c *client.
 			}
 		}
 	}
+	defer func() { hub.as = "" }()
 	for _, tenant := range tenants {
 		hub.as = tenant
 		tokens, tokensErr := c.Tokens(ctx, client.TokenFilter{Tenant: hub.as})
@@ -89,7 +90,7 @@ func (all *consequences) addTenants(ctx context.Context, hub globals, c *client.
 				all.rotate = append(all.rotate, fmt.Sprintf("token %s (%s/%s), if used there", t.ID, t.Tenant, t.Name))
 			}
 		}
-		err = cmp.Or(err, tokensErr, all.addTenant(ctx, &hub, l.Zones))
+		err = cmp.Or(err, tokensErr, all.addTenant(ctx, hub, l.Zones))
 	}
 	return err
 }

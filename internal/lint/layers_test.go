@@ -187,7 +187,7 @@ var technology = []struct {
 	{"github.com/nats-io/nats.go", []string{
 		"messaging/natsbus", "objectstore/jsstore", "zonesched/asyncq", "daemons", "daemons/servers", "cli/setup",
 		"cli/backup", "bench", "base/dedup", "testkit/natstest", "cmd/*", "test/*",
-		"broker/natsbroker", "broker/spool", "daemons/servers/fsck",
+		"broker/natsbroker", "broker/spool", "daemons/servers/fsck", "siterelay", "daemons/allinone",
 	}},
 	{"github.com/twmb/franz-go", []string{"broker/kafkabroker", "bench", "cmd/*", "test/*"}},
 	{"github.com/hashicorp/raft", []string{"coordinator/raftlog"}},

@@ -98,5 +98,5 @@ func (i *identities) user(name string, r *permissions) ([]byte, error) {
 	return jwt.FormatUserConfig(text, seed)
 }
 
-// maxLinkSubscriptions leaves a joined site room for those that NATS itself needs.
+// maxLinkSubscriptions limits those of a joined site, including those that NATS itself needs.
 const maxLinkSubscriptions = 64

@@ -29,6 +29,7 @@ func TestMeterCountsAllLinksOfASite(t *testing.T) {
 	ports, clients := Ports{NATS: freePort(t), NATSPeers: freePort(t)}, map[string]*nats.Conn{}
 	for name, at := range peers {
 		s := &Servers{NATS: &NATS{}, watcher: tasks.NewGroup(), failure: newFailure(t.TempDir(), silent)}
+		s.accounts = &accounts{}
 		must(t, s.startNATS(Config{
 			Dir: t.TempDir(), Listen: at, Name: name, Peers: peers, Ports: ports, Domain: "shop", Hub: Hub{Addresses: addr},
 		}))
