@@ -27,6 +27,13 @@ type Restrictions struct {
 	Tenants []string `msgpack:"t,omitempty" json:"tenants,omitempty"`
 	// ClosedRanges are IPv4 ranges in CIDR notation that functions with a private network cannot reach.
 	ClosedRanges []string `msgpack:"cr,omitempty" json:"closed_ranges,omitempty"`
+	// FairCPU shares the CPU between tenants first, and gives sandboxes without a call the least weight.
+	FairCPU bool `msgpack:"fc,omitempty" json:"fair_cpu,omitempty"`
+	// SandboxDiskMB limits what each sandbox has written. 0 is no limit.
+	SandboxDiskMB int `msgpack:"sd,omitempty" json:"sandbox_disk_mb,omitempty"`
+	// MinWarmPercent is the part of its memory that the node adds to its zone's budget for Function.MinWarm. A zone
+	// without such a node has no budget.
+	MinWarmPercent int `msgpack:"mw,omitempty" json:"min_warm_percent,omitempty"`
 	// Untrusted restricts nothing. It says that the node is meant for untrusted tenants.
 	Untrusted bool `msgpack:"u,omitempty" json:"untrusted_tenants,omitempty"`
 }
@@ -107,6 +114,8 @@ func (r *Restrictions) Validate() error {
 	v.Require(r.MinIsolation == "" || slices.Contains(Isolations, r.MinIsolation), "min_isolation %q: want one of %s",
 		clip(r.MinIsolation), strings.Join(Isolations, ", "))
 	v.Require(len(r.Tenants) <= MaxNodeTenants, "tenants: %d names: want at most %d", len(r.Tenants), MaxNodeTenants)
+	v.Require(r.SandboxDiskMB >= 0, "sandbox_disk_mb %d: want 0 or more", r.SandboxDiskMB)
+	v.Require(r.MinWarmPercent >= 0 && r.MinWarmPercent <= 100, "min_warm_percent %d: want 0-100", r.MinWarmPercent)
 	v.Require(slices.IsSorted(r.Tenants), "tenants: want a sorted list")
 	for _, tenant := range r.Tenants[:min(len(r.Tenants), MaxNodeTenants)] {
 		if err := CheckName("tenant", tenant); err != nil {

@@ -29,6 +29,13 @@ type UsageRow struct {
 	RunSeconds float64 `json:"run_seconds"`
 	// GBSeconds is the run time multiplied by the function's memory setting, with 1024 MB in a GB.
 	GBSeconds float64 `json:"gb_seconds"`
+	// CPUSeconds is what the function's sandboxes have computed: in calls, between them, and while they started.
+	CPUSeconds float64 `json:"cpu_seconds"`
+	// StartSeconds is the time of starts that a call has waited for. StartGBSeconds multiplies it like GBSeconds.
+	StartSeconds   float64 `json:"start_seconds"`
+	StartGBSeconds float64 `json:"start_gb_seconds"`
+	// WarmGBSeconds is the memory that Function.MinWarm has held, multiplied by the time.
+	WarmGBSeconds float64 `json:"warm_gb_seconds"`
 	// StoredBytes is the mean over the month so far, and PeakStoredBytes the largest sample.
 	StoredBytes     int64 `json:"stored_bytes"`
 	PeakStoredBytes int64 `json:"peak_stored_bytes"`

@@ -252,6 +252,7 @@ type Action struct {
 	Epoch    api.Epoch
 	Resumed  bool
 	Deleted  bool
+	Blocked  bool
 }
 
 func (a *Action) String() string {

@@ -23,7 +23,7 @@ func (h *holding) atMinWarm(gone int) bool {
 	if h.fn == nil {
 		return false
 	}
-	places, wanted := h.idle+h.refs, h.fn.spec.MinWarm
+	places, wanted := h.idle+h.refs, h.fn.minWarm()
 	if h.servers > 0 {
 		wanted *= api.ShareOf(places, h.servers)
 	}

@@ -24,6 +24,8 @@ type prewarms struct {
 	last       string   // the function that fillMinWarm served last
 	stages     []*stage
 	requests   []*function // those with function.requested; they take turns
+	budgetMB   int         // see fleet.warmBudgetMB
+	budgetAt   time.Time
 }
 
 // prewarming is one start in progress.
@@ -57,6 +59,7 @@ func (z *Zone) fillMinWarm(now time.Time, out []Action) []Action {
 	if !z.term.Leads() || z.term.LedFor(now) < warmDelay {
 		return out
 	}
+	z.prewarms.ration(now)
 	left := warmBatch
 	first, found := slices.BinarySearch(z.prewarms.asking, z.prewarms.last)
 	if found {
@@ -67,7 +70,7 @@ func (z *Zone) fillMinWarm(now time.Time, out []Action) []Action {
 		if now.Before(f.warmAt) {
 			continue
 		}
-		if want := min(f.spec.MinWarm-f.boxes(f.spec.MinWarm), left); want > 0 {
+		if want := min(f.minWarm()-f.boxes(f.minWarm()), left); want > 0 {
 			var begun int
 			if out, begun = z.warm(now, f, want, out); begun > 0 {
 				left -= begun

@@ -15,13 +15,14 @@ func (fl *fleet) retire(now time.Time, n *node, out []Action) []Action {
 	purge := now.Sub(n.purgedAt) >= purgeInterval
 	for i := range n.holdings {
 		s := n.holdings[i].box()
-		if s.idle == 0 && !purge || !fl.outdated(now, s.h) && !fl.barred(s.h) {
+		if s.idle == 0 && !purge || !fl.outdated(now, s.h) && !fl.barred(s.h) && !s.h.fn.lostMinWarm(now) {
 			continue
 		}
 		id, _, _ := strings.Cut(s.h.key, "@")
-		deleted := fl.fns[id] == nil
-		if s.idle > 0 || deleted || s.busy > 0 && fl.barred(s.h) { // idle connections keep a sandbox busy
-			out = append(out, Action{Kind: ActRetire, ID: s.h.key, Node: n.name, Deleted: deleted})
+		tenant, _, _ := strings.Cut(id, "/")
+		deleted, blocked := fl.fns[id] == nil, fl.accounts[tenant].blocked()
+		if s.idle > 0 || deleted || s.busy > 0 && (blocked || fl.barred(s.h)) { // idle connections keep a sandbox busy
+			out = append(out, Action{Kind: ActRetire, ID: s.h.key, Node: n.name, Deleted: deleted, Blocked: blocked})
 		}
 	}
 	if purge {

@@ -26,6 +26,8 @@ type HealthCheck struct {
 	// HubKeys are the fingerprints of a coordinator's hub keys. HubKeyError says why it cannot read their file.
 	HubKeys     []string `msgpack:"hk,omitempty" json:"hub_keys,omitempty"`
 	HubKeyError string   `msgpack:"he,omitempty" json:"hub_key_error,omitempty"`
+	// LimitsNames: a coordinator has the setting names_per_function.
+	LimitsNames bool `msgpack:"ln,omitempty" json:"limits_names,omitempty"`
 	// Ephemeral: the node is one of a pool, which replaces it under another name when it fails.
 	Ephemeral bool `msgpack:"ep,omitempty" json:"ephemeral,omitempty"`
 	// Credentials are nil unless the daemon is a part of "rubato site".

@@ -206,6 +206,23 @@ func (r *reader) labels(to *api.Labels) {
 	}
 }
 
+func (r *reader) credentials(to **api.Credentials) {
+	if *to == nil {
+		*to = new(api.Credentials)
+	}
+	c := *to
+	for key := range r.keys {
+		switch string(key) {
+		case "i":
+			integer(r, &c.IssuedMs)
+		case "e":
+			integer(r, &c.Enforced)
+		default:
+			r.fail()
+		}
+	}
+}
+
 func (r *reader) restrictions(to **api.Restrictions) {
 	if *to == nil {
 		*to = new(api.Restrictions)
@@ -227,6 +244,12 @@ func (r *reader) restrictions(to **api.Restrictions) {
 			list(r, &s.ClosedRanges, (*reader).text)
 		case "u":
 			r.flag(&s.Untrusted)
+		case "fc":
+			r.flag(&s.FairCPU)
+		case "sd":
+			integer(r, &s.SandboxDiskMB)
+		case "mw":
+			integer(r, &s.MinWarmPercent)
 		default:
 			r.fail()
 		}
@@ -336,6 +359,10 @@ func (r *reader) healthCheck(to **HealthCheck) {
 			r.text(&c.HubKeyError)
 		case "ep":
 			r.flag(&c.Ephemeral)
+		case "ln":
+			r.flag(&c.LimitsNames)
+		case "cr":
+			r.credentials(&c.Credentials)
 		default:
 			r.fail()
 		}

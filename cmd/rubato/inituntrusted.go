@@ -27,9 +27,9 @@ func (o *untrustedOptions) plan() (*setup.Untrusted, error) {
 	case !o.on:
 		return nil, nil
 	case o.noGVisor:
-		return &setup.Untrusted{}, nil
+		return &setup.Untrusted{Limits: true}, nil
 	}
-	return &setup.Untrusted{GVisor: daemons.DefaultGVisor}, nil
+	return &setup.Untrusted{GVisor: daemons.DefaultGVisor, Limits: true}, nil
 }
 
 // printNodeNeeds says what the machines of a cluster for untrusted tenants need before they start.

@@ -24,6 +24,7 @@ const withCSV = "csv"
 
 func newUsage(g *globals) *cobra.Command {
 	var month, by string
+	var wide bool
 	cmd := &cobra.Command{
 		Use: "usage", Short: "Show calls, run time and stored bytes of a month, for billing", Args: cobra.NoArgs,
 		Long: `Show what tenants have used in a month (UTC): calls, run seconds and GB-seconds for each function
@@ -63,9 +64,9 @@ the zone, and exits with 1. Use a gateway of the hub: an edge site knows only it
 					return asUsage(err)
 				}
 				if output == "csv" {
-					err = writeUsageCSV(cmd.OutOrStdout(), &r)
+					err = writeUsageCSV(cmd.OutOrStdout(), &r, wide)
 				} else {
-					err = showUsage(cmd, output, &r)
+					err = showUsage(cmd, output, &r, wide)
 				}
 				return errors.Join(err, explainUsage(cmd.ErrOrStderr(), &r))
 			})
@@ -73,33 +74,61 @@ the zone, and exits with 1. Use a gateway of the hub: an edge site knows only it
 	}
 	cmd.Flags().StringVar(&month, "month", "", "month in UTC, such as 2026-12 (default: the current one)")
 	cmd.Flags().StringVar(&by, "by", "function", "one row for each function and zone (function), or each tenant (tenant)")
+	cmd.Flags().BoolVar(&wide, "wide", false, "add columns for CPU time, starts and warm sandboxes; JSON always has "+
+		"them")
 	complete(cmd, "by", "function", "tenant")
 	return cmd
 }
 
-func showUsage(cmd *cobra.Command, output string, r *api.UsageReport) error {
-	const heading = "TENANT\tFUNCTION\tZONE\tSITE\tCALLS\tRUN SECONDS\tGB-SECONDS\tSTORED\tPEAK"
+// wideColumns are those of --wide, and wideValues their values.
+var wideColumns = []string{"cpu_seconds", "start_seconds", "start_gb_seconds", "warm_gb_seconds"}
+
+func wideValues(u *api.UsageRow, wide bool) []float64 {
+	if !wide {
+		return nil
+	}
+	return []float64{u.CPUSeconds, u.StartSeconds, u.StartGBSeconds, u.WarmGBSeconds}
+}
+
+func showUsage(cmd *cobra.Command, output string, r *api.UsageReport, wide bool) error {
+	heading := "TENANT\tFUNCTION\tZONE\tSITE\tCALLS\tRUN SECONDS\tGB-SECONDS\tSTORED\tPEAK"
+	if wide {
+		heading += "\tCPU SECONDS\tSTART SECONDS\tSTART GB-SECONDS\tWARM GB-SECONDS"
+	}
 	return show(cmd, output, r, heading, func(row func(...any)) {
 		for _, u := range r.Rows {
-			row(u.Tenant, cmp.Or(u.Function, "-"), cmp.Or(u.Zone, "-"), cmp.Or(u.Site, "-"), u.Calls,
+			cells := []any{
+				u.Tenant, cmp.Or(u.Function, "-"), cmp.Or(u.Zone, "-"), cmp.Or(u.Site, "-"), u.Calls,
 				fmt.Sprintf("%.3f", u.RunSeconds), fmt.Sprintf("%.3f", u.GBSeconds), console.Size(u.StoredBytes),
-				console.Size(u.PeakStoredBytes))
+				console.Size(u.PeakStoredBytes),
+			}
+			for _, v := range wideValues(&u, wide) {
+				cells = append(cells, fmt.Sprintf("%.3f", v))
+			}
+			row(cells...)
 		}
 	})
 }
 
-func writeUsageCSV(w io.Writer, r *api.UsageReport) error {
+func writeUsageCSV(w io.Writer, r *api.UsageReport, wide bool) error {
 	records := [][]string{{
 		"month", "tenant", "function", "zone", "site", "calls", "run_seconds", "gb_seconds", "stored_bytes",
 		"peak_stored_bytes",
 	}}
+	if wide {
+		records[0] = append(records[0], wideColumns...)
+	}
 	for _, u := range r.Rows {
-		records = append(records, []string{
+		record := []string{
 			r.Month, cellText(u.Tenant), cellText(u.Function), cellText(u.Zone), cellText(u.Site),
 			strconv.FormatInt(u.Calls, 10), strconv.FormatFloat(u.RunSeconds, 'f', -1, 64),
 			strconv.FormatFloat(u.GBSeconds, 'f', -1, 64), strconv.FormatInt(u.StoredBytes, 10),
 			strconv.FormatInt(u.PeakStoredBytes, 10),
-		})
+		}
+		for _, v := range wideValues(&u, wide) {
+			record = append(record, strconv.FormatFloat(v, 'f', -1, 64))
+		}
+		records = append(records, record)
 	}
 	return csv.NewWriter(w).WriteAll(records)
 }

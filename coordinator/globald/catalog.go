@@ -28,6 +28,7 @@ type catalogService struct {
 	artifacts   *gc.Collector
 	quota       *quota
 	limits      tenantLimits
+	former      formerCode
 	checkSilent func(ctx context.Context, zone string) error
 	audit       *auditLog
 	secret      sync.Mutex     // held during ensureSecret
@@ -37,8 +38,8 @@ type catalogService struct {
 
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
-		audit: &auditLog{self: self},
-		self:  self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
+		audit: &auditLog{self: self}, former: formerCode{byTenant: map[string][]formerArtifact{}},
+		self: self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
 		failures: rate.Sometimes{Interval: time.Second},
 	}
 }
@@ -89,6 +90,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 		return catalog.Result{}, err
 	}
 	defer leave()
+	s.noteCode(&cmd)
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.commit(ctx, c, cmd)
 	}

@@ -54,6 +54,9 @@ type Config struct {
 	KeepModels time.Duration
 	// HubKeyFile may appear or change while the replica runs. Without it, no account, token or issuer can change.
 	HubKeyFile string
+	// NamesPerFunction, times api.TenantLimits.Functions, limits a tenant's names, which stay after their deletion. 0
+	// is no limit.
+	NamesPerFunction int
 }
 
 // DefaultConfig sets everything except the replica's identity.
@@ -72,6 +75,7 @@ func (c *Config) Validate() error {
 	v.Require(c.PoolLimit >= 1 && c.PoolLimit <= learner.MaxPool,
 		"pool limit %d: want 1-%d", c.PoolLimit, learner.MaxPool)
 	v.Require(c.AnnounceInterval >= 10*time.Millisecond, "announce interval %v: want at least 10ms", c.AnnounceInterval)
+	v.Require(c.NamesPerFunction >= 0, "names_per_function %d: want 0 or more", c.NamesPerFunction)
 	v.Require(c.SweepInterval > 0, "sweep interval %v: want more than 0", c.SweepInterval)
 	return v.Err()
 }
@@ -148,6 +152,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.peers = &peers{
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
 	}
+	d.catalog.quota.namesPerFunction = cfg.NamesPerFunction
 	deps.Raft.Log, deps.Raft.CheckReaders = deps.Log, d.peers.checkReaders
 	deps.Raft.LeaderChanged = func(_ string, mine bool) { self.post(func() { d.lead(mine) }) }
 	if self.raft, err = raftlog.Open(cfg.Raft, deps.Raft); err != nil {
@@ -258,7 +263,7 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 	if d.Leads() {
 		c.Remarks = append(d.inspector.remarks(), c.Remarks...)
 	}
-	c.LogVersion = catalog.LogVersion
+	c.LogVersion, c.LimitsNames = catalog.LogVersion, d.cfg.NamesPerFunction > 0
 	d.self.checkHubKey(&c)
 	return &c
 }

@@ -2,6 +2,7 @@ package globald
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/rubato-faas/rubato/api"
@@ -13,7 +14,8 @@ import (
 // quota keeps a tenant from using up the catalog (package fair). The limits are those of the replicated log, which
 // itself rejects commands only when nothing is left for anybody.
 type quota struct {
-	limit catalog.Usage
+	limit            catalog.Usage
+	namesPerFunction int // see Config
 
 	mu      sync.Mutex
 	pending map[string]catalog.Usage // what commands in progress add, by tenant
@@ -36,13 +38,23 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 	defer q.mu.Unlock()
 	var tenant string
 	var by, own, all catalog.Usage
+	var functions int // the tenant's limit
 	if err := raft.ReadStale(func(c *catalog.Catalog) {
 		tenant, by = c.Growth(cmd)
 		own, all = c.Usage(tenant), c.Usage("")
+		if a := c.Account(tenant); a != nil {
+			functions = min(a.Limits.Functions, catalog.MaxFunctions)
+		}
 	}); err != nil {
 		return nil, err
 	}
 	own, all = own.Plus(q.pending[tenant]), all.Plus(q.all)
+	byOperator := cmd.Kind == catalog.SetAccess || strings.HasPrefix(cmd.RequestID, "restore-")
+	if most := functions * q.namesPerFunction; most > 0 && by.Names > 0 && own.Names >= most && !byOperator {
+		return nil, fmt.Errorf("%w: all %d names for functions, schedules, sources, secrets and tokens are taken, "+
+			"including deleted ones: use an earlier name again. They depend on this: %s", api.ErrDenied, most,
+			api.DescribeLimit(tenant, "functions", fmt.Sprint(functions)))
+	}
 	const remove = "delete functions, or published versions of them"
 	for _, part := range [...]struct {
 		adds, own, all, most int

@@ -68,6 +68,8 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 		d.self.tasks.Go(func() { d.self.conn.Send(replyTo, d.catalog.versions(q)) })
 	case q.Kind == "audit":
 		d.self.spawn(requestTimeout, func(ctx context.Context) { d.self.conn.Send(replyTo, d.catalog.audit.page(ctx, q)) })
+	case q.Kind == "reclaim":
+		d.self.spawn(requestTimeout, func(ctx context.Context) { d.self.conn.Send(replyTo, d.catalog.reclaim(ctx, q)) })
 	case q.Kind == "profile" && q.Profile != nil:
 		d.self.post(func() { d.peers.profile(q.Profile, replyTo) })
 	default:

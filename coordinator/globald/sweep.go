@@ -100,12 +100,17 @@ func modelReferences(c *catalog.Catalog, keys map[string]bool) error {
 
 // artifactReferences adds the artifacts and layers of all function versions that the catalog keeps.
 func artifactReferences(c *catalog.Catalog, keys map[string]bool) error {
-	for _, f := range c.Functions("") {
+	addArtifacts(c, "", keys)
+	return nil
+}
+
+// addArtifacts adds those of a tenant, or with "" of all.
+func addArtifacts(c *catalog.Catalog, tenant string, keys map[string]bool) {
+	for _, f := range c.Functions(tenant) {
 		for i := range f.Versions {
 			for _, digest := range f.Versions[i].Artifacts() {
 				keys[objectstore.ArtifactKey(f.Tenant, digest)] = true
 			}
 		}
 	}
-	return nil
 }

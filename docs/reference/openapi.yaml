@@ -3027,6 +3027,7 @@ components:
           items: {type: string}
           maxItems: 20
           description: What it keeps although the coordinators have an older state, as KIND/TENANT/NAME.
+        credentials: {$ref: '#/components/schemas/Credentials'}
         held_count: {type: integer, description: 'Their number, including those beyond the list.'}
     Rollout:
       description: Where a change is in effect.
@@ -4039,6 +4040,9 @@ components:
       type: object
       properties:
         min_isolation: {type: string, description: The node isolates functions that ask for less.}
+        fair_cpu: {type: boolean}
+        sandbox_disk_mb: {type: integer}
+        min_warm_percent: {type: integer}
         no_host_network: {type: boolean}
         no_wasm: {type: boolean}
         no_accelerators: {type: boolean}
@@ -4603,6 +4607,10 @@ components:
         calls: {type: integer, description: 'Executions, including retries.'}
         run_seconds: {type: number}
         gb_seconds: {type: number, description: Run seconds times the memory setting in units of 1024 MB.}
+        cpu_seconds: {type: number, description: CPU time of sandboxes in and outside of calls.}
+        start_seconds: {type: number, description: Time of the starts that a call waited for.}
+        start_gb_seconds: {type: number, description: The same times the memory setting.}
+        warm_gb_seconds: {type: number, description: The memory that min_warm held times the time.}
         stored_bytes: {type: integer, description: The mean over the month so far.}
         peak_stored_bytes: {type: integer, description: The largest sample.}
     UsagePeriod:
@@ -4704,6 +4712,7 @@ components:
          zones]
       properties:
         site: {type: string, description: Absent for the hub.}
+        joined: {type: boolean, description: It is at a joined site.}
         site_role: {type: string, description: "`region`, or `control` for the hub of regions."}
         zone: {type: string}
         scheduler: {type: string}
@@ -4753,6 +4762,7 @@ components:
         hub_keys: {type: array, items: {type: string}, description: Fingerprints of a coordinator's hub keys.}
         hub_key_error: {type: string, description: Why it cannot read their file.}
         credentials: {$ref: '#/components/schemas/Credentials'}
+        limits_names: {type: boolean, description: A coordinator has names_per_function.}
         ephemeral: {type: boolean, description: The node is one of a pool.}
     Remark:
       description: A problem that a daemon has found.

@@ -369,6 +369,8 @@ type GlobalConfig struct {
 	PlanInterval  time.Duration  `koanf:"plan_every" doc:"interval for planning the shares that zones may forward"`
 	MergeInterval time.Duration  `koanf:"merge_every" doc:"minimum interval between merges into the shared model"`
 	HubKeyFile    string         `koanf:"hub_key_file" doc:"hub key file, equal on coordinators and hub schedulers"`
+
+	NamesPerFunction int `koanf:"names_per_function" doc:"names for each function that a tenant may have; 0: no limit"`
 }
 
 // DefaultGlobalConfig has defaults for everything except the coordinator's id, directory and peers.
@@ -392,7 +394,7 @@ func (c *GlobalConfig) daemon() globald.Config {
 	g.PoolLimit, g.Planner.PlanInterval, g.Planner.MergeInterval = c.PoolLimit, c.PlanInterval, c.MergeInterval
 	g.Planner.StaleAfter = max(g.Planner.StaleAfter, 2*c.PlanInterval)
 	g.Planner.MergeTimeout = max(g.Planner.MergeTimeout, c.MergeInterval)
-	g.HubKeyFile = c.HubKeyFile
+	g.HubKeyFile, g.NamesPerFunction = c.HubKeyFile, c.NamesPerFunction
 	return g
 }
 

@@ -18,6 +18,10 @@ type RestrictionsConfig struct {
 	Wasm             bool     `koanf:"wasm" doc:"allow WASM modules, which run inside the daemon"`
 	Accelerators     bool     `koanf:"accelerators" doc:"allow functions that request an accelerator"`
 	Tenants          []string `koanf:"tenants" doc:"the only tenants whose functions run here, at most 256; empty: all"`
+	// UntrustedTenants does not set these, so that an upgrade changes nothing. "rubato init" does.
+	FairCPU        bool `koanf:"fair_cpu" doc:"share the CPU by tenant, and give idle sandboxes the least weight"`
+	SandboxDiskMB  int  `koanf:"sandbox_disk_mb" doc:"disk space that each sandbox may write, in MB; 0: no limit"`
+	MinWarmPercent int  `koanf:"min_warm_percent" doc:"memory for min_warm, shared fairly by tenants; 0: no limit"`
 }
 
 func defaultRestrictions() RestrictionsConfig {
@@ -44,6 +48,7 @@ func (c *NodeConfig) restrictions() *api.Restrictions {
 	r := &api.Restrictions{
 		NoHostNetwork: !c.HostNetwork, NoWasm: !c.Wasm, NoAccelerators: !c.Accelerators,
 		Tenants: slices.Compact(slices.Sorted(slices.Values(c.Tenants))), Untrusted: c.UntrustedTenants,
+		FairCPU: c.FairCPU, SandboxDiskMB: c.SandboxDiskMB, MinWarmPercent: c.MinWarmPercent,
 	}
 	if c.MinIsolation != api.IsolationProcess {
 		r.MinIsolation = c.MinIsolation

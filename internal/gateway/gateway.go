@@ -93,7 +93,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	recorder := &recorder{deps.Zone, finder, deps.Admin.Activity.Record}
 	limits := &TenantLimits{access: deps.Access, authOff: auth.off}
-	deps.Objects = &limitedStore{Store: deps.Objects, limits: limits}
+	deps.Objects = &limitedStore{Store: deps.Objects, limits: limits, admin: deps.Admin, atSite: deps.Linked != nil}
 	admission := &Admission{
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,

@@ -9,8 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // The sum of a tenant's objects is valid for storedTTL, and for storedCost times as long as it took. Meanwhile a
@@ -20,11 +23,16 @@ const (
 	storedCost = 20
 )
 
+// reclaimInterval is how often a gateway asks to delete a tenant's unused code, after a short burst.
+const reclaimInterval = 5 * time.Second
+
 // limitedStore enforces api.TenantLimits.StoredBytes on what a gateway writes. All of a tenant's objects at this site
 // count, also the dead letters that schedulers write.
 type limitedStore struct {
 	objectstore.Store
 	limits  *TenantLimits
+	admin   *admin.Client
+	atSite  bool
 	tenants sync.Map // tenant -> *storedBytes; only for accounts that have had the limit
 }
 
@@ -37,6 +45,8 @@ type storedBytes struct {
 	inFlight int64 // of uploads in progress
 	deletes  int   // by this gateway, since the sum began
 	expires  time.Time
+
+	reclaims *rate.Limiter // deployments of all tenants wait for each
 }
 
 // Put implements objectstore.Store.
@@ -74,16 +84,35 @@ func (s *limitedStore) write(ctx context.Context, key string, r io.Reader,
 	if limit == 0 {
 		return write(ctx, key, r)
 	}
-	v, _ := s.tenants.LoadOrStore(tenant, &storedBytes{})
+	v, _ := s.tenants.LoadOrStore(tenant, &storedBytes{reclaims: rate.NewLimiter(rate.Every(reclaimInterval), 3)})
 	up := &limitedUpload{Reader: r, has: v.(*storedBytes), tenant: tenant, limit: limit}
 	if err := up.has.refresh(ctx, s.Store, tenant); err != nil {
 		return objectstore.Info{}, err
 	}
+	up.reclaim = sync.OnceFunc(func() { s.reclaim(ctx, tenant, up.has) })
 	info, err := write(ctx, key, up)
 	if up.end(err == nil); up.err != nil {
 		return objectstore.Info{}, up.err // without the store's prefix
 	}
 	return info, err
+}
+
+// reclaim removes the code that only a tenant's deleted or replaced versions have used. If that fails, the upload fails
+// with the limit.
+func (s *limitedStore) reclaim(ctx context.Context, tenant string, has *storedBytes) {
+	if !has.reclaims.Allow() {
+		return
+	}
+	digests, _ := s.admin.ReclaimCode(ctx, tenant)
+	for _, digest := range digests {
+		if s.atSite {
+			_ = s.Store.Delete(ctx, objectstore.ArtifactKey(tenant, digest)) // this site's copy
+		}
+	}
+	has.mu.Lock()
+	has.deletes++
+	has.mu.Unlock()
+	_ = has.refresh(ctx, s.Store, tenant)
 }
 
 // refresh sums up a tenant's objects, unless the last sum is valid.
@@ -117,6 +146,7 @@ type limitedUpload struct {
 	has          *storedBytes
 	tenant       string
 	limit, bytes int64
+	reclaim      func()
 	err          error
 }
 
@@ -126,11 +156,17 @@ func (u *limitedUpload) Read(p []byte) (int, error) {
 	}
 	n, err := u.Reader.Read(p)
 	b := u.has
+	exceeds := func() bool { return n > 0 && b.stored+b.inFlight+int64(n) > u.limit }
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n > 0 && b.stored+b.inFlight+int64(n) > u.limit {
+	if exceeds() {
+		b.mu.Unlock()
+		u.reclaim()
+		b.mu.Lock()
+	}
+	if exceeds() {
 		u.err = accountError{error: fmt.Errorf("%w: the upload does not fit beside the %d bytes in use: %s. "+
-			"Or delete objects, dead letters or functions (their code is removed a day later)", api.ErrDenied,
+			"Or delete objects, dead letters or functions (each keeps its last three versions)", api.ErrDenied,
 			b.stored+b.inFlight-u.bytes, api.DescribeLimit(u.tenant, "stored", fmt.Sprintf("%d stored bytes", u.limit)))}
 		b.inFlight, u.bytes = b.inFlight-u.bytes, 0 // at once, so that concurrent uploads can complete
 		return 0, u.err

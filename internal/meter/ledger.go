@@ -89,6 +89,7 @@ type Book struct {
 	ledger    *Ledger
 	stored    map[string]uint64 // Ledger.Batches in the store
 	dirty     bool
+	warm      bool // it has counts of AddWarm that are not stored
 	changedMs int64
 	savedAt   time.Time
 }
@@ -133,6 +134,12 @@ func (b *Book) AddUnmetered(n int64) {
 	b.dirty = b.dirty || n > 0
 }
 
+// AddWarm counts the memory of warm sandboxes for a time. These alone cause a write only every maxSaveInterval.
+func (b *Book) AddWarm(name Name, memoryMB int, held time.Duration) {
+	b.ledger.Tally.Add(name, Counts{WarmMBMs: Ran(held, memoryMB).MBMs})
+	b.warm = true
+}
+
 // Dirty reports whether the ledger has counts that are not stored.
 func (b *Book) Dirty() bool { return b.dirty }
 
@@ -144,7 +151,7 @@ func (b *Book) Due(now time.Time) bool {
 		return false
 	}
 	end := l.Month.End()
-	return b.dirty || l.UntilMs < end.UnixMilli() &&
+	return b.dirty || b.warm && age >= maxSaveInterval || l.UntilMs < end.UnixMilli() &&
 		(l.UntilMs < b.changedMs || age >= idleInterval || now.Sub(end) >= reportLag)
 }
 
@@ -155,7 +162,7 @@ func (b *Book) Save(now time.Time, write func(*Ledger) error) error {
 	if b.Due(now) { // not sooner: after a failover, nodes need time to resend their batches
 		l.UntilMs = max(l.UntilMs, l.Month.limitMs(now.Add(-reportLag)))
 	}
-	b.savedAt, b.dirty = now, true
+	b.savedAt, b.dirty, b.warm = now, true, false
 	if err := write(l); err != nil {
 		return err
 	}

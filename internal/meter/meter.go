@@ -47,6 +47,14 @@ type Counts struct {
 	// Bytes is the sum of the samples of stored bytes, and PeakBytes the largest one.
 	Bytes     int64 `json:"b,omitempty"`
 	PeakBytes int64 `json:"p,omitempty"`
+	// CPUUs is the CPU time of sandboxes, in and between calls. CPUCalls are the Calls on nodes that meter it.
+	CPUUs    int64 `json:"u,omitempty"`
+	CPUCalls int64 `json:"uc,omitempty"`
+	// StartUs and StartMBMs are as RunUs and MBMs, for the starts that calls have waited for.
+	StartUs   int64 `json:"s,omitempty"`
+	StartMBMs int64 `json:"sm,omitempty"`
+	// WarmMBMs is as MBMs, for the sandboxes that api.Function.MinWarm holds.
+	WarmMBMs int64 `json:"w,omitempty"`
 }
 
 // Ran returns the Counts of a run time, without a call.
@@ -58,7 +66,8 @@ func Ran(d time.Duration, memoryMB int) Counts {
 func (c Counts) plus(o Counts) Counts {
 	return Counts{
 		sum(c.Calls, o.Calls), sum(c.RunUs, o.RunUs), sum(c.MBMs, o.MBMs), sum(c.Bytes, o.Bytes),
-		max(c.PeakBytes, o.PeakBytes),
+		max(c.PeakBytes, o.PeakBytes), sum(c.CPUUs, o.CPUUs), sum(c.CPUCalls, o.CPUCalls),
+		sum(c.StartUs, o.StartUs), sum(c.StartMBMs, o.StartMBMs), sum(c.WarmMBMs, o.WarmMBMs),
 	}
 }
 

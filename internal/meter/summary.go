@@ -36,6 +36,7 @@ type Summary struct {
 	rows, totals []api.UsageRow
 	included     []api.UsagePeriod
 	missing      []api.UsageGap
+	notes        []string
 }
 
 // Summarize joins copies of a month's ledgers. expected are places that should have one, and missing what the caller
@@ -116,14 +117,25 @@ func (s *Summary) add(now time.Time, p Place, l *Ledger, intervals int64) {
 	if l.Unmetered > 0 {
 		s.lacks(Place{Zone: p.Zone}, "lacks %d calls, which ran on nodes of an older release", l.Unmetered)
 	}
+	lacksCPU := false
 	for name, c := range l.Tally.rows { // sorted later
+		lacksCPU = lacksCPU || c.CPUCalls < c.Calls
 		s.rows = append(s.rows, api.UsageRow{
 			Tenant: name.Tenant, Function: name.Function, Zone: p.Zone, Site: p.Site, Calls: c.Calls,
-			RunSeconds: float64(c.RunUs) / 1e6, GBSeconds: micro(float64(c.MBMs) / 1024 / 1000),
-			StoredBytes: c.Bytes / max(intervals, l.Samples), PeakStoredBytes: c.PeakBytes,
+			RunSeconds: float64(c.RunUs) / 1e6, GBSeconds: gbSeconds(c.MBMs), CPUSeconds: float64(c.CPUUs) / 1e6,
+			StartSeconds: float64(c.StartUs) / 1e6, StartGBSeconds: gbSeconds(c.StartMBMs),
+			WarmGBSeconds: gbSeconds(c.WarmMBMs),
+			StoredBytes:   c.Bytes / max(intervals, l.Samples), PeakStoredBytes: c.PeakBytes,
 		})
 	}
+	if lacksCPU {
+		s.notes = append(s.notes, p.String()+" lacks the CPU time of nodes without cgroups, or the CPU time, starts "+
+			"and "+
+			"warm sandboxes of release 0.6.0")
+	}
 }
+
+func gbSeconds(mbMs int64) float64 { return micro(float64(mbMs) / 1024 / 1000) }
 
 // micro rounds to six decimals.
 func micro(x float64) float64 { return math.Round(x*1e6) / 1e6 }
@@ -143,6 +155,9 @@ func totals(rows []api.UsageRow) (all []api.UsageRow) {
 		t.Calls, t.StoredBytes = sum(t.Calls, r.Calls), sum(t.StoredBytes, r.StoredBytes)
 		t.PeakStoredBytes = sum(t.PeakStoredBytes, r.PeakStoredBytes)
 		t.RunSeconds, t.GBSeconds = micro(t.RunSeconds+r.RunSeconds), micro(t.GBSeconds+r.GBSeconds)
+		t.CPUSeconds, t.StartSeconds = micro(t.CPUSeconds+r.CPUSeconds), micro(t.StartSeconds+r.StartSeconds)
+		t.StartGBSeconds = micro(t.StartGBSeconds + r.StartGBSeconds)
+		t.WarmGBSeconds = micro(t.WarmGBSeconds + r.WarmGBSeconds)
 	}
 	return all
 }
@@ -179,6 +194,7 @@ func (s *Summary) Page(q Query) (api.UsageReport, error) {
 		rows = rows[first(func(r api.UsageRow) bool { return compareRows(r, last) > 0 }):]
 	}
 	page := api.UsageReport{Month: string(s.month), Rows: rows, Included: s.included, Missing: s.missing}
+	page.Notes = s.notes
 	if len(rows) > q.Limit {
 		last := rows[q.Limit-1]
 		page.Rows, page.Next = rows[:q.Limit], strings.Join([]string{last.Tenant, last.Zone, last.Site, last.Function}, "/")

@@ -46,7 +46,7 @@ const (
 	EvAck
 	// EvFlush: empty all caches.
 	EvFlush
-	// EvRetire: a function version was replaced or deleted. Key (Function.SandboxKey), Epoch, Deleted.
+	// EvRetire: a function version was replaced or deleted. Key (Function.SandboxKey), Epoch, Deleted, Blocked.
 	EvRetire
 	// EvDrain: accept no more calls, since the node stops.
 	EvDrain
@@ -128,6 +128,8 @@ type Event struct {
 	Out bool
 	// Deleted: the whole function no longer exists.
 	Deleted bool
+	// Blocked: its tenant is suspended or deleted.
+	Blocked bool
 	// HeldMB is the memory that a sandbox holds, PeakMB its maximum so far. Share is the share of a core that its calls
 	// use, in thousandths; 0 if it is not known.
 	HeldMB, PeakMB, Share int

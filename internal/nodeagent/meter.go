@@ -1,6 +1,7 @@
 package nodeagent
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -8,8 +9,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/meter"
 )
 
-// The node meters each execution that has reached its function, whatever its outcome. Rejected dispatches, prewarms,
-// downloads and starts are free. What continues after a completion is metered as time passes.
+// The node meters each execution that has reached its function, whatever its outcome. Rejected dispatches, prewarms
+// and downloads are free. Starts that a call waits for, and what continues after a completion, are metered as time
+// passes. The shell adds CPU time.
 
 // ongoing is a stream, or the work of a function after its result.
 type ongoing struct {
@@ -47,6 +49,19 @@ func (n *Node) meterOngoing(now time.Time, o *ongoing) {
 	}
 }
 
+// meterStart counts the start of a sandbox until now, once for all calls that wait for it. Call it when those change.
+func (n *Node) meterStart(now time.Time, sb *sandboxState) {
+	if o := sb.awaited; o != nil && now.After(o.since) {
+		c := meter.Ran(now.Sub(o.since), o.memoryMB)
+		n.metered.Add(o.name, meter.Counts{StartUs: c.RunUs, StartMBMs: c.MBMs})
+	}
+	sb.awaited = nil
+	i := slices.IndexFunc(sb.runs, func(r *run) bool { return r.phase == phaseStart && !r.m.Prewarm })
+	if i >= 0 && !sb.up && sb.model == "" {
+		sb.awaited = new(billed(sb.runs[i].m, now))
+	}
+}
+
 // TakeUsage returns what was used since its last call.
 func (n *Node) TakeUsage(now time.Time) meter.Tally {
 	for _, s := range n.streams { // sums of integers do not depend on the order
@@ -54,6 +69,9 @@ func (n *Node) TakeUsage(now time.Time) meter.Tally {
 	}
 	for _, r := range n.order {
 		n.meterOngoing(now, r.billed)
+		if r.sb != nil {
+			n.meterStart(now, r.sb)
+		}
 	}
 	t := n.metered
 	n.metered = meter.Tally{}

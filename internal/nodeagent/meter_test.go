@@ -18,8 +18,13 @@ func (b *bed) wantUsage(calls int64, ran time.Duration) {
 		c.Calls = calls
 		want = append(want, meter.Row{Name: meter.Name{Tenant: "t", Function: "f"}, Counts: c})
 	}
-	if used := b.n.TakeUsage(b.now); !slices.Equal(used.Rows(), want) {
-		b.t.Errorf("usage %+v, want %+v", used.Rows(), want)
+	used := b.n.TakeUsage(b.now)
+	got := slices.DeleteFunc(used.Rows(), func(r meter.Row) bool { return r.Calls+r.RunUs == 0 })
+	for i := range got { // see TestStartIsMeteredWhileACallWaits
+		got[i].StartUs, got[i].StartMBMs = 0, 0
+	}
+	if !slices.Equal(got, want) {
+		b.t.Errorf("usage %+v, want %+v", got, want)
 	}
 }
 
@@ -98,5 +103,45 @@ func TestCallerPaysForAModel(t *testing.T) {
 	}}
 	if used := b.n.TakeUsage(b.now); !slices.Equal(used.Rows(), want) {
 		t.Errorf("usage %+v, want %+v", used.Rows(), want)
+	}
+}
+
+func TestStartIsMeteredWhileACallWaits(t *testing.T) {
+	b := newBed(t, nil)
+	startSeconds := func() (sum int64) {
+		b.now = b.now.Add(2 * time.Second)
+		used := b.n.TakeUsage(b.now)
+		for _, r := range used.Rows() {
+			sum += r.StartUs / 1e6
+		}
+		return sum
+	}
+	b.run("i1", "f")
+	b.up("f")
+	b.run("p", "f", func(m *wire.Run) { m.Prewarm = true })
+	b.want(ActStart)
+	prewarm := startSeconds()
+	b.step(Event{Kind: EvCancel, ID: "p", Epoch: b.n.Epoch()})
+	b.run("i2", "f")
+	b.want(ActStart)
+	awaited := startSeconds()
+	b.step(Event{Kind: EvCancel, ID: "i2", Epoch: b.n.Epoch()})
+	if abandoned := startSeconds(); prewarm != 0 || awaited != 2 || abandoned != 0 {
+		t.Errorf("%d s for a prewarm, %d s with a call, %d s after it has left", prewarm, awaited, abandoned)
+	}
+}
+
+func TestBlockedTenantsStreamStopsAfterItsTimeout(t *testing.T) {
+	b := newBed(t, nil)
+	b.run("i1", "f", func(m *wire.Run) { m.Fn.Timeout = time.Minute })
+	b.step(Event{Kind: EvExecuted, ID: "i1", Sandbox: b.up("f"), Streams: true})
+	stops := func(blocked bool) bool {
+		ev := &Event{Kind: EvRetire, Key: "t/f@1", Epoch: b.n.Epoch(), Blocked: blocked}
+		return slices.ContainsFunc(b.n.Step(b.now, ev, nil), func(a Action) bool { return a.Kind == ActStop })
+	}
+	early := stops(true)
+	b.now = b.now.Add(2 * time.Minute)
+	if early || stops(false) || !stops(true) {
+		t.Error("want a stop only for a blocked tenant, after the timeout")
 	}
 }

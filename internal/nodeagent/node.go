@@ -152,6 +152,9 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvRetire:
 		if ev.Epoch.Compare(n.epoch) >= 0 {
 			n.retire(now, ev.Key)
+			if ev.Blocked {
+				out = n.cutStreams(now, ev.Key, out)
+			}
 			if out = n.dropIdle(n.pool.byFunction[ev.Key], out); ev.Deleted {
 				out = n.purge(ev.Key, out)
 			}

@@ -258,11 +258,13 @@ func (n *Node) ensureSandbox(now time.Time, r *run, out []Action) []Action {
 		return n.exec(now, r, out)
 	case r.sb.begun:
 		r.phase = phaseStart
+		n.meterStart(now, r.sb)
 		return out
 	case r.m.PrepareOnly && a != nil && a.state == artReady:
 		return n.end(now, r, api.OutcomeOK, api.CodeOK, "", out)
 	case r.sb.model != "" || a.state == artReady:
 		r.phase, r.sb.begun, r.sb.starting = phaseStart, true, &r.m.Fn
+		n.meterStart(now, r.sb)
 		return append(out, Action{Kind: ActStart, Sandbox: r.sb.id, Fn: &r.m.Fn, Run: r.m})
 	}
 	a.waiting = append(a.waiting, r)
@@ -379,7 +381,9 @@ func (n *Node) started(now time.Time, ev *Event, out []Action) []Action {
 		return out
 	}
 	delete(n.failures, sb.fnKey)
-	if sb.up, sb.starting = true, nil; len(runs) == 0 { // a warm sandbox is worth keeping
+	sb.up, sb.starting = true, nil
+	n.meterStart(now, sb)
+	if len(runs) == 0 { // a warm sandbox is worth keeping
 		return n.idle(now, sb, out)
 	}
 	for _, r := range runs {
@@ -595,6 +599,7 @@ func (n *Node) leave(now time.Time, r *run, out []Action) []Action {
 	out = n.trim(out)
 	if sb := r.sb; sb != nil { // the call never ran in it
 		sb.end(r)
+		n.meterStart(now, sb)
 		switch {
 		case sb.up:
 			out = n.idle(now, sb, out)

@@ -28,6 +28,7 @@ type sandboxState struct {
 	health      health
 	begun       bool          // ActStart was sent
 	starting    *api.Function // from then until it is up, even if its calls have left
+	awaited     *ongoing      // see meterStart
 	up          bool
 	warmShare   int // of the dispatch that started it
 	runs        []*run
@@ -217,6 +218,7 @@ func (n *Node) dropSandbox(sb *sandboxState, out []Action) []Action {
 		}
 	}
 	sb.runs = nil
+	n.meterStart(n.now, sb)
 	for _, r := range sb.after {
 		n.vacate(r)
 	}

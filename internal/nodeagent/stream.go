@@ -22,6 +22,7 @@ type stream struct {
 	gpuFrom       float64
 	billed        *ongoing
 	status        StatusClass
+	exempt        bool // see api.Invocation
 	waits         bool // it has been idle, even if it had to keep its slot
 }
 
@@ -34,7 +35,7 @@ func (n *Node) openStream(r *run, sb *sandboxState, c *wire.Completion, status S
 	early.Result, early.HTTP = nil, nil
 	n.streams[c.ID] = &stream{
 		sb: sb, slot: n.occupyAfter(r.since, sb, r.m), web: r.m.Fn.Web != nil, exchange: r.m.Exchange, early: &early,
-		head: c.HTTP, gpuFrom: r.gpuFrom, status: status,
+		head: c.HTTP, gpuFrom: r.gpuFrom, status: status, exempt: r.m.Call.Exempt,
 	}
 	n.streams[c.ID].slot.measured = r.measured
 	sb.streams++
@@ -182,6 +183,19 @@ func (n *Node) retire(now time.Time, fnKey string) {
 			s.retired = now
 		}
 	}
+}
+
+// cutStreams stops the streams of a blocked tenant's version that have run for longer than a call may.
+func (n *Node) cutStreams(now time.Time, fnKey string, out []Action) []Action {
+	for _, sb := range n.pool.byFunction[fnKey] {
+		for _, slot := range sb.after {
+			id := wire.CallID(slot.m.Call.ID)
+			if s := n.streams[id]; s != nil && !s.exempt && now.After(slot.until()) {
+				out = append(out, Action{Kind: ActStop, ID: id, Sandbox: sb.id, Outcome: api.OutcomeCanceled})
+			}
+		}
+	}
+	return out
 }
 
 // lingers reports whether only idle connections keep the sandbox of a replaced version alive, for too long.

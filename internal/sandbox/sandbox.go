@@ -52,6 +52,13 @@ type MemoryLimited interface {
 	AvailableMemory() iter.Seq2[int64, int64]
 }
 
+// CPUMeter is implemented by a Runtime whose sandboxes can compute outside of calls.
+type CPUMeter interface {
+	// TakeCPU passes to add what they have used since its last call, including those that have exited or did not start.
+	// It returns false if the node cannot meter that.
+	TakeCPU(add func(tenant, function string, cpu time.Duration)) bool
+}
+
 // Input is one input object of a call, as a file on the node.
 type Input struct {
 	// Name is the file's name in the function's inputs directory. It is unique and has no slash.
@@ -159,7 +166,8 @@ type Usage struct {
 // OOMAdjuster is a Sandbox that the kernel's OOM killer can choose before others.
 type OOMAdjuster interface {
 	// SetIdle(true) makes the OOM killer prefer the sandbox to busy ones, and SetIdle(false) undoes that. Call it
-	// between calls. It takes some 50 µs, and does nothing to a sandbox that has exited.
+	// between calls. It takes some 50 µs, and does nothing to a sandbox that has exited. A node that shares
+	// its CPU by tenant also gives an idle sandbox the least weight.
 	SetIdle(idle bool) error
 }
 

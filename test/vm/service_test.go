@@ -171,3 +171,15 @@ func (m *machine) testRestart(t *testing.T) {
 	m.sh(t, "test ! -e "+unitCgroup+" && sudo systemctl start rubato")
 	m.awaitCalls(t)
 }
+
+func TestCompatGreedyTenant(t *testing.T) {
+	m := installed(t)
+	m.Put(t, "../install/testdata/greedy.sh", "/srv/greedy.sh")
+	m.sh(t, `rubato init --untrusted-tenants --no-gvisor
+		printf 'slots: 8\nmemory_mb: 2048\n' >>rubato-cluster/m1/site.yaml
+		sudo cp -r rubato-cluster/m1/. /etc/rubato
+		sudo systemctl enable --now rubato`)
+	m.env = ". rubato-cluster/client.env"
+	m.await(t, "rubato nodes | grep -w live")
+	t.Log(m.sh(t, "bash /srv/greedy.sh"))
+}

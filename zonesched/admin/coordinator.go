@@ -33,8 +33,8 @@ type status struct {
 		Stale bool
 	}
 	Replicas []struct {
-		Name    string
-		Checkup *wire.HealthCheck
+		Name        string
+		HealthCheck *wire.HealthCheck `json:"checkup"`
 	}
 	Shares    []api.Share
 	Forgotten []string
@@ -87,6 +87,11 @@ func (c *Client) Shares(ctx context.Context) ([]api.Share, error) {
 // Versions returns the versions of "tenant/name" that the coordinator keeps, oldest first. The last one is in use.
 func (c *Client) Versions(ctx context.Context, function string) ([]api.Function, error) {
 	return queryCoordinator[[]api.Function](ctx, c, "versions", function)
+}
+
+// ReclaimCode deletes the code that only a tenant's deleted or replaced versions have used. It returns its digests.
+func (c *Client) ReclaimCode(ctx context.Context, tenant string) ([]string, error) {
+	return queryCoordinator[[]string](ctx, c, "reclaim", tenant)
 }
 
 func queryCoordinator[T any](ctx context.Context, c *Client, kind, arg string) (result T, err error) {

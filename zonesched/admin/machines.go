@@ -16,8 +16,8 @@ func (c *Client) Machines(ctx context.Context, nodes bool) ([]api.Machine, error
 	}
 	all := []api.Machine{}
 	for _, r := range s.Replicas {
-		if r.Checkup != nil {
-			all = append(all, api.Machine{Name: r.Name, Credentials: r.Checkup.Credentials})
+		if r.HealthCheck != nil {
+			all = append(all, api.Machine{Name: r.Name, Credentials: r.HealthCheck.Credentials})
 		}
 	}
 	zones := c.allZones(ctx, "")

@@ -40,7 +40,7 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 		s.conn.Send(wire.SubjectNode(zone, a.Node, "cancel"), &wire.Cancel{Epoch: epoch, ID: a.ID})
 	case zonesched.ActRetire:
 		s.conn.Send(wire.SubjectNode(zone, a.Node, "retire"),
-			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted})
+			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted, Blocked: a.Blocked})
 	case zonesched.ActDownload:
 		s.conn.Send(wire.SubjectNode(zone, a.Node, "download"), a.Download)
 	case zonesched.ActPermit:

@@ -28,6 +28,7 @@ func (d *Daemon) keepUsage(term context.Context, epoch api.Epoch) {
 	k := usagestore.NewKeeper(term, epoch, usagestore.Deps{
 		Zone: d.cfg.Zone, Site: cmp.Or(d.cfg.Sched.Site, api.HubName), Objects: d.deps.Objects,
 		ObjectsAt: d.deps.ObjectsAt, Unmetered: &d.metering.unmetered, Log: d.deps.Log,
+		WarmMB: func(ctx context.Context) (map[string]int, error) { return read(ctx, d.sched, d.sched.view.WarmMB) },
 	})
 	d.metering.keeper.Store(k)
 	d.tasks.Go(k.Run)

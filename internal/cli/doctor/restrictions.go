@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
@@ -32,6 +33,13 @@ func (c *checker) restrictions(zones map[string]*gatewayResponse) {
 				c.openings(r, &r.Nodes[i])
 			}
 		}
+	}
+	unlimited := func(r globald.Replica) bool { return r.HealthCheck != nil && !r.HealthCheck.LimitsNames }
+	if slices.ContainsFunc(c.gateways, func(g gatewayResponse) bool {
+		return g.Report != nil && slices.ContainsFunc(g.Report.Coordinators, unlimited)
+	}) {
+		c.add(severityNote, "coordinators", "let one tenant use up the catalog's names, which stay after their deletion",
+			`Set names_per_function, as "rubato init add --untrusted-tenants" does.`)
 	}
 	c.add(severityNote, "cluster", "has risks that no setting removes: whoever controls a node can read the data and "+
 		"secrets of all tenants, and functions share cores, disks and bandwidth", seeUntrusted)
@@ -98,6 +106,10 @@ func (c *checker) openings(zone *report.Report, n *report.Node) {
 	if !r.NoWasm {
 		c.add(severityWarning, where, "allows WASM modules, which are compiled and run inside its daemon, without a "+
 			"full memory limit", "Set wasm to false.")
+	}
+	if !r.FairCPU || r.SandboxDiskMB == 0 || r.MinWarmPercent == 0 {
+		c.add(severityNote, where, "lets one tenant take the CPU, the disk or the memory for warm sandboxes from others",
+			`Set fair_cpu, sandbox_disk_mb and min_warm_percent, as "rubato init add --untrusted-tenants" does.`)
 	}
 	if !n.GVisor {
 		c.add(severityNote, where, "runs functions without gVisor, so a bug in the kernel can expose the node",

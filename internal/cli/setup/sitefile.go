@@ -47,7 +47,8 @@ type settings struct {
 			TokensFile *string `yaml:"tokens_file,omitempty"`
 		} `yaml:"gateway"`
 	} `yaml:"scheduler,omitempty"`
-	Node *nodeSettings `yaml:"node,omitempty"`
+	Coordinator *coordinatorSettings `yaml:"coordinator,omitempty"`
+	Node        *nodeSettings        `yaml:"node,omitempty"`
 }
 
 // settings returns those of a machine. hub has the addresses for the servers of a site.
@@ -57,7 +58,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 		Servers: map[string]string{}, Site: z.Site, Zone: m.Zone, Tier: z.Tier, Region: z.Region, Roles: m.Roles,
 		ByUse: slices.Contains(m.Roles, allinone.RoleNode), Node: p.nodeSettings(name), SiteRole: p.roleOf(z.Site),
 		Peers:  p.Peers && m.Release == "" && slices.Contains(m.Roles, allinone.RoleNode), // a chart has its own value
-		Joined: p.IsJoined(z.Site),
+		Joined: p.IsJoined(z.Site), Coordinator: p.coordinatorSettings(name),
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)

@@ -55,7 +55,9 @@ func (d *Daemon) onHello(h *wire.Hello) {
 
 func (d *Daemon) onRetire(r *wire.Retire) {
 	if r.Function != "" {
-		d.loop.post(nodeagent.Event{Kind: nodeagent.EvRetire, Key: r.Function, Epoch: r.Epoch, Deleted: r.Deleted})
+		d.loop.post(nodeagent.Event{
+			Kind: nodeagent.EvRetire, Key: r.Function, Epoch: r.Epoch, Deleted: r.Deleted, Blocked: r.Blocked,
+		})
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/durable"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	usage "github.com/rubato-faas/rubato/internal/meter"
+	"github.com/rubato-faas/rubato/internal/sandbox"
 )
 
 const (
@@ -42,7 +43,7 @@ func (d *Daemon) reportUsage() (stop func()) {
 			if !d.loop.do(func() { used, epoch = d.core.TakeUsage(time.Now()), d.core.Epoch() }) {
 				return
 			}
-			outbox.Add(time.Now(), used)
+			outbox.Add(time.Now(), d.withCPU(used))
 			if err := outbox.Deliver(false, d.sendUsage(ctx, epoch)); err == nil {
 				failures = 0
 			} else if failures++; failures == usageWarnAfter {
@@ -56,12 +57,29 @@ func (d *Daemon) reportUsage() (stop func()) {
 		}
 		ctx, cancel := context.WithTimeout(d.loop.ctx, usageTimeout)
 		defer cancel()
-		outbox.Add(time.Now(), d.core.TakeUsage(time.Now()))
+		outbox.Add(time.Now(), d.withCPU(d.core.TakeUsage(time.Now())))
 		_ = outbox.Deliver(true, d.sendUsage(ctx, d.core.Epoch())) // the file gets the rest
 		if err := writeUsage(file, outbox.Close()); err != nil {
 			d.log.Error("usage that no leader has stored is lost", "err", err)
 		}
 	}
+}
+
+// withCPU adds the CPU time of sandboxes to the core's usage, if the node can meter it.
+func (d *Daemon) withCPU(used usage.Tally) usage.Tally {
+	add := func(tenant, function string, cpu time.Duration) {
+		used.Add(usage.Name{Tenant: tenant, Function: function}, usage.Counts{CPUUs: cpu.Microseconds()})
+	}
+	metered := true // models and WASM modules compute only in calls
+	if rt, ok := d.boxes.runtimes[api.RuntimeProcess].(sandbox.CPUMeter); ok {
+		metered = rt.TakeCPU(add)
+	}
+	if metered {
+		for _, row := range used.Rows() {
+			used.Add(row.Name, usage.Counts{CPUCalls: row.Calls})
+		}
+	}
+	return used
 }
 
 func (d *Daemon) sendUsage(ctx context.Context, epoch api.Epoch) func(*usage.Report) (usage.Receipt, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +36,9 @@ type Deps struct {
 	ObjectsAt objectstore.Opener
 	// Unmetered counts the executions on nodes that report no usage. The keeper resets it.
 	Unmetered *atomic.Int64
-	Log       *slog.Logger
+	// WarmMB returns the memory that api.Function.MinWarm holds now, by "tenant/name". It may be nil.
+	WarmMB func(context.Context) (map[string]int, error)
+	Log    *slog.Logger
 }
 
 // Keeper writes the ledgers of a zone and its site during one term of a leader. It needs no last write: nodes give the
@@ -46,8 +49,9 @@ type Keeper struct {
 	epoch    api.Epoch
 	warnings rate.Sometimes
 	// busy has an element while books is in use. Reports wait for a write, but no call waits for a report.
-	busy  chan struct{}
-	books map[meter.Month]*book
+	busy   chan struct{}
+	books  map[meter.Month]*book
+	warmAt time.Time // until when warm sandboxes are counted
 }
 
 type book struct {
@@ -61,7 +65,7 @@ type book struct {
 func NewKeeper(term context.Context, epoch api.Epoch, deps Deps) *Keeper {
 	return &Keeper{
 		Deps: deps, term: term, epoch: epoch, warnings: rate.Sometimes{Interval: time.Minute},
-		busy: make(chan struct{}, 1), books: map[meter.Month]*book{},
+		busy: make(chan struct{}, 1), books: map[meter.Month]*book{}, warmAt: time.Now(),
 	}
 }
 
@@ -146,6 +150,7 @@ func (k *Keeper) tick(ctx context.Context, now time.Time) error {
 	current, err := k.open(ctx, now, meter.MonthOf(now), true)
 	if err == nil {
 		current.AddUnmetered(k.Unmetered.Swap(0))
+		err = k.countWarm(ctx, now, current)
 	}
 	for month, b := range k.books {
 		switch {
@@ -160,6 +165,20 @@ func (k *Keeper) tick(ctx context.Context, now time.Time) error {
 			}
 		}
 	}
+	return err
+}
+
+// countWarm adds the time since its last call, but not that of a pause: another leader may have counted it.
+func (k *Keeper) countWarm(ctx context.Context, now time.Time, b *book) error {
+	if k.WarmMB == nil {
+		return nil
+	}
+	held, err := k.WarmMB(ctx)
+	for id, memoryMB := range held { // sums of integers do not depend on the order
+		tenant, function, _ := strings.Cut(id, "/")
+		b.AddWarm(meter.Name{Tenant: tenant, Function: function}, memoryMB, min(now.Sub(k.warmAt), 3*tickInterval))
+	}
+	k.warmAt = now
 	return err
 }
 

@@ -1,6 +1,7 @@
 package usagestore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,6 +100,7 @@ func (r *Reader) summarize(ctx context.Context, month meter.Month) (*meter.Summa
 }
 
 // expected returns the zones of today, and the places of the previous month: coordinators forget an offline zone.
+// It skips a zone whose first ledger is of a later month, unless this month has none at all: they may be lost.
 func (r *Reader) expected(
 	ctx context.Context, store objectstore.Store, month meter.Month,
 ) ([]meter.Place, []api.UsageGap, error) {
@@ -110,13 +112,19 @@ func (r *Reader) expected(
 	if err != nil {
 		missing = append(missing, api.UsageGap{Message: "the coordinator does not reply, so further zones may be missing"})
 	}
-	for _, zone := range zones {
-		places = append(places, meter.Place{Zone: zone})
-	}
-	before, err := objectstore.List(ctx, store, monthPrefix(month.Plus(-1)), maxObjects)
-	for _, i := range before {
-		if _, p, ok := parseKey(i.Key); ok {
+	all, err := objectstore.List(ctx, store, prefix, maxObjects)
+	first, monthHasLedgers := map[string]meter.Month{}, false // first is by zone
+	for _, i := range all {                                   // the oldest month first
+		m, p, ok := parseKey(i.Key)
+		if ok && m == month.Plus(-1) {
 			places = append(places, p)
+		}
+		first[p.Zone] = cmp.Or(first[p.Zone], m)
+		monthHasLedgers = monthHasLedgers || m == month
+	}
+	for _, zone := range zones {
+		if first[zone] <= month || !monthHasLedgers {
+			places = append(places, meter.Place{Zone: zone})
 		}
 	}
 	return places, missing, err

@@ -31,7 +31,7 @@ const (
 	maxLedgerBytes = 1 << 30
 	// maxCopyBytes is the same for a joined site.
 	maxCopyBytes = 16 << 20
-	// maxObjects limits a listing: those of a month, or at an edge site all.
+	// maxObjects limits a listing of ledgers.
 	maxObjects = 1 << 20
 	// readAttempts limits the attempts to read a ledger that is being replaced.
 	readAttempts = 3

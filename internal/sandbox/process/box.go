@@ -344,12 +344,14 @@ func (b *box) grace() time.Duration {
 func (b *box) Close() error {
 	b.closing.Do(func() {
 		b.broken.Store(true)
+		b.rt.cpu.setIdle(b, false) // with the least weight, it could take long to exit
 		var errs []error
 		if b.group != nil {
 			b.group.stop(b.prog.stopSignal(), b.grace())
 			<-b.group.exited
 		}
 		b.rt.watcher.remove(b)
+		b.rt.cpu.remove(b)
 		errs = append(errs, b.quota.close())
 		if b.out != nil {
 			errs = append(errs, b.out.close())

@@ -18,6 +18,7 @@ var inheritedScore = sync.OnceValues(func() ([]byte, error) { return cgroup.Read
 // SetIdle raises oom_score_adj of all processes, or lowers it again. Neither needs privileges: a process may raise it
 // for all processes of its user, and lower it to what a privileged one has set last.
 func (b *box) SetIdle(idle bool) error {
+	b.rt.cpu.setIdle(b, idle)
 	value, err := inheritedScore()
 	if err != nil {
 		return err

@@ -103,6 +103,7 @@ type Runtime struct {
 
 	groups  *cgroup.Parent // nil if there are none
 	watcher watcher
+	cpu     cpuAccounts
 	store   *imagestore.Store
 	pool    *warmpool.Pool[prestarted]
 
@@ -130,6 +131,7 @@ func New(cfg Config) (*Runtime, error) {
 	cfg.Dir = abs
 	r := &Runtime{cfg: cfg, outbound: outbound.NewHost(cfg.Closed, cfg.Log), pool: warmpool.New[prestarted](cfg.Log)}
 	r.trash.Log = cfg.Log
+	r.cpu.fair = cfg.Restrictions != nil && cfg.Restrictions.FairCPU
 	err = errors.Join(
 		killLeftovers(r.runDir()), stage.Remove(r.runDir()), stage.Remove(r.cacheDir("")),
 		os.RemoveAll(r.executable("")), os.MkdirAll(r.runDir(), 0o755), os.MkdirAll(r.executable(""), 0o755),
@@ -258,10 +260,12 @@ func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact stri
 	b := r.takePrestarted(fn, p)
 	if b != nil {
 		b.handleCalls(links.Calls)
+		r.cpu.add(b)
 		err = b.assign(ctx, out)
 	} else if err = r.isolation.allows(fn); err == nil {
 		if b, err = newBox(r, fn, p, r.accessTo(ctx, links.Store, fn, p, out)); err == nil {
 			b.handleCalls(links.Calls)
+			r.cpu.add(b)
 			err = b.run(ctx, out)
 		}
 	}

@@ -35,8 +35,8 @@ type quota struct {
 	init int64
 	// excess is how much memory the watcher found above the limit, in bytes. 0: none.
 	excess atomic.Int64
-	// disk is how much the sandbox had written when it was killed for that, in bytes. 0: it was not.
-	disk atomic.Int64
+	// disk says why the sandbox was killed for what it had written; nil if it was not.
+	disk atomic.Pointer[string]
 }
 
 func (q *quota) declared() int64 { return int64(q.fn.MemoryMB) << 20 }
@@ -108,9 +108,8 @@ func (q *quota) attribute(err error, res *sandbox.Result) error {
 	if errors.Is(err, sandbox.ErrNotDelivered) || err == nil && res.FunctionError == nil {
 		return err
 	}
-	if n := q.disk.Load(); n > 0 {
-		return exceeded(res, "Runtime.OutOfDisk",
-			fmt.Sprintf("the node's disk is full, and the function had written %d MB", n>>20))
+	if why := q.disk.Load(); why != nil {
+		return exceeded(res, "Runtime.OutOfDisk", *why)
 	}
 	used, own, ok := q.killed()
 	switch {

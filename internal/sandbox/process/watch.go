@@ -39,7 +39,7 @@ func (w *watcher) add(b *box) {
 	w.boxes = append(w.boxes, b)
 	if len(w.boxes) == 1 {
 		w.stop, w.done = make(chan struct{}), make(chan struct{})
-		go w.watch(w.stop, w.done)
+		go w.watch(b.rt, w.stop, w.done)
 	}
 }
 
@@ -60,11 +60,12 @@ func (w *watcher) remove(b *box) {
 	}
 }
 
-func (w *watcher) watch(stop, done chan struct{}) {
+func (w *watcher) watch(rt *Runtime, stop, done chan struct{}) {
 	defer close(done)
 	t := time.NewTimer(watchInterval)
 	defer t.Stop()
-	for disk := time.Now(); ; {
+	disk := &diskGuard{rt: rt}
+	for {
 		select {
 		case <-stop:
 			return
@@ -87,10 +88,8 @@ func (w *watcher) watch(stop, done chan struct{}) {
 			b.checkMemory(members)
 			b.sampleCall()
 		}
-		if began.Sub(disk) >= diskInterval {
-			disk = began
-			checkDisk(boxes)
-		}
+		rt.cpu.rebalance()
+		disk.check(began, boxes)
 		t.Reset(pauseAfter(time.Since(began)))
 	}
 }

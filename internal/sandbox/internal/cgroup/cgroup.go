@@ -142,10 +142,16 @@ func (g *Group) Limit(l Limits) error {
 	if l.Tasks > 0 && loc.pids != "" {
 		errs = append(errs, set(filepath.Join(g.in(loc.pids), "pids.max"), int64(l.Tasks)))
 	}
-	if l.Weight > 0 && loc.cpu != "" {
-		errs = append(errs, loc.setWeight(g.in(loc.cpu), l.Weight))
+	return errors.Join(append(errs, g.SetWeight(l.Weight))...)
+}
+
+// SetWeight changes Limits.Weight.
+func (g *Group) SetWeight(weight int) error {
+	loc := &g.parent.location
+	if weight <= 0 || loc.cpu == "" {
+		return nil
 	}
-	return errors.Join(errs...)
+	return loc.setWeight(g.in(loc.cpu), weight)
 }
 
 // setWeight sets the CPU share of the cgroup in dir.

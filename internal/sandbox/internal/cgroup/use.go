@@ -103,3 +103,6 @@ func ReadFile(name string) ([]byte, error) {
 		b = slices.Grow(b[:len(b)+n], 1)
 	}
 }
+
+// AccountsCPU reports whether Group.CPU works.
+func (p *Parent) AccountsCPU() bool { return p.location.unified || p.location.cpuacct != "" }
