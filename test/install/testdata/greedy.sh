@@ -51,7 +51,7 @@ step=0
 neighbor() {
 	step=$((step + 1))
 	quiet put "note$step" app/app.py >/dev/null
-	took=$(quiet invoke shop -d '"work"')
+	took=$(quiet invoke shop '"work"')
 	echo "$1: 0.5 s of work took $took s"
 }
 
@@ -61,8 +61,8 @@ quiet deploy shop app --run-timeout 5m
 neighbor alone
 
 greedy deploy job app --run-timeout 5m --no-check
-greedy invoke job -d '"later"'
-own=$(greedy invoke job -d '"cpu"')
+greedy invoke job '"later"'
+own=$(greedy invoke job '"cpu"')
 echo "the function counts $own s"
 await billed job cpu_seconds "$(echo "$own" | awk '{print $1 * .9}')" "$(echo "$own" | awk '{print $1 * 1.1}')"
 await billed job start_seconds 0.000001 300
@@ -74,8 +74,8 @@ done
 for i in 1 2 3 4; do greedy deploy "squat$i" app --min-warm 1 --memory 512MB --no-check; done
 await billed squat1 warm_gb_seconds 0.1 1000
 greedy deploy loops app --run-timeout 5m --memory 256MB --no-check
-greedy invoke loops -d '"loops"'
-greedy invoke job -d '"fill"' 2>&1 | grep 'may write 512 MB'
+greedy invoke loops '"loops"'
+greedy invoke job '"fill"' 2>&1 | grep 'may write 512 MB'
 neighbor "beside loops and a writer"
 quiet deploy cart app --min-warm 1 --memory 512MB --run-timeout 5m 2>check
 if grep 'not tested' check; then exit 1; fi
