@@ -26,7 +26,8 @@ func TestTenantsSeeOnlyTheirOwnUsage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		const rest = `"run_seconds":0,"gb_seconds":0,"stored_bytes":0,"peak_stored_bytes":0}`
+		const rest = `"run_seconds":0,"gb_seconds":0,"cpu_seconds":0,"start_seconds":0,"start_gb_seconds":0,` +
+			`"warm_gb_seconds":0,"stored_bytes":0,"peak_stored_bytes":0}`
 		const acme = `{"tenant":"acme","function":"f","zone":"test","site":"hub","calls":1,` + rest
 		const other = `{"tenant":"other","function":"g","zone":"test","site":"hub","calls":2,` + rest
 		for _, c := range []struct {
