@@ -7,6 +7,7 @@ package broker
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"time"
@@ -104,6 +105,21 @@ type Subscription struct {
 	// Revoke is called before partitions go to another zone. It returns the positions to commit when their calls have
 	// completed, or when ctx is done. Messages of these partitions that Fetch still returns are ignored.
 	Revoke func(ctx context.Context, partitions []Partition) []Position
+	// Stored tells Check that the source exists, so the broker may have its session.
+	Stored bool
+	// Subscribed is when this leader last opened these Topics, or zero. Since then the broker must have a position.
+	Subscribed time.Time
+	// OnLoss gets the texts of ReportLoss. It does not block, and may be nil.
+	OnLoss func(text string)
+}
+
+// ReportLoss tells the operator and the tenant that the broker no longer has messages that may not have been delivered.
+func (s *Subscription) ReportLoss(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	s.Log.Warn("a source may have lost messages", "cause", text)
+	if s.OnLoss != nil {
+		s.OnLoss(text)
+	}
 }
 
 // Driver speaks one protocol. Errors that only a change of the source or the broker's settings can fix, such as a wrong

@@ -90,8 +90,8 @@ func (c *consumer) rewind(id partitionID, first int64) {
 		c.mu.Unlock()
 		return
 	}
-	c.sub.Log.Warn("offset out of range: Kafka has lost records; continuing at an earlier one",
-		"topic", id.topic, "partition", id.index, "offset", p.received, "next", first)
+	c.sub.ReportLoss("Kafka has lost records of topic %q, partition %d; continuing at offset %d instead of %d",
+		id.topic, id.index, first, p.received)
 	c.mu.Unlock()
 	c.lose([]partitionID{id})
 	c.mu.Lock()
@@ -121,8 +121,9 @@ func (c *consumer) enqueue(id partitionID, f *kgo.FetchPartition) {
 // skipDeletedLocked follows the client, which continues at the oldest record if the next one has been deleted.
 func (c *consumer) skipDeletedLocked(p *partition, logStart int64) {
 	if logStart > p.read {
-		c.sub.Log.Warn("offset out of range: Kafka has deleted unread records; continuing at the oldest one",
-			"topic", p.id.Topic, "partition", p.id.Index, "offset", p.read, "next", logStart)
+		c.sub.ReportLoss("Kafka has deleted unread records of topic %q, partition %d, offsets %d to %d: raise its "+
+			"retention",
+			p.id.Topic, p.id.Index, p.read, logStart-1)
 		p.read = logStart
 	}
 }
@@ -145,7 +146,7 @@ func (c *consumer) noteFetchError(id partitionID, err error) {
 		return // OnGroupManageError and refresh report these
 	}
 	if _, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
-		c.sub.Log.Warn("Kafka has lost records", "err", err)
+		c.sub.ReportLoss("Kafka has lost records: %v", err)
 		return
 	}
 	c.mu.Lock()

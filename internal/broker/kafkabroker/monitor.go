@@ -63,7 +63,7 @@ func (c *consumer) refresh(ctx context.Context, seen map[string]topicInfo) error
 
 // restartTopic reads a topic that was deleted and created again. The client does not do that by itself.
 func (c *consumer) restartTopic(name string) {
-	c.sub.Log.Warn("the topic was deleted and created again; reading it from its beginning", "topic", name)
+	c.sub.ReportLoss("topic %q was deleted and created again; reading it from its beginning", name)
 	other := func(id partitionID) bool { return id.topic != name }
 	c.mu.Lock()
 	maps.DeleteFunc(c.starts, func(id partitionID, _ int64) bool { return !other(id) })

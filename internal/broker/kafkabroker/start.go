@@ -79,6 +79,9 @@ func findStarts(ctx context.Context, p *probe, s *broker.Subscription) (layout, 
 		return l, nil, err
 	}
 	atOldest, atEnd := splitUncommitted(l.partitions(), commits, s.Earliest)
+	if len(atEnd) > 0 && !s.Subscribed.IsZero() {
+		s.ReportLoss("Kafka no longer has the source's offsets; continuing at the end of topic %q", atEnd[0].topic)
+	}
 	starts, err := listOffsets(ctx, p.client, atEnd, newest)
 	if err != nil {
 		return l, nil, err

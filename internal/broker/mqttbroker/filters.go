@@ -63,15 +63,12 @@ func covers(wide, narrow string) bool {
 	return len(w) == len(n)
 }
 
-// The identifiers of requests. One of each kind is in flight at most.
-const (
-	subscribeID = 1 + iota
-	unsubscribeID
-)
+// maxFilters limits those of one request. AWS IoT closes the connection for more.
+const maxFilters = 8
 
 // subscribePacket asks for the retained messages of those filters for which retained returns true.
-func subscribePacket(filters []string, retained func(string) bool) *packets.Subscribe {
-	p := &packets.Subscribe{PacketID: subscribeID, Properties: &packets.Properties{}}
+func subscribePacket(id uint16, filters []string, retained func(string) bool) *packets.Subscribe {
+	p := &packets.Subscribe{PacketID: id, Properties: &packets.Properties{}}
 	for _, f := range filters {
 		o := packets.SubOptions{Topic: f, QoS: 1, RetainHandling: packets.RetainDoNotSend}
 		if retained(f) {

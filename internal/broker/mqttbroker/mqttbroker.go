@@ -11,6 +11,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/eclipse/paho.golang/packets"
 
@@ -41,12 +42,29 @@ func (d *Driver) Check(ctx context.Context, s *broker.Subscription) error {
 	return d.spool.Check(ctx)
 }
 
-// probe subscribes in a temporary session.
+var errSharedSession = fmt.Errorf("%w: the MQTT broker has one session for each user or certificate, and this one is "+
+	"in use, so messages would reach the wrong function. Give the source its own user (--secret), or turn off the "+
+	"broker's use_username_as_clientid", api.ErrInvalid)
+
+// probe subscribes in a temporary session. First it asks to resume the session of a random client ID. A broker that has
+// one ignores client IDs, and a temporary session would discard that session's messages.
 func probe(ctx context.Context, s *broker.Subscription) error {
-	c, err := connect(ctx, &s.Endpoint, s.ClientID+"_"+rand.Text()[:8], false)
+	id := s.ClientID + "_" + rand.Text()[:8]
+	c, err := connect(ctx, &s.Endpoint, id, true)
 	if errors.Is(err, errHangUp) { // later it may mean that the broker restarts
 		return fmt.Errorf("%w: %w", api.ErrInvalid, errHangUp)
 	} else if err != nil {
+		return err
+	}
+	c.disconnect()
+	switch {
+	case c.resumed && s.Stored: // its own, and its consumer reports a topic that is rejected
+		return nil
+	case c.resumed:
+		return errSharedSession
+	}
+	c, err = connect(ctx, &s.Endpoint, id, false)
+	if err != nil {
 		return err
 	}
 	defer c.disconnect()
@@ -55,7 +73,17 @@ func probe(ctx context.Context, s *broker.Subscription) error {
 	for i, f := range s.Topics {
 		filters[i], _ = unshare(f) // as a member of the group, it would take messages from the others
 	}
-	err = c.send(subscribePacket(filters, func(string) bool { return false }))
+	for part := range slices.Chunk(filters, maxFilters) {
+		if err := c.subscribe(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// subscribe waits for the reply, and discards the messages before it.
+func (c *conn) subscribe(filters []string) error {
+	err := c.send(subscribePacket(1, filters, func(string) bool { return false }))
 	for err == nil {
 		var p packet
 		if p, err = c.read(nil); p.control != nil {

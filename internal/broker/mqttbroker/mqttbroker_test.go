@@ -266,11 +266,7 @@ func scripted(t *testing.T, replies ...string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = ln.Close() })
-	go func() {
-		conn, err := ln.Accept()
-		if err != nil {
-			return
-		}
+	serve := func(conn net.Conn) {
 		defer func() { _ = conn.Close() }()
 		for i := 0; ; i++ {
 			if _, err := packets.ReadPacket(conn); err != nil {
@@ -278,6 +274,15 @@ func scripted(t *testing.T, replies ...string) string {
 			} else if i < len(replies) {
 				_, _ = conn.Write([]byte(replies[i]))
 			}
+		}
+	}
+	go func() {
+		for {
+			conn, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			serve(conn)
 		}
 	}()
 	return ln.Addr().String()
@@ -338,4 +343,42 @@ func TestWidest(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", filters, got, want)
 		}
 	}
+}
+
+func TestSharedSessionIsRejectedAndKept(t *testing.T) {
+	b, d, s := setUp(t, mqtttest.Config{User: "u", Password: "secret", Extra: "use_username_as_clientid true"}, "t")
+	if err := d.Check(t.Context(), s); err != nil {
+		t.Fatalf("first source at %s: %v", b.Address, err)
+	}
+	lost := watchLog(s, "lost the source's session")
+	open(t, d, s).Close()
+	if err := d.Check(t.Context(), brokertest.Subscription(s.Endpoint, "other", "u")); !errors.Is(err,
+		errSharedSession) {
+		t.Errorf("second source: %v", err)
+	}
+	s.Stored = true
+	if err := d.Check(t.Context(), s); err != nil {
+		t.Errorf("change of the first source: %v", err)
+	}
+	open(t, d, s)
+	if lost.Load() > 0 {
+		t.Error("a check has discarded the session")
+	}
+}
+
+func TestMoreFiltersThanARequestTakes(t *testing.T) {
+	b, d, s := setUp(t, mqtttest.Config{}, strings.Split("abcdefghijklmnopqrst", "")...)
+	if err := d.Check(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	c := open(t, d, s)
+	b.Publish("t", "last filter")
+	drain(t, c, "last filter")
+	b.Publish("other", "") // the broker has read the acknowledgement
+	c.Close()
+	s.Topics = s.Topics[:1]
+	c = open(t, d, s)
+	b.Publish("t", "removed")
+	b.Publish("a", "kept")
+	drain(t, c, "kept")
 }

@@ -15,9 +15,9 @@ type session struct {
 	*consumer
 	conn *conn
 
-	removed []string  // the filters of the UNSUBSCRIBE
+	// pending has the filters of the requests without a reply, by packet identifier.
+	pending map[uint16][]string
 	have    []string  // as the replies so far leave them
-	replies int       // how many are missing
 	problem error     // of these replies
 	sent    time.Time // the requests
 }
@@ -26,7 +26,8 @@ type session struct {
 func (s *session) start() error {
 	known := s.Filters()
 	if !s.conn.resumed && len(known) > 0 {
-		s.sub.Log.Warn("the MQTT broker has lost the source's session, and with it any messages that were not spooled " +
+		s.sub.ReportLoss("the MQTT broker has lost the source's session, and with it any messages that were not " +
+			"spooled " +
 			"yet: enable its persistence")
 	}
 	if s.conn.resumed && slices.Equal(known, slices.Sorted(slices.Values(s.sub.Topics))) {
@@ -42,21 +43,37 @@ func (s *session) start() error {
 // request subscribes before it unsubscribes, so that a topic that old and new filters match has no gap.
 func (s *session) request() error {
 	known := s.Filters()
-	requests := []packets.Packet{
-		subscribePacket(s.sub.Topics, func(f string) bool { return s.sub.Earliest && !slices.Contains(known, f) }),
+	s.have, s.problem, s.sent = slices.Clone(known), nil, time.Now()
+	s.pending = map[uint16][]string{}
+	var requests []packets.Packet
+	retained := func(f string) bool { return s.sub.Earliest && !slices.Contains(known, f) }
+	for part := range slices.Chunk(s.sub.Topics, maxFilters) {
+		requests = append(requests, subscribePacket(s.newID(part), part, retained))
 	}
-	s.removed = slices.DeleteFunc(slices.Clone(known), func(f string) bool { return slices.Contains(s.sub.Topics, f) })
-	if len(s.removed) > 0 {
+	removed := slices.DeleteFunc(slices.Clone(known), func(f string) bool { return slices.Contains(s.sub.Topics, f) })
+	for part := range slices.Chunk(removed, maxFilters) {
 		requests = append(requests,
-			&packets.Unsubscribe{PacketID: unsubscribeID, Topics: s.removed, Properties: &packets.Properties{}})
+			&packets.Unsubscribe{PacketID: s.newID(part), Topics: part, Properties: &packets.Properties{}})
 	}
-	s.have, s.replies, s.problem, s.sent = slices.Clone(known), len(requests), nil, time.Now()
 	return s.conn.send(requests...)
+}
+
+func (s *session) newID(filters []string) uint16 {
+	id := uint16(len(s.pending) + 1)
+	s.pending[id] = filters
+	return id
+}
+
+// replied completes a request, and returns its filters.
+func (s *session) replied(id uint16) []string {
+	filters := s.pending[id]
+	delete(s.pending, id)
+	return filters
 }
 
 // handle takes a control packet. After a rejection the connection stays, for the other filters.
 func (s *session) handle(ctx context.Context, p packets.Packet) error {
-	if s.replies == 0 {
+	if len(s.pending) == 0 {
 		if s.problem != nil && time.Since(s.sent) > rejectedBackoff { // at the reply to a ping
 			return s.request()
 		}
@@ -64,10 +81,10 @@ func (s *session) handle(ctx context.Context, p packets.Packet) error {
 	}
 	switch p := p.(type) {
 	case *packets.Suback:
-		accepted, err := subscribed(s.sub.Topics, p)
-		s.have, s.problem = append(s.have, accepted...), err
+		accepted, err := subscribed(s.replied(p.PacketID), p)
+		s.have, s.problem = append(s.have, accepted...), cmp.Or(s.problem, err)
 	case *packets.Unsuback:
-		for i, f := range s.removed {
+		for i, f := range s.replied(p.PacketID) {
 			if i < len(p.Reasons) && p.Reasons[i] < firstErrorCode {
 				s.have = slices.DeleteFunc(s.have, func(other string) bool { return other == f })
 			} else {
@@ -77,7 +94,7 @@ func (s *session) handle(ctx context.Context, p packets.Packet) error {
 	default:
 		return nil
 	}
-	if s.replies--; s.replies > 0 {
+	if len(s.pending) > 0 {
 		return nil
 	}
 	slices.Sort(s.have)

@@ -112,12 +112,8 @@ func (st *stream) checkExclusive(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		filters := cfg.FilterSubjects
-		if cfg.FilterSubject != "" {
-			filters = append(filters, cfg.FilterSubject)
-		}
 		for _, topic := range st.sub.Topics {
-			if len(filters) == 0 || slices.ContainsFunc(filters, func(f string) bool { return overlap(f, topic) }) {
+			if slices.ContainsFunc(filtersOf(cfg), func(f string) bool { return overlap(f, topic) }) {
 				return invalid("stream %q is a work queue, and its consumer %q already reads %q: "+
 					"only one source in one zone can read a subject", st.info.Config.Name, name, topic)
 			}

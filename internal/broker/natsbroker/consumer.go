@@ -36,6 +36,7 @@ type consumer struct {
 	// pullSubject takes the requests, which have at most batch messages. inbox receives the replies.
 	pullSubject, inbox string
 	batch              int
+	starts             topicStarts
 	// usable is canceled by fail, with the error of Fetch.
 	usable context.Context
 	fail   context.CancelCauseFunc
@@ -73,6 +74,7 @@ func (d Driver) consume(conn *conn, durable jetstream.Consumer) (*consumer, erro
 		// Two tokens, like the inboxes of requests, whose permission is verified.
 		inbox: conn.nc.NewInbox() + ".pull",
 		batch: cmp.Or(info.Config.MaxRequestBatch, pullMessages), arrived: make(chan struct{}, 1), total: info.NumPending,
+		starts: startsOf(&info.Config),
 	}
 	sub, err := conn.nc.Subscribe(c.inbox, c.receive)
 	if err != nil {
@@ -146,6 +148,9 @@ func (c *consumer) add(m *nats.Msg) error {
 		return nil
 	}
 	c.last = meta.Sequence.Stream
+	if !c.starts.wants(m.Subject, c.last) {
+		return explain(c.conn.nc.Publish(m.Reply, nil))
+	}
 	c.unacked = append(c.unacked, delivery{c.last, m.Reply})
 	c.buffer, c.buffered = append(c.buffer, message(m, meta)), c.buffered+m.Size()
 	select {

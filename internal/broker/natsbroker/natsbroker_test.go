@@ -258,6 +258,8 @@ func TestStartsAgainAfterDeletions(t *testing.T) {
 	f.publish("a", "b")
 	c := brokertest.Open(t, driver, f.sub)
 	brokertest.CommitAfter(t, c, &brokertest.Expect(t, c, "a", "b")[1])
+	var losses []string
+	f.sub.Subscribed, f.sub.OnLoss = time.Now(), func(text string) { losses = append(losses, text) }
 	if err := f.stream.DeleteConsumer(t.Context(), f.consumers()[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -275,6 +277,9 @@ func TestStartsAgainAfterDeletions(t *testing.T) {
 	must(f.js.CreateStream(t.Context(), f.stream.CachedInfo().Config))
 	f.publish("c")
 	brokertest.Expect(t, brokertest.Open(t, driver, f.sub), "c")
+	if len(losses) != 2 || !strings.Contains(losses[0], "consumer") || !strings.Contains(losses[1], "created again") {
+		t.Errorf("losses: %q", losses)
+	}
 }
 
 func TestUncommittedMessagesDoNotStall(t *testing.T) {
@@ -416,5 +421,22 @@ func TestEmptyMessageWithHeaders(t *testing.T) {
 	}}
 	if !reflect.DeepEqual(got, want) || !got.Time.Equal(must(f.stream.GetMsg(t.Context(), 1)).Time) {
 		t.Errorf("got %+v, want %+v with the stream's time", got, want)
+	}
+}
+
+func TestAddedTopicStartsAtTheEnd(t *testing.T) {
+	t.Parallel()
+	for _, topics := range [][]string{{"s.a", "s.b"}, {"s.*"}} {
+		f := setUp(t, jetstream.StreamConfig{})
+		brokertest.Open(t, driver, f.sub).Close()
+		f.publish("waiting")
+		f.publishTo("s.b", "old")
+		f.sub.Topics = topics
+		brokertest.Open(t, driver, f.sub).Close()
+		f.publishTo("s.b", "new")
+		c := brokertest.Open(t, driver, f.sub)
+		brokertest.CommitAfter(t, c, &brokertest.Expect(t, c, "waiting", "new")[1])
+		f.publish("next")
+		brokertest.Expect(t, brokertest.Open(t, driver, f.sub), "next")
 	}
 }

@@ -85,6 +85,7 @@ func (st *stream) config(start uint64) jetstream.ConsumerConfig {
 
 // takeOver replaces the subscription's consumers by a new one. Wherever it is interrupted, the position survives.
 func (st *stream) takeOver(ctx context.Context) (jetstream.Consumer, error) {
+	st.reportLoss()
 	if st.isWorkQueue() {
 		if err := st.deleteConsumers(ctx, st.own); err != nil {
 			return nil, err
@@ -100,11 +101,30 @@ func (st *stream) takeOver(ctx context.Context) (jetstream.Consumer, error) {
 	if err := st.deleteConsumers(ctx, leftovers); err != nil {
 		return nil, err
 	}
-	created, err := st.CreateConsumer(ctx, st.config(start))
+	cfg := st.config(start)
+	if newest != "" && !st.sub.Earliest {
+		previous, err := st.configOf(ctx, newest)
+		if err != nil {
+			return nil, err
+		}
+		cfg.Metadata = nextStarts(previous, st.sub.Topics, start, st.info.State.LastSeq+1)
+	}
+	created, err := st.CreateConsumer(ctx, cfg)
 	if err != nil || newest == "" {
 		return created, err
 	}
 	return created, st.deleteConsumers(ctx, []string{newest})
+}
+
+// reportLoss reports a position that has disappeared. A work queue needs none.
+func (st *stream) reportLoss() {
+	switch name := st.info.Config.Name; {
+	case len(st.own) > 0 || st.sub.Subscribed.IsZero():
+	case st.info.Created.After(st.sub.Subscribed):
+		st.sub.ReportLoss("stream %q was deleted and created again", name)
+	case !st.isWorkQueue():
+		st.sub.ReportLoss("the source's consumer in stream %q was deleted, and with it the position", name)
+	}
 }
 
 // position returns the first sequence that is not committed, and the newest own consumer, or "".
