@@ -2,9 +2,12 @@ package api
 
 import (
 	"cmp"
+	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -26,8 +29,11 @@ type EventSource struct {
 	Order string `msgpack:"o,omitempty" json:"order,omitempty"`
 	// Start is StartLatest or StartEarliest. Empty means StartLatest. It applies only until the broker has a position.
 	Start string `msgpack:"st,omitempty" json:"start,omitempty"`
-	// BatchSize limits the messages of one call. 0 means DefaultBatchSize.
+	// BatchSize limits the messages of one call. 0 means DefaultBatchSize, and at most InlineBytes.
 	BatchSize int `msgpack:"bs,omitempty" json:"batch_size,omitempty"`
+	// RetryFor is how long a failing message is retried before it can become a dead letter: a duration such as "5m",
+	// or RetryForever. Empty means DefaultRetryFor. It needs version 7 of the log.
+	RetryFor string `msgpack:"rf,omitempty" json:"retry_for,omitempty"`
 	// Secret names a secret of the tenant with the value USER:PASSWORD. It replaces the operator's credentials.
 	Secret string `msgpack:"se,omitempty" json:"secret,omitempty"`
 	// App is as in Extras.
@@ -58,6 +64,12 @@ const (
 	StartEarliest = "earliest"
 )
 
+// Values of EventSource.RetryFor.
+const (
+	DefaultRetryFor = "8s"
+	RetryForever    = "forever"
+)
+
 // Limits of sources. They are part of the log's format.
 const (
 	DefaultBatchSize = 100
@@ -74,6 +86,20 @@ func (s *EventSource) RunsIn(zone string) bool { return s.Zone == zone || s.Zone
 
 // Batch returns BatchSize or its default.
 func (s *EventSource) Batch() int { return cmp.Or(s.BatchSize, DefaultBatchSize) }
+
+// RetryDuration parses RetryFor or its default. RetryForever is the longest duration.
+func (s *EventSource) RetryDuration() (time.Duration, error) {
+	if s.RetryFor == RetryForever {
+		return math.MaxInt64, nil
+	}
+	const maxLen = 32
+	d, err := time.ParseDuration(cmp.Or(s.RetryFor, DefaultRetryFor))
+	if err != nil || d < 0 || len(s.RetryFor) > maxLen {
+		return 0, fmt.Errorf("%w: retry-for %q: want a duration such as 0s, 5m or 48h, or forever",
+			ErrInvalid, clip(s.RetryFor))
+	}
+	return d, nil
+}
 
 func (s *EventSource) clone() *EventSource {
 	if s == nil {
@@ -103,6 +129,8 @@ func (s *EventSource) validate(v *Validator) {
 	v.Require(s.BatchSize >= 0 && s.BatchSize <= MaxBatchSize, "batch size %d: want 1-%d", s.BatchSize, MaxBatchSize)
 	v.Require(len(s.ID) == SourceIDLen && sourceIDRE.MatchString(s.ID),
 		"source ID %q: want %d lowercase letters or digits", clip(s.ID), SourceIDLen)
+	_, err := s.RetryDuration()
+	v.Add(err)
 	if s.Secret != "" {
 		v.Add(CheckResourceName(KindSecret, s.Secret))
 	}
@@ -155,6 +183,11 @@ type SourceStatus struct {
 	// LastError is the latest error of the function, the zone or the broker, and LastErrorMs its Unix time.
 	LastError   string `json:"last_error,omitempty"`
 	LastErrorMs int64  `json:"last_error_ms,omitempty"`
+	// LastLoss describes the latest known loss of messages at the broker, and LastLossMs is when it was noticed.
+	LastLoss   string `json:"last_loss,omitempty"`
+	LastLossMs int64  `json:"last_loss_ms,omitempty"`
+	// RetryFor is the setting as the zone has it. A leader of 0.6.0 has none.
+	RetryFor string `json:"retry_for,omitempty"`
 	// SpoolBytes is the size of an MQTT source's spooled messages. With SpoolFull, the broker has to queue further ones,
 	// and drops them at its own limit.
 	SpoolBytes int64 `json:"spool_bytes,omitempty"`

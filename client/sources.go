@@ -61,12 +61,24 @@ func (c *Client) ResumeSource(ctx context.Context, name string) (out Source, err
 // SkipSource makes dead letters of the messages that have failed and wait for a retry, and returns their number. An
 // empty zone means all of the source's zones.
 func (c *Client) SkipSource(ctx context.Context, name, zone string) (int, error) {
+	return c.skipSource(ctx, name, zone, url.Values{})
+}
+
+// SkipSourceBacklog is like SkipSource, but includes the later messages of their keys that the source has fetched.
+func (c *Client) SkipSourceBacklog(ctx context.Context, name, zone string) (int, error) {
+	return c.skipSource(ctx, name, zone, url.Values{"backlog": {"true"}})
+}
+
+func (c *Client) skipSource(ctx context.Context, name, zone string, query url.Values) (int, error) {
 	var out struct {
 		Skipped int `json:"skipped"`
 	}
 	path := sourcePath(name) + "/skip"
 	if zone != "" {
-		path += "?zone=" + url.QueryEscape(zone)
+		query.Set("zone", zone)
+	}
+	if len(query) > 0 {
+		path += "?" + query.Encode()
 	}
 	err := c.json(ctx, request{method: http.MethodPost, path: path}, &out)
 	return out.Skipped, err

@@ -193,10 +193,11 @@ func (fl *fleet) release(h *holding) {
 
 // totals are sums over nodes. busy slots are those that running calls need, and warming those in which a prewarm runs.
 // busyMB is the declared memory of all running calls.
-type totals struct{ slots, busy, free, live, calls, warming, busyMB int }
+type totals struct{ slots, busy, free, live, calls, warming, busyMB, memMB int }
 
 func (s *totals) add(o *totals, times int) {
 	s.slots += times * o.slots
+	s.memMB += times * o.memMB
 	s.busy += times * o.busy
 	s.free += times * o.free
 	s.live += times * o.live
@@ -223,6 +224,7 @@ func (n *node) counts() (s totals) {
 	}
 	if n.health.serves() {
 		s.slots, s.free = n.spec.slots, max(n.free(), 0)
+		s.memMB = n.spec.memMB
 	}
 	return s
 }
@@ -308,4 +310,12 @@ func (fl *fleet) measure(now time.Time) {
 			fl.nearestMs = min(fl.nearestMs, d.leastMs)
 		}
 	}
+}
+
+// SlotUse returns the zone's slots, those that are free, and the number of running calls. A slot counts only if
+// there is memory for a call like those.
+func (in *Inspector) SlotUse() (total, free, calls int) {
+	t := in.fleet.totals
+	eachMB := max(t.busyMB/max(t.calls, 1), 1)
+	return min(t.slots, t.memMB/eachMB), min(t.free, (t.memMB-t.busyMB)/eachMB), t.calls
 }

@@ -190,8 +190,9 @@ func printSource(w io.Writer, s *client.Source) error {
 	for _, topic := range s.Topics {
 		fmt.Fprintln(w, "Topic:", withoutControls(topic))
 	}
-	fmt.Fprintf(w, "Order: %s\nStart: %s\nBatch size: %d\n",
-		cmp.Or(s.Order, api.OrderKey), cmp.Or(s.Start, api.StartLatest), s.Batch())
+	fmt.Fprintf(w, "Order: %s\nStart: %s\nBatch size: %d\nRetry for: %s\n",
+		cmp.Or(s.Order, api.OrderKey), cmp.Or(s.Start, api.StartLatest), s.Batch(),
+		cmp.Or(s.RetryFor, api.DefaultRetryFor))
 	if s.Secret != "" {
 		fmt.Fprintln(w, "Secret:", s.Secret)
 	}

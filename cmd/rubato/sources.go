@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -43,6 +44,9 @@ is a warning, no message that is published after this command is missed.
   partition  those of a Kafka partition; all of an MQTT or NATS source
   none       none
 
+--retry-for says how long a failing message holds up its key. After that it becomes a dead letter, if other
+messages succeed. Use forever where none may be left out, as with orders, and 0s for readings of sensors.
+
 A source with the same name is replaced: flags that you omit return to their defaults. It keeps its position,
 and stays paused if it is. To change its broker or its zone, remove it first.`,
 		Example: "  rubato source add readings --broker plant --topic 'sensors/+' \\\n    --function detect\n" +
@@ -71,6 +75,7 @@ and stays paused if it is. To change its broker or its zone, remove it first.`,
 				}
 				text := fmt.Sprintf("Source %s calls %s with the messages of broker %s in %s.\n",
 					added.Name, added.Function, added.Broker, sourcePlace(&added))
+				text += describeRetries(&added.EventSource)
 				if added.Paused {
 					text += fmt.Sprintf("It is paused. To resume it: rubato source resume %s\n", added.Name)
 				} else if s.Paused {
@@ -91,7 +96,10 @@ and stays paused if it is. To change its broker or its zone, remove it first.`,
 	f.StringVar(&s.Order, "order", "", "order of delivery: key, partition or none (default key)")
 	f.StringVar(&s.Start, "start", "",
 		"where a new source starts: latest, or earliest to include what the broker has (default latest)")
-	f.IntVar(&s.BatchSize, "batch-size", 0, fmt.Sprintf("most messages in one call (default %d)", api.DefaultBatchSize))
+	f.IntVar(&s.BatchSize, "batch-size", 0,
+		fmt.Sprintf("most messages in one call (default %d, within %d KiB)", api.DefaultBatchSize, api.InlineBytes>>10))
+	f.StringVar(&s.RetryFor, "retry-for", "",
+		"how long to retry a failing message: a duration, or forever (default "+api.DefaultRetryFor+")")
 	f.StringVar(&s.Secret, "secret", "", "secret with USER:PASSWORD for the broker (default: the operator's credentials)")
 	f.BoolVar(&s.Paused, "paused", false, "add it paused")
 	complete(cmd, "order", api.OrderKey, api.OrderPartition, api.OrderNone)
@@ -101,6 +109,14 @@ and stays paused if it is. To change its broker or its zone, remove it first.`,
 	_ = cmd.RegisterFlagCompletionFunc("function", forFlag(g.functionNames))
 	_ = cmd.RegisterFlagCompletionFunc("secret", forFlag(g.secretNames))
 	return cmd
+}
+
+func describeRetries(s *api.EventSource) string {
+	if s.RetryFor == api.RetryForever {
+		return "A failing message is retried forever, and its key waits.\n"
+	}
+	return fmt.Sprintf("A failing message can become a dead letter after %s (--retry-for).\n",
+		cmp.Or(s.RetryFor, api.DefaultRetryFor))
 }
 
 // forFlag makes the completion of a first argument complete a flag's value.
@@ -169,6 +185,7 @@ func newSourceResume(g *globals) *cobra.Command {
 
 func newSourceSkip(g *globals) *cobra.Command {
 	var zone string
+	var backlog bool
 	cmd := &cobra.Command{
 		Use: "skip NAME", Short: "Make dead letters of a source's failing messages", Args: cobra.ExactArgs(1),
 		Long: `Make dead letters of the messages that have failed and wait for a retry.
@@ -178,7 +195,11 @@ function may be broken, so the source backs off and keeps everything. Use this c
 the cause.`,
 		Example: "  rubato source skip readings\n  rubato source skip tills --zone shop-12", ValidArgsFunction: g.sourceNames,
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
-			n, err := c.SkipSource(ctx, a[0], zone)
+			skip := c.SkipSource
+			if backlog {
+				skip = c.SkipSourceBacklog
+			}
+			n, err := skip(ctx, a[0], zone)
 			if err != nil {
 				return err
 			}
@@ -192,6 +213,8 @@ the cause.`,
 			return showText(cmd, g.output, map[string]int{"skipped": n}, text)
 		}),
 	}
+	cmd.Flags().BoolVar(&backlog, "backlog", false, "also skip the fetched messages that wait behind them, without "+
+		"a call")
 	cmd.Flags().StringVar(&zone, "zone", "", "skip only in this zone (default: all of the source's zones)")
 	_ = cmd.RegisterFlagCompletionFunc("zone", g.zoneNames) // the flag exists
 	return cmd

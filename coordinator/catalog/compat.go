@@ -17,7 +17,7 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.isConditionalDeletion(), c.Resource != nil && c.Resource.Kind.IsFleet():
+	case c.isConditionalDeletion(), c.Resource != nil && ResourceVersion(c.Resource) == FleetVersion:
 		v = 7
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
 		c.Controls != nil && controlsVersion(c.Controls) == 6:
@@ -67,7 +67,7 @@ func settingsVersion(f *api.Function) int {
 // ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
 // would fire a paused schedule, or call a function without the path.
 func ResourceVersion(r *api.Resource) int {
-	if r.Kind.IsFleet() {
+	if r.Kind.IsFleet() || r.Source != nil && r.Source.RetryFor != "" {
 		return FleetVersion
 	}
 	if r.Kind.IsAccess() {
@@ -91,6 +91,10 @@ func KnowsKind(kind api.ResourceKind, reads int) bool {
 // ReadableResource returns what a scheduler gets of a resource, if it reads this version of the log: the resource, or
 // its deletion.
 func ReadableResource(r api.Resource, reads int) api.Resource {
+	if r.Source != nil && reads < FleetVersion { // for a deletion, it would delete the position and the spool
+		r = r.Clone()
+		r.Source.RetryFor = ""
+	}
 	if ResourceVersion(&r) > reads {
 		return api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name, Rev: r.Rev}
 	}

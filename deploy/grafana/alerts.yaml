@@ -75,6 +75,14 @@ groups:
             The spool of source {{ $labels.tenant }}/{{ $labels.source }} is full in zone {{ $labels.zone }}:
             its MQTT broker will drop messages.
 
+      - alert: SourceLostMessages
+        expr: max by (zone, tenant, source) (rubato_source_last_loss_timestamp_seconds > 0) > time() - 3600
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The broker of source {{ $labels.tenant }}/{{ $labels.source }} in zone {{ $labels.zone }}
+            may have lost messages.
+
       - alert: DeadLettersDropped
         expr: sum by (zone) (increase(rubato_dead_letters_dropped_total[10m])) > 0
         labels: {severity: warning}

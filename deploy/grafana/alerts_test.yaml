@@ -94,3 +94,16 @@ tests:
             exp_annotations:
               summary: "The spool of source t/paused is full in zone z: its MQTT broker will drop messages."
       - {eval_time: 20m, alertname: SourceSpoolFull}
+
+  # A new leader finds a loss before its first scrape.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_source_last_loss_timestamp_seconds{zone="z", tenant="t", source="a"}', values: "_ 50x70"}
+      - {series: 'rubato_source_last_loss_timestamp_seconds{zone="z", tenant="t", source="b"}', values: "0x70"}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SourceLostMessages
+        exp_alerts:
+          - exp_labels: {zone: z, tenant: t, source: a, severity: critical}
+            exp_annotations: {summary: The broker of source t/a in zone z may have lost messages.}
+      - {eval_time: 65m, alertname: SourceLostMessages}

@@ -1543,6 +1543,7 @@ paths:
       parameters:
         - {name: name, in: path, required: true, description: Like a function name., schema: {type: string}}
         - {name: zone, in: query, description: "Default: all of the source's zones.", schema: {type: string}}
+        - {name: backlog, in: query, description: Also skip the fetched messages behind them., schema: {type: boolean}}
       responses:
         '200':
           description: At least one zone has replied.
@@ -3210,6 +3211,7 @@ components:
         order: {type: string, enum: [key, partition, none], description: 'Default: `key`.'}
         start: {type: string, enum: [latest, earliest], description: 'Where a new source starts. Default: `latest`.'}
         batch_size: {type: integer, description: 'The most messages in one call, up to 10,000. Default: 100.'}
+        retry_for: {type: string, description: 'How long a failing message is retried, or `forever`. Default: `8s`.'}
         secret: {type: string, description: "A secret with `USER:PASSWORD`. Default: the operator's credentials."}
         paused: {type: boolean, description: Messages wait. PUT ignores it unless the source is new.}
         app: {type: string, description: The application of `rubato apply` that owns it.}
@@ -3245,6 +3247,9 @@ components:
         failing_keys: {type: integer, description: Keys that wait for the retry of a message.}
         last_error: {type: string, description: 'The latest error of the function, the zone or the broker.'}
         last_error_ms: {type: integer, format: int64, description: Its Unix time.}
+        last_loss: {type: string, description: The latest known loss of messages at the broker.}
+        last_loss_ms: {type: integer, format: int64, description: When it was noticed.}
+        retry_for: {type: string, description: The setting as the zone has it.}
         spool_bytes: {type: integer, format: int64, description: The size of the spooled MQTT messages.}
         spool_full: {type: boolean, description: 'The broker has to queue further messages, and may drop them.'}
     Skipped:

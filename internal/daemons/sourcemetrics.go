@@ -36,6 +36,8 @@ func (m metrics) source(s *api.SourceStatus) {
 	m.counter("rubato_source_failed_calls_total", "Calls that failed for some or all of their messages.", s.FailedCalls)
 	m.counter("rubato_source_dead_letters_total", "Messages that became dead letters.", s.DeadLetters)
 	m.gauge("rubato_source_failing_keys", "Keys that wait for the retry of a message.", float64(s.FailingKeys))
+	m.gauge("rubato_source_last_loss_timestamp_seconds", "When a loss of messages at the broker was noticed, or 0.",
+		float64(s.LastLossMs)/1000)
 	m.gauge("rubato_source_spool_bytes", "Size of the spooled MQTT messages.", float64(s.SpoolBytes))
 	m.flag("rubato_source_spool_full", "1 while the MQTT broker has to queue or drop further messages.", s.SpoolFull)
 }

@@ -46,11 +46,12 @@ const (
 	// EvDrain stops fetches for good, and drops the messages that follow the last one that was in a call. Earlier ones
 	// are still delivered: a position cannot pass them, so the next consumer would repeat what follows them.
 	EvDrain
-	// EvSkip makes dead letters of the messages that wait for a retry, and ends a backoff.
+	// EvSkip makes dead letters of the messages that wait for a retry, and ends a backoff. With Backlog, it
+	// includes the buffered messages of their keys.
 	EvSkip
 	// EvRevoke drops the messages of Partitions, except those of running calls. See Core.Positions.
 	EvRevoke
-	// EvResize replaces Config.BufferBytes.
+	// EvResize replaces Config.BufferBytes, and limits the running calls to MaxCalls.
 	EvResize
 )
 
@@ -66,6 +67,8 @@ type Event struct {
 	Lanes       LaneSet
 	Partitions  []broker.Partition
 	BufferBytes int
+	MaxCalls    int
+	Backlog     bool
 }
 
 // Outcome is how a call has completed.
@@ -87,6 +90,8 @@ type Result struct {
 	Failed []int
 	// RetryAfter is the least delay after a rejection.
 	RetryAfter time.Duration
+	// Ran is how long the function has run.
+	Ran time.Duration
 	Failure
 }
 
@@ -127,18 +132,19 @@ type Batch struct {
 
 	number  uint64 // counts calls from 1
 	entries []*entry
-	// retry is set if the batch is the first message of this parked key. isolated means that another message has
-	// succeeded since that one first failed, so the function works.
+	// retry is set if the batch is the first message of this parked key. isolated means that another call has
+	// started and succeeded between that message's first failure and this call, so the function works.
 	retry    *parkedKey
 	isolated bool
 }
 
-// Letter is a message that becomes a dead letter.
+// Letter is a dead letter: a message that has failed, or with no Attempts some that have waited behind one.
 type Letter struct {
-	Record   *Record
+	Records  []*Record
 	Attempts int
 	Failure
 
-	entry  *entry
-	parked *parkedKey // nil for a record that is too large
+	entries []*entry // of one partition
+	bytes   int
+	parked  *parkedKey // nil for a record that is too large
 }

@@ -2,82 +2,163 @@ package source
 
 import (
 	"container/heap"
+	"math"
 	"slices"
 	"time"
 )
 
 const (
-	// Retries is how often a message that has failed alone is retried before it can become a dead letter.
-	Retries = 5
-	// The delay of a retry doubles from firstRetryDelay, and that of a probe from firstProbeDelay, up to maxDelay.
+	// Forever as Config.RetryFor makes no dead letters of failing messages.
+	Forever time.Duration = math.MaxInt64
+	// The delay of a retry doubles from firstRetryDelay up to maxDelay.
 	firstRetryDelay = 250 * time.Millisecond
-	firstProbeDelay = time.Second
 	maxDelay        = 30 * time.Second
-	// outageAfter is how many different messages must fail, without a success in between, before the source backs off.
-	outageAfter = 16
+	// stuckAfter is the number of attempts after which a key counts as stuck, see Status.
+	stuckAfter = 6
 )
 
-// parkedKey is a key whose first message has failed alone. Its lane continues with other keys.
+// skipMode says what a user wants to become dead letters.
+type skipMode uint8
+
+const (
+	skipNothing skipMode = iota
+	skipFirst
+	skipBacklog
+)
+
+// parkedKey is a key whose first message runs alone, because it has failed or follows a dead letter. Its lane continues
+// with other keys.
 type parkedKey struct {
-	first    *entry
-	behind   []*entry
-	attempts int // of first alone, except during an outage
+	first       *entry
+	behind      []*entry
+	behindBytes int
+	// attempts counts the failures of first alone, and waited is the sum of the delays after them. Neither includes the
+	// retries during an outage.
+	attempts int
+	waited   time.Duration
 	retryAt  time.Time
 	failure  Failure
-	// skipped makes first a dead letter if its running call fails. stuck is as in Status.
-	skipped, stuck bool
+	// skip applies if the running call fails.
+	skip     skipMode
+	stuck    bool // see Status
+	shedding bool // see Core.sheds
+	// letters counts its dead letters that are not stored yet. The key waits for all of them.
+	letters int
+}
+
+func (k *parkedKey) hold(e *entry) {
+	e.suspectedAt = 0 // first explains why their batch has failed
+	k.behind = append(k.behind, e)
+	k.behindBytes += e.bytes()
+}
+
+// pop removes the oldest message behind first.
+func (k *parkedKey) pop() *entry {
+	e := k.behind[0]
+	k.behind[0] = nil
+	k.behind = k.behind[1:]
+	k.behindBytes -= e.bytes()
+	return e
 }
 
 // failed handles a call that has failed wholly or in part.
 func (c *Core) failed(now time.Time, b *Batch, r *Result) {
 	for _, e := range b.entries {
 		if e.suspectedAt == 0 {
-			e.suspectedAt = b.number
+			e.suspectedAt = c.calls + 1
 		}
 	}
 	switch l := &c.lanes[b.Lane]; {
 	case b.retry != nil:
-		c.retryFailed(now, b, r.Failure)
+		c.failedAlone(now, b.retry, r.Failure, b.isolated)
 	case len(b.entries) == 1:
-		c.park(now, b.entries[0], r.Failure)
+		l.clearSuspicion()
+		c.failedAlone(now, c.park(b.entries[0]), r.Failure, false)
 	case r.Outcome == Failed:
 		entries := c.withoutRevoked(b.entries)
 		l.repeat(entries[len(entries)/2:])
 		l.repeat(entries[:len(entries)/2])
 	default:
-		// A key's later messages repeat even if they were handled, so that the function gets the newest one last.
-		var later []*entry
-		for i, e := range b.entries {
-			if _, reported := slices.BinarySearch(r.Failed, i); c.parked[e.Key] != nil {
-				later = append(later, e)
-			} else if reported {
-				c.park(now, e, r.Failure)
-			} else {
-				c.deliver(e)
-			}
+		c.failedInPart(now, b, r)
+	}
+}
+
+// clearSuspicion notes that the cause of a split is found, so the other parts have not begun to fail.
+func (l *lane) clearSuspicion() {
+	for _, part := range l.again {
+		for _, e := range part {
+			e.suspectedAt = 0
 		}
-		l.repeat(c.withoutRevoked(later))
 	}
 }
 
-func (c *Core) park(now time.Time, e *entry, f Failure) {
-	k := &parkedKey{first: e, attempts: 1, failure: f}
-	if c.failing++; e.Key != "" {
+// failedInPart parks the keys of the messages that the function has listed. A key's later messages repeat even if they
+// were handled, so that the function gets the newest one last.
+func (c *Core) failedInPart(now time.Time, b *Batch, r *Result) {
+	var keys []*parkedKey
+	beforeSuccess := 0
+	for i, e := range b.entries {
+		_, listed := slices.BinarySearch(r.Failed, i)
+		switch k := c.parked[e.Key]; {
+		case k != nil:
+			k.hold(e)
+		case listed:
+			keys = append(keys, c.park(e))
+		default:
+			c.deliver(e)
+			beforeSuccess = len(keys)
+		}
+	}
+	for _, k := range keys[:beforeSuccess] {
+		k.first.suspectedAt = b.number // the function has worked after it, in this call
+	}
+	for _, k := range keys {
+		c.failedAlone(now, k, r.Failure, false)
+	}
+}
+
+func (c *Core) park(e *entry) *parkedKey {
+	k := &parkedKey{first: e}
+	c.failing++
+	if e.Key != "" {
 		c.parked[e.Key] = k
+		delete(c.keys.healthy, e.Key)
 	}
-	if c.outage.failures++; c.outage.failures == outageAfter {
-		c.outage.probeFrom, c.outage.probeAt = c.calls+1, now.Add(firstProbeDelay)
-	}
-	c.schedule(k, now.Add(firstRetryDelay))
+	return k
 }
 
-// schedule makes a parked key wait for its retry, unless its message is no longer this consumer's.
+// failedAlone retries a key's first message, or gives it up. isolated is as in Batch.
+func (c *Core) failedAlone(now time.Time, k *parkedKey, f Failure, isolated bool) {
+	k.failure = f
+	if k.attempts > 0 && c.outage.active() {
+		c.schedule(k, now.Add(firstRetryDelay))
+		return
+	}
+	k.attempts++
+	if k.attempts == 1 && c.keys.broken[k.first.Key] == 0 {
+		c.outage.noteFailure(now, c.calls)
+	}
+	expired := isolated && k.waited >= c.cfg.RetryFor
+	if (expired || c.keepsFailing(k)) && !k.first.partition.revoked {
+		c.giveUp(k)
+		return
+	}
+	c.setStuck(k, k.attempts >= stuckAfter && !isolated)
+	delay := backoff(firstRetryDelay, maxDelay, k.attempts-1)
+	if left := c.cfg.RetryFor - k.waited; left > 0 && left <= delay+firstRetryDelay {
+		delay = left // the last retry
+	}
+	k.waited += delay
+	c.schedule(k, now.Add(delay))
+}
+
+// schedule makes a parked key wait for its next attempt, unless its message is no longer this consumer's.
 func (c *Core) schedule(k *parkedKey, at time.Time) {
 	switch {
 	case k.first.partition.revoked:
 		c.forget(k.first)
 		c.unpark(k)
-	case k.skipped:
+	case k.skip != skipNothing:
 		c.giveUp(k)
 	default:
 		k.retryAt = at
@@ -85,33 +166,14 @@ func (c *Core) schedule(k *parkedKey, at time.Time) {
 	}
 }
 
-func (c *Core) retryFailed(now time.Time, b *Batch, f Failure) {
-	k := b.retry
-	if k.failure = f; !c.outage.active() {
-		if k.attempts++; k.attempts > Retries {
-			k.skipped = k.skipped || b.isolated
-			c.setStuck(k, true)
-		}
-	}
-	c.schedule(k, now.Add(backoff(firstRetryDelay, maxDelay, k.attempts-1)))
-}
-
 func (c *Core) setStuck(k *parkedKey, stuck bool) {
-	if k.stuck != stuck {
-		if k.stuck = stuck; stuck {
-			c.stuck++
-		} else {
-			c.stuck--
-		}
+	switch {
+	case stuck && !k.stuck:
+		c.stuck++
+	case !stuck && k.stuck:
+		c.stuck--
 	}
-}
-
-// giveUp makes a dead letter of a key's first message. The key stays parked until that is stored.
-func (c *Core) giveUp(k *parkedKey) {
-	c.setStuck(k, false)
-	c.letters.waiting = append(c.letters.waiting, &Letter{
-		Record: &k.first.Record, Attempts: k.attempts, Failure: k.failure, entry: k.first, parked: k,
-	})
+	k.stuck = stuck
 }
 
 // unpark lets a key continue after its first message.
@@ -119,54 +181,50 @@ func (c *Core) unpark(k *parkedKey) {
 	c.setStuck(k, false)
 	c.failing--
 	delete(c.parked, k.first.Key)
-	for _, e := range k.behind {
-		e.suspectedAt = 0 // the successes that isolated first say nothing about these
-	}
 	k.first.lane.repeat(c.withoutRevoked(k.behind))
 }
 
-func (c *Core) skip() {
+// skip gives up the messages that wait for a retry, and with skipBacklog all that their keys have in the buffer.
+func (c *Core) skip(mode skipMode) {
+	mark := func(k *parkedKey) {
+		switch {
+		case mode == skipBacklog:
+			k.skip = mode
+			c.skipped += 1 + len(k.behind)
+		case k.attempts > 0:
+			k.skip = max(k.skip, mode)
+			c.skipped++
+		}
+	}
 	for i := range c.lanes {
 		l := &c.lanes[i]
+		c.gather(l)
 		if l.running != nil && l.running.retry != nil {
-			l.running.retry.skipped = true
+			mark(l.running.retry)
 		}
-		for _, k := range l.retries {
-			c.giveUp(k)
-		}
+		waiting := l.retries
 		l.retries = nil
-	}
-	c.outage = outage{}
-}
-
-// outage detects a function that fails for every message. Then the source only sends probes: one message at a time,
-// with a backoff.
-type outage struct {
-	failures  int    // different messages that have failed alone since the last success
-	probeFrom uint64 // the number of the first probe's call
-	probes    int    // that have failed
-	probeAt   time.Time
-}
-
-func (o *outage) active() bool { return o.failures >= outageAfter }
-
-func (o *outage) probeFailed(now time.Time, call uint64) {
-	if call >= o.probeFrom {
-		o.probes++
-		o.probeAt = now.Add(backoff(firstProbeDelay, maxDelay, o.probes))
-	}
-}
-
-// endOutage notes a success. After an outage, all parked keys are retried at once.
-func (c *Core) endOutage() {
-	if c.outage.active() {
-		for i := range c.lanes {
-			for _, k := range c.lanes[i].retries {
-				k.retryAt = time.Time{}
-			}
+		for _, k := range waiting {
+			mark(k)
+			c.schedule(k, k.retryAt)
 		}
 	}
 	c.outage = outage{}
+}
+
+// gather moves all of a lane's messages of parked keys to those keys.
+func (c *Core) gather(l *lane) {
+	move := func(e *entry) bool {
+		k := c.parked[e.Key]
+		if k != nil {
+			k.hold(e)
+		}
+		return k != nil
+	}
+	for i := range slices.Backward(l.again) {
+		l.again[i] = slices.DeleteFunc(l.again[i], move)
+	}
+	l.queue = slices.DeleteFunc(l.queue, move)
 }
 
 // retryHeap is a container/heap with the earliest retry first.

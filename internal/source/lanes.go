@@ -41,7 +41,7 @@ func (c *Core) mayCall(now time.Time) bool {
 	if c.paused || c.letters.err != nil || c.running >= c.throttle.window || now.Before(c.throttle.retryAt) {
 		return false
 	}
-	return !c.outage.active() || c.running == 0 && !now.Before(c.outage.probeAt)
+	return c.running < c.window.calls() && (!c.outage.active() || c.running == 0)
 }
 
 func (c *Core) startCalls(now time.Time, out []Action) []Action {
@@ -69,7 +69,8 @@ func (c *Core) startCalls(now time.Time, out []Action) []Action {
 
 // nextBatch takes the next call of an idle lane, if it has one.
 func (c *Core) nextBatch(now time.Time, l *lane) *Batch {
-	for len(l.again) > 0 {
+	untried := !now.Before(c.outage.untriedAt)
+	for untried && len(l.again) > 0 {
 		last := &l.again[len(l.again)-1]
 		entries := c.take(last)
 		if len(*last) == 0 {
@@ -79,31 +80,33 @@ func (c *Core) nextBatch(now time.Time, l *lane) *Batch {
 			return &Batch{entries: entries}
 		}
 	}
-	due := len(l.retries) > 0 && !now.Before(l.retries[0].retryAt)
-	if (!due || l.retried) && !c.fills(now, l) {
+	due := func() bool {
+		return len(l.retries) > 0 && !now.Before(l.retries[0].retryAt) && !now.Before(c.outage.retryAt)
+	}
+	if untried && (!due() || l.retried) && !c.fills(now, l) {
 		if entries := c.take(&l.queue); len(entries) > 0 {
 			l.retried = false
 			return &Batch{entries: entries}
 		}
 	}
-	if !due {
+	if !due() { // take may have parked a key
 		return nil
 	}
 	k := heap.Pop(&l.retries).(*parkedKey)
 	l.retried = true
-	return &Batch{entries: []*entry{k.first}, retry: k, isolated: c.succeeded >= k.first.suspectedAt}
+	isolated := k.attempts > 0 && c.succeeded >= k.first.suspectedAt
+	return &Batch{entries: []*entry{k.first}, retry: k, isolated: isolated}
 }
 
 // fills reports whether a lane waits for messages that the broker already has. Otherwise each fetch would start a small
 // call in every lane, and these would take the CPU that fetching needs.
 func (c *Core) fills(now time.Time, l *lane) bool {
-	return c.behind && !c.draining && c.bufferedBytes < c.cfg.BufferBytes && len(l.queue) < c.cfg.BatchSize &&
-		now.Before(l.fillUntil)
+	return c.behind && !c.draining && !c.full() && len(l.queue) < c.batchSize.now && now.Before(l.fillUntil)
 }
 
 // take removes a batch from the front of a list. It moves the entries of parked keys that it passes to those keys.
 func (c *Core) take(from *[]*entry) (batch []*entry) {
-	size, bytes, list := c.cfg.BatchSize, 0, *from
+	size, bytes, list := c.batchSize.now, 0, *from
 	if c.outage.active() {
 		size = 1 // any bad message would fail a larger probe
 	}
@@ -111,7 +114,9 @@ func (c *Core) take(from *[]*entry) (batch []*entry) {
 	for len(list) > 0 && len(batch) < size {
 		e := list[0]
 		if k := c.parked[e.Key]; k != nil {
-			k.behind = append(k.behind, e)
+			k.hold(e)
+		} else if c.keys.broken[e.Key] > 0 { // it would probably fail the batch
+			c.schedule(c.park(e), c.now)
 		} else if bytes += len(e.Data); bytes <= c.cfg.BatchBytes || len(batch) == 0 {
 			batch = append(batch, e)
 		} else {
@@ -127,6 +132,10 @@ func (c *Core) take(from *[]*entry) (batch []*entry) {
 
 func (c *Core) called(now time.Time, b *Batch, r *Result) {
 	l := &c.lanes[b.Lane]
+	if r.Outcome != Rejected {
+		c.window.completed(c.running)
+		c.batchSize.observe(len(b.entries), r)
+	}
 	l.running, c.running = nil, c.running-1
 	for _, e := range b.entries {
 		e.partition.busy--
@@ -152,7 +161,7 @@ func (c *Core) called(now time.Time, b *Batch, r *Result) {
 		c.succeeded = max(c.succeeded, b.number)
 		c.endOutage()
 	} else if c.outage.active() {
-		c.outage.probeFailed(now, b.number)
+		c.outage.probeFailed(now, b)
 	}
 }
 
@@ -167,6 +176,9 @@ func (c *Core) handled(b *Batch) {
 
 func (c *Core) deliver(e *entry) {
 	c.counters.Delivered++
+	if c.failing > 0 {
+		c.keys.succeeded(e.Key)
+	}
 	c.finish(e)
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// commitInterval is the least time between two commits. What has finished within it repeats after a failover.
+	// commitInterval is the default of Config.CommitInterval. What has finished within it repeats after a failover.
 	commitInterval = 100 * time.Millisecond
 	// commitRetryDelay is the time after a commit that has failed.
 	commitRetryDelay = time.Second
@@ -67,8 +67,10 @@ type commits struct {
 	byName  map[broker.Partition]*partition
 	changed bool // a position may be ahead of its commit
 	running []broker.Position
-	nextAt  time.Time
-	err     error
+	// interval is the least time between two commits.
+	interval time.Duration
+	nextAt   time.Time
+	err      error
 }
 
 func (c *commits) partition(name broker.Partition) *partition {
@@ -94,8 +96,15 @@ func (c *commits) start(now time.Time, out []Action) []Action {
 		c.err = nil
 		return out
 	}
-	c.nextAt = now.Add(commitInterval)
+	c.nextAt = now.Add(c.interval)
 	return append(out, Action{Kind: ActCommit, Positions: c.running})
+}
+
+// hurry lets the next commit start soon, whatever the interval is: a consumer that stops has little time.
+func (c *commits) hurry(now time.Time) {
+	if soon := now.Add(commitInterval); c.err == nil && c.nextAt.After(soon) {
+		c.nextAt = soon
+	}
 }
 
 func (c *commits) completed(now time.Time, err error) {
@@ -164,7 +173,11 @@ func (c *Core) revoke(names []broker.Partition) {
 			l.again[k] = c.withoutRevoked(l.again[k])
 		}
 		for _, k := range waiting {
-			k.behind = c.withoutRevoked(k.behind)
+			kept := c.withoutRevoked(k.behind)
+			k.behind, k.behindBytes = nil, 0
+			for _, e := range kept {
+				k.hold(e)
+			}
 			c.schedule(k, k.retryAt)
 		}
 	}

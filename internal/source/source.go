@@ -4,6 +4,7 @@
 package source
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -25,6 +26,10 @@ type Config struct {
 	BatchSize, BatchBytes int
 	// BufferBytes is the size of unfinished messages at which fetching stops. One fetch can exceed it.
 	BufferBytes int
+	// RetryFor is the sum of the delays between a message's attempts, after which it can become a dead letter.
+	RetryFor time.Duration
+	// CommitInterval is the least time between two commits, or 0 for the default.
+	CommitInterval time.Duration
 }
 
 // Counters count since New.
@@ -33,6 +38,7 @@ type Counters struct{ Delivered, FailedCalls, DeadLetters uint64 }
 // Core has the messages of one broker.Consumer from their fetch to their commit. All lanes are held until EvRelease.
 type Core struct {
 	cfg      Config
+	now      time.Time // of the current Step
 	paused   bool
 	draining bool
 	fetching bool
@@ -49,25 +55,34 @@ type Core struct {
 	calls     uint64 // started so far
 	succeeded uint64 // the highest Batch.number with a handled message
 
-	parked   map[string]*parkedKey // by Record.Key
-	failing  int                   // parked keys, also those of records without one
-	stuck    int                   // those of them that have used up their retries
-	outage   outage
-	throttle throttle
-	letters  letters
-	commits  commits
+	parked    map[string]*parkedKey // by Record.Key
+	failing   int                   // parked keys, also those of records without one
+	stuck     int                   // see Status
+	skipped   int
+	keys      keyHistory
+	window    window
+	batchSize batchSize
+	outage    outage
+	throttle  throttle
+	letters   letters
+	commits   commits
 }
 
 // New returns a Core without messages.
 func New(cfg Config) *Core {
 	return &Core{
 		cfg: cfg, parked: map[string]*parkedKey{}, throttle: throttle{window: Lanes},
-		commits: commits{byName: map[broker.Partition]*partition{}},
+		keys:   keyHistory{broken: map[string]int{}, healthy: map[string]bool{}},
+		window: window{size: firstWindow, limit: Lanes}, batchSize: batchSize{now: cfg.BatchSize, limit: cfg.BatchSize},
+		commits: commits{byName: map[broker.Partition]*partition{},
+			interval: cmp.Or(cfg.CommitInterval, commitInterval)},
 	}
 }
 
 // Step handles an event, and appends the resulting actions to out.
 func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
+	c.window.advance(now.Sub(c.now), c.running)
+	c.now = now
 	switch ev.Kind {
 	case EvFetched:
 		c.fetching, c.behind = false, ev.Behind
@@ -87,21 +102,30 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvDrain:
 		c.drain()
 	case EvSkip:
-		c.skip()
+		if ev.Backlog {
+			c.skip(skipBacklog)
+		} else {
+			c.skip(skipFirst)
+		}
 	case EvRevoke:
 		c.revoke(ev.Partitions)
 	case EvResize:
 		c.cfg.BufferBytes = ev.BufferBytes
+		c.window.limit = min(max(ev.MaxCalls, 1), Lanes)
 	case EvTimer:
 	}
 	out = c.letters.start(now, out)
 	out = c.startCalls(now, out)
 	out = c.commits.start(now, out)
-	if !c.fetching && !c.paused && !c.draining && c.bufferedBytes < c.cfg.BufferBytes {
+	if c.paused || c.draining {
+		c.commits.hurry(now)
+	} else if !c.fetching && !c.full() {
 		c.fetching, out = true, append(out, Action{Kind: ActFetch})
 	}
 	return out
 }
+
+func (c *Core) full() bool { return c.bufferedBytes >= c.cfg.BufferBytes }
 
 // Until returns the time until the core needs an EvTimer, at most limit. Call it with the time of the last Step.
 func (c *Core) Until(now time.Time, limit time.Duration) time.Duration {
@@ -110,7 +134,9 @@ func (c *Core) Until(now time.Time, limit time.Duration) time.Duration {
 			limit = min(limit, at.Sub(now))
 		}
 	}
-	consider(c.outage.probeAt)
+	consider(c.outage.retryAt)
+	consider(c.outage.untriedAt)
+	consider(now.Add(c.window.untilStalled(c.running)))
 	consider(c.throttle.retryAt)
 	consider(c.letters.retryAt)
 	if c.commits.changed {
@@ -134,7 +160,10 @@ type entry struct {
 	partition *partition
 	// prev and next link the partition's unfinished entries.
 	prev, next *entry
-	// suspectedAt is the number of the first call with this entry that has failed, or 0.
+	// arrivedAt is the number of the last call that started before its fetch.
+	arrivedAt uint64
+	// suspectedAt is 0, or the number of the first call that started after a call with this entry had failed. The
+	// success of an earlier call says nothing: an outage may have begun since.
 	suspectedAt uint64
 }
 
@@ -145,7 +174,7 @@ func (c *Core) add(now time.Time, r Record) {
 	if p.revoked || c.draining {
 		return
 	}
-	e := &entry{Record: r, partition: p}
+	e := &entry{Record: r, partition: p, arrivedAt: c.calls}
 	p.push(e)
 	c.buffered, c.bufferedBytes = c.buffered+1, c.bufferedBytes+e.bytes()
 	if r.TooLarge != "" {
@@ -173,9 +202,13 @@ type Status struct {
 	Counters
 	// Buffered is the number of unfinished messages.
 	Buffered int
-	// FailingKeys have a message that has failed alone. For StuckKeys it has used up its retries, and it is no dead
-	// letter because no other message has succeeded since.
+	// FailingKeys have a message that has failed alone. For StuckKeys it has failed for some seconds, and no other
+	// message has succeeded since.
 	FailingKeys, StuckKeys int
+	// Stopped means that the messages of failing keys fill the buffer.
+	Stopped bool
+	// Running is the number of calls, and Skipped that of the messages that all EvSkip have selected.
+	Running, Skipped int
 	// Outage means that the function seems to fail for every message.
 	Outage bool
 	// RejectedSince is when the zone began to reject all calls, or zero.
@@ -188,8 +221,19 @@ type Status struct {
 func (c *Core) Status() Status {
 	return Status{
 		Counters: c.counters, Buffered: c.buffered, FailingKeys: c.failing, StuckKeys: c.stuck,
+		Stopped: c.stopped(), Running: c.running, Skipped: c.skipped,
 		Outage: c.outage.active(), RejectedSince: c.throttle.since, LetterErr: c.letters.err, CommitErr: c.commits.err,
 	}
+}
+
+func (c *Core) stopped() bool {
+	for i := range c.lanes {
+		l := &c.lanes[i]
+		if len(l.queue)+len(l.again) > 0 || l.running != nil && l.running.retry == nil {
+			return false
+		}
+	}
+	return c.full() && c.failing > 0 && c.letters.storing == 0
 }
 
 // backoff returns first, doubled n times, and at most limit.

@@ -20,6 +20,7 @@ func TestNothingIsLostOrReordered(t *testing.T) {
 		w := newWorld(t, Config{
 			BatchSize: rapid.IntRange(1, 8).Draw(t, "size"), BatchBytes: rapid.IntRange(4, 60).Draw(t, "bytes"),
 			BufferBytes: rapid.IntRange(1, 60).Draw(t, "buffer") * entryBytes,
+			RetryFor:    rapid.SampledFrom([]time.Duration{0, 8 * time.Second, Forever}).Draw(t, "retry for"),
 		}, rapid.IntRange(1, 3).Draw(t, "partitions"))
 		keys, n := append(sameLane(3), "", "x", "y"), 0
 		toggle := func(b *bool) func(*rapid.T) { return func(*rapid.T) { *b = !*b } }
@@ -51,8 +52,9 @@ func TestNothingIsLostOrReordered(t *testing.T) {
 			"reporting": toggle(&w.reporting),
 			"disk":      func(t *rapid.T) { w.storeErr = rapid.SampledFrom([]error{nil, nil, errFull}).Draw(t, "error") },
 			"pause":     send(EvPause), "resume": send(EvResume), "resume more": send(EvResume), "skip": send(EvSkip),
-			"rebalance": func(t *rapid.T) { w.rebalance(rapid.IntRange(0, len(w.log)-1).Draw(t, "partition")) },
-			"restart":   func(*rapid.T) { w.restart() },
+			"skip backlog": func(*rapid.T) { w.step(Event{Kind: EvSkip, Backlog: true}) },
+			"rebalance":    func(t *rapid.T) { w.rebalance(rapid.IntRange(0, len(w.log)-1).Draw(t, "partition")) },
+			"restart":      func(*rapid.T) { w.restart() },
 			"drain": func(t *rapid.T) {
 				w.step(Event{Kind: EvDrain})
 				complete(t)
@@ -129,6 +131,11 @@ func TestOnePartitionUsesAllLanes(t *testing.T) {
 		for range 5 {
 			w.complete(len(w.pending) - 1) // the fetch
 		}
+		expect(t, "first calls of "+format, len(w.calls), firstWindow)
+		for range 4 {
+			w.now = w.now.Add(w.core.Until(w.now, time.Hour))
+			w.step(Event{})
+		}
 		expect(t, "concurrent calls of "+format, len(w.calls), Lanes)
 	}
 }
@@ -143,8 +150,8 @@ func TestBadMessageHoldsUpOnlyItsKey(t *testing.T) {
 	w.pass(7 * time.Second)
 	expect(t, "not committed", w.unfinished(), []string{"bad", "b1", "a2"})
 	expect(t, "early letters", w.letters, nil)
-	w.pass(time.Second)
-	expect(t, "retries", w.calls[5:], append(slices.Repeat([][]string{{"bad"}}, Retries), []string{"a2"}))
+	w.pass(time.Second + commitInterval)
+	expect(t, "retries", w.calls[5:], append(slices.Repeat([][]string{{"bad"}}, retries), []string{"a2"}))
 	expect(t, "letters", w.letters, []string{"bad"})
 	expect(t, "unfinished", w.unfinished(), nil)
 }
@@ -155,8 +162,8 @@ func TestReportedFailureRepeatsOnlyTheRestOfItsKey(t *testing.T) {
 	w.publish(keys[0], "a1", "bad", "a2")
 	w.publish(keys[1], "b1")
 	w.pass(time.Minute)
-	expect(t, "calls", w.calls[1:], append(slices.Repeat([][]string{{"bad"}}, Retries), []string{"a2"}))
-	expect(t, "counters", w.core.Status().Counters, Counters{Delivered: 3, FailedCalls: 1 + Retries, DeadLetters: 1})
+	expect(t, "calls", w.calls[1:], append(slices.Repeat([][]string{{"bad"}}, retries), []string{"a2"}))
+	expect(t, "counters", w.core.Status().Counters, Counters{Delivered: 3, FailedCalls: 1 + retries, DeadLetters: 1})
 }
 
 func TestLoneFailureWaitsForASuccessOrASkip(t *testing.T) {
@@ -264,6 +271,7 @@ func BenchmarkStep(b *testing.B) {
 	}
 	c, now := New(defaultConfig()), time.Now()
 	c.Step(now, &Event{Kind: EvRelease, Lanes: AllLanes}, nil)
+	c.window.size = Lanes
 	for b.Loop() {
 		for _, a := range c.Step(now, &Event{Kind: EvFetched, Records: records}, nil) {
 			if a.Kind == ActCall {

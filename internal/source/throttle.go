@@ -39,3 +39,15 @@ func (t *throttle) accepted(now time.Time) {
 		t.window, t.growAt = min(2*t.window, Lanes), now.Add(growInterval)
 	}
 }
+
+// Slots describes a zone: all its slots, the free ones, and the calls that run in the others.
+type Slots struct{ Total, Free, Calls int }
+
+// MaxCalls returns Event.MaxCalls for a source with some running calls, beside other sources that have some. Sources
+// share all slots but one equally, and one of them may use what the others leave free.
+func (s Slots) MaxCalls(running, otherSources int) int {
+	if s.Total == 0 { // its calls go to other zones, or make this one start nodes
+		return Lanes
+	}
+	return max((s.Total-1)/(otherSources+1), min(running, s.Calls)+s.Free-1, 1)
+}

@@ -39,6 +39,7 @@ type world struct {
 	finished map[messageID]bool // handled, or stored as a dead letter
 	seen     map[messageID]int  // calls
 	letters  []string
+	stored   int // letters, each with one or more messages
 	calls    [][]string
 
 	down, rejecting, reporting bool // what the function and the zone do
@@ -58,7 +59,12 @@ func newWorld(t fataler, cfg Config, partitions int) *world {
 	return w
 }
 
-func defaultConfig() Config { return Config{BatchSize: 100, BatchBytes: 1 << 20, BufferBytes: 1 << 20} }
+func defaultConfig() Config {
+	return Config{BatchSize: 100, BatchBytes: 1 << 20, BufferBytes: 1 << 20, RetryFor: 8 * time.Second}
+}
+
+// retries are those of defaultConfig.
+const retries = 5
 
 // restart replaces the consumer, which loses all results that are in flight.
 func (w *world) restart() {
@@ -168,7 +174,10 @@ func (w *world) complete(i int) bool {
 		ev = Event{Kind: EvCalled, Batch: a.Batch, Result: w.run(a.Batch)}
 	case ActStore:
 		if ev = (Event{Kind: EvStored, Letter: a.Letter, Err: w.storeErr}); ev.Err == nil {
-			w.finished[idOf(a.Letter.Record)], w.letters = true, append(w.letters, string(a.Letter.Record.Data))
+			w.stored++
+			for _, r := range a.Letter.Records {
+				w.finished[idOf(r)], w.letters = true, append(w.letters, string(r.Data))
+			}
 		}
 	case ActCommit:
 		if ev = (Event{Kind: EvCommitted, Err: w.storeErr}); ev.Err == nil {

@@ -35,3 +35,8 @@ func (c *Client) AwaitSource(ctx context.Context, zone string, r *api.Resource) 
 func (c *Client) SkipSource(ctx context.Context, zone string, r *api.Resource) (int, error) {
 	return ask(ctx, c, zone, QuerySkipSource, *r)
 }
+
+// SkipBacklog is like SkipSource, but includes the buffered messages of their keys.
+func (c *Client) SkipBacklog(ctx context.Context, zone string, r *api.Resource) (int, error) {
+	return ask(ctx, c, zone, QuerySkipBacklog, *r)
+}

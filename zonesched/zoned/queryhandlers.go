@@ -107,6 +107,7 @@ func (q *queries) registerResources(m *query.Mux) {
 	admin.QueryCheckSource.Handle(m, q.sources.Check)
 	admin.QueryAwaitSource.Handle(m, q.awaitSource)
 	admin.QuerySkipSource.Handle(m, q.sources.SkipFailing)
+	admin.QuerySkipBacklog.Handle(m, q.sources.SkipBacklog)
 	admin.QuerySecret.Handle(m, q.awaitSecret)
 	admin.QueryRevision.Handle(m, func(ctx context.Context, revision uint64) (struct{}, error) {
 		return struct{}{}, q.catalog.AwaitRevision(ctx, revision)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/source"
 	"github.com/rubato-faas/rubato/internal/source/sourced"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 )
@@ -24,7 +25,7 @@ func (d *Daemon) HandleBatches(h BatchHandler) { d.sched.batches = h }
 func newSources(d *Daemon) *sourced.Manager {
 	deps := sourced.Deps{
 		Tasks: d.tasks, Log: d.deps.Log, Brokers: d.deps.Brokers, Catalog: d.Catalog, Zone: sourceZone{d},
-		Changed: d.sched.sourcesChanged,
+		Changed: d.sched.sourcesChanged, Dir: d.cfg.Dir,
 	}
 	if d.deps.Async != nil {
 		deps.Letters = d.deps.Async.Letters
@@ -50,6 +51,14 @@ func (z sourceZone) Running(ctx context.Context, suffix string) (_ map[string]st
 		return reply{z.sched.view.Unfinished(suffix), z.sched.KnowsRunning(time.Now())}
 	})
 	return r.calls, r.complete, err
+}
+
+func (z sourceZone) Slots(ctx context.Context) source.Slots {
+	slots, _ := read(ctx, z.sched, func() (s source.Slots) {
+		s.Total, s.Free, s.Calls = z.sched.view.SlotUse()
+		return s
+	})
+	return slots
 }
 
 func (z sourceZone) HasCall(ctx context.Context, zone, id string) (bool, error) {

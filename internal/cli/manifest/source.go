@@ -28,6 +28,7 @@ var sourceKeys = []key{
 	{"order", kindText, "which messages are delivered in order: key, partition or none (default: key)"},
 	{"start", kindText, "where a new source begins: latest or earliest (default: latest)"},
 	{"batch-size", kindInt, fmt.Sprintf("most messages in one call (default: %d)", api.DefaultBatchSize)},
+	{"retry-for", kindText, "how long to retry a failing message: a duration, or forever (default: 8s)"},
 	{"secret", kindText, "secret with USER:PASSWORD for the broker (default: the operator's credentials)"},
 }
 
@@ -35,7 +36,7 @@ func (f *File) source(p pair) *Source {
 	s := &Source{Entry: f.entry(p, sourceKeys)}
 	s.Spec = api.EventSource{
 		Broker: s.Value("broker"), Function: s.Value("function"), Zone: s.Value("zone"), Order: s.Value("order"),
-		Start: s.Value("start"), Secret: s.Value("secret"),
+		Start: s.Value("start"), Secret: s.Value("secret"), RetryFor: s.Value("retry-for"),
 	}
 	if topics := cmp.Or(s.setting("topics"), s.setting("topic")); topics != nil {
 		s.Spec.Topics = topics.Values
@@ -70,7 +71,7 @@ func (s *Source) validate(without string) error {
 	spec := s.Spec
 	fields := map[string]*string{
 		"broker": &spec.Broker, "function": &spec.Function, "zone": &spec.Zone, "order": &spec.Order,
-		"start": &spec.Start, "secret": &spec.Secret,
+		"start": &spec.Start, "secret": &spec.Secret, "retry-for": &spec.RetryFor,
 	}
 	if field := fields[without]; field != nil {
 		*field = ""
@@ -157,7 +158,7 @@ func sourceSettings(spec api.EventSource) settings {
 	spec.ID, spec.Paused = "", false
 	s := settingsOf(spec)
 	for key, value := range (settings{
-		"order": api.OrderKey, "start": api.StartLatest, "batch-size": strconv.Itoa(api.DefaultBatchSize), "zone": `""`,
+		"order": api.OrderKey, "start": api.StartLatest, "retry-for": api.DefaultRetryFor, "zone": `""`,
 	}) {
 		if s[key] == value {
 			delete(s, key)

@@ -69,7 +69,7 @@ func TestPlansOfSources(t *testing.T) {
 		before           func(*api.EventSource)
 		name, keys, want string
 	}{
-		{nil, "old", same + "order: key; start: latest; batch-size: 100; zone: edge", "a is up to date"},
+		{nil, "old", same + "order: key; start: latest; retry-for: 8s; zone: edge", "a is up to date"},
 		{everywhere, "old", same, "a is up to date"},
 		{nil, "old", same + "batch-size: 5", "~ update source old\n    + batch-size: 5\na: 1 change"},
 		{nil, "old", "broker: plant; topic: a.>; function: f", `~ topics: "a", "b" -> "a.>"`},

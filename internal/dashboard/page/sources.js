@@ -15,7 +15,7 @@ const mostRows = 200, mostProblems = 5, mostCharacters = 160;
  *   failed_calls: number, dead_letters: number, failing_keys: number, last_error?: string, last_error_ms?: number,
  *   spool_bytes?: number, spool_full?: boolean}} Status
  * @typedef {{name: string, broker: string, topics: string[], function: string, zone: string, order?: string,
- *   start?: string, batch_size?: number, secret?: string, app?: string, paused?: boolean,
+ *   start?: string, batch_size?: number, retry_for?: string, secret?: string, app?: string, paused?: boolean,
  *   zones: Status[] | null}} Source
  */
 
@@ -160,6 +160,7 @@ function one(name, stops) {
 const settings = s => facts([
   ["Broker", s.broker], ["Topics", topics(s)], ["Function", target(s)], ["Zone", zoneOf(s)],
   ["Order", s.order || "key"], ["Start", s.start || "latest"], ["Batch size", String(s.batch_size || 100)],
+  ["Retry for", s.retry_for || "8s"],
   ["Secret", s.secret], ["Application", s.app],
 ]);
 

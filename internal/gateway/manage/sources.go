@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -133,6 +134,12 @@ func (s *sources) changed(r *http.Request, c gateway.Caller, warnings []string) 
 	}
 	v := s.await(r.Context(), found)
 	v.Warnings = slices.Concat(warnings, stateWarnings(&v))
+	for _, z := range v.Zones {
+		if z.State == api.SourceRunning && z.RetryFor == "" && found.Source.RetryFor != "" {
+			v.Warnings = append(v.Warnings,
+				fmt.Sprintf("zone %s retries for %s until its schedulers are upgraded", z.Zone, api.DefaultRetryFor))
+		}
+	}
 	return v, nil
 }
 
@@ -181,8 +188,15 @@ func (s *sources) skip(r *http.Request, c gateway.Caller) (any, error) {
 		return nil, fmt.Errorf("%w: zone %.80q: source %s is consumed in zone %s",
 			api.ErrInvalid, zone, found.Name, found.Source.Zone)
 	}
+	backlog, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("backlog"), "false"))
+	if err != nil {
+		return nil, fmt.Errorf("%w: backlog: want true or false", api.ErrInvalid)
+	}
 	asked := s.zones.expand(r.Context(), found.Tenant, cmp.Or(zone, found.Source.Zone), nil)
 	replies := fanout.Ask(r.Context(), asked, admin.Timeout, func(ctx context.Context, zone string) (int, error) {
+		if backlog {
+			return s.zones.admin.SkipBacklog(ctx, zone, found)
+		}
 		return s.zones.admin.SkipSource(ctx, zone, found)
 	}).Replies
 	var out skipped

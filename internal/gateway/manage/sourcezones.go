@@ -22,7 +22,7 @@ const (
 	// brokersTimeout limits the wait for the zones' lists of brokers.
 	brokersTimeout = 2 * time.Second
 	// sourceCheckTimeout limits the checks of all zones together. Those that take longer count as failed.
-	sourceCheckTimeout = 2 * admin.Timeout
+	sourceCheckTimeout = 4 * admin.Timeout
 )
 
 // allowedZones returns the zones that the tenant's limit and the pins of a source's function allow; none means all.

@@ -110,7 +110,9 @@ func (c *consumer) open() {
 			return
 		}
 		c.note(eventSource.ID, "%s subscribes at offset %d", c.name, c.next)
-		c.source = source.New(source.Config{BatchSize: 4, BatchBytes: format.MaxBytes(), BufferBytes: 1 << 20})
+		c.source = source.New(source.Config{
+			BatchSize: 4, BatchBytes: format.MaxBytes(), BufferBytes: 1 << 20, RetryFor: 8 * time.Second,
+		})
 		c.holds = source.NewHolds(c.now)
 		c.releaseLanes()
 	})
@@ -194,7 +196,9 @@ func (c *consumer) storeLetter(l *source.Letter) {
 	c.later(c.latency(), func() {
 		ev := source.Event{Kind: source.EvStored, Letter: l}
 		if c.partition == 0 {
-			c.addLetter(l.Record.Offset)
+			for _, r := range l.Records {
+				c.addLetter(r.Offset)
+			}
 		}
 		if c.partition != 0 || c.rng.IntN(10) == 0 {
 			ev.Err = api.ErrUnavailable

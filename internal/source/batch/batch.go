@@ -35,7 +35,10 @@ func NewFormat(kind broker.Kind, s *api.EventSource, zone string, addresses []st
 	return f
 }
 
-// MaxBytes is source.Config.BatchBytes: what a payload has left for records.
+// InlineBytes is what a payload has left for records if it is not to go through the object store.
+func (f *Format) InlineBytes() int { return api.InlineBytes - len(f.head) - len(f.tail) }
+
+// MaxBytes is what a payload has left for records.
 func (f *Format) MaxBytes() int { return api.MaxPayloadBytes - len(f.head) - len(f.tail) }
 
 // Record encodes a message. Its Data ends with a comma. For Kafka it is a whole member of "records", which Event joins

@@ -26,6 +26,12 @@ const failuresKey = "batchItemFailures"
 
 // Result interprets the response to a call with these records.
 func (f *Format) Result(records []*source.Record, a *wire.Response) source.Result {
+	r := f.outcome(records, a)
+	r.Ran = time.Duration(a.Timing.RunMs * float64(time.Millisecond))
+	return r
+}
+
+func (f *Format) outcome(records []*source.Record, a *wire.Response) source.Result {
 	failed := func(code api.Code, reason string) source.Result {
 		return source.Result{Outcome: source.Failed, Failure: source.Failure{
 			Code: code, Reason: clip(cmp.Or(reason, string(code)), maxReason), Response: clip(a.Result, maxResponse),

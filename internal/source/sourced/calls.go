@@ -1,6 +1,7 @@
 package sourced
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ func (c *consumer) call(b *source.Batch) {
 	inv := newCall(&c.source)
 	b.Describe(inv, strings.ToLower(ulid.Make().String()), s)
 	response := deps.Zone.Call(deps.Tasks.Ctx, inv, c.format.Event(b.Records), len(b.Records))
+	c.forwarded.Store(response.Timing.Zone != "" && response.Timing.Zone != c.runner.zone)
 	result := c.format.Result(b.Records, response)
 	if result.Reason != "" && c.ctx.Err() == nil {
 		c.runner.callFailed(&result)
@@ -39,20 +41,27 @@ func (c *consumer) call(b *source.Batch) {
 	c.post(source.Event{Kind: source.EvCalled, Batch: b, Result: result})
 }
 
-// store stores a dead letter. Its payload is an event with only that message, so it can be resent like any other.
+// store stores a dead letter. Its payload is an event with only its messages, so it can be resent like any other.
 func (c *consumer) store(l *source.Letter) {
-	r, message := c.runner, c.format.ID(l.Record)
+	r, message := c.runner, c.format.ID(l.Records[0])
+	if n := len(l.Records); n > 1 {
+		message += fmt.Sprintf(" and %d more up to %s", n-1, c.format.ID(l.Records[n-1]))
+	}
+	reason := l.Reason
+	if l.Attempts == 0 && l.Records[0].TooLarge == "" {
+		reason = strings.TrimSuffix("not tried, because earlier messages of its key have failed: "+reason, ": ")
+	}
 	// Every leader derives the same ID, so a message that repeats becomes one letter.
-	at, _ := ulid.New(ulid.Timestamp(l.Record.Time), nil) // the zero value for a time out of range
+	at, _ := ulid.New(ulid.Timestamp(l.Records[0].Time), nil) // the zero value for a time out of range
 	inv := newCall(&c.source)
 	inv.ID, inv.Async, inv.Batch = callid.Derive(strings.ToLower(at.String()), r.id+"/"+message), true, true
 	err := errors.New("this zone stores no dead letters")
 	if r.deps.Letters != nil {
 		ctx, cancel := context.WithTimeout(c.ctx, storeTimeout)
 		defer cancel()
-		_, err = r.deps.Letters.Add(ctx, inv, c.format.Event([]*source.Record{l.Record}), deadletter.Letter{
-			Attempts: l.Attempts, Code: l.Code, Response: l.Response,
-			Reason: fmt.Sprintf("%s (message %s of source %s)", l.Reason, message, r.name),
+		_, err = r.deps.Letters.Add(ctx, inv, c.format.Event(l.Records), deadletter.Letter{
+			Attempts: l.Attempts, Code: cmp.Or(l.Code, api.CodeFunction), Response: l.Response,
+			Reason: fmt.Sprintf("%s (message %s of source %s)", reason, message, r.name),
 		}, false)
 	}
 	c.post(source.Event{Kind: source.EvStored, Letter: l, Err: err})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -18,6 +19,8 @@ const (
 	drainTimeout = 2 * time.Second
 	// commitTimeout limits a commit. The core retries it.
 	commitTimeout = 10 * time.Second
+	// kafkaCommitInterval stays below the rate at which Azure Event Hubs throttles commits.
+	kafkaCommitInterval = time.Second
 )
 
 // consumer connects one broker.Consumer to one core. Whoever has an event steps the core, under a mutex.
@@ -33,6 +36,11 @@ type consumer struct {
 	cancel  context.CancelFunc
 	actions sync.WaitGroup // all except calls
 
+	// forwarded means that the last call has run in another zone.
+	forwarded atomic.Bool
+	// busy means that Manager.busy counts this consumer. Only its runner uses it.
+	busy bool
+
 	mu     sync.Mutex
 	core   *source.Core
 	timer  *time.Timer
@@ -45,17 +53,52 @@ func newConsumer(term context.Context, r *runner, d *definition, s *subscription
 		format: batch.NewFormat(s.kind, d.Source, r.zone, s.Addresses),
 	}
 	c.ctx, c.cancel = context.WithCancel(term)
-	c.core = source.New(source.Config{
-		BatchSize: d.Source.Batch(), BatchBytes: c.format.MaxBytes(), BufferBytes: r.bufferBytes(),
-	})
+	c.core = source.New(c.config())
 	c.timer = time.AfterFunc(time.Hour, func() { c.post(source.Event{Kind: source.EvTimer}) })
 	c.post(source.Event{Kind: source.EvPause}) // the runner resumes it
 	return c
 }
 
+func (c *consumer) config() source.Config {
+	s := c.source.Source
+	cfg := source.Config{BatchSize: s.Batch(), BatchBytes: c.format.MaxBytes(), BufferBytes: c.runner.bufferBytes()}
+	cfg.RetryFor, _ = s.RetryDuration() // the catalog has validated it
+	if s.BatchSize == 0 {
+		cfg.BatchBytes = c.format.InlineBytes()
+	}
+	if c.sub.kind == broker.Kafka {
+		cfg.CommitInterval = kafkaCommitInterval
+	}
+	return cfg
+}
+
+// resize gives the core its part of the zone's memory and slots.
+func (c *consumer) resize() {
+	running := c.status().Running
+	c.setBusy(false)
+	others := int(c.runner.busy.Load())
+	c.setBusy(running > 0)
+	maxCalls := source.Lanes
+	if !c.forwarded.Load() {
+		maxCalls = c.runner.deps.Zone.Slots(c.ctx).MaxCalls(running, others)
+	}
+	c.post(source.Event{Kind: source.EvResize, BufferBytes: c.runner.bufferBytes(), MaxCalls: maxCalls})
+}
+
+func (c *consumer) setBusy(busy bool) {
+	switch {
+	case busy && !c.busy:
+		c.runner.busy.Add(1)
+	case !busy && c.busy:
+		c.runner.busy.Add(-1)
+	}
+	c.busy = busy
+}
+
 func (c *consumer) open(ctx context.Context) error {
 	s := c.sub.Subscription
 	s.Revoke = c.revoke
+	s.OnLoss = c.runner.lost
 	s.Leads = func() bool { return c.ctx.Err() == nil && c.sub.Leads() }
 	if !s.Leads() { // Open would evict the successor's consumer
 		return fmt.Errorf("%w: this scheduler no longer leads its zone", api.ErrUnavailable)
@@ -156,6 +199,7 @@ func (c *consumer) close() {
 	c.timer.Stop()
 	c.mu.Unlock()
 	c.actions.Wait()
+	c.setBusy(false)
 	if c.broker != nil {
 		c.broker.Close()
 	}

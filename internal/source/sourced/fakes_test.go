@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
+	"github.com/rubato-faas/rubato/internal/source"
 )
 
 // world is the zone "edge" with its catalog, and the broker "plant" with one topic. Its function fails for the message
@@ -27,6 +28,7 @@ type world struct {
 	tasks   *tasks.Group
 	letters *deadletter.Store
 	changed chan struct{}
+	dir     string
 
 	mu        sync.Mutex
 	resources map[string]api.Resource
@@ -54,7 +56,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{
 		t: t, tasks: tasks.NewGroup(), letters: deadletter.New(deadletter.DefaultConfig(), "edge", memstore.New(1<<20)),
 		changed: make(chan struct{}, 1), resources: map[string]api.Resource{}, appended: make(chan struct{}),
-		running: map[string]string{}, called: map[string]bool{},
+		running: map[string]string{}, called: map[string]bool{}, dir: t.TempDir(),
 	}
 	t.Cleanup(w.tasks.Close)
 	w.put(func(*api.EventSource) {})
@@ -65,7 +67,7 @@ func newWorld(t *testing.T) *world {
 func (w *world) lead() (m *Manager, stop func()) {
 	m = New("edge", Deps{
 		Tasks: w.tasks, Log: slog.New(slog.DiscardHandler), Brokers: w, Catalog: w, Zone: w, Letters: w.letters,
-		Changed: w.changed,
+		Changed: w.changed, Dir: w.dir,
 	})
 	stop = tasks.Background(w.t.Context(), m.Run)
 	w.t.Cleanup(stop)
@@ -145,6 +147,8 @@ func (w *world) HasCall(_ context.Context, zone, id string) (running bool, _ err
 	w.do(func() { running = w.running[id] == zone })
 	return running, nil
 }
+
+func (w *world) Slots(context.Context) source.Slots { return source.Slots{} }
 
 func (w *world) Secret(_, name string) ([]byte, error) { return []byte("value of " + name), nil }
 

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -17,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
+	"github.com/rubato-faas/rubato/internal/source"
 )
 
 const (
@@ -49,6 +51,8 @@ type Zone interface {
 	Running(ctx context.Context, suffix string) (calls map[string]string, complete bool, err error)
 	// HasCall asks another zone whether it still has a call.
 	HasCall(ctx context.Context, zone, id string) (bool, error)
+	// Slots returns the zero value if they are not known.
+	Slots(ctx context.Context) source.Slots
 	// Secret decrypts one.
 	Secret(tenant, name string) ([]byte, error)
 	// Call runs a call with a payload that has this many messages. The response has the whole result.
@@ -69,6 +73,8 @@ type Deps struct {
 	Catalog Catalog
 	Zone    Zone
 	Letters Letters
+	// Dir keeps the removed sources that their brokers still have. It may be empty.
+	Dir string
 	// Changed has a value after sources, secrets, accounts or functions may have changed.
 	Changed <-chan struct{}
 }
@@ -80,6 +86,7 @@ type Manager struct {
 	running chan struct{} // semaphore of Run
 	drain   func()
 	drained chan struct{} // closed by drain
+	busy    atomic.Int64  // sources with running calls, at their last sample
 
 	mu      sync.Mutex
 	runners map[string]*runner // by api.Resource.Key; nil unless Run has read the catalog

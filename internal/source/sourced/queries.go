@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// queryTimeout limits Check and Await, so that their results reach the gateway in time.
+	// queryTimeout limits Await, so that its result reaches the gateway in time.
 	queryTimeout = 3 * time.Second
+	// checkTimeout allows for the 30 round trips that Kafka needs with TLS and SASL, on a mobile link.
+	checkTimeout = 12 * time.Second
 	pollInterval = 10 * time.Millisecond
 )
 
@@ -54,7 +56,8 @@ func (m *Manager) Check(ctx context.Context, r api.Resource) (struct{}, error) {
 	if err != nil {
 		return struct{}{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	s.Stored = m.exists(r.Tenant, r.Source.ID)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	return struct{}{}, s.driver.Check(ctx, &s.Subscription)
 }
@@ -83,6 +86,15 @@ func (m *Manager) Await(ctx context.Context, want api.Resource) (api.SourceStatu
 
 // SkipFailing makes dead letters of a source's messages that wait for a retry, and returns their number.
 func (m *Manager) SkipFailing(_ context.Context, of api.Resource) (int, error) {
+	return m.skip(of, false)
+}
+
+// SkipBacklog is like SkipFailing, but includes the buffered messages of their keys.
+func (m *Manager) SkipBacklog(_ context.Context, of api.Resource) (int, error) {
+	return m.skip(of, true)
+}
+
+func (m *Manager) skip(of api.Resource, backlog bool) (int, error) {
 	r, err := m.find(&of)
 	if err != nil {
 		return 0, err
@@ -93,11 +105,11 @@ func (m *Manager) SkipFailing(_ context.Context, of api.Resource) (int, error) {
 	if c == nil {
 		return 0, nil
 	}
-	failing := c.status().FailingKeys
-	if !c.post(source.Event{Kind: source.EvSkip}) {
+	before := c.status().Skipped
+	if !c.post(source.Event{Kind: source.EvSkip, Backlog: backlog}) {
 		return 0, fmt.Errorf("%w: source %s is reconnecting; try again", api.ErrUnavailable, of.Name)
 	}
-	return failing, nil
+	return c.status().Skipped - before, nil
 }
 
 func (m *Manager) find(source *api.Resource) (*runner, error) {

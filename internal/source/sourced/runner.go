@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -26,8 +28,6 @@ const (
 	firstOpenDelay  = 100 * time.Millisecond
 	maxOpenDelay    = 5 * time.Second
 	resetDelayAfter = time.Second
-	// deleteTimeout limits the attempts to remove a deleted source from its broker. After that, it expires there.
-	deleteTimeout = 5 * time.Minute
 )
 
 // runner keeps one source connected for a term, through changes of its definition and failures of its consumer.
@@ -36,6 +36,10 @@ type runner struct {
 	tenant, name, id string
 	log              *slog.Logger
 	changed          chan struct{} // has a value after wanted has changed
+	// The topics and the time of the last subscription. Only run uses them.
+	subscribedTo []string
+	subscribedAt time.Time
+	lastLoss     atomic.Pointer[loss]
 
 	mu       sync.Mutex
 	wanted   definition
@@ -102,7 +106,7 @@ func (r *runner) run(term context.Context) {
 	for ctx.Err() == nil {
 		d, began := r.definition(), time.Now()
 		if d.deleted {
-			r.delete(ctx, &d, last)
+			r.startRemoval(&d.Resource, last)
 			return
 		}
 		if d.excluded != nil {
@@ -130,6 +134,9 @@ func (r *runner) run(term context.Context) {
 
 // consume runs one consumer. It returns nil if that is no longer wanted.
 func (r *runner) consume(term, ctx context.Context, d *definition, s *subscription) (err error) {
+	if slices.Equal(s.Topics, r.subscribedTo) {
+		s.Subscribed = r.subscribedAt
+	}
 	c := newConsumer(term, r, d, s)
 	defer c.close()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
@@ -137,6 +144,7 @@ func (r *runner) consume(term, ctx context.Context, d *definition, s *subscripti
 	if cancel(); err != nil {
 		return err
 	}
+	r.subscribedTo, r.subscribedAt = s.Topics, time.Now()
 	r.mu.Lock()
 	r.applied, r.consumer, r.openErr = *d, c, nil
 	r.history.delivered = []uint64{r.history.counters.Delivered}
@@ -150,6 +158,7 @@ func (r *runner) consume(term, ctx context.Context, d *definition, s *subscripti
 		r.consumer = nil
 		r.history.add(c.status().Counters)
 	}()
+	c.resize()
 	samples := time.NewTicker(sampleInterval)
 	defer samples.Stop()
 	for {
@@ -165,7 +174,7 @@ func (r *runner) consume(term, ctx context.Context, d *definition, s *subscripti
 		select {
 		case <-r.changed:
 		case <-samples.C:
-			c.post(source.Event{Kind: source.EvResize, BufferBytes: r.bufferBytes()})
+			c.resize()
 			if err := r.sample(c); err != nil {
 				return err
 			}
@@ -185,29 +194,6 @@ func (r *runner) disconnected(d *definition, err error) {
 	}
 	r.applied, r.openErr = *d, err
 	r.history.failed(describe(err))
-}
-
-// delete removes a deleted source from its broker, with the messages that are kept for it.
-func (r *runner) delete(ctx context.Context, d *definition, s *subscription) {
-	_, err := backoff.Retry(ctx, func() (done struct{}, err error) {
-		if s == nil {
-			if s, err = r.subscription(&d.Resource); err != nil {
-				return done, backoff.Permanent(err)
-			}
-		}
-		attempt, cancel := context.WithTimeout(ctx, openTimeout)
-		defer cancel()
-		if err := r.deps.Catalog.Sync(attempt); err != nil || r.exists(r.tenant, r.id) {
-			return done, err // a copy from an outdated scheduler can lack a source for a moment
-		}
-		if err = s.driver.Delete(attempt, &s.Subscription); errors.Is(err, api.ErrInvalid) {
-			err = backoff.Permanent(err)
-		}
-		return done, err
-	}, backoff.WithMaxElapsedTime(deleteTimeout))
-	if err != nil && ctx.Err() == nil {
-		r.log.Warn("cannot remove a deleted source from its broker, which keeps its messages until it expires", "err", err)
-	}
 }
 
 // subscription is a source with its broker.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/source"
 )
 
@@ -281,4 +282,44 @@ func TestWhichZonesConsume(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRemovalContinuesAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		_, stop := w.lead()
+		synctest.Wait()
+		w.change(func() { w.resources, w.syncErr = nil, api.ErrUnavailable })
+		tasks.Sleep(t.Context(), time.Hour)
+		stop()
+		w.tasks.Close()
+		w.tasks, w.syncErr = tasks.NewGroup(), nil
+		t.Cleanup(w.tasks.Close)
+		m, _ := w.lead()
+		for range 2 {
+			m.ResumeRemovals()
+			synctest.Wait()
+		}
+		if w.deleted != 1 {
+			t.Errorf("deleted %d times", w.deleted)
+		}
+	})
+}
+
+func TestLossIsAProblemForADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		m, _ := w.lead()
+		synctest.Wait()
+		w.opened[0].ReportLoss("no session")
+		for _, problem := range []bool{true, false} {
+			if s := m.Statuses("")[0]; s.LastLoss != "no session" ||
+				strings.Contains(s.Problem, s.LastLoss) != problem {
+				t.Errorf("status %+v", s)
+			}
+			if problem {
+				tasks.Sleep(t.Context(), lossShownFor)
+			}
+		}
+	})
 }

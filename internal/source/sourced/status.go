@@ -20,6 +20,8 @@ const (
 	reopenAfter = 10
 	// rejectedFor is how long a zone must reject all calls before that is a source's problem.
 	rejectedFor = 5 * time.Second
+	// lossShownFor is how long a loss of messages is a source's problem.
+	lossShownFor = 24 * time.Hour
 	// maxErrorBytes limits an error's text, so that the reply about a tenant's sources fits into a message.
 	maxErrorBytes = 512
 )
@@ -74,6 +76,15 @@ func (r *runner) callFailed(result *source.Result) {
 	r.history.failed(result.Reason)
 }
 
+// loss is a known loss of messages.
+type loss struct {
+	text string
+	at   time.Time
+}
+
+// lost is broker.Subscription.OnLoss. It takes no lock, since drivers call it with theirs.
+func (r *runner) lost(text string) { r.lastLoss.Store(&loss{describe(errors.New(text)), time.Now()}) }
+
 // sample updates the rate, and logs when a problem begins or ends. It returns an error if c must be replaced.
 func (r *runner) sample(c *consumer) error {
 	s, state := r.status(), c.broker.State()
@@ -117,6 +128,7 @@ func (r *runner) status() api.SourceStatus {
 		Tenant: r.tenant, Name: r.name, Zone: r.zone, Lag: -1, Rate: h.rate(), FailingKeys: core.FailingKeys,
 		Delivered: total.Delivered, FailedCalls: total.FailedCalls, DeadLetters: total.DeadLetters,
 		LastError: h.lastErr, SpoolBytes: state.SpoolBytes, SpoolFull: state.SpoolFull,
+		RetryFor: r.wanted.Source.RetryFor,
 	}
 	if h.lastErr != "" {
 		s.LastErrorMs = h.lastErrAt.UnixMilli()
@@ -125,6 +137,13 @@ func (r *runner) status() api.SourceStatus {
 		s.Lag = state.Unfetched + int64(core.Buffered)
 	}
 	s.State, s.Problem = r.diagnoseLocked(&core, &state)
+	if l := r.lastLoss.Load(); l != nil {
+		s.LastLoss, s.LastLossMs = l.text, l.at.UnixMilli()
+		if s.Problem == "" && time.Since(l.at) < lossShownFor {
+			s.Problem = fmt.Sprintf("Messages may have been lost before %s: %s.", l.at.UTC().Format(time.RFC3339),
+				l.text)
+		}
+	}
 	if s.SpoolFull {
 		s.Problem = strings.TrimSpace("The spool is full, so the broker has to queue further messages, and drops them at " +
 			"its limit. " + s.Problem)
@@ -153,6 +172,11 @@ func (r *runner) diagnoseLocked(core *source.Status, b *broker.State) (api.Sourc
 		return api.SourceBackoff, fmt.Sprintf("No call of %s has succeeded since messages began to fail: %s. Fix the "+
 			"function, or make dead letters of the failing messages (rubato source skip %s).",
 			d.Source.Function, strings.TrimSuffix(lastErr, "."), r.name)
+	case core.Stopped:
+		return api.SourceBackoff, fmt.Sprintf("It has stopped, because the messages of failing keys fill its "+
+			"buffer: %s. "+
+			"Fix the function, or make dead letters of them (rubato source skip %s --backlog).",
+			strings.TrimSuffix(lastErr, "."), r.name)
 	case core.CommitErr != nil:
 		return api.SourceRunning, "Its position cannot be committed, so messages would repeat after a failover: " +
 			describe(core.CommitErr)

@@ -97,7 +97,8 @@ func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 func (x *Index) resourcePage(after string, reads int) *wire.CatalogChanges {
 	const envelopeBytes = 1 << 10
 	rest := x.sorted("", func(key string, r *api.Resource) bool {
-		return key > after && catalog.ResourceVersion(r) <= reads
+		readable := catalog.ReadableResource(*r, reads)
+		return key > after && !readable.Deleted()
 	})
 	size := envelopeBytes
 	for i := range rest {
