@@ -1,10 +1,12 @@
 package compile
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"io/fs"
-	"maps"
+	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -16,7 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
-// bundle builds a handler, a Worker or a server into one file, as AWS SAM and Wrangler do.
+// bundle builds a handler or a Worker into one file, as AWS SAM and Wrangler do. For a server, see transpiler.
 type bundle struct {
 	node  nodePackage
 	entry string // relative to the project, with slashes
@@ -24,6 +26,7 @@ type bundle struct {
 	export string
 	named  bool // by Request.Handler
 	server bool // the entry listens by itself
+	legacy bool // see Request.Legacy
 }
 
 var (
@@ -106,43 +109,124 @@ func guessBundle(dir string, node nodePackage) (worker *bundle) {
 func (b *bundle) String() string   { return "esbuild" }
 func (b *bundle) inputs() []string { return b.node.inputs() }
 
-func (b *bundle) isModule() bool {
-	ext := path.Ext(b.entry)
-	return b.export == "" && !b.server || ext == ".mts" || b.node.Type == "module" && ext != ".cts"
+func (b *bundle) isModule(format string) bool {
+	switch ext := path.Ext(b.entry); {
+	case b.export == "" && !b.server:
+		return true
+	case format != "":
+		return format == FormatESM
+	default:
+		return ext == ".mts" || ext == ".mjs" || b.node.Type == "module" && ext != ".cts" && ext != ".cjs"
+	}
+}
+
+// bundled describes an output. It is stored beside it, so that each deployment has the warnings.
+type bundled struct {
+	File string
+	// Installs means that it needs the production dependencies.
+	Installs bool
+	Warnings []string
 }
 
 func (b *bundle) build(ctx context.Context, w *workspace, out *Result) (err error) {
-	base := strings.TrimSuffix(b.entry, path.Ext(b.entry))
-	file := base + ".js"
-	if b.isModule() {
-		file = base + ".mjs"
+	if w.Legacy != nil {
+		b.legacy, err = w.Legacy()
+		if err != nil {
+			return err
+		}
 	}
-	out.Path, err = w.once(file, func(dir string) error {
+	step := fmt.Sprint(b.entry, b.export == "", b.server, b.legacy, w.Format, w.External)
+	out.Path, err = w.once(step, func(dir string) error {
 		if err := w.prepareNode(ctx, out); err != nil {
 			return err
 		}
-		if b.server {
-			if err := copyAssets(w, dir, bundledRE); err != nil {
-				return err
-			}
+		made, err := b.write(w, dir)
+		if err != nil {
+			return err
 		}
-		return b.esbuild(w.project, filepath.Join(dir, file), out)
+		text, _ := json.Marshal(made) // has only strings and a Boolean
+		return os.WriteFile(dir+".json", text, 0o600)
 	})
+	if err != nil {
+		return err
+	}
+	var made bundled
+	text, err := os.ReadFile(out.Path + ".json")
+	if err := cmp.Or(err, json.Unmarshal(text, &made)); err != nil {
+		return err
+	}
 	switch {
 	case b.server:
-		out.Start.Command, out.Omit = "node "+file, leftovers(out.Path)
+		out.Start.Command, out.Omit = "node "+made.File, leftovers(out.Path)
 	case b.export == "":
-		out.Start = Start{Handler: file, Web: true}
+		out.Start = Start{Handler: made.File, Web: true}
 	default:
-		out.Start.Handler = base + b.export
+		out.Start.Handler = strings.TrimSuffix(made.File, path.Ext(made.File)) + b.export
 	}
 	if b.named {
 		out.Handler = out.Start.Handler
 	}
-	if len(b.native(w.project)) > 0 {
+	if made.Installs {
 		out.Project = w.project
 	}
-	return err
+	out.Warnings = slices.Concat(out.Warnings, made.Warnings, b.ignored(w))
+	return nil
+}
+
+// write makes the output in dir.
+func (b *bundle) write(w *workspace, dir string) (made bundled, err error) {
+	if b.server && !b.legacy {
+		if err := copyAssets(w, dir, bundledRE); err != nil {
+			return made, err
+		}
+		made.File, made.Warnings, err = b.transpile(w, dir)
+		if err == nil {
+			made.Installs = len(b.node.Dependencies)+len(b.node.OptionalDependencies) > 0
+			return made, nil
+		}
+		made.Warnings = []string{"the server is bundled into one file, so __dirname and import.meta are those of " +
+			b.entry + " in all modules, and none can be loaded by listing a directory. The cause: " +
+			w.explain(err).Error()}
+		if err := os.RemoveAll(dir); err != nil {
+			return made, err
+		}
+	}
+	if b.server {
+		if err := copyAssets(w, dir, bundledRE); err != nil {
+			return made, err
+		}
+	}
+	err = b.esbuild(w, dir, &made)
+	return made, err
+}
+
+var decoratorMetadataRE = regexp.MustCompile(`(?m)^[^/\n]*"emitDecoratorMetadata"\s*:\s*true`)
+
+// ignored warns of what the project's own runner would do, and esbuild does not.
+func (b *bundle) ignored(w *workspace) (warnings []string) {
+	if !b.server {
+		return nil
+	}
+	words := strings.Fields(b.node.Scripts["start"])
+	flags := slices.DeleteFunc(slices.Clone(words[1:len(words)-1]), func(flag string) bool {
+		return slices.Contains(harmlessFlags, flag)
+	})
+	if len(flags) > 0 {
+		warnings = append(warnings, "ignored in the start script: "+strings.Join(flags, " ")+
+			". Pass a file of variables with deploy's --env-file, and flags of Node.js with --env NODE_OPTIONS=FLAGS")
+	}
+	settings, _ := pack.ReadFile(filepath.Join(w.project, "tsconfig.json"), maxTextBytes) // it is optional
+	if words[0] == "ts-node" && decoratorMetadataRE.Match(settings) {
+		warnings = append(warnings, `esbuild ignores emitDecoratorMetadata: add a "build" script that runs tsc, and `+
+			`a "start:prod" script that runs its output with node`)
+	}
+	return warnings
+}
+
+// harmlessFlags of a start script only say how to run TypeScript.
+var harmlessFlags = []string{
+	"--esm", "--files", "--swc", "--transpile-only", "--no-cache", "--no-warnings", "--import=tsx",
+	"--experimental-strip-types", "--experimental-transform-types",
 }
 
 // commonJS gives the CommonJS packages in an ES module what they expect.
@@ -155,54 +239,45 @@ globalThis.__dirname ??= __rubatoPath(new URL(".", import.meta.url)).slice(0, -1
 // oldestNode is the version of Debian 12.
 const oldestNode = "18"
 
-func (b *bundle) esbuild(project, file string, out *Result) error {
-	options := esbuild.BuildOptions{
-		AbsWorkingDir: project, EntryPoints: []string{"./" + b.entry}, Outfile: file, Write: true, Bundle: true,
+func nodeOptions(project string) esbuild.BuildOptions {
+	return esbuild.BuildOptions{
+		AbsWorkingDir: project, Format: esbuild.FormatCommonJS, LogLevel: esbuild.LogLevelSilent,
 		Platform: esbuild.PlatformNode, Engines: []esbuild.Engine{{Name: esbuild.EngineNode, Version: oldestNode}},
-		Format: esbuild.FormatCommonJS, External: b.native(project), LogLevel: esbuild.LogLevelSilent,
 	}
-	if b.isModule() {
-		options.Format, options.Banner = esbuild.FormatESModule, map[string]string{"js": commonJS}
+}
+
+// esbuild writes the bundle.
+func (b *bundle) esbuild(w *workspace, dir string, made *bundled) error {
+	options, ext := nodeOptions(w.project), ".js"
+	if b.isModule(w.Format) {
+		options.Format, options.Banner, ext = esbuild.FormatESModule, map[string]string{"js": commonJS}, ".mjs"
 	}
+	native := nativeDependencies(w.project, !b.legacy)
+	made.File = strings.TrimSuffix(b.entry, path.Ext(b.entry)) + ext
+	made.Installs = len(native) > 0 || slices.ContainsFunc(w.External, b.node.needs)
+	options.EntryPoints, options.Outfile = []string{"./" + b.entry}, filepath.Join(dir, made.File)
+	options.Write, options.Bundle, options.KeepNames = true, true, !b.legacy
+	options.External = slices.Concat(native, w.External)
 	result := esbuild.Build(options)
-	format := func(messages []esbuild.Message, kind esbuild.MessageKind) string {
-		const most = 5
-		texts := esbuild.FormatMessages(messages[:min(len(messages), most)], esbuild.FormatMessagesOptions{Kind: kind})
-		return "esbuild:\n" + strings.TrimSpace(strings.Join(texts, ""))
-	}
-	if len(result.Errors) > 0 {
-		return errors.New(format(result.Errors, esbuild.ErrorMessage))
-	}
 	if len(result.Warnings) > 0 {
-		out.Warnings = append(out.Warnings, format(result.Warnings, esbuild.WarningMessage))
+		made.Warnings = append(made.Warnings, formatMessages(result.Warnings, esbuild.WarningMessage))
 	}
-	return nil
+	err := errorOf(result.Errors)
+	if err != nil && strings.Contains(err.Error(), "as external") {
+		return fmt.Errorf("%w\nto leave a package out of the bundle, use --build-external PACKAGE", err)
+	}
+	return err
 }
 
-// native returns the dependencies that load machine code. They cannot be bundled, so they are installed for the nodes.
-func (b *bundle) native(project string) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(b.node.Dependencies)) {
-		for dir := project; dir != filepath.Dir(dir); dir = filepath.Dir(dir) { // a workspace has them at its root
-			if installed := filepath.Join(dir, nodeModules, name); exists(installed) {
-				if isNative(realPath(installed)) {
-					names = append(names, name)
-				}
-				break
-			}
-		}
-	}
-	return names
-}
-
-func isNative(dir string) (found bool) {
-	for name := range readPackage(dir).OptionalDependencies { // one for each platform
-		found = found || strings.Contains(name, "linux")
-	}
-	_ = filepath.WalkDir(dir, func(file string, _ fs.DirEntry, _ error) error { // esbuild reports what it cannot read
-		if found = found || filepath.Ext(file) == ".node" || filepath.Base(file) == "binding.gyp"; found {
-			return fs.SkipAll
-		}
+func errorOf(messages []esbuild.Message) error {
+	if len(messages) == 0 {
 		return nil
-	})
-	return found
+	}
+	return errors.New(formatMessages(messages, esbuild.ErrorMessage))
+}
+
+func formatMessages(messages []esbuild.Message, kind esbuild.MessageKind) string {
+	const most = 5
+	texts := esbuild.FormatMessages(messages[:min(len(messages), most)], esbuild.FormatMessagesOptions{Kind: kind})
+	return "esbuild:\n" + strings.TrimSpace(strings.Join(texts, ""))
 }

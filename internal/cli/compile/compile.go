@@ -17,6 +17,12 @@ import (
 // timeout limits a build. Its programs are then terminated.
 const timeout = 30 * time.Minute
 
+// Values of Request.Format.
+const (
+	FormatESM      = "esm"
+	FormatCommonJS = "cjs"
+)
+
 // Request says what to build.
 type Request struct {
 	// Dir is the project's directory.
@@ -27,6 +33,12 @@ type Request struct {
 	Handler string
 	// Arch returns the architecture of the nodes. Only a Go build calls it.
 	Arch func() (string, error)
+	// Legacy reports whether to build as 0.6.0 did: servers are bundled too, and classes can get other names. Only
+	// builds with esbuild call it. It may be nil.
+	Legacy func() (bool, error)
+	// External are packages that stay out of a bundle. Format is the bundle's, if package.json is not to decide.
+	External []string
+	Format   string
 	// Scripts lets dependencies run code while they are installed.
 	Scripts bool
 	// Omit are files that the build does not get.
@@ -94,6 +106,10 @@ func choose(r *Request) method {
 	}
 	if b := guessBundle(r.Dir, node); b != nil {
 		return b
+	}
+	file, export := splitHandler(r.Handler)
+	if entry := findFile(r.Dir, file, javaScript); entry != "" {
+		return &bundle{node: node, entry: entry, export: export, named: true}
 	}
 	return nil
 }

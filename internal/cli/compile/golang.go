@@ -1,12 +1,14 @@
 package compile
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"debug/buildinfo"
 	"fmt"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -40,6 +42,9 @@ func findGo(dir string) *golang {
 		if isMain(filepath.Join(dir, "cmd", c.Name())) {
 			g.mains = append(g.mains, "./cmd/"+c.Name())
 		}
+	}
+	if g.mains == nil && isMain(filepath.Join(dir, "cmd")) && readPackage(dir).Scripts["build"] == "" {
+		g.mains = []string{"./cmd"}
 	}
 	if g.mains == nil {
 		return nil
@@ -119,15 +124,65 @@ func (g *golang) build(ctx context.Context, w *workspace, out *Result) error {
 		return w.run(ctx, g.String(), w.project, env,
 			"go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, pack.Bootstrap), g.mains[0])
 	})
+	if err != nil && os.Getenv("CGO_ENABLED") != "1" && g.mayNeedCgo(w, err) {
+		return fmt.Errorf("%w\n%s", err, cgoAdvice)
+	} else if err != nil {
+		return err
+	}
+	out.Warnings = unbuiltFrontEnds(w, g.mains[0])
+	out.Omit = leftovers(out.Path)
+	info, err := buildinfo.ReadFile(filepath.Join(out.Path, pack.Bootstrap))
 	if err != nil {
 		return err
 	}
-	out.Omit = leftovers(out.Path)
-	info, err := buildinfo.ReadFile(filepath.Join(out.Path, pack.Bootstrap))
-	if err == nil && !slices.ContainsFunc(info.Deps, func(m *debug.Module) bool { return m.Path == lambdaModule }) {
+	uses := func(module string) bool {
+		return slices.ContainsFunc(info.Deps, func(m *debug.Module) bool { return m.Path == module })
+	}
+	if !uses(lambdaModule) {
 		out.Start.Command = "./" + pack.Bootstrap
 	}
-	return err
+	if uses(sqliteModule) && os.Getenv("CGO_ENABLED") != "1" {
+		out.Warnings = append(out.Warnings, sqliteModule+" will fail: "+cgoAdvice)
+	}
+	return nil
+}
+
+// sqliteModule builds without cgo, and then fails when it is used.
+const sqliteModule = "github.com/mattn/go-sqlite3"
+
+const cgoAdvice = "cgo is off: on Linux with the nodes' architecture and C library, run CGO_ENABLED=1 rubato deploy " +
+	"with the same arguments; elsewhere, deploy a container image (--image)"
+
+// mayNeedCgo reports whether a build may have failed because the files that import C were left out.
+func (g *golang) mayNeedCgo(w *workspace, err error) bool {
+	for file := range w.sources.files {
+		if filepath.Ext(file) != ".go" {
+			continue
+		}
+		text, _ := pack.ReadFile(file, maxTextBytes) // go has reported it
+		if bytes.Contains(text, []byte(`import "C"`)) {
+			return true
+		}
+	}
+	return strings.Contains(err.Error(), "build constraints exclude all Go files")
+}
+
+// unbuiltFrontEnds warns of the build scripts beside a Go program.
+func unbuiltFrontEnds(w *workspace, main string) (warnings []string) {
+	for _, file := range slices.Sorted(maps.Keys(w.sources.files)) {
+		if filepath.Base(file) == packageJSON && readPackage(filepath.Dir(file)).Scripts["build"] != "" {
+			script := "npm run build"
+			if dir := relative(realPath(w.Dir), filepath.Dir(file)); dir != "." {
+				script = "(cd " + dir + " && npm install && npm run build)"
+			}
+			warnings = append(warnings, fmt.Sprintf("the build script of %s is not run, and a dist that Git ignores "+
+				"is left "+
+				`out. To build both, use --build-command "%s && CGO_ENABLED=0 GOOS=linux go build `+
+				`-o bootstrap %s" --command ./bootstrap`,
+				relative(realPath(w.Dir), file), script, main))
+		}
+	}
+	return warnings
 }
 
 // goSourceRE matches what only a build needs, and an earlier one's program.

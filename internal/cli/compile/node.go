@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/cli/install"
@@ -24,6 +25,7 @@ type nodePackage struct {
 	Scripts                            map[string]string
 	Dependencies, OptionalDependencies map[string]string
 	DevDependencies                    map[string]string
+	Exports                            any
 	Gypfile                            bool
 }
 
@@ -38,6 +40,19 @@ func readPackage(dir string) (p nodePackage) {
 
 func (p *nodePackage) uses(name string) bool {
 	return p.Dependencies[name]+p.DevDependencies[name] != ""
+}
+
+// needs reports whether a production dependency has a name, which can end with * as in Request.External.
+func (p *nodePackage) needs(name string) bool {
+	prefix, isPattern := strings.CutSuffix(name, "*")
+	for _, all := range []map[string]string{p.Dependencies, p.OptionalDependencies} {
+		for other := range all {
+			if other == name || isPattern && strings.HasPrefix(other, prefix) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // sharedRE matches the settings that the members of a workspace extend.

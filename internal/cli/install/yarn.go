@@ -68,6 +68,8 @@ func (n *nodeJob) runYarn(ctx context.Context, t Target, s stage, env []string) 
 	if !t.Scripts {
 		changes["plugins"], changes["yarnPath"] = nil, nil
 		env, warnings = append(env, "YARN_IGNORE_PATH=1"), skippedHooks("Yarn", n.hookNames())
+	} else if !strings.Contains(n.texts[n.atRoot(yarnrcYAML)], "enableScripts:") {
+		changes["enableScripts"] = true // the default before Yarn 4.14
 	}
 	if n.texts[n.atRoot(yarnrcYAML)], err = editYAML(n.texts[n.atRoot(yarnrcYAML)], changes); err != nil {
 		return nil, fmt.Errorf("%s: %w", yarnrcYAML, err)
