@@ -27,6 +27,7 @@ func (in *Inspector) Recent(
 				ID: t.ID, Tenant: c.inv.Tenant, Function: t.Function, Model: t.Model, UnixMs: c.arrived.UnixMilli(),
 				DurationMs: now.Sub(c.arrived).Seconds() * 1000, Status: wire.CallStatus(t.State),
 				Zone: cmp.Or(t.Forwarded, in.cfg.Zone), Node: t.Node, Async: t.Async, Parent: c.inv.Parent,
+				Route: c.inv.Route,
 			})
 		}
 	}
@@ -50,7 +51,7 @@ func (in *Inspector) summaryOf(d *record.Decision, completed time.Time) wire.Cal
 		DurationMs: d.TotalMs, Status: activity.StatusOf(d.Code, d.Kind == api.DecisionRefused.String()),
 		Code: d.Code, HTTPStatus: d.HTTPStatus, Message: d.Message, Zone: cmp.Or(d.Timing.Zone, in.cfg.Zone),
 		Node: d.Timing.Node, Cold: d.Timing.Cold(), Late: d.Timing.Missed, Async: d.Async,
-		Version: d.Timing.Version, Parent: d.Parent,
+		Version: d.Timing.Version, Parent: d.Parent, Route: d.Route,
 	}
 	switch {
 	case d.Requeued:

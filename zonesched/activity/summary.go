@@ -39,6 +39,10 @@ type Stats struct {
 	Rejected  uint64  `json:"rejected"`
 	Cold      uint64  `json:"cold"`
 	Late      uint64  `json:"late"`
+	HTTP2xx   uint64  `json:"http_2xx,omitempty"`
+	HTTP3xx   uint64  `json:"http_3xx,omitempty"`
+	HTTP4xx   uint64  `json:"http_4xx,omitempty"`
+	HTTP5xx   uint64  `json:"http_5xx,omitempty"`
 	P50Ms     float64 `json:"p50_ms"`
 	P99Ms     float64 `json:"p99_ms"`
 }
@@ -47,6 +51,7 @@ func statsOf(t *wire.Tally, periodMs int64) Stats {
 	return Stats{
 		Calls: t.Calls, PerSecond: float64(t.Calls) * 1000 / float64(max(periodMs, 1000)), Failed: t.Failed,
 		Rejected: t.Rejected, Cold: t.Cold, Late: t.Late, P50Ms: percentile(t, 0.5), P99Ms: percentile(t, 0.99),
+		HTTP2xx: t.HTTP2xx, HTTP3xx: t.HTTP3xx, HTTP4xx: t.HTTP4xx, HTTP5xx: t.HTTP5xx,
 	}
 }
 

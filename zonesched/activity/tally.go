@@ -22,6 +22,10 @@ func count(t *wire.Tally, c *wire.CallSummary) {
 	t.Rejected += one(c.Status == wire.CallRejected)
 	t.Cold += one(c.Cold)
 	t.Late += one(c.Late)
+	t.HTTP2xx += one(c.HTTPStatus/100 == 2)
+	t.HTTP3xx += one(c.HTTPStatus/100 == 3)
+	t.HTTP4xx += one(c.HTTPStatus/100 == 4)
+	t.HTTP5xx += one(c.HTTPStatus/100 == 5)
 	if c.Status == wire.CallSucceeded || c.Status == wire.CallFailed {
 		b := 0
 		if c.DurationMs > leastMs {
@@ -59,6 +63,10 @@ func merge(t, more *wire.Tally) {
 	t.Rejected += more.Rejected
 	t.Cold += more.Cold
 	t.Late += more.Late
+	t.HTTP2xx += more.HTTP2xx
+	t.HTTP3xx += more.HTTP3xx
+	t.HTTP4xx += more.HTTP4xx
+	t.HTTP5xx += more.HTTP5xx
 	if end := int(more.First) + len(more.Buckets); len(more.Buckets) > 0 && end <= buckets {
 		into := span(t, int(more.First), end)
 		for i, n := range more.Buckets {

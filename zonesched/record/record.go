@@ -94,6 +94,8 @@ type Decision struct {
 	// Sketch is what the call asked for. KeyRank is the rank of its affinity key in the sandbox that ran it.
 	Sketch  *api.Sketch `json:"sketch,omitempty"`
 	KeyRank api.KeyRank `json:"key_rank,omitempty"`
+	// Route is api.Invocation.Route. It is not encoded, since operators read the records of all tenants.
+	Route string `json:"-"`
 	// RunMs is the run time that was predicted from them, and KeySavesMs what the key's state saves; 0 if not known.
 	RunMs      float64 `json:"predicted_run_ms,omitempty"`
 	KeySavesMs float64 `json:"key_saves_ms,omitempty"`

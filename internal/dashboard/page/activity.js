@@ -3,11 +3,12 @@
 import {chart} from "./chart.js";
 import {deploymentLegend} from "./deployments.js";
 import {api, currentView, el, link, ms, query, time} from "./lib.js";
-import {few, percent, stat} from "./parts.js";
+import {badge, few, percent, stat} from "./parts.js";
 
 /**
  * @typedef {{calls: number, per_second: number, failed: number, rejected: number, cold: number, late: number,
- *   p50_ms: number, p99_ms: number}} Stats
+ *   p50_ms: number, p99_ms: number, http_2xx?: number, http_3xx?: number, http_4xx?: number,
+ *   http_5xx?: number}} Stats
  * @typedef {{missing: string[]}} Coverage
  * @typedef {Coverage & {since_ms: number, now_ms: number, total: Stats, minutes: (Stats & {unix_ms: number})[],
  *   functions: (Stats & {function: string})[], versions?: VersionStats[],
@@ -82,6 +83,19 @@ export const latency = x => ms(x || null);
 /** The start of a range in Unix ms. @param {number} now @param {number} minutes */
 export const rangeStart = (now, minutes) => (Math.floor(now / minuteMs) - minutes + 1) * minuteMs;
 
+/** Whether the last minute is too short for a rate. @param {Activity} a */
+const justBegun = a => a.minutes.length > 1 && a.now_ms - rangeStart(a.now_ms, 1) < leastPeriod;
+
+/** The last point of the chart of calls. @param {Activity} a */
+const currentRate = a => a.minutes.at(justBegun(a) ? -2 : -1)?.per_second ?? 0;
+
+/** Counts the functions' HTTP responses: a 404 is no failed call, but visitors see an error. @param {Stats} s */
+function statusClasses(s) {
+  const counts = [s.http_2xx, s.http_3xx, s.http_4xx, s.http_5xx], tones = ["good", "", "warn", "bad"];
+  return counts.some(Boolean) && el("p", {}, "HTTP responses ",
+    counts.map((n, i) => n ? [badge(`${i + 2}xx: ${n}`, tones[i]), " "] : null));
+}
+
 /**
  * The totals of a range, and a chart of each.
  * @param {Activity} a @param {Scope} scope @param {import("./deployments.js").DeploymentLog} deployments
@@ -95,10 +109,11 @@ export function totalsAndCharts(a, scope, deployments) {
   return [
     gaps(a),
     el("div", {class: "stats"},
-      stat(few(t.per_second), "calls/s"), failures("failed"), failures("rejected"),
+      stat(few(currentRate(a)), "calls/s"), failures("failed"), failures("rejected"),
       stat(latency(t.p50_ms), "p50 latency"), stat(latency(t.p99_ms), "p99 latency"),
       stat(percent(t.cold / t.calls), "cold starts"),
       t.late > 0 && stat(percent(t.late / t.calls), "missed deadlines", "warn")),
+    statusClasses(t),
     t.calls ? charts(a, scope.minutes, deployed) : el("p", {}, a.since_ms > from ?
       `No call has completed since the schedulers started at ${time(a.since_ms)}.` :
       `No call has completed in the last ${scope.minutes} minutes.`),
@@ -116,10 +131,9 @@ function charts(a, minutes, deployed) {
     const m = known.get(at);
     return m ? f(m, at) : null;
   });
-  const justBegun = a.minutes.length > 1 && a.now_ms - last < leastPeriod;
   return el("div", {class: "cards charts"},
     chart("Calls per second", times,
-      [{name: "calls", kind: "main", values: values((s, at) => at === last && justBegun ? null : s.per_second)}],
+      [{name: "calls", kind: "main", values: values((s, at) => at === last && justBegun(a) ? null : s.per_second)}],
       few, deployed),
     chart("Errors per minute", times, [
       {name: "failed", kind: "bars failed", values: values(s => s.failed)},

@@ -105,6 +105,7 @@ export const reason = call => call.error || call.message ||
 /** @param {Call} call */
 export const statusBadges = call => [
   badge(call.status, tones[call.status]), call.late && badge("missed deadline", "warn"), call.async && badge("async"),
+  call.status === "succeeded" && (call.http_status ?? 0) >= 400 && badge(`HTTP ${call.http_status}`, "warn"),
   call.attempt && badge(`attempt ${call.attempt}`), call.retried && badge("retried"),
   call.dead_letter && badge("dead letter", "bad"),
 ].filter(Boolean).flatMap(each => [each, " "]);

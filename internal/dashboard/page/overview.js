@@ -19,6 +19,8 @@ const mostFunctions = 5, mostPlaces = 8;
 const mostLetters = 100;
 /** From these shares of errors on, Health lists a function as a warning, and as a problem. */
 const warningShare = 0.05, problemShare = 0.5;
+/** Fewer errors are no evidence, whatever their share. */
+const leastErrors = 5;
 
 /**
  * @typedef {{findings: {severity: string, where: string[], problem: string, fix: string}[] | null,
@@ -112,8 +114,9 @@ const tones = {problem: "bad", warning: "warn"};
 function findings(diagnosis, a, minutes) {
   const all = diagnosis.findings ?? [];
   const checked = (diagnosis.examined ?? []).map(part => count(part.count, part.kind)).join(", ");
-  const unhealthy = (a?.functions ?? []).filter(f => f.function && errorShare(f) >= warningShare)
-    .sort((x, y) => errorShare(y) - errorShare(x));
+  const unhealthy = (a?.functions ?? [])
+    .filter(f => f.function && errors(f) >= leastErrors && errorShare(f) >= warningShare)
+    .sort((x, y) => errors(y) - errors(x));
   const healthy = a && !unhealthy.length && !all.some(f => tones[f.severity]);
   return [
     el("ul", {class: "plain findings"},

@@ -73,7 +73,8 @@ function effectOfDelays({stopped, calls, ratio, doubt}) {
       "Circuit breaker open: waiting increased latency, so only a few probe calls wait for a better node.");
   }
   if (!(calls >= fewCalls) || Math.max(ratio, 1 / ratio) <= doubt) return null;
-  const effect = ratio < 1 ? `${percent(1 - ratio)} less time than` :
+  // The prediction is too rough for a figure such as 100 %.
+  const effect = ratio < 0.1 ? "far less time than" : ratio < 1 ? `${percent(1 - ratio)} less time than` :
     ratio < 2 ? `${percent(ratio - 1)} more time than` : `${few(ratio)} times as long as`;
   return el("p", {class: "quiet"}, "The last calls that waited for a better node took ",
     el("b", {class: ratio < 1 ? "good" : "warn"}, effect), " predicted for the free node.");
