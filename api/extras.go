@@ -31,6 +31,8 @@ type Extras struct {
 	HTTP *HTTP `msgpack:"ht,omitempty" json:"http,omitempty"`
 	// EventFormat is that of the events that a handler gets for HTTP requests: EventFormat1, or by default EventFormat2.
 	EventFormat string `msgpack:"evf,omitempty" json:"event_format,omitempty"`
+	// EventHeaders are header names as events of EventFormat1 spell them. "*" puts all others in lower case.
+	EventHeaders []string `msgpack:"evh,omitempty" json:"event_headers,omitempty"`
 	// Routes are the only HTTP requests that reach the function, like "GET /items/{id}"; empty means all. See CheckRoute.
 	Routes []string `msgpack:"rts,omitempty" json:"http_routes,omitempty"`
 	// Network is what the function may reach: NetworkNone, NetworkOutbound or NetworkHost; empty means the node's default.
@@ -264,7 +266,7 @@ func (e *Extras) validate(rt Runtime) error {
 	v.Require(len(e.Tags) <= maxOwnerTags, "%d tags: want at most %d", len(e.Tags), maxOwnerTags)
 	kept := e.KeptBytes()
 	v.Require(kept <= maxKept, "aws_settings with %d bytes: want at most %d", kept, maxKept)
-	lists := [][]string{e.Sites, e.Named, {e.Handler, e.Description, e.Role, e.RuntimeName}}
+	lists := [][]string{e.Sites, e.Named, e.EventHeaders, {e.Handler, e.Description, e.Role, e.RuntimeName}}
 	if h := e.HTTP; h != nil {
 		lists = append(lists, h.Origins, h.Methods, h.Headers, h.Exposed, h.CallerHeaders)
 		v.Add(h.validate())

@@ -115,6 +115,7 @@ func (f *Function) Clone() Function {
 	c.Layers, c.Sites, c.Tags = slices.Clone(f.Layers), slices.Clone(f.Sites), maps.Clone(f.Tags)
 	c.Kept, c.Named, c.Secrets = maps.Clone(f.Kept), slices.Clone(f.Named), maps.Clone(f.Secrets)
 	c.Calls, c.Routes = slices.Clone(f.Calls), slices.Clone(f.Routes)
+	c.EventHeaders = slices.Clone(f.EventHeaders)
 	if f.Web != nil {
 		w := *f.Web
 		c.Web = &w

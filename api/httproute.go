@@ -70,11 +70,17 @@ func CheckRoute(route string) error {
 	return nil
 }
 
+var eventHeaderRE = regexp.MustCompile(`^(?:[\w.-]+|\*)$`)
+
 func (e *Extras) validateRoutes(v *Validator) {
 	v.Require(e.EventFormat == "" || e.EventFormat == EventFormat1 || e.EventFormat == EventFormat2,
 		"event format %q: want %s or %s", clip(e.EventFormat), EventFormat1, EventFormat2)
 	v.Require(e.EventFormat != EventFormat1 || e.Web == nil,
 		"event format %s: a web server gets requests, not events", EventFormat1)
+	for _, name := range e.EventHeaders[:min(len(e.EventHeaders), maxOrigins)] {
+		v.Require(eventHeaderRE.MatchString(name), "event header %q: want one name, such as X-GitHub-Event, or *",
+			clip(name))
+	}
 	v.Require(len(e.Routes) <= MaxRoutes, "%d routes: want at most %d", len(e.Routes), MaxRoutes)
 	for _, route := range e.Routes[:min(len(e.Routes), MaxRoutes)] {
 		v.Add(CheckRoute(route))

@@ -95,3 +95,54 @@ func TestTheFirstVersionImportsAgainForItsFirstCall(t *testing.T) {
 	}
 	asTenant(t, "first-import", "delete", "warm")
 }
+
+func TestUpdatesKeepTheirKindOfBundle(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "node")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{
+		"p/app.ts": `class Order { static all = [Order] }; export const handler = async () => Order.name;`,
+		"app.yaml": "app: a\nfunctions: {f: {path: p, build: true}}",
+	})
+	sh := installShell(t, dir)
+	const call = "; rubato invoke f {}"
+	sh("rubato apply"+call, `"Order"`, "call it at", "!legacy")
+	sh("rubato deploy f p --build --legacy-bundle"+call, `"_Order"`)
+	sh("rubato deploy f p --build --reset --memory 200"+call, `"_Order"`, "--legacy-bundle=false")
+	sh("rubato apply"+call, `"_Order"`, "table names may change")
+	sh("rubato deploy f p --build --legacy-bundle=false --memory 200; rubato apply"+call, `"Order"`, "!table names")
+}
+
+func TestImportedWorkerGetsVariablesAndTriggers(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "node", "curl")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{
+		"p/wrangler.toml": "name = 'w'\nmain = 'w.ts'\nvars = {MODE = 'strict'}\ntriggers = {crons = ['0 3 * * 1']}",
+		"p/w.ts": `export default {fetch: (_, env) => new Response("visitor in " + env.MODE),
+			scheduled(tick, env) { console.log("tick of", tick.cron) }}`,
+	})
+	sh := installShell(t, dir)
+	sh("rubato deploy first p --build", "ignored in wrangler.toml: vars.MODE, triggers.")
+	sh("cd p; rubato import wrangler.toml; cat app.yaml; rubato apply", "0 3 * * SUN", "!ignored")
+	sh(`curl -sS -H 'Host: localhost' -H 'Connection: X-Forwarded-For' -d '' `+
+		`"$RUBATO_SERVER/function/w.$RUBATO_TENANT/cdn-cgi/handler/scheduled?cron=a"`, "visitor in strict")
+	sh(`cd p; sed -i 's/0 3 . . SUN/@every 1s/' app.yaml; rubato apply`)
+	sh(`timeout 60 sh -c 'until rubato logs w | grep "tick of"; do sleep .1; done'`, "tick of 0 3 * * 1")
+	sh("rubato schedule rm w")
+}
+
+func TestEventsSpellHeadersAsListed(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "node", "curl")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{
+		"app.js": `exports.handler = async e => ({statusCode: 200, body: JSON.stringify([e.headers, ` +
+			`e.requestContext])})`,
+	})
+	sh := installShell(t, dir)
+	const get = `; curl -sS -A robot -H 'x-github-event: push' "$RUBATO_SERVER/function/f.$RUBATO_TENANT/"`
+	sh("rubato deploy f app.js --event-format 1.0"+get, `"X-Github-Event"`, `"User-Agent"`)
+	sh("rubato deploy f app.js --event-header X-GitHub-Event --event-header '*'"+get,
+		`"X-GitHub-Event"`, `"user-agent"`, `"userAgent":"robot"`)
+}

@@ -3,15 +3,20 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
@@ -23,7 +28,13 @@ type checkout struct {
 	generate string
 	// deploy is one command. The function f must then respond to path with want.
 	deploy, path, want string
+	// native serves the project on $PORT with its own tools, in a copy of f. It must respond as Rubato does to path, to
+	// more, and to a path that does not exist. Lambda handlers have no server of their own.
+	native string
+	more   []string
 }
+
+const npmBuild = "npm install --include=dev --ignore-scripts && npm run build --if-present && "
 
 const honoApp = `import { Hono } from "hono";
 const app = new Hono();
@@ -35,11 +46,12 @@ var checkouts = map[string]checkout{
 	"sveltekit": {
 		generate: "npx -y sv create f --template minimal --types ts --no-install --add sveltekit-adapter=adapter:node",
 		deploy:   "rubato deploy f f --build", want: "Welcome to SvelteKit",
+		native: npmBuild + "node build", more: []string{"robots.txt"},
 	},
 	"nestjs": {
 		generate: "npx -y @nestjs/cli new f --skip-install --skip-git --no-observe --skip-skills " +
 			"--package-manager npm",
-		deploy: "rubato deploy f f --build", want: "Hello World!",
+		deploy: "rubato deploy f f --build", want: "Hello World!", native: npmBuild + "npm run start:prod",
 	},
 	"astro": {
 		files: map[string]string{
@@ -50,6 +62,7 @@ var checkouts = map[string]checkout{
 			"f/src/pages/index.astro": "<h1>{6 * 7} stars</h1>",
 		},
 		deploy: "rubato deploy f f --build", want: "42 stars",
+		native: npmBuild + "HOST=127.0.0.1 node dist/server/entry.mjs",
 	},
 	"nuxt": {
 		files: map[string]string{
@@ -57,7 +70,7 @@ var checkouts = map[string]checkout{
 				"dependencies": {"nuxt": "latest"}}`,
 			"f/app/app.vue": "<template><h1>{{ 6 * 7 }} views</h1></template>",
 		},
-		deploy: "rubato deploy f f --build", want: "42 views",
+		deploy: "rubato deploy f f --build", want: "42 views", native: npmBuild + "node .output/server/index.mjs",
 	},
 	"hono-node": {
 		files: map[string]string{
@@ -69,7 +82,7 @@ var checkouts = map[string]checkout{
 			"f/src/index.ts": honoApp + `import { serve } from "@hono/node-server";
 				serve({ fetch: app.fetch, port: Number(process.env.PORT) });`,
 		},
-		deploy: "rubato deploy f f --build", want: "Hello Hono in production",
+		deploy: "rubato deploy f f --build", want: "Hello Hono in production", native: npmBuild + "npm start",
 	},
 	"hono-worker": {
 		files: map[string]string{
@@ -78,6 +91,7 @@ var checkouts = map[string]checkout{
 			"f/src/index.ts":   honoApp + "export default app;",
 		},
 		deploy: "rubato deploy f f --build", want: "Hello Hono",
+		native: npmBuild + "WRANGLER_SEND_METRICS=false npx -y wrangler dev --ip 127.0.0.1 --port $PORT",
 	},
 	"express-tsx": {
 		files: map[string]string{
@@ -87,6 +101,30 @@ var checkouts = map[string]checkout{
 			"f/public/index.html": "a static page",
 		},
 		deploy: "rubato deploy f f --build", want: "a static page",
+		native: npmBuild + "npx -y tsx src/server.ts", more: []string{"index.html"},
+	},
+	"fastify-tsx": {
+		files: map[string]string{
+			"f/package.json": `{"type": "module", "scripts": {"start": "tsx src/server.ts"},
+				"dependencies": {"fastify": "5", "@fastify/autoload": "6", "@fastify/static": "8", "sequelize": "6",
+					"pg": "8"},
+				"devDependencies": {"tsx": "4", "ms": "2"}}`,
+			"f/src/server.ts": `import fastify from "fastify"; import autoload from "@fastify/autoload";
+				fastify().register(autoload, {dir: import.meta.dirname + "/routes"})
+					.listen({port: Number(process.env.PORT), host: "127.0.0.1"});`,
+			"f/src/order.ts": `import {Model, Sequelize} from "sequelize";
+				export class Order extends Model { static limit = 1; static newest() { return Order.findOne() } }
+				Order.init({}, {sequelize: new Sequelize({dialect: "postgres"})});`,
+			"f/src/routes/shop/index.ts": `import files from "@fastify/static"; import ms from "ms";
+				import {Order} from "../../order";
+				export default async function (app: any) {
+					app.get("/table", () => "table " + Order.tableName).get("/age", () => ms(7000));
+					app.register(files, {root: import.meta.dirname + "/files"});
+				}`,
+			"f/src/routes/shop/files/terms.txt": "terms",
+		},
+		deploy: "rubato deploy f f --build", path: "shop/table", want: "table Orders",
+		native: npmBuild + "npm start", more: []string{"shop/age", "shop/terms.txt"},
 	},
 	"pnpm-workspace": {
 		files: map[string]string{
@@ -109,6 +147,7 @@ var checkouts = map[string]checkout{
 		},
 		generate: "pnpm install --lockfile-only",
 		deploy:   "rubato deploy f f --build", want: "back in 1m",
+		native: "pnpm install --prod=false && pnpm -r build && pnpm start",
 	},
 	"uv-package": {
 		generate: `uv init --package f --python "$(command -v python3)"
@@ -124,7 +163,7 @@ def create_app(config=None):
 `},
 		generate: `for p in flask werkzeug jinja2 markupsafe itsdangerous click; do
 			cp -rL /usr/lib/python3/dist-packages/$p f; done`,
-		deploy: "rubato deploy f f", want: "from a factory",
+		deploy: "rubato deploy f f", want: "from a factory", native: "python3 -m flask --app shop run --port $PORT",
 	},
 	"sam-typescript": {
 		files: map[string]string{
@@ -228,7 +267,52 @@ func TestCompatCheckoutsDeploy(t *testing.T) {
 			if sh(t, dir, list) != before {
 				t.Error("the checkout has changed")
 			}
+			if c.native != "" {
+				copied := t.TempDir()
+				sh(t, dir, "cp -a . "+copied)
+				own := serveNatively(t, shell(t, copied+"/f", c.native))
+				for _, path := range append([]string{c.path, c.path + "?page=2", "missing/page"}, c.more...) {
+					get := func(base string) string {
+						response := sh(t, dir, `curl -sS -w ' %{http_code} %{content_type}' "`+base+path+`"`)
+						return markupRE.ReplaceAllString(response, "")
+					}
+					if got, want := get("$RUBATO_SERVER/function/f.$RUBATO_TENANT/"), get(own); got != want {
+						t.Errorf("/%s: got %q, but natively %q", path, got, want)
+					}
+				}
+			}
 			sh(t, dir, "rubato delete f")
 		})
 	}
+}
+
+// markupRE matches what has the random names of a build.
+var markupRE = regexp.MustCompile(`(?s)<script.*?</script>|<link[^>]*>`)
+
+// serveNatively starts a server, and returns its URL when it listens.
+func serveNatively(t *testing.T, cmd *exec.Cmd) string {
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil || free.Close() != nil {
+		t.Fatal(err)
+	}
+	cmd.Env = append(cmd.Env, "NODE_ENV=production", fmt.Sprint("PORT=", free.Addr().(*net.TCPAddr).Port))
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	running, exited := context.WithTimeout(t.Context(), 10*time.Minute)
+	var waiter sync.WaitGroup
+	waiter.Go(func() {
+		defer exited()
+		_ = cmd.Wait() // it is killed
+	})
+	t.Cleanup(waiter.Wait)
+	for range tasks.Poll(running, 100*time.Millisecond) {
+		if conn, err := net.Dial("tcp", free.Addr().String()); err == nil && conn.Close() == nil {
+			return "http://" + free.Addr().String() + "/"
+		}
+	}
+	t.Fatal("the native server does not listen")
+	return ""
 }

@@ -42,8 +42,7 @@ func help(cmd *cobra.Command, _ []string) {
 		}
 	}
 	if cmd.HasAvailableLocalFlags() {
-		fmt.Fprint(w, "\nFlags:\n")
-		columns(w, flagRows(cmd.LocalFlags(), false), width)
+		printFlags(w, cmd, width)
 	}
 	if rows := flagRows(cmd.LocalFlags(), true); len(rows) > 0 {
 		fmt.Fprint(w, "\nConnection flags:\n")
@@ -57,6 +56,42 @@ func help(cmd *cobra.Command, _ []string) {
 		more := fmt.Sprintf(`Run "%s COMMAND --help" for details on a command.`, cmd.CommandPath())
 		fmt.Fprintf(w, "\n%s\n", flow(more, width))
 	}
+}
+
+// flagGroup is a heading in the help of a command with many flags. names are separated by spaces.
+type flagGroup struct{ title, names string }
+
+// flagGroups are by the command's path. Flags that they omit follow them.
+var flagGroups = map[string][]flagGroup{"rubato deploy": {
+	{"Common flags", "build install env env-file secret memory run-timeout public image example"},
+	{"How the code starts", "runtime handler web command port layer arch concurrency single-server"},
+	{"Builds", "build-command build-output build-external build-format legacy-bundle install-scripts " +
+		"interpreter-version"},
+	{"Function URL", "route event-format event-header cors-origin cors-credentials caller-header path-prefix"},
+	{"Access and isolation", "calls s3 network isolation"},
+	{"Scheduling", "min-warm max-running deadline share only-zone tag accelerator affinity-from idempotent " +
+		"price-weight miss-weight no-delay no-prewarm no-replace no-sketch"},
+	{"Asynchronous calls", "retries retry-delay max-age on-success on-failure"},
+}}
+
+func printFlags(w io.Writer, cmd *cobra.Command, width int) {
+	rest, title := flagRows(cmd.LocalFlags(), false), "Flags"
+	for _, g := range flagGroups[cmd.CommandPath()] {
+		var rows [][2]string
+		for name := range strings.FieldsSeq(g.names) {
+			i := slices.IndexFunc(rest, func(row [2]string) bool {
+				return slices.Contains(strings.Fields(row[0]),
+					"--"+name)
+			})
+			rows = append(rows, rest[i])
+			rest = slices.Delete(rest, i, i+1)
+		}
+		fmt.Fprintf(w, "\n%s:\n", g.title)
+		columns(w, rows, width)
+		title = "Other flags"
+	}
+	fmt.Fprintf(w, "\n%s:\n", title)
+	columns(w, rest, width)
 }
 
 func commands(w io.Writer, list []*cobra.Command, width int) {

@@ -20,10 +20,11 @@ func newImport() *cobra.Command {
 	var parameters []string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "import FILE", Short: "Write an app.yaml from an AWS SAM template or an ol.yaml", Args: cobra.ExactArgs(1),
-		Long: `Translate an AWS SAM template (YAML or JSON) or OpenLambda's ol.yaml into an app.yaml for "rubato
-apply", in the same directory. FILE can also be that directory. The command needs no cluster, and never
-overwrites a file.
+		Use: "import FILE", Short: "Write an app.yaml from the files of AWS SAM, Wrangler or OpenLambda",
+		Args: cobra.ExactArgs(1),
+		Long: `Translate an AWS SAM template (YAML or JSON), a Worker's wrangler.toml or wrangler.jsonc, or
+OpenLambda's ol.yaml into an app.yaml for "rubato apply", in the same directory. FILE can also be that
+directory. The command needs no cluster, and never overwrites a file.
 
 It translates functions, routes, environment variables, schedules, Kafka triggers and limits, and lists the
 rest, authorizers first. It makes no function public, and writes neither NoEcho values nor disabled triggers.`,

@@ -368,7 +368,7 @@ func extraBytes(e *api.Extras) int {
 	for _, l := range e.Layers {
 		n += len(l.Artifact) + len(l.Name) + 16
 	}
-	lists := [][]string{e.Sites, e.Named, e.Calls, e.Routes}
+	lists := [][]string{e.Sites, e.Named, e.Calls, e.Routes, e.EventHeaders}
 	if h := e.HTTP; h != nil {
 		lists = append(lists, h.Origins, h.Methods, h.Headers, h.Exposed, h.CallerHeaders)
 		n += 32

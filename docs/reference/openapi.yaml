@@ -2874,6 +2874,10 @@ components:
           type: string
           enum: ['', '1.0', '2.0']
           description: 'Payload format of the events that a handler gets for HTTP requests. Default: 2.0.'
+        event_headers:
+          type: array
+          items: {type: string}
+          description: Header names as events of format 1.0 spell them. `*` puts all others in lower case.
         no_replace: {type: boolean, description: Do not replace a sandbox after ten failed calls in a row.}
         no_prewarm: {type: boolean, description: Do not start sandboxes ahead of predicted or scheduled calls.}
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}
@@ -3523,6 +3527,10 @@ components:
         rejected: {type: integer}
         cold: {type: integer, description: Calls that started a sandbox.}
         late: {type: integer, description: Calls that missed their deadline.}
+        http_2xx: {type: integer, description: Responses of functions with a status from 200 to 299.}
+        http_3xx: {type: integer, description: Responses of functions with a status from 300 to 399.}
+        http_4xx: {type: integer, description: Responses of functions with a status from 400 to 499.}
+        http_5xx: {type: integer, description: Responses of functions with a status from 500 to 599.}
         p50_ms: {type: number}
         p99_ms: {type: number}
     Coverage:

@@ -80,7 +80,7 @@ func (v *urlRequest) restEvent(r *http.Request, id string, body []byte, at time.
 	}
 	e := httpevent.Request{
 		ID: id, Function: v.name, Method: r.Method, Protocol: r.Proto, Path: v.path, Query: r.URL.RawQuery,
-		SourceIP: v.remoteAddr, Header: header, Time: at, Route: v.route,
+		SourceIP: v.remoteAddr, Header: header, Time: at, Route: v.route, Spellings: v.spellings,
 	}
 	switch {
 	case len(body) == 0:

@@ -43,7 +43,8 @@ type urlRequest struct {
 	remoteAddr   string       // the caller's IP address
 	fn           api.Function // the version that is called; see version
 	route        httpevent.Route
-	rest         bool // the event and the response have api.EventFormat1
+	rest         bool     // the event and the response have api.EventFormat1
+	spellings    []string // api.Extras.EventHeaders
 	preflight    bool
 	anonymous    bool // the function is public, and the caller has no credential of its tenant
 	// bearer means that Authorization has a token of the gateway, which is never passed to the function.

@@ -25,6 +25,7 @@ func (u *functionURLs) chooseEvent(r *http.Request, v *urlRequest, inv *api.Invo
 		v.route, err = httpevent.Match(f.Routes, r.Method, v.path)
 	}
 	v.rest = f.EventFormat == api.EventFormat1
+	v.spellings = f.EventHeaders
 	return err
 }
 

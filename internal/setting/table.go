@@ -194,6 +194,11 @@ var Versioned = []*Setting{
 		Help: "format of a handler's HTTP events: 1.0, as from a REST API of Amazon API Gateway, or 2.0 (default: " +
 			"2.0)",
 	},
+	{
+		Key: "event-header", Field: "EventHeaders", JSON: "event_headers", Log: 7, Label: "Spelling of headers",
+		Help: "header name as events of format 1.0 spell it, such as X-GitHub-Event; * puts all others in lower case " +
+			`(repeatable; "": all as in X-Github-Event)`,
+	},
 	{Key: "http.methods", Field: "HTTP.Methods", Log: 2},
 	{Key: "http.headers", Field: "HTTP.Headers", Log: 2},
 	{Key: "http.exposed", Field: "HTTP.Exposed", Log: 2},
@@ -272,6 +277,20 @@ var Instructions = []*Setting{
 			"whole project)",
 	},
 	{
+		Key: "build-external", Option: "BuildExternal",
+		Help: "package that esbuild leaves out of a bundle; it is installed if it is a dependency (repeatable; not " +
+			"inherited)",
+	},
+	{
+		Key: "build-format", Option: "BuildFormat", Choices: []string{"esm", "cjs"},
+		Help: "module format of a bundled handler: esm or cjs (default: as package.json says; not inherited)",
+	},
+	{
+		Key: "legacy-bundle", Option: "LegacyBundle",
+		Help: "build TypeScript as 0.6.0 did: bundle servers too, and let classes get other names (default: as the " +
+			"previous version; off for a new function)",
+	},
+	{
 		Key: "install", Option: "Install",
 		Help: "install the dependencies in requirements.txt, pyproject.toml or package.json for the nodes, with this " +
 			"machine's pip, uv or npm",
@@ -295,6 +314,9 @@ type Options struct {
 	Runtime, Handler, Command      string
 	Arch, InterpreterVersion       string
 	BuildCommand, BuildOutput      string
+	BuildFormat                    string
+	BuildExternal                  []string
+	LegacyBundle                   bool
 	Port                           int
 	Layers, Env, EnvFiles, Secrets []string
 	Web, Install, InstallScripts   bool

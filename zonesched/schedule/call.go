@@ -40,7 +40,7 @@ func (d *Definition) call(tick time.Time) *api.Invocation {
 	at := tick.UTC().Format(time.RFC3339)
 	inv.Payload = []byte(d.payload(tick))
 	if d.Path != "" {
-		inv.Payload, inv.FromURL = d.request(inv, tick, "", &httpevent.Route{}), true
+		inv.Payload, inv.FromURL = d.request(inv, tick, &api.Extras{}, &httpevent.Route{}), true
 	} else if d.Payload == "" {
 		inv.Payload, _ = json.Marshal(map[string]any{ // has only strings
 			"version": "0", "id": inv.ID, "detail-type": "Scheduled Event", "source": "aws.events", "time": at,
@@ -76,17 +76,17 @@ func (a *Action) CallFor(f *api.Function) (*api.Invocation, error) {
 		return a.Call, err
 	}
 	inv := *a.Call
-	inv.Payload = a.definition.request(&inv, time.UnixMilli(a.Ticks[0]), f.EventFormat, &route)
+	inv.Payload = a.definition.request(&inv, time.UnixMilli(a.Ticks[0]), &f.Extras, &route)
 	inv.PayBytes = int64(len(inv.Payload))
 	return &inv, nil
 }
 
 // request returns the HTTP event that an asynchronous request to the function's URL would be. Nodes send one of payload
 // format 2.0 to a web server as a request.
-func (d *Definition) request(inv *api.Invocation, tick time.Time, format string, route *httpevent.Route) []byte {
+func (d *Definition) request(inv *api.Invocation, tick time.Time, f *api.Extras, route *httpevent.Route) []byte {
 	r := httpevent.Request{
 		ID: inv.ID, Function: inv.Function, Method: cmp.Or(d.Method, "POST"), Protocol: "HTTP/1.1", SourceIP: "127.0.0.1",
-		Time: tick, Route: *route, Header: map[string][]string{
+		Time: tick, Route: *route, Spellings: f.EventHeaders, Header: map[string][]string{
 			"Host": {"localhost"}, "User-Agent": {"rubato-schedule"}, "X-Call-Id": {inv.ID},
 			"X-Schedule-Name": {d.Name}, "X-Scheduled-Time": {tick.UTC().Format(time.RFC3339)},
 		},
@@ -99,7 +99,7 @@ func (d *Definition) request(inv *api.Invocation, tick time.Time, format string,
 		r.Body, r.Header["Content-Type"] = body, []string{"text/plain; charset=utf-8"}
 	}
 	var event any
-	if format == api.EventFormat1 {
+	if f.EventFormat == api.EventFormat1 {
 		event = r.REST()
 	} else {
 		event = httpEvent(&r, body)

@@ -71,5 +71,13 @@ func statefulLibrary(names map[string]*zip.File) string {
 	if names["node_modules/socket.io/package.json"] != nil || names["socketio/__init__.py"] != nil {
 		return "socket.io's long polling, and its rooms without an adapter,"
 	}
+	for _, name := range []string{
+		"node_modules/@modelcontextprotocol/sdk/package.json", "node_modules/@modelcontextprotocol/server/package.json",
+		"mcp/server/__init__.py",
+	} {
+		if names[name] != nil {
+			return "MCP sessions, unless the server is stateless,"
+		}
+	}
 	return ""
 }

@@ -41,7 +41,10 @@ Resources:
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := len(a.Expects) == 1 && a.Expects[0].Key == "event-format"; got != want {
+		if len(a.Expects) == 0 || !strings.Contains(a.Expects[len(a.Expects)-1].Warning, "Events. To translate") {
+			t.Fatalf("%s: the ignored properties are not named: %v", dir, a.Expects)
+		}
+		if got := a.Expects[0].Key == "event-format"; got != want {
 			t.Errorf("%s: %v", dir, a.Expects)
 		}
 	}

@@ -49,6 +49,28 @@ func (a *Artifact) warnDjango(names map[string]*zip.File) {
 	}
 }
 
+// staticRootRE matches the last part of the path to which Django's collectstatic copies files.
+var staticRootRE = regexp.MustCompile(`(?m)^STATIC_ROOT\s*=.*["'/]([\w.-]+)/?["']`)
+
+func (a *Artifact) warnStaticFiles(names map[string]*zip.File) {
+	if names["manage.py"] == nil {
+		return
+	}
+	all := slices.Sorted(maps.Keys(names))
+	for _, name := range all {
+		if !strings.Contains(name, "settings") || path.Ext(name) != ".py" {
+			continue
+		}
+		text, _ := source(names[name]) // Python reports what it cannot read
+		found := staticRootRE.FindSubmatch(text)
+		collected := func(file string) bool { return strings.Contains("/"+file, "/"+string(found[1])+"/") }
+		if found != nil && !slices.ContainsFunc(all, collected) {
+			a.warn("the package has no %s, so static files fail without DEBUG: run python manage.py collectstatic, and "+
+				"deploy again", found[1])
+		}
+	}
+}
+
 // pythonServers are the usual programs in the Procfile of a Python application. Each has the name of its package.
 var pythonServers = []string{"gunicorn", "uvicorn", "flask", "hypercorn", "daphne", "granian", "fastapi"}
 

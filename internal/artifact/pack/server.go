@@ -78,6 +78,7 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 		a.Interpreter = cmp.Or(a.Interpreter, interpreterOf(a.Command))
 		err = errors.Join(a.pipPrograms(names), a.nextCache(names))
 	}
+	a.warnStaticFiles(names)
 	a.Stateful = cmp.Or(statefulLibrary(names), a.Stateful)
 	if err == nil && a.Arch == "" {
 		a.Arch, err = archOf(z)

@@ -63,7 +63,8 @@ func (a *Artifact) advice(names map[string]*zip.File, handler, dir string) strin
 	missing := probe.check(names) != nil
 	switch {
 	case dir == "." && missing:
-		return fmt.Sprintf("the handler %s, whose file is missing: build it first", handler)
+		return fmt.Sprintf("the handler %s, whose file is missing: build it first, or for TypeScript deploy it with "+
+			"--build --handler %[1]s", handler)
 	case missing:
 		return fmt.Sprintf("the handler %s in the directory %s, whose file is missing: build it first", handler, dir)
 	case dir == ".":
@@ -90,34 +91,69 @@ func TemplateExpects(dir, handler string) []Expectation {
 		for _, name := range []string{"template.yaml", "template.yml"} {
 			up := strings.Repeat("../", level)
 			file := filepath.Join(code, up, name)
-			if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && hasRESTEvent(file, code, handler) {
-				return []Expectation{{"event-format", fmt.Sprintf("%s has an Api event, so the handler expects events in "+
-					"format 1.0, and 2.0 is the default: set --event-format 1.0, or use rubato import %[1]s, which also "+
-					"translates the routes", filepath.Join(dir, up, name))}}
+			if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+				continue
+			}
+			if found := expectedBy(filepath.Join(dir, up, name), propertiesOf(file, code, handler)); len(found) > 0 {
+				return found
 			}
 		}
 	}
 	return nil
 }
 
-// hasRESTEvent reports whether a template gives the function with this code and handler an event of a REST API.
-func hasRESTEvent(file, code, handler string) bool {
+// harmlessProperties of a function do not change what it does with a call.
+var harmlessProperties = []string{
+	"FunctionName", "CodeUri", "Handler", "Runtime", "Description", "Tags", "Architectures", "Tracing", "LoggingConfig",
+}
+
+func expectedBy(file string, properties []*yaml.Node) (all []Expectation) {
+	var ignored []string
+	isREST := false
+	for _, p := range properties {
+		for i := 0; i < len(p.Content); i += 2 {
+			key := p.Content[i].Value
+			if plainWord.MatchString(key) && !slices.Contains(harmlessProperties, key) &&
+				!slices.Contains(ignored, key) {
+				ignored = append(ignored, key)
+			}
+		}
+		for _, event := range at(p, "Events").Content {
+			isREST = isREST || at(event, "Type").Value == "Api"
+		}
+	}
+	if isREST {
+		all = append(all, Expectation{"event-format", fmt.Sprintf("%s has an Api event, so the handler expects "+
+			"events in "+
+			"format 1.0, and 2.0 is the default: set --event-format 1.0, or use rubato import %[1]s, which also "+
+			"translates the routes", file)})
+	}
+	if len(ignored) > 0 { // only an app.yaml has the key path, and its import has listed them
+		all = append(all, Expectation{"path", fmt.Sprintf("ignored in %s: %s. To translate them, run rubato import "+
+			"%[1]s",
+			file, strings.Join(ignored, ", "))})
+	}
+	return all
+}
+
+// propertiesOf returns those of a template's functions with this code and handler, and their Globals.
+func propertiesOf(file, code, handler string) (all []*yaml.Node) {
 	var doc yaml.Node
 	text, err := ReadFile(file, maxTemplateBytes)
 	if err != nil || yaml.Unmarshal(text, &doc) != nil || len(doc.Content) == 0 {
-		return false // the deployment does not need it
+		return nil // the deployment does not need it
 	}
 	resources, common := at(doc.Content[0], "Resources"), at(doc.Content[0], "Globals", "Function")
 	for i := 1; i < len(resources.Content); i += 2 {
 		props := at(resources.Content[i], "Properties")
 		get := func(key string) string { return cmp.Or(at(props, key).Value, at(common, key).Value) }
-		if filepath.Join(filepath.Dir(file), get("CodeUri")) == code &&
-			(handler == "" || path.Base(handler) == path.Base(get("Handler"))) &&
-			slices.ContainsFunc(at(props, "Events").Content, func(n *yaml.Node) bool { return at(n, "Type").Value == "Api" }) {
-			return true
+		kind := cmp.Or(at(resources.Content[i], "Type").Value, "::Function")
+		if strings.HasSuffix(kind, "::Function") && filepath.Join(filepath.Dir(file), get("CodeUri")) == code &&
+			(handler == "" || path.Base(handler) == path.Base(get("Handler"))) {
+			all = append(all, props, common)
 		}
 	}
-	return false
+	return all
 }
 
 // at returns the node under these keys, or an empty one.

@@ -1,6 +1,7 @@
 package httpevent
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ type Request struct {
 	SourceIP         string
 	// Header has canonical names, and includes Host.
 	Header map[string][]string
+	// Spellings is api.Extras.EventHeaders.
+	Spellings []string
 	// Body is nil, a string, or bytes, which become Base64.
 	Body  any
 	Time  time.Time
@@ -34,6 +37,7 @@ func (r *Request) REST() any {
 	}
 	header, query := map[string][]string{}, httptext.QueryValues(r.Query)
 	for name, values := range r.Header {
+		name = r.spell(name)
 		for _, value := range values {
 			header[name] = append(header[name], httptext.UTF8(value))
 		}
@@ -44,10 +48,11 @@ func (r *Request) REST() any {
 		"cognitoAuthenticationType": nil, "cognitoAuthenticationProvider": nil,
 	}
 	single := last(header)
-	if agent, ok := single["User-Agent"]; ok {
+	if agent, ok := single[r.spell("User-Agent")]; ok {
 		identity["userAgent"] = agent
 	}
-	prefix, _, _ := strings.Cut(single["Host"], ".")
+	host := single[r.spell("Host")]
+	prefix, _, _ := strings.Cut(host, ".")
 	_, encoded := r.Body.([]byte)
 	return map[string]any{
 		"httpMethod": r.Method, "path": r.Path, "resource": resource, "pathParameters": parameters,
@@ -56,12 +61,25 @@ func (r *Request) REST() any {
 		"stageVariables": nil, "body": r.Body, "isBase64Encoded": encoded,
 		"requestContext": map[string]any{
 			"accountId": "anonymous", "apiId": r.Function, "stage": Default, "identity": identity,
-			"domainName": single["Host"], "domainPrefix": prefix, "protocol": r.Protocol, "httpMethod": r.Method,
+			"domainName": host, "domainPrefix": prefix, "protocol": r.Protocol, "httpMethod": r.Method,
 			"path": r.Path, "resourcePath": resource, "resourceId": resource,
 			"requestId": r.ID, "extendedRequestId": r.ID,
 			"requestTime": r.Time.UTC().Format(TimeLayout), "requestTimeEpoch": r.Time.UnixMilli(),
 		},
 	}
+}
+
+// spell returns a canonical name as the function wants it. The caller's own spelling is lost when a request is parsed.
+func (r *Request) spell(name string) string {
+	for _, s := range r.Spellings {
+		if strings.EqualFold(s, name) {
+			return s
+		}
+	}
+	if slices.Contains(r.Spellings, "*") {
+		return strings.ToLower(name)
+	}
+	return name
 }
 
 // last returns the last value of each name, or nil for nil.

@@ -30,6 +30,8 @@ type Deps struct {
 	Notify func(Note)
 	// Platforms returns those of the nodes that can run a version.
 	Platforms func(context.Context, *api.Function) (api.Platforms, error)
+	// Deployed returns the function's newest version, or nil. It is for what even a reset keeps.
+	Deployed func(ctx context.Context, name string) (*api.Function, error)
 	// Example finds a built-in example.
 	Example func(name string) (Example, error)
 	// Omit are files that are not packed.
@@ -55,12 +57,14 @@ type Build struct {
 	inherited string
 	patch     *setting.Patch
 
-	omit         []fs.FileInfo // Omit, and what an installation replaces
-	code         setting.Code
-	content      []byte            // of the artifact
-	layers       map[string][]byte // contents of new layers, by digest
-	image        *image.Image
-	built        *compile.Result // nil without --build
+	omit    []fs.FileInfo // Omit, and what an installation replaces
+	code    setting.Code
+	content []byte            // of the artifact
+	layers  map[string][]byte // contents of new layers, by digest
+	image   *image.Image
+	built   *compile.Result // nil without --build
+	// keepsNames is nil unless esbuild has run. See namedKeepNames.
+	keepsNames   *bool
 	dependencies dependencies
 	stateful     string // see pack.Artifact
 }
@@ -122,7 +126,7 @@ func (b *Build) Inherits() bool {
 func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 	kind, _ := b.kind()
 	patch, install := b.given.Repeat(previous, kind), inheritedInstall(previous)
-	inherited := fmt.Sprint(patch.Repeated(), install)
+	inherited := fmt.Sprint(patch.Repeated(), install, builds(patch) && isLegacy(previous))
 	if inherited == b.inherited {
 		return nil
 	}
@@ -160,6 +164,8 @@ func (b *Build) Resolve(previous *api.Function) (api.Function, error) {
 	}
 	b.addInstalled(&f)
 	b.setNodeEnv(&f)
+	b.storeBundling(previous, &f)
+	b.warnIgnored(&f)
 	return f, nil
 }
 

@@ -28,6 +28,10 @@ func checkBuild(p *setting.Patch) error {
 		return usage("build", "--build: want the directory of a project, not an image or an example")
 	case p.BuildOutput != "" && !builds(p) && !p.Has("build"):
 		return usage("build-output", "--build-output requires --build or --build-command")
+	case (p.BuildFormat != "" || len(p.BuildExternal) > 0) && !builds(p) && !p.Has("build"):
+		return usage("build", "--build-format and --build-external require --build")
+	case !slices.Contains([]string{"", compile.FormatESM, compile.FormatCommonJS}, p.BuildFormat):
+		return usage("build-format", "--build-format %s: want esm or cjs", p.BuildFormat)
 	}
 	return nil
 }
@@ -35,6 +39,7 @@ func checkBuild(p *setting.Patch) error {
 func request(p *setting.Patch) compile.Request {
 	return compile.Request{
 		Dir: p.Path, Command: p.BuildCommand, Output: p.BuildOutput, Handler: p.Handler, Scripts: p.InstallScripts,
+		External: p.BuildExternal, Format: p.BuildFormat,
 	}
 }
 
@@ -47,6 +52,7 @@ func (b *Build) compile(ctx context.Context, previous *api.Function) error {
 	r := request(b.patch)
 	r.Omit, r.Progress, r.Cache = b.Omit, b.Progress, filepath.Join(filepath.Dir(string(cache)), "build")
 	r.Arch = func() (string, error) { return b.nodesArch(ctx, previous) }
+	r.Legacy = func() (bool, error) { return b.chooseBundling(ctx) }
 	if b.built, err = compile.Run(ctx, r); errors.Is(err, compile.ErrNothing) {
 		return usage("build", "--build: %v", err)
 	} else if err != nil {
@@ -105,6 +111,12 @@ func (b *Build) source() *setting.Patch {
 
 // errUnclear is for code that does not say how it starts.
 func (b *Build) errUnclear(err error) error {
+	if dir := staticSite(b.source().Path); dir != "" && b.patch.Handler == "" &&
+		(b.built != nil || compile.Unbuilt(b.patch.Path, "") == "") {
+		return input.Usage(`%s looks like a static site, which needs a server: add --install=false --command `+
+			`'python3 -m `+
+			`http.server $PORT -d %s', or deploy an image with nginx`, b.given.Path, dir)
+	}
 	if b.built != nil {
 		return input.Usage("%s was built, but its output has no server and no handler that is known: name one with "+
 			"--command or --handler\n%v", b.given.Path, err)
@@ -116,6 +128,16 @@ func (b *Build) errUnclear(err error) error {
 		return input.Usage("%v; it is %s, which --build builds (app.yaml: build: true)", err, what)
 	}
 	return input.Usage("%s is %s: deploy it with --build (app.yaml: build: true)", b.patch.Path, what)
+}
+
+// staticSite returns the directory of a project that has its home page, or "".
+func staticSite(project string) string {
+	for _, dir := range []string{"dist", "build", "out", "_site", "."} {
+		if exists(filepath.Join(project, dir, "index.html")) {
+			return dir
+		}
+	}
+	return ""
 }
 
 // buildHint is for a web server whose start command names a file that only a build makes. Otherwise it is empty.

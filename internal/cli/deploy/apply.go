@@ -123,7 +123,7 @@ func (a *Applier) deploy(ctx context.Context, c *manifest.Change) error {
 		p = &Package{}
 	}
 	f, err := a.Version(ctx, f, p.Build, checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck))
-	if err == nil && p.Build != nil && (f.Web != nil || f.HTTP != nil) {
+	if err == nil && p.Build != nil {
 		a.printURL(&f)
 	}
 	if err == nil && a.restored != nil {

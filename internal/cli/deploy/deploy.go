@@ -42,7 +42,7 @@ func (d *Deployer) Function(ctx context.Context, name string, p *setting.Patch) 
 		return f, err
 	}
 	b, err := build.New(name, p, build.Deps{
-		Stdin: d.Stdin, Progress: d.Stderr, Platforms: d.platforms, Example: d.Example,
+		Stdin: d.Stdin, Progress: d.Stderr, Platforms: d.platforms, Deployed: d.deployed, Example: d.Example,
 		Notify: func(n build.Note) { fmt.Fprintln(d.Stderr, n) },
 	})
 	if err != nil {
@@ -130,6 +130,19 @@ func (d *Deployer) platforms(ctx context.Context, f *api.Function) (found api.Pl
 		return found, nil
 	}
 	return found, err
+}
+
+// deployed is build.Deps.Deployed.
+func (d *Deployer) deployed(ctx context.Context, name string) (*api.Function, error) {
+	var f client.Function
+	err := d.Step(ctx, func(ctx context.Context) (err error) {
+		f, err = d.Client.Function(ctx, name)
+		return err
+	})
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, nil
+	}
+	return manifest.Stored(&f), err
 }
 
 // printURL prints the URL of a function that was deployed, and who can call it there.

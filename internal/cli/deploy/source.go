@@ -195,7 +195,7 @@ func (d *Deployer) build(
 	ctx context.Context, p *Package, at Location, patch *setting.Patch, fn *manifest.Function,
 ) (err error) {
 	p.Build, err = build.New(fn.Name, patch, build.Deps{
-		Progress: d.Stderr, Platforms: d.platforms, Example: d.Example, Omit: at.Omit,
+		Progress: d.Stderr, Platforms: d.platforms, Deployed: d.deployed, Example: d.Example, Omit: at.Omit,
 		Notify: func(n build.Note) { p.Notes = append(p.Notes, n) },
 	})
 	if err != nil {

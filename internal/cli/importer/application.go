@@ -151,6 +151,7 @@ func (a *application) addSchedule(name string, s api.Schedule) error {
 	e.set("cron", s.Cron)
 	e.set("time-zone", s.TimeZone)
 	e.set("function", s.Function)
+	e.set("path", s.Path)
 	e.set("payload", s.Payload)
 	e.set("overlap", true)
 	a.schedules = append(a.schedules, e)

@@ -102,7 +102,7 @@ func (f *function) setSource(dir, interpreter string, metadata any) error {
 	if build {
 		handler = entryHandler(handler, asList(at(metadata, "BuildProperties", "EntryPoints")))
 		if rest := otherKeys(at(metadata, "BuildProperties"), "EntryPoints", "Minify", "Target", "Sourcemap", "Format",
-			"OutExtension", "UseNpmCi"); len(rest) > 0 {
+			"OutExtension", "UseNpmCi", "External"); len(rest) > 0 {
 			f.notef(ignored, "ignored in BuildProperties: %s", strings.Join(rest, ", "))
 		}
 	}
@@ -111,10 +111,24 @@ func (f *function) setSource(dir, interpreter string, metadata any) error {
 	f.entry.set("handler", handler)
 	if build {
 		f.entry.set("build", true)
+		f.setBundle(at(metadata, "BuildProperties"))
 	} else if declaresDependencies(f.path(dir), interpreter) {
 		f.entry.set("install", true)
 	}
 	return nil
+}
+
+func (f *function) setBundle(properties any) {
+	var external []string
+	for _, v := range asList(at(properties, "External")) {
+		if name := asText(v); name != "" {
+			external = append(external, name)
+		}
+	}
+	f.entry.set("build-external", external)
+	if format := at(properties, "Format"); format == "esm" || format == "cjs" {
+		f.entry.set("build-format", format)
+	}
 }
 
 // entryHandler returns a handler with the directory of its entry point, which the output of esbuild lacks.

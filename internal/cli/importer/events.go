@@ -18,6 +18,7 @@ type endpoints struct {
 	checks   []string // what protects them on AWS
 	present  bool     // there is an event, translated or not
 	withCORS bool
+	isREST   bool // a route is of a REST API, which passes header names on as callers spell them
 }
 
 func (f *function) setEvents() {
@@ -49,6 +50,10 @@ func (f *function) setEvents() {
 		f.addURL(&e, url)
 	}
 	f.entry.set("event-format", e.format)
+	if e.format == api.EventFormat1 && !e.isREST {
+		f.entry.set("event-header", []string{"*"})
+	}
+	f.hasREST = f.hasREST || e.isREST
 	f.entry.set("route", e.routes)
 	if len(e.checks) > 0 {
 		f.notef(access, "nothing replaces its %s: keep it private, or check callers in its code",
@@ -97,6 +102,7 @@ func (f *function) addRoute(e *endpoints, name, kind string, p any) error {
 		return fmt.Errorf("a function can have at most %d routes", api.MaxRoutes)
 	}
 	e.routes = append(e.routes, route)
+	e.isREST = e.isREST || kind == "Api"
 	if rest := otherKeys(p, "Method", "Path", "Auth", "RestApiId", "ApiId", "PayloadFormatVersion"); len(rest) > 0 {
 		f.notef(ignored, "ignored in event %s: %s", name, strings.Join(rest, ", "))
 	}

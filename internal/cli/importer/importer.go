@@ -1,4 +1,4 @@
-// Package importer translates the files of other platforms, an AWS SAM template or OpenLambda's ol.yaml, into the file
+// Package importer translates the files of other platforms, those of AWS SAM, Wrangler and OpenLambda, into the file
 // of "rubato apply", and lists what it cannot translate. "rubato import" calls it. It reads the project's directories,
 // but writes nothing, runs nothing and does not contact a cluster. Import is safe for concurrent use.
 package importer
@@ -6,6 +6,7 @@ package importer
 import (
 	"cmp"
 	"fmt"
+	"github.com/rubato-faas/rubato/internal/cli/foreign"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,7 +22,7 @@ import (
 const maxSourceBytes = 1 << 20
 
 // sources are the files that Find looks for in a directory, the most likely first.
-var sources = []string{"template.yaml", "template.yml", "template.json", "ol.yaml"}
+var sources = append([]string{"template.yaml", "template.yml", "template.json", "ol.yaml"}, foreign.WranglerFiles...)
 
 // Options are the user's choices.
 type Options struct {
@@ -76,20 +77,32 @@ func Import(file string, o Options) (*Result, error) {
 	return r, nil
 }
 
-func (a *application) translate(name string, content []byte, parameters map[string]string) (*Result, error) {
-	doc, err := decode(content)
-	switch {
-	case err != nil:
-	case name != "ol.yaml" && doc["Resources"] != nil:
-		err = a.fromSAM(doc, parameters)
-	case name != "ol.yaml":
-		err = input.Usage("want an AWS SAM template, which has Resources, or a file named ol.yaml")
-	case len(parameters) > 0:
-		err = input.Usage("--parameter is only for templates")
-	default:
-		err = a.fromOpenLambda(doc)
+// read tells the kinds of files apart by their names.
+func (a *application) read(name string, content []byte, parameters map[string]string) error {
+	isWorker := slices.Contains(foreign.WranglerFiles, name)
+	if (isWorker || name == "ol.yaml") && len(parameters) > 0 {
+		return input.Usage("--parameter is only for templates")
 	}
-	if err != nil {
+	if isWorker {
+		return a.fromWrangler(name, content)
+	}
+	switch doc, err := decode(content); {
+	case strings.HasPrefix(name, "serverless.") && doc["Resources"] == nil:
+		return input.Usage("the Serverless Framework is not supported: deploy each of its functions with " +
+			"rubato deploy NAME DIRECTORY --handler HANDLER")
+	case err != nil:
+		return err
+	case name == "ol.yaml":
+		return a.fromOpenLambda(doc)
+	case doc["Resources"] == nil:
+		return input.Usage("want an AWS SAM template, which has Resources, or a file named ol.yaml or wrangler.toml")
+	default:
+		return a.fromSAM(doc, parameters)
+	}
+}
+
+func (a *application) translate(name string, content []byte, parameters map[string]string) (*Result, error) {
+	if err := a.read(name, content, parameters); err != nil {
 		return nil, err
 	}
 	r := &Result{Functions: names(a.functions), Schedules: names(a.schedules), Sources: names(a.sources)}
@@ -100,6 +113,7 @@ func (a *application) translate(name string, content []byte, parameters map[stri
 	if len(a.functions) == 0 {
 		return r, nil
 	}
+	var err error
 	if r.Content, err = a.encode(name, r.Untranslated); err == nil && len(r.Content) > manifest.MaxBytes {
 		err = errTooLarge
 	}

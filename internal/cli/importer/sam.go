@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
@@ -25,6 +26,7 @@ type template struct {
 	evaluator
 	secrets map[string]string // names, see function.secretName
 	apis    map[[2]string]any // evaluated properties, by the type of event and logical ID
+	hasREST bool              // see endpoints.isREST
 }
 
 func (a *application) fromSAM(doc object, parameters map[string]string) error {
@@ -53,10 +55,41 @@ func (a *application) fromSAM(doc object, parameters map[string]string) error {
 		f.properties = t.properties(f.id)
 		f.translate()
 	}
+	t.noteRest(parameters)
 	if t.budget < 0 {
 		return errTooLarge
 	}
 	return nil
+}
+
+// noteRest lists what concerns the whole template.
+func (t *template) noteRest(given map[string]string) {
+	if t.hasREST {
+		t.note(ignored, "Api events", "header names arrive as in X-Github-Event: list other spellings in event-header")
+	}
+	for _, key := range otherKeys(t.doc, "AWSTemplateFormatVersion", "Transform", "Description", "Metadata",
+		"Parameters",
+		"Mappings", "Conditions", "Rules", "Globals", "Resources", "Outputs") {
+		t.note(ignored, key, "ignored")
+	}
+	for _, kind := range []string{"Api", "HttpApi"} { // the events of functions report Auth and CORS
+		if rest := otherKeys(at(t.doc, "Globals", kind), "Auth", "Cors", "CorsConfiguration", "Name", "Tags",
+			"TracingEnabled", "OpenApiVersion"); len(rest) > 0 {
+			t.note(ignored, "Globals."+kind, "ignored: %s", strings.Join(rest, ", "))
+		}
+	}
+	for _, file := range []string{"samconfig.toml", "samconfig.yaml", "samconfig.yml"} {
+		text, _ := pack.ReadFile(t.path(file), maxSourceBytes) // it is optional
+		ascii := strings.ReplaceAll(string(text), "\x00", "")  // also of UTF-16
+		_, overrides, _ := strings.Cut(ascii, "parameter_overrides")
+		missing := slices.DeleteFunc(otherKeys(t.doc["Parameters"], keys(given)...), func(name string) bool {
+			return !strings.Contains(overrides, name)
+		})
+		if len(missing) > 0 {
+			t.note(needed, file, "parameter_overrides are not used: pass %s with --parameter NAME=VALUE",
+				strings.Join(missing, ", "))
+		}
+	}
 }
 
 // setParameters gives each parameter the user's value or its default. Those with NoEcho get neither.

@@ -67,6 +67,23 @@ function detectModules() {
   module.register?.("./detect.mjs", import.meta.url);
 }
 
+// A schedule reaches a Worker's scheduled handler at this URL. Visitors do not: gateways give them X-Forwarded-For.
+const SCHEDULED = "http://localhost/cdn-cgi/handler/scheduled?";
+
+const withTriggers = (main) => async (request) => {
+  if (!request.url.startsWith(SCHEDULED) || request.headers.has("x-forwarded-for")) {
+    if (main.fetch) return main.fetch(request, env, ctx);
+    return listener ? fromEvent(request) : new Response(null, { status: 404 });
+  }
+  const cron = new URL(request.url).searchParams.get("cron");
+  const scheduledTime = Date.parse(request.headers.get("x-scheduled-time"));
+  const work = []; // the tick is complete when all of it is
+  const waitUntil = (more) => void work.push(more);
+  await main.scheduled({ type: "scheduled", cron, scheduledTime, noRetry() {} }, env, { ...ctx, waitUntil });
+  await Promise.all(work);
+  return new Response(null, { status: 204 });
+};
+
 async function load(file) {
   detectModules();
   const { default: main } = await import(pathToFileURL(path.resolve(file)).href).catch((error) => {
@@ -75,6 +92,7 @@ async function load(file) {
     console.error(`${error.stack}\nrubato: SyntaxError: ${message}`); // the caller gets the end of the log
     process.exit(1);
   });
+  if (typeof main?.scheduled === "function" && typeof main !== "function") return withTriggers(main);
   if (typeof main?.fetch === "function") return (request) => main.fetch(request, env, ctx);
   if (typeof main === "function") return (request) => main(request, env, ctx);
   if (listener) return fromEvent;

@@ -1,0 +1,91 @@
+// Package foreign reads the files that configure a project for other platforms, and says which of their settings a
+// function does not get. It applies none of them; package importer translates some. It works from lists of harmless
+// keys, so it also names those that it does not know. It is safe for concurrent use.
+package foreign
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
+)
+
+// maxBytes limits a file. A larger one counts as missing.
+const maxBytes = 1 << 20
+
+// Ignored returns a warning for each file in dir with settings that the version lacks.
+func Ignored(dir string, f *api.Function) []string {
+	all := []string{ignoredByWorker(dir, f), ignoredProcesses(dir), ignoredHooks(dir, f), ignoredServerless(dir)}
+	return slices.DeleteFunc(all, func(warning string) bool { return warning == "" })
+}
+
+// read returns a file as UTF-8, or nothing.
+func read(dir, name string) []byte {
+	content, _ := pack.ReadFile(filepath.Join(dir, name), maxBytes) // most projects lack it
+	return asUTF8(content)
+}
+
+func asUTF8(content []byte) []byte {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // its parser rejects what remains
+	return text
+}
+
+var plainKeyRE = regexp.MustCompile(`^[\w.$-]{1,100}$`)
+
+// warning lists keys, or is empty without any.
+func warning(file string, keys []string, advice string) string {
+	if len(keys) == 0 {
+		return ""
+	}
+	for i, key := range keys {
+		if !plainKeyRE.MatchString(key) {
+			keys[i] = fmt.Sprintf("%.100q", key)
+		}
+	}
+	return fmt.Sprintf("ignored in %s: %s. %s", file, strings.Join(keys, ", "), advice)
+}
+
+var processRE = regexp.MustCompile(`(?m)(?:^|\r)([\w-]+)[ \t]*:`)
+
+func ignoredProcesses(dir string) string {
+	var keys []string
+	for _, found := range processRE.FindAllSubmatch(read(dir, "Procfile"), -1) {
+		if key := string(found[1]); key != "web" && key != "console" {
+			keys = append(keys, key)
+		}
+	}
+	return warning("Procfile", keys, "Only web runs: migrate before you deploy, and use schedules or sources for jobs")
+}
+
+// ignoredHooks names the scripts that "npm start" would run first.
+func ignoredHooks(dir string, f *api.Function) string {
+	var p struct{ Scripts map[string]string }
+	if json.Unmarshal(read(dir, "package.json"), &p) != nil || f.Web == nil ||
+		strings.HasPrefix(f.Web.Command, "npm ") {
+		return ""
+	}
+	keys := slices.DeleteFunc([]string{"prestart", "prestart:prod", "heroku-postbuild"}, func(key string) bool {
+		return p.Scripts[key] == "" || strings.Contains(f.Web.Command, p.Scripts[key])
+	})
+	return warning("package.json", keys, "Run that before you deploy, or make it part of --command or of the build "+
+		"script")
+}
+
+func ignoredServerless(dir string) string {
+	for _, name := range []string{"serverless.yml", "serverless.yaml", "serverless.ts"} {
+		if len(read(dir, name)) > 0 {
+			return name + " is not supported, so its variables, events, authorizers and resources are ignored: see " +
+				"--env, " +
+				"--route, --event-format and rubato schedule"
+		}
+	}
+	return ""
+}

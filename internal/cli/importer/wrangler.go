@@ -1,0 +1,54 @@
+package importer
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/cli/foreign"
+	"github.com/rubato-faas/rubato/internal/cli/input"
+)
+
+// fromWrangler translates the settings of a Cloudflare Worker, without those of its named environments.
+func (a *application) fromWrangler(name string, content []byte) error {
+	w, err := foreign.ParseWrangler(name, content)
+	if err != nil {
+		return err
+	}
+	if w.Main == "" {
+		return errors.New("it has no main, and static sites are not supported")
+	}
+	f := &entry{name: validName(cmp.Or(w.Name, filepath.Base(a.dir)), "function")}
+	f.set("path", ".")
+	f.set("build", true)
+	env := map[string]string{}
+	for _, variable := range keys(w.Vars) {
+		switch text, isText := w.Vars[variable].(string); {
+		case !isText: // as text, false would be true
+			a.note(needed, "vars."+variable, "left out: variables are text here, so the code must parse it")
+		case !variableRE.MatchString(variable) || strings.ContainsRune(text, 0) ||
+			api.CheckReservedEnv(api.RuntimeProcess, map[string]string{variable: ""}) != nil:
+			a.note(needed, "vars."+variable, "left out: it is invalid, or the runtime sets it")
+		default:
+			env[variable] = text
+		}
+	}
+	f.set("env", env)
+	a.functions = []*entry{f}
+	for _, trigger := range w.Triggers.Crons {
+		cron, err := awsSchedule("cron(" + trigger + " *)") // Cloudflare numbers the days of the week as AWS does
+		if err == nil {
+			err = a.addSchedule(f.name, api.Schedule{Cron: cron, Function: f.name,
+				Path: foreign.ScheduledPath(trigger)})
+		}
+		if err != nil {
+			a.note(omitted, "triggers.crons", "left out: %s", input.Message(err))
+		}
+	}
+	for _, key := range w.Others {
+		a.note(needed, key, "Rubato has no such setting or service")
+	}
+	return nil
+}
