@@ -143,7 +143,7 @@ var checkouts = map[string]checkout{
 			"f/tsconfig.json": `{"extends": "../tsconfig.base.json",
 				"compilerOptions": {"rootDir": "src", "outDir": "dist"}}`,
 			"f/src/index.ts": `import { createServer } from "node:http"; import { text } from "greet";
-				createServer((_, response) => response.end(text)).listen(process.env.PORT);`,
+				createServer((_, r) => r.setHeader("content-type", "text/plain").end(text)).listen(process.env.PORT);`,
 		},
 		generate: "pnpm install --lockfile-only",
 		deploy:   "rubato deploy f f --build", want: "back in 1m",
