@@ -14,7 +14,10 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/meter"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
+	"github.com/rubato-faas/rubato/internal/nodeagent/noded"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
@@ -27,8 +30,10 @@ const (
 	// perConnection is how many share a connection to NATS.
 	perConnection = 500
 	// lightTurn is the time between two groups of reports.
-	lightTurn  = 5 * time.Millisecond
-	lightBegin = "connecting nodes"
+	lightTurn = 5 * time.Millisecond
+	// coldFunction loses its sandbox after each call.
+	coldFunction = "cold"
+	lightBegin   = "connecting nodes"
 )
 
 var lightVersion = ops.CurrentBuild().Short()
@@ -52,7 +57,9 @@ func LightNodes(ctx context.Context, url string, o SwarmOptions, out io.Writer) 
 			return err
 		}
 		defer func() { _ = bus.Close() }()
+		conn := messaging.NewConn(ctx, bus, o.Log)
 		for _, n := range group {
+			n.startReports = sync.OnceFunc(func() { go n.reportUsage(ctx, conn) })
 			if err := n.subscribe(bus); err != nil {
 				return err
 			}
@@ -87,6 +94,8 @@ type lightNode struct {
 	core       *nodeagent.Node
 	bus        messaging.Bus
 	zone, name string
+	// startReports is called for each call. A node without any has no usage to report.
+	startReports func()
 }
 
 func newLightNode(o *SwarmOptions, i int) (*lightNode, error) {
@@ -132,6 +141,18 @@ func (n *lightNode) subscribe(bus messaging.Bus) error {
 		}
 	}
 	return nil
+}
+
+// reportUsage does what a real node does, until ctx is done.
+func (n *lightNode) reportUsage(ctx context.Context, conn *messaging.Conn) {
+	outbox := meter.NewOutbox(n.name+"/1", nil)
+	tasks.Every(ctx, meter.ReportInterval, func() {
+		n.mu.Lock()
+		used, epoch := n.core.TakeUsage(time.Now()), n.core.Epoch()
+		n.mu.Unlock()
+		outbox.Add(time.Now(), used)
+		_ = outbox.Deliver(false, noded.UsageSender(ctx, conn, n.zone, epoch)) // the outbox keeps it for the next time
+	})
 }
 
 // on decodes a message for f.
@@ -187,11 +208,13 @@ func (n *lightNode) stepLocked(ev *nodeagent.Event) {
 		case nodeagent.ActExec:
 			done := &nodeagent.Event{
 				Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Result: []byte("ok"), Took: lightRun,
+				Broken: a.Run.Fn.Name == coldFunction,
 			}
 			if n.bus == nil { // it is being filled
 				n.stepLocked(done)
 				continue
 			}
+			n.startReports()
 			time.AfterFunc(lightRun, func() { n.step(done) })
 		case nodeagent.ActComplete:
 			n.send(wire.SubjectDone(n.zone), a.Completion)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -77,7 +78,7 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 		{"starting daemons", s.startDaemons, false}, {"starting nodes", s.startNodes, false},
 		{"waiting for the nodes", s.settle, false},
 		{"idle", s.idle, true}, {"calls", s.calls, true}, {"views", s.views, true},
-		{"killing the leader", s.failover, true},
+		{"killing the leader", s.failover, true}, {"cold starts", s.coldStarts, true},
 	}
 	for i, phase := range phases {
 		o.Progress(i, len(phases), phase.name)
@@ -263,6 +264,38 @@ func (s *swarm) failover(ctx context.Context) error {
 	more, err := s.metric(ctx, "rubato_zone_nodes_lost_total", s.survivors()...)
 	s.report.Add("nodes_lost", lost+more, "")
 	return err
+}
+
+// coldCallers is enough to saturate a leader with calls of lightRun.
+const coldCallers = 128
+
+// coldStarts measures how many calls per second the first zone's leader completes if each needs a new sandbox. It comes
+// last, because it saturates the machine.
+func (s *swarm) coldStarts(ctx context.Context) error {
+	load := *s.load
+	load.Function = coldFunction
+	if err := s.client.deployAll(ctx, []*Load{&load}, ""); err != nil {
+		return err
+	}
+	var cold, failed atomic.Int64
+	var callers sync.WaitGroup
+	began := time.Now()
+	for range min(coldCallers, s.o.Nodes/s.o.Zones*lightSlots) {
+		callers.Go(func() {
+			for ctx.Err() == nil && time.Since(began) < s.o.PhaseDuration {
+				switch c := s.client.Send(ctx, &Arrival{Load: &load}); {
+				case !c.OK:
+					failed.Add(1)
+				case c.Start != "warm":
+					cold.Add(1)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	s.report.Add("cold_starts.per_s", float64(cold.Load())/time.Since(began).Seconds(), "1/s")
+	s.report.Add("cold_starts.failed", float64(failed.Load()), "")
+	return ctx.Err()
 }
 
 // call makes calls at the rate of the benchmark, at the zones in turn. A call's time counts from when it was due.

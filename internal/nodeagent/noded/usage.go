@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	usage "github.com/rubato-faas/rubato/internal/meter"
 	"github.com/rubato-faas/rubato/internal/sandbox"
+	"github.com/rubato-faas/rubato/messaging"
 )
 
 const (
@@ -44,7 +45,7 @@ func (d *Daemon) reportUsage() (stop func()) {
 				return
 			}
 			outbox.Add(time.Now(), d.withCPU(used))
-			if err := outbox.Deliver(false, d.sendUsage(ctx, epoch)); err == nil {
+			if err := outbox.Deliver(false, UsageSender(ctx, d.conn, d.cfg.Zone, epoch)); err == nil {
 				failures = 0
 			} else if failures++; failures == usageWarnAfter {
 				d.log.Warn("the leader does not take usage; the node keeps it", "err", err)
@@ -58,7 +59,7 @@ func (d *Daemon) reportUsage() (stop func()) {
 		ctx, cancel := context.WithTimeout(d.loop.ctx, usageTimeout)
 		defer cancel()
 		outbox.Add(time.Now(), d.withCPU(d.core.TakeUsage(time.Now())))
-		_ = outbox.Deliver(true, d.sendUsage(ctx, d.core.Epoch())) // the file gets the rest
+		_ = outbox.Deliver(true, UsageSender(ctx, d.conn, d.cfg.Zone, d.core.Epoch())) // the file gets the rest
 		if err := writeUsage(file, outbox.Close()); err != nil {
 			d.log.Error("usage that no leader has stored is lost", "err", err)
 		}
@@ -82,7 +83,10 @@ func (d *Daemon) withCPU(used usage.Tally) usage.Tally {
 	return used
 }
 
-func (d *Daemon) sendUsage(ctx context.Context, epoch api.Epoch) func(*usage.Report) (usage.Receipt, error) {
+// UsageSender returns the function with which an outbox reaches a zone's leader.
+func UsageSender(
+	ctx context.Context, conn *messaging.Conn, zone string, epoch api.Epoch,
+) func(*usage.Report) (usage.Receipt, error) {
 	return func(r *usage.Report) (receipt usage.Receipt, err error) {
 		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 		defer cancel()
@@ -91,7 +95,7 @@ func (d *Daemon) sendUsage(ctx context.Context, epoch api.Epoch) func(*usage.Rep
 		b, err := json.Marshal(r)
 		if err == nil {
 			query := &wire.Query{Kind: usage.QueryKind, Arg: string(b)}
-			err = d.conn.Request(ctx, wire.SubjectLeader(d.cfg.Zone, "query"), query, &reply)
+			err = conn.Request(ctx, wire.SubjectLeader(zone, "query"), query, &reply)
 		}
 		if err == nil {
 			b, err = reply.JSON()
