@@ -9,7 +9,7 @@ import (
 )
 
 // Extras are the optional settings of a function. Each needs coordinators that read its version of the replicated log:
-// see docs/reference/protocol.md.
+// see docs/internals/protocol.md.
 type Extras struct {
 	// Package is the form of the artifact. PackageFile is one file; the content of a PackageZip is unpacked into a
 	// directory, where the function runs.

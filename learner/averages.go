@@ -22,7 +22,7 @@ const (
 	exportSamples = 10
 )
 
-// Averages are the averages of a zone's functions, as zones exchange them (docs/reference/forest-format.md). They are
+// Averages are the averages of a zone's functions, as zones exchange them (docs/internals/forest-format.md). They are
 // immutable, and have passed all checks.
 type Averages struct {
 	zone   string

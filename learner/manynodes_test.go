@@ -35,7 +35,7 @@ func errorAmong(t *testing.T, nodes, calls int) (mean float64) {
 }
 
 // A zone with very many nodes knows which of them are slow, nearly as well as a small one. The test prints the figures
-// of docs/reference/measurements.md.
+// of docs/evidence/measurements.md.
 func TestManyNodesAreToldApart(t *testing.T) {
 	nodes := soaktest.Pick(12_000, 20_000)
 	few, many := errorAmong(t, 100, 10_000), errorAmong(t, nodes, 5*nodes)

@@ -34,7 +34,7 @@ var ErrSchema = fmt.Errorf("%w: tree of another schema", api.ErrInvalid)
 // Tree is a regression tree as zones exchange it. Its thresholds are real values, so that it means the same on every
 // grid. It predicts ln(measured/averages). A Tree is immutable, and has passed all checks.
 //
-// It stays encoded (docs/reference/forest-format.md), in about nine bytes for each leaf, until a forest compiles it.
+// It stays encoded (docs/internals/forest-format.md), in about nine bytes for each leaf, until a forest compiles it.
 // Its digest is that of the encoding.
 type Tree struct {
 	format uint64 // oldestTree to treeVersion

@@ -3,7 +3,7 @@
 // encoding that daemons use. The package has no durable queues.
 //
 // A message is delivered at most once. Messages of one sender on one subject keep their order. What must not be
-// lost is acknowledged by the receiver, see docs/reference/protocol.md.
+// lost is acknowledged by the receiver, see docs/internals/protocol.md.
 package messaging
 
 import (

@@ -24,7 +24,7 @@ type Config struct {
 	// Seed makes random choices repeatable.
 	Seed uint64 `koanf:"seed" doc:"random seed of the scheduler"`
 	// Policy is one of baseline.Names.
-	Policy       string        `koanf:"policy" doc:"scheduling policy: rubato, or one from docs/reference/baselines.md"`
+	Policy       string        `koanf:"policy" doc:"scheduling policy: rubato, or one from docs/evidence/baselines.md"`
 	PolicyConfig policy.Config `koanf:"rule"`
 	// Mode says for which calls Policy decides (see policies.go). Fallback decides for the others.
 	Mode     string  `koanf:"mode" doc:"which calls the policy decides: on (all), canary (a share), shadow or off"`

@@ -1,7 +1,7 @@
 package wire
 
 // Subjects. All begin with "rb.". Names have no dots (api.CheckName), so no name can lead to another's subject.
-// docs/reference/protocol.md lists the subjects with their messages.
+// docs/internals/protocol.md lists the subjects with their messages.
 
 // SubjectRun is for calls to a node.
 func SubjectRun(zone, node string) string { return "rb.z." + zone + ".n." + node + ".run" }

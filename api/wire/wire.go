@@ -1,4 +1,4 @@
-// Package wire encodes and decodes the messages on the bus: one version byte, then msgpack. docs/reference/protocol.md
+// Package wire encodes and decodes the messages on the bus: one version byte, then msgpack. docs/internals/protocol.md
 // describes the messages; each has its struct here. The package does no I/O. Decoding is safe for bytes from outside:
 // it rejects messages that are too large, malformed or of an unknown version, and never panics.
 package wire

@@ -24,7 +24,7 @@ with their data in MinIO. Each policy gets a new cluster and the same calls. Eve
 namespaces without a route out, and is removed afterward.
 
 One run takes about a minute, and the full comparison over two hours. Results are saved in --state, so an
-interrupted command resumes. The command lists what this machine lacks. See docs/reference/testbed.md.`,
+interrupted command resumes. The command lists what this machine lacks. See docs/evidence/testbed.md.`,
 		Example: "  rubato bench real --chart real.svg\n" +
 			"  rubato bench real --scenes mix --policies rubato,fixed-delay=500ms --seeds 1",
 		Args: cobra.NoArgs,

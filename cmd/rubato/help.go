@@ -182,9 +182,10 @@ var groups = []struct {
 	title    string
 	commands []string
 }{
-	{"Set up and maintain a cluster", []string{"up", "init", "site", "doctor", "revoke", "backup", "restore"}},
+	{"Get started", []string{"up", "examples", "deploy", "invoke", "logs", "dashboard"}},
+	{"Set up and maintain a cluster", []string{"init", "site", "doctor", "revoke", "backup", "restore"}},
 	{"Deploy and call functions", []string{
-		"examples", "dev", "deploy", "apply", "functions", "invoke", "result", "cancel", "logs", "prewarm", "limit",
+		"dev", "apply", "functions", "result", "cancel", "prewarm", "limit",
 		"restart", "private", "versions", "publish", "alias", "rollback", "delete", "import",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
@@ -194,7 +195,7 @@ var groups = []struct {
 	{"Manage tenants and access", []string{"tenant", "token", "issuer", "usage", "audit"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{
-		"dashboard", "nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
+		"nodes", "llm", "zones", "tenants", "tail", "explain", "model", "policy", "flush", "drain",
 	}},
 	{"Benchmark and simulate", []string{"demo", "sim", "record", "bench", "lab"}},
 	{"Run a single daemon (with external NATS and etcd)", []string{"global", "zone", "node"}},

@@ -13,7 +13,7 @@ import (
 // The first byte of every command is its version. A release reads LogVersion and those before it, so that replicas can
 // be upgraded one by one. Propose a new version only when every replica can read it.
 const (
-	// LogVersion is the newest version. docs/reference/protocol.md lists what each one added.
+	// LogVersion is the newest version. docs/internals/protocol.md lists what each one added.
 	LogVersion    = 7
 	oldestCommand = 1
 )

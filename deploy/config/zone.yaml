@@ -61,7 +61,7 @@ zone:
   # the hub's schedulers and the coordinators, and on no node or edge site.
   hub_key_file: /etc/rubato/hub.key
   scheduler:
-    policy: rubato      # or another one from docs/reference/baselines.md
+    policy: rubato      # or another one from docs/evidence/baselines.md
     mode: "on"          # on, canary, shadow or off; "rubato policy --mode" overrides it
     canary: 0.05        # share of calls that the policy decides in canary mode
     fallback: least-loaded # policy for the other calls
@@ -76,7 +76,7 @@ zone:
     max_wait_runs: 10   # expected wait, in run times of the function; at least 5s
     when_late: run      # calls that will miss their deadline on every node: run, forward or refuse
     prewarm_ahead: true     # start sandboxes ahead of predicted and scheduled calls
-    forward_for_speed: true # forward calls to zones that run them faster; see docs/guides/edge.md
+    forward_for_speed: true # forward calls to zones that run them faster; see docs/reference/edge.md
     forward_budget_mb: 0    # MB per day for optional forwards to other sites; 0 is unlimited
     node_timeout: 3s    # time without heartbeats before a node is lost
   drain_timeout: 20s    # time to wait for running calls at shutdown

@@ -67,10 +67,22 @@ var (
 	mention = regexp.MustCompile(`\b(?:docs/[\w/-]+\.(?:md|yaml)|SECURITY\.md)(?:#[\w-]+)?`)
 )
 
+// quotedTitle matches how messages and comments name a section: its title in quotes, "in", and its page.
+var quotedTitle = regexp.MustCompile(`"([A-Z][^"\\\n]*)\\?" in (docs/[\w/-]+\.md)`)
+
+// titles returns the text of a page's headings. That of a section that has moved is a link.
+func titles(page string) (all []string) {
+	for _, h := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
+		title, _, _ := strings.Cut(strings.TrimPrefix(h[1], "["), "](")
+		all = append(all, title)
+	}
+	return all
+}
+
 // anchors returns those that GitHub makes for the headings of a page.
 func anchors(page string) (all []string) {
 	seen := map[string]int{}
-	for _, h := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
+	for _, title := range titles(page) {
 		slug := strings.Map(func(r rune) rune {
 			switch {
 			case r == ' ':
@@ -79,7 +91,7 @@ func anchors(page string) (all []string) {
 				return unicode.ToLower(r)
 			}
 			return -1
-		}, h[1])
+		}, title)
 		if seen[slug]++; seen[slug] > 1 {
 			slug = fmt.Sprint(slug, "-", seen[slug]-1)
 		}
@@ -108,6 +120,11 @@ func (all tree) targets(name string) (found []string) {
 // brokenLinks checks the links of all pages, and the pages that other files name, such as in messages.
 func brokenLinks(all tree) (problems []string) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
+		for _, q := range quotedTitle.FindAllStringSubmatch(all[name], -1) {
+			if !slices.Contains(titles(all[q[2]]), q[1]) {
+				problems = append(problems, fmt.Sprintf("%s: %s has no section %q", name, q[2], q[1]))
+			}
+		}
 		for _, target := range all.targets(name) {
 			file, anchor, _ := strings.Cut(target, "#")
 			if text, exists := all[file]; !exists {
@@ -120,14 +137,15 @@ func brokenLinks(all tree) (problems []string) {
 	return problems
 }
 
-// manualPage matches the pages of the four kinds.
-var manualPage = regexp.MustCompile(`^docs/(tutorial|guides|concepts|reference)/`)
+// manualPage matches the pages that the index lists.
+var manualPage = regexp.MustCompile(`^docs/(tutorial|guides|concepts|reference|evidence|internals)/[^/]+$`)
 
 func unlistedPages(all tree) (problems []string) {
 	const index = "docs/README.md"
 	listed := all.targets(index)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if manualPage.MatchString(name) && !slices.Contains(listed, name) {
+		moved := strings.Contains(all[name], "This page [has moved]")
+		if manualPage.MatchString(name) && !moved && !slices.Contains(listed, name) {
 			problems = append(problems, fmt.Sprintf("%s: add a link to %s", index, name))
 		}
 	}
@@ -191,6 +209,9 @@ func TestTheChecksOfDocsCanFail(t *testing.T) {
 		{brokenLinks, "README.md", `<img src="docs/a.png">`, "does not exist"},
 		{brokenLinks, "a.go", `"see docs/guides/a.md#limits."`, ""},
 		{brokenLinks, "a.go", `"see docs/guides/a.md#limit"`, "no heading"},
+		{brokenLinks, "a.go", `"see \"Limits\" in docs/guides/a.md"`, ""},
+		{brokenLinks, "a.go", `// see "Limit" in docs/guides/a.md`, "no section"},
+		{brokenLinks, "docs/b.md", "## [Old](guides/a.md)\n[a](#old)", ""},
 		{unlistedPages, "docs/README.md", "[a](guides/a.md)", ""},
 		{unlistedPages, "docs/README.md", "", "add a link"},
 		{paraphrases, "README.md", "The gateway Answers.", "use response"},

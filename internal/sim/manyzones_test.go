@@ -43,7 +43,7 @@ func shareAmong(t *testing.T, zones int, length time.Duration) (s sharing) {
 }
 
 // What one zone sends and gets does not grow with the number of zones, and more zones share no worse. The test prints
-// the figures of docs/reference/measurements.md.
+// the figures of docs/evidence/measurements.md.
 func TestSharingAmongManyZones(t *testing.T) {
 	length := soaktest.Pick(20*time.Second, 2*time.Minute)
 	few, many := shareAmong(t, 10, 4*length), shareAmong(t, 100, length)

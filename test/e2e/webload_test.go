@@ -47,7 +47,7 @@ func shortCalls(t *testing.T, v visitor) (p50, p99 time.Duration) {
 	return took[len(took)/2], took[len(took)*99/100]
 }
 
-// It logs the figures for web servers in docs/reference/measurements.md.
+// It logs the figures for web servers in docs/evidence/measurements.md.
 func TestLargeBodiesAndManyConnections(t *testing.T) {
 	soaktest.Only(t, "TestWebServerBehindRubato and TestStreamsFromFirstToLastByte use fewer bytes and connections")
 	for _, zone := range []string{"core", "edge"} {

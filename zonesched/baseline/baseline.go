@@ -1,5 +1,5 @@
 // Package baseline holds the policies that Rubato's is compared with, and makes every policy by its name. Each is as
-// strong as its authors meant it to be; docs/reference/baselines.md names the sources. Pure, as package policy is.
+// strong as its authors meant it to be; docs/evidence/baselines.md names the sources. Pure, as package policy is.
 package baseline
 
 import (

@@ -3,7 +3,7 @@
 //
 // A zone has one stream, and each source a Log in it: a chain of records on one subject, each written on condition that
 // its predecessor is still the last. So a write can be retried, and a replaced writer cannot append. The last record is
-// never deleted, and has the state of the log. docs/reference/protocol.md describes the format.
+// never deleted, and has the state of the log. docs/internals/protocol.md describes the format.
 package spool
 
 import (

@@ -105,7 +105,7 @@ func (th *thief) pull() []byte {
 
 // documentedSubjects returns the subjects in the protocol reference's tables, for the hub's zone and node.
 func documentedSubjects(t *testing.T) (all []string) {
-	text, err := os.ReadFile("../../../docs/reference/protocol.md")
+	text, err := os.ReadFile("../../../docs/internals/protocol.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(text), "\n## Subjects")
 	section, _, _ = strings.Cut(section, "\n## ")

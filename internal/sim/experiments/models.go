@@ -84,7 +84,7 @@ func WriteFleets(w io.Writer, p *Plan, all []Fleet) error {
 			"4 to 40 s. Loaded models take turns on the GPU, and each further call in one model takes 0.25 of a turn. "+
 			"Rubato assumes the same, so one fleet has a batch cost of 0.8 instead. Every policy receives the same calls. "+
 			"`make experiments` generates this page, with %s.", p.seeds())),
-		fill("The [routers](../reference/baselines.md#routers-for-model-servers) know at once what is loaded where, "+
+		fill("The [routers](../evidence/baselines.md#routers-for-model-servers) know at once what is loaded where, "+
 			"and the weighted one also knows the true speeds, which Rubato has to learn. Static placement is the weighted "+
 			"router with each model assigned to fixed servers, optimized for the true initial rates. The fixed wait, the "+
 			"weighted router's penalty and the placement are the best of several for each fleet, in hindsight, and "+

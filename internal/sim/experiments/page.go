@@ -224,7 +224,7 @@ func WriteSummary(w io.Writer, p *Plan, all []Results) error {
 	}
 	all = headline(all)
 	fmt.Fprintf(&b, "# Experiments\n\n%s\n", fill(fmt.Sprintf("These pages compare Rubato's policy with "+
-		"[baseline policies](../reference/baselines.md) in the [simulator](../guides/simulator.md), which runs the "+
+		"[baseline policies](../evidence/baselines.md) in the [simulator](../reference/simulator.md), which runs the "+
 		"production scheduler. Every policy receives the same calls. `make experiments` generates the pages from %d runs, "+
 		"%s. The policies were tuned on %s.%s", runs, p.seeds(), p.TunedOn, accounting(p.Uses))))
 	b.WriteString(`

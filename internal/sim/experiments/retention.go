@@ -117,7 +117,7 @@ func WriteRetention(w io.Writer, p *Plan, all []Retention) error {
 		fill("Most functions are called rarely, and not all fit in memory. Does a "+
 			"[forecast](../concepts/scheduling.md#cold-starts) of their next calls avoid cold starts?"),
 		fill(fmt.Sprintf("**Setup.** All rows have the same calls, memory and scheduling policy. Only the [choice of "+
-			"sandboxes](../reference/baselines.md#keeping-sandboxes-warm) to evict or prewarm differs. The cold share "+
+			"sandboxes](../evidence/baselines.md#keeping-sandboxes-warm) to evict or prewarm differs. The cold share "+
 			"is the mean over the functions, so rare ones count as much as busy ones. A warm-up is not measured. "+
 			"`make experiments` simulates this, with %s.%s", p.seeds(), accounting(p.Uses))))
 	for _, r := range all {

@@ -148,7 +148,7 @@ func TestShippedScenarios(t *testing.T) {
 
 // The first scenario of the guide runs, and has as many calls as the guide's output shows.
 func TestTheScenarioOfTheGuide(t *testing.T) {
-	b, err := os.ReadFile("../../../docs/guides/simulator.md")
+	b, err := os.ReadFile("../../../docs/reference/simulator.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestTheScenarioOfTheGuide(t *testing.T) {
 	row := r.Rows[0]
 	want := fmt.Sprint("rubato all ", row.Calls, row.Succeeded, row.Rejected, row.Failed, " ")
 	if !strings.Contains(strings.Join(strings.Fields(rest), " "), want) {
-		t.Errorf("docs/guides/simulator.md shows no row that begins with %q", want)
+		t.Errorf("docs/reference/simulator.md shows no row that begins with %q", want)
 	}
 }
 
