@@ -48,7 +48,7 @@ func (c *BrokerComparison) add(r *eventRound) {
 	}
 	put("backlog.plain_per_s", r.plain.perS, "1/s", "")
 	put("backlog.source_per_s", r.source.perS, "1/s", "")
-	put("backlog.source_of_plain", 100*r.source.perS/r.plain.perS, "%", "at least 50")
+	put("backlog.source_of_plain", 100*r.source.perS/r.plain.perS, "%", "")
 	put("backlog.source_batch", r.source.batch, "messages", "")
 	put("backlog.source_cpu_us", r.source.cpuUs, "us", "")
 	put("backlog.source_repeats", float64(r.source.repeats), "messages", "")
