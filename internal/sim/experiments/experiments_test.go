@@ -88,7 +88,7 @@ func TestPagesAndFigures(t *testing.T) {
 			t.Errorf("the page lacks %q:\n%s", want, &page)
 		}
 	}
-	for _, want := range []string{"20 runs, seeds 1001-1002. The policies were\ntuned on seeds 1-1000.",
+	for _, want := range []string{"20 runs, seeds 1001-1002.", "tuned on seeds 1-1000.",
 		"\n| [Small calls](workloads.md#small-calls) | ", "## Effect of the forest"} {
 		if !strings.Contains(summary.String(), want) {
 			t.Errorf("the summary lacks %q:\n%s", want, &summary)
