@@ -174,3 +174,29 @@ func TestAzureArgumentsStayText(t *testing.T) {
 		t.Errorf("%s: %s, %v", a.Command, out, err)
 	}
 }
+
+func TestDjangoWithoutCollectedFiles(t *testing.T) {
+	for _, c := range []struct {
+		root, file string
+		warns      bool
+	}{
+		{`BASE_DIR / "staticfiles"`, "django/contrib/staticfiles/apps.py", true},
+		{`os.path.join(BASE_DIR, 'static/')`, "blog/static/site.css", true},
+		{`BASE_DIR / "staticfiles"  # see "deploy"`, "staticfiles/site.css", false},
+		{`BASE_DIR / "public" / "static"`, "public/static/site.css", false},
+		{`os.path.join(HERE, "..", "static")`, "static/site.css", false},
+		{`HERE / "static"`, "site/static/site.css", false},
+		{`os.environ["STATIC"]`, "README", false},
+		{`None`, "README", false},
+	} {
+		a, err := pack.OpenApplication(folder(t, files{
+			"manage.py": "", "site/wsgi.py": "", "site/settings.py": "STATIC_ROOT = " + c.root + "\r\n", c.file: "",
+		}), "site.wsgi.application")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(strings.Join(a.Warnings, "\n"), "collectstatic") != c.warns {
+			t.Errorf("%s beside %s: warnings %q", c.root, c.file, a.Warnings)
+		}
+	}
+}

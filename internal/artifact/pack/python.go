@@ -49,9 +49,13 @@ func (a *Artifact) warnDjango(names map[string]*zip.File) {
 	}
 }
 
-// staticRootRE matches the last part of the path to which Django's collectstatic copies files.
-var staticRootRE = regexp.MustCompile(`(?m)^STATIC_ROOT\s*=.*["'/]([\w.-]+)/?["']`)
+var (
+	staticRootRE  = regexp.MustCompile(`(?m)^STATIC_ROOT\s*=[^#\n]*`)
+	pathLiteralRE = regexp.MustCompile(`["']([\w./-]+)["']`)
+)
 
+// warnStaticFiles looks for STATIC_ROOT beside the settings, and in the directories above them. Directories with that
+// name elsewhere do not count: Django itself has a "static" and a "staticfiles".
 func (a *Artifact) warnStaticFiles(names map[string]*zip.File) {
 	if names["manage.py"] == nil {
 		return
@@ -62,13 +66,30 @@ func (a *Artifact) warnStaticFiles(names map[string]*zip.File) {
 			continue
 		}
 		text, _ := source(names[name]) // Python reports what it cannot read
-		found := staticRootRE.FindSubmatch(text)
-		collected := func(file string) bool { return strings.Contains("/"+file, "/"+string(found[1])+"/") }
-		if found != nil && !slices.ContainsFunc(all, collected) {
-			a.warn("the package has no %s, so static files fail without DEBUG: run python manage.py collectstatic, and "+
-				"deploy again", found[1])
+		root := staticRoot(text)
+		collected := func(file string) bool {
+			parent, _, found := strings.Cut("/"+file, "/"+root+"/")
+			return found && strings.HasPrefix("/"+name, parent+"/")
+		}
+		if root != "" && !slices.ContainsFunc(all, collected) {
+			a.warn("the package has no %s, so static files fail without DEBUG: run python manage.py collectstatic, "+
+				"and deploy again", root)
+			return
 		}
 	}
+}
+
+// staticRoot returns the relative path to which Django's collectstatic copies files, or "" if the settings have none.
+func staticRoot(settings []byte) string {
+	line := string(staticRootRE.Find(settings))
+	root := ""
+	for _, literal := range pathLiteralRE.FindAllStringSubmatch(line, -1) {
+		root = path.Join("/", root, literal[1])
+	}
+	if strings.Contains(line, "env") { // the function's variables decide
+		return ""
+	}
+	return strings.TrimPrefix(root, "/")
 }
 
 // pythonServers are the usual programs in the Procfile of a Python application. Each has the name of its package.
