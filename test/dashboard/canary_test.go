@@ -55,3 +55,34 @@ func TestIntegrationFromAFailingVersionToItsCaller(t *testing.T) {
 		await click(/^front$/);
 		await until(() => /May call\s+orders/.test(text()));`)
 }
+
+func TestIntegrationOverviewShowsWhatVisitorsGet(t *testing.T) {
+	t.Parallel()
+	w := start(t, func(o *daemons.Options) { o.Zones, o.Nodes, o.Coordinators = o.Zones[:1], 1, 1 })
+	visit := func(function string, times int, program string) {
+		t.Helper()
+		w.deploy(t, function, []byte("#!/proc/self/exe "+program+"\n"), "")
+		for range times {
+			response, err := http.Get(w.GatewayURLs()[0] + "/function/" + function + "/prices")
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+		}
+	}
+	visit("once", 1, "evil")
+	visit("canary", 20, "empty")
+	visit("canary", 8, "evil")
+	visit("broken", 6, "evil")
+	see := w.open(t, "overview")
+	health := see("status classes, and the function with the most errors first", `
+		await until(() => /4xx: 20/.test(text()) && /broken has errors/.test(text()));
+		return text().match(/\w+(?= has errors in)/g).join();`)
+	if health != "canary,broken" {
+		t.Errorf("Health lists %q", health)
+	}
+	see("the request of a call that got 404", `
+		open("calls");
+		await until(() => [...document.querySelectorAll(".calls tbody tr")]
+			.some(row => /succeeded/.test(row.innerText) && row.innerText.includes("GET /prices")));`)
+}

@@ -16,6 +16,8 @@ def handler(event, context):
     if event == "loops":
         for _ in range(3 * os.cpu_count()):
             if os.fork() == 0: spin()
+    elif event == "alive":
+        return os.waitpid(-1, os.WNOHANG) == (0, 0)  # it fails in a sandbox without children
     elif event == "fill":
         kept.append(tempfile.TemporaryFile())
         os.posix_fallocate(kept[-1].fileno(), 0, 600 << 20)
@@ -77,6 +79,7 @@ greedy deploy loops app --run-timeout 5m --memory 256MB --no-check
 greedy invoke loops '"loops"'
 greedy invoke job '"fill"' 2>&1 | grep 'may write 512 MB'
 neighbor "beside loops and a writer"
+test "$(greedy invoke loops '"alive"')" = true
 quiet deploy cart app --min-warm 1 --memory 512MB --run-timeout 5m 2>check
 if grep 'not tested' check; then exit 1; fi
 
