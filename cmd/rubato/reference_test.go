@@ -65,7 +65,7 @@ See also: [exit codes](#exit-codes), [environment variables](#environment-variab
 | 3 | The called function failed, or a new version failed to start |
 
 Results go to standard output. Errors, warnings and progress go to standard error. In scripts, use
-~-o json~ instead of parsing tables.
+~-o json~ (~--output json~) instead of the default, ~table~.
 
 ## Environment variables
 
@@ -96,17 +96,21 @@ func reference(root *cobra.Command) string {
 	var contents, body strings.Builder
 	for _, g := range append(slices.Clone(root.Groups()), &cobra.Group{}) {
 		title := cmp.Or(g.Title, "Other commands")
-		fmt.Fprintf(&contents, "\n| %s | |\n|---|---|\n", title)
+		fmt.Fprintf(&contents, "\n| %s | | |\n|---|---|---|\n", title)
 		fmt.Fprintf(&body, "\n## %s\n", title)
 		for _, top := range grouped(root, g.ID) {
+			var links []string // to the command, and then to its subcommands
 			each(top, func(cmd *cobra.Command) {
 				if cmd.Hidden {
 					return
 				}
-				path := cmd.CommandPath()
-				fmt.Fprintf(&contents, "| [`%s`](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), cmd.Short)
+				anchor := strings.ReplaceAll(cmd.CommandPath(), " ", "-")
+				links = append(links, fmt.Sprintf("[`%s`](#%s)", cmd.Name(), anchor))
 				body.WriteString(commandSection(cmd))
 			})
+			if len(links) > 0 {
+				fmt.Fprintf(&contents, "| %s | %s | %s |\n", links[0], top.Short, strings.Join(links[1:], ", "))
+			}
 		}
 	}
 	client, _, _ := root.Find([]string{"nodes"}) // the command exists
@@ -118,6 +122,9 @@ func isConnectionFlag(f *pflag.Flag) bool {
 	_, marked := f.Annotations[connectionFlag]
 	return marked
 }
+
+// isOutputFlag reports whether a flag is the usual --output, which referenceIntro describes.
+func isOutputFlag(f *pflag.Flag) bool { return f.Usage == "output format: table or json" }
 
 func commandSection(cmd *cobra.Command) string {
 	var b strings.Builder
@@ -135,7 +142,7 @@ func commandSection(cmd *cobra.Command) string {
 		}
 	}
 	if cmd.HasExample() {
-		fmt.Fprintf(&b, "\nExamples:\n\n```sh\n%s\n```\n", unindent(cmd.Example))
+		fmt.Fprintf(&b, "\n```sh\n%s\n```\n", unindent(cmd.Example))
 	}
 	// The flags for a daemon's settings have defaults that depend on the machine, and a page of their own.
 	daemon := cmd.Flags().Lookup("print-config") != nil
@@ -143,15 +150,23 @@ func commandSection(cmd *cobra.Command) string {
 	flags.AddFlagSet(cmd.LocalFlags())
 	flags.AddFlagSet(cmd.InheritedFlags())
 	if table := flagTable(flags, func(f *pflag.Flag) bool {
-		return !isConnectionFlag(f) && (!daemon || slices.Contains([]string{"config", "print-config", "validate"}, f.Name))
+		return !isConnectionFlag(f) && !isOutputFlag(f) && !daemon
 	}); table != "" {
 		fmt.Fprintf(&b, "\n%s", table)
 	}
 	if daemon {
-		b.WriteString("\nAlso accepts every [setting](settings.md) of this daemon as a flag.\n")
+		b.WriteString("\nAccepts `--config`, `--print-config`, `--validate` and every [setting](settings.md) as a " +
+			"flag.\n")
+	}
+	var shared []string
+	if f := flags.Lookup("output"); f != nil && isOutputFlag(f) {
+		shared = append(shared, "[`-o`](#exit-codes)")
 	}
 	if f := flags.Lookup("timeout"); f != nil && isConnectionFlag(f) {
-		b.WriteString("\nAccepts the [connection flags](#connection-flags).")
+		shared = append(shared, "[connection flags](#connection-flags)")
+	}
+	if len(shared) > 0 {
+		fmt.Fprintf(&b, "\nAccepts %s.", strings.Join(shared, " and "))
 		if cmd.Annotations[noTimeout] != "" {
 			b.WriteString(" `--timeout` defaults to 0 (none).")
 		}
@@ -176,16 +191,16 @@ func flagTable(flags *pflag.FlagSet, selected func(*pflag.Flag) bool) string {
 		name, about := describeFlag(f)
 		value := ""
 		if local, ok := localDefaults[f.Name]; ok && f.Value.Type() == "string" {
-			value = local
+			value = " (default: " + local + ")"
 		} else if hasDefault(f) {
-			value = "`" + strings.Trim(f.DefValue, "[]") + "`"
+			value = " (default: `" + strings.Trim(f.DefValue, "[]") + "`)"
 		}
-		fmt.Fprintf(&rows, "| `%s` | %s | %s |\n", strings.TrimSpace(name), value, markdown(about))
+		fmt.Fprintf(&rows, "| `%s` | %s%s |\n", strings.TrimSpace(name), markdown(about), value)
 	})
 	if rows.Len() == 0 {
 		return ""
 	}
-	return "| Flag | Default | Description |\n|---|---|---|\n" + rows.String()
+	return "| Flag | Description |\n|---|---|\n" + rows.String()
 }
 
 // codeSpan matches what Markdown should show as code: quoted commands, flags, variables, URLs, and words with

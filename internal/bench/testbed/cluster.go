@@ -92,7 +92,7 @@ func (w *worker) zoneSettings(etcdURL string) object {
 	if hasDelay {
 		scheduler["rule"] = object{"fixed_delay": delay}
 	}
-	if w.Scene == "burst" { // admission control would reject much of it
+	if sceneNamed(w.Scene).admitsAll {
 		scheduler["max_wait_runs"], scheduler["max_backlog"] = 0, "0s"
 	}
 	return object{

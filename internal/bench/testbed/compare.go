@@ -25,6 +25,8 @@ type SceneResult struct {
 	Rows   []Row `json:"policies"`
 	// BestFixed is the best fixed delay in Rows.
 	BestFixed string `json:"best_fixed_delay,omitempty"`
+	// BestRival has the lowest mean of all in Rows but Rubato and its variant averages.
+	BestRival string `json:"best_rival,omitempty"`
 	// Differences compare Rubato with each other policy, and averages with BestFixed.
 	Differences []Difference `json:"differences,omitempty"`
 	// PolicyTrial is the run in which the zone has compared the policies itself.
@@ -99,7 +101,7 @@ func (o *Options) compareScene(s *scene, measure func(Trial) (Run, error)) (*Sce
 	for _, ofPolicy := range runs {
 		r.Rows = append(r.Rows, newRow(ofPolicy...))
 	}
-	r.BestFixed = s.bestFixed(r.Rows)
+	r.BestFixed, r.BestRival = s.bestFixed(r.Rows), bestRival(r.Rows)
 	for _, own := range r.Rows {
 		for _, rival := range r.Rows {
 			if own.Policy == ours && rival.Policy != ours || own.Policy == averages && rival.Policy == r.BestFixed {
@@ -149,4 +151,13 @@ func (s *scene) bestFixed(rows []Row) string {
 		}
 		return cmp.Compare(a.MeanMs.Value, b.MeanMs.Value)
 	}).Policy
+}
+
+func bestRival(rows []Row) string {
+	isOwn := func(r Row) bool { return r.Policy == ours || r.Policy == averages }
+	rivals := slices.DeleteFunc(slices.Clone(rows), isOwn)
+	if len(rivals) == 0 {
+		return ""
+	}
+	return slices.MinFunc(rivals, func(a, b Row) int { return cmp.Compare(a.MeanMs.Value, b.MeanMs.Value) }).Policy
 }

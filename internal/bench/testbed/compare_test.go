@@ -156,3 +156,20 @@ func TestInvalidOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestChartComparesWithTheBestRival(t *testing.T) {
+	o := DefaultOptions()
+	o.Policies = []string{ours, averages, "fixed-delay=1s", hashing}
+	means := map[string]float64{ours: 110, averages: 90, "fixed-delay=1s": 220, hashing: 100}
+	s, err := o.compareScene(sceneNamed("deploy"), func(t Trial) (Run, error) {
+		run := Run{Trial: t}
+		run.MeanMs = means[t.Policy]
+		return run, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if title := s.bars().Title; s.BestRival != hashing || !strings.Contains(title, "+10 % (+10 to +10)") {
+		t.Errorf("rival %q, title %q", s.BestRival, title)
+	}
+}

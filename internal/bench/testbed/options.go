@@ -20,7 +20,7 @@ type Options struct {
 	Policies []string
 	Delays   []time.Duration
 	TuneSeed uint64
-	// Rubato, averages and fixed delays run on Seeds consecutive seeds from Seed, the others on the first RivalSeeds.
+	// Rubato, averages, ch-bl and fixed delays run on Seeds seeds from Seed, the others on the first RivalSeeds.
 	Seed              uint64
 	Seeds, RivalSeeds int
 
@@ -51,12 +51,12 @@ type Options struct {
 }
 
 // Policies with a role in the comparison.
-const ours, averages, fixedDelay, immediate = "rubato", "averages", "fixed-delay", "least-loaded"
+const ours, averages, fixedDelay, immediate, hashing = "rubato", "averages", "fixed-delay", "least-loaded", "ch-bl"
 
 // DefaultOptions returns the options of the full comparison.
 func DefaultOptions() Options {
 	return Options{
-		Scenes: Scenes(), Policies: []string{ours, fixedDelay, immediate, "random", "ch-bl"},
+		Scenes: Scenes(), Policies: []string{ours, fixedDelay, immediate, "random", hashing},
 		Delays:   []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second, 4 * time.Second},
 		TuneSeed: 1000, Seed: 1, Seeds: 5, RivalSeeds: 1,
 		Quotas: []float64{0.5, 0.4, 0.3, 0.2}, Slots: 2, CacheMiB: 32, Warmup: 20 * time.Second,
@@ -106,7 +106,7 @@ func (o *Options) Validate() error {
 			maxPolicyTrial)
 		unsteady := func(s scene) bool { return (s.cold || s.burst > 0) && slices.Contains(o.Scenes, s.name) }
 		v.Require(!slices.ContainsFunc(scenes, unsteady),
-			"a trial needs a steady load, which the scenes burst, deploy, code and code-peers lack")
+			"a trial needs a steady load, which the bursts and the scenes deploy, code and code-peers lack")
 		_, err := switchback.Complete(o.trialPlan(o.Policies))
 		v.Add(err)
 	}
@@ -142,7 +142,7 @@ func needsTuning(policy string) bool { return isFixed(policy) && !strings.Contai
 
 // seedsOf returns on how many seeds a policy is measured.
 func (o *Options) seedsOf(policy string) int {
-	if policy == ours || policy == averages || isFixed(policy) {
+	if policy == ours || policy == averages || policy == hashing || isFixed(policy) {
 		return o.Seeds
 	}
 	return min(o.Seeds, o.RivalSeeds)

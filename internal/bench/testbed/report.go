@@ -117,7 +117,7 @@ func (r *Result) WriteSVG(w io.Writer) error {
 		Title: "Mean latency of real functions, with 95 % intervals; shorter is better; each scene has its own scale",
 		Legend: []bench.Bar{
 			{Label: "Rubato", Color: bench.OwnColor},
-			{Label: "best fixed delay", Color: bench.RivalColor},
+			{Label: "best rival", Color: bench.RivalColor},
 			{Label: "other policies", Color: bench.OtherColor},
 		},
 	}
@@ -131,8 +131,8 @@ func (s *SceneResult) bars() bench.BarGroup {
 	const longest = 0.7 // leaves space for the labels
 	g, scaleMs := bench.BarGroup{Title: s.Name + ": " + s.About}, s.scaleMs()
 	for _, d := range s.Differences {
-		if d.Policy == ours && d.Rival == s.BestFixed {
-			g.Title += "; " + d.Mean.percent() + " vs. the fixed delay"
+		if d.Policy == ours && d.Rival == s.BestRival {
+			g.Title += "; " + d.Mean.percent() + " vs. the best rival"
 		}
 	}
 	if s.count(disturbed) > 0 {
@@ -146,7 +146,7 @@ func (s *SceneResult) bars() bench.BarGroup {
 		switch x.Policy {
 		case ours:
 			b.Color = bench.OwnColor
-		case s.BestFixed:
+		case s.BestRival:
 			b.Color = bench.RivalColor
 		}
 		if x.Runs[0].Burst > 0 {
@@ -163,13 +163,13 @@ func (s *SceneResult) bars() bench.BarGroup {
 	return g
 }
 
-// scaleMs returns the latency of the longest bar. An overloaded policy must not shrink those of Rubato and the fixed
-// delay until they look equal.
+// scaleMs returns the latency of the longest bar. An overloaded policy must not shrink those of Rubato and its best
+// rival until they look equal.
 func (s *SceneResult) scaleMs() float64 {
 	const maxRatio = 4
 	var slowest, slowestMain float64
 	for _, x := range s.Rows {
-		if slowest = max(slowest, x.MeanMs.Value); x.Policy == ours || x.Policy == s.BestFixed {
+		if slowest = max(slowest, x.MeanMs.Value); x.Policy == ours || x.Policy == s.BestRival {
 			slowestMain = max(slowestMain, x.MeanMs.Value)
 		}
 	}

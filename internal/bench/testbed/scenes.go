@@ -19,6 +19,7 @@ type scene struct {
 	duration    time.Duration
 	cold        bool // it has no warm-up
 	burst       int  // if not 0, only that many simultaneous jobs are measured
+	admitsAll   bool // admission control is off
 	// nodes, if not 0, repeats the quotas for that many nodes. storeMbps limits the link of the object store.
 	nodes     int
 	storeMbps float64
@@ -38,7 +39,11 @@ var scenes = []scene{
 		draw: func(p *planner) job { return p.infer(models) },
 	},
 	{name: "mix", about: "queries, thumbnails, pipelines and models", draw: (*planner).mix, rate: 7},
-	{name: "burst", about: "500 queries at once", draw: (*planner).query, rate: 10, burst: 500},
+	{
+		name: "burst", about: "500 queries at once, all admitted", draw: (*planner).query, rate: 10, burst: 500,
+		admitsAll: true,
+	},
+	{name: "burst-default", about: "500 queries at once", draw: (*planner).query, rate: 10, burst: 500},
 	{
 		name: "deploy", about: "queries right after a deployment", draw: (*planner).query, rate: 10, cold: true,
 		duration: 20 * time.Second,
