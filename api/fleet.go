@@ -85,8 +85,7 @@ func (s *Site) validate(v *Validator, name string) {
 	v.Add(CheckName("site", name))
 	v.Require(name != HubName, "site %q: the hub has this name", name)
 	v.Require(natsKey.MatchString(s.Account) && s.Account[0] == 'A',
-		"account %q: want the public key of a NATS account",
-		clip(s.Account))
+		"account %q: want the public key of a NATS account", clip(s.Account))
 	v.Require(len(s.Zones) > 0 && len(s.Zones) <= MaxDigestZones, "%d zones: want 1-%d", len(s.Zones), MaxDigestZones)
 	v.Require(len(s.Tenants)+len(s.Former) <= MaxSiteTenants, "%d present and former tenants: want at most %d",
 		len(s.Tenants)+len(s.Former), MaxSiteTenants)

@@ -80,8 +80,7 @@ func printFlags(w io.Writer, cmd *cobra.Command, width int) {
 		var rows [][2]string
 		for name := range strings.FieldsSeq(g.names) {
 			i := slices.IndexFunc(rest, func(row [2]string) bool {
-				return slices.Contains(strings.Fields(row[0]),
-					"--"+name)
+				return slices.Contains(strings.Fields(row[0]), "--"+name)
 			})
 			rows = append(rows, rest[i])
 			rest = slices.Delete(rest, i, i+1)

@@ -130,8 +130,7 @@ func (s *Summary) add(now time.Time, p Place, l *Ledger, intervals int64) {
 	}
 	if lacksCPU {
 		s.notes = append(s.notes, p.String()+" lacks the CPU time of nodes without cgroups, or the CPU time, starts "+
-			"and "+
-			"warm sandboxes of release 0.6.0")
+			"and warm sandboxes of release 0.6.0")
 	}
 }
 

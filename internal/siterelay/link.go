@@ -150,9 +150,8 @@ func (l *link) check(m confine.Message) (confine.Message, error) {
 	}
 	passed, err := scope.Check(m)
 	if err != nil {
-		l.log.Debug("denied on the link of a joined site", "site", scope.Name, "from_site", m.FromSite, "reply",
-			m.Reply,
-			"subject", m.Subject[:min(len(m.Subject), maxTicketBytes)], "err", err)
+		l.log.Debug("denied on the link of a joined site", "site", scope.Name, "from_site", m.FromSite,
+			"reply", m.Reply, "subject", m.Subject[:min(len(m.Subject), maxTicketBytes)], "err", err)
 		passed.Data = confine.Denial(m, err)
 	}
 	return passed, err

@@ -124,14 +124,12 @@ func expectedBy(file string, properties []*yaml.Node) (all []Expectation) {
 	}
 	if isREST {
 		all = append(all, Expectation{"event-format", fmt.Sprintf("%s has an Api event, so the handler expects "+
-			"events in "+
-			"format 1.0, and 2.0 is the default: set --event-format 1.0, or use rubato import %[1]s, which also "+
-			"translates the routes", file)})
+			"events in format 1.0, and 2.0 is the default: set --event-format 1.0, or use rubato import %[1]s, "+
+			"which also translates the routes", file)})
 	}
 	if len(ignored) > 0 { // only an app.yaml has the key path, and its import has listed them
-		all = append(all, Expectation{"path", fmt.Sprintf("ignored in %s: %s. To translate them, run rubato import "+
-			"%[1]s",
-			file, strings.Join(ignored, ", "))})
+		all = append(all, Expectation{"path", fmt.Sprintf(
+			"ignored in %s: %s. To translate them, run rubato import %[1]s", file, strings.Join(ignored, ", "))})
 	}
 	return all
 }

@@ -27,8 +27,7 @@ func (s *session) start() error {
 	known := s.Filters()
 	if !s.conn.resumed && len(known) > 0 {
 		s.sub.ReportLoss("the MQTT broker has lost the source's session, and with it any messages that were not " +
-			"spooled " +
-			"yet: enable its persistence")
+			"spooled yet: enable its persistence")
 	}
 	if s.conn.resumed && slices.Equal(known, slices.Sorted(slices.Values(s.sub.Topics))) {
 		s.setStatus(nil) // the reply may wait behind more messages than the spool can take

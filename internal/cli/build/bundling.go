@@ -24,9 +24,8 @@ func (b *Build) chooseBundling(ctx context.Context) (bool, error) {
 		legacy = isLegacy(deployed)
 		if legacy {
 			b.notef(Info, "", "this update is bundled as in 0.6.0, which renames classes and moves modules. To "+
-				"build it as it "+
-				"runs from source, use --legacy-bundle=false (app.yaml: legacy-bundle: false); table names may "+
-				"change then")
+				"build it as it runs from source, use --legacy-bundle=false (app.yaml: legacy-bundle: false); "+
+				"table names may change then")
 		}
 	}
 	b.keepsNames = new(!legacy)

@@ -114,8 +114,7 @@ func (b *Build) errUnclear(err error) error {
 	if dir := staticSite(b.source().Path); dir != "" && b.patch.Handler == "" &&
 		(b.built != nil || compile.Unbuilt(b.patch.Path, "") == "") {
 		return input.Usage(`%s looks like a static site, which needs a server: add --install=false --command `+
-			`'python3 -m `+
-			`http.server $PORT -d %s', or deploy an image with nginx`, b.given.Path, dir)
+			`'python3 -m http.server $PORT -d %s', or deploy an image with nginx`, b.given.Path, dir)
 	}
 	if b.built != nil {
 		return input.Usage("%s was built, but its output has no server and no handler that is known: name one with "+

@@ -176,8 +176,7 @@ func unbuiltFrontEnds(w *workspace, main string) (warnings []string) {
 				script = "(cd " + dir + " && npm install && npm run build)"
 			}
 			warnings = append(warnings, fmt.Sprintf("the build script of %s is not run, and a dist that Git ignores "+
-				"is left "+
-				`out. To build both, use --build-command "%s && CGO_ENABLED=0 GOOS=linux go build `+
+				`is left out. To build both, use --build-command "%s && CGO_ENABLED=0 GOOS=linux go build `+
 				`-o bootstrap %s" --command ./bootstrap`,
 				relative(realPath(w.Dir), file), script, main))
 		}

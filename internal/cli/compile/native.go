@@ -53,7 +53,8 @@ func isNative(dir string) (found bool) {
 		found = found || strings.Contains(name, "linux")
 	}
 	_ = filepath.WalkDir(dir, func(file string, _ fs.DirEntry, _ error) error { // esbuild reports what it cannot read
-		if found = found || filepath.Ext(file) == ".node" || filepath.Base(file) == "binding.gyp"; found {
+		found = found || filepath.Ext(file) == ".node" || filepath.Base(file) == "binding.gyp"
+		if found {
 			return fs.SkipAll
 		}
 		return nil

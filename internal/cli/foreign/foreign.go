@@ -83,8 +83,7 @@ func ignoredServerless(dir string) string {
 	for _, name := range []string{"serverless.yml", "serverless.yaml", "serverless.ts"} {
 		if len(read(dir, name)) > 0 {
 			return name + " is not supported, so its variables, events, authorizers and resources are ignored: see " +
-				"--env, " +
-				"--route, --event-format and rubato schedule"
+				"--env, --route, --event-format and rubato schedule"
 		}
 	}
 	return ""

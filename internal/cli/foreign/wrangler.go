@@ -82,10 +82,8 @@ func ignoredByWorker(dir string, f *api.Function) string {
 		}
 	}
 	imported := string(read(dir, "app.yaml"))
-	if slices.ContainsFunc(w.Triggers.Crons, func(c string) bool {
-		return !strings.Contains(imported,
-			ScheduledPath(c))
-	}) {
+	unscheduled := func(cron string) bool { return !strings.Contains(imported, ScheduledPath(cron)) }
+	if slices.ContainsFunc(w.Triggers.Crons, unscheduled) {
 		keys = append(keys, "triggers")
 	}
 	advice := "Rubato has no such settings or services"

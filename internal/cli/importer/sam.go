@@ -68,8 +68,7 @@ func (t *template) noteRest(given map[string]string) {
 		t.note(ignored, "Api events", "header names arrive as in X-Github-Event: list other spellings in event-header")
 	}
 	for _, key := range otherKeys(t.doc, "AWSTemplateFormatVersion", "Transform", "Description", "Metadata",
-		"Parameters",
-		"Mappings", "Conditions", "Rules", "Globals", "Resources", "Outputs") {
+		"Parameters", "Mappings", "Conditions", "Rules", "Globals", "Resources", "Outputs") {
 		t.note(ignored, key, "ignored")
 	}
 	for _, kind := range []string{"Api", "HttpApi"} { // the events of functions report Auth and CORS

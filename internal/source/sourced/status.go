@@ -174,8 +174,7 @@ func (r *runner) diagnoseLocked(core *source.Status, b *broker.State) (api.Sourc
 			d.Source.Function, strings.TrimSuffix(lastErr, "."), r.name)
 	case core.Stopped:
 		return api.SourceBackoff, fmt.Sprintf("It has stopped, because the messages of failing keys fill its "+
-			"buffer: %s. "+
-			"Fix the function, or make dead letters of them (rubato source skip %s --backlog).",
+			"buffer: %s. Fix the function, or make dead letters of them (rubato source skip %s --backlog).",
 			strings.TrimSuffix(lastErr, "."), r.name)
 	case core.CommitErr != nil:
 		return api.SourceRunning, "Its position cannot be committed, so messages would repeat after a failover: " +
