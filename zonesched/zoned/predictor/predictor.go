@@ -186,7 +186,7 @@ func (t *Trainer) learn(b *wire.Batch) {
 			t.hour.Add(now, s)
 		}
 	}
-	for _, s := range downsample(b.Records, t.learner.Seq()) {
+	for _, s := range downsample(b.Records, t.learner.Stats().Usable) {
 		if t.learner.JobsDue() && slices.Equal(t.learner.Jobs(), t.jobs) {
 			<-t.built // this sample needs their trees
 		}

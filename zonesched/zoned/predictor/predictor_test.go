@@ -3,6 +3,7 @@ package predictor
 import (
 	"bytes"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -115,4 +116,22 @@ func TestTablesAreStoredBesideTheModel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each scheduler throttles its builds and adopts models at its own time. That must not change which samples it learns.
+func TestOnlySamplesCountTowardDownsampling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := start(t, memstore.New(1<<20))
+		m.do(func(l *learner.Learner) {
+			for range downsampleAfter {
+				l.SetRegrow(maxRegrow)
+			}
+		})
+		warm := sample(1, nil)
+		warm.Echo.Sandbox = api.SandboxWarm
+		m.Learn(&wire.Batch{Records: slices.Repeat([]wire.Record{{Sample: warm}}, 10)})
+		if learned := m.View().Stats.Usable; learned != 10 {
+			t.Errorf("a new model has learned %d of 10 samples", learned)
+		}
+	})
 }
