@@ -255,9 +255,17 @@ func TestWhatASiteReceivesDoesNotGrowWithOthers(t *testing.T) {
 				d := &api.Digest{Zone: th.site, Slots: 1, Seq: uint64(time.Now().UnixMicro())}
 				th.send(&wire.Frame{Subject: wire.SubjectDigest, Data: encode(t, d)})
 			}
-			var status struct{ Shares []api.Share }
-			if err := f.there.Look(t.Context(), "zones", &status); len(status.Shares) < 2*n {
-				return fmt.Errorf("%d shares: %w", len(status.Shares), err)
+			var status struct {
+				Shares []api.Share
+				Zones  []struct{ Digest api.Digest }
+			}
+			err := f.there.Look(t.Context(), "zones", &status)
+			hasLoad := false // the status of a link that is a few seconds old is longer
+			for _, z := range status.Zones {
+				hasLoad = hasLoad || z.Digest.Zone == sites[0].site && z.Digest.Link != nil
+			}
+			if len(status.Shares) < 2*n || !hasLoad {
+				return fmt.Errorf("%d shares, load known: %v: %w", len(status.Shares), hasLoad, err)
 			}
 			return nil
 		})
@@ -271,7 +279,7 @@ func TestWhatASiteReceivesDoesNotGrowWithOthers(t *testing.T) {
 	subsOf2, bytesOf2 := measure(2)
 	subsOf20, bytesOf20 := measure(20)
 	t.Logf("subscriptions %d and %d, bytes %d and %d", subsOf2, subsOf20, bytesOf2, bytesOf20)
-	// Numbers get longer, and the link's load appears.
+	// Numbers get longer.
 	if subsOf20 != subsOf2 || bytesOf20 > bytesOf2*11/10 || regexp.MustCompile(`site[1-9]`).Match(sites[0].loot) {
 		t.Error("a site receives something of the others")
 	}

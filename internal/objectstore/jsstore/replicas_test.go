@@ -85,6 +85,10 @@ func TestArtifactsWithoutALeader(t *testing.T) {
 	left := slices.IndexFunc(servers, func(s *server.Server) bool {
 		return !s.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, "OBJ_rubato")
 	})
+	polltest.Until(t, "the chunk and the record at the follower", func() bool { // Put waits only for a majority
+		stored, err := servers[left].Jsz(nil)
+		return err == nil && stored.Messages >= 2
+	})
 	s = open(t, clients[left], func(c *jsstore.Config) { c.Replicas, c.OpTimeout = 3, 2*time.Second })
 	for _, srv := range slices.Delete(servers, left, left+1) { // one of three can elect nobody
 		srv.Shutdown()
