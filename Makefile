@@ -55,7 +55,7 @@ CLUSTERS = ./internal/daemons ./internal/sandbox/process ./internal/daemons/alli
 SIMULATIONS = ./internal/sim/disasters ./internal/sim ./internal/sim/scenario ./internal/sim/experiments
 QUICK = TestProcessesServeCalls TestLeaderKilledUnderLoad TestScripts TestCommandReference TestConformance \
 	TestPython TestNode TestPeakWithTemporaryFiles TestDecisionsStayAsTheyWere TestEveryCallIsAnsweredOnce \
-	TestShippedScenarios TestScenariosAreStrict
+	TestShippedScenarios TestScenariosAreStrict TestRubatoIsNotBehindInBasics
 QUICK_NAMES = ($(subst $() ,|,$(QUICK)))
 QUICK_PACKAGES = $(dir $(shell grep -lE '^func $(QUICK_NAMES)\b' $(LONG:=/*_test.go)))
 # The packages with the most concurrency, slowest first. make ci tests only these with the race detector.

@@ -15,13 +15,15 @@ type codeWait struct {
 	withheld bool
 	// since is when it began to wait without any candidate, or zero.
 	since time.Time
+	// awaited is wire.Timing.AwaitedCode. Unlike the others, it outlasts the dispatch.
+	awaited bool
 }
 
 // awaitCode keeps a call queued that no node can run yet, for at most its function's timeout. It adds nothing to the
 // backlog. It is not forwarded, since another zone may need the same download.
 func (z *Zone) awaitCode(now time.Time, c *call, o *options, ch *policy.Choice, out []Action) []Action {
 	if c.code.since.IsZero() {
-		c.code.since = now
+		c.code.since, c.code.awaited = now, true
 	}
 	waited := now.Sub(c.code.since)
 	if waited >= c.fn.spec.Timeout {

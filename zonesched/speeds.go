@@ -155,7 +155,9 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		lnRatio, r.ranAt = api.LnMs(t.RunMs)-api.LnMs(c.speedSample.runMs), now
 	}
 	r.waitMs.v, r.respondedAt = r.expectedWaitMs(now), now
-	r.waitMs.add(wait)
+	if a.Rejected || !t.AwaitedCode { // like a first start, that does not recur
+		r.waitMs.add(wait)
+	}
 	if compares {
 		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
 		r.lnRatio.add(lnRatio)
