@@ -3,6 +3,7 @@ package zonesched
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -372,9 +373,9 @@ func TestGrantsAreLimitedByFreeSlots(t *testing.T) {
 	}
 }
 
-// Property: prewarms take at most half of the free slots and evict nothing that a function asks for. At most warmStep
-// of them start in one tick, and each failure in a row makes the pause longer. If one node has room for all sandboxes
-// that functions ask for, they get them in the end.
+// Property: prewarms take at most half of the free slots and evict nothing that a function asks for. Beyond warmStep
+// in the zone, a node starts one for each core. Each failure in a row makes the pause longer. If one node has room for
+// all sandboxes that functions ask for, they get them in the end.
 func TestPrewarmsKeepTheirLimits(t *testing.T) {
 	begun, evicted, failed, settled := 0, 0, 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -394,7 +395,8 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 		b.step(&Event{Kind: EvFunctions, Functions: fns})
 		nodes := rapid.SampledFrom([]int{1, 1, 1, 2, 4}).Draw(rt, "nodes")
 		for k := range nodes {
-			hb := b.report(fmt.Sprint("n", k), rapid.IntRange(1, 6).Draw(rt, "slots"), 0)
+			hb := b.report(fmt.Sprint("n", k), rapid.SampledFrom([]int{1, 2, 3, 4, 6, 24}).Draw(rt, "slots"), 0)
+			hb.Cores = 1
 			hb.MemMB = 300 * rapid.IntRange(1, 6).Draw(rt, "node_memory")
 			b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
 		}
@@ -412,6 +414,10 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 					continue
 				}
 				n++
+				coreIsTaken := slices.ContainsFunc(inProgress, func(other *Action) bool { return other.Node == a.Node })
+				if coreIsTaken && len(inProgress) >= warmStep {
+					rt.Fatalf("%s starts a second sandbox on its core, beside %d in the zone", a.Node, len(inProgress))
+				}
 				inProgress = append(inProgress, &a)
 				evicted += len(a.Run.Evict)
 				if id := a.Run.Fn.ID(); ev.Kind == EvTick && b.now.Before(retryAt[id]) {
@@ -469,7 +475,7 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 			case 1, 2:
 				b.after(time.Duration(rapid.SampledFrom([]int{50, 200, 300, 600, 2000}).Draw(rt,
 					"ms")) * time.Millisecond)
-				event(&Event{Kind: EvTick}, warmStep)
+				event(&Event{Kind: EvTick}, warmBatch)
 			case 3:
 				if len(inProgress) > 0 {
 					end(rapid.IntRange(0, len(inProgress)-1).Draw(rt, "ends"), rapid.SampledFrom([]api.Outcome{
@@ -490,7 +496,7 @@ func TestPrewarmsKeepTheirLimits(t *testing.T) {
 			for k := range nodes {
 				b.z.fleet.byName[fmt.Sprint("n", k)].contact.lastSeen = b.now
 			}
-			event(&Event{Kind: EvTick}, warmStep)
+			event(&Event{Kind: EvTick}, warmBatch)
 		}
 		// of several nodes, one may have the slots and another the memory
 		if n := b.z.fleet.nodes[0]; nodes > 1 || b.z.fleet.totals.slots < 2 || n.spec.memMB < askedMB+300 {
