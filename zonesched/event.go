@@ -215,7 +215,7 @@ const (
 	// ActRename: the call ID repeats the idempotency key of the call To, which an earlier leader has started. From now
 	// on it has the id To.
 	ActRename
-	// ActAskHeld: ask zone To which calls of this zone it has. The reply is EvHeld.
+	// ActAskHeld: ask zone To which calls of this zone it has, but not before At. The reply is EvHeld.
 	ActAskHeld
 	// ActAskObjects: ask Node for the objects in its cache. EvObjects follows.
 	ActAskObjects

@@ -75,16 +75,23 @@ func (z *Zone) depose(now time.Time, out []Action) []Action {
 func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action) []Action {
 	for i := range hb.Running {
 		r := &hb.Running[i]
-		z.term.Inherit(now, r.ID, r.Key, term.Call{Node: n.name, Boot: n.seq.boot, Attempt: r.Attempt})
+		z.term.Inherit(now, r.ID, r.Key, n.inherited(r.Attempt, r.Forwarded))
 	}
 	for i := range hb.Ended {
 		e := &hb.Ended[i]
-		z.term.Inherit(now, e.ID, e.Key, term.Call{Node: n.name, Boot: n.seq.boot, Attempt: e.Attempt, Over: true})
+		before := n.inherited(e.Attempt, e.Forwarded)
+		before.Over = true
+		z.term.Inherit(now, e.ID, e.Key, before)
 	}
 	if len(hb.Ended) < hb.Unacked { // an older node does not name them
 		z.term.Miss()
 	}
 	return z.reportReceived(now, &n.health.silent, out)
+}
+
+// inherited describes a call that the node has from an earlier leader.
+func (n *node) inherited(attempt uint8, forwardedBy string) term.Call {
+	return term.Call{Node: n.name, Boot: n.seq.boot, Attempt: attempt, From: forwardedBy}
 }
 
 // reportReceived ends the wait for a node or another zone, since it has said which calls it has, or is lost. silent is
@@ -242,9 +249,9 @@ func (z *Zone) endedBefore(now time.Time, c *call, n *node, m *wire.Completion, 
 		z.term.Stopped(m)
 		return out
 	case c == nil:
-		z.term.Inherit(now, m.ID, m.Keyed.KeyOf(), term.Call{
-			Node: n.name, Boot: n.seq.boot, Attempt: m.Attempt, Ended: m,
-		})
+		before := n.inherited(m.Attempt, m.Forwarded)
+		before.Ended = m
+		z.term.Inherit(now, m.ID, m.Keyed.KeyOf(), before)
 		return out
 	}
 	return z.respondWith(now, c, n, m, 0, c.withdraw(out))

@@ -13,7 +13,7 @@ import (
 // earlier leaders of that zone, because the new one would not know of them.
 func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zoneview.HeldCall) {
 	if !z.term.Leads() {
-		return []zoneview.HeldCall{{}}
+		return []zoneview.HeldCall{{Retry: true}}
 	}
 	if g := z.grantor.given[zone]; g != nil && leader.Compare(g.leader) > 0 {
 		g.leader = leader
@@ -28,10 +28,22 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 			out = append(out, zoneview.HeldCall{ID: e.id, Ended: true})
 		}
 	}
+	inherited := z.term.KeysFrom(zone)
+	for _, id := range sortedKeys(inherited) {
+		out = append(out, zoneview.HeldCall{ID: id, Key: inherited[id]})
+	}
 	if z.term.LedFor(now) < term.InheritFor {
-		out = append(out, zoneview.HeldCall{})
+		out = append(out, zoneview.HeldCall{Retry: z.awaitsNodes(now)})
 	}
 	return out
+}
+
+// awaitsNodes reports whether this new leader still waits for nodes to report their calls. Other zones do not count:
+// two new leaders would wait for each other.
+func (z *Zone) awaitsNodes(now time.Time) bool {
+	silent := func(n *node) bool { return n.health.silent }
+	return z.term.AwaitsUnknown(now) ||
+		z.term.LedFor(now) < term.ReportTimeout && slices.ContainsFunc(z.fleet.nodes, silent)
 }
 
 // endedHere is a call of another zone that has completed in this one.
@@ -79,18 +91,27 @@ func (z *Zone) askZone(g *grantIn, out []Action) []Action {
 	return append(out, Action{Kind: ActAskHeld, To: g.from})
 }
 
+// heldRetry is the pause before a zone that is in a failover is asked again.
+const heldRetry = 20 * time.Millisecond
+
+// heldElsewhere handles a zone's reply. That zone may have lost its leader at the same time as this one, so it is asked
+// again until term.ReportTimeout, unless it has been gone for long.
 func (z *Zone) heldElsewhere(now time.Time, ev *Event, out []Action) []Action {
 	g := z.peers.grants[ev.ID]
 	if g == nil || !g.silent {
 		return out
 	}
 	g.unsure = ev.Err != nil
+	retry := ev.Err != nil && g.grantedAt(now.Add(-term.InheritFor))
 	for _, h := range ev.Held {
 		if h.ID == "" {
-			g.unsure = true
+			g.unsure, retry = true, h.Retry
 			continue
 		}
 		z.term.Inherit(now, h.ID, h.Key, term.Call{Zone: g.from, Over: h.Ended})
+	}
+	if retry && z.term.LedFor(now) < term.ReportTimeout {
+		return append(out, Action{Kind: ActAskHeld, To: g.from, At: now.Add(heldRetry)})
 	}
 	return z.reportReceived(now, &g.silent, out)
 }

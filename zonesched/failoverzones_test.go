@@ -68,6 +68,7 @@ func TestCallsThatAnotherZoneHas(t *testing.T) {
 		b.step(&Event{Kind: EvArrive, Resumed: true, Call: &api.Invocation{
 			ID: "data", Tenant: "t", Function: "f", Inputs: []api.Object{{Key: "t/shop:x@1"}},
 		}})
+		b.after(term.ReportTimeout)
 		b.step(&Event{Kind: EvHeld, ID: "far", Err: errors.New("cut")})
 		b.responded("data", api.CodeUnavailable)
 		if find(b.acts, ActRun, "nowhere") == nil {
@@ -76,6 +77,13 @@ func TestCallsThatAnotherZoneHas(t *testing.T) {
 	})
 	t.Run("it does not", func(t *testing.T) {
 		b := start(t, wire.Grant{})
+		for _, reply := range []Event{{Err: errors.New("no leader")}, {Held: []zoneview.HeldCall{{Retry: true}}}} {
+			reply.Kind, reply.ID = EvHeld, "far"
+			if acts := b.step(&reply); len(acts) != 1 || acts[0].Kind != ActAskHeld || !acts[0].At.After(b.now) {
+				t.Fatalf("want only a later retry: %v", text(acts))
+			}
+		}
+		b.after(term.ReportTimeout)
 		b.step(&Event{Kind: EvHeld, ID: "far", Err: errors.New("silent")})
 		b.responded("there", api.CodeUnavailable)
 		if find(b.acts, ActRun, "again") == nil {
@@ -127,8 +135,8 @@ func TestHeldFor(t *testing.T) {
 		t.Errorf("later %+v, want %+v", got, want[:1])
 	}
 	b.step(&Event{Kind: EvDepose})
-	if got := b.z.HeldFor(b.now, "edge", api.Epoch{}); !slices.Equal(got, want[2:]) {
-		t.Errorf("it does not lead: %+v, want %+v", got, want[2:])
+	if got := b.z.HeldFor(b.now, "edge", api.Epoch{}); !slices.Equal(got, []zoneview.HeldCall{{Retry: true}}) {
+		t.Errorf("it does not lead: %+v, want a retry", got)
 	}
 }
 

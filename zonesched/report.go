@@ -8,7 +8,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
 // heartbeat handles a node's report.
@@ -262,7 +261,7 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 				),
 				mu: math.Log(math.Max(float64(r.Elapsed), 50)), sigma: 1, adopted: true, attempt: r.Attempt,
 			})
-			z.term.Inherit(now, r.ID, r.Key, term.Call{Node: n.name, Boot: n.seq.boot, Attempt: r.Attempt})
+			z.term.Inherit(now, r.ID, r.Key, n.inherited(r.Attempt, r.Forwarded))
 		}
 	}
 	for i := len(n.running) - 1; i >= 0; i-- {

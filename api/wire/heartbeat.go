@@ -273,6 +273,8 @@ func (r *reader) running(to *RunningReport) {
 			integer(r, &to.PeakMB)
 		case "sh":
 			integer(r, &to.Share)
+		case "fw":
+			r.text(&to.Forwarded)
 		default:
 			r.fail()
 		}
@@ -288,6 +290,8 @@ func (r *reader) ended(to *EndedReport) {
 			integer(r, &to.Attempt)
 		case "k":
 			r.text(&to.Key)
+		case "fw":
+			r.text(&to.Forwarded)
 		default:
 			r.fail()
 		}

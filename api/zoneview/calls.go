@@ -46,4 +46,6 @@ type HeldCall struct {
 	ID    string `json:"id"`
 	Key   string `json:"key,omitempty"` // api.Keyed.Key
 	Ended bool   `json:"ended,omitempty"`
+	// Retry is set without an ID: the zone is in a failover, and will know more in a moment.
+	Retry bool `json:"retry,omitempty"`
 }

@@ -268,11 +268,13 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{
 			ID: r.m.Call.ID, Function: r.fnKey, Elapsed: now.Sub(r.accepted).Milliseconds(), Attempt: r.m.Call.Attempt,
-			Key: r.m.Call.Keyed.KeyOf(), PeakMB: r.m.PeakMB, Share: r.reportedShare(),
+			Key: r.m.Call.Keyed.KeyOf(), PeakMB: r.m.PeakMB, Share: r.reportedShare(), Forwarded: r.m.Call.Forwarded,
 		})
 	}
 	for _, u := range n.unacked[:min(len(n.unacked), wire.MaxRunning)] {
-		hb.Ended = append(hb.Ended, wire.EndedReport{ID: u.c.ID, Attempt: u.c.Attempt, Key: u.c.Keyed.KeyOf()})
+		hb.Ended = append(hb.Ended, wire.EndedReport{
+			ID: u.c.ID, Attempt: u.c.Attempt, Key: u.c.Keyed.KeyOf(), Forwarded: u.c.Forwarded,
+		})
 	}
 	for i := range n.downloads {
 		hb.Downloads = append(hb.Downloads, n.downloads[i].DownloadReport)

@@ -570,6 +570,7 @@ func (n *Node) completionOf(
 		Outcome: o, Code: code, Message: msg,
 		FetchMs: r.fetchMs, InitMs: r.initMs, RunMs: runMs, BodyMs: r.bodyMs, InitCPUMs: millis(r.initCPU),
 		FetchedBytes: r.fetched, Start: r.start, Echo: r.m.Echo, Keyed: r.m.Call.Keyed, Tag: r.tag, Metered: true,
+		Forwarded: r.m.Call.Forwarded,
 	}
 	if r.joins {
 		c.JoinedMs, c.InitMs = r.initMs, 0

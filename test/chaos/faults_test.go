@@ -43,6 +43,13 @@ var faults = []fault{
 		},
 	},
 	{
+		name: "kill-both-ends", title: "a zone that forwards and its receiver lose their leaders every 10 s", late: .01,
+		options: options{full: true},
+		inject: func(c *cluster, l *load) error {
+			return every(10*time.Second, 6, func() error { return killLeaders(l, c.zones...) })
+		},
+	},
+	{
 		name: "pause-leader", title: "a leader is paused for 5 s (SIGSTOP)", late: .01,
 		inject: func(c *cluster, l *load) error {
 			return every(12*time.Second, 5, func() error { return pauseLeader(l, c.zones[0]) })

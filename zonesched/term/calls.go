@@ -18,6 +18,7 @@ type Call struct {
 	// Unseen: this scheduler sent it in its last term, and the node had not reported it when that term ended.
 	Unseen bool
 	Ended  *wire.Completion // its completion, if that has arrived already
+	From   string           // the zone that has forwarded it to this one
 }
 
 // Node is what the scheduler knows now of the node that had a call.
@@ -136,6 +137,17 @@ func (t *Term) Forwarded(yield func(id, zone string) bool) {
 			return
 		}
 	}
+}
+
+// KeysFrom returns the idempotency keys of the calls that a zone has forwarded to earlier leaders, by ID.
+func (t *Term) KeysFrom(zone string) map[string]string {
+	keys := map[string]string{}
+	for key, id := range t.keys {
+		if t.calls[id].From == zone && t.Keyed(key) == id {
+			keys[id] = key
+		}
+	}
+	return keys
 }
 
 // Keyed returns the id of the known call with an idempotency key, or "". A caller may retry for as long as the call

@@ -62,7 +62,7 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActCancelForward:
 		s.sessions.Forwarder.Cancel(a.ID)
 	case zonesched.ActAskHeld:
-		s.sessions.Forwarder.AskHeld(a.To, epoch)
+		s.sessions.Forwarder.AskHeldAt(a.At, a.To, epoch)
 	case zonesched.ActCopy:
 		s.sessions.Forwarder.CopyInputs(a)
 	}

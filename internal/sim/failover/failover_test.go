@@ -55,6 +55,7 @@ const (
 	lateRetry   // see retryLate
 	slowNode    // see stallNode
 	isolateHalf // see isolateWithHalf
+	bothLeaders // see killBothLeaders
 )
 
 const (
@@ -209,6 +210,9 @@ func (w *world) fail() {
 		return
 	case isolateHalf:
 		w.isolateWithHalf(z)
+		return
+	case bothLeaders:
+		w.killBothLeaders()
 		return
 	case stop:
 		s.stopFor(long)

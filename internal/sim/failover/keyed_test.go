@@ -3,6 +3,7 @@ package failover
 import (
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/zonesched/term"
@@ -56,4 +57,39 @@ func (w *world) stallNode(z *zone) {
 			n.zone.killLeader()
 		})
 	})
+}
+
+// killBothLeaders makes calls at the gateway of a zone's leader until one is forwarded. While that runs, it kills the
+// leaders of both zones.
+func (w *world) killBothLeaders() {
+	from, to := w.zones[0], w.zones[1]
+	killed := false
+	for i := range 20 {
+		w.after(time.Duration(i)*10*time.Millisecond, func() {
+			if killed {
+				return
+			}
+			leader, _ := from.leaderAndStandby()
+			c := &call{gateway: leader, takes: 500 * time.Millisecond}
+			w.callOnce(c, func(n *node) {
+				if n.zone == to && !killed {
+					killed = true
+					w.after(w.between(0, c.takes), func() { from.killLeader(); to.killLeader() })
+				}
+			})
+		})
+	}
+	w.after(5*time.Second, func() {
+		if !killed {
+			w.violated("", "no call was forwarded")
+		}
+	})
+}
+
+func TestForwardedCallsSurviveBothLeaders(t *testing.T) {
+	for seed := uint64(1); seed < 40; seed += 2 { // these have two zones
+		if w := simulate(seed, none, nil, bothLeaders); w.violation != "" {
+			t.Fatalf("seed %d: %s\n%s", seed, w.violation, explain(seed, bothLeaders))
+		}
+	}
 }

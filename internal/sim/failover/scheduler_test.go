@@ -300,7 +300,8 @@ func (s *scheduler) act(a *zonesched.Action) {
 			s.send(&o.process, "grants", func() { o.onGrant(g) })
 		}
 	case zonesched.ActAskHeld:
-		s.askHeld(a.To)
+		zone := a.To
+		s.in(max(a.At.Sub(s.now), 0), func() { s.askHeld(zone) })
 	case zonesched.ActHello:
 		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name})
 	case zonesched.ActFenced:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/delivery"
@@ -69,8 +70,14 @@ func (f *Forwarder) Abandon() {
 }
 
 // AskHeld asks another zone which calls of this zone it has.
-func (f *Forwarder) AskHeld(zone string, epoch api.Epoch) {
+func (f *Forwarder) AskHeld(zone string, epoch api.Epoch) { f.AskHeldAt(time.Time{}, zone, epoch) }
+
+// AskHeldAt is AskHeld at a later time.
+func (f *Forwarder) AskHeldAt(at time.Time, zone string, epoch api.Epoch) {
 	f.env.Tasks.Go(func() {
+		if !tasks.Sleep(f.env.Tasks.Ctx, time.Until(at)) {
+			return
+		}
 		held, err := f.env.Admin.HeldCalls(f.env.Tasks.Ctx, zone, epoch)
 		f.post(zonesched.Event{Kind: zonesched.EvHeld, ID: zone, Held: held, Err: err})
 	})
