@@ -15,11 +15,11 @@ type row struct {
 // table writes what callers saw. docs/evidence/failures.md summarizes it.
 func table(rows []row) string {
 	var b strings.Builder
-	b.WriteString("| fault | calls with a key | failed | other calls | failed | p50 | p99 |\n")
-	b.WriteString("|---|---|---|---|---|---|---|\n")
+	b.WriteString("| fault | calls with a key | failed | other calls | failed | p50 | p99 | other zones | failed |\n")
+	b.WriteString("|---|---|---|---|---|---|---|---|---|\n")
 	for _, r := range rows {
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %s | %s |\n", r.title, r.keyed, r.late, r.other, r.failed,
-			ms(quantile(r.pause, .5)), ms(quantile(r.pause, .99)))
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %s | %s | %d | %d |\n", r.title, r.keyed, r.late, r.other,
+			r.failed, ms(quantile(r.pause, .5)), ms(quantile(r.pause, .99)), r.away, r.harmed)
 	}
 	return b.String()
 }

@@ -7,9 +7,10 @@ import (
 )
 
 func TestTable(t *testing.T) {
-	v := &verdict{keyed: 4500, late: 2, other: 3000, failed: 7, pause: []time.Duration{251e6, 1254e6}}
+	v := &verdict{keyed: 4500, late: 2, other: 3000, failed: 7, away: 90, pause: []time.Duration{251e6, 1254e6}}
 	got := table([]row{{"a node is killed", v}})
-	if want := "| a node is killed | 4500 | 2 | 3000 | 7 | 1300 ms | 1300 ms |\n"; !strings.HasSuffix(got, want) {
+	want := "| a node is killed | 4500 | 2 | 3000 | 7 | 1300 ms | 1300 ms | 90 | 0 |\n"
+	if !strings.HasSuffix(got, want) {
 		t.Errorf("got %s, want %s at the end", got, want)
 	}
 	for d, want := range map[time.Duration]string{
