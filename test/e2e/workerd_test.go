@@ -14,14 +14,14 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-// The web guide's files and commands deploy a Worker on the real workerd.
+// The manual's files and commands deploy a Worker on the real workerd.
 func TestCompatWorkerdGuide(t *testing.T) {
 	needtest.Programs(t, "npm", "curl")
 	guide, err := os.ReadFile("../../docs/reference/web.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := regexp.MustCompile("(?s)### workerd\n.*?```capnp\n(.*?)```.*?```sh\n(.*?)```").FindSubmatch(guide)
+	blocks := regexp.MustCompile("(?s)## workerd\n.*?```capnp\n(.*?)```.*?```sh\n(.*?)```").FindSubmatch(guide)
 	if blocks == nil {
 		t.Fatal("the guide has no configuration and commands for workerd")
 	}
