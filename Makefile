@@ -124,9 +124,12 @@ simulations: ## the part of make integration that runs in virtual time (needs on
 	$(call test-rest,$(SIMULATIONS))
 	$(TEST) -tags ablation ./cmd/ablation
 
+# On a busy host, calls of this test queue, and then rightly download their inputs at another node.
+COMPAT_ALONE := TestCompatS3GuideAndPipeline
 compat: ## tests with large third-party software, which they install; not in CI (needs micromamba, and root on Debian)
-	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' \
+	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' -skip $(COMPAT_ALONE) \
 		$(filter-out ./test/kubernetes/ ./test/vm/,$(call tagged,compat))
+	$(TEST) -count=1 -tags integration,compat -run $(COMPAT_ALONE) ./test/e2e
 	$(TEST) -count=1 -tags compat ./test/kubernetes
 	$(MAKE) vm-test
 
