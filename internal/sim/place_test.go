@@ -26,6 +26,7 @@ func TestKeptWarmSandboxesRefuseNobody(t *testing.T) {
 		for i := range functions {
 			f := functionOf(i, 50*time.Millisecond)
 			f.Spec.MinWarm = rapid.SampledFrom([]int{0, 1, 5, 100}).Draw(t, "min_warm")
+			f.Spec.DelayOff = true    // otherwise a call may choose to wait for a prewarm that is almost complete
 			f.Start = 2 * time.Second // a prewarm occupies its slot for a long time
 			cfg.Functions = append(cfg.Functions, f)
 		}
