@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
+	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -143,6 +144,11 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 		async.await(10)
 	}
 	progress()
+	// A standby that has received reports for less than the node timeout may not know all nodes. As a leader, it fails
+	// plain calls that none of its nodes has.
+	for began := time.Now(); time.Since(began) < zonesched.DefaultConfig().NodeTimeout+time.Second; {
+		progress()
+	}
 	standbyLearns(t, leader, standby, plain, keyed, async)
 	s.procs["edge-s1"].kill()
 	progress()
