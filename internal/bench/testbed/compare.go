@@ -25,7 +25,7 @@ type SceneResult struct {
 	Rows   []Row `json:"policies"`
 	// BestFixed is the best fixed delay in Rows.
 	BestFixed string `json:"best_fixed_delay,omitempty"`
-	// BestRival has the lowest mean of all in Rows but Rubato and its variant averages.
+	// BestRival has the lowest mean of all in Rows but Rubato and its variant averages, on shared seeds.
 	BestRival string `json:"best_rival,omitempty"`
 	// Differences compare Rubato with each other policy, and averages with BestFixed.
 	Differences []Difference `json:"differences,omitempty"`
@@ -159,5 +159,12 @@ func bestRival(rows []Row) string {
 	if len(rivals) == 0 {
 		return ""
 	}
-	return slices.MinFunc(rivals, func(a, b Row) int { return cmp.Compare(a.MeanMs.Value, b.MeanMs.Value) }).Policy
+	return slices.MinFunc(rivals, compareOnSharedSeeds).Policy
+}
+
+// compareOnSharedSeeds orders two rows by their mean latency on the seeds that both ran. Seeds change results by
+// factors, so a policy that ran only on an easy one can have the lower mean although it is slower.
+func compareOnSharedSeeds(a, b Row) int {
+	seeds := min(len(a.Runs), len(b.Runs))
+	return cmp.Compare(newRow(a.Runs[:seeds]...).MeanMs.Value, newRow(b.Runs[:seeds]...).MeanMs.Value)
 }

@@ -173,3 +173,19 @@ func TestChartComparesWithTheBestRival(t *testing.T) {
 		t.Errorf("rival %q, title %q", s.BestRival, title)
 	}
 }
+
+func TestAnEasySeedDoesNotMakeTheBestRival(t *testing.T) {
+	row := func(policy string, meansMs ...float64) Row {
+		runs := make([]Run, len(meansMs))
+		for i := range runs {
+			runs[i].Policy = policy
+			runs[i].MeanMs = meansMs[i]
+		}
+		return newRow(runs...)
+	}
+	for meanMs, want := range map[float64]string{150: hashing, 90: "random"} {
+		if got := bestRival([]Row{row(hashing, 100, 500), row("random", meanMs)}); got != want {
+			t.Errorf("random takes %v ms: the best rival is %s, want %s", meanMs, got, want)
+		}
+	}
+}
