@@ -58,6 +58,8 @@ type call struct {
 	failures     int       // consecutive rejections, lost attempts and storage errors
 	lost         int       // attempts that may have run, without a result
 
+	lastDelay time.Duration // the backoff after its last failure, without jitter
+
 	prefetchedAt time.Time // when msg was loaded, if it is the next call under a limit
 
 	// Otherwise these are set only while it has a slot.

@@ -88,6 +88,9 @@ func (c *call) nextDelay(first time.Duration) time.Duration {
 	for n := 0; n < c.failures && delay < maxDelay; n++ {
 		delay = min(2*delay, maxDelay)
 	}
+	// The zone's responses can raise first. A long one must not be doubled for earlier failures that took no time.
+	delay = min(delay, max(first, 2*c.lastDelay))
+	c.lastDelay = delay
 	c.failures++
 	return delay*3/4 + delay/2/256*time.Duration(api.Hash(c.id+strconv.Itoa(c.failures))%256)
 }
