@@ -165,3 +165,22 @@ func TestReplacedLeaderForwardsNothing(t *testing.T) {
 	forward("of an older release", 0)
 	b.ran("of an older release", "n")
 }
+
+func TestLeaderThatSawNoPredecessorAsksOtherZones(t *testing.T) {
+	b, epoch := afterFailover(t)
+	b.step(&Event{Kind: EvDepose})
+	epoch.Revision += 2
+	b.step(&Event{Kind: EvLead, Epoch: epoch})
+	b.step(&Event{Kind: EvConfirmed})
+	asks := func(zone string) bool {
+		b.step(&Event{Kind: EvGrant, Grant: &wire.Grant{ID: 1, From: zone, To: "z", Epoch: epoch, Slots: 1, TTLMs: 1}})
+		return slices.ContainsFunc(b.acts, func(a Action) bool { return a.Kind == ActAskHeld && a.To == zone })
+	}
+	if !asks("early") {
+		t.Error("it does not ask a zone that may have calls of its predecessor")
+	}
+	b.after(term.ReportTimeout)
+	if asks("late") {
+		t.Error("it asks a zone that has appeared later")
+	}
+}
