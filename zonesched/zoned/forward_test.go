@@ -67,8 +67,10 @@ func (f *far) take(lead *instance) (sent wire.Invoke, got chan *wire.Response) {
 	b.ask(b.ctx, lead, invocation("runs"))
 	polltest.Until(b.t, "it runs", func() bool { return len(w.ran()) == 1 })
 	f.grant(1)
-	for i := 0; sent.Call.ID == ""; i++ { // the grant may still be under way
-		got = b.ask(b.ctx, lead, invocation(fmt.Sprint("i", i)))
+	responses := map[string]chan *wire.Response{}
+	for i := 0; sent.Call.ID == ""; i++ { // the grant may still be under way, and a new leader holds calls briefly
+		id := fmt.Sprint("i", i)
+		responses[id] = b.ask(b.ctx, lead, invocation(id))
 		select {
 		case sent = <-f.calls:
 		case <-time.After(50 * time.Millisecond):
@@ -76,7 +78,7 @@ func (f *far) take(lead *instance) (sent wire.Invoke, got chan *wire.Response) {
 			b.t.Fatal("nothing was forwarded")
 		}
 	}
-	return sent, got
+	return sent, responses[sent.Call.ID]
 }
 
 // The link to the other zone is cut while it has a call. Nobody can tell whether the call has run, so it is not
