@@ -178,6 +178,10 @@ func TestRevocationOutlastsTheCatalog(t *testing.T) {
 			t.Errorf("connect with %s: %v", creds, err)
 		}
 	}
+	polltest.NoError(t, "the hub has read its certificates", func() error {
+		_, err := f.there.Reach(t.Context(), 1)
+		return err
+	})
 	must(t, f.cluster.Renew())
 	_, err = f.dial(current) // the replacement
 	must(t, err)
