@@ -31,14 +31,14 @@ func (w *world) isolateWithHalf(z *zone) {
 }
 
 // checkRetry checks that an isolated leader does not start a call that it had sent to a healthy node, while all other
-// nodes are healthy, too. After another outage of its bus, a node may time out before the leader misses etcd.
+// nodes are healthy, too.
 func (s *scheduler) checkRetry(m *wire.Run, to *node) {
 	c := s.callOf(m.Call.ID)
 	if c == nil || m.Call.Attempt == 0 || s.partition < firstMachine || to.partition != s.partition || !s.noEtcd {
 		return
 	}
 	before := s.moved.Add(-quiet / 2)
-	if s.ledAt.After(before) || s.rejoined.After(before) || s.etcdLostAt.After(s.moved) ||
+	if s.ledAt.After(before) || s.etcdLostAt.After(s.moved) ||
 		slices.ContainsFunc(s.zone.nodes, func(n *node) bool { return n != to && (n.drains || n.failedSince(before)) }) {
 		return
 	}

@@ -25,7 +25,6 @@ type process struct {
 	late        []func()
 	disconnects int       // how often it has lost its connection
 	moved       time.Time // when island last changed
-	rejoined    time.Time // when it last returned to the main part
 	split       time.Time // when it was last in another part
 }
 
@@ -165,9 +164,6 @@ func (p *process) connect(partition int) {
 	}
 	if partition < 0 {
 		p.disconnects++
-	}
-	if partition == 0 {
-		p.rejoined = p.now
 	}
 	p.partition, p.moved = partition, p.now
 	late := p.late
