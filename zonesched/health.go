@@ -38,6 +38,7 @@ func (h *health) pause(now time.Time) {
 // contact is when and how late a node's last report was read.
 type contact struct {
 	lastSeen    time.Time
+	lostAt      time.Time     // when the node last counted as lost
 	late        time.Duration // how much later than usual
 	clock       clock
 	healthCheck *wire.HealthCheck
@@ -116,6 +117,7 @@ func (z *Zone) expire(now time.Time, out []Action) []Action {
 // markLost declares n lost: its calls fail or are retried, and the zone forgets what it had.
 func (z *Zone) markLost(now time.Time, n *node, out []Action) []Action {
 	n.health.live = false
+	n.contact.lostAt = now
 	if n.listing.lost { // it was lost before and came back: list it by its last loss
 		i := slices.Index(z.fleet.lost, n)
 		z.fleet.lost = slices.Delete(z.fleet.lost, i, i+1)
@@ -123,6 +125,7 @@ func (z *Zone) markLost(now time.Time, n *node, out []Action) []Action {
 	n.listing.lost, z.fleet.lost = true, append(z.fleet.lost, n)
 	if n.health.left = n.health.draining && len(n.running) == 0; !n.health.left {
 		z.counters.NodesLost++
+		z.isolation.nodeLostAt = now
 		out = append(out, Action{Kind: ActNodeLost, Node: n.name})
 	}
 	lost := n.endAll(now)

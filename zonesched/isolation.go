@@ -10,6 +10,7 @@ import (
 // leader, which continues their calls and resumes the waiting ones. See "A partitioned leader" in DESIGN.md.
 type isolation struct {
 	confirmedAt time.Time // of the last EvConfirmed
+	nodeLostAt  time.Time // when a node last counted as lost
 	// membersAt is the last tick at which the leader was not isolated. The nodes that were live then count.
 	membersAt  time.Time
 	minorityAt time.Time // the last tick at which at least half of them were silent
@@ -27,18 +28,16 @@ func (is *isolation) count(now time.Time, fl *fleet) {
 		return
 	}
 	// A pause of this process does not end an isolation, however long ago the last tick was.
-	continues := !is.minorityAt.IsZero() && is.minorityAt.Equal(is.countedAt) &&
-		now.Sub(is.confirmedAt) > fl.cfg.suspectAfter()
+	continues := !is.minorityAt.IsZero() && is.minorityAt.Equal(is.countedAt) && !is.confirmed(now, fl.cfg)
 	if !continues && !is.isolated(now, fl.cfg) {
 		is.membersAt = now
 	}
 	is.countedAt = now
-	liveSince := is.membersAt.Add(-fl.cfg.NodeTimeout - fl.behind)
 	silentSince := now.Add(-fl.cfg.suspectAfter() - fl.behind)
 	members, silent := 0, 0
 	for _, n := range fl.nodes {
 		drained := n.health.draining && len(n.running) == 0 && (n.health.live || n.health.left)
-		if drained || !n.health.live && n.contact.lastSeen.Before(liveSince) {
+		if drained || !n.health.live && n.contact.lostAt.Before(is.membersAt) {
 			continue
 		}
 		if members++; n.contact.lastSeen.Before(silentSince) {
@@ -63,8 +62,19 @@ func (is *isolation) inMinority(now time.Time, cfg *Config) bool {
 	return stillHolds(now, is.minorityAt, cfg)
 }
 
+// etcdSilent reports whether etcd's last confirmation has expired.
+func (is *isolation) etcdSilent(now time.Time, cfg *Config) bool {
+	return now.Sub(is.confirmedAt) > cfg.suspectAfter()
+}
+
+// confirmed reports whether etcd has confirmed this leader recently, and after the last loss of a node. An earlier
+// confirmation does not permit retries of that node's calls: the leader may have lost etcd in between.
+func (is *isolation) confirmed(now time.Time, cfg *Config) bool {
+	return !is.etcdSilent(now, cfg) && is.confirmedAt.After(is.nodeLostAt)
+}
+
 func (is *isolation) isolated(now time.Time, cfg *Config) bool {
-	return is.inMinority(now, cfg) && now.Sub(is.confirmedAt) > cfg.suspectAfter()
+	return is.inMinority(now, cfg) && !is.confirmed(now, cfg)
 }
 
 // blocks reports whether a call must not start, since a new leader may run it, too. A synchronous call that arrives
@@ -73,9 +83,10 @@ func (is *isolation) blocks(now time.Time, cfg *Config, c *call) bool {
 	return is.isolated(now, cfg) && c.inv.Retryable() && (c.inv.Async || c.losses > 0 || !c.arrived.After(is.membersAt))
 }
 
-// parkIsolated takes a call that isolation blocks out of the queue for one tick.
+// parkIsolated takes a call that isolation blocks out of the queue for one tick. It does not fail while it only
+// waits for the confirmation that follows the loss of a node.
 func (z *Zone) parkIsolated(now time.Time, c *call, out []Action) []Action {
-	if !c.inv.Async && !now.Before(c.heldUntil()) {
+	if !c.inv.Async && !now.Before(c.heldUntil()) && z.isolation.etcdSilent(now, &z.cfg) {
 		return z.fail(now, c, api.CodeUnavailable,
 			"the zone's leader is cut off from etcd and at least half of its nodes; the call may or may not have run", out)
 	}

@@ -60,6 +60,35 @@ func TestIsolationEndsWhenNodesAreBack(t *testing.T) {
 	}
 }
 
+// The leader loses its nodes first. etcd confirms it until just before they count as lost.
+func TestRetryNeedsAConfirmationAfterTheLoss(t *testing.T) {
+	b, pass := partitioned(t)
+	for b.view().Counters().NodesLost == 0 {
+		b.step(&Event{Kind: EvConfirmed})
+		pass(TickInterval, "a")
+	}
+	b.ran("runs", "")
+	pass(5*time.Second, "a")
+	b.ran("runs", "")
+	b.step(&Event{Kind: EvConfirmed})
+	pass(TickInterval, "a")
+	b.ran("runs", "a")
+}
+
+// The call has used up the time for which it may be held when its node is lost, but etcd is healthy.
+func TestLateRetryOutlastsTheWaitForAConfirmation(t *testing.T) {
+	b, pass := partitioned(t)
+	b.z.calls["runs"].arrived = b.now.Add(-b.z.fleet.fns["t/f"].spec.Timeout)
+	for b.view().Counters().NodesLost == 0 {
+		b.step(&Event{Kind: EvConfirmed})
+		pass(TickInterval, "a")
+	}
+	b.after(time.Millisecond)
+	b.step(&Event{Kind: EvConfirmed})
+	pass(TickInterval, "a")
+	b.ran("runs", "a")
+}
+
 func TestIsolationOutlastsAPause(t *testing.T) {
 	b, pass := partitioned(t)
 	pass(5*time.Second, "a")

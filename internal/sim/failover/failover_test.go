@@ -271,6 +271,18 @@ func TestFailover(t *testing.T) {
 	}
 }
 
+// These seeds of make soak have found bugs.
+func TestFailoverRegressions(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a leader loses its nodes before etcd": 62758025808249312,
+		"a leader has seen no predecessor":     6371683813977852751,
+	} {
+		if w := simulate(seed, none, nil); w.violation != "" {
+			t.Errorf("%s: %s\n%s", name, w.violation, explain(seed))
+		}
+	}
+}
+
 // The simulation finds what it is made for. Without the bug, the same run is clean.
 func TestPlantedBugs(t *testing.T) {
 	for _, b := range []struct {
