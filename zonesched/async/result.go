@@ -82,13 +82,14 @@ func (q *Queue) backOff(now time.Time, c *call, first time.Duration) {
 }
 
 // nextDelay counts a failure. The delay doubles with each one, and varies by a quarter, so that calls that failed
-// together do not return together.
+// together do not return together. first is the delay that this kind of failure would have as the call's first.
 func (c *call) nextDelay(first time.Duration) time.Duration {
 	delay := first
 	for n := 0; n < c.failures && delay < maxDelay; n++ {
 		delay = min(2*delay, maxDelay)
 	}
-	// The zone's responses can raise first. A long one must not be doubled for earlier failures that took no time.
+	// first can jump from milliseconds to seconds when the zone asks for a longer delay. Doubling that for each earlier
+	// failure would overshoot, so the delay grows to first, or to twice the last one.
 	delay = min(delay, max(first, 2*c.lastDelay))
 	c.lastDelay = delay
 	c.failures++
