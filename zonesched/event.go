@@ -41,8 +41,8 @@ const (
 	// versions of the same functions. Deleted has ids of functions, and keys of versions that are not published any more.
 	// MaxRunning has the concurrency limits of those Functions that have one, by id, and Restarts their restarts.
 	EvFunctions
-	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone had a leader
-	// before.
+	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone may have had
+	// a leader before, which every elected leader must assume.
 	EvLead
 	// EvShares: the coordinator has planned new shares. Shares.
 	EvShares

@@ -14,7 +14,7 @@ import (
 
 // What happens when this scheduler begins to lead, and to calls that an earlier leader had. Package term has the rules.
 
-// lead makes this scheduler the leader. after: another scheduler has led just before, or this one under a lower epoch.
+// lead makes this scheduler the leader. after: the zone may have had a leader before, also this scheduler.
 // Running calls stay where they are. Nodes count dispatches from 0 under each epoch.
 func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []Action {
 	out = z.expire(now, out) // before the first calls: the sandboxes of a node that failed long ago still look free

@@ -85,13 +85,6 @@ func (z *Zone) askZones(out []Action) []Action {
 	return out
 }
 
-// asksNewZones reports whether a zone whose first grant arrives now may have calls of an earlier leader. A scheduler
-// that is elected right after its start has not seen that leader, and cannot know that there was none.
-func (z *Zone) asksNewZones(now time.Time) bool {
-	elected := z.term.Leads() && !z.isolation.confirmedAt.IsZero()
-	return z.term.AwaitsUnknown(now) || elected && z.term.LedFor(now) < term.ReportTimeout
-}
-
 func (z *Zone) askZone(g *grantIn, out []Action) []Action {
 	g.silent, g.unsure = true, false
 	z.term.Expect()

@@ -170,8 +170,7 @@ func TestLeaderThatSawNoPredecessorAsksOtherZones(t *testing.T) {
 	b, epoch := afterFailover(t)
 	b.step(&Event{Kind: EvDepose})
 	epoch.Revision += 2
-	b.step(&Event{Kind: EvLead, Epoch: epoch})
-	b.step(&Event{Kind: EvConfirmed})
+	b.step(&Event{Kind: EvLead, Epoch: epoch, Resumed: true})
 	asks := func(zone string) bool {
 		b.step(&Event{Kind: EvGrant, Grant: &wire.Grant{ID: 1, From: zone, To: "z", Epoch: epoch, Slots: 1, TTLMs: 1}})
 		return slices.ContainsFunc(b.acts, func(a Action) bool { return a.Kind == ActAskHeld && a.To == zone })

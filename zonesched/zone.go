@@ -157,7 +157,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		known := z.peers.grants[ev.Grant.From] != nil
 		z.queue.offerRemote(z.peers.grantReceived(now, ev.Grant))
 		g := z.peers.grants[ev.Grant.From]
-		if !known && g != nil && z.asksNewZones(now) {
+		if !known && g != nil && z.term.AwaitsUnknown(now) {
 			out = z.askZone(g, out)
 		}
 		out = z.flush(now, g, out)

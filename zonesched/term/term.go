@@ -64,7 +64,7 @@ type current struct {
 // New returns the state of a scheduler that does not lead and knows no node.
 func New(cfg Config) Term { return Term{cfg: cfg} }
 
-// Begin makes this scheduler the leader. after: another scheduler has led just before, or this one under a lower epoch.
+// Begin makes this scheduler the leader. after: the zone may have had a leader before, also this scheduler.
 func (t *Term) Begin(now time.Time, epoch api.Epoch, after bool) {
 	t.current = current{epoch: epoch, since: now, helloAt: now, missed: !t.KnowsNodes(now)}
 	if t.missed && after {

@@ -133,6 +133,7 @@ func TestTheLastToLeaveEndsTheCall(t *testing.T) {
 			b.joined(lead, "i0", i+1)
 			leave = append(leave, cancel)
 		}
+		polltest.Until(t, "it runs", func() bool { return len(w.ran()) == 1 })
 		for left, i := range []int{1, 0} {
 			leave[i]()
 			b.joined(lead, "i0", 2-left)

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
+	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/takeover"
@@ -257,6 +258,36 @@ func TestTakeOverRunsNothingTwice(t *testing.T) {
 	if n := len(ran()); n != 6+5 {
 		t.Errorf("%d dispatches, want 11: %v", n, ran())
 	}
+}
+
+// A zone's only scheduler restarts after its lease has expired. A caller retries before the call's node has reported.
+func TestLeaderThatSawNoPredecessorWaitsForUnknownNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		idle := b.worker("idle", 1, lead)
+		joined := make(chan struct{}, 1)
+		runs, err := b.bus.Subscribe(wire.SubjectRun("z", "late"), "", func(*messaging.Msg) { joined <- struct{}{} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { b.must(runs.Stop()) }()
+
+		retry := invocation("retry", func(i *api.Invocation) { i.IdemKey = "k" })
+		running := wire.RunningReport{ID: "first", Function: b.fn.Key(), Key: api.NewKeyed(retry).Key}
+		got := b.ask(b.ctx, lead, retry)
+		synctest.Wait()
+		_, epoch, _ := lead.Leader()
+		b.send(b.bus, wire.SubjectHeartbeat("z"), &wire.Heartbeat{
+			Zone: "z", Node: "late", Boot: 1, Epoch: epoch, Slots: 1, MemMB: b.memMB,
+			Running: []wire.RunningReport{running},
+		})
+		select {
+		case <-joined:
+		case a := <-got:
+			t.Errorf("the retry did not join its first attempt: it ran as %v, with the response %+v", idle.ran(), a)
+		}
+	})
 }
 
 // The election names another leader, but that one never says that it accepts calls. The old one still answers.

@@ -158,10 +158,11 @@ func (s *scheduler) FunctionsChanged(functions, published []api.Function, delete
 func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }
 
 // lead starts to schedule under epoch. nextSample is the number of the term's first sample.
-func (s *scheduler) lead(epoch api.Epoch, failover bool, nextSample uint64) {
+func (s *scheduler) lead(epoch api.Epoch, nextSample uint64) {
 	s.outbox.samples, s.outbox.firstSample = nil, nextSample
 	s.sessions.Callers.Step(&callers.Event{Kind: callers.EvLead, Epoch: epoch})
-	s.Step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch, Resumed: failover})
+	// A scheduler that has seen no earlier leader cannot know that there was none: its lease may have expired.
+	s.Step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch, Resumed: true})
 	s.Step(&zonesched.Event{Kind: zonesched.EvConfirmed})
 	s.applyShares()
 }

@@ -123,7 +123,7 @@ func (s *scheduler) roleChanged(l membership.Leadership) {
 	if newTerm && l.Mine && (!s.draining || s.standsBy()) {
 		s.serves, s.ledAt = true, s.now
 		s.stepCallers(&callers.Event{Kind: callers.EvLead, Epoch: l.Epoch})
-		s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: l.Epoch, Resumed: old.Known()})
+		s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: l.Epoch, Resumed: true})
 		if s.bug != ignoresIsolation {
 			s.step(&zonesched.Event{Kind: zonesched.EvConfirmed})
 		}
