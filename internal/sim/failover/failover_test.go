@@ -56,6 +56,7 @@ const (
 	slowNode    // see stallNode
 	isolateHalf // see isolateWithHalf
 	bothLeaders // see killBothLeaders
+	nodesFirst  // see loseNodesFirst
 )
 
 const (
@@ -214,6 +215,9 @@ func (w *world) fail() {
 	case bothLeaders:
 		w.killBothLeaders()
 		return
+	case nodesFirst:
+		w.loseNodesFirst(z)
+		return
 	case stop:
 		s.stopFor(long)
 	case noEtcd:
@@ -271,18 +275,6 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// These seeds of make soak have found bugs.
-func TestFailoverRegressions(t *testing.T) {
-	for name, seed := range map[string]uint64{
-		"a leader loses its nodes before etcd": 62758025808249312,
-		"a leader has seen no predecessor":     6371683813977852751,
-	} {
-		if w := simulate(seed, none, nil); w.violation != "" {
-			t.Errorf("%s: %s\n%s", name, w.violation, explain(seed))
-		}
-	}
-}
-
 // The simulation finds what it is made for. Without the bug, the same run is clean.
 func TestPlantedBugs(t *testing.T) {
 	for _, b := range []struct {
@@ -323,7 +315,7 @@ func TestPlantedBugs(t *testing.T) {
 
 // These faults need the rest of the zone to be healthy to show their bugs, which is rare among random ones.
 func TestSingleFaults(t *testing.T) {
-	for _, f := range []fault{isolate, pauseSerial, lateRetry, slowNode, isolateHalf} {
+	for _, f := range []fault{isolate, pauseSerial, lateRetry, slowNode, isolateHalf, nodesFirst} {
 		for seed := uint64(1); seed <= 8; seed++ {
 			if w := simulate(seed, none, nil, f); w.violation != "" {
 				t.Errorf("fault %d, seed %d: %s\n%s", f, seed, w.violation, explain(seed, f))

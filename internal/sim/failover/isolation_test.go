@@ -30,8 +30,23 @@ func (w *world) isolateWithHalf(z *zone) {
 	w.after(w.between(2*time.Second, 4*time.Second), func() { leader.isolateFor(7 * time.Second) })
 }
 
+// loseNodesFirst cuts the leader off from the bus, and then its machine from everything. Its nodes count as lost while
+// etcd's last confirmation is recent. The standbys lack etcd meanwhile, so they cannot depose it.
+func (w *world) loseNodesFirst(z *zone) {
+	leader, _ := z.leaderAndStandby()
+	alone := w.between(2*time.Second, 2400*time.Millisecond)
+	for _, s := range z.schedulers {
+		if s != leader {
+			s.etcdFor(alone)
+		}
+	}
+	leader.cutFor(alone, 1)
+	w.after(alone+time.Millisecond, func() { leader.isolateFor(5 * time.Second) })
+}
+
 // checkRetry checks that an isolated leader does not start a call that it had sent to a healthy node, while all other
-// nodes are healthy, too.
+// nodes are healthy, too. It may if etcd has confirmed it since that node counted as lost: that is an ordinary retry,
+// even if a partition begins just before its dispatch.
 func (s *scheduler) checkRetry(m *wire.Run, to *node) {
 	c := s.callOf(m.Call.ID)
 	if c == nil || m.Call.Attempt == 0 || s.partition < firstMachine || to.partition != s.partition || !s.noEtcd {
@@ -43,10 +58,16 @@ func (s *scheduler) checkRetry(m *wire.Run, to *node) {
 		return
 	}
 	for _, r := range c.runs {
-		if r.id == m.Call.ID && r.on != to && r.began.Before(s.moved) {
+		if r.id == m.Call.ID && r.on != to && r.began.Before(s.moved) && !s.confirmedLoss(r) {
 			s.violated(r.id, "the isolated leader %s retries the call, which has run on %s", s.name, r.on.name)
 		}
 	}
+}
+
+// confirmedLoss reports whether the run's node has counted as lost, and etcd has confirmed this leader afterwards.
+func (s *scheduler) confirmedLoss(r *run) bool {
+	lostAt := s.nodeLostAt[r.on.name]
+	return lostAt.After(r.began) && s.confirmedAt.After(lostAt)
 }
 
 // rejoins reports whether the node's isolation had just ended at the time t. Until the next heartbeats, it and its

@@ -50,8 +50,10 @@ type memory struct {
 	cutAtFinish       time.Duration                // of that fault, if it is due
 	wakes             map[string]*zonesched.Action // the last ActWake of each call
 	ledAt             time.Time
-	transits          []*transit // calls of its gateway, and those that it has forwarded
-	consumer          *consumer  // of the source; nil unless it leads
+	confirmedAt       time.Time            // when etcd last replied that it leads
+	nodeLostAt        map[string]time.Time // when each node last counted as lost
+	transits          []*transit           // calls of its gateway, and those that it has forwarded
+	consumer          *consumer            // of the source; nil unless it leads
 	silences          map[string]*silence
 	// leaving: it stops. draining: it takes no new calls. promised: when it has said that it can lead.
 	leaving, draining bool
@@ -70,6 +72,7 @@ func (s *scheduler) start() {
 		core: core, callers: callers.New(), wakes: map[string]*zonesched.Action{}, views: map[*zone]*delivery.LeaderView{},
 		watcher: takeover.New(takeover.Config{Silence: time.Second, Lease: leaseTTL, Lost: 6 * time.Second}),
 	}
+	s.nodeLostAt = map[string]time.Time{}
 	s.async, s.silences = async.New(asyncConfig, s), map[string]*silence{}
 	for _, z := range s.zones {
 		s.views[z] = &delivery.LeaderView{}
@@ -101,6 +104,8 @@ func (s *scheduler) tick() {
 		k := e.first(s.zone)
 		return func() {
 			if s.core.Epoch() == epoch && (k == nil || epochOf(k).Compare(epoch) <= 0) {
+				s.note("", "etcd confirms %s", s.name)
+				s.confirmedAt = s.now
 				s.step(&zonesched.Event{Kind: zonesched.EvConfirmed})
 			}
 		}
@@ -304,6 +309,9 @@ func (s *scheduler) act(a *zonesched.Action) {
 		s.in(max(a.At.Sub(s.now), 0), func() { s.askHeld(zone) })
 	case zonesched.ActHello:
 		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name})
+	case zonesched.ActNodeLost:
+		s.note("", "%s counts %s as lost", s.name, a.Node)
+		s.nodeLostAt[a.Node] = s.now
 	case zonesched.ActFenced:
 		s.elector.news(membership.Leadership{Epoch: a.Epoch})
 	case zonesched.ActRename:
