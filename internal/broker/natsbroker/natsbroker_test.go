@@ -30,7 +30,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const user, password = "app", "s3cret"
 
 var (
-	driver     = Driver{pollInterval: 100 * time.Millisecond}
+	// driver polls at the usual interval. With a shorter one, a busy server's delay would count as a lost message.
+	driver     = Driver{}
 	retentions = []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.InterestPolicy, jetstream.WorkQueuePolicy}
 )
 
@@ -332,7 +333,7 @@ func TestLostMessageIsNotSkipped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := setUp(t, jetstream.StreamConfig{})
-			c := brokertest.Open(t, driver, f.sub)
+			c := brokertest.Open(t, Driver{pollInterval: 100 * time.Millisecond}, f.sub)
 			// Another client's request takes a message, when the consumer's two have had their turns.
 			waiting := func(n int) {
 				polltest.Until(t, "the requests wait", func() bool { return f.durable().CachedInfo().NumWaiting == n })
