@@ -48,13 +48,13 @@ const (
 )
 
 // publish adds messages until the last fault has ended. Poison needs another message's success to become a dead
-// letter, so a further key continues until all of it is one.
+// letter, and again if it is redelivered. So a further key continues until all of it is committed.
 func (w *world) publish() {
 	switch t := w.topic; {
 	case w.now.Sub(start) < trouble:
 		t.add(fmt.Sprint("k", w.rng.IntN(keys)), w.rng.IntN(60) == 0)
 		w.after(w.between(0, 200*time.Millisecond), w.publish)
-	case slices.ContainsFunc(t.messages, func(m *message) bool { return m.poison && !m.finished }):
+	case slices.ContainsFunc(t.messages[t.committed:], func(m *message) bool { return m.poison }):
 		t.add("healthy", false)
 		w.after(2*time.Second, w.publish)
 	}
