@@ -27,7 +27,12 @@ import (
 // up starts a cluster as small as they come on a folder and gives a client of its edge zone.
 func up(ctx context.Context, t *testing.T, dir string) (*daemons.Cluster, *client.Client) {
 	t.Helper()
-	o := daemons.DefaultOptions(dir, slog.New(slog.DiscardHandler))
+	return upWithLog(ctx, t, dir, slog.New(slog.DiscardHandler))
+}
+
+func upWithLog(ctx context.Context, t *testing.T, dir string, log *slog.Logger) (*daemons.Cluster, *client.Client) {
+	t.Helper()
+	o := daemons.DefaultOptions(dir, log)
 	o.Nodes = 1
 	o.Zone.Gateway.Auth = "off"
 	cl, err := daemons.Up(ctx, o)

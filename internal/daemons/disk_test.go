@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/testkit/disktest"
+	"github.com/rubato-faas/rubato/internal/testkit/logtest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -26,7 +27,8 @@ func TestIntegrationFullDisk(t *testing.T) {
 	disk := disktest.New(t)
 	disk.Exempt("nodes")
 	disk.Exempt("etcd") // its rare writes would make the outcome depend on timing
-	cl, c := up(ctx, t, disk.Dir)
+	log, lines := logtest.New()
+	cl, c := upWithLog(ctx, t, disk.Dir, log)
 	wordcount(ctx, t, c)
 
 	content := bytes.Repeat([]byte("word "), 200_000)
@@ -65,10 +67,14 @@ func TestIntegrationFullDisk(t *testing.T) {
 	defer nc.Close()
 	polltest.NoError(t, "close the stream", func() error {
 		disk.Fill(0)
-		if _, err := nc.Request("$O.rubato_objects.C.other", content, 200*time.Millisecond); err == nil {
-			return errors.New("the message is stored")
+		// A closed stream does not reply, but neither does a busy one in time. Only the log tells them apart.
+		_, err := nc.Request("$O.rubato_objects.C.other", content, 200*time.Millisecond)
+		for len(lines) > 0 {
+			if strings.Contains(<-lines, "OBJ_rubato_objects' critical write error") {
+				return nil
+			}
 		}
-		return nil
+		return errors.Join(errors.New("no write has failed"), err)
 	})
 	rejected("upload to a closed stream", put("new", content))
 
