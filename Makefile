@@ -72,7 +72,8 @@ CORES = $(shell getconf _NPROCESSORS_ONLN)
 TEST_FLAGS ?=
 PARALLEL = $(if $(RACE),-p $$(($(CORES) + 1)) -parallel 3,-p $$((2 * $(CORES))) -parallel 6)
 clusters programs programs-short: PARALLEL = -p $(CORES) -parallel $(if $(RACE),3,4)
-TEST = $(GO) test $(PARALLEL) -timeout 20m $(TEST_FLAGS)
+TIMEOUT = 20m
+TEST = $(GO) test $(PARALLEL) -timeout $(TIMEOUT) $(TEST_FLAGS)
 # The packages that have tests with a build tag.
 tagged = $(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build $(1)' .)))
 list = $(or $(shell $(GO) list -e $(1)),$(error go list $(1) failed))
@@ -126,6 +127,8 @@ simulations: ## the part of make integration that runs in virtual time (needs on
 
 # On a busy host, calls of this test queue, and then rightly download their inputs at another node.
 COMPAT_ALONE := TestCompatS3GuideAndPipeline
+# At first, the tests of one package install a dozen frameworks, which can take longer than the usual timeout.
+compat: TIMEOUT = 1h
 compat: ## tests with large third-party software, which they install; not in CI (needs micromamba, and root on Debian)
 	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' -skip $(COMPAT_ALONE) \
 		$(filter-out ./test/kubernetes/ ./test/vm/,$(call tagged,compat))
