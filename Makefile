@@ -129,7 +129,7 @@ simulations: ## the part of make integration that runs in virtual time (needs on
 COMPAT_ALONE := TestCompatS3GuideAndPipeline
 # At first, the tests of one package install a dozen frameworks, which can take longer than the usual timeout.
 compat: TIMEOUT = 1h
-compat: ## tests with large third-party software, which they install; not in CI (needs micromamba, and root on Debian)
+compat: ## tests with large third-party software, which they install; nightly in CI (needs micromamba, and root on Debian)
 	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' -skip $(COMPAT_ALONE) \
 		$(filter-out ./test/kubernetes/ ./test/vm/,$(call tagged,compat))
 	$(TEST) -count=1 -tags integration,compat -run $(COMPAT_ALONE) ./test/e2e
