@@ -42,12 +42,16 @@ export RUN=$PWD PATH=$PWD/bin:$PATH MC_CONFIG_DIR=$PWD/mc MINIO_UPDATE=off
 export npm_config_cache=$SOFTWARE/npm-cache npm_config_offline=true npm_config_audit=false
 `
 
-// warmUp sends a burst of logs, after which the steps have sandboxes on all nodes. Until then, a download is often
-// faster than a cold start beside the object, since the functions' packages are larger than these logs.
+// warmUp returns when each step has a sandbox on every node. Until then, a download is often faster than a cold start
+// beside the object, since the functions' packages are larger than these logs.
 const warmUp = `
-mkdir $RUN/burst; for i in {1..16}; do ln $RUN/access.log $RUN/burst/$i; done
-mc cp --quiet $RUN/burst/* local/logs/incoming/
-until [ $(mc ls local/logs/reports/ | wc -l) = 17 ]; do sleep 0.5; done
+everywhere='import json, sys
+warm = lambda node: any(s["function"] == sys.argv[1] and s["idle"] for s in node["sandboxes"])
+sys.exit(not all(map(warm, json.load(sys.stdin))))'
+for step in parse anonymize report; do
+	rubato prewarm $step --count 4
+	until rubato nodes -o json | python3 -c "$everywhere" default/$step@1; do sleep 0.5; done
+done
 `
 
 // countedLogs is how many logs steadyLoad sends.
