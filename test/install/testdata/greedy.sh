@@ -6,6 +6,7 @@ mkdir app
 cat >app/app.py <<'END'
 import os, tempfile, threading, time
 kept = []
+interpreter_start = time.process_time()
 def spin():
     while True: pass
 def compute(seconds):
@@ -27,7 +28,7 @@ def handler(event, context):
         kept[-1].start()
     elif event == "cpu":
         kept[-1].join()
-        return time.process_time()
+        return [time.process_time() - interpreter_start, time.process_time()]
     elif event == "work":
         compute(.5)
     return time.monotonic() - began
@@ -64,9 +65,11 @@ neighbor alone
 
 greedy deploy job app --run-timeout 5m --no-check
 greedy invoke job '"later"'
-own=$(greedy invoke job '"cpu"')
-echo "the function counts $own s"
-await billed job cpu_seconds "$(echo "$own" | awk '{print $1 * .9}')" "$(echo "$own" | awk '{print $1 * 1.1}')"
+# The start of a pre-started interpreter is free. Under emulation it takes over a second.
+counted=$(greedy invoke job '"cpu"')
+read -r own total <<<"${counted//[^0-9.]/ }"
+echo "the function counts $own s, and $total s with its interpreter's start"
+await billed job cpu_seconds "$(echo "$own" | awk '{print $1 * .9}')" "$(echo "$total" | awk '{print $1 * 1.1}')"
 await billed job start_seconds 0.000001 300
 
 for version in 1 2 3; do
