@@ -43,7 +43,10 @@ func TestCompatKubernetes(t *testing.T) {
 	k.expect(`{ rubato doctor || true; } | tr -s ' \n' ' ' | grep 'not isolated from each other'`)
 
 	const web = `rubato deploy web pod/ --command "python3 -m http.server 8000" --port 8000 --run-timeout 5m`
-	k.expect("{ " + web + " || true; } 2>&1 | grep 'no node of .* offers that'")
+	// If the zone is too slow to list its nodes, the gateway accepts the function, and then any version with the same
+	// needs. So a retry deletes it first.
+	k.expect(`rubato delete web || true
+		{ ` + web + ` || true; } 2>&1 | tee /dev/stderr | grep 'no node of .* offers that'`)
 	k.expect(web + " --network host")
 
 	// With all pods deleted at once, only the volumes have the data.
