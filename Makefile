@@ -109,10 +109,11 @@ clusters: ## the part of make integration that tests daemons, sandboxes and fail
 	$(call test-rest,$(CLUSTERS))
 	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/chaos
 
-# test/install takes longest of the second step, so it starts first.
+# test/install takes longest of the second step, so it starts first. Under the race detector its clusters and the
+# browser's would starve each other, so that step tests one package at a time.
 programs: tools ## the part of make integration that uses the commands, packages, earlier releases and a browser
 	$(call test-rest,$(PROGRAMS))
-	$(TEST) $(RACE) -tags integration -run '^TestIntegration' ./test/install/ \
+	$(TEST) $(if $(RACE),$(RACE) -p 1) -tags integration -run '^TestIntegration' ./test/install/ \
 		$(filter-out ./test/chaos/ ./test/install/ $(LONG:=/),$(call tagged,integration))
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
 
