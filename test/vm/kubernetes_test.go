@@ -23,6 +23,7 @@ import (
 // A real kubelet runs the chart's default profile, installed as the Kubernetes guide says.
 func TestCompatKubernetes(t *testing.T) {
 	k := kubeStart(t)
+	t.Cleanup(k.showLogsIfFailed)
 	k.Must(kubetest.Guide(t, "--create-namespace") + " -f values.yaml")
 	k.awaitPods()
 
@@ -124,6 +125,17 @@ func (k *kubeCluster) awaitPods() {
 		return nil
 	})
 	k.t.Log("the pods are ready")
+}
+
+// showLogsIfFailed adds the end of each pod's log to a failed test's output.
+func (k *kubeCluster) showLogsIfFailed() {
+	if !k.t.Failed() {
+		return
+	}
+	out, err := k.Run("", `for pod in $(kubectl -n rubato get pods -o name); do
+		kubectl -n rubato logs --prefix --tail 60 --request-timeout 1m "$pod" || true
+	done`)
+	k.t.Logf("logs of the pods (error: %v):\n%s", err, out)
 }
 
 // checkNoRestarts fails the test if a container has crashed, run out of memory or failed its liveness probe.
