@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
@@ -23,8 +24,11 @@ import (
 // A real kubelet runs the chart's default profile, installed as the Kubernetes guide says.
 func TestCompatKubernetes(t *testing.T) {
 	k := kubeStart(t)
-	t.Cleanup(k.showLogsIfFailed)
-	k.Must(kubetest.Guide(t, "--create-namespace") + " -f values.yaml")
+	defer k.showLogsIfFailed() // cleanups run too late: the connection to the kubelet ends with the test's context
+	createSecrets, install, _ := strings.Cut(kubetest.Guide(t, "--create-namespace"), "\n")
+	k.Must(createSecrets)
+	k.Must(kubeSlowPings)
+	k.Must(install + " -f values.yaml")
 	k.awaitPods()
 
 	k.expect("rubato deploy --example upper; rubato invoke upper hello", "HELLO")
@@ -60,6 +64,13 @@ func TestCompatKubernetes(t *testing.T) {
 	k.expect(inspect, secret)
 	k.checkNoRestarts()
 }
+
+// kubeSlowPings changes the servers' nats.conf, as values.yaml changes the other timeouts. An emulated server can stall
+// for several seconds. By default, its routes then close, and their TLS handshakes cause the next stall.
+const kubeSlowPings = `
+kubectl -n rubato get secret rubato-server -o 'jsonpath={.data.nats\.conf}' | base64 -d >nats.conf
+echo 'ping_interval: 30s' >>nats.conf
+kubectl -n rubato patch secret rubato-server -p '{"data": {"nats.conf": "'$(base64 -w0 nats.conf)'"}}'`
 
 // kubeCluster has its control plane on the host's loopback, where it needs no emulation, and one node in a machine.
 type kubeCluster struct {
@@ -115,11 +126,11 @@ func kubeStart(t *testing.T) *kubeCluster {
 // awaitPods waits until the three servers and the node are ready.
 func (k *kubeCluster) awaitPods() {
 	k.t.Helper()
-	vmtest.Poller.NoError(k.t, "ready pods", func() error {
+	poller := vmtest.Poller
+	poller.Interval = 10 * time.Second // kubectl competes with the emulator for the host's CPUs
+	poller.NoError(k.t, "ready pods", func() error {
 		out, err := k.Run("", "kubectl -n rubato get pods")
 		if strings.Count(out, " 1/1 ") != 4 {
-			events, _ := k.Run("", "kubectl -n rubato events --types Warning")
-			out += events
 			return errors.Join(err, errors.New(out))
 		}
 		return nil
@@ -127,15 +138,16 @@ func (k *kubeCluster) awaitPods() {
 	k.t.Log("the pods are ready")
 }
 
-// showLogsIfFailed adds the end of each pod's log to a failed test's output.
+// showLogsIfFailed adds Kubernetes' warnings and the end of each pod's log to a failed test's output.
 func (k *kubeCluster) showLogsIfFailed() {
 	if !k.t.Failed() {
 		return
 	}
-	out, err := k.Run("", `for pod in $(kubectl -n rubato get pods -o name); do
-		kubectl -n rubato logs --prefix --tail 60 --request-timeout 1m "$pod" || true
+	out, err := k.Run("", `kubectl -n rubato events --types Warning
+	for pod in $(kubectl -n rubato get pods -o name); do
+		kubectl -n rubato logs --prefix --tail 60 --request-timeout 1m "$pod" 2>&1 || true
 	done`)
-	k.t.Logf("logs of the pods (error: %v):\n%s", err, out)
+	k.t.Logf("events and logs of the pods (error: %v):\n%s", err, out)
 }
 
 // checkNoRestarts fails the test if a container has crashed, run out of memory or failed its liveness probe.

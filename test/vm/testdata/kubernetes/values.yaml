@@ -15,9 +15,14 @@ pools:
 settings:
   coordinator.raft.heartbeat: 5s
   coordinator.raft.election: 5s
+  coordinator.nats.connect_timeout: 30s
+  coordinator.nats.ping_interval: 30s
+  scheduler.nats.connect_timeout: 30s
+  scheduler.nats.ping_interval: 30s
   scheduler.etcd.ttl: 30s
   scheduler.zone.leader_timeout: 20s
   scheduler.zone.scheduler.node_timeout: 30s
   node.node.heartbeat: 2s
   node.node.start_timeout: 2m
   node.nats.connect_timeout: 30s
+  node.nats.ping_interval: 30s
