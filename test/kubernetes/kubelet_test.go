@@ -129,8 +129,9 @@ func (k *kubelet) runPod(wanted context.Context, p *pod) error {
 		case <-k.t.Context().Done():
 			return nil
 		case err := <-c.exited:
-			if k.t.Logf("%s stopped in %v", p.Metadata.Name, time.Since(began).Round(100*time.Millisecond)); err != nil {
-				return err
+			k.t.Logf("%s stopped in %v", p.Metadata.Name, time.Since(began).Round(100*time.Millisecond))
+			if err != nil {
+				return fmt.Errorf("stopped: %w\n%s", err, c.log())
 			}
 		case <-time.After(time.Duration(p.Spec.TerminationGracePeriodSeconds) * time.Second):
 			return fmt.Errorf("still runs after its grace period")

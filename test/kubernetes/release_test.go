@@ -134,14 +134,20 @@ func TestCompatReleaseSurvivesChanges(t *testing.T) {
 	before, _ := r.ips.Load("rubato-server-0")
 	r.Must(`kubectl -n rubato rollout restart statefulset/rubato-server
 		kubectl -n rubato rollout status statefulset/rubato-server --timeout 4m`)
-	if after, _ := r.ips.Load("rubato-server-0"); after == before {
+	restarted, _ := r.ips.Load("rubato-server-0")
+	if restarted == before {
 		t.Error("the server has kept its address")
 	}
-	r.upgrade("--set pools.default.replicas=4,gateways.replicas=1")
+	values := kubetest.Guide(t, "default: {replicas: 4}")
+	must(t, os.WriteFile(filepath.Join(r.Dir, "values.yaml"), []byte(values), 0o600))
+	r.upgrade("--set pools.gpu=null,gateways.replicas=1")
 	r.awaitNodes("main", 4)
-	r.upgrade("--set pools.default.replicas=1")
+	r.upgrade("--set pools.gpu=null,pools.default.replicas=1")
 	last := r.awaitNodes("main", 1)[0].Name
 	stop()
+	if scaled, _ := r.ips.Load("rubato-server-0"); scaled != restarted {
+		t.Error("scaling has restarted the servers: the guide's values differ from those of its installation")
+	}
 
 	r.kill(last)
 	poller.NoError(t, "doctor accepts a replaced pod", func() error {
@@ -153,6 +159,17 @@ func TestCompatReleaseSurvivesChanges(t *testing.T) {
 	})
 	r.awaitNodes("main", 1)
 	r.openStreamDelaysNoShutdown()
+	r.allServersReturnAtNewAddresses()
+}
+
+// All servers restart at once, as after an outage of the Kubernetes cluster. Each must become ready again, with the
+// default timeouts.
+func (r *release) allServersReturnAtNewAddresses() {
+	r.Must("kubectl -n rubato delete pods -l app.kubernetes.io/component=server --timeout 90s")
+	r.Must("kubectl -n rubato wait --for create --timeout 90s pod/rubato-server-{0,1,2}")
+	r.Must("kubectl -n rubato wait --for condition=Ready --timeout 2m pod/rubato-server-{0,1,2}")
+	r.awaitNodes("main", 1)
+	r.must("invoke hello {}")
 }
 
 // A node and a gateway with an open stream are unready at once, and exit within their grace period.

@@ -51,17 +51,17 @@ func Install() error {
 	return nil
 }
 
-// Guide returns the first block of commands in the Kubernetes guide that has this text, without the last newline.
+// Guide returns the first Bash or YAML block in the Kubernetes guide that has this text, without the last newline.
 func Guide(t testing.TB, text string) string {
 	t.Helper()
 	page, err := os.ReadFile(repository("docs/guides/kubernetes.md"))
 	must(t, err)
-	for _, block := range regexp.MustCompile("(?s)```bash\n(.*?)\n```").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile("(?s)```(?:bash|yaml)\n(.*?)\n```").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], text) {
 			return block[1]
 		}
 	}
-	t.Fatalf("the guide has no commands with %q", text)
+	t.Fatalf("the guide has no block with %q", text)
 	return ""
 }
 
