@@ -159,7 +159,7 @@ $(TOOLS)/installed: .ci/install-tools
 	touch $@
 
 apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
-	sh .ci/apidiff $(TOOLS) daf95b0b
+	sh .ci/apidiff $(TOOLS) efa1bfc0
 
 lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
 	sh .ci/lint-go $(TOOLS)

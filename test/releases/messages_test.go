@@ -33,6 +33,8 @@ var messages = []any{
 	&wire.Sandboxes{}, &wire.SandboxesPull{},
 	&wire.Deletion{}, &wire.Ping{}, &wire.Purge{}, &wire.Receipt{}, &wire.Sandbox{}, &wire.Saved{}, &wire.StreamUse{},
 	&wire.VersionTally{},
+	&wire.Download{}, &wire.DownloadReport{}, &wire.Frame{}, &wire.ObjectReply{}, &wire.ObjectRequest{}, &wire.Peer{},
+	&wire.Permit{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.

@@ -79,6 +79,10 @@ if has source; then # log version 6
 	./rubato source add readings --broker plant --topic 'sensors/+' --function noop
 	./rubato source pause readings
 fi
+if has revoke; then # log version 7
+	./rubato deploy hook noop.wasm --no-replace --event-format 1.0 --event-header X-GitHub-Event
+	./rubato source add orders --broker plant --topic orders --function noop --retry-for 5m
+fi
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!
 for _ in 1 2 3; do

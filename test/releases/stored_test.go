@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
 // logVersions has the newest version of the log that each release reads.
 var logVersions = map[string]int{
-	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6,
+	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6, "efa1bfc0": 7,
 }
 
 func check(t *testing.T, err error) {
@@ -206,6 +206,9 @@ func checkContent(t *testing.T, cl *daemons.Cluster, dir string) {
 	if logVersions[filepath.Base(dir)] >= 6 {
 		checkVersion6(ctx, t, c)
 	}
+	if logVersions[filepath.Base(dir)] >= 7 {
+		checkVersion7(ctx, t, c)
+	}
 	for _, name := range names {
 		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -254,5 +257,20 @@ func checkVersion6(ctx context.Context, t *testing.T, c *client.Client) {
 	check(t, err)
 	if !slices.ContainsFunc(audit.Records, func(r api.AuditRecord) bool { return r.Name == "routed" }) {
 		t.Errorf("the audit log has lost records: %+v", audit)
+	}
+}
+
+// checkVersion7 checks the settings that log version 7 added.
+func checkVersion7(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+	f, err := c.Function(ctx, "hook")
+	check(t, err)
+	if !f.NoReplace || !slices.Equal(f.EventHeaders, []string{"X-GitHub-Event"}) {
+		t.Errorf("hook has lost settings: %+v", f)
+	}
+	source, err := c.Source(ctx, "orders")
+	check(t, err)
+	if source.EventSource.RetryFor != "5m" {
+		t.Errorf("the source has lost its setting: %+v", source)
 	}
 }

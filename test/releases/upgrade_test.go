@@ -29,7 +29,7 @@ import (
 var volatile = regexp.MustCompile(`(?i)(request.?id|call.id|\.time(Epoch)?|STREAM_NAME|RUNTIME_API|[._]PORT)(\.0)?$`)
 
 // previous is the commit of the latest release.
-const previous = "daf95b0b"
+const previous = "efa1bfc0"
 
 // intended has, for each release, what its functions see differently today.
 var intended = map[string]*regexp.Regexp{
@@ -40,6 +40,7 @@ var intended = map[string]*regexp.Regexp{
 	// The prefix /function/NAME defeated access checks, and needs --path-prefix.
 	"85664995": regexp.MustCompile(`^(wsgi|asgi) url\.request\.(SCRIPT_NAME|root_path|raw_path|path)$`),
 	"1130bbe3": regexp.MustCompile(`^$`),
+	"daf95b0b": regexp.MustCompile(`^$`),
 	previous:   regexp.MustCompile(`^$`),
 }
 

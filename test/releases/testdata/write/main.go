@@ -133,6 +133,14 @@ const commands = `
 	"source": {"broker": "plant", "topics": ["sensors/+"], "function": "crm", "zone": "edge", "id": "aaaaaaaa"}}}
 {"Kind": 27, "Tenant": "acme", "Name": "readings"}
 {"Kind": 28, "Tenant": "acme", "Name": "readings"}
+{"Kind": 1, "Function": {FUNCTION, "name": "hook", "no_replace": true, "event_headers": ["X-GitHub-Event"]}}
+{"Kind": 2, "Tenant": "acme", "Name": "caller", "If": {"Version": 1}}
+{"Kind": 17, "Resource": {"kind": "source", "tenant": "acme", "name": "orders", "source": {"broker": "plant",
+	"topics": ["orders"], "function": "crm", "zone": "edge", "id": "bbbbbbbb", "retry_for": "5m"}}}
+{"Kind": 22, "Resource": {"kind": "site", "name": "shop", "site": {"zones": ["shop"], "tenants": ["acme"],
+	"account": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}}}
+{"Kind": 22, "Resource": {"kind": "revocation", "name": "2779608ab7536f9358f4ab6248eef73c",
+	"revocation": {"machine": "m1", "before_ms": 1700000000000}}}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalog after them.
