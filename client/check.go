@@ -15,7 +15,7 @@ func (c *Client) DeployFastChecked(
 }
 
 // DeployCheckedCold is DeployChecked, but discards the sandboxes of the check. So no call sees what the function read
-// before its deployment. Daemons of 0.6.0 keep them.
+// before its deployment.
 func (c *Client) DeployCheckedCold(
 	ctx context.Context, f Function, idempotencyKey string,
 ) (version uint64, warnings []string, err error) {

@@ -34,7 +34,7 @@ type Tally struct {
 	Rejected uint64 `msgpack:"r,omitempty" json:"rejected,omitempty"`
 	Cold     uint64 `msgpack:"c,omitempty" json:"cold,omitempty"`
 	Late     uint64 `msgpack:"l,omitempty" json:"late,omitempty"`
-	// These count the functions' own HTTP responses by the class of their status. Gateways of 0.6.0 send none.
+	// These count the functions' own HTTP responses by the class of their status.
 	HTTP2xx uint64 `msgpack:"h2,omitempty" json:"http_2xx,omitempty"`
 	HTTP3xx uint64 `msgpack:"h3,omitempty" json:"http_3xx,omitempty"`
 	HTTP4xx uint64 `msgpack:"h4,omitempty" json:"http_4xx,omitempty"`

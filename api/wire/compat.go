@@ -8,14 +8,14 @@ import (
 )
 
 // A rolling upgrade is supported from the previous release only. Each TooOld method recognizes the daemons of earlier
-// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 and 0.5.0 are like
-// those of 0.6.0, so only their schedulers and coordinators are recognized, by the log version that they read.
+// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 to 0.6.0 are like
+// those of 0.7.0, so only their schedulers and coordinators are recognized, by the log version that they read.
 
 const (
 	// OldestRelease is the oldest release whose daemons work in one cluster with this one.
-	OldestRelease = "0.6.0"
+	OldestRelease = "0.7.0"
 	// OldestLogVersion is the catalog.LogVersion of OldestRelease.
-	OldestLogVersion = 6
+	OldestLogVersion = 7
 
 	tooOldProblem = "runs a release older than " + OldestRelease + ", which cannot share a cluster with this one"
 	tooOldFix     = "Upgrade all daemons to " + OldestRelease + " first, or stop them all and upgrade them together."

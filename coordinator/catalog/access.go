@@ -26,7 +26,7 @@ type AccessSum uint64
 
 // Add adds a resource, or with by = -1 removes it. Other kinds, and revision 0, do not count.
 func (s *AccessSum) Add(r *api.Resource, by int) {
-	if r.Kind.IsAccess() && !r.Kind.IsFleet() { // schedulers of 0.6.0 do not get those
+	if r.Kind.IsAccess() && !r.Kind.IsFleet() { // schedulers of 0.7.0 leave those out too
 		*s += AccessSum(by) * AccessSum((api.Hash(r.Key())|1)*r.Rev)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Which version of the log a command, a snapshot or a function needs. Release 0.1.0 reads version 1, 0.2.0 reads up to
-// 2, and so on to 0.6.0, which reads up to 6. Only daemons of 0.6.0 run beside newer ones during an upgrade.
+// 2, and so on to 0.7.0, which reads up to 7. Only daemons of 0.7.0 run beside newer ones during an upgrade.
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
 // commands that do not need more.
@@ -91,10 +91,6 @@ func KnowsKind(kind api.ResourceKind, reads int) bool {
 // ReadableResource returns what a scheduler gets of a resource, if it reads this version of the log: the resource, or
 // its deletion.
 func ReadableResource(r api.Resource, reads int) api.Resource {
-	if r.Source != nil && reads < FleetVersion { // for a deletion, it would delete the position and the spool
-		r = r.Clone()
-		r.Source.RetryFor = ""
-	}
 	if ResourceVersion(&r) > reads {
 		return api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name, Rev: r.Rev}
 	}

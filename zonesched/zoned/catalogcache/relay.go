@@ -9,7 +9,7 @@ import (
 
 // Each NATS server of a site uses only its own link to the hub. If one of three loses it, its scheduler would miss
 // revocations while the site is online. So it has the zone's other schedulers repeat its pull. Only those that reach
-// the coordinator reply. Schedulers of 0.6.0 ignore the request.
+// the coordinator reply.
 
 const (
 	relayKind = "relay"

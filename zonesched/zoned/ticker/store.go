@@ -9,7 +9,6 @@ import (
 	"maps"
 	"reflect"
 	"strings"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -20,10 +19,7 @@ import (
 // The states are in two objects, so that a running schedule does not rewrite the resting ones. The snapshot has all
 // states. The delta has those that differ from it, and counts only with the snapshot whose digest it names.
 const (
-	// snapshotMaxAge is the age after which the next write is a snapshot. A leader of 0.6.0 reads no delta, and relies
-	// on the queue's records for the ticks since the snapshot.
-	snapshotMaxAge = 10 * time.Minute
-	// A snapshot is also written if a delta would have more than maxDeltaPercent of the states, or once deltas have
+	// A snapshot is written if a delta would have more than maxDeltaPercent of the states, or once deltas have
 	// repeated maxRepeatedPercent of them. Lower values write more snapshots, higher ones larger deltas.
 	maxDeltaPercent    = 50
 	maxRepeatedPercent = 10
@@ -41,7 +37,6 @@ type stored struct {
 type snapshot struct {
 	states map[string]schedule.State
 	digest string
-	at     time.Time
 	// lastDelta is the latest delta since. Each has the states of the one before, also of schedules that now rest:
 	// repeated counts those.
 	lastDelta map[string]schedule.State
@@ -50,7 +45,7 @@ type snapshot struct {
 
 // nextDelta returns the states that differ from the snapshot, or false if a new snapshot is due.
 func (s *snapshot) nextDelta(states map[string]schedule.State) (map[string]schedule.State, bool) {
-	if s.states == nil || time.Since(s.at) >= snapshotMaxAge {
+	if s.states == nil {
 		return nil, false
 	}
 	changed := maps.Clone(states)
@@ -147,12 +142,11 @@ func (t *Ticker) save(ctx context.Context, states map[string]schedule.State) err
 
 func (t *Ticker) saveSnapshot(ctx context.Context, states map[string]schedule.State) error {
 	t.snapshot = snapshot{}
-	began := time.Now()
 	digest, err := t.write(ctx, objectstore.ZoneSchedulesKey(t.zone), stored{Schedules: states})
 	if err != nil {
 		return err
 	}
-	t.snapshot = snapshot{states: states, digest: digest, at: began}
+	t.snapshot = snapshot{states: states, digest: digest}
 	return t.deps.Objects.Delete(ctx, objectstore.ZoneScheduleDeltaKey(t.zone))
 }
 

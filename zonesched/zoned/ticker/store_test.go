@@ -7,9 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"testing"
-	"testing/synctest"
 
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
@@ -86,7 +84,7 @@ func TestDeltaCountsOnlyWithItsSnapshot(t *testing.T) {
 	s := newSavedStates(t, 20)
 	s.tick("t/busy")
 	other := stored{Schedules: map[string]schedule.State{"t/busy": {ThroughMs: 99}}}
-	if _, err := s.leader.write(t.Context(), objectstore.ZoneSchedulesKey("z"), other); err != nil { // as 0.6.0 does
+	if _, err := s.leader.write(t.Context(), objectstore.ZoneSchedulesKey("z"), other); err != nil {
 		t.Fatal(err)
 	}
 	s.want(other.Schedules)
@@ -103,16 +101,4 @@ func TestDeletedStatesLeaveBothObjects(t *testing.T) {
 	if _, delta, err := s.leader.readBoth(t.Context()); err != nil || delta.Schedules != nil {
 		t.Errorf("delta %v: %v", delta, err)
 	}
-}
-
-func TestSnapshotCatchesUpForOlderLeaders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSavedStates(t, 20)
-		s.tick("t/busy")
-		tasks.Sleep(t.Context(), snapshotMaxAge)
-		s.tick()
-		if full, _, err := s.leader.readBoth(t.Context()); err != nil || !reflect.DeepEqual(full.Schedules, s.states) {
-			t.Errorf("snapshot %v: %v", full, err)
-		}
-	})
 }

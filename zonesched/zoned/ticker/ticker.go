@@ -116,7 +116,7 @@ func (t *Ticker) Run(ctx context.Context) {
 		t.mu.Unlock()
 		states, unsaved := core.Unsaved()
 		own = states
-		if (unsaved || len(t.snapshot.lastDelta) > 0) && !paused { // a leader of 0.6.0 may follow
+		if unsaved && !paused {
 			flush, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 			if err := t.saveSnapshot(flush, states); err != nil {
 				t.deps.Log.Warn("cannot store the last ticks of schedules", "err", err)
