@@ -75,10 +75,11 @@ func (m *Manager) ServeQueue(term context.Context) (stopFetching func()) {
 // asyncRunner is the shell of package async. Call its methods on the loop.
 type asyncRunner struct {
 	*env
-	core     *async.Queue
-	callers  *Callers
-	fetching context.Context // nil while the core is stopped
-	warning  rate.Sometimes
+	core      *async.Queue
+	callers   *Callers
+	forwarder *Forwarder
+	fetching  context.Context // nil while the core is stopped
+	warning   rate.Sometimes
 }
 
 var _ async.Inheritor = (*asyncRunner)(nil)
@@ -139,10 +140,21 @@ func (r *asyncRunner) step(ev *async.Event) {
 }
 
 func (r *asyncRunner) run(a *async.Action) {
-	r.callers.arrive(&callers.Arrival{Call: a.Attempt, Async: true, Held: a.Held, Respond: func(response *wire.Response) {
+	complete := func(response *wire.Response) {
 		stale := response.Rejected && response.Code == api.CodeNotFound && !r.Catalog.Covers(a.Message.Accepted)
 		r.step(&async.Event{Kind: async.EvResponse, Op: a.Op, Response: response, CatalogStale: stale})
-	}})
+	}
+	respond := func(response *wire.Response) {
+		if !r.isRemote(response) {
+			complete(response)
+			return
+		}
+		r.Tasks.Go(func() { // the final record must not refer to a result that this site lacks
+			local := r.forwarder.copyResult(r.Tasks.Ctx, response, a.Attempt, time.Now())
+			r.Loop.Do(func() { complete(local) })
+		})
+	}
+	r.callers.arrive(&callers.Arrival{Call: a.Attempt, Async: true, Held: a.Held, Respond: respond})
 }
 
 // store carries out an action in the queue, off the loop. A write continues during a shutdown.

@@ -42,9 +42,10 @@ func (f *Forwarder) Forward(a *zonesched.Action, epoch api.Epoch) {
 	f.inFlight[id] = cancel
 	f.env.Tasks.Go(func() {
 		defer cancel(nil)
+		began := time.Now()
 		response := f.deliverer.deliver(ctx, to, call, resumed)
 		if response != nil {
-			response = f.copyResult(response)
+			response = f.copyResult(ctx, response, call, began)
 		}
 		f.env.Loop.Do(func() {
 			delete(f.inFlight, id)

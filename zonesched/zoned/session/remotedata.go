@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -42,20 +45,49 @@ func (f *Forwarder) CopyInputs(a *zonesched.Action) {
 	})
 }
 
-// copyResult copies the result of a forwarded call to this site if it is large and at another one.
-func (f *Forwarder) copyResult(a *wire.Response) *wire.Response {
-	if a.ResultRef == "" || a.Timing.Site == f.env.Site {
+// A copy of a result is retried each resultRetryInterval, so that a short outage of the link does not lose it. After
+// resultRetryTimeout the caller gets an error. The other site keeps the result for a retry with the same key.
+const (
+	resultRetryInterval = time.Second
+	resultRetryTimeout  = 20 * time.Second
+)
+
+// isRemote reports whether a response refers to a large result that was stored at another site.
+func (e *env) isRemote(a *wire.Response) bool { return a.ResultRef != "" && a.Timing.Site != e.Site }
+
+// copyResult returns a once its result is at this site, or else an error response. It stops retrying when ctx is
+// done, or at the deadline of inv, which began at the given time.
+//
+// Every response that leaves the session passes it, not only that of a forwarded call: another zone reports the result
+// for an idempotency key whether or not that call's copy succeeds, so a cached response may lack its object.
+func (f *Forwarder) copyResult(
+	ctx context.Context, a *wire.Response, inv *api.Invocation, began time.Time,
+) *wire.Response {
+	if !f.env.isRemote(a) {
 		return a
 	}
-	site := a.Timing.Site
-	if site == "" {
-		site = api.HubName
+	if inv.BudgetMs > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, began.Add(time.Duration(inv.BudgetMs)*time.Millisecond))
+		defer cancel()
 	}
-	if err := f.CopyResultFrom(site, a.ResultRef); err != nil {
-		return &wire.Response{ID: a.ID, Code: api.CodeUnavailable, Timing: a.Timing,
-			Message: fmt.Sprintf("the call has run at site %s, but its result did not arrive: %v", site, err)}
+	site := cmp.Or(a.Timing.Site, api.HubName)
+	var giveUp time.Time
+	for {
+		err := f.CopyResultFrom(site, a.ResultRef)
+		if err == nil {
+			return a
+		}
+		if giveUp.IsZero() {
+			giveUp = time.Now().Add(resultRetryTimeout)
+		}
+		code := api.CodeOf(err)
+		temporary := code == api.CodeUnavailable || code == api.CodeDeadline
+		if !temporary || time.Now().After(giveUp) || !tasks.Sleep(ctx, resultRetryInterval) {
+			return &wire.Response{ID: a.ID, Code: api.CodeUnavailable, Timing: a.Timing,
+				Message: fmt.Sprintf("the call has run at site %s, but its result did not arrive: %v", site, err)}
+		}
 	}
-	return a
 }
 
 // CopyResultFrom copies a large result from another site. It blocks, so do not call it on the loop.

@@ -101,6 +101,7 @@ func New(cfg Config, deps Deps) *Manager {
 	m := &Manager{env: e, Callers: newCallers(e), relays: make(chan struct{}, maxRelays)}
 	m.deliverer = &deliverer{env: e, local: m.Callers}
 	m.Forwarder = newForwarder(e, m.deliverer)
+	m.Callers.async.forwarder = m.Forwarder
 	m.toLeader = e.ownZone()
 	return m
 }
@@ -163,7 +164,12 @@ func (m *Manager) Invoke(ctx context.Context, inv *api.Invocation) *wire.Respons
 		return callers.Rejection(inv.ID, api.CodeOf(err), err.Error(), 0)
 	}
 	resolved, resumed := takeOver(ctx, resolved)
-	return m.deliverer.deliver(ctx, m.toLeader, resolved, resumed)
+	began := time.Now()
+	response := m.deliverer.deliver(ctx, m.toLeader, resolved, resumed)
+	if response == nil || inv.IdemKey == "" { // only a cached response can lack its result
+		return response
+	}
+	return m.Forwarder.copyResult(ctx, response, resolved, began)
 }
 
 // Reasons for a cancellation.
