@@ -16,6 +16,9 @@ type Controls struct {
 	Private bool `msgpack:"pv,omitempty" json:"private,omitempty"`
 	// Restarts counts the restarts of the function. Sandboxes from before the last one get no more calls.
 	Restarts uint64 `msgpack:"rs,omitempty" json:"restarts,omitempty"`
+	// EagerForwarding lets an edge zone send calls to a faster zone from the function's first calls on. The coordinators
+	// set it for new functions. Those of releases up to 0.7.0 lack it, since they may need a device at their site.
+	EagerForwarding bool `msgpack:"ef,omitempty" json:"eager_forwarding,omitempty"`
 }
 
 // AsyncPolicy sets the retries and destinations of asynchronous calls.

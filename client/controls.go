@@ -28,3 +28,12 @@ func (c *Client) SetPrivate(ctx context.Context, name string, private bool) (out
 	err = c.json(ctx, r, &out)
 	return out, err
 }
+
+// SetEagerForwarding changes api.Controls.EagerForwarding of a function.
+func (c *Client) SetEagerForwarding(ctx context.Context, name string, eager bool) error {
+	r := request{method: http.MethodDelete, path: functionPath(name, "/eager-forwarding"), idempotent: true}
+	if eager {
+		r.method = http.MethodPut
+	}
+	return c.json(ctx, r, nil)
+}

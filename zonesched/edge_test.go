@@ -30,16 +30,22 @@ func learnedEdge(t *testing.T) *twoZones {
 	t.Helper()
 	w := newTwoZones(t, 0.2, atTheEdge)
 	w.step(&Event{Kind: EvPredictor, Predictor: knowsRoutes{}})
+	w.redeploy(true, func(*api.Function) {})
 	if faster, _ := w.calls(20, 600); faster < 5 {
 		t.Fatalf("only %d of the first 20 calls left for speed", faster)
 	}
-	f, _ := w.view().Function("t/f")
-	f.Version++
-	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}})
+	w.redeploy(true, func(f *api.Function) { f.Version++ })
 	if d := w.call(600); d.Forward.Zone != "" {
 		t.Fatalf("the first call of a version left: %s", d.Explain())
 	}
 	return w
+}
+
+// redeploy changes f, and sets its api.Controls.EagerForwarding.
+func (w *twoZones) redeploy(eager bool, change func(*api.Function)) {
+	f, _ := w.view().Function("t/f")
+	change(&f)
+	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}, Eager: map[string]bool{"t/f": eager}})
 }
 
 // leaves begins a long call, and reports whether it is forwarded.
@@ -102,6 +108,34 @@ func TestCallsThatDoNotFollowTheZonesSpeed(t *testing.T) {
 	}
 }
 
+// Such a function may need a device at its site. It leaves only as it would leave a zone of another tier.
+func TestWithoutEagerForwardingOnlyFrequentCallsLeave(t *testing.T) {
+	w := learnedEdge(t)
+	w.redeploy(false, func(f *api.Function) { f.Version++ })
+	if faster, probes := w.calls(9, 600); faster+probes > 0 {
+		t.Errorf("of the first 9 calls, %d left for speed and %d as probes", faster, probes)
+	}
+	if faster, _ := w.calls(300, 600); faster == 0 {
+		t.Error("frequent calls stay too")
+	}
+}
+
+func TestTheHostNetworkNeverLeavesAnEdgeZoneForSpeed(t *testing.T) {
+	withKey := func(inv *api.Invocation) { inv.Affinity = "k" }
+	for _, eager := range []bool{false, true} {
+		w := learnedEdge(t)
+		w.redeploy(eager, func(f *api.Function) {
+			f.Version++
+			f.Network = api.NetworkHost
+		})
+		for range 300 {
+			if plain, keyed := w.call(600), w.call(600, withKey); plain.Forward.Zone+keyed.Forward.Zone != "" {
+				t.Fatalf("eager %v:\n%s\n%s", eager, plain.Explain(), keyed.Explain())
+			}
+		}
+	}
+}
+
 func TestAFunctionThatWaitsStopsFollowing(t *testing.T) {
 	w := learnedEdge(t)
 	w.there = 1
@@ -138,8 +172,7 @@ func TestCallsStayAfterAFailureInAnotherZone(t *testing.T) {
 		}
 		ev.ID = "a"
 		w.step(ev)
-		same, _ := w.view().Function("t/f")
-		w.step(&Event{Kind: EvFunctions, Functions: []api.Function{same}})
+		w.redeploy(true, func(*api.Function) {})
 		w.code = api.CodeFunction
 		if faster, probes := w.calls(200, 600); faster > 0 || probes > 4 {
 			t.Errorf("%s: of 200 calls, %d left for speed and %d as probes", name, faster, probes)

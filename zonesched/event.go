@@ -39,7 +39,8 @@ const (
 	EvPredictor
 	// EvFunctions: functions were deployed or deleted. Functions has the newest versions, and Published all published
 	// versions of the same functions. Deleted has ids of functions, and keys of versions that are not published any more.
-	// MaxRunning has the concurrency limits of those Functions that have one, by id, and Restarts their restarts.
+	// MaxRunning has the concurrency limits of those Functions that have one, by id, Restarts their restarts, and
+	// Eager their api.Controls.EagerForwarding.
 	EvFunctions
 	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone may have had
 	// a leader before, which every elected leader must assume.
@@ -124,6 +125,7 @@ type Event struct {
 	Deleted    []string
 	MaxRunning map[string]int
 	Restarts   map[string]uint64
+	Eager      map[string]bool
 	Secrets    []SecretState
 	Accounts   map[string]*api.Account // by tenant; nil for one that has none any more
 	Histories  []StoredHistory

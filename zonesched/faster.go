@@ -88,7 +88,14 @@ func (z *Zone) mayForwardForSpeed(c *call) bool {
 	if z.peers.atEdge(c) {
 		return c.mayLeaveEdge()
 	}
-	return z.cfg.ForwardForSpeed && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
+	return z.peers.forwardsForSpeed(c) && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
+}
+
+// forwardsForSpeed reports whether the settings let a call go to a faster zone. A version that asks for the network of
+// an edge node probably uses a device there, and another site may have a different one at the same address.
+func (pe *peers) forwardsForSpeed(c *call) bool {
+	usesSiteNetwork := pe.cfg.Tier == api.TierEdge && c.fn.spec.Network == api.NetworkHost
+	return pe.cfg.ForwardForSpeed && !usesSiteNetwork
 }
 
 // usedForSpeed notes that a call goes to a faster zone, which therefore needs no probes but a share.

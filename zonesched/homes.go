@@ -120,7 +120,7 @@ func (pe *peers) keyGainMs(now time.Time, c *call, k *policy.Candidate, q *quote
 	switch {
 	case q.ratio == 1:
 		thereMs += p.runMs - p.warmMs // the same estimate on both sides
-	case q.ratio < 1 && !pe.cfg.ForwardForSpeed:
+	case q.ratio < 1 && !pe.forwardsForSpeed(c):
 		thereMs += p.runMs * (1 - q.ratio)
 	}
 	return hereMs - thereMs - q.extraPriceMs(k.PriceMs)

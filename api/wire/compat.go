@@ -41,6 +41,7 @@ func (h *Heartbeat) TooOld() bool { return !h.HTTP }
 func (p *CatalogPull) TooOld() bool { return p.Zone != "" && p.Reads < OldestLogVersion }
 
 // TooOld reports whether a scheduler older than OldestRelease has sent c. Commands of any release may restore backups.
-func (c *Control) TooOld() bool {
-	return c.Reads < OldestLogVersion && !strings.HasPrefix(c.RequestID, "restore-")
-}
+func (c *Control) TooOld() bool { return c.Reads < OldestLogVersion && !c.IsRestore() }
+
+// IsRestore reports whether "rubato restore" has sent c.
+func (c *Control) IsRestore() bool { return strings.HasPrefix(c.RequestID, "restore-") }

@@ -17,6 +17,8 @@ const (
 type Stage struct {
 	State   StageState `json:"state"`
 	Started int        `json:"started"` // sandboxes
+	// Copying, with StageStarting: the zone's site does not have the version's code yet.
+	Copying bool `json:"copying,omitempty"`
 	// Reason says why it failed or was skipped. Node is where it failed, and Output what it printed last.
 	Reason string `json:"reason,omitempty"`
 	Node   string `json:"node,omitempty"`

@@ -141,7 +141,11 @@ func (g *globals) showFunction(
 		return nil
 	}
 	printURLs(cmd.OutOrStdout(), &fns[i])
-	if lines := setting.Describe(manifest.Stored(&fns[i])); lines != nil {
+	lines := setting.Describe(manifest.Stored(&fns[i]))
+	if !fns[i].Controls.EagerForwarding && fns[i].Runtime != api.RuntimeModel {
+		lines = append(lines, "Eager forwarding from edge zones: off")
+	}
+	if lines != nil {
 		fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", strings.Join(lines, "\n"))
 	}
 	if err := printAsync(cmd.OutOrStdout(), one.Controls.Async); err != nil {

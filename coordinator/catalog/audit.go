@@ -35,8 +35,10 @@ type Stamp struct {
 
 // Stamped returns the command with a stamp.
 func (c Command) Stamped(unixMs int64, author string, verified bool) (Command, error) {
-	c.Stamp = nil
-	raw, err := EncodeCommand(c)
+	sent := c // without what the leader adds, which can differ for a retry
+	sent.Stamp = nil
+	sent.EagerIfNew = false
+	raw, err := EncodeCommand(sent)
 	c.Stamp = &Stamp{UnixMs: unixMs, Author: oneLine(author, maxAuditName), Verified: verified, Sum: sha256.Sum256(raw)}
 	return c, err
 }

@@ -194,7 +194,7 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 	}
 	switch cmd.Kind {
 	case PutFunction:
-		return c.putFunction(index, cmd.Function, cmd.Controls)
+		return c.putFunction(index, cmd)
 	case DeleteFunction:
 		return c.deleteFunction(index, cmd.Tenant, cmd.Name)
 	case PutZone:
@@ -222,7 +222,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putPolicy(index, cmd.Policy)
 	case RecordAction, RestoreAudit:
 		return c.addRecords(index, cmd)
-	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync, SetPrivate, Restart:
+	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync, SetPrivate, Restart,
+		SetEagerForwarding:
 		return c.changeFunction(index, cmd)
 	case PauseSchedule, ResumeSchedule:
 		return c.setPaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSchedule, int64(cmd.Target))

@@ -222,7 +222,7 @@ func TestUnreadableCommandChangesNothing(t *testing.T) {
 func TestVersions(t *testing.T) {
 	newest := function("t", "f")
 	newest.NoReplace = true
-	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, Controls: &api.Controls{Private: true}})
+	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, EagerIfNew: true})
 	if err != nil {
 		t.Fatal(err)
 	}

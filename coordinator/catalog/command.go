@@ -73,6 +73,8 @@ const (
 	// PauseSource and ResumeSource are PauseSchedule and ResumeSchedule for the source Tenant/Name, without Target.
 	PauseSource  Kind = 27
 	ResumeSource Kind = 28
+	// SetEagerForwarding copies Controls.EagerForwarding to Tenant/Name.
+	SetEagerForwarding Kind = 29
 )
 
 var kinds = [...]string{
@@ -84,7 +86,7 @@ var kinds = [...]string{
 	SetMaxRunning: "set-max-running", SetAsync: "set-async", SetResource: "set-resource",
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
-	PauseSource: "pause-source", ResumeSource: "resume-source",
+	PauseSource: "pause-source", ResumeSource: "resume-source", SetEagerForwarding: "set-eager-forwarding",
 }
 
 func (k Kind) String() string {
@@ -144,6 +146,8 @@ type Command struct {
 	Stamp *Stamp `msgpack:"st,omitempty"`
 	// If, unless nil, makes PutFunction, DeleteFunction, PutAlias or DeleteAlias conditional.
 	If *api.Precondition `msgpack:"if,omitempty"`
+	// EagerIfNew makes PutFunction set api.Controls.EagerForwarding if the function does not exist. The leader adds it.
+	EagerIfNew bool `msgpack:"en,omitempty"`
 }
 
 func (c Command) String() string {
@@ -157,7 +161,7 @@ func (c Command) String() string {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
 	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync,
-		PauseSchedule, ResumeSchedule, PauseSource, ResumeSource, SetPrivate, Restart:
+		PauseSchedule, ResumeSchedule, PauseSource, ResumeSource, SetPrivate, Restart, SetEagerForwarding:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
 		if c.Zone != nil {
@@ -232,7 +236,7 @@ func (c *Command) Validate() error {
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
 	case Restart:
 		return c.validateName()
-	case SetMaxRunning, SetAsync, SetPrivate:
+	case SetMaxRunning, SetAsync, SetPrivate, SetEagerForwarding:
 		if c.Controls == nil {
 			return fmt.Errorf("%w: no controls", api.ErrInvalid)
 		}

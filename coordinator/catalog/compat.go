@@ -17,6 +17,8 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
+	case c.Kind == SetEagerForwarding, c.EagerIfNew, c.Controls != nil && c.Controls.EagerForwarding:
+		v = EagerVersion
 	case c.isConditionalDeletion(), c.Resource != nil && ResourceVersion(c.Resource) == FleetVersion:
 		v = 7
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
@@ -97,8 +99,13 @@ func ReadableResource(r api.Resource, reads int) api.Resource {
 	return r
 }
 
+// EagerVersion is the oldest version of the log that has api.Controls.EagerForwarding.
+const EagerVersion = 8
+
 func controlsVersion(c *api.Controls) int {
 	switch {
+	case c.EagerForwarding:
+		return EagerVersion
 	case c.Private || c.Restarts > 0:
 		return 6
 	case *c != (api.Controls{}):
@@ -226,7 +233,8 @@ func (e *Entry) SavedFrom() int {
 		return 1
 	}
 	controls := e.Function.Controls
-	controls.Restarts = 0 // only running sandboxes depend on it
+	controls.Restarts = 0            // only running sandboxes depend on it
+	controls.EagerForwarding = false // every new function has it, and works without it
 	v := controlsVersion(&controls)
 	for i := range e.Function.Versions {
 		f := e.Function.Versions[i]

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
@@ -42,7 +43,8 @@ func (f *FunctionVersions) size() int {
 	return n + 8*len(f.Published) + len(f.Controls.Async.OnSuccess) + len(f.Controls.Async.OnFailure)
 }
 
-func (c *Catalog) putFunction(index uint64, f *api.Function, controls *api.Controls) Result {
+func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
+	f := cmd.Function
 	if c.get(TenantEntry, f.Tenant) == nil {
 		return reject(api.CodeNotFound, "tenant %s", f.Tenant)
 	}
@@ -61,11 +63,15 @@ func (c *Catalog) putFunction(index uint64, f *api.Function, controls *api.Contr
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return reject(api.CodeOverloaded, "the catalog has %d function versions, which is its limit", MaxVersions)
 	}
-	if controls != nil && controls.MaxRunning != nil {
+	controls := cmp.Or(cmd.Controls, &api.Controls{})
+	if controls.MaxRunning != nil {
 		next.Controls.MaxRunning = new(*controls.MaxRunning)
 	}
-	if controls != nil && controls.Private {
+	if controls.Private {
 		next.Controls.Private = true
+	}
+	if controls.EagerForwarding || cmd.EagerIfNew && old.Current() == nil {
+		next.Controls.EagerForwarding = true
 	}
 	return c.setFunction(index, id.key, old, next, next.Last)
 }

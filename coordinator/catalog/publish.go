@@ -53,6 +53,8 @@ func (f *FunctionVersions) changed(cmd *Command) (*FunctionVersions, Result) {
 		next.Controls.Async = cmd.Controls.Async
 	case SetPrivate:
 		next.Controls.Private = cmd.Controls.Private
+	case SetEagerForwarding:
+		next.Controls.EagerForwarding = cmd.Controls.EagerForwarding
 	case Restart:
 		next.Controls.Restarts++
 	}

@@ -95,7 +95,8 @@ func (c *Command) beneficiaries() (tenants []string) {
 	switch c.Kind {
 	case PutFunction:
 		return []string{c.Function.Tenant}
-	case PutTenant, PublishVersion, PutAlias, SetMaxRunning, SetAsync, SetPrivate, Restart, ResumeSchedule, ResumeSource:
+	case PutTenant, PublishVersion, PutAlias, SetMaxRunning, SetAsync, SetPrivate, Restart, ResumeSchedule, ResumeSource,
+		SetEagerForwarding:
 		return []string{c.Tenant}
 	case SetResource, SetAccess:
 		return beneficiaries(c.Resource)

@@ -106,6 +106,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if f := cmd.Function; f.Runtime == api.RuntimeProcess { // only versions of 0.1.0 and 0.2.0 lack these
 		f.HoldMemory, f.Isolated = true, true
 	}
+	cmd.EagerIfNew = !c.IsRestore() && s.getsEagerForwarding(ctx, cmd.Function)
 	return s.commit(ctx, c, cmd)
 }
 

@@ -2,6 +2,7 @@ package globald
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,21 @@ func (s *catalogService) upgradeSecret() {
 	if err == nil && needed { // catalogChanged logs the error
 		s.self.spawn(requestTimeout, s.ensureSecret)
 	}
+}
+
+// getsEagerForwarding reports whether f is the first version of its function, and all replicas can store
+// api.Controls.EagerForwarding. During an upgrade, the function is deployed without it.
+func (s *catalogService) getsEagerForwarding(ctx context.Context, f *api.Function) bool {
+	isNew := false
+	err := s.self.raft.ReadStale(func(c *catalog.Catalog) { isNew = c.Function(f.Tenant, f.Name) == nil })
+	if err != nil || !isNew || f.IsModel() { // after an error, the commit fails too
+		return false
+	}
+	err = s.self.raft.MayWrite(ctx, catalog.EagerVersion)
+	if errors.Is(err, api.ErrInvalid) {
+		s.self.warn("a new function is deployed without eager forwarding", "function", f.ID(), "err", err)
+	}
+	return err == nil
 }
 
 // revokedMachine is the context key of a machine that is being revoked. checkReaders does not ask it: a stolen server

@@ -1027,6 +1027,48 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/eager-forwarding:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    put:
+      operationId: putEagerForwarding
+      tags: [Functions]
+      summary: Let edge zones forward calls for speed from the first calls on
+      description: New functions have this setting. Those that were first deployed with 0.7.0 or earlier lack it.
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteEagerForwarding
+      tags: [Functions]
+      summary: Let edge zones forward calls for speed only if they are frequent
+      description: To keep all calls in their zone, deploy the function with `sites`.
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/applications/{name}/remote-records:
+    get:
+      operationId: listRemoteRecords
+      tags: [Functions]
+      summary: List the records of `rubato apply` at other places
+      description: >-
+        `rubato rollback --app` uses the newest record of the hub, all regions and all sites. Those of the
+        gateway's own place are among its objects, under `rubato-apply/`.
+      parameters:
+        - {name: name, in: path, required: true, description: The application., schema: {type: string}}
+      responses:
+        '200':
+          description: The records of the places that have replied.
+          content: {application/json: {schema: {$ref: '#/components/schemas/RemoteRecords'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/restart:
     parameters:
       - $ref: '#/components/parameters/Name'
@@ -3007,6 +3049,12 @@ components:
         async: {$ref: '#/components/schemas/AsyncPolicy'}
         private: {type: boolean, description: All versions require a token.}
         restarts: {type: integer, format: int64, description: How often the function was restarted.}
+        eager_forwarding: {type: boolean, description: Edge zones forward calls for speed from the first calls on.}
+    RemoteRecords:
+      type: object
+      properties:
+        keys: {type: array, items: {type: string}, description: 'Keys of objects, as `PLACE:KEY`.'}
+        missing: {type: array, items: {type: string}, description: The places that did not reply.}
     Reach:
       description: Where a change of a tenant, token or issuer is in effect.
       type: object

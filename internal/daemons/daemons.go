@@ -147,7 +147,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	management := manage.Register(gw, manage.Deps{
 		Deployer: resources, Limiter: resources, Controller: resources, Schedules: resources, Sources: resources,
 		Async: resources, RecordAction: resources.RecordAction, Vault: z.Daemon.Vault, DeadLetters: deps.Async.Letters,
-		Report: z.report, Ledgers: remote.ledgers(), ControlPlane: cfg.SiteRole == api.SiteControl,
+		Report: z.report, Ledgers: remote.ledgers(), Site: cfg.Site, ControlPlane: cfg.SiteRole == api.SiteControl,
 	})
 	deps.Async.Attempted = gw.AsyncAttempted
 	z.Daemon.OnCanceled(gw.ExecutionCanceled)

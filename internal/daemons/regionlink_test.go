@@ -18,15 +18,18 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/relay"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/storetest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
+	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // linkedSite is a site with its client, and its link to the hub.
 type linkedSite struct {
 	cluster *daemons.Cluster
 	*client.Client
-	link *relay.Relay
+	link  *relay.Relay
+	local objectstore.Store // the site's own bucket
 }
 
 // upRegions starts a control plane, and a region for each name. Only "shop" is an edge site.
@@ -53,12 +56,17 @@ func upRegions(t *testing.T, names ...string) (sites []linkedSite) {
 		if name == "shop" {
 			role = ""
 		}
+		var local objectstore.Store
 		cl := start(name, role, func(o *daemons.Options) {
+			o.Hooks.Zone = func(d zoned.Deps) zoned.Deps {
+				local = d.Objects
+				return d
+			}
 			o.Nodes, o.Coordinators, o.Site, o.Hub.Addresses = 1, 0, name, []string{link.Addr()}
 		})
 		c, err := client.New(cl.GatewayURLs())
 		must(t, err)
-		sites = append(sites, linkedSite{cl, c, link})
+		sites = append(sites, linkedSite{cl, c, link, local})
 	}
 	return sites
 }

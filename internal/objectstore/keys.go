@@ -98,6 +98,16 @@ func DeadLetterKey(tenant, id, function string) string {
 // ResentKey is the key of a zone's claim to resend a dead letter.
 func ResentKey(tenant, id string) string { return "t/" + tenant + "/r/" + id }
 
+// ApplyDir is the prefix of the names of inputs in which "rubato apply" records what it has replaced. Each application
+// has a directory there.
+const ApplyDir = "rubato-apply/"
+
+// IsApplyRecord reports whether a key is that of an input in ApplyDir.
+func IsApplyRecord(key string) bool {
+	_, name, _ := input(key)
+	return strings.HasPrefix(name, ApplyDir)
+}
+
 // HandoffDir is the prefix of the names of inputs that hold a large payload for a destination. Gateways reject new
 // objects there, but those of releases up to 0.4.0 did not.
 const HandoffDir = "rubato-handoff/"

@@ -247,6 +247,10 @@ var Async = []*Setting{
 var Controls = append([]*Setting{{
 	Key: "max-running", Field: "MaxRunning", syntax: limit,
 	Help: "limit on running calls per zone, across all versions; further calls wait (0: no call runs; see rubato limit)",
+}, {
+	Key: "eager-forwarding", Field: "EagerForwarding",
+	Help: "let edge zones send calls to a faster zone from the first calls on; with false, they do so only for frequent " +
+		"calls (default: unchanged; true for a new function)",
 }}, Async...)
 
 // Instructions say what to deploy, and how. No version stores them as they are.

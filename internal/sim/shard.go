@@ -55,7 +55,11 @@ func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
 			return nil, err
 		}
 	}
-	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: specs})
+	eager := map[string]bool{} // like all newly deployed functions
+	for i := range specs {
+		eager[specs[i].ID()] = true
+	}
+	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: specs, Eager: eager})
 	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: api.Epoch{Generation: 1, Revision: 1}})
 	if err := s.fleet.start(z, seed); err != nil {
 		return nil, err

@@ -29,8 +29,9 @@ func (c *Client) Coordinators(ctx context.Context) (json.RawMessage, error) {
 // status is the part of a globald.Status that schedulers use.
 type status struct {
 	Zones []struct {
-		Name  string
-		Stale bool
+		Name   string
+		Stale  bool
+		Digest api.Digest
 	}
 	Replicas []struct {
 		Name        string
@@ -50,6 +51,18 @@ func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+// EdgeSitesRun reports whether the coordinator knows a zone at an edge site that may run functions of a tenant.
+func (c *Client) EdgeSitesRun(ctx context.Context, tenant string) (bool, error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	var zones []string
+	for i := range s.Zones {
+		if d := &s.Zones[i].Digest; d.Site != "" && d.SiteRole != api.SiteRegion {
+			zones = append(zones, s.Zones[i].Name)
+		}
+	}
+	return len(c.Hosting(zones, tenant)) > 0, err
 }
 
 // allZonesTimeout is the time that first the coordinators, and then the zones have to reply.

@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/activity"
+	"github.com/rubato-faas/rubato/zonesched/internal/query"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/queries.txt")
@@ -119,4 +120,5 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(c.HeldCalls(ctx, "other", api.Epoch{Generation: 1, Revision: 2}))
 	ok(c.ResendResults(ctx, "z"))
 	ok(nil, c.Serving(ctx))
+	ok(ask(ctx, c, "z", QueryApplies, query.Name{Tenant: "t", Name: "shop"}))
 }

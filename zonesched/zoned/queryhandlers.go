@@ -78,6 +78,7 @@ func (q *queries) registerFunctions(m *query.Mux) {
 	admin.QueryLimits.Handle(m, onLoop(q, q.limits))
 	admin.QueryPrewarm.Handle(m, q.prewarm)
 	admin.QueryStage.Handle(m, q.stage)
+	admin.QueryApplies.Handle(m, q.applyRecords)
 }
 
 func (q *queries) registerCalls(m *query.Mux) {

@@ -140,18 +140,20 @@ func (s *scheduler) Ack(node, id string) { s.outbox.ack(node, id) }
 func (s *scheduler) KnowsRunning(now time.Time) bool { return s.view.KnowsRunning(now) }
 
 func (s *scheduler) FunctionsChanged(functions, published []api.Function, deleted []string) {
-	limits, restarts := map[string]int{}, map[string]uint64{}
+	ev := zonesched.Event{
+		Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted,
+		MaxRunning: map[string]int{}, Restarts: map[string]uint64{}, Eager: map[string]bool{},
+	}
 	for i := range functions {
 		id := functions[i].ID()
 		controls := s.controls(id)
-		if restarts[id] = controls.Restarts; controls.MaxRunning != nil {
-			limits[id] = *controls.MaxRunning
+		ev.Restarts[id] = controls.Restarts
+		ev.Eager[id] = controls.EagerForwarding
+		if controls.MaxRunning != nil {
+			ev.MaxRunning[id] = *controls.MaxRunning
 		}
 	}
-	s.post(zonesched.Event{
-		Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted, MaxRunning: limits,
-		Restarts: restarts,
-	})
+	s.post(ev)
 	tasks.Notify(s.sourcesChanged)
 }
 

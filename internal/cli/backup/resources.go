@@ -76,7 +76,7 @@ func (s *site) setResources(ctx context.Context, all savedResources, kind api.Re
 
 // setControls restores a function's concurrency limit and its policy for asynchronous calls.
 func (s *site) setControls(ctx context.Context, f *savedFunction) error {
-	if f.Controls == (api.Controls{}) {
+	if f.Controls.MaxRunning == nil && f.Controls.Async == (api.AsyncPolicy{}) {
 		return nil
 	}
 	for _, kind := range []catalog.Kind{catalog.SetMaxRunning, catalog.SetAsync} {

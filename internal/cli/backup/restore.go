@@ -225,8 +225,9 @@ func (s *site) deploy(ctx context.Context, f *savedFunction, replace bool) error
 		v := f.Versions[i].Clone()
 		keepUnisolated(&v)
 		put := catalog.Command{Kind: catalog.PutFunction, Function: &v}
-		if f.Controls.Private { // in the same change, so that it is never public
-			put.Controls = &api.Controls{Private: true}
+		// These are part of the same change, so that a private function is never public.
+		if f.Controls.Private || f.Controls.EagerForwarding {
+			put.Controls = &api.Controls{Private: f.Controls.Private, EagerForwarding: f.Controls.EagerForwarding}
 		}
 		want := v.Version
 		for v.Version = 0; number[want] == 0; {

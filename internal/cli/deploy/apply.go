@@ -141,6 +141,9 @@ func (d *Deployer) Configure(ctx context.Context, c *manifest.Change) (err error
 		if err == nil && c.SetAsync {
 			err = d.setAsync(ctx, fn.Name, fn.Controls.Async)
 		}
+		if err == nil && c.SetEager {
+			err = d.setEagerForwarding(ctx, fn.Name, fn.Controls.EagerForwarding)
+		}
 		return err
 	}
 	return d.Step(ctx, func(ctx context.Context) error {

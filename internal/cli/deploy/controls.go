@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -29,6 +30,11 @@ func (d *Deployer) setControls(ctx context.Context, f *client.Function, p *setti
 			return fmt.Errorf("%s was deployed, but --max-running may not be in effect: %w", f.Name, err)
 		}
 	}
+	if p.Has("eager-forwarding") {
+		if err := d.setEagerForwarding(ctx, f.Name, f.Controls.EagerForwarding); err != nil {
+			return fmt.Errorf("version %d is deployed, but --eager-forwarding is not in effect: %w", f.Version, err)
+		}
+	}
 	err := d.Step(ctx, func(ctx context.Context) error { return PatchAsync(ctx, d.Client, f.Name, p, d.Stderr) })
 	if err != nil {
 		return fmt.Errorf("version %d is deployed, but its retries and destinations are unchanged: %w", f.Version, err)
@@ -54,6 +60,21 @@ func (d *Deployer) setAsync(ctx context.Context, name string, policy api.AsyncPo
 	return d.Step(ctx, func(ctx context.Context) error {
 		warnings, err := d.Client.SetAsyncWithWarnings(ctx, name, policy)
 		warn(d.Stderr, warnings...)
+		return err
+	})
+}
+
+// setEagerForwarding sends no request for what the function already has: a cluster of 0.7.0 would reject it.
+func (d *Deployer) setEagerForwarding(ctx context.Context, name string, eager bool) error {
+	return d.Step(ctx, func(ctx context.Context) error {
+		current, err := d.Client.Controls(ctx, name)
+		if err != nil || current.EagerForwarding == eager {
+			return err
+		}
+		err = d.Client.SetEagerForwarding(ctx, name, eager)
+		if errors.Is(err, api.ErrNotFound) {
+			return fmt.Errorf("the gateway may run an older release: %w", err)
+		}
 		return err
 	})
 }

@@ -1,113 +1,16 @@
 package deploy
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"regexp"
-	"slices"
-	"strconv"
 	"time"
 
-	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
 )
 
-const (
-	// applyRecordDir is the prefix of the objects that hold records.
-	applyRecordDir = "rubato-apply/"
-	// maxApplyRecords limits those that are listed. There are two at most, unless deleting the others keeps failing.
-	maxApplyRecords = 10_000
-	// maxApplyRecordBytes limits what is read of one. A larger one counts as damaged.
-	maxApplyRecordBytes = 256 << 20
-	// finishTimeout limits the update of a record after the last step, which an interrupt does not cancel.
-	finishTimeout = 15 * time.Second
-)
-
-// applyRecordKey ends with a sequence number, since objects are immutable, and with a random part: records have
-// environment values, and a call-only token can pass any object whose key it knows to a function.
-var applyRecordKey = regexp.MustCompile(`^[^/]+/[^/]+/(\d{10})-[A-Z2-7]+\.json$`)
-
-// applyRecords are the records of one application. They are objects of the tenant, which every release stores and backs
-// up. The newest one counts. The one before it exists only until an apply has changed something.
-type applyRecords struct {
-	client *client.Client
-	app    string
-	keys   []string // oldest first
-	last   uint64   // the highest sequence number
-}
-
-// load returns the newest record, or nil. Call it first.
-func (s *applyRecords) load(ctx context.Context) (*manifest.Record, error) {
-	objects, err := s.client.Objects(ctx, applyRecordDir+s.app+"/", maxApplyRecords)
-	s.keys = nil
-	for _, o := range objects {
-		if m := applyRecordKey.FindStringSubmatch(o.Key); m != nil {
-			s.keys = append(s.keys, o.Key)
-			s.last, _ = strconv.ParseUint(m[1], 10, 64) // it has ten digits
-		}
-	}
-	if err != nil || len(s.keys) == 0 {
-		return nil, err
-	}
-	key := s.keys[len(s.keys)-1]
-	body, _, err := s.client.Get(ctx, key)
-	if err != nil {
-		return nil, err
-	}
-	defer body.Close()
-	content, err := io.ReadAll(io.LimitReader(body, maxApplyRecordBytes))
-	if err != nil {
-		return nil, err
-	}
-	r := &manifest.Record{}
-	if json.Unmarshal(content, r) != nil || r.Format != manifest.RecordFormat || r.App != s.app || r.Before == nil {
-		return nil, fmt.Errorf("the object %s %w", key, errUnreadableRecord)
-	}
-	return r, nil
-}
-
-var errUnreadableRecord = errors.New("is damaged, or was written by a newer rubato")
-
-// add stores the newest record, and deletes all others but the last keep of them.
-func (s *applyRecords) add(ctx context.Context, r *manifest.Record, keep int) error {
-	content, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	s.last++
-	key := fmt.Sprintf("%s%s/%010d-%s.json", applyRecordDir, s.app, s.last, rand.Text())
-	open := func() (io.Reader, error) { return bytes.NewReader(content), nil }
-	if _, err := s.client.Put(ctx, key, int64(len(content)), open); err != nil {
-		return err
-	}
-	s.keys = append(s.keys, key)
-	_ = s.remove(ctx, s.keys[:max(0, len(s.keys)-1-keep)]...) // they no longer count, and the next apply deletes them
-	return nil
-}
-
-// settle notes that nobody wants the rest of an incomplete apply, so that the next one does not continue it.
-func (s *applyRecords) settle(ctx context.Context, r *manifest.Record) error {
-	if r == nil || r.Complete {
-		return nil
-	}
-	r.Complete = true
-	return s.add(ctx, r, 0)
-}
-
-func (s *applyRecords) remove(ctx context.Context, keys ...string) error {
-	for _, key := range slices.Clone(keys) {
-		if err := s.client.Remove(ctx, key); err != nil {
-			return err
-		}
-		s.keys = slices.DeleteFunc(s.keys, func(k string) bool { return k == key })
-	}
-	return nil
-}
+// finishTimeout limits the update of a record after the last step, which an interrupt does not cancel.
+const finishTimeout = 15 * time.Second
 
 // recorded calls carryOut, and records what the plan replaces. The record is stored first, so that an apply that is
 // killed can be rolled back too. Without a record the apply still runs: it may be what frees a full store.

@@ -71,6 +71,12 @@ func (a *Applier) Rollback(ctx context.Context, app string, partial bool) (*mani
 		})
 		return plan, err
 	}, func(plan *manifest.Plan) error {
+		changed := slices.ContainsFunc(plan.Changes, func(c manifest.Change) bool { return c.ChangedSince })
+		if changed && len(store.missing) > 0 {
+			return fmt.Errorf("%w: nothing was changed: %s has changed since that apply, and a later one may be recorded at "+
+				"a place that does not reply: %s. Retry when it is back, or apply the earlier source",
+				api.ErrUnavailable, app, strings.Join(store.missing, ", "))
+		}
 		if len(plan.Skipped) > 0 && !partial {
 			return errors.New("not everything can be rolled back, so nothing was changed: resolve what the plan " +
 				"marks with \"!\", or use --partial to restore the rest")
@@ -99,6 +105,10 @@ func planRollback(
 	if err != nil {
 		return nil, nil, err
 	}
+	if record == nil && len(store.missing) > 0 {
+		return nil, nil, fmt.Errorf("%w: no apply of %s is recorded at the places that have replied, and these have not: %s",
+			api.ErrUnavailable, store.app, strings.Join(store.missing, ", "))
+	}
 	if record == nil {
 		return nil, nil, errNoRecord(store.app, state)
 	}
@@ -125,7 +135,7 @@ func errNoRecord(app string, s *manifest.State) error {
 	}
 	hint := ""
 	if apps[app] {
-		hint = ": it was deployed by rubato dev, by an older rubato, or through the gateway of another site"
+		hint = ": it was deployed by rubato dev or by an older rubato"
 	} else if len(apps) > 0 {
 		hint = fmt.Sprintf(" (the tenant's applications: %s)", strings.Join(slices.Sorted(maps.Keys(apps)), ", "))
 	}

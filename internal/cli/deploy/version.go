@@ -97,7 +97,7 @@ func (d *Deployer) Version(
 	return f, nil
 }
 
-// deployAnyway deploys f with a warning if it does not start, and without one if its start takes long.
+// deployAnyway deploys f with a warning if it does not start, or if its start takes long.
 func (d *Deployer) deployAnyway(
 	ctx context.Context, f client.Function,
 ) (version uint64, warnings []string, started bool, err error) {
@@ -112,9 +112,13 @@ func (d *Deployer) deployAnyway(
 	if !failed && (err == nil || check.Err() == nil) {
 		return version, warnings, err == nil, err
 	}
-	if version, warnings, err = d.Client.DeployWithWarnings(ctx, f, ""); failed {
+	version, warnings, err = d.Client.DeployWithWarnings(ctx, f, "")
+	if failed {
 		_, cause, _ := strings.Cut(string(reason), "because ")
 		warnings = append(warnings, f.Name+" is deployed, but "+cause)
+	} else {
+		warnings = append(warnings, fmt.Sprintf("the new version was not tested: it did not start within %v",
+			limit.Round(time.Second)))
 	}
 	return version, warnings, false, err
 }

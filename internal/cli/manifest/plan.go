@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -91,8 +92,8 @@ type Change struct {
 	Function *Function `json:"-"`
 	Schedule *Schedule `json:"-"`
 	Source   *Source   `json:"-"`
-	// Deploy, SetMaxRunning and SetAsync are the parts of a function that differ.
-	Deploy, SetMaxRunning, SetAsync bool `json:"-"`
+	// Deploy, SetMaxRunning, SetAsync and SetEager are the parts of a function that differ.
+	Deploy, SetMaxRunning, SetAsync, SetEager bool `json:"-"`
 }
 
 func (c *Change) String() string { return fmt.Sprint(c.Action, " ", c.Kind, " ", c.Name) }
@@ -173,6 +174,7 @@ func (p *Plan) addFunctions(f *File, s *State) {
 		limit := diff(settingsOf(api.Controls{MaxRunning: had.MaxRunning}),
 			settingsOf(api.Controls{MaxRunning: want.Controls.MaxRunning}))
 		async := diff(settingsOf(had.Async), settingsOf(want.Controls.Async))
+		eager := eagerChange(want, had, exists)
 		missing := func(next string) bool {
 			_, exists := s.Functions[next]
 			return !exists && slices.Contains(names[i+1:], next)
@@ -184,11 +186,25 @@ func (p *Plan) addFunctions(f *File, s *State) {
 			async = nil
 		}
 		p.add(Change{
-			Kind: KindFunction, Name: name, Fields: slices.Concat(version, limit, async), Function: want,
-			Deploy: len(version) > 0, SetMaxRunning: len(limit) > 0, SetAsync: len(async) > 0,
+			Kind: KindFunction, Name: name, Fields: slices.Concat(version, limit, async, eager), Function: want,
+			Deploy: len(version) > 0, SetMaxRunning: len(limit) > 0, SetAsync: len(async) > 0, SetEager: len(eager) > 0,
 		}, exists)
 	}
 	p.Changes = append(p.Changes, later...)
+}
+
+// eagerChange returns the field for a change of api.Controls.EagerForwarding. The cluster chooses it for a new function,
+// so it stays as it is unless the file names it.
+func eagerChange(want *Function, had api.Controls, exists bool) []Field {
+	const key = "eager-forwarding"
+	field := Field{Key: key, To: strconv.FormatBool(want.Controls.EagerForwarding)}
+	if exists {
+		field.From = strconv.FormatBool(had.EagerForwarding)
+	}
+	if want.Value(key) == "" || field.From == field.To {
+		return nil
+	}
+	return []Field{field}
 }
 
 func (p *Plan) addSchedule(want *Schedule, s *State, zones []string) {

@@ -30,6 +30,9 @@ type Record struct {
 // that continues an incomplete one keeps its Before: nobody wants to return to half a release.
 func NewRecord(now time.Time, p *Plan, s *State, last *Record) *Record {
 	r := &Record{Format: RecordFormat, App: p.App, Time: now, Before: newState()}
+	if last != nil && !now.After(last.Time) { // records are ordered by time, and the clocks of two machines differ
+		r.Time = last.Time.Add(time.Millisecond)
+	}
 	if last != nil && !last.Complete && (last.After == nil || last.Same(last.After, s)) {
 		r.Before = last.scope(last.Before)
 	} else {

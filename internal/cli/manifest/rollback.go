@@ -61,9 +61,10 @@ func (r *Record) Rollback(s *State, collected []string) *Plan {
 			p.Changes[i].ChangedSince = !maps.Equal(applied[item{c.Kind, c.Name}], current[item{c.Kind, c.Name}])
 		}
 	}
-	for _, c := range p.Changes {
+	for i, c := range p.Changes {
 		switch {
 		case c.Kind == KindFunction && c.Action == Create:
+			p.Changes[i].SetEager = true // the cluster takes it for a new function
 			p.warnOfAliases(c.Name, r.Before, "were deleted with it, and are not restored")
 		case c.Kind == KindFunction && c.Action == Delete:
 			p.warnOfAliases(c.Name, s, "will be deleted with it")

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	// checkLeaderTimeout is how long a check waits for the next leader of a zone that has begun to start the version.
 	checkLeaderTimeout = 10 * time.Second
 	checkRetryInterval = 250 * time.Millisecond
+	// checkCopyTimeout is how long a check waits for a site to copy the code, if another zone can start the version.
+	checkCopyTimeout = 10 * time.Second
 )
 
 // checkMode is the start check that a request asks for. See wire.Run.FastCheck and wire.Run.Discard.
@@ -77,10 +80,14 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 	defer cancel()
 	zones := []string{c.zones.own}
 	if c.f.MinWarm == 0 {
-		err, zones = c.stageIn(limited, zones), nil
+		err = c.stageIn(limited, zones, func() bool { return true })
+		if !c.views[c.zones.own].Copying {
+			zones = nil
+		}
 	}
 	if err == nil && !c.started() {
-		err = c.stageIn(limited, append(zones, c.zones.admin.Hosting(c.otherZones(limited), c.f.Tenant)...))
+		zones = append(zones, c.zones.admin.Hosting(c.otherZones(limited), c.f.Tenant)...)
+		err = c.stageIn(limited, zones, c.started)
 	}
 	switch {
 	case err != nil:
@@ -90,8 +97,8 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 	case c.started():
 		return "", nil
 	case limited.Err() != nil:
-		return "", fmt.Errorf("%w: the new version of %s was not deployed, because it did not start within %v",
-			api.ErrDeadline, c.f.Name, zoneview.StageTimeout)
+		return "", fmt.Errorf("%w: the new version of %s was not deployed, because it did not start within %v: %s",
+			api.ErrDeadline, c.f.Name, zoneview.StageTimeout, c.unfinished(func(string) bool { return true }))
 	}
 	return c.whySkipped(), nil
 }
@@ -108,18 +115,20 @@ func (c *startCheck) otherZones(ctx context.Context) []string {
 	return names
 }
 
-// stageIn stages the version in zones. It returns at the first failure, and without MinWarm at the first success.
-func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
+// stageIn stages the version in zones. It returns at the first failure, and without MinWarm at the first success. It
+// stops waiting for a site that has copied the code for checkCopyTimeout as soon as maySkip reports true.
+func (c *startCheck) stageIn(ctx context.Context, zones []string, maySkip func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(fanout.Concurrency)
 	for _, zone := range zones {
 		all.Go(func() error {
-			v := c.await(ctx, zone)
+			v := c.await(ctx, zone, maySkip)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			switch c.views[zone] = v; {
+			c.views[zone] = v
+			switch {
 			case v.State == zoneview.StageFailed:
 				err := fmt.Errorf("%w: the new version of %s was not deployed, because it did not start on node %s: %s",
 					api.ErrFunction, c.f.Name, v.Node, v.Reason)
@@ -133,16 +142,21 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string) error {
 	return all.Wait()
 }
 
-// await returns the outcome in one zone, or the state StageStarting if ctx ends first.
-func (c *startCheck) await(ctx context.Context, zone string) zoneview.Stage {
+// await returns the outcome in one zone, or the state StageStarting if ctx ends first or the zone is skipped.
+func (c *startCheck) await(ctx context.Context, zone string, maySkip func() bool) zoneview.Stage {
 	req := &admin.StageRequest{ID: c.id, Function: &c.f, FastCheck: c.mode.fast, Discard: c.mode.discard}
+	began := time.Now()
+	last := zoneview.Stage{State: zoneview.StageStarting}
 	var repliedAt time.Time
 	for ctx.Err() == nil {
 		v, err := c.zones.admin.StageWith(ctx, zone, req)
 		switch {
 		case err == nil && v.State != zoneview.StageStarting:
 			return v
+		case err == nil && v.Copying && time.Since(began) >= checkCopyTimeout && maySkip():
+			return v
 		case err == nil:
+			last = v
 			repliedAt = time.Now()
 		case time.Since(repliedAt) < checkLeaderTimeout:
 			tasks.Sleep(ctx, checkRetryInterval)
@@ -150,17 +164,44 @@ func (c *startCheck) await(ctx context.Context, zone string) zoneview.Stage {
 			return zoneview.Stage{State: zoneview.StageSkipped, Reason: "its leader does not reply"}
 		}
 	}
-	return zoneview.Stage{State: zoneview.StageStarting}
+	return last
 }
 
 // started reports whether the version has started in some zone.
 func (c *startCheck) started() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, v := range c.views {
 		if v.State == zoneview.StageReady {
 			return true
 		}
 	}
 	return false
+}
+
+// untested returns a warning about the zones that a successful check has not waited for. Without MinWarm it needs only
+// one zone, so only this one is worth naming.
+func (c *startCheck) untested() []string {
+	slow := c.unfinished(func(zone string) bool { return c.f.MinWarm > 0 || zone == c.zones.own })
+	if slow == "" {
+		return nil
+	}
+	return []string{"the new version was not tested everywhere: " + slow}
+}
+
+// unfinished says what those of the named zones were doing that have no outcome.
+func (c *startCheck) unfinished(named func(zone string) bool) string {
+	var texts []string
+	for _, zone := range slices.Sorted(maps.Keys(c.views)) {
+		switch v := c.views[zone]; {
+		case v.State != zoneview.StageStarting || !named(zone):
+		case v.Copying:
+			texts = append(texts, fmt.Sprintf("zone %s was still copying the code", zone))
+		default:
+			texts = append(texts, fmt.Sprintf("zone %s was still starting it", zone))
+		}
+	}
+	return strings.Join(texts, ", ")
 }
 
 // whySkipped returns the reason of this zone, or that of the first one to which the function is pinned.

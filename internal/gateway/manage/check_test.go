@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -26,7 +27,11 @@ func TestStartCheckAcrossZones(t *testing.T) {
 		"no zone can":           {"skipped", "gone", 0, 200, `"checked":false`},
 		"min_warm asks all":     {"ready", "starting failed", 1, 502, `"detail":{"zone":"far","node":"n","output":"oops"}`},
 		"a silent zone":         {"ready", "gone", 1, 200, `"checked":true`},
-		"a slow zone":           {"ready", "starting", 1, 200, `"checked":true`},
+		"a slow zone":           {"ready", "starting", 1, 200, "zone far was still starting it"},
+		"a site copies":         {"ready", "copying copying failed", 1, 502, "did not start on node n"},
+		"a slow site":           {"ready", "copying", 1, 200, "not tested everywhere: zone far was still copying"},
+		"this site is slow":     {"copying", "ready", 0, 200, "not tested everywhere: zone test was still copying"},
+		"only a slow site can":  {"skipped", "copying", 0, 504, "zone far was still copying the code"},
 		"the leader changes":    {"starting gone gone starting failed", "ready", 0, 502, "did not start on node n: why"},
 		"the leader stays away": {"starting gone", "skipped", 0, 200, "its leader does not reply"},
 		"it never starts":       {"starting", "ready", 0, 504, "was not deployed"},
@@ -50,11 +55,18 @@ func TestStartCheckAcrossZones(t *testing.T) {
 					if abandoned = abandoned || req.Function == nil; state == "gone" {
 						err = api.ErrUnavailable
 					}
+					if state == "copying" {
+						return `{"state": "starting", "copying": true}`, nil
+					}
 					return fmt.Sprintf(`{"state": %q, "reason": "why", "node": "n", "output": "oops"}`, state), err
 				})
 				d.rewire(t)
 				body := fmt.Sprintf(`{"runtime": "process", "artifact": %q, "min_warm": %d}`, d.put("one"), c.minWarm)
+				began := time.Now()
 				d.want(d.do("PUT", "/v1/functions/g?check=true", "", body), c.status, c.want)
+				if strings.Contains(c.want, "copying") && c.status == 200 && time.Since(began) > 2*checkCopyTimeout {
+					t.Errorf("the check has waited for %v", time.Since(began))
+				}
 				if _, deployed := d.z.Deployed["default/g"]; deployed != (c.status == 200) || abandoned == deployed {
 					t.Errorf("deployed: %v, abandoned: %v", deployed, abandoned)
 				}

@@ -12,9 +12,11 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// Controller changes controls of functions. Its methods return when Catalog has the change, with its revision.
+// Controller changes controls of functions. Its methods return when Catalog has the change, some with its
+// revision.
 type Controller interface {
 	SetPrivate(ctx context.Context, tenant, name string, private bool, requestID string) (uint64, error)
+	SetEagerForwarding(ctx context.Context, tenant, name string, eager bool, requestID string) error
 	Restart(ctx context.Context, tenant, name, requestID string) (uint64, error)
 }
 
@@ -48,6 +50,15 @@ func (s *Functions) setPrivate(r *http.Request, c gateway.Caller) (any, error) {
 		return nil, err
 	}
 	return s.zones.await(r.Context(), revision, "applies the change, but cannot confirm it"), nil
+}
+
+// setEagerForwarding serves PUT and DELETE /v1/functions/{name}/eager-forwarding.
+func (s *Functions) setEagerForwarding(r *http.Request, c gateway.Caller) (any, error) {
+	f, id, err := s.findForUpdate(r, c)
+	if err != nil {
+		return nil, err
+	}
+	return nil, s.controller.SetEagerForwarding(r.Context(), f.Tenant, f.Name, r.Method == http.MethodPut, id)
 }
 
 // await waits briefly until all zones have a revision of the catalog. ifOld says what a zone of 0.5.0 does.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -198,17 +199,48 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	}
 	needs, had := f.Requires(), before.Requires()
 	needsMore := !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB || !slices.Equal(f.Sites, before.Sites)
-	if err := s.zones.placeable(r.Context(), s.limits.Placed(&f)); err != nil && (needsMore || isNotAllowed(err)) {
+	silent, err := s.zones.placeable(r.Context(), s.limits.Placed(&f))
+	if err != nil && (needsMore || isNotAllowed(err)) {
 		return nil, err
 	}
 	if !r.keyed { // with an idempotency key, a retry must be the very same command
 		f.ModifiedMs = time.Now().UnixMilli()
 	}
 	out, err := s.commit(r, &f, precondition)
-	if err == nil && !r.keep && !r.stated {
+	if err != nil {
+		return out, err
+	}
+	if !r.keep && !r.stated {
 		out.Warnings = append(out.Warnings, warnOfRemoved(s.log, &before, &f)...)
 	}
-	return out, err
+	if needsMore && len(silent) > 0 && !r.check.on { // a start check reports its own outcome
+		out.Warnings = append(out.Warnings, "it was not checked whether a node can run the function: no reply in time from "+
+			strings.Join(silent, ", "))
+	}
+	if !exists {
+		out.Warnings = append(out.Warnings, s.edgeNotice(r.Context(), &f)...)
+	}
+	return out, nil
+}
+
+// edgeNotice tells the owner of a new function that the calls of edge sites may run elsewhere. Nothing else can know
+// that the function needs a device or a database at its site.
+func (s *Functions) edgeNotice(ctx context.Context, f *api.Function) []string {
+	if len(s.limits.Placed(f).Sites) > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	if atEdge, _ := s.zones.admin.EdgeSitesRun(ctx, f.Tenant); !atEdge { // the coordinators have just replied
+		return nil
+	}
+	notice := fmt.Sprintf("calls of %s that arrive at an edge site may run at the hub. If the function needs a device or "+
+		"data at its site, deploy it with --only-zone", f.Name)
+	if !s.finder.Published(f.ID()).Controls.EagerForwarding {
+		return []string{notice, "eager forwarding is off, because a coordinator is down or not upgraded. To turn it on " +
+			"later, deploy with --eager-forwarding"}
+	}
+	return []string{notice}
 }
 
 // deployed is the response to PUT /v1/functions/{name}.
@@ -240,6 +272,8 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 	out.Warnings = append(out.Warnings, accessWarnings(f, s.finder.Published(f.ID()))...)
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
+	} else {
+		out.Warnings = append(out.Warnings, check.untested()...)
 	}
 	return out, nil
 }
@@ -256,8 +290,12 @@ func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID strin
 	if err := s.checkContent(ctx, f); err != nil {
 		return err
 	}
-	if err := s.zones.placeable(ctx, s.limits.Placed(f)); err != nil {
+	silent, err := s.zones.placeable(ctx, s.limits.Placed(f))
+	if err != nil {
 		return err
+	}
+	if len(silent) > 0 { // the Lambda API has no warnings
+		s.log.Warn("deploying without a check whether a node can run the function", "function", f.ID(), "silent", silent)
 	}
 	f.Version, err = s.deployer.DeployIf(ctx, *f, nil, base, requestID)
 	return err

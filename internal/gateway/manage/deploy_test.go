@@ -205,7 +205,8 @@ func TestDeployRefusesWhatNoNodeCanRun(t *testing.T) {
 		t.Errorf("version %d is in force, want the one before", v)
 	}
 	nodes["far"] = `` // it does not answer
-	deploy(`,"accelerator":"tpu"`, 200, `"version":3`)
+	deploy(`,"accelerator":"tpu"`, 200, `"version":3,"warnings":["it was not checked whether a node can run the `+
+		`function: no reply in time from zone far"]`)
 	nodes["far"] = `[]`
 	deploy(`,"accelerator":"tpu"`, 200, `"version":4`) // as before: only calls tell
 	deploy(`,"accelerator":"fpga"`, 400, "fpga")

@@ -27,6 +27,8 @@ type Deps struct {
 	RecordAction func(ctx context.Context, r api.AuditRecord, requestID string) error
 	// Ledgers opens the store with the records of usage. If it is nil, they are among the gateway's objects.
 	Ledgers func(context.Context) (objectstore.Store, error)
+	// Site is that of this zone; empty at the hub.
+	Site string
 	// ControlPlane means that this zone never has nodes, and so is no default for what needs a zone.
 	ControlPlane bool
 	// Report returns the body of GET /v1/doctor, as a value for JSON.

@@ -41,7 +41,10 @@ func (m *API) functionRoutes() {
 	m.tenant("DELETE /v1/functions/{name}/max-running", m.noContent(m.Functions.deleteMaxRunning))
 	m.tenant("PUT /v1/functions/{name}/private", m.ok(m.Functions.setPrivate))
 	m.tenant("DELETE /v1/functions/{name}/private", m.ok(m.Functions.setPrivate))
+	m.tenant("PUT /v1/functions/{name}/eager-forwarding", m.noContent(m.Functions.setEagerForwarding))
+	m.tenant("DELETE /v1/functions/{name}/eager-forwarding", m.noContent(m.Functions.setEagerForwarding))
 	m.tenant("POST /v1/functions/{name}/restart", m.ok(m.Functions.restart))
+	m.tenant("GET /v1/applications/{name}/remote-records", m.ok(m.remoteRecords))
 }
 
 func (m *API) resourceRoutes() {

@@ -78,23 +78,24 @@ func (z zones) largestNodes(
 const placeTimeout = 2 * time.Second
 
 // placeable rejects a function that no node of its zones can run. Lost and drained nodes count, too, because they
-// may come back. If a zone does not reply, or if there are no nodes yet, nothing is rejected: calls report what is
-// missing.
-func (z zones) placeable(ctx context.Context, f *api.Function) error {
+// may come back. If there are no nodes yet, nothing is rejected: calls report what is missing. The same holds if only
+// zones that do not reply could have such a node; silent then names them.
+func (z zones) placeable(ctx context.Context, f *api.Function) (silent []string, err error) {
 	if len(z.admin.Hosting(f.Sites, f.Tenant)) == 0 && len(f.Sites) > 0 {
-		return z.checkHosts(f.Tenant, f.Sites...)
+		return nil, z.checkHosts(f.Tenant, f.Sites...)
 	}
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	nodes, largest, required := 0, 0, f.Requires()
-	var reasons []string // of the nodes that could run it, but do not allow it
+	var reasons []string
 	fits := func(zone string) bool {
 		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
 			return false
 		}
 		all, err := z.admin.LargestNodes(ctx, zone)
 		if err != nil {
-			return true // not known
+			silent = append(silent, "zone "+zone)
+			return false
 		}
 		nodes += len(all)
 		for i := range all {
@@ -107,19 +108,29 @@ func (z zones) placeable(ctx context.Context, f *api.Function) error {
 		return largest >= f.MemoryMB
 	}
 	if fits(z.own) { // the usual case: other zones need not be asked
-		return nil
+		return nil, nil
 	}
 	others, err := z.admin.OtherZones(ctx)
-	if err != nil || slices.ContainsFunc(z.admin.Hosting(others, f.Tenant), fits) {
-		return nil
+	switch {
+	case err != nil:
+		return append(silent, "the coordinators"), nil
+	case slices.ContainsFunc(z.admin.Hosting(others, f.Tenant), fits):
+		return nil, nil
+	case len(silent) > 0 || nodes == 0:
+		return silent, nil
 	}
+	return nil, unplaceable(f, largest, reasons)
+}
+
+// unplaceable says why no node can run f. largest is the memory of the largest node that suits it otherwise, and
+// reasons are those of the nodes that could run it, but do not allow it.
+func unplaceable(f *api.Function, largest int, reasons []string) error {
+	required := f.Requires()
 	needs, where := required.String(), "any zone"
 	if len(f.Sites) > 0 {
 		where = "zone " + strings.Join(f.Sites, " or ")
 	}
 	switch {
-	case nodes == 0:
-		return nil
 	case largest == 0 && len(reasons) > 0:
 		return notAllowed(f, where, reasons)
 	case largest == 0:

@@ -6,6 +6,8 @@
 //   - Artifacts of functions live at the hub. A site copies them when it writes or reads them, and keeps the copies.
 //     So they cross the link only once.
 //   - Parts of predictors are written to both, so that a site without a link can still use its own.
+//   - The records of "rubato apply" are inputs that are also written to the hub, so that a rollback finds them while
+//     their site is down.
 package sitestore
 
 import (
@@ -42,6 +44,11 @@ func (s *Store) atHub(key string) bool {
 	return s.site != api.HubName && (objectstore.IsArtifact(key) || isPredictor(key))
 }
 
+// mirrored reports whether the hub has a copy of an input of this site.
+func (s *Store) mirrored(key string) bool {
+	return s.site != api.HubName && objectstore.IsApplyRecord(key)
+}
+
 // Put implements objectstore.Store.
 func (s *Store) Put(ctx context.Context, key string, r io.Reader) (objectstore.Info, error) {
 	if !s.atHub(key) {
@@ -65,11 +72,13 @@ func (s *Store) Create(ctx context.Context, key string, r io.Reader) (objectstor
 		return s.createAtBoth(ctx, hub, key, r)
 	}
 	info, err := s.Store.Create(ctx, key, r)
-	if !s.atHub(key) || err != nil && !errors.Is(err, api.ErrExists) {
+	stored := err == nil || errors.Is(err, api.ErrExists)
+	if !stored || !s.atHub(key) && !s.mirrored(key) {
 		return info, err
 	}
+	// Without the copy, the hub ignores a predictor's part until it is offered again, and a rollback needs this site.
 	if hub, herr := s.open(ctx, api.HubName); herr == nil {
-		_ = Copy(ctx, s.Store, hub, key, key) // without it, the hub ignores this part until it is offered again
+		_ = Copy(ctx, s.Store, hub, key, key)
 	}
 	return info, err
 }
@@ -152,7 +161,24 @@ func (s *Store) Delete(ctx context.Context, key string) error {
 	if site != "" && site != s.site {
 		return fmt.Errorf("%w: an object of site %s can only be deleted there", api.ErrInvalid, site)
 	}
+	if s.mirrored(remoteKey) { // first, so that a retry finds both
+		if err := s.deleteCopy(ctx, remoteKey); err != nil {
+			return err
+		}
+	}
 	return s.Store.Delete(ctx, remoteKey)
+}
+
+// deleteCopy deletes an object at the hub. A joined site has no copies there.
+func (s *Store) deleteCopy(ctx context.Context, key string) error {
+	hub, err := s.open(ctx, api.HubName)
+	if err == nil {
+		err = hub.Delete(ctx, key)
+	}
+	if err != nil && !errors.Is(err, api.ErrConfined) {
+		return fmt.Errorf("delete the copy at the hub: %w", err)
+	}
+	return nil
 }
 
 // copyFromHub makes sure that an artifact or a part of a predictor is here. Unless report is nil, it is that of Fetch.

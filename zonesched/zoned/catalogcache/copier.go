@@ -17,8 +17,10 @@ import (
 const (
 	// copyRetryDelay is the delay after an attempt to copy has failed.
 	copyRetryDelay = time.Second
-	// standbyPollDelay is the delay after a standby has not found the leader's copy.
-	standbyPollDelay = 100 * time.Millisecond
+	// lookupInterval is how often an artifact is looked up while somebody else copies it.
+	lookupInterval = 100 * time.Millisecond
+	// prefetchLease is how long a copy for a start check continues after the check has last asked for it.
+	prefetchLease = 30 * time.Second
 	// The oldest maxLogged pending functions are logged after each logInterval.
 	logInterval = 30 * time.Second
 	maxLogged   = 10
@@ -32,8 +34,8 @@ var laneWidths = [sizeClasses]int{16, 4, 1, 1, 1}
 
 func sizeClass(bytes int64) int { return min(bits.Len64(uint64(bytes)>>17)/3, sizeClasses-1) }
 
-// copier copies the artifacts of pending changes from the hub. Each artifact is copied once, however many changes need
-// it, and only as long as one does.
+// copier copies the artifacts of pending changes and of start checks from the hub. Each artifact is copied once,
+// however many of them need it, and only as long as one does.
 type copier struct {
 	deps *Deps
 	// active reports whether this scheduler copies. Otherwise it waits for the leader's copy, which saves bandwidth.
@@ -42,7 +44,7 @@ type copier struct {
 	// finished has the copies for complete.
 	finished chan *artifactCopy
 
-	// Only Cache.follow changes the maps and their values, except for the progress of a copy. So it reads without mu.
+	// Only Cache.follow changes pending, its values and artifactCopy.done. So it reads them without mu.
 	mu      sync.Mutex
 	pending map[string]*pendingChange // by function ID
 	running map[string]*artifactCopy  // by key
@@ -53,6 +55,7 @@ type artifactCopy struct {
 	key    string
 	bytes  int64
 	users  map[string]bool // IDs of pending functions
+	lease  *time.Timer     // runs while a start check needs the artifact; nil otherwise
 	cancel context.CancelFunc
 	done   bool
 
@@ -78,14 +81,9 @@ func (c *copier) add(f *api.Function, published api.Published, missing map[strin
 	p := &pendingChange{function: *f, published: published, copies: map[string]*artifactCopy{}, since: time.Now()}
 	var total int64
 	for key, bytes := range missing {
-		if c.running[key] == nil {
-			ctx, cancel := context.WithCancel(c.deps.Tasks.Ctx)
-			a := &artifactCopy{key: key, bytes: bytes, users: map[string]bool{}, cancel: cancel}
-			c.running[key] = a
-			c.deps.Tasks.Go(func() { c.run(ctx, a) })
-		}
-		p.copies[key], total = c.running[key], total+bytes
+		p.copies[key] = c.startLocked(key, bytes)
 		p.copies[key].users[f.ID()] = true
+		total += bytes
 	}
 	if old := c.pending[f.ID()]; old != nil {
 		p.since = old.since
@@ -95,6 +93,41 @@ func (c *copier) add(f *api.Function, published api.Published, missing map[strin
 	c.deps.Log.Info("function pending until its code is at this site", "function", f.ID(), "version", f.Version,
 		"bytes", total)
 	return p
+}
+
+// prefetch copies an artifact for a start check, or renews the lease of that copy.
+func (c *copier) prefetch(key string, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a := c.startLocked(key, bytes)
+	if a.lease != nil {
+		a.lease.Reset(prefetchLease)
+		return
+	}
+	a.lease = time.AfterFunc(prefetchLease, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		a.lease = nil
+		c.cancelIfUnusedLocked(a)
+	})
+}
+
+// startLocked returns the running copy of an artifact, and starts it if there is none.
+func (c *copier) startLocked(key string, bytes int64) *artifactCopy {
+	if c.running[key] == nil {
+		ctx, cancel := context.WithCancel(c.deps.Tasks.Ctx)
+		a := &artifactCopy{key: key, bytes: bytes, users: map[string]bool{}, cancel: cancel}
+		c.running[key] = a
+		c.deps.Tasks.Go(func() { c.run(ctx, a) })
+	}
+	return c.running[key]
+}
+
+func (c *copier) cancelIfUnusedLocked(a *artifactCopy) {
+	if c.running[a.key] == a && len(a.users) == 0 && a.lease == nil {
+		a.cancel()
+		delete(c.running, a.key)
+	}
 }
 
 // remove drops a function's pending change, if it has one.
@@ -113,10 +146,8 @@ func (c *copier) releaseLocked(p *pendingChange, keep map[string]*artifactCopy) 
 		if a.done || keep[key] == a {
 			continue
 		}
-		if delete(a.users, p.function.ID()); len(a.users) == 0 {
-			a.cancel()
-			delete(c.running, key)
-		}
+		delete(a.users, p.function.ID())
+		c.cancelIfUnusedLocked(a)
 	}
 }
 
@@ -160,7 +191,7 @@ func (c *copier) attempt(ctx context.Context, a *artifactCopy) time.Duration {
 	}
 	if !c.active() {
 		if _, err := c.deps.Objects.Stat(ctx, a.key); err != nil {
-			return standbyPollDelay
+			return lookupInterval
 		}
 		return 0
 	}

@@ -150,6 +150,15 @@ func (d Deployer) SetPrivate(ctx context.Context, tenant, name string, private b
 	return d.cache.revision.Load(), err
 }
 
+// SetEagerForwarding sets api.Controls.EagerForwarding.
+func (d Deployer) SetEagerForwarding(ctx context.Context, tenant, name string, eager bool, requestID string) error {
+	_, err := d.change(ctx, catalog.Command{
+		Kind: catalog.SetEagerForwarding, RequestID: requestID, Tenant: tenant, Name: name,
+		Controls: &api.Controls{EagerForwarding: eager},
+	})
+	return err
+}
+
 // Restart replaces a function's sandboxes. It returns a revision of the catalog that has the change.
 func (d Deployer) Restart(ctx context.Context, tenant, name, requestID string) (uint64, error) {
 	_, err := d.change(ctx, catalog.Command{Kind: catalog.Restart, RequestID: requestID, Tenant: tenant, Name: name})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -86,17 +87,45 @@ func (c *Cache) missingArtifacts(ctx context.Context, ch *wire.CatalogChanges) (
 	missing := map[string]map[string]int64{}
 	for i := range ch.Functions {
 		f := &ch.Functions[i]
-		sizes := artifactsOf(f, ch.Published[f.ID()])
-		for key := range sizes {
-			if _, err := c.deps.Objects.Stat(ctx, key); err == nil {
-				delete(sizes, key)
-			} else if !errors.Is(err, api.ErrNotFound) {
-				return nil, fmt.Errorf("look up the code of function %s: %w", f.ID(), err)
-			}
+		sizes, err := c.missingOf(ctx, f, ch.Published[f.ID()])
+		if err != nil {
+			return nil, err
 		}
 		missing[f.ID()] = sizes
 	}
 	return missing, nil
+}
+
+// missingOf is artifactsOf without those that the site has.
+func (c *Cache) missingOf(ctx context.Context, f *api.Function, p api.Published) (map[string]int64, error) {
+	sizes := artifactsOf(f, p)
+	for key := range sizes {
+		if _, err := c.deps.Objects.Stat(ctx, key); err == nil {
+			delete(sizes, key)
+		} else if !errors.Is(err, api.ErrNotFound) {
+			return nil, fmt.Errorf("look up the code of function %s: %w", f.ID(), err)
+		}
+	}
+	return sizes, nil
+}
+
+// Prefetch copies the code of a version that is not deployed yet, and returns nil once it is at this site. After ctx
+// is done, the copies continue for prefetchLease, so that the next call or the deployment takes them over.
+func (c *Cache) Prefetch(ctx context.Context, f *api.Function) error {
+	if c.deps.Fetch == nil {
+		return nil
+	}
+	missing, err := c.missingOf(ctx, f, api.Published{})
+	for key, bytes := range missing {
+		c.copier.prefetch(key, bytes)
+	}
+	for err == nil && len(missing) > 0 {
+		if !tasks.Sleep(ctx, lookupInterval) {
+			return ctx.Err()
+		}
+		missing, err = c.missingOf(ctx, f, api.Published{})
+	}
+	return err
 }
 
 // changeFunctions applies the changes of functions that need no missing artifact. The others become pending.

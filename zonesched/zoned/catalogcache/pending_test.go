@@ -332,3 +332,38 @@ func TestSchedulerWithoutALinkFollowsThroughAPeer(t *testing.T) {
 		}
 	})
 }
+
+func TestPrefetchCopiesOnceAndOnlyWhileItIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.Start()
+		prefetch := func(f api.Function, timeout time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			return s.Prefetch(ctx, &f)
+		}
+		if err := prefetch(s.version("f", 1, small), time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		s.expect("", 0)
+
+		deployed := s.version("f", 1, 100*small)
+		if prefetch(deployed, 10*time.Second) == nil {
+			t.Fatal("the code cannot be here yet")
+		}
+		s.deploy(deployed)
+		s.wait(2 * time.Minute)
+		s.expect("f:1", 0)
+		if sent := s.sentBytes(); sent != 101*small {
+			t.Errorf("the deployment did not continue the copy: %d bytes were sent", sent)
+		}
+
+		_ = prefetch(s.version("f", 2, large), time.Second)
+		s.wait(prefetchLease)
+		sent := s.sentBytes()
+		s.wait(time.Minute)
+		if s.sentBytes() != sent {
+			t.Error("the copy of an abandoned version continues")
+		}
+	})
+}
