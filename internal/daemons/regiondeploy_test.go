@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/cli/deploy"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
@@ -100,6 +101,15 @@ func TestRollbackUsesTheNewestRecordOfAllPlaces(t *testing.T) {
 		_, err := eu.applier().Rollback(ctx, "shop", false)
 		return err
 	}
+	linkPoller.NoError(t, "the coordinator knows both regions", func() error {
+		var view struct{ Zones []coordinator.ZoneStatus }
+		err := eu.Look(ctx, "zones", &view)
+		live := slices.DeleteFunc(view.Zones, func(z coordinator.ZoneStatus) bool { return z.State != coordinator.ZoneLive })
+		if len(live) < 3 {
+			return errors.Join(err, errors.New("not yet"))
+		}
+		return nil
+	})
 	apply(eu, 101)
 	apply(us, 102)
 	apply(us, 103)
@@ -119,7 +129,7 @@ func TestRollbackUsesTheNewestRecordOfAllPlaces(t *testing.T) {
 	_, err = us.local.Put(ctx, "t/default/o/rubato-apply/shop/0000000001-OLD.json", bytes.NewReader(content))
 	must(t, err)
 	us.link.Cut(true)
-	if err := rollback(); !errors.Is(err, api.ErrUnavailable) || !strings.Contains(err.Error(), " us. Retry") {
+	if err := rollback(); !errors.Is(err, api.ErrUnavailable) || !strings.Contains(err.Error(), "does not reply: us.") {
 		t.Errorf("while the newest record is out of reach: %v", err)
 	}
 	awaitMemory(eu, 104)
