@@ -17,7 +17,8 @@ import (
 const urlLogin = `(?:\w+://[^/\s:"]*:(?:[^/\s@$"]|\$[^/\s@{A-Z])+|https?://[^/\s:@$"]+:?)@`
 
 var (
-	envFile    = regexp.MustCompile(`\.env$|^\.env\.|^\.envrc$`)
+	// envFile matches files of variables. The last two are those of Wrangler and of Azure Functions.
+	envFile    = regexp.MustCompile(`\.env$|^\.env\.|^\.envrc$|^\.dev\.vars(?:\.|$)|^local\.settings\.json$`)
 	envExample = regexp.MustCompile(`(?i)\b(?:example|sample|template|dist)\b`)
 	// registryFile matches the files in which package managers find a registry.
 	registryFile = regexp.MustCompile(`^(?:\.npmrc|\.yarnrc(?:\.yml)?|\.git-credentials|pip\.(?:conf|ini)|` +

@@ -129,6 +129,10 @@ func TestRegistryLoginsGetAWarning(t *testing.T) {
 		{".npmrc~", "_auth=abc", true},
 		{"#prod.env#", "A=1", true},
 		{".env.example~", "A=", false},
+		{".dev.vars", "A=1", true},
+		{".dev.vars.staging", "A=1", true},
+		{".dev.vars.example", "A=", false},
+		{"local.settings.json", `{"Values": {"A": "1"}}`, true},
 	} {
 		if _, warnings := listed(folder(t, files{c.name: c.text})); strings.Contains(warnings, c.name) != c.warns {
 			t.Errorf("%s with %.80q: warnings %q", c.name, c.text, warnings)
