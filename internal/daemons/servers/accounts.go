@@ -111,15 +111,20 @@ func (a *accounts) applyLinkLocked(ns *server.Server, account string) error {
 	return a.update(ns, claims)
 }
 
-// update adds or replaces an account.
+// update adds or replaces an account. A server that has yet to start loads it from the resolver. But NATS cannot decode
+// a token with more than about 11,000 revocations. The resolver then keeps its previous token, and the server loads
+// that one at once and gets the claims directly, so that it has them before it accepts a connection.
 func (a *accounts) update(ns *server.Server, claims *jwt.AccountClaims) error {
 	claims.SigningKeys.Add(PublicKey(a.signer))
 	token, err := claims.Encode(a.operator)
 	if err != nil {
 		return err
 	}
-	if err := ns.AccountResolver().Store(claims.Subject, token); err != nil || !ns.Running() {
-		return err
+	if len(token) <= jwt.MaxTokenSize {
+		err = ns.AccountResolver().Store(claims.Subject, token)
+		if err != nil || !ns.Running() {
+			return err
+		}
 	}
 	account, err := ns.LookupAccount(claims.Subject)
 	if err == nil {
