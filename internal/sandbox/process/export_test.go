@@ -3,6 +3,7 @@ package process
 import (
 	"errors"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"slices"
 
@@ -12,7 +13,10 @@ import (
 
 // Lacks returns why this machine does not have a capability, or nil if it has.
 func Lacks(capability string) error {
-	i := findIsolation()
+	i, err := findIsolation()
+	if err != nil {
+		return err
+	}
 	if slices.Contains(i.capabilities(), capability) {
 		return nil
 	}
@@ -43,15 +47,15 @@ func SampledPeak(s sandbox.Sandbox) int64 {
 
 // WithoutOutbound makes the machine look like one that has namespaces, but no private networks.
 func (r *Runtime) WithoutOutbound() {
-	i := findIsolation()
+	i := r.isolation
 	r.isolation = &isolation{level: i.level, filter: i.filter, initBytes: i.initBytes, outboundErr: errors.ErrUnsupported}
 }
 
 // LandlockOnly makes the machine look like a container without privileges.
 func (r *Runtime) LandlockOnly() error {
-	i := findIsolation()
+	i := r.isolation
 	r.isolation = &isolation{level: api.IsolationLandlock, filter: i.filter, sessionDir: i.sessionDir}
-	return i.probe(0, nil)
+	return (&prober{isolation: r.isolation, start: (*exec.Cmd).Start}).probe(0, nil)
 }
 
 // SetSessionDir replaces /run/user/UID, after LandlockOnly.

@@ -2,20 +2,11 @@ package process
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/sandbox/internal/cgroup"
-	"github.com/rubato-faas/rubato/internal/sandbox/internal/launch"
-	"github.com/rubato-faas/rubato/internal/sandbox/internal/netns"
 	"github.com/rubato-faas/rubato/internal/sandbox/internal/prepare"
 )
 
@@ -39,88 +30,6 @@ const (
 	// imageUser runs all images on nodes that run as root, and owns their files. Elsewhere, the node's user does.
 	imageUser = firstUser - 1
 )
-
-// findIsolation probes what this machine allows. It does so once, for all nodes in this process.
-var findIsolation = sync.OnceValue(func() *isolation {
-	i := &isolation{level: api.IsolationProcess, sessionDir: fmt.Sprint("/run/user/", os.Getuid())}
-	if i.filter, i.why = newFilter(); i.why != nil {
-		i.outboundErr, i.imageErr = i.why, i.why
-		return i
-	}
-	if os.Getuid() == 0 {
-		if i.why = i.probe(firstUser, &prepare.Network{}); i.why == nil {
-			i.level = api.IsolationUsers
-		}
-	}
-	if i.level == api.IsolationProcess {
-		if err := i.probe(0, &prepare.Network{}); err == nil {
-			i.level = api.IsolationNamespaces
-		} else if i.why, i.outboundErr, i.imageErr = err, err, err; i.probe(0, nil) == nil {
-			i.level = api.IsolationLandlock
-		}
-	}
-	if i.outboundErr == nil {
-		var n *prepare.Network
-		if n, i.outboundErr = netns.New(apiPort, nil).Spec(true); i.outboundErr == nil {
-			i.outboundErr = i.probe(i.newUser(), n)
-		}
-	}
-	if i.imageErr == nil {
-		i.imageErr = i.probeImage()
-	}
-	return i
-})
-
-// probeImage probes with an image of one layer, which is empty so that nothing collides with the mounts.
-func (i *isolation) probeImage() error {
-	layer, err := os.MkdirTemp("", "rubato-probe-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(layer) }()
-	return i.probe(i.imageUser(), &prepare.Network{}, func(s *prepare.Spec) {
-		s.ImageDir, s.Image = filepath.Dir(layer), []string{filepath.Base(layer)}
-	})
-}
-
-// probe starts this binary in a sandbox: with namespaces and the network n, or without both. It measures init's memory.
-func (i *isolation) probe(user int, n *prepare.Network, change ...func(*prepare.Spec)) error {
-	own, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	s := &prepare.Spec{Path: own, Dir: "/", Args: launch.ProbeArgs(), User: user, Filter: i.filter, Network: n}
-	s.Mounts = append(append(deviceMounts(), systemMounts(nil)...), prepare.Mount{From: own, To: "/probe"})
-	if n != nil {
-		if s.Root, err = os.MkdirTemp("", "rubato-probe-"); err != nil {
-			return err
-		}
-		defer func() { _ = os.Remove(s.Root) }() // it is empty: what was mounted there was seen only by the sandbox
-		s.Path = "/probe"
-	}
-	for _, c := range change {
-		c(s)
-	}
-	cmd := &exec.Cmd{SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}}
-	input, hold, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	cmd.Stdin = input
-	inside, initProc, err := launch.Start(cmd, s, (*exec.Cmd).Start)
-	if initProc != nil {
-		v, _ := cgroup.Values(procFile(cmd.Process.Pid, "status"), "RssAnon:") // 0 if the program has failed
-		i.initBytes = max(i.initBytes, v[0])
-	}
-	if _, _ = input.Close(), hold.Close(); err != nil {
-		return err
-	}
-	g := newGroup(cmd, initProc, nil, func() {})
-	if <-g.exited; g.status != 0 {
-		err = errors.New(g.outcome())
-	}
-	return errors.Join(err, inside.Close())
-}
 
 // isolates reports whether fn gets its own namespaces here.
 func (i *isolation) isolates(fn *api.Function) bool {

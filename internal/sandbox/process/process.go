@@ -146,7 +146,11 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Log.Warn("the node starts without an installed interpreter", "reason", err)
 	}
 	r.openGroups()
-	if r.isolation = findIsolation(); r.isolation.why != nil {
+	r.isolation, err = findIsolation()
+	if err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	if r.isolation.why != nil {
 		cfg.Log.Info("this machine limits the isolation of functions", "isolation", r.isolation.level,
 			"reason", r.isolation.why)
 	}

@@ -22,6 +22,9 @@ import (
 // it.
 const prepareTimeout = 10 * time.Second
 
+// ErrTimeout is the error of Start after prepareTimeout. It says nothing about what the machine supports.
+var ErrTimeout = errors.New("the sandbox was not ready")
+
 // maxFiles is the maximum number of file descriptors in one SCM_RIGHTS message.
 const maxFiles = 253
 
@@ -83,7 +86,7 @@ func Start(cmd *exec.Cmd, s *prepare.Spec, start func(*exec.Cmd) error) (*Inside
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("new namespaces: %w", err), initProc.Close())
 	}
-	inside, err := sendSpec(r, s)
+	inside, err := sendSpec(r, s, prepareTimeout)
 	if err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // its exit status says less than err
@@ -111,13 +114,18 @@ func ProbeArgs() []string { return []string{prepare.Name, "exit"} }
 
 // sendSpec sends s to the launcher and waits until the program has started. It returns the launcher's sockets, or its
 // error.
-func sendSpec(r *os.File, s *prepare.Spec) (inside *Inside, err error) {
+func sendSpec(r *os.File, s *prepare.Spec, timeout time.Duration) (inside *Inside, err error) {
+	defer func() {
+		if errors.Is(err, os.ErrDeadlineExceeded) { // of the write or of a read
+			err = fmt.Errorf("%w after %v", ErrTimeout, timeout)
+		}
+	}()
 	conn, err := net.FileConn(r)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	if err := conn.SetDeadline(time.Now().Add(prepareTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
 	if _, err = conn.Write(s.Encode()); err == nil {
@@ -136,7 +144,7 @@ func sendSpec(r *os.File, s *prepare.Spec) (inside *Inside, err error) {
 			continue // the byte that comes with them means nothing
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return inside, fmt.Errorf("the sandbox was not ready after %v", prepareTimeout)
+			return inside, err
 		}
 		if text = append(text, b[:length]...); length == 0 || err != nil {
 			break
