@@ -41,6 +41,7 @@ type urlRequest struct {
 	host         string // that name, if dedicated
 	names        *hostNames
 	remoteAddr   string       // the caller's IP address
+	trustedPeer  bool         // the connection comes from a trusted proxy
 	fn           api.Function // the version that is called; see version
 	route        httpevent.Route
 	rest         bool     // the event and the response have api.EventFormat1
@@ -70,7 +71,7 @@ type functionURLs struct {
 }
 
 func (u *functionURLs) serve(w http.ResponseWriter, r *http.Request) {
-	v := urlRequest{names: u.names, remoteAddr: u.proxies.remoteAddr(r)}
+	v := urlRequest{names: u.names, remoteAddr: u.proxies.remoteAddr(r), trustedPeer: u.proxies.hasPeer(r)}
 	check := func(r *http.Request) (Identity, error) {
 		who, err := u.authenticate(r, &v)
 		r.SetPathValue("name", v.name)                 // for recorder.rejected

@@ -63,6 +63,9 @@ func (v *urlRequest) requestHeader(r *http.Request) http.Header {
 	default:
 		own.set("X-Forwarded-Proto", "http")
 	}
+	if isWorker(&v.fn) {
+		v.setWorkerHeaders(h)
+	}
 	return h
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// trustedProxies are the networks whose X-Forwarded-For the gateway trusts.
+// trustedProxies are the networks whose X-Forwarded-For, and whose headers for Workers, the gateway trusts.
 type trustedProxies []netip.Prefix
 
 // parseProxies reads networks in CIDR notation, and single addresses.
@@ -32,13 +32,22 @@ func (p trustedProxies) has(ip netip.Addr) bool {
 	return slices.ContainsFunc(p, func(network netip.Prefix) bool { return network.Contains(ip) })
 }
 
+// hasPeer reports whether a request's connection comes from a trusted proxy.
+func (p trustedProxies) hasPeer(r *http.Request) bool {
+	if len(p) == 0 {
+		return false
+	}
+	ip, ok := parseHop(r.RemoteAddr)
+	return ok && p.has(ip)
+}
+
 // remoteAddr returns the caller's IP address. Each proxy appends its peer to X-Forwarded-For, so the caller is the last
 // address that is not a trusted proxy. Earlier entries can be forged.
 func (p trustedProxies) remoteAddr(r *http.Request) string {
-	ip, ok := parseHop(r.RemoteAddr)
-	if !ok || !p.has(ip) {
+	if !p.hasPeer(r) {
 		return peerAddr(r)
 	}
+	ip, _ := parseHop(r.RemoteAddr) // it is valid
 	forwarded := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
 	for _, hop := range slices.Backward(forwarded) {
 		before, ok := parseHop(strings.TrimSpace(hop))
