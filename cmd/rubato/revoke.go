@@ -34,8 +34,8 @@ func newRevoke(getenv func(string) string) *cobra.Command {
 		Long: `Revoke the NATS users of a site or a machine, within seconds and without a restart. This cannot be
 undone. Each command first shows what it locks out, what it cannot contain and what you must rotate.
 
-The commands need the directory of "rubato init". They reach the hub as its client.env says, unless
-RUBATO_SERVER is set. See docs/guides/edge.md.`,
+The commands need the directory of "rubato init", and record each revocation there for "rubato restore".
+They reach the hub as its client.env says, unless RUBATO_SERVER is set. See docs/guides/edge.md.`,
 		Example: "  rubato revoke site shop\n  rubato revoke machine d",
 	}
 	cmd.PersistentFlags().StringVar(&o.out, "out", "rubato-cluster", "cluster directory")
@@ -43,7 +43,8 @@ RUBATO_SERVER is set. See docs/guides/edge.md.`,
 	cmd.AddCommand(&cobra.Command{
 		Use: "site NAME", Short: "Lock out an edge site or a region", Args: cobra.ExactArgs(1),
 		Long: `Lock out all machines of an edge site or a region, retire its zones, and remove it from the
-cluster directory. Its replacement needs another name.`,
+cluster directory. Its replacement needs another name. For a site that is revoked already, the command
+sends the same revocation again.`,
 		Example: "  rubato revoke site shop",
 		RunE: o.run(func(c *setup.Cluster, a []string, _ []api.Machine) (*setup.Lockout, error) {
 			return c.LockOutSite(a[0])
@@ -110,12 +111,13 @@ func (o *revokeOptions) run(plan lockoutPlanner) runFunc {
 			return err
 		}
 		return hub.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-			revision, err := storeRevocation(ctx, c, l.Revocation)
+			revision, err := storeRevocation(ctx, c, l)
 			if err != nil {
 				return err
 			}
+			err = cluster.Revoked(l) // before the wait, which the operator may interrupt
 			awaitLockout(ctx, cmd, c, l, revision)
-			return cluster.Revoked(l)
+			return err
 		})
 	}
 }
@@ -129,13 +131,9 @@ func needsUpgradedHub(err error) error {
 }
 
 // storeRevocation sends as many requests as the keys need, and returns the highest revision.
-func storeRevocation(ctx context.Context, c *client.Client, r api.Revocation) (last uint64, _ error) {
-	if len(r.Keys) == 0 {
-		return c.Revoke(ctx, r)
-	}
-	for keys := range slices.Chunk(r.Keys, api.MaxRevokedKeys) {
-		r.Keys = keys
-		revision, err := c.Revoke(ctx, r)
+func storeRevocation(ctx context.Context, c *client.Client, l *setup.Lockout) (last uint64, _ error) {
+	for _, part := range l.Parts() {
+		revision, err := c.Revoke(ctx, part)
 		if err != nil {
 			return 0, err
 		}

@@ -30,6 +30,10 @@ type consequences struct{ stops, rotate []string }
 
 // describeLockout prints what a revocation does. An incomplete list must not prevent it.
 func describeLockout(ctx context.Context, w io.Writer, hub *globals, c *client.Client, l *setup.Lockout) {
+	if l.Repeated {
+		fmt.Fprintf(w, "Site %s is revoked already. Its revocation is sent again.\n", l.Site)
+		return
+	}
 	machines := cmp.Or(strings.Join(l.Machines, ", "), "none")
 	if l.BeforeMs != 0 {
 		fmt.Fprintf(w, "Locks out all users from before %s.\nMachines that do not report newer files, and are cut off "+

@@ -18,7 +18,7 @@ import (
 
 // Lockout is a revocation with its consequences.
 type Lockout struct {
-	// Revocation may have more keys than one request takes.
+	// Revocation may have more keys than one request takes: see Parts.
 	api.Revocation
 	// Machines lose their access.
 	Machines []string
@@ -28,6 +28,21 @@ type Lockout struct {
 	Exposed []string
 	// Limits say what it does not contain.
 	Limits []string
+	// Repeated means that the site was revoked before. It has left the plan, so its machines are not known.
+	Repeated bool
+}
+
+// Parts returns the revocation in parts that one request each can take.
+func (l *Lockout) Parts() (parts []api.Revocation) {
+	if len(l.Keys) == 0 {
+		return []api.Revocation{l.Revocation}
+	}
+	for keys := range slices.Chunk(l.Keys, api.MaxRevokedKeys) {
+		part := l.Revocation
+		part.Keys = keys
+		parts = append(parts, part)
+	}
+	return parts
 }
 
 // LockOutMachine plans the revocation of a machine or a pool. reports are the machines that run now.
@@ -48,9 +63,11 @@ func (c *Cluster) LockOutMachine(name string, reports []api.Machine) (*Lockout, 
 		l.Limits = append(l.Limits, "All machines or pods of "+name+" share their users, so all of them are locked out.")
 	}
 	isServer := slices.Contains(p.serversOf(place), name)
-	if isServer || c.schedules(name) {
-		l.Limits = append(l.Limits, fmt.Sprintf("%s is NOT CONTAINED: etcd and the peer ports of the servers "+
-			"%s accept its certificate. Block it with a firewall.", name, strings.Join(p.serversOf(place), ", ")))
+	// A machine that has lost its scheduler in its site.yaml may still have the certificate of one.
+	wasScheduler := slices.Contains(p.Machines[name].Roles, allinone.RoleScheduler)
+	if isServer || wasScheduler {
+		l.Limits = append(l.Limits, fmt.Sprintf("%s is NOT CONTAINED: etcd and the peer ports of these servers accept "+
+			"its certificate: %s. Block it there with a firewall.", name, p.serversThatTrust(place, l.Machines)))
 	}
 	if isServer {
 		return l, c.checkQuorum(place, l.Machines, reports)
@@ -58,9 +75,28 @@ func (c *Cluster) LockOutMachine(name string, reports []api.Machine) (*Lockout, 
 	return l, nil
 }
 
-// LockOutSite plans the revocation of an edge site or a region.
+// serversThatTrust names the servers that trust the CA of a place, without some that are locked out. Each site trusts
+// its own CA and the hub's: see Cluster.authority.
+func (p *Plan) serversThatTrust(place string, without []string) string {
+	places := []string{place}
+	if place == "" {
+		places = append(places, slices.Sorted(maps.Keys(p.Sites))...)
+	}
+	isLockedOut := func(name string) bool { return slices.Contains(without, name) }
+	var groups []string
+	for _, at := range places {
+		names := slices.DeleteFunc(slices.Clone(p.serversOf(at)), isLockedOut)
+		groups = append(groups, strings.Join(names, ", ")+" at "+cmp.Or(at, "the hub"))
+	}
+	return strings.Join(groups, "; ")
+}
+
+// LockOutSite plans the revocation of an edge site or a region. For a revoked one, it plans the same revocation again.
 func (c *Cluster) LockOutSite(site string) (*Lockout, error) {
 	p := c.Plan
+	if p.Sites[site] == nil && slices.Contains(p.Revoked, site) {
+		return c.lockOutAgain(site)
+	}
 	if p.Sites[site] == nil {
 		return nil, fmt.Errorf("%w: %s has no site %q; its sites are: %s", api.ErrInvalid, c.Dir, site,
 			cmp.Or(strings.Join(slices.Sorted(maps.Keys(p.Sites)), ", "), "none"))
@@ -78,6 +114,29 @@ func (c *Cluster) LockOutSite(site string) (*Lockout, error) {
 		names = append(names, p.Machines[name].Address)
 	}
 	l.Limits = append(l.Limits, "Callers trust its certificates for "+strings.Join(names, ", ")+" until they expire.")
+	return l, nil
+}
+
+// lockOutAgain joins the recorded parts of a site's revocation.
+func (c *Cluster) lockOutAgain(site string) (*Lockout, error) {
+	all, err := c.Revocations()
+	if err != nil {
+		return nil, err
+	}
+	l := &Lockout{Repeated: true, Servers: c.enforcers(nil)}
+	l.Site = site
+	for _, part := range all {
+		if part.Site == site {
+			l.Zones = part.Zones
+			l.Keys = append(l.Keys, part.Keys...)
+		}
+	}
+	if len(l.Keys) == 0 {
+		return nil, fmt.Errorf("%w: %s is revoked, but %s has no keys of a site with that name", api.ErrInvalid, site, c.Dir)
+	}
+	if slices.Contains(l.Keys, c.linkAccount(site)) { // it was a joined site
+		l.Servers = c.Plan.Servers
+	}
 	return l, nil
 }
 
@@ -163,6 +222,10 @@ func (c *Cluster) checkQuorum(place string, lost []string, reports []api.Machine
 // Revoked records a lockout that the hub has stored. A site leaves the plan. A machine stays, and Renew makes the files
 // for its replacement.
 func (c *Cluster) Revoked(l *Lockout) error {
+	err := c.recordRevocations(l.Parts())
+	if err != nil || l.Repeated {
+		return err
+	}
 	switch p := c.Plan; {
 	case l.BeforeMs != 0:
 		c.users.Complete = true
