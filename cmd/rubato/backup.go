@@ -93,7 +93,8 @@ If the cluster has other functions, objects or settings, nothing is written unle
 restore never deletes what the backup does not contain.
 
 A restore undoes no revocation, lifts no suspension, and restores nothing of a deleted tenant. It lists the tokens
-and issuers that it activates.
+and issuers that it activates. It first locks out the sites and machines that "rubato revoke" has recorded in the
+cluster directory, also if the backup is older.
 
 Sources continue at their brokers' positions. If the cluster of the backup still runs, use --no-sources: two
 clusters with the same source take messages from each other.

@@ -157,8 +157,11 @@ func (p *accessPlan) print(w io.Writer) {
 		fmt.Fprintf(w, "also to write: tenants %d, tokens %d, issuers %d\n", p.write.count(api.KindAccount),
 			p.write.count(api.KindToken), p.write.count(api.KindIssuer))
 	}
+	lockedOut := map[string]bool{}
 	for _, key := range slices.Sorted(maps.Keys(p.write)) {
 		switch r := p.write[key]; {
+		case r.Revocation != nil:
+			lockedOut[cmp.Or(r.Revocation.Site, r.Revocation.Machine, "users from before a renewal")] = true
 		case denies(&r):
 		case r.Token != nil && (r.Token.ExpiresMs == 0 || r.Token.ExpiresMs > p.now.UnixMilli()):
 			fmt.Fprintf(w, "activates token %s of tenant %s: %s, with the role %s\n", r.Name, r.Tenant, r.Token.Label,
@@ -166,6 +169,9 @@ func (p *accessPlan) print(w io.Writer) {
 		case r.Issuer != nil:
 			fmt.Fprintf(w, "activates issuer %s: %q, with %d rules\n", r.Name, r.Issuer.URL, len(r.Issuer.Rules))
 		}
+	}
+	if len(lockedOut) > 0 {
+		fmt.Fprintf(w, "first revokes again: %s\n", abbreviate(slices.Sorted(maps.Keys(lockedOut))))
 	}
 	if len(p.gone) > 0 {
 		fmt.Fprintf(w, "skipped: the data of deleted tenants: %s\n", abbreviate(slices.Sorted(maps.Keys(p.gone))))

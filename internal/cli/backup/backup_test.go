@@ -44,6 +44,40 @@ type lost struct {
 	ports map[string]int
 }
 
+// The addresses of the hub's machine m, and of the machine till at the site shop.
+const hub, shop = "127.0.0.1", "127.0.0.2"
+
+// newLost creates the cluster's directory below work. No machine runs yet.
+func newLost(t *testing.T, work string) *lost {
+	l := &lost{t: t, dir: filepath.Join(work, "rubato-cluster"), ports: map[string]int{}}
+	var ports []string
+	for _, name := range []string{
+		"nats", "nats_peers", "etcd", "etcd_peers", "raft", "gateway", "coordinator_http", "node_http", "sites",
+	} {
+		port, err := freeport.Port()
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.ports[name], ports = port, append(ports, fmt.Sprintf("%s: %d", name, port))
+	}
+	write := func(name string, ports []string) {
+		t.Helper()
+		text, err := os.ReadFile(l.file(name))
+		if err == nil {
+			text = fmt.Appendf(text, "ports: {%s}\n", strings.Join(ports, ", "))
+			err = os.WriteFile(l.file(name), text, 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.rubato(0, hub, "init", "m="+hub, "--out", l.dir)
+	write("m", ports)
+	l.rubato(0, hub, "init", "add", "--site", "shop", "till="+shop, "--out", l.dir)
+	write("till", ports[:len(ports)-1])
+	return l
+}
+
 func (l *lost) file(name string) string { return filepath.Join(l.dir, name, "site.yaml") }
 
 // rubato runs a command line at a machine's gateway, and returns what it prints.
@@ -271,33 +305,7 @@ func (l *lost) checkGuarded(host string, restored time.Time) {
 func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	t.Parallel()
 	work, function := t.TempDir(), progtest.Function(t, "cmd/rubato/testdata/echo")
-	l := &lost{t: t, dir: filepath.Join(work, "rubato-cluster"), ports: map[string]int{}}
-	var ports []string
-	for _, name := range []string{
-		"nats", "nats_peers", "etcd", "etcd_peers", "raft", "gateway", "coordinator_http", "node_http", "sites",
-	} {
-		port, err := freeport.Port()
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.ports[name], ports = port, append(ports, fmt.Sprintf("%s: %d", name, port))
-	}
-	write := func(name string, ports []string) {
-		t.Helper()
-		text, err := os.ReadFile(l.file(name))
-		if err == nil {
-			text = fmt.Appendf(text, "ports: {%s}\n", strings.Join(ports, ", "))
-			err = os.WriteFile(l.file(name), text, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	const hub, shop = "127.0.0.1", "127.0.0.2"
-	l.rubato(0, hub, "init", "m="+hub, "--out", l.dir)
-	write("m", ports)
-	l.rubato(0, hub, "init", "add", "--site", "shop", "till="+shop, "--out", l.dir)
-	write("till", ports[:len(ports)-1])
+	l := newLost(t, work)
 	stopHub, stopShop := l.start("m"), l.start("till")
 
 	text := filepath.Join(work, "text")

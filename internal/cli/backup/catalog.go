@@ -193,16 +193,25 @@ func (s *site) share(ctx context.Context, digest string) error {
 
 // change commits a change of the coordinators' state, and returns the version that a function got.
 func (s *site) change(ctx context.Context, cmd catalog.Command) (uint64, error) {
+	r, err := s.commit(ctx, cmd)
+	if err != nil {
+		return 0, err
+	}
+	return r.Version, nil
+}
+
+// commit is change with the whole reply.
+func (s *site) commit(ctx context.Context, cmd catalog.Command) (*wire.Reply, error) {
 	cmd.RequestID = "restore-" + rand.Text()
 	b, err := catalog.EncodeCommand(cmd)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	control := &wire.Control{RequestID: cmd.RequestID, Command: b, Reads: catalog.LogVersion, Author: restoreAuthor}
 	control.Signature = s.hubKey.Sign(control.Signed())
 	r, err := request[wire.Reply](ctx, s, wire.SubjectControl, control)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	return r.Version, cmd.ReplyError(r.Code, r.Message)
+	return r, cmd.ReplyError(r.Code, r.Message)
 }

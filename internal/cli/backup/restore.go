@@ -44,7 +44,13 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	if o.NoSources {
 		ix.Resources.dropSources()
 	}
-	plan, err := all.compare(ctx, ix, o.Without)
+	revokedSites, err := o.addRevocations(ix)
+	if err != nil {
+		return nil, err
+	}
+	skipped := slices.Concat(o.Without, revokedSites)
+	slices.Sort(skipped)
+	plan, err := all.compare(ctx, ix, slices.Compact(skipped))
 	if err != nil {
 		return nil, err
 	}
@@ -122,17 +128,20 @@ func (o *Options) restoreDir(f io.ReadSeeker, ix *index) error {
 	return err
 }
 
-// write carries out a plan. Accounts come first, so that nothing of a suspended tenant runs. Functions follow their
-// code and secrets, and schedules and sources follow their functions. Joined sites come last: they
-// drop whatever the catalog lacks when their links return.
+// write carries out a plan. Revocations come first, and then accounts, so that nothing of a suspended tenant runs.
+// Functions follow their code and secrets, and schedules and sources follow their functions. Joined sites come last:
+// they drop whatever the catalog lacks when their links return.
 func (all sites) write(
 	ctx context.Context, f io.ReadSeeker, ix *index, plan *restorePlan, progress io.Writer,
 ) (*Summary, error) {
 	s := newSummary(&savedCatalog{Functions: plan.functions, Policy: plan.policy, Resources: plan.resources}, all)
 	s.countAccess(plan.access.write)
 	access, joined := maps.Clone(plan.access.write), maps.Clone(plan.access.write)
-	maps.DeleteFunc(access, func(_ string, r api.Resource) bool { return r.Site != nil })
+	maps.DeleteFunc(access, func(_ string, r api.Resource) bool { return r.Kind.IsFleet() })
 	maps.DeleteFunc(joined, func(_ string, r api.Resource) bool { return r.Site == nil })
+	if err := all.hub().setRevocations(ctx, plan.access.write, progress); err != nil {
+		return nil, err
+	}
 	if err := all.hub().setAccess(ctx, access, progress); err != nil {
 		return nil, err
 	}

@@ -90,7 +90,8 @@ func (o *Options) connect(ctx context.Context) (all sites, err error) {
 	servers := map[string][]string{"": c.Plan.Servers}
 	maps.Copy(servers, c.Plan.Sites)
 	for _, name := range o.Without {
-		if name == "" || servers[name] == nil {
+		isSite := name != "" && servers[name] != nil
+		if !isSite && !slices.Contains(c.Plan.Revoked, name) {
 			return nil, fmt.Errorf("%w: --without %q: the cluster has no such edge site", ErrUsage, name)
 		}
 		delete(servers, name)
