@@ -44,7 +44,7 @@ func (z *Zone) spreadCode(now time.Time, c *call, first bool, out []Action) []Ac
 	if f.spec.SingleServer {
 		wanted = 1
 	}
-	for range min(wanted-f.h.code.ordered(), downloadRedo) {
+	for range min(wanted-f.h.code.timely(), downloadRedo) {
 		n := z.pricer.downloadTarget(now, c, first)
 		if n == nil {
 			break
@@ -76,7 +76,7 @@ func (pr *pricer) downloadTarget(now time.Time, c *call, first bool) (best *node
 	cheapest := policy.NewSmallest()
 	for i := range pr.cands {
 		k := &pr.cands[i]
-		if k.Free || first && c.fn.h.code.ordered() == 0 { // a node's downloads share its link
+		if k.Free || first && c.fn.h.code.timely() == 0 { // a node's downloads share its link
 			cheapest.Offer(i, k.CostMs()*float64(1+len(pr.fleet.nodes[k.Node].code.downloads)), pr.fleet.rng)
 		}
 	}

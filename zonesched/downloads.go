@@ -8,6 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/eta"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -20,8 +21,6 @@ const (
 	// The store may have slowed down since it was measured, so several are never short above shortBytes.
 	shortDownload = time.Second
 	shortBytes    = 64_000_000
-	// assumedStoreMbps holds until a node has measured the store.
-	assumedStoreMbps = 100
 	// maxStoreDownloads limits the zone's ordered downloads from the store. A function's first one is exempt.
 	maxStoreDownloads = 32
 	// downloadPause is how long a node gets no order after one has failed, or a function after downloadAttempts have.
@@ -41,12 +40,13 @@ type download struct {
 	state    wire.DownloadState
 	began    time.Time
 	bytes    int64
-	received int64
+	progress
 }
 
 // distribution is the state of a function version's code in the zone.
 type distribution struct {
 	downloads []*download // the oldest first
+	slow      []*download // see slowdownloads.go
 	// fromStore and storeBytes count the downloads without a source node, and short those within dispatches.
 	fromStore, short int
 	storeBytes       int64
@@ -108,7 +108,7 @@ func (n *node) needsDownload(now time.Time, f *function, sb *sandboxes) bool {
 	if bytes < wire.LargeBytes || now.Before(f.h.code.brokenUntil) {
 		return false
 	}
-	mbps := cmp.Or(n.code.storeMbps, n.fleet.storeMbps, assumedStoreMbps)
+	mbps := cmp.Or(n.code.storeMbps, n.fleet.storeMbps, eta.AssumedMbps)
 	mbps = min(mbps, cmp.Or(n.link.limitMbps, mbps))
 	return mbpsOf(float64(bytes+others), ms(shortDownload)) > mbps || others > 0 && bytes+others > shortBytes
 }
@@ -128,9 +128,13 @@ func (n *node) noteShortDownload(now time.Time, f *function) {
 	}
 }
 
-// storeAdmits reports whether one more node may fetch h from the store. Each completed download allows two more.
-// first: no node can run the function.
+// storeAdmits reports whether one more node may fetch h from the store. first: no node can run the function.
 func (fl *fleet) storeAdmits(h *holding, first bool) bool {
+	return fl.storeHasCapacity(h, first) || h.code.needsContender() && fl.storeDownloads < maxStoreDownloads
+}
+
+// storeHasCapacity is storeAdmits without contenders. Each completed download allows two more.
+func (fl *fleet) storeHasCapacity(h *holding, first bool) bool {
 	holders := len(h.nodes) - h.code.short
 	return h.code.fromStore == 0 && (first || holders <= 0) ||
 		h.code.fromStore <= holders && fl.storeDownloads < maxStoreDownloads
@@ -148,28 +152,37 @@ func (fl *fleet) orderDownload(now time.Time, f *function, n *node, first bool, 
 	order := &wire.Download{Epoch: fl.term.Epoch(), ID: d.id, Fn: *f.spec}
 	if source != nil {
 		order.Source, d.upstream = source.code.peer, source.code.of(f.h)
+		order.MinMbps = fl.minPeerMbps(n, source)
 		permit := &wire.Permit{Tenant: f.spec.Tenant, Artifact: f.spec.Artifact}
 		for i := range f.spec.Layers {
 			permit.Layers = append(permit.Layers, f.spec.Layers[i].Artifact)
 		}
 		out = append(out, source.permit(n, permit))
+	} else if !fl.storeHasCapacity(f.h, first) {
+		d.contendsMbps = f.h.code.contenderMbps()
+		order.MinMbps = d.contendsMbps
 	}
 	fl.addDownload(d)
 	return append(out, Action{Kind: ActDownload, ID: f.key, Node: n.name, Download: order}), true
 }
 
 func (fl *fleet) addDownload(d *download) {
+	d.meter = eta.Start(d.began, d.received)
 	d.h.code.downloads = append(d.h.code.downloads, d)
 	d.to.code.downloads = append(d.to.code.downloads, d)
 	fl.countDownload(d, 1)
 }
 
 func (fl *fleet) removeDownload(d *download) {
-	same := func(o *download) bool { return o == d }
-	d.h.code.downloads = slices.DeleteFunc(d.h.code.downloads, same)
-	d.to.code.downloads = slices.DeleteFunc(d.to.code.downloads, same)
+	d.setTie(0)
+	d.h.code.downloads = withoutDownload(d.h.code.downloads, d)
+	d.to.code.downloads = withoutDownload(d.to.code.downloads, d)
 	fl.countDownload(d, -1)
 	fl.release(d.h)
+}
+
+func withoutDownload(list []*download, d *download) []*download {
+	return slices.DeleteFunc(list, func(o *download) bool { return o == d })
 }
 
 func (fl *fleet) countDownload(d *download, delta int) {
@@ -190,6 +203,7 @@ func (fl *fleet) countDownload(d *download, delta int) {
 func (z *Zone) downloadsReported(now time.Time, n *node, hb *wire.Heartbeat) {
 	if hb.StoreMbps != n.code.storeMbps && hb.StoreMbps > 0 {
 		z.fleet.storeMbps = hb.StoreMbps
+		z.fleet.healthyMbps = max(cmp.Or(z.fleet.healthyMbps, eta.AssumedMbps), hb.StoreMbps)
 	}
 	n.code.takesOrders, n.code.storeMbps, n.code.peer = hb.TakesDownloads, hb.StoreMbps, hb.Peer
 	reports := hb.Downloads[:min(len(hb.Downloads), wire.MaxDownloads)]
@@ -199,10 +213,12 @@ func (z *Zone) downloadsReported(now time.Time, n *node, hb *wire.Heartbeat) {
 		case hb.Draining, d.id == 0 && d.shortEnded(hb), d.id != 0 && i < 0 && n.overdue(now, d.began):
 			z.endDownload(d)
 		case i >= 0 && reports[i].State == wire.DownloadRunning:
-			d.received = reports[i].Bytes
+			d.note(now, reports[i].Bytes)
 		case i >= 0:
 			d.complete(now, reports[i].State)
 			z.endDownload(d)
+		case d.id == 0:
+			d.note(now, 0)
 		}
 	}
 	for _, r := range reports {
@@ -210,6 +226,7 @@ func (z *Zone) downloadsReported(now time.Time, n *node, hb *wire.Heartbeat) {
 		if r.State == wire.DownloadRunning && !hb.Draining && h != nil && h.fn != nil && n.code.of(h) == nil {
 			z.fleet.addDownload(&download{
 				id: r.ID, h: h, to: n, source: z.fleet.byName[r.Source], began: now, bytes: h.fn.codeBytes(),
+				progress: progress{received: r.Bytes},
 			})
 		}
 	}
@@ -235,8 +252,13 @@ func (d *download) complete(now time.Time, state wire.DownloadState) {
 		code.failures = 0
 	case state == wire.DownloadMissing:
 		code.brokenUntil = now.Add(downloadPause)
+	case state == wire.DownloadStalled && d.contendsMbps > 0:
+		d.blameStore()
 	case d.source != nil:
-		d.blamePeers(now)
+		d.judgeRoot()
+		if state != wire.DownloadStalled || !d.keptUp() {
+			d.blamePeers(now)
+		}
 	default:
 		d.to.code.pausedUntil = now.Add(downloadPause)
 		code.failures++

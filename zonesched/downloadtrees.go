@@ -41,17 +41,18 @@ func (fl *fleet) codeSource(now time.Time, h *holding, to *node) *node {
 		}
 	}
 	for _, d := range h.code.downloads {
-		if available(d.to) && !d.doomed() {
+		if available(d.to) && !d.slow() && !d.doomed() {
 			return d.to
 		}
 	}
 	return nil
 }
 
-// doomed reports whether a download above d has ended without success. Its failure is then on its way down the tree.
+// doomed reports whether a download above d has ended without success, or is slow. Its failure is then on its way down
+// the tree.
 func (d *download) doomed() bool {
 	for u := d.upstream; u != nil && u.state != wire.DownloadDone; u = u.upstream {
-		if u.to.code.of(u.h) != u {
+		if u.to.code.of(u.h) != u || u.slow() {
 			return true
 		}
 	}
@@ -59,8 +60,10 @@ func (d *download) doomed() bool {
 }
 
 // blamePeers handles the failure of d. If its source still depended on another peer, the cause may be further up.
+// If its source was a contender, that may have given up.
 func (d *download) blamePeers(now time.Time) {
-	if u := d.upstream; u == nil || u.source == nil || u.state == wire.DownloadDone {
+	u := d.upstream
+	if u == nil || u.state == wire.DownloadDone || u.source == nil && u.contendsMbps == 0 {
 		d.source.code.noUploadUntil = now.Add(peerPause)
 		d.to.code.storeOnlyUntil = now.Add(peerPause)
 	} else if !d.doomed() { // keeps a failure from repeating at once

@@ -52,6 +52,7 @@ type fleet struct {
 	behind    time.Duration // how much later than usual the last report was read, see readLate
 
 	storeMbps      float64 // the latest wire.Heartbeat.StoreMbps of any node
+	healthyMbps    float64 // what a healthy node gets from the store, or 0; see slowdownloads.go
 	storeDownloads int     // ordered ones in progress
 	lastDownloadID int64
 }

@@ -128,7 +128,7 @@ func (fl *fleet) nextToWarm(now time.Time, f *function, missing int, out []Actio
 		if n == nil {
 			break
 		}
-		long, coming := n.needsDownload(now, f, n.sandbox(f.h)), f.h.code.ordered()
+		long, coming := n.needsDownload(now, f, n.sandbox(f.h)), f.h.code.timely()
 		if !long && (coming == 0 || n.boxes(f) == 0) { // otherwise the first nodes would get all sandboxes
 			return out, n
 		}

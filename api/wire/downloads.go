@@ -18,6 +18,9 @@ type Download struct {
 	Fn api.Function `msgpack:"f"`
 	// Source is the node to fetch from, or nil for the object store. If it fails, the leader chooses again.
 	Source *Peer `msgpack:"s,omitempty"`
+	// MinMbps, if set, makes the node give up once the rest of a file would take longer than all of it at this speed.
+	// Nodes of 0.7.0 ignore it.
+	MinMbps float64 `msgpack:"mn,omitempty"`
 }
 
 // Peer is a node that serves its files to other nodes.
@@ -48,7 +51,7 @@ const (
 	DownloadDone
 	// DownloadMissing: the object store lacks a file, so no other node would succeed.
 	DownloadMissing
-	// DownloadStalled: it has made no progress for too long.
+	// DownloadStalled: it has made no progress for too long, or was slower than Download.MinMbps.
 	DownloadStalled
 	DownloadFailed
 )

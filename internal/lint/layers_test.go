@@ -172,7 +172,7 @@ var pure = []string{
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
 	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter", "source", "source/batch",
-	"switchback",
+	"switchback", "base/eta",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

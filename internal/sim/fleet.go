@@ -306,6 +306,7 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		hb := n.core.Heartbeat(f.loop.clock())
 		hb.CPUPressure = n.pressure.percent(f.loop.now)
 		hb.TakesDownloads, hb.StoreMbps = hb.Server == nil, n.storeMbps
+		f.reportProgress(n, hb.Downloads)
 		if f.store.peers {
 			hb.Peer = &wire.Peer{Node: hb.Node}
 		}

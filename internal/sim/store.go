@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/eta"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/zonesched"
 )
@@ -18,6 +19,13 @@ type store struct {
 	peers     bool
 	transfers []*transfer
 	sentBytes float64
+	// lost has the files whose last transfer has failed. The zone may name their node as a source before it knows that.
+	lost map[nodeFile]bool
+}
+
+type nodeFile struct {
+	node *node
+	key  string
 }
 
 // transfer is one download.
@@ -27,7 +35,8 @@ type transfer struct {
 	upstream       *transfer // the source's own, if it was in progress
 	work           work
 	rate           float64 // in bytes per step
-	failed         bool
+	meter          eta.Meter
+	failed, gaveUp bool
 }
 
 const storeStep = 5 * time.Millisecond
@@ -41,12 +50,16 @@ func (f *fleet) download(n *node, w work, source *wire.Peer) {
 		f.hardware.transfer(n, w)
 		return
 	}
-	t := &transfer{to: n, gen: n.gen, work: w}
+	t := &transfer{to: n, gen: n.gen, work: w, meter: eta.Start(f.loop.clock(), 0)}
 	if source != nil {
 		t.source = &f.nodes[nodeOf(source.Node)]
 		t.sourceGen = t.source.gen
 		t.work.bytes = 0 // it does not measure the store
 	}
+	if f.store.lost == nil {
+		f.store.lost = map[nodeFile]bool{}
+	}
+	delete(f.store.lost, nodeFile{n, w.key})
 	f.store.transfers = append(f.store.transfers, t)
 	if len(f.store.transfers) == 1 {
 		f.scheduleStore()
@@ -95,8 +108,12 @@ func (f *fleet) advanceStore() {
 	var ended, running []*transfer
 	for _, t := range f.store.transfers {
 		t.work.left -= t.rate
-		t.failed = !t.to.runsAs(t.gen) || t.source != nil && !t.source.runsAs(t.sourceGen) ||
-			t.upstream != nil && t.upstream.failed
+		t.gaveUp = t.tooSlow(f.loop.clock())
+		t.failed = t.gaveUp || !t.to.runsAs(t.gen) || t.source != nil && !t.source.runsAs(t.sourceGen) ||
+			t.upstream != nil && t.upstream.failed || f.store.lost[nodeFile{t.source, t.work.key}]
+		if t.failed {
+			f.store.lost[nodeFile{t.to, t.work.key}] = true
+		}
 		if t.failed || t.work.left <= 0 {
 			ended = append(ended, t)
 		} else {
@@ -117,8 +134,49 @@ func (f *fleet) advanceStore() {
 		default:
 			ev := downloaded(t.work.order)
 			ev.Err, ev.DownloadState = "its source has failed", wire.DownloadFailed
+			if t.gaveUp {
+				ev.Err, ev.DownloadState = "it is too slow", wire.DownloadStalled
+			}
 			f.step(t.to, &ev)
 		}
+	}
+}
+
+// tooSlow applies wire.Download.MinMbps. Downloads that do not depend on each other never give up.
+func (t *transfer) tooSlow(now time.Time) bool {
+	m := t.work.order
+	if m == nil {
+		return false
+	}
+	left := int64(t.work.left)
+	mbps, measured := t.meter.Measure(now, m.Fn.ArtifactBytes-left, eta.Window)
+	return measured && eta.TooSlow(left, m.Fn.ArtifactBytes, mbps, m.MinMbps)
+}
+
+// reportProgress sets the bytes that a node's ordered downloads have received.
+func (f *fleet) reportProgress(n *node, reports []wire.DownloadReport) {
+	if len(reports) == 0 {
+		return
+	}
+	report := func(m *wire.Download, left float64) {
+		for i := range reports {
+			if m != nil && reports[i].ID == m.ID {
+				reports[i].Bytes = m.Fn.ArtifactBytes - int64(left)
+			}
+		}
+	}
+	for _, t := range f.store.transfers {
+		if t.to == n {
+			report(t.work.order, t.work.left)
+		}
+	}
+	rates := n.linkRates()
+	for i := range n.link.jobs {
+		w := &n.link.jobs[i]
+		report(w.order, w.left-ms(f.loop.now-n.link.last)*rates[w.kernel])
+	}
+	for i := range n.cpu.jobs {
+		report(n.cpu.jobs[i].order, 0) // only its copy remains
 	}
 }
 

@@ -38,6 +38,9 @@ type fetchOptions struct {
 	source   *wire.Peer    // sends the bytes; the store still gives their size and digest
 	timeout  time.Duration // without progress, if that is below files.timeout
 	received *atomic.Int64 // counts the bytes
+	minMbps  float64       // see wire.Download
+	// ifStoreIsFaster: below minMbps, it gives up only if the store proves to be faster than source.
+	ifStoreIsFaster bool
 }
 
 // partial is a file that is being downloaded. Peers read it while it grows.
@@ -103,12 +106,16 @@ func (f *files) finish(p *partial, x *fetch, err error) error {
 	return p.err
 }
 
-func (f *files) receive(ctx context.Context, x *fetch, w io.Writer) (err error) {
+func (f *files) receive(ctx context.Context, x *fetch, p *partial) (err error) {
+	attempt, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
 	timeout := min(cmp.Or(x.timeout, f.timeout), f.timeout)
-	ctx, cancel := stall.WithTimeout(ctx, timeout)
+	ctx, cancel := stall.WithTimeout(attempt, timeout)
 	defer cancel()
 	defer func() {
-		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if err != nil && errors.Is(context.Cause(attempt), errSlow) {
+			err = errSlow
+		} else if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = fmt.Errorf("%w: no progress for %v (fetch_timeout): %w", api.ErrDeadline, timeout, err)
 		}
 		f.logHidden(err)
@@ -123,10 +130,18 @@ func (f *files) receive(ctx context.Context, x *fetch, w io.Writer) (err error) 
 		return fmt.Errorf("%w: %s was replaced: its digest is %s, not %s", api.ErrNotFound, x.key, info.Digest,
 			x.digest)
 	}
-	if x.source != nil {
-		return f.receiveFromPeer(ctx, x, info, w)
+	if x.minMbps > 0 {
+		before := p.received.Load() // an order counts all its files together
+		defer tasks.Background(attempt, func(ctx context.Context) {
+			if f.awaitSlow(ctx, x, info.Bytes, func() int64 { return p.received.Load() - before }) {
+				giveUp(errSlow)
+			}
+		})()
 	}
-	err = copyLimited(ctx, w, r, f.link)
+	if x.source != nil {
+		return f.receiveFromPeer(ctx, x, info, p)
+	}
+	err = copyLimited(ctx, p, r, f.link)
 	if err == nil && info.Bytes >= wire.LargeBytes {
 		f.storeKbps.Store(info.Bytes * 8000 / max(time.Since(started).Microseconds(), 1))
 	}
@@ -150,10 +165,14 @@ func (f *files) receiveFromPeer(parent context.Context, x *fetch, want objectsto
 		err = errors.New("its bytes have the wrong digest")
 	}
 	if err != nil && parent.Err() == nil {
-		f.peerFailure.Store(&peerFailure{source: *x.source, at: time.Now()})
-		f.failures.Do(func() { f.log.Warn("cannot fetch from another node", "source", x.source.Node, "err", err) })
+		f.notePeerFailure(x.source, err)
 	}
 	return err
+}
+
+func (f *files) notePeerFailure(source *wire.Peer, err error) {
+	f.peerFailure.Store(&peerFailure{source: *source, at: time.Now(), slow: errors.Is(err, errSlow)})
+	f.failures.Do(func() { f.log.Warn("cannot fetch from another node", "source", source.Node, "err", err) })
 }
 
 // open is peers.Deps.Open.

@@ -91,9 +91,13 @@ func (f *files) fetchObject(ctx context.Context, key string, source *wire.Peer) 
 		from, stored = f.results, objectstore.CopyKey(key)
 	}
 	if source != nil && !f.peerFailure.Load().recent() {
-		err := f.download(ctx, fetch{from, stored, digest, f.objectPath(key), 0o444, fetchOptions{source: source}})
+		how := fetchOptions{source: source, minMbps: f.minPeerMbps(), ifStoreIsFaster: true}
+		err := f.download(ctx, fetch{from, stored, digest, f.objectPath(key), 0o444, how})
 		if err == nil {
 			return nil
+		}
+		if errors.Is(err, errSlow) {
+			f.notePeerFailure(source, err)
 		}
 	}
 	return f.download(ctx, fetch{from, stored, digest, f.objectPath(key), 0o444, fetchOptions{}})

@@ -31,6 +31,7 @@ type order struct {
 type peerFailure struct {
 	source wire.Peer
 	at     time.Time
+	slow   bool
 }
 
 // recent may be called on nil.
@@ -47,12 +48,14 @@ func (d *Daemon) download(m *wire.Download) {
 	d.orders[key] = o
 	d.loop.tasks.Go(func() {
 		defer cancel()
-		how := fetchOptions{source: m.Source, timeout: orderTimeout, received: &o.received}
+		how := fetchOptions{source: m.Source, timeout: orderTimeout, received: &o.received, minMbps: m.MinMbps}
 		err := d.files.fetchArtifact(ctx, &m.Fn, how)
 		if err == nil {
 			err = d.files.fetchLayers(ctx, &m.Fn, how)
 		}
-		if err != nil && m.Source == nil && ctx.Err() == nil {
+		if errors.Is(err, errSlow) {
+			d.log.Info("gave up a slow download; the leader chooses again", "function", key, "min_mbps", m.MinMbps)
+		} else if err != nil && m.Source == nil && ctx.Err() == nil {
 			d.log.Warn("cannot download the code of a function", "function", key, "err", err)
 		}
 		ev := nodeagent.Event{Kind: nodeagent.EvDownloaded, Key: key, Digest: m.Fn.Artifact}
@@ -142,11 +145,18 @@ func (d *Daemon) peerRemarks() []wire.Remark {
 			Fix: "Set node.peers.listen to a free port, and restart the node.",
 		}}
 	}
-	if f := d.files.peerFailure.Load(); f.recent() {
+	f := d.files.peerFailure.Load()
+	switch {
+	case !f.recent():
+		return nil
+	case f.slow:
 		return []wire.Remark{{
-			Advice: true, Problem: fmt.Sprintf("could not fetch from node %s at %s", f.source.Node, f.source.Address),
-			Fix: "If that repeats, open this port between the zone's nodes.",
+			Advice: true, Problem: fmt.Sprintf("node %s sent an input much more slowly than the store", f.source.Node),
+			Fix: "If that repeats, check that node's link.",
 		}}
 	}
-	return nil
+	return []wire.Remark{{
+		Advice: true, Problem: fmt.Sprintf("could not fetch from node %s at %s", f.source.Node, f.source.Address),
+		Fix: "If that repeats, open this port between the zone's nodes.",
+	}}
 }
