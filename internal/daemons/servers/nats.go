@@ -19,6 +19,11 @@ const tlsSeconds = 10
 // and api.MaxZones of them must fit.
 const maxStore = 16 << 40
 
+// maxCatchupBytes limits the unacknowledged data that a server sends to replicas that catch up. The pings of a route
+// wait behind that data. With the default of 64 MiB, they close any route below about 100 Mbit/s, again and again. The
+// price is that a replica gets at most this much per round trip.
+const maxCatchupBytes = 1 << 20
+
 // NATS is the embedded NATS server, across its restarts. It is safe for concurrent use.
 type NATS struct {
 	current atomic.Pointer[server.Server]
@@ -110,6 +115,7 @@ func natsOptions(cfg Config) (*server.Options, error) {
 	// While the route to a silent server is open, that server gets its share of the reads. By default that is a minute.
 	c.PingInterval = cmp.Or(c.PingInterval, o.PingInterval, linkPing)
 	c.MaxPingsOut = cmp.Or(c.MaxPingsOut, o.MaxPingsOut, linkMissed)
+	o.JetStreamMaxCatchup = cmp.Or(o.JetStreamMaxCatchup, maxCatchupBytes)
 	for name, addr := range cfg.Peers {
 		if name != cfg.Name {
 			o.Routes = append(o.Routes, &url.URL{Scheme: "nats-route", Host: address(addr, cfg.Ports.NATSPeers)})
