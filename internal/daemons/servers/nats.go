@@ -52,6 +52,7 @@ func (s *Servers) startNATS(cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("servers nats: %w", err)
 	}
+	opts.LeafNode.TLSConfig = s.announced.replyingToProbes(opts.LeafNode.TLSConfig)
 	opts.Port = cmp.Or(s.NATS.port, opts.Port)
 	s.accounts.mu.Lock() // until this server is the current one, so that it misses no revocation
 	defer s.accounts.mu.Unlock()

@@ -83,6 +83,8 @@ type Servers struct {
 	disk     disk
 	watcher  *tasks.Group
 	problem  atomic.Pointer[wire.Remark] // damage that is not dealt with; usually nil
+
+	announced announcements
 }
 
 // startTimeout limits the start of each server, without the wait for other machines.
@@ -121,13 +123,12 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if err == nil && s.etcd == nil {
 		err = s.startEtcd(ctx, cfg, log)
 	}
+	if err == nil {
+		err = s.watchLinks(log)
+	}
 	if err != nil {
 		s.Stop()
 		return nil, err
-	}
-	if len(cfg.Hub.Addresses) > 1 {
-		link := &hubLink{nats: s.NATS, forwarding: cfg.Hub.Forwarding, log: log}
-		s.watcher.Go(func() { nearest.Follow(s.watcher.Ctx, link, cfg.Hub.Addresses) })
 	}
 	log.Debug("embedded servers started", "nats", s.NATSURL, "etcd", s.EtcdURL)
 	return s, nil
