@@ -270,7 +270,7 @@ func checkVersion7(ctx context.Context, t *testing.T, c *client.Client) {
 	}
 	source, err := c.Source(ctx, "orders")
 	check(t, err)
-	if source.EventSource.RetryFor != "5m" {
+	if source.RetryFor != "5m" {
 		t.Errorf("the source has lost its setting: %+v", source)
 	}
 }
