@@ -126,22 +126,32 @@ simulations: ## the part of make integration that runs in virtual time (needs on
 	$(call test-rest,$(SIMULATIONS))
 	$(TEST) -tags ablation ./cmd/ablation
 
+# These runs take long, so .ci/parts continues after a failure, and lists all failures at the end.
+.PHONY: compat-packages compat-alone compat-kubernetes soak-packages
+compat: ## tests with large third-party software, which they install; nightly in CI (needs micromamba, and root on Debian)
+	@.ci/parts $(MAKE) compat-packages compat-alone compat-kubernetes
+
 # On a busy host, calls of this test queue, and then rightly download their inputs at another node.
 COMPAT_ALONE := TestCompatS3GuideAndPipeline
 # At first, the tests of one package install a dozen frameworks, which can take longer than the usual timeout.
-compat: TIMEOUT = 1h
-compat: ## tests with large third-party software, which they install; nightly in CI (needs micromamba, and root on Debian)
+compat-packages compat-alone compat-kubernetes: TIMEOUT = 1h
+compat-packages:
 	$(TEST) -count=1 -tags integration,compat -run '^TestCompat' -skip $(COMPAT_ALONE) \
 		$(filter-out ./test/kubernetes/ ./test/vm/,$(call tagged,compat))
+compat-alone:
 	$(TEST) -count=1 -tags integration,compat -run $(COMPAT_ALONE) ./test/e2e
+compat-kubernetes:
 	$(TEST) -count=1 -tags compat ./test/kubernetes
-	$(MAKE) vm-test
 
-vm-test: ## the package and the chart in an emulated Debian 13; part of make compat (needs an idle host)
+vm-test: ## the package and the chart in an emulated Debian 13; nightly in CI (needs an idle host)
 	$(GO) test -count=1 -v -timeout 2h -tags compat $(TEST_FLAGS) ./test/vm
 
 soak: ## the long forms of tests: many seeds, long simulations, measurements of live clusters
-	RUBATO_SOAK=1 RAPID_CHECKS=1000 $(GO) test -count=1 -timeout 3h $$(grep -rlE --include='*_test.go' 'internal/testkit/soaktest|pgregory.net/rapid' . | xargs -n1 dirname | sort -u)
+	@.ci/parts $(MAKE) soak-packages
+
+SOAKING = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'internal/testkit/soaktest|pgregory.net/rapid' .)))
+soak-packages:
+	RUBATO_SOAK=1 RAPID_CHECKS=1000 $(GO) test -count=1 -timeout 3h $(SOAKING)
 
 law: ## the checks of the code: layers, pure cores, direct imports
 	$(GO) test -count=1 ./internal/lint
@@ -220,7 +230,7 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (40 minutes; 
 # Nothing runs beside the tests that depend on real time. "-o law" leaves those checks to make test, and golangci-lint
 # runs go vet. Tests are not shuffled, since that disables Go's test cache.
 CI_MAKE = $(MAKE) -o law TEST_FLAGS=-vet=off
-ci: tools build ## what CI runs for each change (15 minutes), or only the targets in CI_TARGETS
+ci: tools build ## what CI runs for each change (15 minutes with warm caches), or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [ci-full, compat, soak, chaos, experiments-short, vulncheck]
+        name: [ci-full, compat, vm-test, soak, chaos, experiments-short, vulncheck]
     runs-on: ubuntu-24.04
     timeout-minutes: 200
     container:
