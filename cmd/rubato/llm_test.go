@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -103,6 +104,9 @@ func TestCommandsWithAModelServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = cl.Down() }()
+	if err := clustertest.WaitForURLs(ctx, o.Nodes, cl.GatewayURLs()); err != nil {
+		t.Fatal(err)
+	}
 	url := cl.GatewayURL("edge")
 	prints := func(line string, code int, want string) {
 		t.Helper()

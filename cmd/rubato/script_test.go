@@ -22,12 +22,10 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
 
-	"github.com/rubato-faas/rubato/client"
-	"github.com/rubato-faas/rubato/coordinator"
-	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
 )
 
@@ -90,7 +88,7 @@ func (s suite) run() (code int, err error) {
 	}
 	defer func() { err = errors.Join(err, cl.Down()) }()
 	gateway = cl.GatewayURL("edge")
-	if err := zonesKnown(ctx, gateway, len(o.Zones)); err != nil {
+	if err := clustertest.WaitForURLs(ctx, o.Nodes, cl.GatewayURLs()); err != nil {
 		return 0, err
 	}
 	return s.m.Run(), nil
@@ -105,29 +103,6 @@ func buildFunction(dir, name string) (string, error) {
 		return "", fmt.Errorf("build %s: %w: %s", name, err, out)
 	}
 	return file, nil
-}
-
-// zonesKnown waits for the first report of each zone. Before that, the coordinator knows only the zone's name.
-func zonesKnown(ctx context.Context, gateway string, n int) error {
-	c, err := client.New([]string{gateway})
-	if err != nil {
-		return err
-	}
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		var s globald.Status
-		err := c.Look(ctx, "zones", &s)
-		if silent := func(z coordinator.ZoneStatus) bool { return !z.HasDigest }; err == nil && len(s.Zones) == n &&
-			!slices.ContainsFunc(s.Zones, silent) {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("wait for zones: %w", ctx.Err())
-		}
-	}
 }
 
 func TestScripts(t *testing.T) {

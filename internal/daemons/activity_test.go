@@ -30,9 +30,7 @@ func TestFailedCallsOutliveTheLeader(t *testing.T) {
 		{Token: tenantToken, Tenant: "acme"}, {Token: operatorToken, Tenant: "ops", Operator: true},
 		{Token: stranger, Tenant: "stranger"},
 	}
-	cl, err := daemons.Up(ctx, o)
-	must(t, err)
-	defer down(t, cl)
+	cl := startCluster(ctx, t, o)
 	leader := cl.Leader("edge")
 	c := &specClient{
 		t: t, ctx: ctx, url: "http://" + leader.Addr, ops: openapitest.Load(t, openAPIFile).Operations(),

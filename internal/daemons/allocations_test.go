@@ -28,9 +28,7 @@ const maxAllocations = 180
 func TestAllocationsPerCall(t *testing.T) {
 	o := daemons.DefaultOptions(t.TempDir(), slog.New(slog.DiscardHandler))
 	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
-	cl, err := daemons.Up(t.Context(), o)
-	must(t, err)
-	defer down(t, cl)
+	cl := startCluster(t.Context(), t, o)
 	c, err := client.New([]string{cl.GatewayURL("edge")})
 	must(t, err)
 	code := functions.WebScript()

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,6 +22,8 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/examples/functions"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -35,16 +38,28 @@ func upWithLog(ctx context.Context, t *testing.T, dir string, log *slog.Logger) 
 	o := daemons.DefaultOptions(dir, log)
 	o.Nodes = 1
 	o.Zone.Gateway.Auth = "off"
-	cl, err := daemons.Up(ctx, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { down(t, cl) })
+	cl := startCluster(ctx, t, o)
 	c, err := client.New([]string{cl.GatewayURL("edge")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return cl, c
+}
+
+// startCluster returns a cluster when all its gateways are ready. It stops with the test, unless down stops it earlier.
+func startCluster(ctx context.Context, t *testing.T, o daemons.Options) *daemons.Cluster {
+	t.Helper()
+	var options []client.Option
+	if o.Zone.Gateway.Auth != "off" { // only an operator sees whether it is ready
+		operator := gateway.Token{Token: "readiness-token-0123456789", Tenant: "ops", Operator: true}
+		o.Zone.Gateway.Tokens = append(slices.Clone(o.Zone.Gateway.Tokens), operator)
+		options = append(options, client.WithToken(operator.Token))
+	}
+	cl, err := daemons.Up(ctx, o)
+	must(t, err)
+	t.Cleanup(func() { down(t, cl) })
+	must(t, clustertest.WaitForURLs(ctx, o.Nodes, cl.GatewayURLs(), options...))
+	return cl
 }
 
 func down(t *testing.T, cl *daemons.Cluster) {

@@ -146,11 +146,7 @@ func neighbours(ctx context.Context, t *testing.T) (loud, quiet *neighbour) {
 	o.Zone.Gateway.Tokens = []gateway.Token{
 		{Token: tokenOf + "loud", Tenant: "loud"}, {Token: tokenOf + "quiet", Tenant: "quiet"},
 	}
-	cl, err := daemons.Up(ctx, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { down(t, cl) })
+	cl := startCluster(ctx, t, o)
 	art := []byte("#!/proc/self/exe " + flooded + "\n") // the program of this test, see TestMain
 	sum := sha256.Sum256(art)
 	digest := hex.EncodeToString(sum[:])

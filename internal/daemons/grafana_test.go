@@ -134,8 +134,7 @@ func scraped(ctx context.Context, t *testing.T) string {
 	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
 	server := servertest.Ollama(t, servertest.Model{Name: "m"}) // its model is also a function
 	o.Attach, o.Zone.Models.Callers = []daemons.Attachment{{URL: server.URL, MemoryMB: 1024}}, []string{"*"}
-	cl, err := daemons.Up(ctx, o)
-	must(t, err)
+	cl := startCluster(ctx, t, o)
 	defer down(t, cl)
 	chat := chatter{t, ctx, cl.GatewayURL("edge")}
 	chat.want(servertest.Word, chatPath, chatBody("m", "hi", false))

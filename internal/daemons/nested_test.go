@@ -37,9 +37,7 @@ func TestNestedCalls(t *testing.T) {
 	o.Zones, o.Nodes, o.Schedulers, o.Coordinators = o.Zones[:1], 1, 1, 1
 	o.Zone.Gateway.Auth, o.Zone.Gateway.Tokens = "on", []gateway.Token{{Token: token, Tenant: "acme"}}
 	o.Node.Node.Node.Slots, o.Node.Node.Node.MemoryMB = 1, 3*128
-	cl, err := daemons.Up(ctx, o)
-	must(t, err)
-	defer down(t, cl)
+	cl := startCluster(ctx, t, o)
 	c, err := client.New(cl.GatewayURLs(), client.WithToken(token))
 	must(t, err)
 

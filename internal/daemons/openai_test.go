@@ -132,11 +132,7 @@ func part(
 	o := daemons.DefaultOptions(dir, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	o.Nodes, o.Schedulers, o.Coordinators, o.Zone.Gateway.Auth = 1, 1, 1, "off"
 	change(&o)
-	cl, err := daemons.Up(ctx, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { down(t, cl) })
+	cl := startCluster(ctx, t, o)
 	c, err := client.New([]string{cl.GatewayURL(o.Zones[0].Name)})
 	if err != nil {
 		t.Fatal(err)

@@ -74,8 +74,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	o.Zone.Brokers = []broker.Config{
 		{Name: "bus", Kind: broker.NATS, Addresses: []string{bus.Address}, Tenants: []string{"acme"}},
 	}
-	cl, err := daemons.Up(ctx, o)
-	must(t, err)
+	cl := startCluster(ctx, t, o)
 	defer down(t, cl)
 	c := &specClient{
 		t: t, ctx: ctx, url: cl.GatewayURL("edge"), ops: openapitest.Load(t, openAPIFile).Operations(),

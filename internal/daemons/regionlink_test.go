@@ -42,9 +42,7 @@ func upRegions(t *testing.T, names ...string) (sites []linkedSite) {
 		o.Zones = []daemons.ZoneSpec{{Name: name, Tier: "core", Region: name}}
 		o.Zone.Gateway.Auth, o.Zone.SiteRole, o.Schedulers = "off", role, 1
 		change(&o)
-		cl, err := daemons.Up(t.Context(), o)
-		must(t, err)
-		t.Cleanup(func() { down(t, cl) })
+		cl := startCluster(t.Context(), t, o)
 		return cl
 	}
 	start("control", api.SiteControl, func(o *daemons.Options) { o.Nodes, o.Coordinators, o.Leaves = 0, 1, port })

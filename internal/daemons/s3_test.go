@@ -46,9 +46,7 @@ func TestNodesCacheTheStoresInTheirSettings(t *testing.T) {
 		{Name: "open", URL: store.URL, CAFile: store.CAFile, Tenants: []string{"*"}},
 		{Name: "theirs", URL: store.URL, CAFile: store.CAFile, Tenants: []string{"other"}},
 	}
-	cl, err := daemons.Up(ctx, o)
-	must(t, err)
-	t.Cleanup(func() { down(t, cl) })
+	cl := startCluster(ctx, t, o)
 	c, err := client.New(cl.GatewayURLs())
 	must(t, err)
 	node := func() zoneview.Node {

@@ -96,8 +96,7 @@ func TestSecrets(t *testing.T) {
 	defer func() { _ = log.Close() }()
 	o := daemons.DefaultOptions(dir, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	o.Zones, o.Nodes, o.Coordinators, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
-	cl, err := daemons.Up(ctx, o)
-	must(t, err)
+	cl := startCluster(ctx, t, o)
 	defer down(t, cl)
 	b := &secretsBed{t: t, ctx: ctx, url: cl.GatewayURLs()[1]} // of the standby
 	b.c, err = client.New([]string{b.url})

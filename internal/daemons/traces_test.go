@@ -102,11 +102,7 @@ func TestTraces(t *testing.T) {
 	o := daemons.DefaultOptions(t.TempDir(), log)
 	o.Zones, o.Nodes, o.Schedulers, o.Coordinators = o.Zones[:1], 1, 1, 1
 	o.Zone.Gateway.Auth = "off"
-	cl, err := daemons.Up(ctx, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { down(t, cl) }) // also ends the request that the collector does not answer
+	cl := startCluster(ctx, t, o)
 	c, err := client.New([]string{cl.GatewayURL("edge")})
 	if err != nil {
 		t.Fatal(err)

@@ -23,11 +23,7 @@ func TestAllFunctionsUseWhatTheyDeclare(t *testing.T) {
 	o.Zones, o.Nodes, o.Schedulers, o.Coordinators = o.Zones[:1], 1, 1, 1
 	o.Zone.Gateway.Auth = "off"
 	o.Node.Node.Node.Slots, o.Node.Node.Node.MemoryMB = functions, fit*declaredMB
-	cl, err := daemons.Up(ctx, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { down(t, cl) })
+	cl := startCluster(ctx, t, o)
 	c, err := client.New([]string{cl.GatewayURL("edge")})
 	if err != nil {
 		t.Fatal(err)

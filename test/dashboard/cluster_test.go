@@ -28,6 +28,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/dashboard"
 	"github.com/rubato-faas/rubato/internal/testkit/browsertest"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 )
 
 // evil is the error of a function that wants to be markup.
@@ -69,6 +70,9 @@ func start(t *testing.T, change func(*daemons.Options)) *world {
 			t.Error(err)
 		}
 	})
+	if err := clustertest.WaitForURLs(ctx, o.Nodes, cl.GatewayURLs()); err != nil {
+		t.Fatal(err)
+	}
 	c, err := client.New(cl.GatewayURLs())
 	if err != nil {
 		t.Fatal(err)

@@ -17,28 +17,19 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// nodesUp waits until the zone's leader sees n nodes.
+// nodesUp waits until a gateway is ready, with n nodes in its zone.
 func nodesUp(t *testing.T, c *client.Client, n int) {
 	t.Helper()
-	polltest.NoError(t, fmt.Sprintf("%d nodes up", n), func() error {
-		var nodes []zoneview.Node
-		if err := c.Look(context.Background(), "nodes", &nodes); err != nil {
-			return err
-		}
-		if len(nodes) < n {
-			return fmt.Errorf("%d nodes", len(nodes))
-		}
-		return nil
-	})
+	clustertest.AwaitReady(t, n, c)
 }
 
 // Runs the daemons as processes, connected by NATS and etcd, and uses them through the command line.

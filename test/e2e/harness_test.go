@@ -178,6 +178,7 @@ func up(t *testing.T, flags ...string) (string, *proc) {
 		}
 		return nil
 	})
+	nodesUp(t, connect(t, "default", addr), 0) // the command has waited for its nodes, if it has any
 	return addr, p
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -51,6 +52,7 @@ func siteUp(t *testing.T) (hub, site string) {
 		}
 		return nil
 	})
+	clustertest.AwaitReady(t, 1, connect(t, "default", at(port)), connect(t, "default", at(port+1)))
 	return at(port), at(port + 1)
 }
 

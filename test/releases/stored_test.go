@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 	"github.com/rubato-faas/rubato/learner"
@@ -164,6 +165,7 @@ func up(t *testing.T, dir string) *daemons.Cluster {
 	c, err := daemons.Up(ctx, o)
 	check(t, err)
 	t.Cleanup(func() { check(t, c.Down()) })
+	check(t, clustertest.WaitForURLs(ctx, o.Nodes, c.GatewayURLs()))
 	return c
 }
 

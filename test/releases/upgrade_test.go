@@ -3,8 +3,8 @@
 package releases
 
 import (
-	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,10 +17,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -152,7 +152,7 @@ func (m *machine) must(program string, args ...string) {
 	}
 }
 
-// up starts the cluster, and waits for its node.
+// up starts the cluster, and waits until it is ready.
 func (m *machine) up(program string) (stop func()) {
 	m.t.Helper()
 	log, err := os.Create(filepath.Join(m.dir, "log"))
@@ -169,14 +169,11 @@ func (m *machine) up(program string) (stop func()) {
 		}
 	}
 	m.t.Cleanup(stop)
-	ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Minute)
-	defer cancel()
-	polltest.Poller{Timeout: 2 * time.Minute}.NoError(m.t, program+" has started", func() error {
-		var nodes []struct{ Live bool }
-		err := m.client.Look(ctx, "nodes", &nodes)
+	polltest.NoError(m.t, program+" has started", func() error {
+		err := clustertest.Ready(m.t.Context(), m.client, 1)
 		log := string(read(m.t, m.dir, "log"))
-		if err != nil || len(nodes) != 1 || !nodes[0].Live || !strings.Contains(log, "nats://") {
-			return fmt.Errorf("nodes %v, %v\n%s", nodes, err, log)
+		if err != nil || !strings.Contains(log, "nats://") {
+			return errors.Join(err, errors.New(log))
 		}
 		return nil
 	})

@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
@@ -100,13 +102,40 @@ func (l *lost) try(host string, args ...string) (int, string) {
 }
 
 func (l *lost) command(host string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(l.t.Context(), progtest.Rubato(l.t), args...)
+	cmd.Env = append(os.Environ(), "RUBATO_SERVER="+l.gateway(host),
+		"RUBATO_TOKEN="+l.operatorToken(), "RUBATO_CA="+filepath.Join(l.dir, "admin", "ca.pem"), "RUBATO_TENANT=")
+	return cmd
+}
+
+func (l *lost) gateway(host string) string {
+	return "https://" + net.JoinHostPort(host, fmt.Sprint(l.ports["gateway"]))
+}
+
+func (l *lost) operatorToken() string {
 	env, _ := os.ReadFile(filepath.Join(l.dir, "client.env")) // not there before the first command
 	_, token, _ := strings.Cut(string(env), "RUBATO_TOKEN=")
 	token, _, _ = strings.Cut(token, "\n")
-	cmd := exec.CommandContext(l.t.Context(), progtest.Rubato(l.t), args...)
-	cmd.Env = append(os.Environ(), "RUBATO_SERVER=https://"+net.JoinHostPort(host, fmt.Sprint(l.ports["gateway"])),
-		"RUBATO_TOKEN="+token, "RUBATO_CA="+filepath.Join(l.dir, "admin", "ca.pem"), "RUBATO_TENANT=")
-	return cmd
+	return token
+}
+
+// awaitReady waits until the gateways of these hosts are ready, each with its machine's node.
+func (l *lost) awaitReady(hosts ...string) {
+	l.t.Helper()
+	ca, err := os.ReadFile(filepath.Join(l.dir, "admin", "ca.pem"))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	var urls []string
+	for _, host := range hosts {
+		urls = append(urls, l.gateway(host))
+	}
+	err = clustertest.WaitForURLs(l.t.Context(), 1, urls, client.WithToken(l.operatorToken()), client.WithRootCAs(roots))
+	if err != nil {
+		l.t.Fatal(err)
+	}
 }
 
 // retry repeats a command until it succeeds.
@@ -307,6 +336,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	work, function := t.TempDir(), progtest.Function(t, "cmd/rubato/testdata/echo")
 	l := newLost(t, work)
 	stopHub, stopShop := l.start("m"), l.start("till")
+	l.awaitReady(hub, shop)
 
 	text := filepath.Join(work, "text")
 	if err := os.WriteFile(text, []byte("some text"), 0o600); err != nil {
@@ -408,6 +438,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 
 	l.start("m")
 	l.start("till")
+	l.awaitReady(hub, shop)
 	l.retry(hub, "restore", file, "--cluster", l.dir, "--dry-run")
 	out := l.rubato(0, hub, "restore", file, "--cluster", l.dir, "--dry-run", "--no-sources")
 	if strings.Contains(out, "sources 1") {

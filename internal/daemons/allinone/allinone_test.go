@@ -22,6 +22,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -150,6 +151,9 @@ func TestThreeMachinesSurviveTheLossOfOne(t *testing.T) {
 		machines[m.Name] = start(t, file(m.Name), values)
 		gateways = append(gateways, "https://"+net.JoinHostPort(m.Address, fmt.Sprint(values["ports.gateway"])))
 	}
+	for _, gateway := range gateways {
+		clustertest.AwaitReady(t, len(machines), connect(t, dir, gateway))
+	}
 	c := connect(t, dir, gateways...)
 
 	put := func(key string) func() error {
@@ -180,24 +184,7 @@ func TestThreeMachinesSurviveTheLossOfOne(t *testing.T) {
 			m.stop()
 		}
 	}()
-	polltest.NoError(t, "see all nodes", func() error {
-		var nodes []struct {
-			Live bool `json:"live"`
-		}
-		if err := other.Look(t.Context(), "nodes", &nodes); err != nil {
-			return err
-		}
-		live := 0
-		for _, n := range nodes {
-			if n.Live {
-				live++
-			}
-		}
-		if live != len(machines) {
-			return fmt.Errorf("%d nodes are live", live)
-		}
-		return nil
-	})
+	clustertest.AwaitReady(t, len(machines), other)
 }
 
 // A machine that waits for the others can be stopped.

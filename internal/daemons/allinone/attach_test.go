@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -62,6 +63,7 @@ func TestMachinesAttachModelServers(t *testing.T) {
 	long := strings.Repeat("x", 300_000) // too large for a message
 	for model, addr := range map[string]string{"m": "127.0.0.1", "gpu": "127.0.0.1", "till": "127.0.0.3"} {
 		gateway := connect(t, dir, "https://"+net.JoinHostPort(addr, fmt.Sprint(values["ports.gateway"])))
+		clustertest.AwaitReady(t, 1, gateway)
 		body := fmt.Appendf(nil, `{"model": %q, "stream": true, "messages": [{"role": "user", "content": %q}]}`, model,
 			long)
 		polltest.NoError(t, "chat with "+model, func() error {

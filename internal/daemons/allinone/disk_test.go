@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/disktest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
@@ -40,6 +41,7 @@ func TestIntegrationFullDisksOfASite(t *testing.T) {
 		}
 	}()
 	c := connect(t, dir, "https://"+net.JoinHostPort(named[0].Address, fmt.Sprint(values["ports.gateway"])))
+	clustertest.AwaitReady(t, len(machines), c)
 	n := 0
 	put := func() error {
 		n++

@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -43,6 +44,7 @@ func newFleet(t *testing.T) *fleet {
 	must(t, os.WriteFile(f.file("m"), fmt.Appendf(text, "ports: {sites: %d}\n", port), 0o600))
 	f.leaf, f.there = fmt.Sprint("127.0.0.1:", port), f.gateway(setup.Client, "", "127.0.0.1")
 	f.startHub()
+	clustertest.AwaitReady(t, 1, f.there)
 	f.cluster, err = setup.Open(f.dir, time.Now(), life)
 	must(t, err)
 	binary, err := sandboxtest.Build(t.TempDir(), sandboxtest.Guest, sandboxtest.Process)
@@ -116,6 +118,7 @@ func TestJoinedSiteWorksLikeOthers(t *testing.T) {
 	t.Cleanup(f.link.Close)
 	f.startSite()
 	f.here = f.gateway("client-shop.env", "", "127.0.0.2")
+	clustertest.AwaitReady(t, 1, f.here)
 	f.sharesData()
 	f.forwardsWhenFull()
 	if err := deploy(t, f.here, append(f.artifact, 0)); !errors.Is(err, api.ErrDenied) {
@@ -169,19 +172,14 @@ func TestRevocationOutlastsTheCatalog(t *testing.T) {
 	f.hub.end(t)
 	must(t, os.RemoveAll(f.hub.cfg.Coordinator.Raft.Dir))
 	f.startHub()
-	polltest.NoError(t, "connect as another user", func() error {
-		_, err := f.dial(f.cluster.Operator(""))
-		return err
-	})
+	clustertest.AwaitReady(t, 1, f.there)
+	_, err = f.dial(f.cluster.Operator(""))
+	must(t, err)
 	for _, creds := range []string{stolen, current} {
 		if _, err := f.dial(creds); !errors.Is(err, nats.ErrAuthorization) {
 			t.Errorf("connect with %s: %v", creds, err)
 		}
 	}
-	polltest.NoError(t, "the hub has read its certificates", func() error {
-		_, err := f.there.Reach(t.Context(), 1)
-		return err
-	})
 	must(t, f.cluster.Renew())
 	_, err = f.dial(current) // the replacement
 	must(t, err)

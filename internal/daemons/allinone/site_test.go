@@ -24,6 +24,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/internal/sandbox/sandboxtest"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -59,6 +60,7 @@ func newEdgeSite(t *testing.T) *edgeSite {
 	}
 	s.there = gateway("127.0.0.1")
 	s.startHub()
+	clustertest.AwaitReady(t, 1, s.there)
 	polltest.NoError(t, "store an object at the hub", s.put(s.there, "old", "old"))
 	s.hub.end(t)
 
@@ -82,6 +84,7 @@ func newEdgeSite(t *testing.T) *edgeSite {
 	must(t, err)
 	s.artifact, err = os.ReadFile(binary)
 	must(t, err)
+	clustertest.AwaitReady(t, 1, s.there, s.here)
 	polltest.NoError(t, "deploy", func() error { return deploy(t, s.there, s.artifact) })
 	return s
 }
