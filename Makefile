@@ -221,8 +221,8 @@ screenshots: ## retake the screenshots of docs/reference/dashboard.md (needs Chr
 	@mkdir -p docs/pictures
 	RUBATO_PICTURES=$(abspath docs/pictures) $(GO) test -count=1 -v -tags integration -run Pictures ./test/dashboard
 
-# The FAULT names are in test/chaos/faults_test.go, sources_test.go and upgrade_test.go.
-chaos: ## inject faults and upgrade under load, write bin/chaos.md (40 minutes; one fault: FAULT=kill-leader)
+# CONTRIBUTING.md lists the names for FAULT.
+chaos: ## inject faults and upgrade under load, write bin/chaos.md (50 minutes; one fault: FAULT=kill-leader)
 	@mkdir -p $(BIN)
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos

@@ -80,7 +80,7 @@ func TestIntegrationFaults(t *testing.T) {
 		t.Skip("runs under make chaos")
 	}
 	var rows []row
-	for _, f := range slices.Concat(faults, regionFaults(), upgrades()) {
+	for _, f := range slices.Concat(faults, []fault{joinedSiteFault}, regionFaults(), upgrades()) {
 		if !selected(f.name) {
 			continue
 		}
@@ -104,8 +104,11 @@ func TestIntegrationFaults(t *testing.T) {
 			if f.none && v.failed > 0 {
 				t.Errorf("%d of %d other calls failed, want none", v.failed, v.other)
 			}
-			if f.full && v.forwarded == 0 {
+			if (f.full || f.distant || f.edge > 0) && v.forwarded == 0 {
 				t.Error("no call ran in the other zone")
+			}
+			if fastest := quantile(v.remote, 0); f.distant && fastest < shortestRTT {
+				t.Errorf("a forwarded call took %v beside its run, so the links have no delay", fastest)
 			}
 			if v.harmed > 0 {
 				t.Errorf("%d of %d calls in the other zone failed", v.harmed, v.away)
@@ -126,8 +129,7 @@ func TestIntegrationFaults(t *testing.T) {
 		tables = append(tables, sourceTable(phases))
 	}
 	if len(tables) == 0 {
-		t.Fatalf("no fault has a result; is FAULT=%s a name in faults_test.go, sources_test.go or upgrade_test.go?",
-			os.Getenv(onlyOf))
+		t.Fatalf("no fault has a result; is FAULT=%s one of the names in CONTRIBUTING.md?", os.Getenv(onlyOf))
 	}
 	text := strings.Join(tables, "\n")
 	t.Logf("\n%s", text)
@@ -154,6 +156,10 @@ func finish(t *testing.T, l *load) *verdict {
 		"the other zone's %v near a fault, %v otherwise (p99)",
 		v.late, v.keyed, v.failed, v.other, v.async, v.lost, v.twice, v.forwarded, quantile(v.pause, .5),
 		quantile(v.pause, .99), len(v.pause), quantile(v.near, .99), quantile(v.quiet, .99))
+	if len(v.remote) > 0 {
+		t.Logf("forwarded calls took %v, %v and %v (minimum, p50 and p99)",
+			quantile(v.remote, 0), quantile(v.remote, .5), quantile(v.remote, .99))
+	}
 	for _, p := range l.c.processes() {
 		if line := p.logged(wire.ErrMalformed.Error()); line != "" {
 			t.Errorf("%s could not decode a message: %s", p.name, line)

@@ -13,24 +13,23 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/relay"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // cluster has two zones, each with two schedulers and two nodes, a coordinator, and the servers that they need. Each
-// is a process of its own. With the option site, it has three machines instead, and with edge four.
+// is a process of its own. The options site, edge and regions give it machines that run "rubato site" instead.
 type cluster struct {
 	options
 	dir        string
@@ -46,18 +45,22 @@ type cluster struct {
 	links      []*relay.Relay      // of the edge site
 	hubServers []*process          // with regions, one in each
 	hosts      map[string]*machine // with regions, by name
+	wan        wan                 // with distant regions
 }
 
 type options struct {
 	release string // the commit with which the cluster starts; empty for this version
 	site    bool   // one zone on three machines that run "rubato site"
-	edge    bool   // a joined site, which is the first zone, and a hub of three such machines
+	edge    int    // the machines of a joined site, which is the first zone, beside a hub of three
 	regions bool   // three regions, each with one such machine, and with one server of the hub
+	distant bool   // the links between the regions have the delays of regionRTTs
 	brokers string // the setting of the first zone's schedulers
 	apart   bool   // each scheduler of the first zone is on a machine of its own
 	small   bool   // the disk of NATS is small
 	secrets bool   // the schedulers have a key for secrets
 	full    bool   // the first zone has more calls than slots, so it forwards some to the second one
+	// wholeSlots: a call takes a whole slot of a "rubato site". By default, calls that only sleep never fill its node.
+	wholeSlots bool
 	// nodesLive: no node fails in this test. So schedulers wait longer for one: on a busy machine, a node could be silent for
 	// so long that its calls run again elsewhere.
 	nodesLive bool
@@ -71,8 +74,9 @@ type zone struct {
 	nodes      []*process
 	token      string
 	http       *http.Client
-	nats       string // URL, if the zone has its own server
-	lost       bool   // with its disks, so that nothing is promised for its calls
+	nats       string        // URL, if the zone has its own server
+	natsAuth   []nats.Option // if that has its own accounts
+	lost       bool          // with its disks, so that nothing is promised for its calls
 }
 
 // at returns a client that begins with the given gateway, and fails over to the next n-1.
@@ -121,7 +125,7 @@ func newCluster(t *testing.T, o options) *cluster {
 	switch {
 	case o.site:
 		start = c.startMachines
-	case o.edge:
+	case o.edge > 0:
 		start = c.startEdge
 	case o.regions:
 		start = c.startRegions
@@ -130,6 +134,9 @@ func newCluster(t *testing.T, o options) *cluster {
 		t.Fatal(err)
 	}
 	if err := all(c.processes(), (*process).up); err != nil {
+		t.Fatal(err)
+	}
+	if err := all(c.zones, (*zone).awaitReady); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.deploy(); err != nil {
@@ -163,6 +170,7 @@ func (c *cluster) stop() error {
 			m.remove()
 		}
 	}
+	c.wan.close()
 	for _, m := range c.hosts {
 		m.remove()
 	}
@@ -290,7 +298,7 @@ func (c *cluster) ledger() string { return filepath.Join(c.dir, "ledger") }
 // clientEnv is the environment of a command at the first gateway.
 func (c *cluster) clientEnv() []string {
 	z := c.zones[0]
-	if c.edge { // a joined site cannot deploy
+	if c.edge > 0 { // a joined site cannot deploy
 		z = c.zones[1]
 	}
 	env := append(os.Environ(), "RUBATO_SERVER="+z.gateways[0])
@@ -316,21 +324,27 @@ func (c *cluster) deploy() error {
 	return nil
 }
 
-// serving waits until all nodes are live, and every gateway has served a call.
+// awaitReady waits until each gateway is ready, with all nodes of the zone.
+func (z *zone) awaitReady() error {
+	nodes := cmp.Or(len(z.nodes), len(z.schedulers)) // the machines of a site have a node each
+	for i, url := range z.gateways {
+		ready := func() error { return clustertest.Ready(context.Background(), z.at(i, 1), nodes) }
+		if err := poller.Wait("ready at "+url, ready); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serving waits until the zone is ready, and every gateway has served a call.
 func (z *zone) serving() error {
+	if err := z.awaitReady(); err != nil {
+		return err
+	}
 	for i, url := range z.gateways {
 		if err := poller.Wait("serving at "+url, func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 			defer cancel()
-			var nodes []zoneview.Node
-			if err := z.at(i, 1).Look(ctx, "nodes", &nodes); err != nil {
-				return err
-			}
-			// The machines of a site have a node each.
-			if want := cmp.Or(len(z.nodes), len(z.schedulers)); len(nodes) < want ||
-				slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return !n.Live || n.Draining }) {
-				return fmt.Errorf("nodes %+v", nodes)
-			}
 			_, err := z.at(i, 1).Invoke(ctx, client.Invocation{Function: "ledger", Payload: []byte(`{"key":"warm"}`)})
 			return err
 		}); err != nil {

@@ -46,6 +46,7 @@ type event struct {
 	what string
 	zone string // that the fault concerns; "" for all
 	node string // that was killed with its executions, if any
+	cut  bool   // the zone lost its link to the others
 	at   time.Time
 }
 
@@ -62,6 +63,7 @@ type verdict struct {
 	errors        []string        // errors that callers got
 	twice, lost   int             // calls that ran twice; accepted calls without a result
 	forwarded     int             // calls that ran in another zone than their own
+	remote        []time.Duration // latencies, without the run, of the synchronous ones that succeeded
 }
 
 const (
@@ -76,9 +78,9 @@ const (
 // judge compares what callers saw with what ran. Each keyed and each asynchronous call runs once. A plain call runs at
 // most once, and not at all if its error says so. A result belongs to its call.
 //
-// What a killed node ran may run again. So may a call with a key whose caller had left before it ended:
-// docs/guides/calls.md says that cancellations are not remembered, and a slow network can deliver the caller's
-// request to another gateway later.
+// What a killed node ran may run again, and so may what another zone ran when the link to it was cut. So may a call
+// with a key whose caller had left before it ended: docs/guides/calls.md says that cancellations are not remembered,
+// and a slow network can deliver the caller's request to another gateway later.
 func judge(calls []call, runs []run, events []event) *verdict {
 	v := &verdict{events: len(events)}
 	ran := map[string][]run{}
@@ -97,8 +99,11 @@ func judge(calls []call, runs []run, events []event) *verdict {
 			))
 		}
 		n := len(ran[c.key])
-		if slices.ContainsFunc(ran[c.key], func(r run) bool { return !strings.HasPrefix(r.node, c.zone+"-") }) {
+		if slices.ContainsFunc(ran[c.key], func(r run) bool { return !r.in(c.zone) }) {
 			v.forwarded++
+			if c.kind != async && c.err == nil {
+				v.remote = append(v.remote, c.took-c.work)
+			}
 		}
 		if n > 1 && slices.ContainsFunc(ran[c.key][:n-1], func(r run) bool { return !c.mayRunAgain(&r, events) }) {
 			v.twice++
@@ -155,7 +160,19 @@ func timeline(c *call, runs []run, events []event) string {
 // mayRunAgain reports whether the call may have another run after r.
 func (c *call) mayRunAgain(r *run, events []event) bool {
 	left := c.kind == keyed && c.err != nil && (r.ended.IsZero() || r.ended.After(c.began.Add(c.took)))
-	return left || c.kind != plain && slices.ContainsFunc(events, func(e event) bool { return r.diedWith(&e) })
+	unreported := slices.ContainsFunc(events, func(e event) bool { return r.diedWith(&e) || r.cutOffBy(&e, c) })
+	retried := c.kind != plain && unreported
+	return left || retried
+}
+
+// in reports whether an execution was on a node of the zone.
+func (r *run) in(zone string) bool { return strings.HasPrefix(r.node, zone+"-") }
+
+// cutOffBy reports whether an execution of a forwarded call was under way when either zone lost its link.
+func (r *run) cutOffBy(e *event, c *call) bool {
+	acrossTheLink := (e.zone == c.zone) != r.in(e.zone) // exactly one end is in that zone
+	underWay := r.began.Before(e.at.Add(reported)) && r.ended.After(e.at.Add(-reported))
+	return e.cut && acrossTheLink && underWay
 }
 
 // diedWith reports whether an execution ended with its node, or too shortly before to have been reported.

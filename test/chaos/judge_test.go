@@ -19,6 +19,7 @@ func TestJudge(t *testing.T) {
 	}
 	once := []run{ran("n1", 0, 10)}
 	killed := []event{{what: "SIGKILL", zone: "edge", node: "n1", at: at(5000)}}
+	cut := []event{{what: "cut", zone: "edge", cut: true, at: at(5000)}}
 	failed := errors.New("unavailable")
 	two := func(again ...run) []run { return append(once[:1:1], again...) }
 	succeeded := func(k kind) call { return call{kind: k, accepted: true, result: "k"} }
@@ -49,6 +50,25 @@ func TestJudge(t *testing.T) {
 		},
 		"plain, again after its node died": {
 			succeeded(plain), []run{ran("n1", 4000, 0), ran("n2", 5500, 5600)}, killed, "ran 2 times",
+		},
+		"again after its link was cut": {
+			succeeded(async), []run{ran("core-1", 4900, 5400), ran("edge-1", 11000, 11500)}, cut, "",
+		},
+		"again after the receiver's link was cut": {
+			succeeded(async), []run{ran("core-1", 4900, 5400), ran("edge-1", 11000, 11500)},
+			[]event{{what: "cut", zone: "core", cut: true, at: at(5000)}}, "",
+		},
+		"plain, again after its link was cut": {
+			succeeded(plain), []run{ran("core-1", 4900, 5400), ran("edge-1", 11000, 11500)}, cut, "ran 2 times",
+		},
+		"again though it needed no link": {
+			succeeded(async), []run{ran("edge-1", 4900, 5400), ran("edge-1", 11000, 11500)}, cut, "ran 2 times",
+		},
+		"again though it ended long before the cut": {
+			succeeded(async), []run{ran("core-1", 100, 600), ran("edge-1", 11000, 11500)}, cut, "ran 2 times",
+		},
+		"again though it began long after the cut": {
+			succeeded(async), []run{ran("core-1", 30000, 30500), ran("edge-1", 31000, 31500)}, cut, "ran 2 times",
 		},
 		"again after its caller had left": {
 			call{kind: keyed, err: failed, began: at(0), took: 2 * time.Second},

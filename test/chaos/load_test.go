@@ -27,6 +27,7 @@ type load struct {
 	c        *cluster
 	every    time.Duration // between two calls of a zone
 	deadline atomic.Int64  // of new calls with a key, in ns
+	heavy    atomic.Int64  // see overload
 
 	mu     sync.Mutex
 	calls  []call
@@ -41,10 +42,16 @@ const maxOpen = 400
 // patience is how long a client waits for a gateway before it also asks the next one.
 const patience = 500 * time.Millisecond
 
+// overload gives all new calls of the first zone this run time. 0 restores the usual ones.
+func (l *load) overload(work time.Duration) { l.heavy.Store(int64(work)) }
+
 func startLoad(c *cluster, every, deadline time.Duration) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{c: c, every: every, stop: cancel}
 	l.deadline.Store(int64(deadline))
+	if c.full {
+		l.overload(500 * time.Millisecond) // 40 calls a second then take 20 slots of its 16
+	}
 	for _, z := range c.zones {
 		l.wg.Go(func() { l.zone(ctx, z) })
 	}
@@ -74,14 +81,14 @@ func (l *load) zone(ctx context.Context, z *zone) {
 		case 9:
 			c.kind = async
 		}
-		ms := 5
-		switch {
-		case l.c.full && z == l.c.zones[0]: // with 40 calls a second, that takes 20 slots of 16
-			ms = 500
+		switch heavy := time.Duration(l.heavy.Load()); {
+		case heavy > 0 && z == l.c.zones[0]:
+			c.work = heavy
 		case n%7 == 0: // so that calls are running at each fault
-			ms = 300
+			c.work = 300 * time.Millisecond
+		default:
+			c.work = 5 * time.Millisecond
 		}
-		c.work = time.Duration(ms) * time.Millisecond
 		l.wg.Go(func() {
 			defer func() { <-open }()
 			l.call(z, &c, n)
@@ -171,10 +178,14 @@ func (l *load) insist(z *zone, n int, inv client.Invocation) ([]byte, error) {
 }
 
 // mark remembers a moment in which callers may notice something.
-func (l *load) mark(what, zone, node string) {
+func (l *load) mark(what, zone, node string) { l.record(event{what: what, zone: zone, node: node}) }
+
+// record remembers an event that happens now.
+func (l *load) record(e event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.events = append(l.events, event{what: what, zone: zone, node: node, at: time.Now()})
+	e.at = time.Now()
+	l.events = append(l.events, e)
 }
 
 // awaitResults waits until the asynchronous calls that were accepted so far have results. end reports those without.
@@ -223,7 +234,11 @@ func (l *load) end() (*verdict, error) {
 
 // rewritten returns how many final records of a zone have replaced others. The stream keeps the last one for each call.
 func (c *cluster) rewritten(z *zone) (uint64, error) {
-	nc, err := nats.Connect(cmp.Or(z.nats, c.nats), c.natsAuth...)
+	auth := c.natsAuth
+	if z.natsAuth != nil {
+		auth = z.natsAuth
+	}
+	nc, err := nats.Connect(cmp.Or(z.nats, c.nats), auth...)
 	if err != nil {
 		return 0, err
 	}

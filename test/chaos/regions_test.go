@@ -22,6 +22,20 @@ import (
 
 var regionNames = []string{"us", "eu", "ap"}
 
+// regionRTTs are the round trips between distant regions, about those between Virginia, Frankfurt and Tokyo.
+var regionRTTs = map[[2]string]time.Duration{
+	{"us", "eu"}: shortestRTT, {"us", "ap"}: 150 * time.Millisecond, {"eu", "ap"}: 230 * time.Millisecond,
+}
+
+const shortestRTT = 90 * time.Millisecond
+
+// rttBetween returns the round trip between two machines of distant regions, or 0 within a region.
+func rttBetween(a, b string) time.Duration {
+	from, _, _ := strings.Cut(a, "-")
+	to, _, _ := strings.Cut(b, "-")
+	return max(regionRTTs[[2]string{from, to}], regionRTTs[[2]string{to, from}])
+}
+
 // controlTimeout is how soon after a region's failure the others must have applied a revocation and a deployment.
 const controlTimeout = 30 * time.Second
 
@@ -30,6 +44,9 @@ func regionFaults() []fault {
 	all := []fault{{
 		name: "regions/cut", title: "each region is cut off with its hub server", none: true,
 		options: options{regions: true}, inject: cutRegions,
+	}, {
+		name: "regions/distant", title: "regions are 90 to 230 ms apart; one overflows, then each is cut off",
+		none: true, options: options{regions: true, distant: true, wholeSlots: true}, inject: failDistantRegions,
 	}}
 	for i, name := range regionNames {
 		all = append(all, fault{
@@ -53,6 +70,11 @@ func (c *cluster) startRegions() error {
 			c.hosts[name] = m
 		}
 		args = append(args, r+"-hub="+c.hosts[r+"-hub"].addr, "--region", r+":"+r+"-1="+c.hosts[r+"-1"].addr)
+	}
+	if c.distant {
+		if err := c.wan.connect(c.hosts, rttBetween); err != nil {
+			return err
+		}
 	}
 	if err := c.init(args...); err != nil {
 		return err
@@ -83,6 +105,18 @@ func (c *cluster) partition(verb, region string) (err error) {
 		}
 	}
 	return err
+}
+
+// failDistantRegions first lets calls cross the delayed links, and then has elections and changes depend on them.
+func failDistantRegions(c *cluster, l *load) error {
+	full := c.zones[0]
+	l.mark("overload "+full.name, full.name, "")
+	l.overload(250 * time.Millisecond) // 40 calls a second then take 10 slots of its 8
+	pause(30 * time.Second)
+	l.overload(0)
+	l.awaitResults()
+	pause(5 * time.Second) // until no call is in another region
+	return cutRegions(c, l)
 }
 
 func cutRegions(c *cluster, l *load) error {
@@ -119,7 +153,7 @@ func failRegion(c *cluster, l *load, i int, then func()) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l.mark("cut "+name, name, "")
+	l.record(event{what: "cut " + name, zone: name, cut: true})
 	if err := c.partition("add", name); err != nil {
 		return "", err
 	}

@@ -3,8 +3,6 @@
 package chaos
 
 import (
-	"bytes"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -19,7 +17,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/internal/base/relay"
 )
 
@@ -54,18 +51,20 @@ func (c *cluster) startEdge() error {
 	if err := c.startMachines(); err != nil {
 		return err
 	}
-	hub, shop := c.zones[0], randomNetwork()+"9"
-	if err := all(hub.schedulers, (*process).up); err != nil {
+	hub, network := c.zones[0], randomNetwork()
+	if err := hub.awaitReady(); err != nil {
 		return err
 	}
-	if err := c.init("add", "--site", "shop", "shop-1="+shop, "--tenants", "main"); err != nil {
+	args := []string{"add", "--site", "shop", "--tenants", "main"}
+	addresses := make([]string, c.edge)
+	for i := range addresses {
+		addresses[i] = fmt.Sprint(network, 9+i)
+		args = append(args, fmt.Sprintf("shop-%d=%s", i+1, addresses[i]))
+	}
+	if err := c.init(args...); err != nil {
 		return err
 	}
-	file := filepath.Join(c.dir, "shop-1", "site.yaml")
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
+	var detours []string // each of the hub's addresses for sites, followed by that of its link
 	for i, p := range hub.schedulers {
 		p.kill() // for the first site's port
 		if err := errors.Join(p.start(), p.up()); err != nil {
@@ -76,31 +75,41 @@ func (c *cluster) startEdge() error {
 		if err != nil {
 			return err
 		}
-		leaf := address + ":7422"
-		if !bytes.Contains(text, []byte(leaf)) {
-			return fmt.Errorf("%s does not name the hub as %s", file, leaf)
-		}
-		c.links = append(c.links, relay.New(ln, leaf))
-		text = bytes.Replace(text, []byte(leaf), []byte(ln.Addr().String()), 1)
+		c.links = append(c.links, relay.New(ln, address+":7422"))
+		detours = append(detours, address+":7422", ln.Addr().String())
 	}
-	if err := os.WriteFile(file, append(text, c.brokers...), 0o600); err != nil {
+	for i := range addresses {
+		if err := c.join(fmt.Sprint("shop-", i+1), strings.NewReplacer(detours...)); err != nil {
+			return err
+		}
+	}
+	if _, err := c.startZone("shop", addresses...); err != nil {
 		return err
 	}
-	_, err = c.startZone("shop", shop)
 	slices.Reverse(c.zones)
-	return errors.Join(err, hub.awaitZone("shop"))
+	c.zones[0].nats = "tls://" + addresses[0] + ":4222"
+	c.zones[0].natsAuth = []nats.Option{
+		nats.RootCAs(filepath.Join(c.dir, "shop-1", "ca.pem")), nats.UserCredentials(c.admin("site-shop.creds")),
+	}
+	return nil
 }
 
-// awaitZone waits until the coordinators have a report of a zone.
-func (z *zone) awaitZone(name string) error {
-	return poller.Wait("zone "+name+" reports", func() error {
-		var s struct{ Zones []coordinator.ZoneStatus }
-		err := z.at(0, 1).Look(context.Background(), "zones", &s)
-		if !slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Name == name }) {
-			return fmt.Errorf("zones %+v: %w", s.Zones, err)
-		}
-		return nil
-	})
+// join installs a machine of the site from nothing but the join file, and replaces the hub's addresses.
+func (c *cluster) join(name string, detours *strings.Replacer) error {
+	dir := filepath.Join(c.dir, name)
+	if err := os.RemoveAll(dir); err != nil {
+		return err
+	}
+	cmd := exec.Command(c.rubato, "site", "join", filepath.Join(c.dir, "shop.join"), "--machine", name, "--to", dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("site join: %w\n%s", err, out)
+	}
+	file := filepath.Join(dir, "site.yaml")
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(detours.Replace(string(text))+c.brokers), 0o600)
 }
 
 // cutLinks cuts or heals the edge site's links.
@@ -150,9 +159,12 @@ func (c *cluster) startZone(zone string, addresses ...string) (*tls.Config, erro
 
 // siteProcess returns the "rubato site" of a machine.
 func (c *cluster) siteProcess(name, address string, trust *tls.Config) *process {
+	args := []string{"site", "--config", filepath.Join(c.dir, name, "site.yaml"), "--slots", fmt.Sprint(slots)}
+	if c.wholeSlots {
+		args = append(args, "--by_use=false")
+	}
 	return &process{
 		name: name, program: c.rubato, ready: "https://" + address + ":7070/readyz", tls: trust, machine: c.hosts[name],
-		args: []string{"site", "--config", filepath.Join(c.dir, name, "site.yaml"), "--slots", fmt.Sprint(slots)},
-		log:  filepath.Join(c.dir, name+".log"),
+		args: args, log: filepath.Join(c.dir, name+".log"),
 	}
 }

@@ -15,7 +15,7 @@ type sourceFault struct {
 	name   string // as in fault
 	broker func(*testing.T) *messageBroker
 	inject func(*stream)
-	edge   bool // as in options
+	edge   int // as in options
 }
 
 // sourceFaults are in the order of the table.
@@ -25,7 +25,7 @@ var sourceFaults = []sourceFault{
 	{name: "sources/leader/kafka", broker: startKafka, inject: failLeaders},
 	{name: "sources/broker/mqtt", broker: startKillableMQTT, inject: killBroker},
 	{name: "sources/broker/nats", broker: startNATS, inject: func(s *stream) { killBroker(s); killNodes(s) }},
-	{name: "sources/site", broker: startMQTT, inject: cutSite, edge: true},
+	{name: "sources/site", broker: startMQTT, inject: cutSite, edge: 1},
 }
 
 // run returns the rows of the table.
@@ -34,7 +34,7 @@ func (f *sourceFault) run(t *testing.T) []phase {
 	s := startStream(t, newCluster(t, options{edge: f.edge, brokers: b.settings()}), b)
 	s.flows() // until the sandboxes are warm
 	f.inject(s)
-	if overlapping := s.end(); !f.edge {
+	if overlapping := s.end(); f.edge == 0 {
 		reportSome(t, overlapping)
 	} else { // a forwarded call can run beside its repetition when the link fails
 		t.Logf("%d messages were in overlapping calls", len(overlapping))
