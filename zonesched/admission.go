@@ -95,12 +95,22 @@ func (qu *queue) quiet(tenant string) bool {
 
 // backlogAhead is how long all slots need for the waiting calls that would run before a new call.
 func (qu *queue) backlogAhead(c *call) time.Duration {
-	ahead := 0.0
-	for _, q := range qu.lanes {
-		if q.class >= classOf(c.inv.Priority) && q.calls[0].takesMs() <= shortBefore*c.takesMs() ||
-			q.class == classOf(c.inv.Priority) && q.size == sizeOf(c.runMs) && q.calls[0].fn == c.fn {
+	k := classOf(c.inv.Priority)
+	isAhead := func(q *lane) bool {
+		shorter := q.class >= k && q.calls[0].takesMs() <= shortBefore*c.takesMs()
+		return shorter || q.class == k && q.size == sizeOf(c.runMs) && q.calls[0].fn == c.fn
+	}
+	ahead, seen := 0.0, 0.0
+	stride := 1 + len(qu.lanes)/(2*wideLanes)
+	for i := 0; i < len(qu.lanes); i += stride {
+		q := qu.lanes[i]
+		seen += q.planned
+		if isAhead(q) {
 			ahead += q.planned
 		}
+	}
+	if stride > 1 && seen > 0 { // the sample tells which share of the backlog is ahead
+		ahead *= qu.backlogMs / seen
 	}
 	return duration(ahead / float64(max(qu.totals.slots, 1)))
 }
@@ -125,4 +135,14 @@ func (qu *queue) longWait(c *call) (wait, most time.Duration) {
 		return 0, 0
 	}
 	return qu.backlogAhead(c), max(duration(qu.cfg.MaxWaitRuns*c.takesMs()), minLongWait)
+}
+
+// AsyncCapacity returns how many asynchronous calls the zone should have at most: half of its slots. It is 0 once a
+// quarter of the queue is full, since they can wait on disk, and must not get synchronous calls rejected.
+func (in *Inspector) AsyncCapacity() int {
+	if len(in.queue.waiting) >= in.cfg.MaxWaiting/4 {
+		return 0
+	}
+	slots, _, _ := in.SlotUse()
+	return min(slots, in.cfg.MaxCalls) / 2
 }

@@ -229,11 +229,13 @@ const (
 	ActDownload
 	// ActPermit: send Permit to Node, for the node To.
 	ActPermit
+	// ActAskSandboxes: ask Node, which is at Epoch, for a heartbeat that lists all its sandboxes.
+	ActAskSandboxes
 )
 
 var actionNames = [...]string{"run", "wake", "answer", "cancel_run", "cancel_forward", "ack", "sample", "forward",
 	"grant", "hello", "node_lost", "fenced", "retire", "rename",
-	"ask_held", "ask_objects", "bring", "ping", "download", "permit"}
+	"ask_held", "ask_objects", "bring", "ping", "download", "permit", "ask_sandboxes"}
 
 // Action is one output of Step.
 type Action struct {
@@ -284,7 +286,7 @@ func (a *Action) String() string {
 		return name + " " + a.ID
 	case ActGrant:
 		return fmt.Sprintf("%s to %s slots=%d", name, a.To, a.Grant.Slots)
-	case ActNodeLost, ActAskObjects:
+	case ActNodeLost, ActAskObjects, ActAskSandboxes:
 		return fmt.Sprintf("%s %s", name, a.Node)
 	case ActFenced:
 		return fmt.Sprintf("%s by %v", name, a.Epoch)

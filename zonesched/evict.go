@@ -1,7 +1,9 @@
 package zonesched
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -79,22 +81,11 @@ func (fl *fleet) victims(now time.Time, n *node, memMB int, own *holding) (
 ) {
 	short := memMB - (n.spec.memMB - n.load.usedMB)
 	e := &fl.evicting
-	out, e.options = e.chosen[:0], e.options[:0]
+	out = e.chosen[:0]
 	if short <= 0 {
 		return out, 0, true
 	}
-	for i := range n.holdings {
-		if s := n.holdings[i].box(); s.idle > 0 {
-			x := evictable{box: s, idleFrom: s.idleFrom.UnixNano()}
-			if s.h == own {
-				x.gone = 1
-			}
-			if x.gone < s.idle {
-				x.weigh(now, fl.cfg.Evictor)
-				e.options = append(e.options, x)
-			}
-		}
-	}
+	fl.weighIdle(now, n, short, own)
 	for ; short > 0; e.chosen = out {
 		var v *evictable
 		for i := range e.options {
@@ -114,10 +105,107 @@ func (fl *fleet) victims(now time.Time, n *node, memMB int, own *holding) (
 	return out, priceMs, true
 }
 
+// Each candidate of each decision needs its victims. So a node with more than sortedFrom functions keeps its holdings
+// in the order of their loss, which is renewed after sortInterval. Only the first victimScan idle ones are weighed.
+const (
+	sortedFrom   = 32
+	victimScan   = 4
+	sortInterval = 5 * time.Second
+)
+
+// evictionPrice is the last price of a new sandbox on a node with sorted holdings.
+type evictionPrice struct {
+	shortMB int
+	ms      float64
+	until   time.Time
+}
+
+// priceTTL is how long an evictionPrice is used, unless the node evicts.
+const priceTTL = time.Second
+
+// priceOfStart is victims for a new sandbox, without the victims. Most candidates are not chosen, so a full node's
+// price is reused while its calls leave no doubt that enough is idle. The dispatch chooses its victims afresh.
+func (fl *fleet) priceOfStart(now time.Time, n *node, memMB int) (priceMs float64, enough bool) {
+	p, shortMB := &n.startPrice, memMB-(n.spec.memMB-n.load.usedMB)
+	mostlyIdle := 2*(n.load.busyMB+memMB) <= n.spec.memMB
+	if p.shortMB == shortMB && mostlyIdle && now.Before(p.until) {
+		return p.ms, true
+	}
+	_, priceMs, enough = fl.victims(now, n, memMB, nil)
+	if enough && len(n.holdings) > sortedFrom {
+		*p = evictionPrice{shortMB, priceMs, now.Add(priceTTL)}
+	}
+	return priceMs, enough
+}
+
+// weighIdle fills evicting.options with the sandboxes from which victims chooses. It stops early only if those that no
+// function asks for free shortMB.
+func (fl *fleet) weighIdle(now time.Time, n *node, shortMB int, own *holding) {
+	e := &fl.evicting
+	sorted := len(n.holdings) > sortedFrom
+	if sorted && now.Sub(n.sortedAt) > sortInterval {
+		fl.sortHoldings(now, n)
+	}
+	e.options = e.options[:0]
+	for i := range n.holdings {
+		if sorted && len(e.options) >= victimScan && shortMB <= 0 {
+			return
+		}
+		s := n.holdings[i].box()
+		x := evictable{box: s}
+		if s.h == own {
+			x.gone = 1
+		}
+		if x.gone >= s.idle {
+			continue
+		}
+		x.idleFrom = s.idleFrom.UnixNano()
+		x.weigh(now, fl.cfg.Evictor)
+		e.options = append(e.options, x)
+		shortMB -= s.h.spare(x.gone, s.idle) * max(s.heldMB, 1)
+	}
+}
+
+// spare is how many of a node's idle sandboxes of h can be evicted after gone others, without going below MinWarm.
+func (h *holding) spare(gone, idle int) int {
+	if !h.atMinWarm(idle - 1) {
+		return idle - gone
+	}
+	return 0
+}
+
+// sortHoldings puts the sandboxes of n first whose eviction loses least.
+func (fl *fleet) sortHoldings(now time.Time, n *node) {
+	e := &fl.evicting
+	e.ranked = e.ranked[:0]
+	for _, ref := range n.holdings {
+		x := evictable{box: ref.box(), idleFrom: ref.box().idleFrom.UnixNano()}
+		x.weigh(now, fl.cfg.Evictor)
+		e.ranked = append(e.ranked, weighed{ref, x.loss, x.idleFrom})
+	}
+	slices.SortFunc(e.ranked, func(a, b weighed) int {
+		if a.loss != b.loss {
+			return cmp.Compare(a.loss, b.loss)
+		}
+		return cmp.Compare(a.idleFrom, b.idleFrom)
+	})
+	for i := range e.ranked {
+		n.holdings[i] = e.ranked[i].holdingRef
+	}
+	n.sortedAt = now
+}
+
+type weighed struct {
+	holdingRef
+	loss     float64
+	idleFrom int64
+}
+
 // evicting is memory that victims uses again, so that it allocates nothing.
 type evicting struct {
 	chosen  []*holding
 	options []evictable
+	ranked  []weighed
 }
 
 // evictable are the idle sandboxes of a function on a node, of which gone are chosen already. loss is what calls lose
@@ -164,6 +252,7 @@ func (fl *fleet) evictVictims(now time.Time, n *node, memMB int, own *holding) [
 	if len(out) == 0 {
 		return nil
 	}
+	n.startPrice = evictionPrice{}
 	names := make([]string, len(out))
 	for i, h := range out {
 		names[i], h.gone = h.key, record.ColdEvicted

@@ -32,6 +32,7 @@ type fleet struct {
 	holdings    map[string]*holding // by function version
 	objects     map[uint64][]*node  // by hash of the object's key
 	profiles    []*profile          // by id; the first one has no labels
+	codeUsers   codeUsers
 	totals      totals
 	affine      affinities
 	limits      limits
@@ -64,7 +65,7 @@ func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {
 		linkMs: ewma{w: .05, v: 1}, linkP99: tail{v: 2.5}, refetchRate: ewma{w: .1, v: .5, n: 2},
 		nearestMs: math.Inf(1), hardware: hardwareClasses{}, limits: limits{byName: map[string]*limit{}},
 		secrets: map[string]SecretState{}, accounts: accounts{},
-		restarts: map[string]uint64{}, startCPU: ewma{w: 0.2},
+		restarts: map[string]uint64{}, codeUsers: codeUsers{}, startCPU: ewma{w: 0.2},
 	}
 }
 
@@ -189,6 +190,7 @@ func (fl *fleet) holdingOf(key string) *holding {
 func (fl *fleet) release(h *holding) {
 	if len(h.nodes) == 0 && h.refs == 0 && len(h.code.downloads) == 0 && h.fn == nil && fl.holdings[h.key] == h {
 		delete(fl.holdings, h.key)
+		fl.codeUsers.remove(h)
 	}
 }
 

@@ -45,7 +45,7 @@ func (qu *queue) clearNode(now time.Time) {
 	old := func(c *call) bool { return now.Sub(c.arrived) > max(minClearWait, duration(2*c.fn.scaleMs())) }
 	var last *call
 	for left := clearScan; left > 0; {
-		left -= 1 + len(qu.lanes)/16 // the cost of this search, counted in nodes
+		left -= 1 + len(qu.lanes)/4 // the cost of this search, counted in nodes
 		var c *call
 		for _, q := range qu.lanes {
 			if x := q.calls[0]; old(x) && (last == nil || last.servedBefore(x)) && (c == nil ||

@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -46,22 +45,13 @@ func (n *node) layersMs(h *holding) float64 {
 
 // lacksLayers returns their size.
 func (n *node) lacksLayers(h *holding) int64 {
-	if h.layers.list == 0 {
+	if h.layers.list == 0 || n.hasFetched(h.layers.list) {
 		return 0
 	}
-	missing, bytes := h.layers.each, h.layers.bytes
-	for i := range n.holdings {
-		x := &n.holdings[i]
-		if x.h.layers.list == 0 || x.box().reached() < api.SandboxFetched {
-			continue
-		}
-		if x.h.layers.list == h.layers.list {
-			return 0
-		}
-		for _, has := range x.h.layers.each {
-			if k := slices.Index(missing, has); k >= 0 {
-				missing, bytes = slices.Concat(missing[:k], missing[k+1:]), bytes-has.bytes
-			}
+	bytes := h.layers.bytes
+	for _, l := range h.layers.each {
+		if n.hasFetched(l.digest) {
+			bytes -= l.bytes
 		}
 	}
 	return bytes

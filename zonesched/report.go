@@ -71,6 +71,11 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 	if news.first {
 		out = z.reported(now, n, hb, out)
 	}
+	if fresh {
+		n.audit = audit{suspect: true}
+	}
+	// The offer assumes dispatches that the node has not reported, so the audit must come first.
+	out = z.fleet.auditSandboxes(now, n, hb, news.state, out)
 	if n.free() > free {
 		return z.slotFreed(now, n, out)
 	}
@@ -185,7 +190,11 @@ func (z *Zone) compareEpoch(now time.Time, hb *wire.Heartbeat, out []Action) []A
 
 // apply replaces what the zone knows of n's sandboxes, objects and memory by a report.
 func (n *node) apply(now time.Time, hb *wire.Heartbeat) {
-	n.setSandboxes(now, hb.Sandboxes)
+	if hb.Partial {
+		n.changeSandboxes(now, hb.Sandboxes)
+	} else {
+		n.setSandboxes(now, hb.Sandboxes)
+	}
 	if n.load.usedMB = hb.MemUsedMB; hb.Summed {
 		return
 	}
@@ -204,9 +213,7 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 	if m.CompletionSeq != 0 && m.CompletionSeq <= n.seq.lastApplied {
 		return
 	}
-	for i := range m.Sandboxes {
-		n.setSandbox(now, &m.Sandboxes[i])
-	}
+	n.changeSandboxes(now, m.Sandboxes)
 	n.applyObjects(m)
 	n.load.usedMB = m.MemUsedMB
 	if m.SeenSeq == 0 || m.Epoch != epoch {

@@ -9,7 +9,7 @@ import (
 // report. The node also removes the files of deleted functions. Those of replaced versions stay in its cache, since the
 // new version may have the same artifact, or be rolled back.
 func (fl *fleet) retire(now time.Time, n *node, out []Action) []Action {
-	if n == nil || !fl.term.Leads() || n.spec.server != nil { // a loaded model needs no function
+	if !fl.term.Leads() || n.spec.server != nil { // a loaded model needs no function
 		return out
 	}
 	purge := now.Sub(n.purgedAt) >= purgeInterval

@@ -82,18 +82,6 @@ func (n *node) boxes(f *function) int {
 	return max(boxes, min(s.busy, 1)) // an earlier leader may have begun a start
 }
 
-// prepared is the best state of h's artifact on n that other functions or versions have brought about: an artifact is
-// fetched and unpacked once for all of them.
-func (n *node) prepared(h *holding) api.SandboxState {
-	at := api.SandboxNone
-	for i := range n.holdings {
-		if x := &n.holdings[i]; x.h.art == h.art && x.h != h && h.art != 0 {
-			at = max(at, x.box().reached())
-		}
-	}
-	return at
-}
-
 // reached is how far the artifact of these sandboxes has come. A busy one may still be fetching it.
 func (s *sandboxes) reached() api.SandboxState {
 	switch {
@@ -138,9 +126,7 @@ func (n *node) setSandboxes(now time.Time, boxes []wire.SandboxReport) {
 	for i := range n.holdings {
 		n.holdings[i].box().reported = false
 	}
-	for i := range boxes {
-		n.setSandbox(now, &boxes[i])
-	}
+	n.changeSandboxes(now, boxes)
 	for i := len(n.holdings) - 1; i >= 0; i-- {
 		if !n.holdings[i].box().reported {
 			n.dropSandbox(i)
@@ -148,13 +134,18 @@ func (n *node) setSandboxes(now time.Time, boxes []wire.SandboxReport) {
 	}
 }
 
+// changeSandboxes replaces the entries of some versions.
+func (n *node) changeSandboxes(now time.Time, boxes []wire.SandboxReport) {
+	for i := range boxes {
+		n.setSandbox(now, &boxes[i])
+	}
+}
+
 func (n *node) setSandbox(now time.Time, r *wire.SandboxReport) {
 	if r.State == api.SandboxNone && r.Idle == 0 && r.Busy == 0 {
-		for i := range n.holdings {
-			if n.holdings[i].h.key == r.Function {
-				n.dropSandbox(i)
-				return
-			}
+		h := n.fleet.holdings[r.Function]
+		if i := slices.IndexFunc(n.holdings, func(x holdingRef) bool { return x.h == h }); i >= 0 {
+			n.dropSandbox(i)
 		}
 		return
 	}

@@ -39,7 +39,7 @@ func (*slotNode) addCandidates(pr *pricer, now time.Time, c *call, n *node, sb *
 			state = max(state, n.prepared(c.fn.h))
 		}
 		var enough bool
-		_, evictMs, enough = pr.fleet.victims(now, n, peakMB, nil)
+		evictMs, enough = pr.fleet.priceOfStart(now, n, peakMB)
 		fits = fits && enough
 	}
 	memMB := c.fn.declaredMB(idle == 0)

@@ -111,7 +111,8 @@ func (pw *prewarms) newStage(now time.Time, id string, spec api.Function) *stage
 	}
 	f.key = spec.SandboxKey()
 	f.h = pw.fleet.holdingOf(f.key)
-	f.h.fn, f.h.art, f.h.layers = f, api.Hash(spec.Artifact), layersOf(&spec)
+	f.h.fn = f
+	pw.fleet.codeUsers.setCode(f.h, &spec)
 	if current != nil {
 		f.inheritShare(current.h)
 		s.want = max(s.want, current.boxesInUse(now))

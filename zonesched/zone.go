@@ -120,7 +120,6 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvHeartbeat:
 		z.term.Listen(now)
 		out = z.heartbeat(now, ev.Heartbeat, out)
-		out = z.fleet.retire(now, z.fleet.byName[ev.Heartbeat.Node], out)
 	case EvWake:
 		out = z.timer(now, ev, out)
 	case EvTick:
@@ -201,6 +200,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.trials.tick(now)
 	out = z.offerAll(now, out)
 	z.queue.tenants.forgetTenants(now)
+	z.queue.renewFavored(now)
 	z.term.Forget(now)
 	z.queue.clearNode(now)
 	z.queue.retryDownloads()

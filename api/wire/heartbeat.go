@@ -76,6 +76,10 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			list(r, &to.Sandboxes, (*reader).sandbox)
 		case "o":
 			list(r, &to.Objects, (*reader).object)
+		case "pt":
+			r.flag(&to.Partial)
+		case "sbs":
+			integer(r, &to.SandboxSum)
 		case "sm":
 			r.flag(&to.Summed)
 		case "os":

@@ -152,6 +152,7 @@ func (n *Node) withDeltas(now time.Time, c *wire.Completion) *wire.Completion {
 	slices.Sort(keys)
 	for _, k := range keys {
 		cp.Sandboxes = append(cp.Sandboxes, n.sandboxReport(now, k))
+		n.listing.repeat(k)
 	}
 	n.takeObjectDeltas(&cp)
 	clear(n.touched)

@@ -42,6 +42,7 @@ type Node struct {
 	popular   popularity
 	failures  startFailures
 	replaced  replacements
+	listing   listing
 	sums      bool // the leader understands reports with a checksum of the cache
 	// objectSum is that checksum.
 	objectSum uint64
@@ -86,6 +87,7 @@ func New(cfg Config, boot uint64, epoch api.Epoch) (*Node, error) {
 		runs: map[string]*run{}, arts: map[string]*artifact{}, artsOf: map[string][]*artifact{},
 		objs: map[string]*object{}, used: list.New(), popular: popularity{counts: map[string]uint32{}},
 		touched: map[string]bool{}, streams: map[string]*stream{}, failures: startFailures{}, replaced: replacements{},
+		listing: listing{sent: map[string]wire.SandboxReport{}},
 	}, nil
 }
 
@@ -192,6 +194,10 @@ func (n *Node) hello(now time.Time, ev *Event, out []Action) []Action {
 			return out
 		}
 		n.helloEpoch, n.sums, n.leaderTooOld = ev.Epoch, ev.Sums, ev.TooOld
+		n.listing.accepted = ev.Partial
+	}
+	if !ev.Check || ev.Relist {
+		n.listing.wholeDue = true
 	}
 	if ev.Epoch == n.epoch {
 		return n.report(out)

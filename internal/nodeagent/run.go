@@ -83,6 +83,7 @@ func (r *run) timeoutMessage(now time.Time) string {
 
 // accept accepts a call or rejects it at once.
 func (n *Node) accept(now time.Time, m *wire.Run, out []Action) []Action {
+	n.listing.repeat(m.Fn.SandboxKey())
 	if m.Epoch.Compare(n.epoch) < 0 {
 		a := n.rejection(m, api.CodeFenced, fmt.Sprintf("epoch %v is lower than %v", m.Epoch, n.epoch))
 		a.Completion.Epoch = n.epoch // so that the sender learns that it was replaced
@@ -96,6 +97,7 @@ func (n *Node) accept(now time.Time, m *wire.Run, out []Action) []Action {
 	for _, key := range m.Evict[:min(len(m.Evict), wire.MaxEvict)] {
 		// The zone counts them as evicted. Report what they really are, whatever happens to the call.
 		n.touched[key] = true
+		n.listing.repeat(key)
 	}
 	id := m.Call.ID
 	switch {

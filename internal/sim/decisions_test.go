@@ -78,8 +78,8 @@ func (s *shard) writeSteps(w io.Writer) {
 	}
 }
 
-// failover replaces the zone's scheduler, as if its process was killed. The next one gets the nodes' last reports. The
-// zone's own asynchronous calls are sent again. All other callers get an error.
+// failover replaces the zone's scheduler, as if its process was killed. The next one has had the nodes' reports, like
+// a standby. The zone's own asynchronous calls are sent again. All other callers get an error.
 func (s *shard) failover(t *testing.T) {
 	core := s.cfg.Zones[s.index].Core
 	core.Seed = 1
@@ -93,12 +93,8 @@ func (s *shard) failover(t *testing.T) {
 	s.core = next
 	for i := range s.steps {
 		switch ev := &s.steps[i].Event; ev.Kind {
-		case zonesched.EvFunctions:
+		case zonesched.EvFunctions, zonesched.EvHeartbeat, zonesched.EvTick:
 			s.core.Step(s.steps[i].At, ev, nil)
-		case zonesched.EvHeartbeat:
-			if s.clock().Sub(s.steps[i].At) < time.Second {
-				s.core.Step(s.steps[i].At, ev, nil)
-			}
 		case zonesched.EvArrive:
 			calls[ev.Call.ID] = ev.Call
 		}

@@ -177,7 +177,7 @@ func (f *fleet) do(e *event) {
 		f.restart(e.node)
 		f.nextCrash(n)
 		return
-	case evRun, evDownload, evCancel, evAck, evHello, evNode:
+	case evRun, evDownload, evCancel, evAck, evHello, evRelist, evNode:
 		body := f.loop.payloads.take(e.ref)
 		if n.up {
 			f.receive(n, e, body)
@@ -228,7 +228,9 @@ func (f *fleet) receive(n *node, e *event, body any) {
 		f.ids[0] = body.(string)
 		f.step(n, &nodeagent.Event{Kind: nodeagent.EvAck, Epoch: f.epoch(), IDs: f.ids[:]})
 	case evHello:
-		f.step(n, &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: body.(api.Epoch)})
+		f.step(n, &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: body.(api.Epoch), Partial: true})
+	case evRelist:
+		f.step(n, &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: body.(api.Epoch), Check: true, Relist: true})
 	case evNode:
 		if e.gen == n.gen {
 			f.step(n, body.(*nodeagent.Event))
@@ -303,7 +305,7 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		}
 		f.net.toZone(n, evComplete, a.Completion)
 	case nodeagent.ActReport:
-		hb := n.core.Heartbeat(f.loop.clock())
+		hb := n.core.NextHeartbeat(f.loop.clock())
 		hb.CPUPressure = n.pressure.percent(f.loop.now)
 		hb.TakesDownloads, hb.StoreMbps = hb.Server == nil, n.storeMbps
 		f.reportProgress(n, hb.Downloads)

@@ -16,6 +16,7 @@ const (
 	evCancel                // a cancel reaches its node. ref: payload
 	evAck                   // an acknowledgement reaches its node. ref: payload
 	evHello                 // a leader's first message reaches a node. ref: payload
+	evRelist                // its request for all sandboxes reaches a node. ref: payload
 	evBeat                  // a node's tick
 	evCPU                   // the first of a node's computations ends. gen
 	evLink                  // the first of a node's transfers ends. gen
@@ -42,6 +43,7 @@ const (
 func (k kind) hasPayload() bool {
 	switch k {
 	case evDo, evReport, evComplete, evRun, evCancel, evAck, evHello, evNode, evForward, evForwarded, evGrant, evShares,
+		evRelist,
 		evDigest, evOffer, evPool, evPing, evReceipt, evDownload:
 		return true
 	}

@@ -337,6 +337,8 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		s.toNode(nodeOf(a.Node), evCancel, a.ID)
 	case zonesched.ActAck:
 		s.toNode(nodeOf(a.Node), evAck, a.ID)
+	case zonesched.ActAskSandboxes:
+		s.toNode(nodeOf(a.Node), evRelist, a.Epoch)
 	case zonesched.ActHello:
 		if a.Node != "" {
 			s.toNode(nodeOf(a.Node), evHello, s.core.Epoch())

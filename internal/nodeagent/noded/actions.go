@@ -102,7 +102,7 @@ func (d *Daemon) artifactTask(kind nodeagent.EventKind, fn *api.Function,
 }
 
 func (d *Daemon) heartbeat() *wire.Heartbeat {
-	hb := d.core.Heartbeat(time.Now())
+	hb := d.core.NextHeartbeat(time.Now())
 	var iso []string
 	for _, k := range []api.Runtime{api.RuntimeProcess, api.RuntimeWasm} {
 		if rt := d.deps.Runtimes[k]; rt != nil {

@@ -49,9 +49,7 @@ func (d *Daemon) onAck(a *wire.Ack) {
 	d.loop.step(nodeagent.Event{Kind: nodeagent.EvAck, Epoch: a.Epoch, IDs: a.IDs})
 }
 
-func (d *Daemon) onHello(h *wire.Hello) {
-	d.loop.post(nodeagent.Event{Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check, Sums: h.Sums, TooOld: h.TooOld()})
-}
+func (d *Daemon) onHello(h *wire.Hello) { d.loop.post(nodeagent.HelloEvent(h)) }
 
 func (d *Daemon) onRetire(r *wire.Retire) {
 	if r.Function != "" {

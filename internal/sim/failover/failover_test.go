@@ -27,6 +27,7 @@ const (
 	ignoresIsolation     // a leader without etcd and most nodes retries their calls
 	waitsForTurn         // a call that an earlier leader has started waits for its function's limit
 	forgetsBatches       // a leader continues the usage ledger without knowing which batches it has
+	neverRelists         // a scheduler does not ask for the sandboxes that it has missed
 	releasesAtOnce       // a source does not wait for the calls of its earlier consumers
 	ignoresForwarded     // it waits only for those in its own zone
 	batchMoves           // a batch resumes at the next leader, like other calls
@@ -125,6 +126,7 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 	}
 	w.checkConsumed()
 	w.checkUsage()
+	w.checkSandboxes()
 	return w
 }
 
@@ -292,6 +294,7 @@ func TestPlantedBugs(t *testing.T) {
 		{"retries of a leader with half of the nodes", ignoresIsolation, []fault{isolateHalf}},
 		{"a paused call that runs again", waitsForTurn, []fault{pauseSerial}},
 		{"usage that counts twice", forgetsBatches, []fault{kill}},
+		{"sandboxes that a scheduler has missed", neverRelists, nil},
 		{"lanes that are released at once", releasesAtOnce, []fault{kill}},
 		{"a forwarded batch that nobody waits for", ignoresForwarded, []fault{kill}},
 		{"a batch that resumes at the next leader", batchMoves, []fault{split}},

@@ -114,7 +114,7 @@ func (n *node) act(a *nodeagent.Action) {
 			n.send(&s.process, "done", func() { s.onDone(m) })
 		}
 	case nodeagent.ActReport:
-		hb := n.core.Heartbeat(n.now)
+		hb := n.core.NextHeartbeat(n.now)
 		hb.HealthCheck = &wire.HealthCheck{UnixMs: n.now.UnixMilli()} // schedulers see by it how late they read the report
 		for _, s := range n.zone.schedulers {
 			n.send(&s.process, "heartbeat", func() { s.onHeartbeat(hb) })

@@ -308,7 +308,11 @@ func (s *scheduler) act(a *zonesched.Action) {
 		zone := a.To
 		s.in(max(a.At.Sub(s.now), 0), func() { s.askHeld(zone) })
 	case zonesched.ActHello:
-		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name})
+		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name, Partial: true})
+	case zonesched.ActAskSandboxes:
+		if s.bug != neverRelists {
+			s.hello(a.Node, &wire.Hello{Epoch: a.Epoch, Check: true, Relist: true})
+		}
 	case zonesched.ActNodeLost:
 		s.note("", "%s counts %s as lost", s.name, a.Node)
 		s.nodeLostAt[a.Node] = s.now
@@ -325,7 +329,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 func (s *scheduler) hello(node string, h *wire.Hello) {
 	for _, n := range s.zone.nodes {
 		if node == "" || node == n.name {
-			ev := &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check}
+			ev := &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check, Partial: h.Partial, Relist: h.Relist}
 			s.send(&n.process, "hello", func() { n.step(ev) })
 		}
 	}
