@@ -22,6 +22,8 @@ const tickInterval = 100 * time.Millisecond
 type Config struct {
 	// MaxRunning limits the calls in progress, from loading to removal. Further ones wait.
 	MaxRunning int
+	// Auto lets more than MaxRunning calls run, as far as a Zone that is a Sizer has capacity.
+	Auto bool
 	// Keep is the retention of records and backoffs.
 	Keep time.Duration
 	// ReportTimeout limits a new leader's wait for Zone.KnowsRunning. After it, an inherited call may run twice.
@@ -36,6 +38,12 @@ type Zone interface {
 	Settings(function string) Settings
 	// KnowsRunning reports whether all nodes and other zones have told this leader which calls they have.
 	KnowsRunning(now time.Time) bool
+}
+
+// Sizer is a Zone that knows its capacity.
+type Sizer interface {
+	// AsyncCapacity returns how many asynchronous calls the zone should have at most now.
+	AsyncCapacity() int
 }
 
 // Settings are those of a function.
@@ -114,7 +122,7 @@ func (q *Queue) Step(now time.Time, ev *Event, out []Action) []Action {
 	}
 	if q.serving {
 		q.inherit(now)
-		q.schedule(now)
+		q.schedule(now, ev.Kind == EvTick)
 	}
 	for _, m := range ev.Messages { // only calls in progress keep their payloads
 		if c := q.calls[m.Call.ID]; c != nil && c.slot == noSlot && c.msg == m {

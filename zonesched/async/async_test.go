@@ -23,6 +23,7 @@ type bed struct {
 	settings map[string]Settings
 	blind    bool     // the zone does not know what runs
 	onNodes  []string // attempts of earlier leaders
+	capacity int      // of the zone
 
 	seq      uint64
 	stream   map[string]*Message

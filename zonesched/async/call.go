@@ -46,6 +46,7 @@ type call struct {
 	admitted   bool // it counts in its function's limit
 	wantsCheck bool // it is in Queue.checks
 	peek       bool // that check only looks for a record or a backoff
+	inZone     bool // it is running, and counts in slots.inZone
 	loading    bool // ActLoad is in progress
 	// storageFailed is set from a storage error until the next lookup, which waits for checkAt.
 	storageFailed bool
@@ -98,6 +99,7 @@ func (q *Queue) forget(c *call) {
 // release takes a call's slot and payload, and abandons its action.
 func (q *Queue) release(c *call) {
 	q.detach(c)
+	q.setInZone(c, false)
 	q.setSlot(c, noSlot)
 	c.msg, c.attempt, c.save, c.gen, c.loading = nil, nil, nil, 0, false
 	c.prefetchedAt = time.Time{}
@@ -294,6 +296,7 @@ func (q *Queue) runLoaded(now time.Time, f *function) {
 		c := f.starting[0]
 		q.detach(c)
 		c.state, c.attempt = running, c.nextAttempt(now)
+		q.setInZone(c, true)
 		q.emit(c, Action{Kind: ActRun, Attempt: c.attempt, Held: c.held})
 		if f.MaxRunning != nil && len(f.waiting) > 0 && f.waiting[0].msg == nil && f.waiting[0].bytes <= maxPrefetchBytes {
 			q.check(f.waiting[0]) // prefetches it

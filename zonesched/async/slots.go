@@ -17,6 +17,10 @@ const (
 	// A tenant that has its share of Config.MaxRunning may still start one call of each idle function, while more than
 	// one in reserveDivisor slots is free.
 	reserveDivisor = 16
+	// maxAutoBytes is the size of the calls in progress from which Config.Auto starts no more than Config.MaxRunning.
+	maxAutoBytes = 256 << 20
+	// readyScan is how many functions are compared for a free slot.
+	readyScan = 64
 )
 
 // slot is what a call in progress counts as.
@@ -34,9 +38,12 @@ type slots struct {
 	byName    map[string]*function
 	tenants   map[string]*tenant
 	ready     []*function // contains all for which mayStart holds
+	readyAt   int         // where the next search in ready begins
 	checks    []*call     // contains all with wantsCheck, oldest request first
 
 	running, checking int // calls with a runSlot, and with a checkSlot
+	inZone            int // those of running that the zone has
+	runningBytes      int // of their messages
 }
 
 func newSlots() slots { return slots{byName: map[string]*function{}, tenants: map[string]*tenant{}} }
@@ -109,7 +116,8 @@ func (q *Queue) refresh(f *function) {
 // markReady makes schedule consider a function.
 func (q *Queue) markReady(f *function) {
 	if !f.isReady && len(f.waiting) > 0 {
-		f.isReady, q.ready = true, append(q.ready, f)
+		f.isReady = true
+		q.ready = slices.Insert(q.ready, min(q.readyAt, len(q.ready)), f) // the next search begins with it
 	}
 }
 
@@ -123,9 +131,9 @@ func (q *Queue) mayStart(now time.Time, f *function) bool {
 }
 
 // schedule gives out the free slots.
-func (q *Queue) schedule(now time.Time) {
-	for q.running < q.cfg.MaxRunning {
-		f := q.next(now)
+func (q *Queue) schedule(now time.Time, thorough bool) {
+	for most := q.limit(); q.running < most; most = q.limit() {
+		f := q.next(now, most, thorough)
 		if f == nil {
 			break
 		}
@@ -140,26 +148,69 @@ func (q *Queue) schedule(now time.Time) {
 	}
 }
 
-// next returns the function that gets a free slot, or nil. The tenant with the fewest calls in progress goes first,
-// then the function with the fewest, then the oldest call.
-func (q *Queue) next(now time.Time) (best *function) {
-	q.ready = slices.DeleteFunc(q.ready, func(f *function) bool {
-		f.isReady = q.mayStart(now, f)
-		return !f.isReady
-	})
-	most := q.cfg.MaxRunning
-	for _, f := range q.ready {
-		spare := f.running == 0 && most-q.running > most/reserveDivisor
-		if fair.Over(int64(f.tenant.running), int64(q.running), int64(most)) && !spare ||
-			f.Tenant.MaxRunning > 0 && f.tenant.running >= f.Tenant.MaxRunning {
+// limit returns how many calls may have a runSlot now. With Config.Auto, only calls that the zone has may exceed
+// Config.MaxRunning: more loads and writes at once would only overload the store.
+func (q *Queue) limit() int {
+	zone, sized := q.zone.(Sizer)
+	inStore := q.running - q.inZone
+	if !q.cfg.Auto || !sized || inStore >= q.cfg.MaxRunning || q.runningBytes >= maxAutoBytes {
+		return q.cfg.MaxRunning
+	}
+	return max(zone.AsyncCapacity(), q.cfg.MaxRunning)
+}
+
+// next returns the function that gets one of most slots, or nil. The tenant with the fewest calls in progress goes
+// first, then the function with the fewest, then the oldest call.
+//
+// It compares readyScan functions, and the next search continues after them. If none of these may have the slot, a
+// thorough search goes on through all.
+func (q *Queue) next(now time.Time, most int, thorough bool) (best *function) {
+	for left, looked := len(q.ready), 0; left > 0; left-- {
+		if looked >= readyScan && (best != nil || !thorough) {
+			break
+		}
+		q.readyAt %= len(q.ready)
+		f := q.ready[q.readyAt]
+		if !q.mayStart(now, f) {
+			q.unready(q.readyAt)
 			continue
 		}
-		if best == nil || cmp.Or(cmp.Compare(f.tenant.running, best.tenant.running), cmp.Compare(f.running, best.running),
-			cmp.Compare(f.waiting[0].seq, best.waiting[0].seq)) < 0 {
+		q.readyAt++
+		looked++
+		if q.withinShare(f, most) && (best == nil || f.before(best)) {
 			best = f
 		}
 	}
 	return best
+}
+
+// unready removes an entry of ready. The search then meets each remaining one as it would have without it.
+func (q *Queue) unready(i int) {
+	q.ready[i].isReady = false
+	q.ready = slices.Delete(q.ready, i, i+1)
+}
+
+// withinShare reports whether a function's tenant may have one more of most slots.
+func (q *Queue) withinShare(f *function, most int) bool {
+	overShare := fair.Over(int64(f.tenant.running), int64(q.running), int64(most))
+	reserve := f.running == 0 && most-q.running > most/reserveDivisor
+	atLimit := f.Tenant.MaxRunning > 0 && f.tenant.running >= f.Tenant.MaxRunning
+	return (!overShare || reserve) && !atLimit
+}
+
+func (f *function) before(other *function) bool {
+	return cmp.Or(cmp.Compare(f.tenant.running, other.tenant.running), cmp.Compare(f.running, other.running),
+		cmp.Compare(f.waiting[0].seq, other.waiting[0].seq)) < 0
+}
+
+func (q *Queue) setInZone(c *call, inZone bool) {
+	switch {
+	case inZone && !c.inZone:
+		q.inZone++
+	case !inZone && c.inZone:
+		q.inZone--
+	}
+	c.inZone = inZone
 }
 
 // setSlot frees a call's slot, and gives it another one.
@@ -168,6 +219,7 @@ func (q *Queue) setSlot(c *call, s slot) {
 		switch c.slot {
 		case runSlot:
 			q.running, c.fn.running, c.fn.tenant.running = q.running+n, c.fn.running+n, c.fn.tenant.running+n
+			q.runningBytes += n * c.bytes
 		case checkSlot:
 			q.checking += n
 		case noSlot:

@@ -24,6 +24,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/conf"
 	"github.com/rubato-faas/rubato/internal/base/dedup"
 	"github.com/rubato-faas/rubato/internal/base/fair"
 	"github.com/rubato-faas/rubato/internal/objectstore"
@@ -48,19 +49,26 @@ type Config struct {
 	// rejected with 429.
 	MaxPending int64 `koanf:"max_pending" doc:"maximum unfinished calls (per tenant: 7 times what is free); more get 429"`
 	// MaxRunning limits the calls that the leader handles at once. A tenant may have fair.Times times what is free.
-	// Calls that wait in the queue do not count.
-	MaxRunning int `koanf:"max_running" doc:"maximum calls handled concurrently (per tenant: 7 times what is free)"`
+	// Calls that wait in the queue do not count. With AutoRunning, the limit follows the zone's slots.
+	MaxRunning int `koanf:"max_running" auto:"true" doc:"maximum concurrent calls, or auto for half of the zone's slots"`
 	// AckWait is async.Config.ReportTimeout. Leaders of 0.4.0 use it as the acknowledgement timeout of their consumers.
 	AckWait time.Duration `koanf:"ack_wait" doc:"maximum wait for nodes' reports before a new leader starts older calls"`
 	// DeadLetters limits what failed calls leave in the site's object bucket.
 	DeadLetters deadletter.Config `koanf:"dead_letters"`
 }
 
+// AutoRunning is the value "auto" of Config.MaxRunning.
+const AutoRunning = conf.Auto
+
+// defaultRunning is the default of Config.MaxRunning, and the least with AutoRunning.
+const defaultRunning = 256
+
 // DefaultConfig is for a single server.
 func DefaultConfig() Config {
 	return Config{
 		Replicas: 1, Keep: time.Hour, MaxBytes: 4 << 30, MaxRecordBytes: 4 << 30,
-		MaxPending: 100_000, MaxRunning: 256, AckWait: 5 * time.Second, DeadLetters: deadletter.DefaultConfig(),
+		MaxPending: 100_000, MaxRunning: defaultRunning, AckWait: 5 * time.Second,
+		DeadLetters: deadletter.DefaultConfig(),
 	}
 }
 
@@ -73,7 +81,7 @@ func (c *Config) Validate() error {
 	v.Require(c.MaxBytes > 0, want, "max_bytes")
 	v.Require(c.MaxRecordBytes > 0, want, "max_record_bytes")
 	v.Require(c.MaxPending > 0, want, "max_pending")
-	v.Require(c.MaxRunning > 0, want, "max_running")
+	v.Require(c.MaxRunning > 0 || c.MaxRunning == AutoRunning, "max_running: want more than 0, or auto")
 	v.Require(c.AckWait > 0, want, "ack_wait")
 	v.Add(c.DeadLetters.Validate())
 	return v.Err()
@@ -137,7 +145,11 @@ func Open(
 
 // CoreConfig returns the settings for the leader's core.
 func (q *Queue) CoreConfig(giveUp time.Duration) async.Config {
-	return async.Config{MaxRunning: q.cfg.MaxRunning, Keep: q.cfg.Keep, ReportTimeout: q.cfg.AckWait, GiveUp: giveUp}
+	cfg := async.Config{MaxRunning: q.cfg.MaxRunning, Keep: q.cfg.Keep, ReportTimeout: q.cfg.AckWait, GiveUp: giveUp}
+	if cfg.MaxRunning == AutoRunning {
+		cfg.MaxRunning, cfg.Auto = defaultRunning, true
+	}
+	return cfg
 }
 
 // stream opens a stream. It changes the stream only if the settings differ: a scheduler can start while others use

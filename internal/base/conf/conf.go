@@ -82,6 +82,9 @@ func Load[T any](dst *T, opts Options) error {
 			return err
 		}
 	}
+	if err := resolveAuto(ko, leaves); err != nil {
+		return err
+	}
 	if err := decode(ko, dst); err != nil {
 		return fmt.Errorf("conf load: %w", err)
 	}
@@ -104,6 +107,22 @@ func Load[T any](dst *T, opts Options) error {
 		}
 	}
 	return nil
+}
+
+// An integer setting with the tag `auto:"true"` also takes autoWord, and then has the value Auto.
+const (
+	Auto     = -1
+	autoWord = "auto"
+)
+
+func resolveAuto(ko *koanf.Koanf, leaves []leaf) error {
+	var errs []error
+	for _, l := range leaves {
+		if l.auto && ko.Get(l.path) == autoWord {
+			errs = append(errs, ko.Set(l.path, Auto))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // ValidationError is the error of Load if all settings could be read but Validate rejected them.

@@ -12,6 +12,7 @@ type leaf struct {
 	path   string // names of the surrounding structs and of the field, joined by '.'
 	doc    string
 	secret bool
+	auto   bool          // see Auto
 	unless string        // the path of the setting that turns its default off, if any
 	value  reflect.Value // the field itself
 }
@@ -44,6 +45,7 @@ func walkStruct(v reflect.Value, prefix string, out []leaf) ([]leaf, error) {
 			path += name
 		}
 		l := leaf{path: path, doc: f.Tag.Get("doc"), secret: f.Tag.Get("secret") == "true", value: v.Field(i)}
+		l.auto = f.Tag.Get("auto") == "true"
 		if sibling := f.Tag.Get("unless"); sibling != "" {
 			l.unless = prefix + sibling
 		}

@@ -120,6 +120,8 @@ func (l leaf) plain() any {
 	switch v := l.value; {
 	case v.Type() == durationType:
 		return time.Duration(v.Int()).String()
+	case l.auto && v.Int() == Auto:
+		return autoWord
 	case l.isRecords():
 		return l.records()
 	case v.Kind() == reflect.Slice:
@@ -155,8 +157,8 @@ func (l leaf) bind(fs *pflag.FlagSet) {
 		fs.Duration(l.path, time.Duration(v.Int()), usage)
 		f := fs.Lookup(l.path)
 		f.Value = duration.Flag{Value: f.Value}
-	case k == reflect.String:
-		fs.String(l.path, v.String(), usage)
+	case k == reflect.String, l.auto:
+		fs.String(l.path, fmt.Sprint(l.plain()), usage)
 	case k == reflect.Bool:
 		fs.Bool(l.path, v.Bool(), usage)
 	case l.isRecords():

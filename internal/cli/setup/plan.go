@@ -44,6 +44,9 @@ type Plan struct {
 	TokenlessSites []string `yaml:"tokenless_sites,omitempty,flow"`
 	// Peers lets nodes fetch from each other. Clusters of earlier releases lack it, so that they open no new port.
 	Peers bool `yaml:"peers,omitempty"`
+	// AutoAsync sets async.max_running to auto. Clusters of earlier releases lack it, since the fixed limit may be all
+	// that protects a database.
+	AutoAsync bool `yaml:"auto_async,omitempty"`
 	// Untrusted is nil unless the tenants' code is not trusted.
 	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
@@ -112,6 +115,7 @@ func NewPlan(machines []Named, servers, hosts []string) (*Plan, error) {
 func newPlan(control bool, machines []Named, servers, hosts []string) (*Plan, error) {
 	p := &Plan{Control: control, Zones: map[string]Zone{}, Machines: map[string]Machine{}, Servers: servers}
 	p.Peers = true
+	p.AutoAsync = true
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}

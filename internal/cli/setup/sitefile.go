@@ -45,7 +45,10 @@ type settings struct {
 		Gateway struct {
 			Domain     string  `yaml:"domain,omitempty"`
 			TokensFile *string `yaml:"tokens_file,omitempty"`
-		} `yaml:"gateway"`
+		} `yaml:"gateway,omitempty"`
+		Async struct {
+			MaxRunning string `yaml:"max_running"`
+		} `yaml:"async,omitempty"`
 	} `yaml:"scheduler,omitempty"`
 	Coordinator *coordinatorSettings `yaml:"coordinator,omitempty"`
 	Node        *nodeSettings        `yaml:"node,omitempty"`
@@ -62,6 +65,9 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
+		if p.AutoAsync {
+			s.Scheduler.Async.MaxRunning = "auto"
+		}
 		if p.Tokenless(z.Site) {
 			s.Scheduler.Gateway.TokensFile = new("")
 		}
