@@ -33,6 +33,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Zone {{ $labels.zone }} rejects calls: it is overloaded, or no node fits a function."}
 
+      - alert: ZoneLoopBusy
+        expr: max by (zone) (rate(rubato_zone_loop_busy_seconds_total[5m])) > 0.7
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The leader of zone {{ $labels.zone }} is close to its limit of calls and nodes."}
+
       # Graceful shutdowns do not count. A standby reports 0 until it leads, so its counter can jump at a failover.
       - alert: NodeFailed
         expr: >

@@ -24,6 +24,19 @@ tests:
             exp_annotations: {summary: All schedulers of zone edge are down.}
       - {eval_time: 40m, alertname: CoordinatorLeader}
 
+  # The loop of "core" works for 48 s of each minute, and that of "edge" for 6 s.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_zone_loop_busy_seconds_total{zone="core", scheduler="s1"}', values: "0+48x20"}
+      - {series: 'rubato_zone_loop_busy_seconds_total{zone="edge", scheduler="s2"}', values: "0+6x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: ZoneLoopBusy}
+      - eval_time: 18m
+        alertname: ZoneLoopBusy
+        exp_alerts:
+          - exp_labels: {zone: core, severity: warning}
+            exp_annotations: {summary: The leader of zone core is close to its limit of calls and nodes.}
+
   # s1 loses a node. s2 begins to lead, and has counted one as a standby.
   - interval: 1m
     input_series:

@@ -4287,6 +4287,7 @@ components:
             tier: {type: string, enum: [edge, core]}
             region: {type: string}
             drained: {type: boolean}
+            loop_busy: {type: number, description: Share of the last 30 s in which the leader's loop has worked.}
             leader: {type: string}
             epoch: {$ref: '#/components/schemas/Epoch'}
             leaders:
@@ -4804,6 +4805,13 @@ components:
         restrictions: {$ref: '#/components/schemas/RestrictionsHealth'}
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}
+        capacity:
+          type: object
+          required: [loop_busy, slots]
+          properties:
+            loop_busy: {type: number}
+            slots: {type: integer}
+            default_async_limit: {type: integer, description: '`async.max_running`, if it has its default.'}
         secrets: {$ref: '#/components/schemas/SecretsHealth'}
         sources: {$ref: '#/components/schemas/SourcesHealth'}
         access: {$ref: '#/components/schemas/AccessHealth'}

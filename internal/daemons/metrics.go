@@ -58,6 +58,10 @@ func (z *Zone) collect(m metrics) {
 		with.labels["reason"] = reason
 		with.counter("rubato_zone_leaders_replaced_total", "Failed leaders that this standby has replaced.", n)
 	}
+	m.emit(prometheus.CounterValue, "rubato_zone_loop_busy_seconds_total", "Time that the serial loop has worked.",
+		z.Daemon.LoopBusy().Seconds())
+	m.counter("rubato_zone_shed_total", "Calls rejected because the leader's loop could not take them in time.",
+		z.Daemon.Sessions.Shed())
 	version := 0.0
 	if f := z.Daemon.Predictor.Forest(); f != nil {
 		version = float64(f.Version())

@@ -17,6 +17,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
 
 // reportTimeout limits the time for a report. A slower query becomes an error in the report.
@@ -58,6 +59,7 @@ func (z *Zone) report(ctx context.Context) any {
 	queries.Go(func() { coordinators = z.queryCoordinators(ctx, r) })
 	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
 	queries.Go(func() { sources = z.querySources(ctx, r) })
+	queries.Go(func() { r.Capacity = z.queryCapacity(ctx) })
 	queries.Go(func() { r.Access = z.accessReport(ctx) })
 	if inspect := z.cfg.Store.Inspect; inspect != nil {
 		queries.Go(func() { r.NATSRemarks = inspect(ctx) })
@@ -95,6 +97,19 @@ func (z *Zone) report(ctx context.Context) any {
 		})
 	}
 	return r
+}
+
+// queryCapacity returns nil after an error, which the query for the nodes reports.
+func (z *Zone) queryCapacity(ctx context.Context) *report.Capacity {
+	view, err := z.Daemon.Admin.Zone(ctx, z.cfg.Zone.Zone)
+	if err != nil {
+		return nil
+	}
+	c := &report.Capacity{LoopBusy: view.LoopBusy, Slots: view.Load.Slots}
+	if limit := z.cfg.Async.MaxRunning; limit == asyncq.DefaultConfig().MaxRunning {
+		c.DefaultAsyncLimit = limit
+	}
+	return c
 }
 
 func (z *Zone) queryCoordinators(ctx context.Context, r *report.Report) error {

@@ -113,6 +113,8 @@ type ZoneView struct {
 	} `json:"counters"`
 	// Drained: see api.Digest.
 	Drained bool `json:"drained,omitempty"`
+	// LoopBusy is the share of its time that the leader's loop has worked, over about the last 30 s.
+	LoopBusy float64 `json:"loop_busy,omitempty"`
 	// Async is the number of asynchronous calls that have not completed. It is missing if the queue does not respond.
 	Async *uint64 `json:"async,omitempty"`
 	// Settings are the scheduler's current settings, by their names below zone.scheduler in the configuration.

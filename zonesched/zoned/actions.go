@@ -37,16 +37,18 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActSample:
 		s.outbox.sample(now, a.Sample)
 	case zonesched.ActCancelRun:
-		s.conn.Send(wire.SubjectNode(zone, a.Node, "cancel"), &wire.Cancel{Epoch: epoch, ID: a.ID})
+		s.sender.Send(wire.SubjectNode(zone, a.Node, "cancel"), &wire.Cancel{Epoch: epoch, ID: a.ID})
 	case zonesched.ActRetire:
-		s.conn.Send(wire.SubjectNode(zone, a.Node, "retire"),
+		s.sender.Send(wire.SubjectNode(zone, a.Node, "retire"),
 			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted, Blocked: a.Blocked})
 	case zonesched.ActDownload:
-		s.conn.Send(wire.SubjectNode(zone, a.Node, "download"), a.Download)
+		s.sender.Send(wire.SubjectNode(zone, a.Node, "download"), a.Download)
 	case zonesched.ActPermit:
-		s.conn.Send(wire.SubjectNode(zone, a.Node, "permit"), a.Permit)
+		s.sender.Send(wire.SubjectNode(zone, a.Node, "permit"), a.Permit)
 	case zonesched.ActHello:
 		s.sendHello(a.Node)
+	case zonesched.ActAskSandboxes:
+		s.sender.Send(wire.SubjectNode(zone, a.Node, "hello"), &wire.Hello{Epoch: a.Epoch, Check: true, Relist: true})
 	case zonesched.ActAskObjects:
 		s.askObjects(a.Node)
 	case zonesched.ActNodeLost:
@@ -77,31 +79,37 @@ func (s *scheduler) sendHello(node string) {
 		return wire.SubjectNode(s.cfg.Zone, node, kind)
 	}
 	s.sendDenyList(subject("deny"))
-	s.conn.Send(subject("hello"),
-		&wire.Hello{Epoch: s.core.Epoch(), Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true, Hints: true})
+	s.sender.Send(subject("hello"), &wire.Hello{
+		Epoch: s.core.Epoch(), Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true, Hints: true, Partial: true,
+	})
 }
 
-// dispatch sends a call to its node. If that fails, the core gets an event as if the node had rejected it, so that no
-// call is lost.
+// dispatch sends a call to its node.
 func (s *scheduler) dispatch(a *zonesched.Action) {
-	subject := wire.SubjectRun(s.cfg.Zone, a.Node)
-	if a.Run.Prewarm {
-		subject = wire.SubjectNode(s.cfg.Zone, a.Node, "prewarm")
+	node, id, run := a.Node, a.ID, s.secrets.withValues(a.Run)
+	s.sender.enqueue(outgoing{do: func() { s.sendRun(node, id, run) }})
+}
+
+// sendRun runs on the sender. If it fails, the core gets an event as if the node had rejected the call, so that none is
+// lost.
+func (s *scheduler) sendRun(node, id string, run *wire.Run) {
+	subject := wire.SubjectRun(s.cfg.Zone, node)
+	if run.Prewarm {
+		subject = wire.SubjectNode(s.cfg.Zone, node, "prewarm")
 	}
-	run := s.secrets.withValues(a.Run)
 	if s.conn.SendLocal(subject, run) {
 		return
 	}
 	b, err := wire.Encode(run)
 	if err == nil {
-		bounce := fmt.Sprintf("%s.%s.%d.%s", wire.SubjectUnheard(s.cfg.Zone), a.Node, a.Run.Call.Attempt, a.ID)
+		bounce := fmt.Sprintf("%s.%s.%d.%s", wire.SubjectUnheard(s.cfg.Zone), node, run.Call.Attempt, id)
 		err = s.deps.Bus.Send(subject, bounce, b)
 	}
 	if err == nil {
 		return
 	}
-	s.deps.Log.Error("cannot send a call to its node", "node", a.Node, "id", a.ID, "err", err)
-	m := &wire.Completion{ID: a.ID, Node: a.Node, Attempt: a.Run.Call.Attempt, Message: "dispatch: " + err.Error()}
+	s.deps.Log.Error("cannot send a call to its node", "node", node, "id", id, "err", err)
+	m := &wire.Completion{ID: id, Node: node, Attempt: run.Call.Attempt, Message: "dispatch: " + err.Error()}
 	s.tasks.Go(func() { s.post(zonesched.Event{Kind: zonesched.EvUnsent, Completion: m}) })
 }
 

@@ -61,12 +61,14 @@ func (d *Daemon) handle(m *message) {
 		return
 	}
 	d.detectPause()
+	began := time.Now()
 	if m.do != nil {
 		m.do()
 	} else {
 		s.Step(&m.ev)
 	}
 	d.runTimers()
+	s.busy.total.Add(int64(time.Since(began)))
 	if d.life.Closing() && s.view.Idle() && d.Sessions.Idle() && d.queries.nestedActive.Load() == 0 &&
 		s.mailbox.Len() == 0 {
 		s.outbox.flush(time.Now(), true)

@@ -77,7 +77,7 @@ func (o *outbox) flush(now time.Time, all bool) {
 
 func (o *outbox) flushAcks() {
 	for _, node := range o.ackNodes {
-		o.conn.Send(wire.SubjectNode(o.cfg.Zone, node, "ack"), &wire.Ack{Epoch: o.core.Epoch(), IDs: o.acks[node]})
+		o.sender.Send(wire.SubjectNode(o.cfg.Zone, node, "ack"), &wire.Ack{Epoch: o.core.Epoch(), IDs: o.acks[node]})
 		delete(o.acks, node)
 	}
 	o.ackNodes = o.ackNodes[:0]
@@ -87,7 +87,7 @@ func (o *outbox) flushAcks() {
 // those of standbys, so that all learn the same.
 func (o *outbox) flushSamples() {
 	if epoch := o.core.Epoch(); !epoch.IsZero() {
-		o.conn.Send(wire.SubjectSamples(o.cfg.Zone),
+		o.sender.Send(wire.SubjectSamples(o.cfg.Zone),
 			&wire.Batch{Zone: o.cfg.Zone, Epoch: epoch, First: o.firstSample, Records: o.samples})
 		o.firstSample += uint64(len(o.samples))
 	}

@@ -123,10 +123,19 @@ func (q *queries) registerDaemons(m *query.Mux) {
 		return nil
 	}))
 	admin.QueryHasCall.Handle(m, onLoop(q, func(arg string) bool {
-		if id, zones, restricted := strings.Cut(arg, " "); restricted {
+		id, zones, restricted := strings.Cut(arg, " ")
+		callers.Admit(id)
+		if restricted {
 			return callers.Core.CameFrom(id, strings.Fields(zones))
 		}
-		return callers.Core.Knows(arg)
+		return callers.Core.Knows(id)
+	}))
+	admin.QueryHasCalls.Handle(m, onLoop(q, func(ids []string) []bool {
+		known := make([]bool, len(ids))
+		for i, id := range ids {
+			known[i] = callers.Core.Knows(id) || callers.InIntake(id)
+		}
+		return known
 	}))
 	admin.QueryFindCall.Handle(m, q.findCall)
 	admin.QueryHeldCalls.Handle(m, q.heldCalls)

@@ -68,6 +68,7 @@ type scheduler struct {
 	actions   []zonesched.Action
 	timers    timerheap.Heap
 	outbox    outbox
+	busy      busyMeter
 	digestSeq uint64
 	settings  settings
 	shares    shares
@@ -81,6 +82,7 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s := &scheduler{env: e, core: core, outbox: newOutbox(e, core)}
 	s.mailbox = tasks.NewMailbox(e.tasks.Ctx, mailboxSize, handle)
 	s.view = core.Inspect()
+	s.busy.sampledAt = time.Now()
 	s.settings.pending = map[string]*pendingSetting{}
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
@@ -190,6 +192,7 @@ func (s *scheduler) fireTimers(now time.Time) {
 
 func (s *scheduler) tick() {
 	s.Step(&zonesched.Event{Kind: zonesched.EvTick})
+	s.sender.offload.Store(s.busy.sample(time.Now()) >= offloadShare)
 	s.noteTrial()
 	s.confirmLeadership(time.Now())
 	s.broadcastDenyList(time.Now())

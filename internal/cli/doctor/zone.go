@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -63,7 +64,27 @@ func (c *checker) zone(g *gatewayResponse) {
 	if live == 0 && r.Errors["nodes"] == "" && r.SiteRole != api.SiteControl {
 		c.add(severityProblem, zone, "has no nodes in service, so it runs no calls", "Start a node in this zone.")
 	}
+	if r.Capacity != nil {
+		c.capacity(zone, r.Capacity)
+	}
 	c.standbys(r)
+}
+
+// busyLoop is the busy share of a leader's loop from which bursts get rejected. The alert ZoneLoopBusy has it too.
+const busyLoop = 0.7
+
+// capacity checks whether a zone has outgrown its leader, or its settings.
+func (c *checker) capacity(zone string, z *report.Capacity) {
+	if z.LoopBusy >= busyLoop {
+		c.add(severityWarning, zone,
+			fmt.Sprintf("its leader's loop is busy %.0f %% of the time, and rejects calls at 100 %%", 100*z.LoopBusy),
+			"Add a zone, and move nodes and callers to it. If the leader's machine is short of CPU, fix that first.")
+	}
+	if limit := z.DefaultAsyncLimit; limit > 0 && z.Slots/2 > limit {
+		c.add(severityNote, zone, fmt.Sprintf("has %d slots, but runs at most %d asynchronous calls", z.Slots, limit),
+			"To use half of the slots, set async.max_running to auto. First limit the functions that could "+
+				"overload a database: rubato limit NAME N")
+	}
 }
 
 // onlyDisconnected reports whether a lost node may be healthy: a NATS server is down to which it may have been

@@ -53,6 +53,8 @@ type Report struct {
 	S3 []S3 `json:"s3,omitempty"`
 	// Pending are the functions that wait for their code to be copied to the site, at most MaxListed.
 	Pending []catalogcache.Pending `json:"pending,omitempty"`
+	// Capacity is nil from releases before 0.8.0, and if the leader did not reply.
+	Capacity *Capacity `json:"capacity,omitempty"`
 	// Secrets is nil from releases without secrets.
 	Secrets *Secrets `json:"secrets,omitempty"`
 	// Sources is nil from releases without sources.
@@ -199,4 +201,13 @@ func (r *Secrets) WithoutKey() (n int) {
 		}
 	}
 	return n
+}
+
+// Capacity says how close a zone is to its limits.
+type Capacity struct {
+	// LoopBusy is the share of its time that the leader's loop works.
+	LoopBusy float64 `json:"loop_busy"`
+	Slots    int     `json:"slots"`
+	// DefaultAsyncLimit is async.max_running if that has its default, and otherwise 0.
+	DefaultAsyncLimit int `json:"default_async_limit,omitempty"`
 }

@@ -19,6 +19,10 @@ import (
 // storeTimeout limits one action of the queue. Copying a large payload or result restarts it.
 const storeTimeout = 5 * time.Second
 
+// minWrites is how many writes may be in progress at least. With max_running auto, thousands of calls can complete at
+// once, and their writes would time out behind each other.
+const minWrites = 512
+
 // InvokeAsync writes a call to disk. The leader runs it at least once, and writes exactly one final record.
 func (m *Manager) InvokeAsync(ctx context.Context, inv *api.Invocation) error {
 	e := m.env
@@ -80,9 +84,13 @@ type asyncRunner struct {
 	forwarder *Forwarder
 	fetching  context.Context // nil while the core is stopped
 	warning   rate.Sometimes
+	writes    chan struct{} // semaphore
 }
 
-var _ async.Inheritor = (*asyncRunner)(nil)
+var (
+	_ async.Inheritor = (*asyncRunner)(nil)
+	_ async.Sizer     = (*asyncRunner)(nil)
+)
 
 func newAsyncRunner(e *env, c *Callers) *asyncRunner {
 	r := &asyncRunner{env: e, callers: c, warning: rate.Sometimes{Interval: 10 * time.Second}}
@@ -91,6 +99,7 @@ func newAsyncRunner(e *env, c *Callers) *asyncRunner {
 		cfg = e.Async.CoreConfig(e.AsyncGiveUp)
 	}
 	r.core = async.New(cfg, r)
+	r.writes = make(chan struct{}, max(2*cfg.MaxRunning, minWrites))
 	return r
 }
 
@@ -111,6 +120,14 @@ func (r *asyncRunner) KnowsRunning(now time.Time) bool { return r.Loop.KnowsRunn
 // Inherited implements async.Inheritor.
 func (r *asyncRunner) Inherited(id string) bool {
 	return r.Deps.Inherited != nil && r.Deps.Inherited(id)
+}
+
+// AsyncCapacity implements async.Sizer.
+func (r *asyncRunner) AsyncCapacity() int {
+	if r.Deps.AsyncCapacity == nil {
+		return 0
+	}
+	return r.Deps.AsyncCapacity()
 }
 
 // step gives the core an event, and carries out its actions.
@@ -162,6 +179,8 @@ func (r *asyncRunner) store(a *async.Action) {
 	parent := r.Tasks.Ctx
 	if a.Kind != async.ActLoad {
 		parent = context.WithoutCancel(parent)
+		r.writes <- struct{}{}
+		defer func() { <-r.writes }()
 	}
 	ctx, cancel := stall.WithTimeout(parent, storeTimeout)
 	defer cancel()

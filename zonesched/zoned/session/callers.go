@@ -22,10 +22,16 @@ type Callers struct {
 	// timers are separate from those of the zone's core, since a caller can have the ID of a call.
 	timers timerheap.Heap
 	async  *asyncRunner
+	intake intake
+	// admitTask is admitSome. A method value would be allocated for each use.
+	admitTask func()
 }
 
 func newCallers(e *env) *Callers {
 	c := &Callers{env: e, Core: callers.New()}
+	c.intake.byID = map[string]*waiter{}
+	c.intake.byTenant = map[string]*tenantLine{}
+	c.admitTask = c.admitSome
 	c.async = newAsyncRunner(e, c)
 	return c
 }
@@ -47,6 +53,9 @@ func (c *Callers) FireTimers(now time.Time) {
 
 // Step gives package callers an event, and carries out its actions.
 func (c *Callers) Step(ev *callers.Event) {
+	if ev.Kind == callers.EvLeave {
+		c.Admit(ev.ID)
+	}
 	var buf [4]callers.Action
 	actions := c.Core.Step(time.Now(), ev, buf[:0])
 	for i := range actions {
@@ -69,11 +78,19 @@ func (c *Callers) Step(ev *callers.Event) {
 			}
 		case callers.ActReplicate:
 			k := &wire.Kept{Call: a.Keyed, Response: a.Response}
-			c.env.Conn.Send(wire.SubjectLeader(c.env.Zone, "kept"), k)
+			c.env.Send(wire.SubjectLeader(c.env.Zone, "kept"), k)
 			if a.To != "" {
-				c.env.Conn.Send(wire.SubjectForwardKept(a.To), k)
+				c.env.Send(wire.SubjectForwardKept(a.To), k)
 			}
 		}
+	}
+	switch ev.Kind {
+	case callers.EvDepose: // the core rejects them now, so that none lasts into a later term
+		for ar := c.intake.next(time.Now()); ar != nil; ar = c.intake.next(time.Now()) {
+			c.arrive(ar)
+		}
+	case callers.EvStop:
+		c.rejectIntake()
 	}
 }
 
@@ -98,11 +115,14 @@ func (c *Callers) invokeRoute(subject string, forwarded, resumed bool) messaging
 		}
 		ar := &callers.Arrival{
 			Call: &req.Call, Leader: req.Leader, Grant: req.GrantID, GrantEpoch: req.GrantEpoch, Sender: req.Sender,
-			Resumed: resumed || req.Resumed, Respond: func(a *wire.Response) { e.Conn.Send(replyTo, a) },
+			Resumed: resumed || req.Resumed, Respond: func(a *wire.Response) { e.Send(replyTo, a) },
 		}
 		accept := func() {
 			e.identify(e.Tasks.Ctx, &req.Call)
-			e.Loop.Do(func() { c.arrive(ar) })
+			// This goroutine must not do the loop's work: further calls would wait in its subscription, unseen.
+			if rejection := c.offer(ar, e.Loop.Do); rejection != nil {
+				e.Conn.Send(replyTo, rejection)
+			}
 		}
 		if req.Call.IdemKey != "" && req.Call.PayRef != "" && !forwarded {
 			e.Tasks.Go(accept) // this can wait for a store, and must not delay the next calls
@@ -123,6 +143,7 @@ func (c *Callers) onCancel(m *wire.Cancel) {
 // onForwardCancel handles a call that another zone has given up. If it has joined a call here, that one continues.
 func (c *Callers) onForwardCancel(m *wire.Cancel) {
 	c.env.Loop.Do(func() {
+		c.Admit(m.ID)
 		if m.From == "" || c.Core.CameFrom(m.ID, strings.Fields(m.From)) {
 			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: m.ID, Reason: byCaller})
 		}
@@ -131,6 +152,7 @@ func (c *Callers) onForwardCancel(m *wire.Cancel) {
 
 // cancel cancels a call of this leader. Call it on the loop.
 func (c *Callers) cancel(id, reason string) {
+	c.Admit(id)
 	c.async.step(&async.Event{Kind: async.EvCancel, Op: async.Op{ID: id}, Reason: reason})
 	c.cancelRun(id, reason)
 }

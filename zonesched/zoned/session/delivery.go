@@ -62,8 +62,9 @@ func (e *env) deliveryConfig(zone string, forwarded bool) delivery.Config {
 // deliverer is the shell of package delivery.
 type deliverer struct {
 	*env
-	local *Callers // where calls go if this scheduler leads
-	bus   busWatch
+	local  *Callers // where calls go if this scheduler leads
+	bus    busWatch
+	prober prober
 }
 
 // deliver takes a call to a zone's leader, and on to the next one if need be. It returns nil if ctx is canceled with
@@ -198,8 +199,8 @@ func (c *deliverer) start(ctx context.Context, to *target, leader *LeaderState, 
 		respond := func(a *wire.Response) { t.events <- delivery.Event{Kind: delivery.EvResponse, Attempt: n, Response: a} }
 		c.identify(ctx, a.Call)
 		ar := &callers.Arrival{Call: a.Call, Resumed: a.Resumed, Respond: respond}
-		if !c.Loop.Run(func() { c.local.arrive(ar) }) {
-			respond(callers.Rejection(a.Call.ID, api.CodeUnavailable, "the scheduler has stopped", 500))
+		if rejection := c.local.offer(ar, c.Loop.Run); rejection != nil {
+			respond(rejection)
 		}
 		return t
 	}
@@ -254,7 +255,14 @@ func (c *deliverer) request(ctx context.Context, subject string, m *wire.Invoke)
 func (c *deliverer) probe(ctx context.Context, zone, id string, attempt int) delivery.Event {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	switch known, err := c.Admin.HasCall(ctx, zone, id); {
+	var known bool
+	var err error
+	if zone == c.Zone {
+		known, err = c.prober.hasCall(ctx, id)
+	} else { // a joined site's relay passes only single probes
+		known, err = c.Admin.HasCall(ctx, zone, id)
+	}
+	switch {
 	case err == nil:
 		return delivery.Event{Kind: delivery.EvProbed, Attempt: attempt, Known: known}
 	case errors.Is(err, messaging.ErrNoResponders):

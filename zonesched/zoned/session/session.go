@@ -68,6 +68,11 @@ type Deps struct {
 	Admin     *admin.Client
 	// Inherited is zonesched.Inspector.Inherited, and is called on the loop. It may be nil.
 	Inherited func(id string) bool
+	// AsyncCapacity is that of zonesched.Inspector, and is called on the loop. It may be nil.
+	AsyncCapacity func() int
+	// Send is Conn.Send for responses and cached results, which must keep their order with the loop's other messages. It
+	// may be nil.
+	Send func(subject string, message any)
 
 	Async                *asyncq.Queue
 	Results              objectstore.Store
@@ -97,9 +102,12 @@ type Manager struct {
 
 // New returns a Manager without calls.
 func New(cfg Config, deps Deps) *Manager {
+	if deps.Send == nil {
+		deps.Send = deps.Conn.Send
+	}
 	e := &env{cfg, deps}
 	m := &Manager{env: e, Callers: newCallers(e), relays: make(chan struct{}, maxRelays)}
-	m.deliverer = &deliverer{env: e, local: m.Callers}
+	m.deliverer = &deliverer{env: e, local: m.Callers, prober: prober{env: e}}
 	m.Forwarder = newForwarder(e, m.deliverer)
 	m.Callers.async.forwarder = m.Forwarder
 	m.toLeader = e.ownZone()
