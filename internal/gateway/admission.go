@@ -56,17 +56,18 @@ type Admission struct {
 	recorder *recorder
 	limits   *TenantLimits
 
-	total    load
-	tenants  sync.Map // tenant -> *load
-	known    atomic.Int64
-	overflow load // shared by all tenants beyond maxTenants
+	total     load
+	tenants   sync.Map // tenant -> *load
+	known     atomic.Int64
+	operators load // only their allowance
+	overflow  load // shared by all tenants beyond maxTenants
 }
 
 // maxTenants limits how many tenants are counted separately.
 const maxTenants = 65536
 
-// load counts requests in progress, and the bytes of their payloads.
-type load struct{ requests, bytes atomic.Int64 }
+// load counts requests in progress, and the bytes of their payloads. extra are those within the allowance.
+type load struct{ requests, extra, bytes atomic.Int64 }
 
 func (a *Admission) load(tenant string) *load {
 	if n, ok := a.tenants.Load(tenant); ok {
@@ -145,12 +146,12 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	if !p.Calls { // calls change nothing, and save the allocations
 		r = withAuthor(r, who)
 	}
-	var own *load
+	var place ticket
 	if err = a.limits.admitRequest(r, &p, &who); err == nil {
-		own, err = a.enter(who.Tenant)
+		place, err = a.enter(&who, p.Calls)
 	}
 	if err == nil {
-		defer a.leave(own)
+		defer a.leave(place)
 		err = h(w, r, Caller{who, id, began})
 	} else if p.Calls {
 		a.recorder.rejected(r, Caller{who, id, began}, nil, err)
@@ -176,30 +177,6 @@ func (a *Admission) logHidden(r *http.Request, id string, err error) {
 	if api.IsHidden(err) && r.Context().Err() == nil && a.failures.Allow() {
 		a.log.Warn("request failed", "request_id", id, "route", r.Pattern, "err", api.Detail(err))
 	}
-}
-
-// enter counts a request until leave, or rejects it if a limit is reached.
-func (a *Admission) enter(tenant string) (*load, error) {
-	own := a.load(tenant)
-	if a.total.requests.Add(1) > a.maxInFlight {
-		a.total.requests.Add(-1)
-		return nil, notStarted{fmt.Errorf("%w: the gateway has %d requests in progress, its limit",
-			api.ErrOverloaded, a.maxInFlight)}
-	}
-	if own.requests.Add(1) > a.maxTenantInFlight {
-		own.requests.Add(-1)
-		a.total.requests.Add(-1)
-		return nil, notStarted{fmt.Errorf("%w: tenant %s has %d requests in progress, its limit",
-			api.ErrOverloaded, tenant, a.maxTenantInFlight)}
-	}
-	a.gauge.Inc()
-	return own, nil
-}
-
-func (a *Admission) leave(own *load) {
-	own.requests.Add(-1)
-	a.total.requests.Add(-1)
-	a.gauge.Dec()
 }
 
 // rejected counts a request that failed because of a limit or its tenant's state, or because the cluster cannot serve

@@ -185,7 +185,8 @@ func TestLimitsOfRequestsUnderWay(t *testing.T) {
 	done := make(chan int, 1)
 	go func() { done <- d.do("POST", invokeF, acmeToken, "").Code }()
 	<-entered
-	d.want(d.do("GET", "/v1/functions", acmeToken, ""), 429, "tenant acme")
+	d.want(d.do("POST", invokeF, acmeToken, ""), 429, "tenant acme")
+	d.want(d.do("GET", "/v1/functions", acmeToken, ""), 200, "")
 	d.want(d.do("GET", "/v1/functions", otherToken, ""), 200, "")
 	close(leave)
 	if code := <-done; code != 200 {

@@ -44,7 +44,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 	d.cfg.MaxInFlight = 1
 	d.rewire(t)
 	d.z.Respond = func(ctx context.Context, inv *api.Invocation) *wire.Response {
-		d.want(d.do("GET", "/v1/functions", otherToken, ""), 429, "requests in progress")
+		d.want(d.do("POST", invokeF, otherToken, ""), 429, "requests in progress")
 		return gatewaytest.OK(ctx, inv)
 	}
 	d.want(d.do("POST", invokeF, acmeToken, ""), 200, "")
