@@ -224,9 +224,14 @@ nodes at once. These nodes run no functions but send the same messages as real o
 
 The report shows the time until all nodes are registered, CPU and memory per daemon, traffic, and call latency
 in three phases: steady state, while an operator lists all nodes, and after a zone's leader is killed. It
-notes when this machine was the bottleneck.`,
+notes when this machine was the bottleneck.
+
+It also shows the time that the leader's loop spends per call and per node, and computes the zone's limit from them.
+A provider's nodes are full of idle sandboxes, which --functions and --sandboxes model. With --virtual, only the
+loop is measured, in virtual time, which allows loads that one machine cannot generate.`,
 		Example: "  rubato bench swarm --nodes 1000\n  rubato bench swarm --nodes 2000 --objects 2000 -o json\n" +
-			"  rubato bench swarm --nodes 1000 --zones 100",
+			"  rubato bench swarm --nodes 1000 --zones 100\n" +
+			"  rubato bench swarm --virtual --nodes 2000 --rate 20000 --functions 10000 --sandboxes 100",
 		Args: cobra.NoArgs,
 	}
 	measure(cmd, &o.Progress, o.Validate,
@@ -242,6 +247,11 @@ notes when this machine was the bottleneck.`,
 	f.IntVar(&o.Nodes, "nodes", o.Nodes, "total number of nodes")
 	f.IntVar(&o.Zones, "zones", o.Zones, "number of zones, each with one scheduler; the first also has a standby")
 	f.IntVar(&o.Objects, "objects", o.Objects, "cached objects per node")
+	f.IntVar(&o.Functions, "functions", o.Functions, "functions to call; their popularity follows Zipf's law")
+	f.IntVar(&o.Tenants, "tenants", o.Tenants, "tenants that own the functions")
+	f.IntVar(&o.Sandboxes, "sandboxes", o.Sandboxes, "idle sandboxes that fill each node's memory (0: empty nodes)")
+	f.IntVar(&o.Queue, "queue", o.Queue, "calls to keep waiting; calls then run for so long that --rate fills all slots")
+	f.BoolVar(&o.Virtual, "virtual", o.Virtual, "measure only the leader's loop, in virtual time")
 	f.DurationVar(&o.Heartbeat, "heartbeat", o.Heartbeat, "heartbeat interval of the nodes, as in node.heartbeat")
 	f.Float64Var(&o.Rate, "rate", o.Rate, "total calls per second")
 	f.DurationVar(&o.PhaseDuration, "for", o.PhaseDuration, "duration of each phase")

@@ -52,6 +52,18 @@ type Client struct {
 	hc       *http.Client
 	gateways []string          // URLs, by zone
 	tokens   map[string]string // by tenant
+	// namesTenants: the gateways have no tokens, so calls and deployments name their tenant in a header.
+	namesTenants bool
+}
+
+type tenantKey struct{}
+
+// as returns a context whose requests are those of a tenant.
+func (c *Client) as(ctx context.Context, tenant string) context.Context {
+	if !c.namesTenants {
+		return ctx
+	}
+	return context.WithValue(ctx, tenantKey{}, tenant)
 }
 
 // Replay sends every call at its planned time, whether earlier calls have completed or not (open loop). It waits for
@@ -108,6 +120,9 @@ func (c *Client) send(ctx context.Context, a *Arrival, at time.Time) Call {
 	}
 	maps.Copy(req.Header, a.Header)
 	req.Header.Set("Authorization", "Bearer "+c.tokens[a.Load.Tenant])
+	if c.namesTenants {
+		req.Header.Set("X-Tenant", a.Load.Tenant)
+	}
 	if a.Input != "" {
 		req.Header.Set("X-Input", a.Input)
 	}
@@ -143,7 +158,7 @@ func (c *Client) send(ctx context.Context, a *Arrival, at time.Time) Call {
 
 // get decodes the JSON at a path of a zone's gateway into out, unless that is nil.
 func (c *Client) get(ctx context.Context, zone int, tenant, path string, out any) error {
-	b, err := request(ctx, c.hc, http.MethodGet, c.gateways[zone]+path, c.tokens[tenant], nil)
+	b, err := request(c.as(ctx, tenant), c.hc, http.MethodGet, c.gateways[zone]+path, c.tokens[tenant], nil)
 	if err != nil || out == nil {
 		return err
 	}
@@ -175,6 +190,9 @@ func request(ctx context.Context, hc *http.Client, method, url, token string, bo
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
+	if tenant, named := ctx.Value(tenantKey{}).(string); named {
+		req.Header.Set("X-Tenant", tenant)
+	}
 	resp, err := hc.Do(req)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ import (
 const (
 	// lightSlots is what each light node offers.
 	lightSlots = 4
-	// lightRun is how long each call takes there.
+	// lightRun is how long each call takes there, unless the benchmark keeps a queue.
 	lightRun = 10 * time.Millisecond
 	// perConnection is how many share a connection to NATS.
 	perConnection = 500
@@ -41,9 +41,9 @@ var lightVersion = ops.CurrentBuild().Short()
 // LightNodes runs the nodes of a swarm with the NATS server at url, until ctx is done. They run no functions, but their
 // cores and their messages are real. A line on out says when they begin to connect.
 func LightNodes(ctx context.Context, url string, o SwarmOptions, out io.Writer) (err error) {
-	nodes := make([]*lightNode, o.Nodes)
+	nodes, functions := make([]*lightNode, o.Nodes), newPopulation(&o)
 	for i := range nodes {
-		if nodes[i], err = newLightNode(&o, i); err != nil {
+		if nodes[i], err = newLightNode(&o, functions, i, time.Now); err != nil {
 			return err
 		}
 	}
@@ -88,40 +88,65 @@ func beat(ctx context.Context, nodes []*lightNode, interval time.Duration) {
 	}
 }
 
+// lightHost is where a light node runs: in a process with a bus, or in virtual time.
+type lightHost interface {
+	After(d time.Duration, f func())
+	Send(subject string, message any)
+}
+
+// busHost is the lightHost of a live swarm.
+type busHost struct{ bus messaging.Bus }
+
+func (busHost) After(d time.Duration, f func()) { time.AfterFunc(d, f) }
+
+func (h busHost) Send(subject string, message any) {
+	if b, err := wire.Encode(message); err == nil {
+		_ = h.bus.Publish(subject, b) // it fails only at the end
+	}
+}
+
 // lightNode is the shell of one of them.
 type lightNode struct {
 	mu         sync.Mutex
 	core       *nodeagent.Node
-	bus        messaging.Bus
+	now        func() time.Time
+	host       lightHost // nil while the node is filled
 	zone, name string
+	// run and start are the times of the population's functions.
+	run, start time.Duration
 	// startReports is called for each call. A node without any has no usage to report.
 	startReports func()
 }
 
-func newLightNode(o *SwarmOptions, i int) (*lightNode, error) {
+func newLightNode(o *SwarmOptions, functions *population, i int, now func() time.Time) (*lightNode, error) {
+	n := &lightNode{
+		zone: swarmZone(i % o.Zones), name: fmt.Sprintf("light-%05d", i), now: now, run: o.runTime(),
+		startReports: func() {},
+	}
 	cfg := nodeagent.DefaultConfig()
-	cfg.Zone, cfg.Name = swarmZone(i%o.Zones), fmt.Sprintf("light-%05d", i)
+	cfg.Zone, cfg.Name = n.zone, n.name
 	cfg.Slots, cfg.CacheBytes, cfg.ByUse, cfg.Arch = lightSlots, 1<<40, true, runtime.GOARCH
-	core, err := nodeagent.New(cfg, uint64(time.Now().UnixNano()), api.Epoch{})
-	if err != nil {
+	if o.Sandboxes > 0 {
+		cfg.MemoryMB = o.Sandboxes * lightMemoryMB
+		n.start = populationStart
+	}
+	var err error
+	if n.core, err = nodeagent.New(cfg, uint64(now().UnixNano()), api.Epoch{}); err != nil {
 		return nil, err
 	}
-	n := &lightNode{core: core, zone: cfg.Zone, name: cfg.Name}
-	n.fill(o.Objects)
+	n.fill(o.Objects, functions.warmOn(i, o.Sandboxes))
 	return n, nil
 }
 
 func (n *lightNode) subscribe(bus messaging.Bus) error {
-	n.bus = bus
+	n.host = busHost{bus}
 	handlers := map[string]func(*messaging.Msg){
 		"run": on(func(m *wire.Run) { n.step(&nodeagent.Event{Kind: nodeagent.EvRun, Run: m}) }),
 		"ack": on(func(m *wire.Ack) { n.step(&nodeagent.Event{Kind: nodeagent.EvAck, IDs: m.IDs, Epoch: m.Epoch}) }),
 		"retire": on(func(m *wire.Retire) {
 			n.step(&nodeagent.Event{Kind: nodeagent.EvRetire, Key: m.Function, Epoch: m.Epoch, Deleted: m.Deleted})
 		}),
-		"hello": on(func(m *wire.Hello) {
-			n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: m.Epoch, Check: m.Check, Sums: m.Sums})
-		}),
+		"hello": on(func(m *wire.Hello) { n.step(new(nodeagent.HelloEvent(m))) }),
 		"objects": func(m *messaging.Msg) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -165,24 +190,30 @@ func on[T any](f func(*T)) func(*messaging.Msg) {
 	}
 }
 
-// fill puts objects into the cache, as calls of an earlier leader would have done.
-func (n *lightNode) fill(objects int) {
+// fill puts objects into the cache and starts sandboxes, as calls of an earlier leader would have done.
+func (n *lightNode) fill(objects int, warm []*api.Function) {
 	earlier := api.Epoch{Revision: 1}
-	if objects > 0 {
+	if objects+len(warm) > 0 {
 		n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: earlier, Sums: true})
 	}
-	for i := 0; i < objects; i += api.MaxInputs {
-		m := &wire.Run{
-			Epoch: earlier, TimeoutMs: 1000,
-			Call: api.Invocation{ID: fmt.Sprintf("fill-%d", i), Tenant: "t", Function: "fill"},
-			Fn:   api.Function{Tenant: "t", Name: "fill", Version: 1, Artifact: strings.Repeat("f", 64), MemoryMB: 1},
-		}
-		for k := i; k < min(i+api.MaxInputs, objects); k++ {
-			key := fmt.Sprintf("t/data/part-%05d.bin@0123456789abcdef", k)
-			m.Call.Inputs = append(m.Call.Inputs, api.Object{Key: key, Bytes: 1 << 20})
-		}
+	calls := 0
+	run := func(f *api.Function, prewarm bool, inputs []api.Object) {
+		calls++
+		call := api.Invocation{ID: fmt.Sprintf("fill-%d", calls), Tenant: f.Tenant, Function: f.Name, Inputs: inputs}
+		m := &wire.Run{Epoch: earlier, TimeoutMs: 1000, Call: call, Fn: *f, Prewarm: prewarm}
 		n.step(&nodeagent.Event{Kind: nodeagent.EvRun, Run: m})
-		n.step(&nodeagent.Event{Kind: nodeagent.EvAck, Epoch: earlier, IDs: []string{m.Call.ID}})
+		n.step(&nodeagent.Event{Kind: nodeagent.EvAck, Epoch: earlier, IDs: []string{call.ID}})
+	}
+	reader := &api.Function{Tenant: "t", Name: "fill", Version: 1, Artifact: strings.Repeat("f", 64), MemoryMB: 1}
+	for i := 0; i < objects; i += api.MaxInputs {
+		var inputs []api.Object
+		for k := i; k < min(i+api.MaxInputs, objects); k++ {
+			inputs = append(inputs, api.Object{Key: fmt.Sprintf("t/data/part-%05d.bin@0123456789abcdef", k), Bytes: 1 << 20})
+		}
+		run(reader, false, inputs)
+	}
+	for _, f := range warm {
+		run(f, true, nil)
 	}
 }
 
@@ -192,9 +223,9 @@ func (n *lightNode) step(ev *nodeagent.Event) {
 	n.stepLocked(ev)
 }
 
-// stepLocked carries out the core's actions. Nothing takes time, except calls.
+// stepLocked carries out the core's actions. Nothing takes time, except calls, and starts on full nodes.
 func (n *lightNode) stepLocked(ev *nodeagent.Event) {
-	acts := n.core.Step(time.Now(), ev, nil)
+	acts := n.core.Step(n.now(), ev, nil)
 	for i := range acts {
 		switch a := &acts[i]; a.Kind {
 		case nodeagent.ActFetch:
@@ -204,34 +235,39 @@ func (n *lightNode) stepLocked(ev *nodeagent.Event) {
 		case nodeagent.ActPrepare:
 			n.stepLocked(&nodeagent.Event{Kind: nodeagent.EvPrepared, Key: a.Fn.Key(), Digest: a.Fn.Artifact})
 		case nodeagent.ActStart:
-			n.stepLocked(&nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: a.Sandbox})
-		case nodeagent.ActExec:
-			done := &nodeagent.Event{
-				Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Result: []byte("ok"), Took: lightRun,
-				Broken: a.Run.Fn.Name == coldFunction,
+			took := n.start
+			if a.Fn.Name == coldFunction {
+				took = 0
 			}
-			if n.bus == nil { // it is being filled
-				n.stepLocked(done)
-				continue
+			n.stepAfterLocked(took, &nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: a.Sandbox})
+		case nodeagent.ActExec:
+			done := &nodeagent.Event{Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Result: []byte("ok"), Took: n.run}
+			if a.Run.Fn.Name == coldFunction {
+				done.Took, done.Broken = lightRun, true
 			}
 			n.startReports()
-			time.AfterFunc(lightRun, func() { n.step(done) })
+			n.stepAfterLocked(done.Took, done)
 		case nodeagent.ActComplete:
 			n.send(wire.SubjectDone(n.zone), a.Completion)
 		case nodeagent.ActReport:
-			hb := n.core.Heartbeat(time.Now())
+			hb := n.core.NextHeartbeat(n.now())
 			hb.Isolation = "process,wasm"
-			hb.HealthCheck = &wire.HealthCheck{Version: lightVersion, UnixMs: time.Now().UnixMilli()}
+			hb.HealthCheck = &wire.HealthCheck{Version: lightVersion, UnixMs: n.now().UnixMilli()}
 			n.send(wire.SubjectHeartbeat(n.zone), hb)
 		}
 	}
 }
 
-func (n *lightNode) send(subject string, v any) {
-	if n.bus == nil {
+func (n *lightNode) stepAfterLocked(d time.Duration, ev *nodeagent.Event) {
+	if n.host == nil || d == 0 {
+		n.stepLocked(ev)
 		return
 	}
-	if b, err := wire.Encode(v); err == nil {
-		_ = n.bus.Publish(subject, b) // it fails only at the end
+	n.host.After(d, func() { n.step(ev) })
+}
+
+func (n *lightNode) send(subject string, v any) {
+	if n.host != nil {
+		n.host.Send(subject, v)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // maxDuration limits a measurement's duration. A longer one is probably a mistake.
@@ -119,7 +120,22 @@ func (o *SwarmOptions) Validate() error {
 	v.Require(o.Zones >= 1 && o.Zones <= min(o.Nodes, 200), "%d zones: want 1-200, and a node for each", o.Zones)
 	v.Require(o.Objects >= 0 && o.Objects <= 20_000, "%d objects: want 0-20000", o.Objects)
 	v.Require(o.Heartbeat >= 10*time.Millisecond && o.Heartbeat <= time.Minute, "heartbeat %v: want 10ms-1m", o.Heartbeat)
-	v.Require(o.Rate >= 1 && o.Rate <= 10_000, "%v calls per second: want 1-10000", o.Rate)
+	maxRate := 10_000.0
+	if o.Virtual {
+		maxRate = 200_000
+		v.Require(o.Zones == 1, "%d zones: want 1 in virtual time", o.Zones)
+	}
+	v.Require(o.Rate >= 1 && o.Rate <= maxRate, "%v calls per second: want 1-%.0f", o.Rate, maxRate)
+	v.Require(o.Functions >= 1 && o.Functions <= 100_000, "%d functions: want 1-100000", o.Functions)
+	v.Require(o.Tenants >= 1 && o.Tenants <= o.Functions,
+		"%d tenants: want at least 1, and a function for each", o.Tenants)
+	v.Require(o.Sandboxes == 0 || o.Sandboxes >= lightSlots && o.Sandboxes <= 1000,
+		"%d sandboxes: want 0, or %d-1000", o.Sandboxes, lightSlots)
+	v.Require(o.Nodes*o.Sandboxes <= 1_000_000, "%d sandboxes on all nodes: want at most 1000000", o.Nodes*o.Sandboxes)
+	maxWaiting := zonesched.DefaultConfig().MaxWaiting
+	v.Require(o.Queue >= 0 && o.Queue <= maxWaiting, "a queue of %d calls: want 0-%d", o.Queue, maxWaiting)
+	v.Require(o.Queue == 0 || o.runTime() <= o.PhaseDuration/2,
+		"to fill all slots, calls would run for %v: want a higher rate, or fewer nodes", o.runTime())
 	v.Require(o.PhaseDuration >= time.Second && o.PhaseDuration <= maxDuration, "phases of %v: want 1s-%v",
 		o.PhaseDuration, maxDuration)
 	return v.Err()

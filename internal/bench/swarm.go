@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
@@ -24,6 +25,11 @@ type SwarmOptions struct {
 	Nodes         int // in all zones together
 	Zones         int
 	Objects       int           // in the cache of each node
+	Functions     int           // that are called, see population
+	Tenants       int           // to which they belong
+	Sandboxes     int           // idle ones that fill the memory of each node; 0 leaves the nodes empty
+	Queue         int           // calls that are kept waiting, see runTime
+	Virtual       bool          // measure only one leader's loop, in virtual time
 	Heartbeat     time.Duration // time between two reports of a node
 	Rate          float64       // calls per second, in all zones together
 	PhaseDuration time.Duration
@@ -34,8 +40,8 @@ type SwarmOptions struct {
 // DefaultSwarmOptions returns options for a run of about a minute.
 func DefaultSwarmOptions() SwarmOptions {
 	return SwarmOptions{
-		Nodes: 5000, Zones: 1, Heartbeat: daemons.DefaultNodeConfig().Node.Heartbeat, Rate: 100,
-		PhaseDuration: 10 * time.Second, Log: slog.New(slog.DiscardHandler), Progress: NoProgress,
+		Nodes: 5000, Zones: 1, Functions: 1, Tenants: 1, Heartbeat: daemons.DefaultNodeConfig().Node.Heartbeat,
+		Rate: 100, PhaseDuration: 10 * time.Second, Log: slog.New(slog.DiscardHandler), Progress: NoProgress,
 	}
 }
 
@@ -49,7 +55,10 @@ type swarm struct {
 	standby     *child   // of the first zone
 	nodes       *child
 	client      Client // of the survivors
-	load        *Load
+	population  *population
+	rng         *rand.Rand
+	loads       []*Load  // of its functions
+	idleLoop    float64  // busy share of the first leader's loop without calls
 	saturated   []string // phases in which the machine was the bottleneck, with the symptom
 }
 
@@ -62,8 +71,12 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+	if o.Virtual {
+		return swarmInVirtualTime(ctx, o)
+	}
 	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
-	s := &swarm{o: o, report: &Report{Bench: "swarm", Env: Environment()}}
+	s := &swarm{o: o, population: newPopulation(&o), rng: rand.New(rand.NewPCG(1, 2))}
+	s.report = &Report{Bench: "swarm", Env: Environment()}
 	if s.processes, err = newProcesses(hc); err != nil {
 		return nil, err
 	}
@@ -99,7 +112,8 @@ const saturatedShare = .85
 
 func (s *swarm) notes() {
 	r := s.report
-	r.Note("a call runs for %v; servers: NATS and etcd, with the callers", lightRun)
+	r.Note("a call runs for %v; servers: NATS and etcd, with the callers", s.o.runTime())
+	r.Note("the loop's time includes its waits for a core; --virtual measures its CPU time")
 	if s.o.Zones > 1 {
 		r.Notes = append(r.Notes, "leader: that of the first zone, which alone has a standby; other_leaders: the mean")
 	}
@@ -125,12 +139,18 @@ func (s *swarm) startDaemons(ctx context.Context) (err error) {
 	if s.standby, err = s.scheduler(ctx, swarmZone(0), swarmZone(0)+"-s2"); err != nil {
 		return err
 	}
-	s.load = &Load{Function: "noop", Example: "upper", Tenant: "default", MemoryMB: 32}
-	s.client.hc = s.hc
+	for i := range s.population.functions {
+		f := &s.population.functions[i]
+		s.loads = append(s.loads, &Load{
+			Function: f.Name, Example: "upper", Tenant: f.Tenant, MemoryMB: f.MemoryMB, Suffix: "\n# " + f.Name,
+			Settings: map[string]any{"timeout_ms": f.Timeout.Milliseconds()},
+		})
+	}
+	s.client.hc, s.client.namesTenants = s.hc, true
 	for _, x := range s.survivors() {
 		s.client.gateways = append(s.client.gateways, x.url)
 	}
-	return s.client.deployAll(ctx, []*Load{s.load}, "")
+	return s.client.deployAll(ctx, s.loads, "")
 }
 
 // survivors returns one scheduler of each zone that is not killed.
@@ -140,7 +160,9 @@ func (s *swarm) survivors() []*child { return append([]*child{s.standby}, s.lead
 func (s *swarm) startNodes(ctx context.Context) (err error) {
 	s.nodes, err = s.start("nodes", nil, "bench", "swarm", "--join", s.servers.NATSURL,
 		"--nodes", strconv.Itoa(s.o.Nodes), "--zones", strconv.Itoa(s.o.Zones),
-		"--objects", strconv.Itoa(s.o.Objects), "--heartbeat", s.o.Heartbeat.String())
+		"--objects", strconv.Itoa(s.o.Objects), "--heartbeat", s.o.Heartbeat.String(),
+		"--functions", strconv.Itoa(s.o.Functions), "--tenants", strconv.Itoa(s.o.Tenants),
+		"--sandboxes", strconv.Itoa(s.o.Sandboxes), "--queue", strconv.Itoa(s.o.Queue), "--rate", fmt.Sprint(s.o.Rate))
 	if err != nil {
 		return err
 	}
@@ -201,12 +223,38 @@ func (s *swarm) cachesKnown(ctx context.Context) error {
 }
 
 func (s *swarm) idle(ctx context.Context) error {
-	return s.cost(ctx, "idle", func() error { return Pause(ctx, s.o.PhaseDuration) })
+	return s.cost(ctx, "idle", func() error {
+		busy, took, err := s.loopTime(ctx, func() { _ = Pause(ctx, s.o.PhaseDuration) }) // loopTime fails too
+		s.idleLoop = busy.Seconds() / took.Seconds()
+		return err
+	})
+}
+
+// loopTime returns how long the first leader's loop was busy during run, and how long run took.
+func (s *swarm) loopTime(ctx context.Context, run func()) (busy, took time.Duration, _ error) {
+	const metric = "rubato_zone_loop_busy_seconds_total"
+	began := time.Now()
+	before, err := s.metric(ctx, metric, s.leaders[0])
+	if err != nil {
+		return 0, 0, err
+	}
+	run()
+	after, err := s.metric(ctx, metric, s.leaders[0])
+	return time.Duration((after - before) * float64(time.Second)), time.Since(began), err
 }
 
 func (s *swarm) calls(ctx context.Context) error {
 	return s.cost(ctx, "calls", func() error {
-		times, failed := s.call(ctx, s.o.PhaseDuration)
+		var times []float64
+		var failed int
+		busy, took, err := s.loopTime(ctx, func() { times, failed = s.call(ctx, s.o.PhaseDuration) })
+		if err != nil {
+			return err
+		}
+		forCalls := max(busy.Seconds()-s.idleLoop*took.Seconds(), 0) / float64(max(len(times)/s.o.Zones, 1))
+		forNodes := s.idleLoop / float64(s.o.Nodes/s.o.Zones)
+		s.report.Add("observed.loop_busy_share", busy.Seconds()/took.Seconds(), "")
+		addLoopLimit(s.report, &s.o, forCalls, forNodes)
 		s.report.Add("calls.p50_ms", stats.Quantile(times, .5), "ms")
 		s.report.Add("calls.p99_ms", stats.Quantile(times, .99), "ms")
 		s.report.Add("calls.failed", float64(failed), "")
@@ -272,8 +320,7 @@ const coldCallers = 128
 // coldStarts measures how many calls per second the first zone's leader completes if each needs a new sandbox. It comes
 // last, because it saturates the machine.
 func (s *swarm) coldStarts(ctx context.Context) error {
-	load := *s.load
-	load.Function = coldFunction
+	load := Load{Function: coldFunction, Example: "upper", Tenant: "default", MemoryMB: 32}
 	if err := s.client.deployAll(ctx, []*Load{&load}, ""); err != nil {
 		return err
 	}
@@ -300,10 +347,14 @@ func (s *swarm) coldStarts(ctx context.Context) error {
 
 // call makes calls at the rate of the benchmark, at the zones in turn. A call's time counts from when it was due.
 func (s *swarm) call(ctx context.Context, length time.Duration) (times []float64, failed int) {
-	arrivals := make([]Arrival, int(length.Seconds()*s.o.Rate))
+	backlog := 0
+	if s.o.Queue > 0 { // these fill the slots and the queue at once, and the rate then replaces those that complete
+		backlog = s.o.Nodes*lightSlots + s.o.Queue
+	}
+	arrivals := make([]Arrival, backlog+int(length.Seconds()*s.o.Rate))
 	for i := range arrivals {
-		at := time.Duration(float64(i) / s.o.Rate * float64(time.Second))
-		arrivals[i] = Arrival{Load: s.load, At: at, zone: i % s.o.Zones}
+		at := time.Duration(float64(max(i-backlog, 0)) / s.o.Rate * float64(time.Second))
+		arrivals[i] = Arrival{Load: s.loads[s.population.draw(s.rng)], At: at, zone: i % s.o.Zones}
 	}
 	for _, c := range s.client.Replay(ctx, arrivals, nil) {
 		if times = append(times, c.E2EMs); !c.OK {

@@ -109,7 +109,7 @@ func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) (err 
 				return err
 			}
 		}
-		url, token := c.gateways[0], c.tokens[l.Tenant]
+		ctx, url, token := c.as(ctx, l.Tenant), c.gateways[0], c.tokens[l.Tenant]
 		settings := map[string]any{
 			"runtime": rt, "memory_mb": l.MemoryMB, "objective_deadline_ms": l.Deadline.Milliseconds(), "env": l.Env,
 		}
