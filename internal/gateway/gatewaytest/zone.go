@@ -131,7 +131,7 @@ func (z *Zone) Query(to, kind, arg string) (string, error) {
 		return `{"next":3,"decisions":[{"function":"acme/f"},{"function":"other/g"}]}`, nil
 	case kind == "profile":
 		return "\x1f\x8b", nil
-	case kind == "printers":
+	case kind == "printers", kind == "nodes" && arg == "largest":
 		return `[]`, nil
 	case kind == "versions":
 		var versions []api.Function
