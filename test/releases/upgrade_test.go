@@ -109,7 +109,9 @@ func (m *machine) checkOldBackup(release, old, current string) {
 	}
 	m.must(current, change...)
 	out, err := m.run(old, "backup", "incomplete.tar", "--nats", nats)
-	if err == nil || !strings.Contains(out, "would omit settings of the function default/"+change[1]+". Upgrade the command") {
+	rejected := err != nil && strings.Contains(out, "would omit settings of the function default/"+change[1]+". Upgrade")
+	// 0.7.0 lacks only eager forwarding. Every new function has that, and its absence is safe.
+	if mustWork := logVersions[release] >= 7; mustWork && err != nil || !mustWork && !rejected {
 		m.t.Errorf("the old backup: %v\n%s", err, out)
 	}
 	m.must(current, "backup", "current.tar", "--nats", nats)
