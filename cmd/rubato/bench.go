@@ -231,7 +231,7 @@ A provider's nodes are full of idle sandboxes, which --functions and --sandboxes
 loop is measured, in virtual time, which allows loads that one machine cannot generate.`,
 		Example: "  rubato bench swarm --nodes 1000\n  rubato bench swarm --nodes 2000 --objects 2000 -o json\n" +
 			"  rubato bench swarm --nodes 1000 --zones 100\n" +
-			"  rubato bench swarm --virtual --nodes 2000 --rate 20000 --functions 10000 --sandboxes 100",
+			"  rubato bench swarm --virtual --nodes 100 --functions 10000 --sandboxes 100",
 		Args: cobra.NoArgs,
 	}
 	measure(cmd, &o.Progress, o.Validate,
