@@ -74,10 +74,16 @@ func Swarm(ctx context.Context, o SwarmOptions) (r *Report, err error) {
 	if o.Virtual {
 		return swarmInVirtualTime(ctx, o)
 	}
-	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
+	// Callers keep their connections, and stay below the gateway's limit of them, as a load balancer does. Otherwise an
+	// overload would spend the machine on new connections, and the operator's requests would wait behind those.
+	conns := int(daemons.DefaultZoneConfig().Gateway.MaxInFlight)
+	callers := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: conns, MaxConnsPerHost: conns}}
+	defer callers.CloseIdleConnections()
+	operator := &http.Client{Transport: &http.Transport{}}
 	s := &swarm{o: o, population: newPopulation(&o), rng: rand.New(rand.NewPCG(1, 2))}
 	s.report = &Report{Bench: "swarm", Env: Environment()}
-	if s.processes, err = newProcesses(hc); err != nil {
+	s.client = Client{hc: callers, namesTenants: true}
+	if s.processes, err = newProcesses(operator); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.stop()) }()
@@ -146,7 +152,6 @@ func (s *swarm) startDaemons(ctx context.Context) (err error) {
 			Settings: map[string]any{"timeout_ms": f.Timeout.Milliseconds()},
 		})
 	}
-	s.client.hc, s.client.namesTenants = s.hc, true
 	for _, x := range s.survivors() {
 		s.client.gateways = append(s.client.gateways, x.url)
 	}
