@@ -16,6 +16,9 @@ const (
 	MaxNodeKinds = 32
 	// MaxDigestZones limits each list of other zones in a digest.
 	MaxDigestZones = 64
+	// MaxRegionZones limits the zones of all regions together, since each announcement lists them. It also limits a group
+	// of siblings at the hub.
+	MaxRegionZones = MaxDigestZones
 	// MaxDigestLinks limits the links of a digest.
 	MaxDigestLinks = 8
 	// MaxZones limits the zones of one coordinator.
@@ -34,7 +37,12 @@ const (
 	AllClasses = "*"
 	// InputsClass is only for calls with inputs that belong to the receiving zone's site.
 	InputsClass = "inputs"
+	// SiblingsClass makes the receiving zone a home of the sender's functions. It permits all other calls, too.
+	SiblingsClass = "siblings"
 )
+
+// DefaultRegion is the region of a zone whose operator has named none.
+const DefaultRegion = "local"
 
 // ClassLoad is the load of one class in a zone.
 type ClassLoad struct {
@@ -114,6 +122,8 @@ type Digest struct {
 	Drained bool `msgpack:"drn,omitempty" json:"drained,omitempty"`
 	// Joined means that Site is a joined site. The hub's relay sets it.
 	Joined bool `msgpack:"jn,omitempty" json:"joined,omitempty"`
+	// HomeZones is the leader's setting home_zones.
+	HomeZones bool `msgpack:"hz,omitempty" json:"home_zones,omitempty"`
 	// Release is that of the zone's leader. It is empty up to 0.6.0.
 	Release string `msgpack:"rel,omitempty" json:"release,omitempty"`
 	// PullsShares is always true. Without it, coordinators of 0.4.0 would announce the whole table of shares.
@@ -126,6 +136,21 @@ type Digest struct {
 type LinkLoad struct {
 	InBytesPerS  float64 `msgpack:"i" json:"in_bytes_per_s"`
 	OutBytesPerS float64 `msgpack:"o" json:"out_bytes_per_s"`
+}
+
+// SiblingGroup names the zones that can be homes of each other's functions, or returns "". Those are the core zones of
+// one region, or zones of the hub with the same Region, unless that is the default. An edge zone has no siblings, since
+// its functions may need a device.
+func (d *Digest) SiblingGroup() string {
+	switch {
+	case d.Tier != TierCore:
+		return ""
+	case d.SiteRole == SiteRegion:
+		return "region " + d.Site
+	case d.Site == "" && d.Region != "" && d.Region != DefaultRegion:
+		return "region " + d.Region + " of the hub"
+	}
+	return ""
 }
 
 // Newer reports whether d was made after o. Both must be of the same zone.

@@ -17,9 +17,9 @@ const (
 	Tick EventKind = iota + 1
 	// LeaderChanged: Leading tells whether this replica leads now.
 	LeaderChanged
-	// ZonesChanged: Zones has all zones of the catalog.
+	// ZonesChanged: Zones has all zones of the catalog, and Pinned those that its pins name.
 	ZonesChanged
-	// SharesChanged: Shares is the current table, in the catalog's order.
+	// SharesChanged: Shares is the current table with its unstored links, in the catalog's order.
 	SharesChanged
 	// DigestArrived: a zone sent Digest.
 	DigestArrived
@@ -39,6 +39,7 @@ type Event struct {
 	Digest  api.Digest
 	Update  ModelUpdate
 	Zones   []string
+	Pinned  []string
 	Shares  []api.Share
 }
 
@@ -105,7 +106,7 @@ type ActionKind uint8
 // The kinds of actions.
 const (
 	// ProposeShares asks to commit Shares as the new table. It needs no reply: SharesChanged follows if it succeeds,
-	// and otherwise the next plan proposes again.
+	// and otherwise the next plan proposes again. Zones must get the links in Unstored with that table.
 	ProposeShares ActionKind = iota + 1
 	// Merge asks to merge Updates into the shared model, commit it, and reply with MergeDone for MergeID.
 	Merge
@@ -117,11 +118,12 @@ const (
 
 // Action is something that the planner asks the shell to do.
 type Action struct {
-	Kind    ActionKind
-	MergeID uint64
-	Shares  []api.Share
-	Updates []ModelUpdate
-	Zone    string
+	Kind     ActionKind
+	MergeID  uint64
+	Shares   []api.Share
+	Unstored []api.Share
+	Updates  []ModelUpdate
+	Zone     string
 	// After is a duration, so that transcripts do not depend on the time of day.
 	After time.Duration
 }
@@ -129,7 +131,7 @@ type Action struct {
 func (a Action) String() string {
 	switch a.Kind {
 	case ProposeShares:
-		return "propose-shares" + shareList(a.Shares)
+		return "propose-shares" + shareList(SortedShares(a.Shares, a.Unstored))
 	case Merge:
 		var b strings.Builder
 		fmt.Fprintf(&b, "merge %d", a.MergeID)

@@ -10,7 +10,7 @@ import (
 func (p *Planner) Regions() map[string]string {
 	regions := map[string]string{}
 	for _, z := range p.zones {
-		if z.inRegion() && len(regions) < api.MaxDigestZones {
+		if z.inRegion() && len(regions) < api.MaxRegionZones {
 			regions[z.name] = z.digest.Site
 		}
 	}
@@ -39,6 +39,8 @@ func (z *zone) reads(o *zone) bool {
 
 func (z *zone) inRegion() bool { return z.digest.SiteRole == api.SiteRegion }
 
+func (z *zone) atEdgeSite() bool { return z.digest.Site != "" && !z.inRegion() }
+
 func (z *zone) sameSite(o *zone) bool { return z.digest.Site == o.digest.Site }
 
 // beside reports whether o is another zone of z's site. Zones of the hub may be anywhere.
@@ -66,7 +68,7 @@ func (z *zone) distance(o *zone) int {
 func (z *zone) maxDistance() int { return len(z.digest.Regions) + 2 }
 
 // needsInputsOf reports whether z should be able to send calls to the site of o, because their inputs are there. Only
-// the hub gets such shares in advance: for regions times sites, the table is too small.
+// the hub gets such shares in advance: an idle site must not send grants to every zone of every region.
 func (z *zone) needsInputsOf(o *zone) bool {
 	return z.reaches(o) && (z.digest.Site == "" || slices.Contains(z.digest.InputSites, o.digest.Site))
 }

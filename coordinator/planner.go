@@ -90,7 +90,8 @@ type Planner struct {
 	cfg     Config
 	leading bool
 	zones   []*zone     // in order of name
-	shares  []api.Share // the current table, as the catalog has it
+	shares  []api.Share // the current table, and its unstored links
+	pinned  []string    // see Event
 	planned []string    // zones in the last proposal
 
 	ledSince  time.Time
@@ -123,6 +124,7 @@ func (p *Planner) Step(now time.Time, ev *Event, out []Action) []Action {
 		p.lead(now, ev.Leading)
 	case ZonesChanged:
 		p.setZones(now, ev.Zones)
+		p.pinned = ev.Pinned
 	case SharesChanged:
 		p.shares = ev.Shares
 	case DigestArrived:

@@ -30,7 +30,7 @@ func requested(zones []*zone, turn int) []api.Share {
 	add := func(from *zone, name string, permille int) bool {
 		to := find(zones, name)
 		ok := to != nil && to.digest.Slots > 0 && (from.offloadsTo(to) || permille == pinShare && from.reaches(to))
-		if ok && len(out) < api.MaxShares {
+		if ok && len(out) < maxPlanned {
 			out = append(out, api.Share{Class: api.AllClasses, From: from.name, To: name, Permille: permille})
 		}
 		return ok
@@ -68,20 +68,48 @@ func (z *zone) hasMeasured(o *zone) bool {
 	return slices.ContainsFunc(z.digest.Speeds, func(s api.ZoneSpeed) bool { return s.Zone == o.name })
 }
 
-// addRequests adds requested shares to a table, or raises the rows that it has.
-func addRequests(table, requests []api.Share) []api.Share {
-	for _, s := range requests {
-		switch at := slices.IndexFunc(table, func(o api.Share) bool { return o.Compare(s) == 0 }); {
-		case at >= 0:
-			table[at].Permille = max(table[at].Permille, s.Permille)
-		case len(table) < api.MaxShares:
-			table = append(table, s)
-		default:
+// betweenSiblings returns a share from each zone to each of its siblings, if both use home zones.
+func betweenSiblings(zones []*zone) (out []api.Share) {
+	groups := map[string][]*zone{}
+	for _, z := range zones {
+		group := z.digest.SiblingGroup()
+		if group == "" || !z.digest.HomeZones || len(groups[group]) == api.MaxRegionZones {
 			continue
 		}
-		fit(table, s.From)
+		for _, o := range groups[group] {
+			out = append(out,
+				api.Share{Class: api.SiblingsClass, From: z.name, To: o.name, Permille: pinShare},
+				api.Share{Class: api.SiblingsClass, From: o.name, To: z.name, Permille: pinShare})
+		}
+		groups[group] = append(groups[group], z)
 	}
-	return table
+	return out
+}
+
+func siblingShares(shares []api.Share) (count int) {
+	for _, s := range shares {
+		if s.Class == api.SiblingsClass {
+			count++
+		}
+	}
+	return count
+}
+
+// unlistedPins returns the links to the catalog's pinned zones, for the zones whose digests cannot list them all.
+func unlistedPins(zones []*zone, pinned []string) (out []api.Share) {
+	for _, name := range pinned {
+		to := find(zones, name)
+		if to == nil || to.digest.Slots == 0 {
+			continue
+		}
+		for _, z := range zones {
+			truncated := len(z.digest.Pins) == api.MaxDigestZones
+			if truncated && z.atEdgeSite() != to.atEdgeSite() && z.reaches(to) && len(out) < MaxLinks {
+				out = append(out, api.Share{Class: api.AllClasses, From: z.name, To: name, Permille: pinShare})
+			}
+		}
+	}
+	return out
 }
 
 // opens reports whether the sorted table next fulfills a request that the current one does not.

@@ -57,13 +57,17 @@ func (p *Planner) planIfDue(now time.Time, out []Action) []Action {
 		}
 	}
 	requests := requested(fresh, int(now.Sub(p.ledSince)/probeTurn))
+	requests = slices.Concat(betweenSiblings(fresh), requests, unlistedPins(fresh, p.pinned))
 	table := plan(fresh, requests...)
 	fillsGap := len(missing(p.shares, fresh)) > len(missing(table, fresh)) || opens(p.shares, table, requests)
-	if slices.Equal(table, p.shares) || !p.worthwhile(table, names) && !fillsGap && !reroutes(p.shares, table, fresh) {
+	regroups := siblingShares(table) != siblingShares(p.shares)
+	needed := fillsGap || regroups || p.worthwhile(table, names) || reroutes(p.shares, table, fresh)
+	if !needed || slices.Equal(table, p.shares) {
 		return out
 	}
 	p.planned = names
-	return append(out, Action{Kind: ProposeShares, Shares: table})
+	stored, unstored := split(table, fresh)
+	return append(out, Action{Kind: ProposeShares, Shares: stored, Unstored: unstored})
 }
 
 // worthwhile reports whether a new table is worth a log entry. That is so if a share changes by MinChange, if a zone
@@ -73,15 +77,15 @@ func (p *Planner) worthwhile(table []api.Share, names []string) bool {
 	if !slices.Equal(names, p.planned) && p.planned != nil {
 		return true
 	}
+	sends := map[string]bool{}
 	for _, s := range p.shares {
 		if !has(names, s.From) || !has(names, s.To) {
 			return true
 		}
+		sends[s.From] = true
 	}
-	for _, s := range table {
-		if !slices.ContainsFunc(p.shares, func(old api.Share) bool { return old.From == s.From }) {
-			return true
-		}
+	if slices.ContainsFunc(table, func(s api.Share) bool { return !sends[s.From] }) {
+		return true
 	}
 	return largestChange(p.shares, table) >= p.cfg.MinChange
 }
@@ -124,7 +128,7 @@ type flow struct {
 	left int64 // headroom that the plan has not used yet
 }
 
-// plan makes the table of shares. zones are in order of name.
+// plan returns all shares, also those that split leaves out of the table. zones are in order of name.
 //   - A zone above the limit gets shares for the part above it, towards zones with headroom, in proportion to their
 //     headroom. All senders together fill at most the headroom of a receiver: if each planned alone, all would flood
 //     the emptiest zone. If there is less headroom than excess, all senders get the same part of what they need.
@@ -155,7 +159,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 		spare += max(r, 0)
 		excess += max(-r, 0)
 	}
-	var table []api.Share
+	table := draft{zones: zones, bySender: map[string][]api.Share{}}
 	targets := min(MaxTargets, max(1, api.MaxShares/max(senders, 1)))
 	sends := map[*zone]bool{} // zones that have shares by their excess
 	// Joined sites get what is left, the smallest need first: a false claim then takes nothing from others.
@@ -164,7 +168,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 	})
 	for _, z := range append(trusted, joined...) {
 		r := headroom(&z.digest, most)
-		if r >= 0 || len(table)+targets > api.MaxShares {
+		if r >= 0 || table.rows+targets > api.MaxShares {
 			continue
 		}
 		want := -r
@@ -172,23 +176,18 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 			want = mulDiv(want, spare, excess)
 		}
 		rows := spread(z, want, with, targets)
-		table, sends[z] = append(table, rows...), len(rows) > 0
+		table.add(rows)
+		sends[z] = len(rows) > 0
 	}
 	calm := slices.DeleteFunc(slices.Clone(zones), func(z *zone) bool { return sends[z] })
 	partners := newPartners(zones, most)
 	first := partners.standing(calm, (*zone).reachesBeyond)
-	table = addRequests(table, first)
-	table = addRequests(table, requests)
-	for _, s := range missing(table, zones) {
-		if len(table) < api.MaxShares {
-			table = append(table, s)
-			fit(table, s.From)
-		}
-	}
-	table = addRequests(table, partners.standing(calm, (*zone).beside)) // last, since the table may be full
-	table = addRequests(table, partners.standing(calm, inAnotherRegion(first, zones)))
-	slices.SortFunc(table, api.Share.Compare)
-	return table
+	table.add(first)
+	table.add(requests)
+	table.add(missing(table.sorted(), zones))
+	table.add(partners.standing(calm, (*zone).beside)) // last, since the table may be full
+	table.add(partners.standing(calm, inAnotherRegion(first, zones)))
+	return table.sorted()
 }
 
 // partners are the zones that standing shares can go to: those with headroom first, and then the largest first. The
@@ -257,22 +256,6 @@ func bySize(zones []*zone) []*zone {
 	})
 }
 
-// fit keeps a sender's shares for all classes at 1,000 thousandths together. It reduces the largest one.
-func fit(table []api.Share, from string) {
-	sum, most := 0, -1
-	for i := range table {
-		if table[i].From != from || table[i].Class != api.AllClasses {
-			continue
-		}
-		if sum += table[i].Permille; most < 0 || table[i].Permille > table[most].Permille {
-			most = i
-		}
-	}
-	if sum > api.MaxPermille {
-		table[most].Permille -= sum - api.MaxPermille
-	}
-}
-
 // missing returns the standing shares that a table lacks. Without them, a call that needs a kind of node its own zone
 // does not have could run nowhere, and the inputs of a site would always be copied to the hub.
 func missing(table []api.Share, zones []*zone) []api.Share {
@@ -333,7 +316,7 @@ func towardsInputs(open map[string][]*zone, zones []*zone) []api.Share {
 	var out []api.Share
 	for _, to := range sites {
 		for _, z := range zones {
-			if z.needsInputsOf(to) && len(out) < api.MaxShares && !slices.ContainsFunc(open[z.name], to.sameSite) {
+			if z.needsInputsOf(to) && len(out) < maxPlanned && !slices.ContainsFunc(open[z.name], to.sameSite) {
 				out = append(out, api.Share{
 					Class: api.InputsClass, From: z.name, To: to.name,
 					Permille: max(min(standingShare, api.MaxPermille/len(sites)), 1),

@@ -19,6 +19,8 @@ type Stage struct {
 	Started int        `json:"started"` // sandboxes
 	// Copying, with StageStarting: the zone's site does not have the version's code yet.
 	Copying bool `json:"copying,omitempty"`
+	// Home, with StageSkipped: this sibling will get the version's calls, and should start it.
+	Home string `json:"home,omitempty"`
 	// Reason says why it failed or was skipped. Node is where it failed, and Output what it printed last.
 	Reason string `json:"reason,omitempty"`
 	Node   string `json:"node,omitempty"`

@@ -54,6 +54,8 @@ type Counters struct {
 	Rejected  uint64 `json:"Refused"`
 
 	Delayed, Queued, ForwardedOut, ForwardedIn, Retries, NodesLost uint64
+	// ForwardedHome counts the calls that were sent to their function's home zone.
+	ForwardedHome uint64
 	// PrewarmedAhead counts the part of Prewarmed that was for expected calls, and PrewarmsUsed those that a call used.
 	PrewarmedAhead, PrewarmsUsed uint64
 	// NodesIgnored counts reports of new nodes that were ignored, since the zone is at its limit of nodes.

@@ -100,15 +100,27 @@ func siteCells(z *coordinator.ZoneStatus, tenantsBySite map[string][]string) []a
 
 // sendsTo returns where a zone may send calls, like "core 12.5 %, 3 sites for their inputs".
 func sendsTo(zone string, shares []api.Share) string {
+	const maxNamed = 2 * coordinator.MaxTargets
 	var to, inputs []string
+	siblings, unnamed := 0, 0
 	for _, s := range shares {
 		switch {
 		case s.From != zone:
 		case s.Class == api.InputsClass:
 			inputs = append(inputs, s.To)
+		case s.Class == api.SiblingsClass:
+			siblings++
+		case len(to) >= maxNamed && s.Permille == 1: // a fleet of pinned sites
+			unnamed++
 		default:
 			to = append(to, fmt.Sprintf("%s %.1f %%", s.To, float64(s.Permille)/10))
 		}
+	}
+	if unnamed > 0 {
+		to = append(to, fmt.Sprintf("%d more", unnamed))
+	}
+	if siblings > 0 {
+		to = append(to, fmt.Sprintf("home zones: %d", siblings))
 	}
 	switch len(inputs) {
 	case 0:

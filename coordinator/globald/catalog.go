@@ -170,6 +170,9 @@ func (s *catalogService) onPull(p *wire.CatalogPull, replyTo string) {
 		} else if err := s.self.raft.ReadStale(func(c *catalog.Catalog) { ch = changesFor(c, p) }); err != nil {
 			ch.Code = api.CodeOf(err)
 		}
+		if ch.SharesRev > 0 && p.Zone != "" {
+			ch.Shares = s.self.links.addTo(ch.Shares, p.Zone)
+		}
 		s.self.conn.Send(replyTo, &ch)
 	})
 }

@@ -294,6 +294,7 @@ func (d *Daemon) lead(mine bool) {
 		return
 	}
 	d.self.leads = mine
+	d.self.links.set(nil)
 	if d.resign != nil {
 		d.resign()
 		d.resign = nil

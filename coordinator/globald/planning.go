@@ -22,6 +22,9 @@ type planning struct {
 	adding map[string]bool // zones whose registration is in progress
 	acts   []coordinator.Action
 	merges uint64 // successful ones
+	// linksUnsent: a table failed to commit, so zones may not have pulled its links. The planner is then told that there
+	// are none, and proposes them again.
+	linksUnsent bool
 }
 
 // mergeTimeout limits one merge of the zones' trees.
@@ -47,7 +50,7 @@ func (p *planning) onDigest(g *api.Digest) {
 			p.adding[g.Zone] = true
 			zone := &catalog.Zone{Name: g.Zone, Tier: g.Tier, Region: g.Region}
 			p.propose(catalog.Command{Kind: catalog.PutZone, Zone: zone},
-				func() { delete(p.adding, g.Zone) }) // if this failed, the next digest retries
+				func(bool) { delete(p.adding, g.Zone) }) // if this failed, the next digest retries
 		}
 		p.step(&coordinator.Event{Kind: coordinator.DigestArrived, Digest: *g})
 	})
@@ -79,15 +82,25 @@ func (p *planning) onUpdate(m *messaging.Msg) {
 func (p *planning) readCatalog() error {
 	var zones []catalog.Zone
 	var shares []api.Share
-	if err := p.self.raft.ReadStale(func(c *catalog.Catalog) { zones, shares = c.Zones(), c.Shares() }); err != nil {
+	var pinned []string
+	err := p.self.raft.ReadStale(func(c *catalog.Catalog) {
+		zones, shares = c.Zones(), c.Shares()
+		if len(zones) > api.MaxDigestZones { // otherwise the digests list all
+			pinned = c.PinnedZones()
+		}
+	})
+	if err != nil {
 		return err
+	}
+	if !p.linksUnsent {
+		shares = p.self.links.addTo(shares, "")
 	}
 	clear(p.known)
 	var names []string
 	for _, z := range zones {
 		names, p.known[z.Name] = append(names, z.Name), true
 	}
-	p.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: names})
+	p.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: names, Pinned: pinned})
 	p.step(&coordinator.Event{Kind: coordinator.SharesChanged, Shares: shares})
 	return nil
 }
@@ -105,7 +118,14 @@ func (p *planning) execute(a coordinator.Action) {
 	case coordinator.Wake:
 		p.timer.Reset(a.After)
 	case coordinator.ProposeShares:
-		p.propose(catalog.Command{Kind: catalog.PutShares, Shares: a.Shares}, nil)
+		p.self.links.set(a.Unstored)
+		p.linksUnsent = false
+		p.propose(catalog.Command{Kind: catalog.PutShares, Shares: a.Shares}, func(committed bool) {
+			if !committed {
+				p.linksUnsent = true
+				_ = p.readCatalog() // it fails only if the replica stops
+			}
+		})
 	case coordinator.ForgetZone:
 		p.self.log.Info("silent zone removed from the catalog", "zone", a.Zone, "for", coordinator.ForgetAfter)
 		p.propose(catalog.Command{Kind: catalog.DeleteZone, Name: a.Zone}, nil)
@@ -127,13 +147,14 @@ func (p *planning) execute(a coordinator.Action) {
 
 // propose commits a command without blocking the loop. The loop learns of success by the change of the catalog.
 // If then is given, it runs on the loop afterwards, also after a failure.
-func (p *planning) propose(cmd catalog.Command, then func()) {
+func (p *planning) propose(cmd catalog.Command, then func(committed bool)) {
 	p.self.spawn(requestTimeout, func(ctx context.Context) {
-		if r, err := p.self.raft.Apply(ctx, cmd); err != nil || r.Code != api.CodeOK {
-			p.self.log.Debug("not committed", "command", cmd.String(), "code", r.Code, "message", r.Message, "err", err)
+		_, err := p.self.commit(ctx, cmd)
+		if err != nil {
+			p.self.log.Debug("not committed", "command", cmd.String(), "err", err)
 		}
 		if then != nil {
-			p.self.post(then)
+			p.self.post(func() { then(err == nil) })
 		}
 	})
 }

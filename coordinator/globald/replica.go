@@ -29,6 +29,7 @@ type replica struct {
 	mailbox chan func()
 	tasks   *tasks.Group // work that must not block the loop
 	hubKey  *keyring.HubSource
+	links   unstoredLinks
 
 	leads bool // owned by the loop
 }

@@ -2,6 +2,7 @@ package globald
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,5 +44,32 @@ func TestLargeTableIsNotAnnounced(t *testing.T) {
 	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, pull("z7", 0))
 	if len(ch.Shares) != 2 || ch.SharesRev == 0 {
 		t.Errorf("z7 gets %v at revision %d, want one row from it and one to it", ch.Shares, ch.SharesRev)
+	}
+}
+
+// Zones pull the links that the table has no space for, and lose those of a zone that turns home zones off.
+func TestZonesPullUnstoredLinks(t *testing.T) {
+	t.Parallel()
+	const zones = 40
+	b := newBed(t, 1, func(c *Config) { c.Planner.PlanInterval = 100 * time.Millisecond }, nil)
+	var seq, since uint64
+	for _, siblings := range []int{zones, zones - 1} {
+		polltest.Until(t, "the last zone has all its links", func() bool {
+			seq++
+			for z := range zones {
+				d := &api.Digest{Zone: fmt.Sprint("z", z), Region: "eu", HomeZones: z < siblings, Seq: seq, Slots: 4}
+				raw, err := wire.Encode(d)
+				if err == nil {
+					err = b.bus.Publish(wire.SubjectDigest, raw)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, pull("z9", since))
+			since = ch.Rev
+			others := func(s api.Share) bool { return s.Class != api.SiblingsClass }
+			return len(slices.DeleteFunc(ch.Shares, others)) == 2*(siblings-1)
+		})
 	}
 }

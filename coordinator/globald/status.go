@@ -81,7 +81,8 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 	s := Status{Leader: d.self.id, Zones: d.planning.core.Status(time.Now()), Merges: d.planning.merges}
 	err := d.self.raft.ReadStale(func(c *catalog.Catalog) {
-		s.Shares, s.Revision, s.Pool = c.Shares(), c.Revision(), poolStatus(c.Pool())
+		s.Shares = d.self.links.addTo(c.Shares(), "")
+		s.Revision, s.Pool = c.Revision(), poolStatus(c.Pool())
 		s.SiteTenants = map[string][]string{}
 		for _, r := range c.Fleet() {
 			if r.Site != nil {

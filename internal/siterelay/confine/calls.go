@@ -91,6 +91,7 @@ func grant(s *Scope, m *Message, g *wire.Grant) bool {
 	if !s.Hosts(s.ModelTenant) {
 		g.Models = nil
 	}
+	g.HomeKinds = nil // a site has no siblings
 	if m.FromSite {
 		g.Site, g.SiteRole, g.Joined, g.Tenants = s.Name, "", true, s.Tenants
 		g.TTLMs = min(g.TTLMs, maxGrantMs)
