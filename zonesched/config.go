@@ -81,6 +81,9 @@ type Config struct {
 	// ForwardBudgetMB limits the bytes a day (UTC) that calls which could run here spend on links to other sites, in
 	// both directions (see budget.go). 0: no limit.
 	ForwardBudgetMB int64 `koanf:"forward_budget_mb" doc:"MB per day for optional forwards to other sites; 0 is unlimited"`
+	// HomeZones sends the calls of rarely called functions to one zone among this one's siblings, and makes this zone
+	// such a home (see functionhomes.go). Those calls then depend on two zones.
+	HomeZones bool `koanf:"home_zones" doc:"run each rarely called function in one zone of its region"`
 	// PrewarmAhead starts sandboxes for calls that a forecast or a schedule predicts (see prewarmahead.go).
 	PrewarmAhead bool `koanf:"prewarm_ahead" doc:"start sandboxes ahead of predicted and scheduled calls"`
 	// Records is how many decisions are kept.

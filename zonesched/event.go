@@ -112,6 +112,7 @@ type Event struct {
 	Resumed    bool
 	FastCheck  bool
 	Discard    bool
+	AtHome     bool // with EvStage, see admin.StageRequest
 	HeldFor    time.Duration
 	Held       []zoneview.HeldCall
 	Err        error

@@ -15,14 +15,38 @@ type grantor struct {
 	fleet *fleet
 	queue *queue
 
-	shares []api.Share
-	given  map[string]*grantOut // by zone
-	seq    uint64               // number of the last grant
+	senders []sender
+	given   map[string]*grantOut // by zone
+	seq     uint64               // number of the last grant
 	// began counts the zone's own calls that were dispatched since the last tick. As many will probably need a slot
 	// until the next one.
 	began int
 	// ended are calls of other zones that have completed here within term.InheritFor, the oldest first.
 	ended []endedHere
+}
+
+// sender is a zone that has a share to this one.
+type sender struct {
+	api.Share
+	sibling bool
+}
+
+// setShares handles EvShares. A sibling may have a second share, and still gets one grant.
+func (gr *grantor) setShares(shares []api.Share) {
+	gr.senders = nil
+	index := map[string]int{}
+	for _, s := range shares {
+		if s.To != gr.cfg.Zone || s.From == gr.cfg.Zone || s.Permille <= 0 {
+			continue
+		}
+		sibling := s.Class == api.SiblingsClass
+		if i, listed := index[s.From]; listed && sibling { // the table has this class last
+			gr.senders[i].sibling = true
+			continue
+		}
+		index[s.From] = len(gr.senders)
+		gr.senders = append(gr.senders, sender{s, sibling})
+	}
 }
 
 // grantOut is how many calls this zone accepts from another one.
@@ -55,17 +79,15 @@ func (qu *queue) waitingFor() int {
 // schedulers that have just started that this zone may have calls of theirs.
 func (gr *grantor) issueGrants(now time.Time, out []Action) []Action {
 	asked := 0 // shares are parts of the senders' work; here they only say how to divide the capacity
-	var senders []api.Share
-	for _, s := range gr.shares {
-		if s.To == gr.cfg.Zone && s.From != gr.cfg.Zone && s.Permille > 0 {
-			asked += s.Permille
-			senders = append(senders, s)
-		}
+	senders := gr.senders
+	for i := range senders {
+		asked += senders[i].Permille
 	}
 	if asked == 0 {
 		return out
 	}
 	offer := gr.totalCapacity(now)
+	kinds := gr.fleet.homeKinds()
 	spare := offer.Slots
 	// Each zone gets its minimum if there is enough. Zones that got nothing come first the next time: their calls may
 	// have no other place to go.
@@ -80,6 +102,9 @@ func (gr *grantor) issueGrants(now time.Time, out []Action) []Action {
 		after -= least
 		g := offer
 		g.To, g.InputsOnly = s.From, s.Class == api.InputsClass
+		if s.sibling {
+			g.HomeKinds = kinds
+		}
 		g.Slots = max(min((offer.Slots*s.Permille+asked-1)/asked, spare-after), min(spare, least))
 		spare -= g.Slots
 		if gr.give(now, &g) {

@@ -3,6 +3,7 @@ package zonesched
 import (
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -70,6 +71,7 @@ func (in *Inspector) Forwarding() bool {
 
 // RequestShares adds to a digest which zones this one wants to reach whatever its load: see api.Digest.Pins.
 func (in *Inspector) RequestShares(now time.Time, d *api.Digest) {
+	d.HomeZones = in.cfg.HomeZones
 	d.Pins = in.peers.pinnedZones()
 	d.InputSites = in.peers.recentInputSites(now)
 	if in.peers.wantsFasterZones(now) {
@@ -175,9 +177,14 @@ type FunctionLoad struct {
 // newest are left out.
 func (in *Inspector) FunctionLoads(now time.Time, limit int) []FunctionLoad {
 	var out []FunctionLoad
-	for _, id := range sortedKeys(in.fleet.fns) {
-		if f := in.fleet.fns[id]; f.runMs.n > 0 && id == f.name && len(out) < limit {
-			out = append(out, FunctionLoad{Function: id, RatePerS: f.rate(now), MeanMs: f.runMs.v})
+	byName := func(l FunctionLoad, id string) int { return strings.Compare(l.Function, id) }
+	for id, f := range in.fleet.fns { // sorting all names would stall a large zone's loop with each digest
+		if f.runMs.n == 0 || id != f.name {
+			continue
+		}
+		if i, _ := slices.BinarySearchFunc(out, id, byName); i < limit {
+			out = slices.Insert(out, i, FunctionLoad{Function: id, RatePerS: f.rate(now), MeanMs: f.runMs.v})
+			out = out[:min(len(out), limit)]
 		}
 	}
 	return out

@@ -90,6 +90,9 @@ func perSecond(chance float64) float64 { return -math.Log1p(-chance) / 60 }
 // coldRate is how many cold starts per second f would have without any sandbox. Keeping one also saves the prewarm for
 // a later minute.
 func (f *function) coldRate(now time.Time) float64 {
+	if f.homing.away && !now.Before(f.outlook.dueTill) {
+		return 0
+	}
 	if f.model != "" || f.gapMs.n > 0 && max(f.gapMs.v, ms(now.Sub(f.lastAt))) < ms(busyGap) {
 		return f.rate(now)
 	}

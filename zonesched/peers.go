@@ -25,6 +25,8 @@ type peers struct {
 	copies copies              // of other sites' inputs at this site
 	homes  keyTable[home]
 	budget budget
+	// siblings are those of byName that offer to be homes of functions, see functionhomes.go.
+	siblings []*grantIn
 	// tenantZones counts, for each zone, the tenants whose limit allows it and excludes this one.
 	tenantZones map[string]int
 	// inputSites has the other sites with inputs of recent calls, and the time of the last one.
@@ -36,6 +38,7 @@ type peers struct {
 // grantIn is how many calls another zone accepts from this one.
 type grantIn struct {
 	from    string
+	hash    uint64 // of from
 	site    string
 	role    api.SiteRole
 	id      uint64
@@ -49,14 +52,15 @@ type grantIn struct {
 	priced     bool
 	load       float64 // share of its slots that are busy
 	link       link.Link
-	speed      zoneSpeed // only at the edge
-	receipts   bool      // its leader acknowledges calls and pings
-	accounts   bool      // see wire.Grant
-	joined     bool      // see wire.Grant
-	tenants    []string  // likewise
-	outbox     []*call   // wait for the link, the oldest first
-	copies     copies    // those at that site
-	models     []uint64  // see wire.Grant
+	speed      zoneSpeed      // only at the edge
+	receipts   bool           // its leader acknowledges calls and pings
+	accounts   bool           // see wire.Grant
+	joined     bool           // see wire.Grant
+	tenants    []string       // likewise
+	outbox     []*call        // wait for the link, the oldest first
+	copies     copies         // those at that site
+	models     []uint64       // see wire.Grant
+	kinds      []api.NodeKind // wire.Grant.HomeKinds
 	// full is the share of its recent grants whose load was above maxRemoteLoad.
 	full ewma
 	// silent: this leader has asked which calls of its zone that one has, and has no reply yet. unsure: it may have others
@@ -75,7 +79,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 			return 0
 		}
 		// Until now, another leader may have had grants of which this scheduler does not know.
-		in = &grantIn{from: g.From, expires: now, copies: copies{}, link: link.New(pe.cfg.ForwardRTT)}
+		in = &grantIn{from: g.From, hash: api.Hash(g.From), expires: now, copies: copies{}, link: link.New(pe.cfg.ForwardRTT)}
 		in.full = ewma{w: 1. / fullMemory, n: fullMemory}
 		if !g.InputsOnly {
 			in.forAll = now
@@ -100,6 +104,7 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 	in.load, in.models, in.receipts, in.accounts = g.Load, g.Models, g.ClockUs != 0, g.Accounts
 	in.joined, in.tenants = g.Joined, g.Tenants
 	in.noteLoad()
+	pe.noteSibling(in, g)
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
 	}

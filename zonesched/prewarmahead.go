@@ -79,7 +79,7 @@ func (fc *forecasts) scan(now time.Time) {
 	before := len(fc.wanted)
 	for end := min(fc.scanned+scanStep, len(fc.tracked)); fc.scanned < end; fc.scanned++ {
 		f := fc.tracked[fc.scanned]
-		if f.h.idle+f.h.refs > 0 || f.outlook.scheduled == onlyScheduled {
+		if f.h.idle+f.h.refs > 0 || f.outlook.scheduled == onlyScheduled || f.homing.away {
 			continue
 		}
 		if chance := f.outlook.at(fc.minute).Chance; chance > prewarmPrice {

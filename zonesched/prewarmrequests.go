@@ -17,6 +17,8 @@ func (z *Zone) prewarmAsked(now time.Time, id string, count int, out []Action) [
 	if f == nil || !z.term.Leads() {
 		return out
 	}
+	f.homing.prewarmedAt = now
+	f.homing.away = false
 	earlier := f.requested
 	f.requested = min(count, api.MaxOperatorPrewarm)
 	out, begun := z.warm(now, f, f.requested, out)

@@ -74,6 +74,9 @@ func (z *Zone) stage(now time.Time, ev *Event, out []Action) []Action {
 		s = z.prewarms.newStage(now, ev.ID, ev.Functions[0])
 		s.fast, s.discard = ev.FastCheck, ev.Discard
 		z.prewarms.stages = append(z.prewarms.stages, s)
+		if home := z.peers.homeForStage(now, s.f); ev.AtHome && home != "" {
+			s.view = zoneview.Stage{State: zoneview.StageSkipped, Home: home, Reason: "its home zone is " + home}
+		}
 	}
 	if s.askedAt = now; s.view.State != zoneview.StageStarting {
 		return out

@@ -151,7 +151,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvCopied:
 		out = z.inputsCopied(now, ev, out)
 	case EvShares:
-		z.grantor.shares = ev.Shares
+		z.grantor.setShares(ev.Shares)
 	case EvGrant:
 		known := z.peers.grants[ev.Grant.From] != nil
 		z.queue.offerRemote(z.peers.grantReceived(now, ev.Grant))

@@ -3866,6 +3866,7 @@ components:
         limit: {$ref: '#/components/schemas/LimitWait'}
         copied: {$ref: '#/components/schemas/Copied'}
         forward: {$ref: '#/components/schemas/Forward'}
+        home: {$ref: '#/components/schemas/Home'}
         link: {$ref: '#/components/schemas/ComparedLink'}
         freed: {$ref: '#/components/schemas/Freed'}
         decisions: {type: integer, description: Number of decisions about the call.}
@@ -3968,6 +3969,19 @@ components:
           description: 'The call''s rank value for that reason: its response ratio, or its age in ms.'
         waiting: {type: integer, description: Calls that were waiting.}
         slot: {$ref: '#/components/schemas/Candidate'}
+    Home:
+      description: The home zone of a call's function. Absent in a zone without siblings.
+      type: object
+      required: [zone, rate_per_s]
+      properties:
+        zone: {type: string}
+        rate_per_s: {type: number, description: The function's rate in the zone that accepted the call.}
+        stayed:
+          type: string
+          enum:
+            [at_home, busy, affinity_key, model, stream, origin, inputs, kept_warm, new_leader, max_running, forbidden,
+             full, far]
+          description: Why the call was not sent to its home. Absent if it was.
     Forward:
       description: Why a call was forwarded to another zone.
       type: object
@@ -3981,7 +3995,7 @@ components:
         back: {type: boolean, description: The other zone rejected the call.}
         reason:
           type: string
-          enum: [faster, probe, link_probe, home, move, pinned]
+          enum: [faster, probe, link_probe, home, move, pinned, home_zone]
           description: Absent if the call would have waited here, or no node could run it.
         speedup: {type: number, description: How many times faster that zone runs the function.}
         price_ms: {type: number, description: Additional cost there from `price_weight`.}
@@ -4386,7 +4400,7 @@ components:
       type: object
       required: [class, from, to, permille]
       properties:
-        class: {type: string, description: 'A function, `inputs`, or `*` for all others.'}
+        class: {type: string, description: 'A function, `inputs`, `siblings`, or `*` for all others.'}
         from: {type: string}
         to: {type: string}
         permille: {type: integer}
@@ -4394,7 +4408,8 @@ components:
       description: The leader's event counters. For monitoring, use the Prometheus metrics.
       type: object
       required:
-        [Accepted, Answered, Refused, Delayed, Queued, ForwardedOut, ForwardedIn, Retries, Resent, NodesLost,
+        [Accepted, Answered, Refused, Delayed, Queued, ForwardedOut, ForwardedIn, ForwardedHome,
+         Retries, Resent, NodesLost,
          NodesIgnored, Missed, IdleDeclined, Explored, Prewarmed, Hopeless, UnknownCompletions, FencedCompletions,
          Shadowed, ShadowDelayed, ShadowElsewhere, Hedged, HedgeWins, WaitingStopped, WaitingResumed, ForestDropped,
          ForestRestored, Estimates, Clauses, Scouted, ShadowSlots, RuleDropped, RuleRestored, PrewarmedAhead,
@@ -4407,6 +4422,7 @@ components:
         Queued: {type: integer, format: int64}
         ForwardedOut: {type: integer, format: int64}
         ForwardedIn: {type: integer, format: int64}
+        ForwardedHome: {type: integer, format: int64}
         Retries: {type: integer, format: int64}
         Resent: {type: integer, format: int64}
         NodesLost: {type: integer, format: int64}
@@ -4524,6 +4540,7 @@ components:
         region: {type: string}
         regions: {type: array, items: {type: string}, description: 'The other regions, the nearest first.'}
         joined: {type: boolean, description: It is at a joined site.}
+        home_zones: {type: boolean, description: Its leader has that setting on.}
         release: {type: string, description: That of its leader.}
         input_sites: {type: array, items: {type: string}, description: Sites with inputs of recent calls.}
         drained: {type: boolean}

@@ -132,6 +132,7 @@ func (m metrics) calls(f *zoned.Stats) {
 	m.counter("rubato_zone_idle_declined_total", "Decisions that left a free slot idle to wait for a better node.",
 		f.IdleDeclined)
 	m.counter("rubato_zone_forwarded_total", "Calls forwarded to another zone.", f.ForwardedOut)
+	m.counter("rubato_zone_forwarded_home_total", "Calls sent to their function's home zone.", f.ForwardedHome)
 	m.counter("rubato_zone_missed_total", "Calls completed after their deadline.", f.Missed)
 	m.counter("rubato_zone_hopeless_total", "Calls rejected because no node could meet their deadline.", f.Hopeless)
 	m.counter("rubato_zone_retries_total", "Calls run again after their node failed.", f.Retries)

@@ -32,6 +32,7 @@ func (d *Decision) Explain() string {
 		d.explainChoice(t)
 	}
 	d.explainOthers(t)
+	d.explainHome(t)
 	d.explainRequest(t)
 	d.explainHints(t)
 	d.explainMode(t)
@@ -86,6 +87,7 @@ func (d *Decision) explainChoice(t *text) {
 		t.say("The zone rejected it.")
 	case d.Forward.Reason == ForwardPinned:
 		d.explainWhyForwarded(t, false)
+	case d.Forward.Reason == ForwardHomeZone && d.Clause == "": // see explainHome
 	case d.Clause == "":
 		t.say("No decision was made, or its record is no longer retained.")
 	case late:

@@ -129,6 +129,7 @@ type Decision struct {
 	// Download is how its node got large code.
 	Download   Code        `json:"code_download,omitzero"`
 	Forward    Forward     `json:"forward,omitzero"`
+	Home       Home        `json:"home,omitzero"`
 	Link       Link        `json:"link,omitzero"`
 	Freed      Freed       `json:"freed,omitzero"` // the freed slot that it got, if it waited for one
 	Decisions  int         `json:"decisions"`      // number of decisions about the call
@@ -193,6 +194,8 @@ const (
 	ForwardLinkProbe = "link_probe"
 	ForwardHome      = "home" // the other zone is the home of its affinity key
 	ForwardMove      = "move" // the other zone becomes that home
+	// ForwardHomeZone: the other zone is the home of its function, see Home.
+	ForwardHomeZone = "home_zone"
 )
 
 // Values of Link.SpeedSource.

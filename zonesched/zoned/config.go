@@ -19,7 +19,7 @@ import (
 type Config struct {
 	Zone   string `koanf:"zone" doc:"zone name; required"`
 	Tier   string `koanf:"tier" doc:"tier of the zone: edge or core"`
-	Region string `koanf:"region" doc:"region of the zone"`
+	Region string `koanf:"region" doc:"region of the zone; unless local, core zones with it are siblings"`
 	// Name distinguishes this scheduler from its standbys.
 	Name string `koanf:"name" doc:"scheduler name, unique in its zone; required"`
 	// Dir keeps the copy of the catalog, so that the zone can restart without the coordinator.
@@ -62,7 +62,7 @@ type Config struct {
 // DefaultConfig sets everything except names and the directory.
 func DefaultConfig() Config {
 	return Config{
-		Tier: "core", Region: "local", Sched: zonesched.DefaultConfig(), SampleFlush: 50 * time.Millisecond,
+		Tier: "core", Region: api.DefaultRegion, Sched: zonesched.DefaultConfig(), SampleFlush: 50 * time.Millisecond,
 		OfferInterval: 30 * time.Second, PredictorSeed: learner.DefaultConfig().Seed,
 		DigestInterval: time.Second, CatalogInterval: 5 * time.Second,
 		DrainTimeout: 20 * time.Second, HandOver: 10 * time.Second,

@@ -36,7 +36,7 @@ type regions struct {
 func (r *regions) announced(byZone map[string]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(byZone) > 0 && len(byZone) <= api.MaxDigestZones { // a coordinator that has just started knows none
+	if len(byZone) > 0 && len(byZone) <= api.MaxRegionZones { // a coordinator that has just started knows none
 		r.byZone = byZone
 	}
 }

@@ -34,7 +34,7 @@ type Config struct {
 	Servers map[string]string `koanf:"servers" doc:"addresses of the 1, 3 or 5 servers by name; cannot change"`
 	Zone    string            `koanf:"zone" doc:"zone of this machine"`
 	Tier    string            `koanf:"tier" doc:"tier of the zone: edge or core"`
-	Region  string            `koanf:"region" doc:"region of the zone"`
+	Region  string            `koanf:"region" doc:"region of the zone; unless local, core zones with it are siblings"`
 	Roles   []string          `koanf:"roles" doc:"daemons to run besides any servers: scheduler, node"`
 	// Site makes this a machine of an edge site, whose servers are not those of the hub. A site has no coordinators.
 	Site string   `koanf:"site" doc:"edge site of this machine; empty at the hub"`
@@ -121,7 +121,7 @@ var CredentialFiles = []string{FileCoordinator, FileScheduler, FileNode, FileHub
 // DefaultConfig is for a standalone machine that listens only on loopback.
 func DefaultConfig() Config {
 	c := Config{
-		Zone: "main", Tier: "core", Region: "local", Roles: []string{RoleScheduler, RoleNode},
+		Zone: "main", Tier: "core", Region: api.DefaultRegion, Roles: []string{RoleScheduler, RoleNode},
 		OnDamage: servers.DamageWait,
 		Log:      daemons.LogConfig{Level: "info", Format: "text"},
 		Ports: Ports{

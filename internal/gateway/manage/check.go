@@ -45,11 +45,12 @@ func checkParam(r *http.Request) (m checkMode, err error) {
 
 // startCheck starts sandboxes of a version before it is deployed. Unless discarded, they serve its first calls.
 type startCheck struct {
-	zones zones
-	id    string
-	f     api.Function
-	mode  checkMode
-	sites []string // f.Sites within the limit of its tenant
+	zones  zones
+	id     string
+	f      api.Function
+	mode   checkMode
+	sites  []string // f.Sites within the limit of its tenant
+	atHome bool     // see admin.StageRequest
 
 	mu    sync.Mutex
 	views map[string]zoneview.Stage // the last reply of each zone that was asked
@@ -80,7 +81,7 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 	defer cancel()
 	zones := []string{c.zones.own}
 	if c.f.MinWarm == 0 {
-		err = c.stageIn(limited, zones, func() bool { return true })
+		err = c.stageNearby(limited)
 		if !c.views[c.zones.own].Copying {
 			zones = nil
 		}
@@ -101,6 +102,25 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 			api.ErrDeadline, c.f.Name, zoneview.StageTimeout, c.unfinished(func(string) bool { return true }))
 	}
 	return c.whySkipped(), nil
+}
+
+// stageNearby stages the version where this zone's calls will run: here, or in the function's home zone. If the home
+// cannot test the version, this zone does.
+func (c *startCheck) stageNearby(ctx context.Context) error {
+	stageIn := func(zone string) error { return c.stageIn(ctx, []string{zone}, func() bool { return true }) }
+	c.atHome = true
+	err := stageIn(c.zones.own)
+	c.atHome = false
+	home := c.views[c.zones.own].Home
+	if err != nil || home == "" {
+		return err
+	}
+	_ = c.zones.admin.Unstage(ctx, c.zones.own, c.id) // otherwise it expires
+	err = stageIn(home)
+	if err != nil || c.started() {
+		return err
+	}
+	return stageIn(c.zones.own)
 }
 
 // otherZones returns the other zones in which the function may run, as far as they are known.
@@ -144,7 +164,9 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string, maySkip func()
 
 // await returns the outcome in one zone, or the state StageStarting if ctx ends first or the zone is skipped.
 func (c *startCheck) await(ctx context.Context, zone string, maySkip func() bool) zoneview.Stage {
-	req := &admin.StageRequest{ID: c.id, Function: &c.f, FastCheck: c.mode.fast, Discard: c.mode.discard}
+	req := &admin.StageRequest{
+		ID: c.id, Function: &c.f, FastCheck: c.mode.fast, Discard: c.mode.discard, AtHome: c.atHome,
+	}
 	began := time.Now()
 	last := zoneview.Stage{State: zoneview.StageStarting}
 	var repliedAt time.Time

@@ -31,6 +31,8 @@ var errMoved = errors.New("the zone's next leader resumes the call")
 type target struct {
 	delivery.Config
 	leader *Leader
+	// prober is nil except for this zone and its siblings. A joined site's relay passes only single probes.
+	prober *prober
 	// subjects: for new calls, for those of an earlier leader, and if the caller has left
 	invoke, resume, cancel string
 	http                   string      // subject for all calls with api.Invocation.HTTP
@@ -40,7 +42,7 @@ type target struct {
 func (e *env) ownZone() *target {
 	subject := func(kind string) string { return wire.SubjectLeader(e.Zone, kind) }
 	return &target{
-		Config: e.deliveryConfig(e.Zone, false), leader: e.Leader,
+		Config: e.deliveryConfig(e.Zone, false), leader: e.Leader, prober: &prober{env: e, zone: e.Zone},
 		invoke: subject("invoke"), resume: subject("resume"), cancel: subject("cancel"), http: subject("http"),
 	}
 }
@@ -62,9 +64,8 @@ func (e *env) deliveryConfig(zone string, forwarded bool) delivery.Config {
 // deliverer is the shell of package delivery.
 type deliverer struct {
 	*env
-	local  *Callers // where calls go if this scheduler leads
-	bus    busWatch
-	prober prober
+	local *Callers // where calls go if this scheduler leads
+	bus   busWatch
 }
 
 // deliver takes a call to a zone's leader, and on to the next one if need be. It returns nil if ctx is canceled with
@@ -99,7 +100,7 @@ func (c *deliverer) deliver(ctx context.Context, to *target, inv *api.Invocation
 				}
 				current = c.start(ctx, to, leader, a)
 			case delivery.ActProbe:
-				current.do(func(ctx context.Context) delivery.Event { return c.probe(ctx, to.Zone, inv.ID, a.Attempt) })
+				current.do(func(ctx context.Context) delivery.Event { return c.probe(ctx, to, inv.ID, a.Attempt) })
 			case delivery.ActCancel:
 				current.stop() // so that this message comes after the call
 				if leader.Mine {
@@ -252,15 +253,15 @@ func (c *deliverer) request(ctx context.Context, subject string, m *wire.Invoke)
 }
 
 // probe asks a zone's leader whether it still has a call.
-func (c *deliverer) probe(ctx context.Context, zone, id string, attempt int) delivery.Event {
+func (c *deliverer) probe(ctx context.Context, to *target, id string, attempt int) delivery.Event {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var known bool
 	var err error
-	if zone == c.Zone {
-		known, err = c.prober.hasCall(ctx, id)
-	} else { // a joined site's relay passes only single probes
-		known, err = c.Admin.HasCall(ctx, zone, id)
+	if to.prober != nil {
+		known, err = to.prober.hasCall(ctx, id)
+	} else {
+		known, err = c.Admin.HasCall(ctx, to.Zone, id)
 	}
 	switch {
 	case err == nil:

@@ -21,6 +21,7 @@ type Forwarder struct {
 	env       *env
 	deliverer *deliverer
 	leaders   sync.Map // zone -> *Leader, known by its grants
+	probers   sync.Map // zone -> *prober, for siblings
 	copying   singleflight.Group
 	// inFlight has the calls that another zone works on. Owned by the loop.
 	inFlight map[string]context.CancelCauseFunc
@@ -33,6 +34,9 @@ func newForwarder(e *env, c *deliverer) *Forwarder {
 // Forward carries out ActForward for the leader with this epoch.
 func (f *Forwarder) Forward(a *zonesched.Action, epoch api.Epoch) {
 	to := f.env.otherZone(a.To, f.leader(a.To))
+	if p, ok := f.probers.Load(a.To); ok {
+		to.prober = p.(*prober)
+	}
 	to.template = wire.Invoke{GrantID: a.GrantID, GrantEpoch: a.Epoch, Sender: epoch}
 	ctx, cancel := context.WithCancelCause(f.env.Tasks.Ctx)
 	id, call, resumed := a.ID, a.Call, a.Resumed
@@ -85,6 +89,9 @@ func (f *Forwarder) AskHeldAt(at time.Time, zone string, epoch api.Epoch) {
 }
 
 func (f *Forwarder) onGrant(g *wire.Grant) {
+	if len(g.HomeKinds) > 0 {
+		f.probers.LoadOrStore(g.From, &prober{env: f.env, zone: g.From})
+	}
 	f.leader(g.From).Update(func(v *delivery.LeaderView) *delivery.LeaderView { return v.Granted(g.Epoch) })
 	f.post(zonesched.Event{Kind: zonesched.EvGrant, Grant: g})
 }

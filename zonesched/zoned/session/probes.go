@@ -18,9 +18,10 @@ const (
 	maxProbeBatch = 2048
 )
 
-// prober asks this zone's leader whether it still has calls. It is safe for concurrent use.
+// prober asks a zone's leader whether it still has calls. It is safe for concurrent use.
 type prober struct {
 	*env
+	zone string
 	mu   sync.Mutex
 	open *probeBatch // that takes more calls, or nil
 }
@@ -33,7 +34,7 @@ type probeBatch struct {
 	err   error
 }
 
-// hasCall is admin.Client.HasCall for this zone.
+// hasCall is admin.Client.HasCall for the prober's zone.
 func (p *prober) hasCall(ctx context.Context, id string) (bool, error) {
 	b, i := p.join(id)
 	if !tasks.Await(ctx, b.done) {
@@ -41,7 +42,7 @@ func (p *prober) hasCall(ctx context.Context, id string) (bool, error) {
 	}
 	switch {
 	case errors.Is(b.err, api.ErrInvalid): // a leader of 0.7.0 does not know the query
-		return p.Admin.HasCall(ctx, p.Zone, id)
+		return p.Admin.HasCall(ctx, p.zone, id)
 	case b.err != nil:
 		return false, b.err
 	}
@@ -70,5 +71,5 @@ func (p *prober) send(b *probeBatch) {
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(p.Tasks.Ctx, probeTimeout)
 	defer cancel()
-	b.known, b.err = p.Admin.HasCalls(ctx, p.Zone, b.ids)
+	b.known, b.err = p.Admin.HasCalls(ctx, p.zone, b.ids)
 }

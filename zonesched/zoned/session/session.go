@@ -107,7 +107,7 @@ func New(cfg Config, deps Deps) *Manager {
 	}
 	e := &env{cfg, deps}
 	m := &Manager{env: e, Callers: newCallers(e), relays: make(chan struct{}, maxRelays)}
-	m.deliverer = &deliverer{env: e, local: m.Callers, prober: prober{env: e}}
+	m.deliverer = &deliverer{env: e, local: m.Callers}
 	m.Forwarder = newForwarder(e, m.deliverer)
 	m.Callers.async.forwarder = m.Forwarder
 	m.toLeader = e.ownZone()
