@@ -283,6 +283,7 @@ func (o *simFlags) write(w io.Writer, results []*scenario.Result) error {
 func newSimRun() *cobra.Command {
 	var o simFlags
 	var policy string
+	var costs bool
 	cmd := &cobra.Command{
 		Use: "run SCENARIO...", Short: "Run each scenario once",
 		Long: `Simulate each scenario once, and print the latencies and errors that callers see, in total and
@@ -306,6 +307,9 @@ per function. The same scenario, policy and seed give the same result and trace 
 				if err != nil {
 					return usage("--policy: %v", err)
 				}
+				if costs {
+					s.MeasureCosts()
+				}
 				r, err := compareShown(cmd, s, []scenario.Policy{p}, []uint64{o.first(s)})
 				if err != nil {
 					return err
@@ -319,6 +323,8 @@ per function. The same scenario, policy and seed give the same result and trace 
 	cmd.Flags().StringVar(&policy, "policy", "",
 		"scheduling policy (default: the scenario's); oracle is rubato with each call's true run time, and laws is "+
 			"rubato with the true distributions")
+	cmd.Flags().BoolVar(&costs, "costs", false,
+		"also report memory, traffic between zones, and the time that leaders and coordinator need on this machine")
 	complete(cmd, "policy", simPolicies...)
 	return cmd
 }

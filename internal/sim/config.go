@@ -16,8 +16,8 @@ import (
 const (
 	MaxZones     = 256
 	MaxNodes     = 65536 // per zone
-	MaxFunctions = 4096
-	MaxStreams   = 65536
+	MaxFunctions = 65536 // the ID of a call has four hex digits for them
+	MaxStreams   = 1 << 21
 	MaxObjects   = 1 << 20 // in all object sets
 	MaxChanges   = 65536
 	maxZoneName  = api.MaxNameLen - len("-00000")
@@ -125,6 +125,7 @@ type Config struct {
 	// Trace has recorded calls in order of time. They replace streams, or add to them.
 	Trace   []Recorded
 	Changes []Change
+	Outages []Outage
 	// Latency is the mean one-way time of a message within a zone (exponential). Loss is the share of lost messages.
 	Latency time.Duration
 	Loss    float64
@@ -142,6 +143,8 @@ type Config struct {
 	Warmup time.Duration
 	// Record keeps every event of the zones' cores with its time, for a replay. Keep keeps every response by call.
 	Record, Keep bool
+	// Stopwatch, if set, returns a real, monotonic time for Costs. It changes no event.
+	Stopwatch func() time.Duration
 }
 
 // Validate returns the first error in the configuration.
@@ -190,6 +193,11 @@ func (c *Config) Validate() error {
 	for i := range c.Zones {
 		if err := c.Zones[i].validate(); err != nil {
 			return err
+		}
+	}
+	for _, o := range c.Outages {
+		if o.At < 0 || o.Zone < 0 || o.Zone >= len(c.Zones) || c.Router.Kind != NoRouter {
+			return invalid("outage %+v: want a time, and a zone below %d that has a scheduler", o, len(c.Zones))
 		}
 	}
 	pairs := map[[2]int]bool{}

@@ -110,6 +110,7 @@ func (net *network) enqueue(to int32, bytes int64) (leftAt int64, ok bool) {
 	}
 	if ok && now >= int64(net.w.cfg.Warmup) {
 		net.linkBytes += bytes
+		net.linkMessages++
 	}
 	return leftAt, ok
 }

@@ -38,7 +38,11 @@ func (c *Config) Load() float64 {
 		}
 		sum := 0.
 		var inputs []api.Object
-		for range loadDraws {
+		draws := loadDraws
+		if s.Inputs == 0 && s.PayloadBytes == 0 && len(l.routes) == 0 && len(c.Streams) > loadDraws {
+			draws = 1 // all would be equal
+		}
+		for range draws {
 			bytes := int64(0)
 			inputs = set.drawSome(inputs[:0], s.Inputs, rng)
 			for i := range inputs {
@@ -49,7 +53,7 @@ func (c *Config) Load() float64 {
 			}
 			sum += l.medianMs(drawRequest(l.routes, rng), bytes)
 		}
-		mean := sum / loadDraws * math.Exp(l.spread*l.spread/2)
+		mean := sum / float64(draws) * math.Exp(l.spread*l.spread/2)
 		slowness, perS := c.Zones[s.Zone].slowness(l.kernel), s.PerS
 		if len(s.Callers) > 0 {
 			perS = s.maxPerS(mean*slowness, c)

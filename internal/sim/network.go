@@ -4,13 +4,14 @@ import "math/rand/v2"
 
 // network carries the messages of one zone: between its scheduler and its nodes, and to other shards.
 type network struct {
-	loop      *eventLoop
-	w         *World
-	zone      int32
-	rng       *rand.Rand  // for latencies and losses
-	starting  bool        // messages take no time
-	queues    []linkQueue // by zone
-	linkBytes int64       // sent to other zones after the warm-up
+	loop         *eventLoop
+	w            *World
+	zone         int32
+	rng          *rand.Rand  // for latencies and losses
+	starting     bool        // messages take no time
+	queues       []linkQueue // by zone
+	linkBytes    int64       // sent to other zones after the warm-up
+	linkMessages int         // likewise
 }
 
 // delay draws the latency of a message between the scheduler and a node. ok is false if the message is lost.

@@ -23,6 +23,14 @@ type shard struct {
 	generator generator
 	predictor predictor
 
+	// What outlives a leader, see outage.go.
+	coreConfig      zonesched.Config
+	installed       zonesched.Predictor
+	shares          []api.Share
+	earlierPrewarms uint64
+	lost            bool
+
+	memory     memoryMeter
 	ticks      uint64
 	digests    uint64
 	grants     int // sent so far
@@ -31,7 +39,7 @@ type shard struct {
 	acts       []zonesched.Action // reused
 }
 
-func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
+func newShard(w *World, index int32) (*shard, error) {
 	z := &w.cfg.Zones[index]
 	seed := mix(w.cfg.Seed ^ mix(uint64(index)+1))
 	s := &shard{eventLoop: eventLoop{hash: foldBasis, zone: z.Core.Zone}, w: w, cfg: &w.cfg, index: index}
@@ -43,6 +51,7 @@ func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
 	if z.Rule != nil {
 		core.Rule = z.Rule(func() time.Duration { return time.Duration(s.now) })
 	}
+	s.coreConfig = core
 	var err error
 	if s.core, err = zonesched.New(core); err != nil {
 		return nil, err
@@ -55,12 +64,7 @@ func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
 			return nil, err
 		}
 	}
-	eager := map[string]bool{} // like all newly deployed functions
-	for i := range specs {
-		eager[specs[i].ID()] = true
-	}
-	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: specs, Eager: eager})
-	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: api.Epoch{Generation: 1, Revision: 1}})
+	s.lead(api.Epoch{Generation: 1, Revision: 1})
 	if err := s.fleet.start(z, seed); err != nil {
 		return nil, err
 	}
@@ -71,8 +75,23 @@ func newShard(w *World, index int32, specs []api.Function) (*shard, error) {
 	for i := range w.cfg.Changes {
 		s.at(int64(w.cfg.Changes[i].At), event{kind: evChange, ref: int32(i)})
 	}
+	for _, o := range w.cfg.Outages {
+		if o.Zone == int(index) {
+			s.call(int64(o.At), func() { s.fail(&o) })
+		}
+	}
 	s.at(int64(zonesched.TickInterval), event{kind: evTick})
 	return s, nil
+}
+
+// lead gives a new core the functions, and makes it the leader.
+func (s *shard) lead(epoch api.Epoch) {
+	eager := map[string]bool{} // like all newly deployed functions
+	for i := range s.w.specs {
+		eager[s.w.specs[i].ID()] = true
+	}
+	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: s.w.specs, Eager: eager})
+	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch})
 }
 
 // wire creates the components.
@@ -182,7 +201,8 @@ func (s *shard) do(e *event) {
 	case evPool:
 		s.predictor.adopt(s.payloads.take(e.ref).(*pooled))
 	case evShares:
-		s.step(&zonesched.Event{Kind: zonesched.EvShares, Shares: s.payloads.take(e.ref).([]api.Share)})
+		s.shares = s.payloads.take(e.ref).([]api.Share)
+		s.step(&zonesched.Event{Kind: zonesched.EvShares, Shares: s.shares})
 	default:
 		s.fleet.do(e)
 	}
@@ -191,25 +211,38 @@ func (s *shard) do(e *event) {
 func (s *shard) tick() {
 	s.step(&zonesched.Event{Kind: zonesched.EvTick})
 	s.predictor.tick()
-	if s.w.coord != nil {
+	reports := s.w.coord != nil && !s.lost
+	if reports {
 		if o := s.predictor.offer(); o != nil {
 			s.net.toCoordinator(evOffer, o)
 		}
 	}
-	if s.ticks++; s.ticks%4 == 0 && s.w.coord != nil {
-		s.digests++
-		l, cfg := s.core.Inspect().Load(), &s.cfg.Zones[s.index].Core
-		d := &api.Digest{
-			Zone: s.zone, Tier: cfg.Tier, Region: cfg.Region, Site: cfg.Site, Epoch: s.core.Epoch(), Seq: s.digests,
-			Slots: l.Slots, Busy: l.Busy, Queued: l.Queued, Delayed: l.Delayed, Kinds: s.core.Inspect().Kinds(api.MaxNodeKinds),
-		}
-		for _, f := range s.core.Inspect().FunctionLoads(s.clock(), api.MaxDigestClasses) {
-			d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
-		}
-		s.core.Inspect().RequestShares(s.clock(), d)
-		s.net.toCoordinator(evDigest, d)
+	s.ticks++
+	fullSecond := s.ticks%4 == 0
+	if fullSecond && reports {
+		began := s.cfg.readStopwatch(s.now)
+		s.net.toCoordinator(evDigest, s.digest())
+		s.inCore += s.cfg.readStopwatch(s.now) - began
+	}
+	if fullSecond && s.now >= int64(s.cfg.Warmup) {
+		s.memory.sample(s.fleet.nodes)
 	}
 	s.at(s.now+int64(zonesched.TickInterval), event{kind: evTick})
+}
+
+func (s *shard) digest() *api.Digest {
+	s.digests++
+	view, cfg := s.core.Inspect(), &s.coreConfig
+	l := view.Load()
+	d := &api.Digest{
+		Zone: s.zone, Tier: cfg.Tier, Region: cfg.Region, Site: cfg.Site, Epoch: s.core.Epoch(), Seq: s.digests,
+		Slots: l.Slots, Busy: l.Busy, Queued: l.Queued, Delayed: l.Delayed, Kinds: view.Kinds(api.MaxNodeKinds),
+	}
+	for _, f := range view.FunctionLoads(s.clock(), api.MaxDigestClasses) {
+		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
+	}
+	view.RequestShares(s.clock(), d)
+	return d
 }
 
 // invoke gives the zone a call that has an id from its caller.
@@ -228,6 +261,10 @@ func (s *shard) invoke(inv *api.Invocation) {
 
 // begin gives the zone a generated call.
 func (s *shard) begin(fn int32, number uint64, inv *api.Invocation, by origin) {
+	if s.lost {
+		s.redirect(fn, number, inv)
+		return
+	}
 	slot := s.calls.add(fn, -1)
 	inv.ID = s.calls.newID(fn, slot, number)
 	c := &s.calls.slots[slot]
@@ -249,6 +286,10 @@ func (s *shard) accept(c *caller, inv *api.Invocation) {
 }
 
 func (s *shard) forwardedIn(f *forward) {
+	if s.lost { // as if NATS had no responder
+		s.net.sendResponse(f.home, linkFailure(f.inv.ID, true))
+		return
+	}
 	c := s.calls.addNamed(f.inv.ID, s.w.fnAt[fnName{f.inv.Tenant, f.inv.Function}], f.home)
 	c.request, c.copyMs = requestOf(f.inv.Payload), f.copyMs
 	s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: f.inv, GrantID: f.grant, GrantEpoch: f.epoch})
@@ -286,6 +327,7 @@ func (s *shard) respond(a *wire.Response) {
 
 // install gives the zone's core a predictor.
 func (s *shard) install(p zonesched.Predictor) {
+	s.installed = p
 	s.step(&zonesched.Event{Kind: zonesched.EvPredictor, Predictor: p})
 }
 
@@ -293,9 +335,14 @@ func (s *shard) toNode(i int32, k kind, body any) { s.net.toNode(&s.fleet.nodes[
 
 // step gives the zone's core an event and executes the resulting actions.
 func (s *shard) step(ev *zonesched.Event) {
+	if s.lost {
+		return
+	}
 	buf := s.acts[:0]
 	s.acts = nil // the actions below may call step again
+	began := s.cfg.readStopwatch(s.now)
 	acts := s.core.Step(s.clock(), ev, buf)
+	s.inCore += s.cfg.readStopwatch(s.now) - began
 	if s.cfg.Record {
 		r := Step{At: s.clock(), Event: *ev}
 		for i := range acts {

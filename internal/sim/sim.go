@@ -41,6 +41,7 @@ type World struct {
 	coord    *coord   // nil if there is one zone
 	zoneAt   map[string]int32
 	fnAt     map[fnName]int32
+	specs    []api.Function
 	sets     []objects
 	keys     map[keySet]popularity
 	paths    map[[2]int32]*path // by sending and receiving zone
@@ -70,6 +71,7 @@ func New(cfg Config) (*World, error) {
 		}
 		w.fnAt[name] = int32(i)
 	}
+	w.specs = specs
 	for i := range cfg.Objects {
 		w.sets = append(w.sets, makeObjects(&cfg.Objects[i], mix(cfg.Seed+uint64(i)*0x9e3779b97f4a7c15)))
 	}
@@ -86,7 +88,7 @@ func New(cfg Config) (*World, error) {
 		w.zoneAt[name] = int32(i)
 	}
 	for i := range cfg.Zones {
-		s, err := newShard(w, int32(i), specs)
+		s, err := newShard(w, int32(i))
 		if err != nil {
 			return nil, fmt.Errorf("sim: zone %s: %w", cfg.Zones[i].Core.Zone, err)
 		}
@@ -229,6 +231,7 @@ type eventLoop struct {
 	sent     uint64
 	hash     uint64
 	events   uint64
+	inCore   time.Duration // real time, see Costs
 
 	zone      string
 	violation string // the first broken invariant
@@ -299,7 +302,7 @@ func (w *World) Core(zone int) *zonesched.Zone { return w.shards[zone].core }
 // Prewarms returns how many sandboxes all zones have started without a call, since the beginning.
 func (w *World) Prewarms() (n uint64) {
 	for _, s := range w.shards {
-		n += s.core.Inspect().Counters().Prewarmed
+		n += s.earlierPrewarms + s.core.Inspect().Counters().Prewarmed
 	}
 	return n
 }
@@ -463,9 +466,13 @@ func (c *coord) runUntil(stop int64) {
 }
 
 func (c *coord) step(ev *coordinator.Event) {
-	for _, a := range c.planner.Step(c.clock(), ev, nil) {
+	began := c.w.cfg.readStopwatch(c.now)
+	actions := c.planner.Step(c.clock(), ev, nil)
+	c.inCore += c.w.cfg.readStopwatch(c.now) - began
+	for _, a := range actions {
 		switch a.Kind {
 		case coordinator.ProposeShares: // the simulated log commits at once
+			a.Shares = coordinator.SortedShares(a.Shares, a.Unstored)
 			c.tables, c.rows = c.tables+1, c.rows+len(a.Shares)
 			for i := range c.w.shards {
 				c.outbox = append(c.outbox, message{

@@ -1,11 +1,16 @@
 package sim
 
-import "math"
+import (
+	"maps"
+	"math"
+	"slices"
+)
 
 // Hist is a histogram of times. Its buckets are one percent wide, from a microsecond to ten million seconds. Results
 // are accurate within half a percent. Merging two histograms loses nothing.
 type Hist struct {
-	counts []uint32
+	// counts has only the buckets in use, since each function has a histogram in each zone.
+	counts map[uint16]uint32
 	n      uint64
 }
 
@@ -19,13 +24,13 @@ var histStep = math.Log(1.01)
 // Add adds a time in ms.
 func (h *Hist) Add(ms float64) {
 	if h.counts == nil {
-		h.counts = make([]uint32, histBuckets)
+		h.counts = map[uint16]uint32{}
 	}
 	i := 0
 	if ms > histBase {
 		i = min(int(math.Log(ms/histBase)/histStep), histBuckets-1)
 	}
-	h.counts[i]++
+	h.counts[uint16(i)]++
 	h.n++
 }
 
@@ -35,7 +40,7 @@ func (h *Hist) Merge(o *Hist) {
 		return
 	}
 	if h.counts == nil {
-		h.counts = make([]uint32, histBuckets)
+		h.counts = map[uint16]uint32{}
 	}
 	for i, c := range o.counts {
 		h.counts[i] += c
@@ -47,8 +52,9 @@ func (h *Hist) Merge(o *Hist) {
 func (h *Hist) Quantile(q float64) float64 {
 	want := uint64(math.Ceil(q * float64(h.n)))
 	seen := uint64(0)
-	for i, c := range h.counts {
-		if seen += uint64(c); c > 0 && seen >= max(want, 1) {
+	for _, i := range slices.Sorted(maps.Keys(h.counts)) {
+		seen += uint64(h.counts[i])
+		if seen >= max(want, 1) {
 			return histBase * math.Exp((float64(i)+.5)*histStep)
 		}
 	}

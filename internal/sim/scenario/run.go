@@ -40,7 +40,10 @@ type Run struct {
 	Prewarms uint64 `json:"prewarms"`
 	// LinkBytes is what zones have sent each other after the warm-up.
 	LinkBytes int64 `json:"link_bytes"`
+	// SandboxMB is the mean memory of all sandboxes after the warm-up.
+	SandboxMB float64 `json:"sandbox_mb"`
 
+	costs sim.Costs
 	stats []sim.Stats // by function
 	parts []part      // the rows below "all"
 }
@@ -106,6 +109,7 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, report func(p
 		w.Run(until)
 		report(1. / parts)
 	}
+	costs := w.Costs()
 	if err := w.Drain(ctx, end+drain); err != nil {
 		return nil, err
 	}
@@ -114,6 +118,8 @@ func (s *Scenario) run(ctx context.Context, p Policy, seed uint64, report func(p
 	}
 	r := &Run{Policy: p.Name, Seed: seed, Hash: fmt.Sprintf("%016x", w.Hash()), Events: w.Events(),
 		LearnOneIn: cfg.Learn.Every, Prewarms: w.Prewarms() - early, LinkBytes: w.LinkBytes(), stats: w.FunctionStats()}
+	r.costs = costs
+	r.SandboxMB = costs.SandboxMB
 	r.parts = partsOf(w, &cfg, s.FunctionNames(), r.stats)
 	if len(r.stats) > maxRows { // only their sum is shown, and histograms for all of them would need much memory
 		r.stats = []sim.Stats{r.All()}
@@ -298,6 +304,9 @@ func (s *Scenario) result(policies []Policy, seeds []uint64, runs []*Run) *Resul
 		}
 	}
 	r.Notes = s.notesOf(len(seeds))
+	if s.stopwatch != nil {
+		r.Notes = append(r.Notes, s.costNotes(runs[0])...)
+	}
 	return r
 }
 

@@ -98,10 +98,12 @@ type Scenario struct {
 	Population *Population `yaml:"population"`
 	Zones      []Zone      `yaml:"zones"`
 	Changes    []Change    `yaml:"changes"`
+	Outages    []Outage    `yaml:"outages"`
 
-	trace  *Trace  // replaces Functions
-	replay *replay // replaces Functions
-	notes  []string
+	stopwatch func() time.Duration // see MeasureCosts
+	trace     *Trace               // replaces Functions
+	replay    *replay              // replaces Functions
+	notes     []string
 }
 
 // PolicyConfig configures the policies.
@@ -127,6 +129,8 @@ type Scheduler struct {
 	Fallback    string    `yaml:"fallback"`
 	// ForwardForSpeed is true by default.
 	ForwardForSpeed *bool `yaml:"forward_for_speed"`
+	// HomeZones is true by default, unlike in a zone's configuration.
+	HomeZones *bool `yaml:"home_zones"`
 	// PrewarmAhead is true by default.
 	PrewarmAhead *bool `yaml:"prewarm_ahead"`
 	// SlowStart has no effect.
@@ -379,7 +383,7 @@ func YAMLError(err error) string {
 	}
 	for _, t := range []string{"Scenario", "Scheduler", "Network", "Learn", "Runtime", "Objects", "Function",
 		"Population", "Calls", "Callers", "Zone", "Nodes", "Change", "Link", "Route", "Number", "State", "Server", "S3",
-		"Place"} {
+		"Place", "Outage"} {
 		msg = strings.ReplaceAll(msg, "not found in type scenario."+t, "is not known in "+strings.ToLower(t))
 	}
 	return msg
@@ -514,7 +518,7 @@ func (s *Scenario) Config(p Policy, seed uint64) (sim.Config, error) {
 		Late:      time.Duration(s.Network.Late),
 		Between:   time.Duration(valueOr(s.Network.Between, defaultBetween)),
 		Heartbeat: time.Duration(cmp.Or(s.Network.Heartbeat, Duration(time.Second))),
-		Warmup:    time.Duration(s.Warmup), Learn: s.learning(p), Router: p.Router,
+		Warmup:    time.Duration(s.Warmup), Learn: s.learning(p), Router: p.Router, Stopwatch: s.stopwatch,
 	}
 	sets := map[string]int{}
 	for i, o := range s.Objects {
@@ -546,7 +550,7 @@ func (s *Scenario) Config(p Policy, seed uint64) (sim.Config, error) {
 		NeverWait(&cfg)
 	}
 	if err == nil {
-		err = s.changes(&cfg)
+		err = cmp.Or(s.changes(&cfg), s.outages(&cfg))
 	}
 	if err == nil {
 		err = cfg.Validate()
@@ -589,6 +593,7 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 			return nil, err
 		}
 		core := zonesched.DefaultConfig()
+		core.HomeZones = true
 		if z.core != nil {
 			core = *z.core
 		}
@@ -618,6 +623,7 @@ func (s *Scenario) zones(cfg *sim.Config, p Policy) ([]float64, error) {
 		core.WhenLate, core.Fallback = cmp.Or(s.Scheduler.WhenLate, core.WhenLate),
 			cmp.Or(s.Scheduler.Fallback, core.Fallback)
 		core.ForwardForSpeed = valueOr(s.Scheduler.ForwardForSpeed, core.ForwardForSpeed)
+		core.HomeZones = valueOr(s.Scheduler.HomeZones, core.HomeZones)
 		core.PrewarmAhead = valueOr(s.Scheduler.PrewarmAhead, core.PrewarmAhead)
 		core.MaxBacklog = durationOr(s.Scheduler.MaxBacklog, core.MaxBacklog)
 		core.MaxWaitRuns = valueOr(s.Scheduler.MaxWaitRuns, core.MaxWaitRuns)
