@@ -28,6 +28,7 @@ type initOptions struct {
 	days           int
 	servers, hosts []string
 	regions        []string
+	zoneRegion     string
 	pools          setup.Pools
 	site           string
 	domain         string
@@ -111,6 +112,9 @@ It runs NATS and etcd only if --servers names it.
 With --region, the other machines form a hub that is only the control plane: put one into each of three regions.
 Each region has its own NATS and etcd, on its first machine or its first three, and its calls wait for no other.
 See docs/guides/regions.md.
+
+The zones of one region are siblings: a rarely called function runs in only one of them, its home zone. Without
+--region, --zone-region makes siblings of the hub's zones. See docs/guides/scale.md.
 
 With --domain fn.example.com, each function gets a host name such as shop.fn.example.com, which the gateway
 certificates cover. Point the DNS record *.fn.example.com at the gateways. Browsers trust the cluster's CA
@@ -295,7 +299,7 @@ func (o *initOptions) create(cmd *cobra.Command, a []string) error {
 			return err
 		}
 	}
-	machines, err := parse(a)
+	machines, err := o.parseMachines(a)
 	if err != nil {
 		return err
 	}
@@ -354,7 +358,7 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 		return usage("nothing to add: specify a machine such as d=10.0.0.4, --pool ZONE, --host NAME or --domain " +
 			"DOMAIN")
 	}
-	machines, err := parse(a)
+	machines, err := o.parseMachines(a)
 	if err != nil {
 		return err
 	}
@@ -407,7 +411,7 @@ func (o *initOptions) open() (*setup.Cluster, error) {
 	return c, asUsage(err)
 }
 
-func parse(a []string) (out []setup.Named, err error) {
+func (o *initOptions) parseMachines(a []string) (out []setup.Named, err error) {
 	for _, s := range a {
 		m, err := setup.ParseMachine(s)
 		if err != nil {
@@ -415,7 +419,7 @@ func parse(a []string) (out []setup.Named, err error) {
 		}
 		out = append(out, m)
 	}
-	return out, nil
+	return out, asUsage(setup.SetZoneRegion(out, o.zoneRegion))
 }
 
 // promptMachines prompts for the machines on a terminal. Otherwise the cluster is this machine alone.

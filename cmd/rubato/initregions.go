@@ -11,6 +11,8 @@ import (
 func (o *initOptions) regionFlag(cmd *cobra.Command, more string) {
 	cmd.Flags().StringArrayVar(&o.regions, "region", nil,
 		"a region and its machines, such as eu:a=10.1.0.1,eu2/b=10.1.0.2"+more)
+	cmd.Flags().StringVar(&o.zoneRegion, "zone-region", "",
+		"region of the new zones of the hub; its core zones are home zones for each other's functions")
 }
 
 // newPlan returns the plan of a new cluster with these machines at its hub.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
@@ -44,6 +45,8 @@ With --sites, also start edge sites. "rubato site cut site1" disconnects the fir
 With --regions, the hub is only the control plane, and each region has one zone. The first region is 40 ms from
 the hub, the second 80 ms, and so on. Their gateways have consecutive ports. "rubato site cut region1" cuts the
 first one off.
+
+With --zone-region, all zones are core zones of that region, and each rarely called function has its home in one.
 
 Each function has a host name, such as http://shop.fn.localhost:7070/. Browsers and curl resolve these names
 to this machine.
@@ -83,6 +86,7 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringArrayVar(&o.s3, "s3", nil, "NAME=URL[,OPTION]... of an S3 store; repeatable")
 	f.StringArrayVar(&o.brokers, "broker", nil, "NAME=URL[,OPTION]... of an MQTT, Kafka or NATS broker; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
+	f.StringVar(&o.zoneRegion, "zone-region", "", "make all zones core zones of this region, and turn on home zones")
 	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
 	f.IntVar(&o.regions, "regions", 0, "number of regions, each with dedicated servers and a delayed link to the hub")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
@@ -124,6 +128,11 @@ func (o *upOptions) check() error {
 	bad(err == nil, "--hosts %v", err)
 	err = hosts.CheckDomain(o.domain)
 	bad(o.domain == "" || err == nil, "--domain %v", err)
+	if o.zoneRegion != "" {
+		named := api.CheckName("region", o.zoneRegion) == nil && o.zoneRegion != api.DefaultRegion
+		bad(named, "--zone-region %q: want a name such as eu, other than %s", o.zoneRegion, api.DefaultRegion)
+		bad(o.regions == 0, "--zone-region is for the zones of the hub, which has none with --regions")
+	}
 	bad(o.data != "", "--data: want a directory")
 	if st, err := os.Stat(o.data); err == nil {
 		bad(st.IsDir(), "--data %q: want a directory, not a file", o.data)
@@ -143,6 +152,12 @@ func (o *upOptions) cluster(log *slog.Logger) (daemons.Options, error) {
 		opts.Zones = append(opts.Zones, daemons.ZoneSpec{
 			Name: fmt.Sprintf("core%d", i-1), Tier: "core", Region: fmt.Sprintf("region%d", i-1),
 		})
+	}
+	if o.zoneRegion != "" {
+		opts.Zone.Zone.Sched.HomeZones = true
+		for i := range opts.Zones {
+			opts.Zones[i] = daemons.ZoneSpec{Name: fmt.Sprint("core", i+1), Tier: "core", Region: o.zoneRegion}
+		}
 	}
 	n := &opts.Node.Node.Node
 	n.Slots, n.LinkMbps, n.MemoryMB = o.slots, o.linkMbps, o.memoryMB

@@ -8,7 +8,7 @@ var policies = baseline.Names()
 // upOptions are the flags of "rubato up". On every system, "rubato dev" takes its default address from them.
 type upOptions struct {
 	data, listen, policy, level     string
-	domain                          string
+	domain, zoneRegion              string
 	zones, nodes, slots, schedulers int
 	sites, regions                  int
 	hosts, attach, origins, s3      []string

@@ -48,6 +48,10 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 		} else if !seen["coordinators"] {
 			seen["coordinators"] = c.coordinators(g)
 		}
+		if !seen["siblings"] && len(g.Report.Zones) > 0 {
+			seen["siblings"] = true
+			c.siblings(g.Report.Zones)
+		}
 		for i := range g.Report.Zones {
 			z := &g.Report.Zones[i]
 			if d := &z.Digest; d.Site != "" && d.SiteRole == "" && !d.Joined && !seen["site "+d.Site] {

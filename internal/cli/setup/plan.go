@@ -47,6 +47,8 @@ type Plan struct {
 	// AutoAsync sets async.max_running to auto. Clusters of earlier releases lack it, since the fixed limit may be all
 	// that protects a database.
 	AutoAsync bool `yaml:"auto_async,omitempty"`
+	// HomeZones turns on that setting at the hub and in regions. Clusters of earlier releases lack it.
+	HomeZones bool `yaml:"home_zones,omitempty"`
 	// Untrusted is nil unless the tenants' code is not trusted.
 	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
@@ -80,6 +82,8 @@ type Named struct {
 	Zone, Name, Address string
 	// Role is its only role. Without one it runs a node, and a scheduler if its zone needs another.
 	Role string
+	// ZoneRegion is the region of its zone, if the operator has named one. See SetZoneRegion.
+	ZoneRegion string
 }
 
 // defaultZone is for machines without a zone. At an edge site, the site's name is the default.
@@ -103,7 +107,7 @@ func ParseMachine(s string) (Named, error) {
 	if zoned {
 		errs = append(errs, api.CheckName("zone", zone))
 	}
-	return Named{zone, name, addr, role}, errors.Join(errs...)
+	return Named{Zone: zone, Name: name, Address: addr, Role: role}, errors.Join(errs...)
 }
 
 // NewPlan makes the plan of a new cluster. Of three machines or more, the first three are servers, unless servers names
@@ -116,6 +120,7 @@ func newPlan(control bool, machines []Named, servers, hosts []string) (*Plan, er
 	p := &Plan{Control: control, Zones: map[string]Zone{}, Machines: map[string]Machine{}, Servers: servers}
 	p.Peers = true
 	p.AutoAsync = true
+	p.HomeZones = true
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}
@@ -164,7 +169,7 @@ func (p *Plan) Add(place string, machines []Named) error {
 			return err
 		}
 		zone := cmp.Or(m.Zone, place, defaultZone)
-		if err := p.zone(zone, place); err != nil {
+		if err := p.zone(zone, place, m.ZoneRegion); err != nil {
 			return err
 		}
 		for name, other := range p.Machines {
@@ -243,9 +248,17 @@ func (p *Plan) AddPool(zone, role string) (string, error) {
 	return name, nil
 }
 
-// zone makes sure that there is a zone, and that it is at a site if place names one.
-func (p *Plan) zone(name, place string) error {
+// zone makes sure that there is a zone, and that it is at a site if place names one. region may be empty.
+func (p *Plan) zone(name, place, region string) error {
+	if region != "" && (place != "" || p.Control) {
+		return fmt.Errorf("%w: --zone-region is for a hub that runs functions: the zones of a --region are siblings "+
+			"already, and an edge site has none", api.ErrInvalid)
+	}
 	if z, ok := p.Zones[name]; ok {
+		if region != "" && z.Region != region {
+			return fmt.Errorf("%w: zone %s already has the region %s: change that in %s/%s and in each %s of the zone",
+				api.ErrInvalid, name, z.Region, admin, filePlan, fileSite)
+		}
 		if place != "" && z.Site != place {
 			return fmt.Errorf("%w: zone %s is already at %s: use another zone name, such as "+
 				"%s-%s/NAME=ADDRESS", api.ErrInvalid, name,
@@ -253,12 +266,12 @@ func (p *Plan) zone(name, place string) error {
 		}
 		return nil
 	}
-	z := Zone{Tier: "core", Region: cmp.Or(place, name), Site: place}
+	z := Zone{Tier: "core", Region: cmp.Or(place, region, name), Site: place}
 	if !p.trusts(place) || strings.Contains(name, "edge") {
 		z.Tier = "edge"
 	}
 	p.Zones[name] = z
-	return p.checkNotRevoked(name)
+	return cmp.Or(p.checkNotRevoked(name), p.checkZoneLimits(name))
 }
 
 // Loopback reports whether only the machine itself reaches this address.

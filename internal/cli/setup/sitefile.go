@@ -49,6 +49,11 @@ type settings struct {
 		Async struct {
 			MaxRunning string `yaml:"max_running"`
 		} `yaml:"async,omitempty"`
+		Zone struct {
+			Scheduler struct {
+				HomeZones bool `yaml:"home_zones"`
+			} `yaml:"scheduler"`
+		} `yaml:"zone,omitempty"`
 	} `yaml:"scheduler,omitempty"`
 	Coordinator *coordinatorSettings `yaml:"coordinator,omitempty"`
 	Node        *nodeSettings        `yaml:"node,omitempty"`
@@ -65,6 +70,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
+		s.Scheduler.Zone.Scheduler.HomeZones = p.HomeZones && p.trusts(z.Site) && z.Tier == "core"
 		if p.AutoAsync {
 			s.Scheduler.Async.MaxRunning = "auto"
 		}
