@@ -83,7 +83,9 @@ func (z *Zone) forwardToHome(now time.Time, c *call) (Action, bool) {
 	}
 	c.home = record.Home{Zone: z.cfg.Zone, RatePerS: f.homing.rate, Stayed: pe.whyBound(now, c)}
 	if home == nil {
-		c.home.Stayed = cmp.Or(c.home.Stayed, record.StayedAtHome)
+		if c.home.Stayed == "" || c.home.Stayed == record.StayedUnrated {
+			c.home.Stayed = record.StayedAtHome
+		}
 		return Action{}, false
 	}
 	c.home.Zone = home.from
@@ -217,6 +219,12 @@ func (pe *peers) whyUnsuitable(now time.Time, c *call, home *grantIn) string {
 func (g *grantIn) canRun(f *function) bool {
 	fits := func(k api.NodeKind) bool { return k.MemoryMB >= f.spec.MemoryMB && k.Labels.Meet(&f.needs) }
 	return mayRunIn(f.spec, g.from) && f.account.mayForward(g) && slices.ContainsFunc(g.kinds, fits)
+}
+
+// lagsBehindSibling reports whether a sibling has forwarded a call of a newer version than f. A call that follows a
+// deployment at the same gateway must get the new version, so it returns to that sibling.
+func (pe *peers) lagsBehindSibling(inv *api.Invocation, f *function) bool {
+	return inv.Version > f.spec.Version && slices.Contains(pe.siblings, pe.grants[inv.Forwarded])
 }
 
 // homeForStage returns the sibling that will probably get the calls of a staged version, or "".

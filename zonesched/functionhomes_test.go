@@ -87,6 +87,22 @@ func TestRareCallsGoHomeDespiteALocalSandbox(t *testing.T) {
 	b.ran("i", "a")
 }
 
+func TestAHomeWithAnOlderVersionRejectsTheCall(t *testing.T) {
+	from, home := homeBed(t), homeBed(t)
+	update := func(f *api.Function) { f.Version = 2 }
+	from.limit(noLimit, update)
+	inv := find(from.invoke("i", "f"), ActForward, "i").Call
+	inv.Forwarded = homeOfF
+	home.step(&Event{Kind: EvShares, Shares: []api.Share{{From: homeOfF, To: "z", Permille: 1}}})
+	home.step(&Event{Kind: EvTick})
+	arrival := &Event{Kind: EvArrive, Call: inv, GrantEpoch: home.z.Epoch()}
+	home.step(arrival)
+	home.rejectedWith("i", api.CodeUnavailable, "does not have version 2")
+	home.limit(noLimit, update)
+	home.step(arrival)
+	home.ran("i", "a")
+}
+
 func TestCallsThatStay(t *testing.T) {
 	grant := func(change func(*wire.Grant)) func(*bed) { return func(b *bed) { b.sibling(homeOfF, change) } }
 	deploy := func(change func(*api.Function)) func(*bed) { return func(b *bed) { b.limit(noLimit, change) } }
@@ -221,7 +237,7 @@ func TestSiblingsAgreeAndALossMovesOnlyItsFunctions(t *testing.T) {
 func TestOnlySiblingsGetHomeKinds(t *testing.T) {
 	b := homeBed(t)
 	b.step(&Event{Kind: EvShares, Shares: []api.Share{
-		{Class: api.AllClasses, From: "shop", To: "z", Permille: 10},
+		{Class: api.AllClasses, From: "shop", To: "z", Permille: 1000},
 		{Class: api.AllClasses, From: "y", To: "z", Permille: 10},
 		{Class: api.SiblingsClass, From: "y", To: "z", Permille: 1},
 	}})
@@ -229,6 +245,9 @@ func TestOnlySiblingsGetHomeKinds(t *testing.T) {
 	for _, a := range b.step(&Event{Kind: EvTick}) {
 		if a.Kind == ActGrant {
 			got[a.To] = append(got[a.To], len(a.Grant.HomeKinds))
+			if a.Grant.Slots < leastSiblingCalls {
+				t.Errorf("%s may send %d calls", a.To, a.Grant.Slots)
+			}
 		}
 	}
 	if fmt.Sprint(got) != "map[shop:[0] y:[1]]" {

@@ -102,17 +102,22 @@ func (gr *grantor) issueGrants(now time.Time, out []Action) []Action {
 		after -= least
 		g := offer
 		g.To, g.InputsOnly = s.From, s.Class == api.InputsClass
-		if s.sibling {
-			g.HomeKinds = kinds
-		}
 		g.Slots = max(min((offer.Slots*s.Permille+asked-1)/asked, spare-after), min(spare, least))
 		spare -= g.Slots
+		if s.sibling {
+			g.HomeKinds = kinds
+			g.Slots = max(g.Slots, min(offer.Slots, leastSiblingCalls))
+		}
 		if gr.give(now, &g) {
 			out = append(out, Action{Kind: ActGrant, To: s.From, Grant: &g})
 		}
 	}
 	return out
 }
+
+// leastSiblingCalls is granted to each sibling even if that overcommits a small zone, since few use theirs at once.
+// Otherwise the second request of a web page would find the grant used up, and start a sandbox in its own zone.
+const leastSiblingCalls = 8
 
 // minimum is the capacity that a zone gets whatever its share: 1 plus twice its recent use, up to most. Otherwise
 // a zone that forwards for speed would get almost nothing beside an overloaded one. g may be nil.

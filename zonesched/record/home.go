@@ -37,7 +37,7 @@ var stayedBecause = map[string]string{
 	StayedUnrated:   "the function has a sandbox here, and this zone's new leader does not know its rate yet",
 	StayedLimit:     "its function or tenant has a concurrency limit, which counts per zone",
 	StayedForbidden: "a pin, the tenant's zones or the function's requirements exclude the home",
-	StayedFull:      "the home is nearly full",
+	StayedFull:      "the home is nearly full, or this zone has used up the capacity that the home granted",
 	StayedFar:       "the trip would take over a tenth of the function's start",
 }
 

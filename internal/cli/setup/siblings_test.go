@@ -9,7 +9,9 @@ import (
 // oneEach returns one machine for each of n zones.
 func oneEach(n int) (machines []Named) {
 	for i := range n {
-		machines = append(machines, Named{Zone: fmt.Sprint("z", i), Name: fmt.Sprint("m", i), Address: fmt.Sprint("10.1.0.", i)})
+		machines = append(machines, Named{
+			Zone: fmt.Sprint("z", i), Name: fmt.Sprint("m", i), Address: fmt.Sprint("10.1.0.", i),
+		})
 	}
 	return machines
 }
@@ -43,7 +45,8 @@ func TestOnlyNewClustersGetHomeZones(t *testing.T) {
 	}
 	for _, want := range []bool{true, false} {
 		text, err := p.settings("m1", nil).file()
-		if err != nil || strings.Contains(string(text), "home_zones") != want || !strings.Contains(string(text), "region: eu") {
+		hasHomes := strings.Contains(string(text), "home_zones")
+		if err != nil || hasHomes != want || !strings.Contains(string(text), "region: eu") {
 			t.Errorf("%v:\n%s", err, text)
 		}
 		p.HomeZones = false // as in the plan of an earlier release

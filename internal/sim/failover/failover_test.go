@@ -72,7 +72,7 @@ const (
 func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world {
 	w := &world{
 		bug: b, rng: rand.New(rand.NewPCG(seed, 35)), now: start, trace: trace, last: map[string]time.Time{},
-		named: map[string]*call{},
+		named: map[string]*call{}, homes: seed%8 == 7,
 	}
 	for range 1 + w.rng.IntN(4) { // a few kinds at a time lead deeper into each
 		w.kinds = append(w.kinds, fault(w.rng.IntN(int(faults))))

@@ -10,8 +10,11 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/callers"
 )
 
-// shares let both zones forward calls to each other.
-var shares = []api.Share{{From: "a", To: "b", Permille: 500}, {From: "b", To: "a", Permille: 500}}
+// shares let both zones forward calls to each other, and be homes if they have that setting.
+var shares = []api.Share{
+	{Class: api.SiblingsClass, From: "a", To: "b", Permille: 500},
+	{Class: api.SiblingsClass, From: "b", To: "a", Permille: 500},
+}
 
 func (w *world) zone(name string) *zone {
 	return w.zones[slices.IndexFunc(w.zones, func(z *zone) bool { return z.name == name })]

@@ -63,6 +63,7 @@ type memory struct {
 func (s *scheduler) start() {
 	cfg := zonesched.DefaultConfig()
 	cfg.Zone, cfg.Seed, cfg.Records = s.zone.name, s.rng.Uint64(), 64
+	cfg.HomeZones = s.homes
 	core, err := zonesched.New(cfg)
 	if err != nil {
 		panic(err)

@@ -14,6 +14,7 @@ import (
 
 // world is one run.
 type world struct {
+	homes     bool // the two zones use home zones
 	bug       bug
 	rng       *rand.Rand
 	now       time.Time
