@@ -107,6 +107,9 @@ func TestIntegrationFaults(t *testing.T) {
 			if (f.full || f.distant || f.edge > 0) && v.forwarded == 0 {
 				t.Error("no call ran in the other zone")
 			}
+			if f.homes && 4*v.forwarded < v.keyed+v.other {
+				t.Errorf("only %d calls ran in the other zone, want about half", v.forwarded)
+			}
 			if fastest := quantile(v.remote, 0); f.distant && fastest < shortestRTT {
 				t.Errorf("a forwarded call took %v beside its run, so the links have no delay", fastest)
 			}
@@ -127,6 +130,12 @@ func TestIntegrationFaults(t *testing.T) {
 	}
 	if len(phases) > 0 {
 		tables = append(tables, sourceTable(phases))
+	}
+	if selected(haproxyFault) {
+		t.Run(haproxyFault, testHomesBehindHAProxy)
+	}
+	if os.Getenv(onlyOf) == haproxyFault { // it has no table
+		return
 	}
 	if len(tables) == 0 {
 		t.Fatalf("no fault has a result; is FAULT=%s one of the names in CONTRIBUTING.md?", os.Getenv(onlyOf))

@@ -46,6 +46,8 @@ type cluster struct {
 	hubServers []*process          // with regions, one in each
 	hosts      map[string]*machine // with regions, by name
 	wan        wan                 // with distant regions
+	network    string              // with siblings, see randomNetwork
+	trust      *tls.Config         // with siblings
 }
 
 type options struct {
@@ -59,6 +61,11 @@ type options struct {
 	small   bool   // the disk of NATS is small
 	secrets bool   // the schedulers have a key for secrets
 	full    bool   // the first zone has more calls than slots, so it forwards some to the second one
+	homes   bool   // the two zones are siblings, with home zones
+	// siblings is the number of zones of one region, each with one machine that runs "rubato site".
+	siblings int
+	// copies of the function share the calls, and each takes 0.3 s to start.
+	copies int
 	// wholeSlots: a call takes a whole slot of a "rubato site". By default, calls that only sleep never fill its node.
 	wholeSlots bool
 	// nodesLive: no node fails in this test. So schedulers wait longer for one: on a busy machine, a node could be silent for
@@ -127,6 +134,8 @@ func newCluster(t *testing.T, o options) *cluster {
 		start = c.startMachines
 	case o.edge > 0:
 		start = c.startEdge
+	case o.siblings > 0:
+		start = c.startSiblings
 	case o.regions:
 		start = c.startRegions
 	}
@@ -222,7 +231,11 @@ func (c *cluster) startDaemons() error {
 	if err := keyring.Generate().Write(key); err != nil {
 		return err
 	}
-	for _, name := range []string{"edge", "core"} {
+	names, tiers := []string{"edge", "core"}, []string{"edge", "core"}
+	if c.homes {
+		names, tiers = []string{"east", "west"}, []string{"core", "core"}
+	}
+	for k, name := range names {
 		z := newZone(name, nil)
 		c.zones = append(c.zones, z)
 		for i := range 2 {
@@ -235,12 +248,15 @@ func (c *cluster) startDaemons() error {
 				z.machines = append(z.machines, m)
 			}
 			yaml := fmt.Sprintf("etcd:\n  endpoints: [%q]\ngateway:\n  auth: \"off\"\n"+
-				"zone:\n  zone: %s\n  tier: %[2]s\n  region: r1\n  name: %s\n  dir: %s\n",
-				c.etcd, name, id, filepath.Join(c.dir, id))
+				"zone:\n  zone: %s\n  tier: %s\n  region: r1\n  name: %s\n  dir: %s\n",
+				c.etcd, name, tiers[k], id, filepath.Join(c.dir, id))
 			if c.secrets {
 				yaml += "  secrets_key_file: " + key + "\n"
 			}
 			scheduler := ""
+			if c.homes {
+				scheduler += "    home_zones: true\n"
+			}
 			if c.nodesLive {
 				scheduler += "    node_timeout: 15s\n"
 			}
@@ -310,11 +326,17 @@ func (c *cluster) clientEnv() []string {
 
 // deploy deploys the function and calls it at every gateway.
 func (c *cluster) deploy() error {
-	cmd := exec.Command(c.rubato, "deploy", "ledger", c.function, "--memory", "64", "--env", "LEDGER="+c.ledger(),
-		"--isolation", "process") // the function writes to a file of the test
-	cmd.Env = c.clientEnv()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("deploy: %w\n%s", err, out)
+	for i := range c.copies + 1 { // the copies come first, so every gateway that serves the original has them
+		args := []string{"deploy", "ledger"}
+		if i < c.copies {
+			args = []string{"deploy", c.ledgerName(i), "--env", "START=300ms"}
+		}
+		cmd := exec.Command(c.rubato, append(args, c.function, "--memory", "64", "--env", "LEDGER="+c.ledger(),
+			"--isolation", "process")...) // the function writes to a file of the test
+		cmd.Env = c.clientEnv()
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("deploy: %w\n%s", err, out)
+		}
 	}
 	for _, z := range c.zones {
 		if err := z.serving(); err != nil {

@@ -50,6 +50,13 @@ var faults = []fault{
 		},
 	},
 	{
+		name: "homes/kill-leader", title: "a home zone loses its leader every 10 s", late: .001,
+		options: options{homes: true, copies: rareFunctions},
+		inject: func(c *cluster, l *load) error { // no call that the other zone has accepted may fail
+			return every(10*time.Second, 8, func() error { return killLeaders(l, c.zones[1]) })
+		},
+	},
+	{
 		name: "pause-leader", title: "a leader is paused for 5 s (SIGSTOP)", late: .01,
 		inject: func(c *cluster, l *load) error {
 			return every(12*time.Second, 5, func() error { return pauseLeader(l, c.zones[0]) })

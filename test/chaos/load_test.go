@@ -100,10 +100,8 @@ func (l *load) zone(ctx context.Context, z *zone) {
 }
 
 func (l *load) call(z *zone, c *call, n int) {
-	inv := client.Invocation{
-		Function: "ledger", Payload: fmt.Appendf(nil, `{"key":%q,"ms":%d}`, c.key, c.work.Milliseconds()),
-		Deadline: time.Duration(l.deadline.Load()),
-	}
+	inv := ledgerCall(l.c.ledgerName(n), c.key, c.work)
+	inv.Deadline = time.Duration(l.deadline.Load())
 	c.began = time.Now()
 	var body []byte
 	switch c.kind {

@@ -5,6 +5,7 @@ package chaos
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,7 +88,7 @@ func (z *zone) usage(t *testing.T, c *cluster, since time.Time) (sum api.UsageRo
 			return sum, err
 		}
 		for _, r := range report.Rows {
-			if r.Zone == z.name && r.Function == "ledger" {
+			if r.Zone == z.name && strings.HasPrefix(r.Function, "ledger") {
 				sum.Calls, sum.RunSeconds = sum.Calls+r.Calls, sum.RunSeconds+r.RunSeconds
 			}
 		}

@@ -24,6 +24,9 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	if start, err := time.ParseDuration(os.Getenv("START")); err == nil { // like heavy imports
+		time.Sleep(start)
+	}
 	if os.Getenv("BATCHES") != "" {
 		lambda.Start(recordBatches(file, home))
 		return
