@@ -79,19 +79,27 @@ func TestIntegrationRegionsAsDocumented(t *testing.T) {
 	trySites(t, "regions.md", "--regions 3")
 }
 
-// trySites runs a guide's section "Try it" against "rubato up".
-func trySites(t *testing.T, guide, flags string) {
+func TestIntegrationScaleAsDocumented(t *testing.T) {
+	t.Parallel()
+	trySites(t, "scale.md", "--zones 4 --zone-region eu", "lay-out-30,000-nodes-1")
+}
+
+// trySites runs a guide's section "Try it" against "rubato up", and then further blocks.
+func trySites(t *testing.T, guide, flags string, more ...string) {
 	t.Helper()
 	own := namespaces(t)
-	script := doctest.Blocks(t, "../../docs/guides/"+guide)["try-it-1"]
-	if script == "" {
-		t.Fatalf("%s has no commands to try", guide)
+	blocks, script := doctest.Blocks(t, "../../docs/guides/"+guide), ""
+	for _, name := range append([]string{"try-it-1"}, more...) {
+		if blocks[name] == "" {
+			t.Fatalf("%s has no block %s", guide, name)
+		}
+		script += blocks[name]
 	}
 	script = `set -e
 ip link set lo up
 ln -s $RUBATO $RUN/rubato
 PATH=$RUN:$PATH; cd $RUN
-rubato up ` + flags + ` --zones 1 --nodes 1 --schedulers 1 > up.log 2>&1 &
+rubato up --zones 1 --nodes 1 --schedulers 1 ` + flags + ` > up.log 2>&1 &
 timeout 180 sh -c 'until grep -q "leave it running" up.log; do sleep .1; done' || cat up.log
 ` + script + `kill %1; wait %1`
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // it may have to compile, too
