@@ -47,7 +47,7 @@ func TestHomeZones(t *testing.T) {
 			}
 			var d record.Decision
 			must(t, c.Look(ctx, "invocations/"+res.ID+"/explain", &d))
-			if d.Home.Zone != "west" || d.Timing.Zone != "west" || d.Timing.Start != api.SandboxWarm {
+			if d.Home.Zone != "west" || d.Timing.Zone != "west" || d.Start != api.SandboxWarm.String() {
 				return fmt.Errorf("a call of %s: %s", f.Name, d.Explain())
 			}
 		}
