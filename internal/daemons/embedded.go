@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -81,7 +82,7 @@ type Cluster struct {
 	Nodes   []*Node
 
 	log     *slog.Logger
-	lock    *os.File // on the directory
+	lock    io.Closer // on the directory
 	parts   []*part
 	stopped bool
 }

@@ -26,7 +26,7 @@ type host struct {
 	reg    *prometheus.Registry
 	ln     net.Listener // nil if the daemon serves no HTTP
 	limits ops.Limits
-	lock   *os.File // nil for a coordinator
+	lock   io.Closer // nil for a coordinator
 	log    *slog.Logger
 }
 
@@ -93,7 +93,7 @@ func (h *host) release(what string, c io.Closer) {
 // LockDir reserves a directory for this process. Without the lock, a node that is started twice would empty the
 // directory of the first one, and two embedded NATS servers would write to the same files. The lock ends with the
 // process.
-func LockDir(dir string) (*os.File, error) {
+func LockDir(dir string) (io.Closer, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cluster dir: %w", err)
 	}
@@ -105,5 +105,14 @@ func LockDir(dir string) (*os.File, error) {
 		return nil, errors.Join(fmt.Errorf("%w: directory %s is in use by another process (%w). Stop that one, or choose "+
 			"another directory", api.ErrUnavailable, dir, err), f.Close())
 	}
-	return f, nil
+	return dirLock{f}, nil
+}
+
+type dirLock struct{ file *os.File }
+
+// Close unlocks the directory. Closing the file is not enough: a sandbox that is starting has a copy of each descriptor
+// between fork and exec, and the lock lasts as long as any copy.
+func (l dirLock) Close() error {
+	err := unix.Flock(int(l.file.Fd()), unix.LOCK_UN)
+	return errors.Join(err, l.file.Close())
 }
