@@ -4,47 +4,52 @@ import (
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
 )
 
 // Regions returns the region of each zone that is in one, also of silent zones. See wire.Announce.
 func (p *Planner) Regions() map[string]string {
 	regions := map[string]string{}
 	for _, z := range p.zones {
-		if z.inRegion() && len(regions) < api.MaxRegionZones {
+		if z.place().IsRegion() && len(regions) < api.MaxRegionZones {
 			regions[z.name] = z.digest.Site
 		}
 	}
 	return regions
 }
 
-// reaches reports whether z can send calls to another zone. Two edge sites never reach each other.
+// reaches reports whether z can send calls to another zone. That is places.Place.Reaches, except that an edge site
+// must have read the buckets of a region, and that a drained zone gets nothing from other places.
 func (z *zone) reaches(o *zone) bool {
 	switch {
 	case z.sameSite(o):
 		return z != o
 	case o.digest.Drained:
 		return false
+	case z.place().IsHub(), o.place().IsHub():
+		return true
 	}
-	return z.digest.Site == "" || o.digest.Site == "" || z.inRegion() && o.inRegion() || z.reads(o) || o.reads(z)
+	betweenRegions := z.place().IsRegion() && o.place().IsRegion()
+	return betweenRegions || z.reads(o) || o.reads(z)
 }
 
 // offloadsTo reports whether z may use another zone for load, speed or hardware. A joined site could claim to be the
 // best for all of these, so it only gets the calls that are pinned to it or have their inputs there.
-func (z *zone) offloadsTo(o *zone) bool { return z.reaches(o) && (!o.digest.Joined || z.sameSite(o)) }
+func (z *zone) offloadsTo(o *zone) bool {
+	return z.reaches(o) && (!o.place().Confined() || z.sameSite(o))
+}
 
 // reads reports whether o is in a region whose buckets z has read. Large bodies and results need that.
 func (z *zone) reads(o *zone) bool {
-	return o.inRegion() && slices.Contains(z.digest.Regions, o.digest.Site)
+	return o.place().IsRegion() && slices.Contains(z.digest.Regions, o.digest.Site)
 }
 
-func (z *zone) inRegion() bool { return z.digest.SiteRole == api.SiteRegion }
-
-func (z *zone) atEdgeSite() bool { return z.digest.Site != "" && !z.inRegion() }
+func (z *zone) place() places.Place { return places.Of(&z.digest) }
 
 func (z *zone) sameSite(o *zone) bool { return z.digest.Site == o.digest.Site }
 
 // beside reports whether o is another zone of z's site. Zones of the hub may be anywhere.
-func (z *zone) beside(o *zone) bool { return z != o && z.digest.Site != "" && z.sameSite(o) }
+func (z *zone) beside(o *zone) bool { return z != o && !z.place().IsHub() && z.sameSite(o) }
 
 // reachesBeyond reports whether z offloads to a zone that is not beside it.
 func (z *zone) reachesBeyond(o *zone) bool { return z.offloadsTo(o) && !z.beside(o) }
@@ -55,11 +60,11 @@ func (z *zone) distance(o *zone) int {
 	switch {
 	case z.beside(o):
 		return 0
-	case z.digest.Site == "" || o.digest.Site == "":
+	case z.place().IsHub() || o.place().IsHub():
 		return 1
 	case z.reads(o):
 		return 1 + slices.Index(z.digest.Regions, o.digest.Site)
-	case o.inRegion(): // not measured yet
+	case o.place().IsRegion(): // not measured yet
 		return z.maxDistance() - 1
 	}
 	return z.maxDistance()
@@ -70,7 +75,7 @@ func (z *zone) maxDistance() int { return len(z.digest.Regions) + 2 }
 // needsInputsOf reports whether z should be able to send calls to the site of o, because their inputs are there. Only
 // the hub gets such shares in advance: an idle site must not send grants to every zone of every region.
 func (z *zone) needsInputsOf(o *zone) bool {
-	return z.reaches(o) && (z.digest.Site == "" || slices.Contains(z.digest.InputSites, o.digest.Site))
+	return z.reaches(o) && (z.place().IsHub() || slices.Contains(z.digest.InputSites, o.digest.Site))
 }
 
 // inAnotherRegion returns the condition for second standing shares, given the first ones.
@@ -94,7 +99,7 @@ func reroutes(present, next []api.Share, zones []*zone) bool {
 	})
 	return closed || slices.ContainsFunc(next, func(s api.Share) bool {
 		_, exists := slices.BinarySearchFunc(present, s, api.Share.Compare)
-		return !exists && find(zones, s.To).inRegion()
+		return !exists && find(zones, s.To).place().IsRegion()
 	})
 }
 

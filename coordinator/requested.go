@@ -53,7 +53,7 @@ func requested(zones []*zone, turn int) []api.Share {
 	for i, z := range zones {
 		for k := 0; z.digest.Probing && k < len(zones); k++ {
 			to := zones[(i+turn+k)%len(zones)]
-			if z.inRegion() && !z.beside(to) { // it never probes these
+			if z.place().IsRegion() && !z.beside(to) { // it never probes these
 				continue
 			}
 			if !z.hasMeasured(to) && add(z, to.name, standingShare) {
@@ -104,7 +104,7 @@ func unlistedPins(zones []*zone, pinned []string) (out []api.Share) {
 		}
 		for _, z := range zones {
 			truncated := len(z.digest.Pins) == api.MaxDigestZones
-			if truncated && z.atEdgeSite() != to.atEdgeSite() && z.reaches(to) && len(out) < MaxLinks {
+			if truncated && z.place().Trusted() != to.place().Trusted() && z.reaches(to) && len(out) < MaxLinks {
 				out = append(out, api.Share{Class: api.AllClasses, From: z.name, To: name, Permille: pinShare})
 			}
 		}

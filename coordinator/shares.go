@@ -25,7 +25,7 @@ const (
 func limit(zones []*zone) int64 {
 	var busy, slots int64
 	for _, z := range zones {
-		if !z.digest.Joined {
+		if !z.place().Confined() {
 			busy, slots = busy+load(&z.digest), slots+int64(z.digest.Slots)
 		}
 	}
@@ -151,7 +151,7 @@ func plan(zones []*zone, requests ...api.Share) []api.Share {
 		} else if r < 0 {
 			senders++
 		}
-		if z.digest.Joined {
+		if z.place().Confined() {
 			joined = append(joined, z)
 			continue
 		}
@@ -265,7 +265,7 @@ func missing(table []api.Share, zones []*zone) []api.Share {
 		for i := range z.digest.Kinds {
 			k := &z.digest.Kinds[i]
 			covered := func(o *api.NodeKind) bool { return o.Covers(k) }
-			if len(kinds) < api.MaxNodeKinds && !z.digest.Joined && !slices.ContainsFunc(kinds, covered) {
+			if len(kinds) < api.MaxNodeKinds && !z.place().Confined() && !slices.ContainsFunc(kinds, covered) {
 				kinds = append(kinds, k)
 			}
 		}
@@ -309,7 +309,7 @@ func missing(table []api.Share, zones []*zone) []api.Share {
 func towardsInputs(open map[string][]*zone, zones []*zone) []api.Share {
 	var sites []*zone // the largest of each
 	for _, z := range zones {
-		if z.digest.Site != "" && z.digest.Slots > 0 && !slices.ContainsFunc(sites, z.sameSite) {
+		if !z.place().IsHub() && z.digest.Slots > 0 && !slices.ContainsFunc(sites, z.sameSite) {
 			sites = append(sites, z)
 		}
 	}

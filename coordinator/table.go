@@ -22,7 +22,7 @@ const (
 
 // isLink reports whether a share is a link. zones are in order of name, and have both of its ends.
 func isLink(s api.Share, zones []*zone) bool {
-	return s.Class == api.SiblingsClass || find(zones, s.From).atEdgeSite() != find(zones, s.To).atEdgeSite()
+	return s.Class == api.SiblingsClass || find(zones, s.From).place().Trusted() != find(zones, s.To).place().Trusted()
 }
 
 // draft collects the shares of a plan, the most important first.

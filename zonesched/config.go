@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/reuse"
@@ -161,3 +162,6 @@ const (
 	LateForward = "forward" // forward it to a zone that has granted capacity, otherwise run it late
 	LateReject  = "refuse"  // reject it at once
 )
+
+// place does not tell a joined site from an unconfined one: a scheduler decides in the same way at both.
+func (c *Config) place() places.Place { return places.New(c.Site, c.SiteRole, false) }

@@ -125,7 +125,7 @@ func (pe *peers) mayBeElsewhere(now time.Time, inv *api.Invocation) bool {
 // each of them has completed since. A site that is cut off for longer leaves no call in doubt.
 func (g *grantIn) mayHave(now time.Time, inv *api.Invocation) bool {
 	last := g.forAll
-	if slices.ContainsFunc(inv.Inputs, func(o api.Object) bool { return o.Place() == g.site }) {
+	if slices.ContainsFunc(inv.Inputs, func(o api.Object) bool { return o.Place() == g.place.Site() }) {
 		last = g.expires
 	}
 	return now.Sub(last) < 2*api.MaxTimeout // the longest wait and the longest run

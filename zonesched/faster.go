@@ -106,7 +106,7 @@ func (pe *peers) usedForSpeed(now time.Time, c *call, g *grantIn) {
 // leavesRegion reports whether a zone is outside this one's region. No call goes there for speed: one that can start
 // here must not fail with another region.
 func (pe *peers) leavesRegion(g *grantIn) bool {
-	return pe.cfg.SiteRole == api.SiteRegion && g.site != pe.cfg.Site
+	return pe.cfg.place().IsRegion() && !pe.isHere(g)
 }
 
 // fasterZones yields the zones that the call's function has measured as faster, and at the edge those that others have.

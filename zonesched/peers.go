@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/internal/link"
 )
 
@@ -39,8 +40,7 @@ type peers struct {
 type grantIn struct {
 	from    string
 	hash    uint64 // of from
-	site    string
-	role    api.SiteRole
+	place   places.Place
 	id      uint64
 	epoch   api.Epoch
 	left    int
@@ -55,8 +55,7 @@ type grantIn struct {
 	speed      zoneSpeed      // only at the edge
 	receipts   bool           // its leader acknowledges calls and pings
 	accounts   bool           // see wire.Grant
-	joined     bool           // see wire.Grant
-	tenants    []string       // likewise
+	tenants    []string       // see wire.Grant
 	outbox     []*call        // wait for the link, the oldest first
 	copies     copies         // those at that site
 	models     []uint64       // see wire.Grant
@@ -102,13 +101,14 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 		in.forAll = expires
 	}
 	in.load, in.models, in.receipts, in.accounts = g.Load, g.Models, g.ClockUs != 0, g.Accounts
-	in.joined, in.tenants = g.Joined, g.Tenants
+	in.place = places.New(g.Site, g.SiteRole, g.Joined)
+	in.tenants = g.Tenants
 	in.noteLoad()
 	pe.noteSibling(in, g)
 	if g.Epoch == in.epoch && g.ID <= in.id {
 		return 0
 	}
-	in.id, in.epoch, in.left, in.site, in.role = g.ID, g.Epoch, g.Slots, g.Site, g.SiteRole
+	in.id, in.epoch, in.left = g.ID, g.Epoch, g.Slots
 	in.expires, in.inputsOnly, in.price = expires, g.InputsOnly, 0
 	if in.priced = g.Price != nil && *g.Price >= 0 && *g.Price <= api.MaxPrice; in.priced {
 		in.price = *g.Price
@@ -141,7 +141,7 @@ func (pe *peers) grant(now, asOf time.Time, c *call) *grantIn {
 	for _, g := range pe.byName {
 		switch {
 		case !pe.granted(asOf, c, g):
-		case g.hasInputs(c), c.lacks.objects == 0 && g.role == api.SiteRegion && g.site == pe.cfg.Site:
+		case g.hasInputs(c), c.lacks.objects == 0 && g.place.IsRegion() && pe.isHere(g):
 			near.draw(pe.rng, g)
 		default:
 			far.draw(pe.rng, g)
@@ -173,8 +173,12 @@ func (pe *peers) granted(now time.Time, c *call, g *grantIn) bool {
 
 // mayGo reports whether a zone could run the call, and has not rejected it.
 func (pe *peers) mayGo(c *call, g *grantIn) bool {
-	if g.joined && (!slices.Contains(g.tenants, c.inv.Tenant) || !c.fn.needsNoGrant() && !g.hasInputs(c)) {
-		return false
+	if g.place.Confined() {
+		hasTenant := slices.Contains(g.tenants, c.inv.Tenant)
+		belongsThere := c.fn.needsNoGrant() || g.hasInputs(c)
+		if !hasTenant || !belongsThere {
+			return false
+		}
 	}
 	if c.fn.model != "" {
 		if _, has := slices.BinarySearch(g.models, api.Hash(c.fn.model)); !has {
@@ -185,7 +189,10 @@ func (pe *peers) mayGo(c *call, g *grantIn) bool {
 		!slices.Contains(c.asked, g.from) && pe.reachable(g, c.inv)
 }
 
-func (g *grantIn) hasInputs(c *call) bool { return cmp.Or(g.site, api.HubName) == c.lacks.from }
+// isHere reports whether a zone is at the same place as this one.
+func (pe *peers) isHere(g *grantIn) bool { return g.place.Site() == pe.cfg.Site }
+
+func (g *grantIn) hasInputs(c *call) bool { return g.place.Name() == c.lacks.from }
 
 // estimate returns what is known of the link to the zone.
 func (g *grantIn) estimate(now time.Time) api.LinkEstimate {
@@ -198,7 +205,7 @@ func (g *grantIn) estimate(now time.Time) api.LinkEstimate {
 // estimates returns the links that are in use or lead to a faster zone, and at a site also those to hub and regions.
 func (pe *peers) estimates(now time.Time) (out []api.LinkEstimate) {
 	for _, g := range pe.byName {
-		toHub := (g.site == "" || g.role == api.SiteRegion) && pe.cfg.Site != "" && g.grantedAt(now)
+		toHub := g.place.Trusted() && !pe.cfg.place().IsHub() && g.grantedAt(now)
 		if len(out) < api.MaxDigestLinks && (toHub || g.link.Active(now) || g.speed.ratio(now) < 1) {
 			out = append(out, g.estimate(now))
 		}

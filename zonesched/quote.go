@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -68,7 +67,8 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 		q.ratio, q.source = pe.edgeRatio(now, c, g, p.runMs)
 	}
 	q.linkMs = g.link.TakesMs(now, q.traffic)
-	if q.metered = !c.mustLeave && g.site != pe.cfg.Site; q.metered {
+	q.metered = !c.mustLeave && !pe.isHere(g)
+	if q.metered {
 		q.costBytes = c.linkCost(q.traffic)
 		q.overBudget = !pe.budget.allows(now, q.costBytes)
 	}
@@ -130,9 +130,9 @@ func (pe *peers) traffic(now time.Time, c *call, g *grantIn) link.Traffic {
 		up.Inline += inv.PayBytes
 	}
 	for i := range inv.Inputs {
-		if o := &inv.Inputs[i]; g.site == pe.cfg.Site {
+		if o := &inv.Inputs[i]; pe.isHere(g) {
 			up.Bulk += o.Bytes
-		} else if o.Place() != cmp.Or(g.site, api.HubName) && !g.copies.has(now, o) {
+		} else if o.Place() != g.place.Name() && !g.copies.has(now, o) {
 			up.Bulk, up.Pulled = up.Bulk+o.Bytes, true
 		}
 	}
@@ -150,16 +150,16 @@ func responseLoad(bytes int64) link.Load {
 // reachable reports whether a call may go to a zone. Two edge sites never reach each other. And the other
 // zone must be able to copy what the call needs.
 func (pe *peers) reachable(g *grantIn, inv *api.Invocation) bool {
-	if g.site == pe.cfg.Site {
+	if pe.isHere(g) {
 		return true
 	}
-	withRegion := g.role == api.SiteRegion || pe.cfg.SiteRole == api.SiteRegion
-	if g.site != "" && pe.cfg.Site != "" && !withRegion {
+	if !pe.cfg.place().Reaches(g.place) {
 		return false
 	}
-	there, readsAllSites := cmp.Or(g.site, api.HubName), g.site == "" || g.role == api.SiteRegion
 	return !slices.ContainsFunc(inv.Inputs, func(o api.Object) bool {
-		place := o.Place()
-		return place != there && (o.Bytes > api.MaxCopyBytes || place != "" && !readsAllSites)
+		isThere := o.Place() == g.place.Name()
+		mayRead := o.Place() == "" || g.place.Trusted()
+		canCopy := mayRead && o.Bytes <= api.MaxCopyBytes
+		return !isThere && !canCopy
 	})
 }

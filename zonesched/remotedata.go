@@ -62,7 +62,7 @@ const inputSiteTTL = time.Hour
 
 // noteInputSite remembers where the inputs of one of this zone's calls are. See api.Digest.InputSites.
 func (pe *peers) noteInputSite(now time.Time, c *call) {
-	if c.lacks.objects > 0 && c.inv.Forwarded == "" && pe.cfg.Site != "" && len(pe.inputSites) < maxZones {
+	if c.lacks.objects > 0 && c.inv.Forwarded == "" && !pe.cfg.place().IsHub() && len(pe.inputSites) < maxZones {
 		pe.inputSites[c.lacks.from] = now
 	}
 }
@@ -78,7 +78,7 @@ func (pe *peers) recentInputSites(now time.Time) []string {
 // linkTo returns the link to a zone at another site, or nil if none has granted capacity.
 func (pe *peers) linkTo(site string) *link.Link {
 	for _, g := range pe.byName {
-		if cmp.Or(g.site, api.HubName) == site {
+		if g.place.Name() == site {
 			return &g.link
 		}
 	}

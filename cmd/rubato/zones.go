@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/base/places"
 )
 
 // zoneState returns the state of a zone.
@@ -92,7 +93,7 @@ func siteCells(z *coordinator.ZoneStatus, tenantsBySite map[string][]string) []a
 		return []any{"-", "-", "-"}
 	}
 	tenants := "all"
-	if z.Digest.Joined {
+	if places.Of(&z.Digest).Confined() {
 		tenants = cmp.Or(strings.Join(tenantsBySite[z.Digest.Site], ","), "none")
 	}
 	return []any{tenants, cmp.Or(z.Digest.Release, "0.6.0"), console.Age(z.Age) + " ago"}

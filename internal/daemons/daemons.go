@@ -96,7 +96,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if deps.Brokers, err = z.brokers(); err != nil {
 		return nil, err
 	}
-	if cfg.Site != "" {
+	if !cfg.place().IsHub() {
 		deps.Fetch = objects.Fetch
 	}
 	if hooks.Zone != nil {
@@ -136,7 +136,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		OperatorMetrics: sourceMetrics(z.Daemon.Sources.Statuses),
 		Linked:          z.conn.linked(&cfg), CheckSpace: z.conn.checkSpace,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
-		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Joined: cfg.Joined,
+		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Place: cfg.place(),
 	})
 	if err == nil {
 		err = z.addCertificates(gw)
@@ -147,7 +147,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	management := manage.Register(gw, manage.Deps{
 		Deployer: resources, Limiter: resources, Controller: resources, Schedules: resources, Sources: resources,
 		Async: resources, RecordAction: resources.RecordAction, Vault: z.Daemon.Vault, DeadLetters: deps.Async.Letters,
-		Report: z.report, Ledgers: remote.ledgers(), Site: cfg.Site, ControlPlane: cfg.SiteRole == api.SiteControl,
+		Report: z.report, Ledgers: remote.ledgers(),
 	})
 	deps.Async.Attempted = gw.AsyncAttempted
 	z.Daemon.OnCanceled(gw.ExecutionCanceled)

@@ -78,7 +78,7 @@ func (z *Zone) report(ctx context.Context) any {
 	}
 	var unusable error
 	r.Tokens, unusable = z.cfg.Gateway.TokensHash()
-	if g := &z.cfg.Gateway; g.TokensFile == "" && len(g.Tokens) == 0 || r.Joined { // nothing to compare with others
+	if g := &z.cfg.Gateway; g.TokensFile == "" && len(g.Tokens) == 0 || r.Place().Confined() { // nothing to compare
 		r.Tokens = ""
 	}
 	now := time.Now()
@@ -209,7 +209,7 @@ const maxServerRTT = 10 * time.Millisecond
 
 // distanceRemarks tells a zone what distant servers cost. Those of a control plane are meant to be far apart.
 func (z *Zone) distanceRemarks(ctx context.Context) []wire.Remark {
-	if z.cfg.SiteRole == api.SiteControl {
+	if !z.cfg.place().RunsFunctions() {
 		return nil
 	}
 	urls := z.conn.bus.Conn().DiscoveredServers()

@@ -1,7 +1,6 @@
 package daemons
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/pace"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
@@ -23,11 +23,9 @@ import (
 
 // sites opens the buckets of other sites, each when it is first needed: there may be no link when a daemon starts.
 type sites struct {
-	conn   *connection
-	own    string
-	role   api.SiteRole
-	cfg    StoreConfig // names of the hub's buckets
-	joined bool        // this site
+	conn *connection
+	own  places.Place
+	cfg  StoreConfig // names of the hub's buckets
 	// These are set before the first use.
 	isRegion, isJoined func(site string) bool
 
@@ -45,21 +43,23 @@ type remoteBucket struct {
 	failed time.Time
 }
 
+func (c *ZoneConfig) place() places.Place { return places.New(c.Site, c.SiteRole, c.Joined) }
+
 func newSites(conn *connection, cfg *ZoneConfig) *sites {
 	return &sites{
-		conn: conn, own: cmp.Or(cfg.Site, api.HubName), role: cfg.SiteRole, cfg: cfg.Store, joined: cfg.Joined,
+		conn: conn, own: cfg.place(), cfg: cfg.Store,
 		open: map[string]*remoteBucket{}, links: map[string]*pace.Window{},
 	}
 }
 
 // store returns this site's store, joined with those of the other sites.
 func (s *sites) store(own objectstore.Store, of wire.Bucket) *sitestore.Store {
-	return sitestore.New(s.own, own, s.at(of))
+	return sitestore.New(s.own.Name(), own, s.at(of))
 }
 
 // ledgers returns the store of a region's bill: that of the hub, which has the usage of all sites. It is nil elsewhere.
 func (s *sites) ledgers() func(context.Context) (objectstore.Store, error) {
-	if s.role != api.SiteRegion {
+	if !s.own.IsRegion() {
 		return nil
 	}
 	return func(ctx context.Context) (objectstore.Store, error) {
@@ -82,13 +82,13 @@ func (s *sites) at(of wire.Bucket) objectstore.Opener {
 		case site == api.HubName:
 		case api.CheckName("site", site) != nil:
 			return nil, api.CheckName("site", site)
-		case s.own != api.HubName && s.role != api.SiteRegion && !s.isRegion(site):
+		case !s.own.Trusted() && !s.isRegion(site):
 			return nil, fmt.Errorf("%w: objects of site %s can be used there and at the hub, and in regions",
 				api.ErrInvalid, site)
 		}
 		cfg := s.cfg.Bucket(site, of)
 		b, link := s.bucket(site, cfg.Bucket)
-		if s.joined || s.isJoined(site) {
+		if s.own.Confined() || s.isJoined(site) {
 			return &linkstore.Store{Bus: s.conn.bulk, Site: site, Bucket: of, Link: link, Timeout: cfg.OpTimeout}, nil
 		}
 		cfg.Link = link
@@ -142,7 +142,7 @@ const linkTimeout = 3 * time.Second
 
 // metered returns a function that measures the link to the hub. It is nil at the hub.
 func (z *Zone) metered() (func() *api.LinkLoad, error) {
-	if z.cfg.Site == "" || z.cfg.Joined { // the hub's relay measures it
+	if place := z.cfg.place(); place.IsHub() || place.Confined() { // the hub's relay measures it
 		return nil, nil
 	}
 	m, err := servers.NewMeter(z.conn.bus.Conn(), z.cfg.Site)
@@ -154,12 +154,12 @@ func (z *Zone) metered() (func() *api.LinkLoad, error) {
 
 // linked returns a function that fails with api.ErrCutOff while the hub does not reply. It is nil at the hub.
 func (c *connection) linked(cfg *ZoneConfig) func(context.Context) error {
-	if cfg.Site == "" {
+	if cfg.place().IsHub() {
 		return nil
 	}
 	// Every daemon of a site is permitted to send this request. Any reply will do.
 	subject := "$JS." + api.HubName + ".API.STREAM.INFO.OBJ_" + cfg.Store.Objects.Bucket
-	if cfg.Joined {
+	if cfg.place().Confined() {
 		subject = wire.SubjectObjects(api.HubName)
 	}
 	return func(ctx context.Context) error {

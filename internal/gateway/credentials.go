@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/idtoken"
 )
 
@@ -23,11 +24,11 @@ type catalogCredentials struct {
 	catalog  Catalog
 	hubKey   func() (keyring.Ring, error)
 	idTokens *idtoken.Verifier
-	joined   bool // see Deps
+	place    places.Place
 }
 
 func newCatalogCredentials(deps Deps) *catalogCredentials {
-	return &catalogCredentials{deps.Access, deps.Catalog, deps.HubKey, idtoken.New(deps.Access, deps.Log), deps.Joined}
+	return &catalogCredentials{deps.Access, deps.Catalog, deps.HubKey, idtoken.New(deps.Access, deps.Log), deps.Place}
 }
 
 // A token is tokenPrefix and 26 characters of base32, with 128 random bits. The prefix is for secret scanners.
@@ -67,7 +68,7 @@ func (c *catalogCredentials) check(ctx context.Context, token string, hash [sha2
 		return c.checkIDToken(ctx, token, hash)
 	}
 	err := fmt.Errorf("%w: unknown bearer token", ErrUnauthorized)
-	if c.joined {
+	if c.place.Confined() {
 		err = fmt.Errorf("%w. A joined site accepts its own tokens, and its tenants' for calling and reading. "+
 			"Use others at a gateway of the hub or of a region", err)
 	}

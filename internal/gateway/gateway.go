@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -49,8 +50,8 @@ type Deps struct {
 	FindCall func(context.Context, admin.CallLookup) (*wire.Response, error)
 	// Copying reports whether a function waits for its code at this site, and whether it is public. It may be nil.
 	Copying func(id string) (pending, public bool)
-	// Joined: the gateway is at a joined site.
-	Joined bool
+	// Place is where the gateway is.
+	Place places.Place
 	// Loopback: only this machine reaches the gateway.
 	Loopback bool
 	Access   AccessStore

@@ -78,6 +78,7 @@ var beside = [][3]string{
 	{"base/callid", "api", "it copies an api.Invocation"},
 	{"base/httpevent", "api", "it matches the routes of an api.Function"},
 	{"base/httpevent", "base/httptext", "events have decoded text"},
+	{"base/places", "api", "it interprets an api.SiteRole"},
 	{"base/sketch", "api", "it makes an api.Sketch"},
 	{"base/keyring", "base/durable", "a lost key file would make all secrets unreadable"},
 	{"artifact/pack", "api", "it enforces the limits of artifacts"},

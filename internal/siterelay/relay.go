@@ -7,7 +7,6 @@
 package siterelay
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/objectstore/jsstore"
 	"github.com/rubato-faas/rubato/internal/siterelay/confine"
@@ -82,8 +82,8 @@ func (r *Relay) onDigest(m *nats.Msg) {
 		return
 	}
 	site := ""
-	if d.Release != "" && (d.Site == "" || d.SiteRole == api.SiteRegion) {
-		site = cmp.Or(d.Site, api.HubName)
+	if place := places.Of(&d); d.Release != "" && place.Trusted() {
+		site = place.Name()
 	}
 	if old := *r.peers.Load(); old[d.Zone] != site && len(old) < api.MaxZones {
 		peers := maps.Clone(old)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/internal/query"
 )
 
@@ -61,7 +62,7 @@ func (c *Client) deployingZones(ctx context.Context, own string) (placeOf map[st
 		z := &s.Zones[i]
 		if z.Digest.Zone == "" {
 			placeOf[z.Name] = ""
-		} else if place := cmp.Or(z.Digest.Site, api.HubName); place != own {
+		} else if place := places.Of(&z.Digest).Name(); place != own {
 			placeOf[z.Name] = place
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -58,7 +59,7 @@ func (c *Client) EdgeSitesRun(ctx context.Context, tenant string) (bool, error) 
 	s, err := queryCoordinator[status](ctx, c, "status", "")
 	var zones []string
 	for i := range s.Zones {
-		if d := &s.Zones[i].Digest; d.Site != "" && d.SiteRole != api.SiteRegion {
+		if !places.Of(&s.Zones[i].Digest).Trusted() {
 			zones = append(zones, s.Zones[i].Name)
 		}
 	}

@@ -17,7 +17,7 @@ const maxApplyRecords = 2 * api.MaxZones
 
 // applyRecords serves admin.QueryApplies.
 func (q *queries) applyRecords(ctx context.Context, app query.Name) (admin.PlaceRecords, error) {
-	out := admin.PlaceRecords{Place: cmp.Or(q.cfg.Sched.Site, api.HubName)}
+	out := admin.PlaceRecords{Place: q.place().Name()}
 	if err := cmp.Or(api.CheckName("tenant", app.Tenant), api.CheckName("app", app.Name)); err != nil {
 		return out, err
 	}

@@ -16,15 +16,11 @@ type HubKey struct {
 
 func newHubKey(e *env) *HubKey {
 	k := &HubKey{env: e}
-	if !e.atEdgeSite() { // a zone that has become an edge site may still have the file
+	if e.place().Trusted() { // a zone that has become an edge site may still have the file
 		k.file.Path = e.cfg.HubKeyFile
 	}
 	_, _ = k.file.Reload() // get returns the error
 	return k
-}
-
-func (e *env) atEdgeSite() bool {
-	return e.cfg.Sched.Site != "" && e.cfg.Sched.SiteRole != api.SiteRegion
 }
 
 // follow reads the file at an interval, until the scheduler stops.
@@ -49,7 +45,7 @@ func (k *HubKey) get() (keyring.Hub, error) {
 	switch {
 	case !key.Empty():
 		return key, nil
-	case k.atEdgeSite():
+	case !k.place().Trusted():
 		why = fmt.Sprintf("is at the edge site %s, which has no hub key. Use a gateway of the hub or of a region",
 			k.cfg.Sched.Site)
 	case err != nil:

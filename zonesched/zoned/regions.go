@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/nearest"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -68,9 +69,13 @@ func (r *regions) byDistance() []string {
 	return names
 }
 
+func (e *env) place() places.Place {
+	return places.New(e.cfg.Sched.Site, e.cfg.Sched.SiteRole, e.deps.Joined)
+}
+
 // surveyRegions measures the other regions until ctx is done, and new ones at once.
 func (e *env) surveyRegions(ctx context.Context) {
-	if e.cfg.Sched.Site == "" || e.deps.ResultsAt == nil {
+	if e.place().IsHub() || e.deps.ResultsAt == nil {
 		return
 	}
 	surveyed := map[string]time.Time{}
@@ -121,7 +126,7 @@ func (d *Daemon) FindCall(ctx context.Context, lookup admin.CallLookup) (*wire.R
 	var others []string
 	regionOf := d.regions.zones()
 	for _, zone := range slices.Sorted(maps.Keys(regionOf)) {
-		if zone != d.cfg.Zone && d.cfg.Sched.SiteRole == api.SiteRegion {
+		if zone != d.cfg.Zone && d.place().IsRegion() {
 			others = append(others, zone)
 		}
 	}

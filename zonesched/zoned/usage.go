@@ -1,7 +1,6 @@
 package zoned
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -26,7 +25,7 @@ func (d *Daemon) OnCanceled(f func(function string, runMs float64)) { d.metering
 // keepUsage stores the zone's usage until the term is over.
 func (d *Daemon) keepUsage(term context.Context, epoch api.Epoch) {
 	k := usagestore.NewKeeper(term, epoch, usagestore.Deps{
-		Zone: d.cfg.Zone, Site: cmp.Or(d.cfg.Sched.Site, api.HubName), Objects: d.deps.Objects,
+		Zone: d.cfg.Zone, Site: d.place().Name(), Objects: d.deps.Objects,
 		ObjectsAt: d.deps.ObjectsAt, Unmetered: &d.metering.unmetered, Log: d.deps.Log,
 		WarmMB: func(ctx context.Context) (map[string]int, error) { return read(ctx, d.sched, d.sched.view.WarmMB) },
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 )
@@ -35,7 +36,7 @@ func (k *Keys) whyMissing(cfg *Config) string {
 	case cfg.SecretsKeyFile == "":
 		return who + " has no key for secrets. Set zone.secrets_key_file on all schedulers to the same file, made " +
 			`with "openssl rand -base64 32"`
-	case cfg.Sched.Site != "" && cfg.Sched.SiteRole != api.SiteRegion:
+	case !places.New(cfg.Sched.Site, cfg.Sched.SiteRole, false).Trusted():
 		return fmt.Sprintf(`%s has no key for secrets: edge sites get it only on request. Run "rubato init add --site `+
 			`%s --secrets", and copy the files to the site`, who, cfg.Sched.Site)
 	}

@@ -30,7 +30,7 @@ func (c *checker) access() {
 			continue
 		}
 		used = used || r.Access.Used
-		if r.Site == "" || r.SiteRole == api.SiteRegion {
+		if r.Place().Trusted() {
 			holders["scheduler "+r.Zone+"/"+r.Scheduler] = hubKeys{r.Access.HubKeys, r.Access.HubKeyError}
 		}
 		for _, replica := range r.Coordinators {

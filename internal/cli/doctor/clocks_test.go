@@ -26,7 +26,7 @@ func TestClocksOfTwoMachines(t *testing.T) {
 		check.clocks()
 		got := ""
 		for _, f := range check.Findings {
-			got += places(f.Where) + ": " + f.Problem
+			got += joinPlaces(f.Where) + ": " + f.Problem
 		}
 		if got != c.want {
 			t.Errorf("a is %v ahead and b %v: got %q, want %q", c.a, c.b, got, c.want)

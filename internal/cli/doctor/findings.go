@@ -112,8 +112,8 @@ func (d *Diagnosis) ToDo() (n int) {
 // maxPlaces limits the places of a finding that are printed. JSON has all.
 const maxPlaces = 8
 
-// places lists the places of a finding, like "node edge/a, edge/b, scheduler edge/a".
-func places(where []string) string {
+// joinPlaces lists the places of a finding, like "node edge/a, edge/b, scheduler edge/a".
+func joinPlaces(where []string) string {
 	var b strings.Builder
 	last := ""
 	for i, w := range where[:min(len(where), maxPlaces)] {
@@ -147,7 +147,7 @@ func (d *Diagnosis) Text(width int) string {
 		}
 	}
 	for _, f := range d.Findings {
-		block(strings.ToUpper(f.Severity), places(f.Where)+": "+f.Problem)
+		block(strings.ToUpper(f.Severity), joinPlaces(f.Where)+": "+f.Problem)
 		block("", f.Fix)
 		b.WriteByte('\n')
 	}

@@ -46,7 +46,7 @@ func (c *checker) modelServers(zones map[string]*gatewayResponse) {
 func (c *checker) otherWeights(model string, nodes map[string][]string) {
 	var versions, all []string
 	for _, w := range slices.Sorted(maps.Keys(nodes)) {
-		versions, all = append(versions, w+" on "+places(nodes[w])), append(all, nodes[w]...)
+		versions, all = append(versions, w+" on "+joinPlaces(nodes[w])), append(all, nodes[w]...)
 	}
 	problem := fmt.Sprintf("the model %s has different weights: %s. Embeddings of different weights cannot be compared",
 		model, strings.Join(versions, "; "))

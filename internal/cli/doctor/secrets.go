@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
@@ -19,7 +18,7 @@ func (c *checker) secrets() {
 	for _, g := range c.gateways {
 		if r := g.Report; r != nil && r.Secrets != nil { // older releases have no keys
 			reports = append(reports, r)
-			if len(r.Secrets.Keys) > 0 && !r.Joined {
+			if len(r.Secrets.Keys) > 0 && !r.Place().Confined() {
 				encrypts[r.Secrets.Keys[0]] = r.Zone + "/" + r.Scheduler
 			}
 		}
@@ -30,7 +29,7 @@ func (c *checker) secrets() {
 		case s.Error != "":
 			c.add(severityProblem, where, "cannot read its key file for secrets: "+s.Error,
 				"Correct the file, and make the scheduler's user its owner: chown rubato /etc/rubato/secrets.key")
-		case r.Joined:
+		case r.Place().Confined():
 			for _, key := range slices.Sorted(maps.Keys(s.Stored)) {
 				if !slices.Contains(s.Keys, key) {
 					c.add(severityProblem, where, "lacks the key "+key+" of some secrets", `Run "rubato init renew", `+
@@ -39,7 +38,7 @@ func (c *checker) secrets() {
 			}
 		case len(s.Keys) > 0:
 			c.missingKeys(where, s, encrypts)
-		case r.Site != "" && r.SiteRole != api.SiteRegion:
+		case !r.Place().Trusted():
 			if len(s.Stored) > 0 {
 				c.add(severityNote, where, "has no key for secrets, so functions that use them run only in other zones",
 					fmt.Sprintf("If the site may read all secrets: rubato init add --site %s --secrets", r.Site))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
@@ -54,7 +55,7 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 		}
 		for i := range g.Report.Zones {
 			z := &g.Report.Zones[i]
-			if d := &z.Digest; d.Site != "" && d.SiteRole == "" && !d.Joined && !seen["site "+d.Site] {
+			if d := &z.Digest; places.Of(d).Kind() == places.UnconfinedSite && !seen["site "+d.Site] {
 				seen["site "+d.Site] = true
 				c.add(severityNote, "site "+d.Site, "is unconfined: its machines can read and change all tenants",
 					`If they can be stolen, replace it by a joined site: see docs/guides/edge.md.`)
@@ -95,7 +96,7 @@ func (c *checker) coordinators(g *gatewayResponse) bool {
 			"Start a majority of them. Calls still run, but deployments and changes of settings fail.")
 		return false
 	}
-	if g.Report.Joined {
+	if g.Report.Place().Confined() {
 		return false
 	}
 	if len(g.Report.Coordinators) == 0 {

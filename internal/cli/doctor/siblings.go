@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator"
+	"github.com/rubato-faas/rubato/internal/base/places"
 )
 
 // siblings checks the zones that could be homes of each other's functions, and the limits on their number.
@@ -15,7 +16,7 @@ func (c *checker) siblings(zones []coordinator.ZoneStatus) {
 	members, withoutHomes, inRegions := map[string]int{}, map[string][]string{}, 0
 	for i := range zones {
 		d := &zones[i].Digest
-		if d.SiteRole == api.SiteRegion {
+		if places.Of(d).IsRegion() {
 			inRegions++
 		}
 		group := d.SiblingGroup()

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
@@ -61,7 +60,7 @@ func (c *checker) zone(g *gatewayResponse) {
 		}
 		c.daemon(where, n.HealthCheck, g.Ahead)
 	}
-	if live == 0 && r.Errors["nodes"] == "" && r.SiteRole != api.SiteControl {
+	if live == 0 && r.Errors["nodes"] == "" && r.Place().RunsFunctions() {
 		c.add(severityProblem, zone, "has no nodes in service, so it runs no calls", "Start a node in this zone.")
 	}
 	if r.Capacity != nil {

@@ -44,7 +44,7 @@ func (c *Cluster) Gateways(place string) (urls []string, err error) {
 	var named []string
 	for _, host := range c.Plan.hostsOf(place) {
 		// A name of all regions may lead to another one, which lacks this one's objects and results.
-		ofAll := c.Plan.roleOf(place) == api.SiteRegion && slices.Contains(c.Plan.Hosts, host)
+		ofAll := c.Plan.At(place).IsRegion() && slices.Contains(c.Plan.Hosts, host)
 		if !isWildcard(host) && !ofAll {
 			named = append(named, at(host, cmp.Or(edited[host], first, defaultPort)))
 		}

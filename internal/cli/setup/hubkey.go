@@ -52,7 +52,8 @@ func (c *Cluster) placeHubKey(name string) error {
 }
 
 func (c *Cluster) hasHubKey(name string) bool {
-	return c.Plan.trusts(c.Plan.place(name)) && (c.schedules(name) || slices.Contains(c.Plan.Servers, name))
+	trusted := c.Plan.At(c.Plan.place(name)).Trusted()
+	return trusted && (c.schedules(name) || slices.Contains(c.Plan.Servers, name))
 }
 
 // withdraw removes a file from a machine's directory, and notes it in Withdrawn if it was there.

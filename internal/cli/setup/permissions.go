@@ -91,7 +91,7 @@ func schedulerPermissions(site, zone, user string) *permissions {
 // new region needs no new permissions at the others. An edge site must not read another one, so it gets a list.
 func (r *permissions) at(p *Plan, place string) *permissions {
 	switch {
-	case p.roleOf(place) == api.SiteRegion:
+	case p.At(place).IsRegion():
 		r.publish = append(r.publish, streamAccess("*", "*")...)
 	case place != "":
 		for _, region := range p.Regions { // a region's link passes only requests for objects and results

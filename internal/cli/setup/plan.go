@@ -219,7 +219,7 @@ func (p *Plan) newSite(place string, machines []Named) error {
 	p.Sites[place] = firstServers(machines)
 	if p.IsJoined(place) { // one link, and so one relay
 		p.Sites[place] = p.Sites[place][:min(len(p.Sites[place]), 1)]
-	} else if !p.trusts(place) && (p.CatalogTokens || p.Untrusted != nil) {
+	} else if !p.At(place).Trusted() && (p.CatalogTokens || p.Untrusted != nil) {
 		p.TokenlessSites = append(p.TokenlessSites, place)
 	}
 	return nil
@@ -267,7 +267,7 @@ func (p *Plan) zone(name, place, region string) error {
 		return nil
 	}
 	z := Zone{Tier: "core", Region: cmp.Or(place, region, name), Site: place}
-	if !p.trusts(place) || strings.Contains(name, "edge") {
+	if !p.At(place).Trusted() || strings.Contains(name, "edge") {
 		z.Tier = "edge"
 	}
 	p.Zones[name] = z

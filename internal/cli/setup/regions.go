@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 )
 
@@ -62,7 +63,7 @@ func NewRegionsPlan(hub []Named, regions []Region, servers, hosts []string) (*Pl
 
 // DeclareRegion makes the site that is added under this name a region. It rejects an existing edge site.
 func (p *Plan) DeclareRegion(name string) error {
-	if p.roleOf(name) == api.SiteRegion {
+	if p.At(name).IsRegion() {
 		return nil
 	}
 	if _, exists := p.Sites[name]; exists {
@@ -86,8 +87,10 @@ func (p *Plan) roleOf(place string) api.SiteRole {
 	return ""
 }
 
-// trusts reports whether the schedulers of a site, or of the hub, get all keys of the cluster.
-func (p *Plan) trusts(place string) bool { return place == "" || p.roleOf(place) == api.SiteRegion }
+// At returns a site of the plan, or with "" its hub.
+func (p *Plan) At(site string) places.Place {
+	return places.New(site, p.roleOf(site), p.IsJoined(site))
+}
 
 // atControlPlane returns a machine as it is added to a place. At a control plane, it only runs a scheduler.
 func (p *Plan) atControlPlane(place string, m Named) (Named, error) {

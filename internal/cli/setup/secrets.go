@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 )
 
@@ -92,8 +93,10 @@ func (c *Cluster) placeKey(name string) (has bool, err error) {
 // hasKey reports whether a machine gets a key for secrets. The hub's servers re-encrypt secrets for joined sites.
 func (c *Cluster) hasKey(name string) bool {
 	p, site := c.Plan, c.Plan.place(name)
-	return c.schedules(name) && (p.trusts(site) || p.IsJoined(site) || slices.Contains(p.SecretSites, site)) ||
-		len(p.Joined) > 0 && slices.Contains(p.Servers, name)
+	siteHasKey := p.At(site).Kind() != places.UnconfinedSite || slices.Contains(p.SecretSites, site)
+	decrypts := c.schedules(name) && siteHasKey
+	reencrypts := len(p.Joined) > 0 && slices.Contains(p.Servers, name)
+	return decrypts || reencrypts
 }
 
 // hasTokens reports whether a machine gets a tokens file.

@@ -27,7 +27,7 @@ func SetZoneRegion(machines []Named, region string) error {
 func (p *Plan) checkZoneLimits(name string) error {
 	inRegions, siblings, added := 0, 0, p.Zones[name]
 	for _, z := range p.Zones {
-		if p.roleOf(z.Site) == api.SiteRegion {
+		if p.At(z.Site).IsRegion() {
 			inRegions++
 		}
 		if z == added {
@@ -38,7 +38,7 @@ func (p *Plan) checkZoneLimits(name string) error {
 	switch {
 	case len(p.Zones) > api.MaxZones:
 		limit = fmt.Sprintf("a cluster can have %d zones", api.MaxZones)
-	case p.roleOf(added.Site) == api.SiteRegion && inRegions > api.MaxRegionZones:
+	case p.At(added.Site).IsRegion() && inRegions > api.MaxRegionZones:
 		limit = fmt.Sprintf("all regions together can have %d zones", api.MaxRegionZones)
 	case added.Tier == "core" && siblings > api.MaxRegionZones:
 		limit = fmt.Sprintf("region %s can have %d zones", added.Region, api.MaxRegionZones)

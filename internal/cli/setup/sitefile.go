@@ -70,7 +70,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	}
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
-		s.Scheduler.Zone.Scheduler.HomeZones = p.HomeZones && p.trusts(z.Site) && z.Tier == "core"
+		s.Scheduler.Zone.Scheduler.HomeZones = p.HomeZones && p.At(z.Site).Trusted() && z.Tier == "core"
 		if p.AutoAsync {
 			s.Scheduler.Async.MaxRunning = "auto"
 		}

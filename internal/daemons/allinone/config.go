@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
@@ -138,11 +139,13 @@ func DefaultConfig() Config {
 	return c
 }
 
+func (c *Config) place() places.Place { return places.New(c.Site, c.SiteRole, c.Joined) }
+
 // Serves reports whether this machine runs the servers.
 func (c *Config) Serves() bool { return c.Servers[c.Name] != "" }
 
 // Coordinates reports whether this machine runs a coordinator.
-func (c *Config) Coordinates() bool { return c.Serves() && c.Site == "" }
+func (c *Config) Coordinates() bool { return c.Serves() && c.place().IsHub() }
 
 // Runs reports whether this machine has a role.
 func (c *Config) Runs(role string) bool { return slices.Contains(c.Roles, role) }
@@ -194,13 +197,13 @@ func (c *Config) Derive(file string) error {
 	for _, name := range slices.Sorted(maps.Keys(c.Servers)) { // on a server, Run replaces the URLs of NATS
 		s.Servers = append(s.Servers, at(c.Servers[name], c.Ports.NATS))
 	}
-	if c.Joined {
+	if c.place().Confined() {
 		s.Joined, s.HTTP.TLS = true, ops.TLSFiles{Cert: c.file(FileGatewayCert), Key: c.file(FileGatewayKey)}
 	}
-	if c.SiteRole == api.SiteControl { // the defaults are near a round trip between continents
+	if c.place().Kind() == places.ControlPlane { // the defaults are near a round trip between continents
 		g.Raft.Heartbeat, g.Raft.Election = time.Second, time.Second
 	}
-	if c.Site == "" || c.SiteRole == api.SiteRegion {
+	if c.place().Trusted() {
 		g.HubKeyFile, s.Zone.HubKeyFile = c.file(keyring.HubFile), c.file(keyring.HubFile)
 	}
 

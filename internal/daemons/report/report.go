@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
 )
@@ -211,3 +212,6 @@ type Capacity struct {
 	// DefaultAsyncLimit is async.max_running if that has its default, and otherwise 0.
 	DefaultAsyncLimit int `json:"default_async_limit,omitempty"`
 }
+
+// Place returns where the scheduler is.
+func (r *Report) Place() places.Place { return places.New(r.Site, r.SiteRole, r.Joined) }

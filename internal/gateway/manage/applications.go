@@ -1,7 +1,6 @@
 package manage
 
 import (
-	"cmp"
 	"net/http"
 
 	"github.com/rubato-faas/rubato/api"
@@ -15,6 +14,6 @@ func (m *API) remoteRecords(r *http.Request, c gateway.Caller) (any, error) {
 	if err := api.CheckName("app", app); err != nil {
 		return nil, err
 	}
-	keys, missing := m.admin.zones.admin.ApplyRecords(r.Context(), cmp.Or(m.Deps.Site, api.HubName), c.Tenant, app)
+	keys, missing := m.admin.zones.admin.ApplyRecords(r.Context(), m.Gateway.Deps.Place.Name(), c.Tenant, app)
 	return client.RemoteRecords{Keys: keys, Missing: missing}, nil
 }

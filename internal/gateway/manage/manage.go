@@ -27,10 +27,6 @@ type Deps struct {
 	RecordAction func(ctx context.Context, r api.AuditRecord, requestID string) error
 	// Ledgers opens the store with the records of usage. If it is nil, they are among the gateway's objects.
 	Ledgers func(context.Context) (objectstore.Store, error)
-	// Site is that of this zone; empty at the hub.
-	Site string
-	// ControlPlane means that this zone never has nodes, and so is no default for what needs a zone.
-	ControlPlane bool
 	// Report returns the body of GET /v1/doctor, as a value for JSON.
 	Report func(context.Context) any
 }
@@ -47,7 +43,7 @@ type API struct {
 
 // Register adds all routes to a gateway that does not serve yet.
 func Register(g *gateway.Gateway, deps Deps) *API {
-	zones := zones{g.Deps.Admin, g.Deps.Zone, deps.ControlPlane}
+	zones := zones{g.Deps.Admin, g.Deps.Zone, g.Deps.Place}
 	m := &API{
 		Gateway: g, Deps: deps,
 		Functions: &Functions{

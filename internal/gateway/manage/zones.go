@@ -10,19 +10,20 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // zones queries the leaders of this zone and of the others.
 type zones struct {
-	admin        *admin.Client
-	own          string // the name of this zone
-	controlPlane bool   // see Deps
+	admin *admin.Client
+	own   string // the name of this zone
+	place places.Place
 }
 
 // checkRuns rejects this zone as the place of something if it runs no functions. flag names another zone.
 func (z zones) checkRuns(zone, flag string) error {
-	if !z.controlPlane || zone != z.own {
+	if z.place.RunsFunctions() || zone != z.own {
 		return nil
 	}
 	advice := "use a region's gateway"

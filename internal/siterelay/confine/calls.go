@@ -1,7 +1,6 @@
 package confine
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 
@@ -19,8 +18,9 @@ const maxGrantMs = 10_000
 // allowsCall checks what calls in both directions must have.
 func (s *Scope) allowsCall(m *Message, c *api.Invocation) bool {
 	m.Tenant, m.ID = c.Tenant, c.ID
-	return s.isZoneAt(m.FromSite, c.Forwarded) && s.Hosts(c.Tenant) && s.Hosts(cmp.Or(c.ModelOwner, c.Tenant)) &&
-		callID.MatchString(c.ID)
+	hasTenant := s.Hosts(c.Tenant)
+	hasModel := c.ModelOwner == "" || s.Hosts(c.ModelOwner)
+	return s.maySend(m, c.Forwarded) && hasTenant && hasModel && callID.MatchString(c.ID)
 }
 
 func callUp(s *Scope, m *Message, v *wire.Invoke) bool {
@@ -32,13 +32,18 @@ func callUp(s *Scope, m *Message, v *wire.Invoke) bool {
 	for _, input := range c.Inputs {
 		tenant, name, _, err := input.Split()
 		place := input.Place()
-		if err != nil || tenant != c.Tenant || api.CheckInput(name) != nil ||
-			place != "" && place != s.Name && !s.trusts(place) {
+		ofTenant := err == nil && tenant == c.Tenant && api.CheckInput(name) == nil
+		reachable := place == "" || place == s.Name || s.trusts(place)
+		if !ofTenant || !reachable {
 			return false
 		}
 	}
 	ownBody := c.PayPlace == s.Name && strings.HasPrefix(c.PayRef, objectstore.BodyKey(c.Tenant, ""))
-	return s.allowsCall(m, c) && (ownBody || c.PayRef == "" && c.PayPlace == "")
+	inlineBody := c.PayRef == "" && c.PayPlace == ""
+	if !ownBody && !inlineBody {
+		return false
+	}
+	return s.allowsCall(m, c)
 }
 
 func callDown(s *Scope, m *Message, v *wire.Invoke) bool {
@@ -65,8 +70,9 @@ func responseUp(s *Scope, m *Message, r *wire.Response) bool {
 func (s *Scope) allowsResult(tenant string, r *wire.Response) bool {
 	r.Timing.Site = s.Name
 	name, own := strings.CutPrefix(r.ResultRef, objectstore.BodyKey(tenant, ""))
-	return s.Hosts(tenant) && s.isZoneAt(true, r.Timing.Zone) &&
-		(r.ResultRef == "" || own && strings.Contains(name, "/result-"))
+	ownResult := own && strings.Contains(name, "/result-")
+	validResult := r.ResultRef == "" || ownResult
+	return s.Hosts(tenant) && s.isOwnZone(r.Timing.Zone) && validResult
 }
 
 func keptUp(s *Scope, m *Message, k *wire.Kept) bool {
@@ -96,9 +102,9 @@ func grant(s *Scope, m *Message, g *wire.Grant) bool {
 		g.Site, g.SiteRole, g.Joined, g.Tenants = s.Name, "", true, s.Tenants
 		g.TTLMs = min(g.TTLMs, maxGrantMs)
 	}
-	return s.isZoneAt(m.FromSite, g.From)
+	return s.maySend(m, g.From)
 }
 
-func ping(s *Scope, m *Message, p *wire.Ping) bool { return s.isZoneAt(m.FromSite, p.From) }
+func ping(s *Scope, m *Message, p *wire.Ping) bool { return s.maySend(m, p.From) }
 
-func receipt(s *Scope, m *Message, r *wire.Receipt) bool { return s.isZoneAt(m.FromSite, r.From) }
+func receipt(s *Scope, m *Message, r *wire.Receipt) bool { return s.maySend(m, r.From) }

@@ -18,7 +18,7 @@ func announce(_ *Scope, _ *Message, a *wire.Announce) bool {
 func digest(s *Scope, _ *Message, d *api.Digest) bool {
 	d.Site, d.Region, d.SiteRole, d.Tier, d.Joined, d.Link = s.Name, s.Name, "", api.TierEdge, true, s.Load
 	d.Classes = slices.DeleteFunc(d.Classes, func(c api.ClassLoad) bool { return !s.owns(c.Class) })
-	return s.isZoneAt(true, d.Zone)
+	return s.isOwnZone(d.Zone)
 }
 
 // control lets a site confirm deletions, and store the settings of its zones.
@@ -48,7 +48,9 @@ func (s *Scope) ownsSettings(settings map[string]string) bool {
 		for _, kind := range []string{"policy", "mode", "trial", "drain"} {
 			value, set := settings[catalog.SettingKey([]string{kind, zone})]
 			w := strings.Fields(value)
-			if set && (value == "" || len(w) == 3 && w[0] == kind && w[1] == zone) {
+			removed := set && value == ""
+			matchesKey := len(w) == 3 && w[0] == kind && w[1] == zone
+			if removed || matchesKey {
 				own++
 			}
 		}
@@ -58,7 +60,7 @@ func (s *Scope) ownsSettings(settings map[string]string) bool {
 
 func catalogPull(s *Scope, _ *Message, p *wire.CatalogPull) bool {
 	p.Site = s.Name
-	return s.isZoneAt(true, p.Zone)
+	return s.isOwnZone(p.Zone)
 }
 
 // catalogChanges cuts a page down to the site's tenants. It denies the page while the leader has other tenants for the

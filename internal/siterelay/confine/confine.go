@@ -139,16 +139,30 @@ func (r *Request) receiver() string {
 
 // reaches reports whether the receiver is on the other side of the link. Two edge sites never reach each other.
 func (s *Scope) reaches(m *Message, receiver string) bool {
-	if _, isSite := m.ObjectsOf(); isSite {
-		return m.FromSite && s.trusts(receiver) || !m.FromSite && receiver == s.Name
+	_, isPlace := m.ObjectsOf()
+	switch {
+	case isPlace && m.FromSite:
+		return s.trusts(receiver)
+	case isPlace:
+		return receiver == s.Name
+	case m.FromSite:
+		return s.isPeer(receiver)
 	}
-	return s.isZoneAt(!m.FromSite, receiver)
+	return s.isOwnZone(receiver)
 }
 
-// isZoneAt reports whether a zone is one of the site, or with atSite false a peer.
-func (s *Scope) isZoneAt(atSite bool, zone string) bool {
-	isPeer := s.Peers[zone] != ""
-	return atSite && s.HasZone(zone) && !isPeer || !atSite && isPeer
+// isPeer reports whether a zone is at the hub or in a region.
+func (s *Scope) isPeer(zone string) bool { return s.Peers[zone] != "" }
+
+// isOwnZone reports whether a zone is at the site. If a peer has the same name, the site must not speak for it.
+func (s *Scope) isOwnZone(zone string) bool { return s.HasZone(zone) && !s.isPeer(zone) }
+
+// maySend reports whether a zone is on the side of the link from which the message comes.
+func (s *Scope) maySend(m *Message, zone string) bool {
+	if m.FromSite {
+		return s.isOwnZone(zone)
+	}
+	return s.isPeer(zone)
 }
 
 // trusts reports whether a site is the hub or a region.

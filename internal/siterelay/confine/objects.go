@@ -19,7 +19,8 @@ func objectUp(s *Scope, m *Message, r *wire.ObjectRequest) bool {
 	case r.Bucket == wire.BucketModels:
 		return m.receiver() == api.HubName && strings.HasPrefix(r.Key, objectstore.PredictorKey(""))
 	}
-	return s.readable(r) || r.Bucket == wire.BucketResults && r.Key == objectstore.SurveyKey
+	isSurvey := r.Bucket == wire.BucketResults && r.Key == objectstore.SurveyKey
+	return isSurvey || s.readable(r)
 }
 
 func objectDown(s *Scope, _ *Message, r *wire.ObjectRequest) bool {
@@ -30,8 +31,15 @@ func (s *Scope) readable(r *wire.ObjectRequest) bool {
 	tenant := objectstore.TenantOf(r.Key)
 	isBody := strings.HasPrefix(r.Key, objectstore.BodyKey(tenant, ""))
 	isInput := strings.HasPrefix(r.Key, objectstore.ObjectKey(tenant, ""))
-	return s.Hosts(tenant) && (r.Bucket == wire.BucketResults && isBody ||
-		r.Bucket == wire.BucketObjects && (isBody || isInput || objectstore.IsArtifact(r.Key)))
+	switch {
+	case !s.Hosts(tenant):
+		return false
+	case r.Bucket == wire.BucketResults:
+		return isBody
+	case r.Bucket == wire.BucketObjects:
+		return isBody || isInput || objectstore.IsArtifact(r.Key)
+	}
+	return false
 }
 
 var sha256Hex = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -44,8 +52,12 @@ func objectReplyUp(_ *Scope, _ *Message, r *wire.ObjectReply) bool {
 // cutLedger keeps the rows of the site's present and former tenants.
 func (s *Scope) cutLedger(r *wire.ObjectRequest) bool {
 	l, err := usagestore.DecodeCopy(r.Key, r.Data)
-	if err != nil || l.Site != s.Name || l.Zone != "" && !s.isZoneAt(true, l.Zone) ||
-		l.Month.Expired(s.Now) || l.Month > meter.MonthOf(s.Now).Plus(1) {
+	if err != nil || l.Site != s.Name {
+		return false
+	}
+	ownZone := l.Zone == "" || s.isOwnZone(l.Zone)
+	billable := !l.Month.Expired(s.Now) && l.Month <= meter.MonthOf(s.Now).Plus(1)
+	if !ownZone || !billable {
 		return false
 	}
 	rows := l.Tally.Rows()

@@ -69,7 +69,7 @@ func queryUp(s *Scope, m *Message, q *wire.Query) bool {
 		q.Arg = first + " " + strings.Join(s.Zones, " ")
 		return true
 	case admin.QueryHeldCalls.Name:
-		return s.isZoneAt(true, first)
+		return s.isOwnZone(first)
 	case admin.QueryLiveModels.Name:
 		return q.Arg == ""
 	}
