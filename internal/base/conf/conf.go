@@ -137,7 +137,7 @@ func loadValues(ko *koanf.Koanf, values map[string]any, leaves []leaf) error {
 	var errs []error
 	for _, path := range slices.Sorted(maps.Keys(values)) {
 		if classify(path, leaves) != keyLeaf {
-			errs = append(errs, unknown(fmt.Sprintf("%.60q", path), path, paths(leaves)))
+			errs = append(errs, unknown(fmt.Sprintf("%.60q", path), path, "."+path, paths(leaves)))
 		} else if values[path] == nil {
 			errs = append(errs, fmt.Errorf("%q has no value", path))
 		}
@@ -211,7 +211,7 @@ func (c *keyCheck) section(prefix string, entries map[string]any) {
 		case len(c.errs) == maxKeyErrors:
 			c.unlisted++
 		case kind == keyUnknown:
-			c.errs = append(c.errs, unknown(fmt.Sprintf("key %q", key), key, paths(c.leaves)))
+			c.errs = append(c.errs, unknown(fmt.Sprintf("key %q", key), key, "."+key, paths(c.leaves)))
 		case kind == keyLeaf:
 			c.errs = append(c.errs, fmt.Errorf("key %q has no value", key))
 		default:
@@ -268,7 +268,8 @@ func loadEnv(ko *koanf.Koanf, prefix string, leaves []leaf) error {
 	p := env.Provider("", env.Opt{Prefix: prefix, TransformFunc: func(name, value string) (string, any) {
 		l, ok := byName[name]
 		if !ok {
-			errs = append(errs, unknown("variable "+name, name, slices.Collect(maps.Keys(byName))))
+			nested := "_" + strings.TrimPrefix(name, prefix)
+			errs = append(errs, unknown("variable "+name, name, nested, slices.Collect(maps.Keys(byName))))
 			return "", nil
 		}
 		set[l.path] = l.split(value)
@@ -369,8 +370,14 @@ func fits(v, to reflect.Value) bool {
 	return true
 }
 
-// unknown returns an error for an unknown name. It suggests the most similar known one.
-func unknown(what, name string, known []string) error {
+// unknown returns an error for an unknown key or variable. site.yaml nests the settings of each daemon under a prefix,
+// so it suggests the known names that end with nested. Without any, it suggests the most similar one.
+func unknown(what, name, nested string, known []string) error {
+	longer := slices.DeleteFunc(slices.Clone(known), func(key string) bool { return !strings.HasSuffix(key, nested) })
+	if len(longer) > 0 {
+		slices.Sort(longer)
+		return fmt.Errorf("%w: %s (did you mean %s?)", ErrUnknown, what, strings.Join(longer, " or "))
+	}
 	if best := Similar(name, known); best != "" {
 		return fmt.Errorf("%w: %s (did you mean %s?)", ErrUnknown, what, best)
 	}
