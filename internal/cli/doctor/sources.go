@@ -59,7 +59,10 @@ func (c *checker) sources(responses map[string]*gatewayResponse) {
 	exists, complete := map[string]bool{}, false // complete: the coordinators have listed all zones
 	for _, name := range slices.Sorted(maps.Keys(responses)) {
 		r := responses[name].Report
-		zones, exists[name], complete = append(zones, c.sourceZone(r)), true, complete || len(r.Zones) > 0
+		zones = append(zones, c.sourceZone(r))
+		exists[name] = true
+		listsAll := len(r.Zones) > 0 && !r.Place().Confined() // a joined site gets only its own zones
+		complete = complete || listsAll
 		for i := range r.Zones {
 			exists[r.Zones[i].Name] = true
 		}
