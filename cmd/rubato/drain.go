@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -38,6 +39,7 @@ running, then as drained.
 
 With --region instead of a node, /servingz fails at the region's gateways, and other sites forward nothing to
 it, not even calls of pinned functions. Its queues, schedules, sources and remaining callers are still served.
+The gateways close each connection after its response, so that DNS or a TCP load balancer can move the caller.
 Repeat the command to see what is left.`,
 		Example: "  rubato drain edge-n1\n  rubato drain edge-n1 --undo\n  rubato drain core-n2 --zone core\n" +
 			"  rubato drain --region eu",
@@ -102,10 +104,14 @@ func drainRegion(ctx context.Context, cmd *cobra.Command, g *globals, c *client.
 	if undo {
 		change, state = c.UndrainZone, "in service"
 	}
+	if !undo && slices.Equal(servingPlaces(&status), []string{name}) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s is the last region in service, so load balancers will find no gateway. "+
+			"To undo: rubato drain --region %[1]s --undo\n", name)
+	}
 	var zones []admin.ZoneView
 	var failed error
 	for _, z := range status.Zones {
-		if z.Digest.Site != name || z.Digest.SiteRole != api.SiteRegion {
+		if place := places.Of(&z.Digest); !place.IsRegion() || place.Name() != name {
 			continue
 		}
 		var v admin.ZoneView
@@ -127,6 +133,19 @@ func drainRegion(ctx context.Context, cmd *cobra.Command, g *globals, c *client.
 			row(z.Zone, state, z.Load.Busy, z.Load.Queued+z.Load.Delayed, async)
 		}
 	}))
+}
+
+// servingPlaces returns the regions that take calls, and the hub if it does.
+func servingPlaces(status *globald.Status) (names []string) {
+	for i := range status.Zones {
+		z := &status.Zones[i]
+		place := places.Of(&z.Digest)
+		inService := !z.Stale && !z.Digest.Drained && z.Digest.Slots > 0
+		if inService && place.Trusted() && !slices.Contains(names, place.Name()) {
+			names = append(names, place.Name())
+		}
+	}
+	return names
 }
 
 // drainEffect describes the effect of draining the i-th node.

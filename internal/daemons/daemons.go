@@ -236,10 +236,12 @@ func (z *Zone) Run(ctx context.Context) error {
 }
 
 // lingering returns the handler. While the scheduler lingers, it closes each connection after the response. Otherwise a
-// caller could send its next request just when the gateway closes.
+// caller could send its next request just when the gateway closes. A drained zone does the same, since DNS and TCP load
+// balancers move only callers that connect again.
 func (z *Zone) lingering() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if z.leaving.Load() {
+		movesCallers := z.Daemon.Drained() && r.Header.Get("Upgrade") == "" // a WebSocket needs its connection
+		if z.leaving.Load() || movesCallers {
 			w.Header().Set("Connection", "close")
 		}
 		z.handler.ServeHTTP(w, r)

@@ -114,6 +114,9 @@ func (e *env) measureRegion(ctx context.Context, name string) {
 // IsRegion reports whether the coordinator has announced a site as a region.
 func (d *Daemon) IsRegion(site string) bool { return slices.Contains(d.regions.names(), site) }
 
+// Drained reports whether an operator has taken the zone out of service.
+func (d *Daemon) Drained() bool { return d.sched.drained.Load() }
+
 // Forwarding reports whether calls are in progress between this zone and another one, or may be.
 func (d *Daemon) Forwarding(ctx context.Context) bool {
 	forwarding, err := read(ctx, d.sched, d.sched.view.Forwarding)
