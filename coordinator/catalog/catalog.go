@@ -96,14 +96,15 @@ type Catalog struct {
 	audit    auditLog
 
 	// Sums over the entries, updated with each change, so that checking a limit is fast.
-	versions  int
-	bytes     int
-	names     [numEntryKinds]int // including deleted ones
-	live      [numEntryKinds]int
-	usage     map[string]Usage // by tenant
-	accessSum AccessSum
-	deleting  int                      // accounts in the state api.TenantDeleting
-	fleet     map[string]*api.Resource // sites and revocations, by key
+	versions     int
+	bytes        int
+	earlierBytes int
+	names        [numEntryKinds]int // including deleted ones
+	live         [numEntryKinds]int
+	usage        map[string]Usage // by tenant
+	accessSum    AccessSum
+	deleting     int                      // accounts in the state api.TenantDeleting
+	fleet        map[string]*api.Resource // sites and revocations, by key
 	// siteSums cover the accounts and tokens that joined sites get, by tenant. "" has the issuers.
 	siteSums map[string]AccessSum
 }

@@ -125,6 +125,7 @@ func (c *Catalog) count(e *Entry, by int) {
 	if e.Kind == FunctionEntry {
 		c.versions += by * len(e.Function.Versions)
 		c.bytes += by * e.Function.size()
+		c.earlierBytes += by * e.Function.earlierBytes()
 		of := e.Function.Tenant
 		c.usage[of] = c.usage[of].add(e.Function.usage(), by)
 	}

@@ -148,6 +148,8 @@ type Command struct {
 	If *api.Precondition `msgpack:"if,omitempty"`
 	// EagerIfNew makes PutFunction set api.Controls.EagerForwarding if the function does not exist. The leader adds it.
 	EagerIfNew bool `msgpack:"en,omitempty"`
+	// KeepEarlier makes PutFunction keep the version that it displaces. The leader adds it.
+	KeepEarlier bool `msgpack:"ke,omitempty"`
 }
 
 func (c Command) String() string {

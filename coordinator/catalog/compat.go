@@ -19,6 +19,8 @@ func (c *Command) Version() int {
 	switch {
 	case c.Kind == SetEagerForwarding, c.EagerIfNew, c.Controls != nil && c.Controls.EagerForwarding:
 		v = EagerVersion
+	case c.KeepEarlier:
+		v = EarlierVersion
 	case c.isConditionalDeletion(), c.Resource != nil && ResourceVersion(c.Resource) == FleetVersion:
 		v = 7
 	case c.Kind >= SetPrivate && c.Kind <= RetireZone || c.If != nil ||
@@ -184,6 +186,9 @@ func (e *Entry) version() int {
 		return 1
 	}
 	v := max(nameVersion(e.Function.Name), controlsVersion(&e.Function.Controls))
+	if len(e.Function.Earlier) > 0 {
+		v = max(v, EarlierVersion)
+	}
 	if len(e.Function.Published)+len(e.Function.Aliases) > 0 {
 		v = max(v, 2)
 	}

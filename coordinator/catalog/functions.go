@@ -17,6 +17,8 @@ type FunctionVersions struct {
 	// Versions has the last KeepVersions and the published ones, oldest first. The last one is current. After deletion it
 	// is empty.
 	Versions []api.Function `msgpack:"v" json:"versions"`
+	// Earlier are versions that were displaced from Versions, oldest first. See earlier.go.
+	Earlier []api.Function `msgpack:"e,omitempty" json:"earlier,omitempty"`
 	// Published are the numbers of the published versions, in order.
 	Published []uint64 `msgpack:"p,omitempty" json:"published,omitempty"`
 	// Aliases are in order of name.
@@ -63,6 +65,9 @@ func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
 	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
 		return reject(api.CodeOverloaded, "the catalog has %d function versions, which is its limit", MaxVersions)
 	}
+	if cmd.KeepEarlier {
+		c.keepDisplaced(old, next)
+	}
 	controls := cmp.Or(cmd.Controls, &api.Controls{})
 	if controls.MaxRunning != nil {
 		next.Controls.MaxRunning = new(*controls.MaxRunning)
@@ -104,7 +109,7 @@ func (f *FunctionVersions) with(fn *api.Function) *FunctionVersions {
 	added.Version = f.Last + 1
 	next := &FunctionVersions{
 		Tenant: fn.Tenant, Name: fn.Name, Last: added.Version, Published: f.Published, Aliases: f.Aliases,
-		Controls: f.Controls,
+		Controls: f.Controls, Earlier: f.Earlier,
 	}
 	next.Versions = append(slices.Clone(f.Versions), added)
 	next.trim()

@@ -71,6 +71,10 @@ func (f *FunctionVersions) publish(version uint64) Result {
 	if published {
 		return Result{}
 	}
+	if slices.ContainsFunc(f.Earlier, func(v api.Function) bool { return v.Version == version }) {
+		return reject(api.CodeNotFound, "version %d of function %s is not among its last %d, so it cannot be published: "+
+			"deploy it again with rubato rollback --to %[1]d", version, f.Name, KeepVersions)
+	}
 	if f.Version(version) == nil {
 		return reject(api.CodeNotFound, "version %d of function %s: only its last %d versions and published ones are kept",
 			version, f.Name, KeepVersions)

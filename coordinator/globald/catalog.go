@@ -107,7 +107,18 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 		f.HoldMemory, f.Isolated = true, true
 	}
 	cmd.EagerIfNew = !c.IsRestore() && s.getsEagerForwarding(ctx, cmd.Function)
+	cmd.KeepEarlier = !c.IsRestore() && s.keepsEarlier(ctx, cmd.Function)
 	return s.commit(ctx, c, cmd)
+}
+
+// keepsEarlier reports whether a deployment may displace a version, and all replicas can keep that one.
+func (s *catalogService) keepsEarlier(ctx context.Context, f *api.Function) bool {
+	displaces := false
+	_ = s.self.raft.ReadStale(func(c *catalog.Catalog) { // the commit then fails, too
+		old := c.Function(f.Tenant, f.Name)
+		displaces = old != nil && len(old.Versions) >= catalog.KeepVersions
+	})
+	return displaces && s.self.raft.MayWrite(ctx, catalog.EarlierVersion) == nil
 }
 
 // checkArtifacts fails if a sweep has deleted an artifact of f. The gateway saw them a moment ago.
@@ -242,7 +253,7 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 }
 
 // versions replies with the versions of a function that the catalog keeps, oldest first.
-// There are none after its deletion.
+// There are none after its deletion. Only a query of the kind "history" gets the earlier ones.
 func (s *catalogService) versions(q *wire.Query) *wire.QueryReply {
 	if lost, rejected := strings.CutPrefix(q.Arg, rejectionTenant+"/"); rejected {
 		return wire.NewQueryReply(q, nil, errOldCommand(lost))
@@ -251,7 +262,11 @@ func (s *catalogService) versions(q *wire.Query) *wire.QueryReply {
 	var jerr error
 	err := s.self.raft.ReadStale(func(c *catalog.Catalog) {
 		tenant, name, _ := strings.Cut(q.Arg, "/")
-		if f := c.Function(tenant, name); f != nil {
+		switch f := c.Function(tenant, name); {
+		case f == nil:
+		case q.Kind == "history":
+			b, jerr = json.Marshal(f.History())
+		default:
 			b, jerr = json.Marshal(f.Versions)
 		}
 	})

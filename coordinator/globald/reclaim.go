@@ -43,9 +43,13 @@ func (s *catalogService) noteCode(cmd *catalog.Command) {
 	var versions []api.Function
 	_ = s.self.raft.ReadStale(func(c *catalog.Catalog) { // the command then fails, too
 		if f, a := c.Function(tenant, name), c.Account(tenant); f != nil && a != nil && a.Limits.StoredBytes > 0 {
-			versions = f.Versions
+			versions = f.History()
 		}
 	})
+	s.noteVersions(tenant, versions)
+}
+
+func (s *catalogService) noteVersions(tenant string, versions []api.Function) {
 	s.former.mu.Lock()
 	defer s.former.mu.Unlock()
 	for i := range versions {
@@ -61,8 +65,15 @@ func (s *catalogService) reclaim(ctx context.Context, q *wire.Query) *wire.Query
 	defer s.artifacts.Referencing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, reclaimTimeout)
 	defer cancel()
+	var earlier []api.Function
 	used, gone := map[string]bool{}, []string{}
-	err := s.self.raft.Read(ctx, func(c *catalog.Catalog) { addArtifacts(c, q.Arg, used) })
+	err := s.self.raft.Read(ctx, func(c *catalog.Catalog) {
+		addArtifacts(c, q.Arg, used)
+		for _, f := range c.Functions(q.Arg) {
+			earlier = append(earlier, f.Earlier...)
+		}
+	})
+	s.noteVersions(q.Arg, earlier) // their code must not use up the quota, also after a failover
 	s.former.mu.Lock()
 	defer s.former.mu.Unlock()
 	for i := 0; i < len(s.former.byTenant[q.Arg]) && err == nil; i++ {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -64,7 +65,7 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 	}
 	switch {
 	case !ok:
-	case q.Kind == "versions":
+	case q.Kind == "versions", q.Kind == "history":
 		d.self.tasks.Go(func() { d.self.conn.Send(replyTo, d.catalog.versions(q)) })
 	case q.Kind == "audit":
 		d.self.spawn(requestTimeout, func(ctx context.Context) { d.self.conn.Send(replyTo, d.catalog.audit.page(ctx, q)) })
@@ -81,6 +82,10 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 	s := Status{Leader: d.self.id, Zones: d.planning.core.Status(time.Now()), Merges: d.planning.merges}
 	err := d.self.raft.ReadStale(func(c *catalog.Catalog) {
+		if q.Kind == "offline" { // each change asks, so the reply stays small
+			s.Zones = slices.DeleteFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return !z.Stale })
+			return
+		}
 		s.Shares = d.self.links.addTo(c.Shares(), "")
 		s.Revision, s.Pool = c.Revision(), poolStatus(c.Pool())
 		s.SiteTenants = map[string][]string{}

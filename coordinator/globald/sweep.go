@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/gc"
@@ -101,7 +102,31 @@ func modelReferences(c *catalog.Catalog, keys map[string]bool) error {
 // artifactReferences adds the artifacts and layers of all function versions that the catalog keeps.
 func artifactReferences(c *catalog.Catalog, keys map[string]bool) error {
 	addArtifacts(c, "", keys)
+	addEarlierArtifacts(c, keys)
 	return nil
+}
+
+// maxEarlierCodeBytes limits the code that is kept only for earlier versions, so that it cannot fill the bucket.
+const maxEarlierCodeBytes = 512 << 20
+
+// addEarlierArtifacts adds those of earlier versions as far as they fit, beginning with the newest of each function.
+func addEarlierArtifacts(c *catalog.Catalog, keys map[string]bool) {
+	functions, available := c.Functions(""), int64(maxEarlierCodeBytes)
+	for age := range catalog.KeepEarlier {
+		for _, f := range functions {
+			if age >= len(f.Earlier) {
+				continue
+			}
+			v := &f.Earlier[len(f.Earlier)-1-age]
+			for _, part := range append([]api.Layer{{Artifact: v.Artifact, Bytes: v.ArtifactBytes}}, v.Layers...) {
+				key := objectstore.ArtifactKey(f.Tenant, part.Artifact)
+				if !keys[key] && part.Bytes <= available {
+					keys[key] = true
+					available -= part.Bytes
+				}
+			}
+		}
+	}
 }
 
 // addArtifacts adds those of a tenant, or with "" of all.
