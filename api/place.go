@@ -84,3 +84,10 @@ func (i *Invocation) MovedTo(from, to string) *Invocation {
 	}
 	return &moved
 }
+
+// A successful response can leave something out, such as a site that is offline. If its request has WantWarningsHeader
+// with the value "true", it has a WarningHeader with a sentence for each such thing.
+const (
+	WantWarningsHeader = "X-Want-Warnings"
+	WarningHeader      = "X-Warning"
+)

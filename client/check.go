@@ -22,3 +22,12 @@ func (c *Client) DeployCheckedCold(
 	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{"check": {"true"}, "discard": {"true"}})
 	return out.Version, out.Warnings, err
 }
+
+// DeployCheckedAnywhere is DeployChecked for a rollback. It fails only if the version starts in no zone, and warns of
+// the zones where it does not.
+func (c *Client) DeployCheckedAnywhere(
+	ctx context.Context, f Function, idempotencyKey string,
+) (version uint64, warnings []string, err error) {
+	out, err := c.deploy(ctx, f, idempotencyKey, url.Values{"check": {"true"}, "anywhere": {"true"}})
+	return out.Version, out.Warnings, err
+}

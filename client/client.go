@@ -34,7 +34,8 @@ type Client struct {
 	base     []string // URLs of the gateways
 	token    func(context.Context) (string, error)
 	tenant   string
-	acting   string // see ActingAs
+	acting   string            // see ActingAs
+	warn     func(text string) // nil without WithWarnings
 	http     *http.Client
 	roots    *x509.CertPool
 	gateway  atomic.Int64                // index of the last one that responded; the next request begins there
@@ -60,6 +61,10 @@ var errNoToken = errors.New("no token")
 
 // WithTenant names the tenant. A gateway with authentication ignores it: there, the token decides.
 func WithTenant(tenant string) Option { return func(c *Client) { c.tenant = tenant } }
+
+// WithWarnings asks gateways what their successful responses leave out, such as the sites that a change has not
+// reached. warn gets a sentence for each, also concurrently. Changes and some lists then take another round trip.
+func WithWarnings(warn func(text string)) Option { return func(c *Client) { c.warn = warn } }
 
 // WithHTTPClient replaces the HTTP client.
 func WithHTTPClient(h *http.Client) Option { return func(c *Client) { c.http = h } }
@@ -365,7 +370,16 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 	if c.tenant != "" {
 		req.Header.Set("X-Tenant", c.tenant)
 	}
+	wantsWarnings := c.warn != nil && !r.raw // the headers of a raw request and its response are a function's
+	if wantsWarnings {
+		req.Header.Set(api.WantWarningsHeader, "true")
+	}
 	resp, err := c.httpClient(&r).Do(req)
+	if err == nil && wantsWarnings {
+		for _, text := range resp.Header.Values(api.WarningHeader) {
+			c.warn(text)
+		}
+	}
 	switch {
 	case err == nil:
 		c.markSeen(at)

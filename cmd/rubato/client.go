@@ -31,6 +31,8 @@ type globals struct {
 	timeout      time.Duration
 	timeoutGiven bool
 	tokenCommand tokenCommand
+	// warn prints what a response leaves out. It is nil for commands that do not show responses.
+	warn func(text string)
 }
 
 // runFunc is the type of cobra.Command.RunE.
@@ -110,12 +112,24 @@ func (g *globals) addFlags(c *cobra.Command) {
 		"timeout for the whole command (0: none); if unset, only time without progress counts")
 	c.PreRunE = func(*cobra.Command, []string) error {
 		g.timeout, g.timeoutGiven = *timeout, f.Changed("timeout")
+		g.warn = warnOnce(c.ErrOrStderr())
 		return g.checkTenant(c)
 	}
 	for _, name := range []string{"server", "token", "tenant", "as", "ca", "timeout"} {
 		_ = f.SetAnnotation(name, connectionFlag, nil) // the flag exists
 	}
 	addOutput(c, &g.output)
+}
+
+// warnOnce returns a function that prints each warning once, however many requests of a command get it.
+func warnOnce(stderr io.Writer) func(string) {
+	var printed sync.Map
+	return func(text string) {
+		_, repeated := printed.LoadOrStore(text, true)
+		if !repeated {
+			fmt.Fprintln(stderr, "warning:", withoutControls(text))
+		}
+	}
 }
 
 // runnable returns the commands and those below them, except for those that only group others.
@@ -142,6 +156,7 @@ func (g *globals) client() (*client.Client, error) {
 		return nil, usage("--timeout %v: want 0 or more", g.timeout)
 	}
 	opts := []client.Option{client.WithTokenSource(g.currentToken), client.WithTenant(g.tenant), client.ActingAs(g.as)}
+	opts = append(opts, client.WithWarnings(g.warn))
 	roots, err := g.roots()
 	if err != nil {
 		return nil, err

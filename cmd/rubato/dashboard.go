@@ -34,6 +34,7 @@ including the key after "#". For remote access, forward the port and open the UR
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{noTimeout: "yes"},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			g.warn = nil
 			c, err := g.client()
 			if err != nil {
 				return err

@@ -24,18 +24,21 @@ func newDeadLetters(g *globals) *cobra.Command {
 }
 
 func newListLetters(g *globals) *cobra.Command {
-	function, after, limit := "", "", 100
+	var zone, function, after string
+	limit := 100
 	cmd := &cobra.Command{
 		Use: "dead-letters", Short: "List, resend or delete failed asynchronous calls", Args: known,
 		Long: `List the asynchronous calls that failed their last attempt, oldest first. Each is kept with its
-payload for 14 days by default. An edge site has its own dead letters: use one of its gateways.`,
+payload for 14 days by default. The hub, each region and each edge site have their own dead letters. The command
+lists those at the gateway's place, and names the other places that have some. At the hub or in a region, --zone
+selects the place of that zone, also a site that only dials out.`,
 		Example: "  rubato dead-letters\n  rubato dead-letters --function charge -o json\n" +
-			"  rubato dead-letters resend --function charge",
+			"  rubato dead-letters resend --function charge --zone shop1",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
 			if limit < 0 {
 				return usage("--limit %d: want 0 or more", limit)
 			}
-			letters, next, err := listLetters(ctx, c, function, after, limit)
+			letters, next, err := listLetters(ctx, c.DeadLettersAt(zone), function, after, limit)
 			if err != nil {
 				return err
 			}
@@ -43,16 +46,17 @@ payload for 14 days by default. An edge site has its own dead letters: use one o
 				for i := range letters {
 					l := &letters[i]
 					reason := fmt.Sprintf("%.100s", withoutControls(l.Reason))
-					row(l.ID, letterTarget(l), failedAt(l), l.Attempts, l.Code, reason)
+					row(withoutControls(l.ID), letterTarget(l), failedAt(l), l.Attempts, withoutControls(string(l.Code)), reason)
 				}
 			})
 			if err == nil && next != "" {
 				fmt.Fprintf(cmd.ErrOrStderr(),
-					"more dead letters exist: use --after %s to continue, or --limit 0 to list all\n", next)
+					"more dead letters exist: use --after %s to continue, or --limit 0 to list all\n", withoutControls(next))
 			}
 			return err
 		}),
 	}
+	g.addZone(cmd, &zone)
 	cmd.Flags().StringVar(&function, "function", "", "list only the dead letters of this function")
 	cmd.Flags().StringVar(&after, "after", "", "list only IDs that sort after this one")
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to list (0: all)")
@@ -61,12 +65,12 @@ payload for 14 days by default. An edge site has its own dead letters: use one o
 
 // listLetters returns at most limit letters; 0 means all. If there are more, next is the last ID of the list.
 func listLetters(
-	ctx context.Context, c *client.Client, function, after string, limit int,
+	ctx context.Context, store client.DeadLetterStore, function, after string, limit int,
 ) (letters []client.DeadLetter, next string, err error) {
 	letters = []client.DeadLetter{}
 	for next = after; ; {
 		var page []client.DeadLetter
-		if page, next, err = c.DeadLetters(ctx, function, next); err != nil {
+		if page, next, err = store.List(ctx, function, next); err != nil {
 			return nil, "", err
 		}
 		if letters = append(letters, page...); limit > 0 && len(letters) > limit {
@@ -79,7 +83,7 @@ func listLetters(
 }
 
 func letterTarget(l *client.DeadLetter) string {
-	return strings.TrimSuffix(l.Function+":"+l.Qualifier, ":")
+	return withoutControls(strings.TrimSuffix(l.Function+":"+l.Qualifier, ":"))
 }
 
 func failedAt(l *client.DeadLetter) string { return time.UnixMilli(l.FailedMs).Format(time.DateTime) }
@@ -90,6 +94,7 @@ func withoutControls(s string) string {
 }
 
 func newShowLetter(g *globals) *cobra.Command {
+	var zone string
 	var payload bool
 	cmd := &cobra.Command{
 		Use: "show ID", Short: "Show a dead letter or its payload", Args: cobra.ExactArgs(1),
@@ -97,13 +102,13 @@ func newShowLetter(g *globals) *cobra.Command {
 			"  rubato dead-letters show 01k5x3v0c8m2q7r9t4w6y8z0ab --payload > order.json",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
 			if payload {
-				b, err := c.DeadLetterPayload(ctx, a[0])
+				b, err := c.DeadLettersAt(zone).Payload(ctx, a[0])
 				if err == nil {
 					_, err = cmd.OutOrStdout().Write(b)
 				}
 				return err
 			}
-			l, err := c.DeadLetter(ctx, a[0])
+			l, err := c.DeadLettersAt(zone).Get(ctx, a[0])
 			if err != nil {
 				return err
 			}
@@ -121,6 +126,7 @@ func newShowLetter(g *globals) *cobra.Command {
 			return showText(cmd, g.output, l, text.String())
 		}),
 	}
+	g.addZone(cmd, &zone)
 	cmd.Flags().BoolVar(&payload, "payload", false, "print only the payload, as it was sent")
 	return cmd
 }
@@ -134,8 +140,8 @@ retries, and runs the version that its function's name or alias means now. It is
 			"  rubato dead-letters resend --function charge",
 	}
 	const heading = "RESENT\tNEW CALL"
-	return forLetters(g, cmd, heading, func(ctx context.Context, c *client.Client, id string) (string, error) {
-		return c.ResendDeadLetter(ctx, id)
+	return forLetters(g, cmd, heading, func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
+		return s.Resend(ctx, id)
 	})
 }
 
@@ -145,16 +151,19 @@ func newDeleteLetters(g *globals) *cobra.Command {
 		Example: "  rubato dead-letters delete 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
 			"  rubato dead-letters delete --function charge",
 	}
-	return forLetters(g, cmd, "DELETED", func(ctx context.Context, c *client.Client, id string) (string, error) {
-		return "", c.DeleteDeadLetter(ctx, id)
+	return forLetters(g, cmd, "DELETED", func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
+		return "", s.Delete(ctx, id)
 	})
 }
 
 // forLetters makes cmd call do for the letters that it names. do may return the ID of a new call. The letters of a
 // function are listed first, so that a resent call that fails again is not resent again.
 func forLetters(
-	g *globals, cmd *cobra.Command, heading string, do func(context.Context, *client.Client, string) (string, error),
+	g *globals, cmd *cobra.Command, heading string,
+	do func(context.Context, client.DeadLetterStore, string) (string, error),
 ) *cobra.Command {
+	var zone string
+	g.addZone(cmd, &zone)
 	function := cmd.Flags().String("function", "", "all dead letters of this function, instead of IDs")
 	cmd.Annotations = map[string]string{noTimeout: "yes"} // thousands of letters take minutes
 	cmd.Args = func(cmd *cobra.Command, ids []string) error {
@@ -165,7 +174,7 @@ func forLetters(
 	}
 	cmd.RunE = g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, ids []string) (err error) {
 		if *function != "" {
-			letters, _, err := listLetters(ctx, c, *function, "", 0)
+			letters, _, err := listLetters(ctx, c.DeadLettersAt(zone), *function, "", 0)
 			if err != nil {
 				return err
 			}
@@ -179,7 +188,7 @@ func forLetters(
 		}
 		done := []outcome{}
 		for _, id := range ids {
-			call, err := do(ctx, c, id)
+			call, err := do(ctx, c.DeadLettersAt(zone), id)
 			if *function != "" && errors.Is(err, api.ErrTooLarge) { // it would stop each attempt at the same place
 				fmt.Fprintf(cmd.ErrOrStderr(), "warning: dead letter %s stays: %v\n", id, err)
 				continue
@@ -191,7 +200,7 @@ func forLetters(
 		}
 		return show(cmd, g.output, done, heading, func(row func(...any)) {
 			for _, o := range done {
-				row(o.ID, o.Call)
+				row(withoutControls(o.ID), withoutControls(o.Call))
 			}
 		})
 	})

@@ -18,7 +18,7 @@ func newVersions(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "versions NAME", Short: "List the versions of a function", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: g.functionNames,
-		Long: `List the last three versions of a function and all published versions, oldest first. Calls
+		Long: `List the last ten versions of a function and all published versions, oldest first. Calls
 without a version or alias run the latest one.`,
 		Example: "  rubato versions thumb",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
@@ -57,8 +57,8 @@ func newPublish(g *globals) *cobra.Command {
 		Use: "publish NAME [VERSION]", Short: "Publish a version, so that it is kept and callable by number",
 		Args: cobra.RangeArgs(1, 2), ValidArgsFunction: g.functionNames,
 		Long: `Publish a version (default: the latest) and print its number. A published version is kept as
-long as the function exists, and "rubato invoke NAME:VERSION" calls it. Unpublished versions are kept only
-while they are among the last three.`,
+long as the function exists, and "rubato invoke NAME:VERSION" calls it. A version can be published only
+while it is among the last three.`,
 		Example: "  rubato publish thumb\n  rubato publish thumb 3 --undo",
 		RunE: func(cmd *cobra.Command, a []string) error {
 			version := uint64(0)

@@ -12,11 +12,12 @@ import (
 
 func newRollback(g *globals) *cobra.Command {
 	o, app, partial := &planFlags{}, "", false
+	var to uint64
 	cmd := &cobra.Command{
 		Use: "rollback {NAME | --app APP}", Short: "Roll back a function, or an application's last apply",
 		Args: rollbackArgs, ValidArgsFunction: g.functionNames,
 		Long: `With NAME, redeploy the code and settings of the function's previous version as a new version. A
-second rollback reverts the first.
+second rollback reverts the first. With --to, redeploy any of the last ten versions, or a published one.
 
 With --app, restore the application's functions, limits, schedules and sources as they were before the last
 "rubato apply" that changed something. That deletes what it created, and creates what it pruned. The command needs
@@ -24,11 +25,15 @@ no files. It prints its plan and, on a terminal, asks for confirmation. If somet
 why and changes nothing. A second rollback has the same target as the first: to go forward, apply again.
 
 Running calls complete on the version they started with. As with deploy, a version is started on a node before
-it receives calls.`,
-		Example: "  rubato rollback wordcount\n  rubato rollback --app shop --dry-run\n  rubato rollback --app shop",
+it receives calls, but a rollback fails only if the version starts in no zone. It names the zones that are offline.`,
+		Example: "  rubato rollback wordcount\n  rubato rollback wordcount --to 12\n" +
+			"  rubato rollback --app shop --dry-run\n  rubato rollback --app shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if to == 0 && cmd.Flags().Changed("to") {
+				return usage("--to 0: want the number of a version")
+			}
 			if len(args) > 0 {
-				return rollbackFunction(cmd, g, args[0], o.noCheck)
+				return rollbackFunction(cmd, g, args[0], to, o.noCheck)
 			}
 			return o.run(cmd, g, func(a *deploy.Applier) (*manifest.Plan, error) {
 				return a.Rollback(cmd.Context(), app, partial)
@@ -36,6 +41,7 @@ it receives calls.`,
 		},
 	}
 	fl := cmd.Flags()
+	fl.Uint64Var(&to, "to", 0, "with NAME: the `version` to redeploy (default: the previous one)")
 	fl.StringVar(&app, "app", "", "undo the last apply of this application")
 	fl.BoolVar(&o.dryRun, "dry-run", false, "with --app: print the plan and change nothing")
 	fl.BoolVar(&partial, "partial", false, "with --app: leave what cannot be restored as it is, and restore the rest")
@@ -50,6 +56,9 @@ func rollbackArgs(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return usage("want either a function's NAME or --app, not both")
 		}
+		if given("to") {
+			return usage("--to requires a function's NAME")
+		}
 		return nil
 	}
 	for _, flag := range []string{"dry-run", "partial", "yes"} {
@@ -60,7 +69,7 @@ func rollbackArgs(cmd *cobra.Command, args []string) error {
 	return cobra.ExactArgs(1)(cmd, args)
 }
 
-func rollbackFunction(cmd *cobra.Command, g *globals, name string, noCheck bool) error {
+func rollbackFunction(cmd *cobra.Command, g *globals, name string, to uint64, noCheck bool) error {
 	d, err := g.deployer(cmd)
 	if err != nil {
 		return err
@@ -72,7 +81,7 @@ func rollbackFunction(cmd *cobra.Command, g *globals, name string, noCheck bool)
 	}); err != nil {
 		return err
 	}
-	f, err := d.Previous(cmd.Context(), name, versions, noCheck)
+	f, err := d.Previous(cmd.Context(), name, versions, to, noCheck)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,8 @@ func TestCallOnlyTokenCanOnlyCall(t *testing.T) {
 	w := d.do("POST", invokeF, chatToken, "", "Prefer: respond-async")
 	d.want(d.do("GET", w.Header().Get("Location"), chatToken, ""), 200, "pending")
 
-	for pattern, who := range g.routes {
+	for pattern, route := range g.routes {
+		who := route.Audience
 		if who == ForModels || who == ForCallers {
 			continue
 		}

@@ -146,7 +146,8 @@ func TestRoles(t *testing.T) {
 			}
 		}
 	}
-	for pattern, who := range g.routes {
+	for pattern, route := range g.routes {
+		who := route.Audience
 		switch who {
 		case ForTenants:
 			needs(api.RoleRead, api.RoleDeploy)(pattern)

@@ -74,7 +74,7 @@ type Gateway struct {
 
 	urls   *functionURLs
 	llm    *modelRoutes
-	routes map[string]Audience // by pattern; tests compare them with docs/reference/openapi.yaml
+	routes map[string]Route // by pattern; tests compare them with docs/reference/openapi.yaml
 	mux    *http.ServeMux
 }
 
@@ -118,7 +118,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
 		},
 		llm:    &modelRoutes{models: models, auth: auth, admission: admission, calls: calls},
-		routes: map[string]Audience{}, mux: http.NewServeMux(),
+		routes: map[string]Route{}, mux: http.NewServeMux(),
 	}
 	g.register()
 	return g, nil

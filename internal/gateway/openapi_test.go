@@ -18,7 +18,8 @@ func TestOpenAPIHasTheRoutes(t *testing.T) {
 	t.Parallel()
 	served, documented := map[string]bool{}, map[string]bool{} // true: for operators
 	d := newFixture(t, "off")
-	for pattern, who := range d.serve(t, d.deps()).routes {
+	for pattern, route := range d.serve(t, d.deps()).routes {
+		who := route.Audience
 		served[strings.Replace(pattern, "...}", "}", 1)] = who == ForOperators
 	}
 	served[publicHostRoute] = false

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 
 	"github.com/rubato-faas/rubato/api"
@@ -18,9 +19,18 @@ const (
 	ForOperators
 )
 
+// Route says who may use a route, and where.
+type Route struct {
+	Audience Audience
+	Scope    Scope
+}
+
+// Routes returns all routes under /v1/ by their patterns.
+func (g *Gateway) Routes() map[string]Route { return maps.Clone(g.routes) }
+
 // Handle adds a route behind authentication and admission. Call it before the gateway serves.
-func (g *Gateway) Handle(who Audience, pattern string, h HandlerFunc) {
-	g.routes[pattern] = who
+func (g *Gateway) Handle(who Audience, scope Scope, pattern string, h HandlerFunc) {
+	g.routes[pattern] = Route{who, scope}
 	if who == ForModels {
 		g.mux.Handle(pattern, g.llm.handler(pattern, h))
 		return
@@ -44,6 +54,7 @@ func (g *Gateway) Respond(status int, op Operation) HandlerFunc {
 		if f, ok := v.(interface{ ETag() string }); ok {
 			w.Header().Set("ETag", f.ETag())
 		}
+		g.addWarnings(w, r, c, v)
 		return g.Pacer.JSON(w, status, v)
 	}
 }
@@ -52,26 +63,26 @@ func (g *Gateway) Respond(status int, op Operation) HandlerFunc {
 func (g *Gateway) register() {
 	ok := func(op Operation) HandlerFunc { return g.Respond(http.StatusOK, op) }
 
-	g.Handle(ForModels, "GET /v1/models", ok(g.llm.models.list))
-	g.Handle(ForModels, "GET /v1/models/{model...}", ok(g.llm.models.get))
+	g.Handle(ForModels, OneZone, "GET /v1/models", ok(g.llm.models.list))
+	g.Handle(ForModels, OneZone, "GET /v1/models/{model...}", ok(g.llm.models.get))
 	for _, path := range api.ModelPaths {
-		g.Handle(ForModels, "POST "+path, g.llm.call(path))
+		g.Handle(ForModels, OneZone, "POST "+path, g.llm.call(path))
 	}
 
-	g.Handle(ForCallers, "GET /v1/identity", ok(getIdentity))
-	g.Handle(ForCallers, "POST /v1/functions/{name}/invoke", g.Calls.invoke)
-	g.Handle(ForCallers, "POST /v1/functions/{name}/s3-events", ok(g.Calls.s3Events))
-	g.Handle(ForCallers, "GET /v1/invocations/{id}", g.Calls.result)
-	g.Handle(ForCallers, "DELETE /v1/invocations/{id}", g.Calls.cancel)
+	g.Handle(ForCallers, CatalogCopy, "GET /v1/identity", ok(getIdentity))
+	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/invoke", g.Calls.invoke)
+	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/s3-events", ok(g.Calls.s3Events))
+	g.Handle(ForCallers, OneZone, "GET /v1/invocations/{id}", g.Calls.result)
+	g.Handle(ForCallers, OneZone, "DELETE /v1/invocations/{id}", g.Calls.cancel)
 
-	g.Handle(ForTenants, "PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
-	g.Handle(ForTenants, "GET /v1/artifacts/{digest}", g.Objects.statArtifact)
-	g.Handle(ForTenants, "GET /v1/objects", g.Objects.list)
-	g.Handle(ForTenants, "PUT /v1/objects/{key...}", g.Objects.put)
-	g.Handle(ForTenants, "GET /v1/objects/{key...}", g.Objects.get)
-	g.Handle(ForTenants, "DELETE /v1/objects/{key...}", g.Respond(http.StatusNoContent, g.Objects.delete))
+	g.Handle(ForTenants, Coordinators, "PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
+	g.Handle(ForTenants, CatalogCopy, "GET /v1/artifacts/{digest}", g.Objects.statArtifact)
+	g.Handle(ForTenants, OnePlace, "GET /v1/objects", g.listObjects)
+	g.Handle(ForTenants, OnePlace, "PUT /v1/objects/{key...}", g.Objects.put)
+	g.Handle(ForTenants, OnePlace, "GET /v1/objects/{key...}", g.Objects.get)
+	g.Handle(ForTenants, OnePlace, "DELETE /v1/objects/{key...}", g.Respond(http.StatusNoContent, g.Objects.delete))
 
-	g.Handle(ForOperators, "GET /v1/metrics", g.Calls.serveMetrics)
+	g.Handle(ForOperators, OneZone, "GET /v1/metrics", g.Calls.serveMetrics)
 
 	g.mux.HandleFunc(publicHostRoute, g.urls.servePublicHost)
 

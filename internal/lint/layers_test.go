@@ -96,6 +96,7 @@ var beside = [][3]string{
 	{"zonesched/zoned", "source/sourced", "likewise"},
 	{"source/batch", "source", "it encodes the core's records, and decodes its results"},
 	{"zonesched/zoned/session", "zonesched/zoned/catalogcache", "a call names a function, a version or an alias"},
+	{"zonesched/admin", "objectstore/deadletter", "leaders serve dead letters to other places"},
 	{"gateway", "zonesched/admin", "it reports calls, and asks the leader for models"},
 	{"gateway/manage", "gateway", "it adds routes to the gateway; the path of calls never imports it"},
 	{"gateway/manage", "client", "it responds with the client's types"},

@@ -79,9 +79,15 @@ func (c *Client) allZones(ctx context.Context, tenant string) fanout.Zones {
 // Hosting returns zones without those of the joined sites that lack a tenant. The tenant may be that of
 // "TENANT/FUNCTION", or "" for any.
 func (c *Client) Hosting(zones []string, tenant string) []string {
+	closed := c.closedTo(tenant)
+	return slices.DeleteFunc(slices.Clone(zones), func(zone string) bool { return closed[zone] })
+}
+
+// closedTo returns the zones that Hosting leaves out.
+func (c *Client) closedTo(tenant string) map[string]bool {
 	tenant, _, _ = strings.Cut(tenant, "/")
 	if tenant == "" || c.deps.Resources == nil {
-		return zones
+		return nil
 	}
 	closed := map[string]bool{}
 	for _, r := range c.deps.Resources(api.KindSite, "") {
@@ -89,7 +95,7 @@ func (c *Client) Hosting(zones []string, tenant string) []string {
 			closed[zone] = !r.Site.Hosts(tenant)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(zones), func(zone string) bool { return closed[zone] })
+	return closed
 }
 
 // Shares returns the coordinator's whole table of shares.
@@ -101,6 +107,15 @@ func (c *Client) Shares(ctx context.Context) ([]api.Share, error) {
 // Versions returns the versions of "tenant/name" that the coordinator keeps, oldest first. The last one is in use.
 func (c *Client) Versions(ctx context.Context, function string) ([]api.Function, error) {
 	return queryCoordinator[[]api.Function](ctx, c, "versions", function)
+}
+
+// History is Versions with the earlier ones, which only a rollback can use.
+func (c *Client) History(ctx context.Context, function string) ([]api.Function, error) {
+	all, err := queryCoordinator[[]api.Function](ctx, c, "history", function)
+	if errors.Is(err, wire.ErrMalformed) { // a leader of 0.7.0 replies with its status
+		return c.Versions(ctx, function)
+	}
+	return all, err
 }
 
 // ReclaimCode deletes the code that only a tenant's deleted or replaced versions have used. It returns its digests.

@@ -23,6 +23,7 @@ func (q *queries) register() {
 	q.registerPolicies(&q.mux)
 	q.registerFunctions(&q.mux)
 	q.registerCalls(&q.mux)
+	q.registerLetters(&q.mux)
 	q.registerResources(&q.mux)
 	q.registerDaemons(&q.mux)
 }

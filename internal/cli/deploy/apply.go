@@ -122,7 +122,11 @@ func (a *Applier) deploy(ctx context.Context, c *manifest.Change) error {
 	if f.IfVersion = new(a.state.Functions[c.Name].Version); p == nil { // a rollback: the cluster has the code
 		p = &Package{}
 	}
-	f, err := a.Version(ctx, f, p.Build, checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck))
+	check := checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck)
+	if a.restored != nil {
+		check = check.forRollback()
+	}
+	f, err := a.Version(ctx, f, p.Build, check)
 	if err == nil && p.Build != nil {
 		a.printURL(&f)
 	}

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,17 +15,31 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
 )
 
-// Previous deploys the last but one of a function's versions again. It has no condition: starting over after a
-// concurrent deployment would bring back the version that the user wants to leave.
+// Previous deploys one of a function's versions again: the number to, or with 0 the last but one. It has no condition:
+// starting over after a concurrent deployment would bring back the version that the user wants to leave.
 func (d *Deployer) Previous(
-	ctx context.Context, name string, versions []client.Function, noCheck bool,
+	ctx context.Context, name string, versions []client.Function, to uint64, noCheck bool,
 ) (client.Function, error) {
 	if len(versions) < 2 {
 		return client.Function{}, fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, name)
 	}
-	f := versions[len(versions)-2]
-	f.App = versions[len(versions)-1].App // an application may have adopted the function since
-	deployed, err := d.Version(ctx, f, nil, checkFor(&f, true, noCheck))
+	newest := len(versions) - 1
+	to = cmp.Or(to, versions[newest-1].Version)
+	at := slices.IndexFunc(versions, func(f client.Function) bool { return f.Version == to })
+	switch at {
+	case -1:
+		return client.Function{}, fmt.Errorf("%w: %s has no version %d (rubato versions %[2]s lists those that are kept)",
+			api.ErrNotFound, name, to)
+	case newest:
+		return client.Function{}, input.Usage("--to %d: that is the current version of %s", to, name)
+	}
+	f := versions[at]
+	f.App = versions[newest].App // an application may have adopted the function since
+	deployed, err := d.Version(ctx, f, nil, checkFor(&f, true, noCheck).forRollback())
+	if errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "put it under /v1/artifacts/") {
+		return f, fmt.Errorf("%w: the code of version %d of %s was deleted to free space: deploy it from its source",
+			api.ErrNotFound, to, name)
+	}
 	if err == nil {
 		d.warnOfAliases(ctx, name, f.Version, deployed.Version)
 	}

@@ -29,11 +29,13 @@ const (
 type Check int
 
 // The kinds of checks. For FastCheck, see client.DeployFastChecked. A version that fails WarningCheck is deployed too.
+// RollbackCheck passes if the version starts in any zone.
 const (
 	NoCheck Check = iota
 	FullCheck
 	FastCheck
 	WarningCheck
+	RollbackCheck
 )
 
 // checkFor does not let the first version of a handler fail: it replaces nothing, and scripts may deploy what it needs
@@ -48,6 +50,14 @@ func checkFor(f *client.Function, exists, skip bool) Check {
 		return WarningCheck
 	}
 	return NoCheck
+}
+
+// forRollback returns the check for a version that was deployed before.
+func (c Check) forRollback() Check {
+	if c == FullCheck {
+		return RollbackCheck
+	}
+	return c
 }
 
 // Version uploads the code of a build, deploys f, and returns it with the fields that the cluster sets. b is nil if the
@@ -129,6 +139,8 @@ func (d *Deployer) deployChecked(
 ) (version uint64, warnings []string, err error) {
 	deploy := d.Client.DeployChecked
 	switch {
+	case check == RollbackCheck:
+		deploy = d.Client.DeployCheckedAnywhere
 	case check == FastCheck:
 		deploy = d.Client.DeployFastChecked
 	case check == WarningCheck && f.MinWarm == 0: // a script may yet fill the database that its imports read

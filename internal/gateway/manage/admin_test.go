@@ -3,6 +3,9 @@ package manage
 import (
 	"strings"
 	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
 )
 
 // Leaders of all releases parse these queries.
@@ -65,7 +68,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 func TestControlPlaneIsNoDefaultZone(t *testing.T) {
 	t.Parallel()
 	d, _ := newScheduleFixture(t)
-	d.deps.ControlPlane = true
+	d.place = places.New("", api.SiteControl, false)
 	d.rewire(t)
 	const schedule = `{"function": "f", "cron": "@daily"`
 	d.want(d.do("PUT", "/v1/schedules/s", "", schedule+`}`), 400, "control plane")

@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -27,11 +28,13 @@ const (
 	checkLeaderTimeout = 10 * time.Second
 	checkRetryInterval = 250 * time.Millisecond
 	// checkCopyTimeout is how long a check waits for a site to copy the code, if another zone can start the version.
+	// With checkMode.anywhere, it also limits the wait for a slow start.
 	checkCopyTimeout = 10 * time.Second
 )
 
-// checkMode is the start check that a request asks for. See wire.Run.FastCheck and wire.Run.Discard.
-type checkMode struct{ on, fast, discard bool }
+// checkMode is the start check that a request asks for. See wire.Run.FastCheck and wire.Run.Discard. With
+// anywhere, the check fails only if the version starts in no zone: one broken site must not block a rollback.
+type checkMode struct{ on, fast, discard, anywhere bool }
 
 func checkParam(r *http.Request) (m checkMode, err error) {
 	if m.on, err = httpio.BoolParam(r, "check"); err == nil {
@@ -39,6 +42,9 @@ func checkParam(r *http.Request) (m checkMode, err error) {
 	}
 	if err == nil {
 		m.discard, err = httpio.BoolParam(r, "discard")
+	}
+	if err == nil {
+		m.anywhere, err = httpio.BoolParam(r, "anywhere")
 	}
 	return m, err
 }
@@ -82,7 +88,7 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 	zones := []string{c.zones.own}
 	if c.f.MinWarm == 0 {
 		err = c.stageNearby(limited)
-		if !c.views[c.zones.own].Copying {
+		if c.views[c.zones.own].State != zoneview.StageStarting {
 			zones = nil
 		}
 	}
@@ -97,6 +103,9 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 		return "", api.Hide(fmt.Errorf("%w: %w", api.ErrCanceled, ctx.Err()), api.ErrCanceled.Error())
 	case c.started():
 		return "", nil
+	case len(c.failedZones()) > 0:
+		zone := c.failedZones()[0]
+		return "", c.failure(zone, c.views[zone])
 	case limited.Err() != nil:
 		return "", fmt.Errorf("%w: the new version of %s was not deployed, because it did not start within %v: %s",
 			api.ErrDeadline, c.f.Name, zoneview.StageTimeout, c.unfinished(func(string) bool { return true }))
@@ -149,10 +158,8 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string, maySkip func()
 			defer c.mu.Unlock()
 			c.views[zone] = v
 			switch {
-			case v.State == zoneview.StageFailed:
-				err := fmt.Errorf("%w: the new version of %s was not deployed, because it did not start on node %s: %s",
-					api.ErrFunction, c.f.Name, v.Node, v.Reason)
-				return gateway.WithDetail(err, startFailure{zone, v.Node, v.Output})
+			case v.State == zoneview.StageFailed && !c.mode.anywhere:
+				return c.failure(zone, v)
 			case v.State == zoneview.StageReady && c.f.MinWarm == 0:
 				cancel()
 			}
@@ -160,6 +167,17 @@ func (c *startCheck) stageIn(ctx context.Context, zones []string, maySkip func()
 		})
 	}
 	return all.Wait()
+}
+
+func (c *startCheck) failure(zone string, v zoneview.Stage) error {
+	err := fmt.Errorf("%w: the new version of %s was not deployed, because it did not start on node %s: %s",
+		api.ErrFunction, c.f.Name, v.Node, v.Reason)
+	return gateway.WithDetail(err, startFailure{zone, v.Node, v.Output})
+}
+
+func (c *startCheck) failedZones() []string {
+	zones := slices.Sorted(maps.Keys(c.views))
+	return slices.DeleteFunc(zones, func(zone string) bool { return c.views[zone].State != zoneview.StageFailed })
 }
 
 // await returns the outcome in one zone, or the state StageStarting if ctx ends first or the zone is skipped.
@@ -172,10 +190,11 @@ func (c *startCheck) await(ctx context.Context, zone string, maySkip func() bool
 	var repliedAt time.Time
 	for ctx.Err() == nil {
 		v, err := c.zones.admin.StageWith(ctx, zone, req)
+		dispensable := v.Copying || c.mode.anywhere
 		switch {
 		case err == nil && v.State != zoneview.StageStarting:
 			return v
-		case err == nil && v.Copying && time.Since(began) >= checkCopyTimeout && maySkip():
+		case err == nil && dispensable && time.Since(began) >= checkCopyTimeout && maySkip():
 			return v
 		case err == nil:
 			last = v
@@ -201,14 +220,19 @@ func (c *startCheck) started() bool {
 	return false
 }
 
-// untested returns a warning about the zones that a successful check has not waited for. Without MinWarm it needs only
-// one zone, so only this one is worth naming.
+// untested returns warnings about the zones where a successful check has failed, or for which it has not waited.
+// Without MinWarm it needs only one zone, so of the latter only this one is worth naming.
 func (c *startCheck) untested() []string {
-	slow := c.unfinished(func(zone string) bool { return c.f.MinWarm > 0 || zone == c.zones.own })
-	if slow == "" {
-		return nil
+	var failures []zoneError
+	for _, zone := range c.failedZones() {
+		failures = append(failures, zoneError{zone, errors.New(c.views[zone].Reason)})
 	}
-	return []string{"the new version was not tested everywhere: " + slow}
+	warnings := warnOfZones("the new version does not start", failures)
+	slow := c.unfinished(func(zone string) bool { return c.f.MinWarm > 0 || zone == c.zones.own })
+	if slow != "" {
+		warnings = append(warnings, "the new version was not tested everywhere: "+slow)
+	}
+	return warnings
 }
 
 // unfinished says what those of the named zones were doing that have no outcome.

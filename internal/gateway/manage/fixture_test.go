@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 	"github.com/rubato-faas/rubato/internal/objectstore"
@@ -27,6 +28,7 @@ const (
 
 // fixture is a gateway with the routes of this package. Call rewire after a change of admin or d.deps.
 type fixture struct {
+	place  places.Place
 	t      testing.TB
 	z      *gatewaytest.Zone
 	admin  *admin.Client
@@ -57,7 +59,7 @@ func (d *fixture) rewire(t testing.TB) {
 	t.Helper()
 	g, err := gateway.New(d.cfg, gateway.Deps{
 		Zone: "test", Invoker: d.z, Catalog: d.z, Admin: d.admin, Objects: d.store, Results: d.store, Access: d.access,
-		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
+		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Place: d.place,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -95,7 +95,7 @@ func (s *Functions) viewWithURLs(r *http.Request, f *api.Function) functionView 
 // versions serves GET /v1/functions/{name}/versions: the last versions and the published ones, oldest first. The last
 // one is the current one.
 func (s *Functions) versions(r *http.Request, c gateway.Caller) (any, error) {
-	known, err := s.zones.admin.Versions(r.Context(), c.Tenant+"/"+r.PathValue("name"))
+	known, err := s.zones.admin.History(r.Context(), c.Tenant+"/"+r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,8 @@ package manage
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"net/http"
@@ -106,8 +108,20 @@ func (a *adminRoutes) logs(r *http.Request, c gateway.Caller) (any, error) {
 	}
 	page, err := a.zones.admin.Logs(r.Context(), "",
 		wire.LogFilter{Tenant: c.Tenant, Functions: []string{name}, Last: last})
-	if err == nil && slices.Contains(page.Missing, a.zones.own) { // this response cannot name what is missing
+	if err == nil && slices.Contains(page.Missing, a.zones.own) { // the body cannot name what is missing
 		err = fmt.Errorf("%w: the leader of zone %s does not respond", api.ErrUnavailable, a.zones.own)
 	}
-	return page.Lines, err
+	return logLines(page), err
+}
+
+// logLines is a page whose JSON is only its lines. It is a gateway.Warner.
+type logLines wire.LogPage
+
+func (p logLines) MarshalJSON() ([]byte, error) { return json.Marshal(p.Lines) }
+
+func (p logLines) Warnings(context.Context) []string {
+	if len(p.Missing) == 0 {
+		return nil
+	}
+	return []string{"the output of these is missing, since they have not replied: " + gateway.ListNames(p.Missing)}
 }

@@ -192,6 +192,17 @@ func (s *Store) List(
 	return letters, next, nil
 }
 
+// Count returns the number of a tenant's letters. function is "" for all.
+func (s *Store) Count(ctx context.Context, tenant, function string) (n int, _ error) {
+	infos, _, err := s.objects.Page(ctx, objectstore.DeadLetterPrefix(tenant), "", math.MaxInt32) // the quota limits them
+	for _, info := range infos {
+		if function == "" || strings.HasSuffix(info.Key, "/"+function) {
+			n++
+		}
+	}
+	return n, err
+}
+
 // Get returns a letter and its payload.
 func (s *Store) Get(ctx context.Context, tenant, id string) (Letter, []byte, error) {
 	h, payload, err := s.get(ctx, tenant, id)
@@ -235,7 +246,8 @@ func (s *Store) find(ctx context.Context, tenant, id string) (string, error) {
 		return "", err
 	}
 	if len(infos) == 0 {
-		return "", fmt.Errorf("%w: no dead letter %q at this site (rubato dead-letters lists them)", api.ErrNotFound, id)
+		return "", fmt.Errorf("%w: no dead letter %q at this site (rubato dead-letters lists them, and with "+
+			"--zone those of another place)", api.ErrNotFound, id)
 	}
 	return infos[0].Key, nil
 }

@@ -101,7 +101,8 @@ func tenantOf(q *wire.Query) (tenant string, known bool) {
 	case "timeline":
 		_, tenant, _ = strings.Cut(q.Arg, " ")
 		return tenant, true
-	case "activity", "search", "log", "logs", "check-source", "await-source", "skip-source", "skip-backlog":
+	case "activity", "search", "log", "logs", "check-source", "await-source", "skip-source", "skip-backlog",
+		"count-letters", "letters", "letter", "letter-payload", "resend-letter", "delete-letter":
 		var arg struct{ Tenant, Function string }
 		err := json.Unmarshal([]byte(q.Arg), &arg)
 		if q.Kind == "log" {

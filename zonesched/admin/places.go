@@ -1,0 +1,59 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
+)
+
+// OfflineZones returns the other zones that may have a tenant, and do not report to the coordinators.
+func (c *Client) OfflineZones(ctx context.Context, tenant string) ([]string, error) {
+	s, err := queryCoordinator[status](ctx, c, "offline", "")
+	var offline []string
+	for i := range s.Zones {
+		if z := &s.Zones[i]; z.Stale && z.Name != c.zone { // a coordinator of 0.7.0 lists all zones
+			offline = append(offline, z.Name)
+		}
+	}
+	return c.Hosting(offline, tenant), err
+}
+
+// PlaceZone is a zone that can reply for its place, since all zones of a place share its buckets.
+type PlaceZone struct {
+	Zone string
+	// Offline means that no zone of the place reports.
+	Offline bool
+}
+
+// OtherPlaces returns a zone of each place but own that may have a tenant, or with "" any, in order of the places.
+func (c *Client) OtherPlaces(ctx context.Context, own places.Place, tenant string) ([]PlaceZone, error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	closed := c.closedTo(tenant)
+	byPlace := map[string]PlaceZone{}
+	for i := range s.Zones {
+		z := &s.Zones[i]
+		place := placeName(z.Name, &z.Digest)
+		if place == own.Name() || z.Name == c.zone || closed[z.Name] {
+			continue
+		}
+		if chosen, found := byPlace[place]; !found || chosen.Offline {
+			byPlace[place] = PlaceZone{z.Name, z.Stale}
+		}
+	}
+	var zones []PlaceZone
+	for _, place := range slices.Sorted(maps.Keys(byPlace)) {
+		zones = append(zones, byPlace[place])
+	}
+	return zones, err
+}
+
+// placeName lets a zone stand for its place if it has not reported since the coordinator started.
+func placeName(zone string, d *api.Digest) string {
+	if d.Zone == "" {
+		return "zone " + zone
+	}
+	return places.Of(d).Name()
+}
