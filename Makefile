@@ -49,7 +49,7 @@ COMPUTING = ./internal/sim/... ./internal/bench ./learner ./zonesched ./internal
 # The tests of these packages start clusters or many processes, or simulate for long. The slowest come first.
 # make test runs only their tests in QUICK, and make integration all others.
 LONG = $(PROGRAMS) $(CLUSTERS) $(SIMULATIONS)
-PROGRAMS = ./test/e2e ./cmd/rubato ./test/releases ./internal/cli/backup ./internal/bench
+PROGRAMS = ./test/layouts ./test/e2e ./cmd/rubato ./test/releases ./internal/cli/backup ./internal/bench
 CLUSTERS = ./internal/daemons ./internal/sandbox/process ./internal/daemons/allinone ./internal/daemons/servers \
 	./internal/daemons/servers/fsck
 SIMULATIONS = ./internal/sim/disasters ./internal/sim ./internal/sim/scenario ./internal/sim/experiments

@@ -27,7 +27,7 @@ type initOptions struct {
 	out            string
 	days           int
 	servers, hosts []string
-	regions        []string
+	regions, tiers []string
 	zoneRegion     string
 	pools          setup.Pools
 	site           string
@@ -103,7 +103,8 @@ site", certificates, a token and NATS users. The command only writes these files
 
 Without arguments, it creates a single-machine cluster that listens on loopback. With three or more machines,
 the first three run NATS, etcd and the coordinators, and the cluster tolerates the loss of one of them. A zone
-is a group of nearby machines. A zone with "edge" in its name is an edge zone.
+is a group of nearby machines. --tier makes it an edge or a core zone. Without that, a zone with "edge" in its
+name is an edge zone.
 
 Each machine runs a node, and the first three of a zone also a scheduler. NAME:scheduler runs no functions.
 NAME:node only runs functions, and gets no token and no credentials but its node's: use it for untrusted code.
@@ -162,7 +163,7 @@ the first site sets ports.sites on the hub's servers: copy their files again and
 
 With --tenants, a new site is a joined site: it gets only these tenants, and no key of the cluster. The command
 stores it at the hub, which must be running, and writes SITE.join for "rubato site join". The site has one
-server. Repeat --site and --tenants to replace its tenants. Without --tenants, a site can read all tenants.
+server. Repeat --site and --tenants to replace its tenants. Without --tenants, a site can change all tenants.
 
 With --region, they belong to a new or existing region. Unlike an edge site, it gets all keys of the cluster.
 
@@ -214,6 +215,7 @@ names with --host and --domain. The machines keep the key for secrets only with 
 			if err := c.Move(a[0], o.site, o.names()...); err != nil {
 				return asUsage(err)
 			}
+			o.warnIfUnconfined(cmd, c)
 			if _, err := o.shareKey(c); err != nil {
 				return err
 			}
@@ -314,6 +316,7 @@ func (o *initOptions) create(cmd *cobra.Command, a []string) error {
 	if err != nil {
 		return asUsage(err)
 	}
+	noteTiers(cmd, plan)
 	printNodeNeeds(cmd, c)
 	if err := o.next(cmd.OutOrStdout(), c, c.New); err != nil {
 		return err
@@ -373,8 +376,16 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err := cmp.Or(o.checkSecrets(c), o.prepareJoin(cmd, c)); err != nil {
 		return err
 	}
+	if err := setup.SetTiers(o.tiers, setup.Region{Name: o.site, Machines: machines}); err != nil {
+		return asUsage(err)
+	}
+	isNewSite := c.Plan.Sites[o.site] == nil
 	if err := c.Add(o.site, machines, o.pools, o.names()...); err != nil {
 		return asUsage(err)
+	}
+	noteTiers(cmd, c.Plan)
+	if isNewSite {
+		o.warnIfUnconfined(cmd, c)
 	}
 	if untrusted != nil {
 		if err := c.Distrust(*untrusted); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 )
 
@@ -129,4 +130,12 @@ again after "rubato init renew"; a running machine needs no restart. An existing
 	cmd.Flags().StringVar(&machine, "machine", "", "name of this machine, if the site has several")
 	cmd.Flags().StringVar(&dir, "to", serviceDir, "directory for the files")
 	return cmd
+}
+
+// warnIfUnconfined says what a new site can do if it is not a joined one.
+func (o *initOptions) warnIfUnconfined(cmd *cobra.Command, c *setup.Cluster) {
+	if c.Plan.At(o.site).Kind() == places.UnconfinedSite {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: whoever has a machine of site %s can read and change the functions of "+
+			"all tenants. A site that you add with \"rubato init add --site NAME --tenants TENANT\" cannot.\n", o.site)
+	}
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,9 +14,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/nats-io/nkeys"
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/relay"
@@ -55,9 +58,10 @@ func controlPlane(o daemons.Options) daemons.Options {
 	return o
 }
 
-// startSites starts the regions and then the edge sites, with their gateways on consecutive ports. After an error, it
-// returns those that run.
-func startSites(ctx context.Context, hub daemons.Options, regions, edges int) (sites []*localSite, _ error) {
+// startSites starts the regions, the unconfined sites and the joined sites, with their gateways on consecutive ports.
+// hubURL is that of a gateway. After an error, it returns those that run.
+func startSites(ctx context.Context, u *upOptions, hub daemons.Options, hubURL string) (sites []*localSite, _ error) {
+	regions := u.regions
 	host, text, err := net.SplitHostPort(hub.Listen)
 	if err != nil {
 		return nil, err
@@ -66,10 +70,18 @@ func startSites(ctx context.Context, hub daemons.Options, regions, edges int) (s
 	if regions == 0 && port > 0 {
 		port++ // the hub has the first one
 	}
-	for i := range regions + edges {
+	for i := range regions + u.sites + u.joinedSites {
 		o, rtt, tier := hub, time.Duration(0), "edge"
-		o.Site = fmt.Sprint("site", i-regions+1)
-		if i < regions {
+		o.Links = nil
+		switch joined := i - regions - u.sites; {
+		case joined >= 0:
+			o.Site = joinedSiteName(joined)
+			if err := joinSite(ctx, &o, hubURL, u.siteTenants); err != nil {
+				return sites, fmt.Errorf("site %s: %w", o.Site, err)
+			}
+		case i >= regions:
+			o.Site = fmt.Sprint("site", i-regions+1)
+		default:
 			o.Site, rtt, tier = fmt.Sprint("region", i+1), time.Duration(i+1)*regionRTT, "core"
 			o.Zone.SiteRole = api.SiteRegion
 			o.Zone.Zone.HubKeyFile = filepath.Join(hub.Dir, keyring.HubFile)
@@ -89,6 +101,46 @@ func startSites(ctx context.Context, hub daemons.Options, regions, edges int) (s
 		sites = append(sites, s)
 	}
 	return sites, nil
+}
+
+func joinedSiteName(i int) string { return fmt.Sprint("shop", i+1) }
+
+// linkAccount returns the api.Site.Account of a local site, which is the same at each start. It signs nothing.
+func linkAccount(site string) string {
+	seed := sha256.Sum256([]byte(site))
+	key, _ := nkeys.FromRawSeed(nkeys.PrefixByteAccount, seed[:]) // the length is valid
+	return servers.PublicKey(key)
+}
+
+// joinSite does what "rubato init add --tenants" does: it stores the site at the hub, and gives it its key for secrets.
+// o still has the hub's directory.
+func joinSite(ctx context.Context, o *daemons.Options, hubURL string, tenants []string) error {
+	account, dir := linkAccount(o.Site), siteDir(o.Dir, o.Site)
+	o.Links = []string{account}
+	o.Zone.Joined = true
+	o.Zone.Zone.SecretsKeyFile = filepath.Join(dir, keyring.File)
+	hub, err := client.New([]string{hubURL})
+	if err != nil {
+		return err
+	}
+	for _, tenant := range tenants {
+		_, err := hub.CreateTenant(ctx, tenant, client.LimitsPatch{})
+		if err != nil && !errors.Is(err, api.ErrExists) {
+			return err
+		}
+	}
+	_, err = hub.SetSite(ctx, o.Site, api.Site{Account: account, Zones: []string{o.Site}, Tenants: tenants})
+	if err != nil {
+		return err
+	}
+	ring, err := keyring.Read(filepath.Join(o.Dir, keyring.File))
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return ring.ForSite(account).Write(o.Zone.Zone.SecretsKeyFile)
 }
 
 // startSite starts a site behind a dedicated link with this round trip.
@@ -134,7 +186,7 @@ func newLinkCommands() []*cobra.Command {
 	link := func(use, short, done string, change func(file string) error) *cobra.Command {
 		cmd := &cobra.Command{
 			Use: use + " NAME", Short: short, Args: cobra.ExactArgs(1), Example: "  rubato site " + use + " site1",
-			Long: short + `. NAME is one of "rubato up --sites" or "rubato up --regions".`,
+			Long: short + `. NAME is a site or a region of "rubato up".`,
 			RunE: func(cmd *cobra.Command, args []string) error {
 				name := args[0]
 				if err := api.CheckName("site", name); err != nil {

@@ -39,8 +39,9 @@ with schedulers and nodes. It runs until interrupted. All state is in the --data
 objects and results persist across restarts. The first line of output is the dashboard URL (see "rubato
 dashboard").
 
-With --sites, also start edge sites. "rubato site cut site1" disconnects the first one from the hub, and
-"rubato site heal site1" reconnects it.
+With --joined-sites, also start the edge sites shop1, shop2 and so on. They get only the tenants of --site-tenants,
+and accept no deployments. "rubato site cut shop1" disconnects the first one from the hub, and "rubato site heal
+shop1" reconnects it. --sites starts the unconfined sites site1, site2 and so on. See docs/concepts/places.md.
 
 With --regions, the hub is only the control plane, and each region has one zone. The first region is 40 ms from
 the hub, the second 80 ms, and so on. Their gateways have consecutive ports. "rubato site cut region1" cuts the
@@ -87,7 +88,9 @@ Authentication is off: anyone who can reach the port has full access.`,
 	f.StringArrayVar(&o.brokers, "broker", nil, "NAME=URL[,OPTION]... of an MQTT, Kafka or NATS broker; repeatable")
 	f.IntVar(&o.zones, "zones", o.zones, "number of zones; the first is an edge zone, the others are core zones")
 	f.StringVar(&o.zoneRegion, "zone-region", "", "make all zones core zones of this region, and turn on home zones")
-	f.IntVar(&o.sites, "sites", 0, "number of edge sites, each with dedicated servers and one additional zone")
+	f.IntVar(&o.sites, "sites", 0, "number of unconfined edge sites, each with dedicated servers and one zone")
+	f.IntVar(&o.joinedSites, "joined-sites", 0, "number of joined edge sites, each with dedicated servers and one zone")
+	f.StringSliceVar(&o.siteTenants, "site-tenants", []string{"default"}, "tenants of the joined sites")
 	f.IntVar(&o.regions, "regions", 0, "number of regions, each with dedicated servers and a delayed link to the hub")
 	f.IntVar(&o.nodes, "nodes", o.nodes, "nodes per zone")
 	f.IntVar(&o.slots, "slots", o.slots, "slots (concurrent calls) per node")
@@ -115,6 +118,10 @@ func (o *upOptions) check() error {
 	}
 	between("zones", o.zones, 1, 16)
 	between("sites", o.sites, 0, 8)
+	between("joined-sites", o.joinedSites, 0, 8)
+	for _, tenant := range o.siteTenants {
+		errs = append(errs, asUsage(api.CheckName("--site-tenants", tenant)))
+	}
 	between("regions", o.regions, 0, 5)
 	between("nodes", o.nodes, 1, 64)
 	between("schedulers", o.schedulers, 1, 5)
@@ -173,7 +180,10 @@ func (o *upOptions) cluster(log *slog.Logger) (daemons.Options, error) {
 	if opts.Zone.Brokers, err = parseBrokers(o.brokers); err != nil {
 		return opts, err
 	}
-	if o.sites+o.regions > 0 {
+	for i := range o.joinedSites {
+		opts.Links = append(opts.Links, linkAccount(joinedSiteName(i)))
+	}
+	if o.sites+o.joinedSites+o.regions > 0 {
 		opts.Leaves, err = freeport.Port()
 	}
 	return opts, err
@@ -247,10 +257,10 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return daemons.UnlessStopped(cmd.Context(), o.explain(err))
 	}
-	if o.regions+o.sites > 0 {
+	if opts.Leaves != 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "starting the sites ...")
 	}
-	sites, err := startSites(cmd.Context(), opts, o.regions, o.sites)
+	sites, err := startSites(cmd.Context(), o, opts, cl.GatewayURLs()[0])
 	defer func() {
 		for _, s := range sites {
 			if err := s.Down(); err != nil {

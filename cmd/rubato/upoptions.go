@@ -10,9 +10,9 @@ type upOptions struct {
 	data, listen, policy, level     string
 	domain, zoneRegion              string
 	zones, nodes, slots, schedulers int
-	sites, regions                  int
+	sites, joinedSites, regions     int
 	hosts, attach, origins, s3      []string
-	brokers                         []string
+	brokers, siteTenants            []string
 	linkMbps                        float64
 	memoryMB                        int
 }

@@ -772,6 +772,10 @@ paths:
           in: query
           description: With `check`, a web server passes as soon as it accepts a connection. For development.
           schema: {type: boolean, default: false}
+        - name: anywhere
+          in: query
+          description: With `check`, fail only if the version starts in no zone. For rollbacks.
+          schema: {type: boolean, default: false}
         - name: discard
           in: query
           description: With `check`, its sandboxes close once they have started, so the first call starts cold.
@@ -1173,6 +1177,81 @@ paths:
       summary: Queue the call of a dead letter again
       description: Deletes the dead letter. Repeating the request within an hour returns the same call.
       parameters:
+        - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
+      responses:
+        '202':
+          description: The new call.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Invocation'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter or function.}
+        '409': {$ref: '#/components/responses/Error', description: Another zone has begun to resend it.}
+        '413': {$ref: '#/components/responses/Error', description: A source's message that no call can take.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/zones/{zone}/dead-letters:
+    get:
+      operationId: listDeadLettersOfZone
+      tags: [Calls]
+      summary: List the dead letters at another place
+      parameters:
+        - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
+        - {name: function, in: query, description: Only those of this function., schema: {type: string}}
+        - {name: after, in: query, description: Continue after this ID., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        '200':
+          description: A page of at most 50, in order of IDs.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterPage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/zones/{zone}/dead-letters/{id}:
+    parameters:
+      - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
+      - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
+    get:
+      operationId: getDeadLetterOfZone
+      tags: [Calls]
+      summary: Get a dead letter at another place
+      responses:
+        '200':
+          description: The dead letter.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetter'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteDeadLetterOfZone
+      tags: [Calls]
+      summary: Delete a dead letter at another place
+      responses:
+        '204': {description: Deleted.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/zones/{zone}/dead-letters/{id}/payload:
+    get:
+      operationId: getDeadLetterPayloadOfZone
+      tags: [Calls]
+      summary: Get the payload of a dead letter at another place
+      parameters:
+        - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
+        - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
+      responses:
+        '200': {description: The payload., content: {application/octet-stream: {}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such dead letter.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/zones/{zone}/dead-letters/{id}/resend:
+    post:
+      operationId: resendDeadLetterOfZone
+      tags: [Calls]
+      summary: Queue the call of a dead letter again at another place
+      description: Deletes the dead letter. Repeating the request within an hour returns the same call.
+      parameters:
+        - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
         - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
       responses:
         '202':

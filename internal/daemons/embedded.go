@@ -39,6 +39,8 @@ type Options struct {
 	Site   string
 	Hub    servers.Hub
 	Leaves int
+	// Links are the accounts of joined sites: all at the hub, and its own at such a site.
+	Links []string
 	// Node, Zone and Global are the configurations of the daemons. Up sets names, directories and addresses.
 	Node   NodeConfig
 	Zone   ZoneConfig
@@ -134,6 +136,7 @@ func Up(ctx context.Context, o Options) (_ *Cluster, err error) {
 func (o *Options) servers() servers.Config {
 	cfg := servers.Loopback(o.Dir)
 	cfg.Domain, cfg.Hub, cfg.Ports.Leaf = o.Site, o.Hub, o.Leaves
+	cfg.Links = o.Links
 	if o.Leaves != 0 {
 		cfg.Domain = api.HubName
 	}
@@ -191,6 +194,9 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 			c.Nodes = append(c.Nodes, n)
 			c.run("node "+cfg.Node.Name, n.Run)
 		}
+	}
+	if len(o.Links) > 0 {
+		return c.startRelay(&o)
 	}
 	return nil
 }
@@ -267,7 +273,7 @@ func (c *Cluster) Down() error {
 		g.Daemon.ExpectFullStop()
 	}
 	var errs []error
-	for _, kind := range []string{"zone", "node", "global"} {
+	for _, kind := range []string{"zone", "node", "relay", "global"} {
 		var group []*part
 		for _, p := range c.parts {
 			if strings.HasPrefix(p.name, kind) {

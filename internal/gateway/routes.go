@@ -31,6 +31,9 @@ func (g *Gateway) Routes() map[string]Route { return maps.Clone(g.routes) }
 // Handle adds a route behind authentication and admission. Call it before the gateway serves.
 func (g *Gateway) Handle(who Audience, scope Scope, pattern string, h HandlerFunc) {
 	g.routes[pattern] = Route{who, scope}
+	if scope.NeedsHub() && g.Deps.Place.Confined() { // at once: the handler could report a lesser error first
+		h = func(http.ResponseWriter, *http.Request, Caller) error { return api.ErrConfined }
+	}
 	if who == ForModels {
 		g.mux.Handle(pattern, g.llm.handler(pattern, h))
 		return
@@ -72,14 +75,14 @@ func (g *Gateway) register() {
 	g.Handle(ForCallers, CatalogCopy, "GET /v1/identity", ok(getIdentity))
 	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/invoke", g.Calls.invoke)
 	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/s3-events", ok(g.Calls.s3Events))
-	g.Handle(ForCallers, OneZone, "GET /v1/invocations/{id}", g.Calls.result)
-	g.Handle(ForCallers, OneZone, "DELETE /v1/invocations/{id}", g.Calls.cancel)
+	g.Handle(ForCallers, OneZone, "GET /v1/invocations/{id}", g.orElsewhere(g.Calls.result))
+	g.Handle(ForCallers, OneZone, "DELETE /v1/invocations/{id}", g.orElsewhere(g.Calls.cancel))
 
 	g.Handle(ForTenants, Coordinators, "PUT /v1/artifacts/{digest}", g.Objects.putArtifact)
 	g.Handle(ForTenants, CatalogCopy, "GET /v1/artifacts/{digest}", g.Objects.statArtifact)
 	g.Handle(ForTenants, OnePlace, "GET /v1/objects", g.listObjects)
 	g.Handle(ForTenants, OnePlace, "PUT /v1/objects/{key...}", g.Objects.put)
-	g.Handle(ForTenants, OnePlace, "GET /v1/objects/{key...}", g.Objects.get)
+	g.Handle(ForTenants, OnePlace, "GET /v1/objects/{key...}", g.orElsewhere(g.Objects.get))
 	g.Handle(ForTenants, OnePlace, "DELETE /v1/objects/{key...}", g.Respond(http.StatusNoContent, g.Objects.delete))
 
 	g.Handle(ForOperators, OneZone, "GET /v1/metrics", g.Calls.serveMetrics)

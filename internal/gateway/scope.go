@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -34,12 +36,32 @@ const (
 	Change
 )
 
+// NeedsHub reports whether a joined site rejects the route.
+func (s Scope) NeedsHub() bool { return s == Coordinators || s == Change }
+
 // warningsTimeout limits how long a response waits for the list of zones.
 const warningsTimeout = 2 * time.Second
 
 // Warner is a result of an Operation that can say what it leaves out.
 type Warner interface {
 	Warnings(ctx context.Context) []string
+}
+
+// PartialList is a result whose JSON is a plain list, and so cannot name what has not replied.
+type PartialList[T any] struct {
+	Items   []T
+	Missing []string
+}
+
+// MarshalJSON returns the items.
+func (p PartialList[T]) MarshalJSON() ([]byte, error) { return json.Marshal(p.Items) }
+
+// Warnings implements Warner.
+func (p PartialList[T]) Warnings(context.Context) []string {
+	if len(p.Missing) == 0 {
+		return nil
+	}
+	return []string{"the list is incomplete, since these have not replied: " + ListNames(p.Missing)}
 }
 
 // addWarnings says what a successful response leaves out. That can take a query to the hub or to all sites, so only
@@ -49,12 +71,15 @@ func (g *Gateway) addWarnings(w http.ResponseWriter, r *http.Request, c Caller, 
 		return
 	}
 	var warnings []string
-	switch scope := g.routes[r.Pattern].Scope; {
-	case scope == Change:
+	route := g.routes[r.Pattern]
+	ofAllTenants := route.Scope == CatalogCopy && route.Audience == ForOperators
+	ofCluster := route.Scope == AllZones || ofAllTenants
+	switch {
+	case route.Scope == Change:
 		warnings = g.warnOfOfflineZones(r.Context(), c.Tenant)
-	case scope == AllZones && g.Deps.Place.Confined():
-		warnings = []string{fmt.Sprintf("%v is a joined site, and shows only its own zones. A gateway of the hub or of a "+
-			"region shows all", g.Deps.Place)}
+	case ofCluster && g.Deps.Place.Confined():
+		warnings = []string{fmt.Sprintf("%v is a joined site, and shows only its own zones and tenants. A gateway of the "+
+			"hub or of a region shows all", g.Deps.Place)}
 	}
 	if warner, ok := result.(Warner); ok {
 		warnings = append(warnings, warner.Warnings(r.Context())...)
@@ -89,6 +114,17 @@ func (g *Gateway) listObjects(w http.ResponseWriter, r *http.Request, c Caller) 
 			"one of its gateways", g.Deps.Place))
 	}
 	return g.Objects.list(w, r, c)
+}
+
+// orElsewhere adds to a handler's "not found" that another place may have the object or the call.
+func (g *Gateway) orElsewhere(h HandlerFunc) HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, c Caller) error {
+		err := h(w, r, c)
+		if errors.Is(err, api.ErrNotFound) && wantsWarnings(r) && g.hasOtherPlaces(r.Context()) {
+			return fmt.Errorf("%w. This is %v: if another place has it, use a gateway of that place", err, g.Deps.Place)
+		}
+		return err
+	}
 }
 
 func wantsWarnings(r *http.Request) bool { return r.Header.Get(api.WantWarningsHeader) == "true" }

@@ -10,9 +10,15 @@ import (
 
 // Machines returns an entry for each coordinator and scheduler that reports, and with nodes for each live node.
 func (c *Client) Machines(ctx context.Context, nodes bool) ([]api.Machine, error) {
+	all, _, err := c.SurveyMachines(ctx, nodes)
+	return all, err
+}
+
+// SurveyMachines is Machines, and also returns the zones that have not replied.
+func (c *Client) SurveyMachines(ctx context.Context, nodes bool) (_ []api.Machine, missing []string, _ error) {
 	s, err := queryCoordinator[status](ctx, c, "replicas", "")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	all := []api.Machine{}
 	for _, r := range s.Replicas {
@@ -24,7 +30,7 @@ func (c *Client) Machines(ctx context.Context, nodes bool) ([]api.Machine, error
 	found := fanout.Ask(ctx, zones, Timeout, func(ctx context.Context, zone string) ([]api.Machine, error) {
 		return c.machinesOf(ctx, zone, nodes)
 	})
-	return append(all, slices.Concat(found.Values...)...), nil
+	return append(all, slices.Concat(found.Values...)...), found.Missing, nil
 }
 
 func (c *Client) machinesOf(ctx context.Context, zone string, withNodes bool) (all []api.Machine, _ error) {

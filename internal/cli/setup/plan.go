@@ -53,6 +53,8 @@ type Plan struct {
 	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
 	Releases map[string]Release `yaml:"releases,omitempty"`
+	// EdgeByName are the zones that this command has made edge zones because of their names.
+	EdgeByName []string `yaml:"-"`
 }
 
 // Zone is a group of machines near each other.
@@ -84,6 +86,8 @@ type Named struct {
 	Role string
 	// ZoneRegion is the region of its zone, if the operator has named one. See SetZoneRegion.
 	ZoneRegion string
+	// Tier is that of its zone, if the operator has named one. See SetTiers.
+	Tier string
 }
 
 // defaultZone is for machines without a zone. At an edge site, the site's name is the default.
@@ -169,7 +173,7 @@ func (p *Plan) Add(place string, machines []Named) error {
 			return err
 		}
 		zone := cmp.Or(m.Zone, place, defaultZone)
-		if err := p.zone(zone, place, m.ZoneRegion); err != nil {
+		if err := p.zone(zone, place, m.ZoneRegion, m.Tier); err != nil {
 			return err
 		}
 		for name, other := range p.Machines {
@@ -248,8 +252,8 @@ func (p *Plan) AddPool(zone, role string) (string, error) {
 	return name, nil
 }
 
-// zone makes sure that there is a zone, and that it is at a site if place names one. region may be empty.
-func (p *Plan) zone(name, place, region string) error {
+// zone makes sure that there is a zone, and that it is at a site if place names one. region and tier may be empty.
+func (p *Plan) zone(name, place, region, tier string) error {
 	if region != "" && (place != "" || p.Control) {
 		return fmt.Errorf("%w: --zone-region is for a hub that runs functions: the zones of a --region are siblings "+
 			"already, and an edge site has none", api.ErrInvalid)
@@ -259,6 +263,10 @@ func (p *Plan) zone(name, place, region string) error {
 			return fmt.Errorf("%w: zone %s already has the region %s: change that in %s/%s and in each %s of the zone",
 				api.ErrInvalid, name, z.Region, admin, filePlan, fileSite)
 		}
+		if tier != "" && z.Tier != tier {
+			return fmt.Errorf("%w: zone %s already has the tier %s: change that in %s/%s and in each %s of the zone",
+				api.ErrInvalid, name, z.Tier, admin, filePlan, fileSite)
+		}
 		if place != "" && z.Site != place {
 			return fmt.Errorf("%w: zone %s is already at %s: use another zone name, such as "+
 				"%s-%s/NAME=ADDRESS", api.ErrInvalid, name,
@@ -266,11 +274,11 @@ func (p *Plan) zone(name, place, region string) error {
 		}
 		return nil
 	}
-	z := Zone{Tier: "core", Region: cmp.Or(place, region, name), Site: place}
-	if !p.At(place).Trusted() || strings.Contains(name, "edge") {
-		z.Tier = "edge"
+	tier, err := p.tierOf(name, place, tier)
+	if err != nil {
+		return err
 	}
-	p.Zones[name] = z
+	p.Zones[name] = Zone{Tier: tier, Region: cmp.Or(place, region, name), Site: place}
 	return cmp.Or(p.checkNotRevoked(name), p.checkZoneLimits(name))
 }
 

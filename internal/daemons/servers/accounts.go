@@ -42,6 +42,9 @@ type accounts struct {
 func newAccounts(cfg *Config) (*accounts, error) {
 	a := &accounts{main: cfg.Account, file: filepath.Join(cfg.Dir, revokedFile), revoked: jwt.RevocationList{}}
 	a.links = map[string]bool{}
+	for _, account := range cfg.Links {
+		a.links[account] = true
+	}
 	text, err := os.ReadFile(a.file)
 	if err == nil {
 		err = json.Unmarshal(text, &a.revoked)

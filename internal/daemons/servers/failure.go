@@ -162,6 +162,7 @@ func (l natsLog) Warnf(format string, args ...any) {
 var routineWarnings = []string{
 	"Temporary storage directory", "JetStream initiating meta leader transfer", "Waiting for routing",
 	"Metalayer blocking snapshot",
+	"Plaintext passwords detected", // see addOpenLinks
 }
 
 func (natsLog) Noticef(string, ...any) {}

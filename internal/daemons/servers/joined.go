@@ -2,8 +2,10 @@ package servers
 
 import (
 	"cmp"
+	"net/url"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 )
@@ -25,6 +27,27 @@ func (s *Servers) Admit(account string) error {
 		a.links[account] = true
 	}
 	return err
+}
+
+// addOpenLinks sets up Config.Links. The links are as separate from the daemons as with Config.Accounts, but nothing is
+// authenticated: a user's name selects its account.
+func addOpenLinks(o *server.Options, links []string) {
+	if len(links) == 0 {
+		return
+	}
+	o.NoAuthUser = "daemons"
+	o.Users = []*server.User{{Username: o.NoAuthUser}}
+	for _, name := range links {
+		account := server.NewAccount(name)
+		o.Accounts = append(o.Accounts, account)
+		o.Users = append(o.Users, &server.User{Username: name, Password: name, Account: account})
+	}
+	for _, hub := range o.LeafNode.Remotes {
+		hub.LocalAccount = links[0]
+		for _, u := range hub.URLs {
+			u.User = url.UserPassword(links[0], links[0])
+		}
+	}
 }
 
 // Link is a connection between a joined site and the hub.
@@ -71,7 +94,11 @@ func (s *Servers) Connect(account string, onError nats.ErrHandler) (*nats.Conn, 
 		user.Name, user.IssuerAccount = "relay", cmp.Or(account, s.accounts.main)
 		return user.Encode(s.accounts.signer)
 	}
-	return nats.Connect("", nats.InProcessServer(s.NATS), nats.UserJWT(issue, key.Sign), nats.Name("relay"),
+	user := nats.UserJWT(issue, key.Sign)
+	if len(s.cfg.Links) > 0 {
+		user = nats.UserInfo(account, account)
+	}
+	return nats.Connect("", nats.InProcessServer(s.NATS), user, nats.Name("relay"),
 		nats.NoEcho(), nats.MaxReconnects(-1), nats.ReconnectWait(linkRetry), nats.ReconnectBufSize(-1),
 		nats.IgnoreAuthErrorAbort(), nats.ErrorHandler(onError))
 }

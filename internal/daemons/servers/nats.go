@@ -52,6 +52,7 @@ func (s *Servers) startNATS(cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("servers nats: %w", err)
 	}
+	addOpenLinks(opts, cfg.Links)
 	opts.LeafNode.TLSConfig = s.announced.replyingToProbes(opts.LeafNode.TLSConfig)
 	opts.Port = cmp.Or(s.NATS.port, opts.Port)
 	s.accounts.mu.Lock() // until this server is the current one, so that it misses no revocation
@@ -69,6 +70,11 @@ func (s *Servers) startNATS(cfg Config) error {
 	ns.Start() // returns also after a fatal error
 	if s.failure.Err() == nil && !ns.ReadyForConnections(startTimeout) && s.failure.Err() == nil {
 		return fmt.Errorf("servers nats: %w: not ready after %v", api.ErrUnavailable, startTimeout)
+	}
+	if len(cfg.Links) > 0 && s.failure.Err() == nil { // NATS does this itself only if there is no other account
+		if err := ns.GlobalAccount().EnableJetStream(nil, nil); err != nil {
+			return fmt.Errorf("servers nats: %w", err)
+		}
 	}
 	if at, ok := ns.Addr().(*net.TCPAddr); ok && s.NATS.port == 0 {
 		s.NATS.port, s.NATSURL = at.Port, ns.ClientURL()

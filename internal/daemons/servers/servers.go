@@ -45,6 +45,8 @@ type Config struct {
 	Domain string
 	// Hub makes these servers those of a site that can lose its link to the hub.
 	Hub Hub
+	// Links are the accounts of joined sites on servers without Accounts: all at the hub, and its own at a site.
+	Links []string
 	// OnDamage says what happens to damaged NATS data at the start. Empty means DamageWait.
 	OnDamage string
 	// Waiting, if set, is called with the reason while Start keeps NATS stopped because of damage.

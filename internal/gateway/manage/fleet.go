@@ -23,7 +23,8 @@ type fleetRoutes struct {
 
 // machines serves GET /v1/machines.
 func (s *fleetRoutes) machines(r *http.Request, _ gateway.Caller) (any, error) {
-	return s.admin.Machines(r.Context(), r.URL.Query().Get("nodes") == "true")
+	all, missing, err := s.admin.SurveyMachines(r.Context(), r.URL.Query().Get("nodes") == "true")
+	return gateway.PartialList[api.Machine]{Items: all, Missing: missing}, err
 }
 
 // revoke serves POST /v1/revocations. A second request changes nothing, and has the same response.

@@ -2,8 +2,6 @@ package manage
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"net/http"
@@ -111,17 +109,5 @@ func (a *adminRoutes) logs(r *http.Request, c gateway.Caller) (any, error) {
 	if err == nil && slices.Contains(page.Missing, a.zones.own) { // the body cannot name what is missing
 		err = fmt.Errorf("%w: the leader of zone %s does not respond", api.ErrUnavailable, a.zones.own)
 	}
-	return logLines(page), err
-}
-
-// logLines is a page whose JSON is only its lines. It is a gateway.Warner.
-type logLines wire.LogPage
-
-func (p logLines) MarshalJSON() ([]byte, error) { return json.Marshal(p.Lines) }
-
-func (p logLines) Warnings(context.Context) []string {
-	if len(p.Missing) == 0 {
-		return nil
-	}
-	return []string{"the output of these is missing, since they have not replied: " + gateway.ListNames(p.Missing)}
+	return gateway.PartialList[wire.LogLine]{Items: page.Lines, Missing: page.Missing}, err
 }

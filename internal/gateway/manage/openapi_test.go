@@ -31,7 +31,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"RemoteRecords": client.RemoteRecords{},
 		"Policy":        admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
 		"Trial": api.Trial{}, "TrialPlan": api.TrialPlan{},
-		"AsyncPolicySet": asyncView{}, "DeadLetterPage": letterPage{},
+		"AsyncPolicySet": asyncView{}, "DeadLetterPage": admin.LetterPage{},
 		"ModelServers": admin.LLMView{},
 		"Schedule":     client.Schedule{}, "ScheduleSettings": api.Schedule{},
 		"Source": client.Source{}, "SourceSettings": api.EventSource{}, "Broker": api.Broker{}, "Skipped": skipped{},

@@ -49,10 +49,10 @@ func (s *sources) checkAllowed(r *api.Resource, allowed []string) error {
 }
 
 // brokersOf asks zones which brokers a tenant may use.
-func (s *sources) brokersOf(ctx context.Context, tenant string, in fanout.Zones) []fanout.Reply[[]api.Broker] {
+func (s *sources) brokersOf(ctx context.Context, tenant string, in fanout.Zones) *fanout.Result[[]api.Broker] {
 	return fanout.Ask(ctx, in, brokersTimeout, func(ctx context.Context, zone string) ([]api.Broker, error) {
 		return s.zones.admin.Brokers(ctx, zone, tenant)
-	}).Replies
+	})
 }
 
 // brokerSurvey says which zones have a broker.
@@ -74,7 +74,7 @@ func (b *brokerSurvey) zones() (names []string) {
 // findBroker looks for a source's broker in a zone, or with api.AllZones in all that are allowed.
 func (s *sources) findBroker(ctx context.Context, r *api.Resource, zone string, allowed []string) (b brokerSurvey) {
 	b.asked = s.zones.expand(ctx, r.Tenant, zone, allowed)
-	for _, reply := range s.brokersOf(ctx, r.Tenant, b.asked) {
+	for _, reply := range s.brokersOf(ctx, r.Tenant, b.asked).Replies {
 		if reply.Err != nil {
 			b.failures = append(b.failures, zoneError{reply.Zone, reply.Err})
 		}
@@ -181,17 +181,16 @@ func (s *sources) check(ctx context.Context, r api.Resource, old *api.EventSourc
 // brokers serves GET /v1/brokers. It omits the zones that do not reply, and fails if none does.
 func (s *sources) brokers(r *http.Request, c gateway.Caller) (any, error) {
 	asked := s.zones.of(r.Context(), c.Tenant).Among(s.limits.Of(c.Tenant).Zones)
-	all, replied, err := []api.Broker{}, false, asked.Err
-	for _, reply := range s.brokersOf(r.Context(), c.Tenant, asked) {
-		replied, err = replied || reply.Err == nil, cmp.Or(err, reply.Err)
+	found, all := s.brokersOf(r.Context(), c.Tenant, asked), []api.Broker{}
+	for _, reply := range found.Replies {
 		for _, b := range reply.Value {
 			b.Zone = reply.Zone
 			all = append(all, b)
 		}
 	}
-	if !replied && err != nil {
+	if err := cmp.Or(asked.Err, found.Err()); err != nil && len(found.Values) == 0 {
 		return nil, err
 	}
 	slices.SortStableFunc(all, func(a, b api.Broker) int { return cmp.Compare(a.Name, b.Name) })
-	return all, nil
+	return gateway.PartialList[api.Broker]{Items: all, Missing: found.Missing}, nil
 }
