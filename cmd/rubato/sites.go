@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -21,10 +22,12 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/base/relay"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // localSite is a region or an edge site of `rubato up`, with the link to its hub.
@@ -101,6 +104,22 @@ func startSites(ctx context.Context, u *upOptions, hub daemons.Options, hubURL s
 		sites = append(sites, s)
 	}
 	return sites, nil
+}
+
+// reportTimeout limits awaitReports. A site that takes longer appears later.
+const reportTimeout = 10 * time.Second
+
+// awaitReports waits until the hub knows all sites, so that the first command finds none offline.
+func awaitReports(ctx context.Context, hub *daemons.Cluster, sites []*localSite) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	for range tasks.Poll(ctx, linkInterval) {
+		known, _ := hub.Zones[0].Daemon.Admin.OtherPlaces(ctx, places.Place{}, "") // none after an error
+		missing := func(s *localSite) bool { return !slices.Contains(known, admin.PlaceZone{Zone: s.name}) }
+		if !slices.ContainsFunc(sites, missing) {
+			return
+		}
+	}
 }
 
 func joinedSiteName(i int) string { return fmt.Sprint("shop", i+1) }

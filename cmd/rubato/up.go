@@ -270,6 +270,7 @@ func (o *upOptions) run(cmd *cobra.Command) error {
 		}
 	}()
 	if err == nil {
+		awaitReports(cmd.Context(), cl, sites)
 		err = o.serve(cmd, cl, sites, opts)
 	} else if len(sites) == 0 && o.regions > 0 { // it has the address of --listen
 		err = o.explain(err)

@@ -71,7 +71,7 @@ ln -s $RUBATO bin/rubato
 // docs/guides/edge.md cuts a site off and calls a function there.
 func TestIntegrationEdgeSiteAsDocumented(t *testing.T) {
 	t.Parallel()
-	trySites(t, "edge.md", "--sites 1")
+	trySites(t, "edge.md", "--joined-sites 1")
 }
 
 func TestIntegrationRegionsAsDocumented(t *testing.T) {

@@ -121,4 +121,11 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(c.ResendResults(ctx, "z"))
 	ok(nil, c.Serving(ctx))
 	ok(ask(ctx, c, "z", QueryApplies, query.Name{Tenant: "t", Name: "shop"}))
+	letters, one := c.Letters("z"), LetterQuery{Tenant: "t", ID: "id"}
+	ok(letters.Count(ctx, LetterQuery{Tenant: "t", Function: "f"}))
+	ok(letters.List(ctx, LetterQuery{Tenant: "t", After: "id", Limit: 5}))
+	ok(letters.Get(ctx, one))
+	ok(letters.Payload(ctx, one))
+	ok(letters.Resend(ctx, one))
+	ok(nil, letters.Delete(ctx, one))
 }

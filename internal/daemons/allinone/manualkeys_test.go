@@ -78,7 +78,7 @@ func keysIn(page string) (keys []string) {
 	walk = func(prefix string, section map[string]any) {
 		for name, value := range section {
 			below, isSection := value.(map[string]any)
-			if isSection && name != "peers" && name != "custom_domains" { // these are maps
+			if isSection && !slices.Contains([]string{"peers", "custom_domains", "certificates"}, name) { // these are maps
 				walk(prefix+name+".", below)
 			} else if prefix != "" {
 				keys = append(keys, prefix+name)
@@ -87,8 +87,12 @@ func keysIn(page string) (keys []string) {
 	}
 	for _, m := range yamlBlock.FindAllStringSubmatch(page, -1) {
 		var block map[string]any
+		prefix := ""
+		if strings.HasPrefix(m[1], "# for rubato node") {
+			prefix = "node."
+		}
 		if yaml.Unmarshal([]byte(m[1]), &block) == nil { // others are lists
-			walk("", block)
+			walk(prefix, block)
 		}
 	}
 	return keys

@@ -34,6 +34,10 @@ func TestStartCheckAcrossZones(t *testing.T) {
 		"only a slow site can":  {"skipped", "copying", 0, 504, "zone far was still copying the code"},
 		"the leader changes":    {"starting gone gone starting failed", "ready", 0, 502, "did not start on node n: why"},
 		"the leader stays away": {"starting gone", "skipped", 0, 200, "its leader does not reply"},
+		"rollback, broken site": {"ready", "failed", 1, 200, "zone far: the new version does not start: why"},
+		"rollback, broken here": {"failed", "ready", 0, 200, "zone test: the new version does not start"},
+		"rollback, hangs here":  {"starting", "ready", 0, 200, "zone test was still starting it"},
+		"rollback, all broken":  {"failed", "failed", 1, 502, "did not start on node n"},
 		"it never starts":       {"starting", "ready", 0, 504, "was not deployed"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +67,8 @@ func TestStartCheckAcrossZones(t *testing.T) {
 				d.rewire(t)
 				body := fmt.Sprintf(`{"runtime": "process", "artifact": %q, "min_warm": %d}`, d.put("one"), c.minWarm)
 				began := time.Now()
-				d.want(d.do("PUT", "/v1/functions/g?check=true", "", body), c.status, c.want)
+				path := fmt.Sprint("/v1/functions/g?check=true&anywhere=", strings.HasPrefix(name, "rollback"))
+				d.want(d.do("PUT", path, "", body), c.status, c.want)
 				if strings.Contains(c.want, "copying") && c.status == 200 && time.Since(began) > 2*checkCopyTimeout {
 					t.Errorf("the check has waited for %v", time.Since(began))
 				}

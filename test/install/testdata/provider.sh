@@ -34,27 +34,32 @@ await() {
 	"$@"
 }
 
-# everywhere PATTERN TOKEN: all gateways give this response to a token, without any wait.
+# everywhere PATTERN TOKEN: both regions give this response to a token, without any wait.
 everywhere() {
-	for gateway in $eu $us $shop; do prints "$1" rubato objects --token "$2" --server $gateway; done
+	for gateway in $eu $us; do prints "$1" rubato objects --token "$2" --server $gateway; done
 }
 
 block create-the-cluster-1
-test ! -e rubato-cluster/till/tokens.yaml -a ! -e rubato-cluster/till/hub.key
-for m in h a b till; do rubato site -c rubato-cluster/$m/site.yaml --slots 2 >$m.log 2>&1 & done
-for gateway in $eu $us $shop; do await curl -sf --cacert rubato-cluster/admin/ca.pem $gateway/readyz; done
+for m in h a b; do rubato site -c rubato-cluster/$m/site.yaml --slots 2 >$m.log 2>&1 & done
+for gateway in $eu $us; do await curl -sf --cacert rubato-cluster/admin/ca.pem $gateway/readyz; done
 # shellcheck source=/dev/null
 . rubato-cluster/client.env
-for zone in eu us shop; do await prints ' live ' rubato nodes --zone $zone; done
-for zone in eu us shop; do await prints "^$zone " rubato zones; done
+for zone in eu us; do await prints ' live ' rubato nodes --zone $zone; done
+for zone in eu us; do await prints "^$zone " rubato zones; done
 
 block add-a-customer-1 '^acme +active'
 everywhere '^KEY' "$ACME"
-prints 'hub' rubato tenant suspend acme --server $shop --token "$(rubato token create ops --tenant acme --role operator)"
-rubato token revoke ops --tenant acme
 block add-a-customer-2 '"total":6' nightly
 block add-a-customer-3 '"FunctionName": "wordcount"'
-await prints '"total":6' rubato invoke wordcount --input eu:notes.txt --token "$ACME" --server $shop
+block give-it-an-edge-site-1 shop.join
+rubato site join rubato-cluster/shop.join --to till
+test ! -e till/hub.key
+rubato site -c till/site.yaml --slots 2 >till.log 2>&1 &
+reader=$(rubato token create till --tenant acme --role read)
+await prints ' live ' rubato nodes --zone shop
+await prints '^shop .* live ' rubato zones
+await prints '"total":6' rubato invoke wordcount --input eu:notes.txt --token "$reader" --server $shop
+prints 'gateway of the hub' rubato delete wordcount --token "$ACME" --server $shop
 prints 'only operators' rubato tenant set acme --functions none --token "$ACME"
 
 block change-its-limits-1 'zones=eu,shop' '"total":6' ' (eu/a|shop/till)'
@@ -67,6 +72,7 @@ everywhere revoked "$old"
 
 block suspend-it-1 suspended
 everywhere suspended "$ACME"
+prints suspended rubato objects --token "$reader" --server $shop
 block suspend-it-2 active
 await prints '"total":6' rubato invoke wordcount --input notes.txt --token "$ACME"
 
