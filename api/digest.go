@@ -122,6 +122,8 @@ type Digest struct {
 	Drained bool `msgpack:"drn,omitempty" json:"drained,omitempty"`
 	// Joined means that Site is a joined site. The hub's relay sets it.
 	Joined bool `msgpack:"jn,omitempty" json:"joined,omitempty"`
+	// Repeated marks a copy of the last one, which a relay makes while a metered link is up.
+	Repeated bool `msgpack:"rpt,omitempty" json:"-"`
 	// HomeZones is the leader's setting home_zones.
 	HomeZones bool `msgpack:"hz,omitempty" json:"home_zones,omitempty"`
 	// Release is that of the zone's leader. It is empty up to 0.6.0.

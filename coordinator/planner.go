@@ -195,7 +195,8 @@ func (p *Planner) onDigest(now time.Time, d *api.Digest) {
 		p.dropped++
 		return
 	}
-	if !z.digestAt.IsZero() && !d.Newer(&z.digest) {
+	confirmsLast := d.Repeated && d.Epoch == z.digest.Epoch && d.Seq == z.digest.Seq
+	if !z.digestAt.IsZero() && !d.Newer(&z.digest) && !confirmsLast {
 		return
 	}
 	z.digest, z.digestAt, p.gotDigest = *d, now, true

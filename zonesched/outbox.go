@@ -92,7 +92,7 @@ func (z *Zone) receipt(now time.Time, r *wire.Receipt, out []Action) []Action {
 // ping sends the pings that are due.
 func (pe *peers) ping(now time.Time, out []Action) []Action {
 	for _, g := range pe.byName {
-		if !g.receipts || !g.grantedAt(now) {
+		if !g.receipts || g.quiet || !g.grantedAt(now) {
 			continue
 		}
 		if id, due := g.link.Ping(now); due {

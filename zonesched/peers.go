@@ -56,6 +56,7 @@ type grantIn struct {
 	receipts   bool           // its leader acknowledges calls and pings
 	accounts   bool           // see wire.Grant
 	tenants    []string       // see wire.Grant
+	quiet      bool           // its last grant was a copy, so its link is metered and idle
 	outbox     []*call        // wait for the link, the oldest first
 	copies     copies         // those at that site
 	models     []uint64       // see wire.Grant
@@ -95,8 +96,13 @@ func (pe *peers) grantReceived(now time.Time, g *wire.Grant) (calls int) {
 	case order > 0:
 		in.link.Reset()
 	}
-	in.link.Granted(now, g.ClockUs)
 	expires := now.Add(time.Duration(g.TTLMs) * time.Millisecond)
+	in.quiet = g.Repeated
+	if g.Repeated {
+		in.expires = expires
+	} else {
+		in.link.Granted(now, g.ClockUs)
+	}
 	if !g.InputsOnly { // also by a grant of nothing: calls of pinned functions need no capacity
 		in.forAll = expires
 	}

@@ -29,9 +29,9 @@ type machine struct {
 	seen     uint64
 }
 
-// places is a test in which nodes with labels come, go, drain and restart, while functions with needs are deployed
+// placements is a test in which nodes with labels come, go, drain and restart, while functions with needs are deployed
 // and called.
-type places struct {
+type placements struct {
 	t     *rapid.T
 	z     *Zone
 	now   time.Time
@@ -53,18 +53,18 @@ var (
 	}
 )
 
-func (p *places) machine() *machine {
+func (p *placements) machine() *machine {
 	return p.nodes[rapid.IntRange(0, len(p.nodes)-1).Draw(p.t, "node")]
 }
 
-func (p *places) boot(m *machine) {
+func (p *placements) boot(m *machine) {
 	m.boot++
 	m.down, m.draining, m.booted, m.seen = false, false, p.now, 0
 	m.labels, m.slots = rapid.SampledFrom(someLabels).Draw(p.t, "labels"), rapid.IntRange(1, 6).Draw(p.t, "slots")
 	m.runs, m.idle = map[string]*wire.Run{}, map[string]int{}
 }
 
-func (p *places) boxes(m *machine) (out []wire.SandboxReport) {
+func (p *placements) boxes(m *machine) (out []wire.SandboxReport) {
 	busy := map[string]int{}
 	for _, r := range m.runs {
 		busy[r.Fn.Key()]++
@@ -77,7 +77,7 @@ func (p *places) boxes(m *machine) (out []wire.SandboxReport) {
 	return out
 }
 
-func (p *places) keys(m *machine) []string {
+func (p *placements) keys(m *machine) []string {
 	all := map[string]bool{}
 	for key := range m.idle {
 		all[key] = true
@@ -96,7 +96,7 @@ func (m *machine) mem() int {
 	return 100 * n
 }
 
-func (p *places) report(m *machine) {
+func (p *placements) report(m *machine) {
 	if m.down {
 		return
 	}
@@ -112,7 +112,7 @@ func (p *places) report(m *machine) {
 }
 
 // finish ends one running call of a node, with a random outcome.
-func (p *places) finish(m *machine) {
+func (p *placements) finish(m *machine) {
 	if m.down || len(m.runs) == 0 {
 		return
 	}
@@ -134,7 +134,7 @@ func (p *places) finish(m *machine) {
 }
 
 // take delivers a dispatch to its node. The node refuses it if it has gone, drains or has no room.
-func (p *places) take(m *machine, r *wire.Run) {
+func (p *placements) take(m *machine, r *wire.Run) {
 	if m.down {
 		return
 	}
@@ -172,7 +172,7 @@ func (p *places) take(m *machine, r *wire.Run) {
 	m.runs[r.Call.ID] = r
 }
 
-func (p *places) step(ev *Event) {
+func (p *placements) step(ev *Event) {
 	acts := p.z.Step(p.now, ev, nil)
 	if err := p.z.Check(); err != nil {
 		p.t.Fatalf("after %s: %v", ev, err)
@@ -223,7 +223,7 @@ func (p *places) step(ev *Event) {
 	}
 }
 
-func (p *places) deploy(k int, version uint64) {
+func (p *placements) deploy(k int, version uint64) {
 	f := api.Function{
 		Tenant: "t", Name: fmt.Sprint("f", k), Version: version, Runtime: api.RuntimeProcess,
 		Artifact: strings.Repeat("a", 64), ArtifactBytes: 1, MemoryMB: 100, Timeout: 10 * time.Second,
@@ -249,7 +249,7 @@ func TestCallsFitTheirNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &places{t: t, z: z, now: t0, gens: map[string]uint32{}, sent: map[string]string{}}
+		p := &placements{t: t, z: z, now: t0, gens: map[string]uint32{}, sent: map[string]string{}}
 		p.step(&Event{Kind: EvLead, Epoch: api.Epoch{Generation: 1, Revision: 5}})
 		p.step(&Event{Kind: EvPredictor, Predictor: times{1.5}})
 		for i := range rapid.IntRange(1, 12).Draw(t, "nodes") {

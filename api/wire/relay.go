@@ -21,6 +21,8 @@ type Frame struct {
 	Data []byte `msgpack:"d,omitempty"`
 	// Peers are the zones of the hub and the regions.
 	Peers []string `msgpack:"p,omitempty"`
+	// Metered asks the hub to leave out repeated reports, and with Peers confirms that.
+	Metered bool `msgpack:"mt,omitempty"`
 }
 
 // Bucket names one of a site's buckets.
@@ -43,6 +45,9 @@ type ObjectRequest struct {
 	// Chunks is how many chunks to read at most, after the Cursor of the previous reply.
 	Chunks int    `msgpack:"n,omitempty"`
 	Cursor uint64 `msgpack:"cu,omitempty"`
+	// Length, unless 0, asks for only so many bytes of the chunks, from Offset on. Relays of 0.7.0 ignore both.
+	Offset int `msgpack:"of,omitempty"`
+	Length int `msgpack:"ln,omitempty"`
 	// Data is a whole object to store.
 	Data []byte `msgpack:"d,omitempty"`
 }
@@ -56,4 +61,6 @@ type ObjectReply struct {
 	StoredMs int64    `msgpack:"t,omitempty"`
 	Data     []byte   `msgpack:"d,omitempty"`
 	Cursor   uint64   `msgpack:"cu,omitempty"`
+	// Offset is where the next read continues in the chunk at Cursor.
+	Offset int `msgpack:"of,omitempty"`
 }

@@ -35,6 +35,7 @@ type initOptions struct {
 	secrets        bool
 	untrusted      untrustedOptions
 	tenants        []string
+	link           setup.Link
 	yes            bool
 	getenv         func(string) string
 }
@@ -185,6 +186,10 @@ Sites that you add later get no token file, and accept only the tokens of "rubat
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with dedicated NATS and etcd servers")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
 	cmd.Flags().StringSliceVar(&o.tenants, "tenants", nil, "confine the site to these tenants")
+	cmd.Flags().StringSliceVar(&o.link.Hub, "hub", nil,
+		"HOST:PORT at which a joined site reaches the hub; with port 443, the link begins with TLS")
+	cmd.Flags().StringVar(&o.link.Proxy, "proxy", "", "HTTP proxy of a joined site, as http://[USER:PASSWORD@]HOST:PORT")
+	cmd.Flags().BoolVar(&o.link.Metered, "metered", false, "keep a joined site's idle link below 1 GB a month")
 	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a tenant is removed from the site")
 	o.regionFlag(cmd, "")
 	o.domainFlag(cmd)

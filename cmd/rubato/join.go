@@ -32,6 +32,15 @@ func (o *initOptions) prepareJoin(cmd *cobra.Command, c *setup.Cluster) error {
 			return asUsage(err)
 		}
 	}
+	isNew := c.Plan.IsJoined(o.site) && c.Plan.Sites[o.site] == nil
+	if isNew {
+		if err := c.Plan.SetLink(o.site, o.link); err != nil {
+			return asUsage(err)
+		}
+	} else if slices.ContainsFunc([]string{"hub", "proxy", "metered"}, cmd.Flags().Changed) {
+		return usage("--hub, --proxy and --metered are for a new site with --tenants. At an existing site, set hub, " +
+			"hub_tls_first, hub_proxy or metered in its site.yaml")
+	}
 	if o.secrets && c.Plan.IsJoined(o.site) {
 		return usage("--secrets: a joined site always gets the secrets of its tenants, and no others")
 	}

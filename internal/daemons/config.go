@@ -18,6 +18,8 @@ import (
 	"strings"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/ops"
@@ -134,6 +136,8 @@ type EtcdConfig struct {
 	TTL time.Duration `koanf:"ttl" doc:"TTL of the leader's lease, in whole seconds; bounds failover time"`
 	// Generation is the first part of epochs (see api.Epoch).
 	Generation uint64 `koanf:"generation" doc:"raise on all schedulers after restoring etcd; never lower it"`
+	// InProcess replaces Endpoints and TLS if the only member runs in this process.
+	InProcess func() *clientv3.Client `koanf:"-" json:"-"`
 }
 
 func (c *EtcdConfig) validate() error {

@@ -19,6 +19,9 @@ import (
 // etcdClient makes a client for etcd. etcd need not run yet. But if the TLS handshake fails, the files are wrong, and
 // the daemon should not start: later, the client would only report timeouts.
 func etcdClient(ctx context.Context, cfg EtcdConfig) (*clientv3.Client, error) {
+	if cfg.InProcess != nil {
+		return cfg.InProcess(), nil
+	}
 	c := clientv3.Config{
 		Endpoints: cfg.Endpoints, Username: cfg.User, Password: cfg.Password, DialTimeout: 5 * time.Second,
 		DialKeepAliveTime: 5 * time.Second, DialKeepAliveTimeout: 3 * time.Second, Logger: zap.NewNop(),

@@ -88,7 +88,7 @@ func (s *sites) at(of wire.Bucket) objectstore.Opener {
 		}
 		cfg := s.cfg.Bucket(site, of)
 		b, link := s.bucket(site, cfg.Bucket)
-		if s.own.Confined() || s.isJoined(site) {
+		if s.isRelayed(site) {
 			return &linkstore.Store{Bus: s.conn.bulk, Site: site, Bucket: of, Link: link, Timeout: cfg.OpTimeout}, nil
 		}
 		cfg.Link = link
@@ -115,6 +115,8 @@ func (s *sites) at(of wire.Bucket) objectstore.Opener {
 	}
 }
 
+func (s *sites) isRelayed(site string) bool { return s.own.Confined() || s.isJoined(site) }
+
 func (s *sites) bucket(site, name string) (*remoteBucket, *pace.Window) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,6 +125,9 @@ func (s *sites) bucket(site, name string) (*remoteBucket, *pace.Window) {
 	}
 	if s.links[site] == nil {
 		s.links[site] = new(pace.Window)
+		if s.isRelayed(site) {
+			s.links[site].Min = linkstore.RangeBytes
+		}
 	}
 	return s.open[name], s.links[site]
 }
@@ -138,7 +143,7 @@ func (c StoreConfig) Bucket(site string, bucket wire.Bucket) jsstore.Config {
 }
 
 // linkTimeout limits the wait for the hub's reply. Once NATS has noticed that the link is down, requests fail at once.
-const linkTimeout = 3 * time.Second
+const linkTimeout = 4 * time.Second
 
 // metered returns a function that measures the link to the hub. It is nil at the hub.
 func (z *Zone) metered() (func() *api.LinkLoad, error) {

@@ -2,6 +2,7 @@ package siterelay
 
 import (
 	"encoding/base64"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -39,7 +40,12 @@ type link struct {
 	scope  atomic.Pointer[confine.Scope] // nil at the site
 	peers  atomic.Pointer[[]string]      // at the site, the last wire.Frame.Peers
 
+	// metered is set once both ends have agreed on it. See quiet.go.
+	metered atomic.Bool
+	quiet   quiet
+
 	// Owned by Update.
+	id         uint64 // see servers.Link
 	subs       map[string]*nats.Subscription
 	measured   servers.Link
 	measuredAt time.Time
@@ -78,7 +84,7 @@ func (r *Relay) open(account string, state servers.Link, scope *confine.Scope) (
 		Relay: r, account: account, server: r.hubServer(state), conn: conn, inbox: "_INBOX.relay." + account + ".",
 		outbound: make(chan *nats.Msg, maxQueued), serving: make(chan struct{}, maxObjectRequests),
 		tasks: tasks.NewGroup(), subs: map[string]*nats.Subscription{},
-		measured: state, measuredAt: time.Now(),
+		id: state.ID, measured: state, measuredAt: time.Now(),
 	}
 	l.scope.Store(scope)
 	l.peers.Store(&[]string{})
@@ -186,6 +192,9 @@ func (l *link) sendMessage(m *nats.Msg) {
 		}
 		return
 	}
+	if l.metered.Load() && !l.quiet.passes(time.Now(), m.Subject, passed.Data) {
+		return
+	}
 	frame := &wire.Frame{Subject: m.Subject, Data: passed.Data}
 	if m.Reply != "" {
 		t := &ticket{Request: passed.Request, Return: m.Reply}
@@ -226,15 +235,43 @@ func (l *link) receiveAll(inbound *nats.Subscription) {
 		case len(frame.Ticket) > 0:
 			l.receiveReply(&frame)
 		default:
-			l.peers.Store(&frame.Peers)
+			l.receiveState(&frame)
 		}
 	}
+}
+
+// receiveState handles the hub's list of peers, or at the hub a site's request for a metered link.
+func (l *link) receiveState(frame *wire.Frame) {
+	l.metered.Store(frame.Metered)
+	if l.scope.Load() != nil {
+		l.sendPeers()
+		return
+	}
+	l.peers.Store(&frame.Peers)
+	if l.cfg.Metered && !frame.Metered {
+		l.send(&wire.Frame{Metered: true})
+	}
+}
+
+func (l *link) sendPeers() {
+	l.send(&wire.Frame{Peers: slices.Sorted(maps.Keys(l.scope.Load().Peers)), Metered: l.metered.Load()})
+}
+
+// repeatReports publishes what a metered link has left out.
+func (l *link) repeatReports(now time.Time) {
+	l.quiet.repeat(now, func(subject string, message any) {
+		data, _ := wire.Encode(message) // it was decoded from a message
+		l.warn(l.local.Publish(subject, data))
+	})
 }
 
 func (l *link) receiveMessage(frame *wire.Frame) {
 	request := confine.Request{Subject: frame.Subject}
 	m, err := l.check(confine.Message{Request: request, FromSite: true, Data: frame.Data})
 	t := &ticket{Request: m.Request, Return: string(frame.Ticket), Serial: l.serial.Add(1)}
+	if err == nil && (l.cfg.Metered || l.metered.Load()) { // a report can overtake the confirmation
+		l.quiet.receive(time.Now(), m.Subject, m.Data)
+	}
 	site, isObject := m.ObjectsOf()
 	switch {
 	case t.Return == "" && (err != nil || isObject):

@@ -72,11 +72,26 @@ func (o *objects) serve(ctx context.Context, site string, request []byte) (r wir
 		info, err = o.putLedger(ctx, store, &req)
 	case req.Chunks > 0:
 		info, r.Data, r.Cursor, err = store.Chunks(ctx, req.Key, req.Cursor, req.Chunks, wire.MaxObjectData)
+		cutRange(&req, &r)
 	default:
 		info, err = store.Stat(ctx, req.Key)
 	}
 	r.Bytes, r.Digest, r.StoredMs = info.Bytes, info.Digest, info.Stored.UnixMilli()
 	return r, err
+}
+
+// cutRange keeps the bytes that a request asks for. If some follow them, the cursor stays.
+func cutRange(req *wire.ObjectRequest, r *wire.ObjectReply) {
+	if req.Length <= 0 {
+		return
+	}
+	start := min(max(req.Offset, 0), len(r.Data))
+	r.Data = r.Data[start:]
+	if len(r.Data) > req.Length {
+		r.Data = r.Data[:req.Length]
+		r.Cursor = req.Cursor
+		r.Offset = start + req.Length
+	}
 }
 
 func (o *objects) open(ctx context.Context, site string, bucket wire.Bucket) (*jsstore.Store, error) {

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +29,8 @@ import (
 type Config struct {
 	// Server is this machine's name, and Site its joined site, or "" at the hub.
 	Server, Site string
+	// Metered, at a site, makes both ends of its link leave out repeated reports.
+	Metered bool
 	// Bucket returns the configuration of a bucket of a site, or of api.HubName.
 	Bucket func(site string, bucket wire.Bucket) jsstore.Config
 }
@@ -99,10 +100,14 @@ func (r *Relay) Update(sites map[string]*api.Resource, common confine.Scope) (er
 	current := r.servers.Links()
 	for account, l := range r.links {
 		state, up := current[account]
-		if !up || l.server != r.hubServer(state) || r.cfg.Site == "" && sites[account] == nil {
+		replaced := l.server != r.hubServer(state) || l.id != state.ID // the other end then has no state either
+		removed := r.cfg.Site == "" && sites[account] == nil
+		if !up || replaced || removed {
 			l.close()
 			delete(r.links, account)
+			continue
 		}
+		l.repeatReports(common.Now)
 	}
 	common.Peers = *r.peers.Load()
 	for account, state := range current {
@@ -145,7 +150,11 @@ func (r *Relay) updateAtHub(scope *confine.Scope, state servers.Link) error {
 	before, wasUp := l.scope.Load(), len(l.subs) > 0
 	past := scope.Now.Sub(l.measuredAt)
 	scope.Load = before.Load
-	if past >= peersInterval {
+	interval := peersInterval
+	if l.metered.Load() {
+		interval = quietInterval
+	}
+	if past >= interval {
 		scope.Load = &api.LinkLoad{
 			InBytesPerS:  float64(max(state.Sent-l.measured.Sent, 0)) / past.Seconds(),
 			OutBytesPerS: float64(max(state.Received-l.measured.Received, 0)) / past.Seconds(),
@@ -154,8 +163,8 @@ func (r *Relay) updateAtHub(scope *confine.Scope, state servers.Link) error {
 	}
 	l.scope.Store(scope)
 	err = l.carry(scope.Zones, wire.SubjectAnnounce, wire.SubjectObjects(scope.Name))
-	if past >= peersInterval || !wasUp || !maps.Equal(before.Peers, scope.Peers) {
-		l.send(&wire.Frame{Peers: slices.Sorted(maps.Keys(scope.Peers))})
+	if past >= interval || !wasUp || !maps.Equal(before.Peers, scope.Peers) {
+		l.sendPeers()
 	}
 	return err
 }

@@ -124,10 +124,11 @@ func (c *Client) ReclaimCode(ctx context.Context, tenant string) ([]string, erro
 }
 
 func queryCoordinator[T any](ctx context.Context, c *Client, kind, arg string) (result T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
 	var reply wire.QueryReply
-	if err = c.deps.Linked(ctx); err == nil {
+	err = c.deps.Linked(ctx) // it has its own timeout: two round trips of a slow link can exceed Timeout
+	if err == nil {
+		ctx, cancel := context.WithTimeout(ctx, Timeout)
+		defer cancel()
 		err = c.deps.Conn.Request(ctx, wire.SubjectStatus, &wire.Query{Kind: kind, Arg: arg, TakesZip: true}, &reply)
 	}
 	switch {

@@ -55,6 +55,8 @@ type Config struct {
 	// LeaderTimeout is how long the leader may be silent before a standby replaces it (default 1s). Smaller values
 	// replace leaders that are only slow. A leader whose process has exited is replaced at once.
 	LeaderTimeout time.Duration `koanf:"leader_timeout" doc:"time without a ping reply before failover; at least 200ms"`
+	// Metered means that traffic to the hub is expensive, so that the shared model is fetched rarely.
+	Metered bool `koanf:"-"`
 	// ModelTenant owns the models of attached servers. It is the setting models.tenant, which the gateway needs, too.
 	ModelTenant string `koanf:"-"`
 }

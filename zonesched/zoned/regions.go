@@ -23,8 +23,10 @@ import (
 const (
 	// surveyInterval is how often a site's scheduler measures the round trips to the regions.
 	surveyInterval = 15 * time.Second
+	// On a metered link, that and the download of the shared model have these intervals.
+	meteredSurvey, meteredModel = 30 * time.Minute, 12 * time.Hour
 	// regionTimeout limits one measurement.
-	regionTimeout = 3 * time.Second
+	regionTimeout = 8 * time.Second
 )
 
 // regions is what a scheduler knows of the cluster's regions. It is safe for concurrent use.
@@ -82,7 +84,11 @@ func (e *env) surveyRegions(ctx context.Context) {
 	for now := range tasks.Poll(ctx, time.Second) {
 		var all sync.WaitGroup
 		for _, name := range e.regions.names() {
-			if name != e.cfg.Sched.Site && now.Sub(surveyed[name]) >= surveyInterval {
+			interval := surveyInterval
+			if e.cfg.Metered && slices.Contains(e.regions.byDistance(), name) {
+				interval = meteredSurvey
+			}
+			if name != e.cfg.Sched.Site && now.Sub(surveyed[name]) >= interval {
 				surveyed[name] = now
 				all.Go(func() { e.measureRegion(ctx, name) })
 			}

@@ -4,6 +4,7 @@
 package pace
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -21,8 +22,11 @@ const (
 
 // Window is the limit for one link. The zero value is ready for use. One request is always allowed, whatever its size.
 type Window struct {
+	// Min replaces minBytes, for requests that can be smaller than a chunk. Set it before the first use.
+	Min int
+
 	mu       sync.Mutex
-	extra    int // the limit above minBytes
+	extra    int // the limit above the smallest one
 	inFlight int
 	rtt      time.Duration // the shortest one seen
 	waiting  []*waiter     // served in order
@@ -95,13 +99,23 @@ func (t Ticket) Done(moved int) {
 	if w.rtt > 0 {
 		latency = min(max(roundTrips*w.rtt, minLatency), maxLatency)
 	}
+	took := max(time.Since(t.began), 1)
+	if w.Min > 0 { // otherwise a round trip above maxLatency would keep the window at Min
+		latency = max(latency, w.rtt+maxLatency/2)
+	}
 	sent := float64(t.ahead + moved)
-	limit := min(sent*float64(latency)/float64(max(time.Since(t.began), 1)), 4*sent)
-	w.extra, w.inFlight = max(int(limit)-minBytes, 0), w.inFlight-t.bytes
+	limit := min(sent*float64(latency)/float64(took), 4*sent)
+	if moved > 0 && took < latency { // a small request that was fast is no reason to go below a chunk
+		limit = max(limit, float64(min(w.least()+w.extra, minBytes)))
+	}
+	w.extra = max(int(limit)-w.least(), 0)
+	w.inFlight -= t.bytes
 	w.admitLocked()
 }
 
-func (w *Window) freeLocked() int { return minBytes + w.extra - w.inFlight }
+func (w *Window) least() int { return cmp.Or(w.Min, minBytes) }
+
+func (w *Window) freeLocked() int { return w.least() + w.extra - w.inFlight }
 
 func (w *Window) takeLocked(bytes int) Ticket {
 	t := Ticket{w: w, bytes: bytes, ahead: w.inFlight, began: time.Now()}

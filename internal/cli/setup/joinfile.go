@@ -2,6 +2,7 @@ package setup
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,17 +26,26 @@ type joinFile struct {
 	Site    string `yaml:"site"`
 	// Machines has the text of each machine's files, by their names.
 	Machines map[string]map[string]string `yaml:"machines"`
+	// Checksum covers the parsed values, so other line endings and encodings keep it. Files of 0.7.0 have none.
+	Checksum string `yaml:"checksum"`
 	// Complete comes last, and so is missing from a truncated copy.
 	Complete bool `yaml:"complete"`
 }
 
 const joinVersion = 1
 
+func (j *joinFile) checksum() string {
+	values, _ := json.Marshal([]any{j.Site, j.Machines}) // only strings, and the keys are sorted
+	return api.SHA256(values)
+}
+
+const standaloneText = "This is the only machine of its site, so it starts with any address.\n"
+
 // joinedFiles are the files that a joinFile can have. The configuration is last, so it is installed last.
 var joinedFiles = []string{
 	allinone.FileCA, allinone.FileKey, allinone.FileCert, allinone.FileGatewayKey, allinone.FileGatewayCert,
 	allinone.FileTokens, allinone.FileAccounts, allinone.FileHub, allinone.FileScheduler, allinone.FileNode,
-	keyring.File, fileSite,
+	keyring.File, allinone.FileStandalone, fileSite,
 }
 
 // JoinFile returns the path of a joined site's file.
@@ -66,6 +76,10 @@ func (c *Cluster) Pack(site string) error {
 			}
 		}
 	}
+	if _, isRecent := c.Plan.Links[site]; isRecent && len(j.Machines) == 1 { // older sites open no further interface
+		j.Machines[c.Plan.Sites[site][0]][allinone.FileStandalone] = standaloneText
+	}
+	j.Checksum = j.checksum()
 	text, err := yaml.Marshal(j)
 	if err != nil {
 		return err
@@ -83,6 +97,9 @@ func Unpack(text []byte, machine, dir string) (paths []string, _ error) {
 		return nil, fmt.Errorf("%w: a newer release has written it: upgrade this machine", api.ErrInvalid)
 	case err != nil || j.Version == 0 || !j.Complete:
 		return nil, fmt.Errorf(`%w: not a complete file of "rubato init add --tenants": copy it again`, api.ErrInvalid)
+	case j.Checksum != "" && j.Checksum != j.checksum():
+		return nil, fmt.Errorf("%w: its text was changed on the way, as mail programs do: copy it again, for example in a "+
+			"zip file", api.ErrInvalid)
 	}
 	var present struct{ Name, Site string }
 	config, err := os.ReadFile(filepath.Join(dir, fileSite))
@@ -103,6 +120,11 @@ func Unpack(text []byte, machine, dir string) (paths []string, _ error) {
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
+	}
+	if len(names) > 1 {
+		if err := os.RemoveAll(filepath.Join(dir, allinone.FileStandalone)); err != nil {
+			return nil, err
+		}
 	}
 	for _, name := range joinedFiles {
 		if files[name] == "" || name == fileSite && configured {

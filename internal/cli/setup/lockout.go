@@ -239,6 +239,7 @@ func (c *Cluster) Revoked(l *Lockout) error {
 		maps.DeleteFunc(p.Zones, func(_ string, z Zone) bool { return z.Site == l.Site })
 		delete(p.Sites, l.Site)
 		delete(p.SiteHosts, l.Site)
+		delete(p.Links, l.Site)
 		for _, list := range []*[]string{&p.Regions, &p.Joined, &p.SecretSites, &p.TokenlessSites} {
 			*list = slices.DeleteFunc(*list, func(site string) bool { return site == l.Site })
 		}

@@ -30,6 +30,8 @@ type Plan struct {
 	Control bool     `yaml:"control_plane,omitempty"`
 	// Joined are the Sites that are confined to some tenants. The catalog has those.
 	Joined []string `yaml:"joined_sites,omitempty,flow"`
+	// Links has those of the joined sites. Sites of 0.7.0 have none.
+	Links map[string]Link `yaml:"links,omitempty"`
 	// Revoked are the names of revoked sites and their zones.
 	Revoked []string `yaml:"revoked,omitempty,flow"`
 	// Hosts are extra names in the certificates of the hub's gateways and servers, for example that of a load balancer.

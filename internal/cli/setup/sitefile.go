@@ -23,21 +23,24 @@ const fileSite = "site.yaml"
 
 // settings are those of a machine's configuration.
 type settings struct {
-	Name     string            `yaml:"name,omitempty"`
-	Address  string            `yaml:"address,omitempty"`
-	Servers  map[string]string `yaml:"servers"`
-	Site     string            `yaml:"site,omitempty"`
-	SiteRole api.SiteRole      `yaml:"site_role,omitempty"`
-	Joined   bool              `yaml:"joined,omitempty"`
-	Hub      []string          `yaml:"hub,omitempty,flow"`
-	Zone     string            `yaml:"zone"`
-	Tier     string            `yaml:"tier"`
-	Region   string            `yaml:"region"`
-	Roles    []string          `yaml:"roles,flow"`
-	ByUse    bool              `yaml:"by_use,omitempty"`
-	Peers    bool              `yaml:"peers,omitempty"`
-	Listen   string            `yaml:"listen,omitempty"`
-	Ports    struct {
+	Name        string            `yaml:"name,omitempty"`
+	Address     string            `yaml:"address,omitempty"`
+	Servers     map[string]string `yaml:"servers"`
+	Site        string            `yaml:"site,omitempty"`
+	SiteRole    api.SiteRole      `yaml:"site_role,omitempty"`
+	Joined      bool              `yaml:"joined,omitempty"`
+	Hub         []string          `yaml:"hub,omitempty,flow"`
+	HubProxy    string            `yaml:"hub_proxy,omitempty"`
+	HubTLSFirst bool              `yaml:"hub_tls_first,omitempty"`
+	Metered     bool              `yaml:"metered,omitempty"`
+	Zone        string            `yaml:"zone"`
+	Tier        string            `yaml:"tier"`
+	Region      string            `yaml:"region"`
+	Roles       []string          `yaml:"roles,flow"`
+	ByUse       bool              `yaml:"by_use,omitempty"`
+	Peers       bool              `yaml:"peers,omitempty"`
+	Listen      string            `yaml:"listen,omitempty"`
+	Ports       struct {
 		Sites int `yaml:"sites"`
 	} `yaml:"ports,omitempty"`
 	// Scheduler has only what differs from the defaults.
@@ -94,10 +97,11 @@ func (p *Plan) settings(name string, hub []string) *settings {
 			s.Hub = hub
 		}
 	}
+	p.Links[z.Site].apply(s)
 	return s
 }
 
-// file returns the configuration of a machine. It has no secrets.
+// file returns the configuration of a machine. Its only secret can be a proxy's password.
 func (s *settings) file() ([]byte, error) {
 	text := bytes.NewBufferString("# \"rubato site --print-config\" prints all settings.\n")
 	if s.Servers[s.Name] != "" {

@@ -56,6 +56,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	var broken <-chan struct{}
 	var disks servers.Disks
 	fleet := &fleet{cfg: &cfg, log: log}
+	cfg.Scheduler.Store.Inspect = servers.Config{Peers: cfg.Servers, Ports: cfg.Ports.Ports, TLS: cfg.TLS()}.Inspect
 	if cfg.Serves() {
 		sc := servers.Config{
 			Dir: filepath.Join(cfg.Dir, "servers"), Listen: cfg.Listen, Name: cfg.Name, Peers: cfg.Servers,
@@ -66,10 +67,11 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 			sc.Account = cmp.Or(user.IssuerAccount, user.Issuer)
 		}
 		if cfg.Site != "" {
-			sc.Hub = servers.Hub{Addresses: cfg.Hub, Credentials: cfg.file(FileHub), Forwarding: func() bool {
+			sc.Hub = cfg.hub()
+			sc.Hub.Forwarding = func() bool {
 				z := fleet.zone.Load()
 				return z != nil && z.Daemon.Forwarding(ctx)
-			}}
+			}
 		} else if cfg.Ports.Leaf != 0 {
 			sc.Domain = api.HubName
 		}
@@ -81,6 +83,10 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 		fleet.servers = s
 		if broken = s.Broken(); len(cfg.Servers) == 1 {
 			disks = s.Disks
+		}
+		if len(cfg.Servers) == 1 && !cfg.place().Trusted() { // so it needs no address, clock or valid certificate
+			cfg.Scheduler.Etcd.InProcess = s.EtcdClient
+			cfg.Scheduler.Store.Inspect = s.Inspect
 		}
 		defer func() { err = errors.Join(s.Err(), err) }()
 		for _, c := range []*natsbus.Config{&cfg.Coordinator.NATS, &cfg.Scheduler.NATS, &cfg.Node.NATS} {
@@ -97,7 +103,6 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	for _, store := range []*daemons.StoreConfig{&cfg.Coordinator.Store, &cfg.Scheduler.Store, &cfg.Node.Store} {
 		store.Disks, store.Credentials = disks, fleet.credentials
 	}
-	cfg.Scheduler.Store.Inspect = servers.Config{Peers: cfg.Servers, Ports: cfg.Ports.Ports, TLS: cfg.TLS()}.Inspect
 	defer tasks.Background(context.WithoutCancel(ctx), fleet.run)() // the parts need the link while they drain
 	parts := cfg.parts(log, fleet)
 	state.parts.Store(&parts)

@@ -40,6 +40,10 @@ type Config struct {
 	// Site makes this a machine of an edge site, whose servers are not those of the hub. A site has no coordinators.
 	Site string   `koanf:"site" doc:"edge site of this machine; empty at the hub"`
 	Hub  []string `koanf:"hub" doc:"on a site's servers: the hub's servers, as HOST:PORT with their ports.sites"`
+	// HubProxy is a setting, since HTTPS_PROXY may be set on machines whose link must stay direct.
+	HubProxy    string `koanf:"hub_proxy" secret:"true" doc:"HTTP proxy for the link, as http://[USER:PASSWORD@]HOST:PORT"`
+	HubTLSFirst bool   `koanf:"hub_tls_first" doc:"begin the link with TLS, for firewalls that pass nothing else"`
+	Metered     bool   `koanf:"metered" doc:"at a joined site: save traffic; changes then take up to a minute to arrive"`
 	// SiteRole is written by `rubato init --region`.
 	SiteRole api.SiteRole `koanf:"site_role" doc:"region at a trusted site, control at a hub without nodes"`
 	// Joined is written by `rubato init add --tenants`.
@@ -114,6 +118,9 @@ const (
 	// The gateways of a joined site have a second certificate, for callers.
 	FileGatewayCert = "gateway.pem"
 	FileGatewayKey  = "gateway.key"
+	// FileStandalone marks the only machine of a joined site. It is no setting, so that 0.7.0 accepts the same join file,
+	// and so that a later join file can take it back.
+	FileStandalone = "standalone"
 )
 
 // CredentialFiles are the files with NATS users.
@@ -161,9 +168,14 @@ func at(host string, port int) string { return net.JoinHostPort(host, strconv.It
 
 // Derive sets what follows from the settings of the machine. file is the configuration file, or empty.
 func (c *Config) Derive(file string) error {
+	listenIsSet := c.Listen != ""
 	pooled, err := c.setDefaults(file)
 	if err != nil {
 		return err
+	}
+	gatewayHost := c.Listen
+	if !listenIsSet && c.isStandalone() {
+		gatewayHost = c.followAddress()
 	}
 	replicas := min(len(c.Servers), 3)
 	c.Store.Objects.Replicas, c.Store.Results.Replicas, c.Store.Models.Replicas = replicas, replicas, replicas
@@ -180,6 +192,12 @@ func (c *Config) Derive(file string) error {
 		}
 	}
 
+	if c.Listen == defaultAddress && c.Address != defaultAddress { // see followAddress
+		for _, port := range []int{c.Ports.NATS, c.Ports.Etcd, c.Ports.EtcdPeers} {
+			closed = append(closed, at(c.Listen, port))
+		}
+	}
+
 	g := &c.Coordinator
 	g.Log, g.Store, g.NATS.URLs, g.NATS.TLS.CA, g.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileCoordinator)
 	g.HTTP.Listen, g.HTTP.TLS = at(c.Listen, c.Ports.CoordinatorHTTP), serverTLS
@@ -189,7 +207,7 @@ func (c *Config) Derive(file string) error {
 	s := &c.Scheduler
 	s.Log, s.Store, s.NATS.URLs, s.NATS.TLS.CA, s.NATS.CredsFile = c.Log, c.Store, nats, tls.CA, c.file(FileScheduler)
 	s.Etcd.Endpoints, s.Etcd.TLS, s.Async.Replicas = etcd, tls, replicas
-	s.HTTP.Listen, s.HTTP.TLS, s.Gateway.TokensFile = at(c.Listen, c.Ports.Gateway), serverTLS, c.file(FileTokens)
+	s.HTTP.Listen, s.HTTP.TLS, s.Gateway.TokensFile = at(gatewayHost, c.Ports.Gateway), serverTLS, c.file(FileTokens)
 	s.Gateway.DomainTenant, s.Models, s.Zone.SecretsKeyFile = FirstTenant, c.Models, c.file(keyring.File)
 	s.Zone.Zone, s.Zone.Tier, s.Zone.Region, s.Zone.Name = c.Zone, c.Tier, c.Region, c.Name
 	s.Zone.Dir, s.Site, s.SiteRole = filepath.Join(c.Dir, "scheduler"), c.Site, c.SiteRole
@@ -199,6 +217,10 @@ func (c *Config) Derive(file string) error {
 	}
 	if c.place().Confined() {
 		s.Joined, s.HTTP.TLS = true, ops.TLSFiles{Cert: c.file(FileGatewayCert), Key: c.file(FileGatewayKey)}
+	}
+	if c.Metered {
+		s.Zone.Metered = true
+		s.Zone.CatalogInterval = meteredCatalogInterval
 	}
 	if c.place().Kind() == places.ControlPlane { // the defaults are near a round trip between continents
 		g.Raft.Heartbeat, g.Raft.Election = time.Second, time.Second
@@ -329,6 +351,11 @@ func (c *Config) checkSite(v *api.Validator) {
 	v.Add(c.SiteRole.Check(c.Site))
 	v.Require(!c.Joined || c.Site != "" && c.SiteRole == "" && len(c.Servers) == 1,
 		"joined: want an edge site with one server")
+	v.Require(!c.Metered || c.Joined, "metered: want a joined site")
+	if c.HubProxy != "" {
+		_, err := servers.ParseProxy(c.HubProxy)
+		v.Add(err)
+	}
 	if c.Site == "" {
 		v.Require(len(c.Hub) == 0, "hub: only a machine with the setting site connects to a hub")
 		return

@@ -105,7 +105,7 @@ func (f *fleet) update(now time.Time) error {
 	f.enforced.Store(last)
 	if f.relay == nil && (f.cfg.place().Confined() || len(sites) > 0) {
 		var err error
-		cfg := siterelay.Config{Server: f.cfg.Name, Site: f.cfg.Site, Bucket: f.cfg.Store.Bucket}
+		cfg := siterelay.Config{Server: f.cfg.Name, Site: f.cfg.Site, Metered: f.cfg.Metered, Bucket: f.cfg.Store.Bucket}
 		f.relay, err = siterelay.New(cfg, f.servers, f.log)
 		errs = append(errs, err)
 	}

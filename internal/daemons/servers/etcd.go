@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
@@ -69,6 +71,9 @@ func (s *Servers) startEtcd(ctx context.Context, cfg Config, log *slog.Logger) e
 		}
 	}
 }
+
+// EtcdClient returns a client that calls this machine's etcd directly. It needs no address, certificate or clock.
+func (s *Servers) EtcdClient() *clientv3.Client { return v3client.New(s.etcd.Server) }
 
 func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) (*embed.Config, error) {
 	c := embed.NewConfig()

@@ -26,6 +26,7 @@ type hubLink struct {
 	nats      *NATS
 	hub       Hub
 	tls       *tls.Config // for probes
+	tunnels   []*tunnel
 	announced *announcements
 	moving    sync.Mutex
 	log       *slog.Logger
@@ -48,8 +49,12 @@ func (s *Servers) watchLinks(log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	s.watcher.Go(func() { link.followLeader(ctx, leaderlessTimeout) }) // one address may be that of a load balancer
-	if len(s.cfg.Hub.Addresses) > 1 {
+	hub, timeout := s.cfg.Hub, leaderlessTimeout
+	if hub.Metered {
+		timeout = meteredLeaderless
+	}
+	s.watcher.Go(func() { link.followLeader(ctx, timeout) }) // one address may be that of a load balancer
+	if len(hub.Addresses) > 1 && hub.Proxy == nil && !hub.Metered {
 		s.watcher.Go(func() { nearest.Follow(ctx, link, s.cfg.Hub.Addresses) })
 	}
 	return nil
@@ -57,7 +62,7 @@ func (s *Servers) watchLinks(log *slog.Logger) error {
 
 func (s *Servers) hubLink(log *slog.Logger) (*hubLink, error) {
 	client, err := s.cfg.TLS.Client()
-	return &hubLink{nats: s.NATS, hub: s.cfg.Hub, tls: client, announced: &s.announced, log: log}, err
+	return &hubLink{nats: s.NATS, hub: s.cfg.Hub, tls: client, tunnels: s.tunnels, announced: &s.announced, log: log}, err
 }
 
 // info returns the zero value while the link is down.
@@ -75,7 +80,13 @@ func (l *hubLink) Server() nearest.Server {
 	if err != nil {
 		return nearest.Server{}
 	}
-	return nearest.Server{Address: address(info.IP, info.Port), RTT: rtt}
+	current := nearest.Server{Address: address(info.IP, info.Port), RTT: rtt}
+	for _, t := range l.tunnels {
+		if t.ln.Addr().String() == current.Address {
+			current.Address = t.address
+		}
+	}
+	return current
 }
 
 func (l *hubLink) Busy() bool {
@@ -132,7 +143,7 @@ func (l *hubLink) withLeader(ctx context.Context, servers []nearest.Server) []hu
 	all := make([]hubServer, len(servers))
 	var probes sync.WaitGroup
 	for i, s := range servers {
-		probes.Go(func() { all[i] = hubServer{s, probeLeader(ctx, s.Address, l.tls)} })
+		probes.Go(func() { all[i] = hubServer{s, l.hub.probeLeader(ctx, s.Address, l.tls)} })
 	}
 	probes.Wait()
 	return slices.DeleteFunc(all, func(s hubServer) bool { return s.name == "" })

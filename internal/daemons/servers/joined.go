@@ -56,7 +56,8 @@ type Link struct {
 	Server string
 	// Received and Sent count the bytes of messages.
 	Received, Sent int64
-	id             uint64
+	// ID changes with each connection.
+	ID uint64
 }
 
 // Links returns the newest link of each account that is admitted.
@@ -69,7 +70,7 @@ func (s *Servers) Links() map[string]Link {
 	defer s.accounts.mu.Unlock()
 	links := map[string]Link{}
 	for _, l := range all.Leafs {
-		if s.accounts.links[l.Account] && s.accounts.revoked[l.Account] == 0 && l.ID > links[l.Account].id {
+		if s.accounts.links[l.Account] && s.accounts.revoked[l.Account] == 0 && l.ID > links[l.Account].ID {
 			links[l.Account] = Link{l.Name, l.InBytes, l.OutBytes, l.ID}
 		}
 	}

@@ -1,15 +1,11 @@
 package servers
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"io"
 	"log/slog"
-	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -40,8 +36,8 @@ const (
 	leaderlessTimeout = 15 * time.Second
 	// leaderProbeTimeout limits a probe, which takes three round trips.
 	leaderProbeTimeout = 5 * time.Second
-	// maxInfoBytes limits a server's first message. A probe that gets a longer one fails.
-	maxInfoBytes = 64 << 10
+	// meteredLeaderless replaces leaderlessTimeout on a metered link, which passes one announcement a minute.
+	meteredLeaderless = 3 * time.Minute
 )
 
 // announcements knows when this server has last received one. It is safe for concurrent use.
@@ -91,32 +87,16 @@ func (a *announcements) replyingToProbes(plain *tls.Config) *tls.Config {
 }
 
 // probeLeader returns the name of the hub server at an address if that is known to have a leader, and otherwise "".
-func probeLeader(ctx context.Context, address string, client *tls.Config) string {
+func (h *Hub) probeLeader(ctx context.Context, address string, client *tls.Config) string {
 	ctx, cancel := context.WithTimeout(ctx, leaderProbeTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-	if err != nil {
-		return ""
-	}
-	context.AfterFunc(ctx, func() { _ = conn.Close() }) // this also interrupts a read
-	line, err := bufio.NewReader(io.LimitReader(conn, maxInfoBytes)).ReadString('\n')
-	if err != nil {
-		return ""
-	}
-	var info struct {
-		Name string `json:"server_name"`
-	}
-	err = json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &info)
-	if err != nil {
-		return ""
-	}
 	offer := client.Clone()
 	offer.NextProtos = []string{leaderProtocol}
-	offer.ServerName, _, _ = net.SplitHostPort(address) // addLink has checked it
-	secure := tls.Client(conn, offer)
-	err = secure.HandshakeContext(ctx)
-	if err != nil || secure.ConnectionState().NegotiatedProtocol != leaderProtocol {
+	conn, err := h.dial(ctx, address, offer, leaderProbeTimeout)
+	if err != nil || conn.ConnectionState().NegotiatedProtocol != leaderProtocol {
 		return ""
 	}
-	return info.Name
+	var name string
+	_ = json.Unmarshal(conn.info["server_name"], &name) // without a name, the server is not used
+	return name
 }

@@ -77,7 +77,7 @@ func (h *splitHub) lead(t *testing.T, name string) {
 		}
 	}))
 	polltest.Until(t, "the server says that it has a leader", func() bool {
-		return probeLeader(t.Context(), h.addresses[name], h.link.tls) == name
+		return h.link.hub.probeLeader(t.Context(), h.addresses[name], h.link.tls) == name
 	})
 }
 

@@ -30,6 +30,12 @@ type Hub struct {
 	Addresses []string
 	// Credentials is the file of the hub's user for this site. Its account must be among Config.Accounts.
 	Credentials string
+	// Proxy is an HTTP proxy for the link, or nil. TLSFirst begins the link with the TLS handshake, so that a firewall
+	// sees nothing else. Both need Config.TLS, as does Joined, which says that this is a joined site.
+	Proxy            *url.URL `json:"-"`
+	TLSFirst, Joined bool
+	// Metered saves the traffic of probes.
+	Metered bool
 	// Forwarding, if set, reports whether calls cross the link. It then does not move to a nearer server.
 	Forwarding func() bool `json:"-"`
 }
@@ -47,6 +53,8 @@ const (
 	// linkDial limits the connection to one address, and then the wait for the hub's first message. The first packet of
 	// a connection is retransmitted after one second, so it may be lost once.
 	linkDial = 2 * time.Second
+	// linkFallback is how long the hub waits for a site that begins with TLS. Other sites wait for the hub to begin.
+	linkFallback = 250 * time.Millisecond
 )
 
 // addLink sets the options for the link between a site and its hub, on either side.
@@ -67,6 +75,10 @@ func addLink(o *server.Options, cfg Config) error {
 	if l := &o.LeafNode; cfg.Ports.Leaf != 0 {
 		l.Host, l.Port, l.NoAdvertise = cfg.Listen, cfg.Ports.Leaf, true
 		l.TLSConfig, l.TLSTimeout = o.TLSConfig, tlsSeconds
+		if o.TLSConfig != nil {
+			l.TLSHandshakeFirst = true
+			l.TLSHandshakeFirstFallback = linkFallback
+		}
 	}
 	if len(cfg.Hub.Addresses) == 0 {
 		return nil

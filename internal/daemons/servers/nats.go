@@ -52,6 +52,7 @@ func (s *Servers) startNATS(cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("servers nats: %w", err)
 	}
+	s.useTunnels(opts)
 	addOpenLinks(opts, cfg.Links)
 	opts.LeafNode.TLSConfig = s.announced.replyingToProbes(opts.LeafNode.TLSConfig)
 	opts.Port = cmp.Or(s.NATS.port, opts.Port)

@@ -87,6 +87,7 @@ type Servers struct {
 	problem  atomic.Pointer[wire.Remark] // damage that is not dealt with; usually nil
 
 	announced announcements
+	tunnels   []*tunnel // in the order of Hub.Addresses, or none
 }
 
 // startTimeout limits the start of each server, without the wait for other machines.
@@ -98,7 +99,7 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if err := os.MkdirAll(cfg.natsDir(), 0o700); err != nil {
 		return nil, fmt.Errorf("servers: %w", err)
 	}
-	if len(cfg.Hub.Addresses) > 1 {
+	if len(cfg.Hub.Addresses) > 1 && cfg.Hub.Proxy == nil {
 		cfg.Hub.Addresses = nearest.Addresses(nearest.Measure(ctx, cfg.Hub.Addresses...))
 	}
 	accounts, err := newAccounts(&cfg)
@@ -117,6 +118,9 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if err != nil {
 		err = fmt.Errorf("servers check NATS data: %w", err)
 	} else {
+		err = s.startTunnels(log)
+	}
+	if err == nil {
 		err = s.startNATS(cfg)
 	}
 	if err == nil {

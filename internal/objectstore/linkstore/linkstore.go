@@ -37,6 +37,9 @@ var _ objectstore.Store = (*Store)(nil)
 // chunkBytes is the usual size of a chunk.
 const chunkBytes = 256 << 10
 
+// RangeBytes is the smallest read, and the pace.Window.Min that suits a Store. It takes 0.5 s at 256 kbit/s.
+const RangeBytes = 16 << 10
+
 func (s *Store) request(ctx context.Context, req *wire.ObjectRequest) (*wire.ObjectReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
@@ -114,6 +117,7 @@ type reader struct {
 	info   objectstore.Info
 	sum    hash.Hash
 	cursor uint64
+	offset int
 	left   int64 // bytes that were not fetched yet
 	unread []byte
 }
@@ -136,12 +140,18 @@ func (r *reader) fetch() error {
 		}
 		return io.EOF
 	}
-	most := min(r.left+chunkBytes-1, wire.MaxObjectData) / chunkBytes
-	ticket, chunks, err := r.store.Link.Acquire(r.ctx, int(min(r.left, chunkBytes)), int(most))
+	most := min(r.left+RangeBytes-1, wire.MaxObjectData) / RangeBytes
+	ticket, ranges, err := r.store.Link.Acquire(r.ctx, int(min(r.left, RangeBytes)), int(most))
 	if err != nil {
 		return api.ContextErr(r.ctx)
 	}
-	reply, err := r.store.request(r.ctx, &wire.ObjectRequest{Key: r.info.Key, Cursor: r.cursor, Chunks: chunks})
+	allowed := ranges * RangeBytes
+	req := &wire.ObjectRequest{Key: r.info.Key, Cursor: r.cursor, Offset: r.offset, Length: allowed}
+	req.Chunks = max((r.offset+allowed)/chunkBytes, 1)
+	if int64(allowed) >= r.left { // the last chunk is shorter
+		req.Chunks++
+	}
+	reply, err := r.store.request(r.ctx, req)
 	ticket.Done(len(reply.Data))
 	if err != nil {
 		return err
@@ -152,6 +162,8 @@ func (r *reader) fetch() error {
 	stall.Progress(r.ctx)
 	r.sum.Write(reply.Data)
 	r.left -= int64(len(reply.Data))
-	r.unread, r.cursor = reply.Data, reply.Cursor
+	r.unread = reply.Data
+	r.cursor = reply.Cursor
+	r.offset = reply.Offset
 	return nil
 }

@@ -184,6 +184,9 @@ func (l *Link) Granted(now time.Time, clockUs int64) {
 func (l *Link) measureWait(now time.Time, clockUs int64) {
 	if clockUs != 0 {
 		offsetMs := float64(now.UnixMicro()-clockUs) / 1000
+		if offsetMs-l.offset.value() > ms(lostAfter) { // no message waits that long: one of the clocks was set
+			l.offset = minimum{}
+		}
 		l.offset.add(now, offsetMs)
 		l.lastWaitMs = offsetMs - l.offset.value()
 	}

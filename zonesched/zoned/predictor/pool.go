@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -35,6 +36,9 @@ type partCache struct{ sync.Map }
 // Announced takes the version of the shared model that the coordinators announce, and adopts a new one in the
 // background.
 func (t *Trainer) Announced(version uint64, digest string) {
+	if last := t.adoptedAt.Load(); last != nil && time.Since(*last) < t.cfg.AdoptInterval {
+		return
+	}
 	if version > t.adopting.Load() {
 		t.adopting.Store(version)
 		t.deps.Tasks.Go(func() { t.adopt(version, digest) })
@@ -55,6 +59,7 @@ func (t *Trainer) adopt(version uint64, digest string) {
 		if t.adopting.Load() > version {
 			return // a newer version was faster, and must not be replaced
 		}
+		t.adoptedAt.Store(new(time.Now()))
 		l.AdoptGrid(p.grid)
 		l.Adopt(version, p.trees)
 		l.Borrow(p.averages)

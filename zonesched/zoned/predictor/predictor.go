@@ -26,6 +26,8 @@ type Config struct {
 	Zone, Scheduler string
 	Seed            uint64
 	OfferInterval   time.Duration
+	// AdoptInterval is the least time between two versions of the shared model. 0 adopts each one.
+	AdoptInterval time.Duration
 }
 
 func (c Config) learner() learner.Config {
@@ -66,7 +68,8 @@ type Trainer struct {
 
 	forest    atomic.Pointer[learner.Forest]
 	stats     atomic.Pointer[learner.Stats]
-	buildTime atomic.Int64  // nanoseconds spent on building trees
+	buildTime atomic.Int64 // nanoseconds spent on building trees
+	adoptedAt atomic.Pointer[time.Time]
 	adopting  atomic.Uint64 // latest version of the shared model that was adopted, or is being fetched
 	position  atomic.Uint64
 

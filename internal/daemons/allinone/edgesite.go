@@ -1,0 +1,47 @@
+package allinone
+
+import (
+	"net"
+	"os"
+	"time"
+
+	"github.com/rubato-faas/rubato/internal/daemons/servers"
+)
+
+// meteredCatalogInterval is the catalog_every of a metered site. An announcement still starts a pull.
+const meteredCatalogInterval = 10 * time.Minute
+
+// hub returns the link of a site's server.
+func (c *Config) hub() servers.Hub {
+	proxy, _ := servers.ParseProxy(c.HubProxy) // nil without one; Validate has checked it
+	return servers.Hub{
+		Addresses: c.Hub, Credentials: c.file(FileHub), Proxy: proxy, TLSFirst: c.HubTLSFirst,
+		Joined: c.place().Confined(), Metered: c.Metered,
+	}
+}
+
+func (c *Config) isStandalone() bool {
+	_, err := os.Stat(c.file(FileStandalone))
+	return err == nil && c.place().Confined() && c.Serves()
+}
+
+// followAddress lets the only machine of a site start with another address than the configured one, or with none: no
+// other machine needs it. It sets Listen, and returns the host at which the gateway listens.
+func (c *Config) followAddress() string {
+	const all = "0.0.0.0"
+	ip := net.ParseIP(c.Address)
+	if ip == nil || !canListen(at(c.Address, 0)) {
+		c.Listen = defaultAddress
+		return all
+	}
+	sharesHost := ip.IsLoopback() || !canListen(at(all, c.Ports.Gateway)) // with other machines of a trial
+	if sharesHost {
+		return c.Listen
+	}
+	return all
+}
+
+func canListen(address string) bool {
+	ln, err := net.Listen("tcp", address)
+	return err == nil && ln.Close() == nil
+}

@@ -1,0 +1,153 @@
+package servers
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// maxInfoBytes limits a server's first message, and a proxy's response. A longer one fails.
+const maxInfoBytes = 64 << 10
+
+// errRefused marks a failure that will probably repeat, and has cost a TLS handshake or a request to the proxy.
+var errRefused = errors.New("refused")
+
+// ParseProxy checks the URL of an HTTP proxy. Its error does not quote the URL, which may have a password.
+func ParseProxy(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" || u.Hostname() == "" || u.Port() == "" {
+		return nil, fmt.Errorf("%w: proxy: want http://[USER:PASSWORD@]HOST:PORT, with special characters "+
+			"percent-encoded", api.ErrInvalid)
+	}
+	return u, nil
+}
+
+// hubConn is a connection to a hub server's port for links, after the TLS handshake and the server's first message.
+type hubConn struct {
+	*tls.Conn
+	info map[string]json.RawMessage
+	// handshake is how long the TLS handshake took, which is about one round trip.
+	handshake time.Duration
+}
+
+// dial connects to a server of the hub. step limits each round trip before the TLS handshake. The connection is closed
+// when ctx is done.
+func (h *Hub) dial(ctx context.Context, address string, client *tls.Config, step time.Duration) (*hubConn, error) {
+	plain, err := h.connect(ctx, address, step)
+	if err != nil {
+		return nil, err
+	}
+	c := &hubConn{Conn: tls.Client(plain, verifyingWithoutClock(client, address))}
+	if !h.TLSFirst {
+		if err := c.readInfo(plain, step); err != nil {
+			return nil, err
+		}
+	}
+	began := time.Now()
+	_ = plain.SetDeadline(began.Add(tlsSeconds * time.Second)) // it fails only if the next read does
+	err = c.HandshakeContext(ctx)
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("TLS handshake %w: %w", errRefused, err)
+	}
+	c.handshake = time.Since(began)
+	if h.TLSFirst {
+		err = c.readInfo(c.Conn, tlsSeconds*time.Second)
+	}
+	return c, cmp.Or(err, plain.SetDeadline(time.Time{}))
+}
+
+// readInfo reads the server's first message. The server then waits, so the buffer holds nothing more.
+func (c *hubConn) readInfo(from net.Conn, timeout time.Duration) error {
+	_ = from.SetDeadline(time.Now().Add(timeout)) // it fails only if the read does
+	line, err := bufio.NewReader(io.LimitReader(from, maxInfoBytes)).ReadString('\n')
+	if err != nil {
+		return fmt.Errorf("no greeting from the hub: %w", err)
+	}
+	err = json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &c.info)
+	if err != nil || c.info == nil {
+		return errors.New("the server is not a hub: check the setting hub")
+	}
+	return nil
+}
+
+// connect opens a TCP connection, through the proxy if there is one. Then only the proxy resolves the hub's name.
+func (h *Hub) connect(ctx context.Context, address string, step time.Duration) (net.Conn, error) {
+	next := address
+	if h.Proxy != nil {
+		next = h.Proxy.Host
+	}
+	conn, err := (&net.Dialer{Timeout: step, KeepAlive: -1}).DialContext(ctx, "tcp", next) // NATS sends pings
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() }) // this also interrupts a read
+	if h.Proxy == nil {
+		return conn, nil
+	}
+	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
+	if user := h.Proxy.User; user != nil {
+		password, _ := user.Password()
+		secret := base64.StdEncoding.EncodeToString([]byte(user.Username() + ":" + password))
+		req.Header.Set("Proxy-Authorization", "Basic "+secret)
+	}
+	if err := cmp.Or(conn.SetDeadline(time.Now().Add(step)), req.Write(conn)); err != nil {
+		return nil, fmt.Errorf("proxy %s: %w", next, err)
+	}
+	buffered := bufio.NewReader(io.LimitReader(conn, maxInfoBytes))
+	resp, err := http.ReadResponse(buffered, req)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("proxy %s: %w", next, err)
+	case resp.StatusCode >= http.StatusInternalServerError:
+		return nil, fmt.Errorf("proxy %s does not reach the hub: %.80s", next, resp.Status)
+	case resp.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("proxy %s has %w the connection: %.80s", next, errRefused, resp.Status)
+	}
+	early := io.LimitReader(buffered, int64(buffered.Buffered())) // the hub may speak first
+	return proxiedConn{conn, io.MultiReader(early, conn)}, nil
+}
+
+type proxiedConn struct {
+	net.Conn
+	from io.Reader
+}
+
+func (c proxiedConn) Read(p []byte) (int, error) { return c.from.Read(p) }
+
+// verifyingWithoutClock returns a configuration that also accepts a certificate that is not valid yet. A machine
+// without a battery boots in 1970, and should link and get revocations before it has the time. With a private CA, the
+// start of a certificate's validity protects nothing. Its chain, name and expiry are verified as usual.
+func verifyingWithoutClock(client *tls.Config, address string) *tls.Config {
+	c := client.Clone()
+	c.ServerName, _, _ = net.SplitHostPort(address) // addLink has checked it
+	c.InsecureSkipVerify = true                     // VerifyConnection replaces it
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		leaf := s.PeerCertificates[0] // a client always has one
+		opts := x509.VerifyOptions{Roots: c.RootCAs, DNSName: c.ServerName, Intermediates: x509.NewCertPool()}
+		for _, cert := range s.PeerCertificates[1:] {
+			opts.Intermediates.AddCert(cert)
+		}
+		if time.Now().Before(leaf.NotBefore) {
+			opts.CurrentTime = leaf.NotBefore
+		}
+		_, err := leaf.Verify(opts)
+		return err
+	}
+	return c
+}

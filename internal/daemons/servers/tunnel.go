@@ -1,0 +1,169 @@
+package servers
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/url"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/time/rate"
+
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+)
+
+// The NATS server's own dialer does not suit a shop's network. It retries a refused link twice a second for ever,
+// resolves the hub's name although there is a proxy, needs the right date, and waits only 2 s for the reply to its
+// CONNECT. So it dials a tunnel on loopback instead, one for each address of the hub:
+//
+//  1. The tunnel connects to the hub, completes the TLS handshake, and reads the hub's first message (INFO).
+//  2. It passes that message on without the demand for TLS, and then copies bytes in both directions. The NATS server
+//     authenticates with its credentials as usual, so the tunnel gives other local programs nothing.
+//  3. On a slow link of a joined site, it also removes the promise of a second INFO, and the offer of compression,
+//     which would repeat that promise. The NATS server then counts the link as established without waiting.
+//  4. During a backoff, the tunnel closes each connection at once, which costs no traffic.
+
+const (
+	// slowHandshake is the time of a TLS handshake from which a link counts as slow.
+	slowHandshake = time.Second
+	// patientDial replaces linkDial after a failure, and on a slow link. It allows a round trip of 4 s.
+	patientDial = 5 * time.Second
+	// refusedWithin is how soon the hub closes a link whose credentials it rejects.
+	refusedWithin = 4 * time.Second
+	// Each refusal doubles the pause, from linkRetry to maxRefusedPause. One costs about 6 kB.
+	maxRefusedPause = 5 * time.Minute
+	// Attempts without a reply cost little. After freeFailures, they pause for failedPause.
+	freeFailures = 60
+	failedPause  = 10 * time.Second
+)
+
+// tunnel leads to one address of the hub. It serves one connection at a time.
+type tunnel struct {
+	hub     Hub
+	address string
+	tls     *tls.Config
+	ln      net.Listener
+	log     *slog.Logger
+
+	warnings           rate.Sometimes
+	failures, refusals int // in a row
+	slow               bool
+	pausedUntil        time.Time
+}
+
+// startTunnels starts those of a site that needs them. They outlive restarts of the NATS server.
+func (s *Servers) startTunnels(log *slog.Logger) error {
+	hub := s.cfg.Hub
+	needed := hub.Joined || hub.Proxy != nil || hub.TLSFirst
+	if !needed {
+		return nil
+	}
+	client, err := s.cfg.TLS.Client()
+	if err != nil {
+		return err
+	}
+	for _, address := range hub.Addresses {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return fmt.Errorf("servers link: %w", err)
+		}
+		t := &tunnel{hub: hub, address: address, tls: client, ln: ln, log: log}
+		t.warnings.Interval = time.Minute
+		s.tunnels = append(s.tunnels, t)
+		s.watcher.Go(func() { t.run(s.watcher.Ctx) })
+	}
+	return nil
+}
+
+// useTunnels makes the link of addLink dial the tunnels, if there are any.
+func (s *Servers) useTunnels(o *server.Options) {
+	for i, t := range s.tunnels {
+		r := o.LeafNode.Remotes[0]
+		r.URLs[i] = &url.URL{Scheme: "nats-leaf", Host: t.ln.Addr().String()}
+		r.TLS = false
+		r.TLSConfig = nil
+		r.FirstInfoTimeout = time.Minute // the tunnel gives up first
+	}
+}
+
+func (t *tunnel) run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { _ = t.ln.Close() })
+	for ctx.Err() == nil {
+		local, err := t.ln.Accept()
+		if err != nil {
+			tasks.Sleep(ctx, linkRetry) // the process may be out of descriptors
+			continue
+		}
+		if time.Now().After(t.pausedUntil) {
+			err = t.carry(ctx, local)
+			t.pausedUntil = time.Now().Add(t.pauseAfter(err))
+		}
+		_ = local.Close() // nothing is left to write
+		if err != nil && ctx.Err() == nil {
+			t.warnings.Do(func() { t.log.Warn("no link to the hub; retrying", "address", t.address, "err", err) })
+		}
+	}
+}
+
+// pauseAfter counts the outcome of an attempt, and returns the time until the next one.
+func (t *tunnel) pauseAfter(err error) time.Duration {
+	if err == nil {
+		t.failures = 0
+		t.refusals = 0
+		return 0
+	}
+	t.failures++
+	if errors.Is(err, errRefused) {
+		t.refusals++
+		const doublings = 10 // enough for the maximum
+		return min(linkRetry<<min(t.refusals-1, doublings), maxRefusedPause)
+	}
+	if t.failures > freeFailures {
+		return failedPause
+	}
+	return 0
+}
+
+// carry returns when the link is closed. Its error says why it was never established.
+func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
+	ctx, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	step := linkDial
+	if t.slow || t.failures > 0 {
+		step = patientDial
+	}
+	remote, err := t.hub.dial(ctx, t.address, t.tls, step)
+	if err != nil {
+		return err
+	}
+	t.slow = remote.handshake >= slowHandshake
+	delete(remote.info, "tls_required")
+	if t.slow && t.hub.Joined { // other sites must wait for their permissions, which the second INFO has
+		delete(remote.info, "info_on_connect")
+		delete(remote.info, "compression")
+		remote.info["leafnode_urls"] = json.RawMessage("[]") // without either, NATS takes it for a port for clients
+	}
+	info, _ := json.Marshal(remote.info) // it was decoded from JSON
+	if _, err := fmt.Fprintf(local, "INFO %s\r\n", info); err != nil {
+		return err
+	}
+	began := time.Now()
+	context.AfterFunc(ctx, func() { _ = local.Close() })
+	wait := tasks.Background(ctx, func(context.Context) {
+		_, _ = io.Copy(remote, local) // NATS logs why a link is closed
+		hangUp()
+	})
+	_, _ = io.Copy(local, remote)
+	hangUp()
+	wait()
+	if time.Since(began) < refusedWithin {
+		return fmt.Errorf("the hub has %w the link: the site may be revoked", errRefused)
+	}
+	return nil
+}
