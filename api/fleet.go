@@ -154,6 +154,9 @@ type Machine struct {
 	Credentials *Credentials `json:"credentials,omitempty"`
 }
 
+// Certificates are those of a machine in PEM format, by the names of their files. They are no secrets.
+type Certificates map[string]string
+
 // ErrConfined is the error of whatever may not cross the link of a joined site.
 var ErrConfined = fmt.Errorf("%w: a joined site has only its own zones and tenants. For deployments, other changes "+
 	"and the audit log, use a gateway of the hub or of a region", ErrDenied)

@@ -47,6 +47,8 @@ type Schedule struct {
 	Zone string `msgpack:"z" json:"zone"`
 	// Overlap lets a tick start although the previous one has not completed.
 	Overlap bool `msgpack:"o,omitempty" json:"overlap,omitempty"`
+	// RepeatTicks makes the schedule follow a clock that goes back, and so run ticks again instead of waiting.
+	RepeatTicks bool `msgpack:"rt,omitempty" json:"repeat_ticks,omitempty"`
 	// SinceMs is the Unix time after which ticks are due.
 	SinceMs int64 `msgpack:"s,omitempty" json:"since_ms,omitempty"`
 	// App is as in Extras.

@@ -32,3 +32,18 @@ func (c *Client) SetSite(ctx context.Context, name string, s api.Site) (out api.
 	err = c.sendJSON(ctx, request{method: http.MethodPut, path: path, idempotent: true}, s, &out)
 	return out, err
 }
+
+func certificatesPath(zone, machine string) string {
+	return "/v1/machines/" + url.PathEscape(machine) + "/certificates?zone=" + url.QueryEscape(zone)
+}
+
+// Certificates returns those that a machine of a joined site uses.
+func (c *Client) Certificates(ctx context.Context, zone, machine string) (api.Certificates, error) {
+	return get[api.Certificates](ctx, c, certificatesPath(zone, machine))
+}
+
+// RenewCertificates gives such a machine certificates for its present keys and names that expire later.
+func (c *Client) RenewCertificates(ctx context.Context, zone, machine string, renewed api.Certificates) error {
+	r := request{method: http.MethodPut, path: certificatesPath(zone, machine), idempotent: true}
+	return c.sendJSON(ctx, r, renewed, nil)
+}

@@ -17,7 +17,7 @@ const (
 	Tick EventKind = iota + 1
 	// LeaderChanged: Leading tells whether this replica leads now.
 	LeaderChanged
-	// ZonesChanged: Zones has all zones of the catalog, and Pinned those that its pins name.
+	// ZonesChanged: Zones has all zones of the catalog, Pinned those that its pins name, and Joined those of joined sites.
 	ZonesChanged
 	// SharesChanged: Shares is the current table with its unstored links, in the catalog's order.
 	SharesChanged
@@ -40,6 +40,7 @@ type Event struct {
 	Update  ModelUpdate
 	Zones   []string
 	Pinned  []string
+	Joined  []string
 	Shares  []api.Share
 }
 

@@ -87,12 +87,12 @@ type zone struct {
 
 // Planner is the state machine. Create it with New.
 type Planner struct {
-	cfg     Config
-	leading bool
-	zones   []*zone     // in order of name
-	shares  []api.Share // the current table, and its unstored links
-	pinned  []string    // see Event
-	planned []string    // zones in the last proposal
+	cfg            Config
+	leading        bool
+	zones          []*zone     // in order of name
+	shares         []api.Share // the current table, and its unstored links
+	pinned, joined []string    // see Event
+	planned        []string    // zones in the last proposal
 
 	ledSince  time.Time
 	nextPlan  time.Time
@@ -125,6 +125,7 @@ func (p *Planner) Step(now time.Time, ev *Event, out []Action) []Action {
 	case ZonesChanged:
 		p.setZones(now, ev.Zones)
 		p.pinned = ev.Pinned
+		p.joined = ev.Joined
 	case SharesChanged:
 		p.shares = ev.Shares
 	case DigestArrived:
@@ -223,9 +224,10 @@ func (p *Planner) wake(now time.Time, out []Action) []Action {
 }
 
 // forget asks to remove zones that were silent for ForgetAfter. It repeats that until the catalog has removed them.
+// A joined site stays until it is revoked: it may be closed for the winter, and a new disk needs its last generation.
 func (p *Planner) forget(now time.Time, out []Action) []Action {
 	for _, z := range p.zones {
-		if min(now.Sub(z.digestAt), now.Sub(z.known)) > ForgetAfter {
+		if min(now.Sub(z.digestAt), now.Sub(z.known)) > ForgetAfter && !slices.Contains(p.joined, z.name) {
 			out = append(out, Action{Kind: ForgetZone, Zone: z.name})
 		}
 	}
@@ -244,6 +246,10 @@ type ZoneStatus struct {
 	Digest    api.Digest
 	// Pending is the number of the zone's updates that wait for a merge.
 	Pending int
+	// Generation is catalog.Zone.Generation. NeverLinked marks a joined site that the catalog has only as a resource.
+	// The planner sets neither.
+	NeverLinked bool   `json:",omitempty"`
+	Generation  uint64 `json:",omitempty"`
 }
 
 // States of a zone.

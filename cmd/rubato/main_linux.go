@@ -26,17 +26,17 @@ func serveOrSupervise() (code int, done bool) {
 // addLinuxCommands adds the commands that contain the daemons. linuxCommands lists them for other systems.
 func addLinuxCommands(root *cobra.Command, getenv func(string) string) {
 	root.AddCommand(newDemo(), newBench(getenv), newUp(), newInit(getenv), newRevoke(getenv), newBackup(), newRestore())
-	addDaemons(root)
+	addDaemons(root, getenv)
 	addLab(root)
 }
 
 // addDaemons adds the commands that services call: one for a whole machine, and one for each daemon.
-func addDaemons(root *cobra.Command) {
+func addDaemons(root *cobra.Command, getenv func(string) string) {
 	machine := cmdline.Command(allinone.Program(), "rubato site")
 	machine.Flags().VisitAll(func(f *pflag.Flag) { // hundreds of settings of its parts, which --print-config prints
 		f.Hidden = strings.Contains(f.Name, ".")
 	})
-	machine.AddCommand(append(newLinkCommands(), newSiteJoin())...)
+	machine.AddCommand(append(newLinkCommands(), newSiteJoin(), newSiteRenew(getenv))...)
 	zone := cmdline.Command(daemons.ZoneProgram(), "rubato zone")
 	for _, cmd := range []*cobra.Command{machine, zone} { // the ones that use etcd
 		serve := cmd.RunE

@@ -98,6 +98,7 @@ A paused schedule stays paused when it is replaced.`,
 	f.StringVar(&s.Path, "path", "", "path to request from a web server, such as /jobs/cleanup?days=7")
 	f.StringVar(&s.Method, "method", "", "HTTP method of the request to --path (default POST)")
 	f.BoolVar(&s.Overlap, "overlap", false, "start a run even if the previous one has not completed")
+	f.BoolVar(&s.RepeatTicks, "repeat-ticks", false, "if the clock goes back, run ticks again instead of waiting")
 	f.StringVar(&s.Zone, "zone", "",
 		"zone whose leader fires it (default: unchanged, the function's only zone, or the gateway's)")
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -241,6 +242,9 @@ func printSchedule(w io.Writer, s *client.Schedule) error {
 	}
 	if s.Overlap {
 		fmt.Fprintln(w, "Runs may overlap.")
+	}
+	if s.RepeatTicks {
+		fmt.Fprintln(w, "Ticks repeat if the clock goes back.")
 	}
 	if s.FailedLastDay > 0 {
 		fmt.Fprintln(w, "Failed runs in the last day:", s.FailedLastDay)

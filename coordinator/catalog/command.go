@@ -101,6 +101,8 @@ type Zone struct {
 	Name   string   `msgpack:"n" json:"name"`
 	Tier   api.Tier `msgpack:"t" json:"tier"`
 	Region string   `msgpack:"r" json:"region"`
+	// Generation is that of the epochs of a joined site, if it is above 1. A new disk continues above it.
+	Generation uint64 `msgpack:"g,omitempty" json:"generation,omitempty"`
 }
 
 // Tenant owns functions.

@@ -19,6 +19,8 @@ func (c *Command) Version() int {
 	switch {
 	case c.Kind == SetEagerForwarding, c.EagerIfNew, c.Controls != nil && c.Controls.EagerForwarding:
 		v = EagerVersion
+	case c.Zone != nil && c.Zone.Generation != 0, c.Resource != nil && ResourceVersion(c.Resource) == shopsVersion:
+		v = shopsVersion
 	case c.KeepEarlier:
 		v = EarlierVersion
 	case c.isConditionalDeletion(), c.Resource != nil && ResourceVersion(c.Resource) == FleetVersion:
@@ -71,6 +73,9 @@ func settingsVersion(f *api.Function) int {
 // ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
 // would fire a paused schedule, or call a function without the path.
 func ResourceVersion(r *api.Resource) int {
+	if s := r.Schedule; s != nil && s.RepeatTicks {
+		return shopsVersion
+	}
 	if r.Kind.IsFleet() || r.Source != nil && r.Source.RetryFor != "" {
 		return FleetVersion
 	}
@@ -95,6 +100,10 @@ func KnowsKind(kind api.ResourceKind, reads int) bool {
 // ReadableResource returns what a scheduler gets of a resource, if it reads this version of the log: the resource, or
 // its deletion.
 func ReadableResource(r api.Resource, reads int) api.Resource {
+	if r.Schedule != nil && reads < shopsVersion { // it is better to tick without the option than not at all
+		r = r.Clone()
+		r.Schedule.RepeatTicks = false
+	}
 	if ResourceVersion(&r) > reads {
 		return api.Resource{Kind: r.Kind, Tenant: r.Tenant, Name: r.Name, Rev: r.Rev}
 	}
@@ -103,6 +112,9 @@ func ReadableResource(r api.Resource, reads int) api.Resource {
 
 // EagerVersion is the oldest version of the log that has api.Controls.EagerForwarding.
 const EagerVersion = 8
+
+// shopsVersion is the oldest version of the log that has Zone.Generation and api.Schedule.RepeatTicks.
+const shopsVersion = 8
 
 func controlsVersion(c *api.Controls) int {
 	switch {
@@ -176,6 +188,9 @@ func (s *Snapshot) version() byte {
 
 // version returns the oldest version of snapshots that has everything in the entry.
 func (e *Entry) version() int {
+	if e.Zone != nil && e.Zone.Generation != 0 {
+		return shopsVersion
+	}
 	if e.Retired {
 		return AccessVersion
 	}

@@ -98,3 +98,24 @@ func (c *Catalog) unassign(tenant string, nowMs int64) (steps []Command) {
 	}
 	return steps
 }
+
+// JoinedZones returns the site of each zone that belongs to a joined site, unless it is revoked or was given up.
+func (c *Catalog) JoinedZones() map[string]string {
+	revoked, siteOf := map[string]bool{}, map[string]string{}
+	for _, r := range c.fleet {
+		if r.Revocation != nil {
+			revoked[r.Revocation.Site] = true
+		}
+	}
+	for _, r := range c.fleet {
+		if r.Site == nil || revoked[r.Name] {
+			continue
+		}
+		for _, zone := range r.Site.Zones {
+			if e := c.entries[entryID{ZoneEntry, zone}]; e == nil || !e.Retired {
+				siteOf[zone] = r.Name
+			}
+		}
+	}
+	return siteOf
+}

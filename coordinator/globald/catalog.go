@@ -184,6 +184,7 @@ func (s *catalogService) onPull(p *wire.CatalogPull, replyTo string) {
 		if ch.SharesRev > 0 && p.Zone != "" {
 			ch.Shares = s.self.links.addTo(ch.Shares, p.Zone)
 		}
+		ch.UnixMs = time.Now().UnixMilli()
 		s.self.conn.Send(replyTo, &ch)
 	})
 }

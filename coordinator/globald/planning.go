@@ -2,12 +2,15 @@ package globald
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -17,9 +20,10 @@ type planning struct {
 	core  *coordinator.Planner
 	merge func(context.Context, []coordinator.ModelUpdate) error
 
-	timer  *time.Timer     // for the planner's next tick
-	known  map[string]bool // zones of the catalog
-	adding map[string]bool // zones whose registration is in progress
+	timer  *time.Timer              // for the planner's next tick
+	known  map[string]*catalog.Zone // zones of the catalog
+	joined map[string]string        // see catalog.JoinedZones
+	adding map[string]bool          // zones whose registration is in progress
 	acts   []coordinator.Action
 	merges uint64 // successful ones
 	// linksUnsent: a table failed to commit, so zones may not have pulled its links. The planner is then told that there
@@ -35,7 +39,7 @@ func newPlanning(
 ) *planning {
 	return &planning{
 		self: self, core: core, merge: merge, timer: time.NewTimer(time.Hour),
-		known: map[string]bool{}, adding: map[string]bool{},
+		known: map[string]*catalog.Zone{}, adding: map[string]bool{},
 	}
 }
 
@@ -46,14 +50,27 @@ func (p *planning) onDigest(g *api.Digest) {
 		return
 	}
 	p.self.post(func() {
-		if p.self.leads && !p.known[g.Zone] && !p.adding[g.Zone] && len(p.adding) < api.MaxZones {
+		if zone := p.registration(g); zone != nil && p.self.leads && !p.adding[g.Zone] && len(p.adding) < api.MaxZones {
 			p.adding[g.Zone] = true
-			zone := &catalog.Zone{Name: g.Zone, Tier: g.Tier, Region: g.Region}
 			p.propose(catalog.Command{Kind: catalog.PutZone, Zone: zone},
 				func(bool) { delete(p.adding, g.Zone) }) // if this failed, the next digest retries
 		}
 		p.step(&coordinator.Event{Kind: coordinator.DigestArrived, Digest: *g})
 	})
+}
+
+// registration returns what the catalog must store of a zone, or nil. The generation follows in a second step, since
+// older replicas reject it.
+func (p *planning) registration(g *api.Digest) *catalog.Zone {
+	known, zone := p.known[g.Zone], &catalog.Zone{Name: g.Zone, Tier: g.Tier, Region: g.Region}
+	switch {
+	case known == nil:
+		return zone
+	case places.Of(g).Confined() && g.Epoch.Generation > max(known.Generation, 1):
+		zone.Generation = g.Epoch.Generation
+		return zone
+	}
+	return nil
 }
 
 // onUpdate handles a zone's offer of trees. Every replica keeps it, so that a new leader can merge it.
@@ -70,7 +87,7 @@ func (p *planning) onUpdate(m *messaging.Msg) {
 		}})
 		if p.self.leads && reply != "" {
 			r := &wire.Reply{}
-			if !p.known[u.Zone] { // its first digest is in flight, and the zone will offer again
+			if p.known[u.Zone] == nil { // its first digest is in flight, and the zone will offer again
 				r.Code, r.Message = api.CodeUnavailable, "zone "+u.Zone+" is not registered yet"
 			}
 			p.self.conn.Send(reply, r)
@@ -85,6 +102,7 @@ func (p *planning) readCatalog() error {
 	var pinned []string
 	err := p.self.raft.ReadStale(func(c *catalog.Catalog) {
 		zones, shares = c.Zones(), c.Shares()
+		p.joined = c.JoinedZones()
 		if len(zones) > api.MaxDigestZones { // otherwise the digests list all
 			pinned = c.PinnedZones()
 		}
@@ -98,11 +116,22 @@ func (p *planning) readCatalog() error {
 	clear(p.known)
 	var names []string
 	for _, z := range zones {
-		names, p.known[z.Name] = append(names, z.Name), true
+		names = append(names, z.Name)
+		p.known[z.Name] = &z
 	}
-	p.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: names, Pinned: pinned})
+	joined := slices.Sorted(maps.Keys(p.joined))
+	p.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: names, Pinned: pinned, Joined: joined})
 	p.step(&coordinator.Event{Kind: coordinator.SharesChanged, Shares: shares})
 	return nil
+}
+
+// zones returns the planner's zones with what the catalog has of them.
+func (p *planning) zones() []coordinator.ZoneStatus {
+	all := p.core.Status(time.Now())
+	for i := range all {
+		all[i].Generation = p.known[all[i].Name].Generation
+	}
+	return all
 }
 
 func (p *planning) step(ev *coordinator.Event) {

@@ -80,7 +80,7 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 
 // sendStatus replies with a Status. Call it on the loop.
 func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
-	s := Status{Leader: d.self.id, Zones: d.planning.core.Status(time.Now()), Merges: d.planning.merges}
+	s := Status{Leader: d.self.id, Zones: d.planning.zones(), Merges: d.planning.merges}
 	err := d.self.raft.ReadStale(func(c *catalog.Catalog) {
 		if q.Kind == "offline" { // each change asks, so the reply stays small
 			s.Zones = slices.DeleteFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return !z.Stale })

@@ -1863,6 +1863,39 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/machines/{node}/certificates:
+    parameters:
+      - {name: node, in: path, required: true, description: A machine of a joined site., schema: {type: string}}
+      - {name: zone, in: query, description: Its zone., schema: {type: string}}
+    get:
+      operationId: getCertificates
+      tags: [Operations]
+      summary: Get the certificates of a machine
+      security: [{operatorToken: []}]
+      responses:
+        '200':
+          description: The certificates in use, in PEM format, by the names of their files.
+          content: {application/json: {schema: {type: object, additionalProperties: {type: string}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: renewCertificates
+      tags: [Operations]
+      summary: Renew the certificates of a machine
+      description: Each must have the issuer, key and names of the present one, and expire later.
+      security: [{operatorToken: []}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, additionalProperties: {type: string}}}}
+      responses:
+        '200':
+          description: The certificates in use, in PEM format, by the names of their files.
+          content: {application/json: {schema: {type: object, additionalProperties: {type: string}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/revocations:
     post:
       operationId: revokeUsers
@@ -3270,6 +3303,7 @@ components:
         zone:
           type: string
           description: "The zone whose leader fires it. Default: unchanged, the function's only zone, or the gateway's."
+        repeat_ticks: {type: boolean, description: Run ticks again if the clock goes back.}
         overlap: {type: boolean, description: Start a run even if the previous one has not completed.}
         since_ms:
           type: integer
@@ -4609,6 +4643,8 @@ components:
         Age: {type: integer, format: int64, description: 'Age of the digest, in nanoseconds.'}
         Digest: {$ref: '#/components/schemas/ZoneDigest'}
         Pending: {type: integer, description: Model updates that await a merge.}
+        NeverLinked: {type: boolean, description: A joined site that has never reported.}
+        Generation: {type: integer, format: int64, description: Of a joined site's epochs. Each new disk raises it.}
     ZoneDigest:
       description: The summary that a zone's leader reports every second.
       type: object

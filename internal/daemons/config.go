@@ -72,6 +72,8 @@ type StoreConfig struct {
 	Disks servers.Disks `koanf:"-"`
 	// Inspect checks the data of the embedded NATS servers for "rubato doctor". With external ones, it is nil.
 	Inspect servers.Inspector `koanf:"-"`
+	// Certificates is set for one daemon of each machine of a joined site.
+	Certificates CertificateStore `koanf:"-" json:"-"`
 	// Credentials returns those of the machine, for health checks. It is nil outside of "rubato site".
 	Credentials func() *api.Credentials `koanf:"-" json:"-"`
 }

@@ -78,6 +78,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err = z.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
+	if err = z.serveCertificates(ctx, cfg.Zone.Zone, cfg.Zone.Name, cfg.Store.Certificates); err != nil {
+		return nil, err
+	}
 	remote := newSites(z.conn, &cfg)
 	objects := remote.store(z.conn.objects, wire.BucketObjects)
 	z.conn.health = health.New(cfg.Zone.Dir, cfg.tlsFiles()...)
@@ -178,6 +181,9 @@ func (z *Zone) deps(ctx context.Context) (zoned.Deps, error) {
 	elect := etcdreg.DefaultConfig()
 	elect.Zone, elect.Candidate, elect.Log = z.cfg.Zone.Zone, z.cfg.Zone.Name, z.log
 	elect.TTL, elect.Generation = z.cfg.Etcd.TTL, z.cfg.Etcd.Generation
+	if z.cfg.place().Confined() { // z.Daemon exists before the election runs
+		elect.NextGeneration = func(ctx context.Context) (uint64, error) { return z.Daemon.Admin.NextGeneration(ctx) }
+	}
 	if z.elector, err = etcdreg.New(z.etcd, elect); err != nil {
 		return zoned.Deps{}, err
 	}
@@ -327,6 +333,9 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	}
 	name := "node-" + cfg.Node.Zone + "-" + cfg.Node.Name
 	if err = n.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
+		return nil, err
+	}
+	if err = n.serveCertificates(ctx, cfg.Node.Zone, cfg.Node.Name, cfg.Store.Certificates); err != nil {
 		return nil, err
 	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))

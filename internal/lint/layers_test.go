@@ -47,7 +47,7 @@ var layers = []struct {
 	{layerAdapters, []string{
 		"messaging/*", "membership/*", "objectstore/*", "sandbox/*", "gateway", "gateway/lambda", "client", "dashboard",
 		"daemons/health", "daemons/servers", "coordinator/raftlog", "zonesched/asyncq", "zonesched/admin", "sim/naive",
-		"broker/*", "gateway/manage", "nodeagent/peers",
+		"broker/*", "gateway/manage", "nodeagent/peers", "daemons/renewal",
 	}},
 	{layerNouns, []string{"sandbox/internal/rootfs", "sandbox/internal/prepare"}}, // prepare runs before all others
 	{layerCores, []string{
@@ -78,6 +78,7 @@ var beside = [][3]string{
 	{"base/callid", "api", "it copies an api.Invocation"},
 	{"base/httpevent", "api", "it matches the routes of an api.Function"},
 	{"base/httpevent", "base/httptext", "events have decoded text"},
+	{"base/hubclock", "base/durable", "it keeps the time across a power cut"},
 	{"base/places", "api", "it interprets an api.SiteRole"},
 	{"base/sketch", "api", "it makes an api.Sketch"},
 	{"base/keyring", "base/durable", "a lost key file would make all secrets unreadable"},

@@ -145,7 +145,7 @@ func (b *Book) Dirty() bool { return b.dirty }
 
 // Due reports whether it is time to Save.
 func (b *Book) Due(now time.Time) bool {
-	l, age := b.ledger, now.Sub(b.savedAt)
+	l, age := b.ledger, now.Sub(b.savedAt).Abs() // an edge site may correct its time
 	size := time.Duration(l.Tally.Len()+len(l.Batches)) * time.Second / rowsPerSecond
 	if age < min(max(size, SaveInterval), maxSaveInterval) {
 		return false

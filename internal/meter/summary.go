@@ -65,10 +65,15 @@ func Summarize(now time.Time, month Month, copies []*Ledger, expected []Place, m
 	newest := map[Place]int64{} // a zone may have moved to another site
 	for _, p := range slices.SortedFunc(maps.Keys(joined), Place.compare) {
 		s.add(now, p, joined[p], max(intervals, 1))
+		untilMs := s.included[len(s.included)-1].UntilMs
+		if site := (Place{Site: p.Site}); p.Zone != "" && joined[site] != nil {
+			newest[site] = max(newest[site], untilMs) // a site that was switched off takes no samples afterwards
+		}
 		if p.Zone != "" {
 			p = Place{Zone: p.Zone}
 		}
-		newest[p], want[p] = max(newest[p], s.included[len(s.included)-1].UntilMs), true
+		newest[p] = max(newest[p], untilMs)
+		want[p] = true
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(want), Place.compare) {
 		if untilMs, ok := newest[p]; !ok {

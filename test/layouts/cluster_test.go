@@ -25,6 +25,9 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
+// lastRelease is the commit of 0.7.0.
+const lastRelease = "efa1bfc0"
+
 var poller = polltest.Poller{Timeout: time.Minute, Interval: 200 * time.Millisecond}
 
 // cluster has a hub without nodes, regions and joined sites. Each is one machine, which has the name of its place.
@@ -79,7 +82,7 @@ func (c *cluster) newMachine(name string) *machine {
 	c.t.Cleanup(func() {
 		m.kill()
 		if log, _ := os.ReadFile(filepath.Join(c.dir, name+".log")); c.t.Failed() {
-			c.t.Logf("end of the log of %s:\n%s", name, log[max(len(log)-1500, 0):])
+			c.t.Logf("end of the log of %s:\n%s", name, log[max(len(log)-3000, 0):])
 		}
 	})
 	return m

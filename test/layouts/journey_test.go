@@ -172,6 +172,8 @@ var local = []step{
 	{acts, "policy trial rubato least-loaded --detach --zone $ZONE", ""},
 	{acts, "GET /v1/policy/trial?zone=$ZONE", ""},
 	{acts, "policy trial --stop --zone $ZONE", ""},
+	{acts, "GET /v1/machines/shop/certificates?zone=shop", "BEGIN CERT"},
+	{acts, "PUT /v1/machines/shop/certificates?zone=shop {}", ""},
 	{acts, "flush", ""},
 	{acts, "model", ""},
 	{acts, "tail -n 1", ""},

@@ -30,9 +30,11 @@ func (c *Client) Coordinators(ctx context.Context) (json.RawMessage, error) {
 // status is the part of a globald.Status that schedulers use.
 type status struct {
 	Zones []struct {
-		Name   string
-		Stale  bool
-		Digest api.Digest
+		Name        string
+		NeverLinked bool
+		Generation  uint64
+		Stale       bool
+		Digest      api.Digest
 	}
 	Replicas []struct {
 		Name        string

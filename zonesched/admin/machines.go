@@ -2,9 +2,12 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
 )
 
@@ -48,4 +51,30 @@ func (c *Client) machinesOf(ctx context.Context, zone string, withNodes bool) (a
 		}
 	}
 	return all, err
+}
+
+// Renewal names a machine of a joined site, and has its new certificates or none.
+type Renewal struct {
+	Machine      string           `json:"machine"`
+	Certificates api.Certificates `json:"certificates,omitempty"`
+}
+
+// Certificates delivers a renewal, and returns the certificates that the machine uses.
+func (c *Client) Certificates(ctx context.Context, zone string, r Renewal) (api.Certificates, error) {
+	return ask(ctx, c, zone, QueryCertificates, r)
+}
+
+// PassRenewal is the leader's part of Certificates.
+func (c *Client) PassRenewal(ctx context.Context, r Renewal) (api.Certificates, error) {
+	if err := api.CheckName("machine", r.Machine); err != nil { // the name becomes part of a subject
+		return nil, err
+	}
+	arg, _ := json.Marshal(r.Certificates) // only strings
+	var reply wire.QueryReply
+	subject := wire.SubjectNode(c.zone, r.Machine, QueryCertificates.Name)
+	if err := c.deps.Conn.Request(ctx, subject, &wire.Query{Arg: string(arg)}, &reply); err != nil {
+		return nil, fmt.Errorf("%w: machine %s of zone %s is down, runs an older release, or is not at a joined site",
+			api.ErrNotFound, r.Machine, c.zone)
+	}
+	return decode[api.Certificates](&reply)
 }

@@ -57,3 +57,16 @@ func placeName(zone string, d *api.Digest) string {
 	}
 	return places.Of(d).Name()
 }
+
+// NextGeneration returns a generation above all that the hub knows of this joined site. The hub lists only its zones.
+func (c *Client) NextGeneration(ctx context.Context) (uint64, error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	var last uint64
+	for i := range s.Zones {
+		z := &s.Zones[i]
+		if !z.NeverLinked {
+			last = max(last, 1, z.Generation, z.Digest.Epoch.Generation)
+		}
+	}
+	return last + 1, err
+}

@@ -128,4 +128,5 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(letters.Payload(ctx, one))
 	ok(letters.Resend(ctx, one))
 	ok(nil, letters.Delete(ctx, one))
+	ok(c.Certificates(ctx, "z", Renewal{Machine: "m", Certificates: api.Certificates{"cert.pem": "x"}}))
 }

@@ -218,12 +218,15 @@ func (q *Queue) drop(ctx context.Context, inv *api.Invocation, why error) error 
 // Sweep deletes expired dead letters of the site until ctx is done. Leaders run it.
 func (q *Queue) Sweep(ctx context.Context) {
 	for wait := firstSweep; ; wait = sweepInterval {
+		before := time.Now()
 		select {
 		case <-time.After(min(wait, q.cfg.DeadLetters.Keep)):
 		case <-ctx.Done():
 			return
 		}
-		if n, err := q.Letters.Sweep(ctx, time.Now()); err != nil && ctx.Err() == nil {
+		// A clock that was set forward during the wait does not count yet, since it may be corrected soon.
+		now := time.Unix(0, min(time.Now().UnixNano(), before.Add(time.Since(before)).UnixNano()))
+		if n, err := q.Letters.Sweep(ctx, now); err != nil && ctx.Err() == nil {
 			q.log.Warn("cannot delete expired dead letters", "err", err)
 		} else if n > 0 {
 			q.log.Info("expired dead letters and payloads for destinations deleted", "objects", n)

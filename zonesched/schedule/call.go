@@ -28,6 +28,18 @@ func CallID(tenant, name string, tickMs int64) string {
 	return strings.ToLower(id.String())
 }
 
+// callID gives a repeated tick another ID, since the queue would take it for a retry.
+func (d *Definition) callID(tickMs int64) string {
+	name := d.Name
+	if d.rewinds > 0 {
+		name += fmt.Sprint("#", d.rewinds)
+	}
+	return CallID(d.Tenant, name, tickMs)
+}
+
+// CallID returns the ID of the call of one of the action's ticks.
+func (a *Action) CallID(tickMs int64) string { return a.definition.callID(tickMs) }
+
 // IsCall reports whether a schedule has made the call. Callers can forge that, so it is only a hint.
 func IsCall(inv *api.Invocation) bool {
 	return inv.Async && strings.HasPrefix(inv.Context, `{"custom":{"rubato_schedule":`)
@@ -35,7 +47,7 @@ func IsCall(inv *api.Invocation) bool {
 
 // call returns the call of a tick.
 func (d *Definition) call(tick time.Time) *api.Invocation {
-	inv := &api.Invocation{ID: CallID(d.Tenant, d.Name, tick.UnixMilli()), Tenant: d.Tenant, Async: true}
+	inv := &api.Invocation{ID: d.callID(tick.UnixMilli()), Tenant: d.Tenant, Async: true}
 	inv.Function, inv.Qualifier, _ = strings.Cut(d.Function, ":")
 	at := tick.UTC().Format(time.RFC3339)
 	inv.Payload = []byte(d.payload(tick))

@@ -54,7 +54,10 @@ func (c *Core) advance(e *entry) {
 		c.timers.Set(e.key(), 0, e.retryAt)
 		return
 	}
-	if e.farAhead(c.now) {
+	if e.RepeatTicks && e.position().Sub(c.now) > maxSkew {
+		e.startOver(c.now)
+		c.changed(urgentSaveInterval)
+	} else if e.farAhead(c.now) {
 		e.jump(c.now.UnixMilli())
 		c.changed(urgentSaveInterval)
 	}
@@ -193,7 +196,7 @@ func (c *Core) done(e *entry, ev *Event) {
 
 func (c *Core) queued(e *entry, tickMs, atMs int64) {
 	e.state.ThroughMs = tickMs
-	e.track(c.now, Run{ID: CallID(e.Tenant, e.Name, tickMs), TickMs: tickMs, QueuedMs: atMs})
+	e.track(c.now, Run{ID: e.callID(tickMs), TickMs: tickMs, QueuedMs: atMs})
 	if e.Expr != nil && e.Expr.Next(e.position()).Sub(e.position()) > MaxCatchUp {
 		c.changed(urgentSaveInterval)
 	}

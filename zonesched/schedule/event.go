@@ -15,6 +15,8 @@ type Definition struct {
 	// Expr is nil if this release cannot parse the expression. Invalid then says why.
 	Expr    *cron.Expr
 	Invalid error
+
+	rewinds int // that of its State
 }
 
 func (d *Definition) key() string { return d.Tenant + "/" + d.Name }
@@ -116,6 +118,8 @@ type State struct {
 	ThroughMs int64 `json:"through_ms"`
 	// Earlier are other spans whose ticks were handled. After the clock has gone back, they can be in the future.
 	Earlier []Span `json:"earlier,omitempty"`
+	// Rewinds counts how often a schedule with RepeatTicks has followed the clock back. It is part of its calls' IDs.
+	Rewinds int `json:"rewinds,omitempty"`
 	// Pending are the runs that are not known to have completed, oldest first. See maxPending.
 	Pending    []Run  `json:"pending,omitempty"`
 	Last       *Run   `json:"last,omitempty"` // the last completed run; never modified

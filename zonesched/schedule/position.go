@@ -14,6 +14,8 @@ const (
 	// maxRewindPause is how long a schedule waits for the clock to reach its position again, even if the ticks in
 	// between have not run. Beyond it, the old time counts as wrong.
 	maxRewindPause = time.Hour
+	// For @every it is the interval, but at least minRewindPause.
+	minRewindPause = time.Minute
 	// maxEarlier limits State.Earlier. The span that was added first is forgotten.
 	maxEarlier = 4
 	// maxSkew is how far a position may be ahead of the clock before the status says so.
@@ -42,7 +44,21 @@ func (e *entry) jump(toMs int64) {
 // farAhead reports whether the position is so far in the future that the schedule must jump back to now. It need not
 // if all ticks in between are handled.
 func (e *entry) farAhead(now time.Time) bool {
-	return e.position().Sub(now) > maxRewindPause && e.fromMs() > now.UnixMilli()
+	pause := maxRewindPause
+	if interval := e.Expr.Interval(); interval > 0 { // a poll has no time of day to wait for
+		pause = min(max(interval, minRewindPause), maxRewindPause)
+	}
+	return e.position().Sub(now) > pause && e.fromMs() > now.UnixMilli()
+}
+
+// startOver continues at now, and forgets which ticks have run. It stops following pending runs, whose IDs are of the
+// previous round.
+func (e *entry) startOver(now time.Time) {
+	e.jump(now.UnixMilli())
+	e.state.Earlier = nil
+	e.state.Pending = nil
+	e.state.Rewinds++
+	e.rewinds = e.state.Rewinds
 }
 
 // never stands for the next tick of a schedule that has none.

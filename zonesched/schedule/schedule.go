@@ -143,6 +143,7 @@ func (c *Core) define(all []Definition) {
 			s.SinceMs, s.FromMs, s.Missed, s.Overlapped = d.SinceMs, 0, 0, 0
 		}
 		e.Definition = d
+		e.rewinds = e.state.Rewinds
 		c.wake(e)
 	}
 	for _, key := range slices.Sorted(maps.Keys(gone)) {

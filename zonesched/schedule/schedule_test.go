@@ -86,7 +86,7 @@ func (w *world) step(ev *Event) {
 			}
 		case ActLookUp:
 			for _, tick := range a.Ticks {
-				if end, ok := w.ends[CallID(a.Tenant, a.Name, tick)]; ok && w.now.Sub(end) < time.Hour {
+				if end, ok := w.ends[a.CallID(tick)]; ok && w.now.Sub(end) < time.Hour {
 					if done.Found = tick; !end.After(w.now) {
 						done.Result = &w.response
 					}
@@ -234,6 +234,27 @@ func TestClockJumps(t *testing.T) {
 	w.jump(-24 * time.Hour)
 	w.run(time.Minute)
 	w.want(1439, 0, 60, 120, 180, 86580, 240)
+}
+
+func TestPollContinuesWhereItsTicksHaveNotRun(t *testing.T) {
+	w := newWorld(t, "@every 10s", false)
+	w.run(25 * time.Second)
+	w.jump(-40 * time.Minute)
+	w.run(20 * time.Second)
+	w.want(0, 0, 10, 20, -2370, -2360)
+}
+
+func TestTicksRepeatOnRequestWithNewIDs(t *testing.T) {
+	w := newWorld(t, "@every 10s", true)
+	w.defs[0].RepeatTicks = true
+	w.define(w.defs...)
+	w.run(35 * time.Second)
+	w.jump(-20 * time.Second)
+	w.run(30 * time.Second)
+	w.want(0, 0, 10, 20, 30, 20, 30, 40)
+	if len(w.ends) != len(w.fired) {
+		t.Errorf("%d IDs for %d calls", len(w.ends), len(w.fired))
+	}
 }
 
 func TestClockStepsDoubleNoTick(t *testing.T) {

@@ -51,6 +51,7 @@ func (q *queries) registerZone(m *query.Mux) {
 		return q.nodePage(ctx, from, messageEntries)
 	})
 	admin.QueryAllNodes.Handle(m, withoutArg(q.allNodes)) // after those with a prefix
+	admin.QueryCertificates.Handle(m, q.admin.PassRenewal)
 	admin.QueryNode.Handle(m, q.node)
 	admin.QueryDrain.Handle(m, func(ctx context.Context, name string) (zoneview.Node, error) {
 		return q.drain(ctx, name, false)

@@ -17,6 +17,9 @@ type Expr struct {
 	fixed bool
 }
 
+// Interval returns that of "@every", or 0 for any other expression.
+func (e *Expr) Interval() time.Duration { return time.Duration(e.every) * time.Second }
+
 // Next returns the first tick after a time, in the expression's time zone, or the zero time if there is none.
 //
 // Changes of the UTC offset are handled as in Vixie cron. A fixed time of day that is skipped fires at the change, and

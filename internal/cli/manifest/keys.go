@@ -52,6 +52,7 @@ var scheduleKeys = []key{
 	{"path", kindText, "path to request from a web server, such as /jobs/cleanup; the payload is the body"},
 	{"method", kindText, "HTTP method of the request to the path (default: POST)"},
 	{"zone", kindText, "zone that fires the schedule (default: the one that it has, or the gateway chooses)"},
+	{"repeat-ticks", kindBool, "if the clock goes back, run ticks again instead of waiting"},
 	{"overlap", kindBool, "start a tick although the previous one has not completed"},
 }
 

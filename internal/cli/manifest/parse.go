@@ -81,7 +81,7 @@ func (f *File) schedule(p pair) *Schedule {
 	s.Spec = api.Schedule{
 		Cron: s.Value("cron"), Function: s.Value("function"), TimeZone: s.Value("time-zone"),
 		Payload: s.Value("payload"), Zone: s.Value("zone"), Overlap: s.Value("overlap") == "true",
-		Path: s.Value("path"), Method: strings.ToUpper(s.Value("method")),
+		Path: s.Value("path"), Method: strings.ToUpper(s.Value("method")), RepeatTicks: s.Value("repeat-ticks") == "true",
 	}
 	if (s.Spec.Cron == "" || s.Spec.Function == "") && !s.Broken {
 		f.Reject(&s.Entry, s.Line, "a schedule needs the keys cron and function")

@@ -74,7 +74,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
 		s.Scheduler.Zone.Scheduler.HomeZones = p.HomeZones && p.At(z.Site).Trusted() && z.Tier == "core"
-		if p.AutoAsync {
+		if p.AutoAsync && !s.Joined { // a join file must also work with 0.7.0, which rejects the value
 			s.Scheduler.Async.MaxRunning = "auto"
 		}
 		if p.Tokenless(z.Site) {

@@ -45,6 +45,11 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	if cfg.Runs(RoleNode) {
 		defer daemons.AcquireCgroup(ctx, log)()
 	}
+	if cfg.place().Confined() {
+		if err := cfg.acceptRenewals(); err != nil { // a full disk must not keep the site from starting
+			log.Warn("using the installed certificates, which cannot be renewed over the link until a restart", "err", err)
+		}
+	}
 	state := &health{stopping: ctx.Done()}
 	if cfg.Ports.Health != 0 {
 		stop, err := state.serve(at(cfg.Listen, cfg.Ports.Health), log)

@@ -21,6 +21,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/daemons/renewal"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/nodeagent/peers"
@@ -80,6 +81,8 @@ type Config struct {
 	Coordinator daemons.GlobalConfig `koanf:"coordinator"`
 	Scheduler   daemons.ZoneConfig   `koanf:"scheduler"`
 	Node        daemons.NodeConfig   `koanf:"node"`
+
+	certificates *renewal.Store // nil unless acceptRenewals has run
 }
 
 // Ports are TCP ports, equal on all machines.
@@ -159,7 +162,11 @@ func (c *Config) Runs(role string) bool { return slices.Contains(c.Roles, role) 
 
 // TLS returns the files of this machine's certificate.
 func (c *Config) TLS() ops.TLSFiles {
-	return ops.TLSFiles{CA: c.file(FileCA), Cert: c.file(FileCert), Key: c.file(FileKey)}
+	files := ops.TLSFiles{CA: c.file(FileCA), Cert: c.file(FileCert), Key: c.file(FileKey)}
+	if c.certificates != nil {
+		files.Cert = c.certificates.Path(files.Cert)
+	}
+	return files
 }
 
 func (c *Config) file(name string) string { return filepath.Join(c.Files, name) }

@@ -3,8 +3,11 @@ package allinone
 import (
 	"net"
 	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/daemons/renewal"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 )
 
@@ -44,4 +47,25 @@ func (c *Config) followAddress() string {
 func canListen(address string) bool {
 	ln, err := net.Listen("tcp", address)
 	return err == nil && ln.Close() == nil
+}
+
+// acceptRenewals makes the daemons of a joined site's machine use certificates that can be renewed over the link.
+func (c *Config) acceptRenewals() error {
+	store := &renewal.Store{
+		Installed: c.Files, CA: c.file(FileCA), Names: []string{FileCert}, Dir: filepath.Join(c.Dir, "certificates"),
+	}
+	servedBy := &c.Node.Store
+	if c.Runs(RoleScheduler) {
+		store.Names = append(store.Names, FileGatewayCert)
+		servedBy = &c.Scheduler.Store
+	}
+	if err := store.Sync(); err != nil {
+		return err
+	}
+	c.certificates = store
+	servedBy.Certificates = store.Exchange
+	for _, files := range []*ops.TLSFiles{&c.Scheduler.HTTP.TLS, &c.Scheduler.Etcd.TLS, &c.Node.HTTP.TLS} {
+		files.Cert = store.Path(files.Cert)
+	}
+	return nil
 }

@@ -63,6 +63,9 @@ func (f *fleet) readFiles() {
 	if user := f.cfg.daemonUser(); user != nil {
 		f.issuedMs.Store(user.IssuedAt * 1000)
 	}
+	if store := f.cfg.certificates; store != nil {
+		_ = store.Sync() // the health check reports a certificate that expires
+	}
 	if !f.cfg.Coordinates() {
 		return
 	}

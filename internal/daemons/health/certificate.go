@@ -31,6 +31,7 @@ func CertificateRemarks(name string, expiry, now time.Time) []wire.Remark {
 	return []wire.Remark{{
 		Urgent:  left < certUrgent,
 		Problem: fmt.Sprintf("certificate %s %s (%s)", name, when, expiry.UTC().Format(time.DateOnly)),
-		Fix:     "Issue a new certificate and replace the file. With \"rubato site\", run: rubato init renew",
+		Fix: "Issue a new certificate and replace the file. With \"rubato site\", run: rubato init renew " +
+			"(for joined sites: rubato site renew)",
 	}}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/time/rate"
 
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
@@ -23,10 +24,11 @@ import (
 // CONNECT. So it dials a tunnel on loopback instead, one for each address of the hub:
 //
 //  1. The tunnel connects to the hub, completes the TLS handshake, and reads the hub's first message (INFO).
-//  2. It passes that message on without the demand for TLS, and then copies bytes in both directions. The NATS server
-//     authenticates with its credentials as usual, so the tunnel gives other local programs nothing.
-//  3. On a slow link of a joined site, it also removes the promise of a second INFO, and the offer of compression,
-//     which would repeat that promise. The NATS server then counts the link as established without waiting.
+//  2. It passes that message on, accepts the TLS handshake that it demands, and then copies bytes in both directions.
+//     The NATS server authenticates with its credentials as usual, so the tunnel gives other local programs nothing.
+//  3. On a slow link of a joined site, the first INFO also gets the permissions that a second one would bring. It loses
+//     the promise of that one, and the offer of compression, which would repeat the promise. The NATS server then counts
+//     the link as established without waiting.
 //  4. During a backoff, the tunnel closes each connection at once, which costs no traffic.
 
 const (
@@ -86,9 +88,8 @@ func (s *Servers) useTunnels(o *server.Options) {
 	for i, t := range s.tunnels {
 		r := o.LeafNode.Remotes[0]
 		r.URLs[i] = &url.URL{Scheme: "nats-leaf", Host: t.ln.Addr().String()}
-		r.TLS = false
-		r.TLSConfig = nil
-		r.FirstInfoTimeout = time.Minute // the tunnel gives up first
+		r.TLSConfig = &tls.Config{InsecureSkipVerify: true} // this process holds the port, and the tunnel verifies the hub
+		r.FirstInfoTimeout = time.Minute                    // the tunnel gives up first
 	}
 }
 
@@ -143,8 +144,9 @@ func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 		return err
 	}
 	t.slow = remote.handshake >= slowHandshake
-	delete(remote.info, "tls_required")
-	if t.slow && t.hub.Joined { // other sites must wait for their permissions, which the second INFO has
+	if t.slow && t.hub.Joined { // the permissions of other sites are not known here
+		remote.info["export"] = fmt.Appendf(nil, `{"allow":[%q]}`, wire.SubjectUp("*"))
+		remote.info["import"] = fmt.Appendf(nil, `{"allow":[%q]}`, wire.SubjectDown("*"))
 		delete(remote.info, "info_on_connect")
 		delete(remote.info, "compression")
 		remote.info["leafnode_urls"] = json.RawMessage("[]") // without either, NATS takes it for a port for clients
@@ -155,11 +157,14 @@ func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 	}
 	began := time.Now()
 	context.AfterFunc(ctx, func() { _ = local.Close() })
+	inner := tls.Server(local, &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		return t.tls.GetClientCertificate(nil)
+	}})
 	wait := tasks.Background(ctx, func(context.Context) {
-		_, _ = io.Copy(remote, local) // NATS logs why a link is closed
+		_, _ = io.Copy(remote, inner) // NATS logs why a link is closed
 		hangUp()
 	})
-	_, _ = io.Copy(local, remote)
+	_, _ = io.Copy(inner, remote)
 	hangUp()
 	wait()
 	if time.Since(began) < refusedWithin {

@@ -27,6 +27,17 @@ func (s *fleetRoutes) machines(r *http.Request, _ gateway.Caller) (any, error) {
 	return gateway.PartialList[api.Machine]{Items: all, Missing: missing}, err
 }
 
+// certificates serves GET and PUT /v1/machines/{node}/certificates. A machine has the name of its node.
+func (m *API) certificates(r *http.Request, _ gateway.Caller) (any, error) {
+	renewal := admin.Renewal{Machine: r.PathValue("node")}
+	if r.Method == http.MethodPut {
+		if err := httpio.ReadJSON(r, &renewal.Certificates); err != nil {
+			return nil, err
+		}
+	}
+	return m.Gateway.Deps.Admin.Certificates(r.Context(), m.admin.zoneOf(r), renewal)
+}
+
 // revoke serves POST /v1/revocations. A second request changes nothing, and has the same response.
 func (s *fleetRoutes) revoke(r *http.Request, c gateway.Caller) (any, error) {
 	var revocation api.Revocation

@@ -129,6 +129,8 @@ func (m *API) operatorRoutes() {
 	m.operator(coordinators, "DELETE /v1/issuers/{name}", m.ok(issuers.remove))
 	fleet := &fleetRoutes{g.Finder, g.Deps.Access, g.Deps.Admin, m.accounts}
 	m.operator(allZones, "GET /v1/machines", m.ok(fleet.machines))
+	m.operator(oneZone, "GET /v1/machines/{node}/certificates", m.ok(m.certificates))
+	m.operator(oneZone, "PUT /v1/machines/{node}/certificates", m.ok(m.recorded("machine.renew", m.certificates)))
 	m.operator(coordinators, "POST /v1/revocations", m.ok(fleet.revoke))
 	m.operator(catalogCopy, "GET /v1/sites", m.ok(fleet.sites))
 	m.operator(coordinators, "PUT /v1/sites/{name}", m.ok(fleet.putSite))

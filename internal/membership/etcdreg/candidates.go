@@ -84,7 +84,7 @@ func (r *Registry) Latest(ctx context.Context) (api.Epoch, error) {
 	if err != nil || len(resp.Kvs) == 0 {
 		return api.Epoch{}, err
 	}
-	return api.Epoch{Generation: r.cfg.Generation, Revision: resp.Kvs[0].CreateRevision}, nil
+	return api.Epoch{Generation: r.generation(), Revision: resp.Kvs[0].CreateRevision}, nil
 }
 
 // Depose implements membership.Elector. A lease has only one key, so revoking it cannot remove another leader's key.
@@ -94,7 +94,7 @@ func (r *Registry) Depose(ctx context.Context, l membership.Leadership) (bool, e
 	if err != nil {
 		return false, fmt.Errorf("etcdreg depose %s: %w", l.Leader, err)
 	}
-	if l.Epoch.Generation != r.cfg.Generation || len(resp.Kvs) == 0 ||
+	if l.Epoch.Generation != r.generation() || len(resp.Kvs) == 0 ||
 		resp.Kvs[0].CreateRevision != l.Epoch.Revision {
 		return false, nil
 	}

@@ -19,6 +19,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -61,6 +62,8 @@ type Config struct {
 	// Generation is the first part of epochs. Raise it after etcd was restored from a backup, because its revisions may
 	// then be lower than known ones.
 	Generation uint64
+	// NextGeneration, if set, returns the generation for an empty etcd. See generation.go.
+	NextGeneration func(context.Context) (uint64, error)
 	// Log receives lost sessions. nil means slog.Default.
 	Log *slog.Logger
 }
@@ -88,6 +91,7 @@ type Registry struct {
 	log           *slog.Logger
 	warnLongLease sync.Once // warns only once about a lease that is longer than asked for
 
+	stored    atomic.Uint64 // the generation in etcd, or 0
 	inbox     *membership.Inbox
 	refreshes chan struct{} // signals that the election must be read again
 }

@@ -37,6 +37,9 @@ type session struct {
 // open gets a lease and creates the key.
 func (c *candidate) open(ctx context.Context, late bool) (*session, error) {
 	r := c.reg
+	if err := r.loadGeneration(ctx); err != nil {
+		return nil, fmt.Errorf("etcdreg generation: %w", err)
+	}
 	short, cancel := context.WithTimeout(ctx, r.cfg.TTL)
 	defer cancel()
 	grant, err := r.client.Grant(short, int64(r.cfg.TTL/time.Second))
@@ -151,7 +154,7 @@ func (s *session) refresh(ctx context.Context) error {
 	if len(first) > 0 {
 		l := membership.Leadership{
 			Leader: string(first[0].Value), Mine: first[0].CreateRevision == s.rev,
-			Epoch: api.Epoch{Generation: s.reg.cfg.Generation, Revision: first[0].CreateRevision},
+			Epoch: api.Epoch{Generation: s.reg.generation(), Revision: first[0].CreateRevision},
 		}
 		if !s.withView(ctx, func(v *membership.View) {
 			if !l.Mine && l.Leader == s.reg.cfg.Candidate && v.Leads() {

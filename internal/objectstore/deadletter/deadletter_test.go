@@ -218,3 +218,13 @@ func TestHandoffsDoNotOutliveTheirLetter(t *testing.T) {
 	must(t, s.Release(ctx, q.calls[0]))
 	wantHandoffs("after its success", 0)
 }
+
+func TestWrongYearDeletesNoLetter(t *testing.T) {
+	s := New(DefaultConfig(), "z", memstore.New(1<<20))
+	must(t, add(t, s, "t", "a", "f", []byte("order")))
+	_, err := s.Sweep(t.Context(), time.Now().AddDate(57, 0, 0))
+	must(t, err)
+	if _, payload, err := s.Get(t.Context(), "t", "a"); string(payload) != "order" {
+		t.Errorf("got %q, %v", payload, err)
+	}
+}

@@ -1,8 +1,10 @@
 package deadletter
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -28,7 +30,12 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err erro
 		if err != nil {
 			return deleted, err
 		}
-		if age := s.age(now, key, info.Stored); age > s.cfg.Keep || objectstore.IsResent(key) && age > claimTTL {
+		age := s.age(now, key, info.Stored)
+		if age.Abs() > s.cfg.Keep+implausibleAge && now.Year() >= firstYear {
+			if err := s.restamp(ctx, key); err != nil {
+				return deleted, err
+			}
+		} else if age > s.cfg.Keep || objectstore.IsResent(key) && age > claimTTL {
 			if err := s.objects.Delete(ctx, key); err != nil {
 				return deleted, err
 			}
@@ -36,6 +43,27 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err erro
 		}
 	}
 	return deleted, nil
+}
+
+// An object that is so much older than its retention was stored while a clock was wrong, or the clock is wrong now. A
+// clock before firstYear certainly is.
+const (
+	implausibleAge = 365 * 24 * time.Hour
+	firstYear      = 2026
+)
+
+// restamp stores an object again, so that its age begins now.
+func (s *Store) restamp(ctx context.Context, key string) error {
+	body, _, err := s.objects.Get(ctx, key)
+	if err != nil {
+		return err
+	}
+	content, err := io.ReadAll(body)
+	if err = errors.Join(err, body.Close()); err != nil {
+		return err
+	}
+	_, err = s.objects.Put(ctx, key, bytes.NewReader(content))
+	return err
 }
 
 func (s *Store) age(now time.Time, key string, stored time.Time) time.Duration {

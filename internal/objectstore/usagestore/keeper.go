@@ -38,7 +38,9 @@ type Deps struct {
 	Unmetered *atomic.Int64
 	// WarmMB returns the memory that api.Function.MinWarm holds now, by "tenant/name". It may be nil.
 	WarmMB func(context.Context) (map[string]int, error)
-	Log    *slog.Logger
+	// Clock is hubclock.Clock.Now at an edge site, and otherwise nil.
+	Clock func() (now time.Time, confirmed bool)
+	Log   *slog.Logger
 }
 
 // Keeper writes the ledgers of a zone and its site during one term of a leader. It needs no last write: nodes give the
@@ -77,16 +79,18 @@ func (k *Keeper) Run() {
 	if k.Site != api.HubName {
 		others.Go(k.copyToHub)
 	}
-	previous := true // an earlier leader may not have finished the previous month
+	var previousClosed, absenceClosed bool
 	for range tasks.Poll(k.term, tickInterval) {
 		k.warn("cannot store usage; nodes keep it meanwhile", k.locked(k.term, func(ctx context.Context) error {
-			now := time.Now()
+			now, confirmed := k.now()
 			err := k.tick(ctx, now)
-			if previous && err == nil {
-				if _, err = k.open(ctx, now, meter.MonthOf(now).Plus(-1), false); errors.Is(err, api.ErrNotFound) {
-					err = nil
-				}
-				previous = err != nil
+			if err == nil && !previousClosed {
+				err = k.closePrevious(ctx, now)
+				previousClosed = err == nil
+			}
+			if err == nil && confirmed && !absenceClosed {
+				err = k.closeAbsence(ctx, now)
+				absenceClosed = err == nil
 			}
 			return err
 		}))
@@ -118,7 +122,7 @@ var errReplaced = fmt.Errorf("%w: the zone has another leader", api.ErrUnavailab
 
 // Receive takes a node's report.
 func (k *Keeper) Receive(ctx context.Context, r meter.Report) (receipt meter.Receipt, err error) {
-	now := time.Now()
+	now, _ := k.now()
 	switch _, err := meter.ParseMonth(string(r.Month)); {
 	case err != nil:
 		return receipt, err
@@ -126,7 +130,9 @@ func (k *Keeper) Receive(ctx context.Context, r meter.Report) (receipt meter.Rec
 		return receipt, errReplaced
 	case len(r.Source) > 2*api.MaxNameLen:
 		return receipt, fmt.Errorf("%w: source %.40q is too long", api.ErrInvalid, r.Source)
-	case r.Month > meter.MonthOf(now) || r.Month.Expired(now):
+	}
+	k.redate(now, &r)
+	if r.Month > meter.MonthOf(now) || r.Month.Expired(now) {
 		return receipt, fmt.Errorf("%w: usage of %s: the clocks of node and leader differ", api.ErrInvalid, r.Month)
 	}
 	err = k.locked(ctx, func(ctx context.Context) error {
@@ -150,7 +156,7 @@ func (k *Keeper) tick(ctx context.Context, now time.Time) error {
 	current, err := k.open(ctx, now, meter.MonthOf(now), true)
 	if err == nil {
 		current.AddUnmetered(k.Unmetered.Swap(0))
-		err = k.countWarm(ctx, now, current)
+		err = k.countWarm(ctx, time.Now(), current)
 	}
 	for month, b := range k.books {
 		switch {

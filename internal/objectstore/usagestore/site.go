@@ -29,7 +29,7 @@ const (
 func (k *Keeper) sampleSite() {
 	var sampled time.Time
 	for range tasks.Poll(k.term, sampleCheckInterval) {
-		now := time.Now()
+		now, _ := k.now()
 		if interval := now.Truncate(meter.SampleInterval); !interval.Equal(sampled) {
 			ctx, cancel := context.WithTimeout(k.term, meter.SampleInterval)
 			err := k.sample(ctx, now)
@@ -49,13 +49,13 @@ func (k *Keeper) sample(ctx context.Context, now time.Time) error {
 	if l, err := read(ctx, k.Objects, key); err == nil && l.Sampled(now) {
 		return nil
 	}
-	stored, expired := map[string]int64{}, []string{}
+	stored, ledgers := map[string]int64{}, map[meter.Month][]string{month: nil}
 	if err := k.Objects.Each(ctx, "", func(i objectstore.Info) {
 		// An edge site's artifacts are copies of the hub's.
 		if t := objectstore.TenantOf(i.Key); t != "" && (k.Site == api.HubName || !objectstore.IsArtifact(i.Key)) {
 			stored[t] += i.Bytes
-		} else if m, _, ok := parseKey(i.Key); ok && m.Expired(now) {
-			expired = append(expired, i.Key)
+		} else if m, _, ok := parseKey(i.Key); ok {
+			ledgers[m] = append(ledgers[m], i.Key)
 		}
 	}); err != nil {
 		return err
@@ -71,10 +71,7 @@ func (k *Keeper) sample(ctx context.Context, now time.Time) error {
 	if _, err = write(ctx, put, l); errors.Is(err, api.ErrExists) {
 		return nil
 	}
-	for _, key := range expired {
-		err = errors.Join(err, k.Objects.Delete(ctx, key))
-	}
-	return err
+	return errors.Join(err, deleteExpired(ctx, k.Objects, now, ledgers))
 }
 
 // copyToHub keeps the hub's copies of the ledgers of this zone and site up to date. Without a link they only wait.
@@ -99,10 +96,13 @@ func (k *Keeper) copyToHub() {
 
 // copyChanged returns the number of ledgers that it has copied.
 func (k *Keeper) copyChanged(ctx context.Context, copied map[string]string) (n int, err error) {
+	now, _ := k.now()
 	all, err := objectstore.List(ctx, k.Objects, prefix, maxObjects)
 	for _, i := range all {
-		_, p, ok := parseKey(i.Key)
-		if !ok || p.Zone != k.Zone && p.Site != k.Site || !strings.HasSuffix(i.Key, "/"+live) || copied[i.Key] == i.Digest {
+		month, p, ok := parseKey(i.Key)
+		own := ok && (p.Zone == k.Zone || p.Site == k.Site) && strings.HasSuffix(i.Key, "/"+live)
+		billable := !month.Expired(now) && month <= meter.MonthOf(now) // the hub would reject others, and so block the rest
+		if !own || !billable || copied[i.Key] == i.Digest {
 			continue
 		}
 		if err := k.copy(ctx, i); err != nil && !errors.Is(err, errUnreadable) {

@@ -253,7 +253,7 @@ func TestStoredBytesCountOnceForEachSite(t *testing.T) {
 func TestOldMonthsAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore()
-		for _, later := range []int{0, meter.RetentionMonths, meter.RetentionMonths + 1} {
+		for later := range meter.RetentionMonths + 2 {
 			pass(time.Until(january.Plus(later).Start()))
 			newZone(t, "z", api.HubName, store, nil).kill()
 			kept, err := objectstore.List(t.Context(), store, monthPrefix(january), 10)
@@ -355,4 +355,38 @@ func TestFullTallyKeepsTheTenant(t *testing.T) {
 	if all.Len() != meter.MaxRows+2 {
 		t.Errorf("%d rows, want one beyond the limit for each tenant", all.Len())
 	}
+}
+
+func TestWrongYearDeletesNoBill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newStore()
+		newZone(t, "z", api.HubName, store, nil).kill()
+		pass(time.Until(january.Plus(48).Start()))
+		newZone(t, "z", api.HubName, store, nil).kill()
+		if kept, _ := objectstore.List(t.Context(), store, monthPrefix(january), 10); len(kept) == 0 {
+			t.Error("one jump has deleted the bill")
+		}
+	})
+}
+
+func TestWinterCanBeBilledOnceTheShopIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub := newStore()
+		z := newZone(t, "z", "shop", newStore(), hub)
+		z.run("acme", "f")
+		z.flush()
+		z.kill()
+		pass(time.Until(january.Plus(4).Start()))
+		z.deps.Clock = func() (time.Time, bool) { return time.Now(), true }
+		z.elect()
+		var used meter.Tally
+		used.Add(meter.Name{Tenant: "acme", Function: "f"}, meter.Counts{Calls: 2})
+		z.node.Add(time.Unix(20, 0), used) // before the node has the time
+		z.run("acme", "f")
+		z.flush()
+		pass(time.Minute)
+		for later, calls := range []int64{1, 0, 0, 0, 3} {
+			want(t, report(t, hub, january.Plus(later), "z"), calls)
+		}
+	})
 }

@@ -54,6 +54,8 @@ type Deps struct {
 	Linked   func(ctx context.Context) error
 	// Sign returns the hub key's signature, or says why the scheduler has no key. If it is nil, nothing is signed.
 	Sign func(message []byte) ([]byte, error)
+	// HubTime gets the coordinator's clock after each pull. It may be nil.
+	HubTime func(time.Time)
 	// MayRestrict says why an account cannot be restricted now. It may be nil.
 	MayRestrict func(ctx context.Context) error
 }
@@ -325,6 +327,9 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	}
 	if ch.Code != api.CodeOK {
 		return false, ch.Code.Err("catalog")
+	}
+	if c.deps.HubTime != nil && ch.UnixMs != 0 {
+		c.deps.HubTime(time.UnixMilli(ch.UnixMs))
 	}
 	c.detectRestore(ch.Latest)
 	if ch.Reset && c.behind.Load() > 0 { // see detectRestore

@@ -247,7 +247,7 @@ func (t *Ticker) fire(ctx context.Context, a *schedule.Action) (err error) {
 
 func (t *Ticker) lookUp(ctx context.Context, a *schedule.Action) (found int64, _ *wire.Response, _ error) {
 	for _, tick := range a.Ticks {
-		result, _, err := t.deps.Queue.Result(ctx, a.Tenant, schedule.CallID(a.Tenant, a.Name, tick))
+		result, _, err := t.deps.Queue.Result(ctx, a.Tenant, a.CallID(tick))
 		if result != nil { // prefer the function's own words
 			result.Message = cmp.Or(followup.ErrorMessage(result), result.Message)
 		}
